@@ -12,7 +12,7 @@ import { PROGRAMS } from './programs.ts'
 import { withOwnNamespaces } from './user-namespace.ts'
 
 export interface CommandOptions {
-  /** Name of the network namespace (`ip netns`) to run in; default: that of this process. */
+  /** Name (`ip netns`) or absolute path of the network namespace to run in; default: that of this process. */
   readonly namespace?: string | undefined
   /** Written to the program's standard input. */
   readonly input?: string | undefined
@@ -50,7 +50,9 @@ export function isInstalled(program: string): boolean {
  * program's).
  */
 export function inNamespace(namespace: string | undefined, argv: readonly string[]): string[] {
-  return namespace === undefined ? [...argv] : withOwnNamespaces(['ip', 'netns', 'exec', namespace, ...argv])
+  if (namespace === undefined) return [...argv]
+  const enter = namespace.startsWith('/') ? ['nsenter', `--net=${namespace}`] : ['ip', 'netns', 'exec', namespace]
+  return withOwnNamespaces([...enter, ...argv])
 }
 
 /** BusyBox's setpriv and that of util-linux before 2.33 lack the option. The argument only keys the cache. */

@@ -1,6 +1,6 @@
 // Runs `ip` and `bridge` of iproute2: JSON responses, and batches of commands in one process. Callers decide what to do.
 import { FlanneletteError } from '../base/errors.ts'
-import { attempt, commandFailure, firstLine, type InNamespace, parseToolJson, run } from './command.ts'
+import { attempt, commandFailure, firstLine, type InNamespace, inNamespace, parseToolJson, run } from './command.ts'
 import { kernelHasIpv6 } from './sysctl.ts'
 import { withOwnNamespaces } from './user-namespace.ts'
 
@@ -240,7 +240,9 @@ export function explainFailures(stderr: string): BatchFailure[] {
 
 /** The argument vector of a tool in a namespace; its `-n` saves the mounts of `ip netns exec`. */
 export function toolCommand(tool: IpTool, args: readonly string[], where: InNamespace): string[] {
-  return where.namespace === undefined ? [tool, ...args] : withOwnNamespaces([tool, '-n', where.namespace, ...args])
+  const { namespace } = where
+  if (namespace === undefined || namespace.startsWith('/')) return inNamespace(namespace, [tool, ...args])
+  return withOwnNamespaces([tool, '-n', namespace, ...args])
 }
 
 function batchInput(commands: readonly string[]): string {

@@ -11,7 +11,6 @@ import {
   clusterIps,
   createService,
   deleteService,
-  endpointAddress,
   moveService,
   startKubeProxy,
   type TestService,
@@ -134,13 +133,8 @@ async function checkDeadEndpoint(lab: Lab): Promise<void> {
     while ((failures() < 2 || !results.includes('ok')) && results.length < 40)
       results.push(await askOnce(startClient(lab, protocol, addressOf('mixed'), 4000)))
   }
-  const dead = endpointAddress(lab, 'gone:pod2.1', 'ipv4')
   const [tcp, dns] = await adviceFor(lab, PROTOCOLS, () => Promise.all(PROTOCOLS.map(failTwice)))
-  const question = `Run on host2: flannelette why ${lab.endpoint('pod1.1').address} ${dead}`
-  expect(tcp).toContain(`the endpoint ${dead}:8080 on host2`)
-  expect(tcp).toContain(`${question} --tcp 8080`)
-  expect(dns).toContain(`the endpoint ${dead}:53 on host2`)
-  expect(dns).toContain(`${question} --udp 53`)
+  for (const advice of [tcp, dns]) expect(advice).toMatch(/^Run on host2: flannelette trace --connections/)
 }
 
 /** kube-proxy leaves the entries of TCP. It deletes those of UDP, so the test puts that one back, as a lost race does. */

@@ -1,6 +1,7 @@
 // Where `trace --connections` gets its packets: from a capture on each node, or from the journeys of daemons and files.
 import { inOneLine } from '../../base/errors.ts'
 import { daemonsToTrace } from '../../lab/traced-daemons.ts'
+import { readCaptureScope } from '../../tools/connections/capture-scope.ts'
 import type { ConnectionTable } from '../../tools/connections/connection-table.ts'
 import { LiveCapture } from '../../tools/live-capture/live-capture.ts'
 import { compileExpression } from '../../tools/trace/filter/expression.ts'
@@ -34,7 +35,7 @@ export async function openConnectionSource(options: SourceOptions): Promise<Conn
   const { network, expression, flags, table, signal, warn } = options
   // Only a daemon can take a sample.
   if (network === null || flags.sample !== undefined) return readJourneysInto(options)
-  const { nodes, podNetworks } = network
+  const { nodes, podNetworks, tunnels } = network
   const names = await network.readNames()
   const filter = withAddresses(expression, names)
   // This explains a wrong filter better than a capture that fails.
@@ -43,6 +44,8 @@ export async function openConnectionSource(options: SourceOptions): Promise<Conn
     nodes,
     podNetworks,
     filter,
+    tunnels,
+    scope: await readCaptureScope(nodes, podNetworks, filter.trim() !== ''),
     hidesOwnProbes: flags.forPage !== undefined,
     warn,
   })

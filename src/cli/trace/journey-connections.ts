@@ -1,5 +1,4 @@
 // Feeds the journeys of a trace into a table of connections.
-import { formatAddress } from '../../../dataplane/index.ts'
 import type { ConnectionTable } from '../../tools/connections/connection-table.ts'
 import { type CaptureRun, filterScope, millisecondsOfNs } from '../../tools/connections/observation.ts'
 import { observeJourney } from '../../tools/connections/observe-journey.ts'
@@ -35,11 +34,8 @@ export class JourneyConnections {
 
   add(journey: Journey, isSelected: boolean): void {
     this.#noteGap()
-    const { peer, timeNs } = journey.traces[0]
-    const lostTowards = journey.verdict === 'lost' && peer !== null ? formatAddress(peer.address) : ''
-    const nextNode = this.#source.coverage.find(({ addresses }) => addresses.includes(lostTowards))?.node.name
-    for (const packet of observeJourney(journey, this.#run))
-      this.#order.add(nextNode ? { ...packet, nextNode } : packet, isSelected)
+    const { timeNs } = journey.traces[0]
+    for (const packet of observeJourney(journey, this.#run)) this.#order.add(packet, isSelected)
     this.#hasRead = true
     this.#latestMs = Math.max(this.#latestMs, millisecondsOfNs(timeNs))
     if (this.#latestMs > this.#advancedMs + REORDER_MS) this.#advance(this.#latestMs)

@@ -26,7 +26,7 @@ export async function writePageOverviews(defaults: TraceFlags): Promise<void> {
     notice = sentence
   }
   const source = await openConnectionSource({ network, expression: '', flags, table: overview.table, signal, warn })
-  const report = new ConnectionReport(network, source.nodes, source.names)
+  const report = new ConnectionReport(network, source.names)
   const write = async (): Promise<void> => {
     while (!signal.aborted) {
       const line: NodeOverview = { ...report.liveOverview(overview), notice }

@@ -34,7 +34,7 @@ export async function runConnections(expression: string, flags: TraceFlags): Pro
   if (isLive) inform(`tracing the connections of ${source.nodes.join(', ')}; Ctrl-C ends it`)
   if (flags.for !== undefined) setTimeout(() => stop.abort(), flags.for).unref()
 
-  const report = new ConnectionReport(network, source.nodes, source.names)
+  const report = new ConnectionReport(network, source.names)
   let hasEnded = false
   // A failure is thrown after the table.
   void Promise.allSettled([source.ended]).then(() => {
@@ -47,7 +47,8 @@ export async function runConnections(expression: string, flags: TraceFlags): Pro
   }
   const wasStopped = stop.signal.aborted
   await output.end(report)
-  if (overview.snapshot().connections === 0) inform('no connection of a pod was seen')
+  if (overview.snapshot().connections === 0)
+    inform(`no connection ${expression.trim() === '' ? 'of a pod' : 'that matches the filter'} was seen`)
   await source.ended
   if (!isLive || interrupted.aborted || output.hasReachedCount) return EXIT.ok
   if (!wasStopped) return EXIT.unreachable

@@ -79,11 +79,7 @@ async function printConnections(
   if (overview.snapshot().connections === 0) return
   // The lab or the node may be gone by the end of the trace, and the verdicts do not need it.
   const network = isOfThisMachine(flags) ? await networkToTrace(flags).catch(() => null) : null
-  const report = new ConnectionReport(
-    network,
-    source.coverage.map(({ node }) => node.name),
-    source.names,
-  )
+  const report = new ConnectionReport(network, source.names)
   const { screen } = overviewText(await report.finalOverview(overview), terminalOf(process.stderr))
   process.stderr.write(`\n${screen}`)
 }

@@ -1,10 +1,10 @@
 // The nodes of this machine that `trace` can capture on and ask `why` about: this node, or the hosts of a lab.
 import { FlanneletteError } from '../../base/errors.ts'
 import type { GivenFlags } from '../../config/flag-values.ts'
-import { inNamespace } from '../../host/command.ts'
 import { sharesNetwork } from '../../host/process.ts'
 import { readHost } from '../../host/snapshot.ts'
-import { namespacesDirectory, withOwnNamespaces } from '../../host/user-namespace.ts'
+import { tunnelTransport } from '../../host/tunnel-transport.ts'
+import { namespacesDirectory } from '../../host/user-namespace.ts'
 import {
   currentLabHost,
   currentNamespace,
@@ -16,21 +16,21 @@ import {
 import { type DaemonFlags, memberNames, onlyLab } from '../../lab/traced-daemons.ts'
 import { runningFlannel } from '../../model/instances/flanneld-process.ts'
 import { selectDaemon } from '../../model/instances/registry.ts'
+import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { nameOfNode } from '../../model/status/node-names.ts'
+import { backendOf } from '../../model/status/status-backend.ts'
+import { isWithin } from '../../tools/connections/capture-scope.ts'
+import type { ReadableNetwork } from '../../tools/connections/connection-report.ts'
 import type { CapturedNode } from '../../tools/live-capture/live-capture.ts'
 import { askNodeView, type NodeView } from '../../tools/node/node-view.ts'
-import type { AddressNames } from '../../tools/trace/packet-trace.ts'
-import { askNode, type PacketOptions } from '../../tools/why/question.ts'
-import type { WhyResult } from '../../tools/why/walk.ts'
+import { askNode } from '../../tools/why/question.ts'
 import { askFlanneld } from '../flanneld.ts'
 import { askNamedLab } from './why.ts'
 
-export interface TracedNetwork {
+export interface TracedNetwork extends ReadableNetwork {
   readonly nodes: readonly CapturedNode[]
-  readonly podNetworks: readonly string[]
-  /** Runs a program for each pod of a node. */
-  readNames(): Promise<AddressNames>
-  why(from: string, to: string, flags: PacketOptions): Promise<WhyResult>
+  /** Expressions of pcap-filter(7) for the outer packets. */
+  readonly tunnels: readonly string[]
 }
 
 /** Chooses as `daemonsToTrace` does, but takes any dataplane, and flanneld. @throws FlanneletteError */
@@ -62,9 +62,13 @@ async function labNetwork(lab: string, namespace: string | null): Promise<Traced
       name: host.name,
       subnets: prefixes(host.subnet, host.ipv6Subnet),
       netns: namespace === null ? `${namespacesDirectory()}/${host.namespace}` : undefined,
-      enter: namespace === null ? inNamespace(host.namespace, []) : [],
+      namespace: namespace === null ? host.namespace : undefined,
     })),
-    podNetworks: await podNetworksOfLab(state),
+    ...(await overlayOfLab(state)),
+    nodeWith: (address) =>
+      state.hosts.find((host) =>
+        isWithin(prefixes(host.subnet, host.ipv6Subnet, host.underlayAddress, host.underlayIpv6), address),
+      )?.name,
     readNames: async () => memberNames(state),
     async why(from, to, flags) {
       refuseWhyIfOff(lab)
@@ -76,12 +80,20 @@ async function labNetwork(lab: string, namespace: string | null): Promise<Traced
 }
 
 /** A host under `lab tunnel` has no status. If none has one, the subnets stand for the network. */
-async function podNetworksOfLab({ name, hosts }: LabState): Promise<string[]> {
+async function overlayOfLab({ name, hosts }: LabState): Promise<Pick<TracedNetwork, 'podNetworks' | 'tunnels'>> {
   for (const host of hosts) {
     const view = await askNodeView(hostFiles(name, host.name).stateDirectory)
-    if (view.status?.node) return podNetworksOf(view)
+    if (view.status?.node) return { podNetworks: podNetworksOf(view), tunnels: tunnelsOf(view.status) }
   }
-  return prefixes(...hosts.flatMap(({ subnet, ipv6Subnet }) => [subnet, ipv6Subnet]))
+  const podNetworks = prefixes(...hosts.flatMap(({ subnet, ipv6Subnet }) => [subnet, ipv6Subnet]))
+  return { podNetworks, tunnels: ['udp port 8472'] }
+}
+
+function tunnelsOf(status: DaemonStatus): string[] {
+  const { port, ipv6Device } = status.node!
+  const backend = backendOf(status)
+  if (backend.protocol === null) return []
+  return [port, ipv6Device?.port ?? port].map((each) => tunnelTransport(backend, each).capture.join(' '))
 }
 
 function nodeNetwork(view: NodeView, askView: () => Promise<NodeView>): TracedNetwork {
@@ -90,10 +102,18 @@ function nodeNetwork(view: NodeView, askView: () => Promise<NodeView>): TracedNe
   const isHere = !view.alive || sharesNetwork(pid)
   const name = lease === null ? 'this node' : (nameOfNode(lease) ?? lease.publicIp)
   const netns = isHere ? undefined : `/proc/${pid}/ns/net`
-  const enter = isHere ? [] : withOwnNamespaces(['nsenter', '-t', `${pid}`, '-n'])
   return {
-    nodes: [{ name, subnets: prefixes(lease?.subnet, lease?.ipv6Subnet), netns, enter }],
+    nodes: [{ name, subnets: prefixes(lease?.subnet, lease?.ipv6Subnet), netns, namespace: netns }],
     podNetworks,
+    tunnels: tunnelsOf(view.status!),
+    nodeWith(address) {
+      const holder = [...(lease === null ? [] : [lease]), ...view.peers].find((node) =>
+        isWithin(prefixes(node.subnet, node.ipv6Subnet, node.publicIp, node.publicIpv6), address),
+      )
+      if (holder !== undefined) return nameOfNode(holder) ?? holder.publicIp
+      // A node may have joined since the trace began.
+      return isWithin(podNetworks, address) ? `the node of ${address}` : undefined
+    },
     readNames: async () => new Map([...nodeNames(view), ...(isHere ? await podNames() : [])]),
     why: async (from, to, flags) => askNode(await askView(), from, to, flags),
   }

@@ -1,6 +1,7 @@
 // Which pods of this host have an address, and the faults if that is not exactly one.
 import { formatPrefix, type Prefix } from '../../../dataplane/index.ts'
 import { namedFew } from '../../base/text.ts'
+import { DEFAULT_BRIDGE } from '../../config/subnet-addresses.ts'
 import type { LinkInfo } from '../ip.ts'
 import { globalAddresses, linkWithAddress, neighbourEntry } from '../links.ts'
 import { podPortsOf } from '../pod-bridge.ts'
@@ -43,9 +44,10 @@ export function absentPodFault(
     host.podPorts.find(({ port }) => port.ifname === ifname),
   )
   if (pods.some((pod) => mayHave(pod, address, lastMac))) return null
+  const overlap = `; if ${address} is a machine outside, give ${bridge.ifname} another network`
   return {
     cause: `no pod on ${bridge.ifname} has the address ${address}`,
-    remedy: 'start that pod again, or use the address that it has now',
+    remedy: `start that pod again, or use the address that it has now${bridge.ifname === DEFAULT_BRIDGE ? '' : overlap}`,
   }
 }
 

@@ -31,20 +31,12 @@ const MAX_GAPS = 100
 const BEHIND_MS = 10_000
 const ANY_END: PacketEnd = { host: '', port: null }
 
-const ERRORS: Readonly<Record<IcmpErrorMessage['error'], readonly [ConnectionOutcome, name: string, cause: string]>> = {
-  prohibited: ['refused', 'administratively prohibited', 'A firewall on that host rejects the packets.'],
-  'port-unreachable': [
-    'refused',
-    'port unreachable',
-    'Nothing listens on that port, or a firewall rejects the packets.',
-  ],
-  unreachable: ['no-response', 'unreachable', 'That host has no route, or the next hop does not respond to it.'],
-  'too-big': [
-    'stalled-on-large-packets',
-    'packet too big',
-    "The pods' MTU plus the tunnel's headers must fit into the MTU of the underlay.",
-  ],
-  'time-exceeded': ['not-known', 'time exceeded', 'The routes form a loop, unless the sender runs traceroute.'],
+const ERRORS: Readonly<Record<IcmpErrorMessage['error'], readonly [ConnectionOutcome, name: string]>> = {
+  prohibited: ['refused', 'administratively prohibited'],
+  'port-unreachable': ['refused', 'port unreachable'],
+  unreachable: ['no-response', 'unreachable'],
+  'too-big': ['stalled-on-large-packets', 'packet too big'],
+  'time-exceeded': ['not-known', 'time exceeded'],
 }
 
 export class CaptureContext {
@@ -214,17 +206,16 @@ export function hostsKey(source: PacketEnd, destination: PacketEnd): string {
   return `${source.host} ${destination.host}`
 }
 
-/** Returns a clause that says who reported what, and a sentence about the cause. */
-export function describeIcmpError({ error, packet, target, mtu }: ObservedIcmpError): { text: string; cause: string } {
-  const [, name, cause] = ERRORS[error]
+/** Returns a clause that says who reported what. */
+export function describeIcmpError({ error, packet, target, mtu }: ObservedIcmpError): string {
   const about = target === null ? '' : ` for ${hostAndPort(target)}`
   const limit = mtu === null ? '' : `, with an MTU of ${mtu}`
-  return { text: `${packet.source.host} reports "${name}"${about}${limit}`, cause }
+  return `${packet.source.host} reports "${ERRORS[error][1]}"${about}${limit}`
 }
 
 /** `loss` is a clause about the packets that got the error in place of a response. */
-export function assessIcmpError(error: ObservedIcmpError, loss: string, evidence: Observation): ConnectionVerdict {
-  const { text, cause } = describeIcmpError(error)
+export function assessIcmpError(error: ObservedIcmpError, loss: string, sent: Transmissions): ConnectionVerdict {
   const fault = error.error === 'too-big' ? 'large-packets-lost' : 'rejected'
-  return { outcome: ERRORS[error.error][0], fault, text: `${loss}: ${text}`, remedy: cause, evidence }
+  const text = `${loss}: ${describeIcmpError(error)}`
+  return { outcome: ERRORS[error.error][0], fault, text, evidence: sent.first, farthest: sent.farthest }
 }

@@ -1,45 +1,41 @@
-// What the nodes add to the verdicts of connections: names, the side on which packets vanish, and what `why` finds.
+// What the nodes add to the verdict of a connection: names, the place where its packets end, and a cause or the next step.
+import { inOneLine } from '../../base/errors.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import type { Terminal } from '../../base/terminal.ts'
-import { listConntrack } from '../../host/conntrack.ts'
-import { covers } from '../../host/routes/policy-rules.ts'
 import type { AddressNames } from '../trace/packet-trace.ts'
-import { connectionData, connectionText, evidenceSentence, lossPlace, similarityKey } from './connection-text.ts'
-import { clientPortOf } from './conntrack-cause.ts'
-import { type AskWhy, type ConnectionSite, type FailureCause, findCause } from './failure-cause.ts'
-import type { Observation } from './observation.ts'
+import { isWithin } from './capture-scope.ts'
+import { type AskWhy, causeLines, findCause } from './cause.ts'
+import {
+  connectionData,
+  connectionText,
+  connectionTitle,
+  evidenceSentence,
+  lossPlace,
+  similarityKey,
+} from './connection-text.ts'
 import { type ConnectionOverview, type GroupedConnections, MAX_GROUPS } from './overview.ts'
 import { MAX_OVERVIEW_ROWS, type Overview, overviewOf } from './overview-data.ts'
+import { findPlace, type KnownNodes, nextStep, placedPacket, placeSentence } from './place.ts'
 import { RecentMap } from './recent-map.ts'
-import {
-  type AssessedConnection,
-  BACKLOG_REMEDY,
-  hasUnansweredSyn,
-  isFailure,
-  isSilentUdpService,
-  isWait,
-  pending,
-} from './verdict.ts'
+import { type AssessedConnection, isFailure, isProblem, isWait, OUTCOME_WORDS, pending } from './verdict.ts'
 import { LONG_WAIT_MS } from './wait-verdict.ts'
 import { whyCommandFor } from './why-question.ts'
 
-interface ReadableNode {
-  readonly name: string
-  readonly subnets: readonly string[]
-  /** The words that run a program on the node. */
-  readonly enter: readonly string[]
-}
-
-/** With the ID and the port of the connection that was asked about. */
-interface KnownCause extends FailureCause {
-  readonly id: number
-  readonly clientPort: string | null
-}
-
-interface ReadableNetwork {
-  readonly nodes: readonly ReadableNode[]
-  readonly podNetworks: readonly string[]
+export interface ReadableNetwork extends KnownNodes {
+  /** Runs a program for each pod of a node. */
   readNames(): Promise<AddressNames>
   readonly why: AskWhy
+}
+
+interface Finding {
+  /** The number of the packet that was asked about. */
+  readonly packet: number
+  readonly place: string | null
+  /** The address of the pod at that place. */
+  readonly pod?: string | undefined
+  readonly cause: readonly string[]
+  /** Empty if the cause is certain. */
+  readonly next: readonly string[]
 }
 
 /** A question reads the host with a dozen programs. So many are asked in a period, for which their results also hold. */
@@ -49,26 +45,27 @@ const MAX_NAMELESS_PODS = 1000
 
 export class ConnectionReport {
   readonly #network: ReadableNetwork | null
-  readonly #tracedNodes: readonly string[]
   readonly #names: Map<string, string>
-  readonly #causes = new RecentMap<string, KnownCause>(MAX_GROUPS)
+  readonly #findings = new RecentMap<string, Finding>(MAX_GROUPS)
+  /** The latest failure of each client. */
+  readonly #failures = new RecentMap<string, AssessedConnection>(MAX_GROUPS)
   readonly #askedInPeriod = new Set<string>()
   readonly #namelessPods = new Set<string>()
   #periodEndMs = 0
   #preparing: Promise<void> | null = null
 
   /** `network` is `null` for files and for the sockets of other machines. */
-  constructor(network: ReadableNetwork | null, tracedNodes: readonly string[], names: AddressNames) {
+  constructor(network: ReadableNetwork | null, names: AddressNames) {
     this.#network = network
-    this.#tracedNodes = tracedNodes
     this.#names = new Map(names)
   }
 
   /** Reads from the nodes what the text and the data of these connections need. Never rejects. */
   async prepare(connections: readonly AssessedConnection[]): Promise<void> {
     if (this.#network === null) return
+    for (const connection of connections.filter(isFailure)) this.#failures.set(connection.client.host, connection)
     await this.#readNames(this.#network, connections)
-    await this.#findCauses(this.#network, connections.filter(mayHaveCause))
+    await this.#examine(this.#network, connections)
   }
 
   /** Returns at once, and reads names and causes in the background for a later call. */
@@ -97,44 +94,48 @@ export class ConnectionReport {
   }
 
   data(connection: AssessedConnection) {
-    const lines = this.#causeOf(connection)?.lines ?? []
+    const why = this.#adviceFor(connection)
     return {
       version: 1,
       type: 'connection',
       ...connectionData(connection, this.#names),
-      why: lines.length > 0 ? lines : null,
+      place: this.#findings.get(keyOf(connection))?.place ?? null,
+      why: why.length > 0 ? why : null,
     }
   }
 
-  async #readNames(network: ReadableNetwork, connections: readonly AssessedConnection[]): Promise<void> {
+  async #readNames({ nodes, readNames }: ReadableNetwork, connections: readonly AssessedConnection[]): Promise<void> {
     const addresses = new Set(
       connections.flatMap(({ client, server, endpoint }) => [client.host, (endpoint ?? server).host]),
     )
-    const newPods = [...addresses].filter(
-      (address) => !this.#names.has(address) && !this.#namelessPods.has(address) && this.#nodeOf(address) !== undefined,
-    )
+    const newPods = [...addresses]
+      .filter((address) => !this.#names.has(address) && !this.#namelessPods.has(address))
+      .filter((address) => nodes.some(({ subnets }) => isWithin(subnets, address)))
     if (newPods.length === 0 || this.#namelessPods.size >= MAX_NAMELESS_PODS) return
     for (const address of newPods) this.#namelessPods.add(address)
     // Pods whose names cannot be read keep their addresses.
-    for (const [address, name] of await network.readNames().catch(() => [])) this.#names.set(address, name)
+    for (const [address, name] of await readNames().catch(() => [])) this.#names.set(address, name)
   }
 
   /** A cause stays after a repair, because only a later failure is asked about again. */
-  async #findCauses({ why }: ReadableNetwork, failed: readonly AssessedConnection[]): Promise<void> {
+  async #examine(network: ReadableNetwork, connections: readonly AssessedConnection[]): Promise<void> {
     if (performance.now() > this.#periodEndMs) this.#askedInPeriod.clear()
-    const unexplained = failed.filter((connection) => this.#causeOf(connection) === undefined)
-    const repeated = failed.filter((connection) => {
-      const cause = this.#causeOf(connection)
-      return cause !== undefined && isLaterThan(cause, connection)
-    })
+    const placed = connections.filter(mayHaveCause)
+    const unexplained = placed.filter((connection) => !this.#findings.has(keyOf(connection)))
+    const repeated = placed.filter(
+      (connection) =>
+        isProblem(connection) &&
+        placedPacket(connection)!.number > (this.#findings.get(keyOf(connection))?.packet ?? Infinity),
+    )
     for (const connection of [...unexplained, ...repeated]) {
-      const key = this.#keyOf(connection)
+      const key = keyOf(connection)
       if (this.#askedInPeriod.has(key) || this.#askedInPeriod.size === MAX_QUESTIONS) continue
       this.#askedInPeriod.add(key)
-      const cause = await findCause(why, connection, this.#siteOf(connection))
-      const earlier = this.#causes.get(key)
-      const kept = earlier?.isFound && !cause.isFound && !earlier.isOfOneEntry ? outdated(earlier) : cause
-      this.#causes.set(key, { ...kept, id: connection.id, clientPort: clientPortOf(connection) })
+      const finding = await findingFor(connection, network)
+      const earlier = this.#findings.get(key)?.cause ?? []
+      const next = ['That cause was found earlier, and is not found now.']
+      const isGone = earlier.length > 0 && finding.cause.length === 0
+      this.#findings.set(key, isGone ? { ...finding, cause: earlier, next } : finding)
       this.#periodEndMs = performance.now() + PERIOD_MS
     }
   }
@@ -143,89 +144,72 @@ export class ConnectionReport {
     return overviewOf(grouped, {
       names: this.#names,
       detailsOf: (connection) => this.#detailsOf(connection),
-      causeOf: (connection) => {
-        const cause = this.#causeOf(connection)
-        return cause?.isFound ? cause.lines : []
-      },
+      causeOf: (connection) => (this.#findings.get(keyOf(connection))?.cause.length ? this.#adviceFor(connection) : []),
     })
   }
 
   #detailsOf(connection: AssessedConnection): string[] {
-    const cause = this.#causeOf(connection)
-    if (isWait(connection)) return cause?.isFound ? [...cause.lines] : []
-    // A remedy lists possible causes.
-    const remedy = cause?.isFound ? null : connection.remedy
-    const lines = [evidenceSentence(connection), this.#placeOf(connection), remedy].flatMap((line) => line || [])
-    if (!isFailure(connection)) return [...lines, ...(cause?.lines ?? [])]
-    if (cause === undefined) return [...lines, `To find the rule or route: ${whyCommandFor(connection)}`]
-    const mayBeBacklog = !cause.isFound && hasUnansweredSyn(connection)
-    return [...lines, ...cause.lines, ...(mayBeBacklog ? [BACKLOG_REMEDY] : [])]
+    const advice = this.#adviceFor(connection)
+    if (isWait(connection) && advice.length === 0) return []
+    const { lastSeen } = connection
+    const asCaptured = lastSeen?.run.filter !== 'one-way' && lastSeen && lossPlace(lastSeen)
+    const place = this.#findings.get(keyOf(connection))?.place ?? asCaptured
+    const question =
+      isFailure(connection) && advice.length === 0 && `To find the rule or route: ${whyCommandFor(connection)}`
+    return [evidenceSentence(connection), place, ...advice, question].flatMap((line) => line || [])
   }
 
-  #causeOf(connection: AssessedConnection): KnownCause | undefined {
-    return mayHaveCause(connection) ? this.#causes.get(this.#keyOf(connection)) : undefined
+  #adviceFor(connection: AssessedConnection): string[] {
+    const finding = this.#findings.get(keyOf(connection))
+    if (finding === undefined) return this.#pathTest(connection)
+    const own = finding.cause.length === 0 ? this.#failures.get(finding.pod ?? '') : undefined
+    if (own === undefined || own.id === connection.id) return [...finding.cause, ...finding.next]
+    const title = connectionTitle({ ...own, client: { ...own.client, port: null } }, this.#names)
+    return [`The pod's own requests fail, so look at that row first: ${title}: ${OUTCOME_WORDS[own.outcome]}`]
   }
 
-  /** Similar connections to one endpoint share a cause, unless that lies in the conntrack entry of one of them. */
-  #keyOf(connection: AssessedConnection): string {
-    const key = `${similarityKey(connection)} ${connection.endpoint?.host}`
-    const shared = this.#causes.get(key)
-    const port = clientPortOf(connection)
-    return shared?.isOfOneEntry && shared.clientPort !== port ? `${key} ${port}` : key
+  /** The retransmissions of a connection that works do not show where its packets are lost. */
+  #pathTest(connection: AssessedConnection): string[] {
+    const { outcome, client, server, endpoint } = connection
+    if (outcome !== 'slowed-by-loss' || placedPacket(connection) !== undefined) return []
+    const [from, to] = [client, endpoint ?? server].map(({ host }) => this.#network?.nodeWith(host))
+    if (from === undefined || to === undefined || from === to) return []
+    return [`To test the path between the nodes, run on ${from}: ${shellCommand('flannelette', 'ping', to)}`]
   }
+}
 
-  #nodeOf(address: string): ReadableNode | undefined {
-    return this.#network?.nodes.find(({ subnets }) => subnets.some((subnet) => covers(subnet, address)))
-  }
-
-  #tracedNodeOf(address: string): string | undefined {
-    return this.#tracedNodes.find((node) => node === this.#nodeOf(address)?.name)
-  }
-
-  #isPod(address: string): boolean {
-    return this.#network?.podNetworks.some((network) => covers(network, address)) ?? true
-  }
-
-  #siteOf(connection: AssessedConnection): ConnectionSite {
-    const { client, server, endpoint } = connection
-    const { host } = endpoint ?? server
-    const node = this.#nodeOf(client.host)
-    const lastSeen = this.#lastSeenOf(connection)
-    return {
-      nodes: this.#tracedNodes,
-      // Without conntrack(8), the packets and the rules remain.
-      client: node && { node: node.name, listEntries: (filter) => listConntrack(node.enter, filter).catch(() => null) },
-      serverNode: this.#tracedNodeOf(host),
-      isServerPod: this.#isPod(host),
-      lossNode: lastSeen?.direction === 'in' ? lastSeen.node : undefined,
+/** Never rejects. */
+async function findingFor(connection: AssessedConnection, network: ReadableNetwork): Promise<Finding> {
+  const unplaced = { packet: placedPacket(connection)!.number, place: null, cause: [], next: [] }
+  const place = await findPlace(connection, network)
+  if (place === null) return unplaced
+  const finding = { ...unplaced, place: placeSentence(place, connection), next: [nextStep(place, connection)] }
+  const firstNode = network.nodes.find(({ subnets }) => isWithin(subnets, connection.client.host)) ?? place.node
+  try {
+    const cause = await findCause(network.why, connection, place, firstNode)
+    if (cause !== null) {
+      const isExplained = cause.isCertain || place.kind === 'node'
+      return { ...finding, cause: causeLines(cause), next: isExplained ? [] : finding.next }
     }
-  }
-
-  /** Returns the last copy of a lost packet, unless the capture would not show a later one. */
-  #lastSeenOf({ lastSeen, endpoint }: AssessedConnection): Observation | undefined {
-    if (lastSeen === undefined || lastSeen.run.filter === 'one-way') return undefined
-    // A packet that leaves the pod network is masqueraded, and then no longer captured.
-    const staysInside = this.#isPod(lastSeen.destination.host) || (endpoint !== null && this.#isPod(endpoint.host))
-    return staysInside ? lastSeen : undefined
-  }
-
-  #placeOf(connection: AssessedConnection): string | null {
-    const lastSeen = this.#lastSeenOf(connection)
-    if (lastSeen === undefined) return null
-    return lossPlace(lastSeen, lastSeen.nextNode ?? this.#tracedNodeOf(lastSeen.destination.host))
+    const pod = place.kind === 'pod' ? place.packet.destination.host : undefined
+    return isProblem(connection) ? { ...finding, pod } : unplaced
+  } catch (error) {
+    // Within a node or a pod, the next step presumes that its rules were read.
+    const next = place.kind === 'peer' || place.kind === 'outside' ? finding.next : []
+    const unread = `Rules and routes were not read: ${inOneLine(error)}`
+    return isProblem(connection) ? { ...finding, next: [unread, ...next] } : unplaced
   }
 }
 
-/** For retransmitted data of a connection that works, the capture does not show where it was lost. */
+/** Datagrams without a response are asked about too, because a certain drop shows that they do not arrive. */
 function mayHaveCause(connection: AssessedConnection): boolean {
-  const { outcome, fault } = connection
-  if (isFailure(connection) || isSilentUdpService(connection)) return true
-  return outcome === 'slowed-by-loss' && (fault === 'unanswered' || fault === 'rejected')
+  return placedPacket(connection) !== undefined && (isProblem(connection) || connection.protocol === 'udp')
 }
 
-/** The DNS requests of a client are one connection, whose latest failure has another port. */
-function isLaterThan({ id, clientPort }: KnownCause, connection: AssessedConnection): boolean {
-  return connection.id > id || (connection.id === id && clientPortOf(connection) !== clientPort)
+/** Similar connections to one endpoint share a finding if their packets end at the same place. */
+function keyOf(connection: AssessedConnection): string {
+  const { node, device, direction } = placedPacket(connection) ?? {}
+  return `${similarityKey(connection)} ${connection.endpoint?.host} ${node} ${device} ${direction}`
 }
 
 function worstOfRows({ groups }: GroupedConnections): AssessedConnection[] {
@@ -237,8 +221,4 @@ function withoutEarlySuccess(connection: AssessedConnection, nowMs: number): Ass
   // A stream to the server stays provisional.
   if (nowMs - (connection.startMs ?? nowMs) >= LONG_WAIT_MS) return { ...connection, outcome: 'waiting' }
   return { ...connection, ...pending('the connection has just begun') }
-}
-
-function outdated({ lines }: FailureCause): FailureCause {
-  return { isFound: false, lines: [...lines, 'That cause was found earlier, and is not found now.'] }
 }

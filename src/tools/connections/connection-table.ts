@@ -108,8 +108,10 @@ export class ConnectionTable {
     this.context.add(packet)
     const { message } = packet
     if (message.kind === 'other' || message.kind === 'icmp-error') return null
+    // A flow to a NodePort is not known to be DNS, although its endpoint responds from port 53.
+    const isOfFlow = message.kind === 'dns' && this.#udpSides.get(packet.source, packet.destination) !== undefined
     const entry =
-      message.kind === 'tcp' || message.kind === 'datagram'
+      message.kind === 'tcp' || message.kind === 'datagram' || isOfFlow
         ? this.#addToFlow(packet)
         : this.#addToSeries(packet, message)
     if (entry === null) return null
@@ -190,6 +192,7 @@ export class ConnectionTable {
       return null
     if (side === undefined || (side.entry.state instanceof TcpConnection && side.entry.state.isReplacedBy(packet))) {
       side = this.#translatedSide(packet) ?? this.#sideOfRecentCopy(packet, sides) ?? this.#openFlow(packet)
+      if (side === undefined) return null
       sides.set(destination, source, { entry: side.entry, isFromClient: !side.isFromClient })
       sides.set(source, destination, side)
       side.entry.ends.push(packet)
@@ -216,10 +219,13 @@ export class ConnectionTable {
     return null
   }
 
-  /** Finds the connection of a TCP segment whose addresses or ports NAT has changed. */
+  /** Finds the connection of a first packet whose addresses or ports NAT has changed. */
   #translatedSide(packet: Observation): Side | null {
     const { message } = packet
-    if (message.kind !== 'tcp') return null
+    if (message.kind !== 'tcp') {
+      const known = this.#firstSegments.get(segmentKey(packet))
+      return known && !isRetired(known.entry) && isTranslatedCopy(known.packet, packet) ? known : null
+    }
     const isResponse =
       message.acknowledgment !== null && (message.flags.includes('SYN') || message.flags.includes('RST'))
     const known = this.#firstSegments.get(
@@ -236,13 +242,13 @@ export class ConnectionTable {
       : null
   }
 
-  #openFlow(packet: Observation): Side {
+  #openFlow(packet: Observation): Side | undefined {
+    if (packet.run.scope?.includes(packet) === false) return undefined
     const { source, destination, message } = packet
     if (message.kind !== 'tcp') {
-      return {
-        entry: this.#newEntry(packet, 'udp', source, destination, new UdpFlow(packet, this.context)),
-        isFromClient: true,
-      }
+      const entry = this.#newEntry(packet, 'udp', source, destination, new UdpFlow(packet, this.context))
+      this.#firstSegments.set(segmentKey(packet), { entry, isFromClient: true, packet })
+      return { entry, isFromClient: true }
     }
     // Without the handshake, the end with the lower port, or with a named one, is taken for the server.
     const isFromClient = message.flags.includes('SYN')
@@ -264,15 +270,16 @@ export class ConnectionTable {
       return known.entry
     }
     const key = requestKey(message, source, destination)
-    const latestKey = `${message.kind} ${message.id}`
+    const mark = message.kind === 'dns' ? message.id : (message.digest ?? message.id)
+    const latestKey = `${message.kind} ${mark}`
     let known = this.#requests.get(key)
     const latest = this.#latestRequests.get(latestKey)
-    if (latest !== undefined && message.id !== '' && isLeavingCopy(latest.exchange.request.first, packet))
-      known ??= latest
+    if (latest !== undefined && mark !== '' && isLeavingCopy(latest.exchange.request.first, packet)) known ??= latest
     if (known !== undefined && !isRetired(known.entry) && !isForOtherHost(known.exchange.request.first, packet)) {
       known.exchange.addRequest(packet)
       noteEndpoint(known.entry, destination)
     } else {
+      if (packet.run.scope?.includes(packet) === false) return null
       known?.entry.state.forget(known.exchange)
       const isRetry = latest !== undefined && isNewAttempt(latest.exchange, packet)
       known = this.#openExchange(packet, message, isRetry ? latest.exchange.firstAttempt : packet)
@@ -347,7 +354,10 @@ function isTranslatedCopy(earlier: Observation, packet: Observation): boolean {
   const before = earlier.message
   const after = packet.message
   const hasSameSource = isSameEnd(earlier.source, packet.source)
-  if (before.kind === 'datagram' && after.kind === 'datagram') return hasSameSource && before.bytes === after.bytes
+  if (before.kind === 'datagram' && after.kind === 'datagram') {
+    if (before.digest === undefined || after.digest === undefined) return hasSameSource && before.bytes === after.bytes
+    return before.digest === after.digest && (hasSameSource || isLeavingCopy(earlier, packet))
+  }
   if (before.kind !== 'tcp' || after.kind !== 'tcp') return false
   const hasSameNumbers = before.sequence === after.sequence && before.acknowledgment === after.acknowledgment
   return hasSameNumbers && (hasSameSource || isLeavingCopy(earlier, packet))
@@ -379,7 +389,8 @@ function seriesKey(protocol: Entry['protocol'], client: PacketEnd, server: Packe
 }
 
 function segmentKey({ message }: Observation): string {
-  return message.kind === 'tcp' ? `${message.sequence} ${message.acknowledgment}` : ''
+  if (message.kind === 'tcp') return `${message.sequence} ${message.acknowledgment}`
+  return message.kind === 'datagram' ? `${message.digest}` : ''
 }
 
 /** The key omits the server where it can, because DNAT changes it. */

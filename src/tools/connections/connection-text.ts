@@ -49,20 +49,14 @@ export function retransmittedText({ data }: AssessedConnection): string {
   return data === null || data.sentBytes === 0 ? '' : percentText(data.retransmittedBytes, data.sentBytes)
 }
 
-/**
- * Says on which side packets vanish; `null` if the capture does not name its nodes.
- * @param receiver the node of their destination, if that node was captured
- */
-export function lossPlace({ node, direction, dropReason, destination }: Observation, receiver?: string): string | null {
+/** Says where packets were last seen, as far as the capture alone shows it; `null` if it does not name its nodes. */
+export function lossPlace({ node, direction, dropReason, destination }: Observation): string | null {
   if (node === undefined) return null
   const name = sanitize(node)
   const packets = `The packets for ${destination.host}`
   if (dropReason !== undefined) return `${packets} are dropped on ${name}: ${sanitize(dropReason)}.`
   if (direction === 'in') return `${packets} reach the kernel of ${name}, and are not seen after that.`
-  if (receiver === node) return `${packets} are passed on by ${name} to the pod.`
-  return receiver === undefined
-    ? `${packets} are last seen leaving ${name}.`
-    : `${packets} vanish between ${name} and ${receiver}.`
+  return `${packets} are last seen leaving ${name}.`
 }
 
 /** Returns a marked line, and `details` below it. */

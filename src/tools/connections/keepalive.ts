@@ -32,10 +32,10 @@ export class Keepalive {
     const isVisible = this.#isCertain ? context.blindnessTo(first) === null : first.run.filter === 'both-ways'
     if (!isVisible || (!this.#isCertain && count === 1) || context.hasGap(first, last, RESPONSE_WAIT_MS)) return null
     if ((elapsedMs(first, reset ?? context) ?? 0) < RESPONSE_WAIT_MS) return null
-    const text = `no response to ${pluralize(count, 'TCP keepalive')} ${fromTo(last)}`
+    const text = `no response to ${pluralize(count, 'TCP keepalive')} ${fromTo(request.ends)}`
     if (count < MIN_UNANSWERED && reset === null) return notKnown(text)
     const error = context.errorAbout(request, 0)
-    if (error !== undefined) return assessIcmpError(error, text, first)
+    if (error !== undefined) return assessIcmpError(error, text, request)
     return { outcome: 'no-response', fault: 'retransmitted', text, evidence: first, lastSeen }
   }
 }

@@ -26,6 +26,8 @@ export interface ExchangeMessage {
   readonly id: string
   /** The length of an echo message. */
   readonly bytes?: number
+  /** A hash of bytes that NAT leaves alone, as it may not leave the ID of a ping. */
+  readonly digest?: number | undefined
   /** The code of a DNS response by which the server fails or refuses to look the name up. */
   readonly failure?: string | undefined
 }
@@ -44,7 +46,7 @@ export type PacketMessage =
   | TcpMessage
   | ExchangeMessage
   | IcmpErrorMessage
-  | { readonly kind: 'datagram'; readonly bytes?: number }
+  | { readonly kind: 'datagram'; readonly bytes?: number; readonly digest?: number | undefined }
   | { readonly kind: 'other' }
 
 export interface PacketEnds {
@@ -58,6 +60,17 @@ export interface CaptureRun {
   readonly number: number
   /** `unknown` unless the input shows the command. */
   readonly filter: 'one-way' | 'both-ways' | 'unknown'
+  /** Present if the run captures on all devices of nodes that can be read. */
+  readonly scope?: CaptureScope | undefined
+}
+
+export interface CaptureScope {
+  /** Returns whether the packet may begin a connection. Those of a node's own sockets are left out. */
+  includes(packet: Observation): boolean
+  /** For an arriving packet. `due`: it must be seen to leave. `none`: it may be for the node. `hidden`: by the filter. */
+  nextSighting(packet: Observation): 'due' | 'none' | 'hidden'
+  /** Returns whether the packet leaves a node for one of its pods. */
+  isAtPod(packet: Observation): boolean
 }
 
 /** When and where a packet was captured. */
@@ -81,8 +94,8 @@ export interface Observation extends Sighting, PacketEnds {
   readonly tunnel: PacketEnds | null
   /** The header whose checksum is wrong for another reason than offload, such as `outer UDP`. */
   readonly wrongChecksum: string | null
-  /** The traced node that the packet was sent to, and did not reach. */
-  readonly nextNode?: string
+  /** Of an arriving datagram: its copy that leaves. That is part of another connection if NAT changes the port of DNS. */
+  readonly leftAs?: Observation
   /** The packet comes straight from its pod, so no earlier packet was lost on the way to the capture point. */
   readonly isAtSender?: boolean
 }
@@ -93,10 +106,15 @@ const INITIATION_BYTES = 148
 const HANDSHAKE_RESPONSE_BYTES = 92
 
 /** Recognises WireGuard's handshake by port and length, because tcpdump prints no more of it. */
-export function opaqueUdpMessage({ source, destination }: PacketEnds, payloadBytes: number): PacketMessage {
+export function opaqueUdpMessage(
+  { source, destination }: PacketEnds,
+  payloadBytes: number,
+  digest?: number,
+): PacketMessage {
   const isRequest = payloadBytes === INITIATION_BYTES && HANDSHAKE_PORTS.includes(destination.port)
   const isResponse = payloadBytes === HANDSHAKE_RESPONSE_BYTES && HANDSHAKE_PORTS.includes(source.port)
-  return isRequest || isResponse ? { kind: 'handshake', isResponse, id: '' } : { kind: 'datagram', bytes: payloadBytes }
+  if (isRequest || isResponse) return { kind: 'handshake', isResponse, id: '', digest }
+  return { kind: 'datagram', bytes: payloadBytes, digest }
 }
 
 export function usesDnsPort({ source, destination }: PacketEnds): boolean {

@@ -55,6 +55,10 @@ const DNS_ID_AND_FLAGS_BYTES = 4
 const DNS_RESPONSE_FLAG = 0x8000
 const DNS_CODE_MASK = 0x000f
 const DNS_FAILURES: Readonly<Record<number, string>> = { 2: 'SERVFAIL', 5: 'REFUSED' }
+/** Holds the timestamp of an NTP request. */
+const DIGEST_BYTES = 48
+/** Behind the identifier. */
+const ECHO_SEQUENCE_OFFSET = icmpv4.HEADER_LEN - 2
 const ONLY_RUN: CaptureRun = { number: 1, filter: 'unknown' }
 const OTHER: PacketMessage = { kind: 'other' }
 const MAX_DEVICE_NAMES = 10_000
@@ -162,17 +166,29 @@ export function tcpMessageAt(view: DataView, at: number, end: number): TcpMessag
   }
 }
 
-function udpMessage({ view, limit }: FrameLayout, { transportAt: at, end }: IpLayout, ends: PacketEnds): PacketMessage {
+/** Returns `undefined` if the bytes were not captured. Segmentation and fragmentation keep the first bytes together. */
+function digestOf({ view, limit }: FrameLayout, start: number, end: number): number | undefined {
+  const stop = Math.min(end, start + DIGEST_BYTES)
+  if (stop > limit) return undefined
+  let digest = 0
+  for (let at = start; at < stop; at++) digest = (Math.imul(digest, 31) + view.getUint8(at)) | 0
+  return digest
+}
+
+function udpMessage(layout: FrameLayout, { transportAt: at, end }: IpLayout, ends: PacketEnds): PacketMessage {
+  const { view, limit } = layout
   const payloadAt = at + udp.HEADER_LEN
   const isDns = udp.getSourcePort(view, at) === DNS_PORT || udp.getDestinationPort(view, at) === DNS_PORT
+  const digest = digestOf(layout, payloadAt, end)
   if (!isDns || Math.min(end, limit) - payloadAt < DNS_ID_AND_FLAGS_BYTES)
-    return opaqueUdpMessage(ends, end - payloadAt)
+    return opaqueUdpMessage(ends, end - payloadAt, digest)
   const idAndFlags = view.getInt32(payloadAt)
   return {
     kind: 'dns',
     isResponse: (idAndFlags & DNS_RESPONSE_FLAG) !== 0,
     id: `${idAndFlags >>> 16}`,
     failure: DNS_FAILURES[idAndFlags & DNS_CODE_MASK],
+    digest,
   }
 }
 
@@ -182,7 +198,8 @@ function icmpMessage(layout: FrameLayout, packet: IpLayout): PacketMessage {
   const echo = echoKind(view, packet)
   if (echo !== null) {
     const id = `${icmpv4.getIdentifier(view, at)} ${icmpv4.getSequence(view, at)}`
-    return { kind: 'echo', isResponse: echo === 'reply', id, bytes: end - at }
+    const digest = digestOf(layout, at + ECHO_SEQUENCE_OFFSET, end)
+    return { kind: 'echo', isResponse: echo === 'reply', id, bytes: end - at, digest }
   }
   const row = (version === 4 ? ICMPV4_ERRORS : ICMPV6_ERRORS).find(
     ([type, code]) => type === icmpv4.getType(view, at) && (code === 'any' || code === icmpv4.getCode(view, at)),

@@ -62,7 +62,7 @@ export function firstRows<Row>(
 
 function rowOf(
   { worst, ...figures }: ConnectionGroup,
-  { names, causeOf, detailsOf = evidenceAndRemedy }: OverviewOptions,
+  { names, causeOf, detailsOf = evidenceOf }: OverviewOptions,
 ): OverviewRow {
   const { protocol, server, outcome } = worst
   const client = { host: worst.client.host, port: null }
@@ -79,9 +79,8 @@ function rowOf(
   }
 }
 
-function evidenceAndRemedy(connection: AssessedConnection): string[] {
-  if (isWait(connection)) return []
-  return [evidenceSentence(connection), connection.remedy].flatMap((line) => line || [])
+function evidenceOf(connection: AssessedConnection): string[] {
+  return isWait(connection) || connection.text === '' ? [] : [evidenceSentence(connection)]
 }
 
 function filterWithoutBusiest(groups: readonly ConnectionGroup[]): string | null {

@@ -6,13 +6,11 @@ import { type ExchangeMessage, elapsedMs, fromTo, hostAndPort, type Observation 
 import { RecentMap } from './recent-map.ts'
 import {
   type AssessedConnection,
-  BACKLOG_REMEDY,
   type ConnectionFigures,
   type ConnectionVerdict,
   IN_ORDER,
   isFailure,
   LARGE_BYTES,
-  MTU_REMEDY,
   notKnown,
   pending,
   untranslatedResponse,
@@ -36,10 +34,6 @@ const MIN_FAILURE_SHARE = 0.05
 /** A healthy endpoint of a Service also misses a single request. */
 const MIN_LOSSES_OF_ENDPOINT = 2
 const MAX_ENDPOINTS = 100
-const LOST_SYN_REMEDY = `The path loses packets, or a link is full. ${BACKLOG_REMEDY}`
-const LOSS_REMEDY =
-  'The path works at times, or for some flows. If tcpdump reported "packets dropped by kernel", the capture may ' +
-  'only have missed the responses. To measure the loss, run flannelette ping NODE'
 
 /** `sent`, `lost` and `open` count transmissions. */
 class Totals {
@@ -134,7 +128,7 @@ export class RequestSeries {
     const { device, source } = failed.request.first
     // Without the names of devices, an exchange cannot tell a translation from a request to another server.
     if (device === null) return verdict
-    return { ...verdict, endpoint: failed.endpoint, clientPort: source.port, farthest: failed.request.farthest }
+    return { ...verdict, endpoint: failed.endpoint, clientPort: source.port, farthest: failed.lastSeen }
   }
 
   /** The healthy endpoints of a Service must not hide a dead one. */
@@ -157,7 +151,7 @@ export class RequestSeries {
     if (totals.hasGap) return pending(GAP_TEXT)
     if (responses > 0 || this.first.isAnswered) return IN_ORDER
     if (open >= MIN_SERIES && response === null) return this.#assessLoss(this.first, totals)
-    const tooEarly = `no response to a request ${fromTo(request.last)}, but the capture may end too early for it`
+    const tooEarly = `no response to a request ${fromTo(request.ends)}, but the capture may end too early for it`
     return pending(this.#context.blindnessTo(request.last) ?? tooEarly)
   }
 
@@ -228,14 +222,14 @@ export class RequestSeries {
     const { noun } = REQUESTS[this.#kind]
     const isSilent = lost === sent
     const share = isSilent ? pluralize(sent + open, noun) : `${lost} of ${pluralize(sent, noun)}`
-    const text = `no response to ${share} ${fromTo(request.last)}`
+    const text = `no response to ${share} ${fromTo(request.ends)}`
     const evidence = request.first
     const latest = totals.latestFailed ?? example
     if (latest.untranslatedResponse !== null && !latest.isAnswered)
       return untranslatedResponse(latest.request.first, latest.untranslatedResponse)
     const error = this.#context.errorAbout(request, bytes)
     if (error !== undefined && !example.isAnswered) {
-      const rejection = assessIcmpError(error, text, evidence)
+      const rejection = assessIcmpError(error, text, request)
       const isException = 2 * lost < sent && totals.unansweredInRow < MIN_SERIES && error.error !== 'too-big'
       return isException && isFailure(rejection) ? { ...rejection, outcome: 'slowed-by-loss' } : rejection
     }
@@ -244,23 +238,13 @@ export class RequestSeries {
 
     if (smallestLostBytes >= LARGE_BYTES && totals.largestAnsweredBytes < smallestLostBytes) {
       const onlyLarge = `${text}: only those of ${smallestLostBytes} bytes or more are lost`
-      return {
-        outcome: 'stalled-on-large-packets',
-        fault: 'large-packets-lost',
-        text: onlyLarge,
-        remedy: MTU_REMEDY,
-        evidence,
-      }
+      return { outcome: 'stalled-on-large-packets', fault: 'large-packets-lost', text: onlyLarge, evidence }
     }
-    const outcome = totals.unansweredInRow >= MIN_SERIES ? 'no-response' : 'slowed-by-loss'
-    return {
-      outcome,
-      fault: 'unanswered',
-      text,
-      remedy: this.#kind === 'syn' ? LOST_SYN_REMEDY : LOSS_REMEDY,
-      evidence,
-      lastSeen: latest.lastSeen,
-    }
+    const { lastSeen } = latest
+    // The network has not lost a request that its pod has got.
+    const isIgnored = !latest.isAnswered && lastSeen.run.scope?.isAtPod(lastSeen)
+    const outcome = isIgnored || totals.unansweredInRow >= MIN_SERIES ? 'no-response' : 'slowed-by-loss'
+    return { outcome, fault: 'unanswered', text, evidence, lastSeen }
   }
 
   #assessSilence(example: RequestExchange, text: string, hasWaited: boolean): ConnectionVerdict {
@@ -272,34 +256,28 @@ export class RequestSeries {
       evidence: first,
       lastSeen: farthest,
     }
-    if (this.#kind === 'arp') {
-      const remedy =
-        'No host of this link has the address, unless a third host made the capture: replies go only to the asker.'
-      return { outcome: 'not-known', fault: 'unanswered', text, evidence: first, remedy }
-    }
+    // A third host of the link sees the requests, but not the replies.
+    if (this.#kind === 'arp') return { outcome: 'not-known', fault: 'unanswered', text, evidence: first }
     if ([example, ...this.#exchanges].some((exchange) => this.#isProvenLost(exchange))) return silence
     const blindness = this.#context.blindnessTo(last)
     if (blindness !== null) return pending(blindness)
-    if (!hasWaited && last.timeMs !== null) {
-      return { ...silence, ...pending(text), remedy: 'The capture is short, so it may end before the responses.' }
-    }
+    if (!hasWaited && last.timeMs !== null) return { ...silence, ...pending(text) }
     if (last.run.filter === 'both-ways' || this.#context.hasReverseOf(last)) return silence
-    const remedy =
-      'No packet in the capture goes the other way. This is a fault, unless the filter kept only one direction.'
-    return { ...silence, outcome: 'not-known', remedy }
+    return { ...silence, outcome: 'not-known' }
   }
 
   #assessLostResponse(example: RequestExchange, evidence: Observation, lastSeen: Observation): ConnectionVerdict {
-    const { first, last } = example.request
+    const { first, ends } = example.request
     const isOnFirstNode = lastSeen.node === first.node
     const isInTunnel = isOnFirstNode && lastSeen.tunnel !== null
     const fate = isInTunnel
       ? 'arrives in the tunnel, but does not come out of it'
       : 'is sent, but does not reach the client'
-    const text = `the response to a ${REQUESTS[this.#kind].noun} ${fromTo(last)} ${fate}`
+    const text = `the response to a ${REQUESTS[this.#kind].noun} ${fromTo(ends)} ${fate}`
     // The response of a Service leaves the node with another source address, which a filter may not select.
     const mayBeTranslated = isOnFirstNode && !isInTunnel && this.#kind !== 'echo' && !this.#isProvenLost(example)
-    if (mayBeTranslated) return notKnown(`${text}, unless NAT hides it from the filter`)
+    if (mayBeTranslated && lastSeen.run.scope?.nextSighting(lastSeen) !== 'due')
+      return notKnown(`${text}, unless NAT hides it from the filter`)
     return { outcome: 'no-response', fault: 'response-lost', text, evidence, lastSeen }
   }
 }

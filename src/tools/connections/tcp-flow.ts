@@ -35,8 +35,8 @@ export class TcpFlow {
   /** The shortest time between a segment and its acknowledgment on one node. */
   roundTripMs: number | null = null
   hasFin = false
-  /** The capture shows the packets of this end before any can be lost. */
-  isSeenAtSender = false
+  /** The latest packet, at any capture point. */
+  latest!: Observation
   /** The packet by which this end closed its window; `null` while the window is open. */
   zeroWindow: Observation | null = null
   /** For how long the window was closed before that. */
@@ -74,7 +74,7 @@ export class TcpFlow {
   send(packet: Observation, { sequence, payloadBytes, flags, hasZeroWindow }: TcpMessage): boolean {
     const next = this.#next
     this.point ??= packet
-    if (packet.isAtSender) this.isSeenAtSender = true
+    this.latest = packet
     if (flags.includes('FIN')) this.hasFin = true
     if (sequence !== null) this.#addSegment(packet, sequence, payloadBytes)
     if (isSamePoint(this.point, packet)) this.#noteWindow(packet, hasZeroWindow)

@@ -8,12 +8,10 @@ import { MAX_REQUEST_BYTES } from './response-timer.ts'
 import type { TcpConnection } from './tcp-connection.ts'
 import type { TcpFlow } from './tcp-flow.ts'
 import {
-  BACKLOG_REMEDY,
   type ConnectionVerdict,
   IN_ORDER,
   isProblem,
   LARGE_BYTES,
-  MTU_REMEDY,
   notKnown,
   pending,
   percentText,
@@ -29,8 +27,6 @@ const MIN_LOSS = { retransmissions: 3, bytes: 4000, share: 0.01 }
 const DISCOVERY = { retransmissions: 20, bytes: 30_000 }
 /** A healthy receiver also closes its window at times. The share is that of the connection's time. */
 const MIN_ZERO_WINDOW = { ms: 300, share: 0.1 }
-const LOSS_REMEDY =
-  'Transfers that fill a link lose packets in its queue. Otherwise the path loses packets at times, or only large ones. To measure both, run flannelette ping NODE'
 const PROVISIONAL: ConnectionVerdict = { ...IN_ORDER, isProvisional: true }
 
 type FlowRule = (flow: TcpFlow, connection: TcpConnection, context: CaptureContext) => ConnectionVerdict | null
@@ -68,14 +64,12 @@ function assessHandshake(
 ): ConnectionVerdict {
   const { request, response, isAcknowledged, isAnswered } = opening
   if (isAcknowledged && request.count === 1 && response?.count === 1) return IN_ORDER
-  const ends = fromTo(request.last)
+  const ends = fromTo(request.ends)
   if (!isAcknowledged && reset?.isFromClient === false) {
-    const remedy = 'Nothing listens on that address and port, or a firewall rejects the connection.'
     return {
       outcome: 'refused',
       fault: 'refused',
       text: `a connection ${ends} is refused with a TCP reset`,
-      remedy,
       evidence: reset.packet,
       farthest: request.farthest,
     }
@@ -87,11 +81,8 @@ function assessHandshake(
     if (!isAcknowledged)
       return { ...lost, text: `${repeated}, and the client acknowledges none`, lastSeen: response.farthest }
     if (request.first.timeMs !== null && request.count === 1) {
-      return {
-        ...lost,
-        text: `${repeated}, so the server does not get or accept the ACK of the client`,
-        remedy: BACKLOG_REMEDY,
-      }
+      const text = `${repeated}, so the server does not get or accept the ACK of the client`
+      return { ...lost, text, origin: response.first }
     }
   }
   const verdict = new RequestSeries('syn', opening, context).assess()
@@ -116,29 +107,20 @@ function stalledSegment(flow: TcpFlow, connection: TcpConnection, context: Captu
   const receiver = flow === connection.fromClient ? connection.fromServer : connection.fromClient
   if (flow.awaited === null || flow.awaited.sent.count < MIN_TRANSMISSIONS || receiver.zeroWindow !== null) return null
   const { sent, bytes, sequence } = flow.awaited
-  const subject = `a TCP segment of ${pluralize(bytes, 'byte')} ${fromTo(sent.last)} was sent ${sent.count} times`
+  const subject = `a TCP segment of ${pluralize(bytes, 'byte')} ${fromTo(sent.ends)} was sent ${sent.count} times`
   const evidence = sent.first
   if (flow.isAcknowledged(sequence)) {
     if (connection.isClosed || sent.count === MIN_TRANSMISSIONS) return null
-    const remedy = `The data arrives, but the acknowledgments are lost on their way to ${sent.last.source.host}.`
-    return {
-      outcome: 'no-response',
-      fault: 'response-lost',
-      text: `${subject}, although it is acknowledged`,
-      remedy,
-      evidence,
-    }
+    const text = `${subject}, although it is acknowledged`
+    return { outcome: 'no-response', fault: 'response-lost', text, evidence, lastSeen: receiver.latest }
   }
   const text = `${subject} without an acknowledgment`
   const error = context.errorAbout(sent, bytes)
-  if (error !== undefined) return assessIcmpError(error, text, evidence)
+  if (error !== undefined) return assessIcmpError(error, text, sent)
   const stall = { text, evidence, lastSeen: sent.farthest }
-  const isNotAccepted = connection.opening !== null && connection.fromServer.point === null
-  if (isNotAccepted && bytes < LARGE_BYTES)
-    return { ...stall, outcome: 'no-response', fault: 'retransmitted', remedy: BACKLOG_REMEDY }
   if (bytes < LARGE_BYTES || bytes <= flow.largestAcknowledgedBytes)
     return { ...stall, outcome: 'no-response', fault: 'retransmitted' }
-  return { ...stall, outcome: 'stalled-on-large-packets', fault: 'large-packets-lost', remedy: MTU_REMEDY }
+  return { ...stall, outcome: 'stalled-on-large-packets', fault: 'large-packets-lost' }
 }
 
 /** Finds a stall from behind the place of the loss, where no retransmission is seen. */
@@ -149,10 +131,11 @@ function missingData(flow: TcpFlow, connection: TcpConnection, context: CaptureC
   const stall = {
     text: `${pluralize(bytes, 'byte')} ${fromTo(packet)} do not arrive, although a later packet does`,
     evidence: packet,
+    origin: packet,
   }
   if (bytes < LARGE_BYTES || flow.largestAcknowledgedBytes >= LARGE_BYTES)
     return { ...stall, outcome: 'no-response', fault: 'retransmitted' }
-  return { ...stall, outcome: 'stalled-on-large-packets', fault: 'large-packets-lost', remedy: MTU_REMEDY }
+  return { ...stall, outcome: 'stalled-on-large-packets', fault: 'large-packets-lost' }
 }
 
 /** A receiver that closes with unread data sends a reset. Only the programs know whether that data mattered. */
@@ -162,9 +145,8 @@ function endedUpload({ reset, fromClient, fromServer }: TcpConnection): Connecti
   const { message, source } = reset.packet
   const isOfSocket = message.kind === 'tcp' && message.acknowledgment !== null
   if (!isUpload || !isOfSocket || fromServer.sentBytes > 0) return null
-  const remedy =
-    'The server has closed without reading all data. That is the normal end of iperf3, but aborts an upload.'
-  return { ...notKnown(`${source.host} resets the connection after ${formatBytes(fromClient.sentBytes)}`), remedy }
+  const upload = formatBytes(fromClient.sentBytes)
+  return notKnown(`${source.host} resets the connection after ${upload}, which ends iperf3 but aborts an upload`)
 }
 
 function abortion(connection: TcpConnection): ConnectionVerdict | null {
@@ -172,8 +154,8 @@ function abortion(connection: TcpConnection): ConnectionVerdict | null {
   if (endedUpload(connection) !== null) return null
   // A reset alone may follow a FIN from before the capture.
   if (reset === null || reset.isClose || (fromClient.point === null && fromServer.point === null)) return null
-  const remedy = 'The program has ended or aborted the connection, or a firewall has sent the reset in its name.'
-  return { outcome: 'reset', text: `${reset.packet.source.host} resets the connection`, remedy, evidence: reset.packet }
+  const { packet } = reset
+  return { outcome: 'reset', text: `${packet.source.host} resets the connection`, evidence: packet, origin: packet }
 }
 
 function unansweredKeepalive({ keepalive, reset }: TcpConnection, context: CaptureContext): ConnectionVerdict | null {
@@ -190,7 +172,7 @@ function closedWindow(flow: TcpFlow, connection: TcpConnection, context: Capture
   const closedMs = flow.zeroWindowMs + (openEndMs ?? 0)
   if (closedMs < Math.max(MIN_ZERO_WINDOW.ms, MIN_ZERO_WINDOW.share * (elapsedMs(first, last) ?? 0))) return null
   const text = `the receive window of ${flow.point.source.host} was closed for ${secondsText(closedMs)}`
-  return { outcome: 'slowed-by-window', text, remedy: 'The program there reads more slowly than the network delivers.' }
+  return { outcome: 'slowed-by-window', text, origin: flow.point }
 }
 
 function frequentLoss(flow: TcpFlow, connection: TcpConnection, context: CaptureContext): ConnectionVerdict | null {
@@ -209,14 +191,15 @@ function frequentLoss(flow: TcpFlow, connection: TcpConnection, context: Capture
 
 function delayedSegment({ slowest }: TcpFlow): ConnectionVerdict | null {
   if (slowest === null || slowest.sent.count < MIN_TRANSMISSIONS) return null
-  const { first, last, count } = slowest.sent
-  return slowedByLoss(`a TCP segment ${fromTo(last)} was sent ${count} times before it was acknowledged`, first)
+  const { first, ends, count, beforeRepeat } = slowest.sent
+  const text = `a TCP segment ${fromTo(ends)} was sent ${count} times before it was acknowledged`
+  return { ...slowedByLoss(text, first), ...(beforeRepeat && { lastSeen: beforeRepeat }) }
 }
 
 function slowedByLoss(text: string, evidence: Observation): ConnectionVerdict {
   // Without times, copies of one transmission may have been counted.
   const outcome = evidence.timeMs === null ? 'not-known' : 'slowed-by-loss'
-  return { outcome, fault: 'retransmitted', text, remedy: LOSS_REMEDY, evidence }
+  return { outcome, fault: 'retransmitted', text, evidence }
 }
 
 function hiddenPackets(connection: TcpConnection, context: CaptureContext): ConnectionVerdict | null {
@@ -236,7 +219,7 @@ function unacknowledgedData(
   if (flow.hole !== null) return notKnown(`the capture lacks data ${fromTo(flow.hole.packet)} that is not acknowledged`)
   if (flow.awaited === null) return null
   const { sent, bytes, sequence } = flow.awaited
-  const segment = `a TCP segment of ${pluralize(bytes, 'byte')} ${fromTo(sent.last)}`
+  const segment = `a TCP segment of ${pluralize(bytes, 'byte')} ${fromTo(sent.ends)}`
   const isAcknowledged = flow.isAcknowledged(sequence)
   if (isAcknowledged && (connection.isClosed || sent.count < MIN_TRANSMISSIONS)) return null
   if (sent.count > 1) return pending(`the capture ends while ${segment} is retransmitted`)

@@ -1,5 +1,5 @@
 // Counts how often a packet was sent. `tcpdump -i any` shows one transmission once for each device that it crosses.
-import { elapsedMs, isSamePoint, type Observation } from './observation.ts'
+import { elapsedMs, isSamePoint, type Observation, type PacketEnds } from './observation.ts'
 
 /** Half of Linux's shortest retransmission timeout, and far more than a packet needs to cross a host. */
 export const MIN_RETRANSMISSION_GAP_MS = 100
@@ -26,6 +26,11 @@ export class Transmissions {
     this.last = packet
     this.counted = packet
     this.hasWrongChecksum = packet.wrongChecksum !== null
+  }
+
+  /** The sender and the receiver, as NAT hides them from each other. */
+  get ends(): PacketEnds {
+    return { source: this.first.source, destination: this.last.destination }
   }
 
   /** A response follows its `request` at once, so a repeated request tells it from a copy where the time cannot. */

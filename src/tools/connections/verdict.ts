@@ -76,12 +76,12 @@ export interface ConnectionVerdict {
   readonly lastSeen?: Observation
   /** The last copy of a request that failed, also if it got an error in response. */
   readonly farthest?: Observation
+  /** The first copy of a packet from the end at which the fault lies, such as its reset. */
+  readonly origin?: Observation | undefined
   /** The port from which a lost DNS request was sent. */
   readonly clientPort?: string | null
   /** For how long the server has sent no data, where the packets do not show that a request waits for it. */
   readonly silenceMs?: number
-  /** A sentence about the cause, or about the doubt. */
-  readonly remedy?: string
   /** The outcome is not known because the capture ends too early, or lacks packets. */
   readonly isPending?: boolean
   /** Nothing is wrong so far, but the first response may be incomplete. A live view waits for the next verdict. */
@@ -122,16 +122,20 @@ export interface AssessedConnection extends ConnectionVerdict, ConnectionFigures
   readonly packets: number
 }
 
+export interface Cause {
+  /** The node has shown something that would be different if the cause were false. */
+  readonly isCertain: boolean
+  /** `on host1`, `in the pod web`. */
+  readonly where: string
+  readonly text: string
+  readonly notes?: readonly string[] | undefined
+  readonly remedy?: string | undefined
+}
+
 export const IN_ORDER: ConnectionVerdict = { outcome: 'in-order', text: '' }
 
 /** Paths with a smaller MTU are rare, so the loss of less data says nothing about the MTU. */
 export const LARGE_BYTES = 1000
-
-export const MTU_REMEDY =
-  "This is typical of a path whose MTU is too small for the pods' packets and the tunnel's headers. To measure it, run flannelette ping NODE"
-
-export const BACKLOG_REMEDY =
-  'A server also drops packets while its listen backlog is full. In its pod, compare Recv-Q and Send-Q of ss -lnt'
 
 export function notKnown(text: string): ConnectionVerdict {
   return { outcome: 'not-known', text }
@@ -147,9 +151,8 @@ export function untranslatedResponse(request: Observation, response: Observation
     outcome: 'no-response',
     fault: 'response-lost',
     text: `${request.source.host} asks ${asked}, and cannot accept the response, which comes from ${hostAndPort(response.source)}`,
-    remedy:
-      "The response is not translated back. Between pods of one bridge that needs br_netfilter; to check it, run flannelette doctor on the client's node.",
     evidence: response,
+    origin: response,
   }
 }
 
@@ -169,16 +172,6 @@ export function shownWaitMs({ longestWaitMs, silenceMs }: AssessedConnection): n
 
 export function isFailure({ outcome }: ConnectionVerdict): boolean {
   return OUTCOME_SIGNS[outcome] === 'bad'
-}
-
-/** The packets cannot show that such datagrams need a response, but conntrack can show that they go to a former endpoint. */
-export function isSilentUdpService(connection: AssessedConnection): boolean {
-  const { protocol, endpoint, outcome } = connection
-  return protocol === 'udp' && endpoint !== null && (isWait(connection) || outcome === 'not-known')
-}
-
-export function hasUnansweredSyn({ protocol, fault, outcome }: AssessedConnection): boolean {
-  return protocol === 'tcp' && fault === 'unanswered' && outcome === 'no-response'
 }
 
 export function worstFirst(a: AssessedConnection, b: AssessedConnection): number {

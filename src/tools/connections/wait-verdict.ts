@@ -5,17 +5,9 @@ import type { CaptureContext } from './capture-context.ts'
 import { elapsedMs } from './observation.ts'
 import { HEADER_BYTES, MAX_CLOSING_BYTES, MAX_REQUEST_BYTES, MIN_TIMEOUT_MS, type Silence } from './response-timer.ts'
 import type { TcpConnection } from './tcp-connection.ts'
-import { type ConnectionVerdict, LARGE_BYTES, secondsText } from './verdict.ts'
+import { type ConnectionVerdict, secondsText } from './verdict.ts'
 
 export const LONG_WAIT_MS = 1000
-
-const SERVER_REMEDY =
-  'The network works, so check the server and what it waits for. A long poll, or data that needs no response, looks the same.'
-const SERVER_OR_MTU_REMEDY =
-  'Unless this is a long poll or needs no response, the server is slow, or its large packets are lost. To test the path, run flannelette ping NODE'
-const REST_REMEDY = 'If the client waits for more, the server is slow.'
-const REST_OR_MTU_REMEDY =
-  'If the client waits for more, the server is slow, or its large packets are lost. To test the path, run flannelette ping NODE'
 
 /** Returns `null` if the capture may hide a packet that ended the silence. */
 function lengthMs({ since, end }: Silence, { last }: TcpConnection, context: CaptureContext): number | null {
@@ -25,11 +17,6 @@ function lengthMs({ since, end }: Silence, { last }: TcpConnection, context: Cap
 
 function isLong(silenceMs: number, { end }: Silence, { roundTripMs }: TcpConnection): boolean {
   return silenceMs - (roundTripMs ?? 0) >= (end?.isByClient ? MIN_TIMEOUT_MS : LONG_WAIT_MS)
-}
-
-/** Returns whether large packets of the server can be lost before they reach the capture point. */
-function mayHideLargePackets({ fromServer }: TcpConnection): boolean {
-  return !fromServer.isSeenAtSender && fromServer.largestAcknowledgedBytes < LARGE_BYTES
 }
 
 /** Returns the wait for the response to an acknowledged request that has none; `null` without such a request. */
@@ -74,10 +61,9 @@ export function unansweredRequest(connection: TcpConnection, context: CaptureCon
   if (!isCutOff && !isLong(waitMs, silence, connection)) return null
   const arrived = `the request has arrived at ${since.destination.host}`
   const wait = secondsText(waitMs)
-  const remedy = mayHideLargePackets(connection) ? SERVER_OR_MTU_REMEDY : SERVER_REMEDY
   if (end === null) {
     const text = `${arrived}, and the client has waited ${wait} for a response`
-    return { outcome: 'waiting', text, remedy, silenceMs: connection.timer.longestSilenceMs }
+    return { outcome: 'waiting', text, silenceMs: connection.timer.longestSilenceMs }
   }
   if (!hasGivenUp(waitMs, connection, context))
     return {
@@ -85,11 +71,7 @@ export function unansweredRequest(connection: TcpConnection, context: CaptureCon
       text: `data has arrived at ${since.destination.host}, which sent none back for ${wait}`,
     }
   const text = `${arrived}, but had no response when the ${end.isByClient ? 'client' : 'server'} closed after ${wait}`
-  return {
-    outcome: 'unanswered',
-    text,
-    remedy: end.isByClient ? remedy : 'The network works, so read the log of the server.',
-  }
+  return { outcome: 'unanswered', text, origin: connection.fromServer.point ?? undefined }
 }
 
 export function slowResponse({ timer, roundTripMs, isClosed }: TcpConnection): ConnectionVerdict | null {
@@ -97,7 +79,7 @@ export function slowResponse({ timer, roundTripMs, isClosed }: TcpConnection): C
   const limitMs = LONG_WAIT_MS + (roundTripMs ?? 0)
   if (waitMs !== null && waitMs >= limitMs) {
     const text = `the client waited ${secondsText(waitMs)} for a response`
-    return { outcome: 'slow-response', text, remedy: SERVER_REMEDY }
+    return { outcome: 'slow-response', text }
   }
   // An open stream keeps its state between the messages of the two ends.
   if (isClosed || silenceMs < limitMs) return null
@@ -131,10 +113,5 @@ export function silentConnection(connection: TcpConnection, context: CaptureCont
     after === 'handshake'
       ? `the connection was established, but carried no data for ${period}`
       : `${arrived}the server sent ${pluralize(bytes, 'byte')}, and then nothing for ${period}`
-  return {
-    outcome: 'silent',
-    text,
-    silenceMs,
-    remedy: mayHideLargePackets(connection) ? REST_OR_MTU_REMEDY : REST_REMEDY,
-  }
+  return { outcome: 'silent', text, silenceMs }
 }

@@ -36,13 +36,13 @@ function whyFlagsFor(connection: AssessedConnection): WhyFlags {
 }
 
 /** Asks about the endpoint: other nodes do not translate the address of a Service for this client. */
-export function whyCommandFor(connection: AssessedConnection): string {
+export function whyCommandFor(connection: AssessedConnection, from = connection.client.host): string {
   const server = connection.endpoint ?? connection.server
   const flags = Object.entries(whyFlagsFor({ ...connection, server })).flatMap(([name, value]) => [`--${name}`, value])
-  return shellCommand('flannelette', 'why', connection.client.host, server.host, ...flags)
+  return shellCommand('flannelette', 'why', from, server.host, ...flags)
 }
 
-function lostPacketBytes({ lastSeen, evidence, server }: AssessedConnection): number | null {
+function lostPacketBytes({ farthest, lastSeen = farthest, evidence, server }: AssessedConnection): number | null {
   const ipBytes = IP_HEADER_BYTES[server.host.includes(':') ? 'ipv6' : 'ipv4']
   if (evidence?.message.kind === 'echo') return ipBytes + (evidence.message.bytes ?? 0)
   if (lastSeen?.message.kind !== 'tcp' || lastSeen.message.payloadBytes > MAX_SEGMENT_BYTES) return null

@@ -1,21 +1,26 @@
-// Captures the packets of pods on some nodes, and passes them to a table in the order of their times. A packet stays in
+// Captures the packets of some nodes, and passes them to a table in the order of their times. A packet stays in
 // the buffer of its capture until its turn comes, so a reader that falls behind needs no more memory.
 import { setImmediate as immediate, setTimeout as pause } from 'node:timers/promises'
 import { pluralize } from '../../base/text.ts'
+import { inNamespace } from '../../host/command.ts'
+import type { ReadableNode } from '../connections/capture-scope.ts'
 import type { ConnectionTable } from '../connections/connection-table.ts'
-import { filterScope } from '../connections/observation.ts'
+import { type CaptureScope, filterScope } from '../connections/observation.ts'
 import { openLibpcapTap } from './libpcap-tap.ts'
 import { NodeCapture, type NodeCaptureOptions } from './node-capture.ts'
 import type { OpenTap } from './packet-tap.ts'
 import { openTcpdumpAsItsUser, openTcpdumpAsRoot } from './tcpdump-tap.ts'
 
-export type CapturedNode = Pick<NodeCaptureOptions, 'name' | 'subnets' | 'netns' | 'enter'>
+export type CapturedNode = ReadableNode & Pick<NodeCaptureOptions, 'netns'>
 
 export interface LiveCaptureOptions extends Pick<NodeCaptureOptions, 'hidesOwnProbes' | 'warn'> {
   readonly nodes: readonly CapturedNode[]
   readonly podNetworks: readonly string[]
   /** The operator's filter, or an empty string. */
   readonly filter: string
+  /** Expressions for the outer packets of the tunnels. */
+  readonly tunnels: readonly string[]
+  readonly scope?: CaptureScope
 }
 
 const TAPS: readonly OpenTap[] = [openLibpcapTap, openTcpdumpAsRoot, openTcpdumpAsItsUser]
@@ -23,6 +28,7 @@ const TAPS: readonly OpenTap[] = [openLibpcapTap, openTcpdumpAsRoot, openTcpdump
 const SNAP_BYTES = 200
 /** Errors come from any address, also of the underlay (RFC 792, RFC 4443). */
 const ICMP_ERRORS = 'icmp[icmptype] = icmp-unreach or icmp[icmptype] = icmp-timxceed or (icmp6 and ip6[40] < 4)'
+const LOOPBACK = 'net 127.0.0.0/8 or host ::1'
 /** For all nodes together; holds about 130,000 packets. */
 const BUFFER_BYTES = 32 << 20
 /** The kernel uses up a block of 256 KiB at each timeout, so this lasts for about a second. */
@@ -42,14 +48,16 @@ export class LiveCapture {
   #startMs = 0
 
   constructor(table: ConnectionTable, options: LiveCaptureOptions, taps = TAPS) {
-    const { nodes, podNetworks, filter, hidesOwnProbes, warn } = options
+    const { nodes, podNetworks, filter, tunnels, scope, hidesOwnProbes, warn } = options
     const pods = podNetworks.map((network) => `net ${network}`).join(' or ')
-    const selected = filter.trim() === '' ? pods : `(${pods}) and (${filter})`
+    // Before and behind NAT, a packet of a pod has none of its addresses.
+    const all = `${pods} or not (${[...tunnels, LOOPBACK].join(' or ')})`
+    const selected = filter.trim() === '' ? all : `(${all}) and (${filter})`
     const common = {
       filter: `(${selected}) or ${ICMP_ERRORS}`,
       snapBytes: SNAP_BYTES,
       bufferBytes: Math.max(MIN_NODE_BUFFER_BYTES, Math.ceil(BUFFER_BYTES / nodes.length)),
-      run: { number: 1, filter: filterScope(filter) },
+      run: { number: 1, filter: filterScope(filter), scope },
       hidesOwnProbes,
       taps,
       onGap: (sinceMs: number, untilMs: number) => table.context.addGap(sinceMs, untilMs),
@@ -57,7 +65,7 @@ export class LiveCapture {
     }
     table.retiresEarly = true
     this.#table = table
-    this.#nodes = nodes.map((node) => new NodeCapture({ ...node, ...common }))
+    this.#nodes = nodes.map((node) => new NodeCapture({ ...node, ...common, enter: inNamespace(node.namespace, []) }))
     this.#warn = warn
   }
 

@@ -1,10 +1,13 @@
 // The packets of one node, one at a time. If a way to capture them fails, the next one takes its place.
 
+import { ipv4, ipv6 } from '../../../dataplane/headers.ts'
 import { inOneLine } from '../../base/errors.ts'
-import { covers } from '../../host/routes/policy-rules.ts'
+import type { FrameLayout } from '../capture/values/layout.ts'
+import { isWithin } from '../connections/capture-scope.ts'
 import type { CaptureRun } from '../connections/observation.ts'
 import { cookedSighting, type DraftObservation, observeFrame } from '../connections/observe-frame.ts'
 import { isOwnProbe } from '../connections/own-probe.ts'
+import { RecentMap } from '../connections/recent-map.ts'
 import type { OpenTap, PacketTap, TapOptions, TapStatistics } from './packet-tap.ts'
 import { RecordCursor } from './record-cursor.ts'
 import { SegmentCache } from './segment-cache.ts'
@@ -28,6 +31,13 @@ interface OpenCapture {
 }
 
 const MAX_KNOWN_HOSTS = 20_000
+const MAX_ARRIVALS = 1000
+const PROTOCOL_SCTP = 132
+
+function isSctp({ view, packets: [packet] }: FrameLayout): boolean {
+  if (packet === undefined) return false
+  return (packet.version === 4 ? ipv4.getProtocol : ipv6.getNextHeader)(view, packet.at) === PROTOCOL_SCTP
+}
 
 export class NodeCapture {
   /** The oldest packet that is not in the table; `null` if none waited at the last `next`. */
@@ -39,9 +49,12 @@ export class NodeCapture {
   readonly #options: NodeCaptureOptions
   readonly #untried: OpenTap[]
   readonly #isLocalByHost = new Map<string, boolean>()
+  /** The copies of the latest datagrams as they arrived, by the digest of their payload. */
+  readonly #arrivals = new RecentMap<number, DraftObservation[]>(MAX_ARRIVALS)
   readonly #segments: SegmentCache
   #open: OpenCapture | null = null
   #failure: unknown = null
+  #hasSeenSctp = false
 
   constructor(options: NodeCaptureOptions) {
     this.#options = options
@@ -133,13 +146,32 @@ export class NodeCapture {
     packet.run = this.#options.run
     packet.node = this.#options.name
     packet.isAtSender = packet.direction === 'in' && this.#isLocal(packet.source.host)
+    if ('digest' in packet.message) this.#linkCopies(packet, packet.message.digest)
+    if (packet.message.kind === 'other' && !this.#hasSeenSctp && isSctp(layout)) {
+      this.#hasSeenSctp = true
+      this.#options.warn(
+        `the trace leaves out SCTP, such as that from ${packet.source.host} to ${packet.destination.host}`,
+      )
+    }
     return packet
+  }
+
+  #linkCopies(packet: DraftObservation, digest = 0): void {
+    const copies = this.#arrivals.get(digest) ?? []
+    // A datagram of a pod arrives on its port, and then on the bridge.
+    const unforwarded = copies.slice(-1).filter(({ leftAs }) => leftAs === undefined)
+    if (packet.direction === 'in') this.#arrivals.set(digest, [...unforwarded, packet])
+    else for (const copy of copies) copy.leftAs = packet
+    // A datagram stays in its flow if NAT gives it the port of DNS.
+    const isRequest = packet.message.kind === 'dns' && !packet.message.isResponse
+    if (isRequest && packet.direction === 'out' && copies[0]?.message.kind === 'datagram')
+      packet.message = copies[0].message
   }
 
   #isLocal(host: string): boolean {
     const known = this.#isLocalByHost.get(host)
     if (known !== undefined) return known
-    const isLocal = this.#options.subnets.some((subnet) => covers(subnet, host))
+    const isLocal = isWithin(this.#options.subnets, host)
     if (this.#isLocalByHost.size >= MAX_KNOWN_HOSTS) this.#isLocalByHost.clear()
     this.#isLocalByHost.set(host, isLocal)
     return isLocal

@@ -64,7 +64,8 @@ function seenTarget(path: PacketPath, stack: Stack, packet: DescribedPacket): [N
   if (path.seenEndpoint === undefined) return null
   const targets = destinationTargets(stack.ruleset, packet, 'possible')
   const endpoints = targets.map(({ address, port }) => withPort(address, port))
-  if (stack.view !== null) path.natTargets ??= endpoints
+  // Where a rule cannot be decided, any destination may be the right one.
+  if (stack.view !== null) path.natTargets ??= destinationTargets(stack.ruleset, packet).length > 0 ? endpoints : []
   const target = targets[endpoints.indexOf(path.seenEndpoint)]
   if (target === undefined) return null
   path.hasChosenSeenEndpoint = true

@@ -55,7 +55,7 @@ export function conclusionOf(answer: WhyResult, words = WHY_WORDS): string[] {
 }
 
 /** Returns the nodes from which the request comes, and to which it goes, unless that is the node that was read. */
-export function peersOf([request]: readonly WhyLeg[]): { sender: string | undefined; receiver: string | undefined } {
+function peersOf([request]: readonly WhyLeg[]): { sender: string | undefined; receiver: string | undefined } {
   const peerAt = (wanted: string) => request?.decisions.find(({ step, peer }) => step === wanted && peer)?.peer
   return { sender: peerAt('arrive'), receiver: peerAt('leave') }
 }

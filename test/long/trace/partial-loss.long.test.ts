@@ -39,11 +39,10 @@ async function connectToOutside(lab: Lab): Promise<number> {
 describe('with random masquerading', () => {
   const lab = labUnderTest({ name: 'plrandom', hosts: 2, daemonArguments: ['--ip-masq', NO_KEEPALIVES] })
 
-  test('a firewall outside that drops responses to low ports is named, with the flag', async () => {
+  test('a firewall outside that drops responses to low ports shows in the outer port of a failure', async () => {
     const table = await tableAfter(lab(), async () => expect(await connectToOutside(lab())).toBeGreaterThan(0))
-    expect(table).toMatch(/Possible cause on \S+ masquerading chooses random ports/)
-    expect(table).toContain(IN_ORDER_FLAG)
-    expect(table).not.toContain('Check the server')
+    expect(Number(/with the source [\d.]+:(\d+)/.exec(table)?.[1]), table).toBeLessThan(32_768)
+    expect(table).not.toMatch(/[Cc]ause on/)
   })
 
   test('a rule that drops every third DNS request is named, and the wait is that of the resolver', async () => {
@@ -55,7 +54,6 @@ describe('with random masquerading', () => {
     const lookups = `mount --bind ${resolver} /etc/resolv.conf; for n in 1 2 3; do getent ahostsv4 name$n.test.; done`
     const table = await tableAfter(lab(), () => lab().exec('pod1.1', ['unshare', '-m', 'sh', '-c', lookups]))
     expect(table).toMatch(/slowed by loss.*Possible cause on this node: .*--mode nth/)
-    expect(table).not.toContain('The path works at times')
     expect(Number(/([\d.]+) ?s $/.exec(table)?.[1])).toBeGreaterThanOrEqual(2.9)
   })
 })

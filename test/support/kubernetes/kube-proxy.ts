@@ -29,7 +29,7 @@ export const clusterIps = (number: number) => ({ ipv4: `10.96.0.${number}`, ipv6
 
 const GONE = 'gone:'
 
-export function endpointAddress(lab: Lab, member: string, family: IpFamily): string {
+function endpointAddress(lab: Lab, member: string, family: IpFamily): string {
   const { address } = lab.endpoint(member.replace(GONE, ''), family)
   return member.startsWith(GONE) ? `${address}9` : address
 }

@@ -11,14 +11,12 @@ import { ConnectionList } from '../../connections/connection-list.ts'
 import { ConnectionTable } from '../../connections/connection-table.ts'
 import { similarityKey, withoutSimilar } from '../../connections/connection-text.ts'
 import type { Observation } from '../../connections/observation.ts'
-import { fromTo, hostAndPort } from '../../connections/observation.ts'
+import { fromTo } from '../../connections/observation.ts'
 import { observeFrame } from '../../connections/observe-frame.ts'
 import { ConnectionOverview } from '../../connections/overview.ts'
 import {
   type AssessedConnection,
-  BACKLOG_REMEDY,
   type ConnectionOutcome,
-  hasUnansweredSyn,
   isProblem,
   isWait,
   jsonVerdict,
@@ -29,7 +27,7 @@ import { whyCommandFor } from '../../connections/why-question.ts'
 import type { AddressNames } from '../../trace/packet-trace.ts'
 import type { Explanation } from '../explanation.ts'
 import { PacketSymptoms } from './packet-symptoms.ts'
-import { pathHints, SYMPTOM_KINDS, type Symptom } from './symptom.ts'
+import { pathHints, possibleCauses, SYMPTOM_KINDS, type Symptom } from './symptom.ts'
 
 /** `verdict` in `-o json`; docs/explain.md lists the fields. */
 export interface CaptureVerdict extends Omit<Symptom, 'kind' | 'packet'> {
@@ -48,6 +46,9 @@ interface Run {
   readonly table: ConnectionTable
   readonly packets: PacketSymptoms
 }
+
+const MAY_BE_HEALTHY =
+  'A healthy network gives the same capture if that ends too early, holds only one direction, or shows a traceroute.'
 
 export class CaptureAnalysis {
   /** Is complete after `verdict`. */
@@ -110,7 +111,6 @@ export class CaptureAnalysis {
     ].sort(byImportance)
     const verdict = symptoms[0] ?? this.#withoutSymptom(connections, runs)
     const hints = [...verdict.hints]
-    if (verdict.kind === 'unanswered' && acceptsOnlySome(connections)) hints.push(BACKLOG_REMEDY)
     const others = losses.filter(({ text }) => text !== verdict.text).sort(byImportance)
     if (others.length > 0) {
       const more = others.length > 1 ? `, and ${pluralize(others.length - 1, 'more symptom')}` : ''
@@ -119,11 +119,11 @@ export class CaptureAnalysis {
     const [atEnd] = connections.filter(concernsProgram).sort(worstFirst)
     if (atEnd === undefined) return { ...verdict, hints }
     if (verdict.kind === 'answered') {
-      const { client, server, outcome, remedy = null } = atEnd
+      const { client, server, outcome } = atEnd
       const text = `${fromTo({ source: client, destination: server })}, ${atEnd.text}`
-      return { ...verdict, hints, worstConnection: { outcome, text, hint: remedy } }
+      return { ...verdict, hints, worstConnection: { outcome, text, hint: possibleCauses(atEnd) } }
     }
-    if (!isWait(atEnd)) hints.push(`Apart from the network, ${atEnd.text}. ${atEnd.remedy ?? ''}`.trim())
+    if (!isWait(atEnd)) hints.push(`Apart from the network, ${atEnd.text}. ${possibleCauses(atEnd) ?? ''}`.trim())
     return { ...verdict, hints }
   }
 
@@ -194,24 +194,17 @@ function concernsProgram(connection: AssessedConnection): boolean {
   return connection.fault === undefined && (isWait(connection) || isProblem(connection))
 }
 
-/** Returns whether a server responds to the SYNs of some connections, and not to those of others. */
-function acceptsOnlySome(connections: readonly AssessedConnection[]): boolean {
-  const silent = new Set(connections.filter(hasUnansweredSyn).map(({ server }) => hostAndPort(server)))
-  return connections.some(
-    ({ protocol, server, responses }) => protocol === 'tcp' && responses > 0 && silent.has(hostAndPort(server)),
-  )
-}
-
 function byImportance(a: Symptom, b: Symptom): number {
   return Number(b.certain) - Number(a.certain) || SYMPTOM_KINDS.indexOf(a.kind) - SYMPTOM_KINDS.indexOf(b.kind)
 }
 
 /** @param runs all runs of the input, of which another may hold a response that the connection's run lacks */
 function symptomOf(connection: AssessedConnection, runs: readonly Run[]): Symptom | null {
-  const { fault, outcome, text, remedy, evidence, lastSeen } = connection
+  const { fault, outcome, text, evidence, lastSeen } = connection
   if (fault === undefined || evidence === undefined) return null
-  const hints = remedy === undefined ? [] : [remedy]
-  const symptom = { kind: fault, certain: jsonVerdict(outcome) !== 'not-known', text, hints, packet: evidence.number }
+  const certain = jsonVerdict(outcome) !== 'not-known'
+  const hints = [certain ? possibleCauses(connection)! : MAY_BE_HEALTHY]
+  const symptom = { kind: fault, certain, text, hints, packet: evidence.number }
   if (lastSeen === undefined || fault === 'large-packets-lost' || outcome === 'slowed-by-loss') return symptom
   const other = fault === 'unanswered' ? runs.find(({ table }) => table.hasResponseTo(evidence)) : undefined
   if (other === undefined) return { ...symptom, hints: [...hints, ...pathHints(lastSeen, whyCommandFor(connection))] }

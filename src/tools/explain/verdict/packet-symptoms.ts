@@ -4,7 +4,7 @@ import { describeIcmpError, hostsKey, type ObservedIcmpError } from '../../conne
 import { HANDSHAKE_PORTS, type Observation } from '../../connections/observation.ts'
 import { RecentMap } from '../../connections/recent-map.ts'
 import type { Transmissions } from '../../connections/transmissions.ts'
-import type { Symptom } from './symptom.ts'
+import { possibleCauses, type Symptom } from './symptom.ts'
 
 /** The packets with a wrong checksum from one host to another. */
 interface WrongChecksums {
@@ -73,6 +73,6 @@ function checksumSymptoms(pairs: readonly WrongChecksums[], mayBeEdited: boolean
 function icmpErrorSymptom(error: ObservedIcmpError): Symptom | null {
   const isAboutTunnel = error.error === 'port-unreachable' && TUNNEL_PORTS.includes(error.target?.port ?? null)
   if (!isAboutTunnel && error.error !== 'prohibited' && error.error !== 'unreachable') return null
-  const { text, cause } = describeIcmpError(error)
-  return { kind: 'icmp-error', certain: true, text, hints: [cause], packet: error.packet.number }
+  const hints = [possibleCauses({ fault: 'rejected', outcome: 'refused' })!]
+  return { kind: 'icmp-error', certain: true, text: describeIcmpError(error), hints, packet: error.packet.number }
 }

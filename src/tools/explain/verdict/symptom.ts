@@ -1,10 +1,12 @@
 // A symptom is one thing that is wrong in a capture. This file has its type, and the advice for a lost packet.
 
-import { BlockList, isIP } from 'node:net'
-import { familyOf } from '../../../base/ip-family.ts'
+import { isIP } from 'node:net'
+import { PRIVATE_RANGES } from '../../../base/private-ranges.ts'
+import { covers } from '../../../host/routes/policy-rules.ts'
 import { lossPlace } from '../../connections/connection-text.ts'
 import { hostAndPort, type Observation } from '../../connections/observation.ts'
-import { NETWORK_FAULTS } from '../../connections/verdict.ts'
+import { type ConnectionVerdict, isWait, NETWORK_FAULTS } from '../../connections/verdict.ts'
+import { isRoutedUnicast } from '../../why/rows.ts'
 
 /** An earlier kind says more about the cause than a later one, and so becomes the verdict. */
 export const SYMPTOM_KINDS = ['bad-checksum', ...NETWORK_FAULTS, 'icmp-error', 'bad-packet'] as const
@@ -18,6 +20,26 @@ export interface Symptom {
   readonly hints: readonly string[]
   /** The number of the first packet that shows the symptom. */
   readonly packet: number
+}
+
+/** By fault, or else by outcome. A file does not show which of them it is. */
+const POSSIBLE_CAUSES: Readonly<Record<string, string>> = {
+  rejected: 'a firewall that rejects the packets, a port on which nothing listens, or a host that cannot be reached',
+  'large-packets-lost': "a link whose MTU is too small for the packets, or for the tunnel's headers around them",
+  'response-lost':
+    'a firewall or a route on the way back, a response that NAT does not translate back (br_netfilter), or a full listen backlog',
+  unanswered: 'a firewall, a wrong route, a host that is down, a path that loses packets, or a full listen backlog',
+  retransmitted: 'transfers that fill a link, a path that loses packets, a host that is down, or a full listen backlog',
+  refused: 'a port on which nothing listens, or a firewall that rejects the connection',
+  reset: 'a program that has exited or aborted the connection, or a firewall that sends the reset in its name',
+  'slowed-by-window': 'a program that reads more slowly than the network delivers',
+  waiting:
+    'a slow server, a long poll, data that needs no response, or large packets that are lost before the capture point',
+}
+
+export function possibleCauses({ fault, outcome }: Pick<ConnectionVerdict, 'fault' | 'outcome'>): string | null {
+  const causes = POSSIBLE_CAUSES[fault ?? (isWait({ outcome }) || outcome === 'unanswered' ? 'waiting' : outcome)]
+  return causes === undefined ? null : `Possible causes: ${causes}.`
 }
 
 function isForInternet({ source, destination, tunnel, device, direction }: Observation): boolean {
@@ -61,25 +83,8 @@ export function pathHints(packet: Observation, whyCommand: string): string[] {
   return hints
 }
 
-/** Private, shared, loopback, link-local, benchmark, multicast and reserved ranges (RFC 6890). */
-const LOCAL_RANGES = [
-  ['0.0.0.0', 8],
-  ['10.0.0.0', 8],
-  ['100.64.0.0', 10],
-  ['127.0.0.0', 8],
-  ['169.254.0.0', 16],
-  ['172.16.0.0', 12],
-  ['192.168.0.0', 16],
-  ['198.18.0.0', 15],
-  ['224.0.0.0', 3],
-  ['::', 127],
-  ['fc00::', 6],
-] as const
-
 /** Tells the addresses of the internet from those that only a site uses. Returns `null` for a host name. */
 function addressScope(host: string): 'site' | 'internet' | null {
   if (isIP(host) === 0) return null
-  const local = new BlockList()
-  for (const [address, length] of LOCAL_RANGES) local.addSubnet(address, length, familyOf(address))
-  return local.check(host, familyOf(host)) ? 'site' : 'internet'
+  return isRoutedUnicast(host) && !PRIVATE_RANGES.some((range) => covers(range, host)) ? 'internet' : 'site'
 }

@@ -59,8 +59,8 @@ export function ConnectionRows({ connections, names, chosen, onChoose }: RowsPro
 }
 
 function evidenceOf(verdict: AssessedConnection): string {
-  const { lastSeen, remedy } = verdict
-  return [evidenceSentence(verdict), lastSeen && lossPlace(lastSeen), remedy].filter(Boolean).join(' ')
+  const { lastSeen } = verdict
+  return [evidenceSentence(verdict), lastSeen && lossPlace(lastSeen)].filter(Boolean).join(' ')
 }
 
 function Row({ verdict, names }: { verdict: AssessedConnection; names: AddressNames }) {

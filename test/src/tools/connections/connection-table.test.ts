@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest'
 import { ConnectionTable, MAX_OPEN_CONNECTIONS } from '../../../../src/tools/connections/connection-table.ts'
 import { filterScope, type IcmpErrorMessage, type PacketEnds } from '../../../../src/tools/connections/observation.ts'
+import { possibleCauses } from '../../../../src/tools/explain/verdict/symptom.ts'
 import {
   at,
   CLIENT,
@@ -175,8 +176,8 @@ test.each([
 test.each([
   ['a repeated SYN', [client(-1000, tcp('SYN', 100)), ...HEALTHY], 'listen backlog'],
   ['retransmissions', [...HEALTHY, server(300, tcp('ACK', 5000, 101, 5000))], 'fill a link'],
-])('the hint for %s does not only blame the path', (_, packets, words) => {
-  expect(tableOf(packets).verdicts()).toMatchObject([
-    { outcome: 'slowed-by-loss', remedy: expect.stringContaining(words) },
-  ])
+])('the possible causes of %s do not only blame the path', (_, packets, words) => {
+  const [verdict] = tableOf(packets).verdicts()
+  expect(verdict!.outcome).toBe('slowed-by-loss')
+  expect(possibleCauses(verdict!)).toContain(words)
 })

@@ -1,20 +1,11 @@
 // The overview of a busy node: its rows, its limits, its causes and its screen.
-import { expect, test, vi } from 'vitest'
+import { expect, test } from 'vitest'
 import { ConnectionReport } from '../../../../src/tools/connections/connection-report.ts'
 import { connectionTitle } from '../../../../src/tools/connections/connection-text.ts'
 import { ConnectionOverview, MAX_GROUPS } from '../../../../src/tools/connections/overview.ts'
 import { overviewOf } from '../../../../src/tools/connections/overview-data.ts'
 import { overviewText } from '../../../../src/tools/connections/overview-text.ts'
-import {
-  at,
-  CLIENT,
-  client,
-  conversation,
-  type Packet,
-  SERVER,
-  tableOf,
-  tcp,
-} from '../../../support/trace/observations.ts'
+import { CLIENT, client, conversation, type Packet, SERVER, tableOf, tcp } from '../../../support/trace/observations.ts'
 
 const HEALTHY = conversation('>80 +20 <200 >FIN <FIN')
 const DROPPED = [client(0, tcp('SYN', 100)), client(1000, tcp('SYN', 100))]
@@ -87,23 +78,8 @@ test.each([60, 80, 200])('many problems fit into 22 lines of %i columns', (colum
   expect(screen).toMatch(/^✗.*2 TCP SYNs.*CONNECTION.*in all 330 connections, 30 failed\n$/s)
 })
 
-test('a live overview does not wait for the cause, and keeps it', async () => {
-  const suspect = { where: 'this node', result: 'passed', isSuspect: true, text: 'no rule translates it' }
-  const why = vi.fn().mockResolvedValue({ verdict: 'not-here', obstacle: null, legs: [{ decisions: [suspect] }] })
-  const report = new ConnectionReport(
-    { nodes: [], podNetworks: [], readNames: async () => new Map(), why },
-    [],
-    new Map(),
-  )
-  const overview = overviewWith([DROPPED])
-  expect(report.liveOverview(overview).rows).toMatchObject([{ outcome: 'no-response' }])
-  const { rows } = await report.finalOverview(overview)
-  expect(rows[0]!.details).toContain('Possible cause on this node: no rule translates it')
-  expect(why).toHaveBeenCalledOnce()
-})
-
 test('a live overview does not call a header alone ok', () => {
-  const { rows } = new ConnectionReport(null, [], new Map()).liveOverview(overviewWith([conversation('>80 <200')]))
+  const { rows } = new ConnectionReport(null, new Map()).liveOverview(overviewWith([conversation('>80 <200')]))
   expect(rows).toMatchObject([{ outcome: 'not-known' }])
 })
 
@@ -132,25 +108,3 @@ test('a title whose names hide the family says IPv6', () => {
   expect(connectionTitle({ ...connection!, ...ends }, names)).toBe('TCP app → db:80 over IPv6')
   expect(connectionTitle({ ...connection!, ...ends }, new Map())).toBe('TCP fd00::1 → [fd00::2]:80')
 })
-
-test.each([
-  ['in', /^Possible cause on this node: cannot decide/],
-  ['out', /Run on host2: flannelette why 10.244.1.2 10.244.2.2 --tcp 80/],
-] as const)(
-  'an undecided rule is a suspect only where the packets end; last seen going %s',
-  async (direction, advice) => {
-    const doubt = {
-      where: 'this node',
-      step: 'firewall',
-      result: 'unknown',
-      text: 'cannot decide',
-      undecidedRuleFor: 'forward',
-    }
-    const decisions = [doubt, { step: 'leave', result: 'out-of-sight', peer: 'host2' }]
-    const why = vi.fn().mockResolvedValue({ verdict: 'unknown', obstacle: doubt, legs: [{ decisions }] })
-    const network = { nodes: [], podNetworks: ['10.244.0.0/16'], readNames: async () => new Map(), why }
-    const overview = overviewWith([DROPPED.map((packet) => at(packet, 'host1', direction))])
-    const { rows } = await new ConnectionReport(network, ['host1'], new Map()).finalOverview(overview)
-    expect(rows[0]!.details).toContainEqual(expect.stringMatching(advice))
-  },
-)

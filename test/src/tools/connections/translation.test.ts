@@ -1,8 +1,7 @@
 // Connections through a Service, as the client's node captures them. test/k8s/traced-services.test.ts has a real kube-proxy.
 import { expect, test } from 'vitest'
 import { parseConntrack } from '../../../../src/host/conntrack.ts'
-import { lowPortCause, translationCause } from '../../../../src/tools/connections/conntrack-cause.ts'
-import { findCause } from '../../../../src/tools/connections/failure-cause.ts'
+import { translationCause } from '../../../../src/tools/connections/conntrack-cause.ts'
 import type { PacketEnd, PacketMessage } from '../../../../src/tools/connections/observation.ts'
 import { questionFor } from '../../../../src/tools/connections/why-question.ts'
 import { CLIENT, client, type Packet, SERVER, tableOf, tcp } from '../../../support/trace/observations.ts'
@@ -97,18 +96,6 @@ test.each([
   expect(tableOf([...packets, ...response(2501, datagram)]).verdicts()).toMatchObject([{ outcome: 'in-order' }])
 })
 
-test.each([
-  ['10.244.2.2:53', /stale entry of conntrack.*conntrack -D/s],
-  ['10.244.2.9:53', /^$/],
-])('silent datagrams get a cause only from conntrack, where the rules choose %s', async (target, cause) => {
-  const datagram = { kind: 'datagram', bytes: 48 } as const
-  const [silent] = tableOf([...request(0, datagram, DEAD), ...request(3000, datagram, DEAD)]).verdicts()
-  const listEntries = listing(entry(CLIENT.port, DEAD.host, CLIENT.port))
-  const site = { nodes: ['host1'], client: { node: 'host1', listEntries }, isServerPod: true }
-  const { lines } = await findCause(async () => ({ natTargets: [target], legs: [] }), silent!, site)
-  expect(lines.join('\n')).toMatch(cause)
-})
-
 test('a capture that begins with data of the endpoint still knows the Service', () => {
   const packets = [...response(0, tcp('ACK', 1000, 101, 50)), ...request(1, tcp('ACK', 101, 1050))]
   expect(tableOf(packets).verdicts()).toMatchObject([{ server: SERVICE, endpoint: SERVER }])
@@ -139,29 +126,22 @@ test.each([
   expect(tableOf(packets).verdicts()).toMatchObject([{ outcome }])
 })
 
-const entry = (port: number | string, replyFrom: string, replyPort: number | string, flag = '') =>
-  `tcp 6 99 src=10.244.1.2 dst=10.96.0.10 sport=${port} dport=53 ${flag} src=${replyFrom} dst=192.0.2.1 sport=53 dport=${replyPort}`
+const entry = (port: number | string, replyFrom: string, replyPort: number | string) =>
+  `tcp 6 99 src=10.244.1.2 dst=10.96.0.10 sport=${port} dport=53 src=${replyFrom} dst=192.0.2.1 sport=53 dport=${replyPort}`
 const listing =
   (...lines: string[]) =>
   async () =>
     parseConntrack(lines.join('\n'))
+const NODE = { name: 'host1', subnets: [], namespace: undefined }
 const [LOST_SYN] = tableOf([...request(0, tcp('SYN', 100), DEAD), ...request(1000, tcp('SYN', 100), DEAD)]).verdicts()
 
 test('an entry is stale only if the rules no longer choose its endpoint', async () => {
   const list = listing(entry(CLIENT.port, DEAD.host, CLIENT.port))
-  expect(await translationCause(LOST_SYN!, ['10.244.2.9:53', '10.244.2.2:53'], list)).toBeNull()
-  for (const read of [list, async () => null]) {
-    expect(await translationCause(LOST_SYN!, ['10.244.2.2:53'], read)).toMatchObject({
-      remedy: 'delete that entry: conntrack -D -p tcp -d 10.96.0.10 --dport 53 -s 10.244.1.2 --sport 40000',
+  expect(await translationCause(LOST_SYN!, ['10.244.2.9:53', '10.244.2.2:53'], NODE, list)).toBeNull()
+  for (const read of [list, () => Promise.reject(new Error('conntrack is not installed'))]) {
+    expect(await translationCause(LOST_SYN!, ['10.244.2.2:53'], NODE, read)).toMatchObject({
+      remedy:
+        'delete such entries: conntrack -D -p tcp -d 10.96.0.10 --dport 53 --reply-src 10.244.2.9 --reply-port-src 53',
     })
   }
-})
-
-test('low ports are blamed only if all of them fail, and the others work', async () => {
-  const own = entry(CLIENT.port, SERVICE.host, 2000, '[UNREPLIED]')
-  const high = entry(40_001, SERVICE.host, 50_000)
-  const causeWith = (...others: string[]) => lowPortCause(LOST_SYN!, listing(own, ...others))
-  expect(await causeWith(high)).toMatchObject({ remedy: expect.stringContaining('--ip-masq-fully-random-disable') })
-  expect(await causeWith(high, entry(40_002, SERVICE.host, 3000))).toBeNull()
-  expect(await causeWith(entry(40_001, SERVICE.host, 50_000, '[UNREPLIED]'))).toBeNull()
 })

@@ -62,10 +62,3 @@ test('only a gap behind the request hides the wait', () => {
   table.context.addGap(5000, 5100)
   expect(table.verdicts()).toMatchObject([{ outcome: 'not-known', longestWaitMs: null }])
 })
-
-test("large packets are suspected unless the server's node is traced", () => {
-  const hintOf = (isAtSender: boolean) =>
-    tableOf(conversation('>80 <200').map((packet) => ({ ...packet, isAtSender }))).verdicts()[0]!.remedy
-  expect(hintOf(false)).toContain('flannelette ping NODE')
-  expect(hintOf(true)).not.toContain('large packets')
-})

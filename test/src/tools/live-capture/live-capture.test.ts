@@ -23,8 +23,8 @@ async function startCapture(taps: readonly OpenTap[], names = ['host1']) {
   const table = new ConnectionTable()
   const added = vi.spyOn(table, 'add')
   const warnings: string[] = []
-  const nodes = names.map((name) => ({ name, subnets: [], netns: undefined, enter: [] }))
-  const options = { nodes, podNetworks: ['10.244.0.0/16'], filter: '', hidesOwnProbes: false }
+  const nodes = names.map((name) => ({ name, subnets: [], netns: undefined, namespace: undefined }))
+  const options = { nodes, podNetworks: ['10.244.0.0/16'], filter: '', tunnels: [], hidesOwnProbes: false }
   const capture = new LiveCapture(table, { ...options, warn: (sentence) => warnings.push(sentence) }, taps)
   await capture.start()
   const startMs = performance.now()

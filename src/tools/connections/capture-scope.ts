@@ -1,0 +1,106 @@
+// What the trace knows of a node while it captures: its addresses, and where its rules send a packet.
+import { familyOf } from '../../base/ip-family.ts'
+import { ownerOf } from '../../host/firewall/remedy/owners.ts'
+import { destinationTargets } from '../../host/firewall/verdict/destination-nat.ts'
+import { firewallVerdict } from '../../host/firewall/verdict/verdict.ts'
+import { linkWithAddress } from '../../host/links.ts'
+import { covers } from '../../host/routes/policy-rules.ts'
+import { EMPTY_HOST, type HostSnapshot, readHost } from '../../host/snapshot.ts'
+import { isRoutedUnicast } from '../why/rows.ts'
+import type { CaptureScope, Observation } from './observation.ts'
+import { RecentMap } from './recent-map.ts'
+
+export interface ReadableNode {
+  readonly name: string
+  /** Its pod subnets. */
+  readonly subnets: readonly string[]
+  /** Its network namespace; `undefined` for that of this process. */
+  readonly namespace: string | undefined
+}
+
+/** The rules of a large service proxy are costly to list. */
+const MAX_AGE_MS = 30_000
+const MAX_REMEMBERED = 20_000
+
+export function isWithin(prefixes: readonly string[], address: string): boolean {
+  return prefixes.some((prefix) => covers(prefix, address))
+}
+
+/** What a node does with an arriving packet. */
+interface Handling {
+  /** It asks for a NodePort, a published port or the address of a load balancer. */
+  readonly isPublished: boolean
+  /** It may be for a socket of the node, or leave encrypted. */
+  readonly mayStay: boolean
+}
+
+type ReadHost = Pick<HostSnapshot, 'links' | 'ruleset' | 'ipsecPolicies'>
+
+function handlingOn(host: ReadHost, { source, destination, message }: Observation): Handling {
+  const isOwn = (address: string) => linkWithAddress(host, address) !== undefined
+  const packet = {
+    family: familyOf(destination.host),
+    direction: isOwn(destination.host) ? 'input' : 'forward',
+    protocol: message.kind === 'tcp' ? 'tcp' : destination.port === null ? 'icmp' : 'udp',
+    state: 'new',
+    source: source.host,
+    destination: destination.host,
+    destinationPort: Number(destination.port) || undefined,
+  } as const
+  const targets = destinationTargets(host.ruleset, packet, 'possible').map(({ address }) => address)
+  const verdict = firewallVerdict(host.ruleset, packet)
+  // kube-proxy rejects the packets for a Service without endpoints.
+  const isEmptyService = verdict.kind === 'dropped' && ownerOf(verdict.rule)?.name === 'kube-proxy'
+  const isForNode = (address: string) => isOwn(address) || address.endsWith('.255') || !isRoutedUnicast(address)
+  const isUnknown = host.links.length === 0 || host.ipsecPolicies.length > 0
+  return {
+    isPublished: isEmptyService || !targets.every(isOwn),
+    mayStay: isUnknown || (targets.length > 0 ? targets : [destination.host]).some(isForNode),
+  }
+}
+
+async function readHandlings(node: ReadableNode): Promise<(packet: Observation) => Handling> {
+  const known = new RecentMap<string, Handling>(MAX_REMEMBERED)
+  let host: ReadHost = EMPTY_HOST
+  let readMs = 0
+  const read = async () => {
+    readMs = performance.now()
+    // On a node that cannot be read, no packet is taken to be dropped.
+    host = await readHost(['links', 'ruleset', 'ipsecPolicies'], node).catch(() => EMPTY_HOST)
+    known.clear()
+  }
+  await read()
+  return (packet) => {
+    if (performance.now() - readMs > MAX_AGE_MS) void read()
+    const key = `${packet.message.kind} ${packet.source.host} ${packet.destination.host} ${packet.destination.port}`
+    if (!known.has(key)) known.set(key, handlingOn(host, packet))
+    return known.get(key)!
+  }
+}
+
+/** @param isFiltered the operator's filter selects the packets. It may hide those that NAT has changed. */
+export async function readCaptureScope(
+  nodes: readonly ReadableNode[],
+  podNetworks: readonly string[],
+  isFiltered: boolean,
+): Promise<CaptureScope> {
+  const byNode = new Map(await Promise.all(nodes.map(async (node) => [node.name, await readHandlings(node)] as const)))
+  const handlingOf = (packet: Observation) => byNode.get(packet.node!)!(packet)
+  const isPodByAddress = new RecentMap<string, boolean>(MAX_REMEMBERED)
+  const isPod = (address: string): boolean => {
+    if (!isPodByAddress.has(address)) isPodByAddress.set(address, isWithin(podNetworks, address))
+    return isPodByAddress.get(address)!
+  }
+  return {
+    includes(packet) {
+      if (isFiltered || isPod(packet.source.host) || isPod(packet.destination.host)) return true
+      return packet.direction === 'in' && packet.message.kind !== 'arp' && handlingOf(packet).isPublished
+    },
+    nextSighting(packet) {
+      if (handlingOf(packet).mayStay) return 'none'
+      return isFiltered && !(isPod(packet.source.host) && isPod(packet.destination.host)) ? 'hidden' : 'due'
+    },
+    isAtPod: ({ node, direction, destination }) =>
+      direction === 'out' && nodes.some(({ name, subnets }) => name === node && isWithin(subnets, destination.host)),
+  }
+}

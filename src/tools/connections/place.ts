@@ -1,0 +1,147 @@
+// The place at which the packets of a failed connection were last seen, and the next step that follows from that place.
+import { familyOf } from '../../base/ip-family.ts'
+import { shellCommand } from '../../base/shell-command.ts'
+import { sanitize, withPort } from '../../base/text.ts'
+import { kernelQueries } from '../../host/kernel-queries.ts'
+import { linkWithAddress } from '../../host/links.ts'
+import { isBridge } from '../../host/pod-bridge.ts'
+import type { PodPort } from '../../host/pod-ports.ts'
+import { EMPTY_HOST, type HostSnapshot, readHost } from '../../host/snapshot.ts'
+import { isWithin, type ReadableNode } from './capture-scope.ts'
+import { lossPlace } from './connection-text.ts'
+import type { Observation } from './observation.ts'
+import { deviceName } from './observe-frame.ts'
+import type { AssessedConnection } from './verdict.ts'
+import { whyCommandFor } from './why-question.ts'
+
+export interface KnownNodes {
+  /** Those that are captured. */
+  readonly nodes: readonly ReadableNode[]
+  readonly podNetworks: readonly string[]
+  /** Returns the name of the node that has this address, or the pod with it. */
+  nodeWith(address: string): string | undefined
+}
+
+export type FailurePlace = {
+  readonly node: ReadableNode
+  readonly host: Pick<HostSnapshot, 'links' | 'podPorts'>
+  /** The last copy of the packet. If a packet from the place shows the fault, this is that packet turned round. */
+  readonly packet: Observation
+  readonly device: string
+  /** `lost`: nothing came back. `refused`: an error came back. `origin`: see `packet`. */
+  readonly role: 'lost' | 'refused' | 'origin'
+} & (
+  | { readonly kind: 'node' }
+  | { readonly kind: 'pod'; readonly pod: PodPort }
+  | { readonly kind: 'peer'; readonly peer: string; readonly isTraced: boolean; readonly isForPod: boolean }
+  | { readonly kind: 'outside'; readonly gateway: string | undefined }
+)
+
+export function placedPacket({ lastSeen, origin, farthest }: AssessedConnection): Observation | undefined {
+  return lastSeen?.leftAs ?? lastSeen ?? origin ?? farthest?.leftAs ?? farthest
+}
+
+/** Resolves with `null` if the capture does not show the place. Never rejects. */
+export async function findPlace(connection: AssessedConnection, known: KnownNodes): Promise<FailurePlace | null> {
+  const seen = placedPacket(connection)
+  const node = known.nodes.find(({ name }) => name === seen?.node)
+  if (seen === undefined || node === undefined || seen.run.filter === 'one-way') return null
+  const role = connection.lastSeen ? 'lost' : connection.origin ? 'origin' : 'refused'
+  const packet = role === 'origin' ? turnedRound(seen) : seen
+  // The packets still show the side of a node that cannot be read.
+  const host = await readHost(['links', 'podPorts'], node).catch(() => EMPTY_HOST)
+  const link = host.links.find(({ ifindex, ifname }) => [deviceName(ifindex), ifname].includes(packet.device!))
+  const place = { node, host, packet, role, device: sanitize(link?.ifname ?? packet.device!) } as const
+  const address = packet.destination.host
+  if (packet.direction === 'in' || packet.dropReason !== undefined) return { ...place, kind: 'node' }
+  const pod = host.podPorts.find(({ port }) => port === link)
+  if (pod !== undefined && mayHave(pod, address)) return { ...place, kind: 'pod', pod }
+  // A bridge floods a frame to all its ports if none has the MAC.
+  const isOnBridge = (link === undefined || isBridge(link)) && isWithin(node.subnets, address)
+  if (isOnBridge || pod !== undefined) return { ...place, kind: 'node' }
+  const peer = known.nodeWith(address)
+  if (peer !== undefined && peer !== node.name) {
+    const isTraced = known.nodes.some(({ name }) => name === peer)
+    return { ...place, kind: 'peer', peer: sanitize(peer), isTraced, isForPod: isWithin(known.podNetworks, address) }
+  }
+  const own = { family: familyOf(address), protocol: 'icmp', state: 'new', direction: 'output' } as const
+  // The device alone also names the place.
+  const route = await kernelQueries([], node)
+    .routeDetails({ packet: { ...own, destination: address } })
+    .catch(() => undefined)
+  return { ...place, kind: 'outside', gateway: route?.dev === link?.ifname ? route?.gateway : undefined }
+}
+
+function turnedRound(packet: Observation): Observation {
+  const { source, destination, direction } = packet
+  return { ...packet, source: destination, destination: source, direction: direction === 'in' ? 'out' : 'in' }
+}
+
+/** A pod with a virtual machine passes its frames on to a bridge inside. */
+function mayHave({ podLink }: PodPort, address: string): boolean {
+  if (podLink === undefined || podLink.master !== undefined) return true
+  return linkWithAddress({ links: [podLink] }, address) !== undefined
+}
+
+export function podName({ name, port }: PodPort): string {
+  return `the pod ${sanitize(name ?? `behind ${port.ifname}`)}`
+}
+
+export function placeSentence(place: FailurePlace, { client }: AssessedConnection): string {
+  const { node, packet, device, role } = place
+  const { source, destination } = packet
+  const name = sanitize(node.name)
+  if (role === 'origin') {
+    const packets = `The packets of ${destination.host}`
+    if (place.kind === 'node') return `${packets} come from ${name} itself.`
+    if (place.kind === 'pod') return `${packets} come from ${podName(place.pod)} on ${name}.`
+    const from = place.kind === 'peer' ? place.peer : place.gateway && `the next hop ${place.gateway}`
+    return `${packets} reach ${name} by ${device}, from ${from ?? 'outside'}.`
+  }
+  const packets = `The packets for ${destination.host}`
+  const isMasqueraded = source.host !== client.host && linkWithAddress(place.host, source.host) !== undefined
+  const outer = isMasqueraded ? `, with the source ${withPort(source.host, source.port)}` : ''
+  switch (place.kind) {
+    case 'node':
+      if (packet.direction === 'in' || packet.dropReason !== undefined) return lossPlace(packet)!
+      return `${packets} reach the bridge of ${name}, but no pod with that address.`
+    case 'pod':
+      return `${packets} are handed to ${podName(place.pod)} on ${name}${outer}.`
+    case 'peer':
+      if (place.isTraced && role === 'lost') return `${packets} vanish between ${name} and ${place.peer}.`
+      return `${packets} leave ${name} by ${device} for ${place.peer}${outer}.`
+    case 'outside':
+      return `${packets} leave ${name} by ${device}${place.gateway ? ` for the next hop ${place.gateway}` : ''}${outer}.`
+  }
+}
+
+/** Returns the next step where the node has shown no cause. */
+export function nextStep(place: FailurePlace, connection: AssessedConnection): string {
+  const { node, packet, role } = place
+  const address = packet.destination.host
+  switch (place.kind) {
+    case 'node': {
+      if (packet.direction === 'out' && packet.dropReason === undefined)
+        return `A neighbour entry may have a MAC that is gone. Compare those of the sender and of ${sanitize(node.name)} with: bridge fdb show`
+      const next = packet.run.scope?.nextSighting(packet) ?? 'hidden'
+      if (role !== 'origin' && next === 'hidden')
+        return 'This trace may not show them beyond that. To see all devices, trace without a filter: flannelette trace --connections'
+      const suspects = next === 'none' ? 'the program on that node, and for a rule' : 'a rule'
+      return `No rule or route of ${sanitize(node.name)} stops a new connection now. Look for ${suspects} whose counter rises: nft list ruleset; iptables-save -c`
+    }
+    case 'pod':
+      return `The network has done its part. Check the program in ${podName(place.pod)}, and read its log.`
+    case 'peer': {
+      const ping = shellCommand('flannelette', 'ping', place.peer)
+      if (place.isTraced) return `To test the path between the nodes, run on ${sanitize(node.name)}: ${ping}`
+      // The trace leaves out the connections of a node's own sockets.
+      const command = place.isForPod ? 'flannelette trace --connections' : whyCommandFor(connection, packet.source.host)
+      const step = `Run on ${place.peer}: ${command}`
+      return role === 'lost' ? `${step}; if the packets do not arrive there, run here: ${ping}` : step
+    }
+    case 'outside': {
+      const check = `Check ${address}, and the routers and firewalls on the way to it`
+      return role === 'refused' ? `${check}.` : `${check}: ${shellCommand('tracepath', '-n', address)}`
+    }
+  }
+}

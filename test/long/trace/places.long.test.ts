@@ -1,0 +1,153 @@
+// Single situations in which the place of a failure is easy to mistake. advice.long.test.ts draws the usual ones.
+import { setTimeout as pause } from 'node:timers/promises'
+import { beforeAll, expect, onTestFinished, test } from 'vitest'
+import { startServerProgram } from '../../../src/lab/bench/responders.ts'
+import { labUnderTest, NO_KEEPALIVES, outputOn } from '../../support/lab/lab-under-test.ts'
+import { connectOutside } from '../../support/trace/advice-cases.ts'
+import { startTrace } from '../../support/trace/running-trace.ts'
+
+const lab = labUnderTest({ name: 'places', hosts: 2, pods: 2, daemonArguments: ['--ip-masq', NO_KEEPALIVES] })
+beforeAll(() => connectOutside(lab()))
+
+const PRELUDE = `import os, socket, struct, time
+def udp(port=0): s = socket.socket(type=socket.SOCK_DGRAM); s.bind(('', port)); return s
+def query(name): return os.urandom(2) + bytes.fromhex('01000001000000000000') + b'\\1' + name + bytes([0, 0, 1, 0, 1])
+def respond(s, q, to): s.sendto(q[:2] + b'\\x81' + q[3:], to)
+`
+const python = (script: string) => ['/usr/bin/python3', '-uc', PRELUDE + script]
+const curl = (member: string, target: string) => lab().exec(member, ['curl', '-s', '--noproxy', '*', '-m3', target])
+const shell = (member: string, script: string) => outputOn(lab(), member, 'sh', '-ec', script)
+const datagrams = (address: string, port: number) =>
+  python(`s = udp()\nfor n in range(3): s.sendto(os.urandom(48), ('${address}', ${port})); time.sleep(0.3)`)
+
+async function serve(member: string, script: string): Promise<void> {
+  const program = { argv: () => python(script), ready: 'ready', endSignal: 'SIGKILL' } as const
+  const end = await startServerProgram(program, { ...lab().member(member), address: '' })
+  onTestFinished(async () => void (await end()))
+}
+
+async function withRules(member: string, rules: string): Promise<void> {
+  await outputOn(lab(), member, 'nft', `table ip case { ${rules}; }`)
+  onTestFinished(async () => void (await shell(member, 'nft delete table ip case')))
+}
+
+const forward = (rule: string) => `chain f { type filter hook forward priority -5; ${rule}; }`
+const translate = (rule: string) => `chain n { type nat hook prerouting priority -110; ${rule}; }`
+
+/** Returns what the trace prints at its end, and its warnings, in one line. */
+async function traced(node: string, act: () => Promise<unknown>, filter = ''): Promise<string> {
+  const { child, ended } = await startTrace(`--connections ${filter}`.trim(), lab().namespace(node))
+  await act()
+  await pause(2000)
+  child.kill('SIGINT')
+  const { stdout, stderr } = await ended
+  return `${stdout.slice(stdout.indexOf('\n\n'))} ${stderr}`.replace(/\s+/g, ' ')
+}
+
+test.for(['', 'port 8081'])(
+  'a client outside that is dropped at a published port, with the filter "%s"',
+  async (filter) => {
+    await withRules('host1', `${translate('tcp dport 8081 dnat to 10.244.1.3:80')}; ${forward('tcp dport 80 drop')}`)
+    const output = await traced('host1', () => curl('switch', '192.168.56.11:8081'), filter)
+    expect(output).toMatch(/TCP 192\.168\.56\.1 → host1:8081: no response.*Cause on this node: .*ip case/)
+  },
+)
+
+test('the connections of the node itself are shown only if a filter names them', async () => {
+  const act = () => Promise.all([curl('switch', '192.168.56.11:22'), curl('host1', '203.0.113.9:22')])
+  expect(await traced('host1', act)).toContain('no connection of a pod was seen')
+  expect(await traced('host1', act, 'port 22')).toMatch(/→ host1:22: refused.*Cause on this node: no socket listens/)
+})
+
+test('one-way datagrams are a failure only if the node does not forward them', async () => {
+  await serve('host1', "s = udp(8125); print('ready'); time.sleep(600)")
+  await serve('switch', "s = udp(514); print('ready'); time.sleep(600)")
+  await withRules('host1', `${translate('udp dport 8125 dnat to 192.168.56.11')}; ${forward('udp dport 123 drop')}`)
+  const send = (port: number) => lab().exec('pod1.1', datagrams('203.0.113.9', port))
+  const output = await traced('host1', () => Promise.all([123, 514, 8125].map(send)))
+  expect(output).toMatch(/:123: no response.*Cause on this node: .*ip case/)
+  expect(output.match(/✗ UDP \S+ → \S+/g)).toEqual([
+    '✗ UDP pod1.1 → 203.0.113.9:123:',
+    '✗ UDP pod1.1 → 203.0.113.9:123',
+  ])
+})
+
+test('DNS through a Service that changes the port, and a masqueraded ping, are healthy', async () => {
+  await serve('pod1.2', "s = udp(5353); print('ready')\nwhile True: respond(s, *s.recvfrom(999))")
+  await withRules('host1', translate('ip daddr 10.96.0.10 udp dport 53 dnat to 10.244.1.3:5353'))
+  const output = await traced('host1', async () => {
+    await outputOn(lab(), 'pod1.1', ...python("s = udp(); s.sendto(query(b'a'), ('10.96.0.10', 53)); s.recv(999)"))
+    await shell('pod1.1', 'ping -c2 203.0.113.9')
+  })
+  expect(output).toMatch(/^(?=.*✓ DNS pod1\.1 → 10\.96\.0\.10:53)(?=.*✓ ping pod1\.1 → 203\.0\.113\.9)[^✗!]*$/)
+})
+
+test('a DNS pod whose upstream is blocked is not taken for a lossy path', async () => {
+  await serve(
+    'pod2.1',
+    `s = udp(53); print('ready')
+while True:
+  q, client = s.recvfrom(999)
+  respond(s, q, client) if q[13:14] == b'a' else udp().sendto(q, ('203.0.113.53', 53))`,
+  )
+  await withRules('host2', forward('ip daddr 203.0.113.53 drop'))
+  const lookups = "s = udp()\nfor name in [b'a', b'b'] * 3: s.sendto(query(name), ('10.244.2.2', 53)); time.sleep(0.3)"
+  const output = await traced('host2', () => lab().exec('pod1.1', python(lookups)))
+  expect(output).toMatch(/:53: no response .*handed to the pod pod2\.1.*own requests fail.*203\.0\.113\.53:53/)
+  expect(output).not.toMatch(/loss|flannelette ping/)
+})
+
+test('a translation that cannot be decided is no stale entry', async () => {
+  const clients = 'set clients { type ipv4_addr; flags dynamic; }; chain never { add @clients { ip saddr }; }'
+  await withRules('host1', `${clients}; ${translate('ip saddr @clients tcp dport 80 dnat to 10.244.2.3')}`)
+  await withRules('host2', forward('tcp dport 80 drop'))
+  const output = await traced('host1', () => curl('pod1.1', '10.244.2.2'))
+  expect(output).toContain('Run on host2: flannelette trace --connections')
+  expect(output).not.toMatch(/[Cc]ause on/)
+})
+
+test('a reset by a pod of another node leads to that node, and there to the pod', async () => {
+  await serve(
+    'pod2.1',
+    `s = socket.create_server(('', 80)); print('ready')
+while True:
+  c, _ = s.accept(); c.recv(999); c.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack('ii', 1, 0)); c.close()`,
+  )
+  const act = () => curl('pod1.1', '10.244.2.2')
+  expect(await traced('host1', act)).toMatch(/: reset .*Run on host2: flannelette trace --connections CONNECTION/)
+  expect(await traced('host2', act)).toMatch(/: reset .*Check the program in the pod pod2\.1/)
+})
+
+test('a pod that goes while its connection is open is found to be gone', async () => {
+  await serve('pod2.2', "s = socket.create_server(('', 80)); print('ready'); time.sleep(600)")
+  const script =
+    "s = socket.create_connection(('10.244.2.3', 80)); print('ready')\nwhile True: s.send(b'x' * 9); time.sleep(0.3)"
+  await serve('pod1.1', script)
+  const output = await traced('host2', async () => {
+    await shell('host2', 'ip link delete pod2.2')
+    await pause(2000)
+  })
+  expect(output).toContain('Cause on this node: no pod on cni0 has the address 10.244.2.3')
+})
+
+test('a response from a new port, which NAT does not know, gets no advice to start a server', async () => {
+  await serve('pod2.1', "s = udp(69); print('ready')\nwhile True: udp().sendto(os.urandom(20), s.recvfrom(999)[1])")
+  const masquerade = 'chain m { type nat hook postrouting priority 90; udp dport 69 masquerade; }'
+  await withRules('host1', `${translate('udp dport 69 dnat to 10.244.2.2')}; ${masquerade}`)
+  const output = await traced('host1', () => lab().exec('switch', datagrams('192.168.56.11', 69)))
+  expect(output).toContain('no socket listens')
+  expect(output).not.toContain('start the server')
+})
+
+test('a bridge that takes the route to a server outside is named', async () => {
+  await shell('host1', 'ip link add docker0 up type bridge; ip address add 203.0.113.1/25 dev docker0')
+  onTestFinished(async () => void (await shell('host1', 'ip link delete docker0')))
+  expect(await traced('host1', () => curl('pod1.1', '203.0.113.9'))).toMatch(
+    /Cause on this node: .*give docker0 another network/,
+  )
+})
+
+test('SCTP is left out with a warning', async () => {
+  const send = python("socket.socket(type=socket.SOCK_RAW, proto=132).sendto(bytes(32), ('10.244.2.2', 0))")
+  expect(await traced('host1', () => lab().exec('pod1.1', send))).toContain('leaves out SCTP')
+})

@@ -1,0 +1,77 @@
+// Which findings of `why` count at which place. test/long/trace/advice.long.test.ts has real faults.
+import { expect, test, vi } from 'vitest'
+import { isWithin } from '../../../../src/tools/connections/capture-scope.ts'
+import { ConnectionReport } from '../../../../src/tools/connections/connection-report.ts'
+import { ConnectionOverview } from '../../../../src/tools/connections/overview.ts'
+import { client, type Packet, server, tcp } from '../../../support/trace/observations.ts'
+
+const HOST1 = { name: 'host1', subnets: ['10.244.1.0/24'], namespace: undefined }
+const UNDECIDED = { step: 'firewall', result: 'unknown', text: 'cannot decide', undecidedRuleFor: 'forward' }
+const DROP = { step: 'firewall', result: 'stopped', text: 'a rule drops it', remedy: 'change it' }
+const SYNS = [client(0, tcp('SYN', 100)), client(1000, tcp('SYN', 100))]
+const DATAGRAMS = [0, 1000].map((ms) => client(ms, { kind: 'datagram', digest: ms }))
+
+/** `legs` are the decisions of `why` for the request and the reply. */
+function traced(packets: Packet[], direction: 'in' | 'out', legs: object[][], nextSighting = 'due') {
+  const why = vi.fn().mockResolvedValue({
+    legs: legs.map((decisions, index) => ({
+      name: index === 0 ? 'request' : 'reply',
+      decisions: decisions.map((decision) => ({ where: 'this node', ...decision })),
+    })),
+  })
+  const nodeWith = (address: string) => (isWithin(HOST1.subnets, address) ? 'host1' : 'host2')
+  const network = { nodes: [HOST1], podNetworks: ['10.244.0.0/16'], nodeWith, readNames: async () => new Map(), why }
+  const scope = { includes: () => true, nextSighting: () => nextSighting, isAtPod: () => false }
+  const overview = new ConnectionOverview()
+  for (const [number, packet] of packets.entries()) {
+    const run = { ...packet.run, scope }
+    overview.table.add({ ...packet, direction, run, number, node: 'host1', device: 'flannel.1' })
+  }
+  overview.table.context.advance(5000)
+  return { report: new ConnectionReport(network, new Map()), overview, why }
+}
+
+async function rowOf(...scene: Parameters<typeof traced>) {
+  const { report, overview } = traced(...scene)
+  const [row] = (await report.finalOverview(overview)).rows
+  return { outcome: row!.outcome, advice: row!.details.slice(2).join('\n') }
+}
+
+test.each([
+  ['a drop where the packets end', 'in', [[DROP]], /^Cause on this node: a rule drops it\n→ change it$/],
+  ['an undecided rule there', 'in', [[UNDECIDED]], /^Possible cause on this node: cannot decide/],
+  ['an undecided rule that they have passed', 'out', [[UNDECIDED]], /^Run on host2: flannelette trace --connections/],
+  ['a drop of a reply that has not come', 'out', [[], [DROP]], /^Possible cause.*\nRun on host2/s],
+  ['no obstacle', 'in', [[], []], /^No rule or route of host1/],
+] as const)('lost SYNs and %s', async (_, direction, legs, advice) => {
+  expect((await rowOf(SYNS, direction, legs)).advice).toMatch(advice)
+})
+
+test('a filter that may hide the packets behind NAT does not make the node a suspect', async () => {
+  expect((await rowOf(SYNS, 'in', [[], []], 'hidden')).advice).toMatch(/^This trace may not show.*without a filter/)
+})
+
+test.each([
+  ['due', [[DROP]], 'no-response', /^Cause/],
+  ['hidden', [[DROP]], 'not-known', /^Cause/],
+  ['hidden', [[UNDECIDED], [DROP]], 'not-known', /^$/],
+  ['none', [[], []], 'not-known', /^$/],
+])('datagrams that enter a node, and whose next sighting is %s', async (next, legs, outcome, advice) => {
+  expect(await rowOf(DATAGRAMS, 'in', legs, next)).toEqual({ outcome, advice: expect.stringMatching(advice) })
+})
+
+test('a reset from another node leads to the trace there, and not to the underlay', async () => {
+  const packets = [client(0, tcp('ACK', 101, 1000, 50)), server(1, tcp('RST', 1000))]
+  expect(await rowOf(packets, 'in', [[], []])).toEqual({
+    outcome: 'reset',
+    advice: 'Run on host2: flannelette trace --connections',
+  })
+})
+
+test('a live overview does not wait for the cause, and keeps it', async () => {
+  const { report, overview, why } = traced(SYNS, 'in', [[DROP]])
+  expect(report.liveOverview(overview).rows).toMatchObject([{ outcome: 'no-response', cause: [] }])
+  const { rows } = await report.finalOverview(overview)
+  expect(rows[0]!.cause).toEqual(['Cause on this node: a rule drops it', '→ change it'])
+  expect(why).toHaveBeenCalledOnce()
+})

@@ -165,7 +165,7 @@ const FIREWALL = [
     'cidr',
     'destinations outside the overlay network that see pod addresses and have a route to them (repeatable)',
   ),
-  flannel.toggle('ip-masq-fully-random-disable', false, 'choose masqueraded ports in order, not at random'),
+  flannel.toggle('ip-masq-fully-random-disable', false, 'keep the source port when masquerading, if it is free'),
   flannel.integer(
     'iptables-resync',
     'seconds',

@@ -146,7 +146,7 @@ export function parseIpJson<T>(text: string): T[] {
 }
 
 /**
- * `ip -json …` (or `bridge -json …`), parsed. An empty response is an empty list.
+ * `ip -json …` (or `bridge -json …`), parsed. Empty output is an empty list.
  * @throws FlanneletteError `host-command`, `not-permitted`
  */
 export async function showJson<T>(tool: IpTool, args: readonly string[], where: InNamespace = {}): Promise<T[]> {

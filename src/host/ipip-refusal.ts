@@ -5,7 +5,7 @@ import { parseIpv4 } from '../../dataplane/index.ts'
 import { probeIpip } from '../../dataplane/internal.ts'
 import type { UdpResponse } from './udp-refusal.ts'
 
-/** Sends from `localAddress` and listens for `waitMs`. Without CAP_NET_RAW nothing is sent, and the response is `silent`. */
+/** Sends from `localAddress` and listens for `waitMs`. Without CAP_NET_RAW nothing is sent, and the result is `silent`. */
 export async function askIpip(address: string, localAddress: string, waitMs: number): Promise<UdpResponse> {
   const peer = parseIpv4(address)
   const local = parseIpv4(localAddress)

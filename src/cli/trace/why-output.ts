@@ -1,4 +1,4 @@
-// The response of `flannelette why` for terminals, programs and browsers.
+// The result of `flannelette why` for terminals, programs and browsers.
 
 import { diagnosisText } from '../../base/diagnosis.ts'
 import { shellCommand } from '../../base/shell-command.ts'

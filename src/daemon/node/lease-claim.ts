@@ -136,7 +136,7 @@ async function askHolder(stored: Lease, { store, clock, log, signal }: Inquiry) 
   if (store.askHolder === undefined) return 'unknown'
   log.info('holder-asked', `asking whether another host runs with the lease ${subnetsInWords(stored)}`)
   const state = await withDeadline(clock, store.askHolder(stored, signal), store.name)
-  // A question that was cut short must not count as a response.
+  // A question that was cut short must not count as answered.
   if (signal.aborted) throw new FlanneletteError('interrupted', 'the daemon was stopped')
   return state
 }

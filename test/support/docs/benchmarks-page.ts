@@ -21,9 +21,8 @@ const HEADLINES: Partial<Record<MeasureName, string>> = {
   'http-1k': 'web server, 64 clients',
   'postgres-1': 'PostgreSQL, one client',
   'beside-8': 'web server beside 8 downloads',
-  'ssh-100mbit': 'SSH copy on a 100 Mbit/s link',
-  'http-100mbit': 'web server on a 100 Mbit/s link',
 }
+const CPU_FIGURES = ['cpuPerGbit', 'cpuPerMillion', 'cpuPerRequest'] as const
 const OTHER_LOADS = ['ssh-100mbit', 'http-100mbit', 'tcp', 'udp-64', 'tcp-gigabit', 'sockperf'] as const
 
 function markdownTable(rows: readonly (readonly string[])[]): string {
@@ -78,9 +77,24 @@ function readmeRow(name: MeasureName, results: readonly BenchResult[]): string[]
   ]
 }
 
+/** Summarizes the CPU time of the whole machine per unit of work, over all loads of a run that measure it. */
+function cpuRow(result: BenchResult): string[] {
+  const { kernel, ours } = pairOf(result)
+  const ratios = Object.keys(ours.measures)
+    .flatMap((name) => CPU_FIGURES.map((figure) => entryRatio(ours, kernel, name, figure)))
+    .flatMap((ratio) => (typeof ratio === 'string' ? [] : [ratio.median]))
+    .toSorted((a, b) => a - b)
+  const middle = (ratios.length - 1) / 2
+  const median = (ratios[Math.floor(middle)]! + ratios[Math.ceil(middle)]!) / 2
+  const title = `CPU time for the same work, ${ratios.length} loads (less is better)`
+  return [title, '-', '-', `median ${figureText(median)}, from ${rangeText(ratios)}`]
+}
+
+/** The first result supplies the row of CPU time. */
 function readmeBlock(results: readonly BenchResult[]): string {
   const heading = ['load', 'kernel', 'flannelette', 'ratio']
-  const rows = (Object.keys(HEADLINES) as MeasureName[]).map((name) => readmeRow(name, results))
+  const loads = (Object.keys(HEADLINES) as MeasureName[]).map((name) => readmeRow(name, results))
+  const rows = [...loads, cpuRow(results[0]!)]
   const distinct = (fact: (result: BenchResult) => string) => [...new Set(results.map(fact))].join(' or ')
   const rounds = distinct((result) => `${result.rounds}`)
   const versions = distinct(({ machines }) => machines[0]!.flannelette.split(' ')[0]!)
@@ -88,7 +102,7 @@ function readmeBlock(results: readonly BenchResult[]): string {
   const noise = rows.some((row) => row.at(-1)!.startsWith('≈')) ? '; ≈ is within the noise' : ''
   const notes = [
     `Medians of ${rounds} rounds with version ${versions}; both hosts share ${processors}${noise}.`,
-    `A range spans ${results.length} separate runs; the other loads were measured in one.`,
+    `The ranges of a single load span ${results.length} separate runs; the other figures come from one.`,
     ...busyWarning(Math.max(...results.map(({ busyPercent }) => busyPercent))),
   ]
   return `${markdownTable([heading, ...rows])}\n${notes.join('\n')}\n`

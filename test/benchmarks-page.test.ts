@@ -19,8 +19,8 @@ test('the chart is that of the result', async () => {
   await expect(resultChart(publishedResult('applications'))).toMatchFileSnapshot('../docs/pictures/bench.svg')
 })
 
-test('the page explains every measure', () => {
-  for (const name of MEASURE_NAMES) expect(textOf('docs/benchmarks.md')).toContain(`\`${name}\``)
+test('the guide to the results explains every measure', () => {
+  for (const name of MEASURE_NAMES) expect(textOf('bench/results/README.md')).toContain(`\`${name}\``)
 })
 
 test('the schema has every figure, and accepts the result', () => {

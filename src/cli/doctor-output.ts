@@ -149,8 +149,11 @@ function matrixText(peers: readonly MatrixRow[], terminal: Terminal): string {
   // A separate tunnel of IPv6 has a separate row.
   const ipv6Of = ({ ipv6Ms, ipv6Tunnel }: MatrixRow) => (ipv6Tunnel === undefined ? ipv6Ms : undefined)
   const withIpv6 = peers.some((peer) => ipv6Of(peer) !== undefined)
-  const cells = ({ publicIp, subnet, underlayMs, vtepMs, whole, fragmented }: TunnelRow, ipv6Ms?: number | null) => [
-    ...[publicIp, subnet, time(underlayMs), time(vtepMs)],
+  const cells = (
+    { publicIp, subnet, underlayMs, vtepMs, whole, fragmented, through }: TunnelRow,
+    ipv6Ms?: number | null,
+  ) => [
+    ...[publicIp, subnet, through === undefined ? time(underlayMs) : `through ${through}`, time(vtepMs)],
     ...(withIpv6 ? [ipv6Ms === undefined ? '-' : time(ipv6Ms)] : []),
     ...[mark(whole, terminal), mark(fragmented, terminal)],
   ]

@@ -11,6 +11,7 @@ import { paragraph } from '../base/wrap.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
 import { sharesNetwork } from '../host/process.ts'
 import { currentLabHost } from '../lab/lab-state.ts'
+import { hubNameOf } from '../model/status/hub.ts'
 import { nameOfNode } from '../model/status/node-names.ts'
 import { storeTermsOf } from '../model/status/store-terms.ts'
 import { checkPaths } from '../tools/doctor/ping/check-paths.ts'
@@ -148,7 +149,8 @@ export function nodePingText(
   known: Diagnosis | null = null,
 ): string {
   const name = 'lease' in target ? nameOfNode(target.lease) : undefined
-  const diagnosis = known ?? diagnosePing(name ?? word, target.kind, steps)
+  const hub = target.kind === 'peer' ? hubNameOf(target.lease) : undefined
+  const diagnosis = known ?? diagnosePing(name ?? word, target.kind, steps, hub)
   return `${diagnosisText(diagnosis, terminal)}\n${stepsText(steps, diagnosis.next, terminal)}`
 }
 

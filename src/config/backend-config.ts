@@ -38,6 +38,8 @@ export interface WireguardConfig {
   readonly presharedKey: string | null
   /** `PersistentKeepaliveInterval`; 0 for off. */
   readonly keepaliveSeconds: number
+  /** `Hub`: a node's name, or its public address in canonical form. Default: the network has no hub. */
+  readonly hub?: string
 }
 
 /** What the decoder of a backend returns. The other fields come from the backend's row. */

@@ -70,6 +70,7 @@ export function createAgent(context: Context): NodeAgent {
   const host = backendHost(context, routes, {
     onStall: (stallMs) => resume.mayResume(stallMs),
     standing: () => leaseStanding(agent.report()),
+    knownNodes: () => ({ own: agent.report().lease?.lease ?? null, hostNames: store.hostNames }),
   })
   const agent: NodeAgent = new NodeAgent({
     store,
@@ -131,13 +132,20 @@ export function hostForCheck(options: RunOptions, store: BackendContext['store']
   return backendHost({ ...context, ...own }, routes, {
     onStall: async () => false,
     standing: () => ({ isCurrent: false, isOwnExpired: false, unusedSubnets: [] }),
+    knownNodes: () => ({ own: null, hostNames: undefined }),
   })
+}
+
+/** What a backend asks of the agent, which is made after it. */
+interface AgentLinks extends Pick<BackendHost, 'knownNodes'> {
+  readonly onStall: (stallMs: number) => Promise<boolean>
+  readonly standing: () => LeaseStanding
 }
 
 function backendHost(
   { options, clock, log, store, descriptors, inherited, liveness, changes, sandboxExit }: BackendContext,
   routes: RouteTools,
-  { onStall, standing }: { onStall: (stallMs: number) => Promise<boolean>; standing: () => LeaseStanding },
+  { onStall, standing, knownNodes }: AgentLinks,
 ): BackendHost {
   const { dataplane, udpChecksum, stateDirectory } = options
   const { replacesFlannel = false } = store
@@ -163,6 +171,7 @@ function backendHost(
     ...KERNEL_PROBES,
     isTakeover: inherited !== undefined,
     routes,
+    knownNodes,
     wireguard: () => {
       const { wireguard, subnetFile } = options
       return { ...wireguard, keyFile: keyFileOf(subnetFile, wireguard.keyFile, process.env.WIREGUARD_KEY_FILE) }

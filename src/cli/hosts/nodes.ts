@@ -84,8 +84,9 @@ function cellsOf(node: NodeRow): string[] {
   ]
 }
 
-function responseText({ isThisHost, answers, hostAnswers }: NodeRow): string {
+function responseText({ isThisHost, answers, hostAnswers, through }: NodeRow): string {
   if (isThisHost) return 'this host'
+  if (through !== undefined) return `${yesOrNo(answers)}, through ${through}`
   return answers === false && hostAnswers === true ? 'host only' : yesOrNo(answers)
 }
 

@@ -7,7 +7,7 @@ import { paragraph } from '../../base/wrap.ts'
 import { NodeOptions } from '../../setup/changes/node-options.ts'
 import { joinNetwork } from '../../setup/join.ts'
 import type { ReadyNode, SetupRequest } from '../../setup/node/host-setup.ts'
-import { proveTunnel } from '../../setup/node/tunnel-proof.ts'
+import { findPeersBehindNat, proveTunnel } from '../../setup/node/tunnel-proof.ts'
 import { readToken } from '../../setup/store/logins/token.ts'
 import { CliCommand } from '../usage/command.ts'
 import type { Writers } from '../usage/result.ts'
@@ -56,10 +56,13 @@ export function joinCommand(writers: Writers): CliCommand {
 
 /** Probes the tunnel. A failed probe is a warning: the host has joined, and most cures need its node. */
 async function tunnelEnding({ status }: ReadyNode, { report, signal, readUnitStart }: SetupRequest) {
-  const tunnel = await proveTunnel(status, new NodeOptions(readUnitStart).run.stateDirectory, signal)
+  const { stateDirectory } = new NodeOptions(readUnitStart).run
+  const tunnel = await proveTunnel(status, stateDirectory, signal)
   const { outcome, peer, cause } = tunnel
   if (outcome === 'fails') report.warn(`no packet passes through the tunnel to ${peer}: ${cause}`)
   if (outcome === 'unproven') report.note(`sent no probe to a peer: ${cause}`)
+  const behindNat = outcome === 'passes' && status.wireguard ? await findPeersBehindNat(stateDirectory, signal) : null
+  if (behindNat !== null) report.warn(behindNat)
   const proof = `A packet has passed through the tunnel to ${peer} and back.`
   const text = outcome === 'passes' ? paragraph(proof, terminalOf(process.stdout)) : ''
   return { data: { tunnel }, text, isCutOff: outcome === 'fails' }

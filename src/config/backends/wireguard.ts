@@ -1,5 +1,7 @@
 // Decodes the backend `wireguard`, and names its devices.
 
+import { formatAddress, parseIpAddress } from '../../../dataplane/index.ts'
+import { isHostName } from '../../base/host-name.ts'
 import type { IpFamily } from '../../base/ip-family.ts'
 import type { BackendSettings, WireguardMode } from '../backend-config.ts'
 import { BACKENDS } from '../backend-rows.ts'
@@ -16,6 +18,7 @@ export const WIREGUARD_KEYS = {
   PSK: 'string',
   PersistentKeepaliveInterval: 'unsigned',
   Mode: 'string',
+  Hub: 'string',
 } as const satisfies FieldKinds
 
 const MODES: readonly WireguardMode[] = ['separate', 'auto', 'ipv4', 'ipv6']
@@ -49,7 +52,9 @@ export function wireguardBackend(config: NetworkConfig, fields: JsonFields): Bac
   if (hasTwoDevices && port === ipv6Port) {
     throw fields.refusal(given.ListenPortV6 ? 'ListenPortV6' : 'ListenPort', 'must not be the port of the other device')
   }
-  const keepaliveSeconds = given.PersistentKeepaliveInterval ?? 0
+  const hub = hubOf(fields)
+  // Without keepalives only the sender of a packet would notice a lost path, and the two ends would choose different ones.
+  const keepaliveSeconds = given.PersistentKeepaliveInterval || (hub === null ? 0 : DEFAULT_KEEPALIVE_SECONDS)
   if (keepaliveSeconds > MAX_KEEPALIVE_SECONDS) {
     throw fields.refusal('PersistentKeepaliveInterval', `must be 0 to ${MAX_KEEPALIVE_SECONDS} seconds`)
   }
@@ -70,7 +75,7 @@ export function wireguardBackend(config: NetworkConfig, fields: JsonFields): Bac
     ...(hasTwoDevices ? { ipv6Port } : {}),
     ...(underlay === 'dual' && !hasTwoDevices ? { sharedDevice } : {}),
     mtuBytes: configuredMtu(config, fields, overheadBytes('wireguard', false)),
-    wireguard: { mode, presharedKey: presharedKeyOf(fields), keepaliveSeconds },
+    wireguard: { mode, presharedKey: presharedKeyOf(fields), keepaliveSeconds, ...(hub !== null && { hub }) },
     notices,
   }
 }
@@ -84,6 +89,15 @@ function modeOf(config: NetworkConfig, fields: JsonFields): WireguardMode {
     throw fields.refusal('Mode', `"${mode}" needs ${mode === 'ipv4' ? 'EnableIPv4' : 'EnableIPv6'} to be true`)
   }
   return mode
+}
+
+function hubOf(fields: JsonFields): string | null {
+  const given = fields.get('Hub', 'string') ?? ''
+  if (given === '') return null
+  const address = parseIpAddress(given)
+  if (address !== null) return formatAddress(address)
+  if (isHostName(given)) return given
+  throw fields.refusal('Hub', 'must be the name or the public address of one node')
 }
 
 /** The error does not quote the value, which may be the secret with one wrong character. */

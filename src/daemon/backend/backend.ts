@@ -30,7 +30,10 @@ export interface Tracer {
 }
 
 export interface PeerSession {
+  /** The first of the peer's subnets that the device carries. */
+  readonly subnet: string
   readonly status: SessionStatus
+  /** Of the direct path. */
   readonly state: PeerState
 }
 

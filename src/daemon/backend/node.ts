@@ -30,6 +30,8 @@ export interface NodePlan {
   readonly groupPolicy?: boolean
   /** `Backend.Learning`: the kernel's device learns MACs from the packets that it receives. Default: it does not. */
   readonly learning?: boolean
+  /** `Backend.Hub` is set, so a node may forward between its peers. Default: none does. */
+  readonly hasHub?: true
 }
 
 export interface PlannedTunnel {

@@ -37,6 +37,7 @@ export interface BackendHost {
   readonly extension: () => ExtensionTools
   readonly cloud: () => CloudTools
   readonly wireguard: () => WireguardHost['options']
+  readonly knownNodes: WireguardHost['knownNodes']
 }
 
 type KernelProbes = Pick<BackendHost, 'vxlanBlocker' | 'ipipBlocker'>
@@ -79,9 +80,15 @@ export function reportUnopened({ dataplane, kernel, userspace }: BackendHost): B
 /** WireGuard prefers the kernel unless the operator has chosen. */
 async function openEncrypted(config: BackendConfig, host: BackendHost): Promise<Backend> {
   const { openWireguard } = await import('./wireguard/wireguard.ts')
-  const { isDataplaneSet = true, isTakeover = false, routes: tools } = host
+  const { isDataplaneSet = true, isTakeover = false, routes: tools, knownNodes } = host
   const dataplane = isDataplaneSet ? host.dataplane : 'auto'
-  return openWireguard(config, config.wireguard!, { options: host.wireguard(), dataplane, tools, isTakeover })
+  return openWireguard(config, config.wireguard!, {
+    options: host.wireguard(),
+    dataplane,
+    tools,
+    isTakeover,
+    knownNodes,
+  })
 }
 
 /** One backend for each tunnel device, beside direct routes to neighbours. */

@@ -36,7 +36,8 @@ export class Forwarder {
   private constructor(backend: Backend, node: LocalNode, { config }: StartPlan, { clock, log }: AgentOptions) {
     this.backend = backend
     this.#node = node
-    this.#selection = { ...podNetworks(config), hasNetworkRoute: backend.report().dataplane === 'userspace' }
+    const hasNetworkRoute = backend.report().dataplane === 'userspace'
+    this.#selection = { ...podNetworks(config), hasNetworkRoute, hasHub: node.hasHub === true }
     this.peers = new PeerUpdates({ clock, log, setPeers: (peers, cause) => backend.setPeers(peers, cause) })
   }
 

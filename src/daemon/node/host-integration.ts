@@ -96,7 +96,8 @@ export class HostIntegration implements HostWork {
       mode,
       networks,
       masquerade: ipMasq,
-      unmasqueraded: ipMasqExclude,
+      // flannel's rules exempt only packets of the node's own pods, and would masquerade those that a hub forwards.
+      unmasqueraded: node.hasHub ? [...networks.map(({ network }) => network), ...ipMasqExclude] : ipMasqExclude,
       forward: iptablesForwardRules,
       randomFully: ipMasqFullyRandom,
       instance: instance.number,

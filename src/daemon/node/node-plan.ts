@@ -54,6 +54,7 @@ export function planNode(
     ...(backend.cloud !== undefined && config.ipv4 !== null ? { subnetRange: config.ipv4 } : {}),
     groupPolicy: backend.groupPolicy ?? false,
     learning: backend.learning ?? false,
+    ...(backend.wireguard?.hub !== undefined && { hasHub: true }),
   }
 }
 

@@ -34,8 +34,8 @@ export async function startKeepalive(watch: PeerWatch, clock: Clock): Promise<Wa
 }
 
 /**
- * Sends keepalives only while packets of pods have no response, to tell one-way traffic from a silent peer. At other times it
- * has no socket and no timer, so that an idle daemon sleeps.
+ * Sends keepalives only while packets of pods have no response, to tell one-way traffic from a silent peer, and to peers behind
+ * a hub. At other times it has no socket and no timer, so that an idle daemon sleeps.
  */
 export class OnDemandKeepalive implements Watch {
   readonly #watch: PeerWatch
@@ -49,7 +49,7 @@ export class OnDemandKeepalive implements Watch {
 
   /** Must be called after each update of the peer watch. */
   update(): void {
-    if (!this.#watch.hasUnanswered) {
+    if (!this.#watch.needsKeepalives) {
       this.stop()
       return
     }

@@ -17,6 +17,8 @@ import type { NodeReport } from '../node/node-report.ts'
 
 const monotonicMs = monotonicClock()
 
+const HUB_KEEPALIVE_MS = 10_000
+
 /** Memoized by lease, which is immutable: the status is computed every second. */
 const vniOf = memoizeByObject(
   ({ attributes }: Lease) => vniIn(attributes.backendData) ?? vniIn(attributes.backendV6Data),
@@ -54,7 +56,8 @@ export function peerStatuses(
     const tunnels = sessions === undefined ? tunnelsTo(lease, families, backend.paths, traffic) : []
     const ways = pathsTo(lease, backend.paths)
     const states: (PeerState | null)[] =
-      sessions?.map(({ state }) => state) ?? tunnels.map((tunnel) => watch.update(tunnel, nowMs))
+      sessions?.map((session) => sessionState(session, lease, watch, nowMs)) ??
+      tunnels.map((tunnel) => watch.update(tunnel, nowMs))
     if (ways?.some(({ way }) => way === 'none')) states.push('pending')
     const state = PEER_STATES.find((one) => states.includes(one)) ?? null
     const seen = tunnels.map((tunnel) => tunnel.traffic).filter((one) => one !== undefined)
@@ -89,6 +92,18 @@ export function peerStatuses(
   })
   watch.prune(nowMs)
   return statuses
+}
+
+/**
+ * The device counts nothing for a peer behind the hub, so keepalives decide its state. They are data to WireGuard, which
+ * therefore notices within seconds that a hub has lost its session, as in a reboot. The hub cannot make the first move.
+ */
+function sessionState(session: PeerSession, lease: Lease, watch: PeerWatch, nowMs: number): PeerState | null {
+  if (session.status.through === undefined) return session.state
+  const { address } = lease.tunnels[subnetTexts(lease).indexOf(session.subnet)]!.subnet
+  // Two such peers may have the same public address.
+  const addresses = { publicAddress: address, overlayAddress: address }
+  return watch.update({ ...addresses, traffic: undefined, isUsed: true, keepaliveMs: HUB_KEEPALIVE_MS }, nowMs)
 }
 
 function sessionsField(sessions: readonly PeerSession[]): Pick<PeerStatus, 'sessions'> {

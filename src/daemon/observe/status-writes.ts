@@ -122,8 +122,9 @@ function eventsOf(status: DaemonStatus): string {
 }
 
 function eventsOfPeer({ traffic, sessions, state, expiresAt, revision, ...rest }: PeerStatus): unknown {
-  const endpoints = sessions?.map(({ publicKey, endpoint, lastHandshake }) => [
+  const endpoints = sessions?.map(({ publicKey, endpoint, lastHandshake, through }) => [
     publicKey,
+    through?.name,
     endpoint,
     lastHandshake !== null,
   ])

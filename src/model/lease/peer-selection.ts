@@ -82,6 +82,8 @@ export interface PeerSelection {
 export interface SelectionConfig extends PodNetworks {
   /** True if one route sends a whole pod network into the tunnel. Default: each lease has its own route. */
   readonly hasNetworkRoute?: boolean
+  /** True if a hub reaches the peers that this node cannot. Default: there is none. */
+  readonly hasHub?: boolean
 }
 
 /** Most conflicts of a family in the result: n leases for one subnet have n² of them. */
@@ -163,8 +165,10 @@ function whyNotLease(lease: Lease, own: Lease, config: SelectionConfig): Verdict
   if (hasKeys && publicKeyOf(lease) !== null && publicKeyOf(lease) === publicKeyOf(own)) {
     return { reason: 'own-key', detail: 'it has the WireGuard key of this node' }
   }
-  // Nodes behind one NAT share its address. WireGuard tells them apart, if the store does.
-  if (hasKeys ? sameHolder(lease, own) : identityOf(attributes) === identityOf(own.attributes)) {
+  // Nodes behind one NAT share its address. WireGuard tells them apart, if the store does. Nodes behind different
+  // NATs may have the same private address, which a path through a hub does not use.
+  const hasOwnAddress = hasKeys ? sameHolder(lease, own) : identityOf(attributes) === identityOf(own.attributes)
+  if (hasOwnAddress && !(config.hasHub && lease.nodeName === undefined)) {
     return { reason: 'own-address', detail: 'it has the public address of this node' }
   }
   const [first] = tunnels

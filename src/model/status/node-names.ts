@@ -28,15 +28,17 @@ export function uniqueNames(nodes: readonly NamedNode[]): (node: NamedNode) => s
   }
 }
 
-/**
- * Finds a node by its name, or else by the first label of that. Case does not count, as in DNS.
- * @throws FlanneletteError `usage` if several hosts have the name
- */
-export function nodeNamed<T extends NamedNode>(word: string, nodes: readonly T[]): T | undefined {
+/** Finds nodes by their name, or else by the first label of that. Case does not count, as in DNS. */
+export function nodesNamed<T extends NamedNode>(word: string, nodes: readonly T[]): T[] {
   const wanted = word.toLowerCase()
   const nameOf = (node: T) => nameOfNode(node)?.toLowerCase()
   const exact = nodes.filter((node) => nameOf(node) === wanted)
-  const found = exact.length > 0 ? exact : nodes.filter((node) => nameOf(node)?.split('.')[0] === wanted)
+  return exact.length > 0 ? exact : nodes.filter((node) => nameOf(node)?.split('.')[0] === wanted)
+}
+
+/** As {@link nodesNamed}. @throws FlanneletteError `usage` if several hosts have the name */
+export function nodeNamed<T extends NamedNode>(word: string, nodes: readonly T[]): T | undefined {
+  const found = nodesNamed(word, nodes)
   // A host can have several leases.
   const addresses = [...new Set(found.map(({ publicIp }) => publicIp))]
   if (addresses.length <= 1) return found[0]

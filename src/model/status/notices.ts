@@ -2,6 +2,7 @@
 // rejected packets, unused features. A notice never makes a node degraded.
 import { type Condition, condition } from './conditions.ts'
 import type { DaemonStatus, PeerStatus } from './daemon-status.ts'
+import { hubNameOf } from './hub.ts'
 import { isSilent } from './peer-watch.ts'
 import { unreadableCondition } from './unreadable-leases.ts'
 
@@ -19,15 +20,20 @@ export function noticesOf(status: DaemonStatus): Condition[] {
   return [
     ...(unreadable === null ? [] : [unreadable]),
     ...peers.flatMap((peer) => vniNotice(peer, status) ?? []),
-    ...silent.map(({ publicIp, subnet, state }) =>
-      condition(state === 'no-answer' ? 'peer-silent' : 'peer-never-answered', subnet, { publicIp }),
-    ),
+    ...silent.map(silenceNotice),
     ...leftOut.map(({ subnet, ...data }) => condition('peer-left-out', subnet, data)),
     ...(rejected === undefined ? [] : [sourceRefused(rejected)]),
     ...(restarts > 0 ? [condition('workers-restarted', 'workers', { times: restarts })] : []),
     ...unused.map(([name, feature]) => condition('feature-unused', name, { cause: feature!.why })),
     ...(ports > 0 ? [condition('source-ports-missing', 'source ports', { count: ports })] : []),
   ]
+}
+
+function silenceNotice(peer: PeerStatus): Condition {
+  const { publicIp, subnet, state } = peer
+  const hub = hubNameOf(peer)
+  const data = { publicIp, ...(hub !== undefined && { hub }) }
+  return condition(state === 'no-answer' ? 'peer-silent' : 'peer-never-answered', subnet, data)
 }
 
 /**

@@ -49,6 +49,8 @@ export interface TunnelSample {
   readonly traffic: PeerTraffic | undefined
   /** False while the subnet is pending, or reached by a direct route. */
   readonly isUsed: boolean
+  /** The interval of keepalives if the watch has none, milliseconds. Default: 0. */
+  readonly keepaliveMs?: number
 }
 
 export class PeerWatch {
@@ -65,16 +67,16 @@ export class PeerWatch {
   update(sample: TunnelSample, nowMs: number): PeerState | null {
     let history = this.#tunnels.get(sample.publicAddress)
     if (history === undefined) {
-      history = new TunnelHistory(this.keepaliveMs, nowMs)
+      history = new TunnelHistory(this.keepaliveMs || (sample.keepaliveMs ?? 0), nowMs)
       this.#tunnels.set(sample.publicAddress, history)
     }
     history.update(sample, nowMs)
     return history.state(nowMs)
   }
 
-  /** True while packets of pods to some peer have had no response. */
-  get hasUnanswered(): boolean {
-    for (const tunnel of this.#tunnels.values()) if (tunnel.hasUnanswered) return true
+  /** True while packets of pods to some peer have had no response, or a tunnel has an interval. */
+  get needsKeepalives(): boolean {
+    for (const tunnel of this.#tunnels.values()) if (tunnel.needsKeepalives) return true
     return false
   }
 
@@ -168,8 +170,8 @@ class TunnelHistory {
     return packets > 0 ? 'sending' : 'idle'
   }
 
-  get hasUnanswered(): boolean {
-    return this.#unanswered !== null
+  get needsKeepalives(): boolean {
+    return this.#unanswered !== null || this.#keepaliveMs > 0
   }
 
   /** Time of the next keepalive. A peer that keeps answering gets only the first one, which shows whether it replies at all. */

@@ -7,6 +7,7 @@ import type { HostFault } from '../../host/faults/fault.ts'
 import { type ConditionCode, condition, messageOf, remedyOf } from './conditions.ts'
 import type { DaemonStatus, StatusFound } from './daemon-status.ts'
 import { type DropCount, dropCounts } from './drop-counts.ts'
+import { hubNameOf } from './hub.ts'
 import { commandsOf } from './launch.ts'
 import { localStoreNote } from './local-store.ts'
 import { noticesOf } from './notices.ts'
@@ -121,8 +122,11 @@ function nextArguments(status: DaemonStatus): string[] {
   const ping = (peer: DaemonStatus['peers'][number]) => ['ping', holderName(peer)]
   // A node that its store refuses learns of no change, which is why a peer may be silent.
   if (status.conditions?.some(({ code }) => code === 'store-refused')) return ['doctor']
-  const silent = peers.find(isSilent)
-  if (silent !== undefined) return ping(silent)
+  const silent = peers.filter(isSilent)
+  // The hub may be the reason for the silence of the peers behind it, which may have the address of another node.
+  const direct = silent.find((peer) => hubNameOf(peer) === undefined)
+  if (direct !== undefined) return ping(direct)
+  if (silent[0] !== undefined) return ['ping', silent[0].subnet]
   const isBlocked = status.conditions?.some(({ code, remedy }) => code === 'store-waiting' && remedy) === true
   if (state === 'starting' && !isBlocked) return ['status', '--wait', '--for', 'ready']
   if (!isHealthy(status) || dataplane === 'none') return ['doctor']

@@ -11,6 +11,7 @@ import { tunnelTransport } from '../../host/tunnel-transport.ts'
 import { traitsOf } from './conditions.ts'
 import type { DaemonStatus, DataplaneName, PeerStatus } from './daemon-status.ts'
 import { droppedPackets } from './drop-counts.ts'
+import { hubNameOf } from './hub.ts'
 import { localStoreNote } from './local-store.ts'
 import { nameOfNode, uniqueNames } from './node-names.ts'
 import { isSilent, type PeerState } from './peer-watch.ts'
@@ -88,6 +89,7 @@ function facts({ status, storeHealth }: StatusReport, terminal: Terminal, nowMs:
   if (node?.ipv6Device) lines.push(['IPv6', `${node.ipv6Device.device}, MTU ${node.ipv6Device.mtu}`])
   const workers = workersInWords(status)
   if (workers !== null) lines.push(['workers', workers])
+  if (status.wireguard?.hub) lines.push(['hub', status.wireguard.hub])
   if (status.wireguard?.publicKey) lines.push(['public key', status.wireguard.publicKey])
   // Before the node has a lease, a reachable store may lack the network config.
   const why = store.why === '' ? '' : `: ${store.why}`
@@ -127,7 +129,7 @@ function peersText({ daemon, status }: StatusReport, terminal: Terminal, nowMs: 
     if (iso === undefined) return '-'
     return iso === null ? 'never' : `${formatSpan(nowMs - Date.parse(iso))} ago`
   }
-  const hasPaths = listed.some(({ ways }) => ways != null)
+  const hasPaths = listed.some((peer) => peer.ways != null || hubNameOf(peer) !== undefined)
   const hasNames = listed.some((peer) => nameOfNode(peer) !== undefined)
   const hasSessions = status.wireguard !== undefined
   // Omitted if no path is limited, which is the usual case.
@@ -169,8 +171,10 @@ function peersText({ daemon, status }: StatusReport, terminal: Terminal, nowMs: 
 }
 
 /** `direct`, or both paths if the subnets of the two families take different ones. */
-function pathOf({ ways }: PeerStatus): string {
-  const words = (ways ?? []).map(({ way }) => (way === 'none' ? 'pending' : way))
+function pathOf(peer: PeerStatus): string {
+  const hub = hubNameOf(peer)
+  const words: string[] = (peer.ways ?? []).map(({ way }) => (way === 'none' ? 'pending' : way))
+  if (hub !== undefined) words.push(`through ${hub}`)
   return [...new Set(words)].join(', ') || '-'
 }
 

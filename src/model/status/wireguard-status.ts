@@ -8,6 +8,8 @@ export interface WireguardStatus {
   /** `PersistentKeepaliveInterval`; 0 for off. */
   readonly keepaliveSeconds: number
   readonly hasPresharedKey: boolean
+  /** `Backend.Hub`; absent in a network without a hub. */
+  readonly hub?: string
   /** `--wireguard-program`; `null` with the kernel's devices. */
   readonly program: string | null
   readonly devices: readonly WireguardDeviceStatus[]
@@ -29,6 +31,8 @@ export interface SessionStatus {
   readonly endpoint: string | null
   /** Where the peer was last heard from, if that is not the endpoint of its lease. It stays while the peer is silent. */
   readonly heardFrom?: string
+  /** Present while packets to the peer go to this hub. The other fields describe the direct session, which the device keeps trying. */
+  readonly through?: { readonly name: string } & Pick<SessionStatus, 'publicKey' | 'endpoint' | 'lastHandshake'>
   /** ISO 8601; `null` for never. */
   readonly lastHandshake: string | null
   /** Bytes of WireGuard's messages, with handshakes and keepalives. */

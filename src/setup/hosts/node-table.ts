@@ -4,8 +4,10 @@ import { parseIpAddress, type UnderlayAddress } from '../../../dataplane/index.t
 import { backendNamed } from '../../config/backend-rows.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
 import { withStore } from '../../daemon/with-store.ts'
+import { findStatus } from '../../model/instances/status-source.ts'
 import { identityOf, type Lease } from '../../model/lease/lease.ts'
 import { isVacant } from '../../model/lease/vacant-lease.ts'
+import { hubNameOf } from '../../model/status/hub.ts'
 import { leaseStatus } from '../../model/status/lease-status.ts'
 import type { Report } from '../changes/report.ts'
 import { withEtcd } from '../store/etcd/client.ts'
@@ -30,6 +32,8 @@ export interface NodeRow {
   /** Whether it answers through the tunnel; where this host has none, at its address. `null` if it was not asked. */
   readonly answers: boolean | null
   readonly hostAnswers: boolean | null
+  /** The name of the hub, if this host reaches the node through it. */
+  readonly through?: string
   readonly admitted: Admission | null
   readonly hasInvitation: boolean
   /** Present for a node of a previous store that has yet to join this one. */
@@ -50,9 +54,11 @@ export async function readNodeTable(network: NetworkHandle, report: Report): Pro
   const targetOf = (lease: Lease) => (hasTunnel ? lease.tunnels[0].subnet.address : hostOf(lease))
   const answers = await askAddresses(leases.flatMap((lease) => [targetOf(lease), hostOf(lease)]))
   if (leases.length > 0 && answers.size === 0) report.warn('no node was asked, because that needs root or CAP_NET_RAW')
+  const hubs = hasTunnel ? await readHubs(network) : null
   return nodes.map((node) => {
     const { lease, name, admitted, invitation } = node
     const { subnet, ipv6Subnet } = leaseStatus(lease)
+    const through = hubs?.get(subnet)
     const responseAt = (address: UnderlayAddress) => (isVacant(lease) ? null : (answers.get(address) ?? null))
     return {
       name,
@@ -60,7 +66,9 @@ export async function readNodeTable(network: NetworkHandle, report: Report): Pro
       subnet,
       ipv6Subnet,
       answers: responseAt(targetOf(lease)),
-      hostAnswers: responseAt(hostOf(lease)),
+      // The private address of a node behind the hub may be that of any host here.
+      hostAnswers: through === undefined ? responseAt(hostOf(lease)) : null,
+      ...(through !== undefined && { through }),
       admitted,
       hasInvitation: invitation !== null,
       ...(node.awaited && { isAwaited: true as const }),
@@ -68,6 +76,12 @@ export async function readNodeTable(network: NetworkHandle, report: Report): Pro
       isThisHost: isOwnNode(node, own),
     }
   })
+}
+
+/** Resolves with the name of the hub by the subnet of each peer behind it. Without a daemon's status none is known. */
+async function readHubs({ options: { stateDirectory } }: NetworkHandle): Promise<Map<string, string | undefined>> {
+  const found = await findStatus({ stateDirectory }).catch(() => null)
+  return new Map(found?.status.peers.map((peer) => [peer.subnet, hubNameOf(peer)]))
 }
 
 /**

@@ -78,6 +78,8 @@ export async function succeedPredecessor(setup: HostSetup, login: EtcdOptions): 
 export function reportSuccession(succession: HostSuccession | null, { status }: ReadyNode, setup: HostSetup): void {
   if (succession === null || status.lease === null) return
   const { predecessor, isTaken, wasMember } = succession
+  // In a network with a hub, an address alone says little: many homes use the same ones.
+  if (status.wireguard?.hub !== undefined && !isTaken && !predecessor.evidence.hasName) return
   const { report } = setup.request
   const { subnet, publicIp } = status.lease
   const host = knownHostInWords(predecessor)

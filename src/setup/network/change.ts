@@ -14,6 +14,9 @@ import { holderOf, type Lease, nameOf } from '../../model/lease/lease.ts'
 import { keepsSubnets, strandedSubnets } from '../../model/lease/stranded.ts'
 import { isVacant } from '../../model/lease/vacant-lease.ts'
 import { publicKeyOf } from '../../model/lease/wireguard-lease.ts'
+import { hubCandidates } from '../../model/status/hub.ts'
+import type { LeaseStatus } from '../../model/status/lease-status.ts'
+import { addressAndName } from '../../model/status/node-names.ts'
 import type { HostChoice } from '../../model/status/start-facts.ts'
 import { setupError } from '../changes/record.ts'
 import type { PortCheck } from '../ports/new-tunnel-port.ts'
@@ -114,6 +117,9 @@ async function change(
   const ranges = { before: before?.config ?? null, after: after.config, mayDropIpv6: kind === 'undo' }
   const leases = await stored.readLeases()
   refuseStranding(leases, ranges)
+  const hub = after.backend.wireguard?.hub
+  const isNewHub = kind === 'set' && hub !== undefined && hub !== before?.backend.wireguard?.hub
+  if (isNewHub) requireOneHub(hub, await stored.readNamedNodes(leases))
   const { interfaceBytes, warnings, isClosedHere } = await tryOnHost(text, kind, request)
   const plan: ChangePlan = {
     changes,
@@ -131,6 +137,20 @@ async function change(
   refuseStranding(await stored.readLeases(), ranges)
   await stored.replace(read, text, kind)
   return { ...plan, outcome: 'changed', rawConfig: text }
+}
+
+/** @throws FlanneletteError `usage` */
+function requireOneHub(hub: string, nodes: readonly LeaseStatus[]): void {
+  const candidates = hubCandidates(hub, nodes).map(addressAndName)
+  if (candidates.length === 1) return
+  if (candidates.length === 0) {
+    const remedy = 'give a name or an address that flannelette nodes lists; the hub must have joined'
+    throw usageError(`no node has the name or the public address ${hub}`, remedy)
+  }
+  throw usageError(
+    `the hub ${hub} may be any of ${namedFew(candidates)}`,
+    'give a name or an address that only one has',
+  )
 }
 
 function decode(rawConfig: string): DecodedConfig {

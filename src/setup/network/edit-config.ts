@@ -123,8 +123,9 @@ function assign(fields: Fields, assignment: KeyAssignment, keys: FieldKinds, own
 }
 
 function keyRemedy({ isOfBackend, name }: KeyAssignment, keys: FieldKinds): string {
-  const isBackendKey = Object.values(BACKEND_DECODERS).some((decoder) => spellingIn(decoder.keys, name) !== undefined)
-  if (!isOfBackend && isBackendKey) return `did you mean Backend.${name}?`
+  const owners = Object.entries(BACKEND_DECODERS).filter(([, decoder]) => spellingIn(decoder.keys, name) !== undefined)
+  if (!isOfBackend && owners.length > 0) return `did you mean Backend.${name}?`
+  if (owners.length === 1) return `it needs Backend.Type=${owners[0]![0]}`
   const close = nearest(name, Object.keys(keys))
   return close === null ? `its keys are ${Object.keys(keys).join(', ')}` : `did you mean ${close}?`
 }

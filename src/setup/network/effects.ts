@@ -19,6 +19,7 @@ export function effectsOf(before: DecodedConfig, after: DecodedConfig, interface
     ...mtuEffects(before.backend, after.backend, interfaceBytes),
     ...addressEffects(before.config, after.config),
     ...hostEffects(before.backend, after.backend),
+    ...hubEffects(before.backend.wireguard?.hub, after.backend.wireguard?.hub),
   ]
 }
 
@@ -95,6 +96,16 @@ function hostEffects(before: BackendConfig, after: BackendConfig): string[] {
   if (needsIpv6Hosts(after) && !needsIpv6Hosts(before))
     effects.push('Each host needs an IPv6 address that the others reach.')
   return effects
+}
+
+function hubEffects(before: string | undefined, after: string | undefined): string[] {
+  if (before === after) return []
+  if (after === undefined) return [`Nodes that reach each other only through ${before} are cut off from each other.`]
+  return [
+    `Nodes without a direct path reach each other through ${after}, whose WireGuard port all nodes must reach.`,
+    `${after} decrypts the packets that it forwards, so it can read and forge them.`,
+    'flanneld and nodes before flannelette 0.10.0 use only direct paths.',
+  ]
 }
 
 function needsIpv6Hosts({ underlay, sharedDevice }: BackendConfig): boolean {

@@ -1,15 +1,17 @@
 // Proves after `join` that a packet passes through the tunnel. A node is ready without that: it has only talked to the store.
-import { containsAddress, parseIpAddress, parseIpPrefix } from '../../../dataplane/index.ts'
+import { setTimeout as pause } from 'node:timers/promises'
 import { inOneLine, withRemedy } from '../../base/errors.ts'
 import { shellCommand } from '../../base/shell-command.ts'
+import { namedFew } from '../../base/text.ts'
 import { type RouteInfo, showJson } from '../../host/ip.ts'
 import { tunnelTransport } from '../../host/tunnel-transport.ts'
 import type { DaemonStatus, PeerStatus } from '../../model/status/daemon-status.ts'
+import { isHidden, missingHubAdvice } from '../../model/status/hub.ts'
 import { addressAndName } from '../../model/status/node-names.ts'
 import { checkPaths } from '../../tools/doctor/ping/check-paths.ts'
 import { networkProbes, type Probes, readPathOrigin } from '../../tools/doctor/ping/network.ts'
 import type { StepResult } from '../../tools/doctor/ping/step-verdict.ts'
-import type { NodeView } from '../../tools/node/node-view.ts'
+import { askNodeView, type NodeView } from '../../tools/node/node-view.ts'
 import { type Path, type PathOrigin, pathsTo } from '../../tools/node/path.ts'
 
 export interface TunnelProof {
@@ -25,11 +27,8 @@ export interface TunnelProof {
 const MAX_PEERS = 3
 /** Each unanswered round takes a second. The peer must first read the new lease, and WireGuard repeats a lost handshake after 5 s. */
 const MAX_ROUNDS = 12
-
-/** Addresses that NAT usually hides: RFC 1918 and RFC 6598. */
-const HIDDEN_PREFIXES = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '100.64.0.0/10'].map(
-  (text) => parseIpPrefix(text)!,
-)
+/** Seconds. The daemon gives a first handshake 10 s, and reads the kernel's device every 5 s. */
+const MAX_HANDSHAKE_ROUNDS = 20
 
 export interface ProofTools {
   readonly local: PathOrigin
@@ -76,6 +75,30 @@ export async function probePeers(
   return { outcome: cause === null ? 'passes' : 'fails', peer: addressAndName(first), cause }
 }
 
+/**
+ * A proof needs only one peer. This resolves with a warning about those that this node does not reach for lack of a hub, and
+ * with `null` if there are none. It waits for the daemon's result only while such a peer has made no handshake.
+ */
+export async function findPeersBehindNat(stateDirectory: string, signal: AbortSignal): Promise<string | null> {
+  for (let round = 0; round < MAX_HANDSHAKE_ROUNDS && !signal.aborted; round++) {
+    const { status, peers } = await askNodeView(stateDirectory)
+    if (status?.wireguard === undefined || status.wireguard.hub !== undefined || status.lease === null) return null
+    const { publicIp } = status.lease
+    const twins = status.leftOut.filter(({ reason }) => reason === 'own-address')
+    const hidden = [...peers, ...twins].filter((peer) => isHidden(publicIp) && isHidden(peer.publicIp))
+    const isPublicKnown = peers.some((peer) => !isHidden(peer.publicIp))
+    if (hidden.length === 0 || !isPublicKnown) return null
+    if (!peers.some((peer) => peer.state === 'sending')) {
+      const unreached = hidden.filter((peer) => missingHubAdvice(peer, status) !== undefined)
+      if (unreached[0] === undefined) return null
+      const message = `this node does not reach ${namedFew(unreached.map(addressAndName))}`
+      return withRemedy(message, missingHubAdvice(unreached[0], status)!)
+    }
+    await pause(1000)
+  }
+  return null
+}
+
 /** Resolves with whether the peer answers in every family. */
 async function isAnswering(peer: PeerStatus, { local, probes, signal }: ProofTools): Promise<boolean> {
   const ask = ({ respondingIp }: Path) => probes.echo(respondingIp, { count: 1, signal })
@@ -112,10 +135,6 @@ async function silenceCause({ publicIp }: PeerStatus, { status }: NodeView, tool
     `run on the first host: ${shellCommand('flannelette', 'network', 'set', 'Backend.Type=wireguard')}; ` +
     `or forward ${transport} to this host, and repeat join with the --public-ip of the NAT`
   return isHidden(own) ? `probably ${nat}. Without NAT, ${firewall}` : `${firewall}; or ${nat}`
-}
-
-function isHidden(address: string): boolean {
-  return HIDDEN_PREFIXES.some((prefix) => containsAddress(prefix, parseIpAddress(address) ?? 0))
 }
 
 async function gatewayTo(address: string): Promise<string | null> {

@@ -63,6 +63,8 @@ export interface Path {
   readonly natEndpoint?: string | undefined
   /** Present with WireGuard, once the device has the peer. */
   readonly session?: SessionStatus
+  /** Present if packets pass a hub, whose address `publicIp` then is: its name, and the address in the peer's lease. */
+  readonly hub?: { readonly name: string; readonly peerIp: string } | undefined
   /** The address that answers along this path: the VTEP, or the host itself. */
   readonly respondingIp: string
   /** Address of the bridge of the peer's pods. */
@@ -166,7 +168,8 @@ function sessionOf(peer: PeerView, { device }: TunnelDevice): Partial<Path> {
   const endpoint = endpointOf(peer, session)
   if (session === undefined || endpoint === null) return {}
   const { address: publicIp, port, isBehindNat } = endpoint
-  return { session, publicIp, port, isBehindNat, natEndpoint: natEndpointOf(peer, session) }
+  const hub = session.through && { name: session.through.name, peerIp: peer.publicIp }
+  return { session, publicIp, port, isBehindNat, natEndpoint: natEndpointOf(peer, session), hub }
 }
 
 /** How packets reach a subnet of a peer, according to the daemon. */
@@ -212,13 +215,14 @@ export function leastUnderlayBytes({ carriesIpv6, tunnels }: PathOrigin): number
 }
 
 /** Returns the TTL with which a packet of this host expires at the peer. */
-export function hopsToPeer({ local: { backend } }: Path): number {
+export function hopsToPeer({ local: { backend }, hub }: Path): number {
+  if (hub !== undefined) return 2
   // Each end of a plain UDP tunnel counts as a hop, and so may the router of a cloud.
   if (backend.countsHop) return 3
   return backend.carrier === 'cloud' ? 2 : 1
 }
 
 /** Returns the advice for a fault that only the peer can name. */
-export function askPeerRemedy({ local, beside, publicIp }: Path): string {
-  return `run on ${beside?.publicIp ?? publicIp}: flannelette doctor${local.runsFlanneld ? ' --flanneld' : ''}`
+export function askPeerRemedy({ local, beside, publicIp, hub }: Path): string {
+  return `run on ${hub?.peerIp ?? beside?.publicIp ?? publicIp}: flannelette doctor${local.runsFlanneld ? ' --flanneld' : ''}`
 }

@@ -18,9 +18,9 @@ export function sessionOn({ sessions }: PeerView, device: string): SessionStatus
   return sessions?.find((session) => session.device === device)
 }
 
-/** Returns where a device sends to; `null` if it knows no address of the peer. */
+/** Returns where a device sends to, which may be the hub; `null` if it knows no address of the peer. */
 export function endpointOf({ publicIp, publicIpv6 }: PeerView, session?: SessionStatus): PeerEndpoint | null {
-  const [, text = '', port] = /^\[?([^%\]]+).*:(\d+)$/.exec(session?.endpoint ?? '') ?? []
+  const [, text = '', port] = /^\[?([^%\]]+).*:(\d+)$/.exec((session?.through ?? session)?.endpoint ?? '') ?? []
   const value = parseIpAddress(text)
   if (value === null) return null
   const address = formatAddress(value)
@@ -29,7 +29,7 @@ export function endpointOf({ publicIp, publicIpv6 }: PeerView, session?: Session
 
 /** Returns the endpoint from which the peer was last heard, if its lease does not have that address; else `undefined`. */
 export function natEndpointOf(peer: PeerView, session?: SessionStatus): string | undefined {
-  if (session === undefined) return undefined
+  if (session === undefined || session.through !== undefined) return undefined
   const endpoint = session.heardFrom ?? session.endpoint
   return endpoint !== null && endpointOf(peer, { ...session, endpoint })?.isBehindNat ? endpoint : undefined
 }

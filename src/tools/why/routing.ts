@@ -134,6 +134,8 @@ async function peerPathFault(stack: Stack, address: string): Promise<HostFault |
 export function checkDetour(path: PacketPath, stack: Stack, address: string, decision: RouteDecision): void {
   const [hop] = decision.hops
   if (hop === undefined || !stack.view?.peers.some((peer) => hasPublicAddress(peer, address))) return
+  // A WireGuard peer in another home may have the private address of this host.
+  if (linkWithAddress(stack, address) !== undefined && stack.view.status?.wireguard !== undefined) return
   const isNeighbour = linkAround(stack, address) !== undefined
   const isOnUnderlay = hop.device === stack.view.status?.node?.underlayInterface
   if (isOnUnderlay && (hop.gateway === null || !isNeighbour)) return

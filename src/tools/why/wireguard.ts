@@ -7,8 +7,9 @@ import { shellCommand } from '../../base/shell-command.ts'
 import type { LinkInfo } from '../../host/ip.ts'
 import { linkNamed } from '../../host/links.ts'
 import { describeDecision } from '../../host/routes/route-lookup.ts'
+import { missingHubAdvice, silentThroughHubRemedy } from '../../model/status/hub.ts'
 import { commandsOf } from '../../model/status/launch.ts'
-import { addressAndName } from '../../model/status/node-names.ts'
+import { addressAndName, nameOfNode } from '../../model/status/node-names.ts'
 import { isSilent } from '../../model/status/peer-watch.ts'
 import type { WireguardStatus } from '../../model/status/wireguard-status.ts'
 import {
@@ -150,17 +151,26 @@ async function findPeer(path: PacketPath, { stack, link }: Departure, address: s
     const { why = 'it has no endpoint', remedy } = peer.ways?.find(({ way }) => way === 'none') ?? {}
     return record.drop(`${link.ifname} cannot send to ${addressAndName(peer)}: ${why}`, remedy ? { remedy } : {})
   }
-  record.pass(`${address} is among the allowed IPs of the peer at ${session.endpoint}`)
-  if (isSilent(peer)) {
+  const { through } = session
+  if (through === undefined) record.pass(`${address} is among the allowed IPs of the peer at ${session.endpoint}`)
+  else
+    record.pass(`${addressAndName(peer)} is reached through ${through.name}, the hub at ${through.endpoint}`, {
+      peer: nameOfNode(peer) ?? peer.subnet,
+    })
+  if (isSilent(peer) && through !== undefined) {
+    const remedy = silentThroughHubRemedy(through.name)
+    path.at(stack.name, 'handshake').mayDrop(`the peer does not answer through ${through.name}`, { remedy })
+  } else if (isSilent(peer)) {
     const notes = silenceCauses(endpoint.port, natEndpointOf(peer, session))
-    const details = { notes, remedy: shellCommand('flannelette', 'ping', peer.publicIp) }
+    const ping = shellCommand('flannelette', 'ping', peer.publicIp)
+    const details = { notes, remedy: missingHubAdvice(peer, stack.view!.status) ?? ping }
     path.at(stack.name, 'handshake').mayDrop(`the peer does not answer: ${handshakeInWords(session)}`, details)
   }
   // WireGuard's socket has no address: the route to the endpoint chooses the source.
   const toEndpoint = { family: familyOf(endpoint.address), protocol: 'udp', state: 'new', direction: 'output' } as const
   const route = await stack.kernel.routeDetails({ packet: { ...toEndpoint, destination: endpoint.address } })
   const subnet = familyOf(address) === 'ipv6' ? peer.ipv6Subnet! : peer.subnet
-  const { publicKey: key, lastHandshake } = session
+  const { publicKey: key, lastHandshake } = through ?? session
   if (route?.prefsrc !== undefined) return { key, subnet, lastHandshake, endpoint, localAddress: route.prefsrc }
   const remedy = `correct the route; check it with: ${shellCommand('ip', 'route', 'get', endpoint.address)}`
   const text = `no route leads to the endpoint ${endpoint.address}`
@@ -201,7 +211,8 @@ function decrypt(path: PacketPath, stack: Stack, { inner, outer, senderKey, rece
   if (own.publicKey !== receiverKey)
     return record.drop(`${stack.name} has the key ${own.publicKey}, not ${receiverKey}`, stale)
   const holder = peerHolding(stack, inner.source)
-  if (holder === undefined || sessionOn(holder, link.ifname)?.publicKey !== senderKey) {
+  const session = holder && sessionOn(holder, link.ifname)
+  if ((session?.through ?? session)?.publicKey !== senderKey) {
     const text = `${link.ifname} does not have ${inner.source} among the allowed IPs of the key ${senderKey}`
     const foreign = { remedy: "send from an address in the sending node's subnet, or masquerade the packet there" }
     return record.drop(text, holder === undefined ? (missingLease(stack, inner.source) ?? foreign) : stale)

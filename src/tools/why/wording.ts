@@ -57,7 +57,9 @@ export function conclusionOf(answer: WhyResult, words = WHY_WORDS): string[] {
 /** Returns the nodes from which the request comes, and to which it goes, unless that is the node that was read. */
 function peersOf([request]: readonly WhyLeg[]): { sender: string | undefined; receiver: string | undefined } {
   const peerAt = (wanted: string) => request?.decisions.find(({ step, peer }) => step === wanted && peer)?.peer
-  return { sender: peerAt('arrive'), receiver: peerAt('leave') }
+  // Only the lookup names a peer behind a WireGuard hub. The tunnel's packets come from the hub, and go there.
+  const farEnd = (step: string) => peerAt(step) && (peerAt('lookup') ?? peerAt(step))
+  return { sender: farEnd('arrive'), receiver: farEnd('leave') }
 }
 
 /** For a path without an obstacle on this node. The advice follows the request, so it never leads back. */

@@ -35,6 +35,8 @@ export interface DevicePeer extends PeerAccess {
 export interface PeerSettings {
   readonly publicKey: string
   readonly access: PeerAccess | null
+  /** Present if the peer loses only subnets that others get in this change, so that a device need not replace its list. */
+  readonly keepsSubnets?: true
   readonly endpoint: string | null
   readonly keepaliveSeconds: number
 }

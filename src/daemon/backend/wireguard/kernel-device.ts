@@ -88,7 +88,8 @@ function configText({ privateKey, port, changed }: DeviceChange): string {
       '[Peer]',
       `PublicKey = ${publicKey}`,
       `PresharedKey = ${access.presharedKey ?? ZERO_KEY}`,
-      `AllowedIPs = ${access.subnets.join(', ')}`,
+      // `wg` refuses a line without a value. It always replaces the list, within one call of the kernel.
+      ...(access.subnets.length === 0 ? [] : [`AllowedIPs = ${access.subnets.join(', ')}`]),
       ...(endpoint === null ? [] : [`Endpoint = ${endpoint}`]),
       `PersistentKeepalive = ${keepaliveSeconds}`,
     ]

@@ -8,6 +8,7 @@ import { isoOrNull } from '../../../model/status/lease-status.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
 import type { PeerSession } from '../backend.ts'
 import type { DeviceChange, DevicePeer, DeviceState, PeerSettings } from './device.ts'
+import { choosePath, type HubPeer, type PathChoice } from './hub.ts'
 import { type ReadTime, SessionHistory } from './session-history.ts'
 import type { UniquePeers, WantedPeer } from './wanted-peers.ts'
 
@@ -24,7 +25,11 @@ interface KnownPeer {
   readonly history: SessionHistory
   /** The source of the peer's last message, if that is not the endpoint of its lease. */
   readonly heardFrom: string | null
+  /** The hub whose entry has the peer's subnets; `null` on the direct path. */
+  readonly through: HubPeer | null
 }
+
+type NewAccess = Pick<PeerSettings, 'access' | 'keepsSubnets'>
 
 export class PeerTable {
   readonly #device: string
@@ -45,15 +50,29 @@ export class PeerTable {
   }
 
   /** `contactsAll`: every peer is sent a message, not only the new and the moved ones. */
-  plan({ peers }: UniquePeers, present: DeviceState['peers'], contactsAll: boolean): DeviceChange {
-    return {
-      removed: [...present.keys()].filter((publicKey) => !peers.has(publicKey)),
-      changed: [...peers.values()].flatMap((peer) => this.#changesOf(peer, present.get(peer.publicKey), contactsAll)),
+  plan({ peers }: UniquePeers, present: DeviceState['peers'], contactsAll: boolean, hub?: HubPeer): DeviceChange {
+    const entries = new Map([...peers.keys()].map((publicKey): [string, string[]] => [publicKey, []]))
+    for (const { publicKey, subnets } of peers.values()) {
+      const usesHub = hub !== undefined && this.#pathTo(publicKey, present.get(publicKey)) === 'hub'
+      entries.get(usesHub ? hub.publicKey : publicKey)!.push(...subnets)
     }
+    const placed = new Set([...entries.values()].flat())
+    const changed = [...peers.values()].flatMap((wanted) => {
+      const peer = present.get(wanted.publicKey)
+      return this.#changesOf(wanted, peer, this.#newAccess(entries.get(wanted.publicKey)!, peer, placed), contactsAll)
+    })
+    return { removed: [...present.keys()].filter((publicKey) => !peers.has(publicKey)), changed }
+  }
+
+  /** Returns the condition of a hub that is silent while peers depend on it. */
+  hubFault({ publicKey, name }: HubPeer): Condition | null {
+    const count = [...this.#known.values()].filter(({ through }) => through !== null).length
+    const isDown = count > 0 && isSilent(this.#known.get(publicKey)?.history ?? {})
+    return isDown ? condition('hub-silent', name, { count }) : null
   }
 
   /** Takes the peers of the device after the planned change. */
-  record({ peers, refused }: UniquePeers, present: DeviceState['peers'], now: ReadTime): void {
+  record({ peers, refused }: UniquePeers, present: DeviceState['peers'], now: ReadTime, hub?: HubPeer): void {
     const known = new Map<string, KnownPeer>()
     const pending = [...refused]
     for (const [publicKey, wanted] of peers) {
@@ -63,8 +82,9 @@ export class PeerTable {
       const heardFrom = sourceOf(peer, wanted, before)
       const history = before?.history
       history?.update(peer, now)
-      known.set(publicKey, { wanted, history: history ?? new SessionHistory(peer, now), heardFrom })
-      if (peer.endpoint !== null) continue
+      const through = hub !== undefined && peer.subnets.length === 0 ? hub : null
+      known.set(publicKey, { wanted, history: history ?? new SessionHistory(peer, now), heardFrom, through })
+      if (peer.endpoint !== null || through !== null) continue
       const data = { cause: wanted.blocker }
       pending.push(...wanted.subnets.map((subnet) => condition('wireguard-endpoint-missing', subnet, data)))
     }
@@ -77,27 +97,53 @@ export class PeerTable {
   sessionOf(subnet: string): PeerSession | null {
     const known = this.#bySubnet.get(subnet)
     if (known === undefined) return null
-    const { endpoint, handshakeWallMs, sentBytes, receivedBytes } = known.history.peer
-    const { publicKey } = known.wanted
-    const lastHandshake = isoOrNull(handshakeWallMs || null)
-    const status = { device: this.#device, publicKey, endpoint, lastHandshake, sentBytes, receivedBytes }
-    const { heardFrom } = known
-    return { status: heardFrom === null ? status : { ...status, heardFrom }, state: known.history.state }
+    const { history, heardFrom, through } = known
+    const { sentBytes, receivedBytes } = history.peer
+    const hub = through && this.#known.get(through.publicKey)
+    const status = {
+      device: this.#device,
+      ...farEndOf(known),
+      sentBytes,
+      receivedBytes,
+      ...(heardFrom !== null && { heardFrom }),
+      ...(hub && { through: { name: through.name, ...farEndOf(hub) } }),
+    }
+    return { subnet, status, state: history.state }
   }
 
-  #changesOf(wanted: WantedPeer, peer: DevicePeer | undefined, contactsAll: boolean): PeerSettings[] {
-    const { publicKey, subnets } = wanted
-    const { presharedKey } = this.#config
-    const hasAccess =
-      peer?.presharedKey === presharedKey &&
-      peer.subnets.length === subnets.length &&
-      subnets.every((subnet) => peer.subnets.includes(subnet))
+  /** A new daemon has no history yet, and keeps the path that the device has. */
+  #pathTo(publicKey: string, peer: DevicePeer | undefined): PathChoice {
+    const present = peer?.subnets.length === 0 ? 'hub' : 'direct'
+    const history = this.#known.get(publicKey)?.history
+    if (history === undefined) return present
+    const hasNewHandshake = (peer?.handshakeWallMs || history.peer.handshakeWallMs) !== history.peer.handshakeWallMs
+    return choosePath({ present, hasSession: history.hasSession || hasNewHandshake, isSilent: isSilent(history) })
+  }
+
+  /**
+   * Returns `null` if the entry needs no change. A device takes a subnet from one entry when another gets it.
+   * @param placed the subnets of all entries
+   */
+  #newAccess(subnets: readonly string[], peer: DevicePeer | undefined, placed: ReadonlySet<string>): NewAccess | null {
+    const access = { subnets, presharedKey: this.#config.presharedKey }
+    if (peer?.presharedKey !== access.presharedKey) return { access }
+    if (peer.subnets.some((subnet) => !placed.has(subnet))) return { access }
+    return subnets.every((subnet) => peer.subnets.includes(subnet)) ? null : { access, keepsSubnets: true }
+  }
+
+  #changesOf(
+    wanted: WantedPeer,
+    peer: DevicePeer | undefined,
+    newAccess: NewAccess | null,
+    contactsAll: boolean,
+  ): PeerSettings[] {
+    const { publicKey } = wanted
     const endpoint = this.#newEndpoint(wanted, peer)
     const contacts = endpoint !== null || (contactsAll && peer?.endpoint != null)
     const isAwaited = peer?.endpoint != null && isSilent(this.#known.get(publicKey)?.history ?? {})
     const keepaliveSeconds = this.#config.keepaliveSeconds || (contacts || isAwaited ? HANDSHAKE_KEEPALIVE_SECONDS : 0)
     const change = { publicKey, access: null, endpoint, keepaliveSeconds }
-    if (!hasAccess) return [{ ...change, access: { subnets, presharedKey } }]
+    if (newAccess !== null || peer === undefined) return [{ ...change, ...newAccess }]
     if (contacts && peer.keepaliveSeconds > 0) return [{ ...change, keepaliveSeconds: 0 }, change]
     return contacts || peer.keepaliveSeconds !== keepaliveSeconds ? [change] : []
   }
@@ -113,6 +159,10 @@ export class PeerTable {
     const isLost = isSilent(history) && !history.hasSession && peer.handshakeWallMs === history.peer.handshakeWallMs
     return isLost ? endpoint : null
   }
+}
+
+function farEndOf({ wanted: { publicKey }, history: { peer } }: KnownPeer) {
+  return { publicKey, endpoint: peer.endpoint, lastHandshake: isoOrNull(peer.handshakeWallMs || null) }
 }
 
 /** The endpoint of a silent peer goes back to that of its lease, which says nothing about where the peer was heard from. */

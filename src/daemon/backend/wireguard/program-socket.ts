@@ -42,10 +42,11 @@ export async function changeProgram(path: string, { privateKey, port, removed, c
   await exchange(path, lines, SILENCE_MS.set)
 }
 
-function peerLines({ publicKey, access, endpoint, keepaliveSeconds }: PeerSettings): string[] {
+function peerLines({ publicKey, access, keepsSubnets, endpoint, keepaliveSeconds }: PeerSettings): string[] {
   const lines = [`public_key=${hexOf(publicKey)}`]
   if (access !== null) {
-    lines.push(`preshared_key=${hexOf(access.presharedKey ?? ZERO_KEY)}`, 'replace_allowed_ips=true')
+    lines.push(`preshared_key=${hexOf(access.presharedKey ?? ZERO_KEY)}`)
+    if (!keepsSubnets) lines.push('replace_allowed_ips=true')
     lines.push(...access.subnets.map((subnet) => `allowed_ip=${subnet}`))
   }
   if (endpoint !== null) lines.push(`endpoint=${endpoint}`)

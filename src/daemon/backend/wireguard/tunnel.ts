@@ -24,6 +24,7 @@ import { allCarried } from '../routes/peer-route-plan.ts'
 import type { RouteTools } from '../routes/peer-routes.ts'
 import { configureDevice, isConfigured } from '../userspace/overlay-device.ts'
 import { type DeviceState, implementationOf, UnsuitableProgramError, type WireguardDevice } from './device.ts'
+import { findHub, type Hub, type KnownNodes, stopRedirects } from './hub.ts'
 import { PeerTable } from './peer-table.ts'
 import { deleteDevice } from './program-process.ts'
 import { wantedPeers, withUniqueKeys } from './wanted-peers.ts'
@@ -41,6 +42,7 @@ export interface WireguardTunnelOptions {
   readonly device: WireguardDevice
   readonly config: WireguardConfig
   readonly privateKey: () => string
+  readonly knownNodes: () => KnownNodes
   /** The name of the program, for messages. */
   readonly program: string
   readonly tools: RouteTools
@@ -63,6 +65,8 @@ export class WireguardTunnel extends ReconciledBackend<LocalVtep, Running> imple
   /** True until each peer was sent a message from the present underlay address. */
   #contactsAll = true
   #restarts = 0
+  /** `null` without `Backend.Hub`, and until a check has looked for it on the present device. */
+  #hub: Hub | null = null
   /** Boot-clock time at which a host with many routes has them read again. A change of the host resets it. */
   #routesDueMs = 0
   #routedPeers: readonly Lease[] | null = null
@@ -151,9 +155,18 @@ export class WireguardTunnel extends ReconciledBackend<LocalVtep, Running> imple
       blocker === null || this.peers === null
         ? this.#pendingPaths(this.#table.pending)
         : this.#allPending(this.peers, node, blocker)
-    const conditions = [this.#fault, gone, this.#routeWatch.unreadable, restarted].filter((fault) => fault !== null)
+    const conditions = [this.#fault, gone, this.#routeWatch.unreadable, restarted, this.#hubFault()].filter(
+      (fault) => fault !== null,
+    )
     const counters = () => ({ 'wireguard.restarts': this.#restarts })
     return mergeReports({ ...report, conditions, paths, counters }, { paths: this.#routeWatch.paths })
+  }
+
+  #hubFault(): Condition | null {
+    const hub = this.#hub
+    if (hub?.kind === 'peer') return this.#table.hubFault(hub)
+    if (hub?.kind !== 'unknown') return null
+    return condition('hub-unknown', this.#options.config.hub!, { candidates: hub.candidates })
   }
 
   /** The session of this device with the holder of a lease; empty without one. */
@@ -202,6 +215,7 @@ export class WireguardTunnel extends ReconciledBackend<LocalVtep, Running> imple
       tools.log.warn('device-restored', `another process changed ${name}; restored`)
     }
     this.#contactsAll = true
+    this.#hub = null
     return device.read()
   }
 
@@ -237,14 +251,18 @@ export class WireguardTunnel extends ReconciledBackend<LocalVtep, Running> imple
   /** Resolves with whether the device was changed. */
   async #setPeers(node: LocalVtep, present: DeviceState['peers']): Promise<boolean> {
     if (this.peers === null) return false
-    const { device, config, tools } = this.#options
+    const { name, device, config, tools, knownNodes } = this.#options
     const wanted = withUniqueKeys(this.#wanted(this.peers, node, config.mode), present)
-    const change = this.#table.plan(wanted, present, this.#contactsAll)
+    const hub = config.hub === undefined ? null : findHub(config.hub, wanted, knownNodes(), present)
+    if (hub?.kind === 'this-node' && this.#hub?.kind !== 'this-node') await stopRedirects(name)
+    this.#hub = hub
+    const hubPeer = hub?.kind === 'peer' ? hub : undefined
+    const change = this.#table.plan(wanted, present, this.#contactsAll, hubPeer)
     const hasChanged = change.removed.length + change.changed.length > 0
     if (hasChanged) await device.apply(change)
     this.#contactsAll = false
     const peers = hasChanged ? (await device.read()).peers : present
-    this.#table.record(wanted, peers, { bootMs: tools.clock.bootMs(), wallMs: tools.clock.wallMs() })
+    this.#table.record(wanted, peers, { bootMs: tools.clock.bootMs(), wallMs: tools.clock.wallMs() }, hubPeer)
     return hasChanged
   }
 }

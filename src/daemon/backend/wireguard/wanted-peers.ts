@@ -96,7 +96,12 @@ export interface UniquePeers {
  * host cannot cut the host off. Otherwise, and between leases of one node, the later write wins.
  */
 export function withUniqueKeys(wanted: readonly WantedPeer[], present: DeviceState['peers']): UniquePeers {
-  const hasKey = ({ publicKey, subnets }: WantedPeer) => present.get(publicKey)?.subnets.includes(subnets[0]) === true
+  const hasKey = ({ publicKey, subnets }: WantedPeer) => {
+    const entry = present.get(publicKey)
+    // The subnets of a peer whose entry has none are in the entry of the hub.
+    const entries = entry?.subnets.length === 0 ? [...present.values()] : [entry]
+    return entries.some((holder) => holder?.subnets.includes(subnets[0]))
+  }
   const beats = (peer: WantedPeer, other: WantedPeer) => {
     if (hasKey(peer) !== hasKey(other) && !sameHolder(peer.lease, other.lease)) return hasKey(peer)
     return peer.lease.revision > other.lease.revision

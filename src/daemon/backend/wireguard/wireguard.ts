@@ -14,6 +14,7 @@ import { type LocalNode, mapTunnels, type NodePlan } from '../node.ts'
 import { PerTunnel } from '../per-tunnel.ts'
 import type { RouteTools } from '../routes/peer-routes.ts'
 import { type Implementation, implementationOf, type WireguardDevice } from './device.ts'
+import type { KnownNodes } from './hub.ts'
 import { KernelDevice, kernelHasWireguard } from './kernel-device.ts'
 import { KeyFile } from './key-file.ts'
 import { ProgramDevice } from './program-device.ts'
@@ -24,6 +25,7 @@ export interface WireguardHost {
   /** `userspace` stands for the program. */
   readonly dataplane: DataplaneKind
   readonly tools: RouteTools
+  readonly knownNodes: () => KnownNodes
   /** Another daemon maintains the devices during the start. */
   readonly isTakeover: boolean
 }
@@ -100,8 +102,9 @@ class WireguardBackend extends PerTunnel {
     host: WireguardHost,
     why: string | null,
   ) {
-    const { tools, options, isTakeover } = host
-    const shared = { config, tools, program: options.program, privateKey: () => this.#prepared.keys.privateKey }
+    const { tools, options, isTakeover, knownNodes } = host
+    const privateKey = () => this.#prepared.keys.privateKey
+    const shared = { config, tools, program: options.program, privateKey, knownNodes }
     const tunnels = mapTunnels(devices, ({ name, device }) => new WireguardTunnel({ ...shared, name, device }))
     // Without its key, DirectRouting removes the routes of an earlier backend, which would bypass the encryption.
     const routed = mapTunnels(tunnels, (tunnel) => new DirectRouting(tunnel, tools))
@@ -131,12 +134,13 @@ class WireguardBackend extends PerTunnel {
   }
 
   override report(): BackendReport {
-    const { mode, keepaliveSeconds, presharedKey } = this.#config
+    const { mode, keepaliveSeconds, presharedKey, hub } = this.#config
     const status = {
       publicKey: this.#keyFile?.keys.publicKey ?? null,
       mode,
       keepaliveSeconds,
       hasPresharedKey: presharedKey !== null,
+      ...(hub !== undefined && { hub }),
       program: this.#devices[0].device.implementation === 'kernel' ? null : this.#host.options.program,
       devices: this.#devices.map(({ name, port, device }) => ({ device: name, port, pid: device.pid })),
     }

@@ -32,6 +32,21 @@ function sameVniRemedy({ vni }: { readonly vni: number }): string {
   return `${all}; Windows nodes need Backend.VNI ${WINDOWS.leastVni} or more and Backend.Port ${WINDOWS.port}: "Backend": {"Type": "vxlan", "VNI": ${vni}, "Port": ${WINDOWS.port}}`
 }
 
+interface SilentPeer {
+  readonly publicIp: string
+  /** Present if packets to the peer pass this hub. */
+  readonly hub?: string
+}
+
+function throughHub({ hub }: SilentPeer): string {
+  return hub === undefined ? '' : ` through ${hub}`
+}
+
+/** A peer behind a hub may have the address of another node. */
+function pingSilentPeer({ publicIp, hub }: SilentPeer, subnet: string): string {
+  return shellCommand('flannelette', 'ping', hub === undefined ? publicIp : subnet)
+}
+
 export const PEER_CONDITIONS = {
   'table-missing': kind<NoData>({
     severity: 'not-ready',
@@ -201,19 +216,19 @@ export const PEER_CONDITIONS = {
     example: [SUBNET, {}],
     message: () => 'its lease has no public address of this address family',
   }),
-  'peer-silent': kind({
+  'peer-silent': kind<SilentPeer>({
     severity: 'notice',
     about: 'peer',
     example: [SUBNET, { publicIp: '192.0.2.2' }],
-    message: ({ publicIp }, subnet) => `sending to ${publicIp} (${subnet}), but it does not answer`,
-    remedy: ({ publicIp }) => shellCommand('flannelette', 'ping', publicIp),
+    message: (peer, subnet) => `sending to ${peer.publicIp} (${subnet})${throughHub(peer)}, but it does not answer`,
+    remedy: pingSilentPeer,
   }),
-  'peer-never-answered': kind({
+  'peer-never-answered': kind<SilentPeer>({
     severity: 'notice',
     about: 'peer',
     example: [SUBNET, { publicIp: '192.0.2.2' }],
-    message: ({ publicIp }, subnet) => `${publicIp} (${subnet}) has never answered`,
-    remedy: ({ publicIp }) => shellCommand('flannelette', 'ping', publicIp),
+    message: (peer, subnet) => `${peer.publicIp} (${subnet}) has never answered${throughHub(peer)}`,
+    remedy: pingSilentPeer,
   }),
   'peer-vni-differs': kind({
     severity: 'notice',

@@ -1,6 +1,8 @@
 // Conditions of the backend `wireguard`.
 
-import { pluralize } from '../../../base/text.ts'
+import { shellCommand } from '../../../base/shell-command.ts'
+import { namedFew, pluralize } from '../../../base/text.ts'
+import { withNetworkSet } from '../../../config/network-set-remedy.ts'
 import { PEER_PUBLIC_IP } from '../setup-remedies.ts'
 import { type Failed, kind } from './kind.ts'
 import { pendingPeer } from './peers.ts'
@@ -39,6 +41,24 @@ export const WIREGUARD_CONDITIONS = {
     message: ({ lastRun }) =>
       `the clock is behind the last run (${lastRun}), so WireGuard peers refuse this node's handshakes`,
     remedy: () => 'set the clock: timedatectl set-ntp true',
+  }),
+  'hub-unknown': kind<{ readonly candidates: readonly string[] }>({
+    severity: 'notice',
+    about: 'peers',
+    example: ['vps', { candidates: [] }],
+    message: ({ candidates }, hub) =>
+      candidates.length === 0
+        ? `the hub ${hub} is not among the known nodes, so this node uses only direct paths`
+        : `the hub ${hub} may be any of ${namedFew(candidates)}, so this node uses only direct paths`,
+    remedy: () =>
+      withNetworkSet('start that node, or set Backend.Hub to a node that flannelette nodes lists', 'Backend.Hub=NODE'),
+  }),
+  'hub-silent': kind({
+    severity: 'notice',
+    about: 'peers',
+    example: ['vps', { count: 2 }],
+    message: ({ count }, hub) => `the hub ${hub} does not answer, which cuts off ${pluralize(count, 'other peer')}`,
+    remedy: (_, hub) => shellCommand('flannelette', 'ping', hub),
   }),
   'wireguard-key-duplicate': kind({
     severity: 'notice',

@@ -8,9 +8,10 @@ import { type EtcdCalls, inBytes, type KeyRange, keysUnder } from '../../../daem
 import { isRefusal } from '../../../daemon/store/etcd/failure.ts'
 import { LeaseKeys, LeaseTable } from '../../../daemon/store/etcd/lease-table.ts'
 import { holderKey } from '../../../daemon/store/etcd/name-keys.ts'
-import { parseHolder } from '../../../model/lease/holder.ts'
+import { type Holder, parseHolder } from '../../../model/lease/holder.ts'
 import { identityInWords, type Lease, leaseKey } from '../../../model/lease/lease.ts'
 import { isVacant } from '../../../model/lease/vacant-lease.ts'
+import { type LeaseStatus, leaseStatus } from '../../../model/status/lease-status.ts'
 import { setupError } from '../../changes/record.ts'
 
 /** See docs/formats.md. */
@@ -68,11 +69,24 @@ export class StoredConfig {
     const records = await this.#readNameKeys()
     return leases.flatMap((lease) => {
       const address = identityInWords(lease.attributes)
-      const record = parseHolder(records.get(inBytes(holderKey(this.#prefix, leaseKey(lease)))) ?? '')
-      const holder = record?.address === address ? record : null
+      const holder = this.#holderOf(lease, records)
       if (isVacant(lease) || holder?.appliesConfig) return []
       return holder?.name ? `${address} (${holder.name})` : address
     })
+  }
+
+  /** Resolves with the nodes that hold these leases, and the names that they have published. */
+  async readNamedNodes(leases: readonly Lease[]): Promise<LeaseStatus[]> {
+    const records = await this.#readNameKeys()
+    return leases.flatMap((lease) => {
+      const hostName = this.#holderOf(lease, records)?.name
+      return isVacant(lease) ? [] : { ...leaseStatus(lease), ...(hostName && { hostName }) }
+    })
+  }
+
+  #holderOf(lease: Lease, records: ReadonlyMap<string, string>): Holder | null {
+    const record = parseHolder(records.get(inBytes(holderKey(this.#prefix, leaseKey(lease)))) ?? '')
+    return record?.address === identityInWords(lease.attributes) ? record : null
   }
 
   async #readNameKeys(): Promise<ReadonlyMap<string, string>> {

@@ -4,6 +4,7 @@
 import { shellCommand } from '../../../base/shell-command.ts'
 import { withNetworkSet } from '../../../config/network-set-remedy.ts'
 import { type TunnelTransport, tunnelTransport } from '../../../host/tunnel-transport.ts'
+import { missingHubAdvice, silentThroughHubRemedy } from '../../../model/status/hub.ts'
 import { addressAndName } from '../../../model/status/node-names.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
 import {
@@ -37,8 +38,13 @@ interface RowFinding extends PeerFinding {
   readonly row: TunnelRow
 }
 
-function rowFindings({ survey }: Facts): RowFinding[] {
-  return survey === null ? [] : survey.reports.flatMap((report) => evaluatePeer(report, survey.local))
+function rowFindings({ survey, view }: Facts): RowFinding[] {
+  const found = survey === null ? [] : survey.reports.flatMap((report) => evaluatePeer(report, survey.local))
+  return found.map((one) => {
+    const peer = one.finding.isSilence ? view.peers.find(({ subnet }) => subnet === one.row.subnet) : undefined
+    const remedy = peer && missingHubAdvice(peer, view.status)
+    return remedy === undefined ? one : { ...one, key: `${one.key} behind NAT`, finding: { ...one.finding, remedy } }
+  })
 }
 
 /** flanneld knows nothing of a silent peer, so on its node that is an error also without `--peers`. */
@@ -138,6 +144,7 @@ interface TunnelFinding extends Finding {
     | 'refused'
     | 'route-silent'
     | 'host-silent'
+    | 'hub-silent'
     | 'tunnel-silent'
     | 'ipv6-silent'
     | 'size-limit'
@@ -207,6 +214,10 @@ function evaluateTunnel(
       { ...error(`${name} does not answer on its direct route`, ping), symptom: 'route-silent', causes: PATH_CHECKS },
     ]
   }
+  if (row.through !== undefined && row.vtepMs === null) {
+    const finding = error(`${name} does not answer through ${row.through}`, silentThroughHubRemedy(row.through))
+    return [{ ...finding, symptom: 'hub-silent', causes: PATH_CHECKS }]
+  }
   if (isGone(row)) {
     const isDown = `check that it is up: ${ping}`
     const remedy = row.natEndpoint === undefined ? isDown : `${natCause(row.natEndpoint)}; otherwise ${isDown}`
@@ -234,7 +245,7 @@ function evaluateTunnel(
       'check that no firewall on the path drops fragments, and that the peer has no larger MTU than this host'
     return [{ ...warning(`${name} does not answer fragmented packets`, remedy), symptom: 'fragments-lost' }]
   }
-  if (row.underlayMs === null) {
+  if (row.underlayMs === null && row.through === undefined) {
     return [{ ...note(`${name} does not answer ICMP on the underlay; the tunnel works`), symptom: 'underlay-filtered' }]
   }
   return []

@@ -7,6 +7,8 @@ import { withNetworkSet } from '../../../config/network-set-remedy.ts'
 import { featureRemedy } from '../../../host/kernel-features.ts'
 import { isAttached } from '../../../host/overlay-link.ts'
 import { installCommand } from '../../../host/packages.ts'
+import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
+import { hubNameOf, missingHubAdvice, silentThroughHubRemedy } from '../../../model/status/hub.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
 import type { WireguardDeviceStatus } from '../../../model/status/wireguard-status.ts'
 import {
@@ -141,17 +143,22 @@ function otherPort(port: number): string {
 
 function handshakes({ view: { status, peers, alive } }: Facts): Finding[] {
   if (status?.wireguard === undefined || !alive || peers.length === 0) return []
-  const { keepaliveSeconds } = status.wireguard
-  const found = oneForAllPeers(peers.flatMap((peer) => evaluateSessions(peer, keepaliveSeconds)))
+  const ofHub = (status.conditions ?? []).filter(({ code }) => code === 'hub-unknown' || code === 'hub-silent')
+  const found = [
+    ...ofHub.map(({ message, remedy }) => warning(message, remedy ?? '')),
+    ...oneForAllPeers(peers.flatMap((peer) => evaluateSessions(peer, status))),
+  ]
   const clock = status.conditions?.find(({ code }) => code === 'clock-behind')
   if (clock !== undefined) return [warning(clock.message, clock.remedy ?? ''), ...found]
   if (found.length > 0) return found
   const shaken = peers.filter(({ sessions = [] }) => sessions.some(({ lastHandshake }) => lastHandshake !== null))
-  return [ok(`a handshake has succeeded with ${shaken.length} of ${pluralize(peers.length, 'peer')}`)]
+  const hubs = peers.flatMap((peer) => hubNameOf(peer) ?? [])
+  const rest = hubs.length === 0 ? '' : `; this node reaches ${hubs.length} through ${hubs[0]}`
+  return [ok(`a handshake has succeeded with ${shaken.length} of ${pluralize(peers.length, 'peer')}${rest}`)]
 }
 
 /** An old handshake alone is no fault: WireGuard is silent while there is nothing to send. */
-function evaluateSessions(peer: PeerView, keepaliveSeconds: number): PeerFinding[] {
+function evaluateSessions(peer: PeerView, status: DaemonStatus): PeerFinding[] {
   const name = `${peer.publicIp} (${peer.subnet})`
   // Of two devices, the one with the older handshake is the likelier to be silent.
   const [session] = (peer.sessions ?? []).toSorted((a, b) =>
@@ -159,8 +166,15 @@ function evaluateSessions(peer: PeerView, keepaliveSeconds: number): PeerFinding
   )
   const endpoint = endpointOf(peer, session)
   if (session === undefined || endpoint === null) return []
+  const hub = session.through?.name
+  if (isSilent(peer) && hub !== undefined) {
+    const finding = warning(`${name} does not answer through ${hub}`, silentThroughHubRemedy(hub))
+    return [{ key: 'silent through the hub', peer: peer.publicIp, finding }]
+  }
   if (isSilent(peer)) {
     const message = `${name} does not answer at ${session.endpoint}: ${handshakeInWords(session)}`
+    const advice = missingHubAdvice(peer, status)
+    if (advice !== undefined) return [{ key: 'without a hub', peer: peer.publicIp, finding: warning(message, advice) }]
     const finding = warning(message, `flannelette doctor on ${peer.publicIp} checks its firewall and its device`)
     const natEndpoint = natEndpointOf(peer, session)
     const guesses = silenceCauses(endpoint.port, natEndpoint)
@@ -172,7 +186,7 @@ function evaluateSessions(peer: PeerView, keepaliveSeconds: number): PeerFinding
       },
     ]
   }
-  if (!endpoint.isBehindNat || keepaliveSeconds > 0) return []
+  if (!endpoint.isBehindNat || status.wireguard?.keepaliveSeconds) return []
   const message = `${name} sends from ${session.endpoint}, as from behind NAT, which forgets an idle peer`
   const finding = note(message, KEEPALIVE_REMEDY)
   return [{ key: 'nat', peer: peer.publicIp, finding }]

@@ -6,6 +6,7 @@ import { memoizeByObject } from '../../../base/memoize.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { formatSpan } from '../../../base/text.ts'
 import { messageOf, remedyOf } from '../../../model/status/conditions.ts'
+import { missingHubAdvice } from '../../../model/status/hub.ts'
 import { commandsOf } from '../../../model/status/launch.ts'
 import { addressAndName } from '../../../model/status/node-names.ts'
 import { vniNotice } from '../../../model/status/notices.ts'
@@ -115,10 +116,20 @@ export async function* takeSteps(run: PingRun, { status }: NodeView): AsyncGener
     const blocker = blocked.get(path)
     let found = blocker ? skipped(path, kind, blocker) : await STEPS[kind](path, run)
     if (kind === 'underlay' && status !== null) found = await withAddressRemedy(found, path, status, run)
+    if (kind === 'underlay' || kind === 'vtep') found = withHub(found, kind, path, status)
     const stopsPings = found.verdict === 'bad' || found.loss?.kind === 'icmp-filtered'
     if ((kind === 'vtep' || kind === 'route') && stopsPings) blocked.set(path, found)
     yield report(`${kind}${suffix}`, found, signal)
   }
+}
+
+/** The underlay of a path through a hub ends at the hub. Without a hub, a silent peer may need one. */
+function withHub(found: StepVerdict, kind: StepKind, path: Path, status: NodeView['status']): StepVerdict {
+  if (path.hub !== undefined)
+    return kind === 'underlay' ? { ...found, text: `hub ${path.hub.name}, ${found.text}` } : found
+  const peer = status?.peers.find(({ subnet }) => subnet === path.subnet)
+  const advice = found.verdict === 'bad' && !found.obstacle && peer && missingHubAdvice(peer, status)
+  return advice ? { ...found, next: advice } : found
 }
 
 /** @throws the reason of `signal` when that has aborted */
@@ -159,7 +170,8 @@ export function storeStep(target: Target, view: NodeView, now: number): StepVerd
     ? 'flannelette doctor --flanneld'
     : shellCommand('flannelette', 'doctor', '--state-dir', view.stateDirectory)
   if (target.kind === 'left-out') {
-    return outcome('bad', `lease ${target.subnet} of ${target.publicIp} is not used: ${target.why}`, see)
+    const advice = target.publicIp === view.status?.lease?.publicIp ? missingHubAdvice(target, view.status) : undefined
+    return outcome('bad', `lease ${target.subnet} of ${target.publicIp} is not used: ${target.why}`, advice ?? see)
   }
   if (target.kind === 'unknown') {
     const nearest = target.nearest === '' ? '' : `; nearest: ${target.nearest}`

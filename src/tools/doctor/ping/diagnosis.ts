@@ -14,10 +14,22 @@ function decidingStep(steps: readonly StepResult[]): StepResult | undefined {
   )
 }
 
-/** @param host the name of the target, or the word by which the operator gave it */
-export function diagnosePing(host: string, target: Target['kind'], steps: readonly StepResult[]): Diagnosis {
+/**
+ * @param host the name of the target, or the word by which the operator gave it
+ * @param hub its name, if packets to the target pass a hub
+ */
+export function diagnosePing(
+  host: string,
+  target: Target['kind'],
+  steps: readonly StepResult[],
+  hub?: string,
+): Diagnosis {
   const step = decidingStep(steps)
-  if (step === undefined) return { ...withoutFailure(host, steps), next: null }
+  if (step === undefined) return { ...withoutFailure(host, steps, hub), next: null }
+  if (hub !== undefined && step.verdict === 'bad' && step.loss === undefined && /^(underlay|vtep)$/.test(step.name)) {
+    const cause = step.name === 'underlay' ? ', which does not answer either' : ''
+    return { sign: 'bad', sentence: `${host} does not answer through the hub ${hub}${cause}.`, next: step.next }
+  }
   const family = step.name.endsWith('-ipv6') ? 'Over IPv6: ' : ''
   if (step.loss !== undefined) {
     const sentence = `${family}${describeLoss(step.loss, host)}.`
@@ -32,8 +44,8 @@ function hasPassed(steps: readonly StepResult[], ...names: StepName[]): boolean 
   return steps.some(({ name, verdict }) => names.includes(name) && verdict === 'good')
 }
 
-function withoutFailure(host: string, steps: readonly StepResult[]): Omit<Diagnosis, 'next'> {
-  if (hasPassed(steps, 'vtep', 'vtep-ipv6')) return { sign: 'good', sentence: `${host} answers through the tunnel.` }
+function withoutFailure(host: string, steps: readonly StepResult[], hub = 'the tunnel'): Omit<Diagnosis, 'next'> {
+  if (hasPassed(steps, 'vtep', 'vtep-ipv6')) return { sign: 'good', sentence: `${host} answers through ${hub}.` }
   if (hasPassed(steps, 'underlay', 'pod-side')) return { sign: 'good', sentence: `${host} answers.` }
   return { sign: '?', sentence: `No step failed, but ${host} has not answered a probe either.` }
 }

@@ -27,6 +27,8 @@ export interface TunnelRow {
   readonly sizes?: LargestPacket
   /** Where a peer of WireGuard was last heard from, if that is an address of a NAT. */
   readonly natEndpoint?: string
+  /** The name of the hub, if packets pass one. The underlay is then the path to the hub. */
+  readonly through?: string
   /** Present if some probes pass and others do not. */
   readonly loss?: PacketLoss
 }
@@ -62,7 +64,7 @@ async function roundTripMs(
 }
 
 async function tunnelRowOf(path: Path, run: PingRun): Promise<TunnelRow> {
-  const { publicIp, subnet, respondingIp, tunnel } = path
+  const { publicIp, subnet, respondingIp, tunnel, hub } = path
   const [host, vtep, loss] = await Promise.all([run.host(path), run.vtep(path), run.loss(path)])
   const vtepMs = await roundTripMs(respondingIp, vtep, loss, run)
   // Large probes are sent one after the other, see sizes.ts.
@@ -74,7 +76,8 @@ async function tunnelRowOf(path: Path, run: PingRun): Promise<TunnelRow> {
     ? await askUntilResponse(respondingIp, despiteLoss(askOnce(run), loss), oversized)
     : null
   return {
-    publicIp,
+    publicIp: hub?.peerIp ?? publicIp,
+    ...(hub !== undefined && { through: hub.name }),
     subnet,
     direct: path.kind === 'route',
     refused: host.udp === 'refused',

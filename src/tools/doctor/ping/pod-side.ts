@@ -67,7 +67,8 @@ function withForwarding(ofBridge: StepVerdict, { result, text }: PeerForwarding,
 
 /** `bridgeIp` is present if a bridge has answered. */
 async function findBridge(path: Path, run: PingRun): Promise<StepVerdict & { readonly bridgeIp?: string }> {
-  const { subnet, bridgeIp, publicIp, beside } = path
+  const { subnet, bridgeIp, beside } = path
+  const publicIp = path.hub?.peerIp ?? path.publicIp
   // Only the step itself needs the reason for a silence, which takes seconds to find.
   const isBrief = run.isBrief || !path.steps.includes('pod-side')
   // With this TTL a peer without the address reports so at once, and does not pass the request on.

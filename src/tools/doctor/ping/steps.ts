@@ -6,6 +6,7 @@ import { shellCommand } from '../../../base/shell-command.ts'
 import type { EchoOptions } from '../../../host/echo.ts'
 import type { Flow } from '../../../host/flows.ts'
 import { tunnelTransport } from '../../../host/tunnel-transport.ts'
+import { silentThroughHubRemedy } from '../../../model/status/hub.ts'
 import type { Finding } from '../../node/finding.ts'
 import type { Path, StepKind } from '../../node/path.ts'
 import { handshakeInWords, natCause, silenceCauses } from '../../node/wireguard-session.ts'
@@ -99,8 +100,8 @@ async function partialFailure(path: Path, run: PingRun): Promise<StepVerdict | n
 async function vtepStep(path: Path, run: PingRun): Promise<StepVerdict> {
   if (path.isPending) return pending(path)
   const result = await run.vtep(path)
-  const text = `ICMP ${path.respondingIp} through the tunnel: `
-  const peer = (path.beside ?? path).publicIp
+  const text = `ICMP ${path.respondingIp} through ${path.hub?.name ?? 'the tunnel'}: `
+  const peer = path.hub?.peerIp ?? (path.beside ?? path).publicIp
   const partial = result.received > 0 || result.refusal === '' ? await partialFailure(path, run) : null
   if (partial !== null) return { ...partial, averageMs: result.averageMs }
   if (result.received > 0) return answered(text, result, peer)
@@ -137,7 +138,8 @@ async function tracedDrop(path: Path, { probes, signal }: PingRun): Promise<stri
 
 /** Where to look for packets that enter the tunnel and are not answered. */
 async function silentTunnelRemedy(path: Path, run: PingRun, isUnderlayBad: boolean): Promise<string> {
-  const { beside, publicIp, port, tunnel, session } = path
+  const { beside, publicIp, port, tunnel, session, hub } = path
+  if (hub !== undefined) return silentThroughHubRemedy(hub.name)
   if (session !== undefined && path.steps.includes('underlay') && !isUnderlayBad) {
     return `${handshakeInWords(session)}; possible causes: ${silenceCauses(port, path.natEndpoint).join('; or ')}`
   }

@@ -60,8 +60,16 @@ test.each<[Families, object, RegExp]>([
   ['ipv4', { PersistentKeepaliveInterval: 25_000_000_000 }, /0 to 65535 seconds/],
   ['dual', { MTU: 1359 }, /MTU must be the underlay's MTU, 1360 to/],
   ['ipv4', { PSK: 'short' }, /PSK must be 32 bytes/],
+  ['ipv4', { Hub: 'vps,backup' }, /Hub must be the name or the public address of one node/],
+  ['ipv4', { Hub: '192.0.2.1:51820' }, /Hub must be the name/],
 ])('%s with %j is refused', (families, keys, message) => {
   expect(() => decode(families, keys)).toThrow(message)
+})
+
+test('a hub switches keepalives on, and its address gets the form of the status', () => {
+  expect(decode('ipv4', { Hub: 'vps' }).wireguard).toMatchObject({ hub: 'vps', keepaliveSeconds: 25 })
+  expect(decode('ipv6', { Hub: '2001:DB8:0::1' }).wireguard?.hub).toBe('2001:db8::1')
+  expect(decode('ipv4', { Hub: '' }).wireguard).toEqual({ mode: 'separate', presharedKey: null, keepaliveSeconds: 0 })
 })
 
 test('a port without effect is named', () => {

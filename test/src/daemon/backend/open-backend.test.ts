@@ -35,6 +35,7 @@ function fakeHost(more: Partial<BackendHost> = {}) {
     ipipBlocker: async () => null,
     routes: routeTools(),
     extension: () => ({ log, environment: {} }),
+    knownNodes: () => ({ own: null, hostNames: undefined }),
     wireguard: () => ({ program: 'wireguard-go', keyFile: '/nonexistent/wgkey', socketDirectory: '/nonexistent' }),
     ...more,
   }

@@ -40,6 +40,24 @@ test('an undo restores the text, and neither a repeated set nor a repeated undo 
   expect(await text()).toBe(CONFIG)
 })
 
+test('a hub must be one node of a WireGuard network, and the plan says what it can read', async () => {
+  const { set, undo, etcd, lease } = await network()
+  const name = (key: string, host: number, Name: string) =>
+    etcd.put(`/net/names/${key}`, JSON.stringify({ Version: 1, Name, Address: `192.0.2.${host}` }))
+  name('10.244.1.0-24', 1, 'vps')
+  await expect(set('Backend.Hub=vps')).rejects.toMatchObject({ remedy: 'it needs Backend.Type=wireguard' })
+  await expect(set('Backend.Type=wireguard', 'Backend.Hub=vsp')).rejects.toThrow('no node has the name')
+  const { effects } = await set('Backend.Type=wireguard', 'Backend.Hub=vps')
+  expect(effects).toContainEqual(expect.stringMatching(/^vps decrypts .* can read and forge/))
+  expect((await set('Backend.Hub=')).effects).toContainEqual(expect.stringMatching(/only through vps are cut off/))
+
+  lease('10.244.2.0-24', 2)
+  name('10.244.2.0-24', 2, 'vps')
+  await expect(set('Backend.Hub=vps')).rejects.toThrow('may be any of 192.0.2.1 (vps)')
+  expect((await undo()).effects).toContainEqual(expect.stringContaining('can read'))
+  expect((await set('Backend.Hub=192.0.2.2')).outcome).toBe('changed')
+})
+
 test('an undo does not discard what another program has written since', async () => {
   const { set, undo, etcd, text } = await network()
   await set('Backend.MTU=1400')

@@ -47,6 +47,19 @@ test('a peer gets the PSK and only its subnets, and a removed one goes', async (
   ])
 })
 
+test('an entry that only gains subnets keeps its list meanwhile', async () => {
+  let received = ''
+  const path = await serve((socket, request) => {
+    received = request
+    socket.write('errno=0\n\n')
+  })
+  const access = { presharedKey: null, subnets: ['10.244.2.0/24'] }
+  const peer = { publicKey: keyOf(2), access, keepsSubnets: true, endpoint: null, keepaliveSeconds: 0 } as const
+  await changeProgram(path, { removed: [], changed: [peer] })
+  expect(received).toContain('allowed_ip=10.244.2.0/24')
+  expect(received).not.toContain('replace_allowed_ips')
+})
+
 test('a refusal is named, without the request', async () => {
   const path = await serve((socket) => socket.write('errno=-98\n\n'))
   const change = changeProgram(path, { privateKey: keyOf(5), removed: [], changed: [] })

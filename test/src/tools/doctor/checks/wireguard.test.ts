@@ -125,6 +125,44 @@ test.each([
   expect(stepOf(steps, 'underlay').next).toMatch(nat)
 })
 
+const NEVER = { lastHandshake: null, endpoint: '192.168.1.3:51820' }
+const THROUGH = { name: 'vps', publicKey: 'key2', endpoint: '192.0.2.2:51820', lastHandshake: null }
+
+function board(peers: PeerStatus[], hub?: string, publicIp = '192.168.1.10'): Facts {
+  const { lease, wireguard } = wireguardHost().view.status!
+  const settings = { ...wireguard!, keepaliveSeconds: 25, ...(hub && { hub }) }
+  return wireguardHost({ lease: { ...lease!, publicIp }, wireguard: settings, peers })
+}
+
+test('a peer behind the hub is probed through it, and is an alarm only if it is silent there', () => {
+  const behind = wireguardPeer(3, { ...NEVER, through: THROUGH }, { publicIp: '192.168.1.3', state: 'active' })
+  const facts = board([wireguardPeer(2), behind], 'vps')
+  expect(linesOf('wireguard-handshakes', facts)).toEqual([expect.stringMatching(/^ok: .* reaches 1 through vps$/)])
+  expect(pathsTo(behind, pathOriginOf(facts.view.status, null)!)).toMatchObject([
+    { publicIp: '192.0.2.2', natEndpoint: undefined, hub: { name: 'vps', peerIp: '192.168.1.3' } },
+  ])
+  expect(linesOf('wireguard-handshakes', board([wireguardPeer(2), { ...behind, state: 'no-answer' }], 'vps'))).toEqual([
+    'warning: 192.168.1.3 (10.244.3.0/24) does not answer through vps',
+  ])
+})
+
+test('a hub is advised only between private addresses without a handshake, while a public one answers', async () => {
+  const server = wireguardPeer(2, {}, { hostName: 'vps' })
+  const hidden = wireguardPeer(3, NEVER, { publicIp: '192.168.1.3', state: 'never-answered' })
+  const advises = (facts: Facts) =>
+    findingsOf('wireguard-handshakes', facts).some(({ remedy }) => /Hub=vps$/.test(remedy!))
+  const facts = board([server, hidden])
+  expect(advises(facts)).toBe(true)
+  const steps = await stepsTo('10.244.3.0/24', facts.view, pathOriginOf(facts.view.status, null), { answers: [] })
+  expect(stepOf(steps, 'underlay').next).toMatch(/behind NAT.*network set Backend\.Hub=vps$/)
+
+  expect(advises(board([server, hidden], 'other'))).toBe(false)
+  expect(advises(board([server, hidden], undefined, '192.0.2.1'))).toBe(false)
+  expect(advises(board([{ ...server, state: 'no-answer' }, hidden]))).toBe(false)
+  expect(advises(board([server, { ...hidden, publicIp: '192.0.2.3' }]))).toBe(false)
+  expect(advises(board([server, wireguardPeer(3, {}, { publicIp: '192.168.1.3', state: 'no-answer' })]))).toBe(false)
+})
+
 type Flags = Partial<NonNullable<StartFacts['wireguard']>>
 
 test.each<[Facts['wireguardModule'] & string, Flags, RegExp]>([

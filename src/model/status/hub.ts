@@ -1,0 +1,53 @@
+// The hub of a WireGuard network in a status: which node it is, which peers are reached through it, and which would need one.
+import { containsAddress, parseIpAddress, parseIpPrefix } from '../../../dataplane/index.ts'
+import { shellCommand } from '../../base/shell-command.ts'
+import { withNetworkSet } from '../../config/network-set-remedy.ts'
+import type { DaemonStatus, PeerStatus } from './daemon-status.ts'
+import { hasPublicAddress, type LeaseStatus } from './lease-status.ts'
+import { nodesNamed, uniqueNames } from './node-names.ts'
+import { isSilent } from './peer-watch.ts'
+
+type Peer = Pick<LeaseStatus, 'publicIp'> & Partial<Pick<PeerStatus, 'sessions' | 'state'>>
+
+/** Addresses that NAT usually hides: RFC 1918 and RFC 6598. */
+const HIDDEN_PREFIXES = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '100.64.0.0/10'].map(
+  (text) => parseIpPrefix(text)!,
+)
+
+export function isHidden(address: string): boolean {
+  return HIDDEN_PREFIXES.some((prefix) => containsAddress(prefix, parseIpAddress(address) ?? 0))
+}
+
+/** Returns the nodes that a value of `Backend.Hub` fits. The network has a hub only if there is exactly one. */
+export function hubCandidates<T extends LeaseStatus>(word: string, nodes: readonly T[]): T[] {
+  return [...nodes.filter((node) => hasPublicAddress(node, word)), ...nodesNamed(word, nodes)]
+}
+
+/** Returns the name of the hub if packets to the peer pass it, in any address family. */
+export function hubNameOf({ sessions }: Pick<Peer, 'sessions'>): string | undefined {
+  return sessions?.find(({ through }) => through !== undefined)?.through?.name
+}
+
+/** The steps for a peer that does not answer through the hub. */
+export function silentThroughHubRemedy(hub: string): string {
+  const ping = shellCommand('flannelette', 'ping', hub)
+  return `check the hub: ${ping}; if it answers, run flannelette doctor there and on the peer, which needs flannelette 0.10.0 or newer`
+}
+
+/**
+ * Returns cause and remedy for a peer that has never made a handshake, if the network has no hub, both nodes have private
+ * addresses, and a node with a public address answers. Otherwise `undefined`.
+ */
+export function missingHubAdvice(peer: Peer, status: DaemonStatus | null): string | undefined {
+  if (status?.wireguard === undefined || status.wireguard.hub !== undefined || status.lease === null) return undefined
+  if (hasHandshake(peer) || !isHidden(peer.publicIp) || !isHidden(status.lease.publicIp)) return undefined
+  const server = status.peers.find((node) => !isHidden(node.publicIp) && hasHandshake(node) && !isSilent(node))
+  if (server === undefined) return undefined
+  const name = uniqueNames([status.lease, ...status.peers])(server)
+  const cause = `a private address has never answered while the public one of ${name} does, so unless that peer is down, both hosts are behind NAT`
+  return withNetworkSet(`${cause}; make ${name} the hub, which can read what it forwards`, `Backend.Hub=${name}`)
+}
+
+function hasHandshake({ sessions = [] }: Peer): boolean {
+  return sessions.some(({ lastHandshake }) => lastHandshake !== null)
+}

@@ -5,20 +5,17 @@ import { shellCommand } from '../../base/shell-command.ts'
 import { fixedRange } from '../../cni/containers/address-ranges.ts'
 import { removeDockerNetwork, setUpDockerNetwork } from '../../cni/containers/docker-network.ts'
 import {
-  type ContainerEngine,
-  DOCKER,
-  ENGINE_NETWORK,
   type NetworkOptions,
   type NetworkRemoval,
   type NetworkSetup,
   OutdatedMtuError,
-  PODMAN,
 } from '../../cni/containers/engine-network.ts'
 import { awaitDaemonRestart, isInEngineUnit } from '../../cni/containers/engine-unit.ts'
 import { removePodmanNetwork, setUpPodmanNetwork } from '../../cni/containers/podman-network.ts'
 import type { ContainerHost } from '../../cni/containers/subnet-share.ts'
 import { DEFAULT_STATE_DIRECTORY, DEFAULT_SUBNET_FILE } from '../../config/flag-table.ts'
 import { podAddress } from '../../config/subnet-addresses.ts'
+import { type ContainerEngine, DOCKER, ENGINE_NETWORK, PODMAN } from '../../host/container-engine.ts'
 import { nodeFile } from '../option-values.ts'
 import { CliCommand } from '../usage/command.ts'
 import { type OutputForm, resultText, type Writers } from '../usage/result.ts'

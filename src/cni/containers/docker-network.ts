@@ -5,25 +5,20 @@ import { writeFileAtomically } from '../../base/atomic-file.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { isInstalled, MissingProgramError } from '../../host/command.ts'
+import { DOCKER, ENGINE_NETWORK, hasNetwork, OWN_LABEL, PODMAN, runEngine } from '../../host/container-engine.ts'
 import { DOCKER_BRIDGE } from '../../host/engine-bridges.ts'
 import { forgetFixedRange, needsFixedRange, recordFixedRange } from './address-ranges.ts'
 import { creationOptions, describePresent, describeWanted, type InspectedNetwork } from './docker-settings.ts'
 import {
   createNetwork,
-  DOCKER,
-  ENGINE_NETWORK,
   foreignNetworkError,
-  hasNetwork,
   type NetworkOptions,
   type NetworkRemoval,
   type NetworkSetup,
-  OWN_LABEL,
-  PODMAN,
   refuseContainers,
   refuseNetworkOf,
   removeOutdatedNetwork,
   removeUnusedNetwork,
-  runEngine,
   whyOutdated,
 } from './engine-network.ts'
 import { installEngineUnit, isDaemonService, removeEngineUnit } from './engine-unit.ts'

@@ -1,42 +1,10 @@
-// What the networks of Podman and of Docker have in common: name, label, the upper half of the node's subnet, and the rule
+// What the networks of Podman and of Docker have in common: the upper half of the node's subnet, and the rule
 // that no network is removed below its containers.
-import { existsSync } from 'node:fs'
-import { join } from 'node:path'
 import { FlanneletteError } from '../../base/errors.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { sanitize } from '../../base/text.ts'
-import { run } from '../../host/command.ts'
-import { containerRulesFile } from '../../host/firewall/container-rules.ts'
+import { type ContainerEngine, ENGINE_NETWORK, hasNetwork, OWN_LABEL, runEngine } from '../../host/container-engine.ts'
 import type { SubnetEnv } from '../delegate-config.ts'
-
-export const ENGINE_NETWORK = 'flannelette'
-export const OWN_LABEL = 'flannelette'
-/** The first command of Podman after a boot refreshes all its containers, and that of Docker may start its daemon. */
-export const ENGINE_LIMIT = { timeoutMs: 120_000 }
-
-export interface ContainerEngine {
-  readonly name: 'Podman' | 'Docker'
-  readonly program: 'podman' | 'docker'
-  /** The words before each command of the program. */
-  readonly globalOptions: readonly string[]
-  /** Returns the file that exists while the node has the network. Reading it needs no running engine. */
-  readonly recordFile: (stateDirectory: string) => string
-}
-
-export const PODMAN: ContainerEngine = {
-  name: 'Podman',
-  program: 'podman',
-  globalOptions: [],
-  recordFile: containerRulesFile,
-}
-
-export const DOCKER: ContainerEngine = {
-  name: 'Docker',
-  program: 'docker',
-  // DOCKER_HOST or a context of root may name the Docker of another host, which must not get this node's subnet.
-  globalOptions: ['--host', 'unix:///var/run/docker.sock'],
-  recordFile: (stateDirectory) => join(stateDirectory, 'docker-network'),
-}
 
 export interface NetworkOptions {
   readonly fixedRange?: boolean
@@ -55,16 +23,6 @@ export interface NetworkRemoval {
   readonly changes: readonly string[]
   /** Why the network itself stays; `null` if it is gone. */
   readonly failure: FlanneletteError | null
-}
-
-/** Resolves with the output. @throws FlanneletteError `host-command` */
-export function runEngine({ program, globalOptions }: ContainerEngine, ...args: string[]): Promise<string> {
-  return run([program, ...globalOptions, ...args], ENGINE_LIMIT)
-}
-
-/** Returns whether the network was set up for this node. Asks no program: a call of Podman creates its directories. */
-export function hasNetwork(engine: ContainerEngine, stateDirectory: string): boolean {
-  return existsSync(engine.recordFile(stateDirectory))
 }
 
 /**

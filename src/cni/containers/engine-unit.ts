@@ -6,7 +6,7 @@ import { holdsAlready, writeFileAtomically } from '../../base/atomic-file.ts'
 import { withOwnProgram } from '../../base/own-program.ts'
 import { systemFileText } from '../../base/text-input.ts'
 import { attempt, run } from '../../host/command.ts'
-import type { ContainerEngine } from './engine-network.ts'
+import type { ContainerEngine } from '../../host/container-engine.ts'
 import type { ContainerHost } from './subnet-share.ts'
 
 const UNIT_DIRECTORY = '/etc/systemd/system'

@@ -4,28 +4,30 @@ import { rmSync } from 'node:fs'
 import { holdsAlready, writeFileAtomically } from '../../base/atomic-file.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { attempt, commandFailure, isInstalled, MissingProgramError, run } from '../../host/command.ts'
+import {
+  DOCKER,
+  ENGINE_LIMIT,
+  ENGINE_NETWORK,
+  hasNetwork,
+  OWN_LABEL,
+  PODMAN,
+  runEngine,
+} from '../../host/container-engine.ts'
 import { containerRulesFile, findLostTables } from '../../host/firewall/container-rules.ts'
 import { KernelRefusal, programFailure } from '../../host/firewall/program-failure.ts'
 import { KERNEL_FEATURES } from '../../host/kernel-features.ts'
 import { forgetFixedRange, needsFixedRange, recordFixedRange, subnetOptions } from './address-ranges.ts'
 import {
   createNetwork,
-  DOCKER,
   describeShare,
-  ENGINE_LIMIT,
-  ENGINE_NETWORK,
   foreignNetworkError,
-  hasNetwork,
   type NetworkOptions,
   type NetworkRemoval,
   type NetworkSetup,
-  OWN_LABEL,
-  PODMAN,
   refuseContainers,
   refuseNetworkOf,
   removeOutdatedNetwork,
   removeUnusedNetwork,
-  runEngine,
   whyOutdated,
 } from './engine-network.ts'
 import { installEngineUnit, isDaemonService, removeEngineUnit } from './engine-unit.ts'

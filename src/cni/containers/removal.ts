@@ -1,7 +1,7 @@
 // Removes what `attach`, `podman-network` and `docker-network` have put on a host, for `flannelette leave`.
 import type { FlanneletteError } from '../../base/errors.ts'
+import { DOCKER, hasNetwork, PODMAN } from '../../host/container-engine.ts'
 import { forgetDockerNetwork, refuseDockerContainers, removeDockerNetwork } from './docker-network.ts'
-import { DOCKER, hasNetwork, PODMAN } from './engine-network.ts'
 import { AttachedNamespaces } from './namespaces.ts'
 import { refusePodmanContainers, removePodmanNetwork } from './podman-network.ts'
 import type { ContainerHost } from './subnet-share.ts'

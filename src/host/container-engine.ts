@@ -1,0 +1,74 @@
+// The container engines that can have the network of this node, and how to call them.
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { FlanneletteError } from '../base/errors.ts'
+import { attempt, run } from './command.ts'
+import { containerRulesFile } from './firewall/container-rules.ts'
+
+export const ENGINE_NETWORK = 'flannelette'
+export const OWN_LABEL = 'flannelette'
+/** The first command of Podman after a boot refreshes all its containers, and that of Docker may start its daemon. */
+export const ENGINE_LIMIT = { timeoutMs: 120_000 }
+
+export interface ContainerEngine {
+  readonly name: 'Podman' | 'Docker'
+  readonly program: 'podman' | 'docker'
+  /** The words before each command of the program. */
+  readonly globalOptions: readonly string[]
+  /** Returns the file that exists while the node has the network. Reading it needs no running engine. */
+  readonly recordFile: (stateDirectory: string) => string
+}
+
+export const PODMAN: ContainerEngine = {
+  name: 'Podman',
+  program: 'podman',
+  globalOptions: [],
+  recordFile: containerRulesFile,
+}
+
+export const DOCKER: ContainerEngine = {
+  name: 'Docker',
+  program: 'docker',
+  // DOCKER_HOST or a context of root may name the Docker of another host, which must not get this node's subnet.
+  globalOptions: ['--host', 'unix:///var/run/docker.sock'],
+  recordFile: (stateDirectory) => join(stateDirectory, 'docker-network'),
+}
+
+/** Resolves with the output. @throws FlanneletteError `host-command` */
+export function runEngine({ program, globalOptions }: ContainerEngine, ...args: string[]): Promise<string> {
+  return run([program, ...globalOptions, ...args], ENGINE_LIMIT)
+}
+
+/** Returns whether the network was set up for this node. Asks no program: a call of Podman creates its directories. */
+export function hasNetwork(engine: ContainerEngine, stateDirectory: string): boolean {
+  return existsSync(engine.recordFile(stateDirectory))
+}
+
+/** Returns the engine for which the network was set up; `null` if there is none. */
+export function recordedEngine(stateDirectory: string): ContainerEngine | null {
+  return [DOCKER, PODMAN].find((engine) => hasNetwork(engine, stateDirectory)) ?? null
+}
+
+/** Docker does not run, and a call would start it, because systemd listens on its socket. */
+export class DormantEngineError extends FlanneletteError {
+  readonly isStarting: boolean
+
+  constructor(unitState: string) {
+    super('host-command', 'docker.service does not run')
+    this.isStarting = unitState === 'activating'
+  }
+}
+
+/** A Docker that runs without that socket, as the snap does, can always be asked. @throws DormantEngineError */
+export async function requireAwake(engine: ContainerEngine): Promise<void> {
+  if (engine !== DOCKER || !existsSync('/run/systemd/system')) return
+  const { stdout } = await attempt(['systemctl', 'is-active', 'docker.socket', 'docker.service'])
+  const [socket, service = ''] = stdout.split('\n')
+  if (socket === 'active' && !['active', 'reloading'].includes(service)) throw new DormantEngineError(service)
+}
+
+/** As {@link runEngine}, but never starts a stopped Docker. @throws FlanneletteError `host-command`, DormantEngineError */
+export async function askEngine(engine: ContainerEngine, ...args: string[]): Promise<string> {
+  await requireAwake(engine)
+  return runEngine(engine, ...args)
+}

@@ -10,7 +10,7 @@ import { ROOT, textOf } from './support/rules/source-tree.ts'
 const COMMANDS = (await commandTree()).map((command) => [command.path.join(' '), command] as const)
 
 /** Commands whose output is a log, or that of another program. */
-const WITHOUT_RESULT = ['run', 'web', 'playground', 'serve', 'exec', 'shell', 'tunnel', 'install-cni-config']
+const WITHOUT_RESULT = ['run', 'names', 'web', 'playground', 'serve', 'exec', 'shell', 'tunnel', 'install-cni-config']
 
 const wordsOf = (text: string) => text.split(/\s+/).filter((word) => word !== '\\' && word !== '#')
 

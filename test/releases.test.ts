@@ -7,12 +7,11 @@ import { offeredByThisTree } from './support/compat/offered.ts'
 import { RELEASE_0_1_0, RELEASE_0_2_0, RELEASES, recorded, releasesSince } from './support/compat/releases.ts'
 import { expectOpens, filesIn, formatsOf, STORED_FORMATS, sampleName } from './support/compat/stored.ts'
 import { PAUSED_UNITS, runServiceScript } from './support/compat/stored-by-package.ts'
-import { ownersOfBuild } from './support/compat/stored-names.ts'
 import { brokenPromises } from './support/compat/upgrade-steps.ts'
 import { temporaryDirectory } from './support/host/temporary-directory.ts'
 import { ROOT, textOf } from './support/rules/source-tree.ts'
 
-const PROGRAMS_BY_FORMAT: Record<string, string[]> = { 'request of a member': ['openssl'], 'owners of names': ['jq'] }
+const PROGRAMS_BY_FORMAT: Record<string, string[]> = { 'request of a member': ['openssl'] }
 
 test('this build has the commands, flags, variables, exports, fields, metrics and alerts of every release', async () => {
   const offered = await offeredByThisTree()
@@ -39,10 +38,6 @@ test('this build enables the units again that it has paused', async () => {
   const hostRoot = temporaryDirectory()
   expect(await runServiceScript(ROOT, hostRoot, 'pausing')).toContain('--quiet disable flannelette')
   await expectOpens('paused units', filesIn(hostRoot, [PAUSED_UNITS]))
-})
-
-test('this build keeps a short name for the project that it has recorded', { tags: ['jq'] }, async () => {
-  await expectOpens('owners of names', await ownersOfBuild(ROOT))
 })
 
 test('each release has a folder of recordings', () => {

@@ -28,6 +28,7 @@ const COMMANDS: Readonly<Record<string, LoadCommand>> = {
   detach: async (output) => (await import('./containers/attach.ts')).detachCommand(output),
   'podman-network': async (output) => (await import('./containers/engine-network.ts')).podmanNetworkCommand(output),
   'docker-network': async (output) => (await import('./containers/engine-network.ts')).dockerNetworkCommand(output),
+  names: async () => (await import('./names.ts')).namesCommand(),
   multicast: async (output) => (await import('./multicast.ts')).multicastCommand(output),
   'docker-opts': async () => (await import('./docker-opts.ts')).dockerOptsCommand(),
   'install-cni': async (output) => (await import('./install-cni.ts')).installCniCommand(output),

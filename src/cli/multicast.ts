@@ -1,9 +1,6 @@
 // `flannelette multicast`: runs the relay. `multicast list` shows what it knows.
 import { resolve } from 'node:path'
-import { systemClock } from '../base/clock.ts'
 import { FlanneletteError } from '../base/errors.ts'
-import { createLog } from '../base/log.ts'
-import { readerOf } from '../base/log-line.ts'
 import { table } from '../base/table.ts'
 import { type Terminal, terminalOf } from '../base/terminal.ts'
 import { paragraph } from '../base/wrap.ts'
@@ -15,7 +12,8 @@ import {
   relayPeerLabel,
   START_RELAY,
 } from '../model/api/relay-report.ts'
-import { interruption, surviveLostOutput } from './interruption.ts'
+import { interruption } from './interruption.ts'
+import { openServiceLog } from './service-log.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText, type Writers } from './usage/result.ts'
 
@@ -38,9 +36,7 @@ export function multicastCommand({ out }: Writers): CliCommand {
 async function relayUntilStopped({ subnetFile }: { readonly subnetFile?: string }): Promise<void> {
   const { runRelay } = await import('../multicast/run-relay.ts')
   const { currentLabHost } = await import('../lab/lab-state.ts')
-  const reader = readerOf(process.stderr, process.env.JOURNAL_STREAM)
-  const log = createLog({ format: 'auto', level: 'info', clock: systemClock(), sink: process.stderr, reader })
-  surviveLostOutput()
+  const log = openServiceLog()
   await runRelay(subnetFile ? { subnetFile: resolve(subnetFile) } : (currentLabHost() ?? {}), log, interruption())
 }
 

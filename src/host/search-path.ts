@@ -13,6 +13,11 @@ export function withSbin(path: string | undefined): string {
   return [...directories, ...missing].join(':')
 }
 
+/** A service does not find the programs of a snap, such as its docker. */
+export function addSnapToPath(): void {
+  process.env.PATH = `${process.env.PATH}:/snap/bin`
+}
+
 /** An entry point calls this before it looks for a program. */
 export function addSbinToPath(): void {
   process.env.PATH = withSbin(process.env.PATH)

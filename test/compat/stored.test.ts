@@ -20,6 +20,7 @@ import {
   RELEASE_0_5_0,
   RELEASE_0_7_0,
   RELEASE_0_8_0,
+  RELEASE_0_9_0,
   requireBuild,
   withLastRelease,
 } from '../support/compat/releases.ts'
@@ -205,7 +206,7 @@ describe(`what the last release, ${LAST_RELEASE.version}, has just written`, () 
   })
 
   test('owners of names', { tags: ['jq'] }, async (context) => {
-    await recordAndOpen(LAST_RELEASE, 'owners of names', await ownersOfBuild(requireBuild(LAST_RELEASE, context)))
+    await recordAndOpen(RELEASE_0_9_0, 'owners of names', await ownersOfBuild(requireBuild(RELEASE_0_9_0, context)))
   })
 
   test('trace file and lab state', async (context) => {

@@ -60,8 +60,8 @@ replace_names() {
   has_systemd || return 0
   if [ -f /etc/systemd/system/flannelette-names.service ] || [ -f /usr/local/sbin/flannelette-names ]; then
     echo 'flannelette: a copy of flannelette-names hides the one of the package; flannelette doctor says how to switch'
-  else
-    systemctl try-restart --no-block flannelette-names 2>/dev/null || true # it may be masked
+  elif systemctl --quiet is-active flannelette-names; then
+    "$prefix/bin/flannelette" names --restart || true # it has said why, and systemd tries again
   fi
 }
 
@@ -161,6 +161,7 @@ case $1 in
     ;;
   node-changed)
     replace_daemon ''
+    replace_names
     replace_relay
     replace_keeper
     ;;

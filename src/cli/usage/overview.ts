@@ -17,6 +17,7 @@ export const OVERVIEW: Readonly<Record<string, Readonly<Record<string, string>>>
     attach: 'connect a network namespace',
     detach: 'disconnect a network namespace',
     'install-cni': 'install the CNI plugin for Kubernetes',
+    names: 'serve names of containers that resolve on all hosts',
     multicast: 'carry multicast between the pods of different hosts',
   },
   'Diagnose and measure': {

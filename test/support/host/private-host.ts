@@ -34,6 +34,7 @@ export interface Started {
   readonly output: { stdout: string; stderr: string }
   readonly ended: Promise<CommandResult>
   readonly pid: number
+  readonly isRunning: boolean
   /** Sends Ctrl-C's signal, and resolves with the result. */
   interrupt(): Promise<CommandResult>
 }
@@ -96,7 +97,15 @@ export class PrivateHost {
       return ended
     }
     onTestFinished(async () => void (await interrupt()))
-    return { output, ended, pid: child.pid!, interrupt }
+    return {
+      output,
+      ended,
+      pid: child.pid!,
+      interrupt,
+      get isRunning() {
+        return child.exitCode === null && child.signalCode === null
+      },
+    }
   }
 
   /** Starts `init` or `join`, and resolves when it runs a ready node. */

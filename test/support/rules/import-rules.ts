@@ -49,7 +49,7 @@ const DATAPLANE_SURFACE = ['dataplane/index.ts', 'dataplane/linux.ts', 'dataplan
 const CONCRETE_STORE = /^src\/daemon\/store\/[^/]+\//
 const NAMES_STORES = /^src\/(daemon\/(store\/|daemon\.ts$)|setup\/store\/)/
 /**
- * The entries of `src` from top to bottom. An entry imports only those of later floors, so the four products, which
+ * The entries of `src` from top to bottom. An entry imports only those of later floors, so the five products, which
  * share a floor, never import each other.
  */
 const FLOORS: readonly (readonly string[])[] = [
@@ -58,7 +58,7 @@ const FLOORS: readonly (readonly string[])[] = [
   ['cli'],
   ['web'],
   ['lab', 'setup'],
-  ['daemon', 'tools', 'cni', 'multicast'],
+  ['daemon', 'tools', 'cni', 'multicast', 'names'],
   ['model'],
   ['host'],
   ['config'],
@@ -81,7 +81,7 @@ export const importsPointOneWay: Rule = (files) =>
 
 function importComplaint(from: string, to: string): string | undefined {
   // These benchmarks never leave the repository, and need the same packets or the same cluster as the tests.
-  if (to.startsWith('test/') && !/^bench\/(cluster|engine|micro|scale)\//.test(from))
+  if (to.startsWith('test/') && !/^bench\/(cluster|engine|micro|names|scale)\//.test(from))
     return 'only tests import from test'
   if (to.startsWith('bench/') && !from.startsWith('bench/')) return 'only benchmarks import from bench'
   if (from.startsWith('src/')) return fromControlPlane(from, to)

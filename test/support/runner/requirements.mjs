@@ -12,6 +12,7 @@ const AS_ROOT = 'run the tests as root, and start a container with --privileged'
 /** The Debian package of each program. */
 const PACKAGES = {
   '/usr/lib/cni/host-local': 'containernetworking-plugins',
+  dnsmasq: 'dnsmasq-base',
   etcd: 'etcd-server',
   etcdctl: 'etcd-client',
   ethtool: 'ethtool',

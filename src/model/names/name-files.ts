@@ -1,0 +1,42 @@
+// The files of `flannelette names`. Their layout is that of version 0.9.0, whose script may run again after a rollback.
+import { readdirSync } from 'node:fs'
+import { isJsonObject } from '../../base/json-object.ts'
+import { orNull } from '../../base/or-null.ts'
+import { readOwnFile } from '../../base/own-file.ts'
+
+export const NAMES_UNIT = 'flannelette-names'
+export const NAMES_DIRECTORY = '/var/lib/flannelette-names'
+/** The last list of nodes, which also serves after a boot without the store. */
+export const NODES_FILE = `${NAMES_DIRECTORY}/nodes.json`
+/** One file for each short name, with the Compose project that it belongs to. It outlasts the project's containers. */
+export const OWNERS_DIRECTORY = `${NAMES_DIRECTORY}/owners`
+/** Holds the files of dnsmasq. A restart of the unit keeps it. */
+export const NAMES_RUN_DIRECTORY = '/run/flannelette-names'
+export const DNSMASQ_PID_FILE = `${NAMES_RUN_DIRECTORY}/dnsmasq.pid`
+
+export interface NamedNode {
+  /** One DNS label. */
+  readonly name: string
+  /** The first address of its subnet, where its name server listens. */
+  readonly address: string
+  readonly isThisHost?: boolean
+  readonly hasInvitation?: boolean
+}
+
+/** A file that is missing or damaged counts as an empty list, and the service replaces it. */
+export function readNamedNodes(path = NODES_FILE): NamedNode[] {
+  const stored: unknown = orNull(() => JSON.parse(readOwnFile(path)))
+  const isNode = (node: unknown) =>
+    isJsonObject(node) && typeof node.name === 'string' && typeof node.address === 'string'
+  return Array.isArray(stored) ? stored.filter(isNode) : []
+}
+
+/** Returns the percent-encoded project of each short name. An empty file, as after a power cut, names no owner. */
+export function readOwners(directory = OWNERS_DIRECTORY): Map<string, string> {
+  const owners = new Map<string, string>()
+  for (const name of orNull(() => readdirSync(directory)) ?? []) {
+    const project = orNull(() => readOwnFile(`${directory}/${name}`).trim())
+    if (project) owners.set(name, project)
+  }
+  return owners
+}

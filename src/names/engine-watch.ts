@@ -1,0 +1,103 @@
+// Follows the containers of this host: reads them all after each burst of the engine's events.
+import { type ChildProcess, spawn } from 'node:child_process'
+import { systemClock } from '../base/clock.ts'
+import { inOneLine, usageError } from '../base/errors.ts'
+import type { Log } from '../base/log.ts'
+import { type CheckResult, Reconciler, SAFETY_CHECK_MS } from '../base/reconciler.ts'
+import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
+import { endingWithParent } from '../host/command.ts'
+import {
+  type ContainerEngine,
+  DOCKER,
+  DormantEngineError,
+  PODMAN,
+  recordedEngine,
+  requireAwake,
+} from '../host/container-engine.ts'
+import { type Container, readContainers } from '../model/names/containers.ts'
+import { changeProbe } from './change-probe.ts'
+
+/** Podman says `died` and `remove` where Docker says `die` and `destroy`. */
+const EVENTS = ['create', 'start', 'die', 'died', 'destroy', 'remove', 'rename', 'connect', 'disconnect']
+const CHECKS = { restMs: 200, retryMs: 500, intervalMs: 10_000, idleMs: SAFETY_CHECK_MS }
+/** dockerd creates these when it starts. */
+const DOCKER_FILES = ['/run/docker.pid', '/run/docker.sock']
+/** Pause before the events are asked for again. Where Podman keeps no events, this is how often the containers are read. */
+const REOPEN_MS = 1000
+
+export interface EngineListener {
+  /** Is called before the containers are read, which may take seconds. */
+  readonly onEvent: () => void
+  readonly onContainers: (containers: readonly Container[]) => void
+}
+
+export class EngineWatch {
+  readonly #stateDirectories: readonly string[]
+  readonly #listener: EngineListener
+  readonly #log: Log
+  readonly #checks: Reconciler
+  #events: { readonly engine: ContainerEngine; readonly child: ChildProcess } | null = null
+  #problem = ''
+
+  constructor(stateDirectory: string, listener: EngineListener, log: Log) {
+    // The commands that create the network record it in the usual directory, unless they are given the daemon's.
+    this.#stateDirectories = [DEFAULT_STATE_DIRECTORY, stateDirectory]
+    this.#listener = listener
+    this.#log = log
+    const records = this.#stateDirectories.flatMap((directory) =>
+      [DOCKER, PODMAN].map((engine) => engine.recordFile(directory)),
+    )
+    const probe = changeProbe([...DOCKER_FILES, ...records])
+    this.#checks = new Reconciler({ ...CHECKS, clock: systemClock(), check: () => this.#check(), probe })
+    this.#checks.kick()
+  }
+
+  /** Does not wait for a call of the engine, which may hang. */
+  stop(): void {
+    void this.#checks.stop()
+    this.#events?.child.kill()
+  }
+
+  async #check(): Promise<CheckResult> {
+    try {
+      const engine = this.#stateDirectories.map(recordedEngine).find((found) => found !== null)
+      if (engine === undefined) {
+        throw usageError('no engine has the network flannelette', 'run flannelette podman-network or docker-network')
+      }
+      if (this.#events?.engine !== engine) await this.#openEvents(engine)
+      this.#listener.onContainers(await readContainers(engine))
+      this.#problem = ''
+      return 'in-sync'
+    } catch (error) {
+      const problem = inOneLine(error)
+      if (problem !== this.#problem) this.#log.warn('names-waiting', `waiting for the container engine: ${problem}`)
+      this.#problem = problem
+      return error instanceof DormantEngineError && error.isStarting ? { retryInMs: CHECKS.retryMs } : 'retry'
+    }
+  }
+
+  async #openEvents(engine: ContainerEngine): Promise<void> {
+    await requireAwake(engine)
+    this.#events?.child.kill()
+    // --since covers the time until the program listens.
+    const selection = [
+      '--since',
+      `${Math.floor(Date.now() / 1000)}`,
+      ...EVENTS.map((event) => `--filter=event=${event}`),
+    ]
+    const [program, ...args] = endingWithParent([engine.program, ...engine.globalOptions, 'events', ...selection])
+    const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'ignore'] })
+    this.#events = { engine, child }
+    child.stdout.on('data', () => {
+      this.#listener.onEvent()
+      this.#checks.kick()
+    })
+    child.on('error', () => {}) // reading the containers fails too, and reports it
+    child.on('close', () => {
+      if (this.#events?.child === child) this.#events = null
+      this.#listener.onEvent()
+      // While the engine fails, the back-off of the checks applies.
+      setTimeout(() => this.#problem === '' && this.#checks.kick(), REOPEN_MS).unref()
+    })
+  }
+}

@@ -1,0 +1,52 @@
+// Keeps the stored list of nodes current. The daemon's status shows when a node or its name has changed. Only the store knows
+// the invitations, so the list itself comes from `flannelette nodes`.
+import { holdsAlready, writeFileAtomically } from '../base/atomic-file.ts'
+import { withOwnProgram } from '../base/own-program.ts'
+import { jsonText } from '../base/text.ts'
+import { run } from '../host/command.ts'
+import { type NamedNode, NODES_FILE } from '../model/names/name-files.ts'
+import { dnsLabel } from '../model/names/name-plan.ts'
+import type { DaemonStatus } from '../model/status/daemon-status.ts'
+import { nameOfNode } from '../model/status/node-names.ts'
+
+const LIST_LIMIT = { timeoutMs: 60_000 }
+
+/** The fields that are read of `nodes --json`. */
+interface PrintedNode {
+  readonly name: string | null
+  /** `null` for an unused invitation. */
+  readonly address: string | null
+  readonly subnet: string
+  readonly isThisHost: boolean
+  readonly hasInvitation: boolean
+}
+
+/** Returns a text that differs whenever the list must be read again. */
+export function nodesSignature({ lease, peers, leftOut }: DaemonStatus): string {
+  const nodes = [...(lease === null ? [] : [lease]), ...peers, ...leftOut]
+  return nodes.map((node) => `${node.subnet} ${node.publicIp} ${nameOfNode(node)}`).join()
+}
+
+/** Resolves with the nodes of the store, and stores them. @throws FlanneletteError `host-command` */
+export async function refreshNodes(stateDirectory: string, last: readonly NamedNode[]): Promise<NamedNode[]> {
+  const listing = await run(
+    withOwnProgram(['flannelette', 'nodes', '--json', '--state-dir', stateDirectory]),
+    LIST_LIMIT,
+  )
+  const nodes = namedNodes(JSON.parse(listing).nodes, last)
+  const text = jsonText(nodes)
+  if (!holdsAlready(NODES_FILE, text)) writeFileAtomically(NODES_FILE, text, { mode: 0o644, durable: true })
+  return nodes
+}
+
+/** A node that has yet to join a new store has no name there, and keeps its last one unless another node has it now. */
+export function namedNodes(listed: readonly PrintedNode[], last: readonly NamedNode[]): NamedNode[] {
+  const labelOf = (name: string) => dnsLabel(name.split('.')[0]!)
+  const joined = listed.filter(({ address }) => address !== null)
+  const taken = new Set(joined.map(({ name }) => labelOf(name ?? '')))
+  return joined.flatMap(({ name, subnet, isThisHost, hasInvitation }) => {
+    const address = subnet.split('/')[0]!
+    const label = labelOf(name ?? last.find((node) => node.address === address && !taken.has(node.name))?.name ?? '')
+    return label === null ? [] : { name: label, address, isThisHost, hasInvitation }
+  })
+}

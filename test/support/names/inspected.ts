@@ -1,0 +1,32 @@
+// What `container inspect` prints of a container, as far as its names depend on it.
+import type { InspectedContainer } from '../../../src/model/names/containers.ts'
+
+export interface ContainerPlan {
+  readonly name: string
+  /** Without the prefix of Compose. */
+  readonly labels?: Readonly<Record<string, string>>
+  readonly address?: string
+  readonly ipv6Address?: string
+  readonly nameServer?: string
+  readonly networkMode?: string
+}
+
+export function replicaOf(project: string, service: string, number = 1): ContainerPlan {
+  return { name: `${project}-${service}-${number}`, labels: { project, service, 'container-number': `${number}` } }
+}
+
+/** A stopped container has the pid 0, and no address. */
+export function inspected(plan: ContainerPlan, pid: number, id = `id-of-${plan.name}`): InspectedContainer {
+  const { name, labels = {}, address = '', ipv6Address = '', nameServer, networkMode } = plan
+  const Labels = Object.fromEntries(Object.entries(labels).map(([key, value]) => [`com.docker.compose.${key}`, value]))
+  const Aliases = labels['container-number'] === undefined ? null : [labels.service!]
+  const flannelette = { IPAddress: pid === 0 ? '' : address, GlobalIPv6Address: pid === 0 ? '' : ipv6Address, Aliases }
+  return {
+    Id: id,
+    Name: `/${name}`,
+    State: { Pid: pid },
+    Config: { Labels },
+    HostConfig: { NetworkMode: networkMode ?? 'flannelette', Dns: nameServer === undefined ? null : [nameServer] },
+    NetworkSettings: { Networks: networkMode === undefined ? { flannelette } : {} },
+  }
+}

@@ -1,0 +1,135 @@
+// A stand-in for the clients of Docker and Podman, for tests and a benchmark that need many containers or many events. Its
+// state is a directory, and a container is a sleeping process. test/long/package has the real engines.
+import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { appendFileSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { inNamespace } from '../../../src/host/command.ts'
+import { type ContainerPlan, inspected } from './inspected.ts'
+
+const CLIENT = `#!/bin/bash
+cd "\${0%/*}"
+[ "$1" != --host ] || shift 2
+[ -e daemon ] || { echo 'Cannot connect to the Docker daemon' >&2; exit 1; }
+case $1.$2 in
+  version.*) echo '{"Version":"26.1.5"}' ;;
+  ps.*) [[ $* == *--format* ]] || ls containers ;;
+  events.*) exec tail --lines=+1 --follow --sleep-interval=0.2 --pid="$(<daemon)" events ;;
+  container.inspect) cd containers; echo "[$(cat "\${@:3}" | paste -s -d ,)]" ;;
+  network.ls) [ ! -e network ] || echo flannelette ;;
+  network.inspect) cat network ;;
+  network.rm) rm network ;;
+  network.create)
+    subnet=172.18.0.0/16 labels=
+    [[ ! $* =~ --subnet.([^ ]+) ]] || subnet=\${BASH_REMATCH[1]}
+    [[ $* != *--label* ]] || labels='"flannelette":"true"'
+    echo '[{"IPAM":{"Config":[{"Subnet":"'$subnet'"}]},"Labels":{'$labels'},"Options":{}}]' >network ;;
+  *) exit 125 ;;
+esac`
+
+/** The real engines print about this much of each container. */
+const PADDING = 'x'.repeat(8000)
+
+export interface StandInContainer {
+  plan: ContainerPlan
+  readonly id: string
+  process: ChildProcess | null
+}
+
+export class StandInEngine {
+  readonly containers = new Set<StandInContainer>()
+  /** Holds the clients. */
+  readonly directory: string
+  #daemon: ChildProcess | null = null
+  #serial = 0
+
+  /** @param directory an empty one */
+  constructor(directory: string) {
+    this.directory = directory
+    mkdirSync(`${directory}/containers`)
+    for (const program of ['docker', 'podman']) writeFileSync(`${directory}/${program}`, CLIENT, { mode: 0o755 })
+    this.startDaemon()
+  }
+
+  /** For the commands that should find this engine. */
+  get pathVariable(): string {
+    return `PATH=${this.directory}:${process.env.PATH}`
+  }
+
+  get isRunning(): boolean {
+    return this.#daemon !== null
+  }
+
+  /** That of the network flannelette; `null` without one. */
+  get subnet(): string | null {
+    const path = `${this.directory}/network`
+    return existsSync(path) ? JSON.parse(readFileSync(path, 'utf8'))[0].IPAM.Config[0].Subnet : null
+  }
+
+  startDaemon(): void {
+    this.#daemon = sleeper()
+    writeFileSync(`${this.directory}/events`, '')
+    writeFileSync(`${this.directory}/daemon`, `${this.#daemon.pid}`)
+  }
+
+  /** The containers go on running, as with Docker's live-restore. */
+  async stopDaemon(): Promise<void> {
+    rmSync(`${this.directory}/daemon`, { force: true })
+    const daemon = this.#daemon
+    this.#daemon = null
+    await end(daemon)
+  }
+
+  run(plan: ContainerPlan, namespace?: string): StandInContainer {
+    const container = { plan, id: (++this.#serial).toString(16).padStart(12, '0'), process: sleeper(namespace) }
+    this.containers.add(container)
+    this.change(container, {})
+    return container
+  }
+
+  start(container: StandInContainer, changes: Partial<ContainerPlan> = {}): void {
+    container.process ??= sleeper()
+    this.change(container, changes)
+  }
+
+  change(container: StandInContainer, changes: Partial<ContainerPlan>): void {
+    container.plan = { ...container.plan, ...changes }
+    const fields = { ...inspected(container.plan, container.process?.pid ?? 0, container.id), Mounts: PADDING }
+    writeFileSync(`${this.directory}/new`, `${JSON.stringify(fields)}\n`)
+    renameSync(`${this.directory}/new`, `${this.directory}/containers/${container.id}`)
+    this.#announce(container)
+  }
+
+  async stop(container: StandInContainer): Promise<void> {
+    await end(container.process)
+    container.process = null
+    this.change(container, {})
+  }
+
+  async remove(container: StandInContainer): Promise<void> {
+    await end(container.process)
+    this.containers.delete(container)
+    rmSync(`${this.directory}/containers/${container.id}`)
+    this.#announce(container)
+  }
+
+  async removeAll(): Promise<void> {
+    await Promise.all([...this.containers].map((container) => this.remove(container)))
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.stopDaemon(), ...[...this.containers].map((container) => end(container.process))])
+  }
+
+  #announce({ id }: StandInContainer): void {
+    if (this.isRunning) appendFileSync(`${this.directory}/events`, `container ${id}\n`)
+  }
+}
+
+function sleeper(namespace?: string): ChildProcess {
+  const [program, ...args] = inNamespace(namespace, ['sleep', 'infinity'])
+  return spawn(program!, args, { stdio: 'ignore' })
+}
+
+async function end(child: ChildProcess | null): Promise<void> {
+  if (child?.kill('SIGKILL')) await once(child, 'exit')
+}

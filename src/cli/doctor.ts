@@ -26,7 +26,7 @@ import { isStoreAway, silentHosts } from '../tools/doctor/diagnosis.ts'
 import type { Facts } from '../tools/doctor/facts.ts'
 import { gatherFacts } from '../tools/doctor/gather.ts'
 import { tryConnections } from '../tools/doctor/probes/try-connections.ts'
-import { readNames } from '../tools/doctor/read-names.ts'
+import { readContainerFacts } from '../tools/doctor/read-names.ts'
 import { notSetUp } from '../tools/node/flanneld-report.ts'
 import { askNodeView } from '../tools/node/node-view.ts'
 import { readDaemonFlags } from './daemon-flags.ts'
@@ -194,7 +194,7 @@ async function doctor(flags: Flags, given: GivenFlags): Promise<number> {
     storeHealth: asksMembers ? await readStoreHealth(stateDirectory) : null,
     movedStoreAddress: readMovedStoreAddress(stateDirectory),
     sandboxDropIn: labHost === null && !flanneld ? readSandboxDropIn() : null,
-    names: labHost === null && asksMembers ? await readNames(stateDirectory) : null,
+    ...(labHost === null && asksMembers ? await readContainerFacts(view, flags.peers) : {}),
   }
   const report: DoctorReport = {
     at: new Date(facts.now).toISOString(),

@@ -51,7 +51,7 @@ export function diagnoseHost(
   const [first] = problems
   if (silent.length > 0) return diagnoseSilence(problems, silent, findings)
   if (first === undefined) {
-    const sentence = `This host is ok: nothing wrong found in ${checks} checks.`
+    const sentence = `Nothing wrong found in ${checks} checks of this host.`
     return { sign: 'good', sentence, next: null, lead: null, quotesLead: false }
   }
   const isVague = first.severity !== 'error' || SILENCE_CHECKS.includes(first.check)

@@ -17,6 +17,7 @@ import type { NodeView } from '../node/node-view.ts'
 import { tunnelPorts } from './known-backend.ts'
 import type { PeerSurvey } from './ping/peer-survey.ts'
 import type { ConnectionRow } from './probes/connection-row.ts'
+import type { EngineFacts } from './read-engine.ts'
 import type { NameFacts } from './read-names.ts'
 import type { ReservationFolder } from './read-reservations.ts'
 
@@ -127,6 +128,8 @@ export interface Facts extends PartlyReadHost {
   readonly sandboxDropIn?: string | null
   /** The names of containers; absent or `null` on a host of a lab or of flanneld. */
   readonly names?: NameFacts | null
+  /** Absent or `null` without an engine that can be asked. */
+  readonly engine?: EngineFacts | null
   /** The TCP ports of the store's member on this host; absent without one. */
   readonly storePorts?: readonly [client: number, peer: number]
   /** The environment file of the unit; absent or `null` if there is none that doctor may read. */

@@ -1,82 +1,135 @@
-// Reads what the checks of container names need: the files of flannelette-names, and the names that the engine itself resolves.
+// Reads what the checks of container names need, and asks the name servers what the containers would ask.
 import { existsSync } from 'node:fs'
-import { join } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
+import { containsAddress, parseIpAddress, parseIpPrefix } from '../../../dataplane/index.ts'
 import { kindAt } from '../../base/own-file.ts'
-import { attempt } from '../../host/command.ts'
-import { containerRulesFile } from '../../host/firewall/container-rules.ts'
+import { isInstalled } from '../../host/command.ts'
+import type { Container } from '../../model/names/containers.ts'
+import { DNSMASQ_PID_FILE, NAMES_UNIT, readNamedNodes, readOwners } from '../../model/names/name-files.ts'
+import { nameServerOf, planNames, type Refusal, type ServedName } from '../../model/names/name-plan.ts'
+import type { DaemonStatus } from '../../model/status/daemon-status.ts'
+import { nameOfNode } from '../../model/status/node-names.ts'
+import type { NodeView } from '../node/node-view.ts'
+import { askNameServers, type DnsQuery, type DnsResult, PLAIN_NAME } from './ask-name-server.ts'
+import { type EngineFacts, readEngine } from './read-engine.ts'
 
-const UNIT = 'flannelette-names.service'
+const UNIT = `${NAMES_UNIT}.service`
 /** Earlier versions had the operator copy the unit and its script to these paths. systemd looks there first. */
-const COPIES = [`/etc/systemd/system/${UNIT}`, '/usr/local/sbin/flannelette-names']
+const COPIES = [`/etc/systemd/system/${UNIT}`, `/usr/local/sbin/${NAMES_UNIT}`]
 /** The unit of the .deb, and that of the tarball. */
 const PACKAGED_UNITS = [`/usr/lib/systemd/system/${UNIT}`, `/usr/local/lib/systemd/system/${UNIT}`]
-const NETWORK = 'flannelette'
-const ENGINE_LIMIT = { timeoutMs: 20_000 }
+/** Of names, and of peers. */
+const MAX_QUERIES = 200
+/** Time in which the service learns of a container that has just started. */
+const SETTLE_MS = 2000
 
-/** The fields that are read of `container inspect`. */
-export interface InspectedContainer {
-  readonly Name: string
-  readonly Config: { readonly Labels: Readonly<Record<string, string>> | null }
-  readonly NetworkSettings: { readonly Networks?: Readonly<Record<string, { readonly Aliases?: string[] | null }>> }
-}
-
-export interface NamedContainer {
-  /** `null` for a container that Compose has not started. */
-  readonly project: string | null
-  /** Its name and its aliases on the network. */
-  readonly names: readonly string[]
+export interface Question {
+  readonly server: string
+  /** The containers that use this server. The first has asked; without any, this host has. */
+  readonly clients: readonly string[]
+  readonly result: DnsResult
 }
 
 export interface NameFacts {
   /** The files that hide those of the package. */
   readonly copies: readonly string[]
   readonly isEnabled: boolean
-  /** The running containers of the network; none if the engine is stopped, or does not respond to this user. */
-  readonly containers: readonly NamedContainer[]
+  /** `null` on a host that uses no names, or whose daemon does not run. */
+  readonly service: ServiceFacts | null
 }
 
-export async function readNames(stateDirectory: string): Promise<NameFacts> {
+export interface ServiceFacts {
+  /** That of this node's name server; `null` without a tunnel. */
+  readonly address: string | null
+  readonly hasDnsmasq: boolean
+  readonly hasUnit: boolean
+  readonly questions: readonly Question[]
+  /** The names that the server should resolve to this address, and does not. */
+  readonly missing: readonly ServedName[]
+  readonly refused: readonly Refusal[]
+  /** Empty without `--peers`. */
+  readonly peers: readonly { readonly name: string; readonly subnet: string; readonly result: DnsResult }[]
+}
+
+export async function readContainerFacts(
+  view: NodeView,
+  asksPeers: boolean,
+): Promise<{ engine: EngineFacts | null; names: NameFacts }> {
   const isPackaged = PACKAGED_UNITS.some((path) => existsSync(path))
+  // A link is no copy: it masks the unit, or leads to the packaged file.
+  const copies = isPackaged ? COPIES.filter((path) => kindAt(path) === 'regular file') : []
+  const isEnabled = kindAt(`/etc/systemd/system/multi-user.target.wants/${UNIT}`) !== null
+  const read = async () => {
+    const engine = await readEngine(view)
+    const service = view.alive ? await testService(view.status!, engine?.containers ?? [], isEnabled, asksPeers) : null
+    return { engine, names: { copies, isEnabled, service } }
+  }
+  const first = await read()
+  if (!first.names.service?.missing.length) return first
+  await pause(SETTLE_MS)
+  return read()
+}
+
+async function testService(
+  status: DaemonStatus,
+  containers: readonly Container[],
+  isEnabled: boolean,
+  asksPeers: boolean,
+): Promise<ServiceFacts | null> {
+  const clientsByServer = findClients(status, containers)
+  const isExpected = isEnabled || existsSync(DNSMASQ_PID_FILE)
+  if (status.lease === null || (!isExpected && clientsByServer.size === 0)) return null
+  const place = nameServerOf(status)
+  const hasUnit = existsSync('/run/systemd/system') && [COPIES[0]!, ...PACKAGED_UNITS].some((path) => existsSync(path))
+  const host = { address: place?.address ?? null, hasDnsmasq: isInstalled('dnsmasq'), hasUnit }
+  if (place === null) return { ...host, questions: [], missing: [], refused: [], peers: [] }
+
+  const { served, refused } = planNames({
+    containers,
+    nodes: readNamedNodes(),
+    owners: readOwners(),
+    subnets: place.subnets,
+  })
+  const sample = served.slice(0, MAX_QUERIES)
+  const named = asksPeers ? status.peers.filter(nameOfNode).slice(0, MAX_QUERIES) : []
+  const [[own, ...addresses], ofPeers, ofClients] = await Promise.all([
+    askNameServers([
+      [place.address, PLAIN_NAME, 4],
+      ...sample.map(({ name, address }): DnsQuery => [place.address, name, address.includes(':') ? 6 : 4]),
+    ]),
+    named.length === 0 ? [] : askNameServers(named.map(({ subnet }) => [subnet.split('/')[0]!, PLAIN_NAME, 4])),
+    Promise.all([...clientsByServer].map(([server, clients]) => askAsClient(server, clients))),
+  ])
+  const lacks = (result: DnsResult, address: string) =>
+    typeof result !== 'string' && !result.some((found) => parseIpAddress(found) === parseIpAddress(address))
+  const isNeeded = isExpected || clientsByServer.has(place.address)
   return {
-    // A link is no copy: it masks the unit, or leads to the packaged file.
-    copies: isPackaged ? COPIES.filter((path) => kindAt(path) === 'regular file') : [],
-    isEnabled: existsSync(`/etc/systemd/system/multi-user.target.wants/${UNIT}`),
-    // Names are no part of the pod network, so an engine that cannot be asked is no finding.
-    containers: await readContainers(stateDirectory).catch(() => []),
+    ...host,
+    questions: [...(isNeeded ? [{ server: place.address, clients: [], result: own! }] : []), ...ofClients],
+    missing: sample.filter(({ address }, index) => lacks(addresses[index]!, address)),
+    refused,
+    peers: named.map((peer, index) => ({ name: nameOfNode(peer)!, subnet: peer.subnet, result: ofPeers[index]! })),
   }
 }
 
-async function readContainers(stateDirectory: string): Promise<NamedContainer[]> {
-  const engine = await findEngine(stateDirectory)
-  if (engine === null) return []
-  const listed = await attempt([...engine, 'ps', '--quiet', '--filter', `network=${NETWORK}`], ENGINE_LIMIT)
-  const ids = listed.stdout.split('\n').filter(Boolean)
-  if (ids.length === 0) return []
-  // inspect fails if a container has just been removed, but still prints the others.
-  const { stdout } = await attempt([...engine, 'container', 'inspect', ...ids], ENGINE_LIMIT)
-  return (JSON.parse(stdout) as InspectedContainer[]).map(namedContainer)
-}
-
-/** Resolves with the command of the engine that has the network; `null` if a call would start it, or ask another user's. */
-async function findEngine(stateDirectory: string): Promise<string[] | null> {
-  if (process.geteuid?.() !== 0) return null
-  if (existsSync(containerRulesFile(stateDirectory))) return ['podman']
-  if (!existsSync(join(stateDirectory, 'docker-network'))) return null
-  const wouldStart = (await isActive('docker.socket')) && !(await isActive('docker.service'))
-  return wouldStart ? null : ['docker', '--host', 'unix:///var/run/docker.sock']
-}
-
-async function isActive(unit: string): Promise<boolean> {
-  if (!existsSync('/run/systemd/system')) return false
-  return (await attempt(['systemctl', '--quiet', 'is-active', unit])).exitCode === 0
-}
-
-export function namedContainer({ Name, Config, NetworkSettings }: InspectedContainer): NamedContainer {
-  // An image that Compose has built passes the project's label on to each container, but not the number.
-  const isOfCompose = Config.Labels?.['com.docker.compose.container-number'] !== undefined
-  const aliases = NetworkSettings.Networks?.[NETWORK]?.Aliases ?? []
-  return {
-    project: (isOfCompose ? Config.Labels?.['com.docker.compose.project'] : null) ?? null,
-    names: [Name.replace(/^\//, ''), ...aliases],
+/** Returns the running containers whose name server is the first address of a subnet of the network, by that address. */
+function findClients({ node, lease }: DaemonStatus, containers: readonly Container[]): Map<string, Container[]> {
+  const network = parseIpPrefix(node?.network ?? '')
+  const length = lease?.subnet.split('/')[1]
+  const clients = new Map<string, Container[]>()
+  for (const container of containers.filter(({ pid }) => pid !== 0)) {
+    for (const server of container.nameServers) {
+      const subnet = parseIpPrefix(`${server}/${length}`)
+      const isOfNode = network && subnet?.address === parseIpAddress(server) && containsAddress(network, subnet.address)
+      if (isOfNode) clients.set(server, [...(clients.get(server) ?? []), container])
+    }
   }
+  return clients
+}
+
+async function askAsClient(server: string, clients: readonly Container[]): Promise<Question> {
+  const query: DnsQuery = [server, PLAIN_NAME, 4]
+  // The container may have exited, and the sandbox of the daemon's page may not enter it.
+  const [result] = await askNameServers([query], clients[0]!.pid).catch(() => askNameServers([query]))
+  return { server, clients: clients.map(({ name }) => name), result: result! }
 }

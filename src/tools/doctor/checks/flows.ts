@@ -3,6 +3,7 @@
 
 import { familyOf } from '../../../base/ip-family.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
+import { isEngineBridge } from '../../../host/engine-bridges.ts'
 import { peerPodAddressFault } from '../../../host/faults/devices.ts'
 import { podsWithin } from '../../../host/faults/pod-links.ts'
 import { missingLocalRouteFault, missingRuleFault } from '../../../host/faults/routes.ts'
@@ -100,10 +101,23 @@ function neighbourFindings(facts: Facts, ruleset: HostRuleset): Finding[] {
 }
 
 export function podsDns(facts: Facts): Finding[] {
-  const flows = podsOf(facts).flatMap(dnsFlows)
+  const { address, questions = [] } = facts.names?.service ?? {}
+  const failed = questions.find(
+    ({ server, clients, result }) => server === address && clients.length > 0 && typeof result === 'string',
+  )
+  const flows = podsOf(facts).flatMap((pods) => {
+    const asksNames =
+      failed !== undefined && familyOf(failed.server) === pods.family && isEngineBridge(pods.bridge ?? '')
+    return [...dnsFlows(pods), ...(asksNames ? dnsFlows({ ...pods, nameServer: failed.server }) : [])]
+  })
   if (flows.length === 0) return []
-  return evaluateFirewall(facts, 'the firewall accepts DNS queries from containers to their bridge', (ruleset) =>
-    firewallFindings(flows, ruleset).map((found) => ({ ...found, message: `containers need DNS: ${found.message}` })),
+  return evaluateFirewall(facts, 'the firewall accepts DNS queries from containers to this host', (ruleset) =>
+    firewallFindings(flows, ruleset).map((found) => ({
+      ...found,
+      message: `containers need DNS: ${found.message}`,
+      // A rule that looks intended is the cause all the same.
+      ...(failed && { isAlwaysShown: true }),
+    })),
   )
 }
 

@@ -1,25 +1,111 @@
-// The checks of container names. Both find setups that may be intended, so neither gives a warning, which would fail `--strict`.
+// The checks of container names. A setup that may be intended gets a note, because a warning would fail `--strict`.
 import { shellCommand } from '../../../base/shell-command.ts'
-import { sanitize } from '../../../base/text.ts'
-import { type Finding, note } from '../../node/finding.ts'
+import { namedFew, pluralize, sanitize } from '../../../base/text.ts'
+import { installRemedy } from '../../../host/command.ts'
+import { error, type Finding, note, ok } from '../../node/finding.ts'
 import type { Facts } from '../facts.ts'
+import type { Question, ServiceFacts } from '../read-names.ts'
+import { answersBy } from '../responding-peers.ts'
 
 const MAX_SHOWN_ALIASES = 5
 const MAX_NAMES_CHARACTERS = 200
+const MAX_SHOWN_REFUSALS = 20
+const ENABLE = 'systemctl enable --now flannelette-names'
+const PAGE = 'docs/containers.md#names-across-hosts'
+
+const shownNote = (message: string, remedy: string): Finding => ({ ...note(message, remedy), isAlwaysShown: true })
+const hasFailed = ({ result }: Pick<Question, 'result'>): boolean => typeof result === 'string'
+
+export function nameServers({ names, engine }: Pick<Facts, 'names' | 'engine'>): Finding[] {
+  const service = names?.service
+  if (!service) return []
+  const { address, questions, missing } = service
+  if (address === null) {
+    const remedy = 'use a backend with a tunnel; vxlan with DirectRouting is as fast as host-gw within a LAN'
+    return [error('names of containers need a tunnel device, and the backend of this network has none', remedy)]
+  }
+  const isDown = questions.some((question) => question.clients.length === 0 && hasFailed(question))
+  const findings = questions
+    .filter(
+      (question) => hasFailed(question) && question.clients.length > 0 && !(isDown && question.server === address),
+    )
+    .map((question) => clientFinding(question, address))
+  if (isDown) findings.unshift(deadServerFinding(service, names.isEnabled))
+  // A copy of an earlier script has other rules, and a finding of its own.
+  else if (missing.length > 0 && names.copies.length === 0) {
+    findings.push(missingNamesFinding(service, engine))
+  }
+  return findings.length > 0 ? findings : [ok('the name server of the containers responds')]
+}
+
+function missingNamesFinding({ address, missing, hasUnit }: ServiceFacts, found: Facts['engine']): Finding {
+  const message = `the name server ${address} does not resolve ${namedFew(missing.map(({ name }) => name))} to the running container`
+  if (found?.isRecorded === false) {
+    const setUp = `flannelette ${found.engine.program}-network`
+    return error(`${message}, because it asks ${found.engine.name} only after ${setUp}`, `run: ${setUp}`)
+  }
+  const restart = 'read journalctl -u flannelette-names, then run: flannelette names --restart'
+  return error(message, hasUnit ? restart : 'read the log of flannelette names, and start it again')
+}
+
+function deadServerFinding({ address, questions, hasDnsmasq, hasUnit }: ServiceFacts, isEnabled: boolean): Finding {
+  const clients = questions.flatMap((question) => (question.server === address ? question.clients : []))
+  const effect =
+    clients.length > 0
+      ? `${namedFew(clients.map((name) => sanitize(name)))} can resolve no name`
+      : 'no name of this host resolves'
+  const message = `the name server ${address} does not respond, so ${effect}`
+  let start = 'run: flannelette names'
+  if (hasUnit) start = `run: ${isEnabled ? 'systemctl restart flannelette-names' : ENABLE}`
+  if (!hasDnsmasq) return error(`${message}; dnsmasq is missing`, `${installRemedy('dnsmasq')}; then ${start}`)
+  return error(
+    message,
+    hasUnit && isEnabled ? `journalctl -u flannelette-names says why; to start it, ${start}` : start,
+  )
+}
+
+function clientFinding({ server, clients }: Question, address: string): Finding {
+  const message = `the name server ${sanitize(server)} does not respond to ${namedFew(clients.map((name) => sanitize(name)))}`
+  if (server === address) {
+    return error(`${message}, although it responds to this host`, `admit port 53 within the pod network: ${PAGE}`)
+  }
+  return error(`${message}; that of this node is ${address}`, `set dns: [${address}], and create the containers again`)
+}
+
+/** A host may run without names on purpose. Another check reports a peer that is silent altogether. */
+export function peerNameServers(facts: Facts): Finding[] {
+  const responses = answersBy('subnet', facts)
+  const asked = (facts.names?.service?.peers ?? []).filter(({ subnet }) => responses.get(subnet) !== false)
+  const failed = asked.filter(hasFailed)
+  if (failed.length === 0)
+    return asked.length === 0 ? [] : [ok(`the name servers of ${pluralize(asked.length, 'peer')} respond`)]
+  const hosts = namedFew(failed.map(({ name }) => sanitize(name)))
+  const remedy = `unless that is intended, admit port 53 within the pod network there (${PAGE}), and run there: ${ENABLE}`
+  return [shownNote(`no name server responds on ${hosts}, so the containers there have no names`, remedy)]
+}
+
+export function refusedNames({ names }: Pick<Facts, 'names'>): Finding[] {
+  const refused = names?.service?.refused ?? []
+  const findings = refused.slice(0, MAX_SHOWN_REFUSALS).map(({ message, remedy }) => shownNote(message, remedy))
+  if (refused.length <= MAX_SHOWN_REFUSALS) return findings
+  const message = `${refused.length - MAX_SHOWN_REFUSALS} more names are refused`
+  return [...findings, shownNote(message, 'list them with journalctl -u flannelette-names')]
+}
 
 export function namesCopy({ names }: Pick<Facts, 'names'>): Finding[] {
   if (!names || names.copies.length === 0) return []
   const message = `a copy hides flannelette-names of the package, and gets none of its fixes: ${names.copies.join(', ')}`
   const restart = ['systemctl reenable flannelette-names', 'systemctl restart flannelette-names']
   const commands = [shellCommand('rm', ...names.copies), ...(names.isEnabled ? restart : ['systemctl daemon-reload'])]
-  return [{ ...note(message, `unless you have edited it, run: ${commands.join(' && ')}`), isAlwaysShown: true }]
+  return [shownNote(message, `unless you have edited it, run: ${commands.join(' && ')}`)]
 }
 
 /** Compose makes the name of a service an alias on each of its networks, and the engine resolves it to all that have it. */
-export function sharedAliases({ names }: Pick<Facts, 'names'>): Finding[] {
+export function sharedAliases({ engine }: Pick<Facts, 'engine'>): Finding[] {
   const projectsByAlias = new Map<string, Set<string | null>>()
-  for (const container of names?.containers ?? []) {
-    for (const alias of container.names.map((name) => name.toLowerCase())) {
+  for (const container of engine?.containers ?? []) {
+    if (container.addresses.length === 0) continue
+    for (const alias of [container.name, ...container.aliases].map((name) => name.toLowerCase())) {
       projectsByAlias.set(alias, (projectsByAlias.get(alias) ?? new Set()).add(container.project))
     }
   }
@@ -28,8 +114,7 @@ export function sharedAliases({ names }: Pick<Facts, 'names'>): Finding[] {
     const owners = [...projects].map((project) => (project === null ? 'a container without one' : project)).sort()
     const list = sanitize(owners.join(', '), MAX_NAMES_CHARACTERS)
     const message = `on the network flannelette, the name ${sanitize(alias)} leads to containers of several Compose projects: ${list}`
-    const remedy =
-      'let clients use SERVICE.PROJECT.HOST.internal (docs/containers.md#names-across-hosts), or give the services different names'
-    return { ...note(message, remedy), isAlwaysShown: true }
+    const remedy = `let clients use SERVICE.PROJECT.HOST.internal (${PAGE}), or give the services different names`
+    return shownNote(message, remedy)
   })
 }

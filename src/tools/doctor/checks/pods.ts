@@ -26,8 +26,9 @@ import { carriedNetworks, FAMILY_TOOLS } from '../../node/family.ts'
 import { error, type Finding, faultFinding, note, ok, unreadable, warning } from '../../node/finding.ts'
 import { type Check, type CniConfig, type Facts, overlayNames } from '../facts.ts'
 import { connectionFindings } from './connections.ts'
+import { engineNetwork } from './engine-network.ts'
 import { podsDns, podsMasqueraded, podsOutside } from './flows.ts'
-import { namesCopy, sharedAliases } from './names.ts'
+import { nameServers, namesCopy, peerNameServers, refusedNames, sharedAliases } from './names.ts'
 import { ownSubnets, podBridges } from './pod-bridges.ts'
 import { podReservations } from './reservations.ts'
 
@@ -44,6 +45,10 @@ export const POD_CHECKS: readonly Check[] = [
   { id: 'pods-masqueraded', evaluate: podsMasqueraded },
   { id: 'pods-outside', evaluate: podsOutside },
   { id: 'pods-dns', evaluate: podsDns },
+  { id: 'engine-network', evaluate: engineNetwork },
+  { id: 'name-server', evaluate: nameServers, causes: ['daemon', 'overlay-device', 'engine-network', 'pods-dns'] },
+  { id: 'peer-name-servers', evaluate: peerNameServers },
+  { id: 'refused-names', evaluate: refusedNames },
   { id: 'names-copy', evaluate: namesCopy },
   { id: 'shared-alias', evaluate: sharedAliases },
   { id: 'connections', evaluate: connectionFindings },

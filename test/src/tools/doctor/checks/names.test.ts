@@ -1,32 +1,115 @@
-// What doctor says about copies of flannelette-names, and about names that Compose projects share.
+// What doctor says about name servers, copies of flannelette-names, and names that Compose projects share.
 import { expect, test } from 'vitest'
-import { namesCopy, sharedAliases } from '../../../../../src/tools/doctor/checks/names.ts'
-import { type InspectedContainer, namedContainer } from '../../../../../src/tools/doctor/read-names.ts'
+import { DOCKER } from '../../../../../src/host/container-engine.ts'
+import { containerOf } from '../../../../../src/model/names/containers.ts'
+import {
+  nameServers,
+  namesCopy,
+  peerNameServers,
+  refusedNames,
+  sharedAliases,
+} from '../../../../../src/tools/doctor/checks/names.ts'
+import type { Facts } from '../../../../../src/tools/doctor/facts.ts'
+import type { NameFacts, ServiceFacts } from '../../../../../src/tools/doctor/read-names.ts'
+import { type ContainerPlan, inspected, replicaOf } from '../../../../support/names/inspected.ts'
 
 const UNIT = '/etc/systemd/system/flannelette-names.service'
+const OWN = '10.244.1.0'
+const ENGINE = { engine: DOCKER, isRecorded: true, network: null, containers: [] }
 
-function container(name: string, labels: Record<string, string>, aliases: string[] | null): InspectedContainer {
-  const Labels = Object.fromEntries(Object.entries(labels).map(([key, value]) => [`com.docker.compose.${key}`, value]))
-  return { Name: `/${name}`, Config: { Labels }, NetworkSettings: { Networks: { flannelette: { Aliases: aliases } } } }
+const asked = (result: ServiceFacts['questions'][0]['result'], clients: string[] = [], server = OWN) => ({
+  server,
+  clients,
+  result,
+})
+
+function factsWith(service: Partial<ServiceFacts>, names: Partial<NameFacts> = {}, isRecorded = true): Facts {
+  const healthy = {
+    address: OWN,
+    hasDnsmasq: true,
+    hasUnit: true,
+    questions: [asked([])],
+    missing: [],
+    refused: [],
+    peers: [],
+  }
+  return {
+    engine: { ...ENGINE, isRecorded },
+    names: { copies: [], isEnabled: true, service: { ...healthy, ...service }, ...names },
+  } as unknown as Facts
 }
 
-const replica = (project: string, service: string, number = 1) =>
-  container(`${project}-${service}-${number}`, { project, service, 'container-number': `${number}` }, [service])
+const DEAD = { questions: [asked('refused'), asked('refused', ['web'])] }
+const MISSING = { missing: [{ name: 'db.one.internal', address: '10.244.1.130', pid: 1 }] }
 
-test.each<[string, InspectedContainer[], string[]]>([
-  ['two projects', [replica('shop', 'db'), replica('blog', 'db'), replica('blog', 'web')], ['db .*: blog, shop$']],
-  ['replicas', [replica('shop', 'db'), replica('shop', 'db', 2)], []],
-  ['a plain container', [replica('shop', 'db'), container('DB', {}, null)], ['db .*: a container without one, shop$']],
-  ['an image of Compose', [replica('shop', 'db'), container('try', { project: 'blog', service: 'db' }, null)], []],
-  ['an escape sequence', [replica('a\u001b[2J', 'db'), replica('b', 'db')], ['^[ -~]+$']],
-])('shared aliases of %s', (_name, inspected, patterns) => {
-  const findings = sharedAliases({ names: { copies: [], isEnabled: false, containers: inspected.map(namedContainer) } })
+test.each<[string, Facts, RegExp]>([
+  ['responds', factsWith({ questions: [asked([]), asked([], ['web'])] }), /^ok /],
+  [
+    'is disabled',
+    factsWith(DEAD, { isEnabled: false }),
+    /^error .* web can resolve no name; run: systemctl enable --now flannelette-names$/,
+  ],
+  ['has failed', factsWith(DEAD), /^error .*; journalctl .* run: systemctl restart flannelette-names$/],
+  [
+    'lacks dnsmasq',
+    factsWith({ ...DEAD, hasDnsmasq: false }),
+    /^error .* dnsmasq is missing; install it: .*dnsmasq.*; then run: systemctl restart/,
+  ],
+  ['has no unit', factsWith({ ...DEAD, hasUnit: false }), /^error .*; run: flannelette names$/],
+  [
+    'is hidden from a container',
+    factsWith({ questions: [asked([]), asked('silent', ['web'])] }),
+    /^error .* although it responds to this host; admit port 53/,
+  ],
+  [
+    'is that of an earlier subnet',
+    factsWith({ questions: [asked('silent', ['web'], '10.244.7.0')] }),
+    /^error .*10.244.7.0 .*; set dns: \[10.244.1.0\]/,
+  ],
+  ['lacks a name', factsWith(MISSING), /^error .* does not resolve db.one.internal .* flannelette names --restart$/],
+  ['lacks a name, and knows no engine', factsWith(MISSING, {}, false), /^error .*; run: flannelette docker-network$/],
+  ['is a copy with other rules', factsWith(MISSING, { copies: [UNIT] }), /^ok /],
+  ['has no tunnel', factsWith({ address: null }), /^error .* need a tunnel/],
+])('a name server that %s', (_name, facts, pattern) => {
+  const lines = nameServers(facts).map(({ severity, message, remedy }) => `${severity} ${message}; ${remedy}`)
+  expect(lines).toEqual([expect.stringMatching(pattern)])
+})
+
+test('a host that uses no names gets no finding', () => {
+  const facts = factsWith({}, { service: null })
+  expect([nameServers, peerNameServers, refusedNames].flatMap((check) => check(facts))).toEqual([])
+})
+
+test('a peer without a name server, and a refused name, are notes that are always shown', () => {
+  const peers = [
+    { name: 'two', subnet: '10.244.2.0/24', result: 'refused' as const },
+    { name: 'three', subnet: '10.244.3.0/24', result: [] },
+  ]
+  const facts = factsWith({ peers, refused: [{ message: 'db', remedy: 'rm' }] })
+  const shown = { severity: 'note', isAlwaysShown: true }
+  expect(peerNameServers(facts)).toMatchObject([{ ...shown, message: expect.stringContaining('responds on two, so') }])
+  expect(refusedNames(facts)).toMatchObject([{ ...shown, message: 'db', remedy: 'rm' }])
+})
+
+test.each<[string, ContainerPlan[], string[]]>([
+  [
+    'two projects',
+    [replicaOf('shop', 'db'), replicaOf('blog', 'db'), replicaOf('blog', 'web')],
+    ['db .*: blog, shop$'],
+  ],
+  ['replicas', [replicaOf('shop', 'db'), replicaOf('shop', 'db', 2)], []],
+  ['a plain container', [replicaOf('shop', 'db'), { name: 'DB' }], ['db .*: a container without one, shop$']],
+  ['an image of Compose', [replicaOf('shop', 'db'), { name: 'try', labels: { project: 'blog', service: 'db' } }], []],
+  ['an escape sequence', [replicaOf('a\u001b[2J', 'db'), replicaOf('b', 'db')], ['^[ -~]+$']],
+])('shared aliases of %s', (_name, plans, patterns) => {
+  const containers = plans.map((plan) => containerOf(inspected({ ...plan, address: '10.244.1.130' }, 1))!)
+  const findings = sharedAliases({ engine: { ...ENGINE, containers } })
   expect(findings.map(({ message }) => message)).toEqual(patterns.map((pattern) => expect.stringMatching(pattern)))
 })
 
 test('the remedy for a copy starts the packaged service only in place of an enabled one', () => {
   const remedies = (copies: string[], isEnabled: boolean) =>
-    namesCopy({ names: { copies, isEnabled, containers: [] } }).map(({ remedy }) => remedy)
+    namesCopy({ names: { copies, isEnabled, service: null } }).map(({ remedy }) => remedy)
   expect(remedies([], true)).toEqual([])
   expect(remedies([UNIT], true)).toEqual([expect.stringContaining(`rm ${UNIT} && systemctl reenable`)])
   expect(remedies([UNIT], false)).toEqual([expect.stringMatching(/&& systemctl daemon-reload$/)])

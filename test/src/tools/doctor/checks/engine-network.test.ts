@@ -1,0 +1,28 @@
+// What doctor says about the network flannelette of an engine.
+import { expect, test } from 'vitest'
+import { DOCKER } from '../../../../../src/host/container-engine.ts'
+import { engineNetwork } from '../../../../../src/tools/doctor/checks/engine-network.ts'
+import type { Facts } from '../../../../../src/tools/doctor/facts.ts'
+
+const view = { status: { lease: { subnet: '10.244.1.0/24', ipv6Subnet: null } } } as Facts['view']
+const network = (subnet: string, hasOwnLabel: boolean) => ({ subnets: [subnet], hasOwnLabel })
+const REPLACE = /: docker network rm flannelette && flannelette docker-network$/
+
+test.each([
+  ['ours', network('10.244.1.128/25', true), true, 'ok', null],
+  ['pruned', null, true, 'warning', /^run: flannelette docker-network$/],
+  ['created after the hint of Compose', network('172.18.0.0/16', false), true, 'error', REPLACE],
+  ['created after that hint on a host that has joined again', network('172.18.0.0/16', false), false, 'error', REPLACE],
+  ['of an earlier subnet', network('10.244.7.128/25', true), true, 'error', /command: flannelette docker-network$/],
+  ['replaced with a suitable one', network('10.244.1.128/25', false), true, 'warning', REPLACE],
+  ['the choice of the operator', network('10.244.1.128/25', false), false, 'ok', null],
+])('a network that is %s', (_name, found, isRecorded, severity, remedy) => {
+  const findings = engineNetwork({ view, engine: { engine: DOCKER, network: found, isRecorded, containers: [] } })
+  expect(findings).toMatchObject([{ severity, remedy: remedy && expect.stringMatching(remedy) }])
+})
+
+test('an engine that has never had the network is no finding', () => {
+  expect(engineNetwork({ view, engine: { engine: DOCKER, network: null, isRecorded: false, containers: [] } })).toEqual(
+    [],
+  )
+})

@@ -100,12 +100,15 @@ async function expectNamesWithoutUnit(hosts: NamedProjects): Promise<void> {
   await second.run('cp /snap/bin/docker /usr/bin')
 }
 
-/** The journal says how the second project gets the short name. */
+/** doctor and the journal say how the second project gets the short name. */
 async function expectNameToBeReleased(hosts: NamedProjects): Promise<void> {
   await hosts.compose('blog', 'up -d')
   await hosts.expectNames(ONLY_BLOG, 'before the release')
   await hosts.onBoth(async (host) => {
-    await host.run(/has belonged to shop; .* run: (.*)/.exec(await host.run('journalctl -u flannelette-names'))![1]!)
+    const [{ message, remedy }] = await findingsOf(host, 'refused-names')
+    expect(message).toMatch(/^db.host\d.internal .* has belonged to shop$/)
+    expect(await host.run('journalctl -u flannelette-names')).toContain(remedy)
+    await host.run(remedy.split('run: ')[1]!)
   })
   await hosts.expectNames({ db: 'blog' }, 'after the release')
 }

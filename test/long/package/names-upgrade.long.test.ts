@@ -1,22 +1,65 @@
 // Hosts that have copied flannelette-names, as the manual of 0.8.0 says, upgrade their .deb and then switch to the packaged service.
+// Hosts of 0.9.0 upgrade under a stream of lookups, and roll back.
 import { copyFileSync, readFileSync } from 'node:fs'
-import { expect, test } from 'vitest'
-import { RELEASE_0_8_0, requireBuild } from '../../support/compat/releases.ts'
+import { expect, type TestContext, test } from 'vitest'
+import { RELEASE_0_8_0, RELEASE_0_9_0, requireBuild } from '../../support/compat/releases.ts'
 import { codeBlocks } from '../../support/docs/code-blocks.ts'
 import { findingsOf, NamedProjects } from '../../support/package/named-projects.ts'
 import { packDeb } from '../../support/package/release.ts'
 import { HOST_POLL } from '../../support/package/web-container.ts'
 import { ROOT } from '../../support/rules/source-tree.ts'
 
-test('an upgrade from 0.8.0 loses no name', { timeout: 2_700_000 }, async (context) => {
-  const release = requireBuild(RELEASE_0_8_0, context)
+const OWNERS = '/var/lib/flannelette-names/owners'
+const LIMIT = { timeout: 2_700_000 }
+
+/** glibc's resolver, unlike that of BusyBox, gives up as soon as the kernel refuses its query. */
+const LOOK_UP_ALL_THE_TIME = `
+echo "nameserver $(cat /etc/name-server)" >/etc/client.conf
+systemd-run --unit client -p BindReadOnlyPaths=/etc/client.conf:/etc/resolv.conf -p StandardOutput=file:/var/tmp/lookups sh -c '
+  while sleep 0.02; do for host in host1 host2; do getent ahostsv4 db.shop.$host.internal >/dev/null && echo ok || echo failed; done; done'`
+
+async function startRelease(release: string, engine: 'docker' | 'podman', context: TestContext) {
   const blocks = codeBlocks(readFileSync(`${release}/docs/containers.md`, 'utf8'), 'sh')
   const recipe = blocks.find((block) => block.includes('flannelette-names'))!
-  const hosts = new NamedProjects('docker', context)
+  const hosts = new NamedProjects(engine, context)
   copyFileSync(await packDeb(release), `${hosts.shared}/flannelette_released.deb`)
   copyFileSync(await packDeb(ROOT), `${hosts.shared}/new.deb`)
   await hosts.start('.deb', recipe)
   await hosts.compose('shop', 'up -d')
+  return { hosts, recipe }
+}
+
+test.for(['docker', 'podman'] as const)(
+  'with %s, no lookup fails in an upgrade from 0.9.0, and a rollback keeps the names',
+  LIMIT,
+  async (engine, context) => {
+    const { hosts } = await startRelease(requireBuild(RELEASE_0_9_0, context), engine, context)
+    await hosts.expectNames({ db: 'shop', 'db.shop': 'shop' }, 'before the upgrade')
+    await hosts.onBoth((host) => host.run(`echo shop >${OWNERS}/0123456789ab_shop-db-1\n${LOOK_UP_ALL_THE_TIME}`))
+    for (const number of [1, 2]) await hosts.site.host(number).run('dpkg --install new.deb')
+    await hosts.onBoth(async (host) => {
+      expect(await host.run('ps -o args= -p $(systemctl show --value -p MainPID flannelette-names)')).toMatch(
+        /node .* names$/,
+      )
+      await expect.poll(() => host.run(`ls ${OWNERS}`), HOST_POLL).toBe('db')
+    })
+    await hosts.onBoth(async (host) => {
+      expect(await host.run('systemctl stop client; sort -u /var/tmp/lookups')).toBe('ok')
+    })
+
+    await hosts.compose('shop', 'down')
+    await hosts.compose('blog', 'up -d')
+    const onlyBlog = { db: null, 'db.shop': null, 'db.blog': 'blog' }
+    await hosts.expectNames(onlyBlog, 'after the upgrade')
+    await hosts.onBoth((host) => host.run('dpkg --install flannelette_released.deb'))
+    await hosts.compose('blog', 'down')
+    await hosts.compose('shop', 'up -d')
+    await hosts.expectNames({ db: 'shop', 'db.shop': 'shop', 'db.blog': null }, 'after the rollback')
+  },
+)
+
+test('an upgrade from 0.8.0 loses no name', LIMIT, async (context) => {
+  const { hosts, recipe } = await startRelease(requireBuild(RELEASE_0_8_0, context), 'docker', context)
   await hosts.onBoth((host) => host.run('docker rename $(docker ps -q) first'))
   const released = { db: 'shop', first: 'shop' }
   await hosts.expectNames(released, 'before the upgrade')

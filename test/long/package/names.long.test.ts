@@ -7,7 +7,13 @@ import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import type { CleanMachine } from '../../support/package/clean-machine.ts'
 import { type ComposeHostPlan, ComposeSite, runWithRules } from '../../support/package/compose-site.ts'
 import { MANAGER_ROOTS } from '../../support/package/container-host.ts'
-import { installNames, NAME_SERVER_ROOTS, packNameServers, withNames } from '../../support/package/names-recipe.ts'
+import {
+  installNames,
+  NAME_SERVER_ROOTS,
+  nameServerOf,
+  packNameServers,
+  withNames,
+} from '../../support/package/names-recipe.ts'
 import { packageObstacle, packInto } from '../../support/package/release.ts'
 import { BUSYBOX_IMAGE, HOST_POLL, JOIN_LINE } from '../../support/package/web-container.ts'
 
@@ -17,8 +23,6 @@ const HOSTS: readonly ComposeHostPlan[] = [
   { debian: 13, firewall: 'ufw' },
   { debian: 12, firewall: 'ufw' },
 ]
-
-const overlayAddress = (host: CleanMachine) => host.run('flannelette status --json | jq -r .status.node.overlayAddress')
 
 async function startSite(engine: 'docker' | 'podman', context: TestContext): Promise<ComposeSite> {
   const obstacle = packageObstacle(...Object.values(MANAGER_ROOTS), ...Object.values(NAME_SERVER_ROOTS))
@@ -32,12 +36,11 @@ async function startSite(engine: 'docker' | 'podman', context: TestContext): Pro
   const [first, second] = await Promise.all([site.install(1), site.install(2)])
   // Earlier releases gave the first host a random subnet.
   await runWithRules(second, JOIN_LINE.exec(await runWithRules(first, 'flannelette init --subnet 10.244.200.0/24'))![0])
-  for (const number of [1, 2]) {
-    await site.createNetwork(number)
-    await installNames(site.host(number))
-  }
-  const nameServer = await overlayAddress(second)
-  site.writeComposeFile('', (file) => withNames(file, nameServer))
+  const fixedAddress = await site.createNetwork(1)
+  await site.createNetwork(2)
+  for (const host of [first, second]) await installNames(host)
+  const nameServer = await nameServerOf(second)
+  site.writeComposeFile(fixedAddress, (file) => withNames(file, nameServer))
   for (const number of [1, 2]) await site.startService(number)
   await site.expectNextVisit('at first')
   return site
@@ -61,7 +64,7 @@ async function followAdvice(host: CleanMachine, first: CleanMachine): Promise<vo
 
 /** Starts the redis of a second project on host 1, and removes it again. */
 async function expectNoAmbiguousName(engine: string, host: CleanMachine): Promise<void> {
-  const nameServer = await overlayAddress(host)
+  const nameServer = await nameServerOf(host)
   const lookUp = async (name: string) =>
     (await host.attempt(`busybox nslookup -type=a ${name}.host1.internal ${nameServer}`)).stdout
   const start = (name: string, service: string) =>
@@ -138,7 +141,7 @@ test('three hosts behind ufw lose the first disk, and no other host restarts a c
       second.run(`docker inspect -f '{{.State.Pid}} {{.State.StartedAt}}' $(docker ps -q)`),
       third.run(`podman inspect -f '{{.State.Pid}} {{.State.StartedAt}}' files`),
     ])
-  const addresses = () => Promise.all([1, 2, 3].map((number) => overlayAddress(site.host(number))))
+  const addresses = () => Promise.all([1, 2, 3].map((number) => nameServerOf(site.host(number))))
   const before = { containers: await containers(), addresses: await addresses() }
 
   site.lan.disconnect(1)
@@ -164,7 +167,7 @@ test(
     const site = await startSite('podman', context)
     const first = site.host(1)
     const second = site.host(2)
-    const nameServer = await overlayAddress(second)
+    const nameServer = await nameServerOf(second)
     const lookUp = async (name: string) =>
       (await second.attempt(`busybox nslookup -type=a ${name} ${nameServer}`)).stdout
     const sockets = await second.run(`ss -Hlntup | awk '/dnsmasq/ && $5 ~ /:53$/ { print $5 }' | sort -u`)

@@ -37,6 +37,8 @@ export class OwnedHost {
   /** True from when the node encrypts until the owner chooses another backend. */
   mustEncrypt = false
   invitation: { readonly name: string; readonly token: string } | null = null
+  /** Directories with programs that come before those of the machine. */
+  readonly programs: string[] = []
   /** Runs before each command that the owner types to change something. */
   beforeStep: () => Promise<void> = async () => {}
   readonly #switches: string
@@ -82,7 +84,7 @@ export class OwnedHost {
   }
 
   get #variables(): string[] {
-    return [`PATH=${etcdFolder(this.etcdVersion)}:${process.env.PATH}`, 'COLUMNS=500']
+    return [`PATH=${[...this.programs, etcdFolder(this.etcdVersion), process.env.PATH].join(':')}`, 'COLUMNS=500']
   }
 
   /** Gives the host a new machine ID, and an empty disk or an image. Its daemon reads the config every second, which shortens the test. */
@@ -106,6 +108,11 @@ export class OwnedHost {
   /** Resolves with the standard output of a command that must succeed. */
   async command(line: string): Promise<string> {
     await this.beforeStep()
+    return this.commandAtOnce(line)
+  }
+
+  /** The same, without the days that the owner may let pass. */
+  async commandAtOnce(line: string): Promise<string> {
     const { exitCode, stdout, stderr } = await this.machine.command(line, this.#variables)
     expect(exitCode, `${line}: ${stderr}`).toBe(0)
     return stdout
@@ -124,6 +131,11 @@ export class OwnedHost {
     const { output } = this.#start(line, [])
     await expect.poll(() => output.stderr, START).toMatch(/running in the foreground|^flannelette: /m)
     return output.stderr
+  }
+
+  /** Starts a command that runs until the host is switched off. */
+  startService(line: string): Started {
+    return this.#start(line, [])
   }
 
   /** Kills a command as soon as it has printed `text`, and switches the host off. */

@@ -111,6 +111,25 @@ export function planOperations(seed: number, count: number): Operation[] {
   return plan
 }
 
+export interface NameEvent {
+  readonly kind: 'leave-and-join' | 'prune' | 'rename-host' | 'rename-project'
+  /** Counts the nodes from 0, and wraps around. */
+  readonly host: number
+}
+
+/**
+ * Returns a function that draws what happens to the application after the operation with this index. A host leaves only before
+ * the first backup, because a restore could otherwise give its new subnet to another node.
+ */
+export function planNameEvents(seed: number): (index: number) => NameEvent[] {
+  const random = randomOf(`names of ${seed}`)
+  return (index) => {
+    const kinds = (['prune', 'rename-host', 'rename-project'] as const).filter(() => random() < 0.12)
+    const events = kinds.map((kind): NameEvent => ({ kind, host: Math.floor(random() * HOSTS.length) }))
+    return index === 0 && random() < 0.7 ? [...events, { kind: 'leave-and-join', host: 1 }] : events
+  }
+}
+
 /** Returns a function that decides before each step of the owner whether days pass first. */
 export function planDays(seed: number): () => boolean {
   const random = randomOf(`days of ${seed}`)

@@ -7,7 +7,7 @@ import { temporaryDirectory } from '../host/temporary-directory.ts'
 import type { CleanMachine } from './clean-machine.ts'
 import { ComposeSite, INSTALLATIONS } from './compose-site.ts'
 import { MANAGER_ROOTS } from './container-host.ts'
-import { installNames, NAME_SERVER_ROOTS, packNameServers } from './names-recipe.ts'
+import { installNames, NAME_SERVER_ROOTS, nameServerOf, packNameServers } from './names-recipe.ts'
 import { packageObstacle } from './release.ts'
 import { BUSYBOX_IMAGE, HOST_POLL, JOIN_LINE } from './web-container.ts'
 
@@ -74,7 +74,7 @@ export class NamedProjects {
       await this.site.createNetwork(number)
       expect((await host.attempt('systemctl is-enabled flannelette-names')).stdout.trim()).not.toBe('enabled')
       await installNames(host, recipe)
-      await host.run('flannelette status --json | jq -r .status.node.overlayAddress >/etc/name-server')
+      await host.run(`echo ${await nameServerOf(host)} >/etc/name-server`)
     })
   }
 
@@ -121,7 +121,11 @@ export class NamedProjects {
 }
 
 /** Resolves with the findings of one check of doctor. */
-export async function findingsOf(host: CleanMachine, check: string): Promise<{ message: string; remedy: string }[]> {
-  const { findings } = JSON.parse((await host.attempt('flannelette doctor --json')).stdout)
+export async function findingsOf(
+  host: CleanMachine,
+  check: string,
+  flags = '',
+): Promise<Record<'severity' | 'message' | 'remedy', string>[]> {
+  const { findings } = JSON.parse((await host.attempt(`flannelette doctor --json ${flags}`)).stdout)
   return findings.filter((finding: { check: string }) => finding.check === check)
 }

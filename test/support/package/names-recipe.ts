@@ -7,7 +7,7 @@ import { containersStep } from './web-container.ts'
 
 const SECTION = 'Names across hosts'
 
-/** test/support/setup.sh unpacks Debian's dnsmasq-base and jq there. */
+/** test/support/setup.sh unpacks Debian's dnsmasq-base there, and the jq that releases up to 0.9.0 need. */
 export const NAME_SERVER_ROOTS = {
   12: '/var/cache/flannelette-test/bookworm-names',
   13: '/var/cache/flannelette-test/trixie-names',
@@ -21,16 +21,18 @@ export async function packNameServers(shared: string): Promise<void> {
 }
 
 export async function installNames(host: CleanMachine, recipe = containersStep(SECTION, 0)): Promise<void> {
-  await host.run('. /etc/os-release; tar -xf names-$VERSION_ID.tar --skip-old-files -C /')
+  const unwanted = / jq$/m.test(recipe) ? '' : '--exclude usr/bin/jq'
+  await host.run(`. /etc/os-release; tar -xf names-$VERSION_ID.tar --skip-old-files ${unwanted} -C /`)
   await host.run(recipe.replace(/^apt-get .*/m, ''))
   await host.run(containersStep(SECTION, 1))
+}
+
+export async function nameServerOf(host: CleanMachine): Promise<string> {
+  return JSON.parse(await host.run('flannelette status --json')).status.node.overlayAddress
 }
 
 /** Edits the example as the manual says. Its directory, and so its project, is `mnt`. */
 export function withNames(composeFile: string, nameServer: string): string {
   const dns = codeBlocks(textOf('docs/containers.md'), 'yaml')[1]!.trim().replace('10.244.2.0', nameServer)
-  return composeFile
-    .replace(/ *ipv4_address.*\n/, '')
-    .replace('nc redis', 'nc redis.mnt.host1.internal')
-    .replace(/extra_hosts.*/, dns)
+  return composeFile.replace('nc redis', 'nc redis.mnt.host1.internal').replace(/extra_hosts.*/, dns)
 }

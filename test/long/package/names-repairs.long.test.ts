@@ -1,0 +1,113 @@
+// With Debian's docker-compose and podman-compose: recreations leave nothing behind, and for each way in which names break,
+// doctor says why, and its advice repairs them.
+import { expect, test } from 'vitest'
+import type { CleanMachine } from '../../support/package/clean-machine.ts'
+import { findingsOf, NamedProjects } from '../../support/package/named-projects.ts'
+import { nameServerOf } from '../../support/package/names-recipe.ts'
+import { packInto } from '../../support/package/release.ts'
+import { BUSYBOX_IMAGE, HOST_POLL, JOIN_LINE } from '../../support/package/web-container.ts'
+
+const RECREATIONS = Number(process.env.FLANNELETTE_TEST_RECREATIONS ?? 5)
+const NAMES = { db: 'shop', 'db.shop': 'shop' }
+const STORED = `find /var/lib/flannelette-names -type f -printf '%P %s\\n' | sort`
+
+/** Prints the milliseconds from the return of the command that has started a container until its name resolves. */
+const timeNewName = (engine: string): string => `
+${engine} run -d --name fresh --network flannelette --stop-signal KILL ${BUSYBOX_IMAGE} httpd -f >/dev/null
+start=$(date +%s%3N)
+until busybox nslookup -type=a fresh.$(hostname).internal $(cat /etc/name-server) | grep -q ^Name; do sleep 0.05; done
+echo $(($(date +%s%3N) - start))
+${engine} rm --force fresh >/dev/null`
+
+test.for(['docker', 'podman'] as const)(
+  'with %s, doctor explains each outage of names',
+  { timeout: 7_200_000 },
+  async (engine, context) => {
+    const hosts = new NamedProjects(engine, context)
+    await packInto(hosts.shared)
+    await hosts.start('.deb')
+    await hosts.compose('shop', 'up -d')
+    await hosts.expectNames(NAMES, 'at first')
+    await hosts.onBoth(async (host, number) => {
+      console.log(`${engine} on host ${number}: a new name resolves after ${await host.run(timeNewName(engine))} ms`)
+      expect(await findingsOf(host, 'name-server')).toMatchObject([{ severity: 'ok' }])
+    })
+
+    await hosts.compose('shop', 'up -d --force-recreate')
+    const stored = await hosts.onBoth((host) => host.run(STORED))
+    for (let count = 1; count < RECREATIONS; count++) await hosts.compose('shop', 'up -d --force-recreate')
+    await hosts.expectNames(NAMES, `after ${RECREATIONS} recreations`)
+    expect(await hosts.onBoth((host) => host.run(STORED))).toEqual(stored)
+
+    await hosts.compose('shop', 'down')
+    await hosts.onBoth((host) => host.run(`${engine} network prune --force`))
+    await hosts.onBoth(async (host) => {
+      expect(await findingsOf(host, 'engine-network')).toMatchObject([{ severity: 'warning' }])
+      await host.run(`${engine} network create flannelette`)
+    })
+    await hosts.compose('shop', 'up -d')
+    const [[foreign]] = await hosts.onBoth((host) => findingsOf(host, 'engine-network'))
+    expect(foreign).toMatchObject({ severity: 'error' })
+    await hosts.expectNames({ db: null, 'db.shop': null }, 'on a network that was created by hand')
+    await hosts.compose('shop', 'down')
+    await hosts.onBoth((host) => host.run(foreign!.remedy.split('command: ')[1]!))
+    await hosts.compose('shop', 'up -d')
+    await hosts.expectNames(NAMES, 'after a prune')
+
+    const second = hosts.site.host(2)
+    await expectClientToBeRepaired(hosts, second, engine)
+    await second.run('echo renamed >/etc/hostname; hostname renamed; systemctl reload flannelette')
+    await expect.poll(() => hosts.site.host(1).run('./ask db.shop.renamed'), HOST_POLL).toBe('shop-on-host2')
+  },
+)
+
+/** The second host loses dnsmasq, gets a firewall, and joins again with another subnet. */
+async function expectClientToBeRepaired(hosts: NamedProjects, host: CleanMachine, engine: string): Promise<void> {
+  const first = hosts.site.host(1)
+  const startClient = (server: string) =>
+    host.run(
+      `${engine} run -d --name client --dns ${server} --network flannelette --stop-signal KILL ${BUSYBOX_IMAGE} httpd -f`,
+    )
+  const fetchPage = async () =>
+    (
+      await host.attempt(`timeout 20 ${engine} exec client wget -qO- http://db.shop.host1.internal/etc/hostname`)
+    ).stdout.trim()
+  const expectPage = (message: string) => expect.poll(fetchPage, { ...HOST_POLL, message }).toBe('shop-on-host1')
+  const oldServer = await nameServerOf(host)
+  await startClient(oldServer)
+  await expectPage('at first')
+
+  await host.run('mv /usr/sbin/dnsmasq /var/tmp; systemctl restart flannelette-names || true')
+  const [dead] = await findingsOf(host, 'name-server')
+  expect(dead).toMatchObject({
+    severity: 'error',
+    message: expect.stringMatching(/client can resolve no name; dnsmasq is missing/),
+  })
+  expect(await findingsOf(first, 'peer-name-servers', '--peers')).toMatchObject([
+    { severity: 'note', message: expect.stringContaining('host2') },
+  ])
+  await host.run(`mv /var/tmp/dnsmasq /usr/sbin; ${dead!.remedy.split('run: ')[1]}`)
+  await expectPage('with dnsmasq')
+
+  await host.run('for link in lo eth0 flannel.1; do iptables -A INPUT -i $link -j ACCEPT; done; iptables -P INPUT DROP')
+  expect(await findingsOf(host, 'name-server')).toMatchObject([{ severity: 'error' }])
+  for (const { remedy } of await findingsOf(host, 'pods-dns')) await host.run(remedy)
+  await expectPage('behind a firewall')
+
+  await host.run(
+    `${engine} rm --force $(${engine} ps --all --quiet); flannelette leave --yes; iptables -P INPUT ACCEPT`,
+  )
+  await first.run(`flannelette invite taken --subnet ${oldServer}/24`)
+  await host.run(`${JOIN_LINE.exec(await first.run('flannelette token'))![0]}; flannelette ${engine}-network`)
+  await startClient(oldServer)
+  const newServer = await nameServerOf(host)
+  expect(await findingsOf(host, 'name-server')).toMatchObject([
+    { severity: 'error', remedy: expect.stringContaining(`set dns: [${newServer}]`) },
+  ])
+  await host.run(`${engine} rm --force client`)
+  await startClient(newServer)
+  const [disabled] = await findingsOf(host, 'name-server')
+  await host.run(disabled!.remedy.split('run: ')[1]!)
+  await expectPage('after leave and join')
+  await hosts.compose('shop', 'up -d')
+}

@@ -9,7 +9,7 @@ const open = browserUnderTest()
 test('a ping at the FDB of its host', async () => {
   const page = await open(EXPLORE_URL, { reducedMotion: 'reduce', viewport: { width: 1280, height: 920 } })
   await stopSlider(page).fill('7')
-  await stopCard(page).getByText('The FDB maps').waitFor()
+  await stopCard(page).getByText('(FDB) maps').waitFor()
   await stopSlider(page).blur()
   await saveScreenshot('map.png', page)
 })

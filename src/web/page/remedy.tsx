@@ -17,16 +17,23 @@ export function RemedyText({ text }: { text: string }) {
   )
 }
 
-/** A line must not break at the hyphen of a flag. */
+/** The text of a firewall rule, in parentheses behind its place. */
+const RULE_TEXT = /(?<= (?:rule|handle) \d+ )(\((?:"[^"]*"|\([^()]*\)|[^()"])*\))/
+
+/** A line must not break at the hyphen of a flag. A firewall rule is set as code. */
 export function UnbrokenWords({ text }: { text: string }) {
+  const words = (part: string) =>
+    part.split(/( )/).map((word, index) => (word.includes('-') ? <span key={index}>{word}</span> : word))
   return (
     <span lang="en" class="verdict-words">
-      {text.split(/( )/).map((word, index) => (word.includes('-') ? <span key={index}>{word}</span> : word))}
+      {text
+        .split(RULE_TEXT)
+        .map((part, index) => (index % 2 === 0 ? words(part) : <code key={index}>{words(part)}</code>))}
     </span>
   )
 }
 
-function Command({ command }: { command: string }) {
+export function Command({ command }: { command: string }) {
   const texts = useTexts().verdict
   const code = useRef<HTMLElement>(null)
   const [isCopied, setCopied] = useState(false)

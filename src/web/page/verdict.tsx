@@ -37,8 +37,9 @@ export function WithVerdict({ source, cluster, children }: VerdictProps) {
   const parts = [...new Set(value?.broken.map(({ part }) => texts.parts[part]))]
   const sign = value?.sign ?? '?'
   const title = parts.length > 0 ? terms.labelled(texts.titles[sign], terms.list(parts)) : texts.titles[sign]
-  // A healthy set-up is a side note while a connection fails.
-  const isAside = worstProblem(useContext(LatestOverview).overview?.rows ?? []) !== undefined && sign === 'good'
+  const hasFailure = worstProblem(useContext(LatestOverview).overview?.rows ?? []) !== undefined
+  // A check that has not ended is a side note, and so is a healthy set-up while a connection fails.
+  const isAside = !(value || problem) || (hasFailure && sign === 'good')
   return (
     <LatestVerdict.Provider value={value ?? null}>
       {state !== undefined && (

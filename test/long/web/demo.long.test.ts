@@ -2,11 +2,12 @@
 import { expect, test } from 'vitest'
 import { run } from '../../../src/host/command.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
-import { browserUnderTest, expectAccessibleAtBothWidths } from '../../support/web/browser.ts'
-import { stopCard } from '../../support/web/map.ts'
+import { browserUnderTest, expectAccessibleAtBothWidths, showView } from '../../support/web/browser.ts'
+import { atEachStop, stopCard, stopSlider } from '../../support/web/map.ts'
 import { servingCommand } from '../../support/web/served-page.ts'
 
 const open = browserUnderTest()
+const PHONE = { width: 390, height: 800 }
 const SLOW = { timeout: 90_000 }
 
 test("opens with the whole path of the terminal's real ping, and shows a fault of the lab in its place", async () => {
@@ -14,9 +15,32 @@ test("opens with the whole path of the terminal's real ping, and shows a fault o
   const page = await open(url, { reducedMotion: 'reduce' })
   const expectText = (selector: string) => expect.poll(() => page.locator(selector).textContent(), SLOW)
   await expectText('.map-legs').toMatch(/✓.*pod1\.1 → pod3\.1$/)
-  await expectText('.map-question').toContain('A real packet')
+  await expectText('.map-note').toMatch(/^pod1\.1 has sent a real ping to pod3\.1/)
+  expect(await stopCard(page).textContent()).toMatch(/^1\/\d+ host1 · pod1\.1/)
   await expectAccessibleAtBothWidths(page, 'demo')
-  expect(await stopCard(page).textContent()).not.toContain('Derived')
+
+  await page.setViewportSize(PHONE)
+  await page.getByRole('button', { name: 'Play' }).click()
+  await page.getByRole('button', { name: 'Pause' }).click()
+  await atEachStop(page, async () => {
+    for (const selector of ['.map-controls .primary', '.map-strip', '.map-sentence', '.picture-box[data-here=true]']) {
+      const { y, height } = (await page.locator(selector).boundingBox())!
+      expect.soft(y, selector).toBeGreaterThanOrEqual(-1)
+      expect.soft(y + height, selector).toBeLessThanOrEqual(PHONE.height)
+    }
+  })
+
+  await stopSlider(page).fill('8')
+  await expectText('.map-strip').toMatch(/UDP.*VXLAN.*ICMP/)
+  if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/demo-playing-390.png` })
+
+  await showView(page, 'Journey')
+  await expectText('.journey').toMatch(/the ping that the terminal has followed.*encap/s)
+  await expectAccessibleAtBothWidths(page, 'demo-journey')
+  const [, ...words] = (await page.locator('.verdict-command code').textContent())!.split(' ')
+  await run(flannelette(...words))
+  await expectText('.journey-connections').toContain('pod1.1')
+  await showView(page, 'Map')
 
   await run(flannelette('lab', 'fault', 'firewall', 'host3', '--name', 'demopage'))
   await expectText('.map-legs').toMatch(/dropped.*pod1\.1 → pod3\.1/)

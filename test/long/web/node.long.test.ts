@@ -1,7 +1,7 @@
 // The page of a node in Chromium: doctor's verdict, the mark on the broken part, and the node's own pods.
 // With SCREENSHOTS=FOLDER, the pages are saved there.
 import { readFileSync, writeFileSync } from 'node:fs'
-import type { Page } from 'playwright-core'
+import type { Page, Route } from 'playwright-core'
 import { expect, onTestFinished, test } from 'vitest'
 import { attempt } from '../../../src/host/command.ts'
 import { startServerProgram } from '../../../src/lab/bench/responders.ts'
@@ -136,6 +136,8 @@ test('the page of a kernel node shows one failure among 400 requests without scr
   await curl('-m3', `10.244.${number}.2:5432`)
   await curl('-H', 'Connection: close', `${daemon.overlayAddress}/[1-400]`)
   await expectText(page, '.overview-details p').toMatch(/^Cause on [^|]*FORWARD rule 1/)
+  await expectText(page, '.overview-cause code').toBe('(-p tcp -m tcp --dport 5432 -j DROP)')
+  await expectText(page, '.overview-cause b').toMatch(/^Cause on [^:]*:$/)
   await page.locator('.verdict[aria-busy=false]').waitFor(SLOW)
   await expectText(page, '.overview [data-label=Count]').toBe('1|400')
   await expectText(page, '.picture-box[data-end=dropped] > b').toBe('firewall')
@@ -148,7 +150,12 @@ test('the page of a kernel node shows one failure among 400 requests without scr
   expect(
     await page.evaluate("scrollY + document.querySelector('.overview-details').getBoundingClientRect().bottom"),
   ).toBeLessThan(800)
-  await page.getByRole('button', { name: /:80$/ }).click()
+  // No picture of the last packet stands below the form of the next.
+  const held = await new Promise<Route>((resolve) => {
+    void page.route('**/why?*', resolve, { times: 1 }).then(() => page.getByRole('button', { name: /:80$/ }).click())
+  })
+  expect(await page.locator('.map-legs').isVisible()).toBe(false)
+  await held.continue()
   await expectText(page, '.map-legs').not.toContain('dropped')
 
   // Of two endpoints, the map draws the one that the connection took, although the rules may choose the other.

@@ -11,7 +11,8 @@ import { ConnectionRows } from './connection-rows.tsx'
 import { useConnections } from './connections.ts'
 import { downloadCapture } from './download.ts'
 import { journeyKey, PacketList } from './packet-list.tsx'
-import { namesOf, useJourneys } from './recent.ts'
+import { PingCommand } from './ping-command.tsx'
+import { namesOf, useDemoPing, useJourneys } from './recent.ts'
 import { Steps } from './steps.tsx'
 import './journey.css'
 
@@ -21,10 +22,12 @@ const EXCHANGE_NS = 100_000_000n
 export function JourneyView({ source, cluster }: ViewProps) {
   const { journey: texts, terms, engine } = useTexts()
   const filter = useHash().get('filter') ?? ''
-  const { recent, problem, hasEngine } = useJourneys(source, cluster, filter)
+  const { recent: recorded, problem, hasEngine } = useJourneys(source, cluster, filter)
+  const ofDemo = useDemoPing({ source, cluster })
+  const recent = recorded.journeys.length === 0 && filter === '' ? (ofDemo ?? recorded) : recorded
   const [paused, setPaused] = useState<(RecentJourneys & { timeMs: number }) | null>(null)
   const [chosen, setChosen] = useState<Journey | null>(null)
-  const { listed, ...rows } = useConnections(paused ?? recent, filter, {
+  const { listed, ...rows } = useConnections(paused ?? recorded, filter, {
     kind: cluster.kind,
     timeMs: (paused ?? cluster).timeMs,
   })
@@ -39,7 +42,7 @@ export function JourneyView({ source, cluster }: ViewProps) {
   const names = namesOf(cluster)
   const newest = journeys.at(-1)
   const held = chosen && presentState(chosen, journeys, cluster)
-  const shown = held ?? followedJourney(listed)
+  const shown = held ?? followedJourney(recent === ofDemo ? journeys : listed)
   const applyFilter = (expression: string) => {
     setHash({ filter: expression })
     setPaused(null)
@@ -76,10 +79,21 @@ export function JourneyView({ source, cluster }: ViewProps) {
           {newest &&
             terms.labelled(journeyTitle(newest, names, engine.trace), journeyVerdictText(newest, names, engine.trace))}
         </p>
+        {recent === ofDemo && (
+          <p>
+            {texts.ofDemo} <PingCommand cluster={cluster} />
+          </p>
+        )}
         <ConnectionRows {...rows} names={names} onChoose={chooseConnection} />
-        {shown && <PacketList journeys={listed} names={names} shown={shown} onChoose={setChosen} />}
+        {shown && recent !== ofDemo && (
+          <PacketList journeys={listed} names={names} shown={shown} onChoose={setChosen} />
+        )}
       </section>
-      {shown ? <Steps journey={shown} names={names} onStep={() => setChosen(shown)} /> : <NoPackets filter={filter} />}
+      {shown ? (
+        <Steps journey={shown} names={names} onStep={() => setChosen(shown)} />
+      ) : (
+        <NoPackets filter={filter} cluster={cluster} />
+      )}
     </div>
   )
 }
@@ -121,12 +135,13 @@ function FilterForm({ filter, onApply }: { filter: string; onApply(expression: s
   )
 }
 
-function NoPackets({ filter }: { filter: string }) {
+function NoPackets({ filter, cluster }: { filter: string; cluster: ClusterSnapshot }) {
   const texts = useTexts().journey
   return (
     <div class="journey-empty">
       <h3>{filter === '' ? texts.noPackets : texts.noMatch(filter)}</h3>
       <p>{texts.sendOne}</p>
+      <PingCommand cluster={cluster} />
     </div>
   )
 }

@@ -2,7 +2,8 @@
 import { useEffect, useState } from 'preact/hooks'
 import type { AddressNames } from '../../../tools/trace/packet-trace.ts'
 import { type ClusterSnapshot, tunnelHolderOf } from '../../cluster.ts'
-import { type ClusterSource, NO_JOURNEYS } from '../../source.ts'
+import { type ClusterSource, NO_JOURNEYS, type RecentJourneys, type ViewProps } from '../../source.ts'
+import { useResponse } from '../hooks.ts'
 
 /** Only an engine records packets, so a cluster without one is not asked. */
 export function useJourneys(source: ClusterSource, { hosts }: ClusterSnapshot, filter: string, isWanted = true) {
@@ -17,6 +18,15 @@ export function useJourneys(source: ClusterSource, { hosts }: ClusterSnapshot, f
     })
   }, [source, filter, hasEngine, isWanted])
   return { ...state, hasEngine }
+}
+
+/** Returns the ping that the terminal of the demo has followed; `undefined` on any other page. */
+export function useDemoPing({ source, cluster }: ViewProps): RecentJourneys | undefined {
+  const ask = async () => {
+    const journey = cluster.demoPing && (await source.demoTrip!()).ways[0]?.journey
+    return journey ? { journeys: [journey], omitted: 0 } : undefined
+  }
+  return useResponse(ask, 'demo', null).value
 }
 
 export function namesOf({ hosts }: ClusterSnapshot): AddressNames {

@@ -9,6 +9,7 @@ import { revisionOf, useHash, useResponse } from '../hooks.ts'
 import { ConnectionRows } from '../journey/connection-rows.tsx'
 import { useConnections } from '../journey/connections.ts'
 import { journeyKey, PacketList } from '../journey/packet-list.tsx'
+import { PingCommand } from '../journey/ping-command.tsx'
 import { namesOf, useJourneys } from '../journey/recent.ts'
 import { useTexts } from '../language.tsx'
 import { hasQuestion, QuestionFields, useQuestion } from '../question.tsx'
@@ -69,28 +70,30 @@ function LiveMap({ source, cluster }: ViewProps) {
     journey ? journeyKey(journey) : `${showsDemo} ${asked}`,
     isRecorded ? null : revisionOf(cluster, repeats + rechecks),
   )
-  // The last picture stays while the next one loads, so that the controls below it do not jump.
+  // The last picture keeps its room while the next one loads, so that the controls below it do not jump.
   const kept = useRef<Omit<TripMapProps, 'cluster'> | null>(null)
-  const opening = { autoplay: journey !== null, opensAtEngine: showsDemo }
-  if (value !== undefined || !isLoading) kept.current = value ? { trip: value, ...opening } : null
+  const isOutdated = value === undefined && isLoading
+  if (!isOutdated) kept.current = value ? { trip: value, autoplay: journey !== null } : null
   const imagine = () => {
     setChoice(null)
     setRepeats(repeats + 1)
   }
-  const recordedNote = showsDemo ? map.recorded.ofDemo : map.recorded.isShown
   const listed = journey && recent.journeys.find((one) => journeyKey(one) === journeyKey(journey))
   return (
     <>
+      {showsDemo && <p class="map-note">{map.recorded.ofDemo(question.from, question.to)}</p>}
       <div class="controls map-question">
         <QuestionFields question={question} cluster={cluster} />
         <button type="button" onClick={imagine}>
           {map.show}
         </button>
-        <p class="dim">{isRecorded ? recordedNote : why.nothingSent}</p>
+        {!showsDemo && <p class="dim">{isRecorded ? map.recorded.isShown : why.nothingSent}</p>}
       </div>
       <Problem text={problem} />
-      {kept.current && <TripMap {...kept.current} cluster={cluster} />}
-      {!kept.current && isLoading && <p class="dim">{why.reading}</p>}
+      <div class="map-slot" aria-busy={isOutdated}>
+        {kept.current && <TripMap {...kept.current} cluster={cluster} />}
+        {isOutdated && <p class="dim">{why.reading}</p>}
+      </div>
       {!kept.current && !isLoading && <MapAtRest source={source} cluster={cluster} note={map.chooseEnds} />}
       <div class="map-recorded" hidden={cluster.kind === 'node' && !hasEngine}>
         <Card
@@ -103,6 +106,7 @@ function LiveMap({ source, cluster }: ViewProps) {
               {map.recorded.start}
             </button>
           )}
+          {isRecording && hasEngine && <PingCommand cluster={cluster} />}
           <ConnectionRows {...rows} names={namesOf(cluster)} />
           {recent.journeys.length > 0 && (
             <PacketList
@@ -122,21 +126,17 @@ interface TripMapProps {
   readonly trip: Trip
   readonly cluster: ClusterSnapshot
   readonly autoplay: boolean
-  /** Opens where the sender's engine has recorded the wrapped packet. */
-  readonly opensAtEngine?: boolean
 }
 
 /** A trip opens where a packet is dropped, or where its fate is in doubt. */
-function TripMap({ trip, cluster, autoplay, opensAtEngine }: TripMapProps) {
+function TripMap({ trip, cluster, autoplay }: TripMapProps) {
   const { map, terms } = useTexts()
   const titleOf = useHopTitle()
   const [chosen, setChosen] = useState<PacketLeg | null>(null)
   const { network, ways } = trip
   const isChosen = chosen !== null && ways.includes(chosen)
   const way = isChosen ? chosen : (ways.find(isInTrouble) ?? ways[0]!)
-  const wrappedAt = way.stops.findLastIndex(({ evidence, side }) => evidence === 'observed' && side === 'out')
-  const usualStart = opensAtEngine && !isChosen ? Math.max(0, wrappedAt) : 0
-  const startAt = isInTrouble(way) ? way.stops.length - 1 : usualStart
+  const startAt = isInTrouble(way) ? way.stops.length - 1 : 0
   const outcomeOf = ({ leg, end, stops }: PacketLeg) =>
     terms.labelled(map.legs[leg], map.endsAt[end](titleOf(stops.at(-1)!)))
   return (

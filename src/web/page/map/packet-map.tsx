@@ -8,6 +8,7 @@ import type { Network } from '../../path/network.ts'
 import { type PacketLeg, stepsAt } from '../../path/trip.ts'
 import { Steps } from '../journey/steps.tsx'
 import { useTexts } from '../language.tsx'
+import { envelopeTitle } from '../picture/header-fields.ts'
 import { ValueHues } from '../picture/value.tsx'
 import { HopCard, useHopTitle } from './hop-card.tsx'
 import { LeaseList } from './lease-list.tsx'
@@ -45,7 +46,9 @@ export function PacketMap(props: PacketMapProps) {
     <div class="map">
       <div class="map-scene">
         {way && (
-          <PlayerControls player={player} position={titleOf(way.stops[index]!)} hasArrows={!(isOpen && way.journey)} />
+          <PlayerControls player={player} position={titleOf(way.stops[index]!)} hasArrows={!(isOpen && way.journey)}>
+            <PacketStrip way={way} index={index} />
+          </PlayerControls>
         )}
         {children}
         {way && <HopCard network={network} way={way} index={index} />}
@@ -60,6 +63,22 @@ export function PacketMap(props: PacketMapProps) {
           {isOpen && <Inside network={network} journey={way.journey} stops={way.stops} index={index} />}
         </details>
       )}
+    </div>
+  )
+}
+
+/** The packet in one line, for a phone, where its full picture is far from the controls. It moves right from stop to stop. */
+function PacketStrip({ way: { stops }, index }: { way: PacketLeg; index: number }) {
+  const texts = useTexts()
+  const headers = stops[index]!.headers.filter(({ layer }) => layer !== 'data')
+  // The colour stands for "outer" and "inner", which would not fit.
+  return (
+    <div class="map-strip" aria-hidden="true" style={{ '--progress': index / Math.max(1, stops.length - 1) }}>
+      {headers.map((header, depth) => (
+        <span key={depth} data-part={header.part}>
+          {envelopeTitle({ ...header, part: 'link' }, texts)}
+        </span>
+      ))}
     </div>
   )
 }

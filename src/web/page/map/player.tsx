@@ -1,5 +1,6 @@
 // Play, pause and step. A timer runs only while the packet is played.
-import { useLayoutEffect, useState } from 'preact/hooks'
+import type { ComponentChildren } from 'preact'
+import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { useKeys } from '../hooks.ts'
 import { useTexts } from '../language.tsx'
 
@@ -59,13 +60,27 @@ function Icon({ name }: { name: keyof typeof ICONS }) {
   )
 }
 
-/** `position` names the hop for a screen reader. Without `hasArrows`, the arrow keys are left to another slider. */
-export function PlayerControls(props: { player: Player; position: string; hasArrows?: boolean }) {
-  const { player, position, hasArrows = true } = props
+interface ControlsProps {
+  readonly player: Player
+  /** Names the hop for a screen reader. */
+  readonly position: string
+  /** If false, the arrow keys are left to another slider. */
+  readonly hasArrows?: boolean
+  readonly children?: ComponentChildren
+}
+
+export function PlayerControls({ player, position, hasArrows = true, children }: ControlsProps) {
   const { index, count, isPlaying, moveTo, toggle } = player
   const { controls } = useTexts().map
   const steps = { previous: () => moveTo(index - 1), next: () => moveTo(index + 1) }
   useKeys({ p: toggle, ...(hasArrows && { ArrowLeft: steps.previous, ArrowRight: steps.next }) })
+  const bar = useRef<HTMLDivElement>(null)
+  // On a phone, the controls stick to the top of the screen, and the hosts fill the rest of it.
+  const play = () => {
+    const isSticky = getComputedStyle(bar.current!).position === 'sticky'
+    if (isSticky && !isPlaying) bar.current!.scrollIntoView({ behavior: isMotionWanted() ? 'smooth' : 'auto' })
+    toggle()
+  }
   // A disabled button would lose the focus.
   const stepButton = (name: keyof typeof steps, key: string, isAtEnd: boolean) => (
     <button
@@ -80,8 +95,8 @@ export function PlayerControls(props: { player: Player; position: string; hasArr
     </button>
   )
   return (
-    <div class="map-controls">
-      <button type="button" class="primary" aria-keyshortcuts="p" onClick={toggle}>
+    <div ref={bar} class="map-controls">
+      <button type="button" class="primary" aria-keyshortcuts="p" onClick={play}>
         <Icon name={isPlaying ? 'pause' : 'play'} />
         {isPlaying ? controls.pause : index === count - 1 ? controls.replay : controls.play}
       </button>
@@ -96,6 +111,7 @@ export function PlayerControls(props: { player: Player; position: string; hasArr
         value={index}
         onInput={(event) => moveTo(event.currentTarget.valueAsNumber)}
       />
+      {children}
     </div>
   )
 }

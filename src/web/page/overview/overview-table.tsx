@@ -138,10 +138,16 @@ function Row({ row, isOpen, onChoose }: { row: OverviewRow; isOpen: boolean; onC
 function Explanation({ row: { cause, details } }: { row: OverviewRow }) {
   const evidence = details.slice(0, details.length - cause.length)
   if (cause.length === 0) return <Sentences sentences={evidence} />
+  const [first = '', ...advice] = cause
+  const labelEnd = first.indexOf(': ') + 1
   return (
     <>
       <div class="overview-cause">
-        <Sentences sentences={cause} />
+        <p>
+          <b lang="en">{first.slice(0, labelEnd)}</b>
+          <RemedyText text={first.slice(labelEnd)} />
+        </p>
+        <Sentences sentences={advice} />
       </div>
       <div class="overview-evidence">
         <Sentences sentences={evidence} />

@@ -31,11 +31,11 @@ const decisions: Sentences = {
   'route-local': ({ destination, subnet, device }) =>
     `\`${destination}\` is in \`${subnet}\`, whose route leads to \`${device}\`, the bridge of this host’s pods.`,
   'arp-vtep': ({ address, mac }) =>
-    `The ARP table maps IP to MAC: the next hop \`${address}\` is the VTEP \`${mac}\`. The daemon takes such rows from the leases.`,
+    `The ARP table maps IP to MAC: the next hop \`${address}\` is the tunnel endpoint (VTEP) \`${mac}\`. The daemon takes such rows from the leases.`,
   'arp-link': ({ address }) =>
     `ARP gives the MAC of the next hop \`${address}\`; the frame goes to that MAC, while the IP addresses stay as they are.`,
   fdb: ({ mac, peer }) =>
-    `The FDB maps MAC to host: the VTEP \`${mac}\` is at \`${peer}\`, so the frame is wrapped in VXLAN, UDP and IP for that address.`,
+    `The forwarding database (FDB) maps MAC to host: the VTEP \`${mac}\` is at \`${peer}\`, so the frame is wrapped in VXLAN, UDP and IP for that address.`,
   'vxlan-out': ({ device }) => `The kernel’s VXLAN device \`${device}\` takes the frame, which goes from VTEP to VTEP.`,
   'vxlan-in': ({ device, vni }) =>
     `VNI ${vni} selects \`${device}\`, which removes the outer headers and receives the inner frame.`,
@@ -154,9 +154,10 @@ export const map = {
   recorded: {
     title: 'A real packet',
     about:
-      'Ping a pod on another host. Packets that pass a userspace engine appear here, with their bytes. “Lost between” two hosts means that the second engine did not get the packet. Outside the engines, the map shows what the hosts would do with the packet now. They may have changed, so the way of a packet that is more than a few seconds old ends behind its last engine.',
+      'Packets that pass a userspace engine appear here, with their bytes. The map derives the other steps from the hosts as they are now, so the path of a packet that is more than a few seconds old ends behind its last engine. “Lost between” two hosts means that the second engine did not get the packet. To send some:',
     start: 'Record real packets',
-    ofDemo: 'A real packet: the ping that the terminal has followed.',
+    ofDemo: (from: string, to: string) =>
+      `${from} has sent a real ping to ${to}, a pod (a container) on another host. Press Play to follow it.`,
     isShown: 'The map shows the real packet that is chosen below it.',
     noEngine:
       'No host here forwards with flannelette’s engine, which alone records packets. To see a real one, ping a pod and run the tcpdump command of a stop.',

@@ -40,6 +40,7 @@ export const journey = {
   filterExample: 'Filter as in tcpdump: icmp',
   noPackets: 'No packets yet',
   noMatch: (filter: string) => `No packet matches “${filter}” yet`,
+  ofDemo: 'This is the ping that the terminal has followed. To see more packets, run in a second terminal:',
   sendOne:
     'Send one from a pod to a pod on another host. Each step that a userspace dataplane takes with it appears here.',
   noEngine:

@@ -54,10 +54,10 @@ export const map: Translation<typeof english> = {
     'route-local': ({ destination, subnet, device }) =>
       `\`${destination}\` 属于 \`${subnet}\`，其路由指向 \`${device}\`，即本机 Pod 的网桥。`,
     'arp-vtep': ({ address, mac }) =>
-      `ARP 表把 IP 映射到 MAC：下一跳 \`${address}\` 就是 VTEP \`${mac}\`。守护进程根据租约生成这类表项。`,
+      `ARP 表把 IP 映射到 MAC：下一跳 \`${address}\` 就是隧道端点（VTEP）\`${mac}\`。守护进程根据租约生成这类表项。`,
     'arp-link': ({ address }) => `通过 ARP 查到下一跳 \`${address}\` 的 MAC 地址；帧发往这个 MAC，IP 地址保持不变。`,
     fdb: ({ mac, peer }) =>
-      `FDB 表把 MAC 映射到宿主机：VTEP \`${mac}\` 在 \`${peer}\` 上，于是帧被封装进 VXLAN、UDP 和 IP 头部，发往该地址。`,
+      `转发表（FDB）把 MAC 映射到宿主机：VTEP \`${mac}\` 在 \`${peer}\` 上，于是帧被封装进 VXLAN、UDP 和 IP 头部，发往该地址。`,
     'vxlan-out': ({ device }) => `内核的 VXLAN 设备 \`${device}\` 收下这个从 VTEP 发往 VTEP 的帧。`,
     'vxlan-in': ({ device, vni }) => `内核根据 VNI ${vni} 找到 \`${device}\`，由它去掉外层头部，收下内层帧。`,
     'tun-out': ({ device }) => `\`${device}\` 是 TUN 设备：它把不带以太网头部的 IP 包从内核交给用户态程序。`,
@@ -131,9 +131,9 @@ export const map: Translation<typeof english> = {
   recorded: {
     title: '真实的数据包',
     about:
-      'ping 另一台宿主机上的 Pod。经过用户态转发引擎的数据包会出现在这里，可以查看其字节内容。“在两台宿主机之间丢失”是指第二个转发引擎没有收到数据包。在转发引擎之外，图中显示的是宿主机现在会如何处理该数据包。宿主机的状态可能已经改变，因此几秒钟之前的数据包，其路径只显示到最后一个转发引擎之后。',
+      '经过用户态转发引擎的数据包会出现在这里，可以查看其字节内容。“在两台宿主机之间丢失”是指第二个转发引擎没有收到数据包。在转发引擎之外，图中显示的是宿主机现在会如何处理该数据包。宿主机的状态可能已经改变，因此几秒钟之前的数据包，其路径只显示到最后一个转发引擎之后。要发送数据包，请运行：',
     start: '记录真实的数据包',
-    ofDemo: '真实的数据包：终端里跟踪过的那次 ping。',
+    ofDemo: (from, to) => `${from} 向另一台宿主机上的 Pod（容器）${to} 发送了一次真实的 ping。按“播放”跟踪它。`,
     isShown: '图中是在下方选中的真实数据包。',
     noEngine:
       '只有 flannelette 的转发引擎才记录数据包，而这里没有宿主机用它转发。要看真实的数据包，请 ping 一个 Pod，并运行某一站给出的 tcpdump 命令。',

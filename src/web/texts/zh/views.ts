@@ -52,6 +52,7 @@ export const journey: Translation<typeof english.journey> = {
   filterExample: '同 tcpdump 语法，如 icmp',
   noPackets: '还没有数据包',
   noMatch: (filter) => `还没有符合“${filter}”的数据包`,
+  ofDemo: '这是终端里跟踪过的那次 ping。要看更多数据包，请在另一个终端里运行：',
   sendOne: '从一个 Pod 向另一台宿主机上的 Pod 发包。用户态数据面处理它的每一步都会显示在这里。',
   noEngine:
     '只有 flannelette 的用户态转发引擎才记录数据包，而这里没有宿主机用它转发。全景图会显示假想数据包的路径，以及抓取真实数据包的命令。',

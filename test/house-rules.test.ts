@@ -14,6 +14,7 @@ import {
 import { backendsAreAskedForProperties } from './support/rules/backend-rule.ts'
 import {
   aNameStandsForOneThing,
+  dataplaneHasNoPrivateAccessors,
   filesOpenWithAComment,
   modulesHaveNoVariables,
   namesSayWhatIsInside,
@@ -42,6 +43,7 @@ test.for<[string, Rule]>([
   ['the tools ask why whether a packet would pass', toolsAskWhy],
   ['code asks a backend for a property, not for its name, port 0 or VNI 0', backendsAreAskedForProperties],
   ['a module of the sources has no variable', modulesHaveNoVariables],
+  ['the dataplane has no private getter or setter', dataplaneHasNoPrivateAccessors],
   ['each name is assigned by itself', oneNameAtATime],
   ['a printed command is made of a list of words', commandsAreWordLists],
   ['no file has a machine-specific path', noPathOfOneMachine],
@@ -61,6 +63,11 @@ test.for<[string, Rule]>([
   ["import { findRuleConflicts } from '../../daemon/node/policy-routing.ts'", importsPointOneWay],
 ])('a tool may not have %s', ([text, rule]) => {
   expect(rule([{ path: 'src/tools/trace/example.ts', text }])).toHaveLength(1)
+})
+
+test('the dataplane may have a public getter and a private method, but no private getter', () => {
+  const text = 'class Loop { get a() {} #b() {} get #c() {} }'
+  expect(dataplaneHasNoPrivateAccessors([{ path: 'dataplane/example.ts', text }])).toHaveLength(1)
 })
 
 describe('the documents agree with the code', () => {

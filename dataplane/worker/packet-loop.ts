@@ -262,7 +262,7 @@ export class PacketLoop {
     }
     const received = this.#turns.inbound()
     // A pod's kernel acknowledges during the write, so its response need not wait for the next turn.
-    if (received > 0 && this.#mayReadTun) this.#turns.device.queues.set(0, true)
+    if (received > 0 && this.#mayReadTun()) this.#turns.device.queues.set(0, true)
     this.#turns.outbound()
   }
 
@@ -285,7 +285,7 @@ export class PacketLoop {
    */
   #takeMtu(mtuBytes: number): void {
     this.#turns.drain()
-    if (this.#mayReadTun) this.#turns.emptyDevice(EMPTYING_READS * this.#tunFds.length)
+    if (this.#mayReadTun()) this.#turns.emptyDevice(EMPTYING_READS * this.#tunFds.length)
     if (this.driver.isFull()) return // the device is not empty yet
     this.#nextMtu = null
     this.#engine.setMtu(mtuBytes)
@@ -293,13 +293,13 @@ export class PacketLoop {
     this.#channel.report({ type: 'mtu', mtuBytes })
   }
 
-  get #mayReadTun(): boolean {
+  #mayReadTun(): boolean {
     return !this.#hasTunFailed && !this.#stalls.isPaused && !this.#isStandby
   }
 
   /** Polls the TUN while it may be read, unless it `isLeftOut`. */
   #pollTun(isLeftOut = false): void {
-    const isPolled = this.#mayReadTun && !isLeftOut
+    const isPolled = this.#mayReadTun() && !isLeftOut
     for (const [queue, fd] of this.#tunFds.entries()) this.waits.setDescriptor(queue, isPolled ? fd : -1)
   }
 

@@ -46,7 +46,7 @@ export class Turns {
     return this.meter.nowMs - Math.min(this.#outboundDataMs, this.#inboundDataMs) < INTERACTIVE_MS
   }
 
-  get #quantumBytes(): number {
+  #quantumBytes(): number {
     return this.meter.hasRequests && this.isInteractive ? SUPER_PACKET_BYTES : QUANTUM_BYTES
   }
 
@@ -54,7 +54,7 @@ export class Turns {
   outbound(): number {
     const { queues, backlog } = this.device
     if (queues.isEmpty && backlog.isEmpty) return 0
-    backlog.beginTurn(this.#quantumBytes)
+    backlog.beginTurn(this.#quantumBytes())
     // The last segments of a super-packet share the send of the next one, if that already waits.
     const reads = this.#engine.outbound(ALL_PACKETS, true)
     if (this.#engine.hasMovedData('outbound')) this.#outboundDataMs = this.meter.nowMs
@@ -69,7 +69,7 @@ export class Turns {
   inbound(): number {
     const { queues, backlog } = this.receiver
     if (queues.isEmpty && backlog.isEmpty) return 0
-    backlog.beginTurn(this.#quantumBytes)
+    backlog.beginTurn(this.#quantumBytes())
     const result = this.#engine.inbound(ALL_PACKETS)
     if (this.#engine.hasMovedData('inbound')) this.#inboundDataMs = this.meter.nowMs
     if (result < 0) this.#options.onSocketFailed(-result)

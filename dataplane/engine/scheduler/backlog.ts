@@ -73,11 +73,11 @@ export class Backlog {
     return (
       this.#crowdedTurns === FLOOD_TURNS &&
       this.#shedBytes < MAX_SHED_BYTES &&
-      this.#usedChunks >= FLOODED_SHARE * this.#chunks
+      this.#usedChunks() >= FLOODED_SHARE * this.#chunks
     )
   }
 
-  get #usedChunks(): number {
+  #usedChunks(): number {
     return this.#chunks - this.#records.freeChunks
   }
 
@@ -86,7 +86,7 @@ export class Backlog {
   }
 
   beginTurn(quantumBytes = QUANTUM_BYTES): void {
-    const isCrowded = !this.isEmpty && this.#usedChunks >= CROWDED_SHARE * this.#chunks
+    const isCrowded = !this.isEmpty && this.#usedChunks() >= CROWDED_SHARE * this.#chunks
     this.#crowdedTurns = isCrowded ? Math.min(this.#crowdedTurns + 1, FLOOD_TURNS) : 0
     this.#quantumBytes = quantumBytes
     this.#shedBytes = 0

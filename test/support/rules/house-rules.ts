@@ -209,6 +209,18 @@ export const oneNameAtATime: Rule = (files) =>
     return names.type === 'ArrayPattern' && values?.type === 'ArrayExpression' ? 'several statements in one' : undefined
   })
 
+/** In Node 20, optimised code calls V8's runtime for each use of `get #name` or `set #name`. */
+export const dataplaneHasNoPrivateAccessors: Rule = (files) =>
+  eachNode(
+    files.filter((file) => isParsed(file) && file.path.startsWith('dataplane/')),
+    ({ type, kind, key }) => {
+      const isAccessor = type === 'MethodDefinition' && (kind === 'get' || kind === 'set')
+      return isAccessor && (key as SyntaxNode).type === 'PrivateIdentifier'
+        ? 'a private accessor; make it a method'
+        : undefined
+    },
+  )
+
 /** Paths that exist on one machine only. */
 const MACHINE_PATH = /(?<![\w.}-])\/(work|home|root|Users)\/[\w.-]/
 

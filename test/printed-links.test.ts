@@ -2,7 +2,7 @@
 // drop reasons cover the anchors that this build computes.
 import { expect, test } from 'vitest'
 import { linksIn } from './support/compat/printed-links.ts'
-import { RELEASES, recorded } from './support/compat/releases.ts'
+import { RELEASES, recordedList } from './support/compat/releases.ts'
 import { deadLinks } from './support/docs/docs-rules.ts'
 import { projectFiles } from './support/rules/source-tree.ts'
 
@@ -23,7 +23,7 @@ test('the pages and anchors that sources, alerts and schemas name exist', () => 
 })
 
 test.each(RELEASES)('the pages and anchors that version $version prints exist', (release) => {
-  const links = recorded(release, 'docs-links.txt').trimEnd().split('\n')
+  const links = recordedList(release, 'docs-links.txt')
   const missing = 'docs/troubleshooting.md#planted'
   expect(deadAmong([...links, missing])).toEqual([`printed.md: ${missing}`])
 })

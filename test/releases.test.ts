@@ -4,7 +4,14 @@ import { describe, expect, test } from 'vitest'
 import { LAB_STATE_VERSION } from '../src/lab/lab-state.ts'
 import { STATE_VERSION } from '../src/model/state/state-directory.ts'
 import { offeredByThisTree } from './support/compat/offered.ts'
-import { RELEASE_0_1_0, RELEASE_0_2_0, RELEASES, recorded, releasesSince } from './support/compat/releases.ts'
+import {
+  RELEASE_0_1_0,
+  RELEASE_0_2_0,
+  RELEASES,
+  recorded,
+  recordedList,
+  releasesSince,
+} from './support/compat/releases.ts'
 import { expectOpens, filesIn, formatsOf, STORED_FORMATS, sampleName } from './support/compat/stored.ts'
 import { PAUSED_UNITS, runServiceScript } from './support/compat/stored-by-package.ts'
 import { brokenPromises } from './support/compat/upgrade-steps.ts'
@@ -16,7 +23,7 @@ const PROGRAMS_BY_FORMAT: Record<string, string[]> = { 'request of a member': ['
 test('this build has the commands, flags, variables, exports, fields, metrics and alerts of every release', async () => {
   const offered = await offeredByThisTree()
   for (const release of RELEASES) {
-    const promised = recorded(release, 'offered.txt').trimEnd().split('\n')
+    const promised = recordedList(release, 'offered.txt')
     expect(brokenPromises(release, promised, offered), release.version).toEqual([])
   }
 })

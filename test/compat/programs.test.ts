@@ -12,8 +12,8 @@ import {
   RELEASE_0_1_0,
   RELEASES,
   type Release,
-  recorded,
-  recordOnce,
+  recordedList,
+  recordListOnce,
   requireBuild,
   runBuild,
   withLastRelease,
@@ -51,9 +51,9 @@ async function factsOfRelease(release: Release, root: string, offered: readonly 
 
 describe.each(RELEASES)('version $version', (release) => {
   test('offers what is recorded of it for the quick test', async (context) => {
-    const facts = `${(await offeredBy(requireBuild(release, context))).join('\n')}\n`
-    recordOnce(release, 'offered.txt', facts)
-    expect(recorded(release, 'offered.txt')).toBe(facts)
+    const facts = await offeredBy(requireBuild(release, context))
+    recordListOnce(release, 'offered.txt', facts)
+    expect(recordedList(release, 'offered.txt')).toEqual(facts)
   })
 })
 
@@ -78,8 +78,8 @@ test(`the links into the manual that version ${LAST_RELEASE.version} prints are 
   const links = linksPrintedBy(requireBuild(LAST_RELEASE, context))
   expect(links).toContain('docs/troubleshooting/doctor.md#doctor-koffi')
   expect(links).toContain('docs/troubleshooting/dataplane.md#no-route')
-  recordOnce(LAST_RELEASE, 'docs-links.txt', `${links.join('\n')}\n`)
-  expect(links).toEqual(expect.arrayContaining(recorded(LAST_RELEASE, 'docs-links.txt').trimEnd().split('\n')))
+  recordListOnce(LAST_RELEASE, 'docs-links.txt', links)
+  expect(links).toEqual(expect.arrayContaining(recordedList(LAST_RELEASE, 'docs-links.txt')))
 })
 
 describe('the benchmark', () => {

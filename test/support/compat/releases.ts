@@ -98,3 +98,27 @@ export function recordOnce({ version }: Release, name: string, text: string): vo
   const path = join(ROOT, 'test/golden/releases', version, name)
   if (!existsSync(path)) writeFileSync(path, text)
 }
+
+/** Returns a sorted list of a release. Its file has only the differences from the release before, as `+LINE` and `-LINE`. */
+export function recordedList(release: Release, name: string): string[] {
+  const lines = new Set(listBefore(release, name))
+  for (const change of recorded(release, name).split('\n')) {
+    if (change.startsWith('+')) lines.add(change.slice(1))
+    else if (change !== '' && !(change.startsWith('-') && lines.delete(change.slice(1))))
+      throw new Error(`${release.version}/${name} has a line that changes nothing: ${change}`)
+  }
+  return [...lines].sort()
+}
+
+/** As `recordOnce`, for `recordedList`. */
+export function recordListOnce(release: Release, name: string, lines: readonly string[]): void {
+  const before = listBefore(release, name)
+  const removed = before.filter((line) => !lines.includes(line)).map((line) => `-${line}\n`)
+  const added = lines.filter((line) => !before.includes(line)).map((line) => `+${line}\n`)
+  recordOnce(release, name, [...removed, ...added].join(''))
+}
+
+function listBefore(release: Release, name: string): string[] {
+  const previous = RELEASES[RELEASES.indexOf(release) - 1]
+  return previous === undefined ? [] : recordedList(previous, name)
+}

@@ -54,8 +54,14 @@ function English({ children }: { children: ComponentChildren }) {
 const CHINESE = /([\p{Script=Han}\u3000-\u303f\uff00-\uffef]+)/u
 const TWO_WORDS = /[a-z] [a-z]/i
 
+/** The text of a firewall rule, in parentheses behind its place. */
+export const RULE_TEXT = /(?<= (?:rule|handle) \d+ )(\((?:"[^"]*"|\([^()]*\)|[^()"])*\))/
+
 /** Shows a text that may be, or quote, a message of a daemon or an error. Those are English on every page. */
 export function Reported({ text }: { text: string }) {
   const marked = (part: string, index: number) => (TWO_WORDS.test(part) ? <English key={index}>{part}</English> : part)
-  return <>{useLanguage() === 'en' ? text : text.split(CHINESE).map(marked)}</>
+  const isEnglish = useLanguage() === 'en'
+  const prose = (part: string) => (isEnglish ? part : part.split(CHINESE).map(marked))
+  const rule = (part: string) => <code lang="en">{part}</code>
+  return <>{text.split(RULE_TEXT).map((part, index) => (index % 2 === 0 ? prose(part) : rule(part)))}</>
 }

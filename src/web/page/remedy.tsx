@@ -1,7 +1,7 @@
 // A remedy, in which each command stands apart and can be copied.
 import { useRef, useState } from 'preact/hooks'
 import { splitAtCommands } from '../../base/wrap.ts'
-import { useTexts } from './language.tsx'
+import { RULE_TEXT, useTexts } from './language.tsx'
 
 export function RemedyText({ text }: { text: string }) {
   return (
@@ -16,9 +16,6 @@ export function RemedyText({ text }: { text: string }) {
     </>
   )
 }
-
-/** The text of a firewall rule, in parentheses behind its place. */
-const RULE_TEXT = /(?<= (?:rule|handle) \d+ )(\((?:"[^"]*"|\([^()]*\)|[^()"])*\))/
 
 /** A line must not break at the hyphen of a flag. A firewall rule is set as code. */
 export function UnbrokenWords({ text }: { text: string }) {

@@ -229,7 +229,7 @@ function bridgeCommands({ subnets, mtuBytes, pods }: PodNetwork): string[] {
 }
 
 function newBridgeCommands(mtuBytes: number): string[] {
-  return [`link add cni0 mtu ${mtuBytes} type bridge mcast_snooping 0`, 'link set dev cni0 addrgenmode none']
+  return [`link add cni0 mtu ${mtuBytes} type bridge`, 'link set dev cni0 addrgenmode none']
 }
 
 function bridgeAddressCommands(subnets: readonly Prefix[]): string[] {

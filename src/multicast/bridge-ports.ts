@@ -13,6 +13,8 @@ import type { RelayNode } from './node.ts'
 const HIGHEST_MAC = 'fe:ff:ff:ff:ff:ff'
 /** Frames that wait for the relay: 200 ms of 200 Mbit/s. */
 const QUEUE_FRAMES = 4096
+/** The value of `mcast_router` with which a port, or the bridge itself, gets all groups although the bridge snoops. */
+const PERMANENT_ROUTER = 2
 
 /** Returns the addresses that a link has in a subnet. */
 export function heldAddresses(subnet: Ipv4Prefix, { addr_info = [] }: LinkInfo): number[] {
@@ -45,7 +47,10 @@ export class BridgePorts {
       this.#relay.closePort(name)
       this.#openedWith.delete(name)
     }
-    for (const bridge of bridges) await this.#attach(bridge, node)
+    for (const bridge of bridges) {
+      await keepHostListening(bridge)
+      await this.#attach(bridge, node)
+    }
     return bridges
   }
 
@@ -62,8 +67,7 @@ export class BridgePorts {
       ...(isNew && kernelHasIpv6() ? [`link set ${name} addrgenmode none`] : []),
       `link set ${name} address ${HIGHEST_MAC} mtu ${mtu} txqueuelen ${QUEUE_FRAMES}`,
       `link set ${name} master ${bridge.ifname}`,
-      // A router port gets all groups, even if the bridge snoops.
-      `link set ${name} type bridge_slave mcast_router 2 learning off flood off`,
+      `link set ${name} type bridge_slave mcast_router ${PERMANENT_ROUTER} learning off flood off`,
       `link set ${name} up`,
     ])
     this.#relay.querySoon()
@@ -81,6 +85,17 @@ export class BridgePorts {
     this.#openedWith.set(name, addressesText(bridge))
     this.#log.info('multicast-bridge', `relaying for the pods on ${bridge.ifname}`)
   }
+}
+
+/**
+ * With a querier, a bridge stops flooding. The host drops the relay's queries, because they come from its own address, so the
+ * bridge would forget the groups of the host's programs. The setting outlasts the relay, as the bridge's memory of a querier does.
+ */
+async function keepHostListening({ ifname, linkinfo }: LinkInfo): Promise<void> {
+  // A kernel that cannot snoop has no such setting.
+  const { mcast_router = PERMANENT_ROUTER } = linkinfo?.info_data ?? {}
+  if (mcast_router === PERMANENT_ROUTER) return
+  await batch('ip', [`link set dev ${ifname} type bridge mcast_router ${PERMANENT_ROUTER}`])
 }
 
 function addressesText({ addr_info = [] }: LinkInfo): string {

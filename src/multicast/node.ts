@@ -3,15 +3,17 @@ import { existsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { containsPrefix, formatAddress, formatPrefix, type Ipv4Prefix, parsePrefix } from '../../dataplane/index.ts'
 import { usageError } from '../base/errors.ts'
+import { fileProblem, readRegularFile } from '../base/own-file.ts'
 import { DEFAULT_STATE_DIRECTORY, DEFAULT_SUBNET_FILE } from '../config/flag-table.ts'
 import { type LinkInfo, type RouteInfo, showJson } from '../host/ip.ts'
 import { linkNamed, linkWithAddress } from '../host/links.ts'
+import { USE_A_TUNNEL } from '../model/api/relay-report.ts'
 import { flagsIn } from '../model/instances/flanneld-flags.ts'
 import { listFlannelds, pathOfProcess } from '../model/instances/flanneld-process.ts'
 import { listInstances } from '../model/instances/registry.ts'
 import { findStatus } from '../model/instances/status-source.ts'
 import { STATUS_FILE } from '../model/state/file-names.ts'
-import { parseDotenv, parseSubnetFile, readSubnetText } from '../model/state/subnet-file.ts'
+import { parseDotenv, parseSubnetFile } from '../model/state/subnet-file.ts'
 import type { DaemonStatus } from '../model/status/daemon-status.ts'
 import { nameOfNode } from '../model/status/node-names.ts'
 import { backendOf } from '../model/status/status-backend.ts'
@@ -48,8 +50,9 @@ export type NodeReading = { readonly subnetFile: string; readonly subnetText: st
 /** @throws FlanneletteError `usage` for a network that cannot carry multicast, `host-command` */
 export async function readRelayNode(given: NodeFiles): Promise<NodeReading> {
   const { subnetFile, stateDirectory } = await locateFiles(given)
-  const subnetText = readSubnetText(subnetFile)
+  const { subnetText, problem } = readSubnetOrProblem(subnetFile)
   const waitingFor = (missing: string): NodeReading => ({ subnetFile, subnetText, node: null, missing })
+  if (problem !== null) return waitingFor(`${subnetFile} cannot be read: ${problem}`)
   const { network: networks, subnet, ipv6Subnet } = parseSubnetFile(subnetText ?? '')
   if (subnet === null && ipv6Subnet !== null)
     throw usageError('this network has no IPv4', 'the relay carries only IPv4')
@@ -71,12 +74,24 @@ export async function readRelayNode(given: NodeFiles): Promise<NodeReading> {
     const hasFullMtu = ofUnderlay.some(({ dev }) => linkNamed({ links }, dev)?.mtu === podMtu)
     const hasTunnel = status === null ? !hasFullMtu : backendOf(status).carrier === 'tunnel'
     if (hasTunnel) return waitingFor(`no device has ${address}; the daemon of this node gives it to its tunnel`)
-    const problem = `the relay needs the address ${address} of a tunnel device, and the backend of this network has none`
-    throw usageError(problem, 'use the backend vxlan, udp or wireguard')
+    const message = `the relay needs the address ${address} of a tunnel device, and the backend of this network has none`
+    throw usageError(message, USE_A_TUNNEL)
   }
   const peers = status === null ? peersInRoutes(routes, network, subnet, tunnel) : peersInStatus(status)
   const node = { network, subnet, tunnel, links, peers: peers ?? possiblePeers(network, subnet) }
   return { subnetFile, subnetText, node: { ...node, arePeersKnown: peers !== null } }
+}
+
+/** Follows a symbolic link, as the CNI plugin does. A missing file is no problem: the daemon has yet to write it. */
+export function readSubnetOrProblem(path: string): { subnetText: string | null; problem: string | null } {
+  try {
+    const subnetText = readRegularFile(path, 'subnetFile')
+    parseDotenv(subnetText) // its variables may expand past the limit
+    return { subnetText, problem: null }
+  } catch (error) {
+    const isMissing = (error as NodeJS.ErrnoException).code === 'ENOENT'
+    return { subnetText: null, problem: isMissing ? null : fileProblem(error) }
+  }
 }
 
 async function locateFiles({ subnetFile, stateDirectory }: NodeFiles): Promise<Record<keyof NodeFiles, string>> {

@@ -10,8 +10,7 @@ import { type CheckResult, Reconciler } from '../base/reconciler.ts'
 import { requireNetworkAdmin } from '../host/process.ts'
 import { sharedMonitor } from '../host/route-monitor.ts'
 import { RELAY_SOCKET, type RelayReport } from '../model/api/relay-report.ts'
-import { readSubnetText } from '../model/state/subnet-file.ts'
-import { type NodeFiles, type NodeReading, readRelayNode } from './node.ts'
+import { type NodeFiles, type NodeReading, readRelayNode, readSubnetOrProblem } from './node.ts'
 import { RelaySession } from './session.ts'
 
 /** The kernel reports changes of bridges and routes, and a new relay announces itself. Only a peer that leaves needs the interval. */
@@ -94,7 +93,9 @@ class RelayProcess {
   }
 
   #isSubnetFileUnchanged(): boolean {
-    return this.#reading !== null && readSubnetText(this.#reading.subnetFile) === this.#reading.subnetText
+    return (
+      this.#reading !== null && readSubnetOrProblem(this.#reading.subnetFile).subnetText === this.#reading.subnetText
+    )
   }
 
   async #check(): Promise<CheckResult> {

@@ -4,7 +4,7 @@ import { text } from 'node:stream/consumers'
 import { MAX_GROUPS } from '../../../dataplane/internal.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { MAX_SOCKET_PATH_BYTES } from '../../base/local-socket.ts'
-import { withEscapedStrings } from '../../base/text.ts'
+import { namedFew, withEscapedStrings } from '../../base/text.ts'
 
 /**
  * An abstract socket belongs to a network namespace, as the relay does, so it needs no file that a container would have to
@@ -12,6 +12,8 @@ import { withEscapedStrings } from '../../base/text.ts'
  */
 export const RELAY_SOCKET = `\0${'flannelette-multicast'.padEnd(MAX_SOCKET_PATH_BYTES, '.')}`
 export const START_RELAY = 'run flannelette multicast, or enable its unit flannelette-multicast.service'
+export const USE_A_TUNNEL =
+  'use the backend vxlan, udp or wireguard; vxlan with DirectRouting still routes pods on one link without a tunnel, as host-gw does'
 const RESPONSE_TIMEOUT_MS = 10_000
 
 export interface RelayPeer {
@@ -36,8 +38,36 @@ export interface RelayReport {
   readonly counters: Readonly<Record<'sent' | 'failed' | 'received' | 'refused', number>>
 }
 
+interface GroupAudience {
+  readonly isLocal: boolean
+  readonly receivers: readonly RelayPeer[]
+  readonly silent: readonly RelayPeer[]
+}
+
 export function relayPeerLabel({ name, subnet }: RelayPeer): string {
   return name ?? subnet
+}
+
+export function namedRelayPeers(peers: readonly RelayPeer[]): string {
+  return namedFew(peers.map(relayPeerLabel))
+}
+
+/** Says what is wrong between the relay of `host` and those of peers that are in one state. */
+export function relayProblem(peers: readonly RelayPeer[], host: string): string {
+  const names = namedRelayPeers(peers)
+  return peers[0]?.relay === 'one-way'
+    ? `the relay of ${names} gets nothing from ${host}`
+    : `no relay responds from ${names}`
+}
+
+/** Returns whether pods of this host listen to the group, the peers that do, and the peers that may. */
+export function audienceOf({ groups, peers }: RelayReport, group: string): GroupAudience {
+  const known = groups.find((entry) => entry.group === group)
+  return {
+    isLocal: known?.isLocal === true,
+    receivers: peers.filter(({ subnet }) => known?.peers.includes(subnet)),
+    silent: peers.filter(({ relay }) => relay === 'silent'),
+  }
 }
 
 /** Returns the hosts at the limit of groups, whose pods may listen to further ones. */

@@ -44,6 +44,27 @@ test('datagrams of any size reach the pods that listen, with the address of thei
   await expect.poll(() => listeners[0]!.heard().at(-1), WAIT).toBe('10.244.1.2 100 alone')
 })
 
+test('a program of the host keeps hearing its pods after the bridge has forgotten its group', async () => {
+  const group = '239.7.7.7'
+  const setMembership = (centiseconds: string) =>
+    void ipOn(lab(), 'host3', 'link', 'set', 'cni0', 'type', 'bridge', 'mcast_membership_interval', centiseconds)
+  setMembership('500')
+  onTestFinished(() => setMembership('26000'))
+  ipOn(lab(), 'host3', 'route', 'add', group, 'dev', 'cni0')
+  const { heard } = await listen(pod('host3'), group)
+  const snooped = () => outputOn(lab(), 'host3', 'bridge', 'mdb', 'show')
+  await expect.poll(snooped, WAIT).toContain(group)
+  await listen(pod('pod3.2'), GROUP)
+  const [relay] = await startRelays(lab(), ['host3'])
+  await expect.poll(async () => (await reportOf(lab(), 'host3')).groups, WAIT).not.toEqual([])
+  await expect.poll(snooped, WAIT).not.toContain(group)
+
+  await send(pod('pod3.1'), group, { text: 'during' })
+  await relay!.stop()
+  await send(pod('pod3.1'), group, { text: 'after' })
+  await expect.poll(heard, WAIT).toEqual(['10.244.3.2 100 during', '10.244.3.2 100 after'])
+})
+
 test('two bridges on one cable make one duplicate, and no storm', async () => {
   ipOn(
     lab(),

@@ -120,7 +120,7 @@ operator has emptied it. The second holds for the keys in $emptiable if the valu
   {{- else if and $values.multicast.enabled (not $values.podCidr) }}
     {{- $_ := set .problems "multicast.enabled" "the relay carries only IPv4; set podCidr" }}
   {{- else if and $values.multicast.enabled (has $backendType (list "host-gw" "alloc" "aws-vpc" "gce")) }}
-    {{- $_ := set .problems "multicast.enabled" "the relay needs a tunnel; use the backend vxlan, udp or wireguard" }}
+    {{- $_ := set .problems "multicast.enabled" "the relay needs a tunnel; use the backend vxlan, udp or wireguard; vxlan with DirectRouting replaces host-gw" }}
   {{- end }}
   {{- if and $values.namedHealthzPort (not $values.healthzPort) }}
     {{- $_ := set .problems "namedHealthzPort" "there is no port to name; set healthzPort" }}

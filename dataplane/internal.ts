@@ -10,7 +10,7 @@ export type { BlastResult } from './io/linux/load/blast.ts'
 export type { RequestsResult } from './io/linux/load/requests.ts'
 export type { UnixStream } from './io/linux/unix-stream.ts'
 export { isCarriedGroup } from './multicast/filter.ts'
-export { MAX_BRIDGES } from './multicast/forwarder.ts'
+export { MAX_BRIDGES, RELAY_OVERHEAD_BYTES } from './multicast/forwarder.ts'
 export type { MulticastRelay } from './multicast/relay.ts'
 export { MAX_GROUPS, RELAY_PORT } from './wire/relay-message.ts'
 export type { DatagramSender, EchoSocket }

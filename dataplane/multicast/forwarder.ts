@@ -20,7 +20,8 @@ const MAX_FRAME_BYTES = 65536
 const TURN_BYTES = 3 * MAX_FRAME_BYTES
 const FRAMES_PER_TURN = 64
 const RECEIVE_SLOTS = 16
-const OVERHEAD_BYTES = ipv4.HEADER_LEN + udp.HEADER_LEN + message.HEADER_LEN
+/** What the relay adds to the packet of a pod. */
+export const RELAY_OVERHEAD_BYTES = ipv4.HEADER_LEN + udp.HEADER_LEN + message.HEADER_LEN
 /** The MAC of a group is 01:00:5e and its lower 23 bits (RFC 1112 §6.4). */
 const GROUP_MAC = { high: 0x0100, low: 0x5e00_0000, groupBits: 0x007f_ffff }
 /** A delivered frame comes from this MAC and the pod's address. Without that mark, two bridges on one cable make a storm. */
@@ -137,7 +138,7 @@ export class Forwarder {
     if (relays === undefined) return
     const headerAt = at - message.HEADER_LEN
     message.writePacketHeader(view, headerAt)
-    const needsFragments = length + OVERHEAD_BYTES > this.mtuBytes
+    const needsFragments = length + RELAY_OVERHEAD_BYTES > this.mtuBytes
     for (let index = 0; index < relays.length; index++) {
       this.#enqueue(relays[index]!, headerAt, message.HEADER_LEN + length, needsFragments)
     }

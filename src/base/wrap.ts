@@ -12,7 +12,7 @@ const COMMAND_STARTS = [
   '(?:etcdctl|systemctl|modprobe|apt-get|apk|dnf|printf|(?:docker|podman) network) ',
   "firewall-cmd '?-",
   'ufw (?:route|prepend|allow) ',
-  'flannelette (?:run|status|ping|trace|doctor|why|history|explain|cleanup|config|network|lab)\\b',
+  'flannelette (?:run|status|ping|trace|doctor|why|history|explain|cleanup|config|network|lab|multicast)\\b',
 ]
 /** The escaped quote stands between the two quoted parts of a word such as `'it'\''s'`. */
 const QUOTED = `\\\\'|'[^']*'|"[^"]*"`

@@ -1,21 +1,30 @@
 // The packets that a firewall must pass for multicast between hosts. The relay and `why` evaluate the same flows.
-import { formatAddress, formatPrefix, type Prefix, prefixBehind } from '../../dataplane/index.ts'
+import { formatAddress, formatPrefix, type Prefix, parseIpAddress, prefixBehind } from '../../dataplane/index.ts'
 import { RELAY_PORT } from '../../dataplane/internal.ts'
+import { MULTICAST } from './firewall/rules.ts'
 import { type Flow, POD_PORT } from './flows.ts'
+import { covers } from './routes/policy-rules.ts'
 
 const UDP = { family: 'ipv4', protocol: 'udp', hasReversePath: true } as const
+
+export function isGroup(word: string): boolean {
+  return parseIpAddress(word) !== null && (covers(MULTICAST.ipv4, word) || covers(MULTICAST.ipv6, word))
+}
+
+/** Returns what the relay of one subnet sends to that of another. */
+export function relayDatagram(from: Prefix, to: Prefix) {
+  const ends = { source: formatAddress(from.address), destination: formatAddress(to.address) }
+  return { family: 'ipv4', protocol: 'udp', sourcePort: RELAY_PORT, destinationPort: RELAY_PORT, ...ends } as const
+}
 
 /**
  * Returns the datagrams to and from the relay of a peer, by default that of the next subnet. Both relays keep sending between
  * the same ports, so what arrives belongs to a tracked connection, and most firewalls need no rule for it.
  */
 export function relayFlows(network: Prefix, subnet: Prefix, device: string, peerSubnet = prefixBehind(subnet)): Flow[] {
-  const own = formatAddress(subnet.address)
-  const peer = formatAddress(peerSubnet.address)
-  const datagram = { ...UDP, sourcePort: RELAY_PORT, destinationPort: RELAY_PORT }
   const packets: Flow['packet'][] = [
-    { ...datagram, direction: 'output', state: 'new', source: own, destination: peer, outputDevice: device },
-    { ...datagram, direction: 'input', state: 'established', source: peer, destination: own, inputDevice: device },
+    { ...UDP, ...relayDatagram(subnet, peerSubnet), direction: 'output', state: 'new', outputDevice: device },
+    { ...UDP, ...relayDatagram(peerSubnet, subnet), direction: 'input', state: 'established', inputDevice: device },
   ]
   return packets.map((packet) => ({ kind: 'multicast', network: formatPrefix(network), packet }))
 }

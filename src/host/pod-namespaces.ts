@@ -24,10 +24,10 @@ export const NAMED_NAMESPACES = '/run/netns'
 const DOCKER_NAMESPACES = '/run/docker/netns'
 const PARALLEL_READS = 4
 /**
- * Prints a NUL after the links of each namespace. A shell starts programs much faster than Node does, and nsenter, unlike
+ * Runs `ip` with the words of `$0` in each namespace, and prints a NUL after each. A shell starts programs much faster than Node does, and nsenter, unlike
  * `ip -n`, does not copy the mount table, which grows with the pods.
  */
-const LIST_LINKS = `for path; do nsenter --net="$path" ip -json -details address show; printf '\\0'; done`
+const LIST_EACH = `for path; do nsenter --net="$path" ip -json $0; printf '\\0'; done`
 /** `ip` shows the ID only of a namespace with a name, so the input names them in a private /run. */
 const LIST_IDS = `mount -n -t tmpfs tmpfs /run || exit; ip -force -batch -; ip -json netns list`
 
@@ -92,11 +92,13 @@ async function readLinks(paths: readonly string[]): Promise<PodEnd[]> {
 }
 
 async function readBatch(paths: readonly string[]): Promise<PodEnd[]> {
-  // After a failure the pods' ends stay unknown, as they are without root.
-  const result = await attempt(withOwnNamespaces(['sh', '-c', LIST_LINKS, 'sh', ...paths])).catch(() => null)
+  const listings = await listInEach<LinkInfo>(paths, '-details address show')
+  return paths.flatMap((netns, index) => listings[index]!.map((link) => ({ netns, link })))
+}
+
+/** Resolves with what `ip WORDS` lists in each namespace. A list is empty after a failure, as it is without root. */
+export async function listInEach<T>(paths: readonly string[], words: string): Promise<T[][]> {
+  const result = await attempt(withOwnNamespaces(['sh', '-c', LIST_EACH, words, ...paths])).catch(() => null)
   const listings = result?.stdout.split('\0') ?? []
-  return paths.flatMap((netns, index) => {
-    const links = orNull(() => parseIpJson<LinkInfo>(listings[index] ?? '')) ?? []
-    return links.map((link) => ({ netns, link }))
-  })
+  return paths.map((_, index) => orNull(() => parseIpJson<T>(listings[index] ?? '')) ?? [])
 }

@@ -4,10 +4,13 @@ import { familyOf } from '../base/ip-family.ts'
 import { withOwnProgram } from '../base/own-program.ts'
 import { run } from '../host/command.ts'
 import { linkWithAddress } from '../host/links.ts'
+import { isGroup } from '../host/multicast-flows.ts'
+import { findListeners } from '../host/pod-groups.ts'
+import { NAMED_NAMESPACES } from '../host/pod-namespaces.ts'
 import { EMPTY_HOST, HOST_PARTS, readHost } from '../host/snapshot.ts'
 import { RELAY_SOCKET, type RelayReport } from '../model/api/relay-report.ts'
 import { askNodeView } from '../tools/node/node-view.ts'
-import { explainGroup, isGroup } from '../tools/why/group.ts'
+import { explainGroup } from '../tools/why/group.ts'
 import { enterKernel } from '../tools/why/hops/forwarding.ts'
 import type { Followed } from '../tools/why/hops/hop.ts'
 import type { PathNode } from '../tools/why/hops/hop-list.ts'
@@ -48,7 +51,12 @@ async function askGroup(lab: Lab, from: string, group: string, flags: PacketOpti
   const packet = groupPacketOf(sender.address, group, flags)
   const host = lab.pods.find(({ name }) => name === sender.name)?.host ?? sender.name
   const report = await askRelayIn(lab.namespace(host))
-  return explainGroup(await new LabScope(lab).stack(host), packet, report)
+  const scope = new LabScope(lab)
+  const otherPods = lab.pods
+    .filter((pod) => pod.host !== host)
+    .map(({ name, namespace }) => ({ name, netns: `${NAMED_NAMESPACES}/${namespace}`, podLink: { ifname: 'eth0' } }))
+  const listeners = async () => (await findListeners(otherPods, group)).map(({ name }) => name)
+  return explainGroup(await scope.stack(host), packet, report, { scope, listeners })
 }
 
 /** Resolves with `null` if no relay runs there. Only a process in its namespace sees its socket. */

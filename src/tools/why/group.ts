@@ -1,66 +1,51 @@
 // `why POD GROUP`: follows a multicast packet through the bridge and the relay of one host. The relays' own messages take the
-// same path between the hosts as the packet, so a relay that has just responded proves that path.
-import { formatAddress, parseIpAddress, parseIpv4, parsePrefix } from '../../../dataplane/index.ts'
-import { isCarriedGroup, MAX_GROUPS, RELAY_PORT } from '../../../dataplane/internal.ts'
+// same path between the hosts as the packet, so a relay that has just responded proves that path for small packets.
+import { parseIpv4, parsePrefix } from '../../../dataplane/index.ts'
+import { isCarriedGroup, RELAY_OVERHEAD_BYTES } from '../../../dataplane/internal.ts'
 import { usageError } from '../../base/errors.ts'
-import { shellCommand } from '../../base/shell-command.ts'
 import { namedFew } from '../../base/text.ts'
-import { MULTICAST } from '../../host/firewall/rules.ts'
+import * as faults from '../../host/faults/multicast.ts'
 import { bridgeVerdict } from '../../host/firewall/verdict/verdict.ts'
 import { type Flow, filtersBridged, POD_PORT } from '../../host/flows.ts'
+import type { LinkInfo } from '../../host/ip.ts'
 import { linkWithAddress } from '../../host/links.ts'
-import { groupFlow, relayFlows } from '../../host/multicast-flows.ts'
+import { groupFlow, relayDatagram, relayFlows } from '../../host/multicast-flows.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
-import {
-  hostsAtGroupLimit,
-  type RelayPeer,
-  type RelayReport,
-  relayPeerLabel,
-  START_RELAY,
-} from '../../model/api/relay-report.ts'
+import * as relays from '../../model/api/relay-report.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
-import { recordVerdict } from './firewall.ts'
+import { passFirewall, recordVerdict } from './firewall.ts'
 import { isInOwnSubnet, isInPodNetwork } from './leases.ts'
 import { nodeScope } from './node-scope.ts'
-import { headerBytesOf, type ImaginedPacket } from './packet.ts'
+import type { ImaginedPacket } from './packet.ts'
 import { firewallDropCauses } from './passage.ts'
-import { PacketPath } from './path.ts'
+import { type Decision, PacketPath } from './path.ts'
 import { passPodPort, podWith } from './pods.ts'
 import type { Stack } from './stack.ts'
 import { verdictOf } from './verdict.ts'
-import { explainPath, type WhyResult } from './walk.ts'
+import { explainPath, type Scope, type WhyResult } from './walk.ts'
 
-const RELAY_DATAGRAM: Omit<ImaginedPacket, 'source' | 'destination'> = {
-  family: 'ipv4',
-  protocol: 'udp',
-  state: 'new',
-  sourcePort: RELAY_PORT,
-  destinationPort: RELAY_PORT,
-  sizeBytes: headerBytesOf({ family: 'ipv4', protocol: 'udp' }),
-  mayFragment: true,
+/** What a lab can read beyond the sender's host. */
+interface WholeLab {
+  readonly scope: Scope
+  /** Resolves with the names of the pods of other hosts that have joined the group. */
+  listeners(): Promise<string[]>
 }
 
-const named = (peers: readonly RelayPeer[]): string => namedFew(peers.map(relayPeerLabel))
-
-/** Returns the same question for another host, which does not know the pod by its name. */
-function questionOf({ source, destination, destinationPort }: ImaginedPacket): string {
-  const port = destinationPort === POD_PORT ? [] : ['--udp', String(destinationPort)]
-  return shellCommand('flannelette', 'why', source, destination, ...port)
-}
-
-function checkPeer(packet: ImaginedPacket): string {
-  return `run flannelette multicast there; if it runs, ask there with ${questionOf(packet)}, or check the path with flannelette ping`
-}
-
-export function isGroup(word: string): boolean {
-  return parseIpAddress(word) !== null && (covers(MULTICAST.ipv4, word) || covers(MULTICAST.ipv6, word))
+interface GroupWalk {
+  readonly path: PacketPath
+  readonly stack: Stack
+  readonly packet: ImaginedPacket
+  readonly report: relays.RelayReport
+  readonly tunnel: LinkInfo | undefined
+  readonly lab: WholeLab | undefined
 }
 
 /** `report` is `null` if no relay runs on the host of the stack. @throws FlanneletteError `usage` */
 export async function explainGroup(
   stack: Stack,
   packet: ImaginedPacket,
-  report: RelayReport | null,
+  report: relays.RelayReport | null,
+  lab?: WholeLab,
 ): Promise<WhyResult> {
   const { source, destination } = packet
   if (!isInPodNetwork(stack, source) || linkWithAddress(stack, source) !== undefined) {
@@ -72,89 +57,80 @@ export async function explainGroup(
   if (!isCarriedGroup(parseIpv4(destination)!)) {
     record.drop(`the relay never carries ${destination}, the group of all hosts`, { remedy: 'use a different group' })
   } else if (report === null && backend.carrier !== 'tunnel') {
-    record.drop(`the backend ${backend.type} cannot carry multicast`, { remedy: 'use vxlan, udp or wireguard' })
-  } else if (report === null) record.drop(`no multicast relay runs on ${stack.name}`, { remedy: START_RELAY })
+    record.drop(`the backend ${backend.type} cannot carry multicast`, { remedy: relays.USE_A_TUNNEL })
+  } else if (report === null) record.drop(`no multicast relay runs on ${stack.name}`, { remedy: relays.START_RELAY })
   else if (report.waiting !== null) record.drop(`the relay is waiting: ${report.waiting}`)
-  else if (isInOwnSubnet(stack, source)) await send(path, stack, packet, report)
-  else await receive(path, stack, packet, report)
+  else {
+    const tunnel = linkWithAddress(stack, report.subnet!.split('/')[0]!)
+    path.at(stack.name, 'size').fault('suspect', tunnel && faults.relayFragmentsFault(packet.sizeBytes, tunnel.mtu))
+    const walk = { path, stack, packet, report, tunnel, lab }
+    await (isInOwnSubnet(stack, source) ? send(walk) : receive(walk))
+  }
 
-  const { decisions } = path
-  const legs = [{ name: 'request', packet, decisions, frame: null, ...path.hopList.followed } as const]
+  const legs = [{ name: 'request', packet, decisions: path.decisions, frame: null, ...path.hopList.followed } as const]
   const { verdict, obstacle } = verdictOf(legs)
-  const { text, remedy = null } = obstacle ?? decisions.at(-1)!
-  const good = ['good', `Nothing on ${stack.name} stops it`] as const
-  const [sign, opening] = ({ no: ['bad', 'No'], unknown: ['?', 'Not sure'], 'not-here': good, yes: good } as const)[
-    verdict
-  ]
-  return { verdict, obstacle, legs, diagnosis: { sign, sentence: `${opening}: ${text}.`, next: remedy } }
+  const { text, remedy = null } = obstacle ?? path.decisions.at(-1)!
+  const sign = ({ no: 'bad', unknown: '?', 'not-here': 'good', yes: 'good' } as const)[verdict]
+  const opening = { no: 'No', unknown: 'Not sure', yes: 'Yes', 'not-here': `Nothing on ${stack.name} stops it` }
+  return { verdict, obstacle, legs, diagnosis: { sign, sentence: `${opening[verdict]}: ${text}.`, next: remedy } }
 }
 
-async function send(path: PacketPath, stack: Stack, packet: ImaginedPacket, report: RelayReport): Promise<void> {
+async function send(walk: GroupWalk): Promise<void> {
+  const { path, stack, packet, report, lab } = walk
   const { source, destination } = packet
   const record = path.at(stack.name, 'relay')
-  // Without the right to read the namespaces of pods, their bridge is not known.
-  const bridge = podWith(stack, source)?.port.master ?? report.bridges[0]
+  const pod = podWith(stack, source)
   passPodPort(path, stack, packet, 'source')
-  if (bridge !== undefined && report.bridges.includes(bridge)) passBridge(path, stack, packet, bridge)
+  path.at(stack.name, 'route', 'unroutable').fault('drop', await faults.readGroupRouteFault(pod, destination))
+  const inPod = await lab?.scope.start(path, packet)
+  if (inPod) passFirewall(path, inPod.stack, { ...packet, direction: 'output', outputDevice: pod?.podLink?.ifname })
+  // Without the right to read the namespaces of pods, their bridge is not known.
+  const bridge = pod?.port.master ?? report.bridges[0]
+  if (bridge !== undefined && report.bridges.includes(bridge)) passBridge(walk, bridge)
   else record.drop(`the relay has no port on the bridge of ${source}`, { remedy: 'read its log' })
 
-  const listening = report.groups.find(({ group }) => group === destination)?.peers ?? []
-  const receivers = report.peers.filter(({ subnet }) => listening.includes(subnet))
-  const silent = report.peers.filter(({ relay }) => relay === 'silent')
-  const failing = receivers.find(({ relay }) => relay !== 'ok')
-  const unheard = `no relay responds from ${named(silent)}`
-  if (failing !== undefined) await failAtRelay(path, stack, packet, report, failing)
-  else if (receivers.length === 0 && silent.length > 0) {
-    await passToRelay(path, stack, report, silent[0]!)
-    const text = `no other host is known to listen to ${destination}, and ${unheard}`
-    path.at(relayPeerLabel(silent[0]!), 'relay').drop(text, { remedy: checkPeer(packet) })
-  } else if (receivers.length === 0) lackListener(path, stack, report, `of another host listens to ${destination}`)
-  const remedy = `if it does not arrive, ask there with ${questionOf(packet)}`
-  const others = silent.length === 0 ? '' : `; ${unheard}`
-  record.outOfSight(`the relay sends a copy to ${named(receivers)}, where pods listen${others}`, { remedy })
+  const { isLocal, receivers, silent } = relays.audienceOf(report, destination)
+  const others = silent.length === 0 ? '' : `; ${relays.relayProblem(silent, stack.name)}`
+  if (receivers.length === 0) {
+    const here = await faults.findOtherListeners(stack, report.subnet!, packet)
+    const elsewhere = (await lab?.listeners()) ?? []
+    const reached = here.filter(({ port }) => isLocal || port.master === bridge).map(faults.podLabel)
+    if (reached.length > 0 && elsewhere.length === 0) {
+      record.pass(`it reaches ${namedFew(reached)} on the same host, and no other host is known to listen${others}`)
+    } else if (silent.length > 0) await failAtRelay(walk, silent)
+    else lackListener(walk, 'of another host', elsewhere.length > 0 ? elsewhere : here.map(faults.podLabel))
+    return
+  }
+  for (const peer of receivers) await passBetweenRelays(walk, peer, report.subnet!, peer.subnet)
+  const remedy = `if it does not arrive, ask there with ${faults.groupQuestion(packet)}`
+  const hosts = relays.namedRelayPeers(receivers)
+  record.outOfSight(`the relay sends a copy to ${hosts}, where pods listen${others}`, { remedy })
 }
 
-async function receive(path: PacketPath, stack: Stack, packet: ImaginedPacket, report: RelayReport): Promise<void> {
+async function receive(walk: GroupWalk): Promise<void> {
+  const { path, stack, packet, report } = walk
   const { source, destination } = packet
   const record = path.at(stack.name, 'relay')
   const sender = report.peers.find(({ subnet }) => covers(subnet, source))
-  if (sender === undefined) record.drop(`no relay is known for the subnet of ${source}`, { remedy: checkPeer(packet) })
-  else if (sender.relay !== 'ok') await failAtRelay(path, stack, packet, report, sender)
-  if (!report.groups.some(({ group, isLocal }) => group === destination && isLocal)) {
-    lackListener(path, stack, report, `of ${stack.name} listens to ${destination}`)
+  if (sender === undefined)
+    record.drop(`no relay is known for the subnet of ${source}`, { remedy: faults.silentRelayRemedy(packet) })
+  else await passBetweenRelays(walk, sender, sender.subnet, report.subnet!)
+  if (!relays.audienceOf(report, destination).isLocal) {
+    const listeners = await faults.findOtherListeners(stack, report.subnet!, packet)
+    lackListener(walk, `of ${stack.name}`, listeners.map(faults.podLabel))
   }
-  for (const bridge of report.bridges) passBridge(path, stack, packet, bridge)
+  for (const bridge of report.bridges) passBridge(walk, bridge)
   const remedy =
     'check the port of the program that listens, the sources that it has asked for, and the firewall of its pod'
   record.outOfSight('the relay delivers it to the pods that listen', { remedy })
 }
 
-async function failAtRelay(
-  path: PacketPath,
-  stack: Stack,
-  packet: ImaginedPacket,
-  report: RelayReport,
-  peer: RelayPeer,
-): Promise<void> {
-  await passToRelay(path, stack, report, peer)
-  const problem = peer.relay === 'one-way' ? `gets nothing from ${stack.name}` : 'does not respond'
-  const host = relayPeerLabel(peer)
-  path.at(host, 'relay').drop(`the relay of ${host} ${problem}`, { remedy: checkPeer(packet) })
+function lackListener({ path, stack, packet, report }: GroupWalk, where: string, listeners: readonly string[]): void {
+  const fault = faults.unknownGroupFault(packet.destination, where, listeners, relays.hostsAtGroupLimit(report))
+  path.at(stack.name, 'relay').fault('drop', fault)
 }
 
-/** `which` continues "no pod". */
-function lackListener(path: PacketPath, stack: Stack, report: RelayReport, which: string): void {
-  const record = path.at(stack.name, 'relay')
-  const full = hostsAtGroupLimit(report)
-  if (full.length === 0) {
-    record.drop(`no pod ${which}`, { remedy: 'start the program that listens; its pod must let IGMP in and out' })
-    return
-  }
-  const text = `either no pod ${which}, or the group is past the limit of ${MAX_GROUPS} groups on ${namedFew(full)}`
-  record.drop(text, { remedy: 'use fewer groups there' })
-}
-
-function passBridge(path: PacketPath, stack: Stack, packet: ImaginedPacket, bridge: string): void {
+function passBridge({ path, stack, packet }: GroupWalk, bridge: string): void {
   const port = packet.destinationPort === POD_PORT ? undefined : packet.destinationPort
   const flow = groupFlow(stack.view!.status!.node!.network, bridge, packet.source, packet.destination, port)
   recordVerdict(path, stack, flow.packet, bridgeVerdict(stack.ruleset, flow.packet))
@@ -162,20 +138,41 @@ function passBridge(path: PacketPath, stack: Stack, packet: ImaginedPacket, brid
   path.at(stack.name, 'bridge').pass(`${bridge} switches the frame between its pods and the relay`)
 }
 
-/** Looks for the cause on this host if two relays do not hear each other: first at their port, then in the overlay. */
-async function passToRelay(path: PacketPath, stack: Stack, report: RelayReport, peer: RelayPeer): Promise<void> {
-  const subnet = parsePrefix(report.subnet!)!
-  const peerSubnet = parsePrefix(peer.subnet)!
-  const ends = { source: formatAddress(subnet.address), destination: formatAddress(peerSubnet.address) }
-  const device = linkWithAddress(stack, ends.source)?.ifname ?? ''
-  const network = parsePrefix(stack.view!.status!.node!.network)!
-  passFlows(path, stack, relayFlows(network, subnet, device, peerSubnet))
-  if (path.hasEnded) return
+/** `from` and `to` are the subnets of this host and of the peer, in the direction of the packet. */
+async function passBetweenRelays(walk: GroupWalk, peer: relays.RelayPeer, from: string, to: string): Promise<void> {
+  const { path, packet, tunnel } = walk
+  if (peer.relay !== 'ok') await failAtRelay(walk, [peer])
+  if (path.hasEnded || tunnel === undefined) return
+  // The pod has fragmented a larger packet. The response of the relay refutes an obstacle that a small packet would meet too.
+  const obstacle = await findObstacle(walk, from, to, Math.min(packet.sizeBytes, tunnel.mtu))
+  if (obstacle !== undefined && (await findObstacle(walk, from, to, 0)) === undefined) stopAt(path, obstacle)
+}
 
-  const { obstacle } = await explainPath(nodeScope(stack), { ...RELAY_DATAGRAM, ...ends })
-  if (obstacle?.result !== 'stopped') return
-  const { where, step, cause, text, remedy } = obstacle
-  path.at(where, step, cause).drop(text, remedy === undefined ? {} : { remedy })
+/** Looks for the cause if two relays do not hear each other: first at their port on this host, then in the overlay. */
+async function failAtRelay(walk: GroupWalk, peers: readonly relays.RelayPeer[]): Promise<void> {
+  const { path, stack, packet, report } = walk
+  const peer = peers[0]!
+  const network = parsePrefix(stack.view!.status!.node!.network)!
+  const device = walk.tunnel?.ifname ?? ''
+  passFlows(path, stack, relayFlows(network, parsePrefix(report.subnet!)!, device, parsePrefix(peer.subnet)!))
+  // In a lab, the walk would end at the closed port of a relay that does not run.
+  stopAt(path, await findObstacle({ ...walk, lab: undefined }, report.subnet!, peer.subnet, 0))
+  const remedy = faults.silentRelayRemedy(packet)
+  path.at(relays.relayPeerLabel(peer), 'relay').drop(relays.relayProblem(peers, stack.name), { remedy })
+}
+
+/** Follows the datagram that carries a packet of that size between the relays of two subnets, as any unicast packet. */
+async function findObstacle({ stack, lab }: GroupWalk, from: string, to: string, packetBytes: number) {
+  const datagram = relayDatagram(parsePrefix(from)!, parsePrefix(to)!)
+  const sized = { ...datagram, sizeBytes: packetBytes + RELAY_OVERHEAD_BYTES, mayFragment: true }
+  // Both relays keep sending, so a firewall tracks the datagrams as one connection. Only the small ones get a reply.
+  const { legs } = await explainPath(lab?.scope ?? nodeScope(stack), { ...sized, state: 'established' })
+  const decisions = packetBytes === 0 ? legs.flatMap((leg) => leg.decisions) : legs[0]!.decisions
+  return decisions.find(({ result }) => result === 'stopped')
+}
+
+function stopAt(path: PacketPath, obstacle: Decision | undefined): void {
+  if (obstacle !== undefined) path.at(obstacle.where, obstacle.step, obstacle.cause).drop(obstacle.text, obstacle)
 }
 
 function passFlows(path: PacketPath, stack: Stack, flows: readonly Flow[]): void {

@@ -1,9 +1,11 @@
 // The relay while listeners, bridges, peers, firewalls and daemons change, and what `why` says of each case.
 // @module-tag daemon
+import { symlinkSync, writeFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
 import { run } from '../../../src/host/command.ts'
 import { Lab } from '../../../src/lab/lab.ts'
+import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { downAtEnd, ipOn, killDaemon, labUnderTest, outputOn } from '../../support/lab/lab-under-test.ts'
 import {
@@ -11,6 +13,7 @@ import {
   listen,
   reportOf,
   send,
+  startProgram,
   startRelay,
   startRelays,
   WAIT,
@@ -22,8 +25,8 @@ const on = (member: string, line: string) => outputOn(lab(), member, 'sh', '-ec'
 const GROUP = '239.1.2.3'
 const HOST2 = ['10.244.2.0/24']
 
-async function why(from = 'pod1.1', group = GROUP, host = 'host1') {
-  const { stdout, exitCode } = await lab().exec(host, flannelette('why', from, group, '--json'))
+async function why(from = 'pod1.1', group = GROUP, host = 'host1', ...flags: string[]) {
+  const { stdout, exitCode } = await lab().exec(host, flannelette('why', from, group, '--json', ...flags))
   return { exitCode, ...JSON.parse(stdout).diagnosis }
 }
 
@@ -40,6 +43,8 @@ async function expectCrossing(listener: { heard(): string[] }, text: string, byt
 
 test('why follows the packet as relays start and a listener of IGMP 2 comes and goes', async () => {
   expect(await why()).toMatchObject({ exitCode: 1, sentence: 'No: no multicast relay runs on host1.' })
+  const unstarted = await lab().exec('host1', flannelette('why', 'pod1.1', GROUP))
+  expect(unstarted.stdout).toContain('flannelette lab shell host1')
   await startRelay(lab(), 'host1')
   expect((await why()).sentence).toMatch(/no relay responds from /)
   const { stdout } = await lab().exec('host1', flannelette('why', 'pod1.1', GROUP, '--udp', '7400'))
@@ -143,6 +148,78 @@ test('an egress rule holds, and why names it', async (context) => {
   expect(await why('pod1.2')).toMatchObject({ exitCode: 1, sentence: expect.stringContaining('-s 10.244.1.3') })
 })
 
+test('why follows the packet from the route of its pod, and at its size', async () => {
+  const listener = await listen(pod('pod2.1'), GROUP)
+  await startRelays(lab())
+  await expectCrossing(listener, 'before')
+  const textAt = async (size: string) =>
+    (await lab().exec('host1', flannelette('why', 'pod1.1', GROUP, '--size', size))).stdout
+  expect(await textAt('1418')).not.toContain('must fragment')
+  expect(await textAt('1419')).toMatch(/must fragment a packet above 1418 bytes, which is 1390/)
+  expect(await why('pod1.1', GROUP, 'host1', '--size', '9000')).toMatchObject({ sign: 'good' })
+
+  await lab().fault({ kind: 'mtu', bytes: 1300, hosts: [] })
+  onTestFinished(() => lab().heal())
+  expect(await why('pod1.1', GROUP, 'host1', '--size', '1400')).toMatchObject({
+    sign: 'bad',
+    sentence: expect.stringContaining('1300'),
+  })
+  expect(await why()).toMatchObject({ sign: 'good' })
+  await send(pod('pod1.1'), GROUP, { text: 'large', bytes: 1372 })
+  await expectCrossing(listener, 'small')
+  expect(listener.heard().join()).not.toContain('large')
+
+  await on('pod1.1', 'ip route delete default')
+  onTestFinished(async () => void (await on('pod1.1', `ip route add default via 10.244.1.1; ip route flush ${GROUP}`)))
+  expect((await why()).sentence).toMatch(/^No: the pod pod1.1 .* has no route for 239.1.2.3/)
+  await on('pod1.1', `ip link add net1 up type veth peer name far; ip link set far up; ip route add ${GROUP} dev net1`)
+  onTestFinished(async () => void (await on('pod1.1', 'ip link delete net1')))
+  const { sentence, next } = await why('10.244.1.2')
+  expect(sentence).toMatch(/^No: .* routes 239.1.2.3 through net1/)
+  await on('host1', next.slice(next.indexOf('nsenter')))
+  await expectCrossing(listener, 'routed')
+})
+
+test('why knows a listener on the host of the sender, and names one whose reports are dropped', async (context) => {
+  await startRelays(lab())
+  await listen(pod('pod1.1'), GROUP)
+  await expect.poll(async () => (await why()).sentence, WAIT).toBe(`No: no pod of another host listens to ${GROUP}.`)
+  const neighbour = await listen(pod('pod1.2'), GROUP)
+  for (const from of ['pod1.1', '10.244.1.2']) {
+    expect(await why(from)).toMatchObject({ exitCode: 0, sentence: expect.stringMatching(/^Yes: it reaches pod1.2 /) })
+  }
+  await send(pod('pod1.1'), GROUP, { text: 'near' })
+  await expect.poll(neighbour.heard, WAIT).toEqual(['10.244.1.2 100 near'])
+
+  const enabled = await lab().exec('host2', ['sysctl', '-w', 'net.bridge.bridge-nf-call-iptables=1'])
+  if (enabled.exitCode !== 0) context.skip('not applicable: this kernel has no br_netfilter')
+  const insertRule = async (rule: string) => {
+    await on('host2', `iptables -I FORWARD ${rule}`)
+    onTestFinished(async () => void (await on('host2', `iptables -D FORWARD ${rule}`)))
+  }
+  await insertRule('-s 10.244.2.2 ! -p udp -j DROP')
+  const muted = await listen(pod('pod2.1'), GROUP)
+  for (const answer of [await why(), await why('10.244.1.2', GROUP, 'host2')]) {
+    expect(answer).toMatchObject({
+      sentence: expect.stringMatching(/^No: the relay gets no IGMP report from pod2.1/),
+      next: expect.stringContaining('must allow 224.0.0.0/4'),
+    })
+  }
+  await insertRule('-d 224.0.0.0/4 -j ACCEPT')
+  await expectCrossing(muted, 'allowed')
+})
+
+test('it names a subnet file past the limit, and follows a symbolic link', async () => {
+  const directory = temporaryDirectory()
+  const link = `${directory}/subnet.env`
+  writeFileSync(`${directory}/target`, '#'.repeat(20 << 20))
+  symlinkSync('target', link)
+  const relay = startProgram(pod('host1'), flannelette('multicast', '--subnet-file', link))
+  await expect.poll(() => relay.text, WAIT).toMatch(/subnet\.env cannot be read: .*iB/)
+  writeFileSync(`${directory}/target`, 'FLANNEL_NETWORK=10.244.0.0/16\nFLANNEL_SUBNET=10.244.1.1/24\n')
+  await expect.poll(() => relay.text, WAIT).toContain('relaying for the pods on cni0')
+})
+
 test('the line that it prints for a closed firewall opens it, and a stateful firewall needs none', async () => {
   const listener = await listen(pod('pod2.1'), GROUP)
   await on('host2', 'iptables -A INPUT -p udp --dport 8472 -j ACCEPT; iptables -P INPUT DROP')
@@ -190,7 +267,7 @@ test('with host-gw it says why it cannot run', async () => {
   downAtEnd('routed')
   const routed = await Lab.up({ name: 'routed', hosts: 1, pods: 1, backend: 'host-gw' })
   const { exitCode, stderr } = await routed.exec('host1', flannelette('multicast'), { timeoutMs: WAIT.timeout })
-  expect(stderr).toContain('use the backend vxlan, udp or wireguard')
+  expect(stderr).toContain('use the backend vxlan, udp or wireguard; vxlan with DirectRouting')
   expect(exitCode).toBe(2)
   const asked = await routed.exec('host1', flannelette('why', '10.244.1.2', GROUP), { timeoutMs: WAIT.timeout })
   expect(asked.stdout).toContain('the backend host-gw cannot carry multicast')

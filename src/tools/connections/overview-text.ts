@@ -25,7 +25,7 @@ const SHORT_WORDS: Readonly<Partial<Record<ConnectionOutcome, string>>> = {
 const HEADING: readonly Column[] = [
   '',
   { title: 'CONNECTION', wrap: true },
-  'VERDICT',
+  'OUTCOME',
   'COUNT',
   { title: 'FAIL', drop: 3 },
   { title: 'RTT', drop: 2 },

@@ -211,7 +211,7 @@ function verdictOf({ prediction, problems }: Explanation): { good: boolean; text
   return { good: true, text: NO_PROBLEM }
 }
 
-/** An entry of `packets` in `-o json`; docs/explain.md lists the fields. */
+/** An entry of `packets` in `-o json`; docs/formats.md lists the fields. */
 export function explanationData(explanation: Explanation) {
   const { number, form, start, frame, summary, headers, problems, hints, prediction, captured } = explanation
   return {

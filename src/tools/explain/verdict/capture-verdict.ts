@@ -29,7 +29,7 @@ import type { Explanation } from '../explanation.ts'
 import { PacketSymptoms } from './packet-symptoms.ts'
 import { pathHints, possibleCauses, SYMPTOM_KINDS, type Symptom } from './symptom.ts'
 
-/** `verdict` in `-o json`; docs/explain.md lists the fields. */
+/** `verdict` in `-o json`; docs/formats.md lists the fields. */
 export interface CaptureVerdict extends Omit<Symptom, 'kind' | 'packet'> {
   readonly kind: Symptom['kind'] | 'answered' | 'inconclusive'
   readonly packet: number | null

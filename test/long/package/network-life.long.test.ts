@@ -63,9 +63,10 @@ class Life {
   }
 
   get unusedSteps(): string[] {
-    // etcd-upgrade.long.test.ts, promotion.long.test.ts and owner.long.test.ts do these tasks.
+    // etcd-upgrade.long.test.ts, promotion.long.test.ts, owner.long.test.ts and wireguard-hub.long.test.ts do these tasks.
     return this.#page.unused.filter(
-      (step) => !/^(Upgrade etcd|When the quorum is lost|Replace the first host|Two stores) /.test(step),
+      (step) =>
+        !/^(Upgrade etcd|When the quorum is lost|Replace the first host|Two stores|Hosts behind NAT) /.test(step),
     )
   }
 

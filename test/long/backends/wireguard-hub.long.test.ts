@@ -1,5 +1,6 @@
 // A server and four boards in three homes, set up by `init` and `join`, with wireguard-go and a container on each host.
 import { expect, onTestFinished, test } from 'vitest'
+import { endProcesses, identify } from '../../../src/host/process.ts'
 import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
 import { hubNameOf } from '../../../src/model/status/hub.ts'
 import { execIn, ip } from '../../support/host/own-namespace.ts'
@@ -167,6 +168,9 @@ async function expectLosslessTakeover(homes: Homes): Promise<void> {
   await steady.nextAnswer()
   await cleo.sh(`set -a; . ${OPTIONS_FILE}; ${program} --take-over --detach >/dev/null 2>/run/successor.log`)
   await expect.poll(async () => (await homes.status('cleo')).pid, PATIENTLY).not.toBe(pid)
+  // The successor is no child of the test, and would make its device again.
+  const successor = identify((await homes.status('cleo')).pid)!
+  onTestFinished(async () => void (await endProcesses([successor], 10_000)))
   await homes.expectQuiet('cleo')
   expect((await steady.end()).lost).toEqual([])
 }

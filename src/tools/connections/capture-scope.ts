@@ -22,6 +22,12 @@ export interface ReadableNode {
 const MAX_AGE_MS = 30_000
 const MAX_REMEMBERED = 20_000
 
+/** Returns a test whether an address lies within the prefixes, which is cheap enough for each packet. */
+export function prefixTest(prefixes: readonly string[]): (address: string) => boolean {
+  const known = new RecentMap<string, boolean>(MAX_REMEMBERED)
+  return (address) => known.get(address) ?? known.set(address, isWithin(prefixes, address)).get(address)!
+}
+
 export function isWithin(prefixes: readonly string[], address: string): boolean {
   return prefixes.some((prefix) => covers(prefix, address))
 }
@@ -86,11 +92,7 @@ export async function readCaptureScope(
 ): Promise<CaptureScope> {
   const byNode = new Map(await Promise.all(nodes.map(async (node) => [node.name, await readHandlings(node)] as const)))
   const handlingOf = (packet: Observation) => byNode.get(packet.node!)!(packet)
-  const isPodByAddress = new RecentMap<string, boolean>(MAX_REMEMBERED)
-  const isPod = (address: string): boolean => {
-    if (!isPodByAddress.has(address)) isPodByAddress.set(address, isWithin(podNetworks, address))
-    return isPodByAddress.get(address)!
-  }
+  const isPod = prefixTest(podNetworks)
   return {
     includes(packet) {
       if (isFiltered || isPod(packet.source.host) || isPod(packet.destination.host)) return true

@@ -3,7 +3,7 @@
 import { ipv4, ipv6 } from '../../../dataplane/headers.ts'
 import { inOneLine } from '../../base/errors.ts'
 import type { FrameLayout } from '../capture/values/layout.ts'
-import { isWithin } from '../connections/capture-scope.ts'
+import { prefixTest } from '../connections/capture-scope.ts'
 import type { CaptureRun } from '../connections/observation.ts'
 import { cookedSighting, type DraftObservation, observeFrame } from '../connections/observe-frame.ts'
 import { isOwnProbe } from '../connections/own-probe.ts'
@@ -30,7 +30,6 @@ interface OpenCapture {
   statistics: TapStatistics
 }
 
-const MAX_KNOWN_HOSTS = 20_000
 const MAX_ARRIVALS = 1000
 const PROTOCOL_SCTP = 132
 
@@ -48,7 +47,7 @@ export class NodeCapture {
   missed = 0
   readonly #options: NodeCaptureOptions
   readonly #untried: OpenTap[]
-  readonly #isLocalByHost = new Map<string, boolean>()
+  readonly #isLocal: (host: string) => boolean
   /** The copies of the latest datagrams as they arrived, by the digest of their payload. */
   readonly #arrivals = new RecentMap<number, DraftObservation[]>(MAX_ARRIVALS)
   readonly #segments: SegmentCache
@@ -58,6 +57,7 @@ export class NodeCapture {
 
   constructor(options: NodeCaptureOptions) {
     this.#options = options
+    this.#isLocal = prefixTest(options.subnets)
     this.#segments = new SegmentCache(options.run, options.name)
     this.#untried = [...options.taps]
   }
@@ -166,14 +166,5 @@ export class NodeCapture {
     const isRequest = packet.message.kind === 'dns' && !packet.message.isResponse
     if (isRequest && packet.direction === 'out' && copies[0]?.message.kind === 'datagram')
       packet.message = copies[0].message
-  }
-
-  #isLocal(host: string): boolean {
-    const known = this.#isLocalByHost.get(host)
-    if (known !== undefined) return known
-    const isLocal = isWithin(this.#options.subnets, host)
-    if (this.#isLocalByHost.size >= MAX_KNOWN_HOSTS) this.#isLocalByHost.clear()
-    this.#isLocalByHost.set(host, isLocal)
-    return isLocal
   }
 }

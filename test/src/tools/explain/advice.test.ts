@@ -28,17 +28,9 @@ test('a handshake proves a path only with its last ACK', async () => {
   })
 })
 
-test.for([
-  ['10.244.1.2', '203.0.113.9', true],
-  ['198.51.100.7', '203.0.113.9', true],
-  ['fd00:1::2', '2001:db8::9', true],
-  ['10.244.1.2', '10.244.2.2', false],
-  ['100.64.1.2', '100.64.2.2', false],
-  ['fd00:1::2', 'fd00:2::2', false],
-])('SYNs from %s to %s point beyond the node: %s', async ([from, to, isOutside]) => {
-  const { hints } = await verdictOf([0, 1, 3].map((at) => segment(at, `${from}.40000`, `${to}.443`, '[S], seq 100')))
-  expect(hints.join(' ').includes('beyond the node')).toBe(isOutside)
-  expect(hints.join(' ').includes('FDB')).toBe(!isOutside)
+test('lost SYNs get possible causes, and the command that finds the real one', async () => {
+  const { hints } = await verdictOf([0, 1, 3].map((at) => segment(at, CLIENT, '203.0.113.9.443', '[S], seq 100')))
+  expect(hints).toEqual([expect.stringMatching(/^Possible causes: /), expect.stringMatching(/trace --connections$/)])
 })
 
 test('the part of a long text that the remedy names is explained', async () => {

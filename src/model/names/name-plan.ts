@@ -98,9 +98,10 @@ function planDomains(nodes: readonly NamedNode[], { domains, refused }: NamePlan
     if (rivals.some(({ isThisHost }) => isThisHost)) domains.set(domain, null)
     else if (entitled.length === 1) domains.set(domain, entitled[0]!.address)
     if (rivals.length === 1) continue
-    const outcome = entitled.length === 1 ? `only those of the invited one, ${entitled[0]!.address}` : 'none of them'
+    const nodesText = namedFew(rivals.map(({ address }) => address))
+    const outcome = entitled.length === 1 ? `only to the invited one, ${entitled[0]!.address}` : 'to none of them'
     refused.push({
-      message: `the nodes ${namedFew(rivals.map(({ address }) => address))} have the same name, so of the names below ${domain} other hosts resolve ${outcome}`,
+      message: `the nodes ${nodesText} have the same name, so on other hosts ${domain} leads ${outcome}`,
       remedy: 'give the hosts different names, or remove one that is gone with flannelette remove-node',
     })
   }

@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { containsAddress, parseIpAddress, parseIpPrefix } from '../../../dataplane/index.ts'
+import { inOneLine } from '../../base/errors.ts'
 import { kindAt } from '../../base/own-file.ts'
 import { isInstalled } from '../../host/command.ts'
 import type { Container } from '../../model/names/containers.ts'
@@ -36,6 +37,8 @@ export interface NameFacts {
   readonly isEnabled: boolean
   /** `null` on a host that uses no names, or whose daemon does not run. */
   readonly service: ServiceFacts | null
+  /** Present if the queries could not be sent. */
+  readonly problem?: string
 }
 
 export interface ServiceFacts {
@@ -51,18 +54,26 @@ export interface ServiceFacts {
   readonly peers: readonly { readonly name: string; readonly subnet: string; readonly result: DnsResult }[]
 }
 
-export async function readContainerFacts(
-  view: NodeView,
-  asksPeers: boolean,
-): Promise<{ engine: EngineFacts | null; names: NameFacts }> {
+interface ContainerFacts {
+  readonly engine: EngineFacts | null
+  readonly names: NameFacts
+}
+
+export async function readContainerFacts(view: NodeView, asksPeers: boolean): Promise<ContainerFacts> {
   const isPackaged = PACKAGED_UNITS.some((path) => existsSync(path))
   // A link is no copy: it masks the unit, or leads to the packaged file.
   const copies = isPackaged ? COPIES.filter((path) => kindAt(path) === 'regular file') : []
   const isEnabled = kindAt(`/etc/systemd/system/multi-user.target.wants/${UNIT}`) !== null
-  const read = async () => {
+  const read = async (): Promise<ContainerFacts> => {
     const engine = await readEngine(view)
-    const service = view.alive ? await testService(view.status!, engine?.containers ?? [], isEnabled, asksPeers) : null
-    return { engine, names: { copies, isEnabled, service } }
+    try {
+      const service = view.alive
+        ? await testService(view.status!, engine?.containers ?? [], isEnabled, asksPeers)
+        : null
+      return { engine, names: { copies, isEnabled, service } }
+    } catch (error) {
+      return { engine, names: { copies, isEnabled, service: null, problem: inOneLine(error) } }
+    }
   }
   const first = await read()
   if (!first.names.service?.missing.length) return first

@@ -143,7 +143,7 @@ function eventsOn(host: NamedHost, pick: Picker): Record<string, () => unknown> 
   }
 }
 
-export async function playRandomEvents(seed: number, count: number): Promise<void> {
+export async function playRandomEvents(seed: number, count: number): Promise<NamedHost[]> {
   const random = seededRandom(seed)
   const pick: Picker = (choices) => choices[Math.floor(random() * choices.length)]!
   const store = temporaryDirectory()
@@ -182,4 +182,5 @@ export async function playRandomEvents(seed: number, count: number): Promise<voi
       .toEqual([...host.owners.keys()].sort())
   }
   expect(everAsked.size, 'the names that were asked for').toBeGreaterThan(SERVICES.length * hosts.length)
+  return hosts
 }

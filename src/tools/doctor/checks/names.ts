@@ -2,7 +2,7 @@
 import { shellCommand } from '../../../base/shell-command.ts'
 import { namedFew, pluralize, sanitize } from '../../../base/text.ts'
 import { installRemedy } from '../../../host/command.ts'
-import { error, type Finding, note, ok } from '../../node/finding.ts'
+import { error, type Finding, note, ok, unreadable } from '../../node/finding.ts'
 import type { Facts } from '../facts.ts'
 import type { Question, ServiceFacts } from '../read-names.ts'
 import { answersBy } from '../responding-peers.ts'
@@ -17,11 +17,12 @@ const shownNote = (message: string, remedy: string): Finding => ({ ...note(messa
 const hasFailed = ({ result }: Pick<Question, 'result'>): boolean => typeof result === 'string'
 
 export function nameServers({ names, engine }: Pick<Facts, 'names' | 'engine'>): Finding[] {
+  if (names?.problem !== undefined) return [unreadable(`the name servers could not be asked: ${names.problem}`)]
   const service = names?.service
   if (!service) return []
   const { address, questions, missing } = service
   if (address === null) {
-    const remedy = 'use a backend with a tunnel; vxlan with DirectRouting is as fast as host-gw within a LAN'
+    const remedy = 'use a backend with a tunnel; in place of host-gw, that is vxlan with DirectRouting'
     return [error('names of containers need a tunnel device, and the backend of this network has none', remedy)]
   }
   const isDown = questions.some((question) => question.clients.length === 0 && hasFailed(question))

@@ -69,6 +69,7 @@ test.each<[string, Facts, RegExp]>([
   ['lacks a name', factsWith(MISSING), /^error .* does not resolve db.one.internal .* flannelette names --restart$/],
   ['lacks a name, and knows no engine', factsWith(MISSING, {}, false), /^error .*; run: flannelette docker-network$/],
   ['is a copy with other rules', factsWith(MISSING, { copies: [UNIT] }), /^ok /],
+  ['cannot be asked', factsWith({}, { service: null, problem: 'too slow' }), /^unseen .*: too slow/],
   ['has no tunnel', factsWith({ address: null }), /^error .* need a tunnel/],
 ])('a name server that %s', (_name, facts, pattern) => {
   const lines = nameServers(facts).map(({ severity, message, remedy }) => `${severity} ${message}; ${remedy}`)

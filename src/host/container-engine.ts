@@ -59,16 +59,35 @@ export class DormantEngineError extends FlanneletteError {
   }
 }
 
-/** A Docker that runs without that socket, as the snap does, can always be asked. @throws DormantEngineError */
-export async function requireAwake(engine: ContainerEngine): Promise<void> {
-  if (engine !== DOCKER || !existsSync('/run/systemd/system')) return
+/**
+ * A stop of Docker could still come between our check and the client's connection. In this scope systemd refuses the client
+ * once the stop is queued, and ends a running one before it stops Docker.
+ */
+const WHILE_DOCKER_RUNS = [
+  '--scope',
+  '--quiet',
+  '--collect',
+  '-p',
+  'Requisite=docker.service',
+  '-p',
+  'After=docker.service',
+]
+
+/**
+ * Resolves with a command line of the engine that cannot start a stopped Docker. One that runs without the socket of systemd, as
+ * the snap does, can simply be asked. @throws DormantEngineError
+ */
+export async function nonWakingCommand(engine: ContainerEngine, ...args: string[]): Promise<[string, ...string[]]> {
+  const command: [string, ...string[]] = [engine.program, ...engine.globalOptions, ...args]
+  if (engine !== DOCKER || !existsSync('/run/systemd/system')) return command
   const { stdout } = await attempt(['systemctl', 'is-active', 'docker.socket', 'docker.service'])
   const [socket, service = ''] = stdout.split('\n')
-  if (socket === 'active' && !['active', 'reloading'].includes(service)) throw new DormantEngineError(service)
+  if (socket !== 'active') return command
+  if (!['active', 'reloading'].includes(service)) throw new DormantEngineError(service)
+  return ['systemd-run', ...WHILE_DOCKER_RUNS, ...command]
 }
 
 /** As {@link runEngine}, but never starts a stopped Docker. @throws FlanneletteError `host-command`, DormantEngineError */
 export async function askEngine(engine: ContainerEngine, ...args: string[]): Promise<string> {
-  await requireAwake(engine)
-  return runEngine(engine, ...args)
+  return run(await nonWakingCommand(engine, ...args), ENGINE_LIMIT)
 }

@@ -10,9 +10,9 @@ import {
   type ContainerEngine,
   DOCKER,
   DormantEngineError,
+  nonWakingCommand,
   PODMAN,
   recordedEngine,
-  requireAwake,
 } from '../host/container-engine.ts'
 import { type Container, readContainers } from '../model/names/containers.ts'
 import { changeProbe } from './change-probe.ts'
@@ -77,15 +77,14 @@ export class EngineWatch {
   }
 
   async #openEvents(engine: ContainerEngine): Promise<void> {
-    await requireAwake(engine)
-    this.#events?.child.kill()
     // --since covers the time until the program listens.
     const selection = [
       '--since',
       `${Math.floor(Date.now() / 1000)}`,
       ...EVENTS.map((event) => `--filter=event=${event}`),
     ]
-    const [program, ...args] = endingWithParent([engine.program, ...engine.globalOptions, 'events', ...selection])
+    const [program, ...args] = endingWithParent(await nonWakingCommand(engine, 'events', ...selection))
+    this.#events?.child.kill()
     const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'ignore'] })
     this.#events = { engine, child }
     child.stdout.on('data', () => {

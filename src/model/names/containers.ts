@@ -5,7 +5,7 @@ import {
   type ContainerEngine,
   ENGINE_LIMIT,
   ENGINE_NETWORK,
-  requireAwake,
+  nonWakingCommand,
 } from '../../host/container-engine.ts'
 
 /** Containers in one call of `inspect`, which prints about 8 kB for each. */
@@ -47,7 +47,7 @@ export interface InspectedContainer {
 
 /**
  * Includes stopped containers: while a database is down, its name must not lead to another one.
- * @throws FlanneletteError `host-command`, as EngineDormantError in place of starting Docker
+ * @throws FlanneletteError `host-command`, as DormantEngineError in place of starting Docker
  */
 export async function readContainers(engine: ContainerEngine): Promise<Container[]> {
   const ids = (await askEngine(engine, 'ps', '--all', '--quiet')).split('\n').filter(Boolean)
@@ -60,8 +60,7 @@ export async function readContainers(engine: ContainerEngine): Promise<Container
 }
 
 async function inspect(engine: ContainerEngine, ids: readonly string[]): Promise<InspectedContainer[]> {
-  await requireAwake(engine)
-  const argv = [engine.program, ...engine.globalOptions, 'container', 'inspect', ...ids]
+  const argv = await nonWakingCommand(engine, 'container', 'inspect', ...ids)
   const { exitCode, stdout } = await attempt(argv, ENGINE_LIMIT)
   // inspect also fails if a container has just been removed, and then prints the others. This call fails if the engine is gone.
   if (exitCode !== 0) await askEngine(engine, 'ps', '--quiet')

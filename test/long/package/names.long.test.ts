@@ -95,6 +95,14 @@ test('the recipe does no harm beside other projects of Docker', LIMIT, async (co
   expect(await publish('192.0.2.1:')).toMatchObject({ exitCode: 0 })
 
   for (const host of [first, site.host(2)]) {
+    // The event makes the service call Docker at about the time of the stop.
+    for (const pause of [0, 0.02, 0.05, 0.1, 0.2]) {
+      await host.run(
+        `docker create --name brief ${BUSYBOX_IMAGE} sh; sleep 2; docker rm brief; sleep ${pause}; systemctl stop docker; sleep 2`,
+      )
+      expect(await host.run('systemctl show --value -p ActiveState docker'), `a stop after ${pause} s`).toBe('inactive')
+      await host.run('systemctl start docker')
+    }
     await host.run('systemctl stop docker')
     await expect.poll(() => host.run('cat /run/flannelette-names/hosts'), HOST_POLL).toBe('')
     await host.run('systemctl restart flannelette-names; sleep 3')

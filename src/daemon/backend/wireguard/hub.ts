@@ -13,7 +13,7 @@ import type { DeviceState } from './device.ts'
 import type { UniquePeers } from './wanted-peers.ts'
 
 /** What the daemon knows of the nodes beside the leases of its peers. */
-export interface KnownNodes {
+export interface HubCandidates {
   readonly own: Lease | null
   readonly hostNames: HostNames | undefined
 }
@@ -31,7 +31,12 @@ export type Hub =
   | { readonly kind: 'unknown'; readonly candidates: readonly string[] }
 
 /** @param word the value of `Backend.Hub` */
-export function findHub(word: string, { peers }: UniquePeers, known: KnownNodes, present: DeviceState['peers']): Hub {
+export function findHub(
+  word: string,
+  { peers }: UniquePeers,
+  known: HubCandidates,
+  present: DeviceState['peers'],
+): Hub {
   const { own, hostNames } = known
   const holders = [...peers.values(), ...(own === null ? [] : [{ lease: own, publicKey: null }])]
   const nodes = holders.map(({ lease, publicKey }) => {

@@ -24,7 +24,7 @@ import { allCarried } from '../routes/peer-route-plan.ts'
 import type { RouteTools } from '../routes/peer-routes.ts'
 import { configureDevice, isConfigured } from '../userspace/overlay-device.ts'
 import { type DeviceState, implementationOf, UnsuitableProgramError, type WireguardDevice } from './device.ts'
-import { findHub, type Hub, type KnownNodes, stopRedirects } from './hub.ts'
+import { findHub, type Hub, type HubCandidates, stopRedirects } from './hub.ts'
 import { PeerTable } from './peer-table.ts'
 import { deleteDevice } from './program-process.ts'
 import { wantedPeers, withUniqueKeys } from './wanted-peers.ts'
@@ -42,7 +42,7 @@ export interface WireguardTunnelOptions {
   readonly device: WireguardDevice
   readonly config: WireguardConfig
   readonly privateKey: () => string
-  readonly knownNodes: () => KnownNodes
+  readonly knownNodes: () => HubCandidates
   /** The name of the program, for messages. */
   readonly program: string
   readonly tools: RouteTools

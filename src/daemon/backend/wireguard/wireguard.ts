@@ -14,7 +14,7 @@ import { type LocalNode, mapTunnels, type NodePlan } from '../node.ts'
 import { PerTunnel } from '../per-tunnel.ts'
 import type { RouteTools } from '../routes/peer-routes.ts'
 import { type Implementation, implementationOf, type WireguardDevice } from './device.ts'
-import type { KnownNodes } from './hub.ts'
+import type { HubCandidates } from './hub.ts'
 import { KernelDevice, kernelHasWireguard } from './kernel-device.ts'
 import { KeyFile } from './key-file.ts'
 import { ProgramDevice } from './program-device.ts'
@@ -25,7 +25,7 @@ export interface WireguardHost {
   /** `userspace` stands for the program. */
   readonly dataplane: DataplaneKind
   readonly tools: RouteTools
-  readonly knownNodes: () => KnownNodes
+  readonly knownNodes: () => HubCandidates
   /** Another daemon maintains the devices during the start. */
   readonly isTakeover: boolean
 }

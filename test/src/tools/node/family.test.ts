@@ -107,6 +107,7 @@ test('a fault of IPv6 is reported for IPv6 only', () => {
   expect(bad(withIpv6({ ...ip6tables(':FORWARD DROP'), ...links(...others, dualStack) }))).toEqual([
     ['-i cni0 -o flannel-v6.1', '-i flannel-v6.1 -o cni0']
       .map((devices) => `ip6tables -A FORWARD ${devices} -s fd00:10:244::/48 -d fd00:10:244::/48 -j ACCEPT`)
-      .join('; '),
+      .join('; ')
+      .concat(' # opens all ports between pods'),
   ])
 })

@@ -25,6 +25,8 @@ export interface Container {
   readonly aliases: readonly string[]
   /** Those of `dns:` or `--dns`. */
   readonly nameServers: readonly string[]
+  /** The path of its resolv.conf on this host; empty if that is not known. */
+  readonly resolverFile: string
   /** The id or name of the container whose network it uses in place of its own, as with `network_mode: service:NAME`. */
   readonly sharesNetworkOf: string | null
 }
@@ -39,6 +41,7 @@ interface Endpoint {
 export interface InspectedContainer {
   readonly Id: string
   readonly Name: string
+  readonly ResolvConfPath?: string
   readonly State: { readonly Pid: number }
   readonly Config: { readonly Labels: Readonly<Record<string, string>> | null }
   readonly HostConfig?: { readonly NetworkMode?: string; readonly Dns?: readonly string[] | null }
@@ -68,14 +71,8 @@ async function inspect(engine: ContainerEngine, ids: readonly string[]): Promise
 }
 
 /** Returns `null` for a container that has nothing to do with the network flannelette. */
-export function containerOf({
-  Id,
-  Name,
-  State,
-  Config,
-  HostConfig,
-  NetworkSettings,
-}: InspectedContainer): Container | null {
+export function containerOf(inspected: InspectedContainer): Container | null {
+  const { Id, Name, State, Config, HostConfig, NetworkSettings, ResolvConfPath } = inspected
   const endpoint = NetworkSettings.Networks?.[ENGINE_NETWORK]
   const sharedId = /^container:(.+)/.exec(HostConfig?.NetworkMode ?? '')?.[1]
   if (endpoint === undefined && sharedId === undefined) return null
@@ -93,6 +90,7 @@ export function containerOf({
     addresses: [endpoint?.IPAddress ?? '', endpoint?.GlobalIPv6Address ?? ''].filter(Boolean),
     aliases: endpoint?.Aliases ?? [],
     nameServers: HostConfig?.Dns ?? [],
+    resolverFile: ResolvConfPath ?? '',
     sharesNetworkOf: endpoint === undefined ? sharedId! : null,
   }
 }

@@ -102,7 +102,7 @@ function planDomains(nodes: readonly NamedNode[], { domains, refused }: NamePlan
     const outcome = entitled.length === 1 ? `only to the invited one, ${entitled[0]!.address}` : 'to none of them'
     refused.push({
       message: `the nodes ${nodesText} have the same name, so on other hosts ${domain} leads ${outcome}`,
-      remedy: 'give the hosts different names, or remove one that is gone with flannelette remove-node',
+      remedy: 'rename one host and restart flannelette there, or remove one that is gone with flannelette remove-node',
     })
   }
 }

@@ -1,6 +1,7 @@
 // The result of `doctor` in one plain sentence: what does not work, and the finding with which the operator should begin.
 import { type Diagnosis, notAnswering } from '../../base/diagnosis.ts'
 import { nameOperand, shellCommand } from '../../base/shell-command.ts'
+import { pluralize } from '../../base/text.ts'
 import { uniqueNames } from '../../model/status/node-names.ts'
 import type { ReportedFinding } from '../node/finding.ts'
 import { PATH_CHECKS } from './explain.ts'
@@ -51,7 +52,9 @@ export function diagnoseHost(
   const [first] = problems
   if (silent.length > 0) return diagnoseSilence(problems, silent, findings)
   if (first === undefined) {
-    const sentence = `Nothing wrong found in ${checks} checks of this host.`
+    const notes = findings.filter(({ isAlwaysShown }) => isAlwaysShown).length
+    const exception = notes === 0 ? '' : `, apart from ${pluralize(notes, 'note')}`
+    const sentence = `Nothing wrong found in ${checks} checks of this host${exception}.`
     return { sign: 'good', sentence, next: null, lead: null, quotesLead: false }
   }
   const isVague = first.severity !== 'error' || SILENCE_CHECKS.includes(first.check)

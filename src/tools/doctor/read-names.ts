@@ -1,9 +1,11 @@
 // Reads what the checks of container names need, and asks the name servers what the containers would ask.
 import { existsSync } from 'node:fs'
+import { isIP } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
 import { containsAddress, parseIpAddress, parseIpPrefix } from '../../../dataplane/index.ts'
 import { inOneLine } from '../../base/errors.ts'
-import { kindAt } from '../../base/own-file.ts'
+import { orNull } from '../../base/or-null.ts'
+import { kindAt, readRegularFile } from '../../base/own-file.ts'
 import { isInstalled } from '../../host/command.ts'
 import type { Container } from '../../model/names/containers.ts'
 import { DNSMASQ_PID_FILE, NAMES_UNIT, readNamedNodes, readOwners } from '../../model/names/name-files.ts'
@@ -29,6 +31,8 @@ export interface Question {
   /** The containers that use this server. The first has asked; without any, this host has. */
   readonly clients: readonly string[]
   readonly result: DnsResult
+  /** True if the packets of the container go to a resolver on the host, and not to the server. */
+  readonly isRelayedByHost?: boolean
 }
 
 export interface NameFacts {
@@ -95,12 +99,13 @@ async function testService(
   const host = { address: place?.address ?? null, hasDnsmasq: isInstalled('dnsmasq'), hasUnit }
   if (place === null) return { ...host, questions: [], missing: [], refused: [], peers: [] }
 
-  const { served, refused } = planNames({
+  const { served, refused, domains } = planNames({
     containers,
     nodes: readNamedNodes(),
     owners: readOwners(),
     subnets: place.subnets,
   })
+  const ownDomain = [...domains].find(([, server]) => server === null)?.[0]
   const sample = served.slice(0, MAX_QUERIES)
   const named = asksPeers ? status.peers.filter(nameOfNode).slice(0, MAX_QUERIES) : []
   const [[own, ...addresses], ofPeers, ofClients] = await Promise.all([
@@ -109,7 +114,7 @@ async function testService(
       ...sample.map(({ name, address }): DnsQuery => [place.address, name, address.includes(':') ? 6 : 4]),
     ]),
     named.length === 0 ? [] : askNameServers(named.map(({ subnet }) => [subnet.split('/')[0]!, PLAIN_NAME, 4])),
-    Promise.all([...clientsByServer].map(([server, clients]) => askAsClient(server, clients))),
+    Promise.all([...clientsByServer].map(([server, clients]) => askAsClient(server, clients, ownDomain))),
   ])
   const lacks = (result: DnsResult, address: string) =>
     typeof result !== 'string' && !result.some((found) => parseIpAddress(found) === parseIpAddress(address))
@@ -138,9 +143,23 @@ function findClients({ node, lease }: DaemonStatus, containers: readonly Contain
   return clients
 }
 
-async function askAsClient(server: string, clients: readonly Container[]): Promise<Question> {
-  const query: DnsQuery = [server, PLAIN_NAME, 4]
+/**
+ * Asks as a program in the first container would: the resolver of its engine usually stands between it and the server. Such a
+ * resolver passes on only a name with a dot, so without a domain of this host the server is asked directly.
+ */
+async function askAsClient(
+  server: string,
+  clients: readonly Container[],
+  domain: string | undefined,
+): Promise<Question> {
+  const [{ pid, resolverFile }] = clients as [Container]
+  const direct: DnsQuery = [server, PLAIN_NAME, 4]
+  const resolver = /^nameserver\s+(\S+)/m.exec(orNull(() => readRegularFile(resolverFile)) ?? '')?.[1] ?? server
+  const query: DnsQuery =
+    domain === undefined || isIP(resolver) === 0 ? direct : [resolver, `${PLAIN_NAME}.${domain}`, 4]
   // The container may have exited, and the sandbox of the daemon's page may not enter it.
-  const [result] = await askNameServers([query], clients[0]!.pid).catch(() => askNameServers([query]))
-  return { server, clients: clients.map(({ name }) => name), result: result! }
+  const [result] = await askNameServers([query], pid).catch(() => askNameServers([direct]))
+  // Podman's resolver is a process of the host. That of Docker has an address of loopback, and asks from the container.
+  const isRelayedByHost = query[0] !== server && !query[0].startsWith('127.')
+  return { server, clients: clients.map(({ name }) => name), result: result!, isRelayedByHost }
 }

@@ -101,7 +101,7 @@ test('the recipe does no harm beside other projects of Docker', LIMIT, async (co
         `docker create --name brief ${BUSYBOX_IMAGE} sh; sleep 2; docker rm brief; sleep ${pause}; systemctl stop docker; sleep 2`,
       )
       expect(await host.run('systemctl show --value -p ActiveState docker'), `a stop after ${pause} s`).toBe('inactive')
-      await host.run('systemctl start docker')
+      await host.run('systemctl reset-failed docker; systemctl start docker')
     }
     await host.run('systemctl stop docker')
     await expect.poll(() => host.run('cat /run/flannelette-names/hosts'), HOST_POLL).toBe('')

@@ -103,12 +103,12 @@ function neighbourFindings(facts: Facts, ruleset: HostRuleset): Finding[] {
 export function podsDns(facts: Facts): Finding[] {
   const { address, questions = [] } = facts.names?.service ?? {}
   const failed = questions.find(
-    ({ server, clients, result }) => server === address && clients.length > 0 && typeof result === 'string',
+    (question) => question.server === address && question.clients.length > 0 && typeof question.result === 'string',
   )
+  const server = failed?.isRelayedByHost ? undefined : failed?.server
   const flows = podsOf(facts).flatMap((pods) => {
-    const asksNames =
-      failed !== undefined && familyOf(failed.server) === pods.family && isEngineBridge(pods.bridge ?? '')
-    return [...dnsFlows(pods), ...(asksNames ? dnsFlows({ ...pods, nameServer: failed.server }) : [])]
+    const asksServer = server !== undefined && familyOf(server) === pods.family && isEngineBridge(pods.bridge ?? '')
+    return [...dnsFlows(pods), ...(asksServer ? dnsFlows({ ...pods, nameServer: server }) : [])]
   })
   if (flows.length === 0) return []
   return evaluateFirewall(facts, 'the firewall accepts DNS queries from containers to this host', (ruleset) =>

@@ -12,6 +12,7 @@ const MAX_NAMES_CHARACTERS = 200
 const MAX_SHOWN_REFUSALS = 20
 const ENABLE = 'systemctl enable --now flannelette-names'
 const PAGE = 'docs/containers.md#names-across-hosts'
+const ADMIT = `admit port 53 within the pod network (${PAGE})`
 
 const shownNote = (message: string, remedy: string): Finding => ({ ...note(message, remedy), isAlwaysShown: true })
 const hasFailed = ({ result }: Pick<Question, 'result'>): boolean => typeof result === 'string'
@@ -56,6 +57,13 @@ function deadServerFinding({ address, questions, hasDnsmasq, hasUnit }: ServiceF
       ? `${namedFew(clients.map((name) => sanitize(name)))} can resolve no name`
       : 'no name of this host resolves'
   const message = `the name server ${address} does not respond, so ${effect}`
+  // The kernel refuses a query to a port that no program has.
+  if (
+    questions.some(({ server, clients, result }) => server === address && clients.length === 0 && result === 'silent')
+  ) {
+    const restart = hasUnit ? 'run: systemctl restart flannelette-names' : 'start flannelette names again'
+    return error(message, `if this host has a firewall, ${ADMIT}; otherwise dnsmasq hangs, so ${restart}`)
+  }
   let start = 'run: flannelette names'
   if (hasUnit) start = `run: ${isEnabled ? 'systemctl restart flannelette-names' : ENABLE}`
   if (!hasDnsmasq) return error(`${message}; dnsmasq is missing`, `${installRemedy('dnsmasq')}; then ${start}`)
@@ -68,7 +76,7 @@ function deadServerFinding({ address, questions, hasDnsmasq, hasUnit }: ServiceF
 function clientFinding({ server, clients }: Question, address: string): Finding {
   const message = `the name server ${sanitize(server)} does not respond to ${namedFew(clients.map((name) => sanitize(name)))}`
   if (server === address) {
-    return error(`${message}, although it responds to this host`, `admit port 53 within the pod network: ${PAGE}`)
+    return error(`${message}, although it responds to this host`, ADMIT)
   }
   return error(`${message}; that of this node is ${address}`, `set dns: [${address}], and create the containers again`)
 }
@@ -81,7 +89,7 @@ export function peerNameServers(facts: Facts): Finding[] {
   if (failed.length === 0)
     return asked.length === 0 ? [] : [ok(`the name servers of ${pluralize(asked.length, 'peer')} respond`)]
   const hosts = namedFew(failed.map(({ name }) => sanitize(name)))
-  const remedy = `unless that is intended, admit port 53 within the pod network there (${PAGE}), and run there: ${ENABLE}`
+  const remedy = `unless that is intended, on that host ${ADMIT}, and run: ${ENABLE}`
   return [shownNote(`no name server responds on ${hosts}, so the containers there have no names`, remedy)]
 }
 

@@ -55,6 +55,7 @@ test.each<[string, Facts, RegExp]>([
     factsWith({ ...DEAD, hasDnsmasq: false }),
     /^error .* dnsmasq is missing; install it: .*dnsmasq.*; then run: systemctl restart/,
   ],
+  ['is silent', factsWith({ questions: [asked('silent')] }), /^error .*; if this host has a firewall, admit port 53/],
   ['has no unit', factsWith({ ...DEAD, hasUnit: false }), /^error .*; run: flannelette names$/],
   [
     'is hidden from a container',

@@ -56,7 +56,7 @@ test.for(['docker', 'podman'] as const)(
 
     const second = hosts.site.host(2)
     await expectClientToBeRepaired(hosts, second, engine)
-    await second.run('echo renamed >/etc/hostname; hostname renamed; systemctl reload flannelette')
+    await second.run('echo renamed >/etc/hostname; hostname renamed; systemctl restart flannelette')
     await expect.poll(() => hosts.site.host(1).run('./ask db.shop.renamed'), HOST_POLL).toBe('shop-on-host2')
   },
 )

@@ -126,10 +126,11 @@ test('the recipe does no harm beside other projects of Docker', LIMIT, async (co
     systemctl start flannelette-names`)
   await site.expectNextVisit('beside the lease of an earlier host1')
 
-  // The name follows the lease later, and does not change it.
+  // A node publishes its name with a write of its lease, which otherwise stays the same.
   await first.run(`. /var/lib/flannelette-etcd/etcdctl.env
     ./etcdctl put /coreos.com/network/names/10.244.250.0-24 "$(./etcdctl get --print-value-only \
-      /coreos.com/network/names/10.244.200.0-24 | sed 's/host1/late/; s/192.0.2.1/192.0.2.9/')"`)
+      /coreos.com/network/names/10.244.200.0-24 | sed 's/host1/late/; s/192.0.2.1/192.0.2.9/')"
+    ./etcdctl put /coreos.com/network/subnets/10.244.250.0-24 '${lease}'`)
   const servers = () => site.host(2).run('cat /run/flannelette-names/servers')
   await expect.poll(servers, HOST_POLL).toContain('server=/late.internal/10.244.250.0')
 })

@@ -135,7 +135,11 @@ export class NamedApplications {
   async #renameHost(host: OwnedHost): Promise<void> {
     for (const edit of ['s/$/-new/', 's/-new$//']) {
       await host.machine.sh(`sed -i '/HOST_NAME/${edit}' ${OPTIONS_FILE}`)
-      await host.reload()
+      await host.switchOff()
+      await host.boot()
+      await this.#network.checkAll()
+      const name = /HOST_NAME=(.*)/.exec(host.read(OPTIONS_FILE))![1]
+      await expect.poll(async () => (await host.status())?.lease?.hostName).toBe(name)
       await this.check()
     }
   }

@@ -130,10 +130,11 @@ export function nextStep(place: FailurePlace, connection: AssessedConnection): s
       return `No rule or route of ${sanitize(node.name)} stops a new connection now. Look for ${suspects} whose counter rises: nft list ruleset; iptables-save -c`
     }
     case 'pod':
-      return `The network has done its part. Check the program in ${podName(place.pod)}, and read its log.`
+      return `Check the program in ${podName(place.pod)}, and read its log.`
     case 'peer': {
       const ping = shellCommand('flannelette', 'ping', place.peer)
-      if (place.isTraced) return `To test the path between the nodes, run on ${sanitize(node.name)}: ${ping}`
+      const hasGaps = role === 'origin' && ['large-packets-lost', 'retransmitted'].includes(connection.fault ?? '')
+      if (place.isTraced || hasGaps) return `To test the path between the nodes, run on ${sanitize(node.name)}: ${ping}`
       // The trace leaves out the connections of a node's own sockets.
       const command = place.isForPod ? 'flannelette trace --connections' : whyCommandFor(connection, packet.source.host)
       const step = `Run on ${place.peer}: ${command}`

@@ -46,7 +46,7 @@ export function assessTcp(connection: TcpConnection, context: CaptureContext): C
     (isProblem(handshake) ? handshake : null) ??
     inEitherFlow(frequentLoss) ??
     inEitherFlow(delayedSegment) ??
-    (fromServer.hole === null ? unansweredRequest(connection, context) : null) ??
+    ((fromServer.hole ?? fromClient.hole) === null ? unansweredRequest(connection, context) : null) ??
     hiddenPackets(connection, context) ??
     inEitherFlow(unacknowledgedData) ??
     endedUpload(connection) ??

@@ -5,7 +5,7 @@ import type { CaptureContext } from './capture-context.ts'
 import { elapsedMs } from './observation.ts'
 import { HEADER_BYTES, MAX_CLOSING_BYTES, MAX_REQUEST_BYTES, MIN_TIMEOUT_MS, type Silence } from './response-timer.ts'
 import type { TcpConnection } from './tcp-connection.ts'
-import { type ConnectionVerdict, secondsText } from './verdict.ts'
+import { type ConnectionVerdict, pending, secondsText } from './verdict.ts'
 
 export const LONG_WAIT_MS = 1000
 
@@ -70,6 +70,9 @@ export function unansweredRequest(connection: TcpConnection, context: CaptureCon
       outcome: 'silent',
       text: `data has arrived at ${since.destination.host}, which sent none back for ${wait}`,
     }
+  // Behind a loss, only a later packet of the client shows that a part of the request is missing.
+  if (!end.isByClient && !connection.isClosed && connection.fromClient.latest.number < end.packet.number)
+    return pending('the server has closed, and the client has not acknowledged that')
   const text = `${arrived}, but had no response when the ${end.isByClient ? 'client' : 'server'} closed after ${wait}`
   return { outcome: 'unanswered', text, origin: connection.fromServer.point ?? undefined }
 }

@@ -118,6 +118,23 @@ while True:
   expect(await traced('host2', act)).toMatch(/: reset .*Check the program in the pod pod2\.1/)
 })
 
+test('an upload that stalls in the tunnel leads its receiver to a ping, and not to the server', async () => {
+  await serve(
+    'pod2.1',
+    "s = socket.create_server(('', 80)); print('ready'); c, _ = s.accept(); time.sleep(3); c.recv(999); c.close()",
+  )
+  await withRules('host2', 'chain i { type filter hook input priority 0; udp dport 8472 meta length > 1300 drop; }')
+  const upload =
+    "s = socket.create_connection(('10.244.2.2', 80)); s.send(bytes(37)); time.sleep(0.1); s.send(bytes(5 * 1398)); time.sleep(5)"
+  const { child, ended } = await startTrace('--connections', lab().namespace('host2'))
+  await lab().exec('pod1.1', python(upload))
+  await pause(2000)
+  child.kill('SIGINT')
+  const { stdout } = await ended
+  expect(stdout).toMatch(/stalled on large packets.*run on host2: flannelette ping host1/s)
+  expect(stdout).not.toMatch(/unanswered|Check the program|Run on host1/)
+})
+
 test('a pod that goes while its connection is open is found to be gone', async () => {
   await serve('pod2.2', "s = socket.create_server(('', 80)); print('ready'); time.sleep(600)")
   const script =

@@ -33,7 +33,14 @@ export type FailurePlace = {
 } & (
   | { readonly kind: 'node' }
   | { readonly kind: 'pod'; readonly pod: PodPort }
-  | { readonly kind: 'peer'; readonly peer: string; readonly isTraced: boolean; readonly isForPod: boolean }
+  | {
+      readonly kind: 'peer'
+      readonly peer: string
+      readonly isTraced: boolean
+      readonly isForPod: boolean
+      /** The source is no address of a pod or node. */
+      readonly isForeign: boolean
+    }
   | { readonly kind: 'outside'; readonly gateway: string | undefined }
 )
 
@@ -62,7 +69,9 @@ export async function findPlace(connection: AssessedConnection, known: KnownNode
   const peer = known.nodeWith(address)
   if (peer !== undefined && peer !== node.name) {
     const isTraced = known.nodes.some(({ name }) => name === peer)
-    return { ...place, kind: 'peer', peer: sanitize(peer), isTraced, isForPod: isWithin(known.podNetworks, address) }
+    const isForPod = isWithin(known.podNetworks, address)
+    const isForeign = known.nodeWith(packet.source.host) === undefined && !linkWithAddress(host, packet.source.host)
+    return { ...place, kind: 'peer', peer: sanitize(peer), isTraced, isForPod, isForeign }
   }
   const own = { family: familyOf(address), protocol: 'icmp', state: 'new', direction: 'output' } as const
   // The device alone also names the place.
@@ -132,6 +141,8 @@ export function nextStep(place: FailurePlace, connection: AssessedConnection): s
     case 'pod':
       return `Check the program in ${podName(place.pod)}, and read its log.`
     case 'peer': {
+      if (role === 'lost' && place.isForPod && place.isForeign)
+        return `The source ${packet.source.host} is no address of a pod or node, so ${place.peer} may drop the packets. Run on ${place.peer}: flannelette trace --last-drops. If that shows inner-source-spoofed, masquerade them on ${sanitize(node.name)}; if not, run on ${place.peer}: flannelette trace --connections`
       const ping = shellCommand('flannelette', 'ping', place.peer)
       const hasGaps = role === 'origin' && ['large-packets-lost', 'retransmitted'].includes(connection.fault ?? '')
       if (place.isTraced || hasGaps) return `To test the path between the nodes, run on ${sanitize(node.name)}: ${ping}`

@@ -26,9 +26,9 @@ export async function findCause(
   place: FailurePlace,
   firstNode: ReadableNode,
 ): Promise<Cause | null> {
-  const { server } = connection
+  const { client, clientPort, server } = connection
   const { from, to, endpoint = withPort(server.host, server.port), ...flags } = questionFor(connection)
-  const ask = () => why(from, to, { ...flags, endpoint })
+  const ask = () => why(from, to, { ...flags, endpoint, sourcePort: Number(client.port ?? clientPort ?? 0) })
   // Ctrl-C also kills the programs of a question that is under way.
   const result = await ask().catch(ask)
   const cause =

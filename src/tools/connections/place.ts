@@ -113,7 +113,7 @@ export function placeSentence(place: FailurePlace, { client }: AssessedConnectio
   switch (place.kind) {
     case 'node':
       if (packet.direction === 'in' || packet.dropReason !== undefined) return lossPlace(packet)!
-      return `${packets} reach the bridge of ${name}, but no pod with that address.`
+      return `${packets} reach the bridge of ${name}, and get no further.`
     case 'pod':
       return `${packets} are handed to ${podName(place.pod)} on ${name}${outer}.`
     case 'peer':
@@ -130,8 +130,13 @@ export function nextStep(place: FailurePlace, connection: AssessedConnection): s
   const address = packet.destination.host
   switch (place.kind) {
     case 'node': {
-      if (packet.direction === 'out' && packet.dropReason === undefined)
-        return `A neighbour entry may have a MAC that is gone. Compare those of the sender and of ${sanitize(node.name)} with: bridge fdb show`
+      if (packet.direction === 'out' && packet.dropReason === undefined) {
+        const sender = place.host.podPorts.find((pod) =>
+          pod.addresses.some(({ local }) => local === packet.source.host),
+        )
+        const list = shellCommand(...(sender?.netns ? ['nsenter', `--net=${sender.netns}`] : []), 'ip', 'neigh')
+        return `A neighbour entry may have a MAC that is gone. Compare on ${sanitize(node.name)}: ${list}; bridge fdb show`
+      }
       const next = packet.run.scope?.nextSighting(packet) ?? 'hidden'
       if (role !== 'origin' && next === 'hidden')
         return 'This trace may not show them beyond that. To see all devices, trace without a filter: flannelette trace --connections'

@@ -28,7 +28,7 @@ export async function readPod(place: PodPlace, isClient: boolean): Promise<HostF
   const stack = await stackOf({ name: 'pod', pathNode, view: null }, { ...EMPTY_HOST, ...host }, where)
   const imagined = ({ source, destination }: PacketEnds) => {
     const port = destination.port === null ? {} : { [packet.message.kind === 'tcp' ? 'tcp' : 'udp']: +destination.port }
-    return packetOf(source.host, destination.host, port)
+    return packetOf(source.host, destination.host, { ...port, sourcePort: Number(source.port) })
   }
   if (isClient)
     return explainPath(nodeScope(stack), imagined({ source: packet.destination, destination: packet.source }))

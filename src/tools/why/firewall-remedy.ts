@@ -26,7 +26,7 @@ export function firewallRemedy(
   if (dropCauses.length === 0) {
     const owner = ownerOf(rule)
     const whose = owner && `the rule belongs to ${owner.name}${owner.purpose ? `, which ${owner.purpose.meaning}` : ''}`
-    const remedy = `the overlay does not need this packet here; if it should pass, allow it in ${owner ? `the settings of ${owner.name}` : 'the firewall'}`
+    const remedy = `if this packet should pass, allow it in ${owner ? `the settings of ${owner.name}` : 'the firewall'}`
     return { notes: whose ? [whose] : [], remedy: owner?.purpose?.remedy ?? remedy }
   }
   const commands = dropCauses.flatMap(({ command }) => command ?? [])

@@ -37,6 +37,8 @@ export interface PacketOptions {
   readonly mayFragment?: boolean
   /** No flag: `ADDRESS:PORT`, or for a ping the address, to which a trace has seen the packet go. */
   readonly endpoint?: string
+  /** No flag: the port from which a trace has seen the packet come. */
+  readonly sourcePort?: number | undefined
 }
 
 /** Returns the address as `ip` prints it; `null` for other text. */
@@ -63,7 +65,7 @@ export function packetOf(source: string, destination: string, flags: PacketOptio
   const least = headerBytesOf({ family, protocol })
   const { size: sizeBytes = protocol === 'tcp' ? least : least + PING_PAYLOAD_BYTES, mayFragment = false } = flags
   checkCount('--size', sizeBytes, least, 65535)
-  const ports = destinationPort === undefined ? {} : { sourcePort: SOURCE_PORT, destinationPort }
+  const ports = destinationPort === undefined ? {} : { sourcePort: flags.sourcePort || SOURCE_PORT, destinationPort }
   return { family, protocol, state: 'new', source, destination, ...ports, sizeBytes, mayFragment }
 }
 

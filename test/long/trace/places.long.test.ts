@@ -145,6 +145,27 @@ test('a client outside that enters the tunnel with its own address leads to the 
   expect(output).toMatch(/192\.168\.56\.1 is no address of a pod or node.*Run on host2: flannelette trace --last-drops/)
 })
 
+test('a wrong MAC for the gateway of a pod leads to the neighbours of that pod', async () => {
+  await shell('pod1.1', 'ip neigh replace 10.244.1.1 lladdr 02:00:00:00:00:99 dev eth0 nud permanent')
+  onTestFinished(async () => void (await shell('pod1.1', 'ip neigh delete 10.244.1.1 dev eth0')))
+  const output = await traced('host1', () => curl('pod1.1', '10.244.2.2'))
+  expect(output).toMatch(/reach the bridge of host1, and get no further.* nsenter \S+ ip neigh/)
+  expect(await shell('host1', /nsenter \S+ ip neigh/.exec(output)![0])).toContain('02:00:00:00:00:99')
+})
+
+test.for([
+  ['pod1.1', 'input', 'in the pod pod1.1'],
+  ['host1', 'forward', 'on this node'],
+])('a rule of %s that drops replies to the real port of the client is found', async ([member, hook, where]) => {
+  await serve('pod2.1', "s = socket.create_server(('', 80)); print('ready'); time.sleep(600)")
+  await withRules(member!, `chain c { type filter hook ${hook} priority -5; tcp dport 20000-29999 drop; }`)
+  const port = hook === 'input' ? 20001 : 20002
+  const connect = python(`socket.create_connection(('10.244.2.2', 80), 4, ('', ${port}))`)
+  const output = await traced('host1', () => lab().exec('pod1.1', connect))
+  expect(output).toContain(`Cause ${where}: TCP reply from 10.244.2.2 to 10.244.1.2 port ${port} is dropped by`)
+  expect(output).not.toContain('does not need')
+})
+
 test('a pod that goes while its connection is open is found to be gone', async () => {
   await serve('pod2.2', "s = socket.create_server(('', 80)); print('ready'); time.sleep(600)")
   const script =

@@ -149,13 +149,12 @@ function matrixText(peers: readonly MatrixRow[], terminal: Terminal): string {
   // A separate tunnel of IPv6 has a separate row.
   const ipv6Of = ({ ipv6Ms, ipv6Tunnel }: MatrixRow) => (ipv6Tunnel === undefined ? ipv6Ms : undefined)
   const withIpv6 = peers.some((peer) => ipv6Of(peer) !== undefined)
-  const cells = (
-    { publicIp, subnet, underlayMs, vtepMs, whole, fragmented, through }: TunnelRow,
-    ipv6Ms?: number | null,
-  ) => [
-    ...[publicIp, subnet, through === undefined ? time(underlayMs) : `through ${through}`, time(vtepMs)],
+  const underlay = ({ underlayMs, vtepMs }: TunnelRow) =>
+    underlayMs === null && vtepMs !== null ? '?' : time(underlayMs)
+  const cells = (row: TunnelRow, ipv6Ms?: number | null) => [
+    ...[row.publicIp, row.subnet, row.through ? `through ${row.through}` : underlay(row), time(row.vtepMs)],
     ...(withIpv6 ? [ipv6Ms === undefined ? '-' : time(ipv6Ms)] : []),
-    ...[mark(whole, terminal), mark(fragmented, terminal)],
+    ...[mark(row.whole, terminal), mark(row.fragmented, terminal)],
   ]
   return table(
     [

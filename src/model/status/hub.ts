@@ -7,7 +7,7 @@ import { hasPublicAddress, type LeaseStatus } from './lease-status.ts'
 import { nodesNamed, uniqueNames } from './node-names.ts'
 import { isSilent } from './peer-watch.ts'
 
-type Peer = Pick<LeaseStatus, 'publicIp'> & Partial<Pick<PeerStatus, 'sessions' | 'state'>>
+type Peer = Pick<LeaseStatus, 'publicIp'> & Partial<Pick<PeerStatus, 'sessions' | 'state'>> & { reason?: string }
 
 /** Addresses that NAT usually hides: RFC 1918 and RFC 6598. */
 const HIDDEN_PREFIXES = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '100.64.0.0/10'].map(
@@ -36,16 +36,21 @@ export function silentThroughHubRemedy(hub: string): string {
 
 /**
  * Returns cause and remedy for a peer that has never made a handshake, if the network has no hub, both nodes have private
- * addresses, and a node with a public address answers. Otherwise `undefined`.
+ * addresses, and either these are the same or a node with a public address answers. Otherwise `undefined`.
  */
 export function missingHubAdvice(peer: Peer, status: DaemonStatus | null): string | undefined {
   if (status?.wireguard === undefined || status.wireguard.hub !== undefined || status.lease === null) return undefined
   if (hasHandshake(peer) || !isHidden(peer.publicIp) || !isHidden(status.lease.publicIp)) return undefined
+  if (peer.reason !== undefined && peer.reason !== 'own-address') return undefined
+  const isTwin = peer.publicIp === status.lease.publicIp
   const server = status.peers.find((node) => !isHidden(node.publicIp) && hasHandshake(node) && !isSilent(node))
-  if (server === undefined) return undefined
-  const name = uniqueNames([status.lease, ...status.peers])(server)
-  const cause = `a private address has never answered while the public one of ${name} does, so unless that peer is down, both hosts are behind NAT`
-  return withNetworkSet(`${cause}; make ${name} the hub, which can read what it forwards`, `Backend.Hub=${name}`)
+  if (server === undefined && !isTwin) return undefined
+  const name = server && uniqueNames([status.lease, ...status.peers])(server)
+  const cause = isTwin
+    ? 'if that is a host in another home with the same private address'
+    : `a private address has never answered while the public one of ${name} does, so unless that peer is down`
+  const remedy = `make ${name ?? 'a node with a public address'} the hub, which can read what it forwards`
+  return withNetworkSet(`${cause}, both hosts are behind NAT; ${remedy}`, `Backend.Hub=${name ?? 'NODE'}`)
 }
 
 function hasHandshake({ sessions = [] }: Peer): boolean {

@@ -2,7 +2,7 @@
 // rejected packets, unused features. A notice never makes a node degraded.
 import { type Condition, condition } from './conditions.ts'
 import type { DaemonStatus, PeerStatus } from './daemon-status.ts'
-import { hubNameOf } from './hub.ts'
+import { hubNameOf, missingHubAdvice } from './hub.ts'
 import { isSilent } from './peer-watch.ts'
 import { unreadableCondition } from './unreadable-leases.ts'
 
@@ -21,7 +21,9 @@ export function noticesOf(status: DaemonStatus): Condition[] {
     ...(unreadable === null ? [] : [unreadable]),
     ...peers.flatMap((peer) => vniNotice(peer, status) ?? []),
     ...silent.map(silenceNotice),
-    ...leftOut.map(({ subnet, ...data }) => condition('peer-left-out', subnet, data)),
+    ...leftOut.map(({ subnet, ...data }) => {
+      return condition('peer-left-out', subnet, { ...data, advice: missingHubAdvice(data, status) })
+    }),
     ...(rejected === undefined ? [] : [sourceRefused(rejected)]),
     ...(restarts > 0 ? [condition('workers-restarted', 'workers', { times: restarts })] : []),
     ...unused.map(([name, feature]) => condition('feature-unused', name, { cause: feature!.why })),

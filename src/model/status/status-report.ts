@@ -7,7 +7,7 @@ import type { HostFault } from '../../host/faults/fault.ts'
 import { type ConditionCode, condition, messageOf, remedyOf } from './conditions.ts'
 import type { DaemonStatus, StatusFound } from './daemon-status.ts'
 import { type DropCount, dropCounts } from './drop-counts.ts'
-import { hubNameOf } from './hub.ts'
+import { hubNameOf, missingHubAdvice } from './hub.ts'
 import { commandsOf } from './launch.ts'
 import { localStoreNote } from './local-store.ts'
 import { noticesOf } from './notices.ts'
@@ -130,6 +130,7 @@ function nextArguments(status: DaemonStatus): string[] {
   const isBlocked = status.conditions?.some(({ code, remedy }) => code === 'store-waiting' && remedy) === true
   if (state === 'starting' && !isBlocked) return ['status', '--wait', '--for', 'ready']
   if (!isHealthy(status) || dataplane === 'none') return ['doctor']
+  if (status.leftOut.some((peer) => missingHubAdvice(peer, status) !== undefined)) return ['doctor']
   if (peers[0] !== undefined) return ping(peers[0])
   return localStoreNote(store.name) === null ? ['status', '--wait', '--for', 'peers=1'] : ['doctor']
 }

@@ -28,7 +28,7 @@ export async function readFlanneldNodes(status: DaemonStatus, report: Report): P
     subnet: node.subnet,
     ipv6Subnet: node.ipv6Subnet ?? null,
     answers: answers.get(targetOf(node)) ?? null,
-    hostAnswers: answers.get(hostOf(node)) ?? null,
+    hostAnswers: node !== lease && node.publicIp === lease?.publicIp ? null : (answers.get(hostOf(node)) ?? null),
     admitted: null,
     hasInvitation: false,
     isMember: null,

@@ -59,7 +59,11 @@ export async function readNodeTable(network: NetworkHandle, report: Report): Pro
     const { lease, name, admitted, invitation } = node
     const { subnet, ipv6Subnet } = leaseStatus(lease)
     const through = hubs?.get(subnet)
-    const responseAt = (address: UnderlayAddress) => (isVacant(lease) ? null : (answers.get(address) ?? null))
+    const isThisHost = isOwnNode(node, own)
+    const responseAt = (address: UnderlayAddress) => {
+      const isShared = !isThisHost && own !== null && address === hostOf(own)
+      return isVacant(lease) || isShared ? null : (answers.get(address) ?? null)
+    }
     return {
       name,
       address: nodeAddress(node),
@@ -73,7 +77,7 @@ export async function readNodeTable(network: NetworkHandle, report: Report): Pro
       hasInvitation: invitation !== null,
       ...(node.awaited && { isAwaited: true as const }),
       isMember: members === null ? null : isAmong(node, members),
-      isThisHost: isOwnNode(node, own),
+      isThisHost,
     }
   })
 }

@@ -86,7 +86,9 @@ async function expectAdviceWithoutHub(homes: Homes): Promise<void> {
   expect(wordsOf(homes.nodes.bert.output)).toMatch(advice)
   expect(wordsOf(homes.nodes.cleo.output)).toMatch(advice)
   expect(await homes.say('cleo', 'ping arno')).toMatch(advice)
-  expect(await homes.say('bert', 'ping anna')).toMatch(advice)
+  for (const line of ['ping anna', 'status', 'doctor --peers']) expect(await homes.say('bert', line)).toMatch(advice)
+  expect(await homes.say('bert', 'ping anna')).toContain('192.168.1.10 is also an address of this host')
+  expect(await homes.say('bert', 'nodes')).not.toContain('host only')
   expect.soft(await homes.say('cleo', 'doctor')).toMatch(/next: a private address[^>]*Backend\.Hub=vps/)
   expect(await homes.failing()).toHaveLength(10)
 }

@@ -134,6 +134,8 @@ describe("doctor's report", () => {
     expect(doctorText(report([], { peers }), TERMINAL, false)).toContain(
       '192.0.2.2  10.244.2.0/24  0.10 ms   ✗       ✗          ✗\n',
     )
+    const filtered = [{ ...row, underlayMs: null, vtepMs: 0.2, whole: true, fragmented: true }]
+    expect(doctorText(report([], { peers: filtered }), TERMINAL, false)).toMatch(/0\/24 +\? +0\.20 ms/)
     expect(doctorText(report([], { peers: [] }), TERMINAL, false)).toContain('no peers to probe')
   })
 

@@ -238,10 +238,11 @@ export const PEER_CONDITIONS = {
       `the lease of ${publicIp} (${subnet}) has VNI ${vni}, and this node has VNI ${ownVni}: each drops the packets of the other`,
     remedy: sameVniRemedy,
   }),
-  'peer-left-out': kind({
+  'peer-left-out': kind<{ publicIp: string; reason: string; detail: string; advice?: string | undefined }>({
     severity: 'notice',
     about: 'peer',
     example: [SUBNET, { publicIp: '192.0.2.2', reason: 'incompatible-backend', detail: 'incompatible: host-gw' }],
     message: ({ publicIp, detail }, subnet) => `no forwarding to ${subnet} (${publicIp}): ${detail}`,
+    remedy: ({ advice }) => advice ?? null,
   }),
 }

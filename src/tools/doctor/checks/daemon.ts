@@ -9,6 +9,7 @@ import { SHARED_KEY_REMEDY } from '../../../model/status/conditions/wireguard.ts
 import { type Condition, condition, messageOf, remedyOf, traitsOf } from '../../../model/status/conditions.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
 import { type DropCount, dropCounts } from '../../../model/status/drop-counts.ts'
+import { missingHubAdvice } from '../../../model/status/hub.ts'
 import { commandsOf } from '../../../model/status/launch.ts'
 import { localStoreNote } from '../../../model/status/local-store.ts'
 import { vniNotice } from '../../../model/status/notices.ts'
@@ -318,8 +319,13 @@ function peers({ view }: Facts): Finding[] {
     const message = `peer ${holderName(peer)} (${subnet}) is not used: ${reason}: ${detail}`
     if (reason === 'own-key') return warning(message, SHARED_KEY_REMEDY)
     if (reason === 'incompatible-backend' && hasOldConfig) return warning(message, OLD_CONFIG_REMEDY)
-    if (reason === 'own-address' && status.setupRole !== undefined)
-      return warning(message, ownAddressRemedy(subnet, status.setupRole))
+    const advice = missingHubAdvice(peer, status)
+    if (reason === 'own-address' && status.setupRole !== undefined) {
+      const usual = ownAddressRemedy(subnet, status.setupRole)
+      return warning(message, advice === undefined ? usual : `${advice}. Only if it is no such host: ${usual}`)
+    }
+    if (advice !== undefined)
+      return warning(message, `${advice}. If that host no longer exists, delete its ${storeTermsOf(peer).entry}`)
     if (status.setupRole !== undefined)
       return warning(message, `correct it ${owner}, where doctor names the cause; ${REMOVE_NODE}`)
     return warning(message, `correct it ${owner}, or delete its ${storeTermsOf(peer).entry}`)

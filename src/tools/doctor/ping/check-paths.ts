@@ -1,6 +1,7 @@
 // `flannelette ping NODE`: checks the lease of a node, then every path to it, step by step. Each step has a verdict;
 // the first one that fails shows where the fault is.
 
+import { parseIpAddress } from '../../../../dataplane/index.ts'
 import { FAMILY_NAMES } from '../../../base/ip-family.ts'
 import { memoizeByObject } from '../../../base/memoize.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
@@ -62,8 +63,10 @@ export async function* checkPaths(target: Target, view: NodeView, options: Check
   const why = publicIp === null ? 'no node to probe' : SKIP_REASONS[target.kind]
   const host = { publicIp: publicIp ?? '', port: local?.port ?? 0, local }
   const notTaken = outcome('skipped', why)
-  const response = publicIp === null ? null : await askUnderlay(host, askWithRetry(options), probes)
-  yield report('underlay', response === null ? notTaken : hostResult(host, response), signal)
+  const isShared = target.kind === 'left-out' && probes.isOwnAddress(parseIpAddress(target.publicIp) ?? 0)
+  const response = publicIp === null || isShared ? null : await askUnderlay(host, askWithRetry(options), probes)
+  const notAsked = isShared ? outcome('skipped', `${publicIp} is also an address of this host`) : notTaken
+  yield report('underlay', response === null ? notAsked : hostResult(host, response), signal)
   for (const name of ['vtep', 'sizes', 'pod-side'] as const) yield report(name, notTaken, signal)
 }
 
@@ -170,7 +173,8 @@ export function storeStep(target: Target, view: NodeView, now: number): StepVerd
     ? 'flannelette doctor --flanneld'
     : shellCommand('flannelette', 'doctor', '--state-dir', view.stateDirectory)
   if (target.kind === 'left-out') {
-    const advice = target.publicIp === view.status?.lease?.publicIp ? missingHubAdvice(target, view.status) : undefined
+    const unused = view.status?.leftOut.find(({ subnet }) => subnet === target.subnet)
+    const advice = unused && missingHubAdvice(unused, view.status)
     return outcome('bad', `lease ${target.subnet} of ${target.publicIp} is not used: ${target.why}`, advice ?? see)
   }
   if (target.kind === 'unknown') {

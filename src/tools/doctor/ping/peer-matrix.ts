@@ -1,5 +1,6 @@
 // The measurements of a run of `ping` as one row, which `doctor --peers` prints. checks/peers.ts makes the findings.
 
+import { parseIpAddress } from '../../../../dataplane/index.ts'
 import type { EchoResult } from '../../../host/echo.ts'
 import type { Path } from '../../node/path.ts'
 import { despiteLoss } from './loss.ts'
@@ -75,13 +76,15 @@ async function tunnelRowOf(path: Path, run: PingRun): Promise<TunnelRow> {
   const fragments = needsFragments
     ? await askUntilResponse(respondingIp, despiteLoss(askOnce(run), loss), oversized)
     : null
+  // A peer of WireGuard may have an address of this host, which then answers in its place.
+  const isShared = path.session !== undefined && run.probes.isOwnAddress(parseIpAddress(publicIp) ?? 0)
   return {
     publicIp: hub?.peerIp ?? publicIp,
     ...(hub !== undefined && { through: hub.name }),
     subnet,
     direct: path.kind === 'route',
     refused: host.udp === 'refused',
-    underlayMs: await roundTripMs(publicIp, host.echoes, loss, run),
+    underlayMs: isShared ? null : await roundTripMs(publicIp, host.echoes, loss, run),
     vtepMs,
     whole,
     ...(loss !== null && { loss }),

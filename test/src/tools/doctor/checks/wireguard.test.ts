@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import { conditionStatuses } from '../../../../../src/model/status/condition-status.ts'
 import type { DaemonStatus, PeerStatus } from '../../../../../src/model/status/daemon-status.ts'
-import { clockNotices } from '../../../../../src/model/status/notices.ts'
+import { clockNotices, noticesOf } from '../../../../../src/model/status/notices.ts'
 import type { StartFacts } from '../../../../../src/model/status/start-facts.ts'
 import type { SessionStatus } from '../../../../../src/model/status/wireguard-status.ts'
 import { examine } from '../../../../../src/tools/doctor/checks/all.ts'
@@ -161,6 +161,23 @@ test('a hub is advised only between private addresses without a handshake, while
   expect(advises(board([{ ...server, state: 'no-answer' }, hidden]))).toBe(false)
   expect(advises(board([server, { ...hidden, publicIp: '192.0.2.3' }]))).toBe(false)
   expect(advises(board([server, wireguardPeer(3, {}, { publicIp: '192.168.1.3', state: 'no-answer' })]))).toBe(false)
+})
+
+test('a lease with the private address of this node is first of all that of a host in another home', () => {
+  const adviceOf = (peers: PeerStatus[], publicIp: string, reason = 'own-address') => {
+    const leftOut = [{ subnet: '10.244.3.0/24', publicIp, reason, detail: '' }]
+    const facts = wireguardHost({ ...board(peers, undefined, publicIp).view.status, leftOut, setupRole: 'joined' })
+    const [notice] = conditionStatuses(noticesOf(facts.view.status!)).conditions
+    return { doctor: findingsOf('peers', facts)[0]?.remedy, status: notice?.remedy }
+  }
+  const server = wireguardPeer(2, {}, { hostName: 'vps' })
+  expect(adviceOf([server], '192.168.1.50')).toEqual({
+    doctor: expect.stringMatching(/^if that is a host in another home.*Hub=vps\. Only if .*--same-host/),
+    status: expect.stringMatching(/network set Backend\.Hub=vps$/),
+  })
+  expect(adviceOf([], '192.168.1.50').doctor).toMatch(/^if that is a host in another home.*Hub=NODE/)
+  expect(adviceOf([server], '192.0.2.1').doctor).not.toContain('Hub')
+  expect(adviceOf([server], '192.168.1.50', 'own-key').status).toBeNull()
 })
 
 type Flags = Partial<NonNullable<StartFacts['wireguard']>>

@@ -53,6 +53,11 @@ export function missingHubAdvice(peer: Peer, status: DaemonStatus | null): strin
   return withNetworkSet(`${cause}, both hosts are behind NAT; ${remedy}`, `Backend.Hub=${name ?? 'NODE'}`)
 }
 
+/** A peer with the address of this node has no direct path, and the daemon takes up to 20 s to turn to the hub. */
+export function awaitsHub({ publicIp }: Pick<Peer, 'publicIp'>, status: DaemonStatus | null): boolean {
+  return status?.wireguard?.hub !== undefined && publicIp === status.lease?.publicIp
+}
+
 function hasHandshake({ sessions = [] }: Peer): boolean {
   return sessions.some(({ lastHandshake }) => lastHandshake !== null)
 }

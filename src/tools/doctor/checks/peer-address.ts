@@ -1,7 +1,7 @@
 // Checks whether this node or a silent peer has published an address that does not lead to it.
 import { shellCommand } from '../../../base/shell-command.ts'
 import { linkWithAddress } from '../../../host/links.ts'
-import { hubNameOf } from '../../../model/status/hub.ts'
+import { awaitsHub, hubNameOf } from '../../../model/status/hub.ts'
 import { error, type Finding, ok, oneForAllPeers, type PeerFinding, warning } from '../../node/finding.ts'
 import type { Facts } from '../facts.ts'
 import { ownAddressFinding, peerAddressFinding } from '../node-addresses.ts'
@@ -12,7 +12,7 @@ export function peerAddresses(facts: Facts): Finding[] {
   const { status } = facts.view
   if (status === null) return []
   // No packet goes to the address of a peer behind the hub.
-  const silent = silentPeers(facts).filter((peer) => hubNameOf(peer) === undefined)
+  const silent = silentPeers(facts).filter((peer) => hubNameOf(peer) === undefined && !awaitsHub(peer, status))
   const answering = facts.respondingNodeAddresses ?? []
   const compared = status.lease && { links: facts.links, own: status.lease, program: status.launch?.program, answering }
   const isCutOff = silent.length > 0 && !hasAnsweredProbe(facts)

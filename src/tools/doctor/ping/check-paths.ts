@@ -7,7 +7,7 @@ import { memoizeByObject } from '../../../base/memoize.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { formatSpan } from '../../../base/text.ts'
 import { messageOf, remedyOf } from '../../../model/status/conditions.ts'
-import { missingHubAdvice } from '../../../model/status/hub.ts'
+import { awaitsHub, missingHubAdvice } from '../../../model/status/hub.ts'
 import { commandsOf } from '../../../model/status/launch.ts'
 import { addressAndName } from '../../../model/status/node-names.ts'
 import { vniNotice } from '../../../model/status/notices.ts'
@@ -126,11 +126,14 @@ export async function* takeSteps(run: PingRun, { status }: NodeView): AsyncGener
   }
 }
 
+const AWAIT_HUB = 'only the hub leads to that peer; try again in 20 s, or check the hub: flannelette status'
+
 /** The underlay of a path through a hub ends at the hub. Without a hub, a silent peer may need one. */
 function withHub(found: StepVerdict, kind: StepKind, path: Path, status: NodeView['status']): StepVerdict {
   if (path.hub !== undefined)
     return kind === 'underlay' ? { ...found, text: `hub ${path.hub.name}, ${found.text}` } : found
   const peer = status?.peers.find(({ subnet }) => subnet === path.subnet)
+  if (found.verdict === 'bad' && awaitsHub(path, status)) return { ...found, next: AWAIT_HUB }
   const advice = found.verdict === 'bad' && !found.obstacle && peer && missingHubAdvice(peer, status)
   return advice ? { ...found, next: advice } : found
 }

@@ -180,6 +180,14 @@ test('a lease with the private address of this node is first of all that of a ho
   expect(adviceOf([server], '192.168.1.50', 'own-key').status).toBeNull()
 })
 
+test('until the daemon turns to the hub, ping asks for patience with a peer that has the address of this node', async () => {
+  const twin = wireguardPeer(3, NEVER, { publicIp: '192.168.1.3', state: 'never-answered' })
+  const { view } = board([wireguardPeer(2), twin], 'vps', '192.168.1.3')
+  const steps = await stepsTo('10.244.3.0/24', view, pathOriginOf(view.status, null), { answers: [] })
+  expect(stepOf(steps, 'underlay').next).toMatch(/^only the hub leads to that peer/)
+  expect(stepOf(steps, 'vtep').next).toMatch(/^only the hub leads to that peer/)
+})
+
 type Flags = Partial<NonNullable<StartFacts['wireguard']>>
 
 test.each<[Facts['wireguardModule'] & string, Flags, RegExp]>([

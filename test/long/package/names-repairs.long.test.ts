@@ -25,6 +25,7 @@ test.for(['docker', 'podman'] as const)(
   async (engine, context) => {
     const hosts = new NamedProjects(engine, context)
     await packInto(hosts.shared)
+    hosts.site.lan.serveOutside()
     await hosts.start('.deb')
     await hosts.compose('shop', 'up -d')
     await hosts.expectNames(NAMES, 'at first')

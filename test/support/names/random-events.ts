@@ -7,7 +7,7 @@ import { statusOf, twoPrivateHosts } from '../host/setup-steps.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { seededRandom } from '../wire/seeded-random.ts'
 import { replicaOf } from './inspected.ts'
-import { lookUp } from './look-up.ts'
+import { lookUp, NO_UPSTREAM } from './look-up.ts'
 import { type StandInContainer, StandInEngine } from './stand-in-engine.ts'
 
 const PROJECTS = ['shop', 'blog']
@@ -155,7 +155,7 @@ export async function playRandomEvents(seed: number, count: number): Promise<Nam
   )
   await Promise.all(
     hosts.map(async (host, index) => {
-      await host.machine.sh('sysctl -qw net.ipv4.ip_forward=1')
+      await host.machine.sh(`sysctl -qw net.ipv4.ip_forward=1; ${NO_UPSTREAM}`)
       await host.startDaemon()
       await host.machine.sh(`touch /var/lib/flannelette/${index === 0 ? 'docker-network' : 'podman.nft'}`)
       await host.startService()

@@ -7,7 +7,7 @@ import type { Started } from '../host/private-host.ts'
 import { OPTIONS_FILE } from '../host/setup-steps.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { replicaOf } from '../names/inspected.ts'
-import { lookUp } from '../names/look-up.ts'
+import { lookUp, NO_UPSTREAM } from '../names/look-up.ts'
 import { StandInEngine } from '../names/stand-in-engine.ts'
 import { until } from '../until.ts'
 import type { OwnedHost } from './owned-host.ts'
@@ -43,7 +43,7 @@ class Application {
 
   /** Follows the manual. */
   async install(): Promise<void> {
-    await this.host.machine.sh('touch /run/docker.sock')
+    await this.host.machine.sh(`touch /run/docker.sock; ${NO_UPSTREAM}`)
     await this.type('flannelette docker-network')
     this.nameServer = (await this.host.status())!.node!.overlayAddress
     await this.startService()

@@ -117,7 +117,7 @@ test("a node that publishes another interface than its Node's is named on both n
     expect.soft(next, node).toContain(remedy)
   }
   await publish('192.0.2.12')
-  expect(await outputOn('node2', 'doctor', '--flanneld')).toContain('Nothing wrong found')
+  expect(await outputOn('node2', 'doctor', '--flanneld')).toContain('nothing wrong found')
 })
 
 test('without the rules of kube-proxy, no rule translates a Service', async () => {

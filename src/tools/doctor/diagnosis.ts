@@ -54,7 +54,7 @@ export function diagnoseHost(
   if (first === undefined) {
     const notes = findings.filter(({ isAlwaysShown }) => isAlwaysShown).length
     const exception = notes === 0 ? '' : `, apart from ${pluralize(notes, 'note')}`
-    const sentence = `Nothing wrong found in ${checks} checks of this host${exception}.`
+    const sentence = `This host: nothing wrong found in ${checks} checks${exception}.`
     return { sign: 'good', sentence, next: null, lead: null, quotesLead: false }
   }
   const isVague = first.severity !== 'error' || SILENCE_CHECKS.includes(first.check)

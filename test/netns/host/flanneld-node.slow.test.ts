@@ -11,7 +11,7 @@ test('a healthy node has no finding, and without --flanneld scripts still learn 
   expect((await node.run('nodes --flanneld')).output).toContain('192.0.2.2 10.244.2.0/24 yes')
 
   for (const [line, exitCode, words] of [
-    ['doctor', 1, 'Nothing wrong found'],
+    ['doctor', 1, 'nothing wrong found'],
     ['doctor -o json', 1, '"healthy": false'],
     [WHY, 4, 'Not here'],
     ['ping 192.0.2.2 -c 1', 1, 'answers through the tunnel'],

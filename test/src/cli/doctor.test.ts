@@ -23,7 +23,7 @@ const BAD = finding('host', 'ip-forward', error('ip_forward is 0 − off', 'sysc
 
 describe("doctor's report", () => {
   test('is one line when all is well', () => {
-    expect(doctorText(report([GOOD, NOTE]), TERMINAL, false)).toBe('✓ Nothing wrong found in 2 checks of this host.\n')
+    expect(doctorText(report([GOOD, NOTE]), TERMINAL, false)).toBe('✓ This host: nothing wrong found in 2 checks.\n')
   })
 
   test('says once what could not be checked, and does not call the host well', () => {

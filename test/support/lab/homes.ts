@@ -15,14 +15,14 @@ export type HostName = keyof typeof HOSTS
 export type PlaceName = HostName | 'internet' | 'a' | 'b' | 'c'
 
 export const HOST_NAMES = Object.keys(HOSTS) as HostName[]
-const PLACE_NAMES: readonly PlaceName[] = ['internet', 'a', 'b', 'c', ...HOST_NAMES]
+export const PLACE_NAMES: readonly PlaceName[] = ['internet', 'a', 'b', 'c', ...HOST_NAMES]
 
 const ROUTERS = { a: '192.0.2.11', b: '192.0.2.12', c: '192.0.2.13' } as const
 /** It forwards nothing, so packets for private addresses end there. */
 const UPSTREAM = '192.0.2.254'
 
 /** Returns a shell script that connects namespaces that exist. */
-function homesScript(namespaceOf: (place: PlaceName) => string): string {
+export function homesScript(namespaceOf: (place: PlaceName) => string): string {
   const addBridge = (place: PlaceName, address: string) => [
     `ip -n ${namespaceOf(place)} link add lan up type bridge`,
     `ip -n ${namespaceOf(place)} address add ${address}/24 dev lan`,

@@ -75,7 +75,7 @@ const ROLES = {
   idle: ({ idleFds = [] }: OpenSockets) => idleFds,
 }
 
-/** The size of the pool with adaptive source ports; docs/benchmarks.md compares others. */
+/** The size of the pool with adaptive source ports; docs/design/dataplane.md has the reason. */
 const POOL_PORTS = 128
 
 /** Bytes as the kernel counts them; with less, bursts of a fast sender are lost before they are read. */

@@ -1,5 +1,5 @@
-// The UDP datagrams between multicast relays; docs/formats.md describes them. Each starts with a version, a type and two
-// bytes of flags.
+// The UDP datagrams between multicast relays, from and to the first addresses of their subnets. Each starts with a version,
+// a type and two bytes of flags. The IPv4 packet of a pod follows, or the groups of an announcement, four bytes each.
 
 /** The source and the destination port. */
 export const RELAY_PORT = 8473

@@ -173,6 +173,7 @@ function install({ directory, backup, report }: RestorePlan, built: string, reco
   }
   const paths = storePaths(directory)
   if (existsSync(paths.data)) {
+    // These data still hold the secrets of the store. flannelette does not read them again.
     const aside = mkdtempSync(`${directory}/damaged-`)
     renameSync(paths.data, `${aside}/data`)
     report.changed(`set the damaged data aside in ${aside}`)

@@ -1,6 +1,7 @@
 // The token of `join`: `FLT1_PIN_SEED_SECRET_CHECK`, in hexadecimal digits. PIN is the SHA-256 fingerprint of the CA's
 // certificate, SEED gives the client certificate, and SECRET is the password of etcd's user `join`. CHECK tells a token that was
-// copied wrongly from one that was replaced.
+// copied wrongly from one that was replaced. Every host derives the client's key and certificate from SEED, so that derivation
+// is a part of the format.
 //
 // An invitation is `FLT2_PIN_SEED_SECRET_USER_CHECK`. USER is the etcd user of that one host, and SECRET is its password.
 import { createHash, randomBytes, X509Certificate } from 'node:crypto'

@@ -1,4 +1,4 @@
-// `npm test`: runs Vitest and ends with the line `N passed, N failed, N skipped`. docs/contributing.md explains the arguments.
+// `npm test`: runs Vitest and ends with the line `N passed, N failed, N skipped`. test/README.md explains the arguments.
 //
 // `--root` runs the *.test.mjs of another folder with Vitest's globals: test/long/support/test-runner.long.test.ts tests this
 // file so. The runner is plain JavaScript, which needs no build.

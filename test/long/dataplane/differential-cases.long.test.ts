@@ -1,4 +1,4 @@
-// The fixed cases of the differential test for which .ci/run has no time (docs/contributing.md).
+// The fixed cases of the differential test for which .ci/run has no time (test/README.md).
 // @module-tag root
 // @module-tag daemon
 // @module-tag vxlan

@@ -1,4 +1,4 @@
-// The differential test against the kernel's VXLAN, in situations that seeds draw (docs/contributing.md).
+// The differential test against the kernel's VXLAN, in situations that seeds draw (test/README.md).
 // @module-tag root
 // @module-tag daemon
 // @module-tag vxlan

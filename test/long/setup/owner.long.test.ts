@@ -1,6 +1,6 @@
 // Random operations of an owner on real etcd members: protection never weakens, no host loses its subnet, ready nodes
 // forward, names resolve or doctor repairs them, and no outage is silent,
-// however slow the owner is (docs/contributing.md).
+// however slow the owner is (test/README.md).
 // @module-tag debian-etcd
 // @module-tag dnsmasq
 import { onTestFailed, test } from 'vitest'

@@ -1,4 +1,4 @@
-// The fixed cases of the differential test: daemons deliver what the kernel's VXLAN delivers (docs/contributing.md).
+// The fixed cases of the differential test: daemons deliver what the kernel's VXLAN delivers (test/README.md).
 // @module-tag root
 // @module-tag daemon
 // @module-tag vxlan

@@ -1,5 +1,5 @@
 // A soak: rounds of random events on a network with more hosts than subnets, each followed by a calm period and the checks.
-// docs/contributing.md describes it.
+// test/README.md describes it.
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdtempSync, readFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'

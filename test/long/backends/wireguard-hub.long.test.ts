@@ -6,8 +6,11 @@ import { hubNameOf } from '../../../src/model/status/hub.ts'
 import { execIn, ip } from '../../support/host/own-namespace.ts'
 import { PrivateHost, type Started } from '../../support/host/private-host.ts'
 import { joinLineIn, OPTIONS_FILE } from '../../support/host/setup-steps.ts'
+import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { DIRECTIONS, HOST_NAMES, type HostName, makeHomes, newRouterAddressScript } from '../../support/lab/homes.ts'
 import { SteadyPing } from '../../support/lab/steady-ping.ts'
+import { lookUp, NO_UPSTREAM } from '../../support/names/look-up.ts'
+import { StandInEngine } from '../../support/names/stand-in-engine.ts'
 
 const PATIENTLY = { timeout: 120_000, interval: 1000 }
 const GROUP_MEMBER = `${process.execPath} ${new URL('../../support/multicast/group-member.mjs', import.meta.url).pathname}`
@@ -119,6 +122,23 @@ async function expectPodsCannotTell(homes: Homes): Promise<void> {
   for (const relay of relays) await relay.interrupt()
 }
 
+/** The two boards have the same private address, and only their engine is a stand-in. */
+async function expectNamesCross(homes: Homes): Promise<void> {
+  const engine = new StandInEngine(temporaryDirectory())
+  onTestFinished(() => engine.close())
+  engine.run({ name: 'db', address: homes.pods.bert[0]! })
+  const services: Started[] = []
+  for (const host of [homes.hosts.anna, homes.hosts.bert]) {
+    await host.sh(`${NO_UPSTREAM}; touch /var/lib/flannelette/docker-network`)
+    services.push(host.start('names', [engine.pathVariable]))
+  }
+  const server = (await homes.status('anna')).lease!.subnet.split('/')[0]!
+  await expect
+    .poll(() => lookUp(homes.namespaces.anna, server, ['db.bert.internal']), PATIENTLY)
+    .toEqual({ 'db.bert.internal': homes.pods.bert[0] })
+  for (const service of services) await service.interrupt()
+}
+
 async function expectToolsKnowTheHub(homes: Homes): Promise<void> {
   await homes.expectQuiet('anna')
   const { peers } = await homes.status('anna')
@@ -191,6 +211,7 @@ test('all 20 directions work through a hub, and again after each fault', { timeo
   await homes.expectAllDirections('network set')
   await expectPodsCannotTell(homes)
   await expectToolsKnowTheHub(homes)
+  await expectNamesCross(homes)
   await expectOutageOfTheHub(homes)
 
   for (const name of HOST_NAMES) {

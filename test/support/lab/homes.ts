@@ -19,7 +19,7 @@ export const PLACE_NAMES: readonly PlaceName[] = ['internet', 'a', 'b', 'c', ...
 
 const ROUTERS = { a: '192.0.2.11', b: '192.0.2.12', c: '192.0.2.13' } as const
 /** It forwards nothing, so packets for private addresses end there. */
-const UPSTREAM = '192.0.2.254'
+export const UPSTREAM = '192.0.2.254'
 
 /** Returns a shell script that connects namespaces that exist. */
 export function homesScript(namespaceOf: (place: PlaceName) => string): string {

@@ -18,7 +18,7 @@ import type { BenchEntry, BenchMachine } from './result.ts'
 import type { TestPath } from './round.ts'
 
 export interface Contestant
-  extends Partial<Pick<LabOptions, 'kernel' | 'backend' | 'daemonArguments' | 'daemonProgram'>> {
+  extends Partial<Pick<LabOptions, 'kernel' | 'backend' | 'directRouting' | 'daemonArguments' | 'daemonProgram'>> {
   readonly about: string
   /** True if the load runs on the hosts, not in the pods. */
   readonly onHosts?: true
@@ -46,6 +46,7 @@ export const CONTESTANTS = {
   plain: ours('--driver=plain'),
   dgram: ours('--driver=dgram'),
   raw: ours('--driver=raw'),
+  'direct-routing': { about: 'flannelette with DirectRouting, which skips the tunnel', directRouting: true },
   'host-gw': { about: 'routes without a tunnel', backend: 'host-gw' },
   bare: { about: 'the link alone, from host to host', backend: 'host-gw', onHosts: true },
 } satisfies Record<string, Contestant>

@@ -1,5 +1,5 @@
-// Every flag of `flannelette run`, in groups. The command line, the environment, `config show` and
-// docs/commands.md are generated from this table. flannel's flags keep flannel's names and defaults.
+// Every flag of `flannelette run`, in groups. The command line, the environment, the help and
+// `config show` are generated from this table. flannel's flags keep flannel's names and defaults.
 import type { WorkerDriver } from '../../dataplane/index.ts'
 
 export const DEFAULT_ETCD_ENDPOINTS = 'http://127.0.0.1:4001,http://127.0.0.1:2379'

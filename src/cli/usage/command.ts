@@ -1,4 +1,4 @@
-// A command together with its documentation. Help, man pages, completion and docs/commands.md are made from it.
+// A command together with its documentation. Help, man pages and completion are made from it.
 import type { EventEmitter } from 'node:events'
 import { Command, Option } from 'commander'
 import type { EXIT } from '../../base/errors.ts'

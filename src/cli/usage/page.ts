@@ -64,7 +64,7 @@ function termOf({ flags }: Option): string {
 }
 
 /** Returns the default as the operator would write it; empty if there is none. */
-export function defaultOf({ defaultValue, defaultValueDescription }: Option | Argument): string {
+function defaultOf({ defaultValue, defaultValueDescription }: Option | Argument): string {
   return defaultValueDescription ?? (defaultValue === false ? '' : String(defaultValue ?? ''))
 }
 

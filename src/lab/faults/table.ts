@@ -1,5 +1,5 @@
-// The table of faults, and what is done with any row of it: check, inject, count, heal. Commands, their help and the
-// list in docs/lab.md are made from the rows.
+// The table of faults, and what is done with any row of it: check, inject, count, heal. Commands and their help are
+// made from the rows.
 import { rmSync } from 'node:fs'
 import { usageError } from '../../base/errors.ts'
 import { shellCommand } from '../../base/shell-command.ts'

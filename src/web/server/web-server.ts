@@ -1,5 +1,5 @@
 // The HTTP server of the page. Every path begins with a token, also on loopback, where other users of the host can
-// connect. No request changes anything. docs/web.md lists the limits.
+// connect. No request changes anything. docs/web.md lists the main limits.
 //
 //   GET /TOKEN/, app.js, app.css                        the page
 //   GET /TOKEN/cluster                                  events: a snapshot each second

@@ -24,8 +24,8 @@ export const NAMED_NAMESPACES = '/run/netns'
 const DOCKER_NAMESPACES = '/run/docker/netns'
 const PARALLEL_READS = 4
 /**
- * Runs `ip` with the words of `$0` in each namespace, and prints a NUL after each. A shell starts programs much faster than Node does, and nsenter, unlike
- * `ip -n`, does not copy the mount table, which grows with the pods.
+ * Runs `ip` with the words of `$0` in each namespace, and prints a NUL after each. A shell starts programs much faster than
+ * Node does, and nsenter, unlike `ip -n`, does not copy the mount table, which grows with the pods.
  */
 const LIST_EACH = `for path; do nsenter --net="$path" ip -json $0; printf '\\0'; done`
 /** `ip` shows the ID only of a namespace with a name, so the input names them in a private /run. */

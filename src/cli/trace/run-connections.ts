@@ -11,8 +11,11 @@ import { ConnectionScreen } from './connection-screen.ts'
 import { openConnectionSource } from './connection-sources.ts'
 import { inform, isOfThisMachine, type TraceFlags } from './trace-input.ts'
 import { networkToTrace } from './traced-network.ts'
+import { findClosedTunnel } from './tunnel-entry.ts'
 
 const UPDATE_MS = 500
+const UNSEEN_FAILURE =
+  'if a failing client has no row, its packets may not leave its pod; ask on its node: flannelette why CLIENT SERVER --tcp PORT'
 
 /** Resolves with the exit code. @throws FlanneletteError */
 export async function runConnections(expression: string, flags: TraceFlags): Promise<number> {
@@ -32,6 +35,7 @@ export async function runConnections(expression: string, flags: TraceFlags): Pro
   })
   const isLive = flags.read === undefined
   if (isLive) inform(`tracing the connections of ${source.nodes.join(', ')}; Ctrl-C ends it`)
+  const closedTunnel = network && findClosedTunnel(network).then((warning) => warning !== null && inform(warning))
   if (flags.for !== undefined) setTimeout(() => stop.abort(), flags.for).unref()
 
   const report = new ConnectionReport(network, source.names)
@@ -47,8 +51,11 @@ export async function runConnections(expression: string, flags: TraceFlags): Pro
   }
   const wasStopped = stop.signal.aborted
   await output.end(report)
-  if (overview.snapshot().connections === 0)
+  await closedTunnel
+  const { connections, failures } = overview.snapshot()
+  if (connections === 0)
     inform(`no connection ${expression.trim() === '' ? 'of a pod' : 'that matches the filter'} was seen`)
+  if (network !== null && failures === 0 && flags.output === 'text') inform(UNSEEN_FAILURE)
   await source.ended
   if (!isLive || interrupted.aborted || output.hasReachedCount) return EXIT.ok
   if (!wasStopped) return EXIT.unreachable

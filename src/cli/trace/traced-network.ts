@@ -31,6 +31,8 @@ export interface TracedNetwork extends ReadableNetwork {
   readonly nodes: readonly CapturedNode[]
   /** Expressions of pcap-filter(7) for the outer packets. */
   readonly tunnels: readonly string[]
+  /** One subnet of each node that is not captured. */
+  readonly peerSubnets: readonly string[]
 }
 
 /** Chooses as `daemonsToTrace` does, but takes any dataplane, and flanneld. @throws FlanneletteError */
@@ -65,6 +67,7 @@ async function labNetwork(lab: string, namespace: string | null): Promise<Traced
       namespace: namespace === null ? host.namespace : undefined,
     })),
     ...(await overlayOfLab(state)),
+    peerSubnets: state.hosts.flatMap((host) => (hosts.includes(host) ? [] : (host.subnet ?? host.ipv6Subnet ?? []))),
     nodeWith: (address) =>
       state.hosts.find((host) =>
         isWithin(prefixes(host.subnet, host.ipv6Subnet, host.underlayAddress, host.underlayIpv6), address),
@@ -106,6 +109,7 @@ function nodeNetwork(view: NodeView, askView: () => Promise<NodeView>): TracedNe
     nodes: [{ name, subnets: prefixes(lease?.subnet, lease?.ipv6Subnet), netns, namespace: netns }],
     podNetworks,
     tunnels: tunnelsOf(view.status!),
+    peerSubnets: view.peers.map(({ subnet }) => subnet),
     nodeWith(address) {
       const holder = [...(lease === null ? [] : [lease]), ...view.peers].find((node) =>
         isWithin(prefixes(node.subnet, node.ipv6Subnet, node.publicIp, node.publicIpv6), address),

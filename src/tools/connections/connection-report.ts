@@ -13,7 +13,7 @@ import {
   lossPlace,
   similarityKey,
 } from './connection-text.ts'
-import { type ConnectionOverview, type GroupedConnections, MAX_GROUPS } from './overview.ts'
+import { type ConnectionOverview, type GroupedConnections, MAX_GROUPS, withWorstReplaced } from './overview.ts'
 import { MAX_OVERVIEW_ROWS, type Overview, overviewOf } from './overview-data.ts'
 import { findPlace, type KnownNodes, nextStep, placedPacket, placeSentence } from './place.ts'
 import { RecentMap } from './recent-map.ts'
@@ -34,6 +34,7 @@ interface Finding {
   /** The address of the pod at that place. */
   readonly pod?: string | undefined
   readonly cause: readonly string[]
+  readonly isCertain?: boolean
   /** Empty if the cause is certain. */
   readonly next: readonly string[]
 }
@@ -89,11 +90,13 @@ export class ConnectionReport {
     return this.#overviewOf(grouped)
   }
 
-  text(connection: AssessedConnection, terminal: Terminal): string {
+  text(captured: AssessedConnection, terminal: Terminal): string {
+    const connection = this.#concluded(captured)
     return connectionText(connection, this.#detailsOf(connection), this.#names, terminal)
   }
 
-  data(connection: AssessedConnection) {
+  data(captured: AssessedConnection) {
+    const connection = this.#concluded(captured)
     const why = this.#adviceFor(connection)
     return {
       version: 1,
@@ -140,7 +143,17 @@ export class ConnectionReport {
     }
   }
 
-  #overviewOf(grouped: GroupedConnections): Overview {
+  /** Datagrams may need no response, but a certain cause shows that they do not arrive. */
+  #concluded(connection: AssessedConnection): AssessedConnection {
+    const finding = this.#findings.get(keyOf(connection))
+    if (isProblem(connection) || !finding?.isCertain) return connection
+    const failed = { ...connection, outcome: 'no-response', text: 'the datagrams are not delivered' } as const
+    this.#findings.set(keyOf(failed), finding)
+    return failed
+  }
+
+  #overviewOf(captured: GroupedConnections): Overview {
+    const grouped = withWorstReplaced(captured, (worst) => this.#concluded(worst))
     return overviewOf(grouped, {
       names: this.#names,
       detailsOf: (connection) => this.#detailsOf(connection),
@@ -189,7 +202,7 @@ async function findingFor(connection: AssessedConnection, network: ReadableNetwo
     const cause = await findCause(network.why, connection, place, firstNode)
     if (cause !== null) {
       const isExplained = cause.isCertain || place.kind === 'node'
-      return { ...finding, cause: causeLines(cause), next: isExplained ? [] : finding.next }
+      return { ...finding, cause: causeLines(cause), isCertain: cause.isCertain, next: isExplained ? [] : finding.next }
     }
     const pod = place.kind === 'pod' ? place.packet.destination.host : undefined
     return isProblem(connection) ? { ...finding, pod } : unplaced

@@ -85,6 +85,21 @@ export class ConnectionOverview {
   }
 }
 
+/** `replace` returns its argument, or a failure in place of a connection that has not failed. */
+export function withWorstReplaced(
+  grouped: GroupedConnections,
+  replace: (worst: AssessedConnection) => AssessedConnection,
+): GroupedConnections {
+  let { failures } = grouped
+  const groups = grouped.groups.map((group) => {
+    const worst = replace(group.worst)
+    if (worst === group.worst) return group
+    failures += group.worstCount
+    return { ...group, worst, failures: group.worstCount }
+  })
+  return { ...grouped, groups: groups.sort(inOrderOfRows), failures }
+}
+
 /** A busy client always has a connection that is too young for a verdict, which must not stand for the others. */
 function rank({ outcome, fault }: AssessedConnection): number {
   return outcome === 'not-known' && fault === undefined ? OUTCOMES.length : OUTCOMES.indexOf(outcome)

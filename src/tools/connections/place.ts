@@ -7,6 +7,7 @@ import { linkWithAddress } from '../../host/links.ts'
 import { isBridge } from '../../host/pod-bridge.ts'
 import type { PodPort } from '../../host/pod-ports.ts'
 import { EMPTY_HOST, type HostSnapshot, readHost } from '../../host/snapshot.ts'
+import { podName } from '../why/inside-pod.ts'
 import { isWithin, type ReadableNode } from './capture-scope.ts'
 import { lossPlace } from './connection-text.ts'
 import type { Observation } from './observation.ts'
@@ -92,10 +93,6 @@ function mayHave({ podLink }: PodPort, address: string): boolean {
   return linkWithAddress({ links: [podLink] }, address) !== undefined
 }
 
-export function podName({ name, port }: PodPort): string {
-  return `the pod ${sanitize(name ?? `behind ${port.ifname}`)}`
-}
-
 export function placeSentence(place: FailurePlace, { client }: AssessedConnection): string {
   const { node, packet, device, role } = place
   const { source, destination } = packet
@@ -157,7 +154,10 @@ export function nextStep(place: FailurePlace, connection: AssessedConnection): s
       return role === 'lost' ? `${step}; if the packets do not arrive there, run here: ${ping}` : step
     }
     case 'outside': {
-      const check = `Check ${address}, and the routers and firewalls on the way to it`
+      const check =
+        connection.fault === 'large-packets-lost'
+          ? `Small packets pass, so check the MTU of the links on the way to ${address}`
+          : `Check ${address}, and the routers and firewalls on the way to it`
       return role === 'refused' ? `${check}.` : `${check}: ${shellCommand('tracepath', '-n', address)}`
     }
   }

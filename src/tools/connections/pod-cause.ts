@@ -6,12 +6,12 @@ import type { HostFault } from '../../host/faults/fault.ts'
 import { globalAddresses, linkNamed, linkWithAddress } from '../../host/links.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { describeDecision } from '../../host/routes/route-lookup.ts'
-import { EMPTY_HOST, readHost } from '../../host/snapshot.ts'
+import { readPodStack } from '../why/inside-pod.ts'
 import { routeBack } from '../why/kernel.ts'
 import { nodeScope } from '../why/node-scope.ts'
 import type { ImaginedPacket } from '../why/packet.ts'
 import { packetOf } from '../why/question.ts'
-import { type Stack, stackOf } from '../why/stack.ts'
+import type { Stack } from '../why/stack.ts'
 import { explainPath, type WhyResult } from '../why/walk.ts'
 import type { PacketEnds } from './observation.ts'
 import type { FailurePlace } from './place.ts'
@@ -21,11 +21,8 @@ type PodPlace = FailurePlace & { readonly kind: 'pod' }
 /** Resolves with a fault, or else with what `why` finds in the pod; with `null` if the pod cannot be read. */
 export async function readPod(place: PodPlace, isClient: boolean): Promise<HostFault | WhyResult | null> {
   const { pod, node, packet } = place
-  if (pod.netns === undefined || pod.podLink?.master !== undefined) return null
-  const where = { namespace: pod.netns }
-  const host = await readHost(['links', 'routes', 'rules', 'neighbours', 'ruleset', 'settings'], where)
-  const pathNode = { kind: 'pod', name: 'pod', host: node.name } as const
-  const stack = await stackOf({ name: 'pod', pathNode, view: null }, { ...EMPTY_HOST, ...host }, where)
+  const stack = await readPodStack(pod, node.name)
+  if (stack === null) return null
   const imagined = ({ source, destination }: PacketEnds) => {
     const port = destination.port === null ? {} : { [packet.message.kind === 'tcp' ? 'tcp' : 'udp']: +destination.port }
     return packetOf(source.host, destination.host, { ...port, sourcePort: Number(source.port) })
@@ -33,7 +30,7 @@ export async function readPod(place: PodPlace, isClient: boolean): Promise<HostF
   if (isClient)
     return explainPath(nodeScope(stack), imagined({ source: packet.destination, destination: packet.source }))
   const request = imagined(packet)
-  const fault = (await routeBackFault(stack, request, place)) ?? (await backlogFault(request, pod.netns))
+  const fault = (await routeBackFault(stack, request, place)) ?? (await backlogFault(request, pod.netns!))
   return fault ?? explainPath(nodeScope(stack), request)
 }
 

@@ -34,7 +34,8 @@ export function recordVerdict(path: PacketPath, stack: Stack, packet: DescribedP
   }
   // The advice is about all packets between the two ends, of which others are not translated.
   const plain = { ...packet, original: undefined, restored: undefined }
-  return record.drop(`${what} is dropped by ${rule}`, firewallRemedy(stack, plain, verdict.rule))
+  const ofTunnel = 'isOuter' in packet && ({ dropsTunnel: true } as const)
+  return record.drop(`${what} is dropped by ${rule}`, { ...firewallRemedy(stack, plain, verdict.rule), ...ofTunnel })
 }
 
 /** Notes a rule of a base chain that hides a reply from connection tracking, which then does not translate it back. */

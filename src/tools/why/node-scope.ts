@@ -4,6 +4,7 @@ import { formatAddress } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { shellCommand } from '../../base/shell-command.ts'
+import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
 import { bridgeVerdict, firewallVerdict } from '../../host/firewall/verdict/verdict.ts'
 import type { LinkInfo } from '../../host/ip.ts'
 import { linkNamed, linkWithAddress } from '../../host/links.ts'
@@ -156,11 +157,14 @@ function peerField(peer: PeerView | undefined): Pick<Decision, 'peer'> {
 function checkMasqueraded(path: PacketPath, { stack, packet }: Departure): void {
   const { source, destination, state } = packet
   if (state !== 'new' || !isInOwnSubnet(stack, source) || isPodOrNode(stack, destination)) return
-  path
-    .at(stack.name, 'nat')
-    .suspect(`no rule masquerades ${source}, so ${destination} needs a route back to the pods`, {
-      remedy: 'unless it has one, start the daemon with --ip-masq; if that is set, run flannelette doctor',
-    })
+  const text = `no rule masquerades ${source}, so ${destination} needs a route back to the pods`
+  const chains = stack.ruleset.chains.filter(({ type, hook }) => type === 'nat' && hook === 'postrouting')
+  const verdict = path.lastFiltered && firewallVerdict({ ...stack.ruleset, chains }, path.lastFiltered)
+  const remedy =
+    verdict?.kind === 'accepted' && verdict.rule?.position != null
+      ? `unless it has one, narrow or delete the rule that exempts it from NAT: ${describeRule(verdict.rule)}`
+      : 'unless it has one, start the daemon with --ip-masq; if that is set, run flannelette doctor'
+  path.at(stack.name, 'nat').suspect(text, { remedy })
 }
 
 async function leave(path: PacketPath, departure: Departure): Promise<null> {

@@ -40,6 +40,8 @@ export interface Decision {
   readonly isSuspect?: true
   /** Set if a firewall rule cannot be decided: the direction of the packet that it may drop. */
   readonly undecidedRuleFor?: DescribedPacket['direction']
+  /** Set if a firewall rule drops the outer packet of a tunnel. */
+  readonly dropsTunnel?: true
   /** Set on a doubt that shows a loss, but not its cause. */
   readonly isSymptom?: true
   readonly notes?: readonly string[]

@@ -19,6 +19,7 @@ import { askNodeView, type NodeView } from '../node/node-view.ts'
 import { explainGroup } from './group.ts'
 import type { Followed } from './hops/hop.ts'
 import type { Recording } from './hops/recording.ts'
+import { diagnoseSender } from './inside-pod.ts'
 import { isInOwnSubnet, isInPodNetwork, peerHolding } from './leases.ts'
 import { addressOfNode, addressOfPod } from './named-ends.ts'
 import { nodeScope } from './node-scope.ts'
@@ -165,7 +166,12 @@ export async function askNode(
     const remedy = `run the command on the node of one of them; this node has ${view.status?.lease?.subnet}`
     throw usageError(`neither ${from} nor ${to} belongs to this node`, remedy)
   }
-  return explainPath(nodeScope(stack), packet, seenEndpointOf(packet, flags))
+  const result = await explainPath(nodeScope(stack), packet, seenEndpointOf(packet, flags))
+  // A packet that a trace has seen has left its pod.
+  if (result.verdict !== 'not-here' || flags.endpoint !== undefined) return result
+  // The verdict is about the node, and stands also if the pod cannot be read.
+  const diagnosis = await diagnoseSender(stack, packet).catch(() => null)
+  return diagnosis === null ? result : { ...result, diagnosis }
 }
 
 /** Follows a packet that the engine of this node has recorded under that name. @throws FlanneletteError */

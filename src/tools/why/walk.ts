@@ -36,7 +36,7 @@ export interface WhyResult extends WhyVerdict {
   readonly endpoints?: EndpointChoice
   /** Present if a real packet was seen: the destinations that the rules of the sender's node can give it now. */
   readonly natTargets?: readonly string[]
-  /** Present for a packet to a multicast group, which has no reply. */
+  /** Present for a packet to a multicast group, which has no reply, and if the sender's pod drops the packet. */
   readonly diagnosis?: Diagnosis
 }
 

@@ -18,7 +18,7 @@ export const WHY_WORDS = {
   notHere: 'nothing on this node stops the request or a reply; pods, underlay and other nodes were not read',
   askReceiver: (peer: string, server: string) =>
     `ask ${peer} about ${server} too, and test the underlay with ${shellCommand('flannelette', 'ping', peer)}`,
-  checkServer: (server: string) => `check that ${server} is up, and the firewall in its pod or in front of it`,
+  checkServer: (server: string) => `check that ${server} is up, and the firewalls on it and in front of it`,
   checkSender: (peer: string) =>
     `; if ${peer} finds no obstacle either, test the underlay with ${shellCommand('flannelette', 'ping', peer)}`,
   replyUnchecked: 'the path of the reply was not checked',

@@ -2,6 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { beforeAll, expect, onTestFinished, test } from 'vitest'
 import { startServerProgram } from '../../../src/lab/bench/responders.ts'
+import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { labUnderTest, NO_KEEPALIVES, outputOn } from '../../support/lab/lab-under-test.ts'
 import { connectOutside } from '../../support/trace/advice-cases.ts'
 import { startTrace } from '../../support/trace/running-trace.ts'
@@ -198,4 +199,43 @@ test('a bridge that takes the route to a server outside is named', async () => {
 test('SCTP is left out with a warning', async () => {
   const send = python("socket.socket(type=socket.SOCK_RAW, proto=132).sendto(bytes(32), ('10.244.2.2', 0))")
   expect(await traced('host1', () => lab().exec('pod1.1', send))).toContain('leaves out SCTP')
+})
+
+test('a rule that drops the tunnel is named, although no connection gets past it', async () => {
+  const input = (rule: string) => `chain i { type filter hook input priority 0; ${rule}; }`
+  const act = () => curl('pod1.1', '10.244.2.2')
+  await withRules('host2', input('iifname flannel.1 ip protocol icmp drop'))
+  expect(await traced('host2', act)).not.toContain('can arrive')
+  await outputOn(lab(), 'host2', 'nft', `table ip case { ${input('udp dport 8472 drop')}; }`)
+  expect(await traced('host2', act)).toMatch(/no connection from host1 can arrive.*port 8472 is dropped by nft ip case/)
+})
+
+test('a client whose own pod drops its packets leads to why, which names that rule', async () => {
+  const why = async () => {
+    const question = flannelette('why', '10.244.1.2', '10.244.2.2', '--tcp', '80')
+    return (await outputOn(lab(), 'host1', ...question)).replace(/\s+/g, ' ')
+  }
+  expect(await why()).toContain('Not here')
+  await withRules('pod1.1', 'chain o { type filter hook output priority 0; tcp dport 80 drop; }')
+  expect(await traced('host1', () => curl('pod1.1', '10.244.2.2'))).toContain('flannelette why CLIENT SERVER')
+  expect(await why()).toMatch(/^! Not on this host itself, but in the pod pod1\.1: .* dropped by nft ip case/)
+})
+
+test('a rule that exempts a server outside from masquerading is named', async () => {
+  const exemption = 'POSTROUTING -t nat -d 203.0.113.0/24 -j ACCEPT'
+  await shell('host1', `iptables -w -I ${exemption}`)
+  onTestFinished(async () => void (await shell('host1', `iptables -w -D ${exemption}`)))
+  const output = await traced('host1', () => curl('pod1.1', '203.0.113.9'))
+  expect(output).toContain('exempts it from NAT: iptables nat POSTROUTING rule 1 (-d 203.0.113.0/24 -j ACCEPT)')
+  expect(output).not.toContain('--ip-masq')
+})
+
+test('datagrams that a stale entry of conntrack misdirects are a failure', async () => {
+  const send = () =>
+    lab().exec('switch', python("s = udp(40053)\nfor n in range(3): s.sendto(bytes(48), ('192.168.56.11', 5300))"))
+  await serve('pod1.2', "s = udp(5300); print('ready'); time.sleep(600)")
+  await withRules('host1', translate('udp dport 5300 dnat to 10.244.1.3'))
+  await send()
+  await shell('host1', "nft 'flush chain ip case n; add rule ip case n udp dport 5300 dnat to 10.244.1.2'")
+  expect(await traced('host1', send)).toMatch(/✗ UDP \S+ → host1:5300 \S+ no response.*a stale entry of conntrack/)
 })

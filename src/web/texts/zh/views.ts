@@ -103,7 +103,7 @@ export const why: Translation<typeof english.why> = {
     notHere: '本节点不会拦下请求或应答；Pod、底层网络和其他节点没有检查',
     askReceiver: (peer, server) =>
       `请在 ${peer} 上也查一次 ${server}，并用 ${shellCommand('flannelette', 'ping', peer)} 测试底层网络`,
-    checkServer: (server) => `请确认 ${server} 正在运行，并检查其 Pod 内或其前方的防火墙`,
+    checkServer: (server) => `请确认 ${server} 正在运行，并检查它自身及其前方的防火墙`,
     checkSender: (peer) =>
       `；如果 ${peer} 上也没有发现阻碍，请用 ${shellCommand('flannelette', 'ping', peer)} 测试底层网络`,
     replyUnchecked: '没有检查应答的路径',

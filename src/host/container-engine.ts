@@ -94,3 +94,11 @@ export async function askEngine(engine: ContainerEngine, ...args: string[]): Pro
     throw error
   })
 }
+
+/** Resolves with the engine's description of the network; `null` if it has none. @throws FlanneletteError `host-command` */
+export async function inspectEngineNetwork<Network>(engine: ContainerEngine, ask = runEngine): Promise<Network | null> {
+  // `network inspect` has one exit code for a missing network and for a failure.
+  const names = await ask(engine, 'network', 'ls', '--format', '{{.Name}}')
+  if (!names.split('\n').includes(ENGINE_NETWORK)) return null
+  return JSON.parse(await ask(engine, 'network', 'inspect', ENGINE_NETWORK))[0]
+}

@@ -1,5 +1,6 @@
 // Questions about the interfaces of a host that has been read.
 import type { AddressInfo, LinkInfo, NeighborInfo } from './ip.ts'
+import { covers } from './routes/policy-rules.ts'
 
 interface WithLinks {
   readonly links: readonly LinkInfo[]
@@ -15,6 +16,13 @@ export function linkWithAddress({ links }: WithLinks, address: string): LinkInfo
 
 export function globalAddresses(link: LinkInfo | undefined): AddressInfo[] {
   return link?.addr_info?.filter(({ scope }) => scope === 'global') ?? []
+}
+
+/** Returns the interface on whose link the address lies. */
+export function linkAround({ links }: WithLinks, address: string): LinkInfo | undefined {
+  return links.find((link) =>
+    globalAddresses(link).some(({ local, prefixlen }) => covers(`${local}/${prefixlen}`, address)),
+  )
 }
 
 export function neighbourEntry(

@@ -5,7 +5,15 @@ import { writeFileAtomically } from '../../base/atomic-file.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { isInstalled, MissingProgramError } from '../../host/command.ts'
-import { DOCKER, ENGINE_NETWORK, hasNetwork, OWN_LABEL, PODMAN, runEngine } from '../../host/container-engine.ts'
+import {
+  DOCKER,
+  ENGINE_NETWORK,
+  hasNetwork,
+  inspectEngineNetwork,
+  OWN_LABEL,
+  PODMAN,
+  runEngine,
+} from '../../host/container-engine.ts'
 import { DOCKER_BRIDGE } from '../../host/engine-bridges.ts'
 import { forgetFixedRange, needsFixedRange, recordFixedRange } from './address-ranges.ts'
 import { creationOptions, describePresent, describeWanted, type InspectedNetwork } from './docker-settings.ts'
@@ -38,7 +46,7 @@ export async function setUpDockerNetwork(
   const share = readShare(host.subnetFile, 'upper')
   refuseNetworkOf(PODMAN, host.stateDirectory)
   const version = await readMajorVersion()
-  const present = await inspectNetwork()
+  const present = await inspectEngineNetwork<InspectedNetwork>(DOCKER)
   const hasFixedRange = needsFixedRange(share.subnets, host.stateDirectory, fixedRange)
   const options = creationOptions(share, version, hasFixedRange)
   if (present !== null && !isOwn(present)) throw foreignNetworkError(DOCKER)
@@ -90,7 +98,7 @@ export async function refuseDockerContainers(): Promise<void> {
 async function findOwnNetwork(): Promise<{ isPresent: boolean; failure: FlanneletteError | null }> {
   if (!isInstalled('docker')) return { isPresent: false, failure: null }
   try {
-    const network = await inspectNetwork()
+    const network = await inspectEngineNetwork<InspectedNetwork>(DOCKER)
     return { isPresent: network !== null && isOwn(network), failure: null }
   } catch (cause) {
     const message = `the Docker network ${ENGINE_NETWORK} stays: ${(cause as Error).message}`
@@ -116,13 +124,6 @@ async function readMajorVersion(): Promise<number> {
   }
   // A build from Docker's main branch has a version such as `dev`, and is newer than all releases.
   return /^\d/.test(Version) ? Number.parseInt(Version, 10) : Number.POSITIVE_INFINITY
-}
-
-async function inspectNetwork(): Promise<InspectedNetwork | null> {
-  // `network inspect` has one exit code for a missing network and for a failure.
-  const names = await runEngine(DOCKER, 'network', 'ls', '--format', '{{.Name}}')
-  if (!names.split('\n').includes(ENGINE_NETWORK)) return null
-  return JSON.parse(await runEngine(DOCKER, 'network', 'inspect', ENGINE_NETWORK))[0]
 }
 
 function hasRange({ IPAM }: InspectedNetwork): boolean {

@@ -1,25 +1,31 @@
-// The facts about a host that doctor evaluates. Gathering (gather.ts) and evaluating (checks/) are separate, so that every
-// check is a function of plain data.
+// The facts about a host that doctor evaluates, and what checks of several groups derive from them. Gathering (gather.ts) and
+// evaluating (checks/) are separate, so that every check is a function of plain data.
 
 import type { Prefix } from '../../../dataplane/index.ts'
-import type { BackendRow } from '../../config/backend-rows.ts'
+import { BACKENDS, type BackendRow } from '../../config/backend-rows.ts'
 import type { LineProblem } from '../../config/environment-file.ts'
 import type { CpuLimit } from '../../host/cpu-limits.ts'
 import type { HostFlows } from '../../host/flows.ts'
+import type { LinkInfo } from '../../host/ip.ts'
 import type { KernelProbe } from '../../host/kernel-probe.ts'
+import { bridgesIn, isBridge } from '../../host/pod-bridge.ts'
 import type { ProgramFault } from '../../host/program-faults.ts'
 import type { PartlyReadHost } from '../../host/snapshot.ts'
 import type { PodCrash } from '../../model/instances/pod-log.ts'
+import { parseSubnetFile } from '../../model/state/subnet-file.ts'
+import type { ConditionStatus } from '../../model/status/condition-status.ts'
+import type { ConditionCode } from '../../model/status/conditions.ts'
 import type { StartFacts } from '../../model/status/start-facts.ts'
+import { backendOf } from '../../model/status/status-backend.ts'
 import type { StoreHealth } from '../../model/status/store-health.ts'
+import { carriedNetworks } from '../node/family.ts'
 import type { Finding } from '../node/finding.ts'
 import type { NodeView } from '../node/node-view.ts'
-import { tunnelPorts } from './known-backend.ts'
 import type { PeerSurvey } from './ping/peer-survey.ts'
 import type { ConnectionRow } from './probes/connection-row.ts'
+import type { CniPlugins, ReservationFolder } from './read-cni.ts'
 import type { EngineFacts } from './read-engine.ts'
 import type { NameFacts } from './read-names.ts'
-import type { ReservationFolder } from './read-reservations.ts'
 
 /** A value of the host, or the reason for which it could not be read. */
 export type Reading<T> =
@@ -29,8 +35,6 @@ export type Reading<T> =
 /** A UDP socket and the processes that hold it, including programs that inherited it and have not closed it yet. */
 export interface PortSocket {
   readonly port: number
-  /** Local address as `ss` prints it. */
-  readonly address: string
   /** Empty for a socket of the kernel, or when doctor may not read the processes. */
   readonly holders: readonly { readonly pid: number; readonly program: string }[]
 }
@@ -41,12 +45,6 @@ export interface ManagedDevice {
   readonly by: 'NetworkManager' | 'systemd-networkd'
   /** NetworkManager configures the device itself, and does not only watch what another program has set up. */
   readonly isOwned?: boolean
-}
-
-export interface CniPlugins {
-  /** Where the container runtime is taken to look for plugins. */
-  readonly directories: readonly string[]
-  readonly missing: readonly string[]
 }
 
 /** One file of the CNI directory: the plugin types in it, in order; empty when it cannot be read. */
@@ -192,4 +190,49 @@ export interface Check {
   readonly appliesTo?: (backend: BackendRow) => boolean
   /** A pure function; returns no finding when the check does not apply to this host. */
   readonly evaluate: (facts: Facts) => readonly Finding[]
+}
+
+/** Returns the conditions with one of these codes; none unless the daemon runs. */
+export function conditionsWith({ view }: Pick<Facts, 'view'>, ...codes: ConditionCode[]): ConditionStatus[] {
+  return view.alive ? (view.status?.conditions ?? []).filter(({ code }) => codes.includes(code)) : []
+}
+
+export const hasTunnel = ({ carrier }: BackendRow): boolean => carrier === 'tunnel'
+
+/** Returns whether the daemon's engine has the tunnel; the kernel may carry it too. */
+export const hasEngine = ({ engine }: BackendRow): boolean => engine !== null
+
+export const hasUdpEngine = (backend: BackendRow): boolean => hasEngine(backend) && backend.protocol === 'udp'
+
+/** Returns flannel's usual backend before a daemon or the store has reported one. */
+export function knownBackend({ view: { status }, start }: Facts): BackendRow {
+  if (start?.network) return BACKENDS[start.network.type]
+  return status === null ? BACKENDS.vxlan : backendOf(status)
+}
+
+/** The UDP ports of all tunnel devices; the backend's default before a daemon or the store has reported them. */
+export function tunnelPorts(known: Facts): [number, ...number[]] {
+  const { view, start } = known
+  const node = view.status?.node
+  const second = node ? node.ipv6Device?.port : start?.network?.ipv6Port
+  const first = node?.port ?? start?.network?.port ?? knownBackend(known).defaultPort ?? 0
+  return second === undefined ? [first] : [first, second]
+}
+
+/** The subnets for pods of this host, one for each family: those of the lease, else those of subnet.env. */
+export function ownSubnets(facts: Facts): Prefix[] {
+  const leased = carriedNetworks(facts).flatMap(({ subnet }) => subnet ?? [])
+  if (leased.length > 0 || !facts.subnetFile.readable) return leased
+  const { subnet, ipv6Subnet } = parseSubnetFile(facts.subnetFile.value ?? '')
+  return [subnet, ipv6Subnet].filter((one) => one !== null)
+}
+
+/** The bridges with an address in this node's subnets; without any, those that seem to have a previous subnet. */
+export function podBridges(facts: Facts): LinkInfo[] {
+  const { links } = facts
+  const current = bridgesIn(ownSubnets(facts), links)
+  if (current.length > 0) return current
+  const networks = carriedNetworks(facts).map(({ network }) => network)
+  const inNetwork = bridgesIn(networks, links)
+  return inNetwork.length > 0 ? inNetwork : links.filter((link) => isBridge(link) && /^cni\d/.test(link.ifname))
 }

@@ -34,9 +34,8 @@ import { FLOW_PARTS, routeHostFlows } from './node-flows.ts'
 import { networkProbes, readPathOrigin } from './ping/network.ts'
 import { type PeerSurvey, surveyPeers, withFlows } from './ping/peer-survey.ts'
 import type { ConnectionRow } from './probes/connection-row.ts'
-import { readCniPlugins } from './read-cni-plugins.ts'
+import { readCniPlugins, readReservations } from './read-cni.ts'
 import { readOptionsFile } from './read-options-file.ts'
-import { readReservations } from './read-reservations.ts'
 import { silentPeers } from './responding-peers.ts'
 
 interface GatherOptions {
@@ -77,9 +76,6 @@ const OTHER_NAMESPACE = 'the daemon runs in another network namespace'
 /** What the checks of the preflight read. */
 const PREFLIGHT_PARTS = [...FLOW_PARTS, 'routes', 'settings', 'bootSettings'] as const
 
-/** Reads a fact of the daemon's network. */
-type ReadHere = <T>(read: () => Promise<T>) => Promise<Reading<T>>
-
 /** Never fails because of the host. */
 export async function gatherFacts(options: GatherOptions): Promise<Facts> {
   const known = options.view ?? (await askNodeView(options.stateDirectory))
@@ -87,15 +83,12 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
   const pid = view.alive && !view.flanneld ? (view.status?.pid ?? null) : null
   const apiSocket = apiSocketOf(pid, options.stateDirectory)
   const inOtherNamespace = pid !== null && !sharesNetwork(pid)
-  // In another network namespace doctor would read the network of another host.
-  const readHere: ReadHere = <T>(read: () => Promise<T>) =>
-    inOtherNamespace ? Promise.resolve(unread<T>(OTHER_NAMESPACE)) : attemptRead(read)
   const daemonArguments =
-    pid === null ? unread<string[]>('the daemon does not run') : await attemptRead(async () => wordsOf(pid))
+    pid === null ? unread<string[]>('the daemon does not run') : await attemptRead(() => wordsOf(pid))
   const parts = options.preflight ? PREFLIGHT_PARTS : HOST_PARTS
   const host = inOtherNamespace ? unreadableHost(OTHER_NAMESPACE) : await tryReadHost(parts)
   const { network, system, apiAnswers, laterCounters } = await awaitAll({
-    network: readNetwork(view, host, readHere, options.askEveryPeer),
+    network: readNetwork(view, host, inOtherNamespace, options.askEveryPeer),
     system: readSystem(pid, view),
     // On a small board, a second request would wait for the CPU behind the programs that these readers start.
     apiAnswers: attemptRead(async () => view.answers === true || socketAnswers(apiSocket)),
@@ -138,16 +131,14 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
     isInSandbox: process.ppid === pid,
     podCrash: view.alive ? null : readPodCrash(),
     subnetFilePath: options.subnetFile,
-    subnetFile: await attemptRead(async () => readIfPresent(options.subnetFile)),
-    engineOptions: await readFor('engine-options', 'engine options', async () =>
+    subnetFile: await attemptRead(() => readIfPresent(options.subnetFile)),
+    engineOptions: await readFor('engine-options', 'engine options', () =>
       readEngineOptions(daemonArguments, options.subnetFile),
     ),
-    cniConfigs: await readFor('cni-order', 'CNI configs', async () => readCniConfigs(options.cniDirectory)),
-    cniPlugins: await readFor('cni-plugins', 'CNI plugins', async () =>
-      readCniPlugins(firstCniConfig(options.cniDirectory)),
-    ),
+    cniConfigs: await readFor('cni-order', 'CNI configs', () => readCniConfigs(options.cniDirectory)),
+    cniPlugins: await readFor('cni-plugins', 'CNI plugins', () => readCniPlugins(firstCniConfig(options.cniDirectory))),
     misplacedBridges: await readFor('docker-zone', 'zones of firewalld', readMisplacedBridges),
-    reservations: await attemptRead(async () => readReservations(options.cniDirectory)),
+    reservations: await attemptRead(() => readReservations(options.cniDirectory)),
     ...(options.storePorts && { storePorts: options.storePorts }),
     optionsFile: await readUnitOptions(options, view, pid),
     connections: await connections,
@@ -175,7 +166,7 @@ async function readUnitOptions(options: GatherOptions, { status }: NodeView, dae
 
 /** Returns a function that reads the facts of one check; if that fails it records why, and resolves with `null`. */
 function readerFor(failures: Map<string, string>) {
-  return async <T>(check: string, what: string, read: () => Promise<T>): Promise<T | null> => {
+  return async <T>(check: string, what: string, read: () => T | Promise<T>): Promise<T | null> => {
     const reading = await attemptRead(read)
     if (reading.readable) return reading.value
     failures.set(check, `${what}: ${reading.why}`)
@@ -192,7 +183,7 @@ function unread<T>(why: string): Reading<T> {
   return { readable: false, why }
 }
 
-async function attemptRead<T>(read: () => Promise<T>): Promise<Reading<T>> {
+async function attemptRead<T>(read: () => T | Promise<T>): Promise<Reading<T>> {
   try {
     return { readable: true, value: await read() }
   } catch (error) {
@@ -216,7 +207,7 @@ async function sampleAgain({ status, alive, stateDirectory }: NodeView): Promise
 /** `daemon`: its process; `null` if no daemon runs, then the rights of doctor itself are read. */
 async function readSystem(daemon: number | null, view: NodeView) {
   const readProcess = <T>(file: string, parse: (text: string) => T) =>
-    attemptRead(async () => parse(readFileSync(`/proc/${daemon ?? 'self'}/${file}`, 'latin1')))
+    attemptRead(() => parse(readFileSync(`/proc/${daemon ?? 'self'}/${file}`, 'latin1')))
   return {
     root: process.geteuid?.() === 0,
     kernelRelease: release(),
@@ -233,7 +224,7 @@ async function readSystem(daemon: number | null, view: NodeView) {
       mayOpenRawSockets: await readProcess('status', mayOpenRawSockets),
     },
     mayConfigure: await readProcess('status', mayConfigureNetwork),
-    cpuLimits: await attemptRead(async () => cpuLimitReader(daemon ?? 'self')()),
+    cpuLimits: await attemptRead(() => cpuLimitReader(daemon ?? 'self')()),
     openFileLimit: await readProcess('limits', (text) => Number(/^Max open files\s+(\d+)/m.exec(text)?.[1])),
   }
 }
@@ -296,7 +287,9 @@ function moduleSupport(name: string): ModuleSupport {
 
 // Offloads, ports, flows and network managers.
 
-async function readNetwork(view: NodeView, host: PartlyReadHost, readHere: ReadHere, checksAllPeers: boolean) {
+async function readNetwork(view: NodeView, host: PartlyReadHost, isElsewhere: boolean, checksAllPeers: boolean) {
+  // In another network namespace doctor would read the network of another host.
+  const readHere = <T>(read: () => Promise<T>) => (isElsewhere ? unread<T>(OTHER_NAMESPACE) : attemptRead(read))
   const underlay = view.status?.node?.underlayInterface
   const noUnderlay = unread<Record<string, boolean>>('no daemon has reported an underlay interface')
   const readOffloads = (name: string) => (isInstalled('ethtool') ? readHere(() => readFeatures(name)) : null)
@@ -340,12 +333,12 @@ async function askManager(runtimePath: string, argv: readonly string[]): Promise
 /** `ss -Hulnp`: one line per socket, with `users:(("node",pid=123,fd=20))` if doctor may read it. */
 export function parsePorts(text: string): PortSocket[] {
   return text.split('\n').flatMap((line) => {
-    const [, address, port] = /^\S+\s+\d+\s+\d+\s+(\S+):(\d+)\s/.exec(line) ?? []
-    if (address === undefined || port === undefined) return []
+    const [, port] = /^\S+\s+\d+\s+\d+\s+\S+:(\d+)\s/.exec(line) ?? []
+    if (port === undefined) return []
     const users = line.matchAll(/\("([^"]*)",pid=(\d+),/g)
     const byPid = new Map([...users].map(([, program = '', pid]) => [Number(pid), program]))
     const holders = [...byPid].map(([pid, program]) => ({ pid, program }))
-    return [{ port: Number(port), address, holders }]
+    return [{ port: Number(port), holders }]
   })
 }
 

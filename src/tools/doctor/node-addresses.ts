@@ -4,7 +4,7 @@ import { familyOf } from '../../base/ip-family.ts'
 import { PRIVATE_RANGES } from '../../base/private-ranges.ts'
 import { nameOperand, shellCommand } from '../../base/shell-command.ts'
 import { echo } from '../../host/echo.ts'
-import { globalAddresses, linkWithAddress } from '../../host/links.ts'
+import { linkAround, linkWithAddress } from '../../host/links.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import type { HostSnapshot } from '../../host/snapshot.ts'
 import type { Launch } from '../../model/status/launch.ts'
@@ -39,7 +39,7 @@ export function ownAddressFinding(silent: readonly NodeLease[], facts: AddressFa
     return warning(message, `unless a NAT forwards that address to this node, ${overwriteRemedy(own, program)}`)
   }
   // An operator has chosen an address that no interface has, and peers on the same link show that the interface is right.
-  if (used === undefined || silent.some(({ publicIp }) => isOnLink({ links: [used] }, publicIp))) return null
+  if (used === undefined || silent.some(({ publicIp }) => linkAround({ links: [used] }, publicIp))) return null
   for (const address of unpublished(own)) {
     const link = linkWithAddress(facts, address)
     if (link === undefined && isPrivate(own.publicIp) && !silent.some(({ publicIp }) => isPrivate(publicIp))) {
@@ -47,7 +47,7 @@ export function ownAddressFinding(silent: readonly NodeLease[], facts: AddressFa
       return error(message, natRemedy(own, address))
     }
     if (link === undefined || link === used) continue
-    const leadsToPeers = silent.some(({ publicIp }) => isOnLink({ links: [link] }, publicIp))
+    const leadsToPeers = silent.some(({ publicIp }) => linkAround({ links: [link] }, publicIp))
     if (leadsToPeers || (!publishesNodeAddress(own) && silent.every(publishesNodeAddress))) {
       const message = `this node publishes ${own.publicIp} of ${used.ifname}, but its Node has the address ${address} of ${link.ifname}`
       return error(message, interfaceRemedy(own, address, link.ifname, program))
@@ -64,7 +64,7 @@ export function peerAddressFinding(peer: NodeLease, facts: AddressFacts): Findin
   const others = unpublished(peer)
   const reached = others.find((address) => answering.includes(address))
   const address = reached ?? others[0]
-  const mayBeBehindNat = isPrivate(publicIp) && !isOnLink(facts, publicIp) && publishesNodeAddress(peer)
+  const mayBeBehindNat = isPrivate(publicIp) && !linkAround(facts, publicIp) && publishesNodeAddress(peer)
   const remedy =
     mayBeBehindNat || address === undefined
       ? natRemedy(peer, address ?? 'ADDRESS')
@@ -78,7 +78,7 @@ export function peerAddressFinding(peer: NodeLease, facts: AddressFacts): Findin
     const message = `${nodeName} publishes ${publicIp}, but its Node has the address ${address}`
     // A peer whose Node is silent too may just be down.
     if (reached === undefined) return warning(message, `if that node is up, ${remedy}`)
-    return isOnLink(facts, publicIp) ? error(message, remedy) : warning(message, `unless that is intended, ${remedy}`)
+    return linkAround(facts, publicIp) ? error(message, remedy) : warning(message, `unless that is intended, ${remedy}`)
   }
   if (!mayBeBehindNat || !isPublishedSilent || isPrivate(own.publicIp)) return null
   const message = `${nodeName} publishes the private address ${publicIp}, which is on no network of this host`
@@ -98,28 +98,18 @@ function isPrivate(address: string): boolean {
   return PRIVATE_RANGES.some((network) => covers(network, address))
 }
 
-function isOnLink({ links }: Pick<HostSnapshot, 'links'>, address: string): boolean {
-  return links.flatMap(globalAddresses).some(({ local, prefixlen }) => covers(`${local}/${prefixlen}`, address))
-}
-
 /** The annotation comes first, because a flag of the DaemonSet would change all nodes. */
 function interfaceRemedy(node: NodeLease, address: string, ifname: string, program: Launch['program']): string {
   if (node.hasAddressOverwrite) return overwriteRemedy(node, program)
   if (program === 'k3s') return `on ${node.nodeName}, start k3s with ${shellCommand('--flannel-iface', ifname)}`
-  const command = annotate(node, familyOf(address) === 'ipv6' ? 'node-public-ipv6' : 'node-public-ip', address)
+  const command = annotate(node, `${familyOf(address) === 'ipv6' ? 'node-public-ipv6' : 'node-public-ip'}=${address}`)
   return `choose the interface of ${address}: ${command}; then restart flannel on ${node.nodeName}; or start it with ${shellCommand('--iface', ifname)}`
 }
 
 /** This annotation outranks every choice of an interface. k3s writes it from a flag. */
 function overwriteRemedy(node: NodeLease, program: Launch['program']): string {
   const name = overwriteName(node)
-  const removal = shellCommand(
-    'kubectl',
-    'annotate',
-    'node',
-    ...nameOperand(node.nodeName ?? 'NODE'),
-    `flannel.alpha.coreos.com/${name}-`,
-  )
+  const removal = annotate(node, `${name}-`)
   const restart = program === 'k3s' ? 'check --node-external-ip, and restart k3s' : 'restart flannel'
   return `correct the annotation ${name}, or remove it: ${removal}; then ${restart} on ${node.nodeName}`
 }
@@ -129,11 +119,12 @@ function overwriteName({ publicIp }: NodeLease): string {
 }
 
 function natRemedy(node: NodeLease, address: string): string {
-  const name = overwriteName(node)
-  return `publish the address that peers reach: ${annotate(node, name, address)}; then restart flannel on ${node.nodeName}; a NAT must forward the port of the tunnel`
+  const command = annotate(node, `${overwriteName(node)}=${address}`)
+  return `publish the address that peers reach: ${command}; then restart flannel on ${node.nodeName}; a NAT must forward the port of the tunnel`
 }
 
-function annotate({ nodeName = 'NODE' }: NodeLease, name: string, address: string): string {
-  const assignment = `flannel.alpha.coreos.com/${name}=${address}`
-  return shellCommand('kubectl', 'annotate', '--overwrite', 'node', ...nameOperand(nodeName), assignment)
+/** `change` is `NAME=VALUE`, or `NAME-` to remove the annotation. */
+function annotate({ nodeName = 'NODE' }: NodeLease, change: string): string {
+  const words = [...(change.includes('=') ? ['--overwrite'] : []), 'node', ...nameOperand(nodeName)]
+  return shellCommand('kubectl', 'annotate', ...words, `flannel.alpha.coreos.com/${change}`)
 }

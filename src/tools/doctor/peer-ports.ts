@@ -5,9 +5,8 @@ import type { PortRange } from '../../host/packet.ts'
 import { usualSourcePorts } from '../../host/source-ports.ts'
 import { atMostWarning, type Finding } from '../node/finding.ts'
 import { blockOf } from '../why/passage.ts'
-import type { Facts } from './facts.ts'
+import { type Facts, knownBackend } from './facts.ts'
 import { firewallFindings } from './flow-findings.ts'
-import { knownBackend } from './known-backend.ts'
 import { answersBy } from './responding-peers.ts'
 
 /** Returns what the firewall does to the flows of the tunnel. */

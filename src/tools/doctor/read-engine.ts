@@ -5,6 +5,7 @@ import {
   type ContainerEngine,
   DOCKER,
   ENGINE_NETWORK,
+  inspectEngineNetwork,
   OWN_LABEL,
   PODMAN,
   recordedEngine,
@@ -61,9 +62,8 @@ function unrecordedEngine(): ContainerEngine | null {
 }
 
 async function readNetwork(engine: ContainerEngine): Promise<EngineFacts['network']> {
-  const names = await askEngine(engine, 'network', 'ls', '--format', '{{.Name}}')
-  if (!names.split('\n').includes(ENGINE_NETWORK)) return null
-  const [network]: [InspectedNetwork] = JSON.parse(await askEngine(engine, 'network', 'inspect', ENGINE_NETWORK))
+  const network = await inspectEngineNetwork<InspectedNetwork>(engine, askEngine)
+  if (network === null) return null
   return {
     hasOwnLabel: (network.Labels ?? network.labels)?.[OWN_LABEL] !== undefined,
     subnets: network.IPAM?.Config?.map(({ Subnet }) => Subnet) ?? network.subnets?.map(({ subnet }) => subnet) ?? [],

@@ -6,15 +6,39 @@ import { containsAddress, parseIpAddress, parseIpPrefix } from '../../../datapla
 import { inOneLine } from '../../base/errors.ts'
 import { orNull } from '../../base/or-null.ts'
 import { kindAt, readRegularFile } from '../../base/own-file.ts'
-import { isInstalled } from '../../host/command.ts'
+import { isInstalled, run } from '../../host/command.ts'
+import { inPodNamespace } from '../../host/pod-namespaces.ts'
 import type { Container } from '../../model/names/containers.ts'
 import { DNSMASQ_PID_FILE, NAMES_UNIT, readNamedNodes, readOwners } from '../../model/names/name-files.ts'
 import { nameServerOf, planNames, type Refusal, type ServedName } from '../../model/names/name-plan.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { nameOfNode } from '../../model/status/node-names.ts'
 import type { NodeView } from '../node/node-view.ts'
-import { askNameServers, type DnsQuery, type DnsResult, PLAIN_NAME } from './ask-name-server.ts'
 import { type EngineFacts, readEngine } from './read-engine.ts'
+
+/** dnsmasq responds to a name without a dot itself, so the result does not depend on the name servers behind it. */
+const PLAIN_NAME = 'flannelette'
+
+type DnsQuery = readonly [server: string, name: string, family: 4 | 6]
+/** The addresses of a response, none for an unknown name; `refused`: no program has the port; `silent`: no usable response. */
+export type DnsResult = readonly string[] | 'refused' | 'silent'
+
+/** A thread cannot change its namespace below Node's resolver, so another process asks. */
+const ASK = `
+const ask = ([server, name, family]) => {
+  const resolver = new dns.promises.Resolver({ timeout: 1000, tries: 2 })
+  resolver.setServers([server])
+  const results = { ENOTFOUND: [], ENODATA: [], ECONNREFUSED: 'refused' }
+  return resolver['resolve' + family](name).catch(({ code }) => results[code] ?? 'silent')
+}
+Promise.all(JSON.parse(fs.readFileSync(0)).map(ask)).then((results) => console.log(JSON.stringify(results)))`
+
+/** Asks from the namespace of the process, or else from this one. @throws FlanneletteError `host-command`, `not-permitted` */
+async function askNameServers(queries: readonly DnsQuery[], pid?: number): Promise<DnsResult[]> {
+  const argv = [process.execPath, '--input-type=commonjs', '--eval', ASK]
+  const input = JSON.stringify(queries)
+  return JSON.parse(await run(pid === undefined ? argv : inPodNamespace(`/proc/${pid}/ns/net`, argv), { input }))
+}
 
 const UNIT = `${NAMES_UNIT}.service`
 /** Earlier versions had the operator copy the unit and its script to these paths. systemd looks there first. */

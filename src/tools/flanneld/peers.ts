@@ -6,7 +6,7 @@ import { vniIn } from '../../model/lease/flannel-json.ts'
 import type { Lease } from '../../model/lease/lease.ts'
 import type { DaemonStatus, PathStatus, PeerStatus } from '../../model/status/daemon-status.ts'
 import { type LeaseStatus, leaseStatus } from '../../model/status/lease-status.ts'
-import { note, ok } from '../node/finding.ts'
+import { ok, shownNote } from '../node/finding.ts'
 import type { FlanneldFinding } from '../node/flanneld-report.ts'
 import type { Evidence } from './evidence.ts'
 import type { FlanneldNode } from './node.ts'
@@ -62,11 +62,7 @@ function summaryOf({ backend }: FlanneldNode, peers: readonly PeerStatus[]): Fla
   const check = 'peer-routes'
   if (hasComparableEntries(backend))
     return { check, ...ok(`the kernel has the entries of ${pluralize(peers.length, 'peer')}`) }
-  return {
-    check,
-    ...note(`the tables of the backend ${backend.type} are not compared with the leases`),
-    isAlwaysShown: true,
-  }
+  return { check, ...shownNote(`the tables of the backend ${backend.type} are not compared with the leases`) }
 }
 
 function peerOfLease(lease: Lease, tables: readonly PeerEntries[], node: FlanneldNode): Peer {

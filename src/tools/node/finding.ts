@@ -3,6 +3,7 @@ import { namedFew } from '../../base/text.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
 import type { Flow } from '../../host/flows.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
+import type { ConditionStatus } from '../../model/status/condition-status.ts'
 
 /**
  * `ok`: checked and fine. `note`: worth knowing, nothing to do. `unseen`: could not be checked; the sentence says why.
@@ -72,6 +73,10 @@ export const unreadable = (message: string, remedy: string | null = null): Findi
 })
 export const warning = (message: string, remedy: string): Finding => ({ severity: 'warning', message, remedy })
 export const error = (message: string, remedy: string): Finding => ({ severity: 'error', message, remedy })
+export const shownNote = (message: string, remedy: string | null = null): Finding => asShownNote(note(message, remedy))
+export const asShownNote = (finding: Finding): Finding => ({ ...finding, severity: 'note', isAlwaysShown: true })
+export const conditionWarning = ({ message, remedy }: ConditionStatus): Finding => warning(message, remedy ?? '')
+export const conditionError = ({ message, remedy }: ConditionStatus): Finding => error(message, remedy ?? '')
 export const faultFinding = ({ cause, remedy }: HostFault): Finding => error(cause, remedy)
 
 export function atMostWarning(finding: Finding): Finding {

@@ -10,8 +10,8 @@ import {
   missingRuleFault,
 } from '../../host/faults/routes.ts'
 import type { LinkInfo } from '../../host/ip.ts'
-import { globalAddresses, linkNamed, linkWithAddress } from '../../host/links.ts'
-import { covers, type RouteQuery } from '../../host/routes/policy-rules.ts'
+import { globalAddresses, linkAround, linkNamed, linkWithAddress } from '../../host/links.ts'
+import type { RouteQuery } from '../../host/routes/policy-rules.ts'
 import { describeDecision, type RouteDecision } from '../../host/routes/route-lookup.ts'
 import { hasPublicAddress } from '../../model/status/lease-status.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
@@ -24,13 +24,6 @@ import type { Stack } from './stack.ts'
 
 function ownPingTo(destination: string): RouteQuery {
   return { packet: { family: familyOf(destination), protocol: 'icmp', state: 'new', direction: 'output', destination } }
-}
-
-/** Returns the interface on whose link the address lies. */
-function linkAround({ links }: Stack, address: string): LinkInfo | undefined {
-  return links.find((link) =>
-    globalAddresses(link).some(({ local, prefixlen }) => covers(`${local}/${prefixlen}`, address)),
-  )
 }
 
 /** Names the route or rule that is missing, or else the one that has decided. */

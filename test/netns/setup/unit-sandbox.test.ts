@@ -6,7 +6,7 @@ import { expect, test } from 'vitest'
 import { run } from '../../../src/host/command.ts'
 import { nodeUnit } from '../../../src/setup/services/units.ts'
 import { STORE_DIRECTORY } from '../../../src/setup/store/etcd/layout.ts'
-import { sandbox } from '../../../src/tools/doctor/checks/sandbox.ts'
+import { sandbox } from '../../../src/tools/doctor/checks/start.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { ROOT, textOf } from '../../support/rules/source-tree.ts'
 

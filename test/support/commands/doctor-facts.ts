@@ -287,7 +287,7 @@ export function healthy(more: Partial<Facts> = {}): Facts {
     routes: { ipv4: ROUTES, ipv6: IPV6_ROUTES },
     settings: new Map(SETTINGS),
     offloads: readable({ 'generic-receive-offload': true, 'tx-udp-segmentation': true }),
-    udpPorts: readable([{ port: 8472, address: '192.0.2.1', holders: [{ pid: PID, program: 'node' }] }]),
+    udpPorts: readable([{ port: 8472, holders: [{ pid: PID, program: 'node' }] }]),
     ...iptables(),
     survey: briefSurvey(peerRow(2), peerRow(3)),
     managed: readable([]),

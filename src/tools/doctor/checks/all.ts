@@ -1,11 +1,10 @@
 // Every check of `flannelette doctor`.
 
 import { inOneLine } from '../../../base/errors.ts'
-import { type Finding, GROUPS, type Group, note, type ReportedFinding, unreadable } from '../../node/finding.ts'
+import { type Finding, GROUPS, type Group, type ReportedFinding, shownNote, unreadable } from '../../node/finding.ts'
 import { weighEvidence } from '../evidence.ts'
 import { explain } from '../explain.ts'
-import type { Check, Facts } from '../facts.ts'
-import { knownBackend } from '../known-backend.ts'
+import { type Check, type Facts, knownBackend } from '../facts.ts'
 import { withProbeResponses } from '../responding-peers.ts'
 import { DAEMON_CHECKS } from './daemon.ts'
 import { checkForFlanneld } from './flanneld.ts'
@@ -60,7 +59,7 @@ const HIDDEN_BY_SANDBOX = ['managed-device', 'docker-zone', 'cpu-limit']
 function inSandbox({ id }: Check, finding: Finding): Finding {
   if (finding.severity !== 'unseen' || !HIDDEN_BY_SANDBOX.includes(id)) return finding
   const message = `the check ${id} cannot run in the sandbox of the daemon`
-  return { ...note(message, 'run flannelette doctor as root on the host'), isAlwaysShown: true }
+  return shownNote(message, 'run flannelette doctor as root on the host')
 }
 
 /** A check that lacks its facts, or fails on them, has not passed; the other checks still run. */

@@ -35,8 +35,7 @@ export function connectionFindings(facts: Facts): Finding[] {
     return connections.some(({ result }) => result === 'works') ? [ok('no usual path fails')] : []
   }
   const explained = failed.filter(({ fault }) => fault?.isCauseKnown)
-  const reported = [...explained, ...failed.filter((connection) => !explained.includes(connection))]
-  const findings = reported.map((connection) => findingFor(connection, facts))
+  const findings = [...new Set([...explained, ...failed])].map((connection) => findingFor(connection, facts))
   // Paths with the same remedy have the same fault.
   return findings.filter(({ remedy }, index) => findings.findIndex((other) => other.remedy === remedy) === index)
 }

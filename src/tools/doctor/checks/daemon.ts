@@ -24,8 +24,7 @@ import { error, type Finding, note, ok, oneForAllPeers, unreadable, warning } fr
 import type { PeerView } from '../../node/node-view.ts'
 import { crashFinding } from '../../node/pod-crash.ts'
 import { PATH_CHECKS } from '../explain.ts'
-import { type Check, type Facts, tunnelPort } from '../facts.ts'
-import { hasEngine, knownBackend } from '../known-backend.ts'
+import { type Check, conditionsWith, type Facts, hasEngine, knownBackend, tunnelPort } from '../facts.ts'
 import { hasAnsweredProbe } from '../responding-peers.ts'
 import { silentTunnel } from './peers.ts'
 
@@ -92,7 +91,9 @@ function ownRemedies({ conditions = [] }: DaemonStatus): string[] {
 
 /** Returns the daemon's reasons for its state, as the end of a sentence. */
 function reasonsOf(status: DaemonStatus): string {
-  const reasons = status.conditions === undefined ? reasonsOfEarlierVersion(status) : nodeReasons(status.conditions)
+  const ofConditions = status.conditions?.filter(isReasonOfState)
+  const reasons =
+    ofConditions?.map(({ code, message }) => traitsOf(code).summary ?? message) ?? reasonsOfEarlierVersion(status)
   if (reasons.length === 0 && status.store.why !== '') reasons.push(status.store.why)
   return reasons.length === 0 ? '' : `: ${reasons.join('; ')}`
 }
@@ -100,10 +101,6 @@ function reasonsOf(status: DaemonStatus): string {
 /** Leaves out `node-not-running`, which repeats the state. */
 function isReasonOfState({ code, severity, about }: ConditionStatus): boolean {
   return severity !== 'notice' && about !== 'peer' && code !== 'node-not-running'
-}
-
-function nodeReasons(conditions: readonly ConditionStatus[]): string[] {
-  return conditions.filter(isReasonOfState).map(({ code, message }) => traitsOf(code).summary ?? message)
 }
 
 /** A daemon of version 0.1.0 lists no conditions; its health contains sentences. */
@@ -115,8 +112,8 @@ function reasonsOfEarlierVersion({ health }: DaemonStatus): string[] {
 /** Checks that the daemon can read its own device, routes and entries. */
 function hostAccess({ view }: Facts): Finding[] {
   if (view.status?.conditions === undefined || !view.alive) return []
-  const { pid, conditions } = view.status
-  const found = conditions.filter(({ code }) => code === 'host-unreadable')
+  const { pid } = view.status
+  const found = conditionsWith({ view }, 'host-unreadable')
   if (found.length === 0) return [ok('the daemon can read its host')]
   return found.map(({ message, remedy }) => warning(`the daemon (pid ${pid}): ${message}`, remedy ?? ''))
 }
@@ -126,12 +123,8 @@ function networkNamespace({ view, inOtherNamespace }: Facts): Finding[] {
   if (!inOtherNamespace) return [ok('doctor and daemon are in the same network namespace')]
   const pid = view.status?.pid ?? 'PID'
   const message = `the daemon (pid ${pid}) runs in another network namespace: doctor cannot read its devices, routes and firewall`
-  return [
-    error(
-      message,
-      shellCommand('nsenter', '-t', pid, '-n', 'flannelette', 'doctor', '--state-dir', view.stateDirectory),
-    ),
-  ]
+  const remedy = shellCommand('nsenter', '-t', pid, '-n', 'flannelette', 'doctor', '--state-dir', view.stateDirectory)
+  return [error(message, remedy)]
 }
 
 function apiSocket({ view, apiSocket: path, apiAnswers }: Facts): Finding[] {
@@ -149,12 +142,8 @@ function stateDirectory({ view, stateProblem }: Facts): Finding[] {
   const looks = [shellCommand('df', '-h', word), shellCommand('df', '-i', word), shellCommand('findmnt', '-T', word)]
   const stale = view.status === null ? '' : ', and status.json is out of date'
   const message = `${path}: ${stateProblem}: the daemon cannot persist its lease${stale}`
-  return [
-    error(
-      message,
-      `make room or mount a writable file system there, or choose another --state-dir: ${looks.join('; ')}`,
-    ),
-  ]
+  const remedy = `make room or mount a writable file system there, or choose another --state-dir: ${looks.join('; ')}`
+  return [error(message, remedy)]
 }
 
 function listDrops(counts: readonly DropCount[]): string {
@@ -171,27 +160,22 @@ function drops({ view, laterCounters }: Facts): Finding[] {
   const latest = laterCounters === null ? before : dropCounts(laterCounters)
   const now = latest.filter(isRelevant)
   const known = new Map(before.map(({ direction, reason, packets }) => [`${direction} ${reason}`, packets]))
-  const grown = now.flatMap(({ direction, reason, packets }) => {
+  const grown = now.flatMap(({ direction, reason, packets }): Finding[] => {
     const more = packets - (known.get(`${direction} ${reason}`) ?? 0)
-    return more > 0 ? [{ what: `${direction} ${reason}`, reason, packets, more }] : []
+    const message = `packets are being dropped: ${direction} ${reason}, ${more} in the last second, ${packets} in all`
+    return more > 0
+      ? [{ ...warning(message, dropRemedy(reason)), causes: DROP_CAUSES[reason as DropReason] ?? [] }]
+      : []
   })
-  if (grown.length === 0) {
-    const total = now.reduce((sum, { packets }) => sum + packets, 0)
-    if (total === 0) {
-      const normal = listDrops(latest)
-      return [ok(normal === '' ? 'no packets were dropped' : `only normal drops, which are no fault (${normal})`)]
-    }
-    const earlier = `${total} packets were dropped earlier (${listDrops(now)})`
-    return [
-      laterCounters === null
-        ? unreadable(`${earlier}, the counters could not be read again`)
-        : note(`${earlier}, none just now`),
-    ]
+  if (grown.length > 0) return grown
+  const total = now.reduce((sum, { packets }) => sum + packets, 0)
+  if (total === 0) {
+    const normal = listDrops(latest)
+    return [ok(normal === '' ? 'no packets were dropped' : `only normal drops, which are no fault (${normal})`)]
   }
-  return grown.map(({ what, reason, packets, more }) => {
-    const message = `packets are being dropped: ${what}, ${more} in the last second, ${packets} in all`
-    return { ...warning(message, dropRemedy(reason)), causes: DROP_CAUSES[reason as DropReason] ?? [] }
-  })
+  const earlier = `${total} packets were dropped earlier (${listDrops(now)})`
+  if (laterCounters === null) return [unreadable(`${earlier}, the counters could not be read again`)]
+  return [note(`${earlier}, none just now`)]
 }
 
 /** The engine delivers a packet with a wrong TCP or UDP checksum, so no drop counter has it. */
@@ -263,9 +247,8 @@ function silence(facts: Facts): Finding[] {
     if (received > 0) return [ok('packets are sent and received')]
     if (sent <= ENOUGH_SENT) return [ok(`no packet received yet, ${sent} packets sent`)]
     if (hasAnsweredProbe(facts)) return [ok(`${sent} packets had no answer, but peers answer probes`)]
-    return [
-      silentTunnel('warning', `${sent} packets were sent to peers and none received`, transport, peers[0]!.publicIp),
-    ]
+    const message = `${sent} packets were sent to peers and none received`
+    return [silentTunnel('warning', message, transport, peers[0]!.publicIp)]
   }
   const each = silent.map((peer) => {
     const since = peer.traffic?.lastReceived ?? 'it was added'
@@ -298,8 +281,6 @@ function warningOf(one: Condition, role?: SetupRole): Finding {
   return warning(messageOf(one), remedyOf(one, role) ?? '')
 }
 
-const OLD_CONFIG_REMEDY = 'this node does not use the network config of the store yet: follow that finding first'
-
 /** The old lease may have the name of this host too, so only its subnet identifies it. */
 function ownAddressRemedy(subnet: string, role: SetupRole): string {
   return [
@@ -309,26 +290,30 @@ function ownAddressRemedy(subnet: string, role: SetupRole): string {
   ].join('; ')
 }
 
+function leftOutRemedy(peer: DaemonStatus['leftOut'][number], status: DaemonStatus): string {
+  const { subnet, publicIp, reason } = peer
+  const { setupRole, conditions = [] } = status
+  if (reason === 'own-key') return SHARED_KEY_REMEDY
+  if (reason === 'incompatible-backend' && conditions.some(({ code }) => code === 'config-changed')) {
+    return 'this node does not use the network config of the store yet: follow that finding first'
+  }
+  const advice = missingHubAdvice(peer, status)
+  if (reason === 'own-address' && setupRole !== undefined) {
+    const usual = ownAddressRemedy(subnet, setupRole)
+    return advice === undefined ? usual : `${advice}. Only if it is no such host: ${usual}`
+  }
+  const deletion = `delete its ${storeTermsOf(peer).entry}`
+  if (advice !== undefined) return `${advice}. If that host no longer exists, ${deletion}`
+  const correction = publicIp === '0.0.0.0' ? 'correct it with its owner' : `correct it on ${publicIp}`
+  return `${correction}, ${setupRole === undefined ? `or ${deletion}` : `where doctor names the cause; ${REMOVE_NODE}`}`
+}
+
 function peers({ view }: Facts): Finding[] {
   const { status } = view
   if (status === null || !view.alive) return []
-  const hasOldConfig = status.conditions?.some(({ code }) => code === 'config-changed')
   const leftOut = status.leftOut.map((peer) => {
-    const { subnet, publicIp, reason, detail } = peer
-    const owner = publicIp === '0.0.0.0' ? 'with its owner' : `on ${publicIp}`
-    const message = `peer ${holderName(peer)} (${subnet}) is not used: ${reason}: ${detail}`
-    if (reason === 'own-key') return warning(message, SHARED_KEY_REMEDY)
-    if (reason === 'incompatible-backend' && hasOldConfig) return warning(message, OLD_CONFIG_REMEDY)
-    const advice = missingHubAdvice(peer, status)
-    if (reason === 'own-address' && status.setupRole !== undefined) {
-      const usual = ownAddressRemedy(subnet, status.setupRole)
-      return warning(message, advice === undefined ? usual : `${advice}. Only if it is no such host: ${usual}`)
-    }
-    if (advice !== undefined)
-      return warning(message, `${advice}. If that host no longer exists, delete its ${storeTermsOf(peer).entry}`)
-    if (status.setupRole !== undefined)
-      return warning(message, `correct it ${owner}, where doctor names the cause; ${REMOVE_NODE}`)
-    return warning(message, `correct it ${owner}, or delete its ${storeTermsOf(peer).entry}`)
+    const message = `peer ${holderName(peer)} (${peer.subnet}) is not used: ${peer.reason}: ${peer.detail}`
+    return warning(message, leftOutRemedy(peer, status))
   })
   const conflicts = status.conflicts.map((example) =>
     warningOf(condition('leases-conflict', '', { count: 1, example }), status.setupRole),
@@ -387,10 +372,8 @@ function duplicateIdentity(facts: Facts): Finding[] {
       status.setupRole === undefined
         ? `delete the one that ${address} does not use; two nodes behind one address need --public-ip each`
         : SHARED_ADDRESS_REMEDY
-    return error(
-      `the public address ${address} has the leases ${subnets.join(' and ')}`,
-      `${ifMoved}; otherwise ${remedy}`,
-    )
+    const message = `the public address ${address} has the leases ${subnets.join(' and ')}`
+    return error(message, `${ifMoved}; otherwise ${remedy}`)
   })
   const found = [...sameMac, ...sameAddress, ...macTaken(facts)]
   return found.length > 0 || status.wireguard ? found : [ok('VTEP MACs and public addresses are unique')]

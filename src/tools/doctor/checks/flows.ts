@@ -26,7 +26,7 @@ import {
   tunnelFlows,
 } from '../../../host/flows.ts'
 import { routeQueryOf } from '../../../host/kernel-queries.ts'
-import { linkWithAddress } from '../../../host/links.ts'
+import { linkNamed, linkWithAddress } from '../../../host/links.ts'
 import { describePacket } from '../../../host/packet.ts'
 import { describePolicyRule, discardingRule } from '../../../host/routes/policy-rules.ts'
 import { tunnelTransport } from '../../../host/tunnel-transport.ts'
@@ -34,9 +34,8 @@ import { commandsOf } from '../../../model/status/launch.ts'
 import { FAMILY_TOOLS } from '../../node/family.ts'
 import { atMostWarning, error, type Finding, faultFinding, note, ok, unreadable, warning } from '../../node/finding.ts'
 import { blockOf } from '../../why/passage.ts'
-import { type Facts, overlayName, tunnelPort } from '../facts.ts'
+import { type Facts, knownBackend, overlayName, tunnelPort, tunnelPorts } from '../facts.ts'
 import { firewallFindings, onePerCause, routeFindings } from '../flow-findings.ts'
-import { knownBackend, tunnelPorts } from '../known-backend.ts'
 import { defaultDeviceIn, flowsOfAnyPeer, localPods, tunnelFlowsOf } from '../node-flows.ts'
 import { tunnelFirewallFindings } from '../peer-ports.ts'
 import { answersBy } from '../responding-peers.ts'
@@ -146,18 +145,15 @@ export function podsOutside(facts: Facts): Finding[] {
   )
   if (flows.length === 0) return []
   const lacksRules = view.status?.conditions?.some(({ code }) => code === 'masquerade-missing') ?? false
-  const found = evaluateFirewall(
-    facts,
-    'packets of pods to other networks are forwarded and masqueraded',
-    (ruleset) => {
-      // The operator may have closed the outside on purpose.
-      const withDns = [...flows, ...flows.map(outsideDnsFlow)]
-      const dropCauses = [...outsideFindings(withDns, ruleset), ...discardedByRule(withDns, facts, ruleset)]
-      const exempted = flows.flatMap((flow) => unmasqueraded(flow, ruleset, facts))
-      if (!lacksRules || exempted.length === 0) return [...dropCauses, ...exempted]
-      return [...dropCauses, note('masquerading is checked once the daemon can write its rules: see daemon')]
-    },
-  )
+  const fine = 'packets of pods to other networks are forwarded and masqueraded'
+  const found = evaluateFirewall(facts, fine, (ruleset) => {
+    // The operator may have closed the outside on purpose.
+    const withDns = [...flows, ...flows.map(outsideDnsFlow)]
+    const dropCauses = [...outsideFindings(withDns, ruleset), ...discardedByRule(withDns, facts, ruleset)]
+    const exempted = flows.flatMap((flow) => unmasqueraded(flow, ruleset, facts))
+    if (!lacksRules || exempted.length === 0) return [...dropCauses, ...exempted]
+    return [...dropCauses, note('masquerading is checked once the daemon can write its rules: see daemon')]
+  })
   return found.map(explainOutsideAddress)
 }
 
@@ -206,19 +202,14 @@ function unmasqueraded({ packet }: Flow, ruleset: HostRuleset, { view }: Facts):
   const what = describePacket(packet)
   const remedy = `find the rule that exempts it from NAT: ${FAMILY_TOOLS[packet.family].filterProgram}-save; nft list ruleset`
   if (verdict.source.kind === 'unknown') {
-    return [
-      warning(
-        `it is not known whether ${what} is masqueraded: cannot decide ${describeRule(verdict.source.rule)}`,
-        remedy,
-      ),
-    ]
+    const rule = describeRule(verdict.source.rule)
+    return [warning(`it is not known whether ${what} is masqueraded: cannot decide ${rule}`, remedy)]
   }
   if (!hasMasqueradeRule(packet, ruleset)) {
     const { restart } = commandsOf(view.status?.launch)
     const message = `the masquerade rule of --ip-masq is missing, so ${what} keeps its source`
-    return [
-      warning(message, `a reload of the firewall may have deleted it; unless it is back within seconds: ${restart}`),
-    ]
+    const advice = `a reload of the firewall may have deleted it; unless it is back within seconds: ${restart}`
+    return [warning(message, advice)]
   }
   const last = verdict.rule === null ? '' : `; the last rule that accepts it is ${describeRule(verdict.rule)}`
   return [warning(`${what} is not masqueraded in spite of --ip-masq${last}`, remedy)]
@@ -239,10 +230,10 @@ export function routeLookup(facts: Facts): Finding[] {
   if (duplicate !== undefined) return [duplicate]
   const found = routeFindings(flows, answersBy('publicIp', facts))
   const rest = view.peers.length - MAX_CHECKED_PEERS
-  if (rest > 0 && (facts.survey?.isBrief ?? true))
-    found.push(
-      note(`routes and firewall for ${rest} more peers are not checked: flannelette ping NODE checks any peer`),
-    )
+  if (rest > 0 && (facts.survey?.isBrief ?? true)) {
+    const message = `routes and firewall for ${rest} more peers are not checked: flannelette ping NODE checks any peer`
+    found.push(note(message))
+  }
   return found.length > 0 ? found : [ok('the kernel routes packets from and to peers as the daemon intends')]
 }
 
@@ -295,19 +286,12 @@ function flowsOfAnyTunnel(facts: Facts): Flow[] {
   if (facts.view.status?.node != null) return tunnelFlowsOf(facts.view)
   const chosen = facts.start?.underlay
   const underlayInterface = chosen?.interface ?? defaultDeviceIn(facts.routes.ipv4)
-  const addresses = facts.links.find(({ ifname }) => ifname === underlayInterface)?.addr_info
+  const addresses = linkNamed(facts, underlayInterface)?.addr_info
   const local = chosen?.addresses[0] ?? addresses?.find(({ family }) => family === 'inet')?.local
-  return tunnelFlows({
-    family: local === undefined ? 'ipv4' : familyOf(local),
-    local,
-    peer: undefined,
-    underlayInterface,
-    sender: {
-      encapsulation: knownBackend(facts).encapsulation,
-      port: tunnelPort(facts),
-      isUserspace: facts.start?.forwarder !== 'kernel',
-    },
-  })
+  const isUserspace = facts.start?.forwarder !== 'kernel'
+  const sender = { encapsulation: knownBackend(facts).encapsulation, port: tunnelPort(facts), isUserspace }
+  const family = local === undefined ? 'ipv4' : familyOf(local)
+  return tunnelFlows({ family, local, peer: undefined, underlayInterface, sender })
 }
 
 /** Without peers, those of any peer; before a daemon has run, with flannel's defaults. */

@@ -1,7 +1,8 @@
 // Checks of this host's forwarding of pod packets: forwarding settings, filters, programs that manage its devices.
 
 import type { IpFamily } from '../../../base/ip-family.ts'
-import { formatSpan } from '../../../base/text.ts'
+import { formatSpan, namedFew } from '../../../base/text.ts'
+import { DOCKER_BRIDGE } from '../../../host/engine-bridges.ts'
 import {
   acceptAdvertisements,
   bridgeNetfilterFault,
@@ -9,6 +10,7 @@ import {
   dependentOnAdvertisements,
   forwardingFault,
 } from '../../../host/faults/forwarding.ts'
+import { MAX_NAMED_DEVICES, networkdRemedy, networkManagerRemedy } from '../../../host/faults/network-managers.ts'
 import { portRouteFaults } from '../../../host/faults/port-routes.ts'
 import { sysctlRemedy } from '../../../host/faults/settings.ts'
 import { zoneConflict } from '../../../host/firewall/remedy/docker-zone.ts'
@@ -17,11 +19,8 @@ import { KERNEL_FEATURES } from '../../../host/kernel-features.ts'
 import { carriedNetworks, FAMILY_TOOLS, tunnelFamilies } from '../../node/family.ts'
 import { error, type Finding, faultFinding, note, ok, unreadable, warning } from '../../node/finding.ts'
 import { isInCluster } from '../../node/in-cluster.ts'
-import { type Check, type Facts, overlayNames } from '../facts.ts'
-import { hasTunnel } from '../known-backend.ts'
+import { type Check, type Facts, hasTunnel, overlayNames, podBridges } from '../facts.ts'
 import { forwardPolicy } from './flows.ts'
-import { managedDevice } from './managed-devices.ts'
-import { podBridges } from './pod-bridges.ts'
 
 export const HOST_CHECKS: readonly Check[] = [
   { id: 'ip-forward', preflight: true, evaluate: ipForward },
@@ -99,4 +98,33 @@ function routerAdvertisements(facts: Facts): Finding[] {
     const message = `${name} ignores router advertisements because it forwards: its ${what} ${end}`
     return finding(message, sysctlRemedy(facts, acceptAdvertisements(name)))
   })
+}
+
+const USUAL_PREFIXES = ['flannel', 'cni', 'veth']
+/** A remedy also covers the bridges that the host may get later. */
+const REMEDY_PREFIXES = [...USUAL_PREFIXES, 'podman', DOCKER_BRIDGE]
+
+export function managedDevice(facts: Facts): Finding[] {
+  const { managed } = facts
+  if (!managed.readable) return [unreadable(`network managers: ${managed.why}`)]
+  const names = [...overlayNames(facts), ...podBridges(facts).map(({ ifname }) => ifname)]
+  const matching = (prefixes: readonly string[]) =>
+    managed.value.filter(({ device }) => names.includes(device) || hasPrefix(device, prefixes))
+  const taken = matching(USUAL_PREFIXES)
+  if (taken.length === 0) return [ok('no network manager manages our devices')]
+
+  const otherNames = names.filter((name) => !hasPrefix(name, REMEDY_PREFIXES))
+  const patterns = [...REMEDY_PREFIXES.map((prefix) => `${prefix}*`), ...otherNames]
+  const owned = matching(REMEDY_PREFIXES).flatMap(({ device, isOwned }) => (isOwned === true ? device : []))
+  return [...new Set(taken.map(({ by }) => by))].map((manager) => {
+    const devices = taken.filter(({ by }) => by === manager).map(({ device }) => device)
+    const message = `${manager} manages ${namedFew(devices, MAX_NAMED_DEVICES)}: it may remove addresses and routes`
+    const remedy =
+      manager === 'NetworkManager' ? networkManagerRemedy(facts, patterns, owned) : networkdRemedy(patterns)
+    return warning(message, remedy)
+  })
+}
+
+function hasPrefix(device: string, prefixes: readonly string[]): boolean {
+  return prefixes.some((prefix) => device.startsWith(prefix))
 }

@@ -4,8 +4,9 @@ import { linkSetCommand } from '../../../base/shell-command.ts'
 import type { BackendRow } from '../../../config/backend-rows.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
 import { featureRemedy } from '../../../host/kernel-features.ts'
-import { error, type Finding, note, ok, unreadable, warning } from '../../node/finding.ts'
+import { atMostWarning, error, type Finding, note, ok, unreadable } from '../../node/finding.ts'
 import type { Check, Facts } from '../facts.ts'
+import { capability, isSupported } from './system.ts'
 
 const appliesTo = ({ protocol }: BackendRow): boolean => protocol === 'ipip'
 
@@ -17,16 +18,12 @@ export const IPIP_CHECKS: readonly Check[] = [
 
 const USE_KERNEL = 'restart the daemon with --dataplane kernel'
 
-function hasDevices({ ipip }: Facts): boolean {
-  return ipip?.module === 'present' || ipip?.module === 'loadable'
-}
-
 function modules(facts: Facts): Finding[] {
   const dataplane = facts.view.status?.dataplane
-  if (dataplane === 'kernel' || (dataplane === undefined && hasDevices(facts))) {
+  if (dataplane === 'kernel' || (dataplane === undefined && isSupported(facts.ipip?.module))) {
     return [ok('the kernel can make ipip devices')]
   }
-  const found = hasDevices(facts)
+  const found = isSupported(facts.ipip?.module)
     ? note('the kernel can make ipip devices, which are faster than the userspace dataplane', USE_KERNEL)
     : note(
         `the kernel ${facts.ipip?.module === 'absent' ? 'has' : 'may have'} no ipip; raw sockets need none`,
@@ -38,16 +35,11 @@ function modules(facts: Facts): Finding[] {
 }
 
 function rawSockets(facts: Facts): Finding[] {
-  const { view, root, ipip } = facts
+  const { view, ipip } = facts
   if (view.status?.dataplane === 'kernel' || ipip === undefined) return []
-  const { mayOpenRawSockets } = ipip
-  if (!mayOpenRawSockets.readable) return [unreadable(`capabilities: ${mayOpenRawSockets.why}`)]
-  const whose = view.alive ? 'the daemon' : 'this process'
-  if (mayOpenRawSockets.value) return [ok(`${whose} has CAP_NET_RAW`)]
-  if (!view.alive && !root) return [unreadable('capabilities of a daemon: none runs, and doctor is not root')]
-  const message = `${whose} has no CAP_NET_RAW: the userspace dataplane cannot open raw sockets for ipip`
-  const remedy = 'give it CAP_NET_RAW: AmbientCapabilities=CAP_NET_RAW in the unit, --cap-add NET_RAW in a container'
-  return [hasDevices(facts) && !view.alive ? warning(message, remedy) : error(message, remedy)]
+  const effect = 'the userspace dataplane cannot open raw sockets for ipip'
+  const finding = capability('NET_RAW', ipip.mayOpenRawSockets, effect, facts)
+  return [isSupported(ipip.module) && !view.alive ? atMostWarning(finding) : finding]
 }
 
 /** The daemon's own kernel device is more specific than `tunl0`, and takes the packets. A raw socket only gets copies. */

@@ -4,6 +4,7 @@ import { containsPrefix, formatPrefix, parseIpPrefix, samePrefix } from '../../.
 import { nameOperand, pathOperand, shellCommand } from '../../../base/shell-command.ts'
 import { formatSpan, sanitize } from '../../../base/text.ts'
 import { DEFAULT_ENVIRONMENT_FILE } from '../../../config/flag-table.ts'
+import { linkWithAddress } from '../../../host/links.ts'
 import { optionOf } from '../../../model/instances/daemon-arguments.ts'
 import { parseDotenv, parseSubnetFile } from '../../../model/state/subnet-file.ts'
 import { messageOf } from '../../../model/status/conditions.ts'
@@ -16,12 +17,20 @@ import { membersInWords, type StoreHealth, type StoreProblem } from '../../../mo
 import { holderName, storeTermsOf } from '../../../model/status/store-terms.ts'
 import { unreadableCondition } from '../../../model/status/unreadable-leases.ts'
 import { carriedNetworks } from '../../node/family.ts'
-import { error, type Finding, note, ok, unreadable, warning } from '../../node/finding.ts'
-import type { Check, Facts } from '../facts.ts'
+import {
+  conditionError,
+  conditionWarning,
+  error,
+  type Finding,
+  note,
+  ok,
+  shownNote,
+  unreadable,
+  warning,
+} from '../../node/finding.ts'
+import { type Check, conditionsWith, type Facts } from '../facts.ts'
 import { storePortsOpen } from './flows.ts'
-import { optionsFile } from './options-file.ts'
-import { sandbox } from './sandbox.ts'
-import { nextStart } from './start.ts'
+import { nextStart, optionsFile, sandbox } from './start.ts'
 
 export const LEASE_CHECKS: readonly Check[] = [
   { id: 'start', preflight: 'only', evaluate: nextStart },
@@ -40,12 +49,7 @@ function store({ view }: Facts): Finding[] {
   if (view.status === null || !view.alive) return []
   const { store, lease: own, conditions = [] } = view.status
   const ofStore = conditions.filter(({ about }) => about === 'store')
-  if (store.reachable) {
-    return [
-      ok(`the store ${responseInWords(store)}`),
-      ...ofStore.map(({ message, remedy }) => warning(message, remedy ?? '')),
-    ]
-  }
+  if (store.reachable) return [ok(`the store ${responseInWords(store)}`), ...ofStore.map(conditionWarning)]
   const then = own === null ? 'the start waits for it' : 'forwarding continues with the last leases'
   const message = `the store is ${outageInWords(view.status)}; ${then}`
   const remedy = ofStore[0]?.remedy ?? 'start the store or restore the connection; the daemon reconnects by itself'
@@ -65,12 +69,8 @@ function lease(facts: Facts): Finding[] {
   if (own === null) {
     if (!facts.view.alive) return []
     const remedy = `the log shows what it waits for: ${commandsOf(status.launch).log}`
-    return [
-      {
-        ...error(`this node has no lease (${status.store.why || 'the store answers'})`, remedy),
-        ...effectOfWaiting(status),
-      },
-    ]
+    const message = `this node has no lease (${status.store.why || 'the store answers'})`
+    return [{ ...error(message, remedy), ...effectOfWaiting(status) }]
   }
   const found: Finding[] = []
   for (const { network, subnet } of carriedNetworks(facts)) {
@@ -79,10 +79,9 @@ function lease(facts: Facts): Finding[] {
     found.push(error(message, 'the network config was changed: restart the daemon'))
   }
   found.push(...evaluatePublicIp(facts, status, own))
-  const unpublished = facts.view.alive ? status.conditions?.find(({ code }) => code === 'lease-unpublished') : undefined
-  if (unpublished !== undefined) found.push(error(unpublished.message, unpublished.remedy ?? ''))
+  found.push(...conditionsWith(facts, 'lease-unpublished').map(conditionError))
   const untunnelled = status.conditions?.find(({ code }) => code === 'network-untunnelled')
-  if (untunnelled !== undefined) found.push(warning(untunnelled.message, untunnelled.remedy ?? ''))
+  if (untunnelled !== undefined) found.push(conditionWarning(untunnelled))
   return [...found, evaluateExpiry(own, facts.now)]
 }
 
@@ -90,7 +89,7 @@ function evaluatePublicIp(facts: Facts, { node, dataplane, setupRole }: DaemonSt
   const { publicIp } = lease
   const terms = storeTermsOf(lease)
   if (node === null || publicIp === node.underlayAddress || facts.unread.links) return []
-  if (!hasAddress(facts, publicIp)) {
+  if (linkWithAddress(facts, publicIp) === undefined) {
     const message = `peers send to ${publicIp}, which is not an address of this host (the socket has ${node.underlayAddress})`
     const correction =
       setupRole === undefined
@@ -125,18 +124,7 @@ function evaluateExpiry(lease: NonNullable<DaemonStatus['lease']>, now: number):
   return warning(`the lease ${subnet} expires in ${formatSpan(left)} and was not renewed`, remedy)
 }
 
-function hasAddress(facts: Facts, address: string): boolean {
-  return facts.links.some(({ addr_info }) => (addr_info ?? []).some(({ local }) => local === address))
-}
-
 const RESTORED = 'a running daemon restores it at the next resync, or at once after SIGHUP'
-
-function subnetFile(facts: Facts): Finding[] {
-  const { subnetFile: reading, subnetFilePath: path } = facts
-  if (!reading.readable) return [unreadable(`${path}: ${reading.why}`)]
-  if (reading.value === null) return [missingSubnetFile(facts)]
-  return evaluateSubnetFile(facts, reading.value)
-}
 
 /** Pods cannot be created without the file; the usual reasons are distinguished. */
 function missingSubnetFile({ view, daemonArguments, subnetFilePath: path }: Facts): Finding {
@@ -153,19 +141,20 @@ function missingSubnetFile({ view, daemonArguments, subnetFilePath: path }: Fact
   if (status?.lease == null) {
     const why = status?.store.why || (status?.store.reachable === true ? 'no lease yet' : 'the store does not answer')
     const message = `${path} is missing: the daemon has no lease (${why})`
-    return {
-      ...error(message, 'the daemon writes it once it has a lease: see the other findings'),
-      ...effectOfWaiting(status),
-    }
+    const remedy = 'the daemon writes it once it has a lease: see the other findings'
+    return { ...error(message, remedy), ...effectOfWaiting(status) }
   }
   const message = `${path} is missing although this node has the lease ${status.lease.subnet}`
   return error(message, RESTORED)
 }
 
-function evaluateSubnetFile({ view, subnetFilePath: path }: Facts, text: string): Finding[] {
+function subnetFile(facts: Facts): Finding[] {
+  const { view, subnetFile: reading, subnetFilePath: path } = facts
+  if (!reading.readable) return [unreadable(`${path}: ${reading.why}`)]
+  if (reading.value === null) return [missingSubnetFile(facts)]
   const { status } = view
-  const { subnet, network, ipv6Subnet, ipv6Network } = parseSubnetFile(text)
-  const lines = parseDotenv(text)
+  const { subnet, network, ipv6Subnet, ipv6Network } = parseSubnetFile(reading.value)
+  const lines = parseDotenv(reading.value)
   const lineOf = (name: string) => sanitize(lines.get(name) ?? '')
   const ipv4 = [
     { name: 'FLANNEL_SUBNET', has: [subnet ?? []].flat(), wanted: status?.lease?.subnet },
@@ -224,36 +213,27 @@ function inspectionRemedy({ store, setupRole }: DaemonStatus, key: string): stri
   const owner = 'restart the daemon that owns the lease, or delete the lease if no node owns it'
   if (name.startsWith('file:'))
     return `look at it${isPlain ? `: ${shellCommand('cat', '-v', pathOperand(key))}` : ' with cat -v'}; ${owner}`
+  const get = shellCommand('get', '-w', 'fields', ...(isPlain ? nameOperand(key) : ['--prefix', 'PREFIX/subnets/']))
   if (setupRole === 'first' || setupRole === 'joined') {
     // The password of a node is not one that its operator knows, and an invited node may delete nothing.
-    const get = shellCommand(
-      'etcdctl',
-      'get',
-      '-w',
-      'fields',
-      ...(isPlain ? nameOperand(key) : ['--prefix', 'PREFIX/subnets/']),
-    )
-    return `look at it on the first host: . /var/lib/flannelette-etcd/etcdctl.env && ${get}; the daemon that owns the lease writes it again after a restart`
+    return `look at it on the first host: . /var/lib/flannelette-etcd/etcdctl.env && etcdctl ${get}; the daemon that owns the lease writes it again after a restart`
   }
   // The daemon has printed `client` as a command.
-  const etcdctl = (...words: string[]) => `${client} ${shellCommand(...words)}`
-  if (!isPlain) return `look at it: ${etcdctl('get', '-w', 'fields', '--prefix', 'PREFIX/subnets/')}; ${owner}`
-  const operand = nameOperand(key)
-  return `look at it: ${etcdctl('get', '-w', 'fields', ...operand)}; ${owner}: ${etcdctl('del', ...operand)}`
+  const deletion = isPlain ? `: ${client} ${shellCommand('del', ...nameOperand(key))}` : ''
+  return `look at it: ${client} ${get}; ${owner}${deletion}`
 }
 
 function storeMembers({ storeHealth }: Facts): Finding[] {
   if (!storeHealth) return []
-  const { members } = storeHealth
-  const problems = findingsAbout('members', storeHealth)
-  return [...problems, alwaysShown(`members of the store: ${membersInWords(members)}`)]
+  const members = shownNote(`members of the store: ${membersInWords(storeHealth.members)}`)
+  return [...findingsAbout('members', storeHealth), members]
 }
 
 function storeVersions({ storeHealth }: Facts): Finding[] {
   if (!storeHealth?.members.some(({ version }) => version !== null)) return []
   const findings = findingsAbout('versions', storeHealth)
   // Debian's stable releases have no fixed package, so a warning would fail `--strict` on every host.
-  if (storeHealth.limitation !== null) findings.push(alwaysShown(storeHealth.limitation))
+  if (storeHealth.limitation !== null) findings.push(shownNote(storeHealth.limitation))
   return findings.length > 0 ? findings : [ok('the members that answer run one minor version of etcd')]
 }
 
@@ -261,8 +241,4 @@ function findingsAbout(subject: StoreProblem['about'], { problems }: StoreHealth
   return problems
     .filter(({ about }) => about === subject)
     .map(({ severity, message, remedy }) => ({ severity, message, remedy }))
-}
-
-function alwaysShown(message: string): Finding {
-  return { ...note(message), isAlwaysShown: true }
 }

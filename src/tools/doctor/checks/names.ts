@@ -2,7 +2,7 @@
 import { shellCommand } from '../../../base/shell-command.ts'
 import { namedFew, pluralize, sanitize } from '../../../base/text.ts'
 import { installRemedy } from '../../../host/command.ts'
-import { error, type Finding, note, ok, unreadable } from '../../node/finding.ts'
+import { error, type Finding, ok, shownNote, unreadable } from '../../node/finding.ts'
 import type { Facts } from '../facts.ts'
 import type { Question, ServiceFacts } from '../read-names.ts'
 import { answersBy } from '../responding-peers.ts'
@@ -14,7 +14,7 @@ const ENABLE = 'systemctl enable --now flannelette-names'
 const PAGE = 'docs/containers.md#names-across-hosts'
 const ADMIT = `admit port 53 within the pod network (${PAGE})`
 
-const shownNote = (message: string, remedy: string): Finding => ({ ...note(message, remedy), isAlwaysShown: true })
+const namedClients = (clients: readonly string[]): string => namedFew(clients.map((name) => sanitize(name)))
 const hasFailed = ({ result }: Pick<Question, 'result'>): boolean => typeof result === 'string'
 
 export function nameServers({ names, engine }: Pick<Facts, 'names' | 'engine'>): Finding[] {
@@ -26,11 +26,10 @@ export function nameServers({ names, engine }: Pick<Facts, 'names' | 'engine'>):
     const remedy = 'use a backend with a tunnel; in place of host-gw, that is vxlan with DirectRouting'
     return [error('names of containers need a tunnel device, and the backend of this network has none', remedy)]
   }
-  const isDown = questions.some((question) => question.clients.length === 0 && hasFailed(question))
-  const findings = questions
-    .filter(
-      (question) => hasFailed(question) && question.clients.length > 0 && !(isDown && question.server === address),
-    )
+  const failed = questions.filter(hasFailed)
+  const isDown = failed.some(({ clients }) => clients.length === 0)
+  const findings = failed
+    .filter(({ clients, server }) => clients.length > 0 && !(isDown && server === address))
     .map((question) => clientFinding(question, address))
   if (isDown) findings.unshift(deadServerFinding(service, names.isEnabled))
   // A copy of an earlier script has other rules, and a finding of its own.
@@ -51,33 +50,25 @@ function missingNamesFinding({ address, missing, hasUnit }: ServiceFacts, found:
 }
 
 function deadServerFinding({ address, questions, hasDnsmasq, hasUnit }: ServiceFacts, isEnabled: boolean): Finding {
-  const clients = questions.flatMap((question) => (question.server === address ? question.clients : []))
-  const effect =
-    clients.length > 0
-      ? `${namedFew(clients.map((name) => sanitize(name)))} can resolve no name`
-      : 'no name of this host resolves'
+  const own = questions.filter(({ server }) => server === address)
+  const clients = own.flatMap((question) => question.clients)
+  const effect = clients.length > 0 ? `${namedClients(clients)} can resolve no name` : 'no name of this host resolves'
   const message = `the name server ${address} does not respond, so ${effect}`
   // The kernel refuses a query to a port that no program has.
-  if (
-    questions.some(({ server, clients, result }) => server === address && clients.length === 0 && result === 'silent')
-  ) {
+  if (own.some(({ clients, result }) => clients.length === 0 && result === 'silent')) {
     const restart = hasUnit ? 'run: systemctl restart flannelette-names' : 'start flannelette names again'
     return error(message, `if this host has a firewall, ${ADMIT}; otherwise dnsmasq hangs, so ${restart}`)
   }
   let start = 'run: flannelette names'
   if (hasUnit) start = `run: ${isEnabled ? 'systemctl restart flannelette-names' : ENABLE}`
   if (!hasDnsmasq) return error(`${message}; dnsmasq is missing`, `${installRemedy('dnsmasq')}; then ${start}`)
-  return error(
-    message,
-    hasUnit && isEnabled ? `journalctl -u flannelette-names says why; to start it, ${start}` : start,
-  )
+  if (hasUnit && isEnabled) start = `journalctl -u flannelette-names says why; to start it, ${start}`
+  return error(message, start)
 }
 
 function clientFinding({ server, clients }: Question, address: string): Finding {
-  const message = `the name server ${sanitize(server)} does not respond to ${namedFew(clients.map((name) => sanitize(name)))}`
-  if (server === address) {
-    return error(`${message}, although it responds to this host`, ADMIT)
-  }
+  const message = `the name server ${sanitize(server)} does not respond to ${namedClients(clients)}`
+  if (server === address) return error(`${message}, although it responds to this host`, ADMIT)
   return error(`${message}; that of this node is ${address}`, `set dns: [${address}], and create the containers again`)
 }
 

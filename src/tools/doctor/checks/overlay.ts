@@ -13,6 +13,7 @@ import { linkOperand, shellCommand } from '../../../base/shell-command.ts'
 import { overlayFault } from '../../../host/faults/devices.ts'
 import { routeRemoval } from '../../../host/faults/routes.ts'
 import type { LinkInfo, RouteInfo } from '../../../host/ip.ts'
+import { linkNamed, linkWithAddress } from '../../../host/links.ts'
 import { evaluateOverlayDevice } from '../../../host/overlay-link.ts'
 import {
   findNetworkOverlap,
@@ -23,19 +24,30 @@ import {
 import { isOurPeerRoute } from '../../../host/routes/route-entry.ts'
 import { deviceSysctl } from '../../../host/sysctl.ts'
 import { hasCarrier } from '../../../host/underlay/topology.ts'
+import { awaitsHub, hubNameOf } from '../../../model/status/hub.ts'
 import { commandsOf } from '../../../model/status/launch.ts'
-import { isWarned, type PendingGroup, pendingGroups, pendingSentences } from '../../../model/status/peer-paths.ts'
+import { isWarned, pendingGroups, pendingSentences } from '../../../model/status/peer-paths.ts'
 import { backendOf } from '../../../model/status/status-backend.ts'
 import { type CarriedNetwork, carriedNetworks, FAMILY_TOOLS } from '../../node/family.ts'
-import { error, type Finding, faultFinding, note, ok, unreadable, warning } from '../../node/finding.ts'
+import {
+  error,
+  type Finding,
+  faultFinding,
+  note,
+  ok,
+  oneForAllPeers,
+  type PeerFinding,
+  unreadable,
+  warning,
+} from '../../node/finding.ts'
 import type { NodeView } from '../../node/node-view.ts'
 import { leaseSubnets } from '../../node/path.ts'
-import { type Check, type Facts, overlayNames, tunnelPort } from '../facts.ts'
-import { hasTunnel, hasUdpEngine } from '../known-backend.ts'
+import { type Check, type Facts, hasTunnel, hasUdpEngine, overlayNames, podBridges, tunnelPort } from '../facts.ts'
+import { ownAddressFinding, peerAddressFinding } from '../node-addresses.ts'
+import { firstHostDoubt, sharedAddressFault } from '../ping/published-address.ts'
 import { RETRY_REMEDY } from '../ping/steps.ts'
+import { hasAnsweredProbe, silentPeers } from '../responding-peers.ts'
 import { routeLookup } from './flows.ts'
-import { peerAddresses } from './peer-address.ts'
-import { podBridges } from './pod-bridges.ts'
 
 export const OVERLAY_CHECKS: readonly Check[] = [
   { id: 'overlay-device', appliesTo: hasTunnel, evaluate: overlayDevice },
@@ -69,7 +81,7 @@ function overlayDevice(facts: Facts): Finding[] {
 }
 
 function evaluateDevice(name: string, links: readonly LinkInfo[], { alive, status }: NodeView): Finding {
-  const link = links.find(({ ifname }) => ifname === name)
+  const link = linkNamed({ links }, name)
   if (link === undefined && !alive) return note(`${name} does not exist: the daemon creates it at its start`)
   const fault = overlayFault(links, name)
   if (fault !== null) return faultFinding(fault)
@@ -115,13 +127,13 @@ function isConflictingVtep(link: LinkInfo, names: readonly string[], port: numbe
 }
 
 function networkRoute(facts: Facts): Finding[] {
-  return carriedNetworks(facts).flatMap((one) => evaluateNetworkRoute(one, facts))
+  return carriedNetworks(facts).flatMap((carried) => evaluateNetworkRoute(carried, facts))
 }
 
 function evaluateNetworkRoute(carried: CarriedNetwork, facts: Facts): Finding[] {
-  const { view, routes: all } = facts
+  const { view } = facts
   const { family, network, device: deviceName, underlayAddress } = carried
-  const routes = all[family]
+  const routes = facts.routes[family]
   if (facts.unread.routes) return [unreadable(`routes of ${FAMILY_NAMES[family]}: ${facts.unread.routes}`)]
   const underlayInterface = view.status?.node?.underlayInterface ?? ''
   const routed = { network, deviceName, underlayInterface, underlayAddress }
@@ -131,9 +143,8 @@ function evaluateNetworkRoute(carried: CarriedNetwork, facts: Facts): Finding[] 
   if (overlap !== null) found.push(error(`the pod network ${text} ${overlap}`, overlapRemedy(routed, routes)))
   if (view.alive && needsNetworkRoute(view) && !hasNetworkRoute(routes, network, deviceName)) {
     const message = `the route of ${text} into ${deviceName} is missing`
-    found.push(
-      error(message, 'the daemon restores it within seconds; find the program that deletes it: ip monitor route'),
-    )
+    const remedy = 'the daemon restores it within seconds; find the program that deletes it: ip monitor route'
+    found.push(error(message, remedy))
   }
   found.push(...partialRoutes(routes, carried, facts))
   return found.length === 0 ? [ok(`${text} leads into ${deviceName}`)] : found
@@ -196,7 +207,11 @@ function peerRoutes({ view }: Facts): Finding[] {
   const paths = view.peers.flatMap((peer) => (peer.ways ?? []).map((path) => ({ ...path, publicIp: peer.publicIp })))
   if (!view.alive) return []
   if (paths.length === 0) return [ok('no peer should be reached by a direct route')]
-  const pending = pendingGroups(view.peers).flatMap((group) => evaluatePending(group, view))
+  // The daemon does not know if a command of the operator works.
+  const finding = view.status?.dataplane === 'commands' ? warning : error
+  const pending = pendingGroups(view.peers).flatMap((group) =>
+    pendingSentences(group).map((sentence) => finding(sentence, group.remedy ?? RETRY_REMEDY)),
+  )
   const conflicting = paths
     .filter(isWarned)
     .map(({ subnet, publicIp, why, remedy }) => warning(`${subnet} (${publicIp}): ${why}`, remedy ?? RETRY_REMEDY))
@@ -204,12 +219,6 @@ function peerRoutes({ view }: Facts): Finding[] {
   if (problems.length > 0) return problems
   const direct = paths.filter(({ way }) => way === 'direct').length
   return [ok(`${direct} of ${paths.length} subnets of peers are reached by routes, without a tunnel`)]
-}
-
-function evaluatePending(group: PendingGroup, { status }: NodeView): Finding[] {
-  // The daemon does not know if a command of the operator works.
-  const finding = status?.dataplane === 'commands' ? warning : error
-  return pendingSentences(group).map((sentence) => finding(sentence, group.remedy ?? RETRY_REMEDY))
 }
 
 function rpFilter(facts: Facts): Finding[] {
@@ -251,4 +260,41 @@ function cloudRoutes({ view: { status, alive } }: Facts): Finding[] {
   const found = (status.conditions ?? []).filter(({ about }) => about === 'cloud')
   if (found.length > 0) return found.map(({ severity, message, remedy }) => FINDINGS[severity](message, remedy ?? ''))
   return [ok(`the cloud routes ${status.lease.subnet} to this node; its firewall is not checked`)]
+}
+
+/** Checks whether this node or a silent peer has published an address that does not lead to it. */
+function peerAddresses(facts: Facts): Finding[] {
+  const { status } = facts.view
+  if (status === null) return []
+  // No packet goes to the address of a peer behind the hub.
+  const silent = silentPeers(facts).filter((peer) => hubNameOf(peer) === undefined && !awaitsHub(peer, status))
+  const answering = facts.respondingNodeAddresses ?? []
+  const compared = status.lease && { links: facts.links, own: status.lease, program: status.launch?.program, answering }
+  const isCutOff = silent.length > 0 && !hasAnsweredProbe(facts)
+  const ofThisNode = compared && isCutOff ? ownAddressFinding(silent, compared) : null
+  const own: Finding[] = ofThisNode === null ? [] : [{ ...ofThisNode, place: 'nic' }]
+  if (ofThisNode?.severity === 'error') return own
+  const found = silent.flatMap((lease): PeerFinding[] => {
+    const peer = lease.publicIp
+    const holder = linkWithAddress(facts, peer)
+    if (holder !== undefined) {
+      const { cause, remedy } = sharedAddressFault(peer, status, holder.ifname)
+      return [{ key: peer, peer, finding: error(cause, remedy) }]
+    }
+    const ofNode = compared && peerAddressFinding(lease, compared)
+    if (ofNode !== null) return [{ key: peer, peer, finding: ofNode }]
+    if (facts.movedStoreAddress !== undefined) {
+      const join = shellCommand('flannelette', 'join', facts.movedStoreAddress)
+      // If some peers answer, the move may be long past.
+      const finding = isCutOff ? error : warning
+      const message = `the peer at ${peer} is silent, and may not know the new address of this first host`
+      return [{ key: join, peer, finding: finding(message, `run on each node that does not reach the store: ${join}`) }]
+    }
+    // The check `store` has the advice for a store that does not answer.
+    const doubt = status.store.reachable ? firstHostDoubt(peer, status) : null
+    if (doubt === null) return []
+    return [{ key: doubt, peer, finding: warning(`the peer at ${peer} may publish the wrong address`, doubt) }]
+  })
+  const findings = [...oneForAllPeers(found), ...own]
+  return findings.length > 0 ? findings : [ok('no peer is known to publish a wrong address')]
 }

@@ -8,6 +8,7 @@ import { missingHubAdvice, silentThroughHubRemedy } from '../../../model/status/
 import { addressAndName } from '../../../model/status/node-names.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
 import {
+  asShownNote,
   atMostWarning,
   error,
   type Finding,
@@ -68,13 +69,9 @@ export function largePackets(facts: Facts): Finding[] {
   return peers.length === 0 ? [] : [ok(`no large packets are lost on the path to ${peers.join(', ')}`)]
 }
 
-/** Pods work on a path that fragments packets or drops fragments, so only `--peers` warns of it. */
-function asShownNote(finding: Finding): Finding {
-  return { ...finding, severity: 'note', isAlwaysShown: true }
-}
-
 function withBriefSeverity({ row, finding }: RowFinding, { view }: Facts): Finding {
   if (isBlackHole(row)) return { ...finding, causes: ['mtu'] }
+  // Pods work on a path that fragments packets or drops fragments, so only `--peers` warns of it.
   if (finding.severity === 'warning') return asShownNote(finding)
   // The check `silence` warns of the peers that the daemon knows to be silent.
   const silent = view.peers.filter(isSilent).flatMap(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6])
@@ -90,10 +87,8 @@ function peerSteps({ survey }: Facts): Finding[] {
     const { publicIp, subnet } = report.row
     const { name, verdict, text, next, obstacle } = step
     const message = `${publicIp} (${subnet}), step ${name} of ping: ${text}`
-    const finding = (verdict === 'bad' ? error : warning)(
-      message,
-      next ?? shellCommand('flannelette', 'ping', publicIp),
-    )
+    const remedy = next ?? shellCommand('flannelette', 'ping', publicIp)
+    const finding = verdict === 'bad' ? error(message, remedy) : warning(message, remedy)
     const key = obstacle === 'traced' ? `${next}` : `${name} ${verdict}`
     return [{ key, peer: publicIp, finding: survey.isBrief ? asShownNote(finding) : finding }]
   })
@@ -125,41 +120,25 @@ function peerForwarding(facts: Facts): Finding[] {
     // ufw does this by default, and so does a firewall that admits only the ports of its applications.
     if (forwarding.result === 'pings-only') {
       const message = `a firewall filters ${path.subnet} on ${peer}: ${forwarding.text}`
-      return [
-        { key: forwarding.result, peer, finding: warning(message, `unless that is intended, ${askPeerRemedy(path)}`) },
-      ]
+      const finding = warning(message, `unless that is intended, ${askPeerRemedy(path)}`)
+      return [{ key: forwarding.result, peer, finding }]
     }
     const finding = error(`${path.subnet} on ${peer} is cut off, because ${forwarding.text}`, askPeerRemedy(path))
-    return [
-      { key: forwarding.cause!, peer, finding: survey?.isBrief && !view.flanneld ? atMostWarning(finding) : finding },
-    ]
+    const isWarning = survey?.isBrief && !view.flanneld
+    return [{ key: forwarding.cause!, peer, finding: isWarning ? atMostWarning(finding) : finding }]
   })
   if (each.length > 0) return oneForAllPeers(each)
   return sides.some(({ forwarding }) => forwarding?.pod) ? [ok('no peer is known to stop packets to its pods')] : []
 }
 
 /** What the probes have shown of one tunnel. Peers with the same symptom and limit share a finding. */
-interface TunnelFinding extends Finding {
-  readonly symptom:
-    | 'refused'
-    | 'route-silent'
-    | 'host-silent'
-    | 'hub-silent'
-    | 'tunnel-silent'
-    | 'ipv6-silent'
-    | 'size-limit'
-    | 'few-replies'
-    | 'fragments-lost'
-    | 'underlay-filtered'
-}
+type Symptom = readonly [name: string, finding: Finding]
 
-function about(row: TunnelRow, findings: readonly TunnelFinding[]): RowFinding[] {
-  return findings.map(({ symptom, ...finding }) => ({
-    key: `${symptom} ${finding.severity} ${row.sizes?.largestBytes}`,
-    peer: row.publicIp,
-    finding: row.vtepMs === null ? { ...finding, isSilence: true } : finding,
-    row,
-  }))
+function about(row: TunnelRow, symptom: Symptom | null): RowFinding[] {
+  if (symptom === null) return []
+  const [name, finding] = symptom
+  const key = `${name} ${finding.severity} ${row.sizes?.largestBytes}`
+  return [{ key, peer: row.publicIp, finding: row.vtepMs === null ? { ...finding, isSilence: true } : finding, row }]
 }
 
 function evaluatePeer({ row, steps }: PeerReport, local: PathOrigin): RowFinding[] {
@@ -168,17 +147,13 @@ function evaluatePeer({ row, steps }: PeerReport, local: PathOrigin): RowFinding
   const found = about(row, evaluateTunnel(row, local.tunnels.ipv4, local, remedyOf('sizes')))
   if (ipv6Tunnel !== undefined) {
     if (isGone(row) && isGone(ipv6Tunnel)) return found
-    return [
-      ...found,
-      ...about(ipv6Tunnel, evaluateTunnel(ipv6Tunnel, local.tunnels.ipv6, local, remedyOf('sizes-ipv6'))),
-    ]
+    const ofIpv6 = evaluateTunnel(ipv6Tunnel, local.tunnels.ipv6, local, remedyOf('sizes-ipv6'))
+    return [...found, ...about(ipv6Tunnel, ofIpv6)]
   }
   if (vtepMs === null || ipv6Ms !== null || row.loss?.kind === 'per-flow') return found
   if (steps.some(({ name, loss }) => name === 'vtep-ipv6' && loss?.kind === 'icmp-filtered')) return found
   const remedy = remedyOf('vtep-ipv6') ?? shellCommand('flannelette', 'ping', publicIp)
-  return about(row, [
-    { ...error(`${publicIp} (${subnet}) is reached by IPv4, but not by IPv6`, remedy), symptom: 'ipv6-silent' },
-  ])
+  return about(row, ['ipv6-silent', error(`${publicIp} (${subnet}) is reached by IPv4, but not by IPv6`, remedy)])
 }
 
 /** The host is down, or no program listens there. */
@@ -192,63 +167,46 @@ function evaluateTunnel(
   tunnel: TunnelDevice,
   local: PathOrigin,
   sizesRemedy: string | null,
-): TunnelFinding[] {
-  const { publicIp } = row
+): Symptom | null {
+  const { publicIp, sizes } = row
   const name = `${publicIp} (${row.subnet})`
-  const ping = shellCommand('flannelette', 'ping', publicIp)
   if (row.refused) {
-    const remedy = `on ${publicIp}, check that the daemon runs: flannelette doctor`
     const protocol = local.backend.protocol === 'udp' ? 'UDP' : local.backend.title
-    return [
-      {
-        ...error(`${name} refuses ${protocol}: no program listens there`, remedy),
-        symptom: 'refused',
-        causes: ['peer-address'],
-      },
-    ]
+    const remedy = `on ${publicIp}, check that the daemon runs: flannelette doctor`
+    const finding = error(`${name} refuses ${protocol}: no program listens there`, remedy)
+    return ['refused', { ...finding, causes: ['peer-address'] }]
   }
   // The check `packet-loss` reports a peer that responds to other probes than pings.
-  if (row.loss !== undefined && row.vtepMs === null) return []
-  if (row.direct && row.vtepMs === null) {
-    return [
-      { ...error(`${name} does not answer on its direct route`, ping), symptom: 'route-silent', causes: PATH_CHECKS },
-    ]
-  }
-  if (row.through !== undefined && row.vtepMs === null) {
-    const finding = error(`${name} does not answer through ${row.through}`, silentThroughHubRemedy(row.through))
-    return [{ ...finding, symptom: 'hub-silent', causes: PATH_CHECKS }]
-  }
-  if (isGone(row)) {
-    const isDown = `check that it is up: ${ping}`
-    const remedy = row.natEndpoint === undefined ? isDown : `${natCause(row.natEndpoint)}; otherwise ${isDown}`
-    return [
-      {
-        ...error(`${name} answers neither ICMP nor through the tunnel`, remedy),
-        symptom: 'host-silent',
-        causes: PATH_CHECKS,
-      },
-    ]
-  }
-  if (row.vtepMs === null) {
-    const port = tunnel.port ?? local.port
-    const transport = tunnelTransport(local.backend, port)
-    const finding = silentTunnel('error', `${name} answers ICMP, but not through the tunnel`, transport, publicIp)
-    if (local.backend.nextHop !== 'key') return [{ ...finding, symptom: 'tunnel-silent' }]
-    return [{ ...finding, symptom: 'tunnel-silent', remedy: ping, guesses: silenceCauses(port, row.natEndpoint) }]
-  }
-  if (row.sizes !== undefined) {
-    return [{ ...evaluateSmallPath(row, name, tunnel, local, row.direct ? null : sizesRemedy), symptom: 'size-limit' }]
-  }
-  if (!row.whole) return [{ ...note(`${name} answers too few pings to measure packet sizes`), symptom: 'few-replies' }]
+  if (row.vtepMs === null) return row.loss === undefined ? evaluateSilence(row, name, tunnel, local) : null
+  if (sizes !== undefined)
+    return ['size-limit', evaluateSmallPath(row, name, tunnel, local, row.direct ? null : sizesRemedy)]
+  if (!row.whole) return ['few-replies', note(`${name} answers too few pings to measure packet sizes`)]
   if (!row.fragmented && row.loss === undefined) {
     const remedy =
       'check that no firewall on the path drops fragments, and that the peer has no larger MTU than this host'
-    return [{ ...warning(`${name} does not answer fragmented packets`, remedy), symptom: 'fragments-lost' }]
+    return ['fragments-lost', warning(`${name} does not answer fragmented packets`, remedy)]
   }
-  if (row.underlayMs === null && row.through === undefined) {
-    return [{ ...note(`${name} does not answer ICMP on the underlay; the tunnel works`), symptom: 'underlay-filtered' }]
+  if (row.underlayMs !== null || row.through !== undefined) return null
+  return ['underlay-filtered', note(`${name} does not answer ICMP on the underlay; the tunnel works`)]
+}
+
+function evaluateSilence(row: TunnelRow, name: string, tunnel: TunnelDevice, local: PathOrigin): Symptom {
+  const { publicIp, through, natEndpoint } = row
+  const ping = shellCommand('flannelette', 'ping', publicIp)
+  const silent = (how: string, remedy: string): Finding => ({ ...error(`${name} ${how}`, remedy), causes: PATH_CHECKS })
+  if (row.direct) return ['route-silent', silent('does not answer on its direct route', ping)]
+  if (through !== undefined)
+    return ['hub-silent', silent(`does not answer through ${through}`, silentThroughHubRemedy(through))]
+  if (row.underlayMs === null) {
+    const isDown = `check that it is up: ${ping}`
+    const remedy = natEndpoint === undefined ? isDown : `${natCause(natEndpoint)}; otherwise ${isDown}`
+    return ['host-silent', silent('answers neither ICMP nor through the tunnel', remedy)]
   }
-  return []
+  const port = tunnel.port ?? local.port
+  const transport = tunnelTransport(local.backend, port)
+  const finding = silentTunnel('error', `${name} answers ICMP, but not through the tunnel`, transport, publicIp)
+  if (local.backend.nextHop !== 'key') return ['tunnel-silent', finding]
+  return ['tunnel-silent', { ...finding, remedy: ping, guesses: silenceCauses(port, natEndpoint) }]
 }
 
 /** Packets of the overlay's MTU get no response: a router reports a smaller limit, or they are lost silently. */
@@ -264,10 +222,8 @@ function evaluateSmallPath(
   const ping = shellCommand('flannelette', 'ping', publicIp)
   if (largest === null) return error(`${name} answers small packets only: there is an MTU black hole`, ping)
   if (local.outerDf === 'set' && largest === namedBytes) {
-    return note(
-      `${name} receives packets of pods up to ${largest} of ${full} bytes; pods learn the limit by ICMP`,
-      ping,
-    )
+    const limit = `${name} receives packets of pods up to ${largest} of ${full} bytes`
+    return note(`${limit}; pods learn the limit by ICMP`, ping)
   }
   const message = `${name} answers packets of pods up to ${largest} bytes, those of ${sizeRange(largest + 1, full)} are lost: there is an MTU black hole in one direction or both`
   return error(message, `${DIRECTION_REMEDY}; ${advice ?? holeRemedy(tunnel, local, largest)}; ${ping}`)

@@ -1,6 +1,7 @@
 // Checks of what is built from subnet.env: bridge, CNI configs, options of a container engine.
 
 import {
+  containsPrefix,
   formatPrefix,
   lastAddress,
   overlaps,
@@ -13,24 +14,26 @@ import { familyOf } from '../../../base/ip-family.ts'
 import { linkSetCommand } from '../../../base/shell-command.ts'
 import { sanitize } from '../../../base/text.ts'
 import { isFlannelPlugin } from '../../../host/cni-config.ts'
+import { ENGINE_NETWORK } from '../../../host/container-engine.ts'
 import type { PodSubnet } from '../../../host/faults/bridges.ts'
 import { addressTwiceFaults } from '../../../host/faults/pod-addresses.ts'
 import { podBridgeFaults, strayPodFaults } from '../../../host/faults/pod-links.ts'
 import { portFault } from '../../../host/faults/ports.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
 import { globalAddresses, linkNamed } from '../../../host/links.ts'
-import { bridgesIn, isBridge } from '../../../host/pod-bridge.ts'
+import { bridgesIn, isBridge, podPortsOf } from '../../../host/pod-bridge.ts'
 import { type PodPort, podAddressIn } from '../../../host/pod-ports.ts'
+import { countReserved, describeUse, podAddressesOf, remedyForUse, type SubnetUse } from '../../../host/reservations.ts'
+import { covers } from '../../../host/routes/policy-rules.ts'
 import { hasCarrier } from '../../../host/underlay/topology.ts'
+import { storeTermsOf } from '../../../model/status/store-terms.ts'
 import { carriedNetworks, FAMILY_TOOLS } from '../../node/family.ts'
-import { error, type Finding, faultFinding, note, ok, unreadable, warning } from '../../node/finding.ts'
-import { type Check, type CniConfig, type Facts, overlayNames } from '../facts.ts'
+import { conditionError, error, type Finding, faultFinding, note, ok, unreadable, warning } from '../../node/finding.ts'
+import { leaseSubnets } from '../../node/path.ts'
+import { type Check, type CniConfig, type Facts, overlayNames, ownSubnets, podBridges } from '../facts.ts'
 import { connectionFindings } from './connections.ts'
-import { engineNetwork } from './engine-network.ts'
 import { podsDns, podsMasqueraded, podsOutside } from './flows.ts'
 import { nameServers, namesCopy, peerNameServers, refusedNames, sharedAliases } from './names.ts'
-import { ownSubnets, podBridges } from './pod-bridges.ts'
-import { podReservations } from './reservations.ts'
 
 export const POD_CHECKS: readonly Check[] = [
   { id: 'bridge-address', evaluate: bridgeAddress },
@@ -67,15 +70,10 @@ function addressesOf(links: readonly LinkInfo[], subnet: Prefix): InterfaceAddre
     (addr_info ?? []).flatMap(({ local, prefixlen, scope }) => {
       const text = `${local}/${prefixlen}`
       const prefix = parseIpPrefix(text)
-      return prefix === null || scope === 'link' || typeof prefix.address !== typeof subnet.address
-        ? []
-        : [{ ifname, text, prefix }]
+      const isOfFamily = prefix !== null && familyOf(prefix.address) === familyOf(subnet.address)
+      return isOfFamily && scope !== 'link' ? [{ ifname, text, prefix }] : []
     }),
   )
-}
-
-function wrongAddresses(bridges: readonly LinkInfo[], subnet: Prefix): InterfaceAddress[] {
-  return addressesOf(bridges, subnet).filter(({ prefix }) => !samePrefix(prefix, subnet))
 }
 
 function withNetworks(subnets: readonly Prefix[], facts: Facts): PodSubnet[] {
@@ -115,7 +113,7 @@ function bridgeAddress(facts: Facts): Finding[] {
     const link = code === 'pod-bridge-unusable' ? linkNamed(facts, subject) : undefined
     return link !== undefined && globalAddresses(link).length === 0
   })
-  if (lost.length > 0) return lost.map(({ message, remedy }) => error(message, remedy ?? ''))
+  if (lost.length > 0) return lost.map(conditionError)
   return [ok("the bridge of the pods is in this node's subnet, or not created yet")]
 }
 
@@ -156,9 +154,7 @@ function cniOrder({ cniConfigs }: Facts): Finding[] {
   if (first === undefined) return [note('the CNI directory contains no config: pods have no network yet')]
   const listed = cniConfigs.map(({ file, types }) => `${file} (${types.join(', ') || 'unreadable'})`).join(', then ')
   if (usesFlannel(first)) return [ok(`CNI configs: ${listed}`)]
-  if (!cniConfigs.some(usesFlannel)) {
-    return [note(`no CNI config uses the flannel plugin: ${listed}`)]
-  }
+  if (!cniConfigs.some(usesFlannel)) return [note(`no CNI config uses the flannel plugin: ${listed}`)]
   const message = `the first CNI config is not flannel's: ${listed}; pods get addresses of another plugin`
   return [error(message, `remove ${first.file}, or give flannel's a name that sorts before it`)]
 }
@@ -193,7 +189,8 @@ function engineOptions(facts: Facts): Finding[] {
 /** The bridge of a container engine that was started before the options were written. */
 function engineBridge({ links }: Facts, subnet: Prefix): Finding[] {
   const bridges = links.filter(({ ifname }) => ifname === 'docker0')
-  return wrongAddresses(bridges, subnet).map(({ text }) => {
+  const wrong = addressesOf(bridges, subnet).filter(({ prefix }) => !samePrefix(prefix, subnet))
+  return wrong.map(({ text }) => {
     const message = `docker0 has ${text}, but the subnet of this node is ${formatPrefix(subnet)}`
     return warning(message, 'restart the container engine: it was started with older options')
   })
@@ -229,4 +226,76 @@ function checkUnknownPort({ port, podLink }: PodPort): Finding | null {
   if (podLink !== undefined || !isDetached || !port.ifname.startsWith('veth')) return null
   const message = `${port.ifname} is on no bridge: if it belongs to a pod, that pod is cut off`
   return warning(message, 'run doctor as root on the host itself, where it can read the addresses of pods')
+}
+
+/** Compares the addresses that host-local has reserved with the pods of this node. */
+export function podReservations(facts: Facts): Finding[] {
+  const { reservations, links } = facts
+  const subject = 'addresses that host-local has reserved'
+  const subnets = ownSubnets(facts)
+  if (subnets.length === 0) return []
+  if (!reservations.readable) return [unreadable(`${subject}: ${reservations.why}`)]
+  const ports = !facts.unread.links ? podBridges(facts).flatMap((bridge) => podPortsOf(bridge, links)).length : null
+  const uses = reservations.value.flatMap(({ path, names, usesBridge }) =>
+    subnets.map((subnet) => ({
+      folder: path,
+      subnet,
+      reserved: countReserved(names, subnet),
+      pods: usesBridge && ports !== null ? ports + countRoutedPods(subnet, facts) : null,
+    })),
+  )
+  const found = uses.filter(({ reserved }) => reserved > 0).map(evaluateUse)
+  if (found.length > 0) return found
+  // The pod of the daemon has only the default folder of its host.
+  if (ports && storeTermsOf(facts.view.status?.lease).assignsSubnets) {
+    return [unreadable(`${subject}: this node has pods, but doctor sees none; run it on the host`)]
+  }
+  return [ok("host-local has reserved no address of this node's subnet")]
+}
+
+/** Calico gives each pod a host route in place of a port of a bridge. */
+function countRoutedPods(subnet: Prefix, { routes }: Facts): number {
+  const toHosts = routes[familyOf(subnet.address)].filter(({ dst }) => !dst.includes('/'))
+  return toHosts.filter(({ dst, protocol }) => protocol !== 'kernel' && covers(formatPrefix(subnet), dst)).length
+}
+
+/** A few reservations without a pod are no fault: pods are being deleted at any time. */
+function evaluateUse(use: SubnetUse): Finding {
+  const { subnet, reserved, pods } = use
+  const free = podAddressesOf(subnet) - reserved
+  if (free <= 0) return error(`${describeUse(use)}: new pods cannot be created`, remedyForUse(use))
+  if (pods === null) return note(`${describeUse(use)}; the pods of this node cannot be counted`)
+  const stale = reserved - pods
+  if (stale <= 0) return ok(describeUse(use))
+  const isMany = stale >= podAddressesOf(subnet) / 10 || stale >= free
+  return (isMany ? warning : note)(`${describeUse(use)}: reservations have outlived their pods`, remedyForUse(use))
+}
+
+/** Compares the network flannelette of Docker or Podman with what this node has set up. */
+export function engineNetwork({ engine: found, view }: Pick<Facts, 'engine' | 'view'>): Finding[] {
+  const lease = view.status?.lease
+  if (!found || !lease) return []
+  const { engine, network, isRecorded } = found
+  const subject = `the ${engine.name} network ${ENGINE_NETWORK}`
+  const setUp = `flannelette ${engine.program}-network`
+  if (network === null) {
+    const message = `${subject} is missing, as after a prune, so no container can join it`
+    return isRecorded ? [warning(message, `run: ${setUp}`)] : []
+  }
+  const own = leaseSubnets(lease)
+  const isOutside = (text: string): boolean => {
+    const subnet = parseIpPrefix(text)
+    return subnet !== null && !own.some((prefix) => containsPrefix(prefix, subnet))
+  }
+  const removal = network.hasOwnLabel ? '' : `${engine.program} network rm ${ENGINE_NETWORK} && `
+  const remedy = `remove its containers, as with Compose's down, and create them again after this command: ${removal}${setUp}`
+  const maker = network.hasOwnLabel ? subject : `${subject} was not created by ${setUp}; it`
+  if (network.subnets.length > 0 && network.subnets.every(isOutside)) {
+    const subnets = sanitize(network.subnets.join(', '))
+    const message = `${maker} has ${subnets}, which is not in this node's subnet, so other hosts cannot reach its containers`
+    return [error(message, remedy)]
+  }
+  if (isRecorded && !network.hasOwnLabel)
+    return [warning(`${maker} will not follow this node's subnet and MTU`, remedy)]
+  return [ok(`${subject} has addresses of this node's subnet`)]
 }

@@ -1,7 +1,12 @@
-// The check of `--preflight` that concerns the next start itself: its store, its network config and its TCP ports.
+// The checks of how the daemon starts: what the next start would meet, and the environment file and the sandbox of its unit.
+
+import { existsSync } from 'node:fs'
 import { withRemedy } from '../../../base/errors.ts'
+import { orNull } from '../../../base/or-null.ts'
+import { readOwnFile } from '../../../base/own-file.ts'
+import { sanitize } from '../../../base/text.ts'
 import { outageInWords, responseInWords } from '../../../model/status/status-line.ts'
-import { error, type Finding, ok, warning } from '../../node/finding.ts'
+import { error, type Finding, note, ok, shownNote, warning } from '../../node/finding.ts'
 import type { Facts } from '../facts.ts'
 
 const OTHER_FLAGS =
@@ -16,14 +21,55 @@ export function nextStart({ start, view }: Facts): Finding[] {
     return [error(`the store is ${outageInWords(view.status)}`, remedy ?? 'start the store or restore the connection')]
   }
   const { origin, obstacles, underlay } = start
-  const found = [
-    ...obstacles.map(({ message, remedy }) =>
-      error(
-        `a start with ${origin} would not succeed: ${message}`,
-        remedy ? withRemedy(remedy, OTHER_FLAGS) : OTHER_FLAGS,
-      ),
+  const found = obstacles.map(({ message, remedy }) =>
+    error(
+      `a start with ${origin} would not succeed: ${message}`,
+      remedy ? withRemedy(remedy, OTHER_FLAGS) : OTHER_FLAGS,
     ),
-    ...(underlay?.warnings ?? []).map((sentence) => warning(sentence, 'flannelette config check --host shows more')),
-  ]
+  )
+  for (const doubt of underlay?.warnings ?? []) found.push(warning(doubt, 'flannelette config check --host shows more'))
   return found.length > 0 ? found : [ok(`a start with ${origin} finds its store and a usable network config`)]
+}
+
+const MAX_SHOWN = 5
+
+/** Reports flags with which the daemon cannot start, and lines that systemd reads otherwise than their author expects. */
+export function optionsFile({ optionsFile: file, view }: Facts): Finding[] {
+  if (file == null) return []
+  const { path, problems, obstacles = [] } = file
+  // While the running daemon cannot use its store either, a failed start says nothing about the flags.
+  const isStoreAway = view.alive && view.status?.store.reachable === false
+  const failedStarts = (isStoreAway ? [] : obstacles).map(({ message, remedy }): Finding => {
+    const failure = `a start with the flags of ${path} would not succeed: ${message}`
+    if (!view.alive) return error(failure, remedy)
+    const caution = 'do not restart or reboot before that, and then run: systemctl reload flannelette'
+    return warning(`the daemon runs with earlier flags, and ${failure}`, withRemedy(remedy, caution))
+  })
+  const lines = problems
+    .slice(0, MAX_SHOWN)
+    .map(({ line, message, remedy }) => warning(`line ${line} of ${path} ${message}`, remedy))
+  const found = [...failedStarts, ...lines]
+  return found.length > 0 ? found : [ok(`systemd reads every line of ${path}`)]
+}
+
+/** flannelette-unit leaves out limits that would keep the node from working, and gives each reason in a comment here. */
+const DROP_IN = 'systemd/system/flannelette.service.d/00-sandbox.conf'
+const MAX_REASON_CHARACTERS = 200
+
+/** Returns `null` without the drop-in, and if a file of the operator replaces it. */
+export function readSandboxDropIn(): string | null {
+  return existsSync(`/etc/${DROP_IN}`) ? null : orNull(() => readOwnFile(`/run/${DROP_IN}`))
+}
+
+/** The operator may have chosen this, so no finding is a warning, which would fail `--strict`. */
+export function sandbox({ sandboxDropIn: dropIn }: Pick<Facts, 'sandboxDropIn'>): Finding[] {
+  if (!dropIn) return []
+  const reasons = [...dropIn.matchAll(/^# On this host (.*)\.$/gm)].map(([, text]) =>
+    sanitize(text!, MAX_REASON_CHARACTERS),
+  )
+  if (reasons.length === 0) return [ok('the sandbox of the unit has all its limits on paths')]
+  if (/^InaccessiblePaths=/m.test(dropIn)) return reasons.map((reason) => note(reason))
+  const remedy =
+    'an Exec line with the prefix +, as in ExecStartPre=+COMMAND, runs outside the sandbox, and leaves the limits in place'
+  return [shownNote(reasons.join('; '), remedy)]
 }

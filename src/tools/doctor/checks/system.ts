@@ -1,15 +1,25 @@
 // Checks of kernel, Node, programs and permissions.
 
 import { isKernelAtLeast } from '../../../../dataplane/linux.ts'
+import { withRemedy } from '../../../base/errors.ts'
 import { DEFAULT_ENVIRONMENT_FILE } from '../../../config/flag-table.ts'
-import { featureRemedy, KERNEL_FEATURES } from '../../../host/kernel-features.ts'
+import { featureRemedy, KERNEL_FEATURES, type KernelFeatureName, lackInWords } from '../../../host/kernel-features.ts'
+import type { KernelProbe } from '../../../host/kernel-probe.ts'
 import { installCommand } from '../../../host/packages.ts'
 import { cpuLimitRemedy, describeCpuLimit } from '../../../model/status/conditions/cpu.ts'
 import { backendOf } from '../../../model/status/status-backend.ts'
-import { error, type Finding, note, ok, unreadable, warning } from '../../node/finding.ts'
-import type { Check, Facts } from '../facts.ts'
-import { hasEngine, hasTunnel, hasUdpEngine, knownBackend } from '../known-backend.ts'
-import { kernelFeatures } from './kernel-features.ts'
+import { conditionWarning, error, type Finding, note, ok, unreadable, warning } from '../../node/finding.ts'
+import {
+  type Check,
+  conditionsWith,
+  type Facts,
+  hasEngine,
+  hasTunnel,
+  hasUdpEngine,
+  knownBackend,
+  type ModuleSupport,
+  type Reading,
+} from '../facts.ts'
 
 export const SYSTEM_CHECKS: readonly Check[] = [
   // First, because no other remedy helps a host without TUN.
@@ -20,7 +30,7 @@ export const SYSTEM_CHECKS: readonly Check[] = [
   { id: 'kernel-features', preflight: true, evaluate: kernelFeatures },
   { id: 'vxlan-module', preflight: true, appliesTo: hasUdpEngine, evaluate: vxlanModule },
   { id: 'dataplane', evaluate: dataplane },
-  { id: 'capability', preflight: true, evaluate: capability },
+  { id: 'capability', preflight: true, evaluate: netAdmin },
   { id: 'file-limit', preflight: true, evaluate: fileLimit },
   { id: 'cpu-limit', appliesTo: hasTunnel, evaluate: cpuLimit },
   { id: 'udp-segments', preflight: true, appliesTo: hasUdpEngine, evaluate: udpSegments },
@@ -56,8 +66,8 @@ function firewallPrograms(installed: Facts['installed']): Finding[] {
   return [warning('iptables and nft are missing: the daemon cannot write forward and masquerade rules', remedy)]
 }
 
-function canMakeVxlan(vxlan: Facts['vxlan']): boolean {
-  return vxlan === 'present' || vxlan === 'loadable'
+export function isSupported(module: ModuleSupport | undefined): boolean {
+  return module === 'present' || module === 'loadable'
 }
 
 function tunDevice(facts: Facts): Finding[] {
@@ -72,7 +82,7 @@ function tunDevice(facts: Facts): Finding[] {
     return [error('/dev/net/tun may not be opened', 'in a container: --device /dev/net/tun; systemd: DeviceAllow=')]
   }
   let remedy = `${featureRemedy('tun')}; in a container: --device /dev/net/tun`
-  if (knownBackend(facts).linkKind === 'vxlan' && canMakeVxlan(vxlan)) {
+  if (knownBackend(facts).linkKind === 'vxlan' && isSupported(vxlan)) {
     remedy += `; or use this kernel's vxlan with --dataplane auto (for init and join: in FLANNELETTE_OPTS of ${DEFAULT_ENVIRONMENT_FILE})`
   }
   return [error(`/dev/net/tun cannot be opened (${tunProblem}): ${KERNEL_FEATURES.tun.lost}`, remedy)]
@@ -80,7 +90,7 @@ function tunDevice(facts: Facts): Finding[] {
 
 function vxlanModule({ vxlan, view, kernelRelease }: Facts): Finding[] {
   const kind = view.status?.dataplane ?? null
-  if (canMakeVxlan(vxlan)) return [ok(`the kernel can make VXLAN devices (${vxlan})`)]
+  if (isSupported(vxlan)) return [ok(`the kernel can make VXLAN devices (${vxlan})`)]
   const forKernel = `for the kernel dataplane: ${featureRemedy('vxlan')}`
   if (kind === 'userspace') {
     const has = vxlan === 'absent' ? 'has no' : 'may have no'
@@ -102,21 +112,25 @@ function dataplane({ view, vxlan }: Facts): Finding[] {
   const { dataplane: kind, node, dataplaneWhy: why } = view.status
   if (why == null) return [ok(`${kind} dataplane`)]
   const { linkKind } = backendOf(view.status)
-  if (kind === 'userspace' && node !== null && linkKind === 'vxlan' && canMakeVxlan(vxlan)) {
+  if (kind === 'userspace' && node !== null && linkKind === 'vxlan' && isSupported(vxlan)) {
     const message = `userspace dataplane (${why}); meanwhile the kernel can make VXLAN devices`
     return [note(message, 'restart the daemon to use the kernel dataplane')]
   }
   return [ok(`${kind} dataplane (${why})`)]
 }
 
-function capability({ mayConfigure, view, root }: Facts): Finding[] {
-  if (!mayConfigure.readable) return [unreadable(`capabilities: ${mayConfigure.why}`)]
+/** `effect` says what the daemon cannot do without the capability. */
+export function capability(name: string, reading: Reading<boolean>, effect: string, { view, root }: Facts): Finding {
+  if (!reading.readable) return unreadable(`capabilities: ${reading.why}`)
   const whose = view.alive ? 'the daemon' : 'this process'
-  if (mayConfigure.value) return [ok(`${whose} has CAP_NET_ADMIN`)]
-  if (!view.alive && !root) return [unreadable('capabilities of a daemon: none runs, and doctor is not root')]
-  const remedy =
-    'give it CAP_NET_ADMIN: AmbientCapabilities=CAP_NET_ADMIN in the unit, --cap-add NET_ADMIN in a container'
-  return [error(`${whose} has no CAP_NET_ADMIN: it cannot create devices and routes`, remedy)]
+  if (reading.value) return ok(`${whose} has CAP_${name}`)
+  if (!view.alive && !root) return unreadable('capabilities of a daemon: none runs, and doctor is not root')
+  const remedy = `give it CAP_${name}: AmbientCapabilities=CAP_${name} in the unit, --cap-add ${name} in a container`
+  return error(`${whose} has no CAP_${name}: ${effect}`, remedy)
+}
+
+function netAdmin(facts: Facts): Finding[] {
+  return [capability('NET_ADMIN', facts.mayConfigure, 'it cannot create devices and routes', facts)]
 }
 
 /** Sockets, queues, logs and watches of one daemon, with a margin. */
@@ -133,7 +147,7 @@ function fileLimit({ openFileLimit }: Facts): Finding[] {
 const DAMAGED_FROM = [7, 0, 0] as const
 const CORRECT_FROM = [7, 1, 5] as const
 
-function udpSegments({ kernelRelease, view, laterCounters }: Facts): Finding[] {
+function udpSegments({ kernelRelease, view }: Facts): Finding[] {
   const damaged = isKernelAtLeast(kernelRelease, DAMAGED_FROM) && !isKernelAtLeast(kernelRelease, CORRECT_FROM)
   const isOn = view.status?.features['udp-gso']?.on === true
   if (damaged && isOn) {
@@ -142,12 +156,7 @@ function udpSegments({ kernelRelease, view, laterCounters }: Facts): Finding[] {
   }
   if (view.status?.dataplane === 'kernel') return []
   if (damaged) return [note(`kernel ${kernelRelease} damages segmented UDP sends; they are off by default`)]
-  // Peers whose packets arrive damaged may run such a kernel, or have a network card with the same fault.
-  const counter = 'inbound.dropped.bad-checksum'
-  const grown = (laterCounters?.[counter] ?? 0) - (view.status?.counters[counter] ?? 0)
-  if (!isOn || grown <= 0) return [ok('segmented UDP sends are not known to be damaged')]
-  const remedy = 'try --udp-gso off on the nodes that send, or turn off tx-udp-segmentation on their interfaces'
-  return [warning(`${grown} packets arrived with a bad checksum just now: a sender's offload may damage them`, remedy)]
+  return [ok('segmented UDP sends are not known to be damaged')]
 }
 
 /** Earlier kernels lose merged UDP packets that reach a kernel tunnel inside a pod. */
@@ -179,15 +188,13 @@ function features({ view: { status } }: Facts): Finding[] {
 }
 
 /** CPU limits matter only to the userspace dataplane, where every packet takes CPU time of the daemon. */
-function cpuLimit({ view: { alive, status }, cpuLimits }: Facts): Finding[] {
+function cpuLimit({ view, cpuLimits }: Facts): Finding[] {
+  const { alive, status } = view
   if (!alive || status?.dataplane !== 'userspace') return []
-  const throttled = (status.conditions ?? []).filter(({ code }) => code === 'cpu-throttled')
-  if (throttled.length > 0) return throttled.map(({ message, remedy }) => warning(message, remedy ?? ''))
-  if (!cpuLimits.readable) {
-    return [
-      unreadable(`CPU limits of the daemon: ${cpuLimits.why}`, 'run doctor as root, where /sys/fs/cgroup is mounted'),
-    ]
-  }
+  const throttled = conditionsWith({ view }, 'cpu-throttled')
+  if (throttled.length > 0) return throttled.map(conditionWarning)
+  const remedy = 'run doctor as root, where /sys/fs/cgroup is mounted'
+  if (!cpuLimits.readable) return [unreadable(`CPU limits of the daemon: ${cpuLimits.why}`, remedy)]
   if (cpuLimits.value.length === 0) return [ok('no CPU limit is visible on the cgroups of the daemon')]
   // A start uses up a small limit too, so earlier throttling alone is not a fault.
   return cpuLimits.value.map(({ cgroup, millicores, throttledPeriods }) =>
@@ -196,4 +203,39 @@ function cpuLimit({ view: { alive, status }, cpuLimits }: Facts): Finding[] {
       cpuLimitRemedy(cgroup, status.launch?.by),
     ),
   )
+}
+
+/** A node forwards without them, so their lack is a note that says what is lost. */
+const UNNEEDED: readonly KernelFeatureName[] = ['ipv6', 'policy-routing', 'filter', 'ipv6-filter']
+
+/** The daemon uses another program in place of one that needs them. */
+const OF_PROGRAMS: readonly KernelFeatureName[] = ['nftables', 'nft-nat', 'nft-compat', 'legacy-tables']
+
+function kernelFeatures(facts: Facts): Finding[] {
+  const { kernel } = facts
+  if (kernel == null) return []
+  const reported = conditionsWith(facts, 'kernel-feature-missing')
+    .map(({ subject }) => subject as KernelFeatureName)
+    .filter((name) => Object.hasOwn(KERNEL_FEATURES, name))
+  const found = [...new Set([...kernel.lacking, ...reported])].map((name) => evaluateLack(name, kernel, facts))
+  if (kernel.whyUntried !== null) {
+    return [...found, note(`rules and devices were not tried in a network namespace: ${kernel.whyUntried}`)]
+  }
+  if (found.length > 0) return found
+  const programs = kernel.writers.map(({ program }) => program).join(' and ')
+  return [ok(`the kernel accepts bridges and veth devices${programs === '' ? '' : `, and the rules of ${programs}`}`)]
+}
+
+function evaluateLack(name: KernelFeatureName, { writers }: KernelProbe, { start, view }: Facts): Finding {
+  const message = lackInWords(name)
+  const remedy = featureRemedy(name)
+  if (name === 'ipv6' && start?.network?.families.includes('ipv6')) {
+    const ifDisabled = 'remove ipv6.disable=1 from the command line of the kernel, if it is there'
+    return error(message, withRemedy(ifDisabled, remedy))
+  }
+  if (UNNEEDED.includes(name)) return note(message, remedy)
+  // A running daemon may have chosen before a module came or went; its status names its programs.
+  if (!OF_PROGRAMS.includes(name) || writers.length === 0 || view.alive) return warning(message, remedy)
+  const uses = writers.map(({ program, sets }) => `its ${sets.join(' and ')} rules with ${program}`)
+  return warning(`${message}; the daemon will write ${uses.join(', and ')}`, remedy)
 }

@@ -8,6 +8,7 @@ import { overheadBytes } from '../../../config/mtu.ts'
 import { configRemedy, withNetworkSet } from '../../../config/network-set-remedy.ts'
 import { engineNetworkRemedy } from '../../../host/engine-bridges.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
+import { linkNamed } from '../../../host/links.ts'
 import { installCommand } from '../../../host/packages.ts'
 import { chooseUnderlay } from '../../../host/underlay/choice.ts'
 import { addressAndName } from '../../../model/status/node-names.ts'
@@ -20,14 +21,24 @@ import {
   ok,
   oneForAllPeers,
   type PeerFinding,
+  shownNote,
   unreadable,
   warning,
 } from '../../node/finding.ts'
 import { nodeUnderlayFault, underlayAddressesOf } from '../../node/node-underlay.ts'
 import { askPeerRemedy } from '../../node/path.ts'
 import { PATH_CHECKS } from '../explain.ts'
-import { type Check, type Facts, overlayNames, type PortSocket, tunnelPort } from '../facts.ts'
-import { hasTunnel, hasUdpEngine, knownBackend } from '../known-backend.ts'
+import {
+  type Check,
+  type Facts,
+  hasTunnel,
+  hasUdpEngine,
+  knownBackend,
+  overlayNames,
+  type PortSocket,
+  podBridges,
+  tunnelPort,
+} from '../facts.ts'
 import { describeLoss, isSevereLoss, lossRemedy } from '../ping/loss.ts'
 import { PEERS_ASKED } from '../ping/peer-survey.ts'
 import { droppedSourceRemedy, droppedSourceText, type PodSourceProbe, sourceFilterRemedy } from '../ping/pod-source.ts'
@@ -35,7 +46,6 @@ import type { PacketLoss } from '../ping/step-verdict.ts'
 import { probedPodSides, probedTunnels } from '../responding-peers.ts'
 import { firewallPort } from './flows.ts'
 import { largePackets } from './peers.ts'
-import { podBridges } from './pod-bridges.ts'
 
 export const UNDERLAY_CHECKS: readonly Check[] = [
   { id: 'underlay-interface', preflight: true, evaluate: underlayInterface },
@@ -84,35 +94,25 @@ function mtu(facts: Facts): Finding[] {
   const node = view.status?.node ?? null
   if (node === null) return []
   if (facts.unread.links) return [unreadable(`MTU: ${facts.unread.links}`)]
-  const mtuOf = (name: string) => links.find(({ ifname }) => ifname === name)?.mtu
-  const underlay = mtuOf(node.underlayInterface)
+  const underlay = linkNamed(facts, node.underlayInterface)?.mtu
   const overhead = overheadBytes(knownBackend(facts).encapsulation, familyOf(node.underlayAddress) === 'ipv6')
   const found: Finding[] = []
   for (const { device, mtu: set } of [node, ...(node.ipv6Device ? [node.ipv6Device] : [])]) {
-    const has = mtuOf(device)
+    const has = linkNamed(facts, device)?.mtu
     if (has === undefined || has === set) continue
     found.push(warning(`${device} has MTU ${has}, the daemon set ${set}`, linkSetCommand(device, 'mtu', set)))
   }
   const sum = `underlay ${underlay} − overhead ${overhead}`
   if (underlay !== undefined && node.mtu + overhead > underlay) {
     const message = `overlay MTU ${node.mtu} is more than ${sum} = ${underlay - overhead}: large packets are fragmented or lost`
-    found.push(
-      error(
-        message,
-        configRemedy(
-          { runsFlanneld: view.flanneld !== undefined },
-          `set Backend.MTU to ${underlay} or leave it out, then restart the daemons`,
-          'Backend.MTU=',
-        ),
-      ),
-    )
+    const remedy = `set Backend.MTU to ${underlay} or leave it out, then restart the daemons`
+    found.push(error(message, configRemedy({ runsFlanneld: view.flanneld !== undefined }, remedy, 'Backend.MTU=')))
   } else if (underlay !== undefined && node.mtu + overhead < underlay) {
     found.push(note(`overlay MTU ${node.mtu} is less than ${sum} = ${underlay - overhead}`))
   }
   if (node.mtu < QUIC_MTU_BYTES) {
-    found.push(
-      note(`QUIC (HTTP/3) may fail in pods: it expects an MTU of ${QUIC_MTU_BYTES}, and they have ${node.mtu}`),
-    )
+    const message = `QUIC (HTTP/3) may fail in pods: it expects an MTU of ${QUIC_MTU_BYTES}, and they have ${node.mtu}`
+    found.push(note(message))
   }
   for (const { ifname, mtu: has } of podBridges(facts)) {
     if (has <= node.mtu) {
@@ -122,7 +122,8 @@ function mtu(facts: Facts): Finding[] {
     // The kernel gives a bridge without ports the MTU 1500, and lowers it with the first port.
     if (!links.some(({ master }) => master === ifname)) continue
     const message = `${ifname} has MTU ${has}, the overlay ${node.mtu}: packets of pods are refused or fragmented`
-    found.push(warning(message, bridgeMtuRemedy(ifname, node.mtu)))
+    const setMtu = `${linkSetCommand(ifname, 'mtu', node.mtu)} # new pods get FLANNEL_MTU of subnet.env`
+    found.push(warning(message, engineNetworkRemedy(ifname) ?? setMtu))
   }
   for (const { publicIp, pathMtu } of view.status?.peers ?? []) {
     if (pathMtu == null) continue
@@ -130,11 +131,6 @@ function mtu(facts: Facts): Finding[] {
     found.push(note(message))
   }
   return found.some(({ severity }) => severity !== 'note') ? found : [...found, ok(`MTU ${node.mtu} = ${sum}`)]
-}
-
-function bridgeMtuRemedy(bridge: string, mtuBytes: number): string {
-  const setMtu = `${linkSetCommand(bridge, 'mtu', mtuBytes)} # new pods get FLANNEL_MTU of subnet.env`
-  return engineNetworkRemedy(bridge) ?? setMtu
 }
 
 /** A bridge has the lowest MTU of its ports, so one new pod hides all that were created with an earlier MTU. */
@@ -170,8 +166,8 @@ function offloads({ offloads: reading, view }: Facts): Finding[] {
   return found.length === 0 ? [ok(`offloads of ${name} are right`)] : found
 }
 
-function holdersOf({ holders }: PortSocket): string {
-  return holders.map(({ program, pid }) => `${program} (pid ${pid})`).join(', ')
+export function holdersOf({ holders }: PortSocket): string {
+  return holders.map(({ program, pid }) => `${program} (pid ${pid})`).join(', ') || 'the kernel or another user'
 }
 
 function isOverlayVtep({ ifname, linkinfo }: LinkInfo, facts: Facts): boolean {
@@ -188,7 +184,7 @@ function portOwner(facts: Facts): Finding[] {
   if (daemon === undefined) {
     const [first] = sockets
     if (first === undefined) return [ok(`UDP port ${port} is free`)]
-    const message = `UDP port ${port} is held by ${holdersOf(first) || 'the kernel or another user'}: a daemon cannot start`
+    const message = `UDP port ${port} is held by ${holdersOf(first)}: a daemon cannot start`
     const remedy = `${shellCommand('ss', '-lunp', 'sport', '=', `:${port}`)}; ip -d link show type vxlan`
     // The holder may be a daemon whose status is not known, or the device that a start takes over.
     if (view.statusProblem !== null) return [unreadable(`the holder of UDP port ${port} may be the daemon`, remedy)]
@@ -258,10 +254,10 @@ function packetLoss(facts: Facts): Finding[] {
 function unprobedPeers({ survey, view: { peers } }: Facts): Finding[] {
   if (!survey?.isBrief || survey.reports.length === 0 || peers.length <= PEERS_ASKED) return []
   const message = `only ${PEERS_ASKED} of ${peers.length} peers were probed`
-  return [{ ...note(message, 'add --peers to probe all'), isAlwaysShown: true }]
+  return [shownNote(message, 'add --peers to probe all')]
 }
 
 function findingFor(loss: PacketLoss, message: string, remedy: string): Finding {
-  if (loss.kind === 'icmp-filtered') return { ...note(message, remedy), isAlwaysShown: true }
+  if (loss.kind === 'icmp-filtered') return shownNote(message, remedy)
   return isSevereLoss(loss) ? error(message, remedy) : warning(message, remedy)
 }

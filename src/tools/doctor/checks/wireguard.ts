@@ -12,6 +12,8 @@ import { hubNameOf, missingHubAdvice, silentThroughHubRemedy } from '../../../mo
 import { isSilent } from '../../../model/status/peer-watch.ts'
 import type { WireguardDeviceStatus } from '../../../model/status/wireguard-status.ts'
 import {
+  conditionError,
+  conditionWarning,
   error,
   type Finding,
   note,
@@ -30,8 +32,8 @@ import {
   silenceCauses,
 } from '../../node/wireguard-session.ts'
 import { PATH_CHECKS } from '../explain.ts'
-import type { Check, Facts, PortSocket } from '../facts.ts'
-import { tunnelPorts } from '../known-backend.ts'
+import { type Check, conditionsWith, type Facts, type PortSocket, tunnelPorts } from '../facts.ts'
+import { holdersOf } from './underlay.ts'
 
 const appliesTo = ({ nextHop }: BackendRow): boolean => nextHop === 'key'
 
@@ -45,12 +47,11 @@ export const WIREGUARD_CHECKS: readonly Check[] = [
 function program(facts: Facts): Finding[] {
   const { view, start } = facts
   if (start !== undefined) return nextImplementation(facts)
-  const { wireguard, conditions = [] } = view.status ?? {}
+  const wireguard = view.status?.wireguard
   if (wireguard === undefined || !view.alive) return []
-  const found = conditions.flatMap(({ code, message, remedy }) => {
-    if (code === 'wireguard-failed') return error(message, remedy ?? '')
-    return code === 'wireguard-restarted' ? note(message, remedy) : []
-  })
+  const found = conditionsWith(facts, 'wireguard-failed', 'wireguard-restarted').map((condition) =>
+    condition.code === 'wireguard-failed' ? conditionError(condition) : note(condition.message, condition.remedy),
+  )
   if (found.length > 0) return found
   const carrier = wireguard.program ?? "the kernel's WireGuard"
   return wireguard.devices.map(({ device, pid }) => ok(`${carrier}${pid ? ` (pid ${pid})` : ''} carries ${device}`))
@@ -99,9 +100,8 @@ function nextImplementation({ start, wireguardModule = 'unknown', tunProblem, ro
   const unknown = 'it is not known whether the kernel has WireGuard'
   if (mayUseKernel) return [usesProgram ? warning(`${unknown}, and ${programLacks}`, forProgram) : note(unknown)]
   const causes = [dataplane !== 'userspace' && kernelLacks, usesProgram && programLacks].filter(Boolean)
-  return [
-    error(`a start would not get a WireGuard device: ${causes.join(', and ')}`, usesProgram ? forProgram : forKernel),
-  ]
+  const message = `a start would not get a WireGuard device: ${causes.join(', and ')}`
+  return [error(message, usesProgram ? forProgram : forKernel)]
 }
 
 function ports(facts: Facts): Finding[] {
@@ -132,24 +132,19 @@ function evaluateOwnPort({ device, port, pid }: WireguardDeviceStatus, sockets: 
   return error(`UDP port ${port} of ${device} is held by ${holdersOf(foreign)}`, otherPort(port))
 }
 
-function holdersOf({ holders }: PortSocket): string {
-  return holders.map(({ program: name, pid }) => `${name} (pid ${pid})`).join(', ') || 'the kernel or another user'
-}
-
 function otherPort(port: number): string {
   const holder = `find the holder: ${shellCommand('ss', '-lunp', 'sport', '=', `:${port}`)}; wg show`
   return withNetworkSet(`${holder}; or choose another Backend.ListenPort or ListenPortV6`, 'Backend.ListenPort=PORT')
 }
 
-function handshakes({ view: { status, peers, alive } }: Facts): Finding[] {
+function handshakes(facts: Facts): Finding[] {
+  const { status, peers, alive } = facts.view
   if (status?.wireguard === undefined || !alive || peers.length === 0) return []
-  const ofHub = (status.conditions ?? []).filter(({ code }) => code === 'hub-unknown' || code === 'hub-silent')
   const found = [
-    ...ofHub.map(({ message, remedy }) => warning(message, remedy ?? '')),
+    ...conditionsWith(facts, 'clock-behind').map(conditionWarning),
+    ...conditionsWith(facts, 'hub-unknown', 'hub-silent').map(conditionWarning),
     ...oneForAllPeers(peers.flatMap((peer) => evaluateSessions(peer, status))),
   ]
-  const clock = status.conditions?.find(({ code }) => code === 'clock-behind')
-  if (clock !== undefined) return [warning(clock.message, clock.remedy ?? ''), ...found]
   if (found.length > 0) return found
   const shaken = peers.filter(({ sessions = [] }) => sessions.some(({ lastHandshake }) => lastHandshake !== null))
   const hubs = peers.flatMap((peer) => hubNameOf(peer) ?? [])
@@ -178,16 +173,10 @@ function evaluateSessions(peer: PeerView, status: DaemonStatus): PeerFinding[] {
     const finding = warning(message, `flannelette doctor on ${peer.publicIp} checks its firewall and its device`)
     const natEndpoint = natEndpointOf(peer, session)
     const guesses = silenceCauses(endpoint.port, natEndpoint)
-    return [
-      {
-        key: natEndpoint === undefined ? 'silent' : 'silent behind NAT',
-        peer: peer.publicIp,
-        finding: { ...finding, guesses },
-      },
-    ]
+    const key = natEndpoint === undefined ? 'silent' : 'silent behind NAT'
+    return [{ key, peer: peer.publicIp, finding: { ...finding, guesses } }]
   }
   if (!endpoint.isBehindNat || status.wireguard?.keepaliveSeconds) return []
   const message = `${name} sends from ${session.endpoint}, as from behind NAT, which forgets an idle peer`
-  const finding = note(message, KEEPALIVE_REMEDY)
-  return [{ key: 'nat', peer: peer.publicIp, finding }]
+  return [{ key: 'nat', peer: peer.publicIp, finding: note(message, KEEPALIVE_REMEDY) }]
 }

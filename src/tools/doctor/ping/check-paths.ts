@@ -14,7 +14,6 @@ import { vniNotice } from '../../../model/status/notices.ts'
 import type { NodeView } from '../../node/node-view.ts'
 import { type Path, type PathOrigin, pathsTo, type StepKind } from '../../node/path.ts'
 import type { Target } from '../../node/target.ts'
-import { flanneldStoreStep } from './flanneld.ts'
 import { despiteLoss, measureLoss } from './loss.ts'
 import { type Ask, askUnderlay, largestTo, type Probes } from './network.ts'
 import { askOnce, type PingRun } from './ping-run.ts'
@@ -207,4 +206,13 @@ export function storeStep(target: Target, view: NodeView, now: number): StepVerd
   if (!view.alive) return outcome('warning', `${since}: the daemon does not run`, see)
   if (view.answers === false) return outcome('warning', `${since}: the daemon runs, but does not answer`, see)
   return outcome('good', `${what}, ${until}`)
+}
+
+/** Returns the outcome of the step `store` if the store was not read; otherwise `null`. */
+function flanneldStoreStep(target: Target, { flanneld, status }: NodeView): StepVerdict | null {
+  const unread = flanneld?.findings.find(({ check }) => check === 'store')
+  if (unread === undefined || target.kind === 'self') return null
+  const text = `the leases were not read: ${status?.store.why}`
+  if (target.kind === 'peer') return outcome('unproven', text)
+  return outcome('bad', `the kernel's tables do not lead to it, and ${text}`, unread.remedy)
 }

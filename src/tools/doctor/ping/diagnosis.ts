@@ -1,6 +1,10 @@
 // The result of `ping` in one plain sentence, from the first step that did not pass.
 
+import { formatAddress } from '../../../../dataplane/index.ts'
 import type { Diagnosis } from '../../../base/diagnosis.ts'
+import { findingsThatBlock } from '../../node/flanneld-report.ts'
+import type { NodeView } from '../../node/node-view.ts'
+import { leaseSubnets } from '../../node/path.ts'
 import type { Target } from '../../node/target.ts'
 import { describeLoss } from './loss.ts'
 import type { StepName, StepResult } from './step-verdict.ts'
@@ -77,4 +81,14 @@ function warningSentence(host: string, { name, obstacle }: StepResult): string {
   if (name.startsWith('sizes')) return `${host} answers, but packets of the full size do not get there in one piece.`
   if (obstacle !== undefined) return `${host} answers, but a rule on this host may stop the packets of pods.`
   return `${host} answers, but some packets are lost.`
+}
+
+/** On a node of flanneld, returns the verdict for a failed ping whose cause is known; otherwise `null`. `word` is the target as it was given. */
+export function diagnoseByFlanneld(word: string, target: Target, { flanneld }: NodeView): Diagnosis | null {
+  if (target.kind === 'self') return null
+  const addresses =
+    target.kind === 'peer' ? leaseSubnets(target.lease).map(({ address }) => formatAddress(address)) : [word]
+  const [cause] = addresses.flatMap((address) => findingsThatBlock(flanneld, address))
+  if (cause === undefined) return null
+  return { sign: 'bad', sentence: `Pods cannot reach ${word}: ${cause.message}.`, next: cause.remedy }
 }

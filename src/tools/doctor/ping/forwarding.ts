@@ -74,10 +74,8 @@ export async function probeForwarding(question: ForwardingQuestion): Promise<Pee
   const responses = await collectResponses(question, likely, spread)
   const pods = [...responses].filter(([, response]) => isAnswer(response)).map(([address]) => address)
   if (pods.length > LIKELY_PODS && [...likely, ...spread].every((address) => pods.includes(address))) {
-    return {
-      result: 'unknown',
-      text: "every address behind the peer's bridge responds, so a firewall or a proxy may respond for them",
-    }
+    const text = "every address behind the peer's bridge responds, so a firewall or a proxy may respond for them"
+    return { result: 'unknown', text }
   }
   const [pod] = pods
   if (pod !== undefined) return { result: 'works', text: `the pod ${pod} responds`, pod }
@@ -112,10 +110,8 @@ async function findSelectiveFilter(
   signal?.throwIfAborted()
   const open = COMMON_PORTS.find((_, index) => ofPorts[index])
   if (open !== undefined) {
-    return {
-      result: 'filtered',
-      text: `the peer forwards TCP port ${open} to its pods, but not port ${DISCARD_PORT} of the probes`,
-    }
+    const text = `the peer forwards TCP port ${open} to its pods, but not port ${DISCARD_PORT} of the probes`
+    return { result: 'filtered', text }
   }
   if (!ofPings.includes(true)) return null
   const ports = [DISCARD_PORT, ...COMMON_PORTS].join(', ')
@@ -131,10 +127,7 @@ const serviceEndpoints = memoizeByObject((ruleset: HostRuleset): string[] => [
 ])
 
 /** `spread` begins at the end of the subnet, which IPAM uses last. */
-export function addressesToTry({ path, bridgeIp, ruleset }: ForwardingQuestion): {
-  likely: string[]
-  spread: string[]
-} {
+export function addressesToTry({ path, bridgeIp, ruleset }: ForwardingQuestion): Record<'likely' | 'spread', string[]> {
   const behind = (bridge: string, offset: number) => formatAddress(offsetAddress(parseIpAddress(bridge)!, offset))
   const broadcast = lastAddress(parseIpPrefix(path.subnet)!)
   const count = Math.min(Number(BigInt(broadcast) - BigInt(parseIpAddress(bridgeIp)!)) - 1, MAX_SPREAD)
@@ -212,11 +205,7 @@ async function refusesUdp(target: ProbeTarget): Promise<boolean> {
   const { sourceAddress } = await connectionProbes()
   const source = target.source ?? sourceAddress(target)
   if (source === null) return false
-  const response = await askUdpPort(
-    formatAddress(target.address),
-    DISCARD_PORT,
-    formatAddress(source),
-    CONTROL_ROUND.waitMs,
-  )
+  const address = formatAddress(target.address)
+  const response = await askUdpPort(address, DISCARD_PORT, formatAddress(source), CONTROL_ROUND.waitMs)
   return response === 'refused'
 }

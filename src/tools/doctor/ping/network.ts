@@ -77,7 +77,8 @@ export async function askSize(
   ask: Ask,
   series: Partial<EchoOptions> = {},
 ): Promise<SizeResult> {
-  return sizeResult(await ask(address, { ...series, packetBytes, dontFragment: true, anyResponse: true }))
+  const { received, tooBig } = await ask(address, { ...series, packetBytes, dontFragment: true, anyResponse: true })
+  return { passes: received > 0, limitBytes: tooBig?.limitBytes ?? null }
 }
 
 /** Requests are far enough apart that a daemon sends each one alone. */
@@ -112,11 +113,6 @@ export async function largestTo(address: string, most: number, ask: Ask): Promis
   return findLargest(most, (bytes, effort) => askSize(address, bytes, ask, SIZE_SERIES[effort]))
 }
 
-/** One answer to several requests suffices: the size passes. */
-function sizeResult({ received, tooBig }: EchoResult): SizeResult {
-  return { passes: received > 0, limitBytes: tooBig?.limitBytes ?? null }
-}
-
 /** Longest wait for a refusal of the UDP port, milliseconds. */
 const REFUSAL_WAIT_MS = 500
 
@@ -139,11 +135,7 @@ export function networkProbes(view: NodeView): Probes {
   return {
     connect: (address, options) => probeTcp(address, { ...options, source: sourceFor(address) }),
     echo: (address, options) =>
-      echo(address, {
-        ...options,
-        pattern: icmpv4.PROBE_PATTERN,
-        source: options.source ?? sourceFor(address),
-      }),
+      echo(address, { ...options, pattern: icmpv4.PROBE_PATTERN, source: options.source ?? sourceFor(address) }),
     forwarding: (question) =>
       probeForwarding(question).catch((error: NodeJS.ErrnoException) => {
         const why = error.code === 'EPERM' ? 'that needs root' : inOneLine(error)

@@ -39,12 +39,8 @@ export async function askPodSide(path: Path, run: PingRun): Promise<PodSide> {
   const forwarding = bridgeIp === undefined ? null : await askForwarding(path, bridgeIp, run)
   // The daemon counts these probes as packets of pods, and would call the peer silent unless a response follows them.
   if (path.kind === 'tunnel' && forwarding?.result !== 'works') await askOnce(run)(path.respondingIp)
-  return {
-    path,
-    source,
-    forwarding,
-    outcome: forwarding === null ? ofBridge : withForwarding(ofBridge, forwarding, path),
-  }
+  const verdict = forwarding === null ? ofBridge : withForwarding(ofBridge, forwarding, path)
+  return { path, source, forwarding, outcome: verdict }
 }
 
 async function askForwarding(path: Path, bridgeIp: string, { probes, signal }: PingRun): Promise<PeerForwarding> {

@@ -93,11 +93,8 @@ export function evaluateTunnelSizes(
         : ''
     const text = `${holeText(inTunnel, expected)}; expected ${expected} (${needed})${safe}`
     if (tooLarge) {
-      return outcome(
-        'bad',
-        text,
-        configRemedy(local, `set Backend.MTU to ${whole} or leave it out, then restart the daemons`, 'Backend.MTU='),
-      )
+      const next = `set Backend.MTU to ${whole} or leave it out, then restart the daemons`
+      return outcome('bad', text, configRemedy(local, next, 'Backend.MTU='))
     }
     if (local.outerDf === 'set' && largest > 0 && largest === inTunnel.namedBytes) {
       const next = smallPathRemedy(tunnel, local, largest + overheadBytes)
@@ -152,11 +149,6 @@ export function evaluateLinkSizes(
 export const DIRECTION_REMEDY =
   'to see whether the request or the reply is lost, repeat this while flannelette trace or tcpdump runs on both hosts'
 
-/** Names what lowers the size of tunnel packets. */
-function mtuSetting({ backend }: Pick<PathOrigin, 'backend'>): string {
-  return backend.hasMtuKey ? 'Backend.MTU' : 'the MTU of the underlay interface'
-}
-
 function outerPackets({ backend }: PathOrigin): string {
   return backend.protocol === 'udp' ? 'UDP' : 'packets'
 }
@@ -166,10 +158,7 @@ export function holeRemedy(tunnel: TunnelDevice, local: PathOrigin, largest: num
   const passes = largest + tunnel.overheadBytes
   const find = `the underlay seems to pass ${passes}: find what drops larger ${outerPackets(local)}`
   if (passes < leastUnderlayBytes(local)) return find + icmpRemedy(tunnel, local)
-  return (
-    withMtuCommand(`${find}, or else set ${mtuSetting(local)} to ${passes} on all nodes`, local, passes) +
-    icmpRemedy(tunnel, local)
-  )
+  return lowerMtuRemedy(local, passes, `${find}, or else `, ' on all nodes') + icmpRemedy(tunnel, local)
 }
 
 /** `limit`: the largest packet that the underlay passes, in bytes. */
@@ -177,23 +166,22 @@ function smallPathRemedy({ overheadBytes }: TunnelDevice, local: PathOrigin, lim
   const least = leastUnderlayBytes(local)
   const takes = `the path passes ${limit} of ${local.underlayMtuBytes} bytes`
   if (limit < least) return `${takes}, and packets of pods need ${least} there: raise the MTU of the path`
-  const set = `set ${mtuSetting(local)} to ${limit} (overlay ${limit - overheadBytes}) on all nodes`
-  return withMtuCommand(`${takes}: ${set}, or raise the MTU of the path`, local, limit)
-}
-
-function withMtuCommand(remedy: string, local: PathOrigin, underlayBytes: number): string {
-  return local.backend.hasMtuKey ? configRemedy(local, remedy, `Backend.MTU=${underlayBytes}`) : remedy
+  const rest = ` (overlay ${limit - overheadBytes}) on all nodes, or raise the MTU of the path`
+  return lowerMtuRemedy(local, limit, `${takes}: `, rest)
 }
 
 /**
  * With DF set a small path MTU causes losses only if its ICMP is filtered; over IPv6 always, since no router fragments.
  */
-function icmpRemedy(
-  { underlayFamily }: Pick<TunnelDevice, 'underlayFamily'>,
-  { outerDf, backend }: Pick<PathOrigin, 'outerDf' | 'backend'>,
-): string {
+function icmpRemedy({ underlayFamily }: TunnelDevice, { outerDf, backend }: PathOrigin): string {
   if (underlayFamily === 'ipv6') return '; or let ICMPv6 "packet too big" of the routers reach the nodes'
   if (outerDf === 'clear') return ''
   const clear = backend.copiesDfAndTtl ? '' : '; or run them with --outer-df clear'
   return `; or let ICMP "fragmentation needed" of the routers reach the nodes${clear}`
+}
+
+/** Names the setting that lowers the size of tunnel packets, between the two parts of a sentence. */
+function lowerMtuRemedy(local: PathOrigin, underlayBytes: number, before: string, after: string): string {
+  if (!local.backend.hasMtuKey) return `${before}set the MTU of the underlay interface to ${underlayBytes}${after}`
+  return configRemedy(local, `${before}set Backend.MTU to ${underlayBytes}${after}`, `Backend.MTU=${underlayBytes}`)
 }

@@ -38,3 +38,14 @@ export interface ConnectionRow extends ProbeVerdict {
   /** The TCP port of the probe. */
   readonly port?: number
 }
+
+export const WORKS: ProbeVerdict = { result: 'works', reason: null }
+
+export const unknown = (reason: string): ProbeVerdict => ({ result: 'unknown', reason })
+
+export const notChecked = (reason: string): ProbeVerdict => ({ result: 'not-checked', reason })
+
+/** By default the fault is an error, and the reason is its cause. */
+export function fails(reason: string, remedy: string, fault: Partial<ConnectionFault> = {}): ProbeVerdict {
+  return { result: 'fails', reason, fault: { severity: 'error', isCauseKnown: true, remedy, ...fault } }
+}

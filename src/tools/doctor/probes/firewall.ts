@@ -13,7 +13,7 @@ import { carriedNetworks } from '../../node/family.ts'
 import { firewallPassages } from '../../why/firewall-passage.ts'
 import { blockOf, type FirewallBlock, firewallDropCauses } from '../../why/passage.ts'
 import { packetOf } from '../../why/question.ts'
-import type { ProbeVerdict } from './connection-row.ts'
+import { fails, type ProbeVerdict, unknown } from './connection-row.ts'
 import type { PlannedConnection, TestedNode } from './plan.ts'
 
 export interface ConnectionEnds {
@@ -36,16 +36,8 @@ export function firstPacket(
   let direction: DescribedPacket['direction'] = 'forward'
   if (linkWithAddress(node, ends.destination)) direction = 'input'
   if (linkWithAddress(node, ends.source)) direction = 'output'
-  const ports = { sourcePort: CLIENT_PORT, destinationPort: port }
-  return {
-    ...ends,
-    ...ports,
-    family: familyOf(ends.destination),
-    direction,
-    state: 'new',
-    inputDevice,
-    hasReversePath: true,
-  }
+  const headers = { ...ends, family: familyOf(ends.destination), sourcePort: CLIENT_PORT, destinationPort: port }
+  return { ...headers, direction, state: 'new', inputDevice, hasReversePath: true }
 }
 
 /** Resolves with one round trip for each endpoint of a Service, and with a single one for any other destination. */
@@ -88,11 +80,9 @@ export function bypassVerdict(
     return packets.some((packet) => ruleMatches(candidate, packet) ?? certainty === 'possible')
   })?.name
   if (rule === undefined) return null
-  const fault = { severity: 'warning', isCauseKnown: true, remedy: ruleRemedy(rule) } as const
-  if (certainty === 'possible') {
-    return { result: 'unknown', reason: `${describeRule(rule)} may exempt its packets from NAT`, fault }
-  }
-  return { result: 'fails', reason: `${describeRule(rule)} exempts its packets from NAT`, fault }
+  const reason = `${describeRule(rule)} ${certainty === 'certain' ? 'exempts' : 'may exempt'} its packets from NAT`
+  const verdict = fails(reason, ruleRemedy(rule), { severity: 'warning' })
+  return certainty === 'certain' ? verdict : { ...verdict, result: 'unknown' }
 }
 
 export function describeBlock({ rule, kind, isReply }: FirewallBlock, protocol: string): string {
@@ -105,9 +95,7 @@ export function policyVerdict({ rule, kind }: FirewallBlock): ProbeVerdict | nul
   const owner = ownerOf(rule)
   if (!owner?.purpose?.isPolicy) return null
   const policy = `a network policy of ${owner.name}`
-  return kind === 'unknown'
-    ? { result: 'unknown', reason: `${policy} may deny it` }
-    : { result: 'denied', reason: policy }
+  return kind === 'unknown' ? unknown(`${policy} may deny it`) : { result: 'denied', reason: policy }
 }
 
 /** Returns the verdict for a rule that is certain to stop the connection. */
@@ -126,17 +114,13 @@ export async function stoppedVerdict(
   const isService = ends.port !== DISCARD_PORT
   const packets = (await roundTrips(node, isService ? ends : { ...ends, port: undefined })).flat()
   if (!isService && (blockOf(node.ruleset, packets)?.kind ?? 'unknown') === 'unknown') {
-    return { result: 'unknown', reason: `${reason} of the probe, but not those of all ports` }
+    return unknown(`${reason} of the probe, but not those of all ports`)
   }
   const isForPods = client !== undefined && !isOptional
   const kindBetweenPods = path === 'peer' ? 'pods' : 'local'
   const command = isForPods ? openingCommand(node, isService ? 'service' : kindBetweenPods, packets) : null
   const severity = command === null ? 'warning' : 'error'
-  return {
-    result: 'fails',
-    reason,
-    fault: { severity, isCauseKnown: true, place: 'firewall', remedy: command ?? ruleRemedy(block.rule) },
-  }
+  return fails(reason, command ?? ruleRemedy(block.rule), { severity, place: 'firewall' })
 }
 
 /** Returns the line that lets the packets pass; `null` if there is none, as for a rule that singles out one pod. */

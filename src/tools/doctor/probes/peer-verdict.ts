@@ -6,7 +6,7 @@ import type { PeerForwarding } from '../ping/forwarding.ts'
 import { describeLoss, isSevereLoss, lossRemedy } from '../ping/loss.ts'
 import { isBlackHole, tunnelRows } from '../ping/peer-matrix.ts'
 import type { PeerReport, PeerSurvey } from '../ping/peer-survey.ts'
-import type { ProbeVerdict } from './connection-row.ts'
+import { fails, notChecked, type ProbeVerdict, unknown } from './connection-row.ts'
 import type { TriedConnection } from './verdict.ts'
 
 const IF_PODS = 'if it has pods, run doctor there'
@@ -37,7 +37,7 @@ export function withPeerSurvey(verdict: ProbeVerdict, tried: TriedConnection, su
 
 /** The checks of peers report the fault with its severity. */
 function failsOnPath(reason: string, remedy: string): ProbeVerdict {
-  return { result: 'fails', reason, fault: { severity: 'warning', isCauseKnown: false, remedy } }
+  return fails(reason, remedy, { severity: 'warning', isCauseKnown: false })
 }
 
 function partialFailure(path: Path, report: PeerReport): ProbeVerdict | null {
@@ -45,7 +45,7 @@ function partialFailure(path: Path, report: PeerReport): ProbeVerdict | null {
   if (isBlackHole(row)) return failsOnPath('large packets are lost', shellCommand('flannelette', 'ping', path.publicIp))
   if (row.loss === undefined || row.loss.kind === 'icmp-filtered') return null
   const reason = describeLoss(row.loss, 'the peer')
-  return isSevereLoss(row.loss) ? failsOnPath(reason, lossRemedy(row.loss, path)) : { result: 'unknown', reason }
+  return isSevereLoss(row.loss) ? failsOnPath(reason, lossRemedy(row.loss, path)) : unknown(reason)
 }
 
 function beyondPeer(verdict: ProbeVerdict, tried: TriedConnection, forwarding: PeerForwarding | null): ProbeVerdict {
@@ -54,14 +54,11 @@ function beyondPeer(verdict: ProbeVerdict, tried: TriedConnection, forwarding: P
   if (reachesPod || !isPeerReached) return verdict
   // The row of the host is there to test the tunnel before the first pod.
   if (client === undefined) return { result: 'works', reason: 'as far as the peer itself' }
-  if (forwarding === null)
-    return { result: 'not-checked', reason: `the peer is reached, but no bridge was found there; ${IF_PODS}` }
+  if (forwarding === null) return notChecked(`the peer is reached, but no bridge was found there; ${IF_PODS}`)
+  const { result, text } = forwarding
   const advice = askPeerRemedy(tried.peer!)
-  if (forwarding.result === 'works') {
-    return { result: 'unknown', reason: `${forwarding.text} only to this host, as under a network policy; ${advice}` }
-  }
-  if (forwarding.result === 'filtered') return { result: 'unknown', reason: forwarding.text }
-  if (forwarding.result === 'unknown' || forwarding.result === 'pings-only')
-    return { result: 'unknown', reason: `${forwarding.text}; ${advice}` }
-  return { result: 'not-checked', reason: `${forwarding.text}; ${IF_PODS}` }
+  if (result === 'works') return unknown(`${text} only to this host, as under a network policy; ${advice}`)
+  if (result === 'filtered') return unknown(text)
+  if (result === 'unknown' || result === 'pings-only') return unknown(`${text}; ${advice}`)
+  return notChecked(`${text}; ${IF_PODS}`)
 }

@@ -12,7 +12,7 @@ import { carriedNetworks } from '../../node/family.ts'
 import { routeBack } from '../../why/kernel.ts'
 import { blockOf, type FirewallBlock } from '../../why/passage.ts'
 import { askStack, packetOf } from '../../why/question.ts'
-import type { ConnectionRow, ProbeVerdict } from './connection-row.ts'
+import { type ConnectionRow, fails, notChecked, type ProbeVerdict, unknown } from './connection-row.ts'
 import {
   bypassVerdict,
   type ConnectionEnds,
@@ -78,7 +78,7 @@ async function checkPort(
   const { source, destination, protocol, port } = ends
   const packet = firstPacket(node, ends, inputDevice)
   const isTranslated = destinationTargets(node.ruleset, packet, 'possible').length > 0
-  let verdict: ProbeVerdict | null = { result: 'not-checked', reason: `no route leads back to ${source}` }
+  let verdict: ProbeVerdict | null = notChecked(`no route leads back to ${source}`)
   if (inputDevice !== undefined) verdict = isTranslated ? await askWhy(node, ends) : unreachedVerdict(node, packet)
   if (verdict === null) return []
   const bridge = (await deviceOfArrival(node, pod, source)) ?? null
@@ -91,28 +91,27 @@ async function askWhy(node: TestedNode, ends: PortEnds): Promise<ProbeVerdict> {
   // The client stands for any machine, so it does not count that this one is silent.
   const obstacle = answer.obstacle?.isSymptom ? null : answer.obstacle
   if (obstacle === null) return { result: 'works', reason: 'according to the rules' }
-  const ofFirewall = obstacle.step === 'firewall' ? await blockedVerdict(node, ends) : null
-  if (ofFirewall !== null) return ofFirewall
-  if (obstacle.result !== 'stopped') return { result: 'unknown', reason: obstacle.text }
+  const [packets = []] = obstacle.step === 'firewall' ? await roundTrips(node, ends) : []
+  const block = blockOf(node.ruleset, packets)
+  if (block !== undefined) return verdictOfBlock(block, ends.protocol, openingCommand(node, 'published', packets))
+  if (obstacle.result !== 'stopped') return unknown(obstacle.text)
   return closed([obstacle.text, ...(obstacle.notes ?? [])].join('; '), obstacle.remedy ?? '')
 }
 
 function unreachedVerdict(node: TestedNode, packet: DescribedPacket): ProbeVerdict | null {
   const chains = node.ruleset.chains.filter(({ hook }) => hook !== 'input')
   const block = blockOf({ ...node.ruleset, chains }, [packet])
-  if (block === undefined) return bypassVerdict(node, [packet])
-  return (
-    intendedVerdict(block, packet.protocol) ?? closed(describeBlock(block, packet.protocol), ruleRemedy(block.rule))
-  )
+  return block === undefined ? bypassVerdict(node, [packet]) : verdictOfBlock(block, packet.protocol, null)
 }
 
-/** Returns `null` for a rule that is certain to stop the port, and does not seem to be meant for it. */
-function intendedVerdict(block: FirewallBlock, protocol: string): ProbeVerdict | null {
+/** Tells a restriction from a fault. `command` opens the firewall for translated connections only. */
+function verdictOfBlock(block: FirewallBlock, protocol: string, command: string | null): ProbeVerdict {
   const ofPolicy = policyVerdict(block)
   if (ofPolicy !== null) return ofPolicy
   const reason = describeBlock(block, protocol)
-  if (block.kind === 'unknown') return { result: 'unknown', reason }
-  return !block.isReply && isRestriction(block.rule) ? { result: 'denied', reason } : null
+  if (block.kind === 'unknown') return unknown(reason)
+  if (!block.isReply && isRestriction(block.rule)) return { result: 'denied', reason }
+  return closed(reason, command ?? ruleRemedy(block.rule))
 }
 
 /** Operators restrict a published port in these chains, or by its number or the client's address. */
@@ -121,20 +120,7 @@ function isRestriction({ chain, matches = [] }: FirewallBlock['rule']): boolean 
   return /^(DOCKER-USER|ufw6?-(user|docker))/.test(chain) || matches.some(({ field }) => fields.includes(field))
 }
 
-/** Tells a restriction from a fault, whose remedy opens the firewall for translated connections only. */
-async function blockedVerdict(node: TestedNode, ends: ConnectionEnds): Promise<ProbeVerdict | null> {
-  const [packets = []] = await roundTrips(node, ends)
-  const block = blockOf(node.ruleset, packets)
-  if (block === undefined) return null
-  const intended = intendedVerdict(block, ends.protocol)
-  if (intended !== null) return intended
-  return closed(
-    describeBlock(block, ends.protocol),
-    openingCommand(node, 'published', packets) ?? ruleRemedy(block.rule),
-  )
-}
-
 /** The operator may have closed the host to other machines on purpose. */
 function closed(reason: string, remedy: string): ProbeVerdict {
-  return { result: 'fails', reason, fault: { severity: 'warning', isCauseKnown: true, remedy } }
+  return fails(reason, remedy, { severity: 'warning' })
 }

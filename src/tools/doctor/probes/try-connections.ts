@@ -12,7 +12,7 @@ import type { Decision } from '../../why/path.ts'
 import { askStack, kernelStack, nodeStack, packetOf } from '../../why/question.ts'
 import { causeOfFailure } from '../../why/verdict.ts'
 import type { PeerSurvey } from '../ping/peer-survey.ts'
-import type { ConnectionRow, ProbeVerdict } from './connection-row.ts'
+import { type ConnectionRow, notChecked, type ProbeVerdict, unknown, WORKS } from './connection-row.ts'
 import { forwardingAlong, withPeerSurvey } from './peer-verdict.ts'
 import { type PlannedConnection, planConnections, podsByBridge, type TestedNode, type TestedPod } from './plan.ts'
 import { probeConnection, probeRemotePod } from './probe.ts'
@@ -71,7 +71,7 @@ async function tryFromHost(planned: PlannedConnection, survey: PeerSurvey | null
   const tried = { ...planned, destination: pod, source: null, tcp: null, reachesPod }
   const reason =
     "a pod there responds to the pod network, but not to this host; the peer's firewall may admit only pods"
-  return rowOf(tried, reachesPod ? { result: 'works', reason: null } : { result: 'unknown', reason }, survey)
+  return rowOf(tried, reachesPod ? WORKS : unknown(reason), survey)
 }
 
 async function tryOne(
@@ -91,10 +91,10 @@ async function tryOne(
     if (remotePod !== undefined && isSent) tried = { ...tried, reachesPod: await probeRemotePod(planned, remotePod) }
     const verdict = await probedVerdict(node, tried)
     if (verdict?.result === 'works' || !hasEnded(planned)) return { tried, verdict }
-    return { tried, verdict: { result: 'not-checked', reason: 'the pod has ended' } }
+    return { tried, verdict: notChecked('the pod has ended') }
   } catch (error) {
     const isRefused = ['EPERM', 'EACCES'].includes((error as NodeJS.ErrnoException).code ?? '')
-    return { tried: unsent, verdict: { result: 'not-checked', reason: isRefused ? NEEDS_ROOT : inOneLine(error) } }
+    return { tried: unsent, verdict: notChecked(isRefused ? NEEDS_ROOT : inOneLine(error)) }
   }
 }
 
@@ -112,25 +112,16 @@ async function summarize(
   const failures = probed.filter(({ verdict }) => verdict === null).slice(0, MAX_EXPLAINED)
   for (const { tried } of failures) {
     if (rows.some(({ result }) => result === 'fails')) break
-    const counters = countersSince(before)
-    const evidence = await readFailureEvidence(node, tried)
-    rows.push(rowOf(tried, await failureVerdict(node, tried, { ...evidence, counters }), survey))
+    const evidence = await readFailureEvidence(node, tried, countersSince(before))
+    rows.push(rowOf(tried, await failureVerdict(node, tried, evidence), survey))
   }
   return rows.toSorted((a, b) => PRECEDENCE.indexOf(a.result) - PRECEDENCE.indexOf(b.result))[0]!
 }
 
 function rowOf(tried: TriedConnection, verdict: ProbeVerdict, survey: PeerSurvey | null): ConnectionRow {
-  const { path, bridge, client, to, source, destination } = tried
-  return {
-    path,
-    bridge,
-    from: client?.label ?? 'this host',
-    to,
-    source: client?.address ?? source,
-    destination,
-    port: tried.port,
-    ...withPeerSurvey(verdict, tried, survey),
-  }
+  const { path, bridge, client, to, source, destination, port } = tried
+  const ends = { from: client?.label ?? 'this host', to, source: client?.address ?? source, destination, port }
+  return { path, bridge, ...ends, ...withPeerSurvey(verdict, tried, survey) }
 }
 
 function withoutPods({ podPorts }: TestedNode): ConnectionRow {
@@ -157,12 +148,13 @@ const hasFilter = memoizeByObject(async ({ netns }: TestedPod): Promise<boolean>
 async function readFailureEvidence(
   node: TestedNode,
   tried: TriedConnection,
-): Promise<Omit<FailureEvidence, 'counters'>> {
+  counters: KernelCounters,
+): Promise<FailureEvidence> {
   const obstacle = await findBlocker(node, tried).catch(() => null)
-  if (obstacle?.result === 'stopped') return { obstacle, hasPodFilter: false }
+  if (obstacle?.result === 'stopped') return { obstacle, counters, hasPodFilter: false }
   const pods = [tried.client, tried.server].filter((pod) => pod !== undefined)
   const filters = await Promise.all(pods.map((pod) => hasFilter(pod).catch(() => false)))
-  return { obstacle, hasPodFilter: filters.includes(true) }
+  return { obstacle, counters, hasPodFilter: filters.includes(true) }
 }
 
 async function findBlocker(node: TestedNode, tried: TriedConnection): Promise<Decision | null> {

@@ -4,18 +4,20 @@ import { familyOf } from '../../../base/ip-family.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { blockingQdiscFault } from '../../../host/faults/devices.ts'
 import { destinationTargets } from '../../../host/firewall/verdict/destination-nat.ts'
+import { describeRule } from '../../../host/firewall/verdict/ruleset.ts'
 import type { KernelCounters } from '../../../host/kernel-counters.ts'
 import { linkNamed, linkWithAddress } from '../../../host/links.ts'
 import type { DescribedPacket } from '../../../host/packet.ts'
 import { isBridge } from '../../../host/pod-bridge.ts'
 import { covers } from '../../../host/routes/policy-rules.ts'
 import { DISCARD_PORT } from '../../../host/tcp-probe.ts'
+import { hasPublicAddress } from '../../../model/status/lease-status.ts'
 import type { FaultPlace } from '../../node/finding.ts'
 import { askPeerRemedy, type Path, pathOriginOf, pathsTo } from '../../node/path.ts'
-import type { FirewallBlock } from '../../why/passage.ts'
+import { blockOf, type FirewallBlock } from '../../why/passage.ts'
 import type { Decision } from '../../why/path.ts'
 import { isAnswer } from '../ping/send-probe.ts'
-import type { ConnectionFault, ProbeVerdict } from './connection-row.ts'
+import { type ConnectionFault, fails, notChecked, type ProbeVerdict, unknown, WORKS } from './connection-row.ts'
 import {
   bypassVerdict,
   type ConnectionEnds,
@@ -23,12 +25,13 @@ import {
   findBlock,
   firstPacket,
   policyVerdict,
+  type RoundTrip,
   roundTrips,
+  ruleRemedy,
   stoppedVerdict,
 } from './firewall.ts'
 import type { PlannedConnection, TestedNode } from './plan.ts'
 import type { ProbeResults } from './probe.ts'
-import { refusalDoubt } from './refusal.ts'
 
 export interface TriedConnection extends PlannedConnection, ProbeResults {}
 
@@ -42,20 +45,11 @@ export interface FailureEvidence {
   readonly hasPodFilter: boolean
 }
 
-const WORKS: ProbeVerdict = { result: 'works', reason: null }
 /** A failed connection has sent about ten packets. A smaller rise of a counter belongs to other traffic. */
 const MIN_RISE = 4
 const CHECKSUM_COUNTERS = ['UdpInCsumErrors', 'Udp6InCsumErrors', 'TcpInCsumErrors']
 const DROP_COUNTERS =
   /^(Ip6?(In(Hdr|Addr)Errors|(In|Out)(Discards|NoRoutes))|IpExtIn(NoRoutes|CsumErrors)|Udp6?(Rcv|Snd)bufErrors|TcpExt(IPReversePathFilter|ArpFilter))$/
-
-function unknown(reason: string): ProbeVerdict {
-  return { result: 'unknown', reason }
-}
-
-function fails(reason: string, remedy: string, fault: Partial<ConnectionFault> = {}): ProbeVerdict {
-  return { result: 'fails', reason, fault: { severity: 'error', isCauseKnown: true, remedy, ...fault } }
-}
 
 function endsOf({ destination, port }: PlannedConnection, source: string): ConnectionEnds {
   return { protocol: 'tcp', source, destination, port }
@@ -79,13 +73,13 @@ export async function untranslatedVerdict(node: TestedNode, planned: PlannedConn
   if (block !== undefined && !isOfPolicy) {
     if (block.kind !== 'unknown') return stoppedVerdict(node, planned, ends, block)
     const doubt = bypassVerdict(node, [packet], 'possible')
-    return doubt ?? { result: 'not-checked', reason: describeBlock(block, 'tcp') }
+    return doubt ?? notChecked(describeBlock(block, 'tcp'))
   }
   const bypass = bypassVerdict(node, [packet])
   if (bypass !== null) return bypass
   const reason = 'no rule translates this Service'
   // A cluster need not have DNS.
-  if (path === 'dns' || hasCilium(node) || node.ruleset.unread.length > 0) return { result: 'not-checked', reason }
+  if (path === 'dns' || hasCilium(node) || node.ruleset.unread.length > 0) return notChecked(reason)
   const remedy = 'check that kube-proxy runs on this node, and read its log: kubectl get pods -n kube-system -o wide'
   return fails(reason, remedy, { severity: 'warning' })
 }
@@ -100,9 +94,7 @@ export async function probedVerdict(node: TestedNode, tried: TriedConnection): P
     const remedy = 'unless the pod has removed that route itself, delete the pod and create it again'
     return fails(`the pod has no route to ${tried.destination}`, remedy, { severity: 'warning' })
   }
-  if (client !== undefined && source !== client.address) {
-    return { result: 'not-checked', reason: `the pod sends there from its other address ${source}` }
-  }
+  if (client && source !== client.address) return notChecked(`the pod sends there from its other address ${source}`)
   // A firewall such as ufw closes the peer's own addresses, and not its pods.
   if (tried.reachesPod && !isAnswer(tcp)) return WORKS
   if (tried.path === 'gateway' && tried.answersPing && !isAnswer(tcp)) return { result: 'works', reason: 'by ping' }
@@ -234,11 +226,9 @@ function innocentExplanation(
 /** The kernel computes the checksum of a ping itself, and leaves that of TCP and UDP to the device. */
 function checksumFault(reason: string, { to }: TriedConnection, peer: Path): ProbeVerdict {
   const device = peer.kind === 'tunnel' ? peer.tunnel.device : peer.local.underlayInterface
+  const place = peer.kind === 'tunnel' ? 'tunnel' : 'nic'
   const command = shellCommand('ethtool', '-K', device, 'tx-checksum-ip-generic', 'off')
-  return fails(reason, `here and on ${to}, and again after each boot: ${command}`, {
-    device,
-    place: peer.kind === 'tunnel' ? 'tunnel' : 'nic',
-  })
+  return fails(reason, `here and on ${to}, and again after each boot: ${command}`, { device, place })
 }
 
 function symptomOf({ tcp, source, destination, answersPing }: TriedConnection): string {
@@ -252,21 +242,15 @@ function risen(counters: KernelCounters, isWanted: (name: string) => boolean): s
   return found.map(([name, rise]) => `${name} rose by ${rise}`).join(', ')
 }
 
-const PLACES_OF_STEPS: Readonly<Record<string, FaultPlace>> = {
-  firewall: 'firewall',
-  nat: 'firewall',
-  route: 'route',
-  fdb: 'fdb',
-}
-
 /** Returns the part of this host at which `why` has found the cause of a failed connection. */
 function locateFault(node: TestedNode, obstacle: Decision | null): Pick<ConnectionFault, 'place' | 'device'> {
   if (obstacle === null) return {}
-  const { step, device } = obstacle
-  return { device, place: PLACES_OF_STEPS[step] ?? placeOfDevice(node, obstacle) }
+  return { device: obstacle.device, place: placeOf(node, obstacle) }
 }
 
-function placeOfDevice(node: TestedNode, { step, device }: Decision): FaultPlace | undefined {
+function placeOf(node: TestedNode, { step, device }: Decision): FaultPlace | undefined {
+  if (step === 'firewall' || step === 'route' || step === 'fdb') return step
+  if (step === 'nat') return 'firewall'
   const link = linkNamed(node, device)
   const own = node.view.status?.node
   if (link === undefined) return undefined
@@ -274,4 +258,36 @@ function placeOfDevice(node: TestedNode, { step, device }: Decision): FaultPlace
   if (device === own?.device || device === own?.ipv6Device?.device) return step === 'neighbour' ? 'arp' : 'tunnel'
   if (isBridge(link)) return 'bridge'
   return link.linkinfo?.info_kind === 'veth' ? 'veth' : undefined
+}
+
+/**
+ * A refusal proves the path only if the destination has sent the reset, and if a whole connection would pass too; the result is
+ * then `null`. `block` is what the model of the firewall expects for the probe.
+ */
+function refusalDoubt(
+  node: TestedNode,
+  { server, port, destination: asked }: PlannedConnection,
+  trips: readonly RoundTrip[],
+  block: FirewallBlock | undefined,
+): ProbeVerdict | null {
+  const isService = port !== DISCARD_PORT
+  if (block?.responds) {
+    const reason = `it was refused, and ${describeBlock(block, 'tcp')}`
+    // A Service should accept the connection, whereas nothing listens on the port of the other probes.
+    if (!isService) return unknown(reason)
+    return { ...fails(reason, ruleRemedy(block.rule), { severity: 'warning', place: 'firewall' }), result: 'unknown' }
+  }
+
+  const requests = trips.flatMap(([request]) => request ?? [])
+  for (const destination of [asked, ...requests.flatMap((request) => request.destination ?? [])]) {
+    const isOfOther = server !== undefined || node.view.peers.some((peer) => hasPublicAddress(peer, destination))
+    if (isOfOther && linkWithAddress(node, destination)) return unknown(`this host has ${destination} too`)
+  }
+
+  // The model is no evidence where the probe has just passed a rule that should stop it.
+  if (isService || block?.kind === 'dropped') return null
+  const laterPackets = requests.map((request): DescribedPacket => ({ ...request, state: 'established' }))
+  const later = blockOf(node.ruleset, laterPackets)
+  if (later?.kind !== 'dropped') return null
+  return unknown(`the SYN passes, but ${describeRule(later.rule)} may drop the packets after it`)
 }

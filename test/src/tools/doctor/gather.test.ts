@@ -13,14 +13,13 @@ test('ss: who holds which UDP port, also the kernel', () => {
   expect(parsePorts(text)).toEqual([
     {
       port: 8472,
-      address: '192.0.2.1',
       holders: [
         { pid: 26, program: 'node' },
         { pid: 31, program: 'ip' },
       ],
     },
-    { port: 8472, address: '0.0.0.0', holders: [] },
-    { port: 53, address: '[::]', holders: [{ pid: 7, program: 'named' }] },
+    { port: 8472, holders: [] },
+    { port: 53, holders: [{ pid: 7, program: 'named' }] },
   ])
 })
 

@@ -87,7 +87,7 @@ test.each<[string, Partial<Facts>, string[]]>([
   ['without ip', { installed: { ip: false, iptables: true, nft: true } }, ['error programs']],
   ['without TUN', { tunProblem: 'ENOENT' }, ['error tun-device']],
   ['with a full disk', { stateProblem: 'its disk is full' }, ['error state-directory']],
-  ['whose port is taken', { udpPorts: readable([{ port: 8472, address: '*', holders: [] }]) }, ['error port-owner']],
+  ['whose port is taken', { udpPorts: readable([{ port: 8472, holders: [] }]) }, ['error port-owner']],
 ])('the preflight of a fresh host %s', (_, facts, problems) => {
   const fresh = neverRun({ udpPorts: readable([]), subnetFile: readable(null), ...facts })
   const found = examine(fresh, { preflight: true }).map(({ severity, check }) => `${severity} ${check}`)

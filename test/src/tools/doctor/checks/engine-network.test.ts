@@ -1,7 +1,7 @@
 // What doctor says about the network flannelette of an engine.
 import { expect, test } from 'vitest'
 import { DOCKER } from '../../../../../src/host/container-engine.ts'
-import { engineNetwork } from '../../../../../src/tools/doctor/checks/engine-network.ts'
+import { engineNetwork } from '../../../../../src/tools/doctor/checks/pods.ts'
 import type { Facts } from '../../../../../src/tools/doctor/facts.ts'
 
 const view = { status: { lease: { subnet: '10.244.1.0/24', ipv6Subnet: null } } } as Facts['view']

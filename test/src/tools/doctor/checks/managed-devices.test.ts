@@ -1,6 +1,6 @@
 // What doctor finds about network managers, and that its remedy cuts no pod off.
 import { expect, test } from 'vitest'
-import { managedDevice } from '../../../../../src/tools/doctor/checks/managed-devices.ts'
+import { managedDevice } from '../../../../../src/tools/doctor/checks/host.ts'
 import type { ManagedDevice } from '../../../../../src/tools/doctor/facts.ts'
 import { parseManaged } from '../../../../../src/tools/doctor/gather.ts'
 import { address, healthy, link, readable, testCheck } from '../../../../support/commands/doctor-facts.ts'

@@ -24,7 +24,7 @@ import {
 } from '../../../../support/commands/doctor-facts.ts'
 
 const offload = (name: string, on: boolean): Facts => healthy({ offloads: readable({ [name]: on }) })
-const socket = (...holders: { pid: number; program: string }[]) => ({ port: 8472, address: '0.0.0.0', holders })
+const socket = (...holders: { pid: number; program: string }[]) => ({ port: 8472, holders })
 const holder = (pid: number, program: string) => ({ pid, program })
 const ports = (...value: ReturnType<typeof socket>[]): Partial<Facts> => ({ udpPorts: readable(value) })
 const eth0 = (more: Parameters<typeof link>[1]) =>

@@ -25,7 +25,7 @@ import {
 
 const DEVICE = 'flannel-wg'
 const PROGRAM = { pid: 900, program: 'wireguard-go' }
-const socket = (...holders: (typeof PROGRAM)[]) => ({ udpPorts: readable([{ port: 51820, address: '*', holders }]) })
+const socket = (...holders: (typeof PROGRAM)[]) => ({ udpPorts: readable([{ port: 51820, holders }]) })
 
 function wireguardPeer(number: number, session: Partial<SessionStatus> = {}, more: Partial<PeerStatus> = {}) {
   const usual = { device: DEVICE, publicKey: `key${number}`, endpoint: `192.0.2.${number}:51820` }

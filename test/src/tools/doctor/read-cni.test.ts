@@ -1,7 +1,7 @@
 // The search for the CNI plugins that a config needs.
 import { symlinkSync, writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { readCniPlugins } from '../../../../src/tools/doctor/read-cni-plugins.ts'
+import { readCniPlugins } from '../../../../src/tools/doctor/read-cni.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 
 const CONFIG = JSON.stringify({ plugins: [{ type: 'flannel' }, { type: 'portmap' }] })

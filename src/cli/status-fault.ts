@@ -8,7 +8,7 @@ import type { SetupRole } from '../model/status/setup-role.ts'
 import type { StatusReport } from '../model/status/status-report.ts'
 import { NODE_TLS } from '../setup/health/read-health.ts'
 import { readTlsMaterial } from '../setup/store/etcd/client.ts'
-import { nodeUnderlayFault } from '../tools/node/node-underlay.ts'
+import { nodeUnderlayFault } from '../tools/node/family.ts'
 
 export async function findHostFault({ daemon, status }: StatusReport, role: SetupRole): Promise<HostFault | null> {
   const ofFiles = tlsFault(role)

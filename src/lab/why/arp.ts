@@ -6,8 +6,7 @@ import { linkWithAddress } from '../../host/links.ts'
 import { effectiveSetting } from '../../host/network-settings.ts'
 import { hasCarrier } from '../../host/underlay/topology.ts'
 import type { PacketPath } from '../../tools/why/path.ts'
-import type { Departure } from '../../tools/why/position.ts'
-import type { Stack } from '../../tools/why/stack.ts'
+import type { Departure, Stack } from '../../tools/why/stack.ts'
 import { endsOf, type LinkEnd, type ReadLab, type Segment } from './segment.ts'
 
 /** The two ends of a request for a MAC, and the addresses that it names. */

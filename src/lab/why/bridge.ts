@@ -4,9 +4,10 @@ import { shellCommand } from '../../base/shell-command.ts'
 import { isNftLiteral } from '../../host/firewall/remedy/accept-rules.ts'
 import { type ChainName, describeRule } from '../../host/firewall/verdict/ruleset.ts'
 import { bridgeVerdict } from '../../host/firewall/verdict/verdict.ts'
+import { filtersBridged } from '../../host/flows.ts'
 import type { LinkInfo } from '../../host/ip.ts'
 import { linkNamed } from '../../host/links.ts'
-import { checkDevice, filtersBridge } from '../../tools/why/devices.ts'
+import { checkDevice } from '../../tools/why/devices.ts'
 import { passFirewall } from '../../tools/why/firewall.ts'
 import { switchFrame } from '../../tools/why/hops/forwarding.ts'
 import { type ImaginedPacket, IP_HEADER_BYTES } from '../../tools/why/packet.ts'
@@ -22,7 +23,7 @@ export function fitToPort(path: PacketPath, owner: Stack, receiver: Stack, packe
   const port = linkNamed(owner, receiver.name)
   const bridge = linkNamed(owner, port?.master)
   if (port === undefined || bridge === undefined || packet.sizeBytes <= port.mtu) return packet
-  if (!filtersBridge(owner, bridge, packet)) return packet
+  if (!filtersBridged(owner, bridge.ifname, packet.family)) return packet
   const record = path.at(owner.name, 'size', 'mtu')
   const text = `${port.ifname} has the MTU ${port.mtu}`
   if (packet.mayFragment && packet.family === 'ipv4') {
@@ -79,7 +80,7 @@ export function crossBridge(path: PacketPath, owner: Stack, crossing: Crossing, 
     record.mayDrop(`${rule} may drop the frame of this ${packet.sizeBytes}-byte packet`, listing(verdict.rule))
   }
   if (ports.every((port) => port?.linkinfo?.info_slave_data?.isolated)) return closed.drop('both ports are isolated')
-  if (!filtersBridge(owner, bridge!, packet)) return null
+  if (!filtersBridged(owner, bridge!.ifname, packet.family)) return null
   const devices = { inputDevice: bridge?.ifname, outputDevice: bridge?.ifname }
   return passFirewall(path, owner, { ...packet, ...devices, direction: 'forward' })
 }

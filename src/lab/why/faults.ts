@@ -5,8 +5,7 @@ import { shellCommand } from '../../base/shell-command.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import type { ImaginedPacket } from '../../tools/why/packet.ts'
 import type { PacketPath } from '../../tools/why/path.ts'
-import type { Departure } from '../../tools/why/position.ts'
-import type { Stack } from '../../tools/why/stack.ts'
+import type { Departure, Stack } from '../../tools/why/stack.ts'
 import {
   GATEWAY_TARGET,
   VPC_RANGE,

@@ -2,8 +2,7 @@
 import { DEFAULT_BRIDGE } from '../../config/subnet-addresses.ts'
 import type { LinkInfo, NeighborInfo } from '../../host/ip.ts'
 import { linkNamed, linkWithAddress } from '../../host/links.ts'
-import type { Departure } from '../../tools/why/position.ts'
-import type { Stack } from '../../tools/why/stack.ts'
+import type { Departure, Stack } from '../../tools/why/stack.ts'
 import type { Lab } from '../lab.ts'
 import { SWITCHES, UNDERLAY_INTERFACE } from '../plan.ts'
 

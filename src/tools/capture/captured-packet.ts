@@ -1,12 +1,15 @@
-// One packet of a capture file, whatever the format of the file.
+// One packet of a capture file, whatever its format, and the header at which its link type begins (tcpdump.org/linktypes.html).
+
+import type { Layer } from '../../../dataplane/index.ts'
 import { memoizeLast } from '../../base/memoize.ts'
+import { ipLayerByVersion } from './packet-summary.ts'
 
 export interface CapturedPacket {
   /** Position in the file, from 1: Wireshark's `frame.number`. */
   readonly number: number
   /** Nanoseconds since the epoch; null where the file records no time. */
   readonly timeNs: bigint | null
-  /** The LINKTYPE_ value that says how `bytes` begin; `linkStart` in link-layer.ts interprets it. */
+  /** The LINKTYPE_ value that says how `bytes` begin; {@link linkStart} interprets it. */
   readonly linkType: number
   /** The captured bytes. They stay valid after the next packet is read. */
   readonly bytes: Uint8Array
@@ -33,4 +36,36 @@ const fieldsIn = memoizeLast((comment: string) => new Map(new URLSearchParams(co
 export function recordedFields(captured: CapturedPacket | null): ReadonlyMap<string, string> {
   const comment = captured?.comments[0]
   return comment === undefined ? NO_FIELDS : fieldsIn(comment)
+}
+
+export const LINKTYPE_ETHERNET = 1
+
+/** By the version field of the IP header. */
+export const IP_ETHERTYPES: Readonly<Record<number, number>> = { 4: 0x0800, 6: 0x86dd }
+
+/** Link types whose header is dissected. */
+export const LINK_LAYERS: Readonly<Record<number, Layer>> = {
+  [LINKTYPE_ETHERNET]: 'ethernet',
+  113: 'sll',
+  239: 'nflog',
+  276: 'sll2',
+}
+
+/** Offset of the IP header in the other link types, in bytes. */
+const IP_OFFSETS: Readonly<Record<number, number>> = {
+  0: 4, // BSD loopback
+  12: 0, // DLT_RAW, which some programs write in place of 101
+  101: 0, // raw IP
+  108: 4, // OpenBSD loopback
+  228: 0, // raw IPv4
+  229: 0, // raw IPv6
+}
+
+/** Returns the first header to dissect and its offset in bytes; `null` for an unknown link type. Accepts any bytes. */
+export function linkStart({ linkType, bytes }: CapturedPacket): { layer: Layer; at: number } | null {
+  const layer = LINK_LAYERS[linkType]
+  if (layer !== undefined) return { layer, at: 0 }
+  const at = IP_OFFSETS[linkType]
+  if (at === undefined) return null
+  return { layer: ipLayerByVersion(bytes.subarray(at)) ?? 'ipv4', at: Math.min(at, bytes.length) }
 }

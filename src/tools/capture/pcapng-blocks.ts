@@ -3,7 +3,7 @@
 
 import { type Direction, parseIpAddress } from '../../../dataplane/index.ts'
 import { bytesOfHex, concatBytes, viewOf, zeroBytes } from '../../base/bytes.ts'
-import { LINKTYPE_ETHERNET } from './link-layer.ts'
+import { LINKTYPE_ETHERNET } from './captured-packet.ts'
 import {
   BLOCK_FRAME_BYTES,
   BLOCK_TYPE,

@@ -2,7 +2,7 @@
 // no host, so it also runs in a browser. Memory is bounded for a capture of any size.
 
 import { CaptureContext } from './capture-context.ts'
-import { EndsMap } from './ends-map.ts'
+import { EndsMap, RecentEnds } from './ends-map.ts'
 import { RequestExchange } from './exchange.ts'
 import {
   type ExchangeMessage,
@@ -14,7 +14,6 @@ import {
   type PacketEnd,
   type PacketEnds,
 } from './observation.ts'
-import { RecentEnds } from './recent-ends.ts'
 import { RecentMap } from './recent-map.ts'
 import { RequestSeries } from './request-series.ts'
 import { isSyn, TcpConnection } from './tcp-connection.ts'

@@ -82,7 +82,6 @@ export function similarityKey({ protocol, client, server, outcome }: AssessedCon
   return `${protocol} ${client.host} ${server.host} ${server.port} ${outcome}`
 }
 
-/** Returns the first of each set of similar connections. */
 export function withoutSimilar(verdicts: readonly AssessedConnection[]): AssessedConnection[] {
   const firsts = new Map(verdicts.toReversed().map((verdict) => [similarityKey(verdict), verdict]))
   return verdicts.filter((verdict) => firsts.get(similarityKey(verdict)) === verdict)

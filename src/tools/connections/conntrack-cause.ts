@@ -5,7 +5,7 @@ import { shellCommand } from '../../base/shell-command.ts'
 import { withPort } from '../../base/text.ts'
 import { inNamespace } from '../../host/command.ts'
 import { listConntrack } from '../../host/conntrack.ts'
-import { listEndpoints } from '../why/endpoints.ts'
+import { listEndpoints } from '../why/verdict.ts'
 import type { ReadableNode } from './capture-scope.ts'
 import type { AssessedConnection, Cause } from './verdict.ts'
 

@@ -1,5 +1,5 @@
-// A map whose key is the source and the destination of a packet. It is read for each packet, so it builds no string.
-import type { PacketEnd } from './observation.ts'
+// Collections whose key is the source and the destination of a packet. They are read for each packet, so they build no string.
+import type { PacketEnd, PacketEnds } from './observation.ts'
 
 const PORTS = 65_536
 
@@ -57,4 +57,32 @@ export class EndsMap<Value> {
 function portsKey(source: PacketEnd, destination: PacketEnd): number | string {
   const both = Number(source.port) * PORTS + Number(destination.port)
   return Number.isNaN(both) ? `${source.port} ${destination.port}` : both | 0
+}
+
+/** The ends of the latest connections that have left a table. It keeps no object for any of them. */
+export class RecentEnds {
+  readonly #minSize: number
+  #newer = new EndsMap<true>()
+  #older = new EndsMap<true>()
+  #newerSize = 0
+
+  /** Remembers between `minSize` and twice as many. */
+  constructor(minSize: number) {
+    this.#minSize = minSize
+  }
+
+  add({ source, destination }: PacketEnds): void {
+    if (this.#newerSize === this.#minSize) {
+      this.#older = this.#newer
+      this.#newer = new EndsMap()
+      this.#newerSize = 0
+    }
+    this.#newer.set(source, destination, true)
+    this.#newerSize++
+  }
+
+  /** Either direction counts. */
+  has({ source, destination }: PacketEnds): boolean {
+    return [this.#newer, this.#older].some((ends) => ends.get(source, destination) ?? ends.get(destination, source))
+  }
 }

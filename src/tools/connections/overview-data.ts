@@ -25,7 +25,6 @@ export interface OverviewRow extends Readonly<Omit<ConnectionGroup, 'worst'>> {
 
 export interface Overview {
   readonly rows: readonly OverviewRow[]
-  /** The number of rows that are left out. */
   readonly moreRows: number
   readonly connections: number
   readonly failures: number

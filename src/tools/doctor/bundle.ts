@@ -30,7 +30,6 @@ interface BundleOptions {
   /** Receives the archive in place of a file; `path` then only names the folder inside it. */
   readonly write?: ((archive: Buffer) => void) | undefined
   readonly facts: Facts
-  /** The report of doctor, as text and as JSON. */
   readonly report: { readonly text: string; readonly json: string }
   /** A log file of the daemon, in addition to journalctl's log. */
   readonly logFile?: string | undefined
@@ -42,7 +41,6 @@ export interface BundledFile {
   readonly bytes: number
 }
 
-/** File name and content. */
 type Entry = readonly [name: string, content: string]
 
 /** Usual paths of flags and network config in packages and manifests. */

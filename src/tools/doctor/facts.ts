@@ -39,7 +39,6 @@ export interface PortSocket {
   readonly holders: readonly { readonly pid: number; readonly program: string }[]
 }
 
-/** A device that a network manager manages. */
 export interface ManagedDevice {
   readonly device: string
   readonly by: 'NetworkManager' | 'systemd-networkd'
@@ -75,7 +74,6 @@ export interface Facts extends PartlyReadHost {
   readonly tunProblem: string | null
   /** What the kernel accepts of rules and devices; absent or `null` if that is not known. */
   readonly kernel?: KernelProbe | null
-  /** Support of this kernel for VXLAN devices. */
   readonly vxlan: ModuleSupport
   /** Support of this kernel for WireGuard devices. Default: `unknown`. */
   readonly wireguardModule?: ModuleSupport
@@ -89,7 +87,6 @@ export interface Facts extends PartlyReadHost {
   }
   /** CAP_NET_ADMIN of the daemon, or of doctor itself if no daemon runs. */
   readonly mayConfigure: Reading<boolean>
-  /** Limit of open files of the daemon. */
   readonly openFileLimit: Reading<number>
   /** CPU limits of the daemon, the innermost first. */
   readonly cpuLimits: Reading<readonly CpuLimit[]>
@@ -173,7 +170,6 @@ export function overlayNames(facts: Facts): string[] {
   return [overlayName(facts), ...(second ? [second.device] : [])]
 }
 
-/** The UDP port of the first tunnel device. */
 export function tunnelPort(facts: Facts): number {
   return tunnelPorts(facts)[0]
 }

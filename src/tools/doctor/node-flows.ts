@@ -18,7 +18,7 @@ import type { ConfiguredBridge } from '../../host/pod-bridge.ts'
 import type { Hop } from '../../host/routes/route-lookup.ts'
 import type { HostSnapshot } from '../../host/snapshot.ts'
 import { isLoopback } from '../../host/underlay/topology.ts'
-import { carriedNetworks } from '../node/family.ts'
+import { carriedNetworks, underlayAddressesOf } from '../node/family.ts'
 import type { NodeView } from '../node/node-view.ts'
 import { type Path, pathOriginOf, pathsTo } from '../node/path.ts'
 import { peerAt, senderOf } from '../node/tunnel-sender.ts'
@@ -89,7 +89,7 @@ export function tunnelFlowsOf(view: NodeView, peer?: string, links: readonly Lin
   if (status?.node == null) return []
   const { port, underlayInterface, underlayAddress, ipv6Device } = status.node
   const peerMac = peer === undefined ? undefined : peerAt(view.peers, peer)?.vtepMac
-  const addresses = [underlayAddress, ...(ipv6Device ? [ipv6Device.underlayAddress] : [])]
+  const addresses = underlayAddressesOf(status)
   const usesAnyUplink = addresses.some((address) => {
     const holders = links.filter(({ addr_info }) => addr_info?.some(({ local }) => local === address))
     return holders.length > 0 && holders.every(isLoopback)

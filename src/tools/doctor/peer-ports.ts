@@ -9,7 +9,6 @@ import { type Facts, knownBackend } from './facts.ts'
 import { firewallFindings } from './flow-findings.ts'
 import { answersBy } from './responding-peers.ts'
 
-/** Returns what the firewall does to the flows of the tunnel. */
 export function tunnelFirewallFindings(flows: readonly Flow[], ruleset: HostRuleset, facts: Facts): Finding[] {
   const responses = answersBy('publicIp', facts)
   const heard = new Set(facts.view.peers.filter(({ state }) => state === 'active').map(({ publicIp }) => publicIp))

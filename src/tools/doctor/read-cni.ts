@@ -42,7 +42,6 @@ function typeIn(config: unknown): string | undefined {
 
 export interface ReservationFolder {
   readonly path: string
-  /** Names of its files. */
   readonly names: readonly string[]
   /** False if the delegate attaches its pods to no bridge, so that they cannot be counted. */
   readonly usesBridge: boolean

@@ -14,7 +14,6 @@ interface OptionsFileRequest {
   readonly path: string
   /** The unit that has started the daemon; `null` for `--preflight`, where another check tries the start. */
   readonly unit: string | null
-  /** The pid of the running daemon. */
   readonly daemon: number | null
   /** Reads what a start with the file would meet. @throws FlanneletteError for flags that a start would refuse */
   readonly readStart: (() => Promise<StartFacts>) | undefined

@@ -6,7 +6,6 @@ import type { Facts } from './facts.ts'
 import { type TunnelRow, tunnelRows } from './ping/peer-matrix.ts'
 import type { PodSide } from './ping/ping-run.ts'
 
-/** Returns the facts, in which the responses to doctor's probes count as the latest packets of their peers. */
 export function withProbeResponses(facts: Facts): Facts {
   const responses = answersBy('subnet', facts)
   const lastReceived = new Date(facts.now).toISOString()

@@ -6,12 +6,11 @@ import { pluralize, sanitize } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
 import { NS_PER_SECOND } from '../capture/capture-format.ts'
-import { recordedFields } from '../capture/captured-packet.ts'
+import { linkStart, recordedFields } from '../capture/captured-packet.ts'
 import { dissectFrame } from '../capture/dissect/dissect.ts'
 import { dissectedLayout } from '../capture/dissect/dissected-layout.ts'
 import { fieldWriter, type Header } from '../capture/dissect/frame.ts'
 import { frameSummary, headerTitle } from '../capture/dissect/header-text.ts'
-import { linkStart } from '../capture/link-layer.ts'
 import type { FrameLayout } from '../capture/values/layout.ts'
 import { usualSummary } from '../capture/values/layout-text.ts'
 import { usualLayout } from '../capture/values/usual-layout.ts'
@@ -141,17 +140,8 @@ function undecoded(packet: InputPacket, engines: readonly EngineState[]): Explan
   const problems = [`${summary} is not decoded; read it with Wireshark, or name the first header with --layer`]
   const prediction = engines.length === 0 ? null : predict(frame, [], engines)
   const start = { layer: frame.first, certainty: 'given', evidence: [] } as const
-  return {
-    ...packet,
-    frame,
-    start,
-    headers: dissectFrame(frame),
-    summary,
-    problems,
-    hints: [],
-    prediction,
-    observation: null,
-  }
+  const headers = dissectFrame(frame)
+  return { ...packet, frame, start, headers, summary, problems, hints: [], prediction, observation: null }
 }
 
 /** One line with its line feed; a terminal wraps it. */

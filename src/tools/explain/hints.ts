@@ -6,11 +6,11 @@ import {
   type Header,
   hasValid,
   isIpHeader,
+  isOfKind,
   isTunnelHeader,
   marksFragment,
   omitsLength,
 } from '../capture/dissect/frame.ts'
-import { isOfKind } from '../capture/header-kinds.ts'
 import type { Frame } from '../capture/values/layout.ts'
 import { IANA_VXLAN_PORT } from '../capture/values/udp-payload.ts'
 import type { PrintedPacket } from './tcpdump/read-text.ts'

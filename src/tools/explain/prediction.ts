@@ -78,37 +78,30 @@ function send({ bytes }: Frame, ip: Header, engines: readonly EngineState[]): Pr
 
 function receive({ bytes }: Frame, headers: readonly Header[], ip: Header, engine: EngineState): Prediction {
   if (isOuterFragment(headers)) return notSimulated('the kernel reassembles outer fragments first')
-  if (ENCAPSULATIONS[engine.settings.encapsulation].protocol === 'ipip') return receiveIpip(bytes, ip, engine)
-  const udp = headers.find(({ layer, side }) => layer === 'UDP' && side === ip.side)
-  if (udp === undefined) return notSimulated(NOT_TUNNELLED)
+  const isIpip = ENCAPSULATIONS[engine.settings.encapsulation].protocol === 'ipip'
+  const udp = isIpip ? undefined : headers.find(({ layer, side }) => layer === 'UDP' && side === ip.side)
+  if (isIpip ? !carriesIpip(ip) : udp === undefined) return notSimulated(NOT_TUNNELLED)
   const number = (header: Header, name: string) => Number(fieldValue(header, name))
-  if (number(udp, 'destinationPort') !== engine.port) {
+  if (udp !== undefined && number(udp, 'destinationPort') !== engine.port) {
     return ip.side === null ? notSimulated(NOT_TUNNELLED) : kernelDrop(`the tunnel listens on port ${engine.port}`)
   }
   // The kernel ignores the reserved flag of IPv4.
-  const wrong = [...ip.fields, ...udp.fields].find(({ name, problem }) => problem !== undefined && name !== 'flags')
+  const wrong = [...ip.fields, ...(udp?.fields ?? [])].find(
+    ({ name, problem }) => problem !== undefined && name !== 'flags',
+  )
   if (wrong !== undefined) return kernelDrop(`outer ${wrong.layer} ${wrong.name}: ${wrong.problem}`)
+  const tos = number(ip, 'dscp') * 4 + number(ip, 'ecn')
+  const from = { direction: 'inbound', address: addressIn(ip, 'source'), tos } as const
+  if (udp === undefined) {
+    const payload = bytes.subarray(ip.at + number(ip, 'headerWords') * 4, ip.at + announcedLength(ip))
+    if (payload.length > 8 || payload.some((byte) => byte !== 0))
+      return run(engine, { ...from, bytes: payload, port: 0 })
+    return notSimulated('a packet without an inner one is a probe of ping or doctor')
+  }
   if (number(udp, 'length') === udp.length)
     return notSimulated('an empty datagram is counted as a probe of ping or doctor')
-  return run(engine, {
-    direction: 'inbound',
-    bytes: bytes.subarray(udp.at + udp.length, udp.at + number(udp, 'length')),
-    address: addressIn(ip, 'source'),
-    port: number(udp, 'sourcePort'),
-    tos: number(ip, 'dscp') * 4 + number(ip, 'ecn'),
-  })
-}
-
-function receiveIpip(bytes: Uint8Array, ip: Header, engine: EngineState): Prediction {
-  if (!carriesIpip(ip)) return notSimulated(NOT_TUNNELLED)
-  const wrong = ip.fields.find(({ name, problem }) => problem !== undefined && name !== 'flags')
-  if (wrong !== undefined) return kernelDrop(`outer ${wrong.layer} ${wrong.name}: ${wrong.problem}`)
-  const number = (name: string) => Number(fieldValue(ip, name))
-  const payload = bytes.subarray(ip.at + number('headerWords') * 4, ip.at + announcedLength(ip))
-  if (payload.length <= 8 && payload.every((byte) => byte === 0))
-    return notSimulated('a packet without an inner one is a probe of ping or doctor')
-  const tos = number('dscp') * 4 + number('ecn')
-  return run(engine, { direction: 'inbound', bytes: payload, address: addressIn(ip, 'source'), port: 0, tos })
+  const payload = bytes.subarray(udp.at + udp.length, udp.at + number(udp, 'length'))
+  return run(engine, { ...from, bytes: payload, port: number(udp, 'sourcePort') })
 }
 
 function run(engine: EngineState, packet: SimulatedPacket): Prediction {

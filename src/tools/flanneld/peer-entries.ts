@@ -11,7 +11,7 @@ import { holderOf, type Lease, subnetTexts, tunnelFor } from '../../model/lease/
 import type { PathStatus } from '../../model/status/daemon-status.ts'
 import { commandsOf } from '../../model/status/launch.ts'
 import { error, note, warning } from '../node/finding.ts'
-import type { BlockedAt, FlanneldFinding } from '../node/flanneld-report.ts'
+import type { BlockedAt, FlanneldFinding } from '../node/node-view.ts'
 import type { Evidence } from './evidence.ts'
 import type { FamilyOverlay } from './node.ts'
 

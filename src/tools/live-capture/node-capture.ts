@@ -1,12 +1,11 @@
 // The packets of one node, one at a time. If a way to capture them fails, the next one takes its place.
 
-import { ipv4, ipv6 } from '../../../dataplane/headers.ts'
+import { icmpv4, ipv4, ipv6, tcp } from '../../../dataplane/headers.ts'
 import { inOneLine } from '../../base/errors.ts'
-import type { FrameLayout } from '../capture/values/layout.ts'
+import { echoKind, type FrameLayout, hasPorts } from '../capture/values/layout.ts'
 import { prefixTest } from '../connections/capture-scope.ts'
 import type { CaptureRun } from '../connections/observation.ts'
 import { cookedSighting, type DraftObservation, observeFrame } from '../connections/observe-frame.ts'
-import { isOwnProbe } from '../connections/own-probe.ts'
 import { RecentMap } from '../connections/recent-map.ts'
 import type { OpenTap, PacketTap, TapOptions, TapStatistics } from './packet-tap.ts'
 import { RecordCursor } from './record-cursor.ts'
@@ -14,7 +13,6 @@ import { SegmentCache } from './segment-cache.ts'
 
 export interface NodeCaptureOptions extends TapOptions {
   readonly name: string
-  /** The pod subnets of the node. */
   readonly subnets: readonly string[]
   readonly run: CaptureRun
   readonly hidesOwnProbes: boolean
@@ -167,4 +165,22 @@ export class NodeCapture {
     if (isRequest && packet.direction === 'out' && copies[0]?.message.kind === 'datagram')
       packet.message = copies[0].message
   }
+}
+
+/** ping(8) puts a timestamp in front of its pattern. */
+const PATTERN_OFFSET = icmpv4.HEADER_LEN + 16
+const PATTERN_BYTES = 4
+
+/** Recognises the keepalives of daemons, and the probes of `doctor` and `ping NODE`. Some are meant to be refused. */
+function isOwnProbe({ view, limit, packets }: FrameLayout): boolean {
+  const [packet] = packets
+  if (packet === undefined) return false
+  const { transport, transportAt: at, end } = packet
+  if (transport === 'TCP' && hasPorts(packet)) {
+    return tcp.getSourcePort(view, at) === tcp.PROBE_PORT || tcp.getDestinationPort(view, at) === tcp.PROBE_PORT
+  }
+  if (echoKind(view, packet) === null) return false
+  if (end - at === icmpv4.HEADER_LEN) return true
+  const holdsPattern = at + PATTERN_OFFSET + PATTERN_BYTES <= Math.min(end, limit)
+  return holdsPattern && view.getInt32(at + PATTERN_OFFSET) === icmpv4.PROBE_PATTERN
 }

@@ -2,8 +2,9 @@
 // which cost more than the verdict.
 
 import type { Layer } from '../../../dataplane/index.ts'
+import { viewOf } from '../../base/bytes.ts'
+import { LINK_LAYERS } from '../capture/captured-packet.ts'
 import { frameLayout } from '../capture/dissect/dissected-layout.ts'
-import { LINK_LAYERS } from '../capture/link-layer.ts'
 import {
   CAPTURED_LENGTH_AT,
   FILE_HEADER_BYTES,
@@ -13,7 +14,7 @@ import {
   TICKS_AT,
   WIRE_LENGTH_AT,
 } from '../capture/pcap-reader.ts'
-import { type FrameLayout, viewOfBytes } from '../capture/values/layout.ts'
+import type { FrameLayout } from '../capture/values/layout.ts'
 import { usualLayoutAt } from '../capture/values/usual-layout.ts'
 
 export class RecordCursor {
@@ -22,7 +23,7 @@ export class RecordCursor {
   /** Of the record, milliseconds since 1970. */
   timeMs = 0
   #bytes: Uint8Array = new Uint8Array(0)
-  #view = viewOfBytes(this.#bytes)
+  #view = viewOf(this.#bytes)
   #hasFileHeader = false
   #littleEndian = true
   #at = 0
@@ -32,7 +33,7 @@ export class RecordCursor {
   append(chunk: Uint8Array): void {
     const rest = this.#bytes.subarray(this.#end)
     this.#bytes = rest.length === 0 ? chunk : Buffer.concat([rest, chunk])
-    this.#view = viewOfBytes(this.#bytes)
+    this.#view = viewOf(this.#bytes)
     this.#end = 0
     if (this.#hasFileHeader || this.#bytes.length < FILE_HEADER_BYTES) return
     this.#littleEndian = this.#view.getUint32(0, true) === MICROSECONDS_MAGIC

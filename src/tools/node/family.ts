@@ -1,6 +1,11 @@
-// The address families as data, for checks that are the same for both.
+// The address families as data, and the networks and underlay addresses that a node has in each.
 import { type Prefix, parseIpAddress, parseIpv6Prefix, parsePrefix } from '../../../dataplane/index.ts'
 import { familyOf, type IpFamily } from '../../base/ip-family.ts'
+import { underlayFault } from '../../host/faults/devices.ts'
+import type { HostFault } from '../../host/faults/fault.ts'
+import type { LinkInfo } from '../../host/ip.ts'
+import type { DaemonStatus } from '../../model/status/daemon-status.ts'
+import { chooseAnotherInterface } from '../../model/status/setup-remedies.ts'
 import type { NodeView } from './node-view.ts'
 import { leaseSubnets } from './path.ts'
 
@@ -22,7 +27,6 @@ export const FAMILY_TOOLS = {
   },
 } as const
 
-/** A pod network that this node carries. */
 export interface CarriedNetwork {
   readonly family: IpFamily
   readonly network: Prefix
@@ -58,8 +62,25 @@ function carried(
 }
 
 /** The families of the tunnel packets; IPv4, flannel's default, before a daemon has reported them. */
-export function tunnelFamilies({ view }: { readonly view: NodeView }): IpFamily[] {
-  const node = view.status?.node ?? null
-  if (node === null) return ['ipv4']
-  return [node, ...(node.ipv6Device ? [node.ipv6Device] : [])].map(({ underlayAddress }) => familyOf(underlayAddress))
+export function tunnelFamilies({ view: { status } }: { readonly view: NodeView }): IpFamily[] {
+  return status?.node ? underlayAddressesOf(status).map(familyOf) : ['ipv4']
+}
+
+export function underlayAddressesOf({ node }: DaemonStatus): string[] {
+  return [node, node?.ipv6Device].flatMap((tunnel) => tunnel?.underlayAddress ?? [])
+}
+
+/** @param family the family of the addresses to check; default: both */
+export function nodeUnderlayFault(
+  status: DaemonStatus,
+  links: readonly LinkInfo[],
+  family?: IpFamily,
+): HostFault | null {
+  const { node, setupRole } = status
+  if (node === null) return null
+  const addresses = underlayAddressesOf(status).filter(
+    (address) => family === undefined || familyOf(address) === family,
+  )
+  const chooseAnother = chooseAnotherInterface(setupRole)
+  return underlayFault(links, { device: node.underlayInterface, addresses, chooseAnother })
 }

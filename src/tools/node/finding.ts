@@ -29,7 +29,6 @@ export interface Finding {
   readonly guesses?: readonly string[]
   /** Where on this host packets stop, if the name of the check does not tell. */
   readonly place?: FaultPlace | undefined
-  /** The device at that place. */
   readonly device?: string | undefined
   /** Checks whose errors explain this finding; explain.ts replaces them by `explainedBy`. */
   readonly causes?: readonly string[]
@@ -54,7 +53,6 @@ interface PredictedDrop {
   readonly test?: string
 }
 
-/** A finding with the name of its check. */
 export interface ReportedFinding extends Finding {
   readonly check: string
   readonly group: Group
@@ -83,7 +81,6 @@ export function atMostWarning(finding: Finding): Finding {
   return finding.severity === 'error' ? { ...finding, severity: 'warning' } : finding
 }
 
-/** A finding about one peer. */
 export interface PeerFinding {
   /** Findings with the same key say the same of their peers. */
   readonly key: string

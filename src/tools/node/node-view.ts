@@ -2,17 +2,19 @@
 // else its status.json, else the leases that a previous daemon persisted. `flannelette doctor` and `flannelette ping`
 // start with it.
 import { readFileSync } from 'node:fs'
-import { inOneLine } from '../../base/errors.ts'
+import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { getFromSocket, isSocketDenied } from '../../base/local-socket.ts'
 import { silentLog } from '../../base/log.ts'
 import { orNull } from '../../base/or-null.ts'
+import type { HostRuleset } from '../../host/firewall/verdict/ruleset.ts'
+import { covers } from '../../host/routes/policy-rules.ts'
 import { apiSocketOf } from '../../model/instances/daemon-arguments.ts'
 import { instanceOf } from '../../model/instances/registry.ts'
 import { askStatus, locateSocket, readStatusFile, StatusProblem } from '../../model/instances/status-source.ts'
 import { StateDirectory } from '../../model/state/state-directory.ts'
 import type { DaemonStatus, PeerStatus } from '../../model/status/daemon-status.ts'
 import { type LeaseStatus, leaseStatus } from '../../model/status/lease-status.ts'
-import type { FlanneldReport } from './flanneld-report.ts'
+import type { Finding } from './finding.ts'
 
 /** A peer in the status; a persisted lease has fewer fields. */
 export type PeerView = LeaseStatus & Partial<Pick<PeerStatus, 'ways' | 'state' | 'traffic' | 'vni' | 'sessions'>>
@@ -92,4 +94,46 @@ export async function socketAnswers(socketPath: string): Promise<boolean> {
 /** Returns the path of the daemon's local socket. */
 export function socketOfView({ status, stateDirectory }: Pick<NodeView, 'status' | 'stateDirectory'>): string {
   return apiSocketOf(status?.pid ?? null, stateDirectory)
+}
+
+// What the view says of flanneld in place of the conditions that our daemon reports about itself.
+
+/** `lease` and `mac` stop the packets from peers, the others those to peers. */
+export type BlockedAt = 'device' | 'route' | 'neighbour' | 'fdb' | 'lease' | 'mac'
+
+export interface FlanneldFinding extends Finding {
+  /** The check of `doctor` that reports it. */
+  readonly check: 'daemon' | 'store' | 'lease' | 'subnet-file' | 'overlay-device' | 'peer-routes'
+  /** Present if it stops packets between this node and that subnet. */
+  readonly blocks?: { readonly subnet: string; readonly at: BlockedAt }
+}
+
+export interface FlanneldReport {
+  readonly program: 'flanneld' | 'k3s'
+  readonly subnetFile: string
+  readonly cniDirectory: string
+  readonly findings: readonly FlanneldFinding[]
+  /** The subnets of the peers that are reached without a tunnel. */
+  readonly directSubnets: ReadonlySet<string>
+}
+
+/** Returns the error of a command that needs the subnet of this node. */
+export function notSetUp({ findings }: FlanneldReport): FlanneletteError {
+  const { message, remedy } = findings.find(({ check }) => check === 'daemon')!
+  return new FlanneletteError('daemon-unreachable', message, { remedy: remedy ?? '' })
+}
+
+/** Returns the findings that stop packets between this node and an address in the subnet of a peer. */
+export function findingsThatBlock(report: FlanneldReport | undefined, address: string): FlanneldFinding[] {
+  if (report === undefined) return []
+  const found = report.findings.filter(({ blocks }) => blocks !== undefined && covers(blocks.subnet, address))
+  const isDirect = found.length > 0 && [...report.directSubnets].some((subnet) => covers(subnet, address))
+  return isDirect ? found.filter(({ blocks }) => blocks?.at === 'lease') : found
+}
+
+/** Returns whether the node belongs to Kubernetes, and so has Services. A CNI config is no sign of that: Podman has one too. */
+export function isInCluster({ view, ruleset }: { view: NodeView | null; ruleset: HostRuleset }): boolean {
+  const { launch, store } = view?.status ?? {}
+  if (launch?.by === 'kubernetes' || launch?.program === 'k3s' || store?.name.startsWith('kubernetes')) return true
+  return ruleset.chains.some(({ rules }) => rules.some(({ name }) => name.jumpTarget?.startsWith('KUBE-')))
 }

@@ -90,7 +90,7 @@ export interface Subnets {
   readonly ipv6Subnet?: string | null
 }
 
-/** Returns the subnets of a lease that can be parsed. */
+/** Leaves out a subnet that cannot be parsed. */
 export function leaseSubnets({ subnet, ipv6Subnet = null }: Subnets): Prefix[] {
   return [subnet, ipv6Subnet].flatMap((text) => parseIpPrefix(text ?? '') ?? [])
 }

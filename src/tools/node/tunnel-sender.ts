@@ -21,7 +21,6 @@ const byAddress = memoizeByObject((peers: readonly PeerView[]): ReadonlyMap<stri
   return new Map(entries)
 })
 
-/** Returns the peer that sends from this public address. */
 export function peerAt(peers: readonly PeerView[], address: string): PeerView | undefined {
   return byAddress(peers).get(address)
 }

@@ -59,7 +59,6 @@ export function silenceCauses(port: number, natEndpoint?: string): string[] {
   return [...causes, `the peer is behind NAT and has not sent first: ${KEEPALIVE_REMEDY}`]
 }
 
-/** Returns a clause on the last handshake, with its time. */
 export function handshakeInWords({ lastHandshake }: SessionStatus): string {
   return lastHandshake === null ? 'no handshake has succeeded' : `the last handshake was at ${lastHandshake}`
 }

@@ -99,7 +99,6 @@ export interface Translation {
   readonly after: Endpoints
 }
 
-/** Returns the steps of one kind. */
 export function stepsOfKind<K extends StepKind>(steps: readonly RecordedStep[], kind: K): Extract<Step, { kind: K }>[] {
   return steps.map(({ step }) => step).filter((step): step is Extract<Step, { kind: K }> => step.kind === kind)
 }

@@ -24,13 +24,11 @@ import { bytesOfHex, concatBytes } from '../../base/bytes.ts'
 import { memoizeByObject } from '../../base/memoize.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
 
-/** A UDP datagram of the tunnel. */
 interface Datagram {
   /** The UDP payload: tunnel header and inner packet. */
   readonly bytes: Uint8Array
   /** The address of the peer, in the family of the node's underlay address. */
   readonly address: UnderlayAddress
-  /** The port of the peer. */
   readonly port: number
   /** The TOS byte of the outer header. */
   readonly tos: number

@@ -14,7 +14,6 @@ import {
   WALL_OFFSET_HEADER,
 } from '../../model/api/trace-protocol.ts'
 
-/** Most steps in a batch. */
 const BATCH_STEPS = 1024
 /** Milliseconds without a response after which a daemon counts as dead; above the longest delay of a worker's restart. */
 const RESPONSE_TIMEOUT_MS = 10_000

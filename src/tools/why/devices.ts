@@ -10,9 +10,8 @@ import { linkWithAddress } from '../../host/links.ts'
 import { arrive } from './hops/forwarding.ts'
 import type { ImaginedPacket } from './packet.ts'
 import type { PacketPath } from './path.ts'
-import type { Position } from './position.ts'
 import { deviceIn } from './rows.ts'
-import type { Stack } from './stack.ts'
+import type { Position, Stack } from './stack.ts'
 
 /** Checks that a device passes packets. A TUN without its daemon has no carrier, which tunnel.ts explains. */
 export function checkDevice(path: PacketPath, stack: Stack, link: LinkInfo): void {
@@ -41,11 +40,6 @@ export function lossyHooks(stack: Stack, { ifname, xdp }: LinkInfo): HostFault[]
   return faults
 }
 
-/** Returns whether br_netfilter shows the frames of a bridge to the firewall for IP. */
-export function filtersBridge(stack: Stack, { ifname }: LinkInfo, { family }: ImaginedPacket): boolean {
-  return filtersBridged(stack, ifname, family)
-}
-
 /** Lets a device that is no tunnel receive the packet. */
 export function receiveOn(path: PacketPath, stack: Stack, link: LinkInfo, packet: ImaginedPacket): Position {
   const { hopList } = path
@@ -55,7 +49,10 @@ export function receiveOn(path: PacketPath, stack: Stack, link: LinkInfo, packet
     // Some hooks see a frame before the bridge's own device does.
     const direction = linkWithAddress(stack, packet.destination) === undefined ? 'forward' : 'input'
     const { drop } = verdictBeforeRouting(stack.ruleset, { ...packet, direction, inputDevice })
-    const isEarly = drop?.hook === 'prerouting' ? filtersBridge(stack, link, packet) : drop?.hook?.startsWith('bridge-')
+    const isEarly =
+      drop?.hook === 'prerouting'
+        ? filtersBridged(stack, inputDevice, packet.family)
+        : drop?.hook?.startsWith('bridge-')
     if (drop !== null && isEarly) {
       hopList.reach({ place: 'bridge', host: stack.pathNode.host })
       hopList.drop('firewall', { detail: `${describeRule(drop.rule)} drops the frame` })

@@ -1,11 +1,11 @@
 // The response of `why` in one plain sentence. The text of a firewall rule is a detail below it.
 
 import type { Diagnosis } from '../../base/diagnosis.ts'
-import { endpointsWith } from './endpoints.ts'
 import { FLANNELD_STEP } from './flanneld.ts'
 import type { DropCause } from './hops/hop.ts'
 import type { Decision } from './path.ts'
 import { SERVICE_STEP } from './services.ts'
+import { endpointsWith } from './verdict.ts'
 import type { WhyResult } from './walk.ts'
 import { affectedLeg, nextStepOf } from './wording.ts'
 
@@ -64,11 +64,8 @@ export function diagnoseWhy(result: WhyResult, from: string, to: string): Diagno
   if (endpoints !== undefined && obstacle.result === 'stopped') {
     const failures = endpointsWith(endpoints, 'no').length
     const share = `${failures} of the ${endpoints.others.length + 1} endpoints of ${to} ${failures === 1 ? 'fails' : 'fail'}`
-    return {
-      sign: 'bad',
-      sentence: `Not always: ${share}. For ${endpoints.followed}, ${dropPhrase(obstacle)(where, packet)}.`,
-      next,
-    }
+    const sentence = `Not always: ${share}. For ${endpoints.followed}, ${dropPhrase(obstacle)(where, packet)}.`
+    return { sign: 'bad', sentence, next }
   }
   return { sign: '?', sentence: `Not sure: ${doubtPhrase(obstacle)(where, packet)}.`, next }
 }

@@ -1,14 +1,16 @@
 // Explains why an engine, or the kernel's VTEP for which it stands, drops a packet.
 import { DROP_REASONS, formatMac, type RemoteVtep } from '../../../dataplane/index.ts'
+import { covers } from '../../host/routes/policy-rules.ts'
+import { tunnelTransport, usesTransport } from '../../host/tunnel-transport.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
 import { sourceRemedy } from '../../model/status/source-remedy.ts'
+import { backendOf } from '../../model/status/status-backend.ts'
 import type { EngineResult } from '../trace/simulate.ts'
 import { stepSentence } from '../trace/view/step-text.ts'
 import { DECIDED_BY } from './engine-steps.ts'
-import { lastChange, missingLease } from './leases.ts'
+import { lastChange, missingLease, peerWithAddress } from './leases.ts'
 import type { ImaginedPacket } from './packet.ts'
-import type { Decision, PacketPath } from './path.ts'
-import { routeRemedy } from './routes.ts'
+import { advice, type Decision, type Details, type PacketPath } from './path.ts'
 import type { Stack } from './stack.ts'
 
 interface Drop {
@@ -69,4 +71,18 @@ function remedyFor({ stack, engine, simulation, inner, outer, vtep }: Drop): Pic
     default:
       return {}
   }
+}
+
+/** Returns why the engine does not follow the route of the packet; `undefined` if no such route is known. */
+export function routeRemedy(stack: Stack, packet: ImaginedPacket): Details | undefined {
+  const status = stack.view?.status
+  const isToPeer = peerWithAddress(stack, packet.destination) !== undefined
+  if (isToPeer && status?.node && usesTransport(packet, tunnelTransport(backendOf(status), status.node.port))) {
+    const remedy = `add a route to ${packet.destination} through the underlay`
+    return { notes: ['a route leads the datagrams of the tunnel into the tunnel'], remedy }
+  }
+  const found = status?.conditions?.find(
+    ({ about, data }) => about === 'route' && covers(String(data.destination), packet.destination),
+  )
+  return found && { notes: [found.message], ...advice(found.remedy) }
 }

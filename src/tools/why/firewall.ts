@@ -1,9 +1,18 @@
-// The verdict of a stack's firewall as a decision on the path of a packet.
+// The verdict of a stack's firewall as a decision on the path of a packet. Traffic of the overlay gets the remedies of `doctor`,
+// and any other packet no command.
+
+import { openingLine } from '../../host/firewall/remedy/drop-causes.ts'
+import { ownerOf } from '../../host/firewall/remedy/owners.ts'
 import { always, describeRule, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
 import { type FirewallVerdict, firewallVerdict, type NewSource } from '../../host/firewall/verdict/verdict.ts'
+import { type Flow, flowsBetween, networkOfAddress } from '../../host/flows.ts'
 import { type DescribedPacket, describePacket } from '../../host/packet.ts'
-import { firewallRemedy } from './firewall-remedy.ts'
-import type { PacketPath } from './path.ts'
+import { covers } from '../../host/routes/policy-rules.ts'
+import { tunnelTransport, usesTransport } from '../../host/tunnel-transport.ts'
+import { hasPublicAddress } from '../../model/status/lease-status.ts'
+import { backendOf } from '../../model/status/status-backend.ts'
+import { firewallDropCauses } from './passage.ts'
+import type { Details, PacketPath } from './path.ts'
 import type { Stack } from './stack.ts'
 
 export const SPARE_PODS = 'change that rule so that it spares the packets of pods'
@@ -47,9 +56,8 @@ function checkTracking(path: PacketPath, { name, ruleset }: Stack, packet: Descr
       const dropping = { ...rule, statements: [...rule.statements.slice(0, -1), always('drop')] }
       const chains = [{ ...chain, policy: 'accept' as const, rules: [dropping] }]
       if (firewallVerdict({ ...ruleset, chains }, packet).kind === 'accepted') continue
-      path
-        .at(name, 'firewall')
-        .suspect(`${describeRule(rule.name)} keeps the reply from being translated back`, { remedy: SPARE_PODS })
+      const text = `${describeRule(rule.name)} keeps the reply from being translated back`
+      path.at(name, 'firewall').suspect(text, { remedy: SPARE_PODS })
     }
   }
 }
@@ -69,4 +77,43 @@ export function sourceChangeIn(verdict: FirewallVerdict): SourceChange | null {
 /** Returns the verdict for a caller that follows the change of the source itself. */
 export function withSourceKept(verdict: FirewallVerdict): FirewallVerdict {
   return verdict.kind === 'accepted' ? { ...verdict, source: { kind: 'kept' } } : verdict
+}
+
+/** The notes name all drop causes between the ends of the packet on this host, and the remedy removes those that are faults. */
+function firewallRemedy(stack: Stack, packet: DescribedPacket, rule: RuleName): Details {
+  const flows = overlayFlows(stack, packet)
+  const dropCauses = firewallDropCauses(flows, stack.ruleset).filter(
+    ({ kind, flows: stopped }) => kind === 'fault' || (kind === 'intended' && stopped.includes(flows[0]!)),
+  )
+  if (dropCauses.length === 0) {
+    const owner = ownerOf(rule)
+    const whose = owner && `the rule belongs to ${owner.name}${owner.purpose ? `, which ${owner.purpose.meaning}` : ''}`
+    const remedy = `if this packet should pass, allow it in ${owner ? `the settings of ${owner.name}` : 'the firewall'}`
+    return { notes: whose ? [whose] : [], remedy: owner?.purpose?.remedy ?? remedy }
+  }
+  const commands = dropCauses.flatMap(({ command }) => command ?? [])
+  // The step itself names the rule that drops the packet.
+  const isNamed = dropCauses.length === 1 && commands.length === 1 && ownerOf(rule) === undefined
+  const repetition = `${describePacket(packet)} is dropped by ${describeRule(rule)}, which `
+  const notes = (isNamed ? [] : dropCauses).map(({ cause, command, remedy }) => {
+    const note = cause.replace(repetition, 'that rule ')
+    return command === null && commands.length > 0 ? `${note}; ${remedy}` : note
+  })
+  return { notes, remedy: openingLine(dropCauses) || dropCauses.map(({ remedy }) => remedy).join('; ') }
+}
+
+/** Returns the flows to which the packet belongs, beginning with its own; empty if the overlay does not need it. */
+function overlayFlows({ view, links }: Stack, packet: DescribedPacket): Flow[] {
+  const node = view?.status?.node
+  if (node == null) return []
+  if (packet.direction !== 'forward') {
+    const peer = packet.direction === 'input' ? packet.source : packet.destination
+    const isToPort = node.device !== '' && usesTransport(packet, tunnelTransport(backendOf(view!.status!), node.port))
+    const isPeer = peer !== undefined && view!.peers.some((lease) => hasPublicAddress(lease, peer))
+    const underlayNetwork = networkOfAddress(packet.direction === 'input' ? packet.destination : packet.source, links)
+    const isAuthenticated = backendOf(view!.status!).nextHop === 'key'
+    return isToPort && isPeer ? [{ kind: 'tunnel', peer, packet, underlayNetwork, isAuthenticated }] : []
+  }
+  const network = packet.family === 'ipv4' ? node.network : (node.ipv6Network ?? node.network)
+  return covers(network, packet.source) && covers(network, packet.destination) ? flowsBetween(packet, network) : []
 }

@@ -1,5 +1,5 @@
 // On a node of flanneld, the kernel's entries may disagree with the leases. The packet is then lost although no table drops it.
-import { type BlockedAt, findingsThatBlock } from '../node/flanneld-report.ts'
+import { type BlockedAt, findingsThatBlock } from '../node/node-view.ts'
 import type { DropCause } from './hops/hop.ts'
 import { isInOwnSubnet } from './leases.ts'
 import type { PacketPath } from './path.ts'

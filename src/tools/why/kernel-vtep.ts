@@ -10,9 +10,9 @@ import { enterVtep, wrapByFdb, wrapInIp } from './hops/tunnels.ts'
 import { peerHolding } from './leases.ts'
 import { addressValue } from './packet.ts'
 import type { PacketPath } from './path.ts'
-import type { Departure } from './position.ts'
 import { routingFault } from './routing.ts'
 import { neighbourRow, tunnelEndIn } from './rows.ts'
+import type { Departure } from './stack.ts'
 
 /** The FDB entry that takes the frames for all VTEPs without one. */
 const DEFAULT_FDB_MAC = '00:00:00:00:00:00'
@@ -22,7 +22,7 @@ type KernelPeer = RemoteVtep & { readonly boundDevice?: string | undefined }
 
 /** Returns `null` if the path has ended. `own` is the engine that stands for the device. */
 export function kernelEntries(path: PacketPath, departure: Departure, own: EngineState): KernelPeer | null {
-  const { stack, link, nextHop } = departure
+  const { stack, link, nextHop, route } = departure
   const { hopList } = path
   const end = tunnelEndIn(stack, link)
   if (ENCAPSULATIONS[own.settings.encapsulation].nextHop === 'public-address') {
@@ -38,7 +38,6 @@ export function kernelEntries(path: PacketPath, departure: Departure, own: Engin
   const neighbour = path.at(stack.name, 'neighbour', 'no-neighbour')
   hopList.reach({ place: 'arp', host: end.host })
   checkFlanneld(path, stack, nextHop, ['neighbour'])
-  const { route } = departure
   // The daemons route to a peer through its VTEP, so a route without that gateway is the cause.
   if (row === undefined && route?.hops[0]?.gateway === null)
     return neighbour.fault('drop', routingFault(stack, nextHop, route))
@@ -46,11 +45,8 @@ export function kernelEntries(path: PacketPath, departure: Departure, own: Engin
   const { mac } = row
   const peer = peerHolding(stack, nextHop)
   const leasedMac = familyOf(nextHop) === 'ipv4' ? peer?.vtepMac : null
-  if (leasedMac && leasedMac !== mac)
-    neighbour.suspect(
-      `the neighbour entry of ${link.ifname} for ${nextHop} has ${mac}, the lease ${leasedMac}`,
-      details,
-    )
+  const mismatch = `the neighbour entry of ${link.ifname} for ${nextHop} has ${mac}, the lease ${leasedMac}`
+  if (leasedMac && leasedMac !== mac) neighbour.suspect(mismatch, details)
   else neighbour.pass(`${nextHop} has the VTEP MAC ${mac}`)
   enterVtep(hopList, end, row)
   const entries = stack.fdb.filter(({ ifname }) => ifname === link.ifname)

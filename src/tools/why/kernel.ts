@@ -8,11 +8,11 @@ import { portRouteFault } from '../../host/faults/port-routes.ts'
 import { sysctlRemedy } from '../../host/faults/settings.ts'
 import { withSamplePort } from '../../host/firewall/verdict/sample-ports.ts'
 import { firewallVerdict, verdictBeforeRouting } from '../../host/firewall/verdict/verdict.ts'
-import type { LinkInfo, RouteInfo } from '../../host/ip.ts'
+import type { LinkInfo } from '../../host/ip.ts'
 import type { IpsecPolicy } from '../../host/ipsec-policies.ts'
 import { linkNamed, linkWithAddress } from '../../host/links.ts'
 import { effectiveSetting, settingValue } from '../../host/network-settings.ts'
-import { covers, type RouteQuery } from '../../host/routes/policy-rules.ts'
+import { covers } from '../../host/routes/policy-rules.ts'
 import { describeDecision, type Hop, type PacketRoute, type RouteDecision } from '../../host/routes/route-lookup.ts'
 import { passFirewall, recordVerdict, sourceChangeIn, withSourceKept } from './firewall.ts'
 import { checkFlanneld } from './flanneld.ts'
@@ -25,11 +25,10 @@ import { forwarded, type ImaginedPacket, IP_HEADER_BYTES, replyTo } from './pack
 import { arrivalFault, routeOnHost } from './passage.ts'
 import type { PacketPath } from './path.ts'
 import { podWith } from './pods.ts'
-import type { Departure, Position } from './position.ts'
 import { checkDetour, checkPeerPath, checkPodRoute, routingFault, takesWholeNetwork } from './routing.ts'
 import { deviceIn, routeRow } from './rows.ts'
 import { checkOtherPorts, checkUntranslated } from './services.ts'
-import type { Stack } from './stack.ts'
+import type { Departure, Position, Stack } from './stack.ts'
 
 /** Returns a position for a packet that the stack accepts for itself, `null` if the path has ended. */
 export async function passKernel(path: PacketPath, arrival: Position): Promise<Departure | Position | null> {
@@ -67,7 +66,7 @@ export async function passKernel(path: PacketPath, arrival: Position): Promise<D
   checkDetour(path, stack, packet.destination, routing)
   const link = linkNamed(stack, hop.device)!
   const metrics = isLocal ? undefined : (await stack.kernel.routeDetails(query))?.metrics?.[0]
-  const hopsAtStart = direction === 'output' ? setFirstTtl(path, { stack, packet }, link, metrics) : 0
+  const hopsAtStart = direction === 'output' ? setFirstTtl(path, { stack, packet }, link, metrics?.hoplimit) : 0
   if (row !== undefined) passRoute(path, { ...arrival, packet }, row, link)
   if (routing.entry?.via !== undefined) path.divert(`the route "${routing.route}" has a gateway of the other family`)
   checkIpsec(path, stack, packet, direction)
@@ -78,11 +77,8 @@ export async function passKernel(path: PacketPath, arrival: Position): Promise<D
   if (isLocal) {
     if (direction === 'output') passFirewall(path, stack, { ...packet, direction: 'input', inputDevice: 'lo' })
     const restored = restoreSource(path, stack, translated)
-    const received = await changeSource(
-      path,
-      { stack, packet: restored, link, nextHop: packet.destination },
-      change?.to ? change : null,
-    )
+    const toSocket = { stack, packet: restored, link, nextHop: packet.destination }
+    const received = await changeSource(path, toSocket, change?.to ? change : null)
     return received && conclude(path, arrival, { ...arrival, packet: received }, isStateless)
   }
   const fitted = fitMtu(path, { ...arrival, packet }, link, metrics?.mtu ?? link.mtu)
@@ -130,14 +126,14 @@ function setFirstTtl(
   path: PacketPath,
   { stack, packet }: Position,
   link: LinkInfo,
-  metrics: NonNullable<RouteInfo['metrics']>[number] | undefined,
+  hopLimit: number | undefined,
 ): number {
   // A recording has its TTL, IP in IP copies the inner one, and the raw driver writes the outer header itself.
   const isGiven = packet.isOuter ? packet.protocol === 'ipip' || stack.view?.status?.driver === 'raw' : path.isReal
   if (isGiven) return 0
   const setting = packet.family === 'ipv4' ? 'net/ipv4/ip_default_ttl' : `net/ipv6/conf/${link.ifname}/hop_limit`
-  const ttl = metrics?.hoplimit || settingValue(stack, setting) || FIRST_TTL
-  if (ttl === 1 && !metrics?.hoplimit && peerHolding(stack, packet.destination) !== undefined) {
+  const ttl = hopLimit || settingValue(stack, setting) || FIRST_TTL
+  if (ttl === 1 && !hopLimit && peerHolding(stack, packet.destination) !== undefined) {
     const text = `${setting} is 1, so the peer does not forward the packet to its pods`
     path.at(stack.name, 'route').suspect(text, { remedy: sysctlRemedy(stack, `${setting}=${FIRST_TTL}`) })
   }
@@ -202,7 +198,7 @@ function checkLease(path: PacketPath, stack: Stack, address: string, link: LinkI
 export async function routeBack(stack: Stack, packet: ImaginedPacket): Promise<RouteDecision> {
   const source = linkWithAddress(stack, packet.destination) && packet.destination
   const forwarded = source === undefined ? await routeOfForwardedReply(stack, packet) : undefined
-  return forwarded ?? routeOf(stack, { ...replyTo(packet), source, direction: 'output' })
+  return forwarded ?? stack.kernel.route({ packet: { ...replyTo(packet), source, direction: 'output' } })
 }
 
 /**
@@ -212,14 +208,12 @@ export async function routeBack(stack: Stack, packet: ImaginedPacket): Promise<R
 async function routeOfForwardedReply(stack: Stack, packet: ImaginedPacket): Promise<RouteDecision | undefined> {
   const rules = stack.rules.filter(({ family }) => family === packet.family)
   if (rules.every(({ src, iif }) => src === 'all' && iif === undefined)) return undefined
-  const [onward] = (await routeOf(stack, { ...packet, source: undefined, direction: 'output' })).hops
+  const [onward] = (await stack.kernel.route({ packet: { ...packet, source: undefined, direction: 'output' } })).hops
   if (onward === undefined) return undefined
-  const back = await routeOf(stack, { ...replyTo(packet), direction: 'forward', inputDevice: onward.device })
+  const back = await stack.kernel.route({
+    packet: { ...replyTo(packet), direction: 'forward', inputDevice: onward.device },
+  })
   return back.hops.length > 0 ? back : undefined
-}
-
-function routeOf(stack: Stack, packet: RouteQuery['packet']): Promise<RouteDecision> {
-  return stack.kernel.route({ packet })
 }
 
 /** `ip route get` ignores this setting for IPv6. */
@@ -240,9 +234,8 @@ function checkRoute(path: PacketPath, stack: Stack, routing: PacketRoute): Hop |
   const record = path.at(stack.name, 'route', isFiltered ? 'reverse-path' : 'unroutable')
   // rp_filter is right to drop the packet of a pod if the route back to that pod is wrong.
   if (hops.length === 0 && isFiltered && !stack.isInLab && podWith(stack, packet.source!) !== undefined) {
-    return path
-      .at(stack.name, 'route', 'unroutable')
-      .fault('drop', routingFault(stack, packet.source!, routing.reverse!))
+    const fault = routingFault(stack, packet.source!, routing.reverse!)
+    return path.at(stack.name, 'route', 'unroutable').fault('drop', fault)
   }
   if (isMarkUnknown || (hops.length === 0 && isFiltered)) {
     const { cause, remedy } = arrivalFault(routing, 'a pod')!
@@ -251,10 +244,8 @@ function checkRoute(path: PacketPath, stack: Stack, routing: PacketRoute): Hop |
   if (hops.length === 0) {
     const missing = missingLease(stack, packet.destination)
     if (missing !== undefined) return record.drop(`${text}: no lease covers it`, missing)
-    return record.fault(
-      'drop',
-      refusedSourceFault(stack, routing) ?? routingFault(stack, packet.destination, routing, query),
-    )
+    const fault = refusedSourceFault(stack, routing) ?? routingFault(stack, packet.destination, routing, query)
+    return record.fault('drop', fault)
   }
   if (hops.length > 1) record.mayDivert(`${text}; only the first of these paths is followed`)
   else if (packet.direction !== 'input') record.pass(text)
@@ -270,12 +261,8 @@ function refusedSourceFault(stack: Stack, { query, route, rule }: PacketRoute): 
 }
 
 /** Returns the packet, or its largest fragment. IPv6 routers never fragment (RFC 8200 §5). */
-function fitMtu(
-  path: PacketPath,
-  { stack, packet, inputDevice }: Position,
-  link: LinkInfo,
-  mtu: number,
-): ImaginedPacket {
+function fitMtu(path: PacketPath, position: Position, link: LinkInfo, mtu: number): ImaginedPacket {
+  const { stack, packet, inputDevice } = position
   if (packet.sizeBytes <= mtu) return packet
   const record = path.at(stack.name, 'size', 'mtu')
   const text = `${packet.sizeBytes} bytes exceed the MTU ${mtu} of ${mtu === link.mtu ? link.ifname : 'the route'}`

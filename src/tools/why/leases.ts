@@ -4,7 +4,7 @@ import type { HostFault } from '../../host/faults/fault.ts'
 import { podBridgeFaults, podsWithin } from '../../host/faults/pod-links.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { historyOfAddress } from '../../model/api/history.ts'
-import type { LeaseStatus } from '../../model/status/lease-status.ts'
+import { hasPublicAddress, type LeaseStatus } from '../../model/status/lease-status.ts'
 import { addressAndName } from '../../model/status/node-names.ts'
 import type { PeerView } from '../node/node-view.ts'
 import { leaseSubnets } from '../node/path.ts'
@@ -21,12 +21,15 @@ export function peerHolding({ view }: Stack, address: string): PeerView | undefi
   return view?.peers.find((peer) => holds(peer, address))
 }
 
+export function peerWithAddress({ view }: Stack, publicAddress: string): PeerView | undefined {
+  return view?.peers.find((peer) => hasPublicAddress(peer, publicAddress))
+}
+
 export function isInOwnSubnet({ view }: Stack, address: string): boolean {
   const lease = view?.status?.lease
   return lease != null && holds(lease, address)
 }
 
-/** Returns the pod network in which the address lies. */
 export function podNetworkOf({ view }: Stack, address: string): string | undefined {
   const node = view?.status?.node
   return [node?.network, node?.ipv6Network].find((network) => network && covers(network, address)) ?? undefined

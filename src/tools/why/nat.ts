@@ -7,20 +7,18 @@ import { bridgeNetfilterFault } from '../../host/faults/forwarding.ts'
 import { ownerOf } from '../../host/firewall/remedy/owners.ts'
 import { destinationTargets, type NatTarget } from '../../host/firewall/verdict/destination-nat.ts'
 import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
+import { filtersBridged } from '../../host/flows.ts'
 import type { LinkInfo } from '../../host/ip.ts'
 import { globalAddresses, linkWithAddress } from '../../host/links.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
 import { podPortsOf } from '../../host/pod-bridge.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
-import { filtersBridge } from './devices.ts'
-import { listEndpoints, MAX_FOLLOWED } from './endpoints.ts'
-import type { SourceChange } from './firewall.ts'
-import { SPARE_PODS } from './firewall.ts'
+import { type SourceChange, SPARE_PODS } from './firewall.ts'
 import { isInPodNetwork, missingLease } from './leases.ts'
 import type { ImaginedPacket } from './packet.ts'
 import type { PacketPath, RequestTranslation } from './path.ts'
-import type { Departure, Position } from './position.ts'
-import type { Stack } from './stack.ts'
+import type { Departure, Position, Stack } from './stack.ts'
+import { listEndpoints, MAX_FOLLOWED } from './verdict.ts'
 
 /** A packet as it is routed, and what the firewall must know about its translation. */
 interface Translated {
@@ -75,7 +73,7 @@ function seenTarget(path: PacketPath, stack: Stack, packet: DescribedPacket): [N
 /** Returns `null` for a packet of this stack without a route: the sender gets an error before any rule sees the packet. */
 async function describeArrival(
   { stack, packet, inputDevice }: Position,
-  hasReversePath: boolean | undefined,
+  hasReversePath?: boolean,
 ): Promise<DescribedPacket | null> {
   if (inputDevice !== undefined) {
     const direction = linkWithAddress(stack, packet.destination) === undefined ? 'forward' : 'input'
@@ -86,12 +84,8 @@ async function describeArrival(
   return route === undefined ? null : { ...sent, outputDevice: route.dev }
 }
 
-function recordTargets(
-  path: PacketPath,
-  { stack, packet }: Position,
-  target: NatTarget,
-  targets: readonly NatTarget[],
-): void {
+function recordTargets(path: PacketPath, position: Position, target: NatTarget, targets: readonly NatTarget[]): void {
+  const { stack, packet } = position
   const followed = withPort(target.address, target.port)
   const endpoints = targets.map(({ address, port }) => withPort(address, port))
   const others = endpoints.filter((endpoint) => endpoint !== followed)
@@ -159,7 +153,7 @@ async function masqueradeAddress({ stack, packet, link, nextHop }: Departure): P
 export function checkSameBridge(path: PacketPath, { stack, packet }: Position, sent: Departure): void {
   const { ifname, flags } = sent.link
   const record = path.at(stack.name, 'bridge')
-  const isFiltered = filtersBridge(stack, sent.link, packet)
+  const isFiltered = filtersBridged(stack, ifname, packet.family)
   // With br_netfilter the packet is bridged, and a bridge sends no frame back to its port except in hairpin mode.
   if (!isFiltered || sent.packet.destination !== packet.source || flags.includes('PROMISC')) return
   const ports = podPortsOf(sent.link, stack.links)
@@ -202,11 +196,8 @@ function restoreDestination(path: PacketPath, stack: Stack, reply: ImaginedPacke
 }
 
 /** Returns a reply as it leaves the stack that has translated its request. */
-export function restoreSource(
-  path: PacketPath,
-  stack: Stack,
-  { packet, nat: { restored } }: Translated,
-): ImaginedPacket {
+export function restoreSource(path: PacketPath, stack: Stack, { packet, nat }: Translated): ImaginedPacket {
+  const { restored } = nat
   if (restored === undefined) return packet
   const source = withPort(restored.source, restored.sourcePort)
   path.at(stack.name, 'nat').pass(`connection tracking restores the source ${source}`)
@@ -222,18 +213,18 @@ export function restoreBridged(
 ): ImaginedPacket {
   const request = translationFor(path, stack.name, packet)?.before
   if (request === undefined) return packet
-  if (filtersBridge(stack, bridge, packet)) return restoreSource(path, stack, restoreDestination(path, stack, packet))
+  if (filtersBridged(stack, bridge.ifname, packet.family))
+    return restoreSource(path, stack, restoreDestination(path, stack, packet))
 
   const { cause, remedy } = bridgeNetfilterFault(stack, packet.family, [bridge.ifname])!
   const actual = withPort(packet.source, packet.sourcePort)
   const expected = withPort(request.destination, request.destinationPort)
   const text = `br_netfilter does not run (${cause}), so the reply crosses ${bridge.ifname} with the source ${actual} instead of ${expected}`
-  const details = { remedy }
   const record = path.at(stack.name, 'bridge', 'unasked')
   // The bridge passes the frame, so the hops must not show a drop here.
   path.doubt(text)
   // The socket of ping is not connected, so it takes a reply from any source.
-  if (packet.protocol === 'icmp') record.warn(text, details)
-  else record.drop(text, details)
+  if (packet.protocol === 'icmp') record.warn(text, { remedy })
+  else record.drop(text, { remedy })
   return packet
 }

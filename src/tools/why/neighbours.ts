@@ -13,8 +13,7 @@ import { neighbourEntry } from '../../host/links.ts'
 import type { ImaginedPacket } from './packet.ts'
 import type { PacketPath } from './path.ts'
 import { podWith } from './pods.ts'
-import type { Departure } from './position.ts'
-import type { Stack } from './stack.ts'
+import type { Departure, Stack } from './stack.ts'
 
 /** Checks that the node and its next hop can learn each other's MAC. Entries that they have may still work for a while. */
 export function checkNextHop(path: PacketPath, { stack, packet, link, nextHop }: Departure): void {

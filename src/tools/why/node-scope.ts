@@ -5,7 +5,9 @@ import { usageError } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
+import { withNetworkSet } from '../../config/network-set-remedy.ts'
 import { bridgeVerdict, firewallVerdict } from '../../host/firewall/verdict/verdict.ts'
+import { filtersBridged } from '../../host/flows.ts'
 import type { LinkInfo } from '../../host/ip.ts'
 import { linkNamed, linkWithAddress } from '../../host/links.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
@@ -14,27 +16,25 @@ import { addressAndName, nameOfNode } from '../../model/status/node-names.ts'
 import { isSilent } from '../../model/status/peer-watch.ts'
 import type { PeerView } from '../node/node-view.ts'
 import { leaseSubnets } from '../node/path.ts'
-import { checkCloudRoutes, leavesForCloud } from './cloud.ts'
-import { checkDevice, filtersBridge, receiveOn } from './devices.ts'
+import { checkDevice, receiveOn } from './devices.ts'
 import { recordVerdict } from './firewall.ts'
 import { checkFlanneld } from './flanneld.ts'
 import { askNeighbour, crossUnderlay, enterKernel, send, switchFrame } from './hops/forwarding.ts'
 import { ethernetHeader } from './hops/headers.ts'
 import { passKernel, routeBack } from './kernel.ts'
-import { bridgeFaultFor, isInOwnSubnet, missingLease, peerHolding } from './leases.ts'
+import { bridgeFaultFor, isInOwnSubnet, missingLease, peerHolding, peerWithAddress } from './leases.ts'
 import { replyTranslation, restoreBridged } from './nat.ts'
 import { checkArpRules, checkNextHop } from './neighbours.ts'
-import { arriveByOverlay } from './overlay.ts'
 import { forwarded, type ImaginedPacket } from './packet.ts'
-import type { Decision, PacketPath } from './path.ts'
+import { advice, type Details, type PacketPath } from './path.ts'
 import { checkIsolation, checkPodAddress, checkPodExists, checkPodGateway, passPodPort, podWith } from './pods.ts'
-import { type Departure, isDeparture, type Position } from './position.ts'
 import { checkPeerPath, checkPodRoute, routingFault } from './routing.ts'
 import { deviceIn, neighbourRow } from './rows.ts'
 import { isPodOrNode } from './services.ts'
-import type { Stack } from './stack.ts'
-import { isOverlayDevice } from './tunnel.ts'
+import { type Departure, isDeparture, type Position, type Stack } from './stack.ts'
+import { isOverlayDevice, sentByPeer, withExit } from './tunnel.ts'
 import type { Scope } from './walk.ts'
+import { encryptedByPeer, findsPeerByKey } from './wireguard.ts'
 
 export function nodeScope(stack: Stack): Scope {
   return {
@@ -72,10 +72,9 @@ async function arrive(
   checkPodRoute(path, stack, source, back)
   const [hop] = back.hops
   if (hop === undefined) {
-    const { cause, ...advice } = routingFault(stack, behind, back)
-    return path
-      .at(stack.name, 'route', 'unroutable')
-      .drop(cause, { ...advice, ...missingLease(stack, source), affects: 'reply' })
+    const { cause, ...ofFault } = routingFault(stack, behind, back)
+    const details = { ...ofFault, ...missingLease(stack, source), affects: 'reply' } as const
+    return path.at(stack.name, 'route', 'unroutable').drop(cause, details)
   }
   const link = linkNamed(stack, hop.device)!
   if (isOuter || !isOverlayDevice(stack, link)) {
@@ -84,11 +83,10 @@ async function arrive(
   // Any source but the peer's own address is taken to be a pod, whose node has forwarded the packet.
   const inner = behind === source ? forwarded(packet) : packet
   if (behind === source) hopList.countHop()
-  const sent = await arriveByOverlay(
-    path,
-    { stack, packet: inner, link, nextHop: hop.gateway ?? behind, route: back },
-    behind,
-  )
+  const from = { stack, packet: inner, link, nextHop: hop.gateway ?? behind, route: back }
+  const sent = findsPeerByKey(from)
+    ? await encryptedByPeer(path, from, behind)
+    : withExit(sentByPeer(path, from, behind))
   const outer = sent && (await arrive(path, stack, sent.outer, true))
   if (sent === null || outer === null) return null
   const passed = await passKernel(path, outer)
@@ -100,13 +98,9 @@ async function arrive(
 function receiveFrom(path: PacketPath, from: Departure): Position | null {
   const { stack, packet, link } = from
   const { hopList } = path
-  const peer = peerAt(stack, packet.source)
-  path
-    .at(stack.name, 'arrive')
-    .outOfSight(
-      `assumed: the packet from ${packet.source} arrives on ${link.ifname}${nodeNote('from', peer)}`,
-      peerField(peer),
-    )
+  const sender = aboutPeer('from', peerAt(stack, packet.source))
+  const text = `assumed: the packet from ${packet.source} arrives on ${link.ifname}${sender.note}`
+  path.at(stack.name, 'arrive').outOfSight(text, sender.details)
   passPodPort(path, stack, packet, 'source')
   checkDevice(path, stack, link)
   const device = deviceIn(stack, link)
@@ -131,7 +125,7 @@ function receiveFrom(path: PacketPath, from: Departure): Position | null {
  * into the tunnel, although this node reaches that address without one.
  */
 function vtepOfSender(stack: Stack, { family, source, destination }: ImaginedPacket): string | undefined {
-  const peer = stack.view?.peers.find((node) => hasPublicAddress(node, source))
+  const peer = peerWithAddress(stack, source)
   if (peer === undefined || !isInOwnSubnet(stack, destination)) return undefined
   const subnet = leaseSubnets(peer).find(({ address }) => familyOf(address) === family)
   return subnet && formatAddress(subnet.address)
@@ -139,18 +133,14 @@ function vtepOfSender(stack: Stack, { family, source, destination }: ImaginedPac
 
 /** Returns the peer with this address of a pod or of its host. */
 function peerAt(stack: Stack, address: string): PeerView | undefined {
-  const peers = stack.view?.peers ?? []
-  return peerHolding(stack, address) ?? peers.find((node) => hasPublicAddress(node, address))
+  return peerHolding(stack, address) ?? peerWithAddress(stack, address)
 }
 
-/** ` (to the node db1)`; empty without a name. */
-function nodeNote(preposition: 'from' | 'to', peer: PeerView | undefined): string {
+/** `note` is ` (to the node db1)`, or empty without a name. */
+function aboutPeer(preposition: 'from' | 'to', peer: PeerView | undefined): { note: string; details: Details } {
   const name = peer && nameOfNode(peer)
-  return name === undefined ? '' : ` (${preposition} the node ${name})`
-}
-
-function peerField(peer: PeerView | undefined): Pick<Decision, 'peer'> {
-  return peer === undefined ? {} : { peer: nameOfNode(peer) ?? peer.publicIp }
+  const details = peer === undefined ? {} : { peer: name ?? peer.publicIp }
+  return { note: name === undefined ? '' : ` (${preposition} the node ${name})`, details }
 }
 
 /** A network may route the addresses of pods, so this is no fault by itself. */
@@ -177,9 +167,10 @@ async function leave(path: PacketPath, departure: Departure): Promise<null> {
   checkNextHop(path, departure)
   const row = neighbourRow(departure)
   send(path.hopList, stack.pathNode, deviceIn(stack, link), { nextHop, mac: row?.mac ?? null, row })
-  if (link.ifname === stack.view?.status?.node?.underlayInterface) crossUnderlay(path.hopList, '', nextHop)
+  const isOnUnderlay = link.ifname === stack.view?.status?.node?.underlayInterface
+  if (isOnUnderlay) crossUnderlay(path.hopList, '', nextHop)
   const holder = peerHolding(stack, destination)
-  if (leavesForCloud(departure)) {
+  if (isOnUnderlay && stack.view?.status?.dataplane === 'cloud') {
     checkCloudRoutes(path, departure, holder)
   } else if (holder !== undefined && !hasPublicAddress(holder, nextHop)) {
     const text = `${destination} belongs to ${addressAndName(holder)}, but leaves for ${nextHop} without a tunnel`
@@ -189,21 +180,17 @@ async function leave(path: PacketPath, departure: Departure): Promise<null> {
   checkMasqueraded(path, departure)
   const peer = peerAt(stack, destination)
   if (peer !== undefined && isSilent(peer)) {
-    record.mayDrop(`the peer ${addressAndName(peer)} has the state ${peer.state}`, {
-      remedy: shellCommand('flannelette', 'ping', peer.publicIp),
-      isSymptom: true,
-    })
+    const remedy = shellCommand('flannelette', 'ping', peer.publicIp)
+    record.mayDrop(`the peer ${addressAndName(peer)} has the state ${peer.state}`, { remedy, isSymptom: true })
   }
   // Peers accept this node's packets by its lease.
   const conditions = peer === undefined ? [] : (stack.view?.status?.conditions ?? [])
   for (const { code, message, remedy } of conditions.filter(({ about }) => about === 'lease' || about === 'store')) {
     if (code === 'store-went-back') continue // the node has written its lease again
-    path.at(stack.name, 'lease').mayDrop(message, { isSymptom: true, ...(remedy !== null && { remedy }) })
+    path.at(stack.name, 'lease').mayDrop(message, { isSymptom: true, ...advice(remedy) })
   }
-  return record.outOfSight(
-    `${packet.sizeBytes} bytes leave by ${link.ifname} for ${nextHop}${nodeNote('to', peer)}`,
-    peerField(peer),
-  )
+  const { note, details } = aboutPeer('to', peer)
+  return record.outOfSight(`${packet.sizeBytes} bytes leave by ${link.ifname} for ${nextHop}${note}`, details)
 }
 
 /** The hooks for IP to which br_netfilter shows a switched frame. */
@@ -227,7 +214,7 @@ function switchBetweenPods(path: PacketPath, { stack, packet, link }: Departure)
   checkArpRules(path, stack, packet)
   const frame = { ...packet, direction: 'forward' } as const
   recordVerdict(path, stack, frame, bridgeVerdict(ruleset, frame))
-  if (filtersBridge(stack, link, packet)) {
+  if (filtersBridged(stack, link.ifname, packet.family)) {
     const chains = ruleset.chains.filter(({ hook }) => BRIDGED_HOOKS.includes(hook))
     const nat = replyTranslation(path, stack, packet)
     const bridged = { ...frame, ...nat, inputDevice: link.ifname, outputDevice: link.ifname, hasReversePath: true }
@@ -240,4 +227,21 @@ function switchBetweenPods(path: PacketPath, { stack, packet, link }: Departure)
   restoreBridged(path, stack, link, packet)
   passPodPort(path, stack, packet, 'destination')
   return path.at(stack.name, 'leave').outOfSight(`${link.ifname} switches the frame to ${packet.destination}`)
+}
+
+/** With `aws-vpc` or `gce`; only the daemon reads the cloud. `holder` is the peer whose subnet has the destination. */
+export function checkCloudRoutes(path: PacketPath, { stack, packet }: Departure, holder: PeerView | undefined): void {
+  const record = path.at(stack.name, 'cloud')
+  if (holder !== undefined && packet.family === 'ipv6') {
+    const remedy = withNetworkSet('add them, or use Backend.Type "vxlan"', 'Backend.Type=vxlan')
+    record.mayDrop('the daemons write no IPv6 routes into the cloud', { remedy })
+    return
+  }
+  const pending = holder?.ways?.find(({ way }) => way === 'none')
+  if (pending !== undefined) record.mayDrop(`${pending.subnet} is pending: ${pending.why}`, advice(pending.remedy))
+  // The cloud checks the source of such a packet, and routes its reply by this node's route.
+  if (!isInOwnSubnet(stack, packet.source)) return
+  for (const { about, severity, message, remedy } of stack.view?.status?.conditions ?? []) {
+    if (about === 'cloud' && severity === 'not-ready') record.mayDrop(message, advice(remedy))
+  }
 }

@@ -41,7 +41,6 @@ export function forwarded(packet: ImaginedPacket): ImaginedPacket {
 
 export const IP_HEADER_BYTES = { ipv4: 20, ipv6: 40 } as const
 
-/** Returns the bytes of the IP and the transport header. */
 export function headerBytesOf({ family, protocol }: Pick<ImaginedPacket, 'family' | 'protocol'>): number {
   return IP_HEADER_BYTES[family] + { tcp: 20, udp: 8, icmp: 8, ipip: 0 }[protocol]
 }

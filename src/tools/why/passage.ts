@@ -12,6 +12,7 @@ import { routeQueryOf } from '../../host/kernel-queries.ts'
 import { type DescribedPacket, describePacket } from '../../host/packet.ts'
 import type { PolicyRule } from '../../host/routes/policy-rules.ts'
 import { leadsTo, type PacketRoute, type RouteDecision } from '../../host/routes/route-lookup.ts'
+import { FAMILY_TOOLS } from '../node/family.ts'
 import type { Stack } from './stack.ts'
 
 type RoutingHost = Pick<Stack, 'rules' | 'ruleset' | 'kernel'>
@@ -60,12 +61,8 @@ export function arrivalFault(routing: PacketRoute, sender: 'a peer' | 'a pod'): 
   if (query.mark === undefined) {
     const cause = `the route of ${describePacket(query.packet)} is not known: it depends on a mark that the firewall may set`
     const listing = shellCommand('ip', ...(query.packet.family === 'ipv6' ? ['-6'] : []), 'rule', 'show')
-    return {
-      effect: 'unknown',
-      rule: null,
-      cause,
-      remedy: `try the marks of ${listing}: ${routeGetCommand(query, 'mark', 'MARK')}`,
-    }
+    const remedy = `try the marks of ${listing}: ${routeGetCommand(query, 'mark', 'MARK')}`
+    return { effect: 'unknown', rule: null, cause, remedy }
   }
   if (hops.length === 0 && reverse?.entry?.type === 'local') {
     return { effect: 'lost', rule: null, ...duplicateAddressFault(query.packet.source!, sender, reverse.entry.dev) }
@@ -81,18 +78,15 @@ export function misroutingOf({ kind, packet, expected, routing, network, usesAny
   if (atArrival !== null) return atArrival
   const { hops, route, rule, query } = routing
   if (hops.length === 0 && route === null && rule === null && packet.direction === 'forward') {
-    const setting = packet.family === 'ipv4' ? 'net.ipv4.ip_forward' : 'net.ipv6.conf.all.forwarding'
+    const setting = FAMILY_TOOLS[packet.family].forwarding
     const remedy = `check forwarding and the route: ${shellCommand('sysctl', setting)}; ${routeGetCommand(query)}`
     return { effect: 'lost', rule, cause: `the kernel does not forward ${describePacket(packet)}`, remedy }
   }
   const leavesHost = kind === 'tunnel' && packet.direction === 'output' && hops.length > 0
   const isExpected = (leavesHost && usesAnyUplink) || leadsTo(routing, expected)
   if (isExpected && !(leavesHost && rule !== null)) return null
-  return {
-    effect: leavesHost ? 'detour' : 'lost',
-    rule,
-    ...misroutingFault(routing, isExpected ? null : expected, network),
-  }
+  const fault = misroutingFault(routing, isExpected ? null : expected, network)
+  return { effect: leavesHost ? 'detour' : 'lost', rule, ...fault }
 }
 
 /** Returns everything in the firewall that stops the flows, each with its remedy. Faults come first. */

@@ -48,7 +48,11 @@ export interface Decision {
   readonly remedy?: string
 }
 
-type Details = Omit<Decision, 'where' | 'step' | 'result' | 'text'>
+export type Details = Omit<Decision, 'where' | 'step' | 'result' | 'text'>
+
+export function advice(remedy: string | null | undefined): Details {
+  return remedy ? { remedy } : {}
+}
 
 /** The drop causes to which a source without a lease leads, for the packet itself or for its reply. */
 const CAUSES_BY_SOURCE: readonly DropCause[] = [
@@ -79,7 +83,6 @@ export class PacketPath {
   frame: { readonly bytes: Uint8Array; readonly encapsulation: TunnelName } | null = null
   /** The packet as the last firewall for IP on the path has seen it. */
   lastFiltered: DescribedPacket | undefined
-  /** The last rule that has translated the destination. */
   destinationRule: RuleName | undefined
   hasEnded = false
   /** `null` unless a decision has stopped the packet. */
@@ -105,20 +108,13 @@ export class PacketPath {
   /** True if the packet may have left the path that is followed. A drop on that path is then not certain. */
   #mayBeElsewhere = false
 
-  constructor({
-    hopList = new HopList([]),
-    translations = [],
-    endpointIndex = 0,
-    seenEndpoint,
-    isReal = false,
-    goal,
-  }: PathOptions = {}) {
-    this.hopList = hopList
-    this.translations = translations
-    this.endpointIndex = endpointIndex
-    this.seenEndpoint = seenEndpoint
-    this.isReal = isReal
-    this.goal = goal
+  constructor(options: PathOptions = {}) {
+    this.hopList = options.hopList ?? new HopList([])
+    this.translations = options.translations ?? []
+    this.endpointIndex = options.endpointIndex ?? 0
+    this.seenEndpoint = options.seenEndpoint
+    this.isReal = options.isReal ?? false
+    this.goal = options.goal
   }
 
   /**
@@ -160,7 +156,6 @@ export class PacketPath {
       },
       cannotFollow,
     }
-    /** Records a fault of the host, if there is one. */
     const fault = (effect: keyof typeof recorders, found: HostFault | null | undefined): null => {
       if (!found) return null
       const { cause, remedy, device } = found

@@ -14,8 +14,7 @@ import { passFirewall } from './firewall.ts'
 import { bridgeFaultFor, isInOwnSubnet, peerHolding } from './leases.ts'
 import type { ImaginedPacket } from './packet.ts'
 import type { PacketPath } from './path.ts'
-import type { Departure } from './position.ts'
-import type { Stack } from './stack.ts'
+import type { Departure, Stack } from './stack.ts'
 
 /** Returns `undefined` unless a pod of this host is known to have the address. */
 export function podWith(stack: Stack, address: string): AddressedPod | undefined {
@@ -49,21 +48,14 @@ export function passPodPort(
   const record = path.at(stack.name, 'bridge', 'link-down')
   const { state = 'forwarding', locked } = linkinfo?.info_slave_data ?? {}
   if (state !== 'forwarding') {
-    record.mayDrop(`the port ${device} of ${master} is ${state}`, {
-      device,
-      remedy: 'wait until STP has opened the port',
-    })
+    const remedy = 'wait until STP has opened the port'
+    record.mayDrop(`the port ${device} of ${master} is ${state}`, { device, remedy })
   }
-  if (locked)
-    record.suspect(`the port ${device} of ${master} is locked`, {
-      device,
-      remedy: portCommand(device, 'locked', 'off'),
-    })
+  const unlock = portCommand(device, 'locked', 'off')
+  if (locked) record.suspect(`the port ${device} of ${master} is locked`, { device, remedy: unlock })
   if (linkNamed(stack, master)?.linkinfo?.info_data?.vlan_filtering) {
-    record.suspect(`${master} filters VLANs, which are not read`, {
-      device,
-      remedy: 'compare its ports: bridge vlan show',
-    })
+    const remedy = 'compare its ports: bridge vlan show'
+    record.suspect(`${master} filters VLANs, which are not read`, { device, remedy })
   }
   // The bandwidth plugin and network policies attach such hooks to healthy pods.
   for (const fault of lossyHooks(stack, pod.port)) record.fault('suspect', fault)
@@ -96,9 +88,8 @@ export function checkIsolation(path: PacketPath, stack: Stack, { source, destina
   const [from, to] = [source, destination].map((address) => podWith(stack, address)?.port)
   if (from === to || !from?.linkinfo?.info_slave_data?.isolated || !to?.linkinfo?.info_slave_data?.isolated) return
   const remedy = `${portCommand(from.ifname, 'isolated', 'off')} # unless the pods are isolated on purpose`
-  path
-    .at(stack.name, 'bridge', 'link-down')
-    .drop(`the ports ${from.ifname} and ${to.ifname} are isolated`, { device: from.ifname, remedy })
+  const text = `the ports ${from.ifname} and ${to.ifname} are isolated`
+  path.at(stack.name, 'bridge', 'link-down').drop(text, { device: from.ifname, remedy })
 }
 
 /** Checks that the frames of a pod to its gateway reach this host. */

@@ -4,6 +4,7 @@ import { checkCount } from '../../base/check-count.ts'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { shellCommand } from '../../base/shell-command.ts'
+import { namedFew, sanitize } from '../../base/text.ts'
 import { ownerOf } from '../../host/firewall/remedy/owners.ts'
 import { destinationTargets } from '../../host/firewall/verdict/destination-nat.ts'
 import { POD_PORT } from '../../host/flows.ts'
@@ -12,16 +13,16 @@ import { linkWithAddress } from '../../host/links.ts'
 import { isGroup } from '../../host/multicast-flows.ts'
 import type { PodPort } from '../../host/pod-ports.ts'
 import { sharesNetwork } from '../../host/process.ts'
+import { covers } from '../../host/routes/policy-rules.ts'
 import { HOST_PARTS, type HostSnapshot, readHost } from '../../host/snapshot.ts'
 import { askRelay } from '../../model/api/relay-report.ts'
-import { notSetUp } from '../node/flanneld-report.ts'
-import { askNodeView, type NodeView } from '../node/node-view.ts'
+import { nodeNamed } from '../../model/status/node-names.ts'
+import { askNodeView, type NodeView, notSetUp } from '../node/node-view.ts'
 import { explainGroup } from './group.ts'
 import type { Followed } from './hops/hop.ts'
 import type { Recording } from './hops/recording.ts'
 import { diagnoseSender } from './inside-pod.ts'
 import { isInOwnSubnet, isInPodNetwork, peerHolding } from './leases.ts'
-import { addressOfNode, addressOfPod } from './named-ends.ts'
 import { nodeScope } from './node-scope.ts'
 import { headerBytesOf, type ImaginedPacket } from './packet.ts'
 import { followRecording } from './recorded.ts'
@@ -177,4 +178,45 @@ export async function askNode(
 /** Follows a packet that the engine of this node has recorded under that name. @throws FlanneletteError */
 export async function followOnNode(stateDirectory: string, recording: Recording, name: string): Promise<Followed> {
   return followRecording(nodeScope(await readNode(await askNodeView(stateDirectory), name)), recording)
+}
+
+type NamedPod = Pick<PodPort, 'name' | 'addresses'>
+
+/** Returns the public address of the node with this name. @throws FlanneletteError `usage` if several have it */
+export function addressOfNode(word: string, { status, peers }: NodeView, isIpv6: boolean): string | undefined {
+  const node = nodeNamed(word, [...(status?.lease ? [status.lease] : []), ...peers])
+  return node && ((isIpv6 && node.publicIpv6) || node.publicIp)
+}
+
+/**
+ * The namespace of a pod may be left out. Of a container in several networks, the address in `subnets` counts.
+ * @throws FlanneletteError `usage`
+ */
+export function addressOfPod(
+  word: string,
+  pods: readonly NamedPod[],
+  subnets: readonly string[],
+  isIpv6: boolean,
+): string {
+  const exact = pods.filter(({ name }) => name === word)
+  const found = exact.length > 0 ? exact : pods.filter(({ name }) => name?.endsWith(`/${word}`))
+  if (found.length === 0) {
+    const known = namesOf(pods).length === 0 ? '' : `; this node has ${namedFew(namesOf(pods))}`
+    const remedy = `give an address, the name of a node, or the name of a pod or container of this node${known}`
+    throw usageError(`"${sanitize(word)}" is not an address or a known name`, remedy)
+  }
+  const names = namesOf(found)
+  if (names.length > 1)
+    throw usageError(`${names.length} pods have the name "${word}"`, `give one of ${namedFew(names)}`)
+  const all = found.flatMap(({ addresses }) => addresses)
+  const wanted = isIpv6 || all.every(({ family }) => family === 'inet6') ? 'inet6' : 'inet'
+  const addresses = all.filter(({ family }) => family === wanted).map(({ local }) => local)
+  const address = addresses.find((local) => subnets.some((subnet) => covers(subnet, local))) ?? addresses[0]
+  if (address !== undefined) return address
+  const message = `${names[0]} has no ${isIpv6 ? 'IPv6 ' : ''}address that can be read`
+  throw usageError(message, 'give its address, or run flannelette doctor as root on the host')
+}
+
+function namesOf(pods: readonly NamedPod[]): string[] {
+  return [...new Set(pods.flatMap(({ name }) => name ?? []))]
 }

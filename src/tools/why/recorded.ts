@@ -13,14 +13,12 @@ import type { Followed, HopHeader, PathHop } from './hops/hop.ts'
 import { HopList } from './hops/hop-list.ts'
 import type { RecordedPass, Recording } from './hops/recording.ts'
 import { passEngine, wrapAsReceived } from './hops/tunnels.ts'
-import { withExit } from './overlay.ts'
 import { headerBytesOf, type ImaginedPacket } from './packet.ts'
 import { PacketPath } from './path.ts'
-import type { Position } from './position.ts'
-import { checkReceiver } from './receiver.ts'
 import { deviceIn, isRoutedUnicast } from './rows.ts'
-import { sentAsRecorded } from './tunnel.ts'
-import { follow, followTunnel, type Scope } from './walk.ts'
+import type { Position } from './stack.ts'
+import { sentAsRecorded, withExit } from './tunnel.ts'
+import { checkReceiver, follow, followTunnel, type Scope } from './walk.ts'
 
 const NOT_FOLLOWED = 'only echo messages, TCP and UDP between routed addresses are followed through a kernel'
 
@@ -73,9 +71,9 @@ async function followPasses(
 ): Promise<Followed> {
   const [first, second] = passes as [RecordedPass, RecordedPass?]
   const lead = (packet && (await leadTo(scope, first, packet))) ?? (await hopsBefore(scope, first))
-  const joined = (before: readonly PathHop[], { stops, end }: Followed) => ({
-    stops: [...lead, ...before, ...stops],
-    end,
+  const joined = (before: readonly PathHop[], rest: Followed) => ({
+    ...rest,
+    stops: [...lead, ...before, ...rest.stops],
   })
   if (first.direction === 'inbound') return joined([], await fromReceiver(scope, first, packet))
   const sent = new HopList(headersOf(first))
@@ -150,11 +148,10 @@ async function fromReceiver(scope: Scope, pass: RecordedPass, packet: ImaginedPa
   if (path.hopList.hasEnded) return path.hopList.followed
   path.hopList.reach({ place: 'route', host: pass.host })
   if (packet === null) path.doubt(NOT_FOLLOWED)
-  else
-    await conclude(
-      path,
-      await follow(path, scope, { stack: await scope.host(pass.host), packet, inputDevice: pass.device }),
-    )
+  else {
+    const position = { stack: await scope.host(pass.host), packet, inputDevice: pass.device }
+    await conclude(path, await follow(path, scope, position))
+  }
   return path.hopList.followed
 }
 

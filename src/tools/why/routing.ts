@@ -13,11 +13,9 @@ import type { LinkInfo } from '../../host/ip.ts'
 import { globalAddresses, linkAround, linkNamed, linkWithAddress } from '../../host/links.ts'
 import type { RouteQuery } from '../../host/routes/policy-rules.ts'
 import { describeDecision, type RouteDecision } from '../../host/routes/route-lookup.ts'
-import { hasPublicAddress } from '../../model/status/lease-status.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
-import { carriedNetworks } from '../node/family.ts'
-import { nodeUnderlayFault } from '../node/node-underlay.ts'
-import { bridgeFaultFor, isInOwnSubnet, peerHolding, podNetworkOf } from './leases.ts'
+import { carriedNetworks, nodeUnderlayFault } from '../node/family.ts'
+import { bridgeFaultFor, isInOwnSubnet, peerHolding, peerWithAddress, podNetworkOf } from './leases.ts'
 import type { PacketPath } from './path.ts'
 import { checkPodPort, podWith } from './pods.ts'
 import type { Stack } from './stack.ts'
@@ -126,7 +124,7 @@ async function peerPathFault(stack: Stack, address: string): Promise<HostFault |
 /** Notes a route that takes the packets for a peer's host off the usual path. The operator may intend that. */
 export function checkDetour(path: PacketPath, stack: Stack, address: string, decision: RouteDecision): void {
   const [hop] = decision.hops
-  if (hop === undefined || !stack.view?.peers.some((peer) => hasPublicAddress(peer, address))) return
+  if (hop === undefined || stack.view === null || peerWithAddress(stack, address) === undefined) return
   // A WireGuard peer in another home may have the private address of this host.
   if (linkWithAddress(stack, address) !== undefined && stack.view.status?.wireguard !== undefined) return
   const isNeighbour = linkAround(stack, address) !== undefined

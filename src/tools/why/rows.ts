@@ -8,8 +8,7 @@ import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
 import type { Device, DeviceTunnel, NeighbourRow, RouteRow } from './hops/tables.ts'
 import type { TunnelEnd } from './hops/tunnels.ts'
-import type { Departure } from './position.ts'
-import type { Stack } from './stack.ts'
+import type { Departure, Stack } from './stack.ts'
 
 const REFUSING_TYPES = ['blackhole', 'unreachable', 'prohibit'] as const
 
@@ -38,13 +37,8 @@ export function routeRow(route: RouteInfo, family: IpFamily): RouteRow {
   const [everything, hostBits] = family === 'ipv4' ? ['0.0.0.0/0', 32] : ['::/0', 128]
   const subnet = dst === 'default' ? everything : dst.includes('/') ? dst : `${dst}/${hostBits}`
   const refusal = REFUSING_TYPES.find((refusing) => refusing === type)
-  const row = {
-    holder: 'kernel',
-    subnet,
-    via: gateway ?? via?.host ?? null,
-    device,
-    ...(table !== 'main' && { table }),
-  } as const
+  const nextHop = gateway ?? via?.host ?? null
+  const row = { holder: 'kernel', subnet, via: nextHop, device, ...(table !== 'main' && { table }) } as const
   return refusal === undefined ? row : { ...row, device: '', type: refusal }
 }
 
@@ -85,12 +79,7 @@ export function tunnelEndIn(stack: Stack, link: LinkInfo): TunnelEnd {
   return { host: stack.pathNode.host, device, tunnel: device.tunnel! }
 }
 
-/** Returns the entry of the next hop, if it has a MAC. */
-export function neighbourRow({
-  stack,
-  link,
-  nextHop,
-}: Pick<Departure, 'stack' | 'link' | 'nextHop'>): NeighbourRow | undefined {
+export function neighbourRow({ stack, link, nextHop }: Departure): NeighbourRow | undefined {
   const mac = neighbourEntry(stack, link.ifname, nextHop)?.lladdr
   return mac === undefined ? undefined : { holder: 'kernel', address: nextHop, mac, device: link.ifname }
 }

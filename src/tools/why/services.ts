@@ -11,9 +11,8 @@ import { evaluatePacket } from '../../host/firewall/verdict/verdict.ts'
 import { isConnected } from '../../host/routes/network-overlap.ts'
 import { covers, type RouteQuery } from '../../host/routes/policy-rules.ts'
 import type { RouteDecision } from '../../host/routes/route-lookup.ts'
-import { hasPublicAddress } from '../../model/status/lease-status.ts'
-import { isInCluster } from '../node/in-cluster.ts'
-import { isInPodNetwork } from './leases.ts'
+import { isInCluster } from '../node/node-view.ts'
+import { isInPodNetwork, peerWithAddress } from './leases.ts'
 import { addressValue } from './packet.ts'
 import type { PacketPath } from './path.ts'
 import type { Stack } from './stack.ts'
@@ -70,7 +69,7 @@ export function checkOtherPorts(path: PacketPath, stack: Stack, packet: Request)
 }
 
 export function isPodOrNode(stack: Stack, address: string): boolean {
-  return isInPodNetwork(stack, address) || (stack.view?.peers ?? []).some((node) => hasPublicAddress(node, address))
+  return isInPodNetwork(stack, address) || peerWithAddress(stack, address) !== undefined
 }
 
 function missingRulesFault({ destination, destinationPort }: Request, hasProxy: boolean): HostFault {
@@ -115,10 +114,8 @@ function otherPortsFault(ruleset: HostRuleset, packet: Request): HostFault | nul
     .map((protocol) => `--${protocol} PORT`)
   if (flags.length === 0) return null
   const another = flags.includes(`--${packet.protocol} PORT`) ? ' and another port' : ''
-  return {
-    cause: `rules translate ${packet.destination}, as for a Service, but not for this packet`,
-    remedy: `ask with ${flags.join(' or ')}${another}; kubectl get services --all-namespaces lists the ports`,
-  }
+  const remedy = `ask with ${flags.join(' or ')}${another}; kubectl get services --all-namespaces lists the ports`
+  return { cause: `rules translate ${packet.destination}, as for a Service, but not for this packet`, remedy }
 }
 
 /** Finds a rule, such as ACCEPT or NOTRACK, without which the packet would be translated. */
@@ -131,8 +128,6 @@ function bypassFault(early: HostRuleset, packet: Request, accepting: RuleName | 
     return isTranslated(packet.destination) && !isTranslated(ANY_ADDRESS[packet.family])
   })
   if (rule === undefined) return null
-  return {
-    cause: `${describeRule(rule)} keeps the packet from the rule that translates ${packet.destination}`,
-    remedy: 'change that rule so that it spares the addresses of Services',
-  }
+  const cause = `${describeRule(rule)} keeps the packet from the rule that translates ${packet.destination}`
+  return { cause, remedy: 'change that rule so that it spares the addresses of Services' }
 }

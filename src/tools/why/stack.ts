@@ -1,13 +1,18 @@
-// One network stack on the path of a packet: a node, or a namespace of a lab. `why` knows nothing else of a host.
+// One network stack on the path of a packet, a node or a namespace of a lab, and the packet's position in it. `why` knows
+// nothing else of a host.
 
 import type { InNamespace } from '../../host/command.ts'
+import type { LinkInfo } from '../../host/ip.ts'
 import { type KernelQueries, kernelQueries } from '../../host/kernel-queries.ts'
+import type { RouteDecision } from '../../host/routes/route-lookup.ts'
 import type { HostSnapshot } from '../../host/snapshot.ts'
 import { askEngines, askHistory } from '../../model/api/daemon-tables.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
 import type { History } from '../../model/api/history.ts'
 import { type NodeView, socketOfView } from '../node/node-view.ts'
 import type { PathNode } from './hops/hop-list.ts'
+import type { ImaginedPacket } from './packet.ts'
+import type { PacketPath } from './path.ts'
 
 export interface Stack extends HostSnapshot {
   /** In decisions. */
@@ -42,4 +47,38 @@ export async function stackOf(
     socket === null ? null : askHistory(socket),
   ])
   return { ...host, ...member, kernel: kernelQueries(host.rules, where), engines, history }
+}
+
+/** A packet in a stack, before it is routed. */
+export interface Position {
+  readonly stack: Stack
+  readonly packet: ImaginedPacket
+  /** Absent for a packet that this stack sends. */
+  readonly inputDevice?: string | undefined
+  readonly boundDevice?: string | undefined
+}
+
+/** A packet that leaves a stack. */
+export interface Departure {
+  readonly stack: Stack
+  readonly packet: ImaginedPacket
+  readonly link: LinkInfo
+  /** The gateway, or the destination on the link itself. */
+  readonly nextHop: string
+  /** The route that has chosen the link. */
+  readonly route?: RouteDecision
+}
+
+/** A packet that an overlay device has encapsulated. */
+export interface InTunnel {
+  readonly outer: ImaginedPacket
+  readonly boundDevice?: string | undefined
+  /** True if the ends must exchange a handshake before the packet is sent. */
+  readonly needsHandshake?: boolean
+  /** Hands the outer packet, which a stack has accepted, to its overlay device. Returns `null` if the path has ended. */
+  leave(path: PacketPath, stack: Stack): Position | null
+}
+
+export function isDeparture(next: Departure | Position): next is Departure {
+  return 'link' in next
 }

@@ -14,23 +14,23 @@ import { ENCAPSULATIONS, encapsulationOfLink } from '../../config/encapsulations
 import type { LinkInfo } from '../../host/ip.ts'
 import { likelySender, sourcePortsOf } from '../../host/source-ports.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
+import { gatewayTo } from '../../model/lease/peer-vtep.ts'
 import { commandsOf } from '../../model/status/launch.ts'
+import { hasPublicAddress } from '../../model/status/lease-status.ts'
 import { peerAt, senderOf } from '../node/tunnel-sender.ts'
 import { type EngineResult, simulate } from '../trace/simulate.ts'
 import { checkDevice } from './devices.ts'
-import { recordDrop } from './engine-drops.ts'
+import { recordDrop, routeRemedy } from './engine-drops.ts'
 import { recordSteps } from './engine-steps.ts'
 import { recordedVxlan } from './hops/headers.ts'
 import { type EnginePass, entryIn } from './hops/recording.ts'
 import { leaveKernelTunnel, passEngine, reachTunnel, wrapAsReceived } from './hops/tunnels.ts'
 import { kernelEntries } from './kernel-vtep.ts'
-import { missingLease } from './leases.ts'
+import { missingLease, peerHolding } from './leases.ts'
 import { addressValue, headerBytesOf, type ImaginedPacket, imaginedBytes, replyTo } from './packet.ts'
-import { PacketPath } from './path.ts'
-import type { Departure, Position } from './position.ts'
-import { checkGateway, routeRemedy } from './routes.ts'
+import { advice, PacketPath } from './path.ts'
 import { tunnelEndIn } from './rows.ts'
-import type { Stack } from './stack.ts'
+import type { Departure, InTunnel, Position, Stack } from './stack.ts'
 
 /** An encapsulated packet. */
 export interface Tunnelled {
@@ -44,10 +44,6 @@ export interface Tunnelled {
 
 function isKernelVtep({ linkinfo }: LinkInfo): boolean {
   return encapsulationOfLink(linkinfo?.info_kind)?.engine != null
-}
-
-function rowOf({ settings }: EngineState) {
-  return ENCAPSULATIONS[settings.encapsulation]
 }
 
 export function isOverlayDevice({ view }: Stack, { ifname }: LinkInfo): boolean {
@@ -88,17 +84,12 @@ function tunnelled(
   if (sent === null) return null
   const { underlayAddress, encapsulation } = engine.settings
   const source = formatAddress(underlayAddress)
-  const protocol = rowOf(engine).protocol!
+  const protocol = ENCAPSULATIONS[encapsulation].protocol!
   const port = protocol === 'udp' && { destinationPort: sent.port }
   const headers = { family: familyOf(source), state: 'new', source, protocol, ...port } as const
   const sizeBytes = headerBytesOf(headers) + sent.bytes.length
-  const outer = {
-    ...headers,
-    destination: formatAddress(sent.address),
-    sizeBytes,
-    mayFragment: true,
-    isOuter: true,
-  } as const
+  const destination = formatAddress(sent.address)
+  const outer = { ...headers, destination, sizeBytes, mayFragment: true, isOuter: true } as const
   path.frame ??= { bytes: sent.bytes, encapsulation }
   return { inner, outer, bytes: sent.bytes, vtep: entryIn(steps)!.vtep }
 }
@@ -126,7 +117,7 @@ function passOf(
     local: { address: formatAddress(underlayAddress), port: isSent ? null : engine.port },
     peer,
     subnet: entry && formatPrefix(entry.prefix),
-    vxlan: frame !== null && rowOf(engine).nextHop === 'vtep-mac' ? recordedVxlan(frame) : null,
+    vxlan: frame !== null && ENCAPSULATIONS[encapsulation].nextHop === 'vtep-mac' ? recordedVxlan(frame) : null,
     reason: dropped,
   }
 }
@@ -191,21 +182,18 @@ export function sentByPeer(path: PacketPath, arrival: Departure, behind: string)
   const engine = engineOf(stack, link)
   if (engine === undefined) return withoutEngine(path, stack)
   const reverse = new PacketPath()
-  const back = enterTunnel(reverse, {
-    ...arrival,
-    packet: { ...replyTo(packet), destination: behind, sizeBytes: headerBytesOf(packet) },
-  })
+  const reply = { ...replyTo(packet), destination: behind, sizeBytes: headerBytesOf(packet) }
+  const back = enterTunnel(reverse, { ...arrival, packet: reply })
   if (back === null && isKernelVtep(link)) {
     // The kernel accepts frames from any peer. It needs its entries only to send the reply.
     const { step, text, cause, remedy } = reverse.decisions.at(-1)!
     path.doubt(text)
-    return path.at(stack.name, step, cause).drop(text, { affects: 'reply', ...(remedy && { remedy }) })
+    return path.at(stack.name, step, cause).drop(text, { affects: 'reply', ...advice(remedy) })
   }
   if (back === null) {
     const text = `${link.ifname} has no peer for the source ${packet.source}`
-    return path
-      .at(stack.name, 'lease', 'unknown-peer')
-      .drop(text, routeRemedy(stack, replyTo(packet)) ?? missingLease(stack, packet.source))
+    const details = routeRemedy(stack, replyTo(packet)) ?? missingLease(stack, packet.source)
+    return path.at(stack.name, 'lease', 'unknown-peer').drop(text, details)
   }
   const { underlayAddress, mac, vni, mtuBytes } = engine.settings
   const settings = { ...engine.settings, underlayAddress: back.vtep.underlayAddress, mac: back.vtep.mac }
@@ -222,13 +210,13 @@ export function sentByPeer(path: PacketPath, arrival: Departure, behind: string)
 }
 
 /** Hands a datagram that a stack has accepted to its VTEP. Returns `null` if the path has ended. */
-export function leaveTunnel(path: PacketPath, stack: Stack, sent: Tunnelled): Position | null {
+function leaveTunnel(path: PacketPath, stack: Stack, sent: Tunnelled): Position | null {
   const { outer, vtep } = sent
   const links = stack.links.filter((link) => isOverlayDevice(stack, link))
   for (const link of links) {
     if (isGoal(path, stack, link, 'inbound') && path.goal?.peer?.address === outer.source) return path.reachGoal()
     const engine = engineOf(stack, link)
-    if (engine !== undefined && listensFor(link, engine, sent)) return receive(path, { stack, link }, engine, sent)
+    if (engine !== undefined && listensFor(link, engine, sent)) return receive(path, stack, link, engine, sent)
   }
   if (stack.view !== null && stack.view.answers !== true) {
     const tun = links.find((link) => !isKernelVtep(link))
@@ -249,11 +237,11 @@ function listensFor(link: LinkInfo, { port, settings }: EngineState, { outer, vt
 
 function receive(
   path: PacketPath,
-  at: Pick<Departure, 'stack' | 'link'>,
+  stack: Stack,
+  link: LinkInfo,
   engine: EngineState,
   sent: Tunnelled,
 ): Position | null {
-  const { stack, link } = at
   const { inner, outer, bytes, vtep } = sent
   const isKernel = isKernelVtep(link)
   const end = tunnelEndIn(stack, link)
@@ -267,7 +255,7 @@ function receive(
   // A VTEP that is down has closed its socket, whereas an engine checks the packet first.
   if (dropped === null || isKernel) checkDevice(path, stack, link)
   if (isKernel) leaveKernelTunnel(path.hopList, end, dropped)
-  else passEngine(path.hopList, passOf(at, engine, 'inbound', simulation, sent))
+  else passEngine(path.hopList, passOf({ stack, link }, engine, 'inbound', simulation, sent))
   if (dropped !== null) return recordDrop(path, { stack, isKernel, engine, simulation, inner, outer, vtep })
   return path.hasEnded ? null : { stack, packet: inner, inputDevice: link.ifname }
 }
@@ -280,4 +268,22 @@ function withoutEngine(path: PacketPath, { name, view }: Stack): null {
   if (!view?.alive) return record.drop('the daemon does not run', { notes, remedy: start })
   if (view.answers === false) return record.cannotFollow('the daemon does not answer', { remedy: restart })
   return record.drop('the engine does not run', { remedy: 'read the reason in flannelette status' })
+}
+
+export function withExit(sent: Tunnelled | null): InTunnel | null {
+  return sent && { ...sent, leave: (path, stack) => leaveTunnel(path, stack, sent) }
+}
+
+/** A TUN does not learn the gateway of a route that another program has added, so the engine may choose a different `peer`. */
+function checkGateway(path: PacketPath, departure: Departure, engine: EngineState, peer: string): void {
+  const { stack, packet, nextHop } = departure
+  const ofGateway = engine.entries.find((entry) => gatewayTo(entry, engine.settings) === addressValue(nextHop))
+  const named = ofGateway?.vtep.underlayAddress
+  if (nextHop === packet.destination || named === addressValue(peer)) return
+  const record = path.at(stack.name, 'route')
+  const gateway = named === undefined ? nextHop : `${nextHop} of the peer ${formatAddress(named)}`
+  const text = `the route has the gateway ${gateway}, but a TUN does not learn it: the engine sends the packet to ${peer}`
+  const holder = peerHolding(stack, packet.destination)
+  if (holder && hasPublicAddress(holder, peer)) record.pass(`${text}, which holds the destination`)
+  else record.warn(text, routeRemedy(stack, packet) ?? { remedy: 'run this node with --dataplane kernel' })
 }

@@ -1,23 +1,25 @@
 // Follows an imagined packet and its reply from stack to stack, until they arrive, are stopped, or leave what can be read.
 
 import type { Diagnosis } from '../../base/diagnosis.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import { withPort } from '../../base/text.ts'
+import { peerPodAddressFault } from '../../host/faults/devices.ts'
+import { linkWithAddress } from '../../host/links.ts'
+import { settingValue } from '../../host/network-settings.ts'
 import { hasCarrier } from '../../host/underlay/topology.ts'
 import { checkDevice } from './devices.ts'
-import { combineEndpoints, type EndpointChoice, MAX_FOLLOWED } from './endpoints.ts'
 import { imaginedHeaders, withTtlChanged } from './hops/headers.ts'
 import type { Followed } from './hops/hop.ts'
 import { HopList } from './hops/hop-list.ts'
 import { passKernel } from './kernel.ts'
-import { enterOverlay } from './overlay.ts'
+import { peerHolding } from './leases.ts'
 import { headerBytesOf, type ImaginedPacket, replyTo } from './packet.ts'
 import { PacketPath } from './path.ts'
 import { checkPodPort } from './pods.ts'
-import { type Departure, type InTunnel, isDeparture, type Position } from './position.ts'
-import { checkReceiver } from './receiver.ts'
-import type { Stack } from './stack.ts'
-import { isOverlayDevice } from './tunnel.ts'
-import { verdictOf, type WhyVerdict } from './verdict.ts'
+import { type Departure, type InTunnel, isDeparture, type Position, type Stack } from './stack.ts'
+import { enterTunnel, isOverlayDevice, withExit } from './tunnel.ts'
+import { combineEndpoints, type EndpointChoice, MAX_FOLLOWED, verdictOf, type WhyVerdict } from './verdict.ts'
+import { encrypt, findsPeerByKey } from './wireguard.ts'
 
 /** The part of the network that can be read: one node, or a whole lab. A method that returns `null` records why. */
 export interface Scope {
@@ -148,7 +150,8 @@ export async function follow(
   checkDevice(path, stack, departure.link)
   if (path.hasEnded) return null
   if (!isOverlayDevice(stack, departure.link)) return follow(path, scope, await scope.cross(path, departure), visited)
-  return followTunnel(path, scope, stack, await enterOverlay(path, departure), visited)
+  const sent = findsPeerByKey(departure) ? await encrypt(path, departure) : withExit(enterTunnel(path, departure))
+  return followTunnel(path, scope, stack, sent, visited)
 }
 
 /** Follows the outer packet that a stack sends, and then the inner one. */
@@ -192,4 +195,38 @@ async function endLoop(path: PacketPath, scope: Scope, position: Position, earli
   const text = `the packet to ${packet.destination} is in a routing loop`
   path.doubt(text)
   return path.at(stack.name, 'route', 'ttl').drop(text, { remedy: 'correct one of the routes on its path' })
+}
+
+/** Checks that the destination takes a packet that has arrived. */
+export async function checkReceiver(path: PacketPath, { stack, packet }: Position): Promise<null> {
+  const { protocol, family, destination, destinationPort: port } = packet
+  const record = path.at(stack.name, 'deliver', 'refused')
+  const accept = (text: string) => {
+    path.hopList.deliver()
+    return record.pass(text)
+  }
+  // A real packet may belong to a connected socket.
+  if (packet.state === 'established' || (path.isReal && protocol !== 'icmp')) return accept('the reply arrives')
+  const holder = linkWithAddress(stack, destination)
+  if (holder?.ifname === 'kube-ipvs0') {
+    const remedy = 'ask for one of the endpoints that ipvsadm -Ln lists'
+    return record.cannotFollow(`${destination} is a Service of kube-proxy in IPVS mode, which is not read`, { remedy })
+  }
+  if (protocol === 'icmp') {
+    const setting = family === 'ipv4' ? 'net/ipv4/icmp_echo_ignore_all' : 'net/ipv6/icmp/echo_ignore_all'
+    if (settingValue(stack, setting) === 0) return accept('the kernel answers the echo request')
+    return record.drop('the kernel ignores echo requests', { remedy: shellCommand('sysctl', '-w', `${setting}=0`) })
+  }
+  const bound = await stack.kernel.listeners(protocol, port!)
+  const accepting =
+    family === 'ipv4' ? ['*', '0.0.0.0', destination, `[::ffff:${destination}]`] : ['*', '[::]', `[${destination}]`]
+  const socket = bound.find((local) => accepting.includes(local.replace(/(%.*)?:\d+$/, '')))
+  if (socket !== undefined) return accept(`a socket listens on ${socket}`)
+  if (holder !== undefined && peerHolding(stack, destination) !== undefined) {
+    return path.at(stack.name, 'address', 'refused').fault('drop', peerPodAddressFault(destination, holder))
+  }
+  return record.drop(`no socket listens on ${protocol.toUpperCase()} port ${port}`, {
+    notes: bound.map((local) => `a socket listens on ${local} only`),
+    remedy: `start the server, and let it listen on ${destination}`,
+  })
 }

@@ -4,13 +4,13 @@
 import { wireguard } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { shellCommand } from '../../base/shell-command.ts'
-import type { LinkInfo } from '../../host/ip.ts'
 import { linkNamed } from '../../host/links.ts'
 import { describeDecision } from '../../host/routes/route-lookup.ts'
 import { missingHubAdvice, silentThroughHubRemedy } from '../../model/status/hub.ts'
 import { commandsOf } from '../../model/status/launch.ts'
 import { addressAndName, nameOfNode } from '../../model/status/node-names.ts'
 import { isSilent } from '../../model/status/peer-watch.ts'
+import { backendOf } from '../../model/status/status-backend.ts'
 import type { WireguardStatus } from '../../model/status/wireguard-status.ts'
 import {
   endpointOf,
@@ -24,10 +24,9 @@ import { checkDevice } from './devices.ts'
 import { encryptFor, enterWireguard, leaveKernelTunnel, reachTunnel, wrapAsReceived } from './hops/tunnels.ts'
 import { missingLease, peerHolding } from './leases.ts'
 import { headerBytesOf, type ImaginedPacket } from './packet.ts'
-import type { PacketPath } from './path.ts'
-import type { Departure, InTunnel, Position } from './position.ts'
+import { advice, type PacketPath } from './path.ts'
 import { tunnelEndIn } from './rows.ts'
-import type { Stack } from './stack.ts'
+import type { Departure, InTunnel, Position, Stack } from './stack.ts'
 
 /** The sender pads a packet to a multiple of this, but not beyond the MTU of its device. */
 const PADDING_BYTES = 16
@@ -57,12 +56,11 @@ export async function encrypt(path: PacketPath, departure: Departure): Promise<I
   if (!own || !peer) return null
   const { address, port } = peer.endpoint
   const outer = datagram(departure, [peer.localAddress, ownPort(own, link.ifname)], [address, port])
-  path
-    .at(stack.name, 'encap')
-    .pass(`encrypted for the key ${peer.key}: ${outer.sizeBytes} bytes to ${address} port ${port}`)
+  const text = `encrypted for the key ${peer.key}: ${outer.sizeBytes} bytes to ${address} port ${port}`
+  path.at(stack.name, 'encap').pass(text)
   const row = { holder: 'wireguard', device: link.ifname, subnet: peer.subnet, via: address, port } as const
   encryptFor(path.hopList, { ...end, tunnel: { ...end.tunnel, local: peer.localAddress } }, row)
-  if (isProgram(link)) await checkPolicyRules(path, stack, outer)
+  if (end.tunnel.isUserspace) await checkPolicyRules(path, stack, outer)
   const needsHandshake = !(Date.now() - Date.parse(peer.lastHandshake ?? '') < MAX_SESSION_MS)
   return { ...inTunnel({ inner: packet, outer, senderKey: own.publicKey, receiverKey: peer.key }), needsHandshake }
 }
@@ -83,14 +81,8 @@ export async function encryptedByPeer(path: PacketPath, arrival: Departure, behi
   const inner = { ...packet, sizeBytes: Math.min(packet.sizeBytes, link.mtu) }
   const { address, port } = peer.endpoint
   const outer = datagram({ link, packet: inner }, [address, port], [peer.localAddress, ownPort(own, link.ifname)])
-  const local = { address: outer.destination, port: outer.destinationPort! }
-  wrapAsReceived(path.hopList, {
-    encapsulation: 'wireguard',
-    direction: 'inbound',
-    local,
-    peer: peer.endpoint,
-    vxlan: null,
-  })
+  const ends = { local: { address: outer.destination, port: outer.destinationPort! }, peer: peer.endpoint }
+  wrapAsReceived(path.hopList, { encapsulation: 'wireguard', direction: 'inbound', ...ends, vxlan: null })
   return inTunnel({ inner, outer, senderKey: peer.key, receiverKey: own.publicKey })
 }
 
@@ -149,7 +141,7 @@ async function findPeer(path: PacketPath, { stack, link }: Departure, address: s
   const endpoint = endpointOf(peer, session)
   if (session === undefined || endpoint === null) {
     const { why = 'it has no endpoint', remedy } = peer.ways?.find(({ way }) => way === 'none') ?? {}
-    return record.drop(`${link.ifname} cannot send to ${addressAndName(peer)}: ${why}`, remedy ? { remedy } : {})
+    return record.drop(`${link.ifname} cannot send to ${addressAndName(peer)}: ${why}`, advice(remedy))
   }
   const { through } = session
   if (through === undefined) record.pass(`${address} is among the allowed IPs of the peer at ${session.endpoint}`)
@@ -175,13 +167,9 @@ async function findPeer(path: PacketPath, { stack, link }: Departure, address: s
   const remedy = `correct the route; check it with: ${shellCommand('ip', 'route', 'get', endpoint.address)}`
   const text = `no route leads to the endpoint ${endpoint.address}`
   const routing = path.at(stack.name, 'route', 'unroutable')
-  return isProgram(link)
+  return link.linkinfo?.info_kind === 'tun'
     ? routing.cannotFollow(`${text}, ${LAST_INTERFACE}`, { remedy })
     : routing.drop(text, { remedy })
-}
-
-function isProgram({ linkinfo }: LinkInfo): boolean {
-  return linkinfo?.info_kind === 'tun'
 }
 
 /** wireguard-go gives up its last interface when a route changes, but does not notice a policy rule. */
@@ -198,9 +186,8 @@ function decrypt(path: PacketPath, stack: Stack, { inner, outer, senderKey, rece
   const link = linkNamed(stack, devices.find(({ port }) => port === outer.destinationPort)?.device)
   if (link === undefined) {
     const remedy = 'compare the ports in flannelette status on both nodes'
-    return path
-      .at(stack.name, 'decap', 'port-closed')
-      .drop(`no WireGuard device listens on ${outer.destination} port ${outer.destinationPort}`, { remedy })
+    const text = `no WireGuard device listens on ${outer.destination} port ${outer.destinationPort}`
+    return path.at(stack.name, 'decap', 'port-closed').drop(text, { remedy })
   }
   const record = path.at(stack.name, 'decap', 'no-peer')
   const end = tunnelEndIn(stack, link)
@@ -221,4 +208,8 @@ function decrypt(path: PacketPath, stack: Stack, { inner, outer, senderKey, rece
   checkDevice(path, stack, link)
   leaveKernelTunnel(path.hopList, end, null)
   return path.hasEnded ? null : { stack, packet: inner, inputDevice: link.ifname }
+}
+
+export function findsPeerByKey({ stack }: Departure): boolean {
+  return backendOf(stack.view!.status!).nextHop === 'key'
 }

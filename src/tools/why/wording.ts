@@ -2,9 +2,9 @@
 import { shellCommand } from '../../base/shell-command.ts'
 import { withPort } from '../../base/text.ts'
 import { describePacket } from '../../host/packet.ts'
-import { endpointsWith, listEndpoints, WORST_FIRST } from './endpoints.ts'
 import type { ImaginedPacket } from './packet.ts'
 import type { Decision } from './path.ts'
+import { endpointsWith, listEndpoints, WORST_FIRST } from './verdict.ts'
 import type { WhyLeg, WhyResult } from './walk.ts'
 
 export const WHY_WORDS = {

@@ -8,15 +8,16 @@ import {
   sumWords,
   VXLAN_PORT,
 } from '../../../../dataplane/index.ts'
+import { viewOf } from '../../../base/bytes.ts'
 import { formatLimit, INPUT_LIMITS } from '../../../base/input-limits.ts'
-import { isOfKind } from '../header-kinds.ts'
-import { type Frame, viewOfBytes } from '../values/layout.ts'
+import type { Frame } from '../values/layout.ts'
 import {
   type ByteWriter,
   type DissectedField,
   type Header,
   isBareInnerIp,
   isIpHeader,
+  isOfKind,
   isTunnelHeader,
   marksFragment,
 } from './frame.ts'
@@ -66,7 +67,7 @@ function walkThroughTunnels({ bytes, first, wireLength = 0 }: Frame): Group[] {
     // A snap length, fragmentation and the quote of an ICMP error all cut the inner packet short without a fault.
     const mayEndEarly = isShortened || groups.some(marksFragment) || quoteIndex(groups) >= 0
     const end = groups[index + 1]?.at ?? bytes.length
-    const view = viewOfBytes(bytes.subarray(0, end))
+    const view = viewOf(bytes.subarray(0, end))
     const inner = tunnelBehind(view, groups[index - 1]!, (layer) => walk(groups[index]!.at, end, layer, mayEndEarly))
     if (inner === null) return withinLimit(groups, bytes.length)
     groups.splice(index, 1, ...inner)

@@ -1,17 +1,16 @@
 // The layout of an unusual frame, from its dissection.
 import { arp } from '../../../../dataplane/headers.ts'
-import { isOfKind } from '../header-kinds.ts'
+import { viewOf } from '../../../base/bytes.ts'
 import {
   type Frame,
   type FrameLayout,
   fixedHeaderBytes,
   type IpLayout,
   MAX_WIRE_PACKET_BYTES,
-  viewOfBytes,
 } from '../values/layout.ts'
 import { usualLayout } from '../values/usual-layout.ts'
 import { dissectFrame } from './dissect.ts'
-import { announcedLength, fieldValue, type Header, isIpHeader, marksFragment, omitsLength } from './frame.ts'
+import { announcedLength, fieldValue, type Header, isIpHeader, isOfKind, marksFragment, omitsLength } from './frame.ts'
 import { headerTitle } from './header-text.ts'
 
 const TRANSPORTS = ['TCP', 'UDP', 'ICMP', 'ICMPv6'] as const
@@ -25,7 +24,7 @@ export function dissectedLayout(frame: Frame, headers: readonly Header[]): Frame
   const own = headers.filter(({ side }) => side !== 'quoted')
   const quoted = headers.filter(({ side }) => side === 'quoted')
   return {
-    view: viewOfBytes(frame.bytes),
+    view: viewOf(frame.bytes),
     start: 0,
     limit: frame.bytes.length,
     packets: ipPackets(frame, own),

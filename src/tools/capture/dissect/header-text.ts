@@ -1,7 +1,6 @@
 // Headers and fields in words, for the terminal and for pages.
 import type { FieldNote } from '../../../../dataplane/index.ts'
 import { pluralize } from '../../../base/text.ts'
-import { isOfKind } from '../header-kinds.ts'
 import { icmpName, tcpFlagNames } from '../values/value-names.ts'
 import {
   fieldValue,
@@ -9,6 +8,7 @@ import {
   type Header,
   isBareInnerIp,
   isIpHeader,
+  isOfKind,
   isTunnelHeader,
   marksFragment,
 } from './frame.ts'

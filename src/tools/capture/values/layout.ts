@@ -50,10 +50,6 @@ const MAX_CACHED_ADDRESSES = 20_000
 /** A capture repeats few addresses, and a `Map` finds a string much faster if it has seen that very string before. */
 const ADDRESS_TEXTS = new Map<number | string, string>()
 
-export function viewOfBytes(bytes: Uint8Array): DataView {
-  return new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
-}
-
 /** The headers of ICMP are as long as that of UDP. */
 export function fixedHeaderBytes(transport: IpLayout['transport']): number {
   return transport === 'TCP' ? tcp.HEADER_LEN : udp.HEADER_LEN

@@ -2,15 +2,16 @@
 // tunnels. It declines every other frame, so the dissection alone decides what is wrong with a packet.
 import { areOptionsValid, ethernet, ipv4, ipv6, link, tcp, udp, vxlan } from '../../../../dataplane/headers.ts'
 import type { Layer } from '../../../../dataplane/index.ts'
+import { viewOf } from '../../../base/bytes.ts'
 import { hasPlausibleChecksum, hasValidSum } from './checksums.ts'
-import { echoKind, type Frame, type FrameLayout, fixedHeaderBytes, type IpLayout, viewOfBytes } from './layout.ts'
+import { echoKind, type Frame, type FrameLayout, fixedHeaderBytes, type IpLayout } from './layout.ts'
 import { type UdpPayload, udpPayloadAt } from './udp-payload.ts'
 
 const NO_QUOTE: readonly IpLayout[] = []
 
 /** Accepts any bytes. Returns `null` for an unusual frame, and for every frame in which the dissection finds a problem. */
 export function usualLayout({ bytes, first, wireLength = 0 }: Frame): FrameLayout | null {
-  return usualLayoutAt(viewOfBytes(bytes), first, 0, bytes.length, wireLength > bytes.length)
+  return usualLayoutAt(viewOf(bytes), first, 0, bytes.length, wireLength > bytes.length)
 }
 
 /** As `usualLayout`, for the frame in `view[start, limit)`. */
@@ -35,15 +36,8 @@ export function usualLayoutAt(
     if (!mayEndEarly && inner.fragmentOffsetBytes === null && !hasPlausibleChecksum(view, inner, null)) return null
   }
   if (!mayEndEarly && !hasPlausibleChecksum(view, outer, inner)) return null
-  return {
-    view,
-    start,
-    limit,
-    packets: inner === null ? [outer] : [outer, inner],
-    quoted: NO_QUOTE,
-    arpAt: null,
-    wrongChecksum: null,
-  }
+  const packets = inner === null ? [outer] : [outer, inner]
+  return { view, start, limit, packets, quoted: NO_QUOTE, arpAt: null, wrongChecksum: null }
 }
 
 function payloadOf(view: DataView, packet: IpLayout, end: number): UdpPayload {
@@ -121,15 +115,8 @@ function withTransport(
 ): IpLayout {
   const transport = transportOf(version, protocol)
   const transportAt = at + (version === 4 ? ipv4.HEADER_LEN : ipv6.HEADER_LEN)
-  return {
-    version,
-    at,
-    end,
-    fragmentOffsetBytes,
-    transport,
-    transportAt,
-    transportHeaderBytes: fixedHeaderBytes(transport),
-  }
+  const transportHeaderBytes = fixedHeaderBytes(transport)
+  return { version, at, end, fragmentOffsetBytes, transport, transportAt, transportHeaderBytes }
 }
 
 function transportOf(version: 4 | 6, protocol: number): IpLayout['transport'] {
@@ -153,4 +140,38 @@ function hasUsualTransport(view: DataView, packet: IpLayout, limit: number): boo
     return packet.fragmentOffsetBytes === null ? datagramEnd === end : datagramEnd > end
   }
   return echoKind(view, packet) !== null
+}
+
+/**
+ * A capture before UDP segmentation (GSO), or after coalescing (GRO), shows many tunnel packets behind one UDP header.
+ * All but the last have the length of the first, and each may belong to another connection.
+ */
+export interface TunnelBatch {
+  /** The packets behind the first one. */
+  readonly later: readonly FrameLayout[]
+  /** False if a snap length or damage hides some. */
+  readonly isWhole: boolean
+}
+
+/** The padding of an Ethernet frame is shorter. */
+const MIN_PACKET_BYTES = ipv4.HEADER_LEN + udp.HEADER_LEN
+
+/** Takes a usual frame with its layout. Returns `null` unless it is a batch. */
+export function tunnelBatch({ bytes }: Frame, { packets }: FrameLayout): TunnelBatch | null {
+  const outer = packets[0]!
+  const inner = packets[1]
+  if (inner === undefined || outer.transport !== 'UDP' || outer.end - inner.end < MIN_PACKET_BYTES) return null
+  const payloadAt = outer.transportAt + udp.HEADER_LEN
+  const segmentBytes = inner.end - payloadAt
+  const headerBytes = inner.at === payloadAt ? 0 : vxlan.HEADER_LEN
+  const first = headerBytes === 0 ? 'ipv4' : 'ethernet'
+  const later: FrameLayout[] = []
+  for (let at = inner.end; at < outer.end; at += segmentBytes) {
+    const end = Math.min(at + segmentBytes, outer.end)
+    const frameAt = at + headerBytes
+    const layout = usualLayout({ bytes: bytes.subarray(frameAt, end), first, wireLength: end - frameAt })
+    if (layout === null) return { later, isWhole: false }
+    later.push(layout)
+  }
+  return { later, isWhole: true }
 }

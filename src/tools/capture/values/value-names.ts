@@ -38,7 +38,6 @@ export function icmpTitle(protocol: string, type: number | null, code: number | 
   return `${protocol} ${icmpName(protocol, type ?? '?', code ?? '?')}`
 }
 
-/** The names of the bits that are set in the flags field of a TCP header. */
 export function tcpFlagNames(bits: number): readonly string[] {
   return FLAG_NAMES[bits & 0xff]!
 }

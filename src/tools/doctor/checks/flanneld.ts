@@ -1,7 +1,7 @@
 // Adapts the checks to a node of flanneld. Those of the host and the network stay as they are.
 import { commandsOf } from '../../../model/status/launch.ts'
 import { type Finding, oneForAllPeers } from '../../node/finding.ts'
-import type { FlanneldReport } from '../../node/flanneld-report.ts'
+import type { FlanneldReport } from '../../node/node-view.ts'
 import type { Check, Facts } from '../facts.ts'
 import { IPIP_CHECKS } from './ipip.ts'
 import { SYSTEM_CHECKS } from './system.ts'

@@ -18,7 +18,7 @@ import { filtersBridged } from '../../../host/flows.ts'
 import { KERNEL_FEATURES } from '../../../host/kernel-features.ts'
 import { carriedNetworks, FAMILY_TOOLS, tunnelFamilies } from '../../node/family.ts'
 import { error, type Finding, faultFinding, note, ok, unreadable, warning } from '../../node/finding.ts'
-import { isInCluster } from '../../node/in-cluster.ts'
+import { isInCluster } from '../../node/node-view.ts'
 import { type Check, type Facts, hasTunnel, overlayNames, podBridges } from '../facts.ts'
 import { forwardPolicy } from './flows.ts'
 

@@ -13,6 +13,7 @@ import { installCommand } from '../../../host/packages.ts'
 import { chooseUnderlay } from '../../../host/underlay/choice.ts'
 import { addressAndName } from '../../../model/status/node-names.ts'
 import { backendOf } from '../../../model/status/status-backend.ts'
+import { nodeUnderlayFault, underlayAddressesOf } from '../../node/family.ts'
 import {
   error,
   type Finding,
@@ -25,7 +26,6 @@ import {
   unreadable,
   warning,
 } from '../../node/finding.ts'
-import { nodeUnderlayFault, underlayAddressesOf } from '../../node/node-underlay.ts'
 import { askPeerRemedy } from '../../node/path.ts'
 import { PATH_CHECKS } from '../explain.ts'
 import {

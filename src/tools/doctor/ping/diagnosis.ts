@@ -2,8 +2,7 @@
 
 import { formatAddress } from '../../../../dataplane/index.ts'
 import type { Diagnosis } from '../../../base/diagnosis.ts'
-import { findingsThatBlock } from '../../node/flanneld-report.ts'
-import type { NodeView } from '../../node/node-view.ts'
+import { findingsThatBlock, type NodeView } from '../../node/node-view.ts'
 import { leaseSubnets } from '../../node/path.ts'
 import type { Target } from '../../node/target.ts'
 import { describeLoss } from './loss.ts'

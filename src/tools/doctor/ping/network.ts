@@ -17,6 +17,7 @@ import { probeTcp, type TcpProbeOptions } from '../../../host/tcp-probe.ts'
 import { type TunnelTransport, tunnelTransport } from '../../../host/tunnel-transport.ts'
 import { askUdpPort, type UdpResponse } from '../../../host/udp-refusal.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
+import { underlayAddressesOf } from '../../node/family.ts'
 import type { NodeView } from '../../node/node-view.ts'
 import { type Path, type PathOrigin, pathOriginOf } from '../../node/path.ts'
 import { FLOW_PARTS, routeHostFlows } from '../node-flows.ts'
@@ -124,11 +125,10 @@ const podAddresses = memoizeByObject(async ({ status }: NodeView) => {
   return addresses.filter((address) => subnets.some((subnet) => subnet && covers(subnet, address)))
 })
 
-/** Probes of the real network. */
 export function networkProbes(view: NodeView): Probes {
   const { status, peers } = view
-  const own = [status?.node?.underlayAddress, status?.node?.ipv6Device?.underlayAddress]
-  const ownFor = (address: string) => own.find((one) => one !== undefined && familyOf(one) === familyOf(address))
+  const own = status === null ? [] : underlayAddressesOf(status)
+  const ownFor = (address: string) => own.find((local) => familyOf(local) === familyOf(address))
   const hosts = new Set(peers.flatMap(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6]))
   // Policy rules may route the source address of the tunnel differently than the one that the kernel would choose.
   const sourceFor = (address: string) => (hosts.has(address) ? ownFor(address) : undefined)

@@ -43,7 +43,6 @@ export function isAnswer(response: ProbeResponse | null): boolean {
   return response?.kind === 'connected' || response?.kind === 'reset'
 }
 
-/** Returns whether the response is an ICMP error of the peer. */
 export function isFromPeer(response: ProbeResponse | null, { publicIp, subnet }: Path): boolean {
   if (response === null || !('by' in response)) return false
   const sender = formatAddress(response.by)

@@ -7,7 +7,6 @@ import { configRemedy } from '../../../config/network-set-remedy.ts'
 import { leastUnderlayBytes, type Path, type PathOrigin, type TunnelDevice } from '../../node/path.ts'
 import { outcome, type StepVerdict } from './step-verdict.ts'
 
-/** Probe result of one packet size. */
 export interface SizeResult {
   readonly passes: boolean
   /** The limit reported by a kernel or router, `null` if none was reported. */

@@ -35,7 +35,6 @@ export interface ConnectionRow extends ProbeVerdict {
   /** The addresses of the two ends; `null` where none is known. */
   readonly source: string | null
   readonly destination: string | null
-  /** The TCP port of the probe. */
   readonly port?: number
 }
 

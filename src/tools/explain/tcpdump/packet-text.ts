@@ -105,12 +105,8 @@ function readIcmp(body: string): Content | null {
   const protocol = six === undefined ? 'ICMP' : 'ICMPv6'
   const echo = /^echo (request|reply), ((?:id \d+, )?seq \d+)(?:, length (\d+)\b| ?$| (?!\d*,))/.exec(text)
   if (echo !== null) {
-    const message = {
-      kind: 'echo',
-      isResponse: echo[1] === 'reply',
-      id: echo[2]!,
-      bytes: Number(echo[3] ?? 0),
-    } as const
+    const bytes = Number(echo[3] ?? 0)
+    const message = { kind: 'echo', isResponse: echo[1] === 'reply', id: echo[2]!, bytes } as const
     return { message, summary: `${protocol} echo ${echo[1]}` }
   }
   for (const [error, pattern] of ICMP_ERRORS) {

@@ -1,4 +1,7 @@
-// The content of a page that `--html` writes. All strings are plain text without colours; html.ts escapes them.
+// The content of a page that `--html` writes, and the template tag that escapes it. Its strings are plain text without colours,
+// and may come from packets and from files of unknown origin.
+
+import { markupText } from '../../../base/escape.ts'
 import type { Frame } from '../../capture/values/layout.ts'
 
 export interface Page {
@@ -30,3 +33,20 @@ export type Block =
   | { readonly kind: 'bytes'; readonly caption: string; readonly frame: Frame }
   /** An SVG document with `xmlns`, shown as an image on white: it cannot run scripts or load anything. */
   | { readonly kind: 'image'; readonly caption: string; readonly svg: string }
+
+/** HTML that needs no further escaping. */
+export interface Markup {
+  readonly source: string
+}
+
+type Value = string | number | Markup | readonly Markup[]
+
+/** A value may stand in an element or in a quoted attribute. */
+export function html(literals: TemplateStringsArray, ...values: Value[]): Markup {
+  return { source: String.raw({ raw: literals }, ...values.map(sourceOf)) }
+}
+
+function sourceOf(value: Value): string {
+  if (typeof value === 'object') return 'source' in value ? value.source : value.map(sourceOf).join('')
+  return String(value).replace(/[^\n]+/g, markupText)
+}

@@ -54,14 +54,8 @@ async function survey(path: string, warn: (line: string) => void): Promise<Trace
       if (file.names.some(([, name]) => typeof name !== 'string')) throw new Error('invalid names')
       for (const { addresses, ...node } of line.nodes) {
         if (!Object.hasOwn(TUNNEL_HEADERS, node.encapsulation)) throw new Error('invalid encapsulation')
-        file.coverage.push({
-          node,
-          addresses: [...addresses],
-          sinceNs: 0n,
-          untilNs: 0n,
-          stalls: [],
-          selection: line.selection,
-        })
+        const span = { sinceNs: 0n, untilNs: 0n, stalls: [] }
+        file.coverage.push({ node, addresses: [...addresses], ...span, selection: line.selection })
       }
     } else if (line.type === 'end') {
       if (!Number.isSafeInteger(line.lostRecords)) throw new Error('invalid lostRecords')

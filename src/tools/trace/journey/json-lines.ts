@@ -74,7 +74,6 @@ export function isoMicroseconds(timeNs: bigint): string {
   return new Date(Number(timeNs / 1_000_000n)).toISOString().replace('Z', `${microseconds}Z`)
 }
 
-/** Fields of steps that hold an IP address. */
 const ADDRESS_FIELDS = ['address', 'source', 'destination', 'to']
 
 /** Returns a step as JSON data: addresses as text, and its bytes, if any, in `hex`. */

@@ -83,16 +83,9 @@ export async function followJourneys(
       ({ wallOffsetNs }) => Math.abs(Number(wallOffsetNs - stream.wallOffsetNs)) < SAME_CLOCK_NS,
     )
     const joiner = new StepJoiner(node, clock!.wallOffsetNs)
-    return {
-      coverage,
-      stream,
-      batches: stream[Symbol.asyncIterator](),
-      joiner,
-      readNs: sinceNs,
-      heartbeatNs: options.dropsOnly ? null : sinceNs,
-      quietTicks: 0,
-      bytes: 0,
-    }
+    const batches = stream[Symbol.asyncIterator]()
+    const heartbeatNs = options.dropsOnly ? null : sinceNs
+    return { coverage, stream, batches, joiner, readNs: sinceNs, heartbeatNs, quietTicks: 0, bytes: 0 }
   })
   return new LiveJourneys(feeds, names, options)
 }

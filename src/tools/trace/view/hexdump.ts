@@ -4,9 +4,8 @@ import { mark, paint, type Terminal } from '../../../base/terminal.ts'
 import { pluralize } from '../../../base/text.ts'
 import { paragraph } from '../../../base/wrap.ts'
 import { dissectFrame } from '../../capture/dissect/dissect.ts'
-import { type Header, WRITERS } from '../../capture/dissect/frame.ts'
+import { type Header, isOfKind, WRITERS } from '../../capture/dissect/frame.ts'
 import { fieldMeaning, headerSummary, headerTitle, offsetText } from '../../capture/dissect/header-text.ts'
-import { isOfKind } from '../../capture/header-kinds.ts'
 import type { Frame } from '../../capture/values/layout.ts'
 
 /** A MAC address fills one line. */

@@ -12,8 +12,7 @@ import { isoMicroseconds } from '../journey/json-lines.ts'
 import type { AddressNames, PacketTrace } from '../packet-trace.ts'
 import { annotatedHexdump } from './hexdump.ts'
 import { elapsedText, stepRows } from './step-rows.ts'
-import { stepLabel } from './step-text.ts'
-import { TRACE_WORDS } from './trace-words.ts'
+import { stepLabel, TRACE_WORDS } from './step-text.ts'
 
 export interface TreeOptions {
   readonly names: AddressNames

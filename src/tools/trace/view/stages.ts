@@ -7,14 +7,13 @@ import type { Journey } from '../journey/journey.ts'
 import type { CapturedBytes, PacketTrace } from '../packet-trace.ts'
 import { leadingTraces } from './journey-text.ts'
 import { type StepRow, stepRows } from './step-rows.ts'
-import { TRACE_WORDS } from './trace-words.ts'
+import { TRACE_WORDS } from './step-text.ts'
 
 export interface StagePacket extends Required<Frame> {
   /** Offset of the inner IP header. */
   readonly innerAt: number
   /** Bytes of the outer IP and UDP headers, which are rebuilt from what the socket reports; 0 without them. */
   readonly outerBytes: number
-  /** The step that recorded the bytes. */
   readonly recorded: RecordedStep
 }
 

@@ -18,8 +18,7 @@ import { withPort } from '../../../base/text.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import { firstValue } from '../../capture/packet-summary.ts'
 import { type PacketTrace, type TracedNode, type Translation, tunnelTowards } from '../packet-trace.ts'
-import { type ExplainedStep, explainGap, explainStep } from './step-text.ts'
-import { TRACE_WORDS, type TraceWords } from './trace-words.ts'
+import { type ExplainedStep, explainGap, explainStep, TRACE_WORDS, type TraceWords } from './step-text.ts'
 
 export interface StepRow extends ExplainedStep {
   /** `+17 µs`; empty for a row that is not a recorded step. */

@@ -9,7 +9,7 @@ import {
 } from '../../../../dataplane/index.ts'
 import { bytesOfHex, viewOf, zeroBytes } from '../../../base/bytes.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
-import { IP_ETHERTYPES } from '../../capture/link-layer.ts'
+import { IP_ETHERTYPES } from '../../capture/captured-packet.ts'
 import type { PacketRecord } from '../../capture/pcapng-blocks.ts'
 import { outerPacketsOf } from '../filter/trace-subject.ts'
 import type { Journey, JourneyVerdict } from '../journey/journey.ts'
@@ -38,7 +38,6 @@ const NO_MACS = new Uint8Array(2 * MAC_BYTES)
 /** IEEE 802's EtherType for local experiments, for what is not IP. */
 const ETHERTYPE_EXPERIMENTAL = 0x88b5
 
-/** An IP packet at one capture point. */
 interface Sighting {
   readonly device: string
   /** Destination and source. */
@@ -145,14 +144,8 @@ function inboundSightings(trace: PacketTrace): Sighting[] {
   const write = steps.findLast(({ step }) => step.kind === 'tun-write')
   const endsHere = write === undefined || inner === null
   const received = underlayPackets(trace).map((packet) => {
-    return {
-      device: node.underlayInterface,
-      macs: NO_MACS,
-      packet,
-      step: 'receive',
-      described: steps[0],
-      ...outcome(trace, endsHere),
-    }
+    const device = node.underlayInterface
+    return { device, macs: NO_MACS, packet, step: 'receive', described: steps[0], ...outcome(trace, endsHere) }
   })
   if (endsHere) return received
   const { device } = tunnelOf(node, inner)

@@ -17,14 +17,12 @@ function kernelLocation({ isTunnelled }: HopList, { kind, name, host }: PathNode
 export function enterKernel(hopList: HopList, at: PathNode, row?: RouteRow): void {
   const location = kernelLocation(hopList, at)
   hopList.link = null
-  hopList.reach(
-    row === undefined || location.place === 'nic' ? location : { ...location, match: { table: 'routes', row } },
-  )
+  const showsRow = row !== undefined && location.place !== 'nic'
+  hopList.reach(showsRow ? { ...location, match: { table: 'routes', row } } : location)
 }
 
 export interface Routing {
   readonly row: RouteRow
-  /** The device of the route. */
   readonly device: Device
   /** False for a packet that the node itself sends, whose TTL stays. */
   readonly isForwarded: boolean
@@ -105,7 +103,6 @@ export function passPort(hopList: HopList, { name: pod, host }: PathNode, port: 
   hopList.pass({ place: 'veth', host, pod, device: port }, { kind: `veth-${side}`, pod, port })
 }
 
-/** Lets a bridge switch the frame from one pod to another. */
 export function switchFrame(hopList: HopList, host: string, bridge: string): void {
   const { destination } = hopList
   hopList.pass({ place: 'bridge', host, device: bridge }, { kind: 'bridge-across', bridge, destination })

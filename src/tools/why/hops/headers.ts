@@ -28,7 +28,6 @@ function ipHeader(part: HopHeader['part'], source: string, destination: string, 
   return { layer, part, bytes: IP_HEADER_BYTES[layer], source, destination, ttl }
 }
 
-/** Returns the outermost IP header. */
 export function ipOf(headers: readonly HopHeader[]): IpHeader | undefined {
   return headers.find((header): header is IpHeader => header.layer === 'ipv4' || header.layer === 'ipv6')
 }
@@ -40,7 +39,7 @@ export function withTtlChanged(headers: readonly HopHeader[], change: number): H
 }
 
 /** Gives the outermost packet the addresses, ports and length that NAT or fragmentation have left it with. */
-export function withFieldsOf(headers: readonly HopHeader[], packet: DescribedPacket): HopHeader[] {
+export function withFieldsOf(headers: readonly HopHeader[], packet: ImaginedPacket): HopHeader[] {
   const { source, destination, sourcePort, destinationPort, sizeBytes } = packet
   const excessBytes = Math.max(0, lengthOf(headers) - sizeBytes)
   return headers.map((header, index): HopHeader => {
@@ -65,13 +64,8 @@ function withData(headers: readonly HopHeader[], totalBytes: number): HopHeader[
   return bytes > 0 ? [...headers, { layer: 'data', part: 'packet', bytes }] : [...headers]
 }
 
-type DescribedPacket = Pick<
-  ImaginedPacket,
-  'source' | 'destination' | 'protocol' | 'sourcePort' | 'destinationPort' | 'sizeBytes'
->
-
 /** Returns the packet as its sender writes it. */
-export function imaginedHeaders(packet: DescribedPacket): HopHeader[] {
+export function imaginedHeaders(packet: ImaginedPacket): HopHeader[] {
   const { protocol, sourcePort = null, destinationPort = null } = packet
   const ip = ipHeader('packet', packet.source, packet.destination, FIRST_TTL)
   const shared = { part: 'packet', bytes: headerBytesOf({ family: ip.layer, protocol }) - ip.bytes } as const
@@ -115,10 +109,9 @@ export interface Envelope {
   readonly destinationMac: string | null
 }
 
-/** Returns the fields of VXLAN in a recorded frame. */
-export function recordedVxlan({
-  bytes,
-}: Pick<CapturedBytes, 'bytes'>): Pick<Envelope, 'vni' | 'sourceMac' | 'destinationMac'> {
+export type VxlanFields = Pick<Envelope, 'vni' | 'sourceMac' | 'destinationMac'>
+
+export function recordedVxlan({ bytes }: Pick<CapturedBytes, 'bytes'>): VxlanFields {
   const notes = describeLayers(bytes, 0, bytes.length, 'vxlan')
   return {
     vni: Number(firstValue(notes, 'VXLAN', 'vni')),

@@ -17,7 +17,6 @@ export interface HopLocation {
   readonly pod?: string
   /** Set if tcpdump sees the packet here. */
   readonly device?: string
-  /** True at a table of an engine. */
   readonly isInEngine?: boolean
   readonly isObserved?: boolean
   readonly match?: Match | undefined
@@ -95,18 +94,8 @@ export class HopList {
     const { place, host, pod = null, device = null, match = null, isObserved } = location
     const headers = this.link === null ? this.headers : [this.link, ...this.headers]
     const evidence = isObserved ? 'observed' : 'derived'
-    this.#hops.push({
-      place,
-      host,
-      pod,
-      device,
-      side: this.side,
-      space: spaceOf(location),
-      headers,
-      decision,
-      match,
-      evidence,
-    })
+    const space = spaceOf(location)
+    this.#hops.push({ place, host, pod, device, side: this.side, space, headers, decision, match, evidence })
   }
 
   deliver(): void {

@@ -40,7 +40,6 @@ export interface PathHop {
   /** The outermost first; their bytes add up to the length. At a table or in an engine: after its decision. */
   readonly headers: readonly HopHeader[]
   readonly decision: HopDecision
-  /** The row that matched. */
   readonly match: Match | null
   /**
    * `observed`: an engine has recorded the packet here. `derived`: the present state of the hosts says so.

@@ -13,7 +13,7 @@ import {
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import type { Journey } from '../../trace/journey/journey.ts'
 import { behindTunnelHeader, type PacketTrace, stepsOfKind, tunnelTowards } from '../../trace/packet-trace.ts'
-import { type Envelope, recordedVxlan } from './headers.ts'
+import { recordedVxlan, type VxlanFields } from './headers.ts'
 
 /** A packet in one engine. */
 export interface EnginePass {
@@ -30,7 +30,7 @@ export interface EnginePass {
   readonly peer: { readonly address: string; readonly port: number | null } | null
   /** Outbound: the entry that has matched. */
   readonly subnet: string | null
-  readonly vxlan: Pick<Envelope, 'vni' | 'sourceMac' | 'destinationMac'> | null
+  readonly vxlan: VxlanFields | null
   readonly reason: DropReason | null
 }
 

@@ -2,7 +2,7 @@
 // forwarding.ts, each function takes the response and writes the hops.
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import { type Envelope, encapsulated, ethernetHeader, FIRST_TTL, ipOf } from './headers.ts'
-import type { Detail, DropCause, HopDecision, Match } from './hop.ts'
+import type { DropCause, HopDecision, Match } from './hop.ts'
 import type { HopList, HopLocation } from './hop-list.ts'
 import type { EnginePass } from './recording.ts'
 import type { Device, DeviceTunnel, FdbRow, NeighbourRow, RouteRow } from './tables.ts'
@@ -18,11 +18,8 @@ function locationOn({ host, device }: TunnelEnd): HopLocation {
   return { place: 'tunnel', host, device: device.name }
 }
 
-function wrap(
-  hopList: HopList,
-  { device, tunnel }: TunnelEnd,
-  fields: Partial<Envelope> & { destination: string },
-): void {
+function wrap(hopList: HopList, end: TunnelEnd, fields: Partial<Envelope> & { destination: string }): void {
+  const { device, tunnel } = end
   const { encapsulation, local: source, port: destinationPort, vni, mac: sourceMac } = tunnel
   const envelope = { source, sourcePort: null, destinationPort, vni, sourceMac, destinationMac: null, ...fields }
   const ttl = outerTtl(hopList, encapsulation)
@@ -73,12 +70,8 @@ export function enterWireguard(hopList: HopList, end: TunnelEnd): void {
 export function encryptFor(hopList: HopList, end: TunnelEnd, row: RouteRow & { via: string; port: number }): void {
   const { isUserspace, port: sourcePort } = end.tunnel
   const location: HopLocation = { ...hopList.location, match: { table: 'routes', row } }
-  const decision = {
-    kind: 'wireguard-out',
-    destination: hopList.destination,
-    subnet: row.subnet,
-    peer: row.via,
-  } as const
+  const { destination } = hopList
+  const decision = { kind: 'wireguard-out', destination, subnet: row.subnet, peer: row.via } as const
   if (!isUserspace) hopList.pass(location, decision)
   wrap(hopList, end, { destination: row.via, destinationPort: row.port, sourcePort })
   if (isUserspace) hopList.pass(location, decision)
@@ -92,18 +85,18 @@ export function reachTunnel(hopList: HopList, { host, tunnel }: TunnelEnd): void
 }
 
 /** Lets a device of the kernel, or WireGuard's program, remove the tunnel's headers; `reason`: it drops the packet. */
-export function leaveKernelTunnel(hopList: HopList, end: TunnelEnd, reason: DropCause | null, detail?: Detail): void {
+export function leaveKernelTunnel(hopList: HopList, end: TunnelEnd, reason: DropCause | null): void {
   const { device, tunnel } = end
   reachTunnel(hopList, end)
   // A VXLAN device hands up frames for any MAC, and the kernel drops the foreign ones behind it.
-  if (reason !== null && reason !== 'inner-destination-mac') hopList.drop(reason, detail)
+  if (reason !== null && reason !== 'inner-destination-mac') hopList.drop(reason)
   const decision = decisionOnArrival(end, ipOf(hopList.headers)!.source)
   const frame = hopList.headers.find(({ layer }) => layer === 'ethernet') ?? null
   hopList.unwrap()
   if (tunnel.mac !== null) hopList.link = frame
   if (tunnel.isUserspace) hopList.pass(hopList.location, decision)
   hopList.pass(locationOn(end), tunnel.isUserspace ? { kind: 'tun-in', device: device.name } : decision)
-  if (reason !== null) hopList.drop(reason, detail)
+  if (reason !== null) hopList.drop(reason)
 }
 
 function decisionOnArrival({ device: { name: device }, tunnel }: TunnelEnd, peer: string): HopDecision {
@@ -115,8 +108,7 @@ function decisionOnArrival({ device: { name: device }, tunnel }: TunnelEnd, peer
   return byNextHop[ENCAPSULATIONS[tunnel.encapsulation].nextHop]
 }
 
-/** Lets an engine handle the packet. `detail` explains its drop. */
-export function passEngine(hopList: HopList, pass: EnginePass, detail?: Detail): void {
+export function passEngine(hopList: HopList, pass: EnginePass): void {
   const { host, device, direction, isObserved } = pass
   const tun: HopLocation = { place: 'tunnel', host, device, isObserved }
   hopList.link = null
@@ -125,7 +117,7 @@ export function passEngine(hopList: HopList, pass: EnginePass, detail?: Detail):
   hopList.reach({ place: 'engine', host, isObserved, match: engineRoute(pass) })
   // The engine has sent such a datagram, and the kernel has told it that the interface dropped it.
   const isDroppedByNic = pass.reason === 'tx-nobufs' && pass.peer !== null
-  if (pass.reason !== null && !isDroppedByNic) hopList.drop(pass.reason, detail)
+  if (pass.reason !== null && !isDroppedByNic) hopList.drop(pass.reason)
   if (pass.peer === null) {
     hopList.doubt({ detail: 'some steps of the engine were not recorded' })
     return
@@ -136,7 +128,7 @@ export function passEngine(hopList: HopList, pass: EnginePass, detail?: Detail):
     wrapInEngine(hopList, pass, pass.peer.address)
     if (!isDroppedByNic) return
     hopList.reach({ place: 'nic', host })
-    hopList.drop('tx-nobufs', detail)
+    hopList.drop('tx-nobufs')
   } else {
     hopList.pass(hopList.location, { kind: 'engine-unwrap', peer: pass.peer.address })
     hopList.pass(tun, { kind: 'tun-in', device })

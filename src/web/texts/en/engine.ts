@@ -2,7 +2,7 @@
 import type { StepKind } from '../../../../dataplane/index.ts'
 import { pluralize } from '../../../base/text.ts'
 import { WRITERS } from '../../../tools/capture/dissect/frame.ts'
-import { TRACE_WORDS } from '../../../tools/trace/view/trace-words.ts'
+import { TRACE_WORDS } from '../../../tools/trace/view/step-text.ts'
 
 /** `check` is a row of every outbound trace, although the engine does not record it. */
 type ByStep = Record<StepKind | 'check', string>

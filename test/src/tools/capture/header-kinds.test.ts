@@ -1,7 +1,7 @@
 // The table of kinds knows every header that a dissection can name.
 import { expect, test } from 'vitest'
 import { dissectFrame } from '../../../../src/tools/capture/dissect/dissect.ts'
-import { isOfKind } from '../../../../src/tools/capture/header-kinds.ts'
+import { isOfKind } from '../../../../src/tools/capture/dissect/frame.ts'
 import { IPV6, ipv6Packet } from '../../../support/engine/packets.ts'
 
 test('every IP protocol number leads to headers that are known to lie in an IP packet', () => {

@@ -6,7 +6,7 @@ import { makeLease, parseLeaseValue, parseSubnetKey } from '../../../../src/mode
 import type { Lease } from '../../../../src/model/lease/lease.ts'
 import { type Evidence, type StoreContent, UNKNOWN_STORE } from '../../../../src/tools/flanneld/evidence.ts'
 import { viewOfEvidence } from '../../../../src/tools/flanneld/view.ts'
-import { findingsThatBlock } from '../../../../src/tools/node/flanneld-report.ts'
+import { findingsThatBlock } from '../../../../src/tools/node/node-view.ts'
 import { CONFIG, flannelValue } from '../../../support/etcd/etcd-network.ts'
 
 const macOf = (host: number): string => `02:00:00:00:00:0${host}`

@@ -1,7 +1,7 @@
 // The names of pods and containers as the ends of a question.
 import { expect, test } from 'vitest'
 import type { AddressInfo } from '../../../../src/host/ip.ts'
-import { addressOfPod } from '../../../../src/tools/why/named-ends.ts'
+import { addressOfPod } from '../../../../src/tools/why/question.ts'
 
 const infoOf = (local: string): AddressInfo => ({
   family: local.includes(':') ? 'inet6' : 'inet',

@@ -2,8 +2,8 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { ipv4, udp } from '../../../../../dataplane/headers.ts'
+import { viewOf } from '../../../../../src/base/bytes.ts'
 import { frameLayout } from '../../../../../src/tools/capture/dissect/dissected-layout.ts'
-import { viewOfBytes } from '../../../../../src/tools/capture/values/layout.ts'
 import { explainPacket } from '../../../../../src/tools/explain/explanation.ts'
 import { CaptureAnalysis } from '../../../../../src/tools/explain/verdict/capture-verdict.ts'
 import { ROOT } from '../../../../support/rules/source-tree.ts'
@@ -13,7 +13,7 @@ import { pcapOf } from '../../../../support/wire/tshark.ts'
 function batchOf([first, ...later]: readonly Uint8Array[]): Uint8Array {
   const { at, transportAt } = frameLayout({ bytes: first!, first: 'ethernet' }).packets[0]!
   const bytes = Buffer.concat([first!, ...later.map((frame) => frame.subarray(transportAt + udp.HEADER_LEN))])
-  const view = viewOfBytes(bytes)
+  const view = viewOf(bytes)
   ipv4.setTotalLength(view, at, bytes.length - at)
   ipv4.setChecksum(view, at, ipv4.computeChecksum(bytes, at))
   udp.setLength(view, transportAt, bytes.length - transportAt)

@@ -4,12 +4,13 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { ipv4, tcp, udp } from '../../../../../dataplane/headers.ts'
 import { finishChecksum, sumWords } from '../../../../../dataplane/index.ts'
+import { viewOf } from '../../../../../src/base/bytes.ts'
 import { dissectFrame } from '../../../../../src/tools/capture/dissect/dissect.ts'
 import { dissectedLayout, frameLayout } from '../../../../../src/tools/capture/dissect/dissected-layout.ts'
 import { fieldValue, isIpHeader } from '../../../../../src/tools/capture/dissect/frame.ts'
 import { frameSummary } from '../../../../../src/tools/capture/dissect/header-text.ts'
 import { summarizePacket } from '../../../../../src/tools/capture/packet-summary.ts'
-import { type Frame, viewOfBytes } from '../../../../../src/tools/capture/values/layout.ts'
+import type { Frame } from '../../../../../src/tools/capture/values/layout.ts'
 import { usualSummary } from '../../../../../src/tools/capture/values/layout-text.ts'
 import { usualLayout } from '../../../../../src/tools/capture/values/usual-layout.ts'
 import { observeFrame, sightingOf } from '../../../../../src/tools/connections/observe-frame.ts'
@@ -29,21 +30,21 @@ for (const name of readdirSync(CAPTURES).filter((file) => file.endsWith('.pcap')
 }
 
 function mendIpChecksum(bytes: Uint8Array, at: number): void {
-  ipv4.setChecksum(viewOfBytes(bytes), at, 0)
-  ipv4.setChecksum(viewOfBytes(bytes), at, finishChecksum(sumWords(bytes, at, at + ipv4.HEADER_LEN)))
+  ipv4.setChecksum(viewOf(bytes), at, 0)
+  ipv4.setChecksum(viewOf(bytes), at, finishChecksum(sumWords(bytes, at, at + ipv4.HEADER_LEN)))
 }
 
 function inIp(protocol: number, payload: Uint8Array): Frame {
   const bytes = Uint8Array.of(0x45, 0, 0, 0, 0, 0, 0, 0, 64, protocol, 0, 0, 192, 0, 2, 1, 192, 0, 2, 2, ...payload)
-  ipv4.setTotalLength(viewOfBytes(bytes), 0, bytes.length)
+  ipv4.setTotalLength(viewOf(bytes), 0, bytes.length)
   mendIpChecksum(bytes, 0)
   return { bytes, first: 'ipv4' }
 }
 
 function inUdp(port: number, payload: Uint8Array): Frame {
   const datagram = Buffer.concat([new Uint8Array(udp.HEADER_LEN), payload])
-  udp.setPorts(viewOfBytes(datagram), 0, 40_000, port)
-  udp.setLength(viewOfBytes(datagram), 0, datagram.length)
+  udp.setPorts(viewOf(datagram), 0, 40_000, port)
+  udp.setLength(viewOf(datagram), 0, datagram.length)
   return inIp(ipv4.PROTOCOL_UDP, datagram)
 }
 

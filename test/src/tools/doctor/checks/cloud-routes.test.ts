@@ -4,9 +4,9 @@ import { conditionStatuses } from '../../../../../src/model/status/condition-sta
 import { type Condition, condition } from '../../../../../src/model/status/conditions.ts'
 import { reasonStatus } from '../../../../../src/model/status/peer-paths.ts'
 import { checkedPaths, flowsAlong } from '../../../../../src/tools/doctor/node-flows.ts'
-import { checkCloudRoutes } from '../../../../../src/tools/why/cloud.ts'
+import { checkCloudRoutes } from '../../../../../src/tools/why/node-scope.ts'
 import { PacketPath } from '../../../../../src/tools/why/path.ts'
-import type { Departure } from '../../../../../src/tools/why/position.ts'
+import type { Departure } from '../../../../../src/tools/why/stack.ts'
 import { findingsOf, peer, status, withStatus } from '../../../../support/commands/doctor-facts.ts'
 
 const MISSING = condition('cloud-route-missing', '10.244.1.0/24', { tables: ['rtb-1'] })

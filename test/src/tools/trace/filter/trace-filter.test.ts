@@ -3,8 +3,11 @@ import fc from 'fast-check'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { type BpfProgram, bpfMatcher, isBpfProgram } from '../../../../../dataplane/index.ts'
 import { runBasicProgram } from '../../../../../src/tools/trace/filter/basic-expression.ts'
-import { compileExpression } from '../../../../../src/tools/trace/filter/expression.ts'
-import { compileFilter, type FilterSubject } from '../../../../../src/tools/trace/filter/trace-filter.ts'
+import {
+  compileExpression,
+  compileFilter,
+  type FilterSubject,
+} from '../../../../../src/tools/trace/filter/trace-filter.ts'
 import { fragmentHeader, IPV6, icmpEcho, ip, tcpPacket, udpPacket, viewOf } from '../../../../support/engine/packets.ts'
 import { rounds } from '../../../../support/seed.ts'
 import { captureFile, needCaptureTools, toolLines } from '../../../../support/trace/capture-tools.ts'

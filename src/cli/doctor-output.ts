@@ -8,7 +8,7 @@ import { escapeControls, namedFew, pluralize } from '../base/text.ts'
 import { paragraph } from '../base/wrap.ts'
 import type { BundledFile } from '../tools/doctor/bundle.ts'
 import { type DoctorDiagnosis, diagnoseHost } from '../tools/doctor/diagnosis.ts'
-import type { MatrixRow, TunnelRow } from '../tools/doctor/ping/peer-matrix.ts'
+import type { MatrixRow, TunnelRow } from '../tools/doctor/ping/peer-survey.ts'
 import type { ConnectionRow } from '../tools/doctor/probes/connection-row.ts'
 import type { ReportedFinding, Severity } from '../tools/node/finding.ts'
 

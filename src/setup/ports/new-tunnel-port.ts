@@ -7,7 +7,7 @@ import { BACKENDS } from '../../config/backend-rows.ts'
 import { type Flow, tunnelFlows } from '../../host/flows.ts'
 import { askUdpPort } from '../../host/udp-refusal.ts'
 import { checkedPaths, tunnelFlowsOf } from '../../tools/doctor/node-flows.ts'
-import { peerAt, senderOf } from '../../tools/node/tunnel-sender.ts'
+import { peerAt, senderOf } from '../../tools/node/node-view.ts'
 import { closedTo, type PortFacts } from './closed-ports.ts'
 
 const PROBE_WAIT_MS = 1000

@@ -10,7 +10,7 @@ import {
   OPTION_CODE,
   PCAPNG_MAJOR_VERSION,
   paddingAfter,
-} from './pcapng-codes.ts'
+} from './pcapng-blocks.ts'
 
 interface DescribedInterface {
   readonly linkType: number

@@ -40,10 +40,6 @@ export function durationText(ms: number | null): string {
   return `${Number(ms < 1 ? Math.max(ms, 0.01).toFixed(2) : ms.toPrecision(2))} ms`
 }
 
-export function roundTripText({ roundTripMs }: AssessedConnection): string {
-  return durationText(roundTripMs)
-}
-
 /** Returns an empty text without TCP data. */
 export function retransmittedText({ data }: AssessedConnection): string {
   return data === null || data.sentBytes === 0 ? '' : percentText(data.retransmittedBytes, data.sentBytes)
@@ -66,7 +62,7 @@ export function connectionText(
   names: AddressNames,
   terminal: Terminal,
 ): string {
-  const roundTrip = roundTripText(verdict)
+  const roundTrip = durationText(verdict.roundTripMs)
   const retransmitted = retransmittedText(verdict)
   const facts = [
     `${OUTCOME_WORDS[verdict.outcome]} ${isWait(verdict) ? durationText(shownWaitMs(verdict)) : ''}`.trim(),

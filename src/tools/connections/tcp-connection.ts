@@ -1,11 +1,12 @@
 // Follows a TCP connection: its handshake, both directions, and its end. tcp-verdict.ts draws the conclusion.
-import type { CaptureContext } from './capture-context.ts'
+
+import { pluralize } from '../../base/text.ts'
+import { assessIcmpError, type CaptureContext, RESPONSE_WAIT_MS } from './capture-context.ts'
 import { RequestExchange } from './exchange.ts'
-import { Keepalive } from './keepalive.ts'
-import { elapsedMs, isSamePoint, type Observation, type TcpMessage } from './observation.ts'
+import { elapsedMs, fromTo, isSamePoint, type Observation, type TcpMessage } from './observation.ts'
 import { ResponseTimer } from './response-timer.ts'
 import { TcpFlow } from './tcp-flow.ts'
-import type { ConnectionFigures } from './verdict.ts'
+import { type ConnectionFigures, type ConnectionVerdict, notKnown } from './verdict.ts'
 
 export function isSyn({ message }: Observation): boolean {
   return message.kind === 'tcp' && message.flags.includes('SYN') && !message.flags.includes('ACK')
@@ -163,5 +164,41 @@ export class TcpConnection {
     // The time from the SYN to the ACK is a whole round trip at any capture point.
     if (isSamePoint(request.counted, packet) && (response?.count ?? 1) === 1)
       this.#handshakeMs = elapsedMs(request.counted, packet)
+  }
+}
+
+/** A path may lose one or two. */
+const MIN_UNANSWERED = 3
+
+/** Follows the keepalives of one end until a packet of the other end comes back. */
+class Keepalive {
+  readonly exchange: RequestExchange
+  readonly isFromClient: boolean
+  /** False if the capture began too late to tell a keepalive from an acknowledgment, until it is repeated. */
+  readonly #isCertain: boolean
+
+  constructor(packet: Observation, isFromClient: boolean, isCertain: boolean) {
+    this.exchange = new RequestExchange(packet)
+    this.isFromClient = isFromClient
+    this.#isCertain = isCertain
+  }
+
+  isRepeatedBy({ sequence, acknowledgment, payloadBytes }: TcpMessage): boolean {
+    const first = this.exchange.request.first.message as TcpMessage
+    return sequence === first.sequence && acknowledgment === first.acknowledgment && payloadBytes === first.payloadBytes
+  }
+
+  /** `reset` is the packet by which the sender of the keepalives has given up. */
+  assess(reset: Observation | null, context: CaptureContext): ConnectionVerdict | null {
+    const { request, lastSeen } = this.exchange
+    const { first, last, count } = request
+    const isVisible = this.#isCertain ? context.blindnessTo(first) === null : first.run.filter === 'both-ways'
+    if (!isVisible || (!this.#isCertain && count === 1) || context.hasGap(first, last, RESPONSE_WAIT_MS)) return null
+    if ((elapsedMs(first, reset ?? context) ?? 0) < RESPONSE_WAIT_MS) return null
+    const text = `no response to ${pluralize(count, 'TCP keepalive')} ${fromTo(request.ends)}`
+    if (count < MIN_UNANSWERED && reset === null) return notKnown(text)
+    const error = context.errorAbout(request, 0)
+    if (error !== undefined) return assessIcmpError(error, text, request)
+    return { outcome: 'no-response', fault: 'retransmitted', text, evidence: first, lastSeen }
   }
 }

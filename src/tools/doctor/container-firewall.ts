@@ -20,15 +20,11 @@ export async function findContainerDropCauses(stateDirectory: string, ipMasq: bo
   const view = await askNodeView(stateDirectory)
   const node = view.status?.node
   if (!view.alive || node == null) return []
-  const host = await readHost(['ruleset', 'links', 'routes', 'settings', 'configuredBridges'])
-  const { ruleset, links, routes, configuredBridges: configured } = host
-  const bridges = localPods(view, links, configured)
-  const paths = checkedPaths(view).slice(0, MAX_PATHS)
-  const flows = [
-    ...flowsOfAnyPeer(view, links, configured),
-    ...flowsAlong(paths, view, links, configured).filter(({ kind }) => kind === 'pods'),
-    ...localFlows(bridges, host),
-  ]
+  const host = { view, ...(await readHost(['ruleset', 'links', 'routes', 'settings', 'configuredBridges'])) }
+  const { ruleset, links, routes } = host
+  const bridges = localPods(host)
+  const toPeers = flowsAlong(checkedPaths(view).slice(0, MAX_PATHS), host).filter(({ kind }) => kind === 'pods')
+  const flows = [...flowsOfAnyPeer(host), ...toPeers, ...localFlows(bridges, host)]
   for (const pods of bridges) {
     flows.push(...dnsFlows(pods))
     if (ipMasq) flows.push(outsideFlow(pods, defaultDeviceIn(routes[pods.family]) ?? node.underlayInterface))

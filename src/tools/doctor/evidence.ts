@@ -1,14 +1,17 @@
 // Evidence outranks prediction. A check that reads rules and routes has to assume some things, such as the device on which a
-// packet arrives. If its drop cause should also have stopped a probe that has passed, the finding becomes a note.
+// packet arrives, and the daemon may call a peer silent after a one-way flow. What doctor's probes have shown corrects both.
 import { familyOf } from '../../base/ip-family.ts'
 import { CLIENT_PORT, type Flow } from '../../host/flows.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { DISCARD_PORT } from '../../host/tcp-probe.ts'
 import { type Finding, note } from '../node/finding.ts'
+import type { PeerView } from '../node/node-view.ts'
 import type { Facts } from './facts.ts'
-import { probedPodSides, probedTunnels } from './responding-peers.ts'
+import { type TunnelRow, tunnelRows } from './ping/peer-survey.ts'
+import type { PodSide } from './ping/ping-run.ts'
 
+/** If the drop cause of a finding should also have stopped a probe that has passed, the finding becomes a note. */
 export function weighEvidence({ prediction, ...finding }: Finding, facts: Facts): Finding {
   const isRefuted = prediction?.flows.some((flow) =>
     passedPackets(flow, facts).some((packet) => prediction.appliesTo(packet, flow)),
@@ -74,4 +77,39 @@ function request(onPath: DescribedPacket, source?: string, destination?: string)
 function reply(onPath: DescribedPacket, source?: string, destination?: string): DescribedPacket {
   const ports = { sourcePort: DISCARD_PORT, destinationPort: CLIENT_PORT }
   return { ...onPath, protocol: 'tcp', state: 'established', source, destination, ...ports }
+}
+
+export function withProbeResponses(facts: Facts): Facts {
+  const responses = answersBy('subnet', facts)
+  const lastReceived = new Date(facts.now).toISOString()
+  const peers = facts.view.peers.map((peer): PeerView => {
+    const ofPaths = [responses.get(peer.subnet), responses.get(peer.ipv6Subnet ?? peer.subnet)]
+    const hasAnswered = ofPaths.includes(true) && !ofPaths.includes(false)
+    if (!hasAnswered || peer.state === 'pending') return peer
+    return { ...peer, state: 'active', ...(peer.traffic && { traffic: { ...peer.traffic, lastReceived } }) }
+  })
+  return { ...facts, view: { ...facts.view, peers } }
+}
+
+export function silentPeers(facts: Facts): PeerView[] {
+  const responses = answersBy('publicIp', facts)
+  return facts.view.peers.filter(({ publicIp }) => responses.get(publicIp) === false)
+}
+
+export function hasAnsweredProbe(facts: Facts): boolean {
+  return [...answersBy('subnet', facts).values()].includes(true)
+}
+
+/** Returns whether the probes along each path were answered, by its subnet or its host. A path without probes is absent. */
+export function answersBy(key: 'subnet' | 'publicIp', facts: Facts): Map<string, boolean> {
+  return new Map(probedTunnels(facts).map((probe) => [probe[key], probe.vtepMs !== null || probe.loss !== undefined]))
+}
+
+/** Returns the tunnels and direct routes that this run has probed. */
+export function probedTunnels({ survey }: Facts): TunnelRow[] {
+  return (survey?.reports ?? []).flatMap(({ row }) => tunnelRows(row))
+}
+
+export function probedPodSides({ survey }: Facts): PodSide[] {
+  return (survey?.reports ?? []).flatMap(({ podSides }) => podSides)
 }

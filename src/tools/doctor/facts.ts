@@ -24,8 +24,7 @@ import type { NodeView } from '../node/node-view.ts'
 import type { PeerSurvey } from './ping/peer-survey.ts'
 import type { ConnectionRow } from './probes/connection-row.ts'
 import type { CniPlugins, ReservationFolder } from './read-cni.ts'
-import type { EngineFacts } from './read-engine.ts'
-import type { NameFacts } from './read-names.ts'
+import type { EngineFacts, NameFacts } from './read-names.ts'
 
 /** A value of the host, or the reason for which it could not be read. */
 export type Reading<T> =

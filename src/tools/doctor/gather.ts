@@ -28,6 +28,7 @@ import { droppedPackets } from '../../model/status/drop-counts.ts'
 import type { StartFacts } from '../../model/status/start-facts.ts'
 import { askNodeView, type NodeView, socketAnswers } from '../node/node-view.ts'
 import { pathOriginOf, pathsTo } from '../node/path.ts'
+import { silentPeers } from './evidence.ts'
 import type { CniConfig, Facts, ManagedDevice, ModuleSupport, PortSocket, Reading } from './facts.ts'
 import { pingNodeAddresses } from './node-addresses.ts'
 import { FLOW_PARTS, routeHostFlows } from './node-flows.ts'
@@ -36,7 +37,6 @@ import { type PeerSurvey, surveyPeers, withFlows } from './ping/peer-survey.ts'
 import type { ConnectionRow } from './probes/connection-row.ts'
 import { readCniPlugins, readReservations } from './read-cni.ts'
 import { readOptionsFile } from './read-options-file.ts'
-import { silentPeers } from './responding-peers.ts'
 
 interface GatherOptions {
   /** Default: that of the daemon of the state directory. */

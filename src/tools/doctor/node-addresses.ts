@@ -1,14 +1,20 @@
-// Compares the addresses that nodes publish for the tunnel with those of their Kubernetes Nodes. A difference is no fault,
-// because a cluster may have a separate network for the overlay. It only explains why a tunnel is silent.
+// Signs that a tunnel is silent because a node publishes the wrong address, which no route or firewall rule would mend. A
+// difference from its Kubernetes Node is no fault by itself, because a cluster may have a separate network for the overlay.
+
+import { isIP } from 'node:net'
 import { familyOf } from '../../base/ip-family.ts'
 import { PRIVATE_RANGES } from '../../base/private-ranges.ts'
 import { nameOperand, shellCommand } from '../../base/shell-command.ts'
 import { echo } from '../../host/echo.ts'
+import { duplicateAddressFault } from '../../host/faults/devices.ts'
+import type { HostFault } from '../../host/faults/fault.ts'
 import { linkAround, linkWithAddress } from '../../host/links.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import type { HostSnapshot } from '../../host/snapshot.ts'
+import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import type { Launch } from '../../model/status/launch.ts'
-import type { LeaseStatus } from '../../model/status/lease-status.ts'
+import { hasPublicAddress, type LeaseStatus } from '../../model/status/lease-status.ts'
+import { PUBLISH_STORE_ADDRESS } from '../../model/status/setup-remedies.ts'
 import { error, type Finding, warning } from '../node/finding.ts'
 
 type NodeLease = Pick<LeaseStatus, 'publicIp' | 'nodeName' | 'nodeAddresses' | 'hasAddressOverwrite'>
@@ -127,4 +133,29 @@ function natRemedy(node: NodeLease, address: string): string {
 function annotate({ nodeName = 'NODE' }: NodeLease, change: string): string {
   const words = [...(change.includes('=') ? ['--overwrite'] : []), 'node', ...nameOperand(nodeName)]
   return shellCommand('kubectl', 'annotate', ...words, `flannel.alpha.coreos.com/${change}`)
+}
+
+/** For a peer that publishes an address of this host, as the guests of Vagrant do. */
+export function sharedAddressFault(publicIp: string, { setupRole, launch }: DaemonStatus, device?: string): HostFault {
+  const command =
+    setupRole === undefined
+      ? `start ${launch?.program ?? 'its daemon'} with ${launch?.program === 'k3s' ? '--flannel-iface' : '--iface'} NAME`
+      : 'run there flannelette init --iface NAME, or join --iface NAME if it has joined'
+  const { cause, remedy } = duplicateAddressFault(publicIp, 'a peer', device)
+  return { cause, remedy: `${remedy}; otherwise that peer publishes the wrong address, so ${command}` }
+}
+
+/** A lease does not say whether it is the first host's, so this compares the peers with the addresses of the store. */
+export function firstHostDoubt(publicIp: string, { store, peers, lease, setupRole }: DaemonStatus): string | null {
+  if (setupRole !== 'joined') return null
+  const servers = [...store.name.matchAll(/https:\/\/([\w.-]+):/g)].map(([, host]) => host!)
+  if (!store.reachable) {
+    if (!servers.includes(publicIp)) return null
+    return 'the store at this address is silent too; if the first host has moved, run here: flannelette join ADDRESS'
+  }
+  const nodes = lease === null ? peers : [lease, ...peers]
+  const unpublished = servers.find((server) => !nodes.some((node) => hasPublicAddress(node, server)))
+  // A name may stand for the published address.
+  if (unpublished === undefined || isIP(unpublished) === 0) return null
+  return `this host reaches the store at ${unpublished}; if this peer is the first host, it publishes the wrong address: ${PUBLISH_STORE_ADDRESS}`
 }

@@ -14,17 +14,17 @@ import {
 } from '../../host/flows.ts'
 import type { LinkInfo, RouteInfo } from '../../host/ip.ts'
 import { kernelQueries } from '../../host/kernel-queries.ts'
-import type { ConfiguredBridge } from '../../host/pod-bridge.ts'
 import type { Hop } from '../../host/routes/route-lookup.ts'
 import type { HostSnapshot } from '../../host/snapshot.ts'
 import { isLoopback } from '../../host/underlay/topology.ts'
 import { carriedNetworks, underlayAddressesOf } from '../node/family.ts'
-import type { NodeView } from '../node/node-view.ts'
+import { type NodeView, peerAt, senderOf } from '../node/node-view.ts'
 import { type Path, pathOriginOf, pathsTo } from '../node/path.ts'
-import { peerAt, senderOf } from '../node/tunnel-sender.ts'
 import { routeFlows } from '../why/passage.ts'
 
 export const FLOW_PARTS = ['links', 'rules', 'ruleset', 'configuredBridges'] as const
+
+type KnownNode = Pick<HostSnapshot, 'links' | 'configuredBridges'> & { readonly view: NodeView }
 
 /** Asks `why` for the routes of the flows. @throws FlanneletteError `host-command` */
 export async function routeHostFlows(
@@ -33,7 +33,7 @@ export async function routeHostFlows(
   paths = checkedPaths(view),
 ): Promise<HostFlows> {
   const host = { rules, ruleset, kernel: kernelQueries(rules) }
-  return { ruleset, flows: await routeFlows(host, flowsAlong(paths, view, links, configuredBridges)) }
+  return { ruleset, flows: await routeFlows(host, flowsAlong(paths, { view, links, configuredBridges })) }
 }
 
 /** Returns the paths to at most {@link MAX_CHECKED_PEERS} peers; those from which packets arrive are left out first. */
@@ -44,14 +44,9 @@ export function checkedPaths({ status, peers }: NodeView): Path[] {
 }
 
 /** A pending path has no flows: the daemon reports its reason. */
-export function flowsAlong(
-  paths: readonly Path[],
-  view: NodeView,
-  links: readonly LinkInfo[],
-  configured: readonly ConfiguredBridge[] = [],
-): Flow[] {
+export function flowsAlong(paths: readonly Path[], { view, links, configuredBridges }: KnownNode): Flow[] {
   const flows = carriedNetworks({ view }).flatMap((carried) => {
-    const bridges = podsOfBridges(carried, links, configured)
+    const bridges = podsOfBridges(carried, links, configuredBridges)
     return paths
       .filter(({ family, isPending }) => family === carried.family && !isPending)
       .flatMap(({ kind, publicIp: peer, subnet, local }) => {
@@ -67,14 +62,10 @@ export function flowsAlong(
 }
 
 /** Returns the flows between the pods of this node and those of a peer that may still join. */
-export function flowsOfAnyPeer(
-  view: NodeView,
-  links: readonly LinkInfo[],
-  configured: readonly ConfiguredBridge[],
-): Flow[] {
-  const underlay = view.status?.node?.underlayInterface ?? ''
-  return carriedNetworks({ view }).flatMap(({ family, device }) =>
-    localPods(view, links, configured)
+export function flowsOfAnyPeer(node: KnownNode): Flow[] {
+  const underlay = node.view.status?.node?.underlayInterface ?? ''
+  return carriedNetworks(node).flatMap(({ family, device }) =>
+    localPods(node)
       .filter((pods) => pods.family === family)
       .flatMap((pods) => podFlows(pods, { device: device || underlay, gateway: null })),
   )
@@ -108,13 +99,9 @@ export function defaultDeviceIn(routes: readonly RouteInfo[]): string | undefine
 }
 
 /** Returns the pods of each bridge, in each family. */
-export function localPods(
-  view: NodeView,
-  links: readonly LinkInfo[],
-  configured: readonly ConfiguredBridge[],
-): LocalPods[] {
+export function localPods({ view, links, configuredBridges }: KnownNode): LocalPods[] {
   return carriedNetworks({ view })
-    .flatMap((carried) => podsOfBridges(carried, links, configured))
+    .flatMap((carried) => podsOfBridges(carried, links, configuredBridges))
     .filter(({ bridge }) => bridge !== undefined || assumesBridge(view))
 }
 

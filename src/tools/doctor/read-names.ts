@@ -1,4 +1,4 @@
-// Reads what the checks of container names need, and asks the name servers what the containers would ask.
+// Reads the network and the containers of Docker or Podman, and asks the name servers what those containers would ask.
 import { existsSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -7,21 +7,31 @@ import { inOneLine } from '../../base/errors.ts'
 import { orNull } from '../../base/or-null.ts'
 import { kindAt, readRegularFile } from '../../base/own-file.ts'
 import { isInstalled, run } from '../../host/command.ts'
+import {
+  askEngine,
+  type ContainerEngine,
+  DOCKER,
+  ENGINE_NETWORK,
+  inspectEngineNetwork,
+  OWN_LABEL,
+  PODMAN,
+  recordedEngine,
+} from '../../host/container-engine.ts'
 import { inPodNamespace } from '../../host/pod-namespaces.ts'
-import type { Container } from '../../model/names/containers.ts'
+import { addSnapToPath } from '../../host/search-path.ts'
+import { type Container, readContainers } from '../../model/names/containers.ts'
 import { DNSMASQ_PID_FILE, NAMES_UNIT, readNamedNodes, readOwners } from '../../model/names/name-files.ts'
 import { nameServerOf, planNames, type Refusal, type ServedName } from '../../model/names/name-plan.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { nameOfNode } from '../../model/status/node-names.ts'
 import type { NodeView } from '../node/node-view.ts'
-import { type EngineFacts, readEngine } from './read-engine.ts'
 
 /** dnsmasq responds to a name without a dot itself, so the result does not depend on the name servers behind it. */
 const PLAIN_NAME = 'flannelette'
 
 type DnsQuery = readonly [server: string, name: string, family: 4 | 6]
 /** The addresses of a response, none for an unknown name; `refused`: no program has the port; `silent`: no usable response. */
-export type DnsResult = readonly string[] | 'refused' | 'silent'
+type DnsResult = readonly string[] | 'refused' | 'silent'
 
 /** A thread cannot change its namespace below Node's resolver, so another process asks. */
 const ASK = `
@@ -186,4 +196,60 @@ async function askAsClient(
   // Podman's resolver is a process of the host. That of Docker has an address of loopback, and asks from the container.
   const isRelayedByHost = query[0] !== server && !query[0].startsWith('127.')
   return { server, clients: clients.map(({ name }) => name), result: result!, isRelayedByHost }
+}
+
+const DOCKER_SOCKET = '/run/docker.sock'
+/** With netavark, and with CNI. */
+const PODMAN_NETWORK_FILES = [
+  `/etc/containers/networks/${ENGINE_NETWORK}.json`,
+  `/etc/cni/net.d/${ENGINE_NETWORK}.conflist`,
+]
+
+export interface EngineFacts {
+  readonly engine: Pick<ContainerEngine, 'name' | 'program'>
+  /** True if `docker-network` or `podman-network` has set the network up. */
+  readonly isRecorded: boolean
+  /** `null` if the engine has none of that name. */
+  readonly network: { readonly hasOwnLabel: boolean; readonly subnets: readonly string[] } | null
+  readonly containers: readonly Container[]
+}
+
+/** The fields that are read of `network inspect`: those of Docker, and those of Podman. */
+interface InspectedNetwork {
+  readonly Labels?: Readonly<Record<string, string>> | null
+  readonly IPAM?: { readonly Config?: readonly { readonly Subnet: string }[] | null }
+  readonly labels?: Readonly<Record<string, string>>
+  readonly subnets?: readonly { readonly subnet: string }[]
+}
+
+/** Resolves with `null` unless an engine responds. The pod network does not depend on it, so that is no finding. */
+async function readEngine({ stateDirectory, status }: NodeView): Promise<EngineFacts | null> {
+  // Another user would ask its own Podman.
+  if (process.geteuid?.() !== 0) return null
+  addSnapToPath()
+  const recorded = recordedEngine(stateDirectory)
+  const engine = recorded ?? (status?.setupRole === undefined ? null : unrecordedEngine())
+  if (engine === null) return null
+  try {
+    const network = await readNetwork(engine)
+    const containers = network === null ? [] : await readContainers(engine)
+    return { engine, isRecorded: recorded !== null, network, containers }
+  } catch {
+    return null
+  }
+}
+
+/** After `leave` and `join`, Compose advises to create the network by hand. A call of Podman would create its directories. */
+function unrecordedEngine(): ContainerEngine | null {
+  if (PODMAN_NETWORK_FILES.some((path) => existsSync(path))) return PODMAN
+  return existsSync(DOCKER_SOCKET) ? DOCKER : null
+}
+
+async function readNetwork(engine: ContainerEngine): Promise<EngineFacts['network']> {
+  const network = await inspectEngineNetwork<InspectedNetwork>(engine, askEngine)
+  if (network === null) return null
+  return {
+    hasOwnLabel: (network.Labels ?? network.labels)?.[OWN_LABEL] !== undefined,
+    subnets: network.IPAM?.Config?.map(({ Subnet }) => Subnet) ?? network.subnets?.map(({ subnet }) => subnet) ?? [],
+  }
 }

@@ -6,9 +6,8 @@ import { inNamespace } from '../../host/command.ts'
 import type { ReadableNode } from '../connections/capture-scope.ts'
 import type { ConnectionTable } from '../connections/connection-table.ts'
 import { type CaptureScope, filterScope } from '../connections/observation.ts'
-import { openLibpcapTap } from './libpcap-tap.ts'
 import { NodeCapture, type NodeCaptureOptions } from './node-capture.ts'
-import type { OpenTap } from './packet-tap.ts'
+import { type OpenTap, openLibpcapTap } from './packet-tap.ts'
 import { openTcpdumpAsItsUser, openTcpdumpAsRoot } from './tcpdump-tap.ts'
 
 export type CapturedNode = ReadableNode & Pick<NodeCaptureOptions, 'netns'>

@@ -42,23 +42,18 @@ export interface CarriedNetwork {
 export function carriedNetworks({ view }: { readonly view: NodeView }): CarriedNetwork[] {
   const node = view.status?.node ?? null
   if (node === null) return []
-  const ipv6Device = node.ipv6Device ?? node
   const subnets = view.status?.lease ? leaseSubnets(view.status.lease) : []
-  return [
-    ...carried('ipv4', parsePrefix(node.network), subnets, node),
-    ...carried('ipv6', parseIpv6Prefix(node.ipv6Network ?? node.network), subnets, ipv6Device),
-  ]
-}
-
-function carried(
-  family: IpFamily,
-  network: Prefix | null,
-  subnets: readonly Prefix[],
-  { device, underlayAddress: text }: { readonly device: string; readonly underlayAddress: string },
-): CarriedNetwork[] {
-  const underlayAddress = parseIpAddress(text)
-  const subnet = subnets.find(({ address }) => typeof address === typeof network?.address)
-  return network === null || underlayAddress === null ? [] : [{ family, network, subnet, device, underlayAddress }]
+  const families = [
+    ['ipv4', parsePrefix(node.network), node],
+    ['ipv6', parseIpv6Prefix(node.ipv6Network ?? node.network), node.ipv6Device ?? node],
+  ] as const
+  return families.flatMap(([family, network, tunnel]) => {
+    const underlayAddress = parseIpAddress(tunnel.underlayAddress)
+    const subnet = subnets.find(({ address }) => familyOf(address) === family)
+    return network && underlayAddress !== null
+      ? [{ family, network, subnet, device: tunnel.device, underlayAddress }]
+      : []
+  })
 }
 
 /** The families of the tunnel packets; IPv4, flannel's default, before a daemon has reported them. */

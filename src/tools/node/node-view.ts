@@ -5,15 +5,18 @@ import { readFileSync } from 'node:fs'
 import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { getFromSocket, isSocketDenied } from '../../base/local-socket.ts'
 import { silentLog } from '../../base/log.ts'
+import { memoizeByObject } from '../../base/memoize.ts'
 import { orNull } from '../../base/or-null.ts'
 import type { HostRuleset } from '../../host/firewall/verdict/ruleset.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
+import type { TunnelSender } from '../../host/source-ports.ts'
 import { apiSocketOf } from '../../model/instances/daemon-arguments.ts'
 import { instanceOf } from '../../model/instances/registry.ts'
 import { askStatus, locateSocket, readStatusFile, StatusProblem } from '../../model/instances/status-source.ts'
 import { StateDirectory } from '../../model/state/state-directory.ts'
 import type { DaemonStatus, PeerStatus } from '../../model/status/daemon-status.ts'
 import { type LeaseStatus, leaseStatus } from '../../model/status/lease-status.ts'
+import { backendOf } from '../../model/status/status-backend.ts'
 import type { Finding } from './finding.ts'
 
 /** A peer in the status; a persisted lease has fewer fields. */
@@ -136,4 +139,24 @@ export function isInCluster({ view, ruleset }: { view: NodeView | null; ruleset:
   const { launch, store } = view?.status ?? {}
   if (launch?.by === 'kubernetes' || launch?.program === 'k3s' || store?.name.startsWith('kubernetes')) return true
   return ruleset.chains.some(({ rules }) => rules.some(({ name }) => name.jumpTarget?.startsWith('KUBE-')))
+}
+
+/** Returns this node as the sender of a tunnel with that port. The view must have a status. */
+export function senderOf({ status, flanneld }: NodeView, port: number): TunnelSender {
+  const { dataplane, driver, sourcePorts: reported }: DaemonStatus = status!
+  // Up to version 0.8 a daemon reports no ports. Its driver `raw` has those of the kernel.
+  const isUserspace =
+    flanneld === undefined && dataplane === 'userspace' && (reported !== undefined || driver !== 'raw')
+  return { encapsulation: backendOf(status!).encapsulation, port, isUserspace, reported }
+}
+
+const byAddress = memoizeByObject((peers: readonly PeerView[]): ReadonlyMap<string, PeerView> => {
+  const entries = peers.flatMap((peer) =>
+    [peer.publicIp, peer.publicIpv6 ?? peer.publicIp].map((address) => [address, peer] as const),
+  )
+  return new Map(entries)
+})
+
+export function peerAt(peers: readonly PeerView[], address: string): PeerView | undefined {
+  return byAddress(peers).get(address)
 }

@@ -4,6 +4,10 @@ import {
   type Direction,
   type DropReason,
   isRefusedShape,
+  outerIpipPacket,
+  outerPacket,
+  parseIpv4,
+  parseIpv6,
   type RecordedStep,
   reasonForSendErrno,
   reasonForWriteErrno,
@@ -14,6 +18,7 @@ import {
   type TunnelName,
   type UnderlayAddress,
 } from '../../../dataplane/index.ts'
+import { ENCAPSULATIONS } from '../../config/encapsulations.ts'
 
 /** A tunnel device of a node. Addresses are text. */
 export interface TracedTunnel {
@@ -184,4 +189,30 @@ function peerOf(steps: readonly RecordedStep[]): PacketTrace['peer'] {
   }
   const vtep = stepsOfKind(steps, 'lookup')[0]?.entry?.vtep
   return vtep === undefined ? null : { address: vtep.underlayAddress, port: vtep.port }
+}
+
+/** Returns the IP packet on the underlay for each frame; none if the peer is unknown. An unknown source port is 0. */
+export function outerPacketsOf({
+  node,
+  direction,
+  peer,
+  frames,
+  steps,
+}: PacketTrace): Pick<CapturedBytes, 'bytes' | 'length'>[] {
+  if (peer === null) return []
+  const { underlayAddress } = tunnelTowards(node, peer.address)
+  const address =
+    typeof peer.address === 'number' ? (parseIpv4(underlayAddress) ?? 0) : (parseIpv6(underlayAddress) ?? 0n)
+  if (ENCAPSULATIONS[node.encapsulation].protocol === 'ipip') {
+    const [from, to] = direction === 'inbound' ? [peer.address, address] : [address, peer.address]
+    return frames.map((frame) => outerIpipPacket(Number(from), Number(to), frame.outerTos, frame))
+  }
+  if (direction === 'inbound')
+    return frames.map((frame) => outerPacket(peer, { address, port: node.port }, frame.outerTos, frame))
+  const ports = new Map(stepsOfKind(steps, 'send').map(({ message, sourcePort }) => [message, sourcePort]))
+  const encaps = stepsOfKind(steps, 'encap')
+  return frames.map((frame, index) => {
+    const port = ports.get(encaps[index]!.message) ?? 0
+    return outerPacket({ address, port }, peer, frame.outerTos, frame)
+  })
 }

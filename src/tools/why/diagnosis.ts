@@ -1,9 +1,9 @@
 // The response of `why` in one plain sentence. The text of a firewall rule is a detail below it.
 
 import type { Diagnosis } from '../../base/diagnosis.ts'
-import { FLANNELD_STEP } from './flanneld.ts'
 import type { DropCause } from './hops/hop.ts'
 import type { Decision } from './path.ts'
+import { FLANNELD_STEP } from './routing.ts'
 import { SERVICE_STEP } from './services.ts'
 import { endpointsWith } from './verdict.ts'
 import type { WhyResult } from './walk.ts'

@@ -1,4 +1,4 @@
-// Converts the question of `why` into a packet, and follows it through a node.
+// Converts the questions of the operator and of doctor into packets, and follows them through a node.
 import { formatAddress, parseIpAddress } from '../../../dataplane/index.ts'
 import { checkCount } from '../../base/check-count.ts'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
@@ -11,6 +11,7 @@ import { POD_PORT } from '../../host/flows.ts'
 import { kernelQueries } from '../../host/kernel-queries.ts'
 import { linkWithAddress } from '../../host/links.ts'
 import { isGroup } from '../../host/multicast-flows.ts'
+import type { DescribedPacket } from '../../host/packet.ts'
 import type { PodPort } from '../../host/pod-ports.ts'
 import { sharesNetwork } from '../../host/process.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
@@ -22,13 +23,16 @@ import { explainGroup } from './group.ts'
 import type { Followed } from './hops/hop.ts'
 import type { Recording } from './hops/recording.ts'
 import { diagnoseSender } from './inside-pod.ts'
+import { passKernel } from './kernel.ts'
 import { isInOwnSubnet, isInPodNetwork, peerHolding } from './leases.ts'
 import { nodeScope } from './node-scope.ts'
 import { headerBytesOf, type ImaginedPacket } from './packet.ts'
+import { PacketPath } from './path.ts'
 import { followRecording } from './recorded.ts'
 import { isRoutedUnicast } from './rows.ts'
-import { type Stack, stackOf } from './stack.ts'
-import { explainPath, type SeenEndpoint, type WhyResult } from './walk.ts'
+import { isDeparture, type Stack, stackOf } from './stack.ts'
+import { isOverlayDevice } from './tunnel.ts'
+import { explainPath, replyAlong, type SeenEndpoint, type WhyResult } from './walk.ts'
 
 /** The flags of `why` that describe the packet. Default: a ping. */
 export interface PacketOptions {
@@ -183,7 +187,7 @@ export async function followOnNode(stateDirectory: string, recording: Recording,
 type NamedPod = Pick<PodPort, 'name' | 'addresses'>
 
 /** Returns the public address of the node with this name. @throws FlanneletteError `usage` if several have it */
-export function addressOfNode(word: string, { status, peers }: NodeView, isIpv6: boolean): string | undefined {
+function addressOfNode(word: string, { status, peers }: NodeView, isIpv6: boolean): string | undefined {
   const node = nodeNamed(word, [...(status?.lease ? [status.lease] : []), ...peers])
   return node && ((isIpv6 && node.publicIpv6) || node.publicIp)
 }
@@ -219,4 +223,40 @@ export function addressOfPod(
 
 function namesOf(pods: readonly NamedPod[]): string[] {
   return [...new Set(pods.flatMap(({ name }) => name ?? []))]
+}
+
+/** Endpoints of a Service that are followed. */
+const MAX_ENDPOINTS = 8
+
+/** A packet is absent if a bridge switches it past the firewall, or if the path ends before it gets there. */
+export interface FirewallPassage {
+  readonly request: DescribedPacket | undefined
+  readonly reply: DescribedPacket | undefined
+}
+
+/**
+ * A short form of `why`, for a caller with many connections: one passage for each endpoint of a Service, else a single one. The
+ * walk ends where a packet leaves the kernel, so it needs no table of the daemon. @throws FlanneletteError `host-command`
+ */
+export async function firewallPassages(stack: Stack, request: ImaginedPacket): Promise<FirewallPassage[]> {
+  const first = new PacketPath()
+  const passages = [await passNode(first, stack, request)]
+  for (let endpointIndex = 1; endpointIndex < Math.min(first.endpoints.length, MAX_ENDPOINTS); endpointIndex++) {
+    passages.push(await passNode(new PacketPath({ endpointIndex }), stack, request))
+  }
+  return passages
+}
+
+async function passNode(outward: PacketPath, stack: Stack, request: ImaginedPacket): Promise<FirewallPassage> {
+  const scope = nodeScope(stack)
+  const arrival = await scope.start(outward, request)
+  const next = arrival && (await passKernel(outward, arrival))
+  const back = new PacketPath({ translations: outward.translations })
+  if (!outward.hasEnded) {
+    const packet = replyAlong(outward, request)
+    const entersTunnel = next !== null && isDeparture(next) && isOverlayDevice(stack, next.link)
+    const returned = entersTunnel ? { stack, packet, inputDevice: next.link.ifname } : await scope.start(back, packet)
+    if (returned !== null) await passKernel(back, returned)
+  }
+  return { request: outward.lastFiltered, reply: back.lastFiltered }
 }

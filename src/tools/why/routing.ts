@@ -15,6 +15,8 @@ import type { RouteQuery } from '../../host/routes/policy-rules.ts'
 import { describeDecision, type RouteDecision } from '../../host/routes/route-lookup.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
 import { carriedNetworks, nodeUnderlayFault } from '../node/family.ts'
+import { type BlockedAt, findingsThatBlock } from '../node/node-view.ts'
+import type { DropCause } from './hops/hop.ts'
 import { bridgeFaultFor, isInOwnSubnet, peerHolding, peerWithAddress, podNetworkOf } from './leases.ts'
 import type { PacketPath } from './path.ts'
 import { checkPodPort, podWith } from './pods.ts'
@@ -131,4 +133,28 @@ export function checkDetour(path: PacketPath, stack: Stack, address: string, dec
   const isOnUnderlay = hop.device === stack.view.status?.node?.underlayInterface
   if (isOnUnderlay && (hop.gateway === null || !isNeighbour)) return
   path.at(stack.name, 'route').fault('suspect', routingFault(stack, address, decision))
+}
+
+/** The step of a decision whose text is the whole cause. */
+export const FLANNELD_STEP = 'flanneld'
+
+const CAUSES: Readonly<Record<BlockedAt, DropCause>> = {
+  device: 'link-down',
+  route: 'unroutable',
+  neighbour: 'no-neighbour',
+  fdb: 'no-fdb-entry',
+  lease: 'other',
+  mac: 'other',
+}
+
+/**
+ * The entries of flanneld may disagree with the leases, so that a packet is lost although no table drops it. Drops the packet if a
+ * fault at one of these places, or at any without a list, cuts this node off from the address.
+ */
+export function checkFlanneld(path: PacketPath, stack: Stack, address: string, places?: readonly BlockedAt[]): void {
+  const found = findingsThatBlock(stack.view?.flanneld, address).find(
+    ({ blocks }) => places?.includes(blocks!.at) ?? true,
+  )
+  if (found === undefined || isInOwnSubnet(stack, address)) return
+  path.at(stack.name, FLANNELD_STEP, CAUSES[found.blocks!.at]).drop(found.message, { remedy: found.remedy ?? '' })
 }

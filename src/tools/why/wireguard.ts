@@ -21,7 +21,7 @@ import {
   silenceCauses,
 } from '../node/wireguard-session.ts'
 import { checkDevice } from './devices.ts'
-import { encryptFor, enterWireguard, leaveKernelTunnel, reachTunnel, wrapAsReceived } from './hops/tunnels.ts'
+import { encryptFor, enterWireguard, leaveKernelTunnel, reachTunnel, wrapAsReceived } from './hops/forwarding.ts'
 import { missingLease, peerHolding } from './leases.ts'
 import { headerBytesOf, type ImaginedPacket } from './packet.ts'
 import { advice, type PacketPath } from './path.ts'
@@ -55,7 +55,7 @@ export async function encrypt(path: PacketPath, departure: Departure): Promise<I
   const peer = own && (await findPeer(path, departure, packet.destination))
   if (!own || !peer) return null
   const { address, port } = peer.endpoint
-  const outer = datagram(departure, [peer.localAddress, ownPort(own, link.ifname)], [address, port])
+  const outer = datagram(departure, [peer.localAddress, end.tunnel.port], [address, port])
   const text = `encrypted for the key ${peer.key}: ${outer.sizeBytes} bytes to ${address} port ${port}`
   path.at(stack.name, 'encap').pass(text)
   const row = { holder: 'wireguard', device: link.ifname, subnet: peer.subnet, via: address, port } as const
@@ -80,7 +80,8 @@ export async function encryptedByPeer(path: PacketPath, arrival: Departure, behi
   }
   const inner = { ...packet, sizeBytes: Math.min(packet.sizeBytes, link.mtu) }
   const { address, port } = peer.endpoint
-  const outer = datagram({ link, packet: inner }, [address, port], [peer.localAddress, ownPort(own, link.ifname)])
+  const ownPort = tunnelEndIn(stack, link).tunnel.port
+  const outer = datagram({ link, packet: inner }, [address, port], [peer.localAddress, ownPort])
   const ends = { local: { address: outer.destination, port: outer.destinationPort! }, peer: peer.endpoint }
   wrapAsReceived(path.hopList, { encapsulation: 'wireguard', direction: 'inbound', ...ends, vxlan: null })
   return inTunnel({ inner, outer, senderKey: peer.key, receiverKey: own.publicKey })
@@ -88,10 +89,6 @@ export async function encryptedByPeer(path: PacketPath, arrival: Departure, behi
 
 function inTunnel(message: Message): InTunnel {
   return { outer: message.outer, leave: (path, stack) => decrypt(path, stack, message) }
-}
-
-function ownPort({ devices }: WireguardStatus, name: string): number {
-  return devices.find(({ device }) => device === name)?.port ?? 0
 }
 
 type SocketAddress = readonly [address: string, port: number]

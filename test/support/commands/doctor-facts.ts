@@ -7,8 +7,7 @@ import type { DaemonStatus, PeerStatus } from '../../../src/model/status/daemon-
 import { examine } from '../../../src/tools/doctor/checks/all.ts'
 import type { Facts } from '../../../src/tools/doctor/facts.ts'
 import { checkedPaths, flowsAlong } from '../../../src/tools/doctor/node-flows.ts'
-import type { MatrixRow } from '../../../src/tools/doctor/ping/peer-matrix.ts'
-import type { PeerSurvey } from '../../../src/tools/doctor/ping/peer-survey.ts'
+import type { MatrixRow, PeerSurvey } from '../../../src/tools/doctor/ping/peer-survey.ts'
 import type { Severity } from '../../../src/tools/node/finding.ts'
 import { pathOriginOf } from '../../../src/tools/node/path.ts'
 import { HEALTHY } from '../docs/status-example.ts'
@@ -243,7 +242,7 @@ export const ip6tables = (...lines: string[]) => firewall('ipv6', lines)
 function withFlows(facts: Facts): Facts {
   const { hostFlows, view } = facts
   if (!hostFlows.readable || hostFlows.value.flows.some(({ routing }) => routing)) return facts
-  const flows = flowsAlong(checkedPaths(view), view, facts.links)
+  const flows = flowsAlong(checkedPaths(view), facts)
   return { ...facts, hostFlows: readable({ ...hostFlows.value, flows }) }
 }
 

@@ -1,4 +1,6 @@
 // Groups the fields of a frame into headers, finds tunnels on any port, and names the writer of each header.
+
+import { udp } from '../../../../dataplane/headers.ts'
 import {
   describeLayers,
   type FieldNote,
@@ -11,17 +13,20 @@ import {
 import { viewOf } from '../../../base/bytes.ts'
 import { formatLimit, INPUT_LIMITS } from '../../../base/input-limits.ts'
 import type { Frame } from '../values/layout.ts'
+import { GENEVE_PORT, GPE_PORT, IANA_VXLAN_PORT, udpPayloadAt } from '../values/udp-payload.ts'
 import {
   type ByteWriter,
   type DissectedField,
+  fieldValue,
   type Header,
+  type HeaderFields,
+  hasValid,
   isBareInnerIp,
   isIpHeader,
   isOfKind,
   isTunnelHeader,
   marksFragment,
 } from './frame.ts'
-import { tunnelBehind } from './tunnels.ts'
 
 /** The fields of one header, before its side, length and writer are known. */
 interface Group {
@@ -135,4 +140,48 @@ function writerOf(group: Group, side: Header['side'], previous: Group | undefine
   if (isOfKind(group, 'link', 'label') || group.layer === 'padding') return side === 'inner' ? 'vtep' : 'link'
   if (group.layer === 'payload') return isOfKind(previous, 'transport', 'icmp') ? 'application' : 'unknown'
   return side === 'outer' ? 'node' : 'sender'
+}
+
+/** By IP protocol: IP in IP (RFC 2003, RFC 4213) and GRE. */
+const IP_TUNNELS: Readonly<Record<string, Layer>> = { 4: 'ipv4', 41: 'ipv6', 47: 'gre' }
+
+/** Returns the headers of the tunnel behind `carrier`, or `null`. `view` ends with the payload, and `walk` reads that from a given header on. */
+function tunnelBehind(view: DataView, carrier: Group, walk: (first: Layer) => Group[]): Group[] | null {
+  if (carrier.layer === 'UDP') return udpTunnel(view, carrier.at, walk)
+  const first = IP_TUNNELS[fieldValue(carrier, 'protocol') || fieldValue(carrier, 'nextHeader')]
+  const isIntact = !isIpHeader(carrier) || hasValid(carrier, 'version')
+  const isLaterFragment = Number(fieldValue(carrier, 'fragmentOffset')) > 0
+  return first === undefined || !isIntact || isLaterFragment ? null : decoded(walk(first))
+}
+
+/** The port of a tunnel is configurable, so a payload on any port counts as a tunnel if its headers are valid. */
+function udpTunnel(view: DataView, udpAt: number, walk: (first: Layer) => Group[]): Group[] | null {
+  const payload = udpPayloadAt(view, udpAt, view.byteLength)
+  if (payload === 'data') return null
+  if (payload === 'ipv4') return walk('ipv4')
+  const port = udp.getDestinationPort(view, udpAt)
+  const vxlan = walk('vxlan')
+  const carriesFrame = vxlan[2] !== undefined && vxlan[2].layer !== 'payload'
+  if (carriesFrame && hasValid(vxlan[0]!, 'flags', 'reserved1')) return vxlan
+  // On another port than its own, only the packet inside tells these headers from other bytes.
+  const gpe = walk('vxlan-gpe')
+  const hasNextProtocol = gpe[0] !== undefined && Number(fieldValue(gpe[0], 'nextProtocol')) > 0
+  if (begins(gpe, 'flags', 'vni') && (port === GPE_PORT || (hasNextProtocol && carriesIp(gpe)))) return gpe
+  if (port === IANA_VXLAN_PORT) return decoded(vxlan)
+  const geneve = walk('geneve')
+  return begins(geneve, 'version', 'vni') && (port === GENEVE_PORT || carriesIp(geneve)) ? geneve : null
+}
+
+function begins([first]: readonly HeaderFields[], ...validFields: string[]): boolean {
+  return first !== undefined && hasValid(first, ...validFields)
+}
+
+function carriesIp(groups: readonly HeaderFields[]): boolean {
+  const ip = groups.find(isIpHeader)
+  return ip !== undefined && hasValid(ip, 'version', 'destination', ip.layer === 'IPv4' ? 'checksum' : 'payloadLength')
+}
+
+/** Returns `null` if a snap length has left no field of the first header. */
+function decoded(groups: Group[]): Group[] | null {
+  return groups[0] === undefined || groups[0].layer === 'payload' ? null : groups
 }

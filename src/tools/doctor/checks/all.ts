@@ -2,10 +2,9 @@
 
 import { inOneLine } from '../../../base/errors.ts'
 import { type Finding, GROUPS, type Group, type ReportedFinding, shownNote, unreadable } from '../../node/finding.ts'
-import { weighEvidence } from '../evidence.ts'
+import { weighEvidence, withProbeResponses } from '../evidence.ts'
 import { explain } from '../explain.ts'
 import { type Check, type Facts, knownBackend } from '../facts.ts'
-import { withProbeResponses } from '../responding-peers.ts'
 import { DAEMON_CHECKS } from './daemon.ts'
 import { checkForFlanneld } from './flanneld.ts'
 import { HOST_CHECKS } from './host.ts'

@@ -3,11 +3,11 @@ import { duplicateAddressFault } from '../../../host/faults/devices.ts'
 import { linkWithAddress } from '../../../host/links.ts'
 import { covers } from '../../../host/routes/policy-rules.ts'
 import { type Finding, note, ok, warning } from '../../node/finding.ts'
+import { answersBy, probedPodSides } from '../evidence.ts'
 import { PATH_CHECKS } from '../explain.ts'
 import type { Facts } from '../facts.ts'
 import { stopsTcp } from '../ping/forwarding.ts'
 import type { ConnectionRow } from '../probes/connection-row.ts'
-import { answersBy, probedPodSides } from '../responding-peers.ts'
 
 /** Checks whose errors name a fault that stops connections. */
 const CAUSES: readonly string[] = [

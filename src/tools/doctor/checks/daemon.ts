@@ -23,9 +23,9 @@ import { holderName, storeTermsOf } from '../../../model/status/store-terms.ts'
 import { error, type Finding, note, ok, oneForAllPeers, unreadable, warning } from '../../node/finding.ts'
 import type { PeerView } from '../../node/node-view.ts'
 import { crashFinding } from '../../node/pod-crash.ts'
+import { hasAnsweredProbe } from '../evidence.ts'
 import { PATH_CHECKS } from '../explain.ts'
 import { type Check, conditionsWith, type Facts, hasEngine, knownBackend, tunnelPort } from '../facts.ts'
-import { hasAnsweredProbe } from '../responding-peers.ts'
 import { silentTunnel } from './peers.ts'
 
 export const DAEMON_CHECKS: readonly Check[] = [

@@ -14,7 +14,7 @@ import { firewallVerdict } from '../../../host/firewall/verdict/verdict.ts'
 import {
   dnsFlows,
   type Flow,
-  type LocalPods,
+  fromPorts,
   localFlows,
   MAX_CHECKED_PEERS,
   neighbourFlows,
@@ -27,18 +27,18 @@ import {
 } from '../../../host/flows.ts'
 import { routeQueryOf } from '../../../host/kernel-queries.ts'
 import { linkNamed, linkWithAddress } from '../../../host/links.ts'
-import { describePacket } from '../../../host/packet.ts'
+import { describePacket, type PortRange } from '../../../host/packet.ts'
 import { describePolicyRule, discardingRule } from '../../../host/routes/policy-rules.ts'
+import { usualSourcePorts } from '../../../host/source-ports.ts'
 import { tunnelTransport } from '../../../host/tunnel-transport.ts'
 import { commandsOf } from '../../../model/status/launch.ts'
 import { FAMILY_TOOLS } from '../../node/family.ts'
 import { atMostWarning, error, type Finding, faultFinding, note, ok, unreadable, warning } from '../../node/finding.ts'
 import { blockOf } from '../../why/passage.ts'
+import { answersBy } from '../evidence.ts'
 import { type Facts, knownBackend, overlayName, tunnelPort, tunnelPorts } from '../facts.ts'
 import { firewallFindings, onePerCause, routeFindings } from '../flow-findings.ts'
 import { defaultDeviceIn, flowsOfAnyPeer, localPods, tunnelFlowsOf } from '../node-flows.ts'
-import { tunnelFirewallFindings } from '../peer-ports.ts'
-import { answersBy } from '../responding-peers.ts'
 
 export function firewallPort(facts: Facts): Finding[] {
   const [first, ...more] = tunnelPorts(facts)
@@ -87,7 +87,7 @@ export function forwardPolicy(facts: Facts): Finding[] {
     return [note('the firewall is checked for pods once they have a bridge')]
   return evaluateFirewall(facts, 'the firewall forwards TCP, UDP and ICMP between pods', (present) => {
     const ruleset = withRulesToCome(present, facts)
-    const local = localFlows(podsOf(facts), facts)
+    const local = localFlows(localPods(facts), facts)
     return [...firewallFindings([...flows, ...local], ruleset), ...neighbourFindings(facts, ruleset)]
   })
 }
@@ -95,7 +95,7 @@ export function forwardPolicy(facts: Facts): Finding[] {
 /** Common rules for these messages read the hop limit, which leaves a doubt on a healthy host. */
 function neighbourFindings(facts: Facts, ruleset: HostRuleset): Finding[] {
   if (ruleset.unread.length > 0) return []
-  const flows = podsOf(facts).flatMap(neighbourFlows)
+  const flows = localPods(facts).flatMap(neighbourFlows)
   return firewallFindings(flows, ruleset).map((one) => (one.severity === 'warning' ? note(one.message) : one))
 }
 
@@ -105,7 +105,7 @@ export function podsDns(facts: Facts): Finding[] {
     (question) => question.server === address && question.clients.length > 0 && typeof question.result === 'string',
   )
   const server = failed?.isRelayedByHost ? undefined : failed?.server
-  const flows = podsOf(facts).flatMap((pods) => {
+  const flows = localPods(facts).flatMap((pods) => {
     const asksServer = server !== undefined && familyOf(server) === pods.family && isEngineBridge(pods.bridge ?? '')
     return [...dnsFlows(pods), ...(asksServer ? dnsFlows({ ...pods, nameServer: server }) : [])]
   })
@@ -140,7 +140,7 @@ export function podsOutside(facts: Facts): Finding[] {
   const { subnetFile, view } = facts
   const node = view.status?.node
   if (node == null || !subnetFile.readable || !/^FLANNEL_IPMASQ=true$/m.test(subnetFile.value ?? '')) return []
-  const flows = podsOf(facts).map((pods) =>
+  const flows = localPods(facts).map((pods) =>
     outsideFlow(pods, defaultDeviceIn(facts.routes[pods.family]) ?? node.underlayInterface),
   )
   if (flows.length === 0) return []
@@ -300,9 +300,41 @@ function flowsOfPods(facts: Facts): Flow[] {
   if (ofPeers.length > 0) return ofPeers
   const node = facts.view.status?.node
   if (node == null) return podFlows({ family: 'ipv4' }, { device: overlayName(facts), gateway: null })
-  return flowsOfAnyPeer(facts.view, facts.links, facts.configuredBridges)
+  return flowsOfAnyPeer(facts)
 }
 
-function podsOf(facts: Facts): LocalPods[] {
-  return localPods(facts.view, facts.links, facts.configuredBridges)
+/** The source ports of a peer are an assumption (host/source-ports.ts). This corrects it by whether the peer responds. */
+function tunnelFirewallFindings(flows: readonly Flow[], ruleset: HostRuleset, facts: Facts): Finding[] {
+  const responses = answersBy('publicIp', facts)
+  const heard = new Set(facts.view.peers.filter(({ state }) => state === 'active').map(({ publicIp }) => publicIp))
+  const { encapsulation } = knownBackend(facts)
+  const usualPorts = ({ packet }: Flow) => usualSourcePorts({ encapsulation, port: packet.destinationPort! })
+
+  const corrected = flows.flatMap((flow) => {
+    const responds = isFromPeer(flow) && (responses.get(flow.peer!) ?? heard.has(flow.peer!))
+    return responds ? fromAdmittedPorts(flow, usualPorts(flow), ruleset) : flow
+  })
+  const found = firewallFindings(corrected, ruleset)
+  if (found.length > 0) return found
+
+  const ofSilentPeers = flows.filter((flow) => isFromPeer(flow) && responses.get(flow.peer!) === false)
+  const alternatives = ofSilentPeers.flatMap((flow) => usualPorts(flow).flatMap((ports) => fromPorts(flow, ports)))
+  return firewallFindings(alternatives, ruleset).map((finding) => ({
+    ...atMostWarning(finding),
+    message: `a peer does not respond, and its dataplane or version may differ from what its lease suggests: ${finding.message}`,
+  }))
+}
+
+function isFromPeer({ packet, peer, sourcePorts }: Flow): boolean {
+  return packet.direction === 'input' && peer !== undefined && sourcePorts !== undefined
+}
+
+/** A peer whose packets arrive does not send from a range that is closed. With `--source-ports 1` it has the tunnel's port. */
+function fromAdmittedPorts(flow: Flow, usual: readonly PortRange[], ruleset: HostRuleset): Flow[] {
+  const isClosed = (ports: PortRange) =>
+    fromPorts(flow, ports).every(({ packet }) => blockOf(ruleset, [packet])?.kind === 'dropped')
+  if (!isClosed(flow.sourcePorts!)) return [flow]
+  const port = flow.packet.destinationPort!
+  const admitted = [...usual, { first: port, last: port }].find((ports) => !isClosed(ports))
+  return admitted === undefined ? [flow] : fromPorts(flow, admitted)
 }

@@ -3,9 +3,9 @@ import { shellCommand } from '../../../base/shell-command.ts'
 import { namedFew, pluralize, sanitize } from '../../../base/text.ts'
 import { installRemedy } from '../../../host/command.ts'
 import { error, type Finding, ok, shownNote, unreadable } from '../../node/finding.ts'
+import { answersBy } from '../evidence.ts'
 import type { Facts } from '../facts.ts'
 import type { Question, ServiceFacts } from '../read-names.ts'
-import { answersBy } from '../responding-peers.ts'
 
 const MAX_SHOWN_ALIASES = 5
 const MAX_NAMES_CHARACTERS = 200

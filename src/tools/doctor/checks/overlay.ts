@@ -42,11 +42,10 @@ import {
 } from '../../node/finding.ts'
 import type { NodeView } from '../../node/node-view.ts'
 import { leaseSubnets } from '../../node/path.ts'
+import { hasAnsweredProbe, silentPeers } from '../evidence.ts'
 import { type Check, type Facts, hasTunnel, hasUdpEngine, overlayNames, podBridges, tunnelPort } from '../facts.ts'
-import { ownAddressFinding, peerAddressFinding } from '../node-addresses.ts'
-import { firstHostDoubt, sharedAddressFault } from '../ping/published-address.ts'
+import { firstHostDoubt, ownAddressFinding, peerAddressFinding, sharedAddressFault } from '../node-addresses.ts'
 import { RETRY_REMEDY } from '../ping/steps.ts'
-import { hasAnsweredProbe, silentPeers } from '../responding-peers.ts'
 import { routeLookup } from './flows.ts'
 
 export const OVERLAY_CHECKS: readonly Check[] = [

@@ -20,14 +20,13 @@ import {
 } from '../../node/finding.ts'
 import { askPeerRemedy, type PathOrigin, type TunnelDevice } from '../../node/path.ts'
 import { natCause, silenceCauses } from '../../node/wireguard-session.ts'
+import { probedPodSides, probedTunnels } from '../evidence.ts'
 import { PATH_CHECKS } from '../explain.ts'
 import type { Check, Facts } from '../facts.ts'
 import { stopsTcp } from '../ping/forwarding.ts'
-import { isBlackHole, type TunnelRow, tunnelRows } from '../ping/peer-matrix.ts'
-import type { PeerReport } from '../ping/peer-survey.ts'
+import { isBlackHole, type PeerReport, type TunnelRow, tunnelRows } from '../ping/peer-survey.ts'
 import { DIRECTION_REMEDY, holeRemedy, sizeRange } from '../ping/sizes.ts'
 import type { StepResult } from '../ping/step-verdict.ts'
-import { probedPodSides, probedTunnels } from '../responding-peers.ts'
 
 export const PEER_CHECKS: readonly Check[] = [
   { id: 'peer-matrix', evaluate: peerMatrix },

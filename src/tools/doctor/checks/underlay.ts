@@ -27,6 +27,7 @@ import {
   warning,
 } from '../../node/finding.ts'
 import { askPeerRemedy } from '../../node/path.ts'
+import { probedPodSides, probedTunnels } from '../evidence.ts'
 import { PATH_CHECKS } from '../explain.ts'
 import {
   type Check,
@@ -43,7 +44,6 @@ import { describeLoss, isSevereLoss, lossRemedy } from '../ping/loss.ts'
 import { PEERS_ASKED } from '../ping/peer-survey.ts'
 import { droppedSourceRemedy, droppedSourceText, type PodSourceProbe, sourceFilterRemedy } from '../ping/pod-source.ts'
 import type { PacketLoss } from '../ping/step-verdict.ts'
-import { probedPodSides, probedTunnels } from '../responding-peers.ts'
 import { firewallPort } from './flows.ts'
 import { largePackets } from './peers.ts'
 

@@ -6,7 +6,9 @@ import { FAMILY_NAMES } from '../../../base/ip-family.ts'
 import { memoizeByObject } from '../../../base/memoize.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { formatSpan } from '../../../base/text.ts'
+import { readHost } from '../../../host/snapshot.ts'
 import { messageOf, remedyOf } from '../../../model/status/conditions.ts'
+import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
 import { awaitsHub, missingHubAdvice } from '../../../model/status/hub.ts'
 import { commandsOf } from '../../../model/status/launch.ts'
 import { addressAndName } from '../../../model/status/node-names.ts'
@@ -14,11 +16,11 @@ import { vniNotice } from '../../../model/status/notices.ts'
 import type { NodeView } from '../../node/node-view.ts'
 import { type Path, type PathOrigin, pathsTo, type StepKind } from '../../node/path.ts'
 import type { Target } from '../../node/target.ts'
+import { firstHostDoubt, peerAddressFinding, pingNodeAddresses, sharedAddressFault } from '../node-addresses.ts'
 import { despiteLoss, measureLoss } from './loss.ts'
 import { type Ask, askUnderlay, largestTo, type Probes } from './network.ts'
 import { askOnce, type PingRun } from './ping-run.ts'
 import { askPodSide } from './pod-side.ts'
-import { withAddressRemedy } from './published-address.ts'
 import { outcome, type StepName, type StepResult, type StepVerdict } from './step-verdict.ts'
 import { hostResult, STEPS } from './steps.ts'
 
@@ -215,4 +217,31 @@ function flanneldStoreStep(target: Target, { flanneld, status }: NodeView): Step
   const text = `the leases were not read: ${status?.store.why}`
   if (target.kind === 'peer') return outcome('unproven', text)
   return outcome('bad', `the kernel's tables do not lead to it, and ${text}`, unread.remedy)
+}
+
+/** Returns the outcome of the underlay step, with other advice if the peer's address is in doubt. */
+async function withAddressRemedy(
+  found: StepVerdict,
+  path: Path,
+  status: DaemonStatus,
+  run: PingRun,
+): Promise<StepVerdict> {
+  const { publicIp } = path
+  const address = parseIpAddress(publicIp)
+  // This host has answered the probe itself. WireGuard may still work, because it learns the address of a peer.
+  if (address !== null && run.probes.isOwnAddress(address) && (await run.vtep(path)).received === 0) {
+    const { cause, remedy } = sharedAddressFault(publicIp, status)
+    return outcome('bad', cause, remedy)
+  }
+  const isSilent = found.verdict === 'bad' && found.averageMs === null
+  const doubt = isSilent ? (firstHostDoubt(publicIp, status) ?? (await nodeAddressDoubt(publicIp, status))) : null
+  return doubt === null ? found : { ...found, next: `${doubt}. Otherwise ${found.next}` }
+}
+
+async function nodeAddressDoubt(publicIp: string, { peers, lease, launch }: DaemonStatus): Promise<string | null> {
+  const peer = peers.find((node) => node.publicIp === publicIp)
+  if (peer?.nodeAddresses === undefined || lease === null) return null
+  const [{ links }, answering] = await Promise.all([readHost(['links']), pingNodeAddresses([peer])])
+  const finding = peerAddressFinding(peer, { links, answering, own: lease, program: launch?.program })
+  return finding && `${finding.message}: ${finding.remedy}`
 }

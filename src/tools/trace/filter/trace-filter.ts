@@ -12,6 +12,7 @@ import { compileWithLibpcap } from '../../../../dataplane/internal.ts'
 import { usageError } from '../../../base/errors.ts'
 import { refusePastLimit } from '../../../base/input-limits.ts'
 import { escapeControls, nearest, sanitize } from '../../../base/text.ts'
+import { outerPacketsOf, type PacketTrace } from '../packet-trace.ts'
 import { BASIC_SYNTAX, compileBasicExpression } from './basic-expression.ts'
 
 /** As the operator typed them. A packet must meet all that are given. */
@@ -120,4 +121,16 @@ export async function compileExpression(expression: string, compile = compileWit
   }
   if (!isBpfProgram(result)) throw refusal('its program loops or is too long', 'shorten it, and avoid protochain')
   return result
+}
+
+export function subjectOfTrace(trace: PacketTrace): FilterSubject {
+  return {
+    inner: trace.inner === null ? [] : [trace.inner],
+    get outer() {
+      return outerPacketsOf(trace)
+    },
+    verdict: trace.verdict,
+    reason: trace.reason,
+    peers: trace.peer === null ? [] : [trace.peer.address],
+  }
 }

@@ -1,7 +1,6 @@
 // Which journeys `trace` prints. A match on any node selects the packet with all its steps.
 import type { BpfProgram } from '../../../../dataplane/index.ts'
-import { compileExpression, compileFilter, type FilterOptions } from '../filter/trace-filter.ts'
-import { subjectOfTrace } from '../filter/trace-subject.ts'
+import { compileExpression, compileFilter, type FilterOptions, subjectOfTrace } from '../filter/trace-filter.ts'
 import type { AddressNames } from '../packet-trace.ts'
 import { hasFailed, type Journey } from './journey.ts'
 

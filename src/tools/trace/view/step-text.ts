@@ -30,7 +30,7 @@ export function explainStep(step: Step, sentence = stepSentence): ExplainedStep 
 }
 
 /** What it means that a step is absent, for those that the engine does not always record. */
-export const UNRECORDED_TEXTS = {
+const UNRECORDED_TEXTS = {
   check: 'passed: version and lengths are valid',
   segment: 'skipped: one packet, its checksum is complete',
   'source-check': 'skipped: the source check is off',

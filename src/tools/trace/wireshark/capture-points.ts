@@ -11,11 +11,11 @@ import { bytesOfHex, viewOf, zeroBytes } from '../../../base/bytes.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import { IP_ETHERTYPES } from '../../capture/captured-packet.ts'
 import type { PacketRecord } from '../../capture/pcapng-blocks.ts'
-import { outerPacketsOf } from '../filter/trace-subject.ts'
 import type { Journey, JourneyVerdict } from '../journey/journey.ts'
 import {
   type AddressNames,
   type CapturedBytes,
+  outerPacketsOf,
   type PacketTrace,
   stepsOfKind,
   type TracedNode,

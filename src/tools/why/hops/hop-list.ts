@@ -1,4 +1,4 @@
-// A packet on its path: its present headers, where it is, and the hops that it has passed. forwarding.ts and tunnels.ts move it.
+// A packet on its path: its present headers, where it is, and the hops that it has passed. forwarding.ts moves it.
 import { ipOf, withTtlChanged } from './headers.ts'
 import type { Detail, DropCause, Followed, HopDecision, HopHeader, HopPlace, Match, PathEnd, PathHop } from './hop.ts'
 

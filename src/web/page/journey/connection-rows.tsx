@@ -2,10 +2,10 @@
 import { useContext } from 'preact/hooks'
 import {
   connectionTitle,
+  durationText,
   evidenceSentence,
   lossPlace,
   retransmittedText,
-  roundTripText,
 } from '../../../tools/connections/connection-text.ts'
 import { type AssessedConnection, OUTCOME_SIGNS } from '../../../tools/connections/verdict.ts'
 import type { AddressNames } from '../../../tools/trace/packet-trace.ts'
@@ -70,7 +70,7 @@ function Row({ verdict, names }: { verdict: AssessedConnection; names: AddressNa
   const outcome =
     hasFault && verdict.outcome === 'in-order' && verdict.protocol !== 'tcp' ? 'not-known' : verdict.outcome
   const sign = OUTCOME_SIGNS[outcome]
-  const roundTrip = roundTripText(verdict)
+  const roundTrip = durationText(verdict.roundTripMs)
   const retransmitted = retransmittedText(verdict)
   const figures = [roundTrip && texts.roundTrip(roundTrip), retransmitted && texts.retransmitted(retransmitted)]
   return (

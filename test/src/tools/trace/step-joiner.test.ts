@@ -1,8 +1,7 @@
 // Steps of the real engine become one trace for each packet, however they are batched.
 import { expect, test } from 'vitest'
 import { EINVAL } from '../../../../dataplane/driver/errno.ts'
-import { outerPacketsOf } from '../../../../src/tools/trace/filter/trace-subject.ts'
-import type { PacketTrace } from '../../../../src/tools/trace/packet-trace.ts'
+import { outerPacketsOf, type PacketTrace } from '../../../../src/tools/trace/packet-trace.ts'
 import { StepJoiner } from '../../../../src/tools/trace/step-joiner.ts'
 import { stepRows } from '../../../../src/tools/trace/view/step-rows.ts'
 import { enginePair, isPlain } from '../../../support/engine/engine-pair.ts'

@@ -29,7 +29,9 @@ test('doctor has a finding with a remedy for each condition of the cloud', () =>
 
 test('packets to the pods of a peer may take any gateway of the underlay', () => {
   const view = { ...nodeWith().view, peers: [peer(2)] }
-  const hops = flowsAlong(checkedPaths(view), view, []).flatMap(({ expected }) => expected ?? [])
+  const hops = flowsAlong(checkedPaths(view), { view, links: [], configuredBridges: [] }).flatMap(
+    ({ expected }) => expected ?? [],
+  )
   expect(hops).toEqual([{ device: 'eth0', gateway: null }])
 })
 

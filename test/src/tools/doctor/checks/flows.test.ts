@@ -113,7 +113,7 @@ test.each([
 ])('with the bridges %j the judged pods are on their bridges', (bridges, pods) => {
   const { view } = healthy()
   const links = bridges.map((one) => bridge(one.split(' ')[0]!, one.split(' ')[1]!))
-  const sent = flowsAlong(checkedPaths(view), view, links)
+  const sent = flowsAlong(checkedPaths(view), { view, links, configuredBridges: [] })
     .map(({ packet }) => packet)
     .filter(({ direction, outputDevice }) => direction === 'forward' && outputDevice === 'flannel.1')
   expect([...new Set(sent.map(({ inputDevice, source }) => `${inputDevice} ${source}`))]).toEqual(pods)
@@ -206,7 +206,7 @@ test('no exempting rule is suspected while the daemon cannot write its masquerad
 /** Gives the packets of that kind that leave for a peer another route. */
 function routing(kind: Flow['kind'], decision: Partial<RouteDecision>) {
   const facts = healthy()
-  const flows = flowsAlong(checkedPaths(facts.view), facts.view, facts.links)
+  const flows = flowsAlong(checkedPaths(facts.view), facts)
     .filter((flow) => flow.kind === kind && flow.packet.direction === 'output')
     .map((flow) => routed(flow, decision))
   return { hostFlows: readable({ ruleset: savedRules('ipv4'), flows }) }

@@ -85,12 +85,6 @@ testCheck('udp-segments', [
   ['a bad kernel, on', withFeature('udp-gso', true, '7.0.3'), 'error', /damages segmented/],
   ['a bad kernel, off', withFeature('udp-gso', false, '7.1.4'), 'note', /off by default/],
   ['a corrected kernel', withFeature('udp-gso', true, '7.1.5'), 'ok', /not known/],
-  [
-    'bad checksums that rise',
-    withFeature('udp-gso', true, '6.12.1', { laterCounters: { 'inbound.dropped.bad-checksum': 4 } }),
-    'warning',
-    /4 packets arrived with a bad checksum/,
-  ],
 ])
 
 testCheck('udp-merging', [

@@ -2,7 +2,7 @@
 // underlay, device, sizes and remedies.
 import { describe, expect, test } from 'vitest'
 import { doctorText } from '../../../../../src/cli/doctor-output.ts'
-import type { MatrixRow } from '../../../../../src/tools/doctor/ping/peer-matrix.ts'
+import type { MatrixRow } from '../../../../../src/tools/doctor/ping/peer-survey.ts'
 import type { StepResult } from '../../../../../src/tools/doctor/ping/step-verdict.ts'
 import type { PathOrigin } from '../../../../../src/tools/node/path.ts'
 import {

@@ -19,8 +19,6 @@ export interface CapturedPacket {
   readonly interfaceName: string | null
   /** From `epb_flags` of pcapng. */
   readonly direction: 'inbound' | 'outbound' | null
-  /** `epb_packetid` of pcapng. */
-  readonly packetId: bigint | null
   /** `opt_comment` of pcapng. Text of the file: escape it before printing. */
   readonly comments: readonly string[]
   /** `epb_dropcount` of pcapng says that packets before this one are missing. */

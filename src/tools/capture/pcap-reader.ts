@@ -60,7 +60,6 @@ export class PcapReader implements CaptureFormat {
       wireLength,
       interfaceName: null,
       direction: null,
-      packetId: null,
       comments: [],
     }
   }

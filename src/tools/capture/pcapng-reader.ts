@@ -125,7 +125,6 @@ export class PcapngReader implements CaptureFormat {
       wireLength,
       interfaceName: source.name,
       direction: FLAG_DIRECTIONS[(sized(options, OPTION_CODE.epbFlags, 4)?.uint32() ?? 0) & 3] ?? null,
-      packetId: sized(options, OPTION_CODE.epbPacketId, 8)?.uint64() ?? null,
       comments: texts(options, OPTION_CODE.comment),
       names: this.#names,
       ...(sized(options, OPTION_CODE.epbDropCount, 8)?.uint64() ? { followsGap: true } : {}),
@@ -158,7 +157,6 @@ function simplePacket(source: DescribedInterface, body: FieldReader, number: num
     wireLength,
     interfaceName: source.name,
     direction: null,
-    packetId: null,
     comments: [],
   }
 }

@@ -44,8 +44,6 @@ export interface EngineResult {
   /** `null` for a packet that is passed on. */
   readonly dropped: DropReason | null
   readonly sent: Datagram | null
-  /** The IP packet written to the TUN: inbound the packet itself, outbound an ICMP error. */
-  readonly written: Uint8Array | null
 }
 
 /** Calls with the same `state` object share one engine of 2 MiB; earlier packets do not affect the verdict. */
@@ -65,14 +63,13 @@ class Simulator implements UnderlaySocket {
   readonly maxSegments = 1
   readonly paths = { fragmentingSender: FRAGMENTING_SENDER, payloadTo: (peer: number) => this.#payloadTo(peer) }
   readonly #memory = new PacketMemory(ENGINE_MEMORY_BYTES)
-  readonly #device = new MemoryDevice(this.#memory, (iovecs, count) => this.#onWrite(iovecs, count))
+  readonly #device = new MemoryDevice(this.#memory, () => 0)
   readonly #ipv6: Ipv6PeerAddresses | null
   readonly #payloadLimits: ReadonlyMap<UnderlayAddress, number>
   readonly #engine: Engine
   #nowMs = PAUSE_MS
   #arriving: Datagram | null = null
   #sent: Datagram | null = null
-  #written: Uint8Array | null = null
 
   constructor({ settings, entries, additions, generation, pathLimits = [] }: EngineState) {
     const encapsulation = encapsulationOf(settings)
@@ -103,7 +100,6 @@ class Simulator implements UnderlaySocket {
     this.#engine.setSink({ step: (step) => void steps.push(step) })
     this.#nowMs += PAUSE_MS
     this.#sent = null
-    this.#written = null
     if (packet.direction === 'outbound') {
       this.#device.queue(concatBytes([new Uint8Array(VIRTIO_NET_BYTES), bytes]))
       this.#engine.outbound()
@@ -113,7 +109,7 @@ class Simulator implements UnderlaySocket {
     }
     const isRefused = packet.direction === 'outbound' && this.#sent === null
     const dropped = steps.find((step) => step.kind === 'drop')?.reason ?? (isRefused ? 'tx-too-big' : null)
-    return { steps, dropped, sent: this.#sent, written: this.#written }
+    return { steps, dropped, sent: this.#sent }
   }
 
   receive(slots: ReceiveSlots): number {
@@ -135,11 +131,6 @@ class Simulator implements UnderlaySocket {
     const limit = batch.sender[0] === FRAGMENTING_SENDER ? this.#largestPayload : this.#payloadTo(peer)
     if (bytes.length > limit) batch.errno[0] = EMSGSIZE
     else this.#sent = { bytes, address: this.#addressOf(peer), port: batch.port[0]!, tos: batch.tos[0]! }
-  }
-
-  #onWrite(iovecs: number, count: number): number {
-    this.#written = gather(this.#memory, iovecs, count).subarray(VIRTIO_NET_BYTES)
-    return 0
   }
 
   /** What the length fields of IPv4 and IPv6 leave for a UDP payload, in bytes. */

@@ -79,10 +79,10 @@ describe.each([
 
   test('is read as tshark reads it', async (context) => {
     needCaptureTools(context)
-    const fields = ['number', 'time_epoch', 'len', 'cap_len', 'packet_id', 'comment'].map((name) => `frame.${name}`)
-    const ours = (await readAll([file])).map(({ number, timeNs, wireLength, bytes, packetId, comments }) => {
+    const fields = ['number', 'time_epoch', 'len', 'cap_len', 'comment'].map((name) => `frame.${name}`)
+    const ours = (await readAll([file])).map(({ number, timeNs, wireLength, bytes, comments }) => {
       const time = `${timeNs ?? ''}`.replace(/\d{9}$/, '.$&')
-      return [number, time, wireLength, bytes.length, packetId ?? '', comments.join('|')].map(String)
+      return [number, time, wireLength, bytes.length, comments.join('|')].map(String)
     })
     expect(ours).toEqual(tsharkFields(['-r', captureFile(file)], fields))
   })

@@ -3,15 +3,7 @@ import { expect, test } from 'vitest'
 import { DEFAULT_ENGINE_SETTINGS, describeLayers, prefixAround, samplePacket } from '../../../../dataplane/index.ts'
 import type { EngineState } from '../../../../src/model/api/engine-state.ts'
 import { simulate } from '../../../../src/tools/trace/simulate.ts'
-import {
-  enginePair,
-  entriesFor,
-  NODE_A,
-  NODE_B,
-  type NodeFacts,
-  PORT,
-  packetsIn,
-} from '../../../support/engine/engine-pair.ts'
+import { entriesFor, NODE_A, NODE_B, type NodeFacts, PORT } from '../../../support/engine/engine-pair.ts'
 import { ip, ip6 } from '../../../support/engine/packets.ts'
 
 function stateOf(node: NodeFacts, peer: NodeFacts, addressOf: (text: string) => number | bigint = ip): EngineState {
@@ -46,8 +38,11 @@ test.each(['icmp', 'tcp', 'udp'] as const)('a sample of %s is well-formed, and c
       const from = (address: string) =>
         simulate(receiver, { ...sent, direction: 'inbound', address: addressOf(address) })
       expect(sent.address).toBe(addressOf(NODE_B.underlay))
-      expect(from(NODE_A.underlay)).toMatchObject({ dropped: null, written: bytes })
-      expect(from('192.0.2.99')).toMatchObject({ dropped: 'unknown-peer', written: null })
+      expect(from(NODE_A.underlay)).toMatchObject({
+        dropped: null,
+        steps: expect.arrayContaining([expect.objectContaining({ kind: 'tun-write', bytes: bytes.length })]),
+      })
+      expect(from('192.0.2.99')).toMatchObject({ dropped: 'unknown-peer' })
     }
   }
 })
@@ -55,10 +50,12 @@ test.each(['icmp', 'tcp', 'udp'] as const)('a sample of %s is well-formed, and c
 test('a packet without a route gets the ICMP error of an engine, and no rate limit applies', () => {
   const state = stateOf(NODE_A, NODE_B)
   const packet = { direction: 'outbound', bytes: samplePacket({ ...PING, destination: ip('10.244.9.7') }) } as const
-  const { a } = enginePair({ queueLength: 1 })
-  a.send(packet.bytes)
-  expect(simulate(state, packet)).toMatchObject({ dropped: 'no-route', written: packetsIn(a.takeWritten())[0] })
-  for (let count = 0; count < 2000; count++) expect(simulate(state, packet).written).not.toBeNull()
+  expect(simulate(state, packet).dropped).toBe('no-route')
+  for (let count = 0; count < 2000; count++) {
+    expect(simulate(state, packet).steps).toContainEqual(
+      expect.objectContaining({ kind: 'icmp-answer', suppressed: false }),
+    )
+  }
 })
 
 test.each([

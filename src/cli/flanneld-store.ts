@@ -3,7 +3,7 @@ import { parseNetworkConfig } from '../config/network-config.ts'
 import type { RunOptions } from '../config/options.ts'
 import { withStore } from '../daemon/with-store.ts'
 import { readSnapshot } from '../setup/store/network/node-list.ts'
-import { type StoreContent, UNKNOWN_STORE } from '../tools/flanneld/evidence.ts'
+import { type StoreContent, UNKNOWN_STORE } from '../tools/flanneld/node.ts'
 
 /** Resolves with the content of the first candidate that lists the leases, else with the failure of the first. */
 export async function readFlanneldStore(candidates: readonly RunOptions[]): Promise<StoreContent> {

@@ -1,8 +1,7 @@
 // A row of a routing table, an ARP table or an FDB as `ip` and `bridge` print it, without the flags at its end.
 import { familyOf } from '../base/ip-family.ts'
 import { withPort } from '../base/text.ts'
-import type { Match } from '../tools/why/hops/hop.ts'
-import type { RouteRow } from '../tools/why/hops/tables.ts'
+import type { Match, RouteRow } from '../tools/why/hops/hop.ts'
 
 export function rowText(row: Match['row']): string {
   if ('destination' in row) return `${row.mac} dst ${row.destination}`

@@ -23,8 +23,7 @@ import {
   explanationText,
 } from '../../tools/explain/explanation.ts'
 import { subjectOfExplanation } from '../../tools/explain/filter-subject.ts'
-import { FIRST_HEADERS } from '../../tools/explain/first-header.ts'
-import { type InputPacket, readPacketBatches } from '../../tools/explain/input.ts'
+import { FIRST_HEADERS, type InputPacket, readPacketBatches } from '../../tools/explain/input.ts'
 import { CaptureAnalysis, captureVerdictText, verdictSentences } from '../../tools/explain/verdict/capture-verdict.ts'
 import { compileFilter, type FilterOptions } from '../../tools/trace/filter/trace-filter.ts'
 import { writePage } from '../../tools/trace/html/html.ts'

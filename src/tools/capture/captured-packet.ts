@@ -38,9 +38,6 @@ export function recordedFields(captured: CapturedPacket | null): ReadonlyMap<str
 
 export const LINKTYPE_ETHERNET = 1
 
-/** By the version field of the IP header. */
-export const IP_ETHERTYPES: Readonly<Record<number, number>> = { 4: 0x0800, 6: 0x86dd }
-
 /** Link types whose header is dissected. */
 export const LINK_LAYERS: Readonly<Record<number, Layer>> = {
   [LINKTYPE_ETHERNET]: 'ethernet',

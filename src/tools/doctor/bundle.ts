@@ -144,7 +144,6 @@ function commands({ view }: Facts): Listing[] {
   ]
 }
 
-/** Returns the output of a program, or its error. */
 async function outputOf(command: readonly string[]): Promise<string> {
   const heading = `$ ${shellCommand(...command)}\n`
   try {

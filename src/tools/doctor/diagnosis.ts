@@ -5,8 +5,7 @@ import { pluralize } from '../../base/text.ts'
 import { uniqueNames } from '../../model/status/node-names.ts'
 import type { ReportedFinding } from '../node/finding.ts'
 import { answersBy } from './evidence.ts'
-import { PATH_CHECKS } from './explain.ts'
-import type { Facts } from './facts.ts'
+import { type Facts, PATH_CHECKS } from './facts.ts'
 
 /** Returns the names of the peers that have not answered the probes of this run. */
 export function silentHosts(facts: Facts): string[] {

@@ -92,9 +92,7 @@ export interface Facts extends PartlyReadHost {
   readonly view: NodeView
   /** True if the daemon is in another network namespace than doctor, which then cannot read the daemon's network. */
   readonly inOtherNamespace: boolean
-  /** The daemon's command line, word by word. */
   readonly daemonArguments: Reading<readonly string[]>
-  /** Path of the daemon's local socket. */
   readonly apiSocket: string
   /** True if the daemon answers on it. */
   readonly apiAnswers: Reading<boolean>
@@ -231,3 +229,20 @@ export function podBridges(facts: Facts): LinkInfo[] {
   const inNetwork = bridgesIn(networks, links)
   return inNetwork.length > 0 ? inNetwork : links.filter((link) => isBridge(link) && /^cni\d/.test(link.ifname))
 }
+
+/** Checks whose errors stop the packets between this node and its peers. */
+export const PATH_CHECKS: readonly string[] = [
+  'underlay-interface',
+  'port-owner',
+  'wireguard-program',
+  'wireguard-ports',
+  'firewall-port',
+  'overlay-device',
+  'kernel-vtep',
+  'network-route',
+  'peer-address',
+  'route-lookup',
+  'rp-filter',
+  'duplicate-identity',
+  'peer-steps',
+]

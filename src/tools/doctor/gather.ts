@@ -73,7 +73,6 @@ const NODE_START_MS = 30_000
 
 const OTHER_NAMESPACE = 'the daemon runs in another network namespace'
 
-/** What the checks of the preflight read. */
 const PREFLIGHT_PARTS = [...FLOW_PARTS, 'routes', 'settings', 'bootSettings'] as const
 
 /** Never fails because of the host. */
@@ -305,7 +304,6 @@ async function readNetwork(view: NodeView, host: PartlyReadHost, isElsewhere: bo
   })
 }
 
-/** Awaits all values of an object at the same time. */
 async function awaitAll<T extends object>(promises: T): Promise<{ [Key in keyof T]: Awaited<T[Key]> }> {
   const entries = Object.entries(promises).map(async ([key, value]) => [key, await value] as const)
   return Object.fromEntries(await Promise.all(entries)) as { [Key in keyof T]: Awaited<T[Key]> }

@@ -98,7 +98,6 @@ export function defaultDeviceIn(routes: readonly RouteInfo[]): string | undefine
   return routes.find(({ dst, dev }) => dst === 'default' && dev !== undefined)?.dev
 }
 
-/** Returns the pods of each bridge, in each family. */
 export function localPods({ view, links, configuredBridges }: KnownNode): LocalPods[] {
   return carriedNetworks({ view })
     .flatMap((carried) => podsOfBridges(carried, links, configuredBridges))

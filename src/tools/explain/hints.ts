@@ -1,4 +1,6 @@
 // Sentences about what readers of a capture often misread.
+
+import { ethernet } from '../../../dataplane/headers.ts'
 import { VXLAN_PORT, wireguard } from '../../../dataplane/index.ts'
 import {
   announcedLength,
@@ -15,7 +17,6 @@ import type { Frame } from '../capture/values/layout.ts'
 import { IANA_VXLAN_PORT } from '../capture/values/udp-payload.ts'
 import type { PrintedPacket } from './tcpdump/read-text.ts'
 
-const ETHERNET_BYTES = 14
 const ETHERNET_MTU_BYTES = 1500
 
 const PARTIAL_CHECKSUM =
@@ -101,8 +102,8 @@ function lengthsText(outer: Header, udp: Header, inner: Header): string {
   const end = inner.at + announcedLength(inner)
   const from = (at: number) => end - at
   return (
-    `Length by capture point: ${from(inner.at - ETHERNET_BYTES)} bytes at pod and bridge, ${from(inner.at)} at the TUN, ` +
+    `Length by capture point: ${from(inner.at - ethernet.HEADER_LEN)} bytes at pod and bridge, ${from(inner.at)} at the TUN, ` +
     `${from(udp.at + udp.length)} at the UDP socket, ${from(outer.at)} as outer IP packet, ` +
-    `${from(outer.at - ETHERNET_BYTES)} at the underlay interface.`
+    `${from(outer.at - ethernet.HEADER_LEN)} at the underlay interface.`
   )
 }

@@ -1,18 +1,71 @@
-// Concludes from the evidence how flanneld has set this node up. The config of the store may have changed since flanneld
-// started, so the subnet file and the kernel come before it.
+// Reads what a node of flanneld is known by, and concludes from it how flanneld has set the node up. The config of the store may
+// have changed since flanneld started, so the subnet file and the kernel come before it.
 import { formatAddress, formatMac, type Prefix, parseIpPrefix, samePrefix } from '../../../dataplane/index.ts'
 import { familyOf, type IpFamily } from '../../base/ip-family.ts'
 import { orNull } from '../../base/or-null.ts'
+import { readRegularBytes } from '../../base/own-file.ts'
+import { decodeText } from '../../base/text-input.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
 import { BACKEND_TYPES, BACKENDS, type BackendRow, backendNamed } from '../../config/backend-rows.ts'
 import { decodeBackend } from '../../config/decode-backend.ts'
-import { parseNetworkConfig } from '../../config/network-config.ts'
+import { type NetworkConfig, parseNetworkConfig } from '../../config/network-config.ts'
 import type { LinkInfo } from '../../host/ip.ts'
+import { globalAddresses } from '../../host/links.ts'
 import { liesWithin } from '../../host/routes/network-overlap.ts'
+import { type HostSnapshot, readHost } from '../../host/snapshot.ts'
+import { type PodCrash, readPodCrash } from '../../model/instances/pod-log.ts'
 import { vniIn } from '../../model/lease/flannel-json.ts'
 import { identityInWords, type Lease, tunnelFor } from '../../model/lease/lease.ts'
+import type { UnreadableEntry } from '../../model/lease/lease-store.ts'
 import { parseDotenv, parseSubnetFile } from '../../model/state/subnet-file.ts'
-import { addressesOfLink, type Evidence } from './evidence.ts'
+import type { FlanneldSettings } from './settings.ts'
+
+export interface StoreContent {
+  readonly name: string
+  /** The beginning of the operator's commands for this store. */
+  readonly client?: string
+  /** `null` if it cannot be read. */
+  readonly config: NetworkConfig | null
+  /** `null` if they cannot be read. */
+  readonly leases: readonly Lease[] | null
+  readonly unreadable: readonly UnreadableEntry[]
+  /** Why the leases cannot be read; otherwise empty. */
+  readonly problem: string
+}
+
+export const UNKNOWN_STORE: StoreContent = {
+  name: 'unknown',
+  config: null,
+  leases: null,
+  unreadable: [],
+  problem: 'it is not known how to reach the store',
+}
+
+const TABLES = ['links', 'routes', 'neighbours', 'fdb'] as const
+
+export interface Evidence extends Pick<HostSnapshot, (typeof TABLES)[number]> {
+  readonly settings: FlanneldSettings
+  readonly store: StoreContent
+  /** Empty if the file cannot be read. */
+  readonly subnetText: string
+  /** The same file before decoding. */
+  readonly subnetBytes?: Buffer | null
+  readonly crash?: PodCrash | null
+}
+
+/** @throws FlanneletteError `host-command` */
+export async function readEvidence(settings: FlanneldSettings, store: StoreContent): Promise<Evidence> {
+  const tables = await readHost(TABLES)
+  const subnetBytes = orNull(() => readRegularBytes(settings.subnetFile, 'subnetFile'))
+  const subnetText = subnetBytes === null ? '' : decodeText(subnetBytes)
+  const mayBePod = settings.pid === null || settings.launch.by === 'kubernetes'
+  const crash = mayBePod ? readPodCrash() : null
+  return { settings, store, subnetText, subnetBytes, crash, ...tables }
+}
+
+export function addressesOfLink(link: LinkInfo | undefined): string[] {
+  return globalAddresses(link).map(({ local }) => local)
+}
 
 export interface FamilyOverlay {
   readonly family: IpFamily

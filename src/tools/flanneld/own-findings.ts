@@ -7,8 +7,7 @@ import { commandsOf } from '../../model/status/launch.ts'
 import { error, type Finding, ok, unreadable, warning } from '../node/finding.ts'
 import type { FlanneldFinding } from '../node/node-view.ts'
 import { crashFinding } from '../node/pod-crash.ts'
-import { addressesOfLink, type Evidence } from './evidence.ts'
-import type { FamilyOverlay, FlanneldNode } from './node.ts'
+import { addressesOfLink, type Evidence, type FamilyOverlay, type FlanneldNode } from './node.ts'
 import { pluginProblem } from './plugin-reading.ts'
 
 /** VirtualBox and QEMU give this address to the NAT interface of every guest. */

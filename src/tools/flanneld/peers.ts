@@ -16,8 +16,7 @@ import { commandsOf } from '../../model/status/launch.ts'
 import { type LeaseStatus, leaseStatus } from '../../model/status/lease-status.ts'
 import { error, note, ok, shownNote, warning } from '../node/finding.ts'
 import type { BlockedAt, FlanneldFinding } from '../node/node-view.ts'
-import type { Evidence } from './evidence.ts'
-import type { FamilyOverlay, FlanneldNode } from './node.ts'
+import type { Evidence, FamilyOverlay, FlanneldNode } from './node.ts'
 
 export interface FlanneldPeers extends Pick<DaemonStatus, 'peers' | 'leftOut'> {
   readonly findings: readonly FlanneldFinding[]

@@ -11,8 +11,15 @@ import type { DaemonStatus, DataplaneName } from '../../model/status/daemon-stat
 import { type LeaseStatus, leaseStatus } from '../../model/status/lease-status.ts'
 import { unreadableLeases } from '../../model/status/unreadable-leases.ts'
 import type { FlanneldReport, NodeView } from '../node/node-view.ts'
-import { type Evidence, readEvidence, type StoreContent, UNKNOWN_STORE } from './evidence.ts'
-import { type FamilyOverlay, type FlanneldNode, inferNode } from './node.ts'
+import {
+  type Evidence,
+  type FamilyOverlay,
+  type FlanneldNode,
+  inferNode,
+  readEvidence,
+  type StoreContent,
+  UNKNOWN_STORE,
+} from './node.ts'
 import { ownFindings } from './own-findings.ts'
 import { assumedLease, type FlanneldPeers, inferPeers } from './peers.ts'
 import { readSettings } from './settings.ts'

@@ -17,7 +17,6 @@ const KEY_WORDS = 2 + ADDRESSES_BYTES.ipv6 / WORD_BYTES
 /** The golden ratio in 32 bits, for multiplicative hashing. */
 const HASH_FACTOR = 0x9e37_79b1
 
-/** One direction of a connection on one node. */
 class Direction {
   readonly source: PacketEnd
   readonly destination: PacketEnd

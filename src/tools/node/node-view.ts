@@ -94,7 +94,6 @@ export async function socketAnswers(socketPath: string): Promise<boolean> {
   }
 }
 
-/** Returns the path of the daemon's local socket. */
 export function socketOfView({ status, stateDirectory }: Pick<NodeView, 'status' | 'stateDirectory'>): string {
   return apiSocketOf(status?.pid ?? null, stateDirectory)
 }
@@ -116,7 +115,6 @@ export interface FlanneldReport {
   readonly subnetFile: string
   readonly cniDirectory: string
   readonly findings: readonly FlanneldFinding[]
-  /** The subnets of the peers that are reached without a tunnel. */
   readonly directSubnets: ReadonlySet<string>
 }
 

@@ -67,9 +67,7 @@ export interface Path {
   readonly hub?: { readonly name: string; readonly peerIp: string } | undefined
   /** The address that answers along this path: the VTEP, or the host itself. */
   readonly respondingIp: string
-  /** Address of the bridge of the peer's pods. */
   readonly bridgeIp: string
-  /** Subnet of the peer, text form. */
   readonly subnet: string
   /** True if the daemon sends nothing to the subnet. */
   readonly isPending: boolean

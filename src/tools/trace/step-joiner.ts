@@ -24,7 +24,6 @@ interface Run {
   readonly packets: OpenPacket[]
 }
 
-/** Returns the traces of a complete list of steps of one worker. */
 export function joinSteps(node: TracedNode, steps: readonly RecordedStep[], wallOffsetNs = 0n): PacketTrace[] {
   const joiner = new StepJoiner(node, wallOffsetNs)
   return [...joiner.add({ worker: 0, steps, lost: 0 }), ...joiner.end()]

@@ -16,7 +16,6 @@ export const DECIDED_BY: Partial<Record<DropReason, string>> = {
   'inner-destination-foreign': 'source-check',
 }
 
-/** Records the steps that the packet has passed on the named node. */
 export function recordSteps(
   path: PacketPath,
   name: string,

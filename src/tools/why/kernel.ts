@@ -17,7 +17,7 @@ import { describeDecision, type Hop, type PacketRoute, type RouteDecision } from
 import { passFirewall, recordVerdict, sourceChangeIn, withSourceKept } from './firewall.ts'
 import { enterKernel, route } from './hops/forwarding.ts'
 import { FIRST_TTL, withFieldsOf, withTtlChanged } from './hops/headers.ts'
-import type { RouteRow } from './hops/tables.ts'
+import type { RouteRow } from './hops/hop.ts'
 import { isInPodNetwork, missingLease, peerHolding } from './leases.ts'
 import { changeSource, checkSameBridge, restoreSource, translateDestination } from './nat.ts'
 import { forwarded, type ImaginedPacket, IP_HEADER_BYTES, replyTo } from './packet.ts'

@@ -195,7 +195,6 @@ async function leave(path: PacketPath, departure: Departure): Promise<null> {
 /** The hooks for IP to which br_netfilter shows a switched frame. */
 const BRIDGED_HOOKS = ['prerouting', 'forward', 'postrouting']
 
-/** Returns the bridge on which both ends of the packet are pods. */
 function commonBridge(stack: Stack, { source, destination }: ImaginedPacket): LinkInfo | undefined {
   const bridge = podWith(stack, source)?.port.master
   return bridge === podWith(stack, destination)?.port.master ? linkNamed(stack, bridge) : undefined

@@ -20,7 +20,6 @@ export interface ImaginedPacket
   readonly sourcePorts?: PortRange | undefined
 }
 
-/** Returns the packet as the JSON of a response has it. */
 export function packetData(packet: ImaginedPacket) {
   return { ...packet, family: FAMILY_NAMES[packet.family] }
 }

@@ -32,7 +32,6 @@ export interface Decision {
   readonly cause?: DropCause
   /** Set on a decision of the request's leg that drops its reply. */
   readonly affects?: 'reply'
-  /** The device that has the fault, where one is known. */
   readonly device?: string
   /** The name, or else the address, of the node that a packet out of sight comes from or goes to. */
   readonly peer?: string

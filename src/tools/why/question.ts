@@ -225,7 +225,6 @@ function namesOf(pods: readonly NamedPod[]): string[] {
   return [...new Set(pods.flatMap(({ name }) => name ?? []))]
 }
 
-/** Endpoints of a Service that are followed. */
 const MAX_ENDPOINTS = 8
 
 /** A packet is absent if a bridge switches it past the firewall, or if the path ends before it gets there. */

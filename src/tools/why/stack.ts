@@ -65,7 +65,6 @@ export interface Departure {
   readonly link: LinkInfo
   /** The gateway, or the destination on the link itself. */
   readonly nextHop: string
-  /** The route that has chosen the link. */
   readonly route?: RouteDecision
 }
 

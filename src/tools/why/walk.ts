@@ -197,7 +197,6 @@ async function endLoop(path: PacketPath, scope: Scope, position: Position, earli
   return path.at(stack.name, 'route', 'ttl').drop(text, { remedy: 'correct one of the routes on its path' })
 }
 
-/** Checks that the destination takes a packet that has arrived. */
 export async function checkReceiver(path: PacketPath, { stack, packet }: Position): Promise<null> {
   const { protocol, family, destination, destinationPort: port } = packet
   const record = path.at(stack.name, 'deliver', 'refused')

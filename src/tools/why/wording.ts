@@ -37,7 +37,6 @@ export function headingOf({ name, packet }: WhyLeg, words = WHY_WORDS): string {
   return words.heading(words.legs[name], packet)
 }
 
-/** Returns the name of the host or pod, or the word for a link. */
 export function decisionPlace({ where }: Decision, words: WhyWords): string {
   return where === 'link' ? words.link : where
 }
@@ -85,7 +84,7 @@ function verdictLines({ verdict, obstacle, legs, diagnosis }: WhyResult, words: 
   return [...lines, words.earlierStep, ...dropCauseLines(doubt, legs, words)]
 }
 
-/** Returns which of the two packets a decision hops. */
+/** Returns which of the two packets a decision stops. */
 export function affectedLeg(obstacle: Decision, legs: readonly WhyLeg[]): WhyLeg['name'] {
   if (obstacle.affects !== undefined) return obstacle.affects
   // A drop is the first decision with its result. After JSON it is no longer the same object.

@@ -1,6 +1,6 @@
 // Finds rows, devices and owners of addresses in the tables of a network.
 import { containsAddress, parseIpAddress, parseIpPrefix } from '../../../dataplane/index.ts'
-import type { Device, NeighbourRow, RouteRow } from '../../tools/why/hops/tables.ts'
+import type { Device, NeighbourRow, RouteRow } from '../../tools/why/hops/hop.ts'
 import type { Network, NetworkStack } from './network.ts'
 
 /** Returns -1 unless the subnet holds the address. */

@@ -1,5 +1,5 @@
 // The devices and tables of a cluster, as `ip` and `bridge` list them. Plain JSON; addresses and MACs are text.
-import type { Device, FdbRow, NeighbourRow, RouteRow } from '../../tools/why/hops/tables.ts'
+import type { Device, FdbRow, NeighbourRow, RouteRow } from '../../tools/why/hops/hop.ts'
 
 export interface Network {
   /** As in flannel's network config: `vxlan`, `udp`, `host-gw`, `ipip`, `wireguard`, `aws-vpc`, `gce`, … */

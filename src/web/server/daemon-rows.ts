@@ -2,7 +2,7 @@
 import { askEngines } from '../../model/api/daemon-tables.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { endpointOf, sessionOn } from '../../tools/node/wireguard-session.ts'
-import type { RouteRow } from '../../tools/why/hops/tables.ts'
+import type { RouteRow } from '../../tools/why/hops/hop.ts'
 import { engineRows } from '../cluster.ts'
 import type { NetworkHost } from '../path/network.ts'
 

@@ -1,9 +1,10 @@
 // Carries packets through the tables of pods, hosts and the router, as their kernels would. Each lookup moves the packet and
 // writes its hop, so the path that the page shows is the path that the packet took.
+
 import { containsAddress, formatIpv4, parseIpv4 } from '../../../dataplane/index.ts'
 import * as hops from '../../tools/why/hops/forwarding.ts'
 import { ipOf } from '../../tools/why/hops/headers.ts'
-import type { Device, RouteRow } from '../../tools/why/hops/tables.ts'
+import type { Device, RouteRow } from '../../tools/why/hops/hop.ts'
 import { deviceNamed, findNeighbour, hasAddress, kernelRoute } from '../path/lookup.ts'
 import { POD_NETWORK } from './cluster-state.ts'
 import { hasSoundHeader } from './pod-packets.ts'

@@ -8,7 +8,7 @@ import {
   prefixAround,
 } from '../../../dataplane/index.ts'
 import type { TracedNode } from '../../tools/trace/packet-trace.ts'
-import type { Device, NeighbourRow, RouteRow } from '../../tools/why/hops/tables.ts'
+import type { Device, NeighbourRow, RouteRow } from '../../tools/why/hops/hop.ts'
 import { engineRows } from '../cluster.ts'
 import type { NetworkHost, Pod, Router } from '../path/network.ts'
 import { type HostState, LINKS, type MemberState, POD_NETWORK, podGateway, routerOn } from './cluster-state.ts'

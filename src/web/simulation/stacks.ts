@@ -1,7 +1,7 @@
 // The network namespaces of a simulated cluster: pods, hosts and the router. Says which addresses each has, and who answers ARP.
 
+import type { Device } from '../../tools/why/hops/hop.ts'
 import type { PathNode } from '../../tools/why/hops/hop-list.ts'
-import type { Device } from '../../tools/why/hops/tables.ts'
 import { deviceNamed, deviceWithRole, hasAddress, isInSubnet } from '../path/lookup.ts'
 import type { NetworkStack } from '../path/network.ts'
 import type { SimulatedHost } from './simulated-host.ts'

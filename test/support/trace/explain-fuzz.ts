@@ -13,7 +13,7 @@ import {
   explanationText,
 } from '../../../src/tools/explain/explanation.ts'
 import { subjectOfExplanation } from '../../../src/tools/explain/filter-subject.ts'
-import { FIRST_HEADERS } from '../../../src/tools/explain/first-header.ts'
+import { FIRST_HEADERS } from '../../../src/tools/explain/input.ts'
 import { CaptureAnalysis } from '../../../src/tools/explain/verdict/capture-verdict.ts'
 import { pageHtml } from '../../../src/tools/trace/html/html.ts'
 import { ROOT } from '../rules/source-tree.ts'

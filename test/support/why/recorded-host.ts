@@ -8,7 +8,7 @@ import { type KernelQueries, kernelQueries } from '../../../src/host/kernel-quer
 import { queryWords } from '../../../src/host/routes/route-lookup.ts'
 import { EMPTY_HOST, HOST_PARTS, type HostSnapshot, readHost } from '../../../src/host/snapshot.ts'
 import { makeLease, parseLeaseValue, parseSubnetKey } from '../../../src/model/lease/flannel-json.ts'
-import { UNKNOWN_STORE } from '../../../src/tools/flanneld/evidence.ts'
+import { UNKNOWN_STORE } from '../../../src/tools/flanneld/node.ts'
 import { viewOfEvidence } from '../../../src/tools/flanneld/view.ts'
 import { askStack, nodeStack, packetOf } from '../../../src/tools/why/question.ts'
 import type { Stack } from '../../../src/tools/why/stack.ts'

@@ -1,9 +1,8 @@
-// Every check of `flannelette doctor`.
+// Runs every check of `flannelette doctor`, and relates the findings to their causes, so that the operator reads the cause first.
 
 import { inOneLine } from '../../../base/errors.ts'
 import { type Finding, GROUPS, type Group, type ReportedFinding, shownNote, unreadable } from '../../node/finding.ts'
 import { weighEvidence, withProbeResponses } from '../evidence.ts'
-import { explain } from '../explain.ts'
 import { type Check, type Facts, knownBackend } from '../facts.ts'
 import { DAEMON_CHECKS } from './daemon.ts'
 import { checkForFlanneld } from './flanneld.ts'
@@ -70,4 +69,22 @@ function findingsOf({ id, evaluate }: Check, facts: Facts): readonly Finding[] {
   } catch (cause) {
     return [unreadable(`the check ${id} failed: ${inOneLine(cause)}`, 'please report it with doctor --bundle')]
   }
+}
+
+/** In another network namespace doctor can read nothing of the daemon's network. */
+const BLINDING_CHECK = 'network-namespace'
+
+/**
+ * Sets `explainedBy` where one of a finding's `causes` has found an error. An explained warning becomes a note. An
+ * explained error stays one, because it may outlast its cause, unless it is marked as a mere effect.
+ */
+function explain(findings: readonly ReportedFinding[]): ReportedFinding[] {
+  const failed = new Set(findings.filter(({ severity }) => severity === 'error').map(({ check }) => check))
+  return findings.map(({ causes = [], isEffect, ...finding }) => {
+    const { severity } = finding
+    if (severity === 'ok' || severity === 'note') return finding
+    const explainedBy = (severity === 'unseen' ? [BLINDING_CHECK] : causes).find((check) => failed.has(check))
+    if (explainedBy === undefined) return finding
+    return { ...finding, severity: severity === 'warning' || isEffect ? 'note' : severity, explainedBy }
+  })
 }

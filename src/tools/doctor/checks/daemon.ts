@@ -24,8 +24,7 @@ import { error, type Finding, note, ok, oneForAllPeers, unreadable, warning } fr
 import type { PeerView } from '../../node/node-view.ts'
 import { crashFinding } from '../../node/pod-crash.ts'
 import { hasAnsweredProbe } from '../evidence.ts'
-import { PATH_CHECKS } from '../explain.ts'
-import { type Check, conditionsWith, type Facts, hasEngine, knownBackend, tunnelPort } from '../facts.ts'
+import { type Check, conditionsWith, type Facts, hasEngine, knownBackend, PATH_CHECKS, tunnelPort } from '../facts.ts'
 import { silentTunnel } from './peers.ts'
 
 export const DAEMON_CHECKS: readonly Check[] = [
@@ -267,7 +266,6 @@ function wasSilent({ traffic }: PeerView): boolean {
   return Date.parse(traffic.lastSent) - Date.parse(traffic.lastReceived) > SILENCE_MS
 }
 
-/** Most findings of one kind that are shown one by one. */
 const MAX_SHOWN = 8
 
 /** Shows the first of thousands of findings of one kind, and counts the rest. */

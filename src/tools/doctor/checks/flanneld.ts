@@ -10,16 +10,14 @@ import { WIREGUARD_CHECKS } from './wireguard.ts'
 /** These concern our daemon: what it needs, and what only it reports. */
 const OF_OUR_DAEMON: ReadonlySet<string> = new Set([
   ...[...SYSTEM_CHECKS, ...WIREGUARD_CHECKS, ...IPIP_CHECKS].map(({ id }) => id),
-  ...[
-    'network-namespace',
-    'api-socket',
-    'state-directory',
-    'drops',
-    'silence',
-    'offenders',
-    'kernel-vtep',
-    'cloud-routes',
-  ],
+  'network-namespace',
+  'api-socket',
+  'state-directory',
+  'drops',
+  'silence',
+  'offenders',
+  'kernel-vtep',
+  'cloud-routes',
 ])
 
 const PLACES = {
@@ -31,19 +29,16 @@ const PLACES = {
   fdb: 'fdb',
 } as const
 
-const PATH_CAUSES = ['lease', 'peer-routes', 'overlay-device']
+const ROUTE_CHECKS = ['network-route', 'route-lookup']
+const PROBE_CHECKS = ['large-packets', 'source-filter', 'peer-matrix', 'peer-steps', 'peer-forwarding']
 
 /** By check: further checks whose errors explain its findings, because flanneld does not repair what they find. */
 const CAUSES: Readonly<Record<string, readonly string[]>> = {
   'port-owner': ['overlay-device'],
-  'network-route': PATH_CAUSES,
-  'route-lookup': PATH_CAUSES,
-  'large-packets': PATH_CAUSES,
-  'source-filter': PATH_CAUSES,
-  'peer-matrix': PATH_CAUSES,
-  'peer-steps': PATH_CAUSES,
-  'peer-forwarding': PATH_CAUSES,
   'duplicate-identity': ['lease'],
+  ...Object.fromEntries(
+    [...ROUTE_CHECKS, ...PROBE_CHECKS].map((id) => [id, ['lease', 'peer-routes', 'overlay-device']]),
+  ),
 }
 
 /** Returns `null` for a check that does not apply. Where the node view has findings for a check, they replace its own. */

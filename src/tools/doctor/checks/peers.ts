@@ -21,8 +21,7 @@ import {
 import { askPeerRemedy, type PathOrigin, type TunnelDevice } from '../../node/path.ts'
 import { natCause, silenceCauses } from '../../node/wireguard-session.ts'
 import { probedPodSides, probedTunnels } from '../evidence.ts'
-import { PATH_CHECKS } from '../explain.ts'
-import type { Check, Facts } from '../facts.ts'
+import { type Check, type Facts, PATH_CHECKS } from '../facts.ts'
 import { stopsTcp } from '../ping/forwarding.ts'
 import { isBlackHole, type PeerReport, type TunnelRow, tunnelRows } from '../ping/peer-survey.ts'
 import { DIRECTION_REMEDY, holeRemedy, sizeRange } from '../ping/sizes.ts'
@@ -145,6 +144,8 @@ function evaluatePeer({ row, steps }: PeerReport, local: PathOrigin): RowFinding
   const remedyOf = (step: StepResult['name']) => steps.find(({ name }) => name === step)?.next ?? null
   const found = about(row, evaluateTunnel(row, local.tunnels.ipv4, local, remedyOf('sizes')))
   if (ipv6Tunnel !== undefined) {
+    // The host is down, or no program listens there.
+    const isGone = (tunnel: TunnelRow) => tunnel.refused || (tunnel.vtepMs === null && tunnel.underlayMs === null)
     if (isGone(row) && isGone(ipv6Tunnel)) return found
     const ofIpv6 = evaluateTunnel(ipv6Tunnel, local.tunnels.ipv6, local, remedyOf('sizes-ipv6'))
     return [...found, ...about(ipv6Tunnel, ofIpv6)]
@@ -153,11 +154,6 @@ function evaluatePeer({ row, steps }: PeerReport, local: PathOrigin): RowFinding
   if (steps.some(({ name, loss }) => name === 'vtep-ipv6' && loss?.kind === 'icmp-filtered')) return found
   const remedy = remedyOf('vtep-ipv6') ?? shellCommand('flannelette', 'ping', publicIp)
   return about(row, ['ipv6-silent', error(`${publicIp} (${subnet}) is reached by IPv4, but not by IPv6`, remedy)])
-}
-
-/** The host is down, or no program listens there. */
-function isGone({ refused, vtepMs, underlayMs }: TunnelRow): boolean {
-  return refused || (vtepMs === null && underlayMs === null)
 }
 
 /** @param sizesRemedy that of ping, which has measured the underlay too */

@@ -15,6 +15,7 @@ import { addressAndName } from '../../../model/status/node-names.ts'
 import { backendOf } from '../../../model/status/status-backend.ts'
 import { nodeUnderlayFault, underlayAddressesOf } from '../../node/family.ts'
 import {
+  asShownNote,
   error,
   type Finding,
   faultFinding,
@@ -28,7 +29,6 @@ import {
 } from '../../node/finding.ts'
 import { askPeerRemedy } from '../../node/path.ts'
 import { probedPodSides, probedTunnels } from '../evidence.ts'
-import { PATH_CHECKS } from '../explain.ts'
 import {
   type Check,
   type Facts,
@@ -36,6 +36,7 @@ import {
   hasUdpEngine,
   knownBackend,
   overlayNames,
+  PATH_CHECKS,
   type PortSocket,
   podBridges,
   tunnelPort,
@@ -43,7 +44,6 @@ import {
 import { describeLoss, isSevereLoss, lossRemedy } from '../ping/loss.ts'
 import { PEERS_ASKED } from '../ping/peer-survey.ts'
 import { droppedSourceRemedy, droppedSourceText, type PodSourceProbe, sourceFilterRemedy } from '../ping/pod-source.ts'
-import type { PacketLoss } from '../ping/step-verdict.ts'
 import { firewallPort } from './flows.ts'
 import { largePackets } from './peers.ts'
 
@@ -244,7 +244,9 @@ function packetLoss(facts: Facts): Finding[] {
     if (loss === undefined) return []
     const peer = facts.view.peers.find((candidate) => candidate.publicIp === publicIp)
     const message = describeLoss(loss, peer === undefined ? publicIp : addressAndName(peer))
-    const finding = findingFor(loss, message, lossRemedy(loss, { kind: direct ? 'route' : 'tunnel', publicIp }))
+    const remedy = lossRemedy(loss, { kind: direct ? 'route' : 'tunnel', publicIp })
+    const ofLoss = isSevereLoss(loss) ? error(message, remedy) : warning(message, remedy)
+    const finding = loss.kind === 'icmp-filtered' ? asShownNote(ofLoss) : ofLoss
     return [{ key: `${loss.kind} ${finding.severity}`, peer: `${publicIp} (${loss.lost} of ${loss.sent})`, finding }]
   })
   return [...oneForAllPeers(findings), ...unprobedPeers(facts)]
@@ -255,9 +257,4 @@ function unprobedPeers({ survey, view: { peers } }: Facts): Finding[] {
   if (!survey?.isBrief || survey.reports.length === 0 || peers.length <= PEERS_ASKED) return []
   const message = `only ${PEERS_ASKED} of ${peers.length} peers were probed`
   return [shownNote(message, 'add --peers to probe all')]
-}
-
-function findingFor(loss: PacketLoss, message: string, remedy: string): Finding {
-  if (loss.kind === 'icmp-filtered') return shownNote(message, remedy)
-  return isSevereLoss(loss) ? error(message, remedy) : warning(message, remedy)
 }

@@ -31,8 +31,7 @@ import {
   natEndpointOf,
   silenceCauses,
 } from '../../node/wireguard-session.ts'
-import { PATH_CHECKS } from '../explain.ts'
-import { type Check, conditionsWith, type Facts, type PortSocket, tunnelPorts } from '../facts.ts'
+import { type Check, conditionsWith, type Facts, PATH_CHECKS, type PortSocket, tunnelPorts } from '../facts.ts'
 import { holdersOf } from './underlay.ts'
 
 const appliesTo = ({ nextHop }: BackendRow): boolean => nextHop === 'key'

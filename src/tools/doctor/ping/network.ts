@@ -33,7 +33,6 @@ export interface Probes {
   /** Returns an address of this host in its own subnet, such as that of the pods' bridge; `null` if it has none. */
   podAddress(family: IpFamily): Promise<string | null>
   isOwnAddress(address: number | bigint): boolean
-  /** Port 0 asks whether IP in IP is refused. */
   askTunnel(address: string, transport: TunnelTransport): Promise<UdpResponse>
   /** The firewall of this host, and the routes of the packets along a path. */
   flowsAlong(path: Path): Promise<HostFlows>

@@ -20,7 +20,6 @@ export interface ConnectionFault {
   readonly isCauseKnown: boolean
   readonly remedy: string
   readonly place?: FaultPlace | undefined
-  /** The device at fault, if it is known. */
   readonly device?: string | undefined
 }
 

@@ -17,10 +17,16 @@ import type { PeerForwarding } from '../ping/forwarding.ts'
 import { describeLoss, isSevereLoss, lossRemedy } from '../ping/loss.ts'
 import { isBlackHole, type PeerReport, type PeerSurvey, tunnelRows } from '../ping/peer-survey.ts'
 import { type ConnectionRow, fails, notChecked, type ProbeVerdict, unknown, WORKS } from './connection-row.ts'
-import { type PlannedConnection, planConnections, podsByBridge, type TestedNode, type TestedPod } from './plan.ts'
+import {
+  findServices,
+  type PlannedConnection,
+  planConnections,
+  podsByBridge,
+  type TestedNode,
+  type TestedPod,
+} from './plan.ts'
 import { probeConnection, probeRemotePod } from './probe.ts'
 import { checkPublishedPorts } from './published-ports.ts'
-import { findServices } from './services.ts'
 import {
   type FailureEvidence,
   failureVerdict,

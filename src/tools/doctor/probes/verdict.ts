@@ -130,7 +130,6 @@ async function answeredVerdict(node: TestedNode, tried: TriedConnection, ends: C
   return block?.kind === 'dropped' ? stoppedVerdict(node, tried, query, block) : WORKS
 }
 
-/** Returns the verdict on a connection without a response from its destination. */
 export async function failureVerdict(
   node: TestedNode,
   tried: TriedConnection,

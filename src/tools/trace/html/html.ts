@@ -24,7 +24,6 @@ export function writePage(path: string, page: Page): void {
   }
 }
 
-/** Returns one self-contained HTML document. */
 export function pageHtml({ title, about, sections }: Page): string {
   const hash = (text: string) => `'sha256-${createHash('sha256').update(text).digest('base64')}'`
   const policy = `default-src 'none'; img-src data:; style-src ${hash(PAGE_STYLE)}; script-src ${hash(PAGE_SCRIPT)}`

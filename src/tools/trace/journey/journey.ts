@@ -30,7 +30,6 @@ export interface Coverage {
   readonly selection: string | null
 }
 
-/** Journeys from daemons or from files. */
 export interface JourneySource {
   readonly coverage: readonly Coverage[]
   readonly names: AddressNames

@@ -9,7 +9,6 @@ import { type StepRow, stepRows } from './step-rows.ts'
 import { TRACE_WORDS } from './step-text.ts'
 
 export interface StagePacket extends Required<Frame> {
-  /** Offset of the inner IP header. */
   readonly innerAt: number
   /** Bytes of the outer IP and UDP headers, which are rebuilt from what the socket reports; 0 without them. */
   readonly outerBytes: number

@@ -1,5 +1,6 @@
 // Each node has two capture points, its TUN and its UDP socket. This file says what a journey shows at each of them.
 
+import { ethernet, vxlan } from '../../../../dataplane/headers.ts'
 import {
   type DropReason,
   formatAddress,
@@ -9,7 +10,7 @@ import {
 } from '../../../../dataplane/index.ts'
 import { bytesOfHex, viewOf, zeroBytes } from '../../../base/bytes.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
-import { IP_ETHERTYPES } from '../../capture/captured-packet.ts'
+import { ipLayerByVersion } from '../../capture/packet-summary.ts'
 import type { PacketRecord } from '../../capture/pcapng-blocks.ts'
 import type { Journey, JourneyVerdict } from '../journey/journey.ts'
 import {
@@ -32,11 +33,9 @@ const IPIP_UNDERLAY =
   'Packets of the raw socket, with a rebuilt outer header: MACs, IP ID and checksum are placeholders; TTL and DF ' +
   'are those of the inner packet; addresses, TOS and lengths are real'
 const MAC_BYTES = 6
-const VXLAN_HEADER_BYTES = 8
-const ETHERNET_HEADER_BYTES = 14
 const NO_MACS = new Uint8Array(2 * MAC_BYTES)
-/** IEEE 802's EtherType for local experiments, for what is not IP. */
-const ETHERTYPE_EXPERIMENTAL = 0x88b5
+/** `other` is IEEE 802's EtherType for local experiments. */
+const ETHERTYPES = { ipv4: ethernet.ETHERTYPE_IPV4, ipv6: ethernet.ETHERTYPE_IPV6, other: 0x88b5 }
 
 interface Sighting {
   readonly device: string
@@ -80,7 +79,7 @@ export class CapturePoints {
         interfaceIndex: this.#indexes.get(`${trace.node.name}:${sighting.device}`)!,
         timeNs: sighting.packet.timeNs,
         bytes: ethernetFrame(sighting),
-        wireLength: ETHERNET_HEADER_BYTES + sighting.packet.length,
+        wireLength: ethernet.HEADER_LEN + sighting.packet.length,
         direction: sighting.direction ?? trace.direction,
         packetId: sighting.packet.id,
         queue: trace.worker,
@@ -151,7 +150,7 @@ function inboundSightings(trace: PacketTrace): Sighting[] {
   const { device } = tunnelOf(node, inner)
   const macs =
     ENCAPSULATIONS[node.encapsulation].headers.includes('ethernet') && frames[0] !== undefined
-      ? frames[0].bytes.subarray(VXLAN_HEADER_BYTES, VXLAN_HEADER_BYTES + NO_MACS.length)
+      ? frames[0].bytes.subarray(vxlan.HEADER_LEN, vxlan.HEADER_LEN + NO_MACS.length)
       : NO_MACS
   const packet = { ...inner, timeNs: write.timeNs }
   return [...received, { device, macs, packet, step: 'tun-write', described: write, ...outcome(trace, true) }]
@@ -187,18 +186,14 @@ function sentenceOf({ reason, described }: Sighting): string {
   return described === undefined ? 'later steps were not recorded' : stepSentence(described.step)
 }
 
-function ipVersionOf({ bytes }: CapturedBytes): number {
-  return (bytes[0] ?? 0) >> 4
-}
-
 function tunnelOf(node: TracedNode, inner: CapturedBytes): TracedTunnel {
-  return ipVersionOf(inner) === 6 ? (node.ipv6Tunnel ?? node) : node
+  return ipLayerByVersion(inner.bytes) === 'ipv6' ? (node.ipv6Tunnel ?? node) : node
 }
 
 function ethernetFrame({ macs, packet }: Sighting): Uint8Array {
-  const frame = zeroBytes(ETHERNET_HEADER_BYTES + packet.bytes.length)
+  const frame = zeroBytes(ethernet.HEADER_LEN + packet.bytes.length)
   frame.set(macs)
-  viewOf(frame).setUint16(NO_MACS.length, IP_ETHERTYPES[ipVersionOf(packet)] ?? ETHERTYPE_EXPERIMENTAL)
-  frame.set(packet.bytes, ETHERNET_HEADER_BYTES)
+  viewOf(frame).setUint16(NO_MACS.length, ETHERTYPES[ipLayerByVersion(packet.bytes) ?? 'other'])
+  frame.set(packet.bytes, ethernet.HEADER_LEN)
   return frame
 }

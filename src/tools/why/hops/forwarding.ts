@@ -2,10 +2,9 @@
 // function takes the answer and writes the hops. `why` has the answers from the kernels, the simulation from its tables.
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import { type Envelope, encapsulated, ethernetHeader, FIRST_TTL, ipOf } from './headers.ts'
-import type { DropCause, HopDecision, Match } from './hop.ts'
+import type { Device, DeviceTunnel, DropCause, FdbRow, HopDecision, Match, NeighbourRow, RouteRow } from './hop.ts'
 import type { HopList, HopLocation, PathNode } from './hop-list.ts'
 import type { EnginePass } from './recording.ts'
-import type { Device, DeviceTunnel, FdbRow, NeighbourRow, RouteRow } from './tables.ts'
 
 /** Returns the location of a node's own tables. A host shows its routing table only for a packet outside a tunnel. */
 function kernelLocation({ isTunnelled }: HopList, { kind, name, host }: PathNode): HopLocation {
@@ -128,7 +127,6 @@ export function arrive(hopList: HopList, at: PathNode, { name: device, role, add
   }
 }
 
-/** A tunnel device of a host. */
 export interface TunnelEnd {
   readonly host: string
   readonly device: Device

@@ -1,26 +1,24 @@
 // Packets as lists of headers: read from recorded bytes, made for an imagined packet, and added by a tunnel.
 
-import { describeLayers, TUNNEL_HEADERS, udp, wireguard } from '../../../../dataplane/index.ts'
+import { ethernet, icmpv4, vxlan } from '../../../../dataplane/headers.ts'
+import { describeLayers, udp, wireguard } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import { firstValue, summarizePacket } from '../../capture/packet-summary.ts'
 import type { CapturedBytes } from '../../trace/packet-trace.ts'
 import { headerBytesOf, type ImaginedPacket, IP_HEADER_BYTES } from '../packet.ts'
-import type { HopHeader } from './hop.ts'
-import type { DeviceTunnel } from './tables.ts'
+import type { DeviceTunnel, HopHeader } from './hop.ts'
 
 type IpHeader = Extract<HopHeader, { layer: 'ipv4' | 'ipv6' }>
 
 /** The default of Linux, which a tunnel also gives to its outer header. */
 export const FIRST_TTL = 64
-const ETHERNET_BYTES = 14
-const ICMP_BYTES = 8
 const WORD_BYTES = 4
 /** WireGuard's header and its tag are equally long, and it pads a packet to a multiple of as much. */
 const WIREGUARD_BLOCK_BYTES = wireguard.DATA_OVERHEAD_BYTES / 2
 
 export function ethernetHeader(part: HopHeader['part'], source: string | null, destination: string | null): HopHeader {
-  return { layer: 'ethernet', part, bytes: ETHERNET_BYTES, source, destination }
+  return { layer: 'ethernet', part, bytes: ethernet.HEADER_LEN, source, destination }
 }
 
 function ipHeader(part: HopHeader['part'], source: string, destination: string, ttl: number | null): IpHeader {
@@ -93,7 +91,7 @@ export function recordedHeaders(packet: Pick<CapturedBytes, 'bytes' | 'length'> 
       ? { ...ports, layer: 'tcp', bytes: WORD_BYTES * Number(firstValue(notes, protocol, 'headerWords')) }
       : protocol === 'UDP'
         ? { ...ports, layer: 'udp', bytes: udp.HEADER_LEN }
-        : { part: 'packet', layer: 'icmp', bytes: ICMP_BYTES }
+        : { part: 'packet', layer: 'icmp', bytes: icmpv4.HEADER_LEN }
   return withData([{ ...ip, bytes: transportAt }, transport], packet.length)
 }
 
@@ -131,7 +129,7 @@ export function encapsulated(
   const part = 'tunnel'
   const byLayer = {
     udp: { layer: 'udp', part, bytes: udp.HEADER_LEN, sourcePort, destinationPort },
-    vxlan: { layer: 'vxlan', part, bytes: TUNNEL_HEADERS.vxlan.headerBytes - ETHERNET_BYTES, vni },
+    vxlan: { layer: 'vxlan', part, bytes: vxlan.HEADER_LEN, vni },
     ethernet: ethernetHeader(part, envelope.sourceMac, envelope.destinationMac),
     wireguard: { layer: 'wireguard', part, bytes: WIREGUARD_BLOCK_BYTES },
   } as const

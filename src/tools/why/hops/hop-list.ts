@@ -116,7 +116,6 @@ export class HopList {
     this.#end ??= 'out-of-sight'
   }
 
-  /** Returns a hop list that goes on from here by itself. */
   copy(): HopList {
     const copy = new HopList(this.headers)
     copy.side = this.side

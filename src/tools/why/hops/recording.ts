@@ -84,7 +84,6 @@ export function enginePassOf(trace: PacketTrace): EnginePass {
   }
 }
 
-/** Returns the entry of the forwarding table that has matched. */
 export function entryIn(steps: readonly Step[]): Extract<Step, { kind: 'lookup' }>['entry'] {
   return steps.find((step) => step.kind === 'lookup')?.entry ?? null
 }

@@ -2,8 +2,7 @@
 // it.
 import { familyOf } from '../../../base/ip-family.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
-import type { HopPlace, Match, PathHop } from '../../../tools/why/hops/hop.ts'
-import type { Device } from '../../../tools/why/hops/tables.ts'
+import type { Device, HopPlace, Match, PathHop } from '../../../tools/why/hops/hop.ts'
 import { addressesOf, isHeldByDaemon } from '../../path/lookup.ts'
 import type { NetworkHost } from '../../path/network.ts'
 import type { Texts } from '../../texts/languages.ts'

@@ -1,6 +1,5 @@
 // Chooses the table rows that the picture shows, and the values that get a colour. A real host may have thousands of rows.
-import type { Match } from '../../../tools/why/hops/hop.ts'
-import type { FdbRow, NeighbourRow, RouteRow } from '../../../tools/why/hops/tables.ts'
+import type { FdbRow, Match, NeighbourRow, RouteRow } from '../../../tools/why/hops/hop.ts'
 import { deviceNamed, findNeighbour, isInSubnet } from '../../path/lookup.ts'
 import type { NetworkHost } from '../../path/network.ts'
 import type { BoxRow } from './box.ts'

@@ -12,10 +12,14 @@ import { covers, type RouteQuery } from '../../../../../src/host/routes/policy-r
 import type { Facts } from '../../../../../src/tools/doctor/facts.ts'
 import type { PeerForwarding } from '../../../../../src/tools/doctor/ping/forwarding.ts'
 import type { UsualPath } from '../../../../../src/tools/doctor/probes/connection-row.ts'
-import { planConnections, podsByBridge, type TestedNode } from '../../../../../src/tools/doctor/probes/plan.ts'
+import {
+  findServices,
+  planConnections,
+  podsByBridge,
+  type TestedNode,
+} from '../../../../../src/tools/doctor/probes/plan.ts'
 import type { ProbeResults } from '../../../../../src/tools/doctor/probes/probe.ts'
 import { checkPublishedPorts } from '../../../../../src/tools/doctor/probes/published-ports.ts'
-import { findServices } from '../../../../../src/tools/doctor/probes/services.ts'
 import { withPeerSurvey } from '../../../../../src/tools/doctor/probes/try-connections.ts'
 import {
   type FailureEvidence,

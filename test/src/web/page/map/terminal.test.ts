@@ -1,7 +1,6 @@
 // The commands and rows beside stops that no healthy lab has. test/long/web/path.long.test.ts runs the usual ones.
 import { expect, it } from 'vitest'
-import type { PathHop } from '../../../../../src/tools/why/hops/hop.ts'
-import type { RouteRow } from '../../../../../src/tools/why/hops/tables.ts'
+import type { PathHop, RouteRow } from '../../../../../src/tools/why/hops/hop.ts'
 import { terminalAt } from '../../../../../src/web/page/map/terminal.ts'
 import { tripIn } from '../../../../../src/web/simulation/sample-trip.ts'
 

@@ -1,7 +1,7 @@
 // The few fields by which an operator recognises an IP packet: addresses, ports, protocol, flags.
 import { icmpv4, ipv4, ipv6, tcp, udp } from '../../../dataplane/headers.ts'
 import type { FieldNote } from '../../../dataplane/index.ts'
-import { frameLayout } from './dissect/dissected-layout.ts'
+import { frameLayout } from './dissect/dissect.ts'
 import { destinationHost, echoKind, hasPorts, hasTcpValues, type IpLayout, sourceHost } from './values/layout.ts'
 import { icmpTitle, tcpFlagNames } from './values/value-names.ts'
 

@@ -1,6 +1,5 @@
 // The pcap file format (draft-ietf-opsawg-pcap): a file header, then one record for each packet.
-import { type CaptureFormat, FieldReader, NS_PER_SECOND } from './capture-format.ts'
-import type { CapturedPacket } from './captured-packet.ts'
+import { type CapturedPacket, type CaptureFormat, FieldReader, NS_PER_SECOND } from './capture-format.ts'
 
 export const MICROSECONDS_MAGIC = 0xa1b2c3d4
 const NS_PER_TICK_BY_MAGIC = new Map([

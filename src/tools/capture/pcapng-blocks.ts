@@ -3,7 +3,7 @@
 
 import { type Direction, parseIpAddress } from '../../../dataplane/index.ts'
 import { bytesOfHex, concatBytes, viewOf, zeroBytes } from '../../base/bytes.ts'
-import { LINKTYPE_ETHERNET } from './captured-packet.ts'
+import { LINKTYPE_ETHERNET } from './capture-format.ts'
 
 export const BLOCK_TYPE = {
   sectionHeader: 0x0a0d0d0a,

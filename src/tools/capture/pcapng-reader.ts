@@ -1,6 +1,5 @@
 // Reads the blocks of pcapng. Each section has its byte order and its interfaces; blocks of other types are skipped.
-import { type CaptureFormat, DamagedRecord, FieldReader, NS_PER_SECOND } from './capture-format.ts'
-import type { CapturedPacket } from './captured-packet.ts'
+import { type CapturedPacket, type CaptureFormat, DamagedRecord, FieldReader, NS_PER_SECOND } from './capture-format.ts'
 import {
   BLOCK_FRAME_BYTES,
   BLOCK_TYPE,

@@ -1,12 +1,11 @@
 // Reads pcap and pcapng as a stream: memory does not grow with the file, and a pipe is read as packets arrive.
 import { FlanneletteError } from '../../base/errors.ts'
 import { pluralize } from '../../base/text.ts'
-import { type CaptureFormat, DamagedRecord, FieldReader } from './capture-format.ts'
-import type { CapturedPacket } from './captured-packet.ts'
+import { type CapturedPacket, type CaptureFormat, DamagedRecord, FieldReader } from './capture-format.ts'
 import { PcapReader } from './pcap-reader.ts'
 import { PcapngReader } from './pcapng-reader.ts'
 
-const MAGIC_BYTES = 4
+export const MAGIC_BYTES = 4
 /** libpcap's limit for a block; a longer record has a damaged length field. */
 const MAX_RECORD_BYTES = 16 * 1024 * 1024
 

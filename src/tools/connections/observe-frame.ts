@@ -1,7 +1,7 @@
 // Reads from the bytes of a frame what the verdict of a connection needs.
 import { arp, icmpv4, icmpv6, link, tcp, udp } from '../../../dataplane/headers.ts'
 import { formatIpv4, type Layer } from '../../../dataplane/index.ts'
-import { type CapturedPacket, recordedFields } from '../capture/captured-packet.ts'
+import { type CapturedPacket, recordedFields } from '../capture/capture-format.ts'
 import {
   destinationHost,
   echoKind,

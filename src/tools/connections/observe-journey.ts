@@ -1,5 +1,5 @@
 // Reduces a journey to the packets that a capture on the tunnel devices of its nodes would show.
-import { frameLayout } from '../capture/dissect/dissected-layout.ts'
+import { frameLayout } from '../capture/dissect/dissect.ts'
 import { ipLayerByVersion } from '../capture/packet-summary.ts'
 import { isDamaged, type Journey } from '../trace/journey/journey.ts'
 import { type CaptureRun, millisecondsOfNs, type Observation, type Sighting } from './observation.ts'

@@ -156,15 +156,10 @@ export interface Facts extends PartlyReadHost {
   readonly reservations: Reading<readonly ReservationFolder[]>
 }
 
-/** Name of the overlay device: that of the status, else flannel's default. */
-export function overlayName({ view }: Facts): string {
-  return view.status?.node?.device ?? 'flannel.1'
-}
-
-/** The overlay devices: that of {@link overlayName}, and the separate device of IPv6. */
-export function overlayNames(facts: Facts): string[] {
-  const second = facts.view.status?.node?.ipv6Device
-  return [overlayName(facts), ...(second ? [second.device] : [])]
+/** The overlay device of the status, else flannel's default, and the separate device of IPv6. */
+export function overlayNames({ view }: Facts): [string, ...string[]] {
+  const { device = 'flannel.1', ipv6Device } = view.status?.node ?? {}
+  return ipv6Device ? [device, ipv6Device.device] : [device]
 }
 
 export function tunnelPort(facts: Facts): number {

@@ -2,7 +2,7 @@
 
 import { ipv4, ipv6 } from '../../../dataplane/headers.ts'
 import { DROP_REASON_NAMES, parseIpAddress } from '../../../dataplane/index.ts'
-import { type CapturedPacket, recordedFields } from '../capture/captured-packet.ts'
+import { type CapturedPacket, recordedFields } from '../capture/capture-format.ts'
 import { fieldValue, type Header, isIpHeader } from '../capture/dissect/frame.ts'
 import type { FrameLayout } from '../capture/values/layout.ts'
 import type { FilterSubject } from '../trace/filter/trace-filter.ts'

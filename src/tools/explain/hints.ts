@@ -14,7 +14,7 @@ import {
   omitsLength,
 } from '../capture/dissect/frame.ts'
 import type { Frame } from '../capture/values/layout.ts'
-import { IANA_VXLAN_PORT } from '../capture/values/udp-payload.ts'
+import { IANA_VXLAN_PORT } from '../capture/values/usual-layout.ts'
 import type { PrintedPacket } from './tcpdump/read-text.ts'
 
 const ETHERNET_MTU_BYTES = 1500

@@ -4,11 +4,11 @@ import type { Layer } from '../../../dataplane/index.ts'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { INPUT_LIMITS, refusePastLimit } from '../../base/input-limits.ts'
 import { decodeText } from '../../base/text-input.ts'
-import { type CapturedPacket, linkStart } from '../capture/captured-packet.ts'
+import { type CapturedPacket, linkStart } from '../capture/capture-format.ts'
 import { dissectFrame } from '../capture/dissect/dissect.ts'
 import { announcedLength, type Header, hasValid, isIpHeader } from '../capture/dissect/frame.ts'
 import { ipLayerByVersion } from '../capture/packet-summary.ts'
-import { isCapture, readCaptureBatches } from '../capture/read-capture.ts'
+import { isCapture, MAGIC_BYTES, readCaptureBatches } from '../capture/read-capture.ts'
 import type { Frame } from '../capture/values/layout.ts'
 import { usualLayout } from '../capture/values/usual-layout.ts'
 import type { Sighting } from '../connections/observation.ts'
@@ -29,7 +29,6 @@ export interface InputPacket {
   readonly sighting?: Sighting
 }
 
-const MAGIC_BYTES = 4
 const CONVERT = 'convert it: editcap FILE - | flannelette explain'
 /** Files that would otherwise be read as the raw bytes of one packet, by their first bytes in hex. */
 const OTHER_FORMATS = [

@@ -3,8 +3,8 @@
 
 import type { Layer } from '../../../dataplane/index.ts'
 import { viewOf } from '../../base/bytes.ts'
-import { LINK_LAYERS } from '../capture/captured-packet.ts'
-import { frameLayout } from '../capture/dissect/dissected-layout.ts'
+import { LINK_LAYERS } from '../capture/capture-format.ts'
+import { frameLayout } from '../capture/dissect/dissect.ts'
 import {
   CAPTURED_LENGTH_AT,
   FILE_HEADER_BYTES,

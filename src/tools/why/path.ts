@@ -62,16 +62,10 @@ const CAUSES_BY_SOURCE: readonly DropCause[] = [
   'no-route',
 ]
 
-interface PathOptions {
-  /** Default: one whose hops are not read. */
-  readonly hopList?: HopList
-  /** For the path of a reply, those of its request. */
-  readonly translations?: RequestTranslation[]
-  readonly endpointIndex?: number
-  readonly seenEndpoint?: string
-  readonly isReal?: boolean
-  readonly goal?: EnginePass | undefined
-}
+/** By default the hops are not read. The path of a reply gets the `translations` of its request. */
+type PathOptions = Partial<
+  Pick<PacketPath, 'hopList' | 'translations' | 'endpointIndex' | 'seenEndpoint' | 'isReal' | 'goal'>
+>
 
 /** Ignores decisions after its end, so that a caller may make several checks before it tests `hasEnded`. */
 export class PacketPath {

@@ -1,11 +1,10 @@
 // Finds the headers of a usual frame without describing a field: intact TCP, UDP or ping, in at most one of flannel's
 // tunnels. It declines every other frame, so the dissection alone decides what is wrong with a packet.
 import { areOptionsValid, ethernet, ipv4, ipv6, link, tcp, udp, vxlan } from '../../../../dataplane/headers.ts'
-import type { Layer } from '../../../../dataplane/index.ts'
+import { type Layer, VXLAN_PORT } from '../../../../dataplane/index.ts'
 import { viewOf } from '../../../base/bytes.ts'
 import { hasPlausibleChecksum, hasValidSum } from './checksums.ts'
 import { echoKind, type Frame, type FrameLayout, fixedHeaderBytes, type IpLayout } from './layout.ts'
-import { type UdpPayload, udpPayloadAt } from './udp-payload.ts'
 
 const NO_QUOTE: readonly IpLayout[] = []
 
@@ -174,4 +173,40 @@ export function tunnelBatch({ bytes }: Frame, { packets }: FrameLayout): TunnelB
     later.push(layout)
   }
   return { later, isWhole: true }
+}
+
+/** RFC 7348 §5. */
+export const IANA_VXLAN_PORT = 4789
+export const GPE_PORT = 4790
+/** RFC 8926 §3.3. */
+export const GENEVE_PORT = 6081
+const UDP_BACKEND_PORT = 8285
+
+/** `other-tunnel`: only a dissection can tell. `ipv4`: a packet without a tunnel header, as flannel's udp backend sends it. */
+export type UdpPayload = 'data' | 'vxlan' | 'ipv4' | 'other-tunnel'
+
+/** The port of a tunnel is configurable, so its first bytes decide. The UDP header is whole, and the payload ends at `end`. */
+export function udpPayloadAt(view: DataView, udpAt: number, end: number): UdpPayload {
+  const at = udpAt + udp.HEADER_LEN
+  const port = udp.getDestinationPort(view, udpAt)
+  const holdsHeader = end - at >= vxlan.HEADER_LEN
+  if (holdsHeader && vxlan.getWord0(view, at) === vxlan.WORD0) return 'vxlan'
+  if (port === VXLAN_PORT || port === IANA_VXLAN_PORT) return 'other-tunnel'
+  if (carriesIpv4(view, udpAt, end)) return 'ipv4'
+  if (port === GPE_PORT || port === GENEVE_PORT) return 'other-tunnel'
+  return holdsHeader && link.resemblesGpeOrGeneve(view, at) ? 'other-tunnel' : 'data'
+}
+
+/** DNS and QUIC often begin like IPv4, and in a large capture some of them also have its checksum by chance. */
+function carriesIpv4(view: DataView, udpAt: number, end: number): boolean {
+  const at = udpAt + udp.HEADER_LEN
+  if (end - at < ipv4.HEADER_LEN || ipv4.getVersion(view, at) !== 4) return false
+  const headerBytes = ipv4.getHeaderBytes(view, at)
+  const packetBytes = ipv4.getTotalLength(view, at)
+  if (headerBytes < ipv4.HEADER_LEN || headerBytes > Math.min(packetBytes, end - at)) return false
+  if (!hasValidSum(view, at, at + headerBytes)) return false
+  if (udp.getDestinationPort(view, udpAt) === UDP_BACKEND_PORT) return true
+  const payloadBytes = udp.getLength(view, udpAt) - udp.HEADER_LEN
+  const mayBeginBatch = packetBytes < payloadBytes && headerBytes === ipv4.HEADER_LEN
+  return packetBytes === payloadBytes || mayBeginBatch
 }

@@ -36,7 +36,7 @@ import { FAMILY_TOOLS } from '../../node/family.ts'
 import { atMostWarning, error, type Finding, faultFinding, note, ok, unreadable, warning } from '../../node/finding.ts'
 import { blockOf } from '../../why/passage.ts'
 import { answersBy } from '../evidence.ts'
-import { type Facts, knownBackend, overlayName, tunnelPort, tunnelPorts } from '../facts.ts'
+import { type Facts, knownBackend, overlayNames, tunnelPort, tunnelPorts } from '../facts.ts'
 import { firewallFindings, onePerCause, routeFindings } from '../flow-findings.ts'
 import { defaultDeviceIn, flowsOfAnyPeer, localPods, tunnelFlowsOf } from '../node-flows.ts'
 
@@ -299,7 +299,7 @@ function flowsOfPods(facts: Facts): Flow[] {
   const ofPeers = flowsOfPeers(facts, 'pods').filter(({ packet }) => packet.direction === 'forward')
   if (ofPeers.length > 0) return ofPeers
   const node = facts.view.status?.node
-  if (node == null) return podFlows({ family: 'ipv4' }, { device: overlayName(facts), gateway: null })
+  if (node == null) return podFlows({ family: 'ipv4' }, { device: overlayNames(facts)[0], gateway: null })
   return flowsOfAnyPeer(facts)
 }
 

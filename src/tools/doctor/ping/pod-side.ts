@@ -92,7 +92,10 @@ async function findBridge(path: Path, run: PingRun): Promise<StepVerdict & { rea
   const inCloud = path.local.backend.carrier === 'cloud' ? CLOUD_REMEDY : ''
   // The filter may be at the peer's port alone, where it drops the reply of the bridge.
   const filter = result.refusal === '' ? `${sourceFilterRemedy(path)}; ` : ''
-  return outcome('bad', text + silent(result), ((await silentHostRemedy(path, run)) || filter) + inCloud + next)
+  const isHostSilent = path.kind === 'route' && (await run.underlay(path)).verdict === 'unproven'
+  const neighbour = shellCommand('ip', 'neigh', 'show', 'to', publicIp)
+  const first = isHostSilent ? `the host has not answered either: check that it is up: ${neighbour}; ` : filter
+  return outcome('bad', text + silent(result), first + inCloud + next)
 }
 
 /**
@@ -107,15 +110,4 @@ async function lacksBridge(path: Path, run: PingRun): Promise<boolean> {
 function isForwardedByPeer(result: EchoResult, { respondingIp, publicIp }: Path): boolean {
   const by = forwardedBy(result)
   return by === respondingIp || by === publicIp
-}
-
-/** Silence of a host that is reached without a tunnel proves a fault if its pods are silent as well. */
-async function silentHostRemedy(path: Path, run: PingRun): Promise<string> {
-  if (path.kind === 'tunnel' || (await run.underlay(path)).verdict !== 'unproven') return ''
-  const { publicIp, local } = path
-  const [filter, protocol] = publicIp.includes(':') ? ['ip6tables', 'icmp6'] : ['iptables', 'icmp']
-  const capture = shellCommand('tcpdump', '-ni', local.underlayInterface, `host ${publicIp} and ${protocol}`)
-  const neighbour = shellCommand('ip', 'neigh', 'show', 'to', publicIp)
-  const rules = shellCommand(filter, '-S', 'INPUT')
-  return `the host has not answered either: check that it is up: ${neighbour}; find what drops ICMP: ${capture}; ${rules} there; `
 }

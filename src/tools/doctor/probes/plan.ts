@@ -135,12 +135,7 @@ function toPeers(view: NodeView): PlannedConnection[] {
 }
 
 /** Nearly all pods need these two. The API server is not asked, because flannel's account may not read Services. */
-export interface ClusterService {
-  readonly path: 'dns' | 'api'
-  readonly to: string
-  readonly destination: string
-  readonly port: number
-}
+export type ClusterService = Pick<PlannedConnection, 'path' | 'to' | 'destination' | 'port'>
 
 /** kube-proxy writes the name of a Service into a comment (iptables), or into the name of a chain (nftables). */
 const SERVICES = [
@@ -148,7 +143,7 @@ const SERVICES = [
   { path: 'api', title: 'API', port: 443, name: /(^|-)default\/kubernetes[:/]/ },
 ] as const
 
-type ServiceAddresses = Partial<Record<ClusterService['path'], string | undefined>>
+type ServiceAddresses = Partial<Record<'dns' | 'api', string | undefined>>
 
 /** Returns none outside a cluster. `namespaces` has the paths of the pods' network namespaces. */
 export function findServices(ruleset: HostRuleset, namespaces: readonly string[]): ClusterService[] {

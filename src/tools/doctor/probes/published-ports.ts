@@ -29,6 +29,8 @@ type PortEnds = ConnectionEnds & { readonly port: number }
 
 /** For each family and protocol. */
 const MAX_PORTS = 16
+/** The operator may have closed the host to other machines on purpose. */
+const MAY_BE_INTENDED = { severity: 'warning' } as const
 
 export async function checkPublishedPorts(node: TestedNode): Promise<ConnectionRow[]> {
   const peers = node.view.peers.flatMap(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6 ?? publicIp])
@@ -95,7 +97,7 @@ async function askWhy(node: TestedNode, ends: PortEnds): Promise<ProbeVerdict> {
   const block = blockOf(node.ruleset, packets)
   if (block !== undefined) return verdictOfBlock(block, ends.protocol, openingCommand(node, 'published', packets))
   if (obstacle.result !== 'stopped') return unknown(obstacle.text)
-  return closed([obstacle.text, ...(obstacle.notes ?? [])].join('; '), obstacle.remedy ?? '')
+  return fails([obstacle.text, ...(obstacle.notes ?? [])].join('; '), obstacle.remedy ?? '', MAY_BE_INTENDED)
 }
 
 function unreachedVerdict(node: TestedNode, packet: DescribedPacket): ProbeVerdict | null {
@@ -111,16 +113,11 @@ function verdictOfBlock(block: FirewallBlock, protocol: string, command: string 
   const reason = describeBlock(block, protocol)
   if (block.kind === 'unknown') return unknown(reason)
   if (!block.isReply && isRestriction(block.rule)) return { result: 'denied', reason }
-  return closed(reason, command ?? ruleRemedy(block.rule))
+  return fails(reason, command ?? ruleRemedy(block.rule), MAY_BE_INTENDED)
 }
 
 /** Operators restrict a published port in these chains, or by its number or the client's address. */
 function isRestriction({ chain, matches = [] }: FirewallBlock['rule']): boolean {
   const fields = ['destinationPort', 'originalPort', 'ipset', 'source']
   return /^(DOCKER-USER|ufw6?-(user|docker))/.test(chain) || matches.some(({ field }) => fields.includes(field))
-}
-
-/** The operator may have closed the host to other machines on purpose. */
-function closed(reason: string, remedy: string): ProbeVerdict {
-  return fails(reason, remedy, { severity: 'warning' })
 }

@@ -1,6 +1,5 @@
 // The verdict on one connection. Its probes decide whether it works; `why` and the kernel's counters say why not.
 import { formatAddress } from '../../../../dataplane/index.ts'
-import { familyOf } from '../../../base/ip-family.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { blockingQdiscFault } from '../../../host/faults/devices.ts'
 import { destinationTargets } from '../../../host/firewall/verdict/destination-nat.ts'
@@ -185,20 +184,12 @@ function endpointRemedy({ view }: TestedNode, translated: readonly DescribedPack
   return ''
 }
 
-/** `why` has been asked already. It does not read the inside of a pod, but it lists the endpoints of a Service. */
+/** `why` has been asked already, but it also reads the sending pod, and lists the endpoints of a Service. */
 function nextStep({ peer, client, server, source, destination, port }: TriedConnection): string {
   if (peer !== undefined) return shellCommand('flannelette', 'ping', peer.publicIp)
-  const pods = [client, server].filter((pod) => pod !== undefined)
-  const [first] = pods
-  if (port !== DISCARD_PORT || first === undefined) {
-    return `follow the packet: ${shellCommand('flannelette', 'why', source ?? 'SOURCE', destination, '--tcp', port)}`
-  }
-  const ip = familyOf(destination) === 'ipv6' ? ['ip', '-6'] : ['ip']
-  const listings = pods.flatMap(({ netns }) =>
-    ['route', 'neighbour'].map((table) => shellCommand('nsenter', `--net=${netns}`, ...ip, table)),
-  )
-  const capture = shellCommand('tcpdump', '-eni', first.veth)
-  return `look for a wrong route or a PERMANENT neighbour inside the pod: ${listings.join('; ')} # or capture while doctor runs: ${capture}`
+  const follow = `follow the packet: ${shellCommand('flannelette', 'why', source ?? 'SOURCE', destination, '--tcp', port)}`
+  const pod = port === DISCARD_PORT ? (client ?? server) : undefined
+  return pod ? `${follow} # or capture while doctor runs: ${shellCommand('tcpdump', '-eni', pod.veth)}` : follow
 }
 
 function innocentExplanation(

@@ -12,7 +12,7 @@ import { compileWithLibpcap } from '../../../../dataplane/internal.ts'
 import { usageError } from '../../../base/errors.ts'
 import { refusePastLimit } from '../../../base/input-limits.ts'
 import { escapeControls, nearest, sanitize } from '../../../base/text.ts'
-import { outerPacketsOf, type PacketTrace } from '../packet-trace.ts'
+import { type CapturedBytes, outerPacketsOf, type PacketTrace } from '../packet-trace.ts'
 import { BASIC_SYNTAX, compileBasicExpression } from './basic-expression.ts'
 
 /** As the operator typed them. A packet must meet all that are given. */
@@ -30,10 +30,7 @@ export interface FilterOptions {
 }
 
 /** An IP packet of `length` bytes, of which `bytes` are the first. */
-interface IpBytes {
-  readonly bytes: Uint8Array
-  readonly length: number
-}
+type IpBytes = Pick<CapturedBytes, 'bytes' | 'length'>
 
 export interface FilterSubject {
   /** The inner packet at each capture point, such as a super-packet and its segments. One match suffices. */

@@ -29,10 +29,10 @@ export class HopList {
   headers: readonly HopHeader[]
   /** The Ethernet header in front; `null` between two devices. */
   link: HopHeader | null = null
+  location: HopLocation = { place: 'underlay', host: '' }
   /** The packet before each of its encapsulations. */
   readonly #carried: (readonly HopHeader[])[] = []
   readonly #hops: PathHop[] = []
-  #location: HopLocation = { place: 'underlay', host: '' }
   #end: PathEnd | null = null
 
   constructor(headers: readonly HopHeader[]) {
@@ -45,10 +45,6 @@ export class HopList {
 
   get hasEnded(): boolean {
     return this.#end !== null
-  }
-
-  get location(): HopLocation {
-    return this.#location
   }
 
   get isTunnelled(): boolean {
@@ -85,11 +81,11 @@ export class HopList {
 
   /** Moves the packet without a hop. */
   reach(location: HopLocation): void {
-    this.#location = location
+    this.location = location
   }
 
   pass(location: HopLocation, decision: HopDecision): void {
-    this.#location = location
+    this.location = location
     if (this.hasEnded) return
     const { place, host, pod = null, device = null, match = null, isObserved } = location
     const headers = this.link === null ? this.headers : [this.link, ...this.headers]
@@ -122,7 +118,7 @@ export class HopList {
     copy.link = this.link
     copy.#carried.push(...this.#carried)
     copy.#hops.push(...this.#hops)
-    copy.#location = this.#location
+    copy.location = this.location
     copy.#end = this.#end
     return copy
   }
@@ -130,10 +126,10 @@ export class HopList {
   /** The last hop takes the decision if the packet is still there, and otherwise a hop is added. */
   #finish(end: PathEnd, decision: HopDecision): void {
     if (this.hasEnded) return
-    const { place, host, pod = null } = this.#location
+    const { place, host, pod = null } = this.location
     const last = this.#hops.at(-1)
     const isThere = last?.place === place && last.host === host && last.pod === pod
-    if (!isThere) this.pass(this.#location, decision)
+    if (!isThere) this.pass(this.location, decision)
     const hop = this.#hops.pop()!
     this.#hops.push({ ...hop, decision, ...(decision.kind === 'unknown' && { evidence: 'unknown' }) })
     this.#end = end

@@ -1,7 +1,7 @@
 // The reader of capture files, against tshark and on damaged files.
 import { readFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
-import type { CapturedPacket } from '../../../../src/tools/capture/captured-packet.ts'
+import type { CapturedPacket } from '../../../../src/tools/capture/capture-format.ts'
 import { isCapture } from '../../../../src/tools/capture/read-capture.ts'
 import { IPV6, icmpEcho } from '../../../support/engine/packets.ts'
 import {

@@ -213,14 +213,14 @@ function inspectionRemedy({ store, setupRole }: DaemonStatus, key: string): stri
   const owner = 'restart the daemon that owns the lease, or delete the lease if no node owns it'
   if (name.startsWith('file:'))
     return `look at it${isPlain ? `: ${shellCommand('cat', '-v', pathOperand(key))}` : ' with cat -v'}; ${owner}`
-  const get = shellCommand('get', '-w', 'fields', ...(isPlain ? nameOperand(key) : ['--prefix', 'PREFIX/subnets/']))
+  const get = ['get', '-w', 'fields', ...(isPlain ? nameOperand(key) : ['--prefix', 'PREFIX/subnets/'])]
   if (setupRole === 'first' || setupRole === 'joined') {
     // The password of a node is not one that its operator knows, and an invited node may delete nothing.
-    return `look at it on the first host: . /var/lib/flannelette-etcd/etcdctl.env && etcdctl ${get}; the daemon that owns the lease writes it again after a restart`
+    return `look at it on the first host: . /var/lib/flannelette-etcd/etcdctl.env && ${shellCommand('etcdctl', ...get)}; the daemon that owns the lease writes it again after a restart`
   }
   // The daemon has printed `client` as a command.
   const deletion = isPlain ? `: ${client} ${shellCommand('del', ...nameOperand(key))}` : ''
-  return `look at it: ${client} ${get}; ${owner}${deletion}`
+  return `look at it: ${client} ${shellCommand(...get)}; ${owner}${deletion}`
 }
 
 function storeMembers({ storeHealth }: Facts): Finding[] {

@@ -53,7 +53,7 @@ test('a filter that may hide the packets behind NAT does not make the node a sus
 
 test.each([
   ['due', [[DROP]], 'no-response', /^Cause/],
-  ['hidden', [[DROP]], 'not-known', /^Cause/],
+  ['hidden', [[DROP]], 'no-response', /^Cause/],
   ['hidden', [[UNDECIDED], [DROP]], 'not-known', /^$/],
   ['none', [[], []], 'not-known', /^$/],
 ])('datagrams that enter a node, and whose next sighting is %s', async (next, legs, outcome, advice) => {

@@ -2,8 +2,8 @@
 // `--warm-up` in turns.
 
 import { run } from '../../src/host/command.ts'
-import { LOAD_PORTS, startResponder } from '../../src/lab/bench/responders.ts'
 import { Lab } from '../../src/lab/lab.ts'
+import { LOAD_PORTS, startResponder } from '../../src/lab/responders.ts'
 import { median } from '../median.ts'
 import { LAB_NAME, ROUNDS, summary } from './rounds.ts'
 

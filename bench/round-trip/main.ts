@@ -6,7 +6,7 @@ import type { RequestsResult } from '../../dataplane/io/linux/load/requests.ts'
 import { run } from '../../src/host/command.ts'
 import { addSbinToPath } from '../../src/host/search-path.ts'
 import { CONTESTANTS, type OpenContestant, openInLab } from '../../src/lab/bench/contestants.ts'
-import { LOAD_PORTS, loadProgram } from '../../src/lab/bench/responders.ts'
+import { LOAD_PORTS, loadProgram } from '../../src/lab/responders.ts'
 import { median } from '../median.ts'
 
 const ROUNDS = 5

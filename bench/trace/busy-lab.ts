@@ -5,7 +5,7 @@ import { writeSetting } from '../../src/host/sysctl.ts'
 import { parseWrk, prepareNginx } from '../../src/lab/bench/applications/http.ts'
 import { CONTESTANTS, openInLab } from '../../src/lab/bench/contestants.ts'
 import type { LabPath } from '../../src/lab/bench/lab-path.ts'
-import { startServerProgram } from '../../src/lab/bench/responders.ts'
+import { startServerProgram } from '../../src/lab/responders.ts'
 import { median } from '../median.ts'
 
 export const ROUNDS = 5

@@ -1,5 +1,6 @@
 // Writes files that other processes read at any time: a reader sees the old content or the new content, never a part of
 // it.
+
 import {
   fchmodSync,
   fchownSync,
@@ -15,6 +16,7 @@ import {
 import { open, rename, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { isDirectory, makeDirectory } from './directories.ts'
+import { orNull } from './or-null.ts'
 import { closing, kindAt, readOwnFile, refuseForeignFile, removeOwnFile } from './own-file.ts'
 
 export interface AtomicWriteOptions {
@@ -56,12 +58,8 @@ export function writeFileAtomically(path: string, content: string | Uint8Array, 
  * disk would refuse.
  */
 export function holdsAlready(path: string, content: string): boolean {
-  try {
-    // The size tells the same text in another encoding, which other programs may not read.
-    return statSync(path).size === Buffer.byteLength(content) && readOwnFile(path) === content
-  } catch {
-    return false
-  }
+  // The size tells the same text in another encoding, which other programs may not read.
+  return orNull(() => statSync(path).size === Buffer.byteLength(content) && readOwnFile(path) === content) ?? false
 }
 
 /** Same as writeFileAtomically, without blocking the event loop: for megabytes, which take long to reach the disk. */

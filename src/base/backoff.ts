@@ -28,7 +28,6 @@ export class Backoff {
     this.#delayMs = options.firstMs
   }
 
-  /** The number of calls of {@link next} since the last reset. */
   get failures(): number {
     return this.#failures
   }

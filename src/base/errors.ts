@@ -83,7 +83,6 @@ export class FlanneletteError extends Error {
   }
 }
 
-/** Returns the message, followed by the remedy if there is one. */
 export function withRemedy(message: string, remedy?: string | null): string {
   return remedy ? `${message}; ${remedy}` : message
 }

@@ -72,7 +72,6 @@ export function klogLine(entry: LogEntry): string {
   return `${LETTERS[entry.level]}${day} ${clock}.${micros} ${pid} ${entry.event}:1] ${messageOf(entry)}\n`
 }
 
-/** Message and fields on one line. */
 function messageOf({ message, fields }: LogEntry): string {
   const given = Object.entries(fields).filter(([, value]) => value !== undefined)
   return escapeControls([message, ...given.map(([name, value]) => `${name}=${formatValue(value)}`)].join(' '))

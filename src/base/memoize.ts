@@ -36,3 +36,15 @@ export function memoizeByObject<Key extends object, Result>(compute: (key: Key) 
     return result
   }
 }
+
+/** Keeps an expensive reading for `lifetimeMs` after it has settled. */
+export function cached<T>(read: () => Promise<T>, lifetimeMs: number): () => Promise<T> {
+  let reading: Promise<T> | null = null
+  const forget = (): void => {
+    reading = null
+  }
+  return () => {
+    reading ??= read().finally(() => setTimeout(forget, lifetimeMs).unref())
+    return reading
+  }
+}

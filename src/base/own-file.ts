@@ -51,7 +51,6 @@ export function fileProblem(error: unknown): string {
   return error instanceof ForeignFileError || error instanceof InputTooLargeError ? error.why : (error as Error).message
 }
 
-/** Returns whether the path holds a file of another kind. */
 export function isForeignFile(path: string, own: FileKind = 'regular file'): boolean {
   return (kindAt(path) ?? own) !== own
 }
@@ -86,7 +85,6 @@ export function readOwnFileIfPresent(path: string): string | null {
   }
 }
 
-/** As {@link readOwnFile}, without decoding. */
 export function readOwnBytes(path: string, kind: InputKind = 'stateFile'): Buffer {
   return closing(openOwnFile(path, 'read'), (fd) => readDescriptor(fd, path, kind))
 }
@@ -96,7 +94,6 @@ export function readRegularFile(path: string, kind: InputKind = 'stateFile'): st
   return decodeText(readRegularBytes(path, kind))
 }
 
-/** As {@link readRegularFile}, without decoding. */
 export function readRegularBytes(path: string, kind: InputKind): Buffer {
   return closing(openRegular(path, O_RDONLY), (fd) => readDescriptor(fd, path, kind))
 }

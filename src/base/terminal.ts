@@ -45,7 +45,6 @@ export function paint(colour: 'blue' | 'yellow' | 'bold' | 'dim', text: string, 
   return terminal.colour ? styleText(colour, text, { validateStream: false }) : text
 }
 
-/** Returns the text with blanks appended up to `width` columns. */
 export function padded(text: string, width: number): string {
   return text + ' '.repeat(Math.max(0, width - widthOf(text)))
 }

@@ -11,7 +11,6 @@ export function namedFew(items: readonly string[], max = 5): string {
   return items.slice(0, max).join(', ') + more
 }
 
-/** Returns indented JSON with a final line feed. */
 export function jsonText(value: unknown): string {
   return `${JSON.stringify(value, null, 2)}\n`
 }
@@ -154,4 +153,9 @@ export function nameOddBlank(text: string): string | null {
   if (blank === undefined) return null
   const kind = '\u00a0\u2007\u202f'.includes(blank) ? 'a no-break space' : 'an invisible character'
   return `${kind} (U+${blank.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0')})`
+}
+
+/** Returns each text once, without the empty ones. */
+export function distinct(...texts: (string | null | undefined)[]): string[] {
+  return [...new Set(texts.flatMap((text) => text || []))]
 }

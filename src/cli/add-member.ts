@@ -25,7 +25,7 @@ export function addMemberCommand(output: Writers, directory = STORE_DIRECTORY): 
     .exitCodes({ failed: 'etcd does not answer, or refuses the member', notPermitted: 'not run as root' })
     .action(async (address: string, given: string, flags: { output: OutputForm }) => {
       const { addMember } = await import('../setup/store/first-host/add-member.ts')
-      const { refuseReplacedHost } = await import('../setup/store/first-host/replaced-host.ts')
+      const { refuseReplacedHost } = await import('../setup/store/members/member-host.ts')
       await refuseReplacedHost(directory)
       const target = resolve(given)
       for (const warning of await closedPortWarnings(address, directory)) output.err(warning)

@@ -18,7 +18,7 @@ export function backupCommand(output: Writers, directory = STORE_DIRECTORY): Cli
     .example('flannelette backup - | gpg -c -o network.backup.gpg', 'encrypt it with a passphrase')
     .exitCodes({ failed: 'etcd does not answer', notPermitted: 'not run as root' })
     .action(async (given: string, flags: { output: OutputForm }) => {
-      const { refuseReplacedHost } = await import('../setup/store/first-host/replaced-host.ts')
+      const { refuseReplacedHost } = await import('../setup/store/members/member-host.ts')
       await refuseReplacedHost(directory)
       const { writeBackup } = await import('../setup/store/backup/backup.ts')
       const { isStandardOutput } = await import('../setup/store/backup/backup-file.ts')

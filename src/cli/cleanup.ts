@@ -1,6 +1,7 @@
 // `flannelette cleanup`: shows and removes all devices, routes, rules and files of flannelette on this host.
+
 import { resolve } from 'node:path'
-import { FlanneletteError, usageError } from '../base/errors.ts'
+import { FlanneletteError } from '../base/errors.ts'
 import { pluralize } from '../base/text.ts'
 import { type CniRemoval, findCniRemoval } from '../cni/removal.ts'
 import { DEFAULT_STATE_DIRECTORY, DEFAULT_SUBNET_FILE, WIREGUARD_SOCKET_DIRECTORY } from '../config/flag-table.ts'
@@ -14,7 +15,7 @@ import {
 } from '../daemon/node/cleanup.ts'
 import { DEFAULT_CNI_DIRECTORY } from '../host/cni-config.ts'
 import { findFlanneld } from '../host/ownership.ts'
-import { confirm } from './confirm.ts'
+import { agreement } from './confirm.ts'
 import { nodeFile } from './option-values.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText } from './usage/result.ts'
@@ -111,27 +112,13 @@ async function remove(options: CleanupOptions, plan: CleanupPlan, agreed: boolea
     process.stderr.write(isClean ? 'nothing of flannelette is on this host\n' : 'nothing else is to be removed\n')
     return []
   }
-  if (!agreed && !(await confirmPlan(plan))) return []
+  const remedy = 'use --yes, or --dry-run to print the commands'
+  const agrees = agreement('cleanup asks before it removes anything', agreed, remedy)
+  if (!(await agrees(`${plan.steps.map((step) => `  ${stepText(step)}\n`).join('')}Run these commands?`))) return []
   const skipped = await runCleanup(options, plan)
   const done = plan.steps.filter((step) => !skipped.includes(step))
-  process.stderr.write(
-    `removed: ${pluralize(done.length, 'thing')} of flannelette\n${skipped.map(skippedText).join('')}`,
-  )
+  process.stderr.write(`removed: ${pluralize(done.length, 'thing')} of flannelette\n`)
+  for (const step of skipped)
+    process.stderr.write(`skipped, because the host has changed meanwhile: ${stepText(step)}\n`)
   return done
-}
-
-function skippedText(step: CleanupStep): string {
-  return `skipped, because the host has changed meanwhile: ${stepText(step)}\n`
-}
-
-/** Asks the operator. @throws FlanneletteError `usage` without a terminal */
-function confirmPlan({ steps }: CleanupPlan): Promise<boolean> {
-  if (!process.stdin.isTTY) {
-    throw usageError(
-      'cleanup asks before it removes anything, and there is no terminal',
-      'use --yes, or --dry-run to print the commands',
-    )
-  }
-  process.stderr.write(steps.map((step) => `  ${stepText(step)}\n`).join(''))
-  return confirm('Run these commands?')
 }

@@ -25,7 +25,6 @@ export function readDaemonFlags(pid: number): GivenFlags | null {
   })
 }
 
-/** Returns the flags that the command line or the environment sets. */
 export function flagsSetIn({ settings }: FlagValues): GivenFlags {
   const set = settings.filter(({ origin }) => origin !== 'default')
   return new Map(set.map(({ flag, values }) => [flag.name, values.map(({ text }) => text)]))

@@ -43,7 +43,6 @@ export function summaryOf({ findings, strict }: DoctorReport) {
   return { healthy, errors, warnings, unseen: notChecked }
 }
 
-/** The fields of `-o json`. */
 export function doctorData(report: DoctorReport) {
   const { at, findings, connections = [], peers, peersNotProbed } = report
   const { sign, sentence, next, lead, quotesLead } = diagnosisOf(report)

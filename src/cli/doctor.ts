@@ -61,7 +61,6 @@ const FLANNELD_FLAGS = flagNames(/^(etcd-|kube|net-config-path$|iface$|public-ip
 /** Names of `--bundle` for standard output. */
 const STANDARD_OUTPUT = ['-', '/dev/stdout']
 
-/** `exit` receives the code. */
 export function doctorCommand(exit: (code: number) => void): CliCommand {
   const command = new CliCommand('doctor')
     .description('check this host: kernel, daemon, lease, underlay, routes, firewall, pods; leaves all as it was')
@@ -115,7 +114,6 @@ export function doctorCommand(exit: (code: number) => void): CliCommand {
   })
 }
 
-/** @throws FlanneletteError `usage` */
 function refuseContradictions(flags: Flags, given: GivenFlags): void {
   const { preflight, hostOnly, peers, environmentFile, bundle = '' } = flags
   if (preflight && peers) throw usageError('--preflight probes no peers', 'leave out --preflight or --peers')

@@ -1,17 +1,20 @@
 // `flannelette install-cni-config`, an init container of the DaemonSet: installs the CNI config, but never an unusable one over
 // one that works. The installed file gets a mark, by whose absence the pod's readiness probe sees that another pod is starting.
-import { join } from 'node:path'
+import { dirname, join, resolve } from 'node:path'
 import { holdsAlready, writeFileAtomically } from '../base/atomic-file.ts'
 import { usageError } from '../base/errors.ts'
 import { isLocked } from '../base/file-lock.ts'
 import type { JsonObject } from '../base/json-object.ts'
 import { fileProblem, kindAt, readRegularFile } from '../base/own-file.ts'
+import { mainProgram } from '../base/own-program.ts'
 import { sanitize } from '../base/text.ts'
 import { configListProblem, programsOf } from '../cni/config-list.ts'
+import { installPlugin, runningNode } from '../cni/installation.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
 import { parsePlainJson } from '../config/json-document.ts'
 import { CliCommand } from './usage/command.ts'
 import type { Writers } from './usage/result.ts'
+import { type OutputForm, resultText } from './usage/result.ts'
 
 /** Container runtimes ignore keys of a list that they do not know. */
 const MARK = { installedBy: 'flannelette' } as const
@@ -82,4 +85,21 @@ function install(path: string, list: JsonObject): void {
   } catch (error) {
     throw usageError(`${path} cannot be written: ${fileProblem(error)}`, 'run it as root, or give another path')
   }
+}
+
+/** Puts the CNI plugin on a host that may have no Node.js. */
+export function installCniCommand({ out }: Writers): CliCommand {
+  return new CliCommand('install-cni')
+    .description('install the CNI plugin, with a copy of Node.js beside it')
+    .argument('<path>', 'file of the plugin; its name is the "type" in CNI configs')
+    .example('flannelette install-cni /opt/cni/bin/flannel', "replace flannel's plugin; CNI configs stay as they are")
+    .example('flannelette install-cni /opt/cni/bin/flannelette-cni', "install it beside flannel's plugin")
+    .exitCodes({ usage: 'a file cannot be written, the new plugin does not run, or wrong usage' })
+    .outputForms()
+    .action((path: string, { output }: { output: OutputForm }) => {
+      const plugin = resolve(path)
+      const script = join(dirname(mainProgram()), 'flannelette-cni.cjs')
+      const runtime = installPlugin(plugin, script, runningNode())
+      out(resultText(output, { plugin, runtime }, `installed ${plugin}\ninstalled ${runtime}\n`))
+    })
 }

@@ -1,12 +1,19 @@
 // Options of several commands.
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { durationMs } from '../base/duration.ts'
+import { familyOf } from '../base/ip-family.ts'
 import { currentLabHost, type LabContext } from '../lab/lab-state.ts'
 import { selectDaemon } from '../model/instances/registry.ts'
+import type { LeaseKey } from '../model/lease/lease.ts'
+import { parseSubnetList } from '../model/lease/node-word.ts'
 
 /** Returns an option whose default is the first of its choices. */
 export function choiceOption(flags: string, about: string, choices: readonly string[]): Option {
   return new Option(flags, about).choices(choices).default(choices[0])
+}
+
+export function collect(word: string, earlier: readonly string[] = []): string[] {
+  return [...earlier, word]
 }
 
 /** Returns the milliseconds of `5` (seconds), `300ms`, `1m30s`. @throws InvalidArgumentError */
@@ -44,4 +51,11 @@ export async function chooseStateDirectory(
   const { stateDirectory, notice } = await selectDaemon()
   if (notice !== '') err(`${notice}\n`)
   return stateDirectory
+}
+
+export function parseSubnetFlag(text: string): LeaseKey {
+  const subnets = parseSubnetList(text) ?? []
+  const families = subnets.map((subnet) => familyOf(subnet.address)).join()
+  if (families === 'ipv4' || families === 'ipv4,ipv6') return [subnets[0]!, ...subnets.slice(1)]
+  throw new InvalidArgumentError('It must be a subnet, such as 10.244.3.0/24 or 10.244.3.0/24,fd00:10:244:3::/64.')
 }

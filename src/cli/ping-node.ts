@@ -30,7 +30,6 @@ interface Flags extends DiagnosisFlags {
   readonly timeout: number
 }
 
-/** `exit` receives the code. */
 export function pingNodeCommand(exit: (code: number) => void): CliCommand {
   return new CliCommand('ping')
     .description('check the path to another node, layer by layer: lease, underlay, VTEP, sizes, pod side')

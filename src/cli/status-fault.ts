@@ -1,13 +1,17 @@
-// What `flannelette status` finds on a host of `init` or `join` that keeps its daemon from starting. A start that fails leaves
-// the status of the previous run, which knows nothing of it.
+// What `flannelette status` finds on a host of `init` or `join` that its daemon cannot report. A start that fails leaves the
+// status of the previous run, and the daemon does not see the packets that a firewall drops.
 import { FlanneletteError } from '../base/errors.ts'
+import { terminalOf } from '../base/terminal.ts'
+import { paragraph } from '../base/wrap.ts'
 import type { HostFault } from '../host/faults/fault.ts'
 import { type LinkInfo, showJson } from '../host/ip.ts'
 import { WRITE_TLS_FILES } from '../model/status/setup-remedies.ts'
 import type { SetupRole } from '../model/status/setup-role.ts'
 import type { StatusReport } from '../model/status/status-report.ts'
 import { NODE_TLS } from '../setup/health/read-health.ts'
+import { closedPortsOf, closedPortText, isCutOffByFirewall, readPortFacts } from '../setup/ports/closed-ports.ts'
 import { readTlsMaterial } from '../setup/store/etcd/client.ts'
+import { readMemberPort } from '../setup/store/etcd/layout.ts'
 import { nodeUnderlayFault } from '../tools/node/family.ts'
 
 export async function findHostFault({ daemon, status }: StatusReport, role: SetupRole): Promise<HostFault | null> {
@@ -29,4 +33,12 @@ function tlsFault(setupRole: SetupRole): HostFault | null {
     if (!(error instanceof FlanneletteError)) throw error
     return { cause: error.message, remedy: WRITE_TLS_FILES[setupRole] }
   }
+}
+
+/** Resolves with the rules that this host needs if its firewall cuts the tunnel, and else with an empty text. */
+export async function cutOffText(stateDirectory: string): Promise<string> {
+  const facts = await readPortFacts(stateDirectory)
+  if (!(await isCutOffByFirewall(facts))) return ''
+  const closed = closedPortsOf(facts, readMemberPort())
+  return closed.map((port) => paragraph(closedPortText(port), terminalOf(process.stderr))).join('')
 }

@@ -43,7 +43,6 @@ interface Flags {
   readonly timeout: number
 }
 
-/** `exit` receives the code. */
 export function statusCommand({ out, err }: Writers, exit: (code: number) => void): CliCommand {
   return new CliCommand('status')
     .description("print the status of this host's node: lease, peers, drops, warnings, next command")
@@ -71,10 +70,9 @@ export function statusCommand({ out, err }: Writers, exit: (code: number) => voi
         stateDirectory: await chooseStateDirectory(flags.stateDir, err),
         ...(flags.apiSocket === undefined ? {} : { apiSocket: flags.apiSocket }),
       }
-      const form = flags.output
-      if (flags.wait === true) exit(await wait(location, flags, form, { out, err }))
-      else if (flags.watch === true) await watch(location, form, { out, err })
-      else exit(await once(location, form, { out, err }))
+      if (flags.wait === true) exit(await wait(location, flags, flags.output, { out, err }))
+      else if (flags.watch === true) await watch(location, flags.output, { out, err })
+      else exit(await once(location, flags.output, { out, err }))
     })
 }
 
@@ -97,7 +95,7 @@ async function once(location: StatusLocation, form: Output, { out, err }: Writer
 /** Resolves with an empty text unless the firewall of a node of `init` or `join` cuts its tunnel. */
 async function explainCutOff({ daemon }: StatusReport, { stateDirectory }: StatusLocation): Promise<string> {
   if (daemon === 'dead' || readSetupRole(stateDirectory) === null) return ''
-  const { cutOffText } = await import('./status-ports.ts')
+  const { cutOffText } = await import('./status-fault.ts')
   return cutOffText(stateDirectory)
 }
 

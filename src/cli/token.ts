@@ -3,7 +3,7 @@ import { Option } from 'commander'
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { STORE_DIRECTORY } from '../setup/store/etcd/layout.ts'
-import { noteOutdatedBackup } from './outdated-backup.ts'
+import { noteOutdatedBackup } from './setup/progress.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText, type Writers } from './usage/result.ts'
 
@@ -41,7 +41,7 @@ export function tokenCommand(output: Writers, directory = STORE_DIRECTORY): CliC
       notPermitted: 'not run as root',
     })
     .action(async (flags: Flags) => {
-      const { refuseReplacedHost } = await import('../setup/store/first-host/replaced-host.ts')
+      const { refuseReplacedHost } = await import('../setup/store/members/member-host.ts')
       await refuseReplacedHost(directory)
       if (flags.disable) return (await import('./hosts/disable-token.ts')).disableToken(flags, output, directory)
       if (flags.force) throw usageError('--force has no effect without --disable', 'leave it out')

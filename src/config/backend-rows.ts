@@ -14,9 +14,7 @@ interface BackendProperties extends EncapsulationRow {
   readonly families: readonly IpFamily[]
   /** What can forward its tunnel, the default first: our engine, a device of the kernel, or a program. */
   readonly forwarders: readonly ('engine' | 'kernel' | 'program')[]
-  /** Whether `Backend.MTU` exists. */
   readonly hasMtuKey: boolean
-  /** Whether `Backend.DirectRouting` exists. */
   readonly hasDirectRouting: boolean
 }
 

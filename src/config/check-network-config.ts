@@ -128,7 +128,7 @@ function byPosition(a: TextPosition, b: TextPosition): number {
   return a.line - b.line || a.column - b.column
 }
 
-interface Decoded {
+export interface DecodedConfig {
   readonly config: NetworkConfig
   readonly backend: BackendConfig
 }
@@ -152,7 +152,7 @@ class Check {
     const backend = memberOf(this.#original, 'Backend')
     const kinds = backend?.kind === 'object' ? keysOf(backend) : null
     if (backend !== undefined && kinds !== null) this.#checkKeys(backend, kinds, 'Backend.')
-    let decoded: Decoded | null = null
+    let decoded: DecodedConfig | null = null
     for (let round = 0; round < MAX_ROUNDS && decoded === null; round++) decoded = this.#decode()
     if (this.#findings.some(({ severity }) => severity === 'error')) decoded = null
     const notices = decoded === null ? [] : [...decoded.config.notices, ...decoded.backend.notices]
@@ -186,7 +186,7 @@ class Check {
   }
 
   /** Decodes the remaining fields; returns `null` after one more error. */
-  #decode(): Decoded | null {
+  #decode(): DecodedConfig | null {
     return this.#attempt(() => {
       const config = readNetworkConfig(this.#source, this.#document)
       return { config, backend: decodeBackend(config) }
@@ -262,7 +262,7 @@ function membersOf(node: JsonNode): readonly JsonMember[] {
   return node.kind === 'object' ? node.members : []
 }
 
-function derivedOf({ config, backend }: Decoded): Record<string, string> {
+function derivedOf({ config, backend }: DecodedConfig): Record<string, string> {
   const { ipv4, ipv6 } = config
   const { wireguard, cloud, ipv6DeviceName, ipv6Port } = backend
   const { nextHop, protocol } = BACKENDS[backend.type]

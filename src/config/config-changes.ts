@@ -1,4 +1,5 @@
 // The keys in which two network configs differ, for operators. Layout, order and the case of keys are no difference.
+import { orNull } from '../base/or-null.ts'
 import { maskSecrets } from '../base/secrets.ts'
 import { sanitize } from '../base/text.ts'
 import { type JsonNode, parseJson, toPlain } from './json-document.ts'
@@ -46,11 +47,9 @@ export function hasKeys(rawConfig: string): boolean {
 
 /** The fields by their names in lower case, which is how they are matched. */
 function fieldsOf(text: string): ReadonlyMap<string, ConfigField> {
-  try {
-    return new Map(fieldsIn(parseJson(text), '').map((field) => [field.name.toLowerCase(), field]))
-  } catch {
-    return new Map() // a text that is not JSON has no fields
-  }
+  // A text that is not JSON has no fields.
+  const fields = orNull(() => fieldsIn(parseJson(text), '')) ?? []
+  return new Map(fields.map((field) => [field.name.toLowerCase(), field]))
 }
 
 function fieldsIn(node: JsonNode, within: string): ConfigField[] {

@@ -1,7 +1,9 @@
 // Endpoints and credentials of etcd, from flanneld's flags and defaults.
+
 import { isIP } from 'node:net'
 import { posix } from 'node:path'
 import { usageError } from '../base/errors.ts'
+import { orNull } from '../base/or-null.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { DEFAULT_ETCD_ENDPOINTS } from './flag-table.ts'
 import type { FlagValues } from './flag-values.ts'
@@ -103,12 +105,8 @@ function parseEndpoint(text: string, source: string, defaultScheme: string): str
 
 /** Returns the normalized host; `null` if it is invalid, or an ambiguous IPv4 address such as `10.1`. */
 function hostOf(name: string): string | null {
-  try {
-    const { hostname } = new URL(`http://${name}/`)
-    return isIP(hostname) === 4 && hostname !== name ? null : hostname
-  } catch {
-    return null
-  }
+  const hostname = orNull(() => new URL(`http://${name}/`).hostname)
+  return isIP(hostname ?? '') === 4 && hostname !== name ? null : hostname
 }
 
 /** Resolves `.` and `..`, and removes doubled and final slashes. Adds none in front: `net` and `/net` are two networks. */

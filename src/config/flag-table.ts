@@ -48,7 +48,6 @@ export interface Flag {
 
 type Details = Partial<Flag>
 
-/** Returns one function for each kind of flag. */
 function rowsFrom(from: Flag['from']) {
   const text = (name: string, value: string, standard: string, about: string, more?: Details): Flag => {
     return { name, kind: 'text', from, value, default: standard, about, ...more }

@@ -29,7 +29,6 @@ interface UserspaceSettings extends OperatorSettings {
   readonly peerTransit: boolean
 }
 
-/** Address and port of a listening server. */
 export interface ListenAddress {
   /** An IP address. */
   readonly host: string
@@ -174,7 +173,6 @@ export function runOptions(values: FlagValues): RunOptions {
   }
 }
 
-/** @throws FlanneletteError `usage` for flags of the start that do not fit together */
 function refuseStartFlags(values: FlagValues): void {
   if (values.boolean('detach') && !values.boolean('take-over')) {
     throw usageError('--detach needs --take-over', 'add it, or leave --detach out')
@@ -187,7 +185,6 @@ function refuseStartFlags(values: FlagValues): void {
   }
 }
 
-/** @throws FlanneletteError `usage` if the flags name two stores */
 function storeOf(values: FlagValues): string {
   const store = values.text('store')
   if (!values.boolean('kube-subnet-mgr')) return store
@@ -310,7 +307,6 @@ function hostIpv6({ text }: GivenValue): bigint | null {
   return isHost ? address : null
 }
 
-/** @throws FlanneletteError `usage` */
 function refuseHost({ asWritten }: GivenValue, family = ''): never {
   throw usageError(`${asWritten} is not the ${family}address of a host`, 'give one, or leave it out')
 }
@@ -351,7 +347,6 @@ function hasOwnThreads(driver: WorkerDriver): boolean {
   return driver === 'offload' || driver === 'plain'
 }
 
-/** @throws FlanneletteError `usage` for several workers of a driver that supports only one */
 function refuseWorkersOf(driver: WorkerDriver, workers: number): void {
   if (workers === 1 || hasOwnThreads(driver)) return
   throw usageError(

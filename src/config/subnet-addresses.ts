@@ -13,7 +13,6 @@ export function bridgeAddress({ address }: Prefix): string {
   return formatAddress(offsetAddress(address, 1))
 }
 
-/** `10.244.1.1/24`, as subnet.env and the bridge have it. */
 export function bridgeCidr(subnet: Prefix): string {
   return `${bridgeAddress(subnet)}/${subnet.length}`
 }

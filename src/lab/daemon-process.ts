@@ -1,12 +1,11 @@
 // Starts one daemon per host in the host's namespace, and waits until its status is ready.
 
 import { spawn } from 'node:child_process'
-import { closeSync, existsSync, rmSync, statSync } from 'node:fs'
-import { setTimeout as pause } from 'node:timers/promises'
+import { existsSync, rmSync, statSync } from 'node:fs'
 import { makeDirectory } from '../base/directories.ts'
 import { FlanneletteError, withRemedy } from '../base/errors.ts'
 import { orNull } from '../base/or-null.ts'
-import { openOwnFile, readOwnFile } from '../base/own-file.ts'
+import { closing, openOwnFile, readOwnFile } from '../base/own-file.ts'
 import { mainProgram } from '../base/own-program.ts'
 import { withoutFlagVariables } from '../config/flag-values.ts'
 import { inNamespace } from '../host/command.ts'
@@ -21,9 +20,9 @@ import { LAB_BACKEND_ROWS } from './backends.ts'
 import { withLabEnvironment } from './cloud-endpoints.ts'
 import { hostFiles, type LabHost, labFiles } from './lab-state.ts'
 import { etcdUrlOf, type HostPlan, type LabOptions, type LabPlan, planLab, UNDERLAY_INTERFACE } from './plan.ts'
+import { pollUntil } from './polling.ts'
 
 const READY_LIMIT_MS = 60_000
-const POLL_MS = 20
 /** Short enough for an operator to watch a repair. */
 const CLOUD_RESYNC_SECONDS = 5
 
@@ -74,8 +73,7 @@ export function startDaemon(
 /** Starts a program that outlives this process, with its output appended to a file. @throws FlanneletteError `lab-state` */
 export function startInNamespace(namespace: string, command: readonly string[], logFile: string): ProcessIdentity {
   const [program = '', ...words] = inNamespace(namespace, command)
-  const log = openOwnFile(logFile, 'append')
-  try {
+  return closing(openOwnFile(logFile, 'append'), (log) => {
     // `ip netns exec` replaces itself by the program, so the program has this pid.
     const child = spawn(program, words, {
       detached: true,
@@ -87,9 +85,7 @@ export function startInNamespace(namespace: string, command: readonly string[], 
     const identity = child.pid === undefined ? null : identify(child.pid)
     if (identity === null) throw new FlanneletteError('lab-state', `cannot start a process in ${namespace}`)
     return identity
-  } finally {
-    closeSync(log)
-  }
+  })
 }
 
 /** Returns the last status of a host's daemon; `null` before it has written one. */
@@ -100,13 +96,11 @@ export function readStatus(lab: string, host: string): DaemonStatus | null {
 /** Returns the daemon that the lab has started on a host, or its successor after a takeover; `null` if neither runs. */
 export function runningDaemon(lab: string, { name, namespace, daemon }: LabHost): ProcessIdentity | null {
   if (daemon !== null && isAlive(daemon)) return daemon
-  try {
+  return orNull(() => {
     const { pid } = readStatusFile(hostFiles(lab, name).stateDirectory)
     const { ino } = statSync(`${namespacesDirectory()}/${namespace}`)
     return networkNamespaceOf(pid) === String(ino) ? identify(pid) : null
-  } catch {
-    return null
-  }
+  })
 }
 
 /** Waits for a status of a host's daemon; returns false without a daemon, or after `limitMs`. */
@@ -117,14 +111,12 @@ export async function awaitStatus(
   isWanted: (status: DaemonStatus) => boolean,
   signal?: AbortSignal,
 ): Promise<boolean> {
-  const deadline = performance.now() + limitMs
-  while (daemon !== null && isAlive(daemon) && performance.now() < deadline) {
-    signal?.throwIfAborted()
-    const status = readStatus(lab, name)
-    if (status !== null && isWanted(status)) return true
-    await pause(POLL_MS)
+  if (daemon === null) return false
+  const isMet = () => {
+    const status = isAlive(daemon) ? readStatus(lab, name) : null
+    return status !== null && isWanted(status)
   }
-  return false
+  return pollUntil(isMet, { limitMs, program: daemon, signal })
 }
 
 /**

@@ -21,7 +21,7 @@ export interface ExerciseText {
   /** The cause; shown with the solution. */
   readonly explanation: string
   /** True if the fault lies in the kernel's VXLAN device, which the playground does not have. */
-  readonly needsKernel: boolean
+  readonly needsKernel?: true
 }
 
 export const EXERCISES: Readonly<Record<ExerciseName, ExerciseText>> = {
@@ -41,7 +41,6 @@ export const EXERCISES: Readonly<Record<ExerciseName, ExerciseText>> = {
     explanation:
       'A firewall dropped incoming datagrams for UDP port 8472. Each direction of a tunnel is a separate flow to ' +
       'that port, so the host could send and not receive.',
-    needsKernel: false,
   },
   lease: {
     title: 'It worked until this morning',
@@ -59,7 +58,6 @@ export const EXERCISES: Readonly<Record<ExerciseName, ExerciseText>> = {
     explanation:
       'A host lost its store, and a day later its lease expired. Its peers removed the subnet from their tables, so ' +
       'they had no route to it and refused its packets.',
-    needsKernel: false,
   },
   vni: {
     title: 'Everything arrives, nothing is delivered',
@@ -77,7 +75,6 @@ export const EXERCISES: Readonly<Record<ExerciseName, ExerciseText>> = {
     explanation:
       'One host used another VNI. The VNI names the overlay that a frame belongs to, and a VTEP drops the frames of ' +
       'every overlay but its own.',
-    needsKernel: false,
   },
   mac: {
     title: 'Back from the backup',
@@ -95,7 +92,6 @@ export const EXERCISES: Readonly<Record<ExerciseName, ExerciseText>> = {
     explanation:
       'A lease held a stale VTEP MAC. Peers copy it into the inner Ethernet header, and the receiver drops a frame ' +
       'for another MAC as any network card does.',
-    needsKernel: false,
   },
   spoof: {
     title: 'Refused by every peer',
@@ -113,7 +109,6 @@ export const EXERCISES: Readonly<Record<ExerciseName, ExerciseText>> = {
     explanation:
       'Packets left a host with an inner source outside its lease, and the source check of its peers dropped them. ' +
       'Without the check they would arrive, and the replies would go to the false address.',
-    needsKernel: false,
   },
   mtu: {
     title: 'Small pings yes, web pages no',
@@ -131,7 +126,6 @@ export const EXERCISES: Readonly<Record<ExerciseName, ExerciseText>> = {
     explanation:
       'A link carried smaller packets than the hosts assumed, and sent no ICMP error, so path MTU discovery failed. ' +
       'A handshake is small and passes. A full segment with 50 bytes of tunnel headers does not.',
-    needsKernel: false,
   },
   fdb: {
     title: 'Two hosts that cannot talk',

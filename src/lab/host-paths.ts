@@ -53,12 +53,11 @@ export function prepareHostPaths(lab: string, host: string, pods: readonly LabPo
 
 /** Keeps host-local from giving the addresses of the lab's pods to other containers. */
 export function reservePodAddresses(lab: string, host: string, pods: readonly LabPod[]): void {
-  const form = { mode: 0o644, durable: false }
   const reservations = `${hostFiles(lab, host).directory}/cni-data/networks/${LAB_CNI_NETWORK}`
   makeDirectory(reservations)
   for (const { name, address, ipv6Address } of pods) {
     for (const reserved of new Set([address, ipv6Address ?? address])) {
-      writeFileAtomically(`${reservations}/${reserved}`, `${name}\r\neth0`, form)
+      writeFileAtomically(`${reservations}/${reserved}`, `${name}\r\neth0`, PUBLIC)
     }
   }
 }

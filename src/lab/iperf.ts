@@ -1,11 +1,12 @@
 // Throughput between two members of a lab, by iperf3: a one-off server in one namespace, a client in the other.
-import { spawn } from 'node:child_process'
+
 import { checkCount } from '../base/check-count.ts'
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import type { IpFamily } from '../base/ip-family.ts'
 import { orNull } from '../base/or-null.ts'
-import { attempt, commandFailure, inNamespace, run } from '../host/command.ts'
+import { attempt, commandFailure, run } from '../host/command.ts'
 import type { Endpoint } from './ping.ts'
+import { type EndResponder, type ServerProgram, startServerProgram } from './responders.ts'
 
 export interface IperfOptions {
   /** Default: `ipv4`. */
@@ -45,7 +46,6 @@ export interface IperfResult {
 const FIRST_PORT = 5201
 /** Most measurements to one member at the same time. */
 const PORTS = 20
-const SERVER_START_MS = 20_000
 const BITRATE = /^\d+(\.\d+)?[kmgt]?$/i
 
 /**
@@ -108,18 +108,20 @@ function clientCommand(address: string, port: number, options: IperfOptions): st
   ]
 }
 
-interface Server {
-  readonly port: number
-  /** Resolves when its port is free again. */
-  end(): Promise<void>
-}
-
 /** Another measurement to the same member keeps its port until it ends. */
-async function startServerOnFreePort(at: Endpoint, { port, signal }: IperfOptions): Promise<Server> {
+async function startServerOnFreePort(
+  at: Endpoint,
+  { port, signal }: IperfOptions,
+): Promise<{ port: number; end: EndResponder }> {
   for (let candidate = port ?? FIRST_PORT; ; candidate++) {
     signal?.throwIfAborted()
-    const started = await startServer(at, candidate, signal)
-    if (typeof started !== 'string') return started
+    const server: ServerProgram = {
+      argv: () => ['iperf3', '-s', '-1', '-p', candidate, '--forceflush'],
+      ready: 'Server listening',
+      failure: (output) => new Error(serverReason(output)),
+    }
+    const started = await startServerProgram(server, { ...at, signal }).catch((error: Error) => error.message)
+    if (typeof started !== 'string') return { port: candidate, end: started }
     signal?.throwIfAborted()
     const portIsBusy = /address already in use/i.test(started)
     if (portIsBusy && port === undefined && candidate < FIRST_PORT + PORTS - 1) continue
@@ -128,37 +130,6 @@ async function startServerOnFreePort(at: Endpoint, { port, signal }: IperfOption
       remedy: portIsBusy ? 'wait until the other measurement has ended' : '',
     })
   }
-}
-
-/** Starts a server for one client and waits until it listens; resolves with the reason if it does not. */
-function startServer(at: Endpoint, port: number, signal?: AbortSignal): Promise<Server | string> {
-  const argv = inNamespace(at.namespace, ['iperf3', '-s', '-1', '-p', String(port), '--forceflush'])
-  const [program = '', ...words] = argv
-  const child = spawn(program, words, { stdio: ['ignore', 'pipe', 'pipe'], killSignal: 'SIGKILL', signal })
-  const gone = new Promise<void>((resolve) => child.on('close', () => resolve()))
-  const end = (): Promise<void> => {
-    child.kill('SIGKILL')
-    return gone
-  }
-  return new Promise((resolve) => {
-    let output = ''
-    const fail = (why: string) => {
-      void end()
-      clearTimeout(limit)
-      resolve(why)
-    }
-    const limit = setTimeout(() => fail('it took too long to start'), SERVER_START_MS)
-    const onOutput = (text: Buffer) => {
-      output += text.toString('utf8')
-      if (!output.includes('Server listening')) return
-      clearTimeout(limit)
-      resolve({ port, end })
-    }
-    child.stdout.on('data', onOutput)
-    child.stderr.on('data', onOutput)
-    child.on('error', (error) => fail(error.message))
-    child.on('close', () => fail(serverReason(output)))
-  })
 }
 
 /** iperf3 prints its error in the middle of its output, after `error - `. */

@@ -171,7 +171,6 @@ export function refuseNewerLab(name: string): void {
   throw new FlanneletteError('lab-state', `cannot open the lab "${name}": ${problem}`, { remedy })
 }
 
-/** Replaces the state as a whole. */
 export function writeLabState(state: LabState, path = labFiles(state.name).state): void {
   writeFileAtomically(path, jsonText(state), { mode: 0o644, durable: false })
 }
@@ -258,7 +257,7 @@ export function currentLabHost(): LabContext | null {
 
 /** Name of this process's network namespace, `null` for one without a name. */
 export function currentNamespace(): string | null {
-  try {
+  return orNull(() => {
     const own = statSync('/proc/self/ns/net')
     const directory = namespacesDirectory()
     const isOwn = (name: string) => {
@@ -266,9 +265,7 @@ export function currentNamespace(): string | null {
       return other.ino === own.ino && other.dev === own.dev
     }
     return readdirSync(directory).find(isOwn) ?? null
-  } catch {
-    return null
-  }
+  })
 }
 
 /** Runs `work` while this process holds the lock file. @throws FlanneletteError `lab-state` with the message `busy` */

@@ -423,7 +423,6 @@ export class Lab {
   }
 }
 
-/** @throws FlanneletteError `not-permitted` */
 function refuseLabOfRoot(name: string): void {
   if (ownsLabs() || !labNames().includes(name)) return
   throw new FlanneletteError('not-permitted', `the lab "${name}" belongs to root`, {

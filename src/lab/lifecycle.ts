@@ -1,11 +1,12 @@
 // Builds a planned lab, from empty namespaces to ready daemons and pods; finds parts of a lab by its name; and removes
 // a lab, complete or not: daemons, namespaces, files, in this order.
+
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { formatPrefix, parseIpv6Prefix, parsePrefix } from '../../dataplane/index.ts'
+import { formatPrefix, parseIpPrefix } from '../../dataplane/index.ts'
 import { writeFileAtomically } from '../base/atomic-file.ts'
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import { shellCommand } from '../base/shell-command.ts'
-import { pluralize } from '../base/text.ts'
+import { distinct, pluralize } from '../base/text.ts'
 import { attempt, commandFailure } from '../host/command.ts'
 import { batch } from '../host/ip.ts'
 import { endProcesses, identify, isAlive } from '../host/process.ts'
@@ -127,23 +128,14 @@ async function awaitHost(plan: LabPlan, host: LabHost, signal?: AbortSignal): Pr
   if (leading === null || !(mtuBytes > 0)) {
     throw new FlanneletteError('lab-state', `the daemon of ${host.name} wrote no usable ${subnetFile}`)
   }
-  return {
-    ...host,
-    subnet: formatPrefix(leading),
-    ipv6Subnet: ipv6Subnet === null ? null : formatPrefix(ipv6Subnet),
-    mtuBytes,
-  }
+  return { ...host, subnet: formatPrefix(leading), ipv6Subnet: ipv6Subnet && formatPrefix(ipv6Subnet), mtuBytes }
 }
 
 async function connectPods(plan: LabPlan, host: LabHost) {
-  const subnet = parsePrefix(host.subnet)
-  const ipv6Subnet = host.ipv6Subnet === null ? null : parseIpv6Prefix(host.ipv6Subnet)
-  const leading = subnet ?? ipv6Subnet
-  if (leading === null) throw new FlanneletteError('lab-state', `${host.name} has no subnet`)
+  const subnets = distinct(host.subnet, host.ipv6Subnet).map((subnet) => parseIpPrefix(subnet)!)
   const pods = plan.pods.filter((pod) => pod.host === host.name)
-  const subnets = [subnet, ipv6Subnet].filter((prefix) => prefix !== null)
   await buildPodNetwork({ hostNamespace: host.namespace, subnets, mtuBytes: host.mtuBytes, pods })
-  return pods.map((pod) => withPodAddresses(pod, leading, ipv6Subnet))
+  return pods.map((pod) => withPodAddresses(pod, subnets))
 }
 
 export function existingNamespaces(lab: string): string[] {
@@ -232,30 +224,20 @@ export interface LabSummary {
   readonly why: string | null
   /** `null` without a readable state. */
   readonly options: LabState['options'] | null
-  /** Daemons that run. */
   readonly daemons: number
   readonly faults: LabState['faults']
   /** True in an exercise: `faults` is then empty. */
   readonly faultsHidden?: boolean
 }
 
-/** The labs that this user sees, by name. */
 export function listLabs(): LabSummary[] {
   return labNames().map((name) => {
     const state = readLabState(name)
     const why = whyStale(name, state, new Set(existingNamespaces(name)))
     const { options = null, hosts = [], faults = [] } = state ?? {}
     const daemons = hosts.filter((host) => runningDaemon(name, host) !== null).length
-    const hidden = state?.exercise && { faultsHidden: true }
-    return {
-      name,
-      state: state === null || why !== null ? 'stale' : state.phase,
-      why,
-      options,
-      daemons,
-      faults,
-      ...hidden,
-    }
+    const phase = state === null || why !== null ? 'stale' : state.phase
+    return { name, state: phase, why, options, daemons, faults, ...(state?.exercise && { faultsHidden: true }) }
   })
 }
 

@@ -1,7 +1,8 @@
 // The logs of a lab's daemons as one sequence of lines.
-import { closeSync, existsSync, fstatSync, readSync } from 'node:fs'
+
+import { existsSync, fstatSync, readSync } from 'node:fs'
 import { textLine } from '../base/log-line.ts'
-import { openOwnFile } from '../base/own-file.ts'
+import { closing, openOwnFile } from '../base/own-file.ts'
 import { escapeControls } from '../base/text.ts'
 
 export interface HostLogLine {
@@ -23,7 +24,6 @@ interface LogFile {
 export class LabLogs {
   readonly #files: readonly LogFile[]
 
-  /** @param paths the log file of each host */
   constructor(paths: ReadonlyMap<string, string>) {
     this.#files = [...paths].map(([host, path]) => ({ host, path, offset: 0, time: '' }))
   }
@@ -48,8 +48,7 @@ export class LabLogs {
 
 function newLines(file: LogFile): string[] {
   if (!existsSync(file.path)) return []
-  const fd = openOwnFile(file.path, 'read')
-  try {
+  return closing(openOwnFile(file.path, 'read'), (fd) => {
     const { size } = fstatSync(fd)
     if (size < file.offset) file.offset = 0 // truncated by the operator
     const bytes = Buffer.alloc(size - file.offset)
@@ -57,9 +56,7 @@ function newLines(file: LogFile): string[] {
     const whole = bytes.lastIndexOf('\n') + 1
     file.offset += whole
     return bytes.toString('utf8', 0, whole).split('\n').slice(0, -1)
-  } finally {
-    closeSync(fd)
-  }
+  })
 }
 
 /** Lines of other formats, and those of a crash, stay as they are. */

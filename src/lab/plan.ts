@@ -131,7 +131,6 @@ const LINKS = [parseIpv4('192.168.56.0') ?? 0, parseIpv4('192.168.57.0') ?? 0] a
 export const SWITCHES: readonly string[] = ['switch', 'switch2']
 /** host1 has `.11`. */
 const FIRST_HOST = 10
-/** Number of the router on each link. */
 const ROUTER = 1
 export const UNDERLAY_IPV6_PREFIX_LENGTH = 64
 const UNDERLAY_IPV6_BASE = parseIpv6('fd00:192:168:56::') ?? 0n
@@ -155,15 +154,18 @@ export function planLab(options: LabOptions): LabPlan {
   for (let number = 1; number <= options.hosts; number++) {
     const name = `host${number}`
     const link = options.routed.includes(name) ? LINKS[1] : LINKS[0]
+    // host1 has `fd00:192:168:56::11` and `fd00:10:244:1::/64`.
+    const underlayIpv6 = formatAddress(UNDERLAY_IPV6_BASE + BigInt(0x10 + number))
+    const ipv6Base = IPV6_NETWORK.address + (BigInt(number) << BigInt(128 - IPV6_SUBNET_LENGTH))
     hosts.push({
       name,
       namespace: namespaceOf(options.name, name),
       dataplane: dataplaneOf(name, options),
-      underlayAddress: hasIpv4 ? formatIpv4(link + FIRST_HOST + offsets.underlay + number) : underlayIpv6Of(number),
-      underlayIpv6: overIpv6 ? underlayIpv6Of(number) : null,
+      underlayAddress: hasIpv4 ? formatIpv4(link + FIRST_HOST + offsets.underlay + number) : underlayIpv6,
+      underlayIpv6: overIpv6 ? underlayIpv6 : null,
       router: options.routed.length === 0 && cloud === null ? null : formatIpv4(link + ROUTER),
       subnet: hasIpv4 ? { address: NETWORK.address + (offsets.subnet + number) * 256, length: 24 } : null,
-      ipv6Subnet: podsHaveIpv6 ? ipv6SubnetOf(number) : null,
+      ipv6Subnet: podsHaveIpv6 ? { address: ipv6Base, length: IPV6_SUBNET_LENGTH } : null,
     })
     for (let pod = 1; pod <= options.pods; pod++) {
       const podName = `pod${number}.${pod}`
@@ -182,22 +184,9 @@ export function planLab(options: LabOptions): LabPlan {
   }
 }
 
-/** `fd00:192:168:56::11` of host1. */
-function underlayIpv6Of(number: number): string {
-  return formatAddress(UNDERLAY_IPV6_BASE + BigInt(0x10 + number))
-}
-
 function dataplaneOf(host: string, { kernel, auto }: LabOptions): DataplaneKind {
   if (auto.includes(host)) return 'auto'
   return kernel.includes(host) ? 'kernel' : 'userspace'
-}
-
-/** `fd00:10:244:1::/64` of host1. */
-function ipv6SubnetOf(number: number): Ipv6Prefix {
-  return {
-    address: IPV6_NETWORK.address + (BigInt(number) << BigInt(128 - IPV6_SUBNET_LENGTH)),
-    length: IPV6_SUBNET_LENGTH,
-  }
 }
 
 function checkOptions(options: LabOptions): void {

@@ -13,13 +13,13 @@ import { refuseOtherSubnet } from './hosts/own-login.ts'
 import { reportSuccession, succeedPredecessor } from './hosts/same-host.ts'
 import { becomeMember, resumeMember } from './member/member.ts'
 import { nodeEtcd } from './member/store-services.ts'
-import { changeStore } from './new-store/change-store.ts'
-import { hasMemberOfOtherStore, retireMember } from './new-store/old-member.ts'
+import { changeStore, hasMemberOfOtherStore, retireMember } from './new-store/change-store.ts'
 import { CA_FILE, HostSetup, type ReadyNode, type SetupRequest } from './node/host-setup.ts'
 import { useStoreAt } from './node/new-address.ts'
 import { preferInterfaceTo } from './node/underlay.ts'
 import { Foreground } from './services/foreground.ts'
 import { STORE_DIRECTORY } from './store/etcd/layout.ts'
+import type { JoinLine } from './store/first-host/provision.ts'
 import { verifyJoin } from './store/logins/redeem-token.ts'
 import { readCa } from './store/logins/root-login.ts'
 import { parseToken, pinOf } from './store/logins/token.ts'
@@ -80,11 +80,6 @@ async function startNodeAndMember(setup: HostSetup, memberFolder: string | undef
   return newNode ?? setup.startNode()
 }
 
-interface ServerWithToken {
-  readonly address: string
-  readonly token: string
-}
-
 /** A file of the CA that is damaged counts as that of another store. */
 function isOfOtherStore(token: string): boolean {
   return existsSync(CA_FILE) && orNull(() => pinOf(readOwnFile(CA_FILE))) !== parseToken(token).pin
@@ -99,7 +94,7 @@ function isDemotion({ isSameHost }: SetupRequest, token: string | null): boolean
   return isOfOtherStore(token) && parseToken(token).pin !== ownPin
 }
 
-async function joinOtherStore(setup: HostSetup, server: ServerWithToken, memberFolder?: string): Promise<ReadyNode> {
+async function joinOtherStore(setup: HostSetup, server: JoinLine, memberFolder?: string): Promise<ReadyNode> {
   const access = await verifyToken(setup, server)
   if (!setup.request.isSameHost) {
     const join = shellCommand('flannelette', 'join', server.address, '--token', 'TOKEN', '--same-host')
@@ -116,12 +111,12 @@ async function joinOtherStore(setup: HostSetup, server: ServerWithToken, memberF
   return node
 }
 
-function verifyToken(setup: HostSetup, server: ServerWithToken): ReturnType<typeof verifyJoin> {
+function verifyToken(setup: HostSetup, server: JoinLine): ReturnType<typeof verifyJoin> {
   const own = setup.isRepeated ? readOwnLease(setup.options.run.stateDirectory) : null
   return verifyJoin({ ...server, ownSubnets: own === null ? [] : subnetTexts(own), signal: setup.request.signal })
 }
 
-async function useToken(setup: HostSetup, server: ServerWithToken): Promise<void> {
+async function useToken(setup: HostSetup, server: JoinLine): Promise<void> {
   const access = await verifyToken(setup, server)
   if (setup.isRepeated) refuseOtherSubnet(access.username, setup.options.run.stateDirectory)
   if (!setup.isRepeated) await preferInterfaceTo(access.endpoints[0]!, setup.options)

@@ -2,11 +2,12 @@
 // data go. The data of the first host, and a member that the operator has started by hand, go only on request.
 //
 // A step has its place and its condition in `planLeave`, and its code in `STEPS`.
-import { existsSync } from 'node:fs'
+import { existsSync, rmSync } from 'node:fs'
 import { inOneLine } from '../base/errors.ts'
 import { pluralize } from '../base/text.ts'
 import { refuseContainersInUse, removeContainerNetworks } from '../cni/containers/removal.ts'
 import type { RunOptions } from '../config/options.ts'
+import { NAMES_DIRECTORY, NAMES_UNIT } from '../model/names/name-files.ts'
 import type { SetupRole } from '../model/status/setup-role.ts'
 import { NodeOptions, type ReadUnitStart } from './changes/node-options.ts'
 import { otherNodes } from './changes/node-removal.ts'
@@ -15,15 +16,13 @@ import { firstNodes, type Report } from './changes/report.ts'
 import { undoChange } from './changes/undo.ts'
 import { withdrawMember } from './member/member.ts'
 import { recordMember } from './member/store-services.ts'
-import { stopOptionalServices } from './optional-services.ts'
 import { Foreground } from './services/foreground.ts'
 import { KEEPER_SERVICE, type ServiceManager, STORE_SERVICE } from './services/service.ts'
 import { Systemd } from './services/systemd.ts'
 import { unitPath } from './services/units.ts'
 import { hasStore, STORE_DIRECTORY } from './store/etcd/layout.ts'
-import { findSuccessor } from './store/first-host/replaced-host.ts'
 import { isFurtherMember } from './store/members/further-member.ts'
-import { detectClone } from './store/members/member-host.ts'
+import { detectClone, findSuccessor } from './store/members/member-host.ts'
 
 const STORE: HostChange = { kind: 'store', target: STORE_DIRECTORY }
 /** What a further member needs to run without a node, as the record names it. */
@@ -215,4 +214,19 @@ async function isStartedByHand(record: SetupRecord): Promise<boolean> {
   const store = record.find('store')
   if (store !== undefined) return store.isAdopted === true
   return !(await new Foreground().isRunning(STORE_SERVICE))
+}
+
+const OPTIONAL_SERVICES = [NAMES_UNIT, 'flannelette-multicast']
+
+/** Without a node, services that the operator has enabled beside the daemon would keep failing or waiting. */
+async function stopOptionalServices(report: Report): Promise<void> {
+  const systemd = new Systemd()
+  for (const service of OPTIONAL_SERVICES) {
+    if (!(await systemd.isEnabled(service)) && !(await systemd.isRunning(service))) continue
+    await systemd.stop(service)
+    await systemd.disable(service)
+    report.changed(`stopped and disabled ${systemd.label(service)}`)
+  }
+  // It holds the nodes of this network, and the projects that own names in it.
+  rmSync(NAMES_DIRECTORY, { recursive: true, force: true })
 }

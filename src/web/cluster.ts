@@ -1,4 +1,5 @@
 // What the web page shows of a cluster: a lab, the surroundings of one daemon, or a simulation. Plain JSON; addresses are text.
+
 import {
   type DropReason,
   type ForwardingEntry,
@@ -9,6 +10,7 @@ import {
 } from '../../dataplane/index.ts'
 import { ENCAPSULATIONS } from '../config/encapsulations.ts'
 import type { History } from '../model/api/history.ts'
+import type { TrafficStatus } from '../model/status/daemon-status.ts'
 
 export interface ClusterSnapshot {
   readonly kind: 'lab' | 'node' | 'simulation'
@@ -51,11 +53,8 @@ export function tunnelHolderOf({ dataplane }: ClusterHost): 'engine' | 'kernel' 
 }
 
 /** Totals since the start of the dataplane, of inner packets. */
-export interface TrafficTotals {
-  readonly sentPackets: number
-  readonly sentBytes: number
-  readonly receivedPackets: number
-  readonly receivedBytes: number
+export interface TrafficTotals
+  extends Pick<TrafficStatus, 'sentPackets' | 'sentBytes' | 'receivedPackets' | 'receivedBytes'> {
   /** `kernel`: by a kernel VTEP, which reports no reason. */
   readonly drops: Readonly<Partial<Record<DropReason | 'kernel', number>>>
 }
@@ -88,7 +87,6 @@ export interface HostTables {
   readonly history: History
 }
 
-/** The forwarding table of one tunnel device. */
 interface DeviceTable {
   readonly device: string
   readonly encapsulation: TunnelName

@@ -30,7 +30,6 @@ export interface NodeVerdict extends Diagnosis {
   readonly others: readonly Pick<ReportedFinding, 'severity' | 'message' | 'remedy'>[]
   /** The first connection of doctor that fails. */
   readonly failedProbe: OverviewRow['question'] | null
-  /** The worst connection of each path. */
   readonly connections: readonly Pick<ConnectionRow, 'path' | 'result' | 'reason'>[]
 }
 

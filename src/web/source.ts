@@ -27,7 +27,6 @@ export interface ClusterSource {
   watchConnections?(watcher: Watcher<NodeOverview>): () => void
   tables(host: string): Promise<HostTables>
   why(question: WhyQuestion): Promise<WhyResult>
-  /** Runs doctor on a node. */
   verdict?(): Promise<NodeVerdict>
   /** The devices and tables of all hosts, as they are now. */
   network(): Promise<Network>

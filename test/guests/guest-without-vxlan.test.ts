@@ -3,7 +3,7 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { BlastResult } from '../../dataplane/internal.ts'
 import { isKernelAtLeast } from '../../dataplane/io/kernel-release.ts'
-import { loadProgram } from '../../src/lab/bench/responders.ts'
+import { loadProgram } from '../../src/lab/responders.ts'
 import { KERNEL_TREE, loadModules } from '../support/guests/guest.ts'
 import {
   expectIntact,

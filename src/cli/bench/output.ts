@@ -4,6 +4,7 @@ import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { writeFileAtomically } from '../../base/atomic-file.ts'
 import { inOneLine } from '../../base/errors.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
+import { orNull } from '../../base/or-null.ts'
 import { eraseLine } from '../../base/standard-streams.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { jsonText } from '../../base/text.ts'
@@ -115,10 +116,6 @@ export class ResultFiles {
 
 function savedState(file: string): 'none' | 'partial' | 'whole' {
   if (!existsSync(file)) return 'none'
-  try {
-    return parseJsonObject(readFileSync(file, 'utf8'))?.partial === true ? 'partial' : 'whole'
-  } catch {
-    // A file that cannot be read may hold a whole result.
-    return 'whole'
-  }
+  // A file that cannot be read may hold a whole result.
+  return orNull(() => parseJsonObject(readFileSync(file, 'utf8')))?.partial === true ? 'partial' : 'whole'
 }

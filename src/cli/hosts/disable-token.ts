@@ -7,9 +7,8 @@ import { type DisableResult, disableSharedLogin } from '../../setup/hosts/shared
 import type { Login } from '../../setup/store/etcd/client.ts'
 import { readStoreRecord, STORE_DIRECTORY } from '../../setup/store/etcd/layout.ts'
 import { agreement } from '../confirm.ts'
-import { noteOutdatedBackup } from '../outdated-backup.ts'
 import { setupRequestOf } from '../setup/new-node.ts'
-import { printedProgress } from '../setup/progress.ts'
+import { noteOutdatedBackup, printedProgress } from '../setup/progress.ts'
 import { unitStartOf } from '../start-flags.ts'
 import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
 

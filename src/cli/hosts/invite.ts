@@ -3,9 +3,8 @@ import { formatPrefix, type Prefix } from '../../../dataplane/index.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { STORE_DIRECTORY } from '../../setup/store/etcd/layout.ts'
 import { formatToken, parseToken } from '../../setup/store/logins/token.ts'
-import { noteOutdatedBackup } from '../outdated-backup.ts'
-import { printedProgress } from '../setup/progress.ts'
-import { parseSubnetFlag } from '../setup/subnet-flag.ts'
+import { parseSubnetFlag } from '../option-values.ts'
+import { noteOutdatedBackup, printedProgress } from '../setup/progress.ts'
 import { CliCommand } from '../usage/command.ts'
 import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
 
@@ -38,7 +37,7 @@ export function inviteCommand({ out, err }: Writers, directory = STORE_DIRECTORY
       const { nodeInWords } = await import('../../setup/store/network/node-list.ts')
       const { readJoinLine } = await import('../../setup/store/first-host/provision.ts')
       const { noteLimitation } = await import('../../setup/health/read-health.ts')
-      const { refuseReplacedHost } = await import('../../setup/store/first-host/replaced-host.ts')
+      const { refuseReplacedHost } = await import('../../setup/store/members/member-host.ts')
       await refuseReplacedHost(directory)
       const { invitation, password, node, isNew, isFirst } = await inviteHost({
         directory,

@@ -37,7 +37,7 @@ export async function networkOfCommand(command: CliCommand): Promise<NetworkHand
   const kubernetes = found.kubernetes && { ...found.kubernetes, node: found.kubernetes.node ?? hostname() }
   const options = { ...found, kubernetes, stateDirectory }
   if (role === null || role === 'external') return { options, isMadeByInit: false, directory: null }
-  const { storeAccess } = await import('../../setup/store/command-access.ts')
+  const { storeAccess } = await import('../../setup/store/logins/root-login.ts')
   const { etcd, isRoot } = storeAccess(options)
   return { options: { ...options, etcd }, isMadeByInit: true, directory: isRoot ? STORE_DIRECTORY : null }
 }

@@ -55,7 +55,7 @@ async function listFlanneldNodes(
 ): Promise<string> {
   // Keeps a password on the command line out of the process list.
   process.title = 'flannelette nodes'
-  const { readFlanneldNodes } = await import('../../setup/hosts/flanneld-nodes.ts')
+  const { readFlanneldNodes } = await import('../../setup/hosts/node-table.ts')
   const view = await askFlanneld(givenFlags(command, STORE_FLAGS))
   if (!view.alive) throw notSetUp(view.flanneld)
   const nodes = await readFlanneldNodes(view.status, report)

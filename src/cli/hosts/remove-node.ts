@@ -6,8 +6,7 @@ import { paragraph } from '../../base/wrap.ts'
 import type { Removal } from '../../setup/hosts/remove-node.ts'
 import type { Admission } from '../../setup/store/network/node-list.ts'
 import { agreement } from '../confirm.ts'
-import { noteOutdatedBackup } from '../outdated-backup.ts'
-import { printedProgress } from '../setup/progress.ts'
+import { noteOutdatedBackup, printedProgress } from '../setup/progress.ts'
 import { CliCommand } from '../usage/command.ts'
 import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
 import { addNetworkFlags, networkOfCommand } from './network-flags.ts'
@@ -19,7 +18,6 @@ interface Flags {
 
 const TO_EXPEL = 'To keep it out, invite all other nodes, run flannelette token --disable --force, and remove it again.'
 
-/** `exit` receives the code. */
 export function removeNodeCommand(
   { out, err }: Writers,
   exit: (code: number) => void,

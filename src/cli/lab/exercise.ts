@@ -41,7 +41,10 @@ function listCommand(): CliCommand {
     .example('flannelette lab exercise list', 'print numbers and titles')
     .example("flannelette lab exercise list -o json | jq -r '.exercises[].title'", 'print the titles')
     .action((flags: Pick<LabFlags, 'output'>) => {
-      const exercises = EXERCISE_NAMES.map((name) => ({ ...headingOf(name), needsKernel: EXERCISES[name].needsKernel }))
+      const exercises = EXERCISE_NAMES.map((name) => ({
+        ...headingOf(name),
+        needsKernel: !!EXERCISES[name].needsKernel,
+      }))
       const rows = exercises.map((exercise) => [
         String(exercise.number),
         exercise.title,

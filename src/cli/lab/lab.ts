@@ -1,5 +1,6 @@
 // `flannelette lab`: several hosts with pods on this machine. Translates command lines into calls of src/lab/lab.ts,
 // and results into text or JSON.
+
 import { setImmediate as immediate } from 'node:timers/promises'
 import { InvalidArgumentError, Option } from 'commander'
 import { EXIT, usageError } from '../../base/errors.ts'
@@ -14,7 +15,7 @@ import { listLabs } from '../../lab/lifecycle.ts'
 import type { PingOptions } from '../../lab/ping.ts'
 import { LAB_DEFAULTS, LAB_FAMILIES, type LabOptions, UNDERLAY_KINDS } from '../../lab/plan.ts'
 import { interruption } from '../interruption.ts'
-import { choiceOption, parseDuration, wholeNumber } from '../option-values.ts'
+import { choiceOption, collect, parseDuration, wholeNumber } from '../option-values.ts'
 import { CliCommand } from '../usage/command.ts'
 import { labRouteCommand, standInCommand } from './cloud.ts'
 import { demoCommand } from './demo.ts'
@@ -249,8 +250,4 @@ function downCommand(): CliCommand {
 function commaList(text: string, before: readonly string[]): string[] {
   const words = text.split(',').map((word) => word.trim())
   return [...before, ...words.filter(Boolean)]
-}
-
-function collect(word: string, words: readonly string[]): string[] {
-  return [...words, word]
 }

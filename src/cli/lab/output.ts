@@ -10,7 +10,7 @@ import { paragraph } from '../../base/wrap.ts'
 import { isInstalled } from '../../host/command.ts'
 import { LAB_BACKEND_ROWS } from '../../lab/backends.ts'
 import type { LabCloudReport } from '../../lab/cloud/lab-cloud.ts'
-import { PROVIDERS, rankedRoutes, vpcTables, whyNotForwarding } from '../../lab/cloud/vpc.ts'
+import { PROVIDERS, rankedRoutes, vpcTables } from '../../lab/cloud/vpc.ts'
 import { type CountedFault, describeFault } from '../../lab/faults/table.ts'
 import type { IperfResult } from '../../lab/iperf.ts'
 import type { HostReport, LabReport } from '../../lab/lab.ts'
@@ -53,20 +53,20 @@ export function labStatusText(report: LabReport, terminal: Terminal): string {
     terminal,
   )
   const faults = report.faultsHidden ? 'faults: hidden during an exercise\n' : faultsText(report.faults, terminal)
-  const losses = dropsText(report.hosts, terminal) + damagesText(report.hosts, terminal)
+  const losses = dropsText(report.hosts, terminal)
   const cloud = report.cloud === undefined ? '' : `${cloudText(report.cloud, terminal)}\n`
   return `${hosts}${choicesText(report.hosts, terminal)}${losses}\n${pods}\n${cloud}${faults}`
 }
 
 /** The route tables of a lab's cloud, and what keeps it from working. */
 export function cloudText(cloud: LabCloudReport, terminal: Terminal): string {
-  const isNamed = PROVIDERS[cloud.provider].namesRoutes
+  const { namesRoutes: isNamed, whyNotForwarding } = PROVIDERS[cloud.provider]
   const rows = vpcTables(cloud)
     .flatMap((id) => rankedRoutes(cloud, id).sort((a, b) => a.destination.localeCompare(b.destination, 'en', NUMERIC)))
     .map((route) => [route.name ?? route.table, route.destination, route.target])
   const stopped = cloud.instances.filter(({ mayForward }) => !mayForward).map(({ host }) => host)
   const problems = [
-    ...(stopped.length === 0 ? [] : [`${whyNotForwarding(cloud)} for ${stopped.join(', ')}`]),
+    ...(stopped.length === 0 ? [] : [`${whyNotForwarding} for ${stopped.join(', ')}`]),
     ...(cloud.standInPid === null ? ['its stand-in does not run; start it: flannelette lab heal'] : []),
   ]
   const routes = table([isNamed ? 'CLOUD ROUTE' : 'CLOUD TABLE', 'DESTINATION', 'TARGET'], rows, terminal)
@@ -101,19 +101,12 @@ export function labListText(labs: readonly LabSummary[], terminal: Terminal): st
     options === null ? '-' : String(options.hosts * options.pods),
     faultsHidden ? 'hidden' : faults.map(describeFault).join('; ') || 'none',
   ])
-  const stale = labs.map(({ name, why }) =>
-    why === null
-      ? ''
-      : paragraph(
-          `${why}; remove it: ${shellCommand('flannelette', 'lab', 'down', '--name', name)}`,
-          terminal,
-          `${name} is stale: `,
-        ),
-  )
-  return (
-    table(['NAME', 'STATE', 'BACKEND', 'DAEMONS', 'PODS', { title: 'FAULTS', wrap: true }], rows, terminal) +
-    stale.join('')
-  )
+  const stale = labs.flatMap(({ name, why }) => {
+    const removal = shellCommand('flannelette', 'lab', 'down', '--name', name)
+    return why === null ? [] : paragraph(`${why}; remove it: ${removal}`, terminal, `${name} is stale: `)
+  })
+  const heading = ['NAME', 'STATE', 'BACKEND', 'DAEMONS', 'PODS', { title: 'FAULTS', wrap: true }]
+  return table(heading, rows, terminal) + stale.join('')
 }
 
 /** The dataplane of hosts that choose it, and the reason. */
@@ -126,26 +119,18 @@ function choicesText(hosts: readonly HostReport[], terminal: Terminal): string {
   return chosen.length === 0 ? '' : `\n${chosen.join('')}`
 }
 
-/** Reasons of dropped packets, most frequent first; empty without any. */
+/** Reasons of dropped packets, most frequent first, and packets with a wrong checksum; empty without any. */
 function dropsText(hosts: readonly HostReport[], terminal: Terminal): string {
-  const drops = hosts.flatMap(({ name, status }) =>
-    dropCounts(status?.counters ?? {})
-      .filter(({ packets }) => packets > 0)
-      .map(({ direction, reason, packets }) => ({ name, direction, reason, packets })),
-  )
-  if (drops.length === 0) return ''
-  const rows = drops
+  const drops = hosts
+    .flatMap(({ name, status }) => dropCounts(status?.counters ?? {}).map((drop) => ({ ...drop, name })))
     .sort((a, b) => b.packets - a.packets)
     .map(({ name, direction, reason, packets }) => [String(packets), name, direction, reason])
-  return `\n${table(['DROPPED', 'ON', 'DIRECTION', 'REASON'], rows, terminal)}`
-}
-
-function damagesText(hosts: readonly HostReport[], terminal: Terminal): string {
-  const rows = hosts.flatMap(({ name, status }) => {
-    const packets = status?.counters['inbound.checksum.bad'] ?? 0
-    return packets === 0 ? [] : [[String(packets), name]]
-  })
-  return rows.length === 0 ? '' : `\n${table(['WRONG CHECKSUM', 'RECEIVED BY'], rows, terminal)}`
+  const damaged = hosts.map(({ name, status }) => [String(status?.counters['inbound.checksum.bad'] ?? 0), name])
+  const section = (heading: readonly string[], all: readonly string[][]) => {
+    const rows = all.filter(([packets]) => Number(packets) > 0)
+    return rows.length === 0 ? '' : `\n${table(heading, rows, terminal)}`
+  }
+  return section(['DROPPED', 'ON', 'DIRECTION', 'REASON'], drops) + section(['WRONG CHECKSUM', 'RECEIVED BY'], damaged)
 }
 
 /** Only a running daemon reports it; the kernel dataplane has none. */
@@ -190,19 +175,17 @@ export function pingText(result: PingResult, terminal: Terminal): string {
 }
 
 export function iperfText(result: IperfResult, terminal: Terminal): string {
+  // The network has not caused these losses.
+  const overflows = result.overflowedPackets
+    ? `, ${result.overflowedPackets} of them by a full socket buffer in ${result.to}`
+    : ''
   const details =
     result.protocol === 'tcp'
       ? `${result.retransmits ?? 0} retransmits`
-      : `${result.lostPackets} of ${result.packets} datagrams lost${overflowText(result)}`
+      : `${result.lostPackets} of ${result.packets} datagrams lost${overflows}`
   const rate = formatBitrate(result.bitsPerSecond)
   const text = `${result.protocol.toUpperCase()} ${rate} in ${result.seconds.toFixed(1)} s, ${details}`
   return paragraph(text, terminal, `${result.from} to ${result.to}: `)
-}
-
-/** Explains losses that the network did not cause. */
-function overflowText({ overflowedPackets, to }: IperfResult): string {
-  if (overflowedPackets === null || overflowedPackets === 0) return ''
-  return `, ${overflowedPackets} of them by a full socket buffer in ${to}`
 }
 
 /** Commands to try with a new lab, ready to paste. */

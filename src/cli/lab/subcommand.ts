@@ -17,7 +17,6 @@ export function labSubcommand(name: string, about: string): CliCommand {
     .hook('preAction', (command) => void command.setOptionValue('name', command.opts().name ?? impliedLab()))
 }
 
-/** Writes a result to standard output, in the requested form. */
 export function printResult({ output }: Pick<LabFlags, 'output'>, data: ResultData, text: string): void {
   process.stdout.write(resultText(output, data, text))
 }

@@ -21,12 +21,11 @@ import type { Consent } from '../../setup/store/backup/restore-plan.ts'
 import { DEFAULT_STORE_PORT } from '../../setup/store/etcd/layout.ts'
 import { type ListedNode, needsInvitation } from '../../setup/store/network/node-list.ts'
 import { agreement, canReadTerminal, confirmUnlessRefused } from '../confirm.ts'
-import { wholeNumber } from '../option-values.ts'
+import { parseSubnetFlag, wholeNumber } from '../option-values.ts'
 import { addRunFlags, givenFlags } from '../run.ts'
 import { CliCommand } from '../usage/command.ts'
 import type { Writers } from '../usage/result.ts'
 import { addNewNodeFlags, finishSetup, type NewNodeFlags, setupRequestOf } from './new-node.ts'
-import { parseSubnetFlag } from './subnet-flag.ts'
 
 interface Flags extends NewNodeFlags {
   readonly network?: string

@@ -1,4 +1,5 @@
 // What the commands `init` and `join` share: flags, exit codes, the result, and the time in the foreground.
+
 import { Option } from 'commander'
 import { withRemedy } from '../../base/errors.ts'
 import { shellCommand } from '../../base/shell-command.ts'
@@ -7,7 +8,7 @@ import { paragraph } from '../../base/wrap.ts'
 import { isForwarding } from '../../model/status/status-line.ts'
 import { type ReadyNode, type SetupRequest, serviceFailure } from '../../setup/node/host-setup.ts'
 import { interruption, surviveLostOutput } from '../interruption.ts'
-import { parseDuration } from '../option-values.ts'
+import { collect, parseDuration } from '../option-values.ts'
 import { unitStartOf } from '../start-flags.ts'
 import type { CliCommand } from '../usage/command.ts'
 import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
@@ -31,7 +32,6 @@ type Request = SetupRequest & { readonly report: Progress }
  */
 export function addNewNodeFlags(command: CliCommand, defaultInterface: string, lasting: string): CliCommand {
   const undone = `the host is as it was, but ${lasting} stays`
-  const collect = (check: string, earlier: readonly string[] = []) => [...earlier, check]
   const timeout = new Option('--timeout <duration>', 'longest wait for a service to become ready')
   return command
     .exitCodes({
@@ -82,7 +82,14 @@ export async function finishSetup(node: ReadyNode, { report, signal }: Request, 
   )
   for (const { message, remedy } of faults) report.warn(withRemedy(message, remedy))
   const { changes, warnings } = report
-  const result = { ...summaryOf(node), changes, warnings, ...data }
+  const { lease, node: facts } = node.status
+  const summary = {
+    network: facts?.network,
+    subnet: lease?.subnet,
+    backend: lease?.backendType,
+    publicIp: lease?.publicIp,
+  }
+  const result = { ...summary, state: node.status.state, changes, warnings, ...data }
   let health = faults.length > 0 ? 'forwards, but is degraded' : 'is ready'
   if (!isForwarding(node.status)) health = 'runs, but is not ready'
   const verdict = isCutOff ? 'runs, but no packet passes its tunnel' : health
@@ -97,14 +104,4 @@ export async function finishSetup(node: ReadyNode, { report, signal }: Request, 
   )
   const failed = await node.foreground.runToEnd(signal)
   if (failed !== null) throw await serviceFailure(failed, node.foreground, report)
-}
-
-function summaryOf({ status: { lease, node, state } }: ReadyNode) {
-  return {
-    network: node?.network,
-    subnet: lease?.subnet,
-    backend: lease?.backendType,
-    publicIp: lease?.publicIp,
-    state,
-  }
 }

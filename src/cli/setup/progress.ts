@@ -18,3 +18,8 @@ export function printedProgress(err: (text: string) => void): Progress {
   }
   return { changes, warnings, changed: printer('good', changes), warn: printer('!', warnings), note: printer('i') }
 }
+
+/** For each command whose change a restore would take back. */
+export function noteOutdatedBackup(err: (text: string) => void): void {
+  printedProgress(err).note('earlier backups lack this change; take a new one: flannelette backup FILE')
+}

@@ -3,15 +3,15 @@
 import { addAbortListener, once } from 'node:events'
 import { createWriteStream, openSync, statSync } from 'node:fs'
 import { release, type } from 'node:os'
-import type { Writable } from 'node:stream'
 import { finished } from 'node:stream/promises'
-import { FlanneletteError, usageError } from '../../base/errors.ts'
+import { usageError } from '../../base/errors.ts'
 import { packageVersion } from '../../base/version.ts'
 import type { JourneySource } from '../../tools/trace/journey/journey.ts'
 import { PcapngWriter } from '../../tools/trace/wireshark/pcapng-writer.ts'
 import { decodeHint, tcpAnalysisHint } from '../../tools/trace/wireshark/wireshark-profile.ts'
 import type { TraceOutput } from './trace-outputs.ts'
-import { startWireshark } from './wireshark.ts'
+import type { Destination } from './wireshark.ts'
+import { captureWriteError, startWireshark } from './wireshark.ts'
 
 const TICK_MS = 100
 /** Milliseconds by which one journey may follow a later one, without the wait for another node. */
@@ -24,12 +24,6 @@ export interface CaptureFlags {
   readonly wireshark?: boolean
   /** Milliseconds. */
   readonly maxDelay: number
-}
-
-interface Destination {
-  readonly stream: Writable
-  /** @throws FlanneletteError if the capture did not arrive */
-  close(): Promise<void>
 }
 
 /**
@@ -60,8 +54,7 @@ export function captureOutput(
   const { pcapng, wireshark, maxDelay } = flags
   if (pcapng === undefined && !wireshark) return null
   const nodes = source.coverage.map(({ node }) => node)
-  const { stream, close }: Destination =
-    pcapng === undefined ? startWireshark(nodes, interrupted) : openDestination(pcapng)
+  const { stream, close } = pcapng === undefined ? startWireshark(nodes, interrupted) : openDestination(pcapng)
   if (pcapng !== undefined) {
     const peers = source.coverage.flatMap(({ addresses }) =>
       addresses.map((address) => source.names.get(address) ?? address),
@@ -106,11 +99,7 @@ function openDestination(path: string): Destination {
     return { stream: process.stdout, close: async () => {} }
   }
   const fail = (cause: unknown): never => {
-    const remedy = 'check the directory and its free space, or name another file'
-    throw new FlanneletteError('capture-unwritable', `cannot write ${path}: ${(cause as Error).message}`, {
-      remedy,
-      cause,
-    })
+    throw captureWriteError(path, cause, 'check the directory and its free space, or name another file')
   }
   try {
     const stream = createWriteStream(path, { fd: openSync(path, 'w') })

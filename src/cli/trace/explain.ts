@@ -58,7 +58,6 @@ const LARGE_CAPTURE_PACKETS = 10_000
 /** How long a capture program may take to write its last packets after Ctrl-C. */
 const LAST_PACKETS_MS = 1000
 
-/** `exit` receives the code. */
 export function explainCommand(output: Writers, exit: (code: number) => void): CliCommand {
   return new CliCommand('explain')
     .description('explain a capture file, pasted output of tcpdump or hex, and say what is wrong')

@@ -28,7 +28,6 @@ interface ExtcapFlags {
 interface ExtcapInterface {
   readonly name: string
   readonly display: string
-  /** The command that traces it. */
   readonly argv: readonly string[]
 }
 
@@ -37,7 +36,6 @@ const SETTINGS =
   'arg {number=0}{call=--drops}{display=Only dropped packets}{type=boolflag}\n' +
   'arg {number=1}{call=--sudo}{display=Use sudo}{type=boolflag}{tooltip=Needs sudo without a password}\n'
 
-/** `exit` receives the code. */
 export function extcapCommand(output: Writers, exit: (code: number) => void): CliCommand {
   return new CliCommand('extcap')
     .description("serve Wireshark's extcap interface")

@@ -1,4 +1,5 @@
 // `flannelette history`: the last generations of the node's forwarding table, with their causes.
+
 import { InvalidArgumentError } from 'commander'
 import { parseIpAddress } from '../../../dataplane/index.ts'
 import { terminalOf } from '../../base/terminal.ts'
@@ -6,14 +7,10 @@ import { DEFAULT_STATE_DIRECTORY } from '../../config/flag-table.ts'
 import { askHistory } from '../../model/api/daemon-tables.ts'
 import { historyOfAddress, historyText } from '../../model/api/history.ts'
 import { askNodeView, socketOfView } from '../../tools/node/node-view.ts'
+import type { DiagnosisFlags } from '../flanneld.ts'
 import { chooseStateDirectory } from '../option-values.ts'
 import { CliCommand } from '../usage/command.ts'
-import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
-
-interface Flags {
-  readonly stateDir?: string
-  readonly output: OutputForm
-}
+import { resultText, type Writers } from '../usage/result.ts'
 
 export function historyCommand({ out }: Writers): CliCommand {
   return new CliCommand('history')
@@ -25,7 +22,7 @@ export function historyCommand({ out }: Writers): CliCommand {
     .argument('[address]', 'list only the subnets that contain this address', parseAddress)
     .option('--state-dir <path>', `state directory of the daemon (default: ${DEFAULT_STATE_DIRECTORY})`)
     .outputForms()
-    .action(async (address: number | bigint | undefined, flags: Flags) => {
+    .action(async (address: number | bigint | undefined, flags: Omit<DiagnosisFlags, 'flanneld'>) => {
       const view = await askNodeView(await chooseStateDirectory(flags.stateDir))
       const all = await askHistory(socketOfView(view))
       const history = address === undefined ? all : historyOfAddress(all, address)

@@ -1,5 +1,6 @@
 // `trace --nat`: asks conntrack(8) how the kernel of a node translated a packet before or behind the TUN.
 
+import { isDeepStrictEqual } from 'node:util'
 import { withPort } from '../../base/text.ts'
 import { isInstalled, MissingProgramError } from '../../host/command.ts'
 import { type ConntrackTuple, listConntrack } from '../../host/conntrack.ts'
@@ -48,7 +49,7 @@ export class NatLookup {
     const other = this.#otherTuples.get(key)
     if (other === undefined) return null
     const nat = isOutbound ? { before: other, after: reversed(own) } : { before: own, after: reversed(other) }
-    return isEqual(nat.before, nat.after) ? null : nat
+    return isDeepStrictEqual(nat.before, nat.after) ? null : nat
   }
 }
 
@@ -61,7 +62,7 @@ async function otherTuple(pid: number, packet: PacketSummary): Promise<Endpoints
     for (const { original, reply } of await listConntrack(enter, filter)) {
       const [own, other] = side === 'orig' ? [original, reply] : [reply, original]
       const hasId = own.id === (echo?.identifier.toString() ?? null)
-      if (hasId && isEqual(endpointsOf(own), endpointsOf(packet))) return endpointsOf(other)
+      if (hasId && isDeepStrictEqual(endpointsOf(own), endpointsOf(packet))) return endpointsOf(other)
     }
   }
   return undefined
@@ -77,8 +78,4 @@ function endpointsOf({ source, sourcePort, destination, destinationPort }: Packe
 
 function reversed({ source, destination }: Endpoints): Endpoints {
   return { source: destination, destination: source }
-}
-
-function isEqual(a: Endpoints, b: Endpoints): boolean {
-  return a.source === b.source && a.destination === b.destination
 }

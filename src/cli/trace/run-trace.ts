@@ -1,5 +1,7 @@
 // Runs `flannelette trace`: reads journeys from daemons or files, selects some, and hands them to the outputs.
 
+import { json } from 'node:stream/consumers'
+import { setTimeout as pause } from 'node:timers/promises'
 import { EXIT } from '../../base/errors.ts'
 import { limitOldSpaceGrowth } from '../../base/heap-limits.ts'
 import { terminalOf } from '../../base/terminal.ts'
@@ -7,10 +9,12 @@ import { pluralize } from '../../base/text.ts'
 import { ConnectionReport } from '../../tools/connections/connection-report.ts'
 import { ConnectionOverview } from '../../tools/connections/overview.ts'
 import { overviewText } from '../../tools/connections/overview-text.ts'
+import type { PageNode } from '../../web/server/follow-connections.ts'
+import type { NodeOverview } from '../../web/source.ts'
 import { interruption } from '../interruption.ts'
 import { captureOutput, waitForPipeReader } from './capture-output.ts'
+import { openConnectionSource } from './connection-sources.ts'
 import { JourneyConnections } from './journey-connections.ts'
-import { writePageOverviews } from './page-overview.ts'
 import { runConnections } from './run-connections.ts'
 import {
   inform,
@@ -20,8 +24,8 @@ import {
   type TraceFlags,
   type TraceInput,
 } from './trace-input.ts'
-import { pageOutput, standardOutput, type TraceOutput } from './trace-outputs.ts'
-import { networkToTrace } from './traced-network.ts'
+import { pageOutput, printOut, standardOutput, type TraceOutput } from './trace-outputs.ts'
+import { flanneldNetwork, networkToTrace } from './traced-network.ts'
 import { installWiresharkProfile } from './wireshark.ts'
 
 /** Default count for outputs that hold all packets in memory. */
@@ -126,4 +130,29 @@ async function copy(
   if (limit === 'full') inform('the diagram or page is full; --count allows more packets')
   informOfLostRecords(source)
   return limit
+}
+
+const UPDATE_MS = 1000
+
+/** Runs until a signal, or until the server closes the output. @throws FlanneletteError */
+async function writePageOverviews(defaults: TraceFlags): Promise<void> {
+  const node = (await json(process.stdin)) as PageNode
+  const flags = 'stateDir' in node ? { ...defaults, stateDir: node.stateDir } : defaults
+  const signal = interruption()
+  const overview = new ConnectionOverview()
+  const network = 'stateDir' in node ? await networkToTrace(flags) : await flanneldNetwork(new Map(node.flanneldFlags))
+  let notice: string | null = null
+  const warn = (sentence: string) => {
+    notice = sentence
+  }
+  const source = await openConnectionSource({ network, expression: '', flags, table: overview.table, signal, warn })
+  const report = new ConnectionReport(network, source.names)
+  const write = async (): Promise<void> => {
+    while (!signal.aborted) {
+      const line: NodeOverview = { ...report.liveOverview(overview), notice }
+      await printOut(`${JSON.stringify(line)}\n`, signal)
+      await pause(UPDATE_MS, undefined, { ref: false })
+    }
+  }
+  await Promise.race([source.ended, write()])
 }

@@ -1,11 +1,16 @@
 // Opens the journeys that the flags of `trace` name: those of files, or of running daemons.
+
+import { setTimeout as pause } from 'node:timers/promises'
+import { DROP_REASONS } from '../../../dataplane/index.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { pluralize } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
 import { type DaemonFlags, daemonsToTrace } from '../../lab/traced-daemons.ts'
 import { MAX_SNAP_BYTES } from '../../model/api/trace-protocol.ts'
+import { askStatus } from '../../model/instances/status-source.ts'
 import { readJourneys } from '../../tools/trace/journey/files.ts'
 import type { JourneySource, JourneyVerdict } from '../../tools/trace/journey/journey.ts'
+import type { TracedDaemon } from '../../tools/trace/journey/live.ts'
 import { followJourneys, lastDropJourneys } from '../../tools/trace/journey/live.ts'
 import {
   hasNames,
@@ -13,9 +18,9 @@ import {
   type SelectionFlags,
   selectJourneys,
 } from '../../tools/trace/journey/selection.ts'
+import { dropSentence } from '../../tools/trace/view/step-text.ts'
 import type { CaptureFlags } from './capture-output.ts'
 import { NatLookup } from './nat.ts'
-import { watchQueueDrops } from './queue-drops.ts'
 import type { OutputFlags } from './trace-outputs.ts'
 import { networkToTrace } from './traced-network.ts'
 
@@ -94,4 +99,48 @@ export const noticeListeners = new Set<(line: string) => void>()
 export function inform(line: string): void {
   for (const listener of noticeListeners) listener(line)
   process.stderr.write(paragraph(line, terminalOf(process.stderr)))
+}
+
+/** The kernel drops these packets before the daemon reads them. They have no steps, so the counters report them. */
+const REASONS = ['tun-queue-full', 'rx-queue-full'] as const
+const INTERVAL_MS = 1000
+
+/**
+ * Reports each increase if the flags ask for drops; with `lastDrops`, the totals. Resolves with a function that makes the
+ * last report.
+ */
+async function watchQueueDrops(
+  daemons: readonly TracedDaemon[],
+  flags: SelectionFlags,
+  inform: (line: string) => void,
+): Promise<() => Promise<void>> {
+  const wantsDrops = flags.drops || flags.lastDrops || flags.verdict === 'dropped'
+  const reasons = REASONS.filter((reason) => flags.reason?.split(',').includes(reason) ?? wantsDrops)
+  if (reasons.length === 0) return async () => {}
+  const counted = new Map<string, number>()
+  const check = async ({ node, socketPath }: TracedDaemon) => {
+    // A stalled daemon is asked again; the trace reports one that has ended.
+    const status = await askStatus(socketPath, INTERVAL_MS).catch(() => null)
+    if (status === null) return
+    for (const reason of reasons) {
+      const key = `${socketPath} ${reason}`
+      const total = status.counters[`${DROP_REASONS[reason].where}.lost.${reason}`] ?? 0
+      const added = total - (flags.lastDrops ? 0 : (counted.get(key) ?? total))
+      counted.set(key, total)
+      if (added > 0)
+        inform(`${pluralize(added, 'packet')} of unknown flows dropped on ${node.name}: ${dropSentence(reason)}`)
+    }
+  }
+  const checkAll = async () => void (await Promise.all(daemons.map(check)))
+  if (flags.lastDrops) return checkAll
+  await checkAll()
+  const stop = new AbortController()
+  const repeat = async () => {
+    while (await pause(INTERVAL_MS, true, { signal: stop.signal, ref: false }).catch(() => false)) await checkAll()
+  }
+  const repeating = repeat()
+  return () => {
+    stop.abort()
+    return repeating.then(checkAll)
+  }
 }

@@ -1,13 +1,26 @@
 // Where `trace` writes journeys. Trees, lines and JSON are written as they come; a diagram and a page at the end.
 import { once } from 'node:events'
 import { terminalOf } from '../../base/terminal.ts'
+import { pluralize } from '../../base/text.ts'
 import { writePage } from '../../tools/trace/html/html.ts'
+import type { Block, Page, Section } from '../../tools/trace/html/page.ts'
 import type { Journey, JourneySource } from '../../tools/trace/journey/journey.ts'
-import { lastTraceLine, packetLine, startLine } from '../../tools/trace/journey/json-lines.ts'
+import { byStart, hasFailed } from '../../tools/trace/journey/journey.ts'
+import { isoMicroseconds, lastTraceLine, packetLine, startLine } from '../../tools/trace/journey/json-lines.ts'
+import type { AddressNames } from '../../tools/trace/packet-trace.ts'
 import { diagramMermaid, diagramOf, diagramSvg, diagramText } from '../../tools/trace/view/diagram.ts'
-import { journeyLine, journeyTree } from '../../tools/trace/view/journey-text.ts'
+import {
+  journeyBytes,
+  journeyLine,
+  journeyTitle,
+  journeyTree,
+  journeyVerdictText,
+  LOST_HINT,
+  leadingTraces,
+} from '../../tools/trace/view/journey-text.ts'
+import { stepRows } from '../../tools/trace/view/step-rows.ts'
+import { stepTitle } from '../../tools/trace/view/step-text.ts'
 import { type OutputForm, type ResultData, resultText } from '../usage/result.ts'
-import { tracePage } from './trace-page.ts'
 
 const DIAGRAM_FORMS = { text: diagramText, mermaid: diagramMermaid, svg: diagramSvg }
 
@@ -68,4 +81,40 @@ export function pageOutput(path: string, source: JourneySource, allSegments: boo
 function collecting(end: (journeys: readonly Journey[]) => void | Promise<void>): TraceOutput {
   const journeys: Journey[] = []
   return { write: (journey) => void journeys.push(journey), end: () => end(journeys) }
+}
+
+export function tracePage(journeys: readonly Journey[], source: JourneySource, allSegments: boolean): Page {
+  const { coverage, names, lostRecords } = source
+  const nodes = coverage.map(({ node }) => node.name).join(', ')
+  const lost = lostRecords > 0 ? `; ${pluralize(lostRecords, 'record')} not kept` : ''
+  const caption = 'The packets below in order of time. A thick line is the tunnel, a cross a drop or a loss.'
+  const diagram: Block = { kind: 'image', caption, svg: diagramSvg(diagramOf(journeys, names)) }
+  const packets = journeys.toSorted(byStart).map((journey) => packetSection(journey, names, allSegments))
+  return {
+    title: 'Packet trace',
+    about: `${pluralize(journeys.length, 'packet')} traced on ${nodes}${lost}.`,
+    sections: packets.length === 0 ? [] : [{ heading: 'Sequence', blocks: [diagram] }, ...packets],
+  }
+}
+
+function packetSection(journey: Journey, names: AddressNames, allSegments: boolean): Section {
+  const { id, timeNs } = journey.traces[0]
+  const blocks: Block[] = [{ kind: 'text', text: `packet ${id} at ${isoMicroseconds(timeNs)}` }]
+  for (const trace of allSegments ? journey.traces : leadingTraces(journey)) {
+    const rows = stepRows(trace, timeNs, allSegments).map((row) => [row.time, stepTitle(row), row.text])
+    blocks.push({
+      kind: 'table',
+      caption: `${trace.node.name}, ${trace.direction}`,
+      columns: ['time', 'step', 'result'],
+      rows,
+    })
+  }
+  if (journey.verdict === 'lost') blocks.push({ kind: 'text', text: LOST_HINT })
+  const captured = journeyBytes(journey)
+  if (captured !== null) blocks.push({ kind: 'bytes', ...captured })
+  const verdict = {
+    good: !hasFailed(journey) && journey.verdict !== 'incomplete',
+    text: journeyVerdictText(journey, names),
+  }
+  return { heading: journeyTitle(journey, names), verdict, blocks }
 }

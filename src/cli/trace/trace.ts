@@ -1,10 +1,11 @@
 // `flannelette trace [FILTER]`: its flags. run-trace.ts does the work, and is loaded only when the command runs.
+
 import { InvalidArgumentError, Option } from 'commander'
 import { usageError } from '../../base/errors.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../../config/flag-table.ts'
 import { MAX_SAMPLE_ONE_IN, MAX_SNAP_BYTES } from '../../model/api/trace-protocol.ts'
 import { JOURNEY_VERDICTS } from '../../tools/trace/journey/journey.ts'
-import { parseDuration, wholeNumber } from '../option-values.ts'
+import { collect, parseDuration, wholeNumber } from '../option-values.ts'
 import { CliCommand } from '../usage/command.ts'
 import type { TraceFlags } from './trace-input.ts'
 
@@ -15,7 +16,6 @@ const ONLY_FOR_PACKETS = [
   ...['verbose', 'nat', 'diagram', 'html', 'pcapng', 'wireshark'],
 ]
 
-/** `exit` receives the code. */
 export function traceCommand(exit: (code: number) => void): CliCommand {
   const command = new CliCommand('trace')
     .description('follow packets through this node or a lab: every step, the table entries used, and the verdict')
@@ -33,8 +33,7 @@ export function traceCommand(exit: (code: number) => void): CliCommand {
       timeout: '--for expired before --count or --until was reached',
       unreachable: 'daemon not reachable, or it exited',
     })
-  for (const option of [...selectionOptions(), ...sourceOptions(), ...viewOptions(), ...captureOptions()])
-    command.addOption(option)
+  for (const option of traceOptions()) command.addOption(option)
   return command
     .outputForms('line')
     .action(async (words: string[], flags: TraceFlags & { readonly inner?: string }) => {
@@ -45,7 +44,8 @@ export function traceCommand(exit: (code: number) => void): CliCommand {
     })
 }
 
-function selectionOptions(): Option[] {
+function traceOptions(): Option[] {
+  const text = ['output', 'json', 'diagram']
   return [
     new Option('--drops', 'only packets that are dropped, or lost between two traced nodes'),
     new Option('--last-drops', 'print the recent drops that the daemon kept, and end'),
@@ -63,12 +63,6 @@ function selectionOptions(): Option[] {
     ).argParser(between(1, 999_999_999)),
     new Option('--for <duration>', 'exit after this time, as 30s or 2m').argParser(parseSpan).conflicts(NOT_LIVE),
     new Option('--until <verdict>', 'exit after the first packet with this verdict').choices(JOURNEY_VERDICTS),
-  ]
-}
-
-function sourceOptions(): Option[] {
-  const collect = (path: string, paths: string[] = []) => [...paths, path]
-  return [
     new Option('--lab <lab>', 'trace all hosts of this lab').conflicts(['stateDir', 'apiSocket']),
     new Option('--state-dir <path>', `state directory of the daemon (default: ${DEFAULT_STATE_DIRECTORY})`),
     new Option('--api-socket <path>', 'local socket of a daemon; repeat it for several nodes')
@@ -86,11 +80,6 @@ function sourceOptions(): Option[] {
     )
       .argParser(between(64, MAX_SNAP_BYTES))
       .conflicts(NOT_LIVE),
-  ]
-}
-
-function viewOptions(): Option[] {
-  return [
     new Option(
       '--connections',
       'show a verdict for each connection in place of packets; works on any node that has libpcap or tcpdump',
@@ -107,12 +96,6 @@ function viewOptions(): Option[] {
       .choices(['text', 'mermaid', 'svg'])
       .conflicts(['output', 'json']),
     new Option('--html <file>', 'also write the packets as one self-contained web page'),
-  ]
-}
-
-function captureOptions(): Option[] {
-  const text = ['output', 'json', 'diagram']
-  return [
     new Option('-w, --pcapng <file>', 'write a capture file in place of text; - is standard output').conflicts(text),
     new Option('--wireshark', 'show the packets in Wireshark').conflicts([...text, 'pcapng']),
     new Option('--install-wireshark-profile', "set up this user's Wireshark for traces, and end").conflicts([

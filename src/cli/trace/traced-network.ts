@@ -1,5 +1,7 @@
 // The nodes of this machine that `trace` can capture on and ask `why` about: this node, or the hosts of a lab.
+
 import { FlanneletteError } from '../../base/errors.ts'
+import { distinct } from '../../base/text.ts'
 import type { GivenFlags } from '../../config/flag-values.ts'
 import { sharesNetwork } from '../../host/process.ts'
 import { readHost } from '../../host/snapshot.ts'
@@ -62,7 +64,7 @@ async function labNetwork(lab: string, namespace: string | null): Promise<Traced
   return {
     nodes: hosts.map((host) => ({
       name: host.name,
-      subnets: prefixes(host.subnet, host.ipv6Subnet),
+      subnets: distinct(host.subnet, host.ipv6Subnet),
       netns: namespace === null ? `${namespacesDirectory()}/${host.namespace}` : undefined,
       namespace: namespace === null ? host.namespace : undefined,
     })),
@@ -70,7 +72,7 @@ async function labNetwork(lab: string, namespace: string | null): Promise<Traced
     peerSubnets: state.hosts.flatMap((host) => (hosts.includes(host) ? [] : (host.subnet ?? host.ipv6Subnet ?? []))),
     nodeWith: (address) =>
       state.hosts.find((host) =>
-        isWithin(prefixes(host.subnet, host.ipv6Subnet, host.underlayAddress, host.underlayIpv6), address),
+        isWithin(distinct(host.subnet, host.ipv6Subnet, host.underlayAddress, host.underlayIpv6), address),
       )?.name,
     readNames: async () => memberNames(state),
     async why(from, to, flags) {
@@ -88,7 +90,7 @@ async function overlayOfLab({ name, hosts }: LabState): Promise<Pick<TracedNetwo
     const view = await askNodeView(hostFiles(name, host.name).stateDirectory)
     if (view.status?.node) return { podNetworks: podNetworksOf(view), tunnels: tunnelsOf(view.status) }
   }
-  const podNetworks = prefixes(...hosts.flatMap(({ subnet, ipv6Subnet }) => [subnet, ipv6Subnet]))
+  const podNetworks = distinct(...hosts.flatMap(({ subnet, ipv6Subnet }) => [subnet, ipv6Subnet]))
   return { podNetworks, tunnels: ['udp port 8472'] }
 }
 
@@ -106,13 +108,13 @@ function nodeNetwork(view: NodeView, askView: () => Promise<NodeView>): TracedNe
   const name = lease === null ? 'this node' : (nameOfNode(lease) ?? lease.publicIp)
   const netns = isHere ? undefined : `/proc/${pid}/ns/net`
   return {
-    nodes: [{ name, subnets: prefixes(lease?.subnet, lease?.ipv6Subnet), netns, namespace: netns }],
+    nodes: [{ name, subnets: distinct(lease?.subnet, lease?.ipv6Subnet), netns, namespace: netns }],
     podNetworks,
     tunnels: tunnelsOf(view.status!),
     peerSubnets: view.peers.map(({ subnet }) => subnet),
     nodeWith(address) {
       const holder = [...(lease === null ? [] : [lease]), ...view.peers].find((node) =>
-        isWithin(prefixes(node.subnet, node.ipv6Subnet, node.publicIp, node.publicIpv6), address),
+        isWithin(distinct(node.subnet, node.ipv6Subnet, node.publicIp, node.publicIpv6), address),
       )
       if (holder !== undefined) return nameOfNode(holder) ?? holder.publicIp
       // A node may have joined since the trace began.
@@ -124,13 +126,9 @@ function nodeNetwork(view: NodeView, askView: () => Promise<NodeView>): TracedNe
 }
 
 function podNetworksOf({ status, stateDirectory, flanneld }: NodeView): string[] {
-  if (status?.node) return prefixes(status.node.network, status.node.ipv6Network)
+  if (status?.node) return distinct(status.node.network, status.node.ipv6Network)
   const message = flanneld ? 'flanneld has not set this node up' : `${stateDirectory} has no status of a started node`
   throw new FlanneletteError('daemon-unreachable', message, { remedy: 'check the node with flannelette doctor' })
-}
-
-function prefixes(...texts: (string | null | undefined)[]): string[] {
-  return [...new Set(texts.flatMap((text) => text || []))]
 }
 
 /** The first address of a node's subnet is that of its tunnel device. */
@@ -138,7 +136,7 @@ function nodeNames({ status, peers }: NodeView): [string, string][] {
   return [...(status?.lease ? [status.lease] : []), ...peers].flatMap((lease) => {
     const name = nameOfNode(lease)
     if (name === undefined) return []
-    const addresses = prefixes(lease.publicIp, lease.publicIpv6, lease.subnet, lease.ipv6Subnet)
+    const addresses = distinct(lease.publicIp, lease.publicIpv6, lease.subnet, lease.ipv6Subnet)
     return addresses.map((address): [string, string] => [address.split('/')[0]!, name])
   })
 }

@@ -20,7 +20,6 @@ interface Flags extends PacketOptions, DiagnosisFlags {
   readonly name?: string
 }
 
-/** `exit` receives the code. */
 export function whyCommand({ out, err }: Writers, exit: (code: number) => void): CliCommand {
   return new CliCommand('why')
     .description('follow an imagined packet and its reply, and name the first obstacle; sends nothing')

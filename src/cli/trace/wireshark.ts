@@ -14,6 +14,13 @@ import { isInstalled, MissingProgramError } from '../../host/command.ts'
 import type { TracedNode } from '../../tools/trace/packet-trace.ts'
 import { profileFiles } from '../../tools/trace/wireshark/wireshark-profile.ts'
 
+/** Takes the stream of a capture. */
+export interface Destination {
+  readonly stream: Writable
+  /** @throws FlanneletteError if the capture did not arrive */
+  close(): Promise<void>
+}
+
 /** The window may outlive this process, so a shell removes the temporary profile. */
 const RUN_WIRESHARK = `trap 'rm -rf "$WIRESHARK_CONFIG_DIR"' EXIT; wireshark -k -i -`
 
@@ -22,10 +29,7 @@ const RUN_WIRESHARK = `trap 'rm -rf "$WIRESHARK_CONFIG_DIR"' EXIT; wireshark -k 
  * `close` ends the capture and waits until the window is closed, or until `interrupted`.
  * @throws MissingProgramError
  */
-export function startWireshark(
-  nodes: readonly TracedNode[],
-  interrupted: AbortSignal,
-): { stream: Writable; close(): Promise<void> } {
+export function startWireshark(nodes: readonly TracedNode[], interrupted: AbortSignal): Destination {
   if (!isInstalled('wireshark')) throw new MissingProgramError('wireshark')
   const caller = sudoCaller()
   if (caller !== null && !isInstalled('runuser')) throw new MissingProgramError('runuser')
@@ -91,10 +95,11 @@ function writeFile(path: string, text: string, mode: number): string {
     writeFileSync(path, text, { mode })
     return path
   } catch (cause) {
-    const remedy = 'check the owner of the directory and its free space'
-    throw new FlanneletteError('capture-unwritable', `cannot write ${path}: ${(cause as Error).message}`, {
-      remedy,
-      cause,
-    })
+    throw captureWriteError(path, cause, 'check the owner of the directory and its free space')
   }
+}
+
+export function captureWriteError(path: string, cause: unknown, remedy: string): FlanneletteError {
+  const message = `cannot write ${path}: ${(cause as Error).message}`
+  return new FlanneletteError('capture-unwritable', message, { remedy, cause })
 }

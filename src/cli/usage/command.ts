@@ -6,7 +6,6 @@ import type { EXIT } from '../../base/errors.ts'
 type ExitMeanings = Readonly<Partial<Record<keyof typeof EXIT, string>>>
 
 export interface Example {
-  /** A line for a shell. */
   readonly line: string
   readonly about: string
 }

@@ -3,7 +3,6 @@ import type { Argument, Option } from 'commander'
 import { EXIT } from '../../base/errors.ts'
 import type { CliCommand, Example } from './command.ts'
 
-/** Terms and their meanings below a title. */
 export interface TermList {
   readonly title: string
   readonly entries: readonly (readonly [term: string, meaning: string])[]

@@ -10,10 +10,10 @@ import { readStatus } from '../daemon-process.ts'
 import { Lab } from '../lab.ts'
 import { hostFiles, labFiles } from '../lab-state.ts'
 import type { LabOptions, UnderlayKind } from '../plan.ts'
+import { startResponder } from '../responders.ts'
 import { type LabPath, setCongestionControl } from './lab-path.ts'
 import { linkTowards } from './machine.ts'
 import { type OtherOverlay, replaceDaemons } from './peers/replace-daemons.ts'
-import { startResponder } from './responders.ts'
 import type { BenchEntry, BenchMachine } from './result.ts'
 import type { TestPath } from './round.ts'
 
@@ -61,7 +61,6 @@ export interface BenchSetting {
   readonly congestion?: string | undefined
 }
 
-/** A contestant that is ready to be measured. */
 export interface OpenContestant extends TestPath, Pick<BenchEntry, 'about' | 'links' | 'dataplanes'> {
   /** The receiving machine, if it is another one. */
   readonly machine?: BenchMachine

@@ -2,10 +2,10 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { BlastResult, RequestsResult } from '../../../dataplane/internal.ts'
 import { FlanneletteError } from '../../base/errors.ts'
+import { flowPorts, LOAD_PORTS, loadProgram } from '../responders.ts'
 import { APPLICATION_MEASURES, CLIENT_MEASURES, SLOW_LINK_MEASURES } from './applications/loads.ts'
 import { onLimitedLink } from './lab-path.ts'
 import { watchCpu } from './machine.ts'
-import { flowPorts, LOAD_PORTS, loadProgram } from './responders.ts'
 import { quantile, type RoundFigures } from './result.ts'
 import {
   besideBusyProcesses,
@@ -33,13 +33,21 @@ const besideBulk = (title: string, clients: Clients): Measure => ({
   title,
   figure: 'p50',
   length: 1.5,
-  round: (path, seconds) => roundTripsUnderBulk(path, seconds, clients),
+  round: (path, seconds) =>
+    responding(path, ['requests'], () => duringBulk(path, seconds, clients, () => requests(path, 'ask', seconds))),
 })
 
 const tcp = (title: string, clients: Clients): Measure => ({
   title,
   figure: 'gbitPerSecond',
   round: (path, seconds) => streams(path, seconds, clients),
+})
+
+const tcpOnLink = (title: string, link: 'gigabit' | '100mbit'): Measure => ({
+  title,
+  figure: 'cpuPerGbit',
+  needsLab: true,
+  round: (path, seconds) => onLimitedLink(path.lab!, link, () => streams(path, seconds, [[]])),
 })
 
 const udp = (lengthBytes: number, flows: 1 | 64 = 1): Measure => ({
@@ -76,18 +84,8 @@ const TABLE = {
     round: streamBesidePing,
   },
   ...CLIENT_MEASURES,
-  'tcp-gigabit': {
-    title: 'TCP, 1 stream on 1 Gbit/s',
-    figure: 'cpuPerGbit',
-    needsLab: true,
-    round: (path, seconds) => onLimitedLink(path.lab!, 'gigabit', () => streams(path, seconds, [[]])),
-  },
-  'tcp-100mbit': {
-    title: 'TCP, 1 stream on 100 Mbit/s',
-    figure: 'cpuPerGbit',
-    needsLab: true,
-    round: (path, seconds) => onLimitedLink(path.lab!, '100mbit', () => streams(path, seconds, [[]])),
-  },
+  'tcp-gigabit': tcpOnLink('TCP, 1 stream on 1 Gbit/s', 'gigabit'),
+  'tcp-100mbit': tcpOnLink('TCP, 1 stream on 100 Mbit/s', '100mbit'),
   ...SLOW_LINK_MEASURES,
   idle: { title: 'idle daemon', figure: 'daemonCpuPercent', length: IDLE_LENGTH, round: idle },
 } satisfies Record<string, Measure>
@@ -169,10 +167,6 @@ function roundTrips(path: TestPath, seconds: number): Promise<RoundFigures> {
 
 function roundTripsBesideStream(path: TestPath, seconds: number): Promise<RoundFigures> {
   return responding(path, ['requests'], () => besideStream(path, () => requests(path, 'ask', seconds)))
-}
-
-function roundTripsUnderBulk(path: TestPath, seconds: number, clients: Clients): Promise<RoundFigures> {
-  return responding(path, ['requests'], () => duringBulk(path, seconds, clients, () => requests(path, 'ask', seconds)))
 }
 
 function streamBesidePing(path: TestPath, seconds: number): Promise<RoundFigures> {

@@ -1,21 +1,20 @@
 // Both ends of `bench --between`. A client connects to `bench serve` and sends one line: `describe`, or the name of a
 // responder. The server answers with a line of JSON; a responder runs until the client ends its side, and a second
 // line has its result. No word of a client reaches a command line.
+
 import { addAbortListener, once } from 'node:events'
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { createInterface } from 'node:readline'
 import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
 import { sanitize, withPort } from '../../base/text.ts'
+import type { ListenAddress } from '../../config/options.ts'
+import { RESPONDERS, type ResponderKind, startResponder } from '../responders.ts'
 import type { OpenContestant } from './contestants.ts'
 import { dataplaneTowards, describeMachine, linkTowards } from './machine.ts'
-import { RESPONDERS, type ResponderKind, startResponder } from './responders.ts'
 import type { BenchLink, BenchMachine, EndDataplane } from './result.ts'
 
-export interface BenchServer {
-  readonly host: string
-  readonly port: number
-}
+export type BenchServer = ListenAddress
 
 /** Without a host: all addresses. */
 export type ListeningPoint = Partial<BenchServer> & Pick<BenchServer, 'port'>
@@ -87,20 +86,15 @@ async function response(socket: Socket): Promise<unknown> {
   const client = unmapped(socket.remoteAddress)
   const nextLine = lineReader(socket.setTimeout(RESPONSE_TIMEOUT_MS))
   const request = (await nextLine()) ?? ''
-  if (request === 'describe') return describeTo(client)
+  if (request === 'describe') {
+    const machine = await describeMachine()
+    return { machine, link: await linkTowards(client), dataplane: await dataplaneTowards(client) } satisfies Description
+  }
   if (!Object.hasOwn(RESPONDERS, request)) throw new FlanneletteError('usage', 'unknown request')
   const end = await startResponder(request as ResponderKind, { address })
   socket.setTimeout(0).write('{"value":"ready"}\n')
   await nextLine()
   return end()
-}
-
-async function describeTo(client: string): Promise<Description> {
-  return {
-    machine: await describeMachine(),
-    link: await linkTowards(client),
-    dataplane: await dataplaneTowards(client),
-  }
 }
 
 async function ask<T>(server: BenchServer, request: ResponderKind | 'describe', signal: AbortSignal) {

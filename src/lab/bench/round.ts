@@ -5,9 +5,9 @@ import { attempt, commandFailure, type InNamespace } from '../../host/command.ts
 import { findStatus } from '../../model/instances/status-source.ts'
 import { droppedPackets } from '../../model/status/drop-counts.ts'
 import { parseReport } from '../iperf.ts'
+import { asLoad, type EndResponder, type ResponderKind } from '../responders.ts'
 import type { LabPath } from './lab-path.ts'
 import { watchCpu } from './machine.ts'
-import { asLoad, type EndResponder, type ResponderKind } from './responders.ts'
 import type { Figure, RoundFigures } from './result.ts'
 
 /** A path under test: clients run in `namespace` and send to `address`. */
@@ -47,7 +47,6 @@ const BUSY_PROCESSES_PER_CORE = 2
 /** Milliseconds for the busy processes to start. */
 const BUSY_LEAD_MS = 300
 
-/** Returns the output of a client that is meant to run for `seconds`. */
 export async function runClient({ namespace, signal }: TestPath, seconds: number, words: readonly (string | number)[]) {
   const argv = words.map(String)
   const result = await attempt(asLoad(argv), { namespace, signal, timeoutMs: (2 * seconds + 30) * 1000 })

@@ -9,7 +9,6 @@ import type { BenchPlan, PlannedEntry } from './plan.ts'
 import { busyWarning } from './report.ts'
 import { type BenchEntry, type BenchMachine, type BenchResult, type RoundFigures, summarizeRounds } from './result.ts'
 import { endOfShareMs, expectedSecondsOf, type PlannedRound, type RoundSchedule, roundsOf } from './schedule.ts'
-import { TimeLeft } from './time-left.ts'
 
 export interface BenchOptions extends RoundSchedule, Pick<BenchResult, 'command' | 'congestion'> {
   /** Ends the run with a partial result; the labs are removed. */
@@ -208,13 +207,8 @@ function addRounds({ samples }: Running, name: MeasureName, rounds: readonly Rou
   if (rounds.length > 0) samples.set(name, [...(samples.get(name) ?? []), ...rounds])
 }
 
-function entryOf({
-  setting,
-  contestant,
-  path: { about, links, dataplanes },
-  features = [],
-  samples,
-}: Running): BenchEntry {
+function entryOf({ setting, contestant, path, features = [], samples }: Running): BenchEntry {
+  const { about, links, dataplanes } = path
   const measures = Object.fromEntries([...samples].map(([name, rounds]) => [name, summarizeRounds(rounds)]))
   return { setting, contestant, about, links, dataplanes, features, measures }
 }
@@ -224,4 +218,34 @@ async function closeOnce(entry: Running): Promise<void> {
   if (entry.features !== undefined) return
   entry.features = await entry.path.features().catch(() => []) // a daemon that has ended is in the failures
   await entry.path.close()
+}
+
+/** So many seconds at the planned pace count as observed, so that one slow step at the start does not multiply the estimate. */
+const ASSUMED_SECONDS = 20
+
+/** Estimates the rest of a run: the planned seconds of the steps that remain, at the pace that the clock has shown so far. */
+class TimeLeft {
+  readonly #startMs = performance.now()
+  #plannedSeconds: number
+  #doneSeconds = 0
+
+  constructor(plannedSeconds: number) {
+    this.#plannedSeconds = plannedSeconds
+  }
+
+  get milliseconds(): number {
+    const elapsedSeconds = (performance.now() - this.#startMs) / 1000
+    const pace = (elapsedSeconds + ASSUMED_SECONDS) / (this.#doneSeconds + ASSUMED_SECONDS)
+    return Math.max(0, this.#plannedSeconds - this.#doneSeconds) * pace * 1000
+  }
+
+  /** Counts a step that was planned to take so long. */
+  finish(seconds: number): void {
+    this.#doneSeconds += seconds
+  }
+
+  /** Adds steps to the plan, or with a negative time takes them out. */
+  replan(seconds: number): void {
+    this.#plannedSeconds += seconds
+  }
 }

@@ -1,8 +1,9 @@
 // Bulk TCP by iperf3: alone, or as the background of another load.
+
 import { setTimeout as pause } from 'node:timers/promises'
 import { FlanneletteError } from '../../base/errors.ts'
 import { parseReport, summarize } from '../iperf.ts'
-import { LOAD_PORTS, type ResponderKind, startServerProgram } from './responders.ts'
+import { LOAD_PORTS, type ResponderKind, withServer } from '../responders.ts'
 import type { RoundFigures } from './result.ts'
 import { MAX_ROUND_SECONDS, responding, runClient, type TestPath, withCost } from './round.ts'
 
@@ -48,10 +49,7 @@ export function besideStream(path: TestPath, probe: () => Promise<RoundFigures>)
   // iperf3 flushes its output only with the report of an interval.
   const options = ['-t', 2 * MAX_ROUND_SECONDS, '-i', BULK_LEAD_MS / 1000, '--forceflush', ...pathFlags(path)]
   const argv = (address: string) => ['iperf3', '-c', address, '-p', LOAD_PORTS.iperf3, ...options]
-  return responding(path, ['iperf3-0'], async () => {
-    const endStream = await startServerProgram({ argv, ready: 'bits/sec' }, path)
-    return probe().finally(endStream)
-  })
+  return responding(path, ['iperf3-0'], () => withServer({ argv, ready: 'bits/sec' }, path, probe))
 }
 
 /** Runs `probe`, which takes `seconds`, in the middle of a bulk transfer. Adds the rate of the transfer to its figures. */

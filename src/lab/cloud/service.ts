@@ -6,7 +6,7 @@
 import { randomBytes } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
 import type { Fault } from '../lab-state.ts'
-import { MAX_VPC_ROUTES, type Vpc, type VpcInstance } from './vpc.ts'
+import { MAX_VPC_ROUTES, type Vpc } from './vpc.ts'
 
 export interface ServiceCall {
   readonly method: string
@@ -21,12 +21,6 @@ export interface ServiceResponse {
   readonly body: string
 }
 
-export interface StandIn {
-  api(call: ServiceCall): Promise<ServiceResponse>
-  /** @param caller the instance whose address the call has */
-  metadata(call: ServiceCall, caller: VpcInstance): ServiceResponse
-}
-
 /** The lab behind a stand-in. Other processes change network and faults at any time. */
 export interface StandInLab {
   vpc(): Vpc
@@ -36,7 +30,6 @@ export interface StandInLab {
   log(event: 'call-done' | 'call-refused', message: string): void
 }
 
-/** An error of an API: its HTTP status, and its code in that API. */
 export class ServiceRefusal extends Error {
   readonly status: number
   readonly code: string
@@ -105,7 +98,6 @@ export class CredentialIssuer {
     this.#lab = lab
   }
 
-  /** The newest credentials of an instance. */
   of(host: string): InstanceCredentials {
     const isStuck = hasFault(this.#lab, 'credentials-expired')
     const last = this.#issued.findLast((credentials) => credentials.host === host)

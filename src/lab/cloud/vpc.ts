@@ -51,6 +51,7 @@ interface Provider {
   readonly namesRoutes: boolean
   /** True if the operator allows forwarding when creating an instance. Otherwise the daemon does. */
   readonly forwardsAtFirst: boolean
+  /** The setting that keeps an instance from forwarding, in the words of its cloud. */
   readonly whyNotForwarding: string
 }
 
@@ -106,9 +107,4 @@ export function vpcRouteTo(vpc: Vpc, table: string, address: string): VpcRoute |
 export function withForwarding(vpc: Vpc, host: string, mayForward: boolean): Vpc {
   const instances = vpc.instances.map((instance) => (instance.host === host ? { ...instance, mayForward } : instance))
   return { ...vpc, instances }
-}
-
-/** The setting that keeps an instance from forwarding, in the words of its cloud. */
-export function whyNotForwarding({ provider }: Vpc): string {
-  return PROVIDERS[provider].whyNotForwarding
 }

@@ -49,22 +49,8 @@ type Scene = (lab: Lab, variant: Variant) => Promise<string[]>
 export const SCENES: Readonly<Record<ExerciseName, Scene>> = {
   port: async (lab, { host }) => {
     await lab.fault({ kind: 'firewall', host })
-    return [
-      execLine(
-        lab,
-        host,
-        'nft',
-        'insert',
-        'rule',
-        'inet',
-        HIDDEN_TABLE,
-        'chain0',
-        'udp',
-        'dport',
-        VXLAN_PORT,
-        'accept',
-      ),
-    ]
+    const rule = ['udp', 'dport', VXLAN_PORT, 'accept']
+    return [execLine(lab, host, 'nft', 'insert', 'rule', 'inet', HIDDEN_TABLE, 'chain0', ...rule)]
   },
   lease: async (lab, { host }) => {
     await lab.fault({ kind: 'lease-expired', host })

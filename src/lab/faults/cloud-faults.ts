@@ -23,30 +23,24 @@ type CloudFaultKind = 'api-away' | 'metadata-away' | 'credentials-expired' | 'th
 
 export const CLOUD_FAULTS: FaultRows<CloudFaultKind | 'source-check'> = {
   'api-away': {
-    ...OF_CLOUD,
-    usage: '',
+    ...ofWholeCloud('api-away'),
     about: "reset the connections to the cloud's API",
     symptom: 'Nodes are degraded. The routes stay, and packets pass.',
     examples: [['', 'imitate an outage of the API']],
-    parse: () => ({ kind: 'api-away' }),
     describe: () => 'cloud API away',
   },
   'metadata-away': {
-    ...OF_CLOUD,
-    usage: '',
+    ...ofWholeCloud('metadata-away'),
     about: "reset the connections to the cloud's metadata service",
     symptom: 'A daemon is degraded once it restarts or needs new credentials. Packets pass.',
     examples: [['', 'take identity and credentials from the instances']],
-    parse: () => ({ kind: 'metadata-away' }),
     describe: () => 'metadata service away',
   },
   'credentials-expired': {
-    ...OF_CLOUD,
-    usage: '',
+    ...ofWholeCloud('credentials-expired'),
     about: 'let the credentials of all instances expire, and issue no new ones',
     symptom: 'Nodes are degraded, and packets pass. After the fault the daemons fetch new credentials.',
     examples: [['', 'imitate a role that was removed']],
-    parse: () => ({ kind: 'credentials-expired' }),
     describe: () => 'cloud credentials expired',
   },
   throttle: {
@@ -80,12 +74,10 @@ export const CLOUD_FAULTS: FaultRows<CloudFaultKind | 'source-check'> = {
     },
   },
   quota: {
-    ...OF_CLOUD,
-    usage: '',
+    ...ofWholeCloud('quota'),
     about: "let the cloud's route tables accept no further route",
     symptom: 'A node whose route is deleted cannot restore it, and is not ready.',
     examples: [['', 'imitate full tables']],
-    parse: () => ({ kind: 'quota' }),
     describe: () => 'route quota reached',
   },
   'source-check': {
@@ -105,4 +97,8 @@ function requireCloud({ kind }: Fault, { options }: FaultTarget): CloudType {
   const { cloud } = LAB_BACKEND_ROWS[options.backend]
   if (cloud !== null) return cloud
   throw usageError(`${kind} needs a cloud, and this lab has none`, 'use a lab with --backend aws-vpc or gce')
+}
+
+function ofWholeCloud<Kind extends CloudFaultKind>(kind: Kind) {
+  return { ...OF_CLOUD, usage: '', parse: () => ({ kind }) }
 }

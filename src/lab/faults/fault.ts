@@ -49,6 +49,11 @@ export interface FaultRow<F extends Fault = Fault> {
 
 export type FaultRows<Kind extends FaultKind> = { readonly [K in Kind]: FaultRow<Fault & { readonly kind: K }> }
 
+/** Returns the part that the rows share whose only argument is a host. */
+export function onOneHost<Kind extends FaultKind>(kind: Kind, layer: FaultRow['layer']) {
+  return { usage: '<host>', layer, parse: ([host = '']: readonly string[]) => ({ kind, host }) }
+}
+
 /** Hosts that a fault names; none for a fault of the whole lab. */
 export function hostsOf(fault: Fault): readonly string[] {
   if ('hosts' in fault) return fault.hosts

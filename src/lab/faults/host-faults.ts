@@ -1,4 +1,5 @@
 // Rows of the fault table for the kernel and the daemon of one host.
+
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { usageError } from '../../base/errors.ts'
 import { attempt, run } from '../../host/command.ts'
@@ -9,6 +10,7 @@ import { readStatus } from '../daemon-process.ts'
 import { hostFiles, type LabHost } from '../lab-state.ts'
 import { UNDERLAY_INTERFACE } from '../plan.ts'
 import type { FaultRows, FaultTarget } from './fault.ts'
+import { onOneHost } from './fault.ts'
 import { type FaultChain, protocolOf } from './rules.ts'
 
 /** Addresses in the pod networks, in a subnet that no host of a lab has. */
@@ -18,12 +20,10 @@ const DETOUR_TABLE = 100
 
 export const HOST_FAULTS: FaultRows<'firewall' | 'rp-filter' | 'spoof' | 'crash'> = {
   firewall: {
-    usage: '<host>',
+    ...onOneHost('firewall', 'host'),
     about: 'let the firewall of a host drop what it receives for its pods: the tunnel, and routed packets',
     symptom: 'The host answers pings, its pods do not. tcpdump on its eth0 shows the packets.',
     examples: [['host2', 'block the tunnel in one direction']],
-    layer: 'host',
-    parse: ([host = '']) => ({ kind: 'firewall', host }),
     describe: ({ host }) => `${host}: firewall drops pod traffic`,
     chains: ({ host }, lab) => {
       const { backend, directRouting } = lab.options
@@ -36,12 +36,10 @@ export const HOST_FAULTS: FaultRows<'firewall' | 'rp-filter' | 'spoof' | 'crash'
     },
   },
   'rp-filter': {
-    usage: '<host>',
+    ...onOneHost('rp-filter', 'host'),
     about: 'give a host a strict reverse-path filter, and a policy rule that routes to its peers without the tunnel',
     symptom: 'IPv4 packets appear on the tunnel device and never on cni0. With rp_filter=2 they pass.',
     examples: [['host2', 'drop packets of an asymmetric path']],
-    layer: 'host',
-    parse: ([host = '']) => ({ kind: 'rp-filter', host }),
     describe: ({ host }) => `${host}: strict rp_filter, asymmetric path`,
     check: ({ host }, lab) => {
       const { backend, directRouting, family } = lab.options
@@ -58,13 +56,11 @@ export const HOST_FAULTS: FaultRows<'firewall' | 'rp-filter' | 'spoof' | 'crash'
     },
   },
   spoof: {
-    usage: '<host>',
+    ...onOneHost('spoof', 'host'),
     about: "give the packets of a host's pods a source address outside its lease",
     symptom:
       'Userspace peers drop them as inner-source-spoofed, and WireGuard drops them silently. Other peers deliver them, and the answers are lost.',
     examples: [['host1', `send from ${SPOOFED.ip}`]],
-    layer: 'host',
-    parse: ([host = '']) => ({ kind: 'spoof', host }),
     describe: ({ host }) => `${host}: spoofed source addresses`,
     chains: (fault, lab) => {
       const host = lab.host(fault.host)
@@ -76,12 +72,10 @@ export const HOST_FAULTS: FaultRows<'firewall' | 'rp-filter' | 'spoof' | 'crash'
     },
   },
   crash: {
-    usage: '<host>',
+    ...onOneHost('crash', 'host'),
     about: "kill a host's daemon (kill -9)",
     symptom: 'A host with the userspace dataplane stops forwarding. Others, also with WireGuard, keep their tables.',
     examples: [['host1', 'kill a daemon; its device and routes stay']],
-    layer: 'host',
-    parse: ([host = '']) => ({ kind: 'crash', host }),
     describe: ({ host }) => `${host}: daemon killed`,
     // Lab.heal starts every daemon that does not run, whatever ended it.
     inject: ({ host }, lab) => lab.killDaemon(host),

@@ -94,7 +94,6 @@ function netemArguments({ delayMs, jitterMs, reorderPercent, bitsPerSecond, limi
   return `netem limit ${limitFrames} ${delay} reorder ${reorderPercent}% rate ${bitsPerSecond}bit`
 }
 
-/** Returns whether the kernel accepted the commands. */
 async function setQdiscs({ namespace, ports }: PortGroup, verb: 'replace' | 'delete', qdisc = ''): Promise<boolean> {
   const input = ports.map(({ device }) => `qdisc ${verb} dev ${device} root ${qdisc}\n`).join('')
   return (await attempt(['tc', '-force', '-batch', '-'], { namespace, input })).exitCode === 0

@@ -1,5 +1,6 @@
 // Rows of the fault table for leases and the network config. A daemon writes its lease again as soon as it is gone,
 // so a wrong lease lasts only while its host has no store.
+
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { formatMac, type Prefix, parseIpv6Prefix, parsePrefix } from '../../../dataplane/index.ts'
 import { writeFileAtomically } from '../../base/atomic-file.ts'
@@ -11,6 +12,7 @@ import { formatLeaseFile, parseLeaseFile } from '../../model/lease/lease-file.ts
 import { LAB_BACKEND_ROWS } from '../backends.ts'
 import { type Fault, hostFiles, type LabHost, labFiles, linkStore } from '../lab-state.ts'
 import type { FaultRows, FaultTarget } from './fault.ts'
+import { onOneHost } from './fault.ts'
 
 const WRONG_VNI = 2
 /** 02:de:ad:00:00:00, plus the number of the host. */
@@ -20,12 +22,10 @@ const ABSENT_NODE = 128
 
 export const STORE_FAULTS: FaultRows<'vni' | 'mac' | 'lease-expired' | 'lease-duplicate' | 'store-away'> = {
   vni: {
-    usage: '<host>',
+    ...onOneHost('vni', 'store'),
     about: `restart a host's daemon with a network config that has VNI ${WRONG_VNI}`,
     symptom: 'Its tunnels carry nothing. Userspace hosts drop the packets as vni-unknown, kernel hosts silently.',
     examples: [['host2', 'move a host to another overlay']],
-    layer: 'store',
-    parse: ([host = '']) => ({ kind: 'vni', host }),
     describe: ({ host }) => `${host}: VNI ${WRONG_VNI}`,
     check: requireVxlan,
     inject: ({ host }, lab) => {
@@ -46,12 +46,10 @@ export const STORE_FAULTS: FaultRows<'vni' | 'mac' | 'lease-expired' | 'lease-du
     },
   },
   mac: {
-    usage: '<host>',
+    ...onOneHost('mac', 'store'),
     about: "put a wrong VTEP MAC into a host's lease, and take its store away so that the lease stays wrong",
     symptom: 'Peers send to the wrong MAC. A userspace host drops as inner-destination-mac, a kernel host silently.',
     examples: [['host2', 'give the peers a stale MAC']],
-    layer: 'store',
-    parse: ([host = '']) => ({ kind: 'mac', host }),
     describe: ({ host }) => `${host}: wrong VTEP MAC in its lease`,
     check: requireVxlan,
     inject: ({ host, mac }, lab) => alterLease(lab, host, (lease) => withMac(lease, mac ?? wrongMac(lab, host))),
@@ -62,12 +60,10 @@ export const STORE_FAULTS: FaultRows<'vni' | 'mac' | 'lease-expired' | 'lease-du
     },
   },
   'lease-expired': {
-    usage: '<host>',
+    ...onOneHost('lease-expired', 'store'),
     about: "take a host's store away, and let its lease expire there",
     symptom: 'Peers remove the host. Userspace peers drop as no-route and unknown-peer.',
     examples: [['host2', 'imitate a day without renewal']],
-    layer: 'store',
-    parse: ([host = '']) => ({ kind: 'lease-expired', host }),
     describe: ({ host }) => `${host}: lease expired`,
     check: refuseInCloud,
     inject: ({ host }, lab) => alterLease(lab, host, (lease) => ({ ...lease, expiresAtMs: Date.now() - 1000 })),
@@ -76,12 +72,10 @@ export const STORE_FAULTS: FaultRows<'vni' | 'mac' | 'lease-expired' | 'lease-du
       observer === host ? !store.reachable : peers.every(({ subnet }) => subnet !== lab.host(host).subnet),
   },
   'lease-duplicate': {
-    usage: '<host>',
+    ...onOneHost('lease-duplicate', 'store'),
     about: "write a second, newer lease for a host's subnet, of a node that does not exist",
     symptom: 'Every node reports the conflict. Peers send to the address of the newer lease.',
     examples: [['host2', 'give its subnet to two nodes']],
-    layer: 'store',
-    parse: ([host = '']) => ({ kind: 'lease-duplicate', host }),
     describe: ({ host }) => `${host}: second lease for its subnet`,
     check: refuseInCloud,
     inject: ({ host }, lab) => {
@@ -174,7 +168,6 @@ function leasePath(lab: FaultTarget, key: LeaseKey): string {
   return `${labFiles(lab.name).store}/subnets/${formatSubnetKey(key)}`
 }
 
-/** @throws FlanneletteError `lab-state` */
 function readLease(lab: FaultTarget, host: string): Lease {
   const key = keyOf(lab.host(host))
   try {

@@ -1,11 +1,14 @@
-// Turns docs/tunnel.ts, or a changed copy in any folder, into a program that every supported Node can run.
-import { mkdirSync, rmSync, symlinkSync } from 'node:fs'
+// Turns docs/tunnel.ts, or a changed copy in any folder, into a program that every supported Node can run. It also checks
+// the types of a copy, because JavaScript reads a misspelt field as undefined and goes on.
+import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { writeFileAtomically } from '../../base/atomic-file.ts'
 import { usageError } from '../../base/errors.ts'
 import { fileProblem, readRegularFile } from '../../base/own-file.ts'
 import { mainProgram } from '../../base/own-program.ts'
+import { attempt } from '../../host/command.ts'
 
 export interface TunnelProgram {
   /** The absolute path of the source. */
@@ -15,7 +18,7 @@ export interface TunnelProgram {
   readonly flags?: readonly string[]
 }
 
-export function packageDirectory(): string {
+function packageDirectory(): string {
   return join(dirname(mainProgram()), '../..')
 }
 
@@ -60,7 +63,39 @@ export function installTunnel({ javaScript }: TunnelProgram, directory: string):
 }
 
 /** Lets the files of a directory import this package as `flannelette`. */
-export function linkLibrary(directory: string): void {
+function linkLibrary(directory: string): void {
   mkdirSync(`${directory}/node_modules`)
   symlinkSync(packageDirectory(), `${directory}/node_modules/flannelette`)
+}
+
+const LIMIT_MS = 120_000
+/** Not strict, so that a student may add plain JavaScript. */
+const COMPILER_OPTIONS = {
+  target: 'es2023',
+  lib: ['es2023'],
+  module: 'nodenext',
+  types: ['node'],
+  strict: false,
+  skipLibCheck: true,
+  noEmit: true,
+}
+
+/** Resolves with the compiler's messages. They are empty if the types agree, and outside a clone, where no compiler is. */
+export async function findTypeErrors(file: string): Promise<string> {
+  const modules = join(packageDirectory(), 'node_modules')
+  const compiler = `${modules}/typescript/bin/tsc`
+  if (!existsSync(compiler)) return ''
+  const project = mkdtempSync(join(tmpdir(), 'flannelette-types-'))
+  try {
+    const compilerOptions = { ...COMPILER_OPTIONS, typeRoots: [`${modules}/@types`] }
+    writeFileSync(`${project}/tsconfig.json`, JSON.stringify({ compilerOptions, files: ['tunnel.mts'] }))
+    writeFileSync(`${project}/tunnel.mts`, readTunnelSource(file))
+    linkLibrary(project)
+    const { stdout } = await attempt([process.execPath, compiler, '--project', project, '--pretty', 'false'], {
+      timeoutMs: LIMIT_MS,
+    })
+    return stdout.replace(/^.*tunnel\.mts(?=\()/gm, () => file)
+  } finally {
+    rmSync(project, { recursive: true })
+  }
 }

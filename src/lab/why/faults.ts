@@ -1,5 +1,6 @@
 // What the lab's state says about a frame on the underlay. The rules of faults depend on chance and on lengths, so they are
 // not read; nor are those of a cloud.
+
 import { familyOf } from '../../base/ip-family.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
@@ -8,12 +9,12 @@ import type { PacketPath } from '../../tools/why/path.ts'
 import type { Departure, Stack } from '../../tools/why/stack.ts'
 import {
   GATEWAY_TARGET,
+  PROVIDERS,
   VPC_RANGE,
   type Vpc,
   type VpcInstance,
   vpcInstanceOf,
   vpcRouteTo,
-  whyNotForwarding,
 } from '../cloud/vpc.ts'
 import { hostsOf } from '../faults/fault.ts'
 import type { Lab } from '../lab.ts'
@@ -77,7 +78,7 @@ function crossCloud(path: PacketPath, crossing: CloudCrossing, { source, destina
   const refuse = ({ host }: VpcInstance, what: string) =>
     path
       .at('cloud', 'forwarding', 'cloud-address-check')
-      .drop(`${host} cannot ${what}: ${whyNotForwarding(vpc)}`, ask(host))
+      .drop(`${host} cannot ${what}: ${PROVIDERS[vpc.provider].whyNotForwarding}`, ask(host))
   if (!sender.mayForward && source !== sender.address) return refuse(sender, `send from ${source}`)
   if (!crossing.isRouted || covers(VPC_RANGE, destination)) return null
   const record = path.at('cloud', 'route', 'unroutable')

@@ -7,7 +7,6 @@ import { missingDirectories } from '../../base/directories.ts'
 import { readOwnBytes, removeOwnFile } from '../../base/own-file.ts'
 import type { HostChange, SetupRecord } from './record.ts'
 
-/** For files with a password or a key. */
 export const SECRET_MODE = 0o600
 
 /** Records the directories that are missing of these, so that they are removed again if they are empty. */

@@ -52,7 +52,6 @@ export class NodeOptions {
     return runOptions(this.start.values)
   }
 
-  /** True if a flag selects the underlay interface. */
   get namesUnderlay(): boolean {
     return setFlags(this.start.values).some((name) => UNDERLAY_FLAG.test(name))
   }
@@ -88,7 +87,6 @@ export class NodeOptions {
     this.#lines = linesOf(variables)
   }
 
-  /** Sets an option that has no value yet. */
   setDefault(name: string, value: string): void {
     if (!setFlags(this.start.values).includes(name)) this.set({ [name]: value })
   }

@@ -96,7 +96,6 @@ export class SetupRecord {
     return this.#kind
   }
 
-  /** True if the running command has added a change. */
   get hasNewChanges(): boolean {
     return this.#changes.length > this.#earlier
   }

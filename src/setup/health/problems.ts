@@ -18,7 +18,6 @@ import {
 import { STORE_SERVICE } from '../services/service.ts'
 import { httpsUrl } from '../store/etcd/layout.ts'
 import { isAtLeast, minorsAhead } from '../store/etcd/version.ts'
-import { limitationOf } from './limitation.ts'
 import type { LocalEtcd } from './local-etcd.ts'
 
 const UPGRADE_STEPS = 'docs/running-a-network.md#upgrade-etcd'
@@ -103,12 +102,7 @@ function installedProblem(members: readonly MemberHealth[], { running, installed
   const stillRuns = `the member of this host still runs ${own ?? 'etcd'} from`
   const replaced = `${stillRuns} a file that was replaced`
   const restart = `while all members are healthy: systemctl restart ${STORE_SERVICE}`
-  const warning = (message: string, remedy: string): StoreProblem => ({
-    about: 'versions',
-    severity: 'warning',
-    message,
-    remedy,
-  })
+  const warning = warningAbout('versions')
   if (running?.isReplaced && running.path !== installed?.path) return warning(replaced, `follow ${UPGRADE_STEPS}`)
   if (installed === null) return null
 
@@ -141,4 +135,42 @@ function whyNotUpgrade(version: string, running: readonly string[]): string | nu
 
 function versionsOf(members: readonly MemberHealth[]): string[] {
   return members.flatMap(({ version }) => version ?? [])
+}
+
+export function warningAbout(about: StoreProblem['about']): (message: string, remedy: string) => StoreProblem {
+  return (message, remedy) => ({ about, severity: 'warning', message, remedy })
+}
+
+// Without the fix of CVE-2026-33343, etcd checks no rights inside a nested transaction. Only version numbers tell.
+/** The first release of each line with the fix, from etcd's changelog. Later lines have it from their start. */
+const FIXED_UPSTREAM = ['3.4.42', '3.5.28', '3.6.9']
+/** Debian has added the fix to this version, which etcd reports without the revision. */
+const FIXED_IN_DEBIAN = { version: '3.5.16', revision: 11 }
+
+type Verdict = 'fixed' | 'affected' | 'unknown'
+
+/** Returns `null` if all members that respond have the fix. @param packageVersion that of the member of this host */
+export function limitationOf(members: readonly MemberHealth[], packageVersion: string | null): string | null {
+  const withVerdict = (verdict: Verdict) =>
+    members.filter(({ version, isThisHost }) => {
+      return version !== null && verdictOn(version, isThisHost ? packageVersion : null) === verdict
+    })
+  const effect = 'cannot keep a host with any token, even a withdrawn one, from changing the whole store'
+  const source = 'CVE-2026-33343, see docs/security.md'
+  const [affected] = withVerdict('affected')
+  if (affected !== undefined) return `etcd ${affected.version} ${effect} (${source})`
+  const hosts = withVerdict('unknown').map(({ address }) => address)
+  if (hosts.length === 0) return null
+  const { version, revision } = FIXED_IN_DEBIAN
+  return `unless it is Debian's ${version}-${revision} or later, the etcd of ${hosts.join(' and ')} ${effect} (${source})`
+}
+
+function verdictOn(version: string, packageVersion: string | null): Verdict {
+  const fixed = FIXED_UPSTREAM.find((release) => minorsAhead(release, version) >= 0)
+  if (fixed === undefined || isAtLeast(version, fixed)) return 'fixed'
+  if (version !== FIXED_IN_DEBIAN.version) return 'affected'
+  // A rebuild (+b1) and a backport (~bpo13+1) have the patches of their revision.
+  const [, upstream, revision] = /^(?:\d+:)?([\d.]+)-(\d+)/.exec(packageVersion ?? '') ?? []
+  if (upstream !== version) return 'unknown'
+  return Number(revision) >= FIXED_IN_DEBIAN.revision ? 'fixed' : 'affected'
 }

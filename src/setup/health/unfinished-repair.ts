@@ -1,4 +1,5 @@
 // Finds what the repair of a network has left to do: nodes that have yet to join the new store, and a second store.
+
 import { shellCommand } from '../../base/shell-command.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
 import type { RunOptions } from '../../config/options.ts'
@@ -8,9 +9,9 @@ import { isServing, type StoreHealth, type StoreProblem } from '../../model/stat
 import { httpsUrl } from '../store/etcd/layout.ts'
 import { readAbsentHosts } from '../store/first-host/last-holders.ts'
 import { type ListedNode, listAdmittedNodes, needsInvitation, nodeInWords } from '../store/network/node-list.ts'
+import { warningAbout } from './problems.ts'
 import { findSecondStore, type MissingHosts } from './two-stores.ts'
 
-/** Awaited nodes that get a problem of their own. */
 const MAX_NAMED_NODES = 8
 const NO_HOSTS: MissingHosts = { awaited: [], absent: [] }
 
@@ -47,12 +48,7 @@ async function readMissingHosts(login: EtcdOptions, readsAbsent: boolean): Promi
 
 /** @param store see `rejoinCommand` */
 export function awaitedProblems(nodes: readonly ListedNode[], store: string): StoreProblem[] {
-  const warning = (message: string, remedy: string): StoreProblem => ({
-    about: 'members',
-    severity: 'warning',
-    message,
-    remedy,
-  })
+  const warning = warningAbout('members')
   const problems = nodes.slice(0, MAX_NAMED_NODES).map((node) => {
     const { lease, invitation, awaited } = node
     const name = invitation?.name ?? awaited?.name ?? 'NAME'

@@ -1,14 +1,16 @@
 // `flannelette nodes`: what the store says about each node, and whether the node answers.
 
-import { parseIpAddress, type UnderlayAddress } from '../../../dataplane/index.ts'
+import { parseIpAddress, parseIpPrefix, type UnderlayAddress } from '../../../dataplane/index.ts'
 import { backendNamed } from '../../config/backend-rows.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
 import { withStore } from '../../daemon/with-store.ts'
 import { findStatus } from '../../model/instances/status-source.ts'
 import { identityOf, type Lease } from '../../model/lease/lease.ts'
 import { isVacant } from '../../model/lease/vacant-lease.ts'
+import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { hubNameOf } from '../../model/status/hub.ts'
 import { leaseStatus } from '../../model/status/lease-status.ts'
+import { backendOf } from '../../model/status/status-backend.ts'
 import type { Report } from '../changes/report.ts'
 import { withEtcd } from '../store/etcd/client.ts'
 import { readMembers } from '../store/etcd/member-keys.ts'
@@ -122,4 +124,34 @@ async function readMemberHosts({ options, isMadeByInit }: NetworkHandle, report:
     report.warn(`the members of the store are not known: ${(error as Error).message}`)
     return null
   }
+}
+
+interface KnownNode {
+  readonly subnet: string
+  readonly ipv6Subnet?: string | null
+  readonly publicIp: string
+  readonly nodeName?: string
+}
+
+export async function readFlanneldNodes(status: DaemonStatus, report: Report): Promise<NodeRow[]> {
+  const { lease, peers, leftOut, store } = status
+  if (!store.reachable) report.warn(`only the nodes in the kernel's tables are listed: ${store.why}`)
+  const nodes: KnownNode[] = [...(lease === null ? [] : [lease]), ...peers, ...leftOut]
+  const hasTunnel = backendOf(status).carrier === 'tunnel'
+  const hostOf = (node: KnownNode): UnderlayAddress => parseIpAddress(node.publicIp)!
+  const targetOf = (node: KnownNode): UnderlayAddress =>
+    hasTunnel ? parseIpPrefix(node.subnet)!.address : hostOf(node)
+  const answers = await askAddresses(nodes.flatMap((node) => [targetOf(node), hostOf(node)]))
+  return nodes.map((node) => ({
+    name: node.nodeName ?? null,
+    address: node.publicIp,
+    subnet: node.subnet,
+    ipv6Subnet: node.ipv6Subnet ?? null,
+    answers: answers.get(targetOf(node)) ?? null,
+    hostAnswers: node !== lease && node.publicIp === lease?.publicIp ? null : (answers.get(hostOf(node)) ?? null),
+    admitted: null,
+    hasInvitation: false,
+    isMember: null,
+    isThisHost: node === lease,
+  }))
 }

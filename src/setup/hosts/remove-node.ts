@@ -24,10 +24,10 @@ import { withCalls, withEtcd } from '../store/etcd/client.ts'
 import { type PublishedMember, readMembers } from '../store/etcd/member-keys.ts'
 import { readAbsentHosts } from '../store/first-host/last-holders.ts'
 import { asRoot, withAccountsLock } from '../store/first-host/provision.ts'
-import { refuseReplacedHost } from '../store/first-host/replaced-host.ts'
 import { deleteAccount } from '../store/logins/accounts.ts'
 import { type Invitation, invitationKeys } from '../store/logins/invitations.ts'
 import { readCertificateAt } from '../store/members/first-member.ts'
+import { refuseReplacedHost } from '../store/members/member-host.ts'
 import { removeMember, warnOfTwoMembers } from '../store/members/membership.ts'
 import {
   findNode,

@@ -1,21 +1,28 @@
 // Gives a host the subnet of its predecessor. Hosts from one image share a name, and DHCP passes addresses on, so a
 // replacement needs `--same-host`. Without that flag it becomes a new node, and is told the command.
 import { hostname, networkInterfaces } from 'node:os'
-import { formatAddress, formatPrefix, samePrefix } from '../../../dataplane/index.ts'
+import { formatAddress, formatPrefix, type Ipv4Prefix, type Ipv6Prefix, samePrefix } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
+import { silentLog } from '../../base/log.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
 import { parseInvitedUser } from '../../config/invited-user.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
+import type { RunOptions } from '../../config/options.ts'
+import { podNetworks } from '../../daemon/node/node-plan.ts'
 import { withStore } from '../../daemon/with-store.ts'
 import { answersPing } from '../../host/address-in-use.ts'
 import { readMachineId } from '../../host/machine-id.ts'
 import { fitsRange, type NetworkRanges } from '../../model/lease/allocate.ts'
+import { makeLease } from '../../model/lease/flannel-json.ts'
 import { identifyHost } from '../../model/lease/host-identity.ts'
 import { identityOf, type LeaseKey, leaseKey } from '../../model/lease/lease.ts'
 import { RESPONSE_TIMEOUT_MS } from '../../model/lease/lease-store.ts'
+import { type PersistedLease, StateDirectory } from '../../model/state/state-directory.ts'
+import { formatSubnetFile } from '../../model/state/subnet-file-text.ts'
 import { repeatedSetup } from '../../model/status/setup-remedies.ts'
+import { releaseLease } from '../changes/node-removal.ts'
 import { setupError } from '../changes/record.ts'
 import type { HostSetup, ReadyNode } from '../node/host-setup.ts'
 import { withEtcd } from '../store/etcd/client.ts'
@@ -24,7 +31,6 @@ import { readMembers } from '../store/etcd/member-keys.ts'
 import { isFurtherMember } from '../store/members/further-member.ts'
 import { type NetworkHandle, readOwnLease } from '../store/network/node-list.ts'
 import { readKnownHosts } from './known-hosts.ts'
-import { startWithSubnets } from './next-subnet.ts'
 import {
   compareHosts,
   findPredecessors,
@@ -207,4 +213,51 @@ function predecessorWith(
   if (evidence.hasName || evidence.hasAddress) return { ...host, evidence }
   const remove = shellCommand('flannelette', 'remove-node', formatPrefix(subnets[0]))
   throw setupError(`${knownHostInWords(host)} has that subnet`, `if that host is gone for good, run first: ${remove}`)
+}
+
+/** The least of IPv6. The daemon writes the real MTU before it is ready. */
+const PROVISIONAL_MTU_BYTES = 1280
+
+/** @param options those of the node, with a login that may release the lease */
+async function startWithSubnets(predecessor: PredecessorHost, setup: HostSetup, options: RunOptions): Promise<void> {
+  const { subnets, lease, invitation, evidence } = predecessor
+  // The daemon takes a reservation of its address as it is.
+  const isReservedForAddress = lease?.expiresAtMs === null && invitation === null && evidence.hasAddress
+  const rawConfig = await withStore(options, async (store) => {
+    if (lease !== null && !isReservedForAddress) await store.release(lease)
+    return store.readNetworkConfig()
+  })
+  const state = new StateDirectory(options.stateDirectory, silentLog)
+  const persisted = state.readLease()
+  if (persisted === null) {
+    setup.putFile(options.subnetFile, subnetFileWith(subnets, rawConfig))
+  } else if (!samePrefix(persisted.lease.tunnels[0].subnet, subnets[0])) {
+    await setup.stopNode()
+    const { report } = setup.request
+    // The node is stopped, so the command must go on to its start.
+    await releaseLease(setup.options.run, report).catch((error: Error) => {
+      report.warn(`the present lease of this node stays: ${error.message}`)
+    })
+    state.writeLease(withSubnets(persisted, subnets))
+  }
+}
+
+/** A daemon without a state directory asks for the subnets in subnet.env, as flanneld does. */
+function subnetFileWith(subnets: LeaseKey, rawConfig: string): string {
+  return formatSubnetFile({
+    ...podNetworks(parseNetworkConfig(rawConfig)),
+    subnet: subnets.find((subnet): subnet is Ipv4Prefix => familyOf(subnet.address) === 'ipv4') ?? null,
+    ipv6Subnet: subnets.find((subnet): subnet is Ipv6Prefix => familyOf(subnet.address) === 'ipv6') ?? null,
+    mtuBytes: PROVISIONAL_MTU_BYTES,
+    ipMasq: true,
+  })
+}
+
+/** A daemon asks for the subnets of a lost lease, but does not forward by it. Its config and its underlay stay on record. */
+function withSubnets(persisted: PersistedLease, [first, ipv6]: LeaseKey): PersistedLease {
+  const { attributes, expiresAtMs, revision } = persisted.lease
+  // The network may have gained or lost IPv6 since the predecessor ran.
+  const [, ownIpv6] = leaseKey(persisted.lease)
+  const subnets: LeaseKey = ownIpv6 === undefined ? [first] : [first, ipv6 ?? ownIpv6]
+  return { ...persisted, lease: makeLease(subnets, attributes, expiresAtMs, revision), isLost: true }
 }

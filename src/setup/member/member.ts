@@ -11,8 +11,12 @@ import { setupError } from '../changes/record.ts'
 import type { Report } from '../changes/report.ts'
 import type { HostSetup } from '../node/host-setup.ts'
 import { refuseBusyPorts } from '../node/preflight.ts'
-import { readPortFacts } from '../ports/closed-ports.ts'
-import { refuseClosedStorePorts, requireConnectedMember, STORE_PORTS_CHECK } from '../ports/new-member-ports.ts'
+import {
+  readPortFacts,
+  refuseClosedStorePorts,
+  requireConnectedMember,
+  STORE_PORTS_CHECK,
+} from '../ports/closed-ports.ts'
 import { STORE_SERVICE } from '../services/service.ts'
 import { isWrongPassword, retrying, withEtcd } from '../store/etcd/client.ts'
 import { hasStore, STORE_DIRECTORY, storePaths, storePorts } from '../store/etcd/layout.ts'

@@ -24,7 +24,6 @@ import { MemberAddress } from './member-address.ts'
 /** Debian's etcd-server creates this user. */
 const STORE_USER = 'etcd'
 
-/** @param etcd the path of the program */
 export async function startStoreServices(setup: HostSetup, etcd: string): Promise<void> {
   const { member, config } = storePaths(STORE_DIRECTORY)
   const user = await storeUser()

@@ -4,6 +4,7 @@ import { formatPrefix } from '../../../dataplane/index.ts'
 import { FlanneletteError, inOneLine, usageError } from '../../base/errors.ts'
 import { namedFew, pluralize } from '../../base/text.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
+import type { DecodedConfig } from '../../config/check-network-config.ts'
 import { checkNetworkConfig } from '../../config/check-network-config.ts'
 import { type ConfigChange, configChanges } from '../../config/config-changes.ts'
 import { decodeBackend } from '../../config/decode-backend.ts'
@@ -22,7 +23,7 @@ import { setupError } from '../changes/record.ts'
 import type { PortCheck } from '../ports/new-tunnel-port.ts'
 import type { LastChange, ReadConfig, StoredConfig } from '../store/network/stored-config.ts'
 import { editConfig, type KeyAssignment } from './edit-config.ts'
-import { type DecodedConfig, effectsOf } from './effects.ts'
+import { effectsOf } from './effects.ts'
 
 /** The MTU for which effects are given on a host that is no node. */
 const ETHERNET_MTU_BYTES = 1500
@@ -139,7 +140,6 @@ async function change(
   return { ...plan, outcome: 'changed', rawConfig: text }
 }
 
-/** @throws FlanneletteError `usage` */
 function requireOneHub(hub: string, nodes: readonly LeaseStatus[]): void {
   const candidates = hubCandidates(hub, nodes).map(addressAndName)
   if (candidates.length === 1) return

@@ -1,4 +1,4 @@
-// Applies the words KEY=VALUE of `network set` to the text of a network config. Keys that no word names stay as they are.
+// The text of a network config: that of `init`, and the words KEY=VALUE of `network set`, which leave other keys as they are.
 
 import { usageError } from '../../base/errors.ts'
 import { isJsonObject, parseJsonObject } from '../../base/json-object.ts'
@@ -7,10 +7,12 @@ import { backendNamed } from '../../config/backend-rows.ts'
 import { BACKEND_DECODERS } from '../../config/decode-backend.ts'
 import type { FieldKind, FieldKinds } from '../../config/json-fields.ts'
 import { NETWORK_KEYS } from '../../config/network-config.ts'
+import type { RunOptions } from '../../config/options.ts'
+import { type LinkInfo, showJson } from '../../host/ip.ts'
+import { selectUnderlay } from '../../host/underlay/select.ts'
 import { setupError } from '../changes/record.ts'
 
 export interface KeyAssignment {
-  /** True for a key of `Backend`. */
   readonly isOfBackend: boolean
   /** Without `Backend.`, in the operator's spelling. */
   readonly name: string
@@ -100,7 +102,7 @@ export function keysOverIpv4(type: string): Fields | null {
 }
 
 /** Returns the keys that a network with this backend gets unless the operator has chosen them. */
-export function recommendedKeys(type: string): Fields {
+function recommendedKeys(type: string): Fields {
   const backend = backendNamed(type)
   return (backend && BACKEND_DECODERS[backend.type].recommendedKeys) ?? {}
 }
@@ -165,4 +167,38 @@ function write(fields: Fields, name: string, value: unknown): void {
     if (key !== kept && isSameName(key, name)) delete fields[key]
   }
   if (kept !== null) fields[kept] = value
+}
+
+interface NewNetwork {
+  readonly network: string
+  readonly backend: string
+  readonly ipv6Network?: string | undefined
+  /** False if the hosts have only IPv4 addresses, between which the tunnel then carries both families. */
+  readonly hasIpv6Hosts?: boolean
+}
+
+/** @throws FlanneletteError `usage` for a backend that would not carry IPv6 */
+export function newConfigText({ network, backend, ipv6Network, hasIpv6Hosts = true }: NewNetwork): string {
+  const keys = { Type: backend, ...recommendedKeys(backend) }
+  if (ipv6Network === undefined) return JSON.stringify({ Network: network, Backend: keys })
+  if (backendNamed(backend)?.families.includes('ipv6') === false) {
+    throw usageError(
+      `--backend ${backend} carries no IPv6`,
+      'choose vxlan, wireguard or host-gw, or leave --ipv6-network out',
+    )
+  }
+  const overIpv4 = hasIpv6Hosts ? null : keysOverIpv4(backend)
+  return JSON.stringify({
+    Network: network,
+    EnableIPv6: true,
+    IPv6Network: ipv6Network,
+    Backend: { ...keys, ...overIpv4 },
+  })
+}
+
+/** Resolves with whether the underlay interface has an IPv6 address that is not link-local. */
+export async function hasIpv6Underlay(options: RunOptions): Promise<boolean> {
+  const { name } = await selectUnderlay(options, { families: 'ipv4', podPrefixes: [], previous: [] })
+  const [link] = await showJson<LinkInfo>('ip', ['address', 'show', 'dev', name])
+  return (link?.addr_info ?? []).some(({ family, scope }) => family === 'inet6' && scope === 'global')
 }

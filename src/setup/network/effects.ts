@@ -4,13 +4,9 @@ import { isDeepStrictEqual } from 'node:util'
 import { formatPrefix, samePrefix } from '../../../dataplane/index.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
 import { BACKENDS } from '../../config/backend-rows.ts'
+import type { DecodedConfig } from '../../config/check-network-config.ts'
 import { chooseMtu } from '../../config/mtu.ts'
 import type { NetworkConfig } from '../../config/network-config.ts'
-
-export interface DecodedConfig {
-  readonly config: NetworkConfig
-  readonly backend: BackendConfig
-}
 
 /** @param interfaceBytes the MTU of the underlay interface for which the MTU of pods is given */
 export function effectsOf(before: DecodedConfig, after: DecodedConfig, interfaceBytes: number): string[] {

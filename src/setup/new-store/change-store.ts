@@ -1,18 +1,37 @@
 // `flannelette join --same-host` with the token of another store: takes a node there with its subnet and its containers.
 
+import { existsSync, mkdtempSync, renameSync } from 'node:fs'
+import { silentLog } from '../../base/log.ts'
+import { orNull } from '../../base/or-null.ts'
+import { readOwnFile } from '../../base/own-file.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import { sanitize } from '../../base/text.ts'
+import { parseInvitedUser } from '../../config/invited-user.ts'
+import { answersPing } from '../../host/address-in-use.ts'
 import { type RouteInfo, showJson } from '../../host/ip.ts'
 import { interfaceWith } from '../../host/underlay/own-address.ts'
-import { identityInWords, type Lease, nameOf } from '../../model/lease/lease.ts'
-import { KnownMembers } from '../../model/state/store-members.ts'
+import { identityInWords, identityOf, type Lease, nameOf, sameHolder, sameSubnet } from '../../model/lease/lease.ts'
+import { isVacant } from '../../model/lease/vacant-lease.ts'
+import { readSetupRole } from '../../model/state/setup-record.ts'
+import { StateDirectory } from '../../model/state/state-directory.ts'
+import { hostIn, KnownMembers } from '../../model/state/store-members.ts'
 import type { SetupRole } from '../../model/status/setup-role.ts'
 import { setupError } from '../changes/record.ts'
+import { undoChange } from '../changes/undo.ts'
+import { recordMember } from '../member/store-services.ts'
 import type { HostSetup, ReadyNode } from '../node/host-setup.ts'
+import { CA_FILE } from '../node/host-setup.ts'
 import { followStoreAddress } from '../node/new-address.ts'
-import { clientOptions, type NodeAccess } from '../store/etcd/client.ts'
+import { KEEPER_SERVICE, STORE_SERVICE } from '../services/service.ts'
+import { unitPath } from '../services/units.ts'
+import { clientOptions, type NodeAccess, withEtcd } from '../store/etcd/client.ts'
+import { hasStore, STORE_DIRECTORY, storePaths } from '../store/etcd/layout.ts'
+import { readMembers } from '../store/etcd/member-keys.ts'
+import { pinOf } from '../store/logins/token.ts'
+import { isFurtherMember } from '../store/members/further-member.ts'
 import { acceptConfig, type ConfigWrite, copyLeases, readConfigWrite } from '../store/network/carry-over.ts'
+import { listAdmittedNodes, nodeAddress } from '../store/network/node-list.ts'
 import { type NewStore, planStoreChange, type RememberedNetwork, refuseUnfitStore } from './plan.ts'
-import { readNewStore, readRememberedNetwork } from './read-networks.ts'
 
 /** @throws FlanneletteError `setup-failed`, and those of the store; the node then keeps its previous store */
 export async function changeStore(setup: HostSetup, access: NodeAccess): Promise<ReadyNode> {
@@ -82,4 +101,78 @@ export async function restartWithStore(
     members.write({ members: previous })
     throw error
   }
+}
+
+export async function hasMemberOfOtherStore({ record, services }: HostSetup): Promise<boolean> {
+  // A store that `leave` has kept for a later `init` is not in service.
+  const wasFirst = hasStore(STORE_DIRECTORY) && (record.has('store') || (await services.isRunning(STORE_SERVICE)))
+  if (!wasFirst && !isFurtherMember(STORE_DIRECTORY)) return false
+  // A damaged file proves nothing.
+  return orNull(() => pinOf(readOwnFile(storePaths(STORE_DIRECTORY).memberCa)) !== pinOf(readOwnFile(CA_FILE))) === true
+}
+
+/** Nothing undoes this. The data are kept, because they may be the last copy. */
+export async function retireMember(setup: HostSetup): Promise<void> {
+  const { record, services, request } = setup
+  const undo = (targets: readonly string[]): Promise<void> =>
+    record.undoTargets(targets, (change) => undoChange(change, { ...request, services }))
+  setup.commit('the removal of the old member')
+  recordMember(record)
+  await undo([KEEPER_SERVICE, STORE_SERVICE].flatMap((name) => [name, unitPath(name)]))
+  if (existsSync(STORE_DIRECTORY)) {
+    const aside = mkdtempSync(`${STORE_DIRECTORY}.old-`)
+    renameSync(STORE_DIRECTORY, aside)
+    request.report.changed(
+      `stopped the member of the old store; to delete its data and keys: ${shellCommand('rm', '-r', aside)}`,
+    )
+  }
+  await undo([STORE_DIRECTORY])
+}
+
+async function readNewStore(access: NodeAccess, config: string): Promise<NewStore> {
+  const login = clientOptions(access)
+  const nodes = await listAdmittedNodes(login)
+  const firstMember = (await withEtcd(login, readMembers)).find(({ isFirst }) => isFirst)
+  const atFirst = nodes.filter((node) => nodeAddress(node) === firstMember?.address)
+  // The lease of the lost first host, which a node has brought along, has no name.
+  const first = atFirst.find(({ name }) => name !== null) ?? atFirst[0] ?? null
+  return { config, nodes, first, invitee: parseInvitedUser(access.username) }
+}
+
+/**
+ * @param newFirst the lease of the first host in the new store, if there is one
+ * @throws FlanneletteError `setup-failed` for a node without a lease
+ */
+export async function readRememberedNetwork(
+  stateDirectory: string,
+  newFirst: Lease | null,
+): Promise<RememberedNetwork> {
+  const state = new StateDirectory(stateDirectory, silentLog)
+  const persisted = state.readLease()
+  if (persisted === null || persisted.isLost) {
+    throw setupError('this node has no subnet that it could keep', 'run flannelette leave, and join again')
+  }
+  const { lease: own, config } = persisted
+  const peers = state
+    .readLeases()
+    .filter((lease) => !isVacant(lease) && !sameSubnet(lease, own))
+    .sort((a, b) => b.revision - a.revision)
+  const atNewAddress = peers.find((peer) => newFirst !== null && sameHolder(peer, newFirst))
+  return {
+    config,
+    own,
+    ownAddresses: [identityOf(own.attributes), ...state.readFormerAddresses(own)],
+    peers,
+    wasFirst: readSetupRole(stateDirectory) === 'first',
+    first: atNewAddress ?? (await findLostMember(stateDirectory, peers)),
+  }
+}
+
+/** Resolves with the lease of the only host of the lost store that is gone. */
+async function findLostMember(stateDirectory: string, peers: readonly Lease[]): Promise<Lease | null> {
+  const addresses = new KnownMembers(stateDirectory).read().members.map(hostIn)
+  const members = peers.filter(({ attributes }) => addresses.includes(identityInWords(attributes)))
+  const responses = await Promise.all(members.map(({ attributes }) => answersPing(identityOf(attributes))))
+  const silent = members.filter((_, index) => !responses[index])
+  return silent.length === 1 ? silent[0]! : null
 }

@@ -82,9 +82,7 @@ export class HostSetup {
   readonly request: SetupRequest
   /** True if an earlier command has got as far as the start of the node. */
   readonly isRepeated: boolean
-  /** The services that this run has started. */
   readonly #started: string[] = []
-  /** The subnet of the node before this run. */
   readonly #previousSubnet: string | null
   #wasRestarted = false
   /** Names a change of this command that no failure undoes. */

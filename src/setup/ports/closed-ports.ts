@@ -1,7 +1,10 @@
 // The ports of a running node and of its member of the store that the firewall of this host closes to other hosts.
+
+import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
-import { withRemedy } from '../../base/errors.ts'
+import { FlanneletteError, withRemedy } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
+import { orNull } from '../../base/or-null.ts'
 import { echo } from '../../host/echo.ts'
 import { findDropCauses } from '../../host/firewall/remedy/drop-causes.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
@@ -11,9 +14,9 @@ import { type LinkInfo, showJson } from '../../host/ip.ts'
 import { hostIn, KnownMembers } from '../../model/state/store-members.ts'
 import { checkedPaths, tunnelFlowsOf } from '../../tools/doctor/node-flows.ts'
 import { askNodeView, type NodeView } from '../../tools/node/node-view.ts'
+import { setupError } from '../changes/record.ts'
 import { storePorts } from '../store/etcd/layout.ts'
 
-/** Peers that are probed at the same time. */
 const MAX_PROBED_PEERS = 3
 
 export interface PortFacts {
@@ -90,4 +93,44 @@ export async function isCutOffByFirewall(facts: PortFacts): Promise<boolean> {
   const probes = paths.slice(0, MAX_PROBED_PEERS).map(({ respondingIp }) => echo(respondingIp, { count: 1 }))
   const results = await Promise.allSettled(probes)
   return results.every((result) => result.status === 'fulfilled' && result.value.received === 0)
+}
+
+/** The check of doctor whose name `--ignore-check` takes. */
+export const STORE_PORTS_CHECK = 'store-ports'
+
+/** TCP_ESTABLISHED in the kernel's lists of sockets. */
+const ESTABLISHED = '01'
+
+/** @throws FlanneletteError `setup-failed` */
+// A learner catches up over connections that it opens itself, so etcd would promote a member that no host can reach.
+export function refuseClosedStorePorts(facts: PortFacts, memberPort: number): void {
+  const closed = closedStorePorts(facts, memberPort)
+  if (closed[0] === undefined) return
+  const remedies = closed.map(({ remedy }) => remedy).join('; ')
+  throw setupError(
+    `other hosts would not reach the member: ${closed[0].cause}`,
+    `add --ignore-check ${STORE_PORTS_CHECK}, or repeat the command after this: ${remedies}`,
+  )
+}
+
+/**
+ * Each member keeps a connection to the peer port of every other. This also finds a firewall between the hosts.
+ * @throws FlanneletteError which is retryable
+ */
+export function requireConnectedMember(memberPort: number, sockets = readTcpSockets()): void {
+  const [clientPort, peerPort] = storePorts(memberPort)
+  const isConnected = sockets.split('\n').some((line) => {
+    const [, local = '', , state] = line.trim().split(/\s+/)
+    return state === ESTABLISHED && Number.parseInt(local.split(':')[1] ?? '', 16) === peerPort
+  })
+  if (isConnected) return
+  throw new FlanneletteError('setup-failed', `no other member has connected to TCP port ${peerPort} of this host`, {
+    remedy: `open the ports ${clientPort} and ${peerPort} in the firewalls between the hosts`,
+    retryable: true,
+  })
+}
+
+function readTcpSockets(): string {
+  // A kernel without IPv6 lacks the second list.
+  return ['tcp', 'tcp6'].map((list) => orNull(() => readFileSync(`/proc/net/${list}`, 'latin1')) ?? '').join('')
 }

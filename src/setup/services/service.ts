@@ -1,5 +1,4 @@
 // The programs of a host that `init` or `join` has set up, and the interface of what runs them.
-import type { EndCause } from './unit-result.ts'
 
 export const NODE_SERVICE = 'flannelette'
 /** Debian's etcd-server has `etcd.service`, with other ports and data. */
@@ -17,9 +16,7 @@ export interface Service {
 
 /** systemd, or this process. Each call may be repeated. */
 export interface ServiceManager {
-  /** Returns the name of a service for the operator. */
   label(name: string): string
-  /** Resolves with whether the service starts at a boot. */
   isEnabled(name: string): Promise<boolean>
   /** Also true while it starts. */
   isRunning(name: string): Promise<boolean>
@@ -27,7 +24,6 @@ export interface ServiceManager {
   start(service: Service): Promise<void>
   /** Resolves when the program has ended. */
   stop(name: string): Promise<void>
-  /** Resolves with whether the program has failed since `start`. */
   hasFailed(name: string): Promise<boolean>
   /** Resolves with the last lines that the program has logged since `start`, unless the operator has seen them. */
   lastLines(name: string): Promise<string[]>
@@ -36,3 +32,32 @@ export interface ServiceManager {
 }
 
 export const MAX_LOG_LINES = 8
+
+/** Why systemd has ended a service. The log of a program that was killed does not say it. */
+export interface EndCause {
+  /** A clause. */
+  readonly why: string
+  readonly remedy: string
+}
+
+/** By the values of `$SERVICE_RESULT`, systemd.exec(5). */
+const CAUSES: ReadonlyMap<string, EndCause> = new Map([
+  [
+    'watchdog',
+    {
+      why: 'it did not answer for seconds, so the watchdog of systemd killed it',
+      remedy: 'check this host for load and swapping (uptime; free -m), then repeat the command',
+    },
+  ],
+  ['oom-kill', { why: 'the kernel killed it for lack of memory', remedy: 'free memory, then repeat the command' }],
+  [
+    'timeout',
+    { why: 'it exceeded a time limit of its unit', remedy: 'check this host for load, then repeat the command' },
+  ],
+  ['signal', { why: 'a signal killed it', remedy: 'journalctl -e may name the sender; then repeat the command' }],
+])
+
+/** Returns the first cause among the results of a unit's runs; `null` if the program has ended by itself. */
+export function endCauseIn(results: readonly string[]): EndCause | null {
+  return results.flatMap((result) => CAUSES.get(result) ?? [])[0] ?? null
+}

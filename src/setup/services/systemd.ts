@@ -2,8 +2,7 @@
 
 import { existsSync } from 'node:fs'
 import { attempt, isInstalled, run } from '../../host/command.ts'
-import { MAX_LOG_LINES, type Service, type ServiceManager } from './service.ts'
-import { type EndCause, endCauseIn } from './unit-result.ts'
+import { type EndCause, endCauseIn, MAX_LOG_LINES, type Service, type ServiceManager } from './service.ts'
 
 /** The test of sd_booted(3). */
 export function hasSystemd(): boolean {

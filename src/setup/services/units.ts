@@ -29,7 +29,6 @@ export function unitPath(name: string): string {
   return `${UNIT_DIRECTORY}/${name}.service`
 }
 
-/** Returns whether `init` or `join` has written the text of a unit. */
 export function isOwnUnit(text: string): boolean {
   return text.startsWith(HEADER)
 }
@@ -110,7 +109,6 @@ WantedBy=multi-user.target
 `
 }
 
-/** Returns the text of a unit with the command line of this service. */
 export function withCommandOf({ argv }: Service, unit: string): string {
   return unit.replace(/^ExecStart=.*$/m, () => `ExecStart=${argv.map(unitWord).join(' ')}`)
 }

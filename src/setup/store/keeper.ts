@@ -16,7 +16,7 @@ import { publishMembers, readMembers } from './etcd/member-keys.ts'
 import { noteLastHolders } from './first-host/last-holders.ts'
 import { repairLoginsAt } from './first-host/login-repair.ts'
 import { asRoot, rootOptions } from './first-host/provision.ts'
-import { upgradeStore } from './first-host/upgrade.ts'
+import { upgradeStore } from './logins/accounts.ts'
 import { certifyMember, hasName } from './logins/certificates.ts'
 import { keyIdOf, memberOptions, readMemberCertificate } from './logins/member-login.ts'
 import { requestCertificate, signRequests } from './members/certificate-requests.ts'
@@ -24,7 +24,6 @@ import { actAsFirstMember } from './members/first-member.ts'
 import { recordMemberHost, refuseClone } from './members/member-host.ts'
 import { listedMember, responds, updatePeerUrl } from './members/membership.ts'
 
-/** What the keeper needs of its host. */
 export interface KeeperHost {
   readonly directory: string
   /** Resolves with the address that the member should have, given its present one. */

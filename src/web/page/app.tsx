@@ -6,10 +6,10 @@ import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
 import { type ClusterSnapshot, tunnelHolderOf } from '../cluster.ts'
 import type { ClusterSource, ViewProps } from '../source.ts'
 import { type Sample, withSample } from '../traffic-rates.ts'
-import { KeyHint, Problem } from './elements.tsx'
+import { Button, KeyHint, Problem } from './elements.tsx'
 import { IsExercise, setHash, useHash, useKeys } from './hooks.ts'
 import { JourneyView } from './journey/journey-view.tsx'
-import { LanguageSwitch, TranslationNote, useTexts } from './language.tsx'
+import { LanguageSwitch, useTexts } from './language.tsx'
 import { MapView } from './map/map-view.tsx'
 import { LatestOverview, useNodeOverview } from './node-overview.ts'
 import { OverviewTable } from './overview/overview-table.tsx'
@@ -74,11 +74,11 @@ export function App({ source, sidebar, task, extraViews = [], tabs: givenTabs }:
   const tabId = hasTab ? id : MAP.id
   return (
     <IsExercise.Provider value={source.isExercise ?? false}>
-      <header class="app-header">
+      <header class="app-header line row">
         <h1>
           flannelette{' '}
           {cluster && (
-            <small>
+            <small class="dim">
               {cluster.kind === 'simulation' ? frame.simulation : `${frame.kinds[cluster.kind]} ${cluster.name}`}
             </small>
           )}
@@ -96,18 +96,14 @@ export function App({ source, sidebar, task, extraViews = [], tabs: givenTabs }:
             {cluster?.kind === 'node' && id === MAP.id && <OverviewTable />}
             <WithVerdict source={source} cluster={cluster}>
               <div id="view" role="tabpanel" aria-labelledby={`tab-${tabId}`} data-shows={id} tabIndex={-1}>
-                {!hasTab && (
-                  <button type="button" class="link app-back" onClick={() => openView(MAP.id)}>
-                    {frame.backToMap}
-                  </button>
-                )}
+                {!hasTab && <Button text={frame.backToMap} class="link app-back" onClick={() => openView(MAP.id)} />}
                 <h2 class={hasOwnHeading ? 'visually-hidden' : 'app-question'}>{frame.views[id].question}</h2>
                 {cluster && <View source={source} cluster={cluster} samples={samples} />}
                 {!cluster && !problem && <p class="dim">{frame.reading}</p>}
               </div>
             </WithVerdict>
           </LatestOverview.Provider>
-          <TranslationNote />
+          {frame.translationNote && <p class="dim">{frame.translationNote}</p>}
         </main>
         {sidebar && (
           <aside class="app-sidebar" aria-label={frame.controlsLabel} hidden={isWide}>
@@ -158,7 +154,7 @@ function Tabs({ tabs, selected }: { tabs: readonly Tab[]; selected: number }) {
   }
   // A click leaves no focus on the tab, so that the arrow keys go to the view afterwards.
   return (
-    <div class="app-tabs" role="tablist" aria-label={frame.viewsLabel} onKeyDown={onKeyDown}>
+    <div class="app-tabs row" role="tablist" aria-label={frame.viewsLabel} onKeyDown={onKeyDown}>
       {tabs.map(({ id, title }, index) => (
         <button
           key={id}
@@ -204,9 +200,5 @@ function DisplaySettings() {
 function Toggle(props: { label: string; shortcut: string; isOn: boolean; onChange(isOn: boolean): void }) {
   const toggle = () => props.onChange(!props.isOn)
   useKeys({ [props.shortcut]: toggle })
-  return (
-    <button type="button" aria-pressed={props.isOn} aria-keyshortcuts={props.shortcut} onClick={toggle}>
-      {props.label} <KeyHint name={props.shortcut.toUpperCase()} />
-    </button>
-  )
+  return <Button text={props.label} shortcut={props.shortcut} aria-pressed={props.isOn} onClick={toggle} />
 }

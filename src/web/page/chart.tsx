@@ -58,7 +58,7 @@ export function Chart({ title, unit, kind, seconds, series }: ChartProps) {
     seconds.map((time, row) => [COMPACT.format(Math.abs(time)), ...series.map(({ values }) => text(values[row]))])
   return (
     <Card title={traffic.chartTitle(title, unit)}>
-      <ul class="chart-legend">
+      <ul class="chart-legend row">
         {series.map(({ label, values }, index) => (
           <li key={label}>
             <svg viewBox="0 0 30 10" aria-hidden="true">

@@ -1,5 +1,5 @@
 // Small elements that several views use.
-import type { ComponentChildren } from 'preact'
+import type { ComponentChildren, ComponentProps, RenderableProps } from 'preact'
 import { useId, useState } from 'preact/hooks'
 import { Reported } from './language.tsx'
 
@@ -11,22 +11,34 @@ export function Problem({ text }: { text: string | undefined }) {
   ) : null
 }
 
-export function Card({
-  title,
-  about,
-  children,
-}: {
-  title: string
-  about?: ComponentChildren
-  children: ComponentChildren
-}) {
+export function Card({ title, about, children }: RenderableProps<{ title: string; about?: ComponentChildren }>) {
   return (
-    <section class="card">
+    <section class="card framed">
       <h3>{title}</h3>
       {about && <p class="dim">{about}</p>}
       {children}
     </section>
   )
+}
+
+/** A button that submits no form. `shortcut` is the key that the caller has bound to its action. */
+export function Button({
+  text,
+  shortcut,
+  ...attributes
+}: ComponentProps<'button'> & { text: string; shortcut?: string }) {
+  return (
+    <button type="button" aria-keyshortcuts={shortcut} {...attributes}>
+      {shortcut ? `${text} ` : text}
+      {shortcut && <KeyHint name={shortcut.toUpperCase()} />}
+    </button>
+  )
+}
+
+type SliderProps = Pick<ComponentProps<'input'>, 'min' | 'max' | 'value' | 'aria-label' | 'aria-valuetext'>
+
+export function Slider({ onMove, ...attributes }: SliderProps & { onMove(value: number): void }) {
+  return <input type="range" min={0} {...attributes} onInput={(event) => onMove(event.currentTarget.valueAsNumber)} />
 }
 
 interface ChoiceProps {
@@ -36,7 +48,10 @@ interface ChoiceProps {
   onChange(value: string): void
 }
 
-/** A drop-down under its label. */
+export function optionsOf(names: readonly string[]): [string, string][] {
+  return names.map((name) => [name, name])
+}
+
 export function Choice({ label, value, options, onChange }: ChoiceProps) {
   const id = useId()
   return (

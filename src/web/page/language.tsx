@@ -35,19 +35,9 @@ export function LanguageSwitch() {
   )
 }
 
-export function TranslationNote() {
-  const { translationNote } = useTexts().frame
-  return translationNote === '' ? null : <p class="dim">{translationNote}</p>
-}
-
 /** Shows a text of the table, with what stands between backticks as code. */
 export function Prose({ text }: { text: string }) {
   return <>{text.split('`').map((part, index) => (index % 2 === 0 ? part : <code key={index}>{part}</code>))}</>
-}
-
-/** Marks words that no table holds, so that a screen reader pronounces them. */
-function English({ children }: { children: ComponentChildren }) {
-  return <span lang="en">{children}</span>
 }
 
 /** Runs of Chinese characters and full-width punctuation. */
@@ -59,7 +49,9 @@ export const RULE_TEXT = /(?<= (?:rule|handle) \d+ )(\((?:"[^"]*"|\([^()]*\)|[^(
 
 /** Shows a text that may be, or quote, a message of a daemon or an error. Those are English on every page. */
 export function Reported({ text }: { text: string }) {
-  const marked = (part: string, index: number) => (TWO_WORDS.test(part) ? <English key={index}>{part}</English> : part)
+  // Words that no table holds are marked, so that a screen reader pronounces them.
+  const english = (part: string) => <span lang="en">{part}</span>
+  const marked = (part: string) => (TWO_WORDS.test(part) ? english(part) : part)
   const isEnglish = useLanguage() === 'en'
   const prose = (part: string) => (isEnglish ? part : part.split(CHINESE).map(marked))
   const rule = (part: string) => <code lang="en">{part}</code>

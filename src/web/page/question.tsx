@@ -4,12 +4,11 @@ import { useContext } from 'preact/hooks'
 import { formatAddress, parseIpAddress } from '../../../dataplane/index.ts'
 import { type ClusterHost, type ClusterSnapshot, tunnelHolderOf, type WhyQuestion } from '../cluster.ts'
 import { DEFAULT_QUESTION_PORTS, DEFAULT_SIMULATED_PORTS } from '../question-port.ts'
-import { Choice, TextField } from './elements.tsx'
+import { Button, Choice, TextField } from './elements.tsx'
 import { setHash, useHash } from './hooks.ts'
 import { useTexts } from './language.tsx'
 import { LatestOverview, PING_BYTES, questionOfFailure } from './node-overview.ts'
 import { LatestVerdict } from './verdict.tsx'
-import { PROTOCOL_OPTIONS } from './wording.ts'
 
 const QUESTION_KEYS = ['from', 'to', 'protocol', 'port', 'size']
 
@@ -28,9 +27,7 @@ export function QuestionFields({ question, cluster }: { question: WhyQuestion; c
   return (
     <>
       <Endpoint label={terms.from} value={from} cluster={cluster} onChange={(from) => change({ from })} />
-      <button type="button" aria-label={why.swap} title={why.swap} onClick={() => change({ from: to, to: from })}>
-        ⇄
-      </button>
+      <Button text="⇄" aria-label={why.swap} title={why.swap} onClick={() => change({ from: to, to: from })} />
       <Endpoint label={terms.to} value={to} cluster={cluster} onChange={(to) => change({ to })} />
       <Choice
         label={terms.protocol}
@@ -106,3 +103,9 @@ function Endpoint(props: { label: string; value: string; cluster: ClusterSnapsho
     </>
   )
 }
+
+export const PROTOCOL_OPTIONS = [
+  ['icmp', 'ping (ICMP)'],
+  ['tcp', 'TCP'],
+  ['udp', 'UDP'],
+] as const

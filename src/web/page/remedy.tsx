@@ -1,19 +1,17 @@
 // A remedy, in which each command stands apart and can be copied.
+
 import { useRef, useState } from 'preact/hooks'
 import { splitAtCommands } from '../../base/wrap.ts'
+import { Button } from './elements.tsx'
 import { RULE_TEXT, useTexts } from './language.tsx'
 
 export function RemedyText({ text }: { text: string }) {
-  return (
-    <>
-      {splitAtCommands(text).map((part) =>
-        part.isCommand ? (
-          <Command key={part.text} command={part.text} />
-        ) : (
-          <UnbrokenWords key={part.text} text={part.text} />
-        ),
-      )}
-    </>
+  return splitAtCommands(text).map((part) =>
+    part.isCommand ? (
+      <Command key={part.text} command={part.text} />
+    ) : (
+      <UnbrokenWords key={part.text} text={part.text} />
+    ),
   )
 }
 
@@ -40,13 +38,11 @@ export function Command({ command }: { command: string }) {
     setCopied(document.execCommand('copy'))
   }
   return (
-    <span class="verdict-command">
+    <span class="verdict-command line framed">
       <code ref={code} lang="en">
         {command}
       </code>
-      <button type="button" class="link" onClick={copy}>
-        {isCopied ? texts.copied : texts.copy}
-      </button>
+      <Button text={isCopied ? texts.copied : texts.copy} class="link" onClick={copy} />
     </span>
   )
 }

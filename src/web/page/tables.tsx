@@ -1,10 +1,11 @@
 // The Tables view: the leases, the three tables that a host derives from them, and their changes.
+
 import { formatSpan } from '../../base/text.ts'
 import type { History } from '../../model/api/history.ts'
 import { type ClusterSnapshot, type HostTables, type LeaseRow, tunnelHolderOf } from '../cluster.ts'
 import type { ViewProps } from '../source.ts'
 import { wordFor } from '../texts/translation.ts'
-import { Card, Choice, Problem, Table } from './elements.tsx'
+import { Card, Choice, optionsOf, Problem, Table } from './elements.tsx'
 import { revisionOf, setHash, useHash, useResponse } from './hooks.ts'
 import { Reported, useTexts } from './language.tsx'
 import { DAEMON_TABLE_COMMAND } from './map/terminal.ts'
@@ -25,12 +26,7 @@ export function TablesView({ source, cluster }: ViewProps) {
   return (
     <div class="stack">
       <div class="controls">
-        <Choice
-          label={terms.host}
-          value={host}
-          options={names.map((name) => [name, name])}
-          onChange={(host) => setHash({ host })}
-        />
+        <Choice label={terms.host} value={host} options={optionsOf(names)} onChange={(host) => setHash({ host })} />
         {subnet && (
           <Choice
             label={texts.markRows}
@@ -106,7 +102,7 @@ function Lookups({ cluster: { hosts }, host, tables, subnet, hasVteps }: Lookups
   const missing = (key: string | undefined, index: number) =>
     key && index < 0 && <p class="bad">✗ {texts.noRow(key)}</p>
   return (
-    <div class="tables-lookups">
+    <div class="tables-lookups row">
       <Card
         title={texts.whichHop}
         about={tables.origin !== 'cloud' && (isDirect ? <code>{routeCommand}</code> : commandFor(routeCommand))}

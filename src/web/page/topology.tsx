@@ -3,6 +3,7 @@
 import { useContext } from 'preact/hooks'
 import { type ActiveFault, type ClusterHost, type ClusterSnapshot, tunnelHolderOf } from '../cluster.ts'
 import { wordFor } from '../texts/translation.ts'
+import { Button } from './elements.tsx'
 import { setHash, useHidesVni } from './hooks.ts'
 import { Reported, useTexts } from './language.tsx'
 import { type Box, boxId } from './picture/box.ts'
@@ -91,22 +92,16 @@ function Dataplane({ host }: { host: ClusterHost }) {
           </div>
         ))}
       </dl>
-      <button type="button" onClick={() => setHash({ view: 'tables', host: host.name })}>
-        {topology.tablesOf(host.name)}
-      </button>
+      <Button text={topology.tablesOf(host.name)} onClick={() => setHash({ view: 'tables', host: host.name })} />
     </PartBox>
   )
 }
 
 function Faults({ faults }: { faults: readonly ActiveFault[] }) {
   const { topology, terms } = useTexts()
-  return (
-    <>
-      {faults.map(({ text }) => (
-        <p key={text} class="topology-fault">
-          ✗ <Reported text={terms.labelled(topology.fault, text)} />
-        </p>
-      ))}
-    </>
-  )
+  return faults.map(({ text }) => (
+    <p key={text} class="topology-fault">
+      ✗ <Reported text={terms.labelled(topology.fault, text)} />
+    </p>
+  ))
 }

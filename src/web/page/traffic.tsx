@@ -1,10 +1,11 @@
 // The Traffic view: throughput, packet rate and drops by reason, of one host or of all.
+
 import { useState } from 'preact/hooks'
 import { DROP_REASON_NAMES } from '../../../dataplane/index.ts'
 import type { ClusterSnapshot } from '../cluster.ts'
 import { type Counter, ratesOf, type Sample, totalsOf } from '../traffic-rates.ts'
 import { Chart } from './chart.tsx'
-import { Card, Choice, KeyHint, Table } from './elements.tsx'
+import { Button, Card, Choice, optionsOf, Table } from './elements.tsx'
 import { setHash, useHash, useKeys } from './hooks.ts'
 import { useTexts } from './language.tsx'
 
@@ -30,18 +31,10 @@ export function TrafficView({ cluster, samples }: { cluster: ClusterSnapshot; sa
         <Choice
           label={terms.host}
           value={host ?? ''}
-          options={
-            cluster.kind === 'node'
-              ? [['', texts.thisNode]]
-              : [['', texts.allHosts], ...names.map((name) => [name, name] as const)]
-          }
+          options={cluster.kind === 'node' ? [['', texts.thisNode]] : [['', texts.allHosts], ...optionsOf(names)]}
           onChange={(traffic) => setHash({ traffic })}
         />
-        {isRate && (
-          <button type="button" aria-pressed={paused !== null} aria-keyshortcuts="p" onClick={togglePause}>
-            {terms.pause} <KeyHint name="P" />
-          </button>
-        )}
+        {isRate && <Button text={terms.pause} shortcut="p" aria-pressed={paused !== null} onClick={togglePause} />}
         <p class="dim">
           {isRate ? texts.aboutRates : texts.aboutTotals}
           {unread.length > 0 && texts.notCounted(terms.list(unread.map(({ name }) => name)))}
@@ -60,32 +53,19 @@ function Charts({ samples, hosts, isRate }: { samples: readonly Sample[]; hosts:
     label,
     values: (isRate ? ratesOf : totalsOf)(samples, hosts, counter),
   })
-  const perByte = isRate ? 8 : 1
+  const lines = (counted: 'Bytes' | 'Packets') => {
+    const factor = isRate && counted === 'Bytes' ? 8 : 1
+    const sent = line(texts.sent, (totals) => totals[`sent${counted}`] * factor)
+    return { seconds, series: [sent, line(texts.received, (totals) => totals[`received${counted}`] * factor)] }
+  }
+  const bytes = isRate ? texts.units.bitRate : texts.units.bytes
   const packets = isRate ? texts.units.packetRate : texts.units.packets
   const drops = dropsOf(latest, hosts)
   return (
     <>
       <div class="columns">
-        <Chart
-          kind="traffic"
-          title={isRate ? texts.throughput : texts.volume}
-          unit={isRate ? texts.units.bitRate : texts.units.bytes}
-          seconds={seconds}
-          series={[
-            line(texts.sent, (totals) => totals.sentBytes * perByte),
-            line(texts.received, (totals) => totals.receivedBytes * perByte),
-          ]}
-        />
-        <Chart
-          kind="traffic"
-          title={isRate ? texts.packetRate : texts.count}
-          unit={packets}
-          seconds={seconds}
-          series={[
-            line(texts.sent, (totals) => totals.sentPackets),
-            line(texts.received, (totals) => totals.receivedPackets),
-          ]}
-        />
+        <Chart kind="traffic" title={isRate ? texts.throughput : texts.volume} unit={bytes} {...lines('Bytes')} />
+        <Chart kind="traffic" title={isRate ? texts.packetRate : texts.count} unit={packets} {...lines('Packets')} />
       </div>
       <div class="columns">
         {drops.length > 0 && (
@@ -123,7 +103,6 @@ function DropTable({ drops }: { drops: ReturnType<typeof dropsOf> }) {
   )
 }
 
-/** Returns the reasons that have occurred on `hosts`. */
 function dropsOf(latest: Sample, hosts: readonly string[]) {
   return [...DROP_REASON_NAMES, 'kernel' as const].flatMap((reason) => {
     const counter: Counter = (totals) => totals.drops[reason] ?? 0

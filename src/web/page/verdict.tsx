@@ -1,4 +1,5 @@
 // doctor's verdict, which stands above every view of a node.
+import { Button } from './elements.tsx'
 import { LatestOverview, worstProblem } from './node-overview.ts'
 import './verdict.css'
 import { type ComponentChildren, createContext } from 'preact'
@@ -49,16 +50,10 @@ export function WithVerdict({ source, cluster, children }: VerdictProps) {
             {value ? <Report verdict={value} /> : <Reported text={problem ?? ''} />}
           </div>
           {(value || problem) && (
-            <p class="verdict-again">
+            <p class="verdict-again line row">
               <span class="dim">{isLoading ? texts.checking : value && texts.checkedAt(clockTime(value.at))}</span>
-              {parts.length > 0 && (
-                <button type="button" class="link" onClick={showMark}>
-                  {texts.showOnMap}
-                </button>
-              )}
-              <button type="button" onClick={() => setRepeats(isLoading ? repeats : repeats + 1)}>
-                {texts.checkAgain}
-              </button>
+              {parts.length > 0 && <Button text={texts.showOnMap} class="link" onClick={showMark} />}
+              <Button text={texts.checkAgain} onClick={() => setRepeats(isLoading ? repeats : repeats + 1)} />
             </p>
           )}
         </section>
@@ -96,7 +91,7 @@ function Report({ verdict: { sentence, found, next, connections, others, broken 
           <RemedyText text={next} />
         </p>
       )}
-      <ul class="verdict-paths">
+      <ul class="verdict-paths row">
         {paths.map(({ path, result }) => (
           <li key={path} data-result={result}>
             <span aria-hidden="true">{RESULT_SIGNS[result]}</span>{' '}

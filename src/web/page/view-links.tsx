@@ -1,5 +1,7 @@
 // Links from a thing to the views that explain it. In the playground those views have no tabs.
+
 import type { Texts } from '../texts/languages.ts'
+import { Button } from './elements.tsx'
 import { setHash } from './hooks.ts'
 import { useTexts } from './language.tsx'
 
@@ -23,19 +25,17 @@ export function revealView(): void {
 export function ViewLinks({ views, host }: { views: readonly ViewName[]; host?: string }) {
   const { frame } = useTexts()
   return (
-    <p class="view-links">
+    <p class="view-links text-row">
       <span class="dim">{frame.lookCloser}</span>
       {views.map((view) => (
-        <button
+        <Button
           key={view}
-          type="button"
+          text={frame.views[view].title}
           class="link"
           data-view={view}
           title={frame.views[view].question}
           onClick={() => openView(view, host === undefined ? {} : { host })}
-        >
-          {frame.views[view].title}
-        </button>
+        />
       ))}
     </p>
   )

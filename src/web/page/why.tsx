@@ -1,11 +1,12 @@
 // The Why view: the path of an imagined packet and of its reply, with every decision on it.
+
 import { useContext, useState } from 'preact/hooks'
 import type { Decision } from '../../tools/why/path.ts'
 import type { WhyLeg, WhyResult } from '../../tools/why/walk.ts'
 import { conclusionOf, decisionPlace, headingOf } from '../../tools/why/wording.ts'
 import type { ViewProps } from '../source.ts'
 import { wordFor } from '../texts/translation.ts'
-import { Card, Problem } from './elements.tsx'
+import { Button, Card, Problem } from './elements.tsx'
 import { revisionOf, useIsWhyOff, useResponse } from './hooks.ts'
 import { Reported, useTexts } from './language.tsx'
 import { QuestionFields, useQuestion } from './question.tsx'
@@ -32,11 +33,7 @@ function Inquiry({ source, cluster }: ViewProps) {
     <div class="stack">
       <div class="controls">
         <QuestionFields question={question} cluster={cluster} />
-        {cluster.kind !== 'simulation' && (
-          <button type="button" onClick={() => setRepeats(repeats + 1)}>
-            {why.askAgain}
-          </button>
-        )}
+        {cluster.kind !== 'simulation' && <Button text={why.askAgain} onClick={() => setRepeats(repeats + 1)} />}
         <p class="dim">{isLoading ? why.reading : why.nothingSent}</p>
       </div>
       <Problem text={problem} />
@@ -54,7 +51,7 @@ function Verdict({ answer }: { answer: WhyResult }) {
   const { words } = useTexts().why
   const [conclusion = '', ...notes] = conclusionOf(answer, words)
   return (
-    <div class="why-verdict" data-result={RESULTS[answer.verdict]}>
+    <div class="why-verdict line" data-result={RESULTS[answer.verdict]}>
       <strong>{words.verdicts[answer.verdict]}</strong>
       <div>
         <b>
@@ -84,7 +81,7 @@ function Leg({ leg }: { leg: WhyLeg }) {
               </b>
               <dl>
                 {decisions.map(({ step, result, text }, row) => (
-                  <div key={row} class={result === 'stopped' || result === 'unknown' ? 'bad' : ''}>
+                  <div key={row} class={result === 'stopped' || result === 'unknown' ? 'row bad' : 'row'}>
                     <dt>
                       <Sign result={result} /> {wordFor(why.steps, step)}
                     </dt>

@@ -39,7 +39,6 @@ export function deviceWithRole({ devices }: NetworkStack, role: Device['role']):
   return devices.find((device) => device.role === role)
 }
 
-/** Returns the addresses of a device without their prefix lengths. */
 export function addressesOf({ addresses }: Device): string[] {
   return addresses.map((address) => address.split('/')[0]!)
 }
@@ -48,7 +47,6 @@ export function hasAddress({ devices }: NetworkStack, address: string): boolean 
   return devices.some((device) => addressesOf(device).includes(address))
 }
 
-/** Finds a pod or a host by its name or one of its addresses. */
 export function memberIn({ hosts }: Network, text: string): NetworkStack | undefined {
   const isMeant = (stack: NetworkStack) => stack.name === text || hasAddress(stack, text)
   for (const host of hosts) {

@@ -52,9 +52,9 @@ export function Backends() {
   const player = usePlayer(trips, { count, startAt: 0, autoplay: false, stopMs: HOP_MS })
   return (
     <div class="backends">
-      <div class="backends-controls">
+      <div class="backends-controls line row">
         <PlayerControls player={player} position={player.index === 0 ? backends.onWire : controls.stop(player.index)} />
-        <div class="backends-switches">
+        <div class="backends-switches row">
           {SWITCHES.map((name) => (
             <label key={name}>
               <input

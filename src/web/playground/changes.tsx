@@ -2,12 +2,12 @@
 
 import { useState } from 'preact/hooks'
 import { BACKENDS, type BackendRow } from '../../config/backend-rows.ts'
-import { Choice } from '../page/elements.tsx'
+import { Choice, optionsOf } from '../page/elements.tsx'
 import { useTexts } from '../page/language.tsx'
 import type { EditTarget } from '../page/picture/box.ts'
 import { HEALTHY_LINK, type HostSettings, type LeaseFields, type LinkSettings, RANGES } from '../simulation/scenario.ts'
 import type { Texts } from '../texts/languages.ts'
-import { type Fields, Form, optionsOf } from './form.tsx'
+import { either, type Fields, Form } from './form.tsx'
 import type { Session } from './session.ts'
 
 function hostFields({ terms, playground: { host } }: Texts, { protocol, nextHop }: BackendRow): Fields<HostSettings> {
@@ -35,13 +35,7 @@ function leaseFields({ terms }: Texts, { nextHop }: BackendRow): Fields<LeaseFie
 function linkFields({ playground: { underlay } }: Texts, { protocol }: BackendRow): Fields<LinkSettings> {
   return {
     ...(protocol === 'udp' && {
-      isBlocked: {
-        label: underlay.firewall,
-        options: [
-          [false, underlay.open],
-          [true, underlay.blocked],
-        ],
-      },
+      isBlocked: { label: underlay.firewall, options: either(underlay.open, underlay.blocked) },
     }),
     mtuBytes: { label: underlay.mtu, range: RANGES.mtuBytes },
     lossPercent: { label: underlay.lose, range: RANGES.percent },
@@ -84,7 +78,7 @@ function Heading({ title, about }: { title: string; about: string }) {
 
 function HostForm({ session, host }: { session: Session; host: string }) {
   const texts = useTexts()
-  const { terms, playground } = texts
+  const { playground } = texts
   const { simulation } = session
   return (
     <>
@@ -92,8 +86,6 @@ function HostForm({ session, host }: { session: Session; host: string }) {
       <Form<HostSettings>
         fields={hostFields(texts, backendIn(session))}
         values={disclosed(session, simulation.settingsOf(host))}
-        submit={terms.apply}
-        needsEdit
         onSubmit={(edits) => session.apply({ kind: 'configure', host, ...edits })}
       />
     </>
@@ -102,7 +94,7 @@ function HostForm({ session, host }: { session: Session; host: string }) {
 
 function LeaseForm({ session, host }: { session: Session; host: string }) {
   const texts = useTexts()
-  const { terms, playground } = texts
+  const { playground } = texts
   const lease = session.cluster.leases.find((row) => row.host === host)
   const renew = () => session.apply({ kind: 'renew-lease', host })
   return (
@@ -116,8 +108,6 @@ function LeaseForm({ session, host }: { session: Session; host: string }) {
         <Form<LeaseFields>
           fields={leaseFields(texts, backendIn(session))}
           values={lease}
-          submit={terms.apply}
-          needsEdit
           buttons={{
             [playground.lease.expire]: () => session.apply({ kind: 'expire-lease', host }),
             [playground.lease.renew]: renew,
@@ -130,15 +120,13 @@ function LeaseForm({ session, host }: { session: Session; host: string }) {
 }
 
 function PodForm({ session, pod }: { session: Session; pod: string }) {
-  const { terms, playground } = useTexts()
+  const { playground } = useTexts()
   return (
     <>
       <Heading title={playground.pod.title(pod)} about={playground.pod.about} />
       <Form<{ address: string }>
         fields={{ address: { label: playground.pod.source, fillsRow: true } }}
         values={disclosed(session, { address: session.simulation.sourceOf(pod) })}
-        submit={terms.apply}
-        needsEdit
         onSubmit={(edits) => session.apply({ kind: 'pod-source', pod, address: edits.address! })}
       />
     </>
@@ -147,7 +135,7 @@ function PodForm({ session, pod }: { session: Session; pod: string }) {
 
 function LinkForm({ session, pressed }: { session: Session; pressed: { from: string; to: string } }) {
   const texts = useTexts()
-  const { terms, playground } = texts
+  const { playground } = texts
   const [from, setFrom] = useState(pressed.from)
   const [to, setTo] = useState(pressed.to)
   const options = [...optionsOf(hostNames(session)), ['*', playground.underlay.everyHost] as const]
@@ -166,8 +154,6 @@ function LinkForm({ session, pressed }: { session: Session; pressed: { from: str
           key={`${from} ${to}`}
           fields={linkFields(texts, backendIn(session))}
           values={disclosed(session, commonSettings(session, from, to))}
-          submit={terms.apply}
-          needsEdit
           buttons={session.isExercise ? {} : { [playground.underlay.heal]: () => change(HEALTHY_LINK) }}
           onSubmit={change}
         />
@@ -176,7 +162,6 @@ function LinkForm({ session, pressed }: { session: Session; pressed: { from: str
   )
 }
 
-/** Returns the settings in which all selected links agree. */
 function commonSettings(session: Session, from: string, to: string): Partial<LinkSettings> {
   const expand = (host: string) => (host === '*' ? hostNames(session) : [host])
   const links = expand(from).flatMap((sender) =>

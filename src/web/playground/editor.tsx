@@ -1,6 +1,8 @@
 // The dialog that opens beside a pressed part of the map, with the form that changes this part.
+
 import type { ComponentChildren } from 'preact'
 import { useCallback, useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { Button } from '../page/elements.tsx'
 import { useTexts } from '../page/language.tsx'
 import type { EditTarget } from '../page/picture/box.ts'
 import { OpenEditor } from '../page/picture/part-box.tsx'
@@ -61,9 +63,7 @@ function Editor({ session, target, box, onClose }: Pressed & { session: Session;
     >
       <div class="play">
         <ChangeForm session={session} target={target} />
-        <button type="button" class="play-close" aria-label={playground.close} onClick={close}>
-          ×
-        </button>
+        <Button text="×" class="play-close" aria-label={playground.close} onClick={close} />
       </div>
     </dialog>
   )

@@ -1,14 +1,15 @@
 // Exercises: the view that starts one, and the card with its story, prediction, hints, check and solution.
+
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { EXERCISES } from '../../lab/exercise-catalog.ts'
-import { Problem } from '../page/elements.tsx'
+import { Button, Problem } from '../page/elements.tsx'
 import { setHash, useHash } from '../page/hooks.ts'
 import { useTexts } from '../page/language.tsx'
 import { revealView, ViewLinks } from '../page/view-links.tsx'
 import { actionText } from '../simulation/action-text.ts'
 import {
   exerciseScenario,
-  exerciseSolution,
+  exerciseScript,
   SIMULATED_EXERCISES,
   type SimulatedExercise,
 } from '../simulation/exercises.ts'
@@ -35,10 +36,8 @@ export function ExercisesView({ session }: { session: Session }) {
       <p>{playground.exercise.about}</p>
       <ol class="play-exercises">
         {SIMULATED_EXERCISES.map((name, index) => (
-          <li key={name} class="card">
-            <button type="button" class="link" onClick={() => startExercise(session, index + 1)}>
-              {exercises[name].title}
-            </button>
+          <li key={name} class="card framed">
+            <Button text={exercises[name].title} class="link" onClick={() => startExercise(session, index + 1)} />
             <p>{exercises[name].story}</p>
           </li>
         ))}
@@ -62,7 +61,7 @@ export function ExerciseCard({ session }: { session: Session }) {
     heading.current?.focus()
   }
   return (
-    <section class="play play-card" aria-label={playground.exercise.label}>
+    <section class="play play-card framed" aria-label={playground.exercise.label}>
       <h2 ref={heading} tabIndex={-1}>
         {terms.labelled(playground.exercise.label, text.title)}
       </h2>
@@ -73,9 +72,7 @@ export function ExerciseCard({ session }: { session: Session }) {
             <strong>{playground.exercise.predictFirst}</strong> {text.question}
           </legend>
           {text.choices.map((choice, index) => (
-            <button key={choice} type="button" onClick={() => predict(index)}>
-              {choice}
-            </button>
+            <Button key={choice} text={choice} onClick={() => predict(index)} />
           ))}
         </fieldset>
       ) : (
@@ -109,7 +106,7 @@ function Progress({ session, name, predicted }: { session: Session; name: Simula
     if (failure !== undefined) show(failure.send)
   }
   const solve = () => {
-    const repairs = exerciseSolution(simulation.scenario)
+    const repairs = exerciseScript(simulation.scenario).solution
     // The solution repairs the fault of the exercise, not the changes of the learner.
     const done = simulation.scenario.actions.slice(0, simulation.position)
     const firstChange = done.findIndex(({ kind }) => kind !== 'send')
@@ -122,19 +119,13 @@ function Progress({ session, name, predicted }: { session: Session; name: Simula
     <>
       <p class="dim">{exercise.task}</p>
       <div class="play-buttons">
-        <button type="button" class="primary" onClick={() => attempt(() => check([]))}>
-          {exercise.check}
-        </button>
-        <button
-          type="button"
+        <Button text={exercise.check} class="primary" onClick={() => attempt(() => check([]))} />
+        <Button
+          text={exercise.hint}
           aria-disabled={hintCount >= text.hints.length}
           onClick={() => setHintCount(hintCount + 1)}
-        >
-          {exercise.hint}
-        </button>
-        <button type="button" onClick={() => attempt(solve)}>
-          {exercise.solve}
-        </button>
+        />
+        <Button text={exercise.solve} onClick={() => attempt(solve)} />
       </div>
       <ViewLinks views={['journey', 'tables', 'topology']} />
       <Problem text={problem} />
@@ -177,9 +168,7 @@ function Verdict({ result: { passed, probes }, onShow }: { result: Check; onShow
         <summary>{exercise.failedProbes}</summary>
         <div class="play-choices">
           {failures.map(({ send }, index) => (
-            <button key={index} type="button" onClick={() => onShow(send)}>
-              {actionText(send, texts)}
-            </button>
+            <Button key={index} text={actionText(send, texts)} onClick={() => onShow(send)} />
           ))}
         </div>
       </details>

@@ -1,7 +1,8 @@
 // A form that is described by a table of fields.
+
 import type { ComponentChildren } from 'preact'
 import { useId, useState } from 'preact/hooks'
-import { Problem } from '../page/elements.tsx'
+import { Button, Problem } from '../page/elements.tsx'
 import { useTexts } from '../page/language.tsx'
 
 type Value = string | number | boolean
@@ -16,8 +17,9 @@ interface Field {
 
 export type Fields<T> = { readonly [Name in keyof T]?: Field }
 
-export function optionsOf(names: readonly string[]): [string, string][] {
-  return names.map((name) => [name, name])
+/** Returns the options of a boolean field. */
+export function either(off: string, on: string): (readonly [boolean, string])[] {
+  return [[false, off] as const, [true, on] as const]
 }
 
 /** `attempt` runs a change; `problem` is the message of the last one if that was refused. */
@@ -38,19 +40,18 @@ interface FormProps<T> {
   readonly fields: Fields<T>
   /** Shown where the user has entered nothing. A field without a value may stay empty. */
   readonly values: Partial<T>
-  readonly submit: string
+  /** The label of the button. Without one the form edits its values, and needs at least one edited field. */
+  readonly submit?: string
   /** Further buttons by label. */
   readonly buttons?: Readonly<Record<string, () => void>>
   /** Controls in front of the fields. */
   readonly children?: ComponentChildren
-  /** True if submitting needs at least one edited field. */
-  readonly needsEdit?: boolean
   /** Gets the fields that the user has edited. The message of an Error that it throws is shown. */
   onSubmit(edits: Partial<T>): void
 }
 
-export function Form<T>({ fields, values, submit, buttons = {}, children, needsEdit, onSubmit }: FormProps<T>) {
-  const { nothingToApply } = useTexts().playground
+export function Form<T>({ fields, values, submit, buttons = {}, children, onSubmit }: FormProps<T>) {
+  const { playground, terms } = useTexts()
   const [texts, setTexts] = useState<Readonly<Record<string, string>>>({})
   const { problem, attempt } = useAttempt()
   const entries = Object.entries(fields) as [keyof T & string, Field][]
@@ -63,7 +64,7 @@ export function Form<T>({ fields, values, submit, buttons = {}, children, needsE
     event.preventDefault()
     const edits = entries.flatMap(([name, field]) => (texts[name] ? [[name, parseField(field, texts[name])]] : []))
     run(() => {
-      if (needsEdit && edits.length === 0) throw new Error(nothingToApply)
+      if (submit === undefined && edits.length === 0) throw new Error(playground.nothingToApply)
       onSubmit(Object.fromEntries(edits))
     })
   }
@@ -81,12 +82,10 @@ export function Form<T>({ fields, values, submit, buttons = {}, children, needsE
       ))}
       <div class="play-buttons play-full-row">
         <button type="submit" class="primary">
-          {submit}
+          {submit ?? terms.apply}
         </button>
         {Object.entries(buttons).map(([label, change]) => (
-          <button key={label} type="button" onClick={() => run(change)}>
-            {label}
-          </button>
+          <Button key={label} text={label} onClick={() => run(change)} />
         ))}
       </div>
       <Problem text={problem} />

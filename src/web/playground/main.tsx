@@ -14,7 +14,7 @@ import { ExercisesView, startExercise } from './exercise.tsx'
 import { followAddressBar } from './link.ts'
 import { Session } from './session.ts'
 import { Sidebar, Task } from './sidebar.tsx'
-import { LeasesView } from './tour/leases-view.tsx'
+import { LeasesView } from './tour/lease-picture.tsx'
 import { TourView } from './tour/tour-view.tsx'
 import './playground.css'
 

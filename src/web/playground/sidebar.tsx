@@ -1,19 +1,20 @@
 // The controls beside the views: the form that sends packets, the timeline of actions, and the link to the result.
+
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { BACKENDS } from '../../config/backend-rows.ts'
 import type { ClusterSnapshot } from '../cluster.ts'
-import { Choice, KeyHint } from '../page/elements.tsx'
+import { Button, Choice, optionsOf } from '../page/elements.tsx'
 import { useKeys } from '../page/hooks.ts'
 import { useTexts } from '../page/language.tsx'
 import { Pencil } from '../page/picture/part-box.tsx'
+import { PROTOCOL_OPTIONS } from '../page/question.tsx'
 import { revealView, ViewLinks } from '../page/view-links.tsx'
-import { PROTOCOL_OPTIONS } from '../page/wording.ts'
 import { actionText } from '../simulation/action-text.ts'
 import { RANGES, type Send, type Setup, SIMULATED_DEVICES } from '../simulation/scenario.ts'
 import { isLargeAction } from '../simulation/work.ts'
 import type { Texts } from '../texts/languages.ts'
 import { ExerciseCard } from './exercise.tsx'
-import { type Fields, Form, optionsOf } from './form.tsx'
+import { either, type Fields, Form } from './form.tsx'
 import { withoutWhy, writeLink } from './link.ts'
 import { FIRST_PING, type Session } from './session.ts'
 
@@ -43,7 +44,7 @@ export function Sidebar({ session }: { session: Session }) {
   useChanges(session)
   // The key resets the form for a new cluster, which may lack the pods that it has selected.
   return (
-    <div class="play play-sidebar">
+    <div class="play play-sidebar stack">
       <SendForm key={session.generation} session={session} />
       {!session.isExercise && (
         <p>
@@ -77,19 +78,10 @@ function Timeline({ session }: { session: Session }) {
   useKeys({ b: ifShown(back), f: ifShown(forward) })
   // A disabled button would lose the focus; `seek` stops at both ends.
   return (
-    <section class="play-card" aria-label={timeline.title} ref={card}>
+    <section class="play-card framed" aria-label={timeline.title} ref={card}>
       <div class="play-buttons">
-        <button type="button" aria-disabled={position === 0} aria-keyshortcuts="b" onClick={back}>
-          {timeline.back} <KeyHint name="B" />
-        </button>
-        <button
-          type="button"
-          aria-disabled={position === scenario.actions.length}
-          aria-keyshortcuts="f"
-          onClick={forward}
-        >
-          {timeline.forward} <KeyHint name="F" />
-        </button>
+        <Button text={timeline.back} shortcut="b" aria-disabled={position === 0} onClick={back} />
+        <Button text={timeline.forward} shortcut="f" aria-disabled={next === undefined} onClick={forward} />
       </div>
       <div role="status" aria-busy={isReplaying}>
         <p>
@@ -128,13 +120,9 @@ function Share({ session }: { session: Session }) {
   return (
     <section aria-label={share.title}>
       <div class="play-buttons">
-        <button type="button" onClick={() => copy(writeLink(session))}>
-          {share.copy}
-        </button>
+        <Button text={share.copy} onClick={() => copy(writeLink(session))} />
         {session.isExercise && (
-          <button type="button" onClick={() => copy(withoutWhy(writeLink(session)))}>
-            {share.copyWithoutWhy}
-          </button>
+          <Button text={share.copyWithoutWhy} onClick={() => copy(withoutWhy(writeLink(session)))} />
         )}
       </div>
       <p role="status">{current && (current.isCopied ? copied : share.refused)}</p>
@@ -148,13 +136,7 @@ function packetFields({ terms, playground: { send } }: Texts): Fields<Send> {
     protocol: { label: terms.protocol, options: PROTOCOL_OPTIONS },
     sizeBytes: { label: terms.size, range: RANGES.sizeBytes },
     count: { label: send.count, range: RANGES.count },
-    mayFragment: {
-      label: send.dontFragment,
-      options: [
-        [false, send.set],
-        [true, send.clear],
-      ],
-    },
+    mayFragment: { label: send.dontFragment, options: either(send.set, send.clear) },
   }
 }
 
@@ -198,7 +180,6 @@ function SendForm({ session }: { session: Session }) {
 }
 
 function fieldsOf({ playground: { cluster } }: Texts): Fields<Choices> {
-  const either = (off: string, on: string) => [[false, off] as const, [true, on] as const]
   return {
     hosts: { label: cluster.hosts, range: RANGES.hosts },
     encapsulation: { label: cluster.backend, options: optionsOf(Object.keys(SIMULATED_DEVICES)) },
@@ -233,7 +214,7 @@ function ClusterPanel({ session }: { session: Session }) {
   const { setup, seed } = session.simulation.scenario
   const values = choicesOf(setup)
   return (
-    <details class="play-panel" aria-label={cluster.title}>
+    <details class="play-panel foldout" aria-label={cluster.title}>
       <summary>{cluster.title}</summary>
       <p class="dim">{cluster.about}</p>
       <Form<Choices>

@@ -1,12 +1,12 @@
 // The page of a node of flanneld. It has the tables and the path of an imagined packet, but no recorded packets.
 import { usageError } from '../../base/errors.ts'
+import { cached } from '../../base/memoize.ts'
 import type { GivenFlags } from '../../config/flag-values.ts'
 import type { ListenAddress } from '../../config/options.ts'
 import type { FlanneldView } from '../../tools/flanneld/view.ts'
 import { askNode } from '../../tools/why/question.ts'
 import type { ClusterSnapshot } from '../cluster.ts'
 import { askDoctor } from './ask-doctor.ts'
-import { cached } from './cached.ts'
 import type { ClusterReader } from './cluster-reader.ts'
 import { followConnections } from './follow-connections.ts'
 import { nameOnPage, nodeSnapshot, readNodeNetwork, readOwnTables } from './node-page.ts'
@@ -19,26 +19,16 @@ const VIEW_LIFETIME_MS = 5000
 /** `given` and `doctorFlags` make the trace and doctor read the same node. @throws FlanneletteError `port-busy` */
 export function serveFlanneldPage(
   address: ListenAddress,
-  readView: () => Promise<FlanneldView>,
+  askView: () => Promise<FlanneldView>,
   given: GivenFlags,
   doctorFlags: readonly string[],
 ): Promise<WebServer> {
-  return new WebServer(flanneldReader(cached(readView, VIEW_LIFETIME_MS), given, doctorFlags)).listen(
-    address,
-    '--web-listen',
-  )
-}
-
-function flanneldReader(
-  readView: () => Promise<FlanneldView>,
-  given: GivenFlags,
-  doctorFlags: readonly string[],
-): ClusterReader {
+  const readView = cached(askView, VIEW_LIFETIME_MS)
   const readPods = cached(readPodTables, PODS_LIFETIME_MS)
   const refuseRecording = async (): Promise<never> => {
     throw usageError('flanneld records no packets', 'flannelette trace prints the command that captures them')
   }
-  return {
+  const reader: ClusterReader = {
     snapshot: async () => snapshotOf(await readView(), await readPods()),
     verdict: (signal) => askDoctor(doctorFlags, signal),
     connections: (signal) => followConnections({ flanneldFlags: [...given] }, signal),
@@ -51,6 +41,7 @@ function flanneldReader(
       return askNode(view, from, to, packet, nameOnPage(view.status))
     },
   }
+  return new WebServer(reader).listen(address, '--web-listen')
 }
 
 function snapshotOf({ status, flanneld }: FlanneldView, pods: PodTables): ClusterSnapshot {

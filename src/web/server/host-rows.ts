@@ -1,7 +1,8 @@
 // Converts the status and the tables of one daemon to the rows of the page.
+
 import { ipv4, TUNNEL_HEADERS } from '../../../dataplane/index.ts'
 import { memoizeByObject } from '../../base/memoize.ts'
-import { withPort } from '../../base/text.ts'
+import { distinct, withPort } from '../../base/text.ts'
 import type { InNamespace } from '../../host/command.ts'
 import { type FdbInfo, type NeighborInfo, type RouteInfo, showFamilies, showJson } from '../../host/ip.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
@@ -10,17 +11,11 @@ import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { type DropCount, dropCounts } from '../../model/status/drop-counts.ts'
 import type { LeaseStatus } from '../../model/status/lease-status.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
-import type { WireguardStatus } from '../../model/status/wireguard-status.ts'
 import type { ClusterHost, HostTables, LeaseRow, TrafficTotals } from '../cluster.ts'
 import { readDaemonRows } from './daemon-rows.ts'
 
 type Node = NonNullable<DaemonStatus['node']>
 type Rows = Omit<HostTables, 'origin' | 'history'>
-
-/** Returns each text once, without the empty ones. */
-export function distinct(...texts: (string | null | undefined)[]): string[] {
-  return [...new Set(texts.flatMap((text) => text || []))]
-}
 
 /** Returns a host without a status, of which only the lease may be known. */
 export function hostOfLease(name: string, lease: LeaseStatus | null): ClusterHost {
@@ -61,12 +56,9 @@ function settingsOf(status: DaemonStatus): ClusterHost['settings'] {
     ...(protocol === 'udp' && { port: `${node.port}` }),
     ...(protocol === 'ipip' && { 'IP protocol': `${ipv4.PROTOCOL_IPIP}` }),
     MTU: `${node.mtu}`,
-    ...(wireguard ? wireguardSettings(wireguard) : protocol && sourceCheck && { 'source check': sourceCheck }),
+    ...(wireguard && { WireGuard: wireguard.program ?? 'kernel', mode: wireguard.mode }),
+    ...(!wireguard && protocol && sourceCheck && { 'source check': sourceCheck }),
   }
-}
-
-function wireguardSettings({ program, mode }: WireguardStatus): ClusterHost['settings'] {
-  return { WireGuard: program ?? 'kernel', mode }
 }
 
 function trafficOf(status: DaemonStatus): TrafficTotals | null {

@@ -1,5 +1,6 @@
 // Reads the devices and tables of a lab from its namespaces.
 
+import { distinct } from '../../base/text.ts'
 import { rankedRoutes, type Vpc, vpcInstanceOf } from '../../lab/cloud/vpc.ts'
 import { readStatus } from '../../lab/daemon-process.ts'
 import type { HostReport, Lab } from '../../lab/lab.ts'
@@ -11,7 +12,6 @@ import { deviceOf } from '../../tools/why/rows.ts'
 import { isInSubnet } from '../path/lookup.ts'
 import type { Network, NetworkHost, Pod, Router } from '../path/network.ts'
 import { type HostIdentity, readKernelTables, readNetworkHost, unreadHost } from './host-network.ts'
-import { distinct } from './host-rows.ts'
 
 /** Each member costs four runs of `ip`, and a lab may have 5,000. Those that a question is about are read as well. */
 const MAX_HOSTS = 8
@@ -52,16 +52,8 @@ async function readLabHost(
   const status = host.status ?? readStatus(lab.name, name)
   const apiSocket = socketOfView({ status: host.status, stateDirectory: hostFiles(lab.name, name).stateDirectory })
   const ports = listed.map((pod) => pod.name)
-  const [own, pods] = await Promise.all([
-    readNetworkHost(identity, {
-      status,
-      apiSocket,
-      where: { namespace },
-      underlayInterface: UNDERLAY_INTERFACE,
-      ports,
-    }),
-    Promise.all(listed.map(readPod)),
-  ])
+  const sources = { status, apiSocket, where: { namespace }, underlayInterface: UNDERLAY_INTERFACE, ports }
+  const [own, pods] = await Promise.all([readNetworkHost(identity, sources), Promise.all(listed.map(readPod))])
   return { ...own, pods: pods.filter(({ devices }) => devices.length > 0) }
 }
 

@@ -1,6 +1,8 @@
 // The page of a lab. The lab is opened for each reading, because other commands change its faults and daemons.
 
 import type { BpfProgram } from '../../../dataplane/index.ts'
+import { orNull } from '../../base/or-null.ts'
+import { distinct } from '../../base/text.ts'
 import type { ListenAddress } from '../../config/options.ts'
 import { attempt, firstLine, isInstalled } from '../../host/command.ts'
 import { rankedRoutes, type Vpc, vpcInstanceOf } from '../../lab/cloud/vpc.ts'
@@ -20,7 +22,7 @@ import { recordingOf } from '../../tools/why/hops/recording.ts'
 import type { ClusterHost, ClusterSnapshot, HostTables, LeaseRow } from '../cluster.ts'
 import { type Trip, tripOfJourney } from '../path/trip.ts'
 import type { ClusterReader } from './cluster-reader.ts'
-import { distinct, hostOfLease, hostOfStatus, leaseRow, readTables } from './host-rows.ts'
+import { hostOfLease, hostOfStatus, leaseRow, readTables } from './host-rows.ts'
 import { readLabNetwork } from './lab-network.ts'
 import { WebServer } from './web-server.ts'
 
@@ -150,10 +152,6 @@ async function compileWithTcpdump(expression: string, signal: AbortSignal): Prom
 
 /** Returns their pids as text; empty if the lab is down. */
 function startedDaemons(name: string): string {
-  try {
-    const { hosts } = Lab.open(name).report()
-    return hosts.flatMap(({ status }) => (status === null || status.state === 'starting' ? [] : status.pid)).join()
-  } catch {
-    return ''
-  }
+  const hosts = orNull(() => Lab.open(name).report().hosts) ?? []
+  return hosts.flatMap(({ status }) => (status === null || status.state === 'starting' ? [] : status.pid)).join()
 }

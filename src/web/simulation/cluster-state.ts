@@ -119,7 +119,6 @@ export function drawMac(draw: Draw, lastByte: number): string {
   return formatMac(0x0a * 2 ** 40 + draw(2 ** 32) * 256 + lastByte)
 }
 
-/** Returns the lease that the host would publish. */
 export function trueLease(host: HostState, revision: number): Lease {
   return editedLease({ ...host, lease: null }, {}, revision)
 }

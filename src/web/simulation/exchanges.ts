@@ -33,7 +33,6 @@ export class Exchanges {
     return this.#completed.size
   }
 
-  /** Returns the first message of the exchange with that serial number. */
   open(source: number, destination: number, serial: number): PodMessage {
     const { protocol } = this.#send
     const shared = { source, destination, payloadBytes: this.#payloadBytes }

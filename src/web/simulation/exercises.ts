@@ -55,17 +55,8 @@ export function exerciseScenario(name: string, seed: number): Scenario {
   return { setup: { hosts: 3, encapsulation: 'vxlan', exercise: name }, seed, actions: [] }
 }
 
-/** Returns the hidden changes that precede the actions; none without an exercise. */
-export function exerciseFault(scenario: Scenario): Change[] {
-  return scriptOf(scenario).fault
-}
-
-/** Returns the actions that repair the fault. They do not undo other changes of the learner. */
-export function exerciseSolution(scenario: Scenario): Action[] {
-  return scriptOf(scenario).solution
-}
-
-function scriptOf(scenario: Scenario): Script {
+/** `fault` has the hidden changes that precede the actions. `solution` repairs those, but no change of the learner. */
+export function exerciseScript(scenario: Scenario): Script {
   const state = initialState(scenario)
   const draw = drawsOf(~scenario.seed)
   const name = SIMULATED_EXERCISES.find((known) => known === scenario.setup.exercise)

@@ -21,7 +21,7 @@ import {
 } from './stacks.ts'
 import { type DropExplanation, discard, type Transit } from './transit.ts'
 import { decapsulate, encapsulate } from './tunnel-ends.ts'
-import type { Underlay } from './underlay.ts'
+import { carry, type Underlay } from './underlay.ts'
 
 export interface Traffic {
   readonly hosts: readonly SimulatedHost[]
@@ -134,7 +134,7 @@ function transmit(traffic: Traffic, transit: Transit, at: SimulatedStack, device
   if (peer === undefined) receive(traffic, transit, next)
   else {
     transit.to = peer.state
-    const duplicates = traffic.underlay.carry(transit, (copy) => receive(traffic, copy, next))
+    const duplicates = carry(traffic.underlay, transit, (copy) => receive(traffic, copy, next))
     traffic.transits.push(...duplicates)
   }
 }

@@ -88,11 +88,7 @@ function checked<T>(what: string, value: unknown, [required, optional]: Shape): 
 }
 
 /** Returns a copy. `what` names the action in errors. @throws FlanneletteError `usage` */
-export function parseAction(value: unknown, state: ClusterState, what: string): Action {
-  return checkedAction(value, actionShapes(state), what)
-}
-
-function checkedAction(value: unknown, shapes: ReturnType<typeof actionShapes>, what: string): Action {
+export function parseAction(value: unknown, state: ClusterState, what: string, shapes = actionShapes(state)): Action {
   const kind = oneOf(Object.keys(shapes))
   demand(what, value, OBJECT)
   demand(`"kind" of ${what}`, (value as Action).kind, kind)
@@ -131,10 +127,11 @@ function parseSetup(value: Setup): Setup {
 export function parseScenario(value: unknown): Scenario {
   const outer = checked<Scenario>('the scenario', value, [{ setup: OBJECT, seed: integer(RANGES.seed), actions: LIST }])
   const setup = parseSetup(outer.setup)
-  const shapes = actionShapes(initialState({ setup, seed: outer.seed }))
+  const state = initialState({ setup, seed: outer.seed })
+  const shapes = actionShapes(state)
   let work = 0
   const actions = outer.actions.map((written, index) => {
-    const action = checkedAction(written, shapes, `action ${index + 1}`)
+    const action = parseAction(written, state, `action ${index + 1}`, shapes)
     work = addWork(work, action)
     return action
   })

@@ -4,7 +4,9 @@
 // back by replaying all actions but the last. Anyone can write such a link, so every field is checked, and the work that a link
 // can cause is limited. An old link must still lose the same packets, so the number and the order of the random draws must
 // never change.
+
 import type { SourceCheckMode } from '../../../dataplane/index.ts'
+import type { LeaseRow } from '../cluster.ts'
 
 /** The backends that the simulation has, each with the name of its tunnel device. `N` stands for the VNI. */
 export const SIMULATED_DEVICES = { vxlan: 'flannel.N', udp: 'flannel0', 'host-gw': '' } as const
@@ -74,11 +76,7 @@ export interface HostSettings {
   readonly mac: string
 }
 
-export interface LeaseFields {
-  readonly subnet: string
-  readonly publicIp: string
-  readonly mac: string
-}
+export type LeaseFields = Pick<LeaseRow, 'subnet' | 'publicIp' | 'mac'>
 
 export interface LinkSettings {
   readonly lossPercent: number

@@ -24,7 +24,7 @@ import { SimulatedHost } from './simulated-host.ts'
 import { SIMULATED_ROUTER } from './simulated-network.ts'
 import { type SimulatedStack, stacksOn } from './stacks.ts'
 import { discard, isDropped, type SendReport, type Transit } from './transit.ts'
-import { Underlay } from './underlay.ts'
+import type { Underlay } from './underlay.ts'
 
 interface Session extends Traffic {
   readonly send: Send
@@ -46,7 +46,7 @@ export class SimulatedCluster {
   /** Owns `state` and one memory for each host from now on. */
   constructor(state: ClusterState, memories: readonly PacketMemory[], draw: Draw) {
     this.state = state
-    this.#underlay = new Underlay(this.clock, draw)
+    this.#underlay = { clock: this.clock, draw }
     this.hosts = state.map((host, index) => new SimulatedHost(host, memories[index]!, this.clock))
     this.#publishLeases()
   }

@@ -15,7 +15,7 @@ import { type Sample, withSample } from '../traffic-rates.ts'
 import { type ActionResult, actionText, resultOfSend } from './action-text.ts'
 import { findMember, initialState } from './cluster-state.ts'
 import { simulatedFaults, simulatedNames, simulatedSnapshot, simulatedTables, storedLease } from './cluster-view.ts'
-import { exerciseFault, exerciseProbes } from './exercises.ts'
+import { exerciseProbes, exerciseScript } from './exercises.ts'
 import { parseAction, parseScenario } from './parse-scenario.ts'
 import { drawsOf } from './random.ts'
 import type { Action, HostSettings, LinkSettings, Scenario, Send } from './scenario.ts'
@@ -66,7 +66,6 @@ export class Simulation {
     return this.#run.position
   }
 
-  /** Of the last action that has run. */
   get outcome(): ActionResult | null {
     return this.#run.outcome?.(this.texts) ?? null
   }
@@ -182,7 +181,7 @@ export class Simulation {
   #start(): Run {
     const scenario = this.#scenario
     const cluster = new SimulatedCluster(initialState(scenario), this.#memoriesFor('cluster'), drawsOf(scenario.seed))
-    for (const change of exerciseFault(scenario)) cluster.change(change)
+    for (const change of exerciseScript(scenario).fault) cluster.change(change)
     const samples = withCounters([], cluster)
     return {
       cluster,

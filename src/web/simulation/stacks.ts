@@ -18,14 +18,7 @@ export interface LinkedStack {
   readonly device: Device
 }
 
-const { name: routerName } = SIMULATED_ROUTER
-const ROUTER: SimulatedStack = {
-  kind: 'router',
-  name: routerName,
-  host: routerName,
-  tables: SIMULATED_ROUTER,
-  owner: null,
-}
+const ROUTER: SimulatedStack = { kind: 'router', name: 'router', host: 'router', tables: SIMULATED_ROUTER, owner: null }
 
 export function stacksOn(owner: SimulatedHost): [own: SimulatedStack, ...pods: SimulatedStack[]] {
   const { tables } = owner

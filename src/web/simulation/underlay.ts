@@ -16,41 +16,37 @@ interface Copy {
 const DELAY_US = 100
 const MAX_REORDER_US = 2000
 
-export class Underlay {
-  readonly #clock: EventClock
-  readonly #draw: Draw
+/** The time and the chance of all links. */
+export interface Underlay {
+  readonly clock: EventClock
+  readonly draw: Draw
+}
 
-  constructor(clock: EventClock, draw: Draw) {
-    this.#clock = clock
-    this.#draw = draw
+/** Carries a packet from `transit.from` to `transit.to`, and calls `arrive` for each copy. Returns the duplicates. */
+export function carry(underlay: Underlay, transit: Transit, arrive: (copy: Transit) => void): Transit[] {
+  const { datagram } = transit
+  const from = transit.from!
+  const to = transit.to!
+  const link = from.links.get(to.name)!
+  const sent = datagram?.bytes ?? transit.bytes
+  const sizeBytes = sent.length + (datagram === null ? 0 : IPV4_OVERHEAD_BYTES.udp)
+  if (sizeBytes > link.mtuBytes) {
+    const innerBytes = link.mtuBytes - overheadBytes(from.backend.encapsulation, false)
+    discard(transit, 'mtu', (words) => words.linkMtu(sizeBytes, link.mtuBytes, innerBytes))
+    return []
   }
-
-  /** Carries a packet from `transit.from` to `transit.to`, and calls `arrive` for each copy. Returns the duplicates. */
-  carry(transit: Transit, arrive: (copy: Transit) => void): Transit[] {
-    const { datagram } = transit
-    const from = transit.from!
-    const to = transit.to!
-    const link = from.links.get(to.name)!
-    const sent = datagram?.bytes ?? transit.bytes
-    const sizeBytes = sent.length + (datagram === null ? 0 : IPV4_OVERHEAD_BYTES.udp)
-    if (sizeBytes > link.mtuBytes) {
-      const innerBytes = link.mtuBytes - overheadBytes(from.backend.encapsulation, false)
-      discard(transit, 'mtu', (words) => words.linkMtu(sizeBytes, link.mtuBytes, innerBytes))
-      return []
-    }
-    // Chance does not matter to a datagram that its receiver refuses.
-    const draw = refusalAtHost(transit) === null ? this.#draw : drawGreatest
-    const copies = transit.isOutside ? singleCopy(link, sent, draw) : arrivingCopies(link, sent, draw)
-    if (copies.length === 0) discard(transit, 'lost', (words) => words.lost(from.name, to.name))
-    const duplicates = copies.slice(1).map(() => duplicateOf(transit))
-    for (const [index, { bytes, delayUs }] of copies.entries()) {
-      const copy = [transit, ...duplicates][index]!
-      if (datagram === null) copy.bytes = bytes
-      else copy.datagram = { ...datagram, bytes }
-      this.#clock.after(delayUs, () => arrive(copy))
-    }
-    return duplicates
+  // Chance does not matter to a datagram that its receiver refuses.
+  const draw = refusalAtHost(transit) === null ? underlay.draw : drawGreatest
+  const copies = transit.isOutside ? singleCopy(link, sent, draw) : arrivingCopies(link, sent, draw)
+  if (copies.length === 0) discard(transit, 'lost', (words) => words.lost(from.name, to.name))
+  const duplicates = copies.slice(1).map(() => duplicateOf(transit))
+  for (const [index, { bytes, delayUs }] of copies.entries()) {
+    const copy = [transit, ...duplicates][index]!
+    if (datagram === null) copy.bytes = bytes
+    else copy.datagram = { ...datagram, bytes }
+    underlay.clock.after(delayUs, () => arrive(copy))
   }
+  return duplicates
 }
 
 function duplicateOf(transit: Transit): Transit {

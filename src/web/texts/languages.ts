@@ -1,14 +1,17 @@
 // The languages of the page, each with its table of texts.
-import { en } from './en/index.ts'
-import type { Translation } from './translation.ts'
-import { zh } from './zh/index.ts'
+import * as en from './en/index.ts'
+import type { Texts } from './translation.ts'
+import * as zh from './zh/index.ts'
 
-export type Texts = Translation<typeof en>
+export type { Texts }
+
+const english: Texts = en
+const chinese: Texts = zh
 
 /** A key is the value of `lang` in a link. `tag` is that of BCP 47; `name` is written in the language itself. */
 export const LANGUAGES = {
-  en: { tag: 'en', name: 'English', texts: en },
-  zh: { tag: 'zh-CN', name: '中文', texts: zh },
+  en: { tag: 'en', name: 'English', texts: english },
+  zh: { tag: 'zh-CN', name: '中文', texts: chinese },
 } satisfies Record<string, { tag: string; name: string; texts: Texts }>
 
 export type Language = keyof typeof LANGUAGES

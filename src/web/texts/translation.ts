@@ -1,6 +1,7 @@
 // The type that ties a language to the English table: a text that is missing, or takes other values, does not compile.
+import type * as english from './en/index.ts'
 
-export type Translation<T> = T extends string
+type Translation<T> = T extends string
   ? string
   : T extends (...values: infer Values) => infer Text
     ? (...values: Values) => Translation<Text>
@@ -10,3 +11,5 @@ export type Translation<T> = T extends string
 export function wordFor(words: Readonly<Record<string, string>>, name: string): string {
   return Object.hasOwn(words, name) ? words[name]! : name
 }
+
+export type Texts = Translation<typeof english>

@@ -1,7 +1,7 @@
 // Single situations in which the place of a failure is easy to mistake. advice.long.test.ts draws the usual ones.
 import { setTimeout as pause } from 'node:timers/promises'
 import { beforeAll, expect, onTestFinished, test } from 'vitest'
-import { startServerProgram } from '../../../src/lab/bench/responders.ts'
+import { startServerProgram } from '../../../src/lab/responders.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { labUnderTest, NO_KEEPALIVES, outputOn } from '../../support/lab/lab-under-test.ts'
 import { connectOutside } from '../../support/trace/advice-cases.ts'

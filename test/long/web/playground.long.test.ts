@@ -3,7 +3,7 @@
 import type { Page } from 'playwright-core'
 import { expect, test } from 'vitest'
 import { EXERCISES } from '../../../src/lab/exercise-catalog.ts'
-import { exerciseSolution, SIMULATED_EXERCISES } from '../../../src/web/simulation/exercises.ts'
+import { exerciseScript, SIMULATED_EXERCISES } from '../../../src/web/simulation/exercises.ts'
 import { decodeLink, type LinkContent } from '../../../src/web/simulation/link-format.ts'
 import { type Action, DEFAULT_SCENARIO, type Scenario, type Send } from '../../../src/web/simulation/scenario.ts'
 import { tsharkFields } from '../../support/trace/capture-tools.ts'
@@ -234,7 +234,7 @@ test.each(SIMULATED_EXERCISES)('exercise %s is solved by pressing parts of the m
   await expectIn(page, 'Timeline').toContain('a packet is lost, and the map shows where')
   await press(page, 'Show the cause')
   await expectIn(page, 'This stop').toMatch(/Dropped here( as \S+)?: /)
-  for (const repair of exerciseSolution(await sharedScenario(page))) await perform(page, repair)
+  for (const repair of exerciseScript(await sharedScenario(page)).solution) await perform(page, repair)
   await press(page, 'Check')
   await expectIn(page, 'Exercise').toMatch(/Solved.*Your prediction was right/)
 })

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import type { BlastResult } from '../../../dataplane/internal.ts'
-import { loadProgram } from '../../../src/lab/bench/responders.ts'
+import { loadProgram } from '../../../src/lab/responders.ts'
 
 /** Below the ports that the kernel gives to connections. */
 const PORT = '25678'

@@ -122,7 +122,15 @@ async function rolesOfNewStore(): Promise<Record<string, string[]>> {
   const roleGrantPermission = async ({ name, perm }: { name: string; perm: Permission }) => {
     roles[name] = [...(roles[name] ?? []), permissionText(perm)].sort()
   }
-  const auth = { roleAdd: ignore, userAdd: ignore, userGrantRole: ignore, authEnable: ignore, roleGrantPermission }
+  const withoutRoles = { roleList: async () => ({ roles: [] }), roleGet: async () => ({ perm: [] }) }
+  const auth = {
+    ...withoutRoles,
+    roleAdd: ignore,
+    userAdd: ignore,
+    userGrantRole: ignore,
+    authEnable: ignore,
+    roleGrantPermission,
+  }
   const record = { address: '', port: 0, clientSeed: '', rootPassword: '', joinPassword: '' }
   await createAccounts({ auth, kv: { put: ignore } } as unknown as Etcd3, record)
   return roles

@@ -1,10 +1,11 @@
 // nginx under wrk.
+
 import { randomBytes } from 'node:crypto'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { FlanneletteError } from '../../../base/errors.ts'
 import { withPort } from '../../../base/text.ts'
+import { type ServerProgram, withServer } from '../../responders.ts'
 import type { LabPath } from '../lab-path.ts'
-import { type ServerProgram, startServerProgram } from '../responders.ts'
 import type { RoundFigures } from '../result.ts'
 import {
   type ClientReport,
@@ -29,12 +30,8 @@ export async function http(path: PathInLab, seconds: number, load: HttpLoad): Pr
   // wrk leaves a response out of its percentiles if it takes longer than the timeout.
   const argv = ['wrk', '--latency', '--timeout', 10, '-t', 1, '-c', load.connections, '-d', seconds]
   if (!load.keepAlive) argv.push('--header', 'Connection: close')
-  const endServer = await startServerProgram(prepareNginx(path.lab, load.fileBytes), path.lab.sender)
-  try {
-    return await measureClient(path, async () => parseWrk(await runAtReceiver(path, seconds, [...argv, url])))
-  } finally {
-    await endServer()
-  }
+  const requests = async () => parseWrk(await runAtReceiver(path, seconds, [...argv, url]))
+  return withServer(prepareNginx(path.lab, load.fileBytes), path.lab.sender, () => measureClient(path, requests))
 }
 
 export function prepareNginx(

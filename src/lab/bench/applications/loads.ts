@@ -1,13 +1,15 @@
 // The loads of real applications. They run in labs only, because `bench serve` must not offer a database without a password to
 // the network.
+
+import { type ServerProgram, withServer } from '../../responders.ts'
 import { onLimitedLink } from '../lab-path.ts'
 import type { Figure, RoundFigures } from '../result.ts'
 import { besideBusyProcesses, type Measure } from '../round.ts'
 import { duringBulk } from '../streams.ts'
 import type { PathInLab } from './client.ts'
+import { type ClientReport, checkFigures, inOwnSession, measureClient, runAtReceiver } from './client.ts'
 import { type HttpLoad, http } from './http.ts'
 import { type PostgresLoad, postgres } from './postgres.ts'
-import { type RedisLoad, redis } from './redis.ts'
 import { sshCopy } from './ssh.ts'
 
 type Round = (path: PathInLab, seconds: number) => Promise<RoundFigures>
@@ -97,4 +99,42 @@ function besideDownloads(count: number): Measure {
     return figures
   }
   return { ...application(`HTTP 1 kB beside ${count} downloads`, HTTP_PROGRAMS, round), length: 1.5 }
+}
+
+interface RedisLoad {
+  readonly command: 'set' | 'get'
+  readonly valueBytes: number
+}
+
+const REDIS_CLIENTS = 50
+const REDIS_PROBE_REQUESTS = 5000
+
+async function redis(path: PathInLab, seconds: number, load: RedisLoad): Promise<RoundFigures> {
+  const { sender, directory } = path.lab
+  const server: ServerProgram = {
+    argv: (address) =>
+      inOwnSession(['redis-server', '--bind', address, '--protected-mode', 'no', '--save', '', '--dir', directory]),
+    ready: 'Ready to accept connections',
+  }
+  const benchmark = async (command: 'set' | 'get', requests: number): Promise<ClientReport> => {
+    const argv = ['redis-benchmark', '--csv', '-h', sender.address, '-c', REDIS_CLIENTS, '-t', command, '-n', requests]
+    return { requests, ...parseRedisBenchmark(await runAtReceiver(path, seconds, [...argv, '-d', load.valueBytes])) }
+  }
+  return withServer(server, sender, async () => {
+    // redis-benchmark takes no duration. A short run stores the key, and shows how many requests fill the round.
+    const probe = await benchmark('set', REDIS_PROBE_REQUESTS)
+    return await measureClient(path, () => benchmark(load.command, Math.ceil(probe.requestsPerSecond * seconds)))
+  })
+}
+
+/** Parses the output of `redis-benchmark --csv` for one command. @throws FlanneletteError `host-command` */
+export function parseRedisBenchmark(output: string): Omit<ClientReport, 'requests'> {
+  const lines = output.replaceAll('"', '').trim().split('\n')
+  const [heading = [], row = []] = lines.slice(-2).map((line) => line.split(','))
+  const column = (name: string) => Number(row[heading.indexOf(name)])
+  return checkFigures('redis-benchmark', {
+    requestsPerSecond: column('rps'),
+    p50: column('p50_latency_ms') * 1000,
+    p99: column('p99_latency_ms') * 1000,
+  })
 }

@@ -3,7 +3,7 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSy
 import { tmpdir } from 'node:os'
 import { memoizeLast } from '../../../base/memoize.ts'
 import { run } from '../../../host/command.ts'
-import { type ServerProgram, startServerProgram } from '../responders.ts'
+import { type ServerProgram, startServerProgram } from '../../responders.ts'
 import { quantile, type RoundFigures } from '../result.ts'
 import { type ClientReport, checkFigures, measureClient, type PathInLab, runAtReceiver } from './client.ts'
 

@@ -1,8 +1,9 @@
 // A copy by OpenSSH. The server has its own config and key, listens only inside the lab, and runs nothing but the copy.
+
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { userInfo } from 'node:os'
 import { run } from '../../../host/command.ts'
-import { type ServerProgram, startServerProgram } from '../responders.ts'
+import { type ServerProgram, withServer } from '../../responders.ts'
 import type { RoundFigures } from '../result.ts'
 import { withCost } from '../round.ts'
 import { checkFigures, inOwnSession, type PathInLab, runAtReceiver } from './client.ts'
@@ -28,13 +29,8 @@ export async function sshCopy(path: PathInLab, seconds: number): Promise<RoundFi
     ready: 'Entering interactive session',
     endSignal: 'SIGTERM',
   }
-  const endServer = await startServerProgram(server, sender)
-  try {
-    const endMaster = await startServerProgram(master, receiver)
-    return await measureCopy(path, seconds, [...ssh, sender.address]).finally(endMaster)
-  } finally {
-    await endServer()
-  }
+  const copy = () => measureCopy(path, seconds, [...ssh, sender.address])
+  return withServer(server, sender, () => withServer(master, receiver, copy))
 }
 
 async function measureCopy(path: PathInLab, seconds: number, ssh: readonly string[]): Promise<RoundFigures> {

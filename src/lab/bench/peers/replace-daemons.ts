@@ -47,12 +47,8 @@ export async function replaceDaemons(lab: Lab, { name, program }: OtherOverlay, 
     await batch('ip', [`link set dev eth0 mtu ${link!.mtu}`], lab.endpoint(`pod${site.number}.1`))
   }
   const { stdout, stderr } = await attempt([program, '--version'])
-  return {
-    pids,
-    about: `${name} ${firstLine(stdout + stderr)
-      .split(' ')
-      .at(-1)}; ${overlay.about}`,
-  }
+  const version = firstLine(stdout + stderr).replace(/.* /, '')
+  return { pids, about: `${name} ${version}; ${overlay.about}` }
 }
 
 function siteOf(lab: Lab, index: number, signal?: AbortSignal): PeerSite {

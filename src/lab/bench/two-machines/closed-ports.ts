@@ -6,7 +6,7 @@ import type { HostRuleset } from '../../../host/firewall/verdict/ruleset.ts'
 import { CLIENT_PORT, fromPorts } from '../../../host/flows.ts'
 import type { NeededPacket } from '../../../host/packet.ts'
 import { sourcePortsOf } from '../../../host/source-ports.ts'
-import { LOAD_PORTS } from '../responders.ts'
+import { LOAD_PORTS } from '../../responders.ts'
 import { TUNNEL_PORTS } from './protocol.ts'
 
 export interface Arrival extends Pick<NeededPacket, 'peer' | 'underlayNetwork'> {
@@ -52,37 +52,27 @@ export function closedBenchPorts(ports: Ports, arrival: Arrival, ruleset: HostRu
   })
 }
 
-/** The datagrams of a tunnel come from the ports of its dataplane. */
+/** These ports are opened in the same way as those of the store. The datagrams of a tunnel come from the ports of its dataplane. */
 function flowsOf(arrival: Arrival, protocol: Protocol, first: number, last: number): NeededPacket[] {
-  const flow = flowOf(arrival, protocol, first, last)
+  const { local, peer, device, underlayNetwork } = arrival
+  const packet: NeededPacket['packet'] = {
+    family: familyOf(local),
+    direction: 'input',
+    protocol,
+    state: 'new',
+    source: peer,
+    destination: local,
+    sourcePort: CLIENT_PORT,
+    destinationPort: first,
+    inputDevice: device,
+    hasReversePath: true,
+  }
+  const flow: NeededPacket = { kind: 'store', peer, underlayNetwork, lastPort: last > first ? last : undefined, packet }
   const tunnels = protocol === 'udp' ? TUNNELS.filter((port) => port >= first && port <= last) : []
   if (tunnels.length === 0) return [flow]
   return tunnels.flatMap((port) =>
     fromPorts(flow, sourcePortsOf({ encapsulation: 'vxlan', port, isUserspace: port === TUNNEL_PORTS.ours })),
   )
-}
-
-/** These ports are opened in the same way as those of the store. */
-function flowOf(arrival: Arrival, protocol: Protocol, first: number, last: number): NeededPacket {
-  const { local, peer, device, underlayNetwork } = arrival
-  return {
-    kind: 'store',
-    peer,
-    underlayNetwork,
-    lastPort: last > first ? last : undefined,
-    packet: {
-      family: familyOf(local),
-      direction: 'input',
-      protocol,
-      state: 'new',
-      source: peer,
-      destination: local,
-      sourcePort: CLIENT_PORT,
-      destinationPort: first,
-      inputDevice: device,
-      hasReversePath: true,
-    },
-  }
 }
 
 function rangesOf(ports: readonly number[]): [first: number, last: number][] {

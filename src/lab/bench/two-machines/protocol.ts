@@ -5,8 +5,8 @@
 import { createHmac, randomInt, timingSafeEqual } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { packageVersion } from '../../../base/version.ts'
+import type { ResponderKind } from '../../responders.ts'
 import { unmapped } from '../remote.ts'
-import type { ResponderKind } from '../responders.ts'
 import type { BenchLink, BenchMachine } from '../result.ts'
 
 export const CONTROL_PORT = 5300

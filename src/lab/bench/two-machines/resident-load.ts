@@ -6,7 +6,7 @@ import { createInterface } from 'node:readline'
 import { FlanneletteError } from '../../../base/errors.ts'
 import { firstLine, type InNamespace } from '../../../host/command.ts'
 import { namespacesDirectory } from '../../../host/user-namespace.ts'
-import { asLoad, type EndResponder, loadProgram } from '../responders.ts'
+import { asLoad, type EndResponder, loadProgram } from '../../responders.ts'
 
 interface Started {
   readonly child: ChildProcessWithoutNullStreams

@@ -2,13 +2,15 @@
 import { checkCount } from '../../../base/check-count.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
 import type { JsonObject } from '../../../base/json-object.ts'
+import { type EndResponder, RESPONDERS, startResponder } from '../../responders.ts'
 import { sampleBusyPercent, watchCpu } from '../machine.ts'
-import { type EndResponder, RESPONDERS, startResponder } from '../responders.ts'
 import { readOwnFacts } from './own-facts.ts'
 import { type EndEcho, MIN_PATH_MTU_BYTES, startProbeEcho } from './path-mtu.ts'
 import { type ControlEnds, TUNNEL_PORTS } from './protocol.ts'
 import { ResidentLoad } from './resident-load.ts'
 import { INNER_ENDS, type Tunnels, tunnelNamespace } from './tunnels.ts'
+
+const INVALID_REQUEST = 'not a valid request'
 
 export class ServedRun {
   readonly #tunnels: Tunnels
@@ -48,7 +50,7 @@ export class ServedRun {
       case 'stop':
         return this.#stop(keyOf(RESPONDERS, responder))
       default:
-        throw invalidRequest()
+        throw new FlanneletteError('usage', INVALID_REQUEST)
     }
   }
 
@@ -96,9 +98,5 @@ export class ServedRun {
 
 function keyOf<Key extends string>(table: Readonly<Record<Key, unknown>>, word: unknown): Key {
   if (typeof word === 'string' && Object.hasOwn(table, word)) return word as Key
-  throw invalidRequest()
-}
-
-function invalidRequest(): FlanneletteError {
-  return new FlanneletteError('usage', 'not a valid request')
+  throw new FlanneletteError('usage', INVALID_REQUEST)
 }

@@ -60,7 +60,7 @@ export class TunnelServer {
       await this.#admit(channel)
       await this.#run(channel, ends.peer, new ServedRun(tunnels, ends, socket.localPort!, channel.signal))
     } catch (error) {
-      sendError(channel, error)
+      channel.send(JSON.stringify({ error: inOneLine(error) }))
       report(`${ends.peer}: ${(error as Error).message}`)
     }
     await channel.close()
@@ -100,7 +100,7 @@ async function handleRequests(channel: ControlChannel, run: ServedRun): Promise<
     try {
       sendValue(channel, await run.handle(parseJsonObject(await channel.receive()) ?? {}))
     } catch (error) {
-      if (!channel.signal.aborted) sendError(channel, error)
+      if (!channel.signal.aborted) channel.send(JSON.stringify({ error: inOneLine(error) }))
     }
   }
 }
@@ -119,8 +119,4 @@ function refusal(message: string, remedy: string): FlanneletteError {
 
 function sendValue(channel: ControlChannel, value: unknown): void {
   channel.send(JSON.stringify({ value: value ?? null }))
-}
-
-function sendError(channel: ControlChannel, error: unknown): void {
-  channel.send(JSON.stringify({ error: inOneLine(error) }))
 }

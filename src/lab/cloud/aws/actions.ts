@@ -1,15 +1,7 @@
 // The actions of EC2 that concern routes, with the error codes of its API reference.
 import { formatPrefix, parsePrefix } from '../../../../dataplane/index.ts'
 import { pageOfListing, reachedQuota, ServiceRefusal, type StandInLab } from '../service.ts'
-import {
-  GATEWAY_TARGET,
-  isInsideVpc,
-  type Vpc,
-  type VpcInstance,
-  type VpcRoute,
-  vpcTables,
-  withForwarding,
-} from '../vpc.ts'
+import { GATEWAY_TARGET, isInsideVpc, type Vpc, type VpcInstance, vpcTables, withForwarding } from '../vpc.ts'
 import { AWS_GATEWAY_ID, awsIdOf, reservationElement, routeTableElement } from './resources.ts'
 
 /** Returns the elements of the response. @throws ServiceRefusal */
@@ -119,15 +111,6 @@ function addressedRoute(vpc: Vpc, form: URLSearchParams) {
   return { table, destination, present }
 }
 
-function existingRoute(vpc: Vpc, form: URLSearchParams): VpcRoute {
-  const { table, destination, present } = addressedRoute(vpc, form)
-  if (present !== undefined) return present
-  throw badRequest(
-    'InvalidRoute.NotFound',
-    `no route with destination-cidr-block ${destination} in route table ${table}`,
-  )
-}
-
 function targetOf(vpc: Vpc, form: URLSearchParams): string {
   const [name, ...more] = ['NetworkInterfaceId', 'InstanceId', 'GatewayId'].filter((key) => form.has(key))
   if (name === undefined || more.length > 0) {
@@ -162,7 +145,9 @@ function replaceRoute(vpc: Vpc, form: URLSearchParams): Vpc {
 }
 
 function deleteRoute(vpc: Vpc, form: URLSearchParams): Vpc {
-  const present = existingRoute(vpc, form)
+  const { table, destination, present } = addressedRoute(vpc, form)
+  const missing = `no route with destination-cidr-block ${destination} in route table ${table}`
+  if (present === undefined) throw badRequest('InvalidRoute.NotFound', missing)
   return { ...vpc, routes: vpc.routes.filter((route) => route !== present) }
 }
 

@@ -8,7 +8,6 @@ import {
   type ServiceCall,
   ServiceRefusal,
   type ServiceResponse,
-  type StandIn,
   type StandInLab,
 } from '../service.ts'
 import type { VpcInstance } from '../vpc.ts'
@@ -24,19 +23,15 @@ const ALGORITHM = 'AWS4-HMAC-SHA256'
 const AUTHORIZATION = /^AWS4-HMAC-SHA256 Credential=(\w+)\/[^,]+, ?SignedHeaders=([^,]+), ?Signature=(\w+)$/
 const MAX_SKEW_MS = 15 * 60_000
 
-export class AwsStandIn implements StandIn {
+export class AwsStandIn {
   readonly #lab: StandInLab
   readonly #issuer: CredentialIssuer
-  readonly #metadata: AwsMetadata
+  /** Signs the tokens of the metadata service, so that none needs to be stored. */
+  readonly #key = randomBytes(16)
 
   constructor(lab: StandInLab) {
     this.#lab = lab
     this.#issuer = new CredentialIssuer(lab)
-    this.#metadata = new AwsMetadata(this.#issuer)
-  }
-
-  metadata(call: ServiceCall, caller: VpcInstance): ServiceResponse {
-    return this.#metadata.respond(call, caller)
   }
 
   async api(call: ServiceCall): Promise<ServiceResponse> {
@@ -78,24 +73,9 @@ export class AwsStandIn implements StandIn {
     }
     return perform(form, this.#lab)
   }
-}
 
-function xmlResponse(status: number, root: string): ServiceResponse {
-  const headers = { 'content-type': 'text/xml;charset=UTF-8' }
-  return { status, headers, body: `<?xml version="1.0" encoding="UTF-8"?>\n${root}` }
-}
-
-/** The instance metadata service of AWS, with IMDSv2 required: every read needs the token of a session. */
-class AwsMetadata {
-  readonly #issuer: CredentialIssuer
-  /** Signs the tokens, so that none needs to be stored. */
-  readonly #key = randomBytes(16)
-
-  constructor(issuer: CredentialIssuer) {
-    this.#issuer = issuer
-  }
-
-  respond({ method, url, headers }: ServiceCall, caller: VpcInstance): ServiceResponse {
+  /** The instance metadata service of AWS, with IMDSv2 required: every read needs the token of a session. */
+  metadata({ method, url, headers }: ServiceCall, caller: VpcInstance): ServiceResponse {
     if (method === 'PUT' && url.pathname === '/latest/api/token') {
       const seconds = Number(headers[TTL_HEADER])
       if (!Number.isInteger(seconds) || seconds < 1 || seconds > MAX_TTL_SECONDS)
@@ -131,6 +111,11 @@ class AwsMetadata {
       ['iam/security-credentials', AWS_ROLE],
     ]).get(path)
   }
+}
+
+function xmlResponse(status: number, root: string): ServiceResponse {
+  const headers = { 'content-type': 'text/xml;charset=UTF-8' }
+  return { status, headers, body: `<?xml version="1.0" encoding="UTF-8"?>\n${root}` }
 }
 
 /**

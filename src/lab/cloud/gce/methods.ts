@@ -1,4 +1,5 @@
 // The methods of Compute Engine that concern routes, with the paths and fields of its discovery document.
+import { basename } from 'node:path'
 import { formatPrefix, parsePrefix } from '../../../../dataplane/index.ts'
 import { pageOfListing, reachedQuota, type ServiceCall, ServiceRefusal, type StandInLab } from '../service.ts'
 import { DEFAULT_ROUTE_PRIORITY, isInsideVpc, type Vpc, type VpcRoute } from '../vpc.ts'
@@ -49,13 +50,9 @@ export const GCE_METHODS: readonly GceMethod[] = [
   {
     line: /^GET global\/operations\/[^/]+$/,
     permissions: ['compute.globalOperations.get'],
-    handle: ({ path, operations }) => operations.named(lastPart(path)),
+    handle: ({ path, operations }) => operations.named(basename(path)),
   },
 ]
-
-function lastPart(path: string): string {
-  return path.slice(path.lastIndexOf('/') + 1)
-}
 
 function invalid(field: string): ServiceRefusal {
   return new ServiceRefusal(400, 'invalid', `Invalid value for field '${field}'`)
@@ -72,7 +69,7 @@ function getInstance({ path, lab }: GceCall): object | undefined {
 
 function getRoute({ path, lab }: GceCall): object | undefined {
   const vpc = lab.vpc()
-  const route = routeNamed(vpc, lastPart(path))
+  const route = routeNamed(vpc, basename(path))
   return route && routeResource(vpc, route)
 }
 
@@ -122,7 +119,7 @@ function insertRoute(call: GceCall): object {
 }
 
 function deleteRoute(call: GceCall): object | undefined {
-  const route = routeNamed(call.lab.vpc(), lastPart(call.path))
+  const route = routeNamed(call.lab.vpc(), basename(call.path))
   if (route === undefined) return undefined
   return operate(call, 'delete', route, (vpc) => {
     if (routeNamed(vpc, route.name)) return { ...vpc, routes: vpc.routes.filter(({ name }) => name !== route.name) }

@@ -7,7 +7,6 @@ import {
   type ServiceCall,
   ServiceRefusal,
   type ServiceResponse,
-  type StandIn,
   type StandInLab,
 } from '../service.ts'
 import type { VpcInstance } from '../vpc.ts'
@@ -18,7 +17,7 @@ import { GCE_NETWORK, GCE_PROJECT, GCE_PROJECT_NUMBER, gcePath, gceZoneOf } from
 const FLAVOR = { 'metadata-flavor': 'Google' }
 const JSON_TYPE = { 'content-type': 'application/json; charset=UTF-8' }
 
-export class GceStandIn implements StandIn {
+export class GceStandIn {
   readonly #lab: StandInLab
   readonly #issuer: CredentialIssuer
   readonly #operations = new GceOperations()

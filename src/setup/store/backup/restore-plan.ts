@@ -39,7 +39,6 @@ export interface RestorePlan extends UnpackedBackup {
   readonly signal?: AbortSignal | undefined
 }
 
-/** Returns the login of root at a member on this host. */
 export function rootLoginIn(backup: Backup): EtcdOptions {
   const { port, clientSeed, rootPassword } = parseStoreRecord(backup.record, 'the backup')
   const login = { username: STORE_USERS.root, password: rootPassword }

@@ -7,7 +7,8 @@ import { orNull } from '../../../base/or-null.ts'
 import { fileProblem } from '../../../base/own-file.ts'
 import { namedFew } from '../../../base/text.ts'
 import { keyUnder } from '../../../config/etcd-options.ts'
-import { run } from '../../../host/command.ts'
+import { isInstalled, MissingProgramError, run } from '../../../host/command.ts'
+import { installCommand } from '../../../host/packages.ts'
 import { hostIn } from '../../../model/state/store-members.ts'
 import { setupError } from '../../changes/record.ts'
 import { retrying, withEtcd } from '../etcd/client.ts'
@@ -21,7 +22,7 @@ import {
 } from '../etcd/layout.ts'
 import { etcdArguments, firstStartConfig, memberConfig, peerUrl } from '../etcd/member-config.ts'
 import { EtcdEndedError, startEtcd } from '../etcd/process.ts'
-import { readEtcdVersion, refuseOtherVersion } from '../etcd/version.ts'
+import { isAtLeast, minorsAhead, readEtcdVersion, refuseOtherVersion } from '../etcd/version.ts'
 import { ETCD_START_MS, prepareStore } from '../first-host/prepare.ts'
 import { deleteNodePassword, deleteSharedUsers, hasSharedLogin, STORE_USERS } from '../logins/accounts.ts'
 import { newPassword } from '../logins/token.ts'
@@ -30,7 +31,6 @@ import { readBackup } from './backup-file.ts'
 import type { Backup } from './backup-format.ts'
 import { restoreEffects } from './restore-effects.ts'
 import { askToRestore, type RestorePlan, refuseWorkingStore, rootLoginIn, type UnpackedBackup } from './restore-plan.ts'
-import { findRestoreTool, INSTALL_RESTORE_TOOL } from './restore-tool.ts'
 
 const RESTORE_TOOL_MS = 300_000
 
@@ -183,4 +183,35 @@ function install({ directory, backup, report }: RestorePlan, built: string, reco
   writeSecrets(directory, backup, record)
   // The data come last, so that a command that is killed can be repeated.
   renameSync(storePaths(built).data, paths.data)
+}
+
+interface RestoreTool {
+  readonly program: string
+  /** False if it has another minor version than etcd, which may then not open the data. */
+  readonly matchesEtcd: boolean
+}
+
+const INSTALL_RESTORE_TOOL = 'put etcdutl from the release of that etcd into PATH; before 3.5 it is etcdctl'
+
+/** @throws FlanneletteError `host-command` without a tool, `setup-failed` if none fits this version of etcd */
+export async function findRestoreTool(etcdVersion: string): Promise<RestoreTool> {
+  const programs = ['etcdutl', 'etcdctl'].filter((program) => isInstalled(program))
+  const needsEtcdutl = isAtLeast(etcdVersion, '3.6')
+  if (programs.length === 0 && !needsEtcdutl)
+    throw new MissingProgramError('etcdctl', 'is missing', installCommand(['etcd-client']))
+  const tools: RestoreTool[] = []
+  for (const program of programs) {
+    const output = await run(['env', 'ETCDCTL_API=3', program, 'version'])
+    const version = /version: (\d+\.\d+)/.exec(output)?.[1] ?? '0.0'
+    // etcd 3.6 crashes on the data that 3.4 writes, and its own etcdctl cannot restore.
+    if (needsEtcdutl && !isAtLeast(version, '3.5')) continue
+    if (program === 'etcdctl' && isAtLeast(version, '3.6')) continue
+    tools.push({ program, matchesEtcd: minorsAhead(version, etcdVersion) === 0 })
+  }
+  const tool = tools.find(({ matchesEtcd }) => matchesEtcd) ?? tools[0]
+  if (tool !== undefined) return tool
+  throw setupError(
+    `this host has no etcdutl that can restore a backup for its etcd ${etcdVersion}`,
+    INSTALL_RESTORE_TOOL,
+  )
 }

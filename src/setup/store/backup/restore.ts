@@ -1,24 +1,27 @@
 // Makes the directory of a store that of the first host, from a backup. A surviving member keeps its data, which are newer,
 // and takes only the secrets. A host without data, or with damaged data, gets a store of one member from the snapshot.
 
+import { once } from 'node:events'
 import { chownSync, constants, copyFileSync, existsSync, lstatSync, renameSync, rmSync } from 'node:fs'
+import { get } from 'node:https'
+import { json } from 'node:stream/consumers'
 import { FlanneletteError } from '../../../base/errors.ts'
-import { parseJsonObject } from '../../../base/json-object.ts'
+import { isJsonObject, parseJsonObject } from '../../../base/json-object.ts'
 import { orNull } from '../../../base/or-null.ts'
 import { fileProblem, readOwnFile } from '../../../base/own-file.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import type { EtcdOptions } from '../../../config/etcd-options.ts'
+import { tlsTrust } from '../../../daemon/store/tls-trust.ts'
 import { setupError } from '../../changes/record.ts'
 import type { Report } from '../../changes/report.ts'
 import { retrying, withEtcd } from '../etcd/client.ts'
 import { parseStoreRecord, readStoreRecord, storePaths, writePrivateFile, writeStoreRecord } from '../etcd/layout.ts'
-import { etcdArguments, memberConfig, readMemberConfig } from '../etcd/member-config.ts'
+import { etcdArguments, memberConfig, peerUrl, readMemberConfig } from '../etcd/member-config.ts'
 import { publishMembers, readMembers } from '../etcd/member-keys.ts'
 import { EtcdEndedError, type EtcdProcess, startEtcd } from '../etcd/process.ts'
 import { ETCD_START_MS } from '../first-host/prepare.ts'
 import { replaceToken, rootOptions } from '../first-host/provision.ts'
 import { hasSharedLogin, STORE_USERS } from '../logins/accounts.ts'
-import { answersPeers, refuseLearner } from '../members/learner.ts'
 import { removeMember, respondingId, responds, warnOfTwoMembers } from '../members/membership.ts'
 import { backupAge } from './restore-effects.ts'
 import { askToRestore, type RestorePlan, refuseWorkingStore, rootLoginIn } from './restore-plan.ts'
@@ -198,4 +201,44 @@ class DatabaseCopy {
     rmSync(this.#copy, { force: true })
     this.#isTaken = false
   }
+}
+
+const LOOPBACK = '127.0.0.1'
+const RESPONSE_MS = 10_000
+
+/** A learner that is made the only member leaves a store without a voter. Its etcd must run. @throws FlanneletteError `setup-failed` */
+async function refuseLearner(directory: string): Promise<void> {
+  const member = readMemberConfig(directory)
+  // An etcd that does not even answer here cannot be evaluated, and its start as the only member says what is wrong.
+  const listed = await listMembers(directory, member.port).catch(() => null)
+  const own = (Array.isArray(listed) ? listed : [])
+    .filter(isJsonObject)
+    .find(({ peerURLs }) => Array.isArray(peerURLs) && peerURLs.includes(peerUrl(member)))
+  if (own?.isLearner !== true) return
+  throw setupError(
+    'the member of this host does not vote, so it cannot continue the store alone',
+    'run this command on a member that votes; without one, run flannelette leave --member-only --force here, and repeat this command',
+  )
+}
+
+/** Resolves with whether the etcd of this host has started, with or without a quorum. */
+function answersPeers(directory: string): Promise<boolean> {
+  return listMembers(directory, readMemberConfig(directory).port).then(
+    () => true,
+    () => false,
+  )
+}
+
+/** Without a quorum etcd answers no client, but its port for peers lists the members. */
+async function listMembers(directory: string, port: number): Promise<unknown> {
+  const { memberCa, memberChain, memberKey } = storePaths(directory)
+  const request = get(`${peerUrl({ address: LOOPBACK, port })}/members`, {
+    ...tlsTrust(LOOPBACK, readOwnFile(memberCa, 'certificate')),
+    cert: readOwnFile(memberChain, 'certificate'),
+    key: readOwnFile(memberKey, 'certificate'),
+    agent: false,
+    signal: AbortSignal.timeout(RESPONSE_MS),
+  })
+  const [response] = await once(request, 'response')
+  return json(response)
 }

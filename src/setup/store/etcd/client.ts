@@ -28,7 +28,6 @@ export const NETWORK_PREFIX = '/coreos.com/network'
 
 const RETRY_MS = 100
 
-/** Returns the options of a client of a store that `init` created. */
 export function clientOptions(access: Omit<NodeAccess, 'username' | 'password'> & Partial<NodeAccess>): EtcdOptions {
   const { endpoints, caPem, certPem, keyPem, username = null, password = null } = access
   const pem = { ca: caPem, cert: certPem, key: keyPem }

@@ -59,7 +59,6 @@ export function storePaths(directory: string) {
   }
 }
 
-/** Returns whether `init` has created a store in the directory. */
 export function hasStore(directory: string): boolean {
   return existsSync(storePaths(directory).record)
 }

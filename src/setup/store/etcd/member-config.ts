@@ -25,7 +25,6 @@ const UNSUPPORTED_ARCHITECTURES: Readonly<Record<string, string>> = {
   s390x: 's390x',
 }
 
-/** Returns the command line of a member. */
 export function etcdArguments(etcd: string, configFile: string): [string, ...string[]] {
   const architecture = UNSUPPORTED_ARCHITECTURES[process.arch]
   const argv: [string, string] = [etcd, `--config-file=${configFile}`]
@@ -36,7 +35,6 @@ export function peerUrl({ address, port }: Pick<Member, 'address' | 'port'>): st
   return httpsUrl(address, storePorts(port)[1])
 }
 
-/** Returns the URL for clients that belongs to a URL for peers. */
 export function clientUrlFor(peer: string): string {
   return httpsUrl(hostIn(peer), Number(new URL(peer).port) - 1)
 }
@@ -69,7 +67,6 @@ function readSetting(directory: string, name: string): unknown {
   return parseJsonObject(`{"value":${value}}`)?.value
 }
 
-/** Returns the file of a member in service. */
 export function memberConfig(member: Member): string {
   return yamlText(settings(member, '0.0.0.0'))
 }

@@ -28,7 +28,6 @@ export function decimalId(hex: string): string {
   return BigInt(`0x${hex}`).toString()
 }
 
-/** Returns the name of the etcd user of a further member. */
 export function memberUser(keyId: string): string {
   return `member-${keyId}`
 }

@@ -17,7 +17,7 @@ import { LAST_HOLDERS_PREFIX } from '../../../model/lease/holder.ts'
 import { type LeaseKey, leaseKey } from '../../../model/lease/lease.ts'
 import { VACANT_ATTRIBUTES } from '../../../model/lease/vacant-lease.ts'
 import { NETWORK_PREFIX, withCalls, withEtcd } from '../etcd/client.ts'
-import { deleteAccount, hasUser } from '../logins/accounts.ts'
+import { deleteAccount, hasUser, upgradeStore } from '../logins/accounts.ts'
 import {
   createInvitedUser,
   formatInvitation,
@@ -32,7 +32,6 @@ import { findNode, type ListedNode, listAdmittedNodes, nodeInWords, nodeWithSubn
 import { readHolders } from './last-holders.ts'
 import { repairLogin } from './login-repair.ts'
 import { asRoot, rootOptions, withAccountsLock } from './provision.ts'
-import { upgradeStore } from './upgrade.ts'
 
 export interface InviteRequest {
   /** The directory of the store on this host. */

@@ -5,17 +5,15 @@ import { holdFileLock } from '../../../base/file-lock.ts'
 import { withPort } from '../../../base/text.ts'
 import { type Login, type NodeAccess, otherEndpoints, putConfigIfAbsent, retrying, withEtcd } from '../etcd/client.ts'
 import { DEFAULT_STORE_PORT, readStoreRecord, writeStoreRecord } from '../etcd/layout.ts'
-import { readNodePassword, STORE_USERS } from '../logins/accounts.ts'
+import { readNodePassword, STORE_USERS, upgradeStore } from '../logins/accounts.ts'
 import { setPassword } from '../logins/passwords.ts'
 import { asRoot, readCa, rootOptions, tlsTexts } from '../logins/root-login.ts'
 import { formatToken, newPassword, pinOf } from '../logins/token.ts'
 import { actAsFirstMember } from '../members/first-member.ts'
 import { ETCD_START_MS } from './prepare.ts'
-import { upgradeStore } from './upgrade.ts'
 
 export { asRoot, rootOptions }
 
-/** The arguments of `flannelette join`. */
 export interface JoinLine {
   /** With the port, unless that is the default. */
   readonly address: string

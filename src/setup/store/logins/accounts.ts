@@ -10,12 +10,11 @@ import { type KeyRange, keysUnder } from '../../../daemon/store/etcd/calls.ts'
 import { LAST_HOLDERS_PREFIX } from '../../../model/lease/holder.ts'
 import { NETWORK_PREFIX } from '../etcd/client.ts'
 import type { StoreRecord } from '../etcd/layout.ts'
-import { MEMBER_KEYS } from '../etcd/member-keys.ts'
+import { MEMBER_KEYS, publishMembers } from '../etcd/member-keys.ts'
 import { newPassword } from './token.ts'
 
 export const STORE_USERS = { root: 'root', join: 'join', node: 'node' } as const
 
-/** The role with which each invited host reads. */
 export const INVITED_ROLE = 'invited'
 export const INVITATIONS_PREFIX = '/flannelette/hosts/'
 
@@ -45,13 +44,7 @@ export const GRANTS: Readonly<Record<keyof typeof STORE_USERS | typeof INVITED_R
 /** Creates users and roles in an empty etcd, and switches authentication on. */
 export async function createAccounts(etcd: Etcd3, record: StoreRecord, isInviteOnly: boolean): Promise<void> {
   const { auth, kv } = etcd
-  for (const [name, grants] of Object.entries(GRANTS)) {
-    await auth.roleAdd({ name })
-    for (const [permType, { from, to }] of grants) {
-      const perm = { permType, key: Buffer.from(from), range_end: Buffer.from(to ?? '') }
-      await auth.roleGrantPermission({ name, perm })
-    }
-  }
+  await grantMissingRights(etcd)
   await addUser(etcd, STORE_USERS.root, record.rootPassword)
   if (!isInviteOnly) {
     const nodePassword = newPassword()
@@ -108,4 +101,24 @@ export async function readNodePassword({ kv }: Etcd3): Promise<string> {
   if (/^[\w+/=.-]{1,72}$/.test(password)) return password
   const remedy = `write the password of the user ${STORE_USERS.node} there: up to 72 letters and digits`
   throw new FlanneletteError('store-refused', `etcd has no usable password at ${NODE_PASSWORD_KEY}`, { remedy })
+}
+
+/** Updates a store of an earlier version, as root. It creates no user: the operator may have ended the shared login. */
+export async function upgradeStore(etcd: Etcd3): Promise<void> {
+  await grantMissingRights(etcd)
+  await publishMembers(etcd)
+}
+
+/** Each change of a role ends the logins of all nodes, so a right that exists is not granted again. */
+async function grantMissingRights({ auth }: Etcd3): Promise<void> {
+  const { roles } = await auth.roleList()
+  for (const [name, grants] of Object.entries(GRANTS)) {
+    if (!roles.includes(name)) await auth.roleAdd({ name })
+    const { perm: granted } = await auth.roleGet({ role: name })
+    for (const [permType, { from, to }] of grants) {
+      const perm = { permType, key: Buffer.from(from), range_end: Buffer.from(to ?? '') }
+      const exists = granted.some(({ key, range_end }) => key.equals(perm.key) && range_end.equals(perm.range_end))
+      if (!exists) await auth.roleGrantPermission({ name, perm })
+    }
+  }
 }

@@ -35,7 +35,6 @@ export function isCertifiable(name: string): boolean {
   return isIP(name) === 0 ? DNS_NAME.test(name) : !name.includes('%')
 }
 
-/** Writes a new CA into the directory of a store. */
 export async function createCa(directory: string): Promise<void> {
   const { ca, caKey } = storePaths(directory)
   const key = newKey()
@@ -75,7 +74,6 @@ export async function certifyMember(directory: string, target: string, names: re
   writePrivateFile(memberChain, certificate + caPem)
 }
 
-/** Returns a request (RFC 2986) for the key of the member in `directory`. */
 export function certificateRequest(directory: string): Promise<string> {
   const key = storePaths(directory).memberKey
   return run(['openssl', 'req', '-new', '-config', '/dev/null', '-subj', `/CN=${MEMBER_SUBJECT}`, '-key', key])
@@ -133,7 +131,6 @@ type SigningRequest = ({ readonly key: string } | { readonly request: string }) 
   readonly issuer: readonly string[]
 }
 
-/** Returns a certificate that is signed with the CA's key. */
 async function sign(directory: string, signing: SigningRequest): Promise<string> {
   const { subject, extensions, issuer } = signing
   const work = mkdtempSync(`${directory}/.openssl-`)

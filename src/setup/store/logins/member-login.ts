@@ -15,7 +15,6 @@ import { STORE_USERS } from './accounts.ts'
 import { atOldestMember } from './passwords.ts'
 import { asRoot, rootOptions } from './root-login.ts'
 
-/** Returns the name of the key of a certificate. */
 export function keyIdOf({ publicKey }: X509Certificate): string {
   const key = publicKey.export({ type: 'spki', format: 'der' })
   return createHash('sha256').update(key).digest('hex').slice(0, 16)

@@ -2,12 +2,14 @@
 import { FlanneletteError } from '../../../base/errors.ts'
 import { readOwnFile } from '../../../base/own-file.ts'
 import type { EtcdOptions } from '../../../config/etcd-options.ts'
+import type { RunOptions } from '../../../config/options.ts'
+import { readSetupRole } from '../../../model/state/setup-record.ts'
+import { KnownMembers } from '../../../model/state/store-members.ts'
 import { clientOptions, type NodeAccess, withEtcd } from '../etcd/client.ts'
 import { clientIdentity } from '../etcd/client-identity.ts'
-import { httpsUrl, readStoreRecord, storePaths } from '../etcd/layout.ts'
+import { hasStore, httpsUrl, readStoreRecord, STORE_DIRECTORY, storePaths } from '../etcd/layout.ts'
 import { STORE_USERS } from './accounts.ts'
 
-/** Returns the options of a client on the first host. */
 export function rootOptions(directory: string): EtcdOptions {
   const { port, rootPassword } = readStoreRecord(directory)
   const endpoints = [httpsUrl('127.0.0.1', port)]
@@ -30,4 +32,19 @@ export function tlsTexts(directory: string): Pick<NodeAccess, 'caPem' | 'certPem
 
 export function readCa(directory: string): string {
   return readOwnFile(storePaths(directory).ca, 'certificate')
+}
+
+interface StoreAccess {
+  /** With the endpoints of all members that the node knows. */
+  readonly etcd: EtcdOptions
+  /** True if the login is etcd's user `root`. */
+  readonly isRoot: boolean
+}
+
+/** Returns the login of root on the first host, else that of the node. @throws FlanneletteError `store-unreadable` */
+export function storeAccess(options: RunOptions, directory = STORE_DIRECTORY): StoreAccess {
+  // A host that has left keeps its store, and may have joined another network since.
+  const isRoot = readSetupRole(options.stateDirectory) === 'first' && hasStore(directory)
+  const etcd: EtcdOptions = isRoot ? { ...rootOptions(directory), setupRole: 'first' } : options.etcd
+  return { etcd: { ...etcd, endpoints: new KnownMembers(options.stateDirectory).endpoints(etcd.endpoints) }, isRoot }
 }

@@ -23,7 +23,6 @@ export function isFurtherMember(directory: string): boolean {
   return existsSync(storePaths(directory).config) && !hasStore(directory)
 }
 
-/** Returns whether a folder has all files that `add-member` writes. */
 export function isMemberFolder(folder: string): boolean {
   return isFurtherMember(folder) && COPIED_FILES.every((name) => existsSync(storePaths(folder)[name]))
 }

@@ -16,10 +16,14 @@ import { StateDirectory } from '../../../model/state/state-directory.ts'
 import { KnownMembers } from '../../../model/state/store-members.ts'
 import { repeatedSetup } from '../../../model/status/setup-remedies.ts'
 import { SetupRecord, setupError } from '../../changes/record.ts'
-import { shakeHands } from '../etcd/handshake.ts'
-import { hasStore, storePaths, writePrivateFile } from '../etcd/layout.ts'
+import { withEtcd } from '../etcd/client.ts'
+import { hasStore, STORE_DIRECTORY, storePaths, writePrivateFile } from '../etcd/layout.ts'
 import { peerUrl, readMemberConfig } from '../etcd/member-config.ts'
+import { shakeHands } from '../etcd/member-http.ts'
+import { readMembers } from '../etcd/member-keys.ts'
 import { keyIdOf, readMemberCertificate } from '../logins/member-login.ts'
+import { rootOptions } from '../logins/root-login.ts'
+import { responds } from './membership.ts'
 
 /** See docs/formats.md. */
 const VERSION = 1
@@ -73,7 +77,6 @@ export async function refuseClone(directory: string, check: CloneCheck = {}): Pr
   if (error !== null) throw error
 }
 
-/** Records this host as that of the member. */
 export function recordMemberHost(directory: string): void {
   const { address } = readMemberConfig(directory)
   const local = interfaceWith(address) === undefined ? readHostOfNode().address : address
@@ -126,4 +129,34 @@ async function runsElsewhere(directory: string, url: string): Promise<boolean> {
   const server = tls && (await shakeHands(url, tls))
   if (server === null || server.isThisHost) return false
   return keyIdOf(server.certificate) === keyIdOf(readMemberCertificate(directory))
+}
+
+/** Resolves with the address of the present first host; with `null` unless a member confirms that this host was replaced. */
+// A replaced host still has the key of the CA and the password of root, so only the other members can tell it.
+export async function findSuccessor(): Promise<string | null> {
+  if (!hasStore(STORE_DIRECTORY)) return null
+  const root = rootOptions(STORE_DIRECTORY)
+  const stateDirectory = findStateDirectory()
+  const urls = stateDirectory === undefined ? [] : new KnownMembers(stateDirectory).read().members
+  // A store that has just been restored has no certificate yet.
+  const ownKeyId = orNull(() => keyIdOf(readMemberCertificate(STORE_DIRECTORY)))
+  if (urls.length === 0 || ownKeyId === null || (await responds(root, root.endpoints))) return null
+  const lists = await Promise.allSettled(urls.map((url) => withEtcd({ ...root, endpoints: [url] }, readMembers)))
+  const members = lists.flatMap((list) => (list.status === 'fulfilled' ? list.value : []))
+  if (members.some(({ keyId }) => keyId === ownKeyId)) return null
+  return members.find(({ isFirst }) => isFirst)?.address ?? null
+}
+
+/**
+ * For the commands of the first host. It also refuses a clone of that host.
+ * @param isConfirmed see `detectClone`
+ * @throws FlanneletteError `setup-failed`, `not-permitted`
+ */
+export async function refuseReplacedHost(directory = STORE_DIRECTORY, isConfirmed = false): Promise<void> {
+  if (directory !== STORE_DIRECTORY) return
+  if (hasStore(directory)) await refuseClone(directory, { isConfirmed })
+  const successor = await findSuccessor()
+  if (successor === null) return
+  const remedy = 'run this command there; to keep this host as a node: flannelette leave --member-only'
+  throw setupError(`${successor} has replaced this host as the first host`, remedy)
 }

@@ -84,7 +84,6 @@ export async function listedMember({ cluster }: Etcd3, id: string): Promise<IMem
   return (await cluster.memberList({})).members.find(({ ID }) => hexId(ID) === id)
 }
 
-/** Returns the ID of the member that answers. */
 export async function respondingId({ cluster }: Etcd3): Promise<string> {
   return hexId((await cluster.memberList({})).header.member_id)
 }

@@ -45,7 +45,6 @@ export interface NetworkHandle {
   readonly directory: string | null
 }
 
-/** Subnets that a message lists. */
 const MAX_LISTED = 8
 
 /** @throws FlanneletteError of the store */
@@ -127,7 +126,6 @@ export async function readSnapshot(
   }
 }
 
-/** Resolves with the nodes that have yet to join the store of `init`. */
 export async function readAwaitedNodes(login: EtcdOptions): Promise<ListedNode[]> {
   // The result serves only advice, and the daemon reports a store that cannot be read.
   const nodes = await listAdmittedNodes(login).catch(() => [])

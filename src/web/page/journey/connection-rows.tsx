@@ -1,4 +1,5 @@
 // The connections above the packets. A press on one narrows the list to its packets.
+
 import { useContext } from 'preact/hooks'
 import {
   connectionTitle,
@@ -9,6 +10,7 @@ import {
 } from '../../../tools/connections/connection-text.ts'
 import { type AssessedConnection, OUTCOME_SIGNS } from '../../../tools/connections/verdict.ts'
 import type { AddressNames } from '../../../tools/trace/packet-trace.ts'
+import { Button } from '../elements.tsx'
 import { Reported, useTexts } from '../language.tsx'
 import { LatestVerdict, VERDICT_SIGNS } from '../verdict.tsx'
 import type { ListedConnection } from './connections.ts'
@@ -29,11 +31,12 @@ export function ConnectionRows({ connections, names, chosen, onChoose }: RowsPro
       <p class="journey-connections-title">
         <b>{texts.connections}</b>
       </p>
-      <ul class="journey-connections" aria-label={texts.connections}>
+      <ul class="journey-connections framed" aria-label={texts.connections}>
         {connections.map((connection) => (
           <li key={connection.key}>
             <button
               type="button"
+              class="row"
               aria-pressed={connection === chosen}
               onClick={() => onChoose(connection === chosen ? null : connection.key)}
             >
@@ -48,9 +51,7 @@ export function ConnectionRows({ connections, names, chosen, onChoose }: RowsPro
         ) : (
           <>
             <Reported text={evidenceOf(chosen.verdict)} />{' '}
-            <button type="button" class="link" onClick={() => onChoose(null)}>
-              {texts.allPackets}
-            </button>
+            <Button text={texts.allPackets} class="link" onClick={() => onChoose(null)} />
           </>
         )}
       </p>
@@ -75,7 +76,7 @@ function Row({ verdict, names }: { verdict: AssessedConnection; names: AddressNa
   const figures = [roundTrip && texts.roundTrip(roundTrip), retransmitted && texts.retransmitted(retransmitted)]
   return (
     <>
-      <b data-sign={sign}>
+      <b class={sign}>
         {VERDICT_SIGNS[sign]} {texts.outcomes[outcome]}
       </b>{' '}
       <span lang="en">{connectionTitle(verdict, names)}</span>{' '}

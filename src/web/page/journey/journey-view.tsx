@@ -1,20 +1,23 @@
 // The Journey view: recent connections, their packets, and one packet step by step.
+
 import { useEffect, useState } from 'preact/hooks'
 import { hasFailed, type Journey } from '../../../tools/trace/journey/journey.ts'
 import { journeyTitle, journeyVerdictText } from '../../../tools/trace/view/journey-text.ts'
 import type { ClusterSnapshot } from '../../cluster.ts'
 import type { RecentJourneys, ViewProps } from '../../source.ts'
-import { Problem } from '../elements.tsx'
+import { Button, Problem } from '../elements.tsx'
 import { setHash, useHash } from '../hooks.ts'
 import { useTexts } from '../language.tsx'
 import { ConnectionRows } from './connection-rows.tsx'
 import { useConnections } from './connections.ts'
-import { downloadCapture } from './download.ts'
 import { journeyKey, PacketList } from './packet-list.tsx'
 import { PingCommand } from './ping-command.tsx'
 import { namesOf, useDemoPing, useJourneys } from './recent.ts'
 import { Steps } from './steps.tsx'
 import './journey.css'
+import { concatBytes } from '../../../base/bytes.ts'
+import type { AddressNames } from '../../../tools/trace/packet-trace.ts'
+import { PcapngWriter } from '../../../tools/trace/wireshark/pcapng-writer.ts'
 
 /** Packets that start this close together are taken for a request and its responses. */
 const EXCHANGE_NS = 100_000_000n
@@ -53,23 +56,24 @@ export function JourneyView({ source, cluster }: ViewProps) {
     setChosen(null)
   }
   return (
-    <div class="journey">
+    <div class="journey stack">
       <section class="journey-packets" aria-label={texts.packets}>
-        <div class="journey-tools">
+        <div class="journey-tools row">
           <FilterForm filter={filter} onApply={applyFilter} />
           {cluster.kind !== 'simulation' && (
             <>
-              <button type="button" onClick={() => setPaused(paused ? null : { ...recent, timeMs: cluster.timeMs })}>
-                {paused ? texts.resume : terms.pause}
-              </button>
-              <button type="button" disabled={!held} onClick={() => setChosen(null)}>
-                {texts.followNewest}
-              </button>
+              <Button
+                text={paused ? texts.resume : terms.pause}
+                onClick={() => setPaused(paused ? null : { ...recent, timeMs: cluster.timeMs })}
+              />
+              <Button text={texts.followNewest} disabled={!held} onClick={() => setChosen(null)} />
             </>
           )}
-          <button type="button" disabled={!newest} onClick={() => downloadCapture(journeys, names, cluster.name)}>
-            {texts.download}
-          </button>
+          <Button
+            text={texts.download}
+            disabled={!newest}
+            onClick={() => downloadCapture(journeys, names, cluster.name)}
+          />
           <span class="dim">
             {texts.count(journeys.length, omitted, paused !== null && recent.journeys.at(-1) !== newest)}
           </span>
@@ -117,6 +121,7 @@ function FilterForm({ filter, onApply }: { filter: string; onApply(expression: s
   const { journey: texts, terms } = useTexts()
   return (
     <form
+      class="row"
       onSubmit={(event) => {
         event.preventDefault()
         onApply(`${new FormData(event.currentTarget).get('filter')}`.trim())
@@ -144,4 +149,21 @@ function NoPackets({ filter, cluster }: { filter: string; cluster: ClusterSnapsh
       <PingCommand cluster={cluster} />
     </div>
   )
+}
+
+/** The browser reads the file some time after the click. */
+const KEEP_FILE_MS = 60_000
+
+function downloadCapture(journeys: readonly Journey[], names: AddressNames, clusterName: string): void {
+  // A node whose VNI or port was changed appears once for each setting.
+  const nodes = new Map(
+    journeys.flatMap(({ traces }) => traces.map(({ node }) => [JSON.stringify(node), node] as const)),
+  )
+  const writer = new PcapngWriter([...nodes.values()], names)
+  const bytes = concatBytes([writer.start(), ...journeys.map((journey) => writer.add(journey)), writer.end(0)])
+  const link = document.createElement('a')
+  link.href = URL.createObjectURL(new Blob([bytes.slice()], { type: 'application/x-pcapng' }))
+  link.download = `${clusterName}.pcapng`
+  link.click()
+  setTimeout(() => URL.revokeObjectURL(link.href), KEEP_FILE_MS)
 }

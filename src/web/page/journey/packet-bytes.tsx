@@ -48,7 +48,7 @@ export function PacketBytes({ stage }: { stage: Stage }) {
       {lines.map(({ header, boxes }) => (
         <div class="journey-header" data-writer={header.writer} key={header.at}>
           <b>{titleOf(header, texts)}</b>
-          <div>
+          <div class="text-row">
             {boxes.map((box) => (
               <FieldBox key={box.key} box={box} stage={stage} onPoint={() => setPointed(box.key)} />
             ))}
@@ -112,7 +112,7 @@ function FieldBox({ box, stage, onPoint }: { box: Box; stage: Stage; onPoint(): 
   return (
     <button
       type="button"
-      class={isWrong ? 'is-wrong' : ''}
+      class={isWrong ? 'row is-wrong' : 'row'}
       title={boxText(box, texts)}
       onFocus={onPoint}
       onPointerEnter={onPoint}

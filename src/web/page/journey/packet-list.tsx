@@ -22,7 +22,7 @@ export function PacketList({ journeys, ...list }: ListProps & { journeys: readon
   const frame = useRef<HTMLDivElement>(null)
   useLayoutEffect(() => revealChecked(frame.current!), [list.shown])
   return (
-    <div ref={frame} class="journey-list" role="radiogroup" aria-label={recent}>
+    <div ref={frame} class="journey-list framed" role="radiogroup" aria-label={recent}>
       {journeys.toReversed().map((journey) => (
         <PacketRow key={journeyKey(journey)} journey={journey} {...list} />
       ))}

@@ -19,17 +19,15 @@ import type { StepRow } from '../../../tools/trace/view/step-rows.ts'
 import { stepTitle } from '../../../tools/trace/view/step-text.ts'
 import type { Texts } from '../../texts/languages.ts'
 import { wordFor } from '../../texts/translation.ts'
+import { Slider } from '../elements.tsx'
 import { useKeys } from '../hooks.ts'
 import { Reported, useTexts } from '../language.tsx'
 import { PacketBytes } from './packet-bytes.tsx'
 import { EndMark, journeyKey } from './packet-list.tsx'
 
-interface JourneyProps {
+interface StepsProps {
   readonly journey: Journey
   readonly names: AddressNames
-}
-
-interface StepsOptions {
   readonly startAt?: RecordedStep | undefined
   onStep?(): void
 }
@@ -41,7 +39,7 @@ interface Position {
 }
 
 /** Opens at `startAt`; without it, a failed packet opens where it ends. Other packets keep the chosen position, so that they can be compared. */
-export function Steps({ journey, names, startAt, onStep }: JourneyProps & StepsOptions) {
+export function Steps({ journey, names, startAt, onStep }: StepsProps) {
   const texts = useTexts()
   const { engine } = texts
   const stages = useMemo(() => stagesOf(journey, engine.trace), [journey, engine])
@@ -59,24 +57,24 @@ export function Steps({ journey, names, startAt, onStep }: JourneyProps & StepsO
   const position = { stages, index, moveTo }
   return (
     <section class="journey-steps" aria-label={texts.journey.steps}>
-      <div class="journey-title">
+      <div class="journey-title row">
         <h3>
           <Reported text={journeyTitle(journey, names, engine.trace)} />
         </h3>
         <EndMark journey={journey} names={names} />
       </div>
       <Lanes journey={journey} names={names} {...position} />
-      <Slider {...position} />
-      <div class="journey-panels">
+      <StepSlider {...position} />
+      <div class="journey-panels row">
         <PacketBytes stage={stage} />
         <div class="journey-facts">
-          <section class="journey-sentence" aria-label={texts.journey.thisStep} data-failed={isFailure(stage)}>
+          <section class="journey-sentence framed" aria-label={texts.journey.thisStep} data-failed={isFailure(stage)}>
             <h4>
               {stageName(stage, texts)} <span class="dim">{stage.row.time}</span>
             </h4>
             <p>{stage.row.text}</p>
             {stage.row.recorded?.step.kind !== 'lookup' && <Rows rows={stage.details} />}
-            <div class="journey-purpose">{wordFor(engine.purposes, stage.row.name)}</div>
+            <div class="journey-purpose dim">{wordFor(engine.purposes, stage.row.name)}</div>
           </section>
           {stages
             .filter(({ trace }) => trace === stage.trace)
@@ -103,7 +101,7 @@ function stageTitle({ row }: Stage, { engine }: Texts): string {
   return stepTitle({ ...row, name: wordFor(engine.names, row.name) })
 }
 
-function Lanes({ journey, names, ...position }: JourneyProps & Position) {
+function Lanes({ journey, names, ...position }: Pick<StepsProps, 'journey' | 'names'> & Position) {
   const { absences } = useTexts().journey
   const [first] = journey.traces
   const traces = [...new Set(position.stages.map(({ trace }) => trace))]
@@ -137,7 +135,7 @@ function Lane({ trace, stages, index, moveTo }: Position & { trace: PacketTrace 
       <b>
         {trace.node.name} <span class="dim">{journey.roles[trace.direction]}</span>
       </b>
-      <ol>
+      <ol class="row">
         {stages.map(
           (stage, at) =>
             stage.trace === trace && (
@@ -145,7 +143,7 @@ function Lane({ trace, stages, index, moveTo }: Position & { trace: PacketTrace 
                 <button
                   type="button"
                   tabIndex={-1}
-                  class={stageClass(stage, at < index)}
+                  class={isFailure(stage) ? 'is-failure' : at < index ? 'is-past' : ''}
                   title={wordFor(engine.purposes, stage.row.name)}
                   aria-current={at === index && 'step'}
                   onClick={() => moveTo(at)}
@@ -182,25 +180,19 @@ function isFailure({ row }: Stage): boolean {
   return step !== undefined && (step.kind === 'drop' || ('errno' in step && step.errno !== 0))
 }
 
-function stageClass(stage: Stage, isPast: boolean): string {
-  if (isFailure(stage)) return 'is-failure'
-  return isPast ? 'is-past' : ''
-}
-
-function Slider({ stages, index, moveTo }: Position) {
+function StepSlider({ stages, index, moveTo }: Position) {
   const texts = useTexts()
   useKeys({ ArrowLeft: () => moveTo(index - 1), ArrowRight: () => moveTo(index + 1) })
   const stage = stages[index]!
+  const valueText = `${stageName(stage, texts)}: ${stage.row.text}`
   return (
-    <div class="journey-slider">
-      <input
-        type="range"
+    <div class="journey-slider row">
+      <Slider
         aria-label={texts.journey.step}
-        aria-valuetext={`${stageName(stage, texts)}: ${stage.row.text}`}
-        min={0}
+        aria-valuetext={valueText}
         max={stages.length - 1}
         value={index}
-        onInput={(event) => moveTo(event.currentTarget.valueAsNumber)}
+        onMove={moveTo}
       />
       <span class="dim">
         {texts.journey.position(index + 1, stages.length)} <kbd>←</kbd> <kbd>→</kbd>
@@ -225,7 +217,7 @@ function TableRow({ stage: { trace, row, details }, names }: { stage: Stage; nam
           ...(entry.vtep.mac === 0 ? [] : [{ name: terms.vtepMac, text: formatMac(entry.vtep.mac) }]),
         ]
   return (
-    <section aria-label={journey.tableRow}>
+    <section class="framed" aria-label={journey.tableRow}>
       <h4>
         {journey.tableRowOf(trace.node.name)} <span class="dim">{journey.usedBy(engine.names[step.kind])}</span>
       </h4>

@@ -1,12 +1,15 @@
 // One hop in words: what decides there, what it changes, the row that matched, and the command that shows it.
+
 import { useContext, useState } from 'preact/hooks'
 import { type Detail, type HopDecision, PATH_DROP_CAUSES, type PathHop } from '../../../tools/why/hops/hop.ts'
 import type { Network } from '../../path/network.ts'
 import type { PacketLeg } from '../../path/trip.ts'
+import { Button } from '../elements.tsx'
 import { IsExercise, useIsWhyOff } from '../hooks.ts'
 import { Prose, Reported, useLanguage, useTexts } from '../language.tsx'
 import { envelopeTitle } from '../picture/header-fields.ts'
 import { ViewLinks } from '../view-links.tsx'
+import type { ShownHeader } from './header-changes.ts'
 import { compareHeaders, hasNewMacs, ttlChange } from './header-changes.ts'
 import { isAtFirewall } from './map-plan.ts'
 import { terminalAt } from './terminal.ts'
@@ -32,7 +35,7 @@ export function HopCard({ network, way, index }: { network: Network; way: Packet
   return (
     <>
       <section class="map-stop" aria-label={map.stopLabel} data-end={end}>
-        <div aria-live="polite" aria-atomic="true">
+        <div class="text-row" aria-live="polite" aria-atomic="true">
           <h3>
             <span class="dim">
               {index + 1}/{way.stops.length}
@@ -40,17 +43,13 @@ export function HopCard({ network, way, index }: { network: Network; way: Packet
             {titleOf(stop)}
           </h3>
           <Changes stop={stop} before={way.stops[index - 1]} />
-          <p class="map-origin" data-evidence={stop.evidence}>
+          <p class="map-origin dim" data-evidence={stop.evidence}>
             {map.evidence[stop.evidence]}
           </p>
           <p class="map-sentence">{hidesCause ? <strong>{map.droppedHere}</strong> : <Sentence stop={stop} />}</p>
           {end === 'out-of-sight' && stop.evidence !== 'unknown' && <p class="map-beyond">{map.outOfSight}</p>}
         </div>
-        {hidesCause && !isWhyOff && (
-          <button type="button" onClick={() => setAskedAbout(way)}>
-            {map.showCause}
-          </button>
-        )}
+        {hidesCause && !isWhyOff && <Button text={map.showCause} onClick={() => setAskedAbout(way)} />}
       </section>
       <div class="map-proof">
         {!hidesCause && !isAtFirewall(stop) && !(isWhyOff && isOnPath(stop.decision)) && (
@@ -101,7 +100,7 @@ function Ending({ text, cause: { detail, translations } }: { text: string; cause
         <Prose text={text} />
       </strong>{' '}
       {detail !== '' && !isWhyOff && (
-        <small class="map-detail-text">
+        <small class="map-detail-text dim">
           <Reported text={translations?.[language] ?? detail} />
         </small>
       )}
@@ -123,18 +122,16 @@ function Changes({ stop, before }: { stop: PathHop; before: PathHop | undefined 
     if (ttl !== null) return `TTL ${ttl.join(' → ')}`
     return hasNewMacs(shown) ? texts.map.newMacs : []
   })
+  const listed = (headers: readonly ShownHeader[], Tag: 'del' | 'ins', sign: string) =>
+    headers.map(({ key, header }) => (
+      <Tag key={key} data-part={header.part}>
+        {sign} {envelopeTitle(header, texts)}
+      </Tag>
+    ))
   return (
-    <p class="map-changes">
-      {removed.map((shown) => (
-        <del key={shown.key} data-part={shown.header.part}>
-          − {envelopeTitle(shown.header, texts)}
-        </del>
-      ))}
-      {added.map((shown) => (
-        <ins key={shown.key} data-part={shown.header.part}>
-          + {envelopeTitle(shown.header, texts)}
-        </ins>
-      ))}
+    <p class="map-changes row">
+      {listed(removed, 'del', '−')}
+      {listed(added, 'ins', '+')}
       {[...new Set(marks)].map((mark) => (
         <mark key={mark}>{mark}</mark>
       ))}

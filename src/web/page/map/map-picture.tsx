@@ -1,16 +1,18 @@
-// The picture of the map: the hosts of a plan, and a packet at one of its hops.
+// The picture of the map: the hosts of a plan, their leases, and a packet at one of its hops.
+
 import { useContext, useMemo } from 'preact/hooks'
+import type { ClusterSnapshot } from '../../cluster.ts'
 import type { BrokenPart, NodePart } from '../../node-verdict.ts'
 import type { Network, NetworkHost } from '../../path/network.ts'
 import type { PacketLeg } from '../../path/trip.ts'
 import { useHidesVni } from '../hooks.ts'
 import { useTexts } from '../language.tsx'
-import { boxesIn, boxId } from '../picture/box.ts'
+import { type Box, boxesIn, boxId } from '../picture/box.ts'
 import { Envelopes } from '../picture/envelopes.tsx'
 import { type EnvelopeFace, type EnvelopeField, envelopeFields, envelopeTitle } from '../picture/header-fields.ts'
 import { HostPicture } from '../picture/host-picture.tsx'
 import { NetworkPicture, PacketLane } from '../picture/network-picture.tsx'
-import { BoxMarks, type PictureMarks } from '../picture/part-box.tsx'
+import { BoxMarks, PartBoxes, type PictureMarks } from '../picture/part-box.tsx'
 import { boxRowOf } from '../picture/table-rows.ts'
 import { ValueHues } from '../picture/value.tsx'
 import { LatestVerdict } from '../verdict.tsx'
@@ -49,7 +51,7 @@ export function MapPicture(props: MapPictureProps) {
         <BoxMarks.Provider value={{ ...marksOf(props), broken }}>
           <NetworkPicture hosts={hosts} underlay={plan.underlay}>
             {plan.folded.length > 0 && (
-              <div class="picture-foot map-folded">
+              <div class="picture-foot map-folded line row">
                 {plan.folded.map((host) => (
                   <HostPicture key={host.name} plan={host} shape="folded" />
                 ))}
@@ -139,4 +141,30 @@ function brokenBoxes(plan: MapPlan, own: NetworkHost, broken: readonly BrokenPar
     boxes.set(id, [...new Set([...(boxes.get(id) ?? []), fault.part])])
   }
   return boxes
+}
+
+/** The leases from which the daemons of the drawn hosts have made their rows. */
+export function LeaseList({ plan, cluster }: { plan: MapPlan; cluster: ClusterSnapshot }) {
+  const { picture } = useTexts()
+  const drawn = new Set([...plan.hosts, ...plan.folded].map(({ name }) => name))
+  // The snapshot of a large cluster leaves out some hosts, which must not appear to have no lease.
+  const hosts = cluster.hosts.map(({ name }) => name).filter((name) => drawn.has(name))
+  const boxOf = (host: string): Box => {
+    const own = cluster.leases.filter((lease) => lease.host === host)
+    const values = own.flatMap(({ subnet, mac, publicIp }) => [subnet, mac, publicIp]).filter((value) => value !== '')
+    return {
+      id: boxId(host, 'lease'),
+      kind: 'lease',
+      title: host,
+      values: [...new Set(values)],
+      note: own.length === 0 ? picture.noLease : '',
+      target: { kind: 'lease', host },
+    }
+  }
+  return (
+    <section class="picture-store" aria-label={picture.leases}>
+      <b>{picture.leases}</b>
+      <PartBoxes boxes={hosts.map(boxOf)} />
+    </section>
+  )
 }

@@ -22,7 +22,6 @@ export interface MapPlan {
   readonly folded: readonly HostBoxes[]
   /** The number of hosts that are not drawn. */
   readonly omitted: number
-  /** Returns the id of the box in which the packet is at a hop. */
   boxAt(hop: PathHop): string
   /** Returns the colours for a packet with these stops; without stops, for one from the first host to the second. */
   huesFor(stops: readonly PathHop[]): Hues

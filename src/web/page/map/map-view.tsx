@@ -1,10 +1,11 @@
 // The Map view. The playground shows the packet that was sent last; a lab or a node an imagined or a recorded one.
+
 import { useContext, useRef, useState } from 'preact/hooks'
 import type { Journey } from '../../../tools/trace/journey/journey.ts'
 import type { ClusterSnapshot } from '../../cluster.ts'
 import type { PacketLeg, Trip } from '../../path/trip.ts'
 import type { ViewProps } from '../../source.ts'
-import { Card, Problem } from '../elements.tsx'
+import { Button, Card, Problem } from '../elements.tsx'
 import { revisionOf, useHash, useResponse } from '../hooks.ts'
 import { ConnectionRows } from '../journey/connection-rows.tsx'
 import { useConnections } from '../journey/connections.ts'
@@ -84,13 +85,11 @@ function LiveMap({ source, cluster }: ViewProps) {
       {showsDemo && <p class="map-note">{map.recorded.ofDemo(question.from, question.to)}</p>}
       <div class="controls map-question">
         <QuestionFields question={question} cluster={cluster} />
-        <button type="button" onClick={imagine}>
-          {map.show}
-        </button>
+        <Button text={map.show} onClick={imagine} />
         {!showsDemo && <p class="dim">{isRecorded ? map.recorded.isShown : why.nothingSent}</p>}
       </div>
       <Problem text={problem} />
-      <div class="map-slot" aria-busy={isOutdated}>
+      <div class="map-slot stack" aria-busy={isOutdated}>
         {kept.current && <TripMap {...kept.current} cluster={cluster} />}
         {isOutdated && <p class="dim">{why.reading}</p>}
       </div>
@@ -101,11 +100,7 @@ function LiveMap({ source, cluster }: ViewProps) {
           about={hasEngine ? isRecording && !traceProblem && map.recorded.about : map.recorded.noEngine}
         >
           <Problem text={traceProblem} />
-          {!isRecording && (
-            <button type="button" onClick={() => setRecording(true)}>
-              {map.recorded.start}
-            </button>
-          )}
+          {!isRecording && <Button text={map.recorded.start} onClick={() => setRecording(true)} />}
           {isRecording && hasEngine && <PingCommand cluster={cluster} />}
           <ConnectionRows {...rows} names={namesOf(cluster)} />
           {recent.journeys.length > 0 && (
@@ -148,10 +143,10 @@ function TripMap({ trip, cluster, autoplay }: TripMapProps) {
       startAt={startAt}
       autoplay={autoplay || isChosen}
     >
-      <div class="map-legs">
+      <div class="map-legs row">
         {ways.map((leg, index) => (
           <button key={index} type="button" aria-pressed={leg === way} onClick={() => setChosen(leg)}>
-            <b data-end={leg.end}>
+            <b class={{ delivered: 'good', dropped: 'bad', 'out-of-sight': '' }[leg.end]}>
               {map.legs[leg.leg]} <span aria-hidden="true">{END_SIGNS[leg.end]}</span> {map.ends[leg.end]}
             </b>{' '}
             {leg.from} → {leg.to}

@@ -6,13 +6,13 @@ import type { Journey } from '../../../tools/trace/journey/journey.ts'
 import type { ClusterSnapshot } from '../../cluster.ts'
 import type { Network } from '../../path/network.ts'
 import { type PacketLeg, stepsAt } from '../../path/trip.ts'
+import { namesOf } from '../journey/recent.ts'
 import { Steps } from '../journey/steps.tsx'
 import { useTexts } from '../language.tsx'
 import { envelopeTitle } from '../picture/header-fields.ts'
 import { ValueHues } from '../picture/value.tsx'
 import { HopCard, useHopTitle } from './hop-card.tsx'
-import { LeaseList } from './lease-list.tsx'
-import { MapPicture, useMapPlan } from './map-picture.tsx'
+import { LeaseList, MapPicture, useMapPlan } from './map-picture.tsx'
 import { PlayerControls, usePlayer } from './player.tsx'
 
 /** Long enough to read one sentence. */
@@ -43,7 +43,7 @@ export function PacketMap(props: PacketMapProps) {
   const titleOf = useHopTitle()
   const plan = useMapPlan(network, ways)
   return (
-    <div class="map">
+    <div class="map stack">
       <div class="map-scene">
         {way && (
           <PlayerControls player={player} position={titleOf(way.stops[index]!)} hasArrows={!(isOpen && way.journey)}>
@@ -58,9 +58,9 @@ export function PacketMap(props: PacketMapProps) {
         </ValueHues.Provider>
       </div>
       {way?.journey && (
-        <details class="map-inside" open={isOpen} onToggle={(event) => setOpen(event.currentTarget.open)}>
+        <details class="map-inside foldout" open={isOpen} onToggle={(event) => setOpen(event.currentTarget.open)}>
           <summary>{map.inside.title}</summary>
-          {isOpen && <Inside network={network} journey={way.journey} stops={way.stops} index={index} />}
+          {isOpen && <Inside cluster={cluster} journey={way.journey} stops={way.stops} index={index} />}
         </details>
       )}
     </div>
@@ -84,16 +84,16 @@ function PacketStrip({ way: { stops }, index }: { way: PacketLeg; index: number 
 }
 
 interface InsideProps {
-  readonly network: Network
+  readonly cluster: ClusterSnapshot
   readonly journey: Journey
   readonly stops: PacketLeg['stops']
   readonly index: number
 }
 
 /** A hop outside an engine opens at the step that is nearest to it. */
-function Inside({ network, journey, stops, index }: InsideProps) {
+function Inside({ cluster, journey, stops, index }: InsideProps) {
   const { inside } = useTexts().map
-  const names = useMemo(() => namesIn(network), [network])
+  const names = useMemo(() => namesOf(cluster), [cluster])
   const steps = stepsAt(journey, stops[index]!)
   const telling = steps.find(({ step }) => step.kind === 'encap' || step.kind === 'decap' || step.kind === 'drop')
   const nearest =
@@ -104,19 +104,9 @@ function Inside({ network, journey, stops, index }: InsideProps) {
   return (
     <>
       {steps.length === 0 && <p class="dim">{inside.nearest}</p>}
-      <div class="journey">
+      <div class="journey stack">
         <Steps key={index} journey={journey} names={names} startAt={telling ?? steps[0] ?? nearest} />
       </div>
     </>
   )
-}
-
-function namesIn({ hosts }: Network): Map<string, string> {
-  const ofPods = hosts
-    .flatMap(({ pods }) => pods)
-    .map(({ name, devices }) => ({ name, addresses: devices.flatMap(({ addresses }) => addresses) }))
-  const pairs = [...hosts, ...ofPods].flatMap(({ name, addresses }) =>
-    addresses.map((address) => [address.split('/')[0]!, name] as const),
-  )
-  return new Map(pairs.filter(([address, name]) => address !== name))
 }

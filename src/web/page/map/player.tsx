@@ -1,6 +1,8 @@
 // Play, pause and step. A timer runs only while the packet is played.
+
 import type { ComponentChildren } from 'preact'
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { Slider } from '../elements.tsx'
 import { useKeys } from '../hooks.ts'
 import { useTexts } from '../language.tsx'
 
@@ -95,22 +97,14 @@ export function PlayerControls({ player, position, hasArrows = true, children }:
     </button>
   )
   return (
-    <div ref={bar} class="map-controls">
+    <div ref={bar} class="map-controls line">
       <button type="button" class="primary" aria-keyshortcuts="p" onClick={play}>
         <Icon name={isPlaying ? 'pause' : 'play'} />
         {isPlaying ? controls.pause : index === count - 1 ? controls.replay : controls.play}
       </button>
       {stepButton('previous', 'ArrowLeft', index === 0)}
       {stepButton('next', 'ArrowRight', index === count - 1)}
-      <input
-        type="range"
-        aria-label={controls.slider}
-        aria-valuetext={position}
-        min={0}
-        max={count - 1}
-        value={index}
-        onInput={(event) => moveTo(event.currentTarget.valueAsNumber)}
-      />
+      <Slider aria-label={controls.slider} aria-valuetext={position} max={count - 1} value={index} onMove={moveTo} />
       {children}
     </div>
   )

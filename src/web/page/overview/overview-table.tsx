@@ -6,7 +6,7 @@ import { durationText } from '../../../tools/connections/connection-text.ts'
 import { firstRows, type OverviewRow } from '../../../tools/connections/overview-data.ts'
 import { OUTCOME_SIGNS, percentText } from '../../../tools/connections/verdict.ts'
 import type { NodeOverview } from '../../source.ts'
-import { Problem } from '../elements.tsx'
+import { Button, Problem } from '../elements.tsx'
 import { Reported, useTexts } from '../language.tsx'
 import { LatestOverview, questionOfRow, worstProblem } from '../node-overview.ts'
 import { setQuestion } from '../question.tsx'
@@ -20,7 +20,7 @@ export function OverviewTable() {
   const texts = useTexts().overview
   const { overview, problem } = useContext(LatestOverview)
   return (
-    <section class="overview" aria-labelledby="overview-title">
+    <section class="overview text-row" aria-labelledby="overview-title">
       <h2 id="overview-title">{texts.title}</h2>
       {overview === undefined ? !problem && <p class="dim">{texts.starting}</p> : <Connections overview={overview} />}
       <Problem text={problem} />
@@ -81,9 +81,11 @@ function Rows({ rows }: { rows: readonly OverviewRow[] }) {
           ))}
       </table>
       {rows.length > FIRST_ROWS && (
-        <button type="button" class="link" onClick={() => setShowsAll(!showsAll)}>
-          {showsAll ? texts.fewerRows : texts.allRows(rows.length)}
-        </button>
+        <Button
+          text={showsAll ? texts.fewerRows : texts.allRows(rows.length)}
+          class="link"
+          onClick={() => setShowsAll(!showsAll)}
+        />
       )}
     </>
   )
@@ -107,9 +109,7 @@ function Row({ row, isOpen, onChoose }: { row: OverviewRow; isOpen: boolean; onC
     <tbody data-sign={sign}>
       <tr class="overview-row">
         <td>
-          <button type="button" lang="en" class="overview-choose" aria-pressed={isOpen} onClick={onChoose}>
-            {row.title}
-          </button>
+          <Button text={row.title} lang="en" class="overview-choose" aria-pressed={isOpen} onClick={onChoose} />
         </td>
         <td class="overview-outcome">
           {VERDICT_SIGNS[sign]} {journey.outcomes[row.outcome]}
@@ -124,9 +124,7 @@ function Row({ row, isOpen, onChoose }: { row: OverviewRow; isOpen: boolean; onC
         <tr class="overview-details">
           <td colSpan={2 + FIGURES.length}>
             <Explanation row={row} />
-            <button type="button" class="link" onClick={showPath}>
-              {texts.showPath}
-            </button>
+            <Button text={texts.showPath} class="link" onClick={showPath} />
           </td>
         </tr>
       )}
@@ -149,7 +147,7 @@ function Explanation({ row: { cause, details } }: { row: OverviewRow }) {
         </p>
         <Sentences sentences={advice} />
       </div>
-      <div class="overview-evidence">
+      <div class="overview-evidence dim">
         <Sentences sentences={evidence} />
       </div>
     </>
@@ -157,13 +155,9 @@ function Explanation({ row: { cause, details } }: { row: OverviewRow }) {
 }
 
 function Sentences({ sentences }: { sentences: readonly string[] }) {
-  return (
-    <>
-      {sentences.map((sentence) => (
-        <p key={sentence}>
-          <RemedyText text={sentence} />
-        </p>
-      ))}
-    </>
-  )
+  return sentences.map((sentence) => (
+    <p key={sentence}>
+      <RemedyText text={sentence} />
+    </p>
+  ))
 }

@@ -15,7 +15,7 @@ export function Envelopes({ faces: [face, ...inner], ...choice }: FieldChoice & 
   const { header, title, note, fields } = face
   return (
     <div class="envelope" data-part={header.part} data-layer={header.layer}>
-      <div class="envelope-face">
+      <div class="envelope-face split-row">
         <span class="envelope-title">
           <b>{title}</b> {note && <small class="dim">{note}</small>}
         </span>
@@ -31,28 +31,16 @@ export function Envelopes({ faces: [face, ...inner], ...choice }: FieldChoice & 
 function Field({ field: { name, value, owner, isChanged }, chosen, onChoose }: FieldChoice & { field: EnvelopeField }) {
   const { picture } = useTexts()
   const text = <Value text={`${value ?? picture.unknown}`} />
-  const content = (
-    <>
+  const Tag = onChoose ? 'button' : 'span'
+  const asButton =
+    onChoose && ({ type: 'button', 'aria-pressed': name === chosen, onClick: () => onChoose(name) } as const)
+  return (
+    <Tag class="envelope-field split-row" data-field={name} {...asButton}>
       <span>
         {picture.fields[name]}
         {owner && ` ${owner}`}
       </span>{' '}
       {isChanged ? <mark>{text}</mark> : text}
-    </>
-  )
-  return onChoose === undefined ? (
-    <span class="envelope-field" data-field={name}>
-      {content}
-    </span>
-  ) : (
-    <button
-      type="button"
-      class="envelope-field"
-      data-field={name}
-      aria-pressed={name === chosen}
-      onClick={() => onChoose(name)}
-    >
-      {content}
-    </button>
+    </Tag>
   )
 }

@@ -71,7 +71,6 @@ export function envelopeFields(header: HopHeader, flags: IpFlags | undefined): E
 }
 
 function flagFields({ dontFragment, moreFragments }: IpFlags): EnvelopeField[] {
-  const fields: EnvelopeField[] = [{ name: 'dontFragment', value: Number(dontFragment) }]
-  if (moreFragments) fields.push({ name: 'moreFragments', value: 1 })
-  return fields
+  const df: EnvelopeField = { name: 'dontFragment', value: Number(dontFragment) }
+  return moreFragments ? [df, { name: 'moreFragments', value: 1 }] : [df]
 }

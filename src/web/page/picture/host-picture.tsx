@@ -3,7 +3,7 @@ import './boxes.css'
 import './picture.css'
 import type { ComponentChildren } from 'preact'
 import type { HostBoxes } from './box.ts'
-import { BrokenMark, PartBox } from './part-box.tsx'
+import { BrokenMark, PartBoxes } from './part-box.tsx'
 
 interface HostProps {
   readonly plan: HostBoxes
@@ -18,27 +18,23 @@ interface HostProps {
 export function HostPicture({ plan: { name, pods, parts }, badge, shape = 'wired', children }: HostProps) {
   return (
     // biome-ignore lint/a11y/useSemanticElements: a host is no form, and Backends has three hosts of the same name
-    <div class="picture-host" role="group" aria-label={name} data-shape={shape}>
-      <p class="picture-host-name">
+    <div class="picture-host column" role="group" aria-label={name} data-shape={shape}>
+      <p class="picture-host-name split-row">
         <b>{name}</b>
         {badge}
       </p>
       <BrokenMark id={name} />
       {pods.length > 0 && (
-        <div class="picture-pods">
+        <div class="picture-pods row">
           {pods.map((boxes) => (
             <div key={boxes[0]!.id}>
-              {boxes.map((box) => (
-                <PartBox key={box.id} box={box} />
-              ))}
+              <PartBoxes boxes={boxes} />
             </div>
           ))}
         </div>
       )}
-      <div class="picture-parts">
-        {parts.map((box) => (
-          <PartBox key={box.id} box={box} />
-        ))}
+      <div class="picture-parts column">
+        <PartBoxes boxes={parts} />
         {children}
       </div>
     </div>

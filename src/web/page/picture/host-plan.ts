@@ -12,7 +12,6 @@ import { routesTowards, shownRows, vtepRows } from './table-rows.ts'
 /** Pods that a packet passes are drawn even beyond this number. */
 const MAX_PODS = 2
 
-/** What a picture is about. */
 export interface PictureFocus {
   /** Of a request and its reply, so that both find the same picture. */
   readonly stops: readonly PathHop[]
@@ -45,7 +44,6 @@ class HostPlanner {
   readonly #host: NetworkHost
   readonly #focus: PictureFocus
   readonly #texts: Texts
-  /** The hops on this host. */
   readonly #stops: readonly PathHop[]
 
   constructor(host: NetworkHost, focus: PictureFocus, texts: Texts) {

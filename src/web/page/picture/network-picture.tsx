@@ -1,8 +1,9 @@
 // Hosts on their underlay, and the packet beside the box that it is in.
+
 import type { ComponentChildren } from 'preact'
 import { useLayoutEffect, useRef } from 'preact/hooks'
 import type { Box } from './box.ts'
-import { PartBox } from './part-box.tsx'
+import { PartBoxes } from './part-box.tsx'
 
 interface NetworkProps {
   /** One `HostPicture` each. */
@@ -17,9 +18,7 @@ export function NetworkPicture({ hosts, underlay, children }: NetworkProps) {
     <div class="picture" data-crowded={hosts.length > 2}>
       <div class="picture-hosts">{hosts}</div>
       <div class="picture-underlay">
-        {underlay.map((box) => (
-          <PartBox key={box.id} box={box} />
-        ))}
+        <PartBoxes boxes={underlay} />
       </div>
       {children}
     </div>
@@ -38,7 +37,7 @@ export function PacketLane({ caption, children }: { caption: string; children: C
     element.style.setProperty('--depth', `${Math.max(0, Math.min(share, 1))}`)
   })
   return (
-    <div ref={lane} class="picture-lane">
+    <div ref={lane} class="picture-lane column">
       <figure class="picture-packet">
         <figcaption>{caption}</figcaption>
         {children}

@@ -1,8 +1,10 @@
 // One box of a picture: a pod, a device, a table or a lease, with its marks and with what a press on it does.
+
 import { type ComponentChildren, createContext } from 'preact'
 import { useContext, useRef } from 'preact/hooks'
 import type { PathEnd } from '../../../tools/why/hops/hop.ts'
 import type { NodePart } from '../../node-verdict.ts'
+import { Button } from '../elements.tsx'
 import { useTexts } from '../language.tsx'
 import type { Box, BoxRow, EditTarget } from './box.ts'
 import { isSameRow } from './table-rows.ts'
@@ -51,7 +53,7 @@ export function PartBox({ box, children }: { box: Box; children?: ComponentChild
     // biome-ignore lint/a11y: the keyboard reaches the button in the title, and moves the packet with the slider
     <div
       ref={frame}
-      class="picture-box"
+      class="picture-box split-row"
       data-box={id}
       data-kind={kind}
       data-here={id === here}
@@ -82,20 +84,18 @@ export function PartBox({ box, children }: { box: Box; children?: ComponentChild
       {note && <span class="dim">{note}</span>}
       {details && <span class="picture-details dim">{details}</span>}
       <BrokenMark id={id} />
-      {button && (
-        <button type="button" onClick={button.run}>
-          {button.label}
-        </button>
-      )}
+      {button && <Button text={button.label} onClick={button.run} />}
       {rows.map((row, index) => (
         <Row key={index} row={row} isMatched={id === here && matched !== undefined && isSameRow(row, matched)} />
       ))}
-      {tables.map((table) => (
-        <PartBox key={table.id} box={table} />
-      ))}
+      <PartBoxes boxes={tables} />
       {children}
     </div>
   )
+}
+
+export function PartBoxes({ boxes }: { boxes: readonly Box[] }) {
+  return boxes.map((box) => <PartBox key={box.id} box={box} />)
 }
 
 export function BrokenMark({ id }: { id: string }) {
@@ -109,7 +109,7 @@ function Row({ row, isMatched }: { row: BoxRow; isMatched: boolean }) {
   const { toggle } = row
   if (toggle === undefined) return <Mapping {...row} isMatched={isMatched} />
   return (
-    <button type="button" class="picture-row" data-deleted={toggle.isDeleted} onClick={toggle.run}>
+    <button type="button" class="picture-row line" data-deleted={toggle.isDeleted} onClick={toggle.run}>
       <span class="visually-hidden">{toggle.label}</span>
       <Mapping {...row} />
     </button>

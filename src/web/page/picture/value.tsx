@@ -17,7 +17,7 @@ export function Value({ text }: { text: string }) {
 export function Mapping({ from, to, isMatched = false }: BoxRow & { isMatched?: boolean }) {
   if (to === undefined) return <Value text={from} />
   return (
-    <span class="picture-mapping" aria-current={isMatched}>
+    <span class="picture-mapping text-row" aria-current={isMatched}>
       <Value text={from} />{' '}
       <span>
         →&nbsp;

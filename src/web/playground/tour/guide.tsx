@@ -2,6 +2,7 @@
 import './guide.css'
 import type { ComponentChildren } from 'preact'
 import { useLayoutEffect, useRef } from 'preact/hooks'
+import { Button } from '../../page/elements.tsx'
 import { useTexts } from '../../page/language.tsx'
 
 interface GuideProps {
@@ -32,27 +33,23 @@ export function Guide({ titles, index, picture, children, action, showsPages = t
   }, [index])
   return (
     <div ref={frame} class="guide">
-      <section class="guide-words" aria-labelledby="guide-title">
+      <section class="guide-words column" aria-labelledby="guide-title">
         <div class="guide-text">
           <h3 ref={heading} id="guide-title" tabIndex={-1}>
             {titles[index]}
           </h3>
           {children}
         </div>
-        <nav class="guide-turn" aria-label={guide.pages}>
-          <button
-            type="button"
+        <nav class="guide-turn row" aria-label={guide.pages}>
+          <Button
+            text={action?.label ?? guide.next}
             class="guide-next primary"
             disabled={action === undefined && index === titles.length - 1}
             onClick={action?.run ?? (() => onTurn(index + 1))}
-          >
-            {action?.label ?? guide.next}
-          </button>
+          />
           {showsPages && (
             <>
-              <button type="button" disabled={index === 0} onClick={() => onTurn(index - 1)}>
-                {guide.previous}
-              </button>
+              <Button text={guide.previous} disabled={index === 0} onClick={() => onTurn(index - 1)} />
               <select
                 aria-label={guide.page}
                 value={index}

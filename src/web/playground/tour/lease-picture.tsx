@@ -1,17 +1,20 @@
-// One scene of the lease story: the store above the hosts, what passes between them, and a close-up of what changes.
+// The view Leases. Each scene has the store above the hosts, what passes between them, and a close-up of what changes.
 import './lease-picture.css'
 import type { ComponentChildren } from 'preact'
 import { memoizeLast } from '../../../base/memoize.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
-import { useTexts } from '../../page/language.tsx'
+import { setHash, useHash } from '../../page/hooks.ts'
+import { Prose, useTexts } from '../../page/language.tsx'
 import { boxId } from '../../page/picture/box.ts'
 import { HostPicture } from '../../page/picture/host-picture.tsx'
 import { PartBox } from '../../page/picture/part-box.tsx'
 import { DEFAULT_SCENARIO } from '../../simulation/scenario.ts'
+import { Guide } from './guide.tsx'
 import {
   CHAPTERS,
   type Chapter,
   CONFIG_TEXT,
+  RENEW_MARGIN_HOURS,
   type Scene,
   type SceneHost,
   STORE_PREFIX,
@@ -20,19 +23,19 @@ import {
 } from './lease-story.ts'
 
 /** With the seed of the playground, host1 and host2 have the same MACs here as on the map. */
-export const leaseStory = memoizeLast(() => tellLeaseStory(DEFAULT_SCENARIO.seed))
+const leaseStory = memoizeLast(() => tellLeaseStory(DEFAULT_SCENARIO.seed))
 
 type Change = 'added' | 'removed' | 'kept'
 
 const ARROWS: Record<StoreCall, string> = { read: '↓', watch: '↓', write: '↑', renew: '↑', unanswered: '✗' }
 
-export function LeasePicture({ chapter }: { chapter: Chapter }) {
+function LeasePicture({ chapter }: { chapter: Chapter }) {
   const { picture } = useTexts().leases
   const scene = leaseStory()[chapter]
   const before = leaseStory()[CHAPTERS[CHAPTERS.indexOf(chapter) - 1] ?? chapter]
   // The key starts the animations again.
   return (
-    <section key={chapter} class="lease-picture" aria-label={picture.label}>
+    <section key={chapter} class="lease-picture stack" aria-label={picture.label}>
       <div class="lease-world">
         <Store scene={scene} before={before} />
         <div class="lease-hosts">
@@ -52,7 +55,7 @@ function Store({ scene, before }: { scene: Scene; before: Scene }) {
   const isAway = scene.hosts.every(({ call }) => call === 'unanswered')
   return (
     <div class="lease-store" data-away={isAway}>
-      <p class="lease-title">
+      <p class="lease-title split-row">
         <strong>{isAway ? picture.storeAway : picture.store}</strong>
         <span class="dim">{picture.clock(scene.hours)}</span>
       </p>
@@ -77,7 +80,7 @@ function Host({ host, before }: { host: SceneHost; before: SceneHost }) {
   const { name, address, isOff } = host
   const title = routes.length > 0 ? picture.knows : picture.knowsNothing
   return (
-    <div class="lease-column" data-off={isOff}>
+    <div class="lease-column column" data-off={isOff}>
       <div class="lease-wire" data-arrow={host.call && ARROWS[host.call]} data-off={host.isOff}>
         {host.call && (
           <span>
@@ -107,7 +110,7 @@ function Pings({ scene }: { scene: Scene }) {
     <ul class="lease-pings">
       {scene.pings.map(({ from, to, isAnswered }, index) => (
         // Each line ends below the host of its pod: the first below host2, the second below host3.
-        <li key={to} class={isAnswered ? 'good' : 'bad'} style={{ '--hosts': index + 2 }}>
+        <li key={to} class={isAnswered ? 'row good' : 'row bad'} style={{ '--hosts': index + 2 }}>
           {from} <span class="lease-track" data-answered={isAnswered} /> {to}
           <strong>{isAnswered ? `✓ ${picture.answered}` : `✗ ${picture.unanswered}`}</strong>
         </li>
@@ -119,18 +122,12 @@ function Pings({ scene }: { scene: Scene }) {
 function CloseUp({ chapter, scene, before }: { chapter: Chapter; scene: Scene; before: Scene }) {
   const { picture } = useTexts().leases
   const newcomer = scene.hosts.at(-1)!
-  if (chapter === 'config') {
-    return (
-      <Listing
-        title={picture.config}
-        command={shellCommand('etcdctl', 'get', `${STORE_PREFIX}/config`)}
-        text={CONFIG_TEXT}
-      />
-    )
-  }
+  const get = (key: string) => shellCommand('etcdctl', 'get', key)
+  if (chapter === 'config')
+    return <Listing title={picture.config} command={get(`${STORE_PREFIX}/config`)} text={CONFIG_TEXT} />
   if (chapter === 'lease') {
     const { key, value } = scene.leases.find(({ host }) => host === newcomer.name)!
-    return <Listing title={picture.lease} command={shellCommand('etcdctl', 'get', key)} text={value} />
+    return <Listing title={picture.lease} command={get(key)} text={value} />
   }
   if (chapter === 'file') {
     return <Listing title={picture.file} command="cat /run/flannel/subnet.env" text={newcomer.subnetFile!} />
@@ -138,11 +135,11 @@ function CloseUp({ chapter, scene, before }: { chapter: Chapter; scene: Scene; b
   const earlier = rowTexts(before.hosts[0]!)
   const now = rowTexts(scene.hosts[0]!)
   return (
-    <div class="lease-close-up">
+    <div class="lease-close-up stack">
       <strong>{picture.tables}</strong>
       {(['route', 'arp', 'fdb'] as const).map((table) => (
         <div key={table}>
-          <p class="lease-title">
+          <p class="lease-title split-row">
             {picture[table]} <code class="dim">$ {TABLE_COMMANDS[table]}</code>
           </p>
           {compared(earlier[table], now[table], (text) => text).map(([text, change]) => (
@@ -168,7 +165,7 @@ function rowTexts({ rows }: SceneHost) {
 
 function Listing({ title, command, text }: { title: string; command: string; text: string }) {
   return (
-    <div class="lease-close-up">
+    <div class="lease-close-up stack">
       <strong>{title}</strong>
       <code class="dim">$ {command}</code>
       <pre>{text}</pre>
@@ -193,4 +190,19 @@ function compared<T>(before: readonly T[], now: readonly T[], keyOf: (item: T) =
     ...now.map((item): [T, Change] => [item, isIn(before, item) ? 'kept' : 'added']),
     ...before.filter((item) => !isIn(now, item)).map((item): [T, Change] => [item, 'removed']),
   ]
+}
+
+export function LeasesView() {
+  const chapter = CHAPTERS[Number(useHash().get('step')) - 1] ?? CHAPTERS[0]
+  const turn = (index: number) => setHash({ step: `${index + 1}` })
+  const { subnet, hoursLeft } = leaseStory().lease.leases.find(({ host }) => host === 'host3')!
+  const chapters = useTexts().leases.chapters({ subnet, lifeHours: hoursLeft, marginHours: RENEW_MARGIN_HOURS })
+  const titles = CHAPTERS.map((name) => chapters[name].title)
+  return (
+    <Guide titles={titles} index={CHAPTERS.indexOf(chapter)} picture={<LeasePicture chapter={chapter} />} onTurn={turn}>
+      <p>
+        <Prose text={chapters[chapter].text} />
+      </p>
+    </Guide>
+  )
 }

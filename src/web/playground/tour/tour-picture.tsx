@@ -1,5 +1,7 @@
 // The picture of the tour: what the reader has built, the store, and a ping that travels.
+
 import { useLayoutEffect, useState } from 'preact/hooks'
+import { Slider } from '../../page/elements.tsx'
 import { Prose, useTexts } from '../../page/language.tsx'
 import { isMotionWanted } from '../../page/map/player.tsx'
 import { boxId } from '../../page/picture/box.ts'
@@ -73,7 +75,7 @@ export function TourPicture({ attempt, path, plays, touch, onChange }: PicturePr
   return (
     <div class="tour-picture" data-touch={touch}>
       <BoxMarks.Provider value={marks}>
-        {build.store !== 'absent' && <Store attempt={attempt} onChange={touch === 'store' ? onChange : undefined} />}
+        {build.store !== 'absent' && <Store attempt={attempt} touch={touch} onChange={onChange} />}
         <NetworkPicture hosts={hostPictures} underlay={[builtUnderlay(scene)]}>
           {moment && (
             <PacketLane caption={caption(moment, tour)}>
@@ -90,15 +92,14 @@ export function TourPicture({ attempt, path, plays, touch, onChange }: PicturePr
             </PacketLane>
           )}
           {path !== null && moment && path.moments.length > 1 && (
-            <label class="picture-foot tour-slider">
+            // biome-ignore lint/a11y/noLabelWithoutControl: Slider is its input
+            <label class="picture-foot tour-slider line">
               {tour.picture.follow}
-              <input
-                type="range"
-                min={0}
+              <Slider
                 max={path.moments.length - 1}
                 value={index}
                 aria-valuetext={caption(moment, tour)}
-                onInput={(event) => moveTo(event.currentTarget.valueAsNumber)}
+                onMove={moveTo}
               />
             </label>
           )}
@@ -141,29 +142,23 @@ function caption({ leg, stop }: Moment, { packet }: Texts['tour']): string {
   )
 }
 
-function Store({
-  attempt: { build, leases },
-  onChange,
-}: {
-  attempt: PingAttempt
-  onChange: PictureProps['onChange'] | undefined
-}) {
+function Store({ attempt: { build, leases }, touch, onChange }: Pick<PictureProps, 'attempt' | 'touch' | 'onChange'>) {
   const { picture } = useTexts().tour
   const isStopped = build.store === 'stopped'
   const content = (
     <>
       <span class="tour-store-name">
         <b>{isStopped ? picture.storeStopped : 'etcd'}</b>
-        {onChange && <u>{isStopped ? picture.startStore : picture.stopStore}</u>}
+        {touch === 'store' && <u>{isStopped ? picture.startStore : picture.stopStore}</u>}
       </span>
       {leases.map(({ host, subnet, mac, publicIp }) => (
-        <span key={subnet} class="tour-lease">
+        <span key={subnet} class="tour-lease text-row">
           <span>{picture.lease(host)}</span> <Value text={subnet} /> <Value text={mac} /> <Value text={publicIp} />
         </span>
       ))}
     </>
   )
-  if (onChange === undefined) return <div class="picture-store">{content}</div>
+  if (touch !== 'store') return <div class="picture-store">{content}</div>
   const toggle = () => onChange({ store: isStopped ? 'running' : 'stopped' })
   return (
     <button type="button" class="picture-store" data-stopped={isStopped} onClick={toggle}>

@@ -1,5 +1,7 @@
 // The view Learn: the reader builds the network, one thing at each hop, and a ping shows how far that takes it.
+
 import { useMemo, useState } from 'preact/hooks'
+import { Button, Slider } from '../../page/elements.tsx'
 import { setHash, useHash } from '../../page/hooks.ts'
 import { Prose, useTexts } from '../../page/language.tsx'
 import { Envelopes } from '../../page/picture/envelopes.tsx'
@@ -86,11 +88,7 @@ export function TourView({ onExercise }: { onExercise(): void }) {
         )}
         {path !== null && name !== 'summary' && <Outcome path={path} sentBytes={attempt.sentBytes} />}
       </div>
-      {name === 'summary' && (
-        <button type="button" class="tour-print" onClick={() => print()}>
-          {tour.summary.print}
-        </button>
-      )}
+      {name === 'summary' && <Button text={tour.summary.print} class="tour-print" onClick={() => print()} />}
     </Guide>
   )
 }
@@ -121,10 +119,10 @@ function Summary() {
     { words: summary.fdb, from: mac, to: publicIp },
   ]
   return (
-    <ol class="tour-summary">
+    <ol class="tour-summary stack">
       <li>
         <b>{summary.lease.title}</b>
-        <span class="tour-lease">
+        <span class="tour-lease text-row">
           <Value text={subnet} /> <Value text={mac} /> <Value text={publicIp} />
         </span>
         <span class="dim">{summary.lease.text}</span>
@@ -154,18 +152,14 @@ function LengthBar({ build, onChange }: { build: Build; onChange(change: Partial
   const totalBytes = overheadBytes + sizeBytes
   const isTooLong = totalBytes > linkMtuBytes
   const width = (bytes: number) => ({ width: `${(100 * bytes) / (overheadBytes + MAX_LENGTH_BYTES)}%` })
+  const resize = (bytes: number) => onChange({ sizeBytes: bytes })
   const added = plainFaces(headers, texts).filter(({ header }) => header.part === 'tunnel')
   return (
     <div class="length" data-too-long={isTooLong}>
-      <label class="tour-slider">
+      {/* biome-ignore lint/a11y/noLabelWithoutControl: Slider is its input */}
+      <label class="tour-slider line">
         {length.slider}
-        <input
-          type="range"
-          min={NOTHING_BUILT.sizeBytes}
-          max={MAX_LENGTH_BYTES}
-          value={sizeBytes}
-          onInput={(event) => onChange({ sizeBytes: event.currentTarget.valueAsNumber })}
-        />
+        <Slider min={NOTHING_BUILT.sizeBytes} max={MAX_LENGTH_BYTES} value={sizeBytes} onMove={resize} />
       </label>
       <div class="length-brackets">
         <span style={width(overheadBytes)}>{overheadBytes}</span>
@@ -179,7 +173,7 @@ function LengthBar({ build, onChange }: { build: Build; onChange(change: Partial
       <div class="length-brackets" data-below>
         <span style={width(linkMtuBytes)}>{length.linkMtu(linkMtuBytes)}</span>
       </div>
-      <p>
+      <p class="row">
         <b class={isTooLong ? 'bad' : 'good'}>
           {overheadBytes} + {sizeBytes} = {totalBytes} {isTooLong ? length.tooLong : length.fits}
         </b>{' '}

@@ -1,4 +1,5 @@
 // The texts of the map: its controls, one sentence for each stop, and the comparison of backends.
+import { pluralize } from '../../../base/text.ts'
 import type { Decisions, HopPlace, PATH_DROP_CAUSES } from '../../../tools/why/hops/hop.ts'
 
 type Sentences = {
@@ -185,4 +186,47 @@ export const map = {
         'The kernel refuses a route whose next hop is not on its link. The packet takes the default route, to a router that knows no pod subnet.',
     },
   },
+}
+
+/** The labels inside the picture of hosts and packets. They have little room. */
+export const picture = {
+  pods: 'pods',
+  bridge: 'bridge',
+  tables: { route: 'routes', arp: 'ARP', fdb: 'FDB' },
+  someRows: (shown: number, count: number) => `${shown} of ${count}`,
+  noRow: 'no matching row',
+  engine: 'engine',
+  userspace: 'userspace',
+  bypassed: 'not used',
+  port: (port: number) => `port ${port}`,
+  settings: (settings: readonly string[]) => settings.join(', '),
+  onlyLease: 'Only the lease of this host is known here.',
+  underlay: 'underlay',
+  router: 'router',
+  cloud: 'cloud router',
+  notDrawn: (count: number) => `Not drawn: ${pluralize(count, 'host')}.`,
+  leases: 'Leases',
+  noLease: 'no lease',
+  change: (title: string) => `Change ${title}`,
+  headers: {
+    outer: (name: string) => `outer ${name}`,
+    inner: (name: string) => `inner ${name}`,
+    data: 'data',
+    encrypted: 'encrypted packet',
+  },
+  fields: {
+    outerSource: 'from',
+    outerDestination: 'to',
+    sourcePort: 'from port',
+    port: 'to port',
+    vni: 'VNI',
+    sourceMac: 'from',
+    destinationMac: 'to',
+    source: 'from',
+    destination: 'to',
+    ttl: 'TTL',
+    dontFragment: 'DF',
+    moreFragments: 'MF',
+  },
+  unknown: 'not known',
 }

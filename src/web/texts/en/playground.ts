@@ -1,5 +1,7 @@
 // The texts of the playground's controls.
+
 import { INPUT_LIMITS } from '../../../base/input-limits.ts'
+import { EXERCISES, type ExerciseName } from '../../../lab/exercise-catalog.ts'
 
 export const playground = {
   cannotStart: (error: string) =>
@@ -114,4 +116,19 @@ export const playground = {
     predicted: (choice: string) => `You predicted: ${choice}.`,
     fullStop: '.',
   },
+}
+
+/** The exercises are those of the lab. */
+function textsOf(name: ExerciseName) {
+  const { title, story, prediction, hints, explanation } = EXERCISES[name]
+  return { title, story, question: prediction.question, choices: prediction.choices, hints, explanation }
+}
+
+export const exercises = {
+  port: textsOf('port'),
+  lease: textsOf('lease'),
+  vni: textsOf('vni'),
+  mac: textsOf('mac'),
+  spoof: textsOf('spoof'),
+  mtu: textsOf('mtu'),
 }

@@ -1,4 +1,4 @@
-// The texts around doctor's verdict on the page of a node.
+// The texts of a node's page: doctor's verdict, and the overview of its connections.
 import { pluralize } from '../../../base/text.ts'
 
 export const verdict = {
@@ -47,4 +47,24 @@ export const verdict = {
     published: 'published ports',
   },
   results: { works: 'works', fails: 'fails', denied: 'denied', unknown: 'not known', 'not-checked': 'not checked' },
+}
+
+export const overview = {
+  title: 'Connections',
+  starting: 'Starting the capture…',
+  empty: 'None yet. Repeat what fails, and it appears here.',
+  totals: (connections: number, failures: number) => `${connections} seen, ${failures} failed`,
+  behind: 'The capture does not keep up, and may miss connections. Use a filter in a terminal of the node:',
+  connection: 'Client → service',
+  verdict: 'Verdict',
+  figures: {
+    count: 'Count',
+    failed: 'Failed',
+    roundTrip: 'Round trip',
+    retransmitted: 'Retransmitted',
+    wait: 'Longest wait',
+  },
+  showPath: 'Show its path',
+  allRows: (count: number) => `Show ${count} rows`,
+  fewerRows: 'Show fewer rows',
 }

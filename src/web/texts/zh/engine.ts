@@ -8,8 +8,7 @@ import {
   type Step,
 } from '../../../../dataplane/index.ts'
 import { ecnText, endpointText, errnoText } from '../../../tools/trace/view/step-text.ts'
-import type { engine as english } from '../en/engine.ts'
-import type { Translation } from '../translation.ts'
+import type { Texts } from '../translation.ts'
 
 const CHECKSUMS = {
   completed: '已补全',
@@ -19,7 +18,7 @@ const CHECKSUMS = {
   bad: '错误',
 }
 
-export const engine: Translation<typeof english> = {
+export const engine: Texts['engine'] = {
   trace: {
     step: sentenceOf,
     unrecorded: {

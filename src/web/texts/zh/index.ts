@@ -1,34 +1,10 @@
 // The table of texts in Simplified Chinese. A language model translated it; docs/zh.md lists its terms.
 
-import { engine } from './engine.ts'
-import { exercises } from './exercises.ts'
-import { frame } from './frame.ts'
-import { leases } from './leases.ts'
-import { map } from './map.ts'
-import { overview } from './overview.ts'
-import { picture } from './picture.ts'
-import { playground } from './playground.ts'
-import { simulation } from './simulation.ts'
-import { tour } from './tour.ts'
-import { verdict } from './verdict.ts'
-import { journey, tables, terms, topology, traffic, why } from './views.ts'
-
-export const zh = {
-  engine,
-  exercises,
-  frame,
-  journey,
-  leases,
-  map,
-  overview,
-  picture,
-  playground,
-  simulation,
-  tables,
-  terms,
-  topology,
-  tour,
-  traffic,
-  verdict,
-  why,
-}
+export { engine } from './engine.ts'
+export { leases } from './leases.ts'
+export { map, picture } from './map.ts'
+export { exercises, playground } from './playground.ts'
+export { simulation } from './simulation.ts'
+export { tour } from './tour.ts'
+export { overview, verdict } from './verdict.ts'
+export { frame, journey, tables, terms, topology, traffic, why } from './views.ts'

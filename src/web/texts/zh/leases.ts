@@ -1,8 +1,7 @@
 // The texts of the lease story.
-import type { leases as english } from '../en/leases.ts'
-import type { Translation } from '../translation.ts'
+import type { Texts } from '../translation.ts'
 
-export const leases: Translation<typeof english> = {
+export const leases: Texts['leases'] = {
   chapters: ({ subnet, lifeHours, marginHours }) => ({
     before: {
       title: '新的宿主机',

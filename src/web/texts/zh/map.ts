@@ -1,8 +1,7 @@
 // The texts of the map: its controls, one sentence for each stop, and the comparison of backends.
-import type { map as english } from '../en/map.ts'
-import type { Translation } from '../translation.ts'
+import type { Texts } from '../translation.ts'
 
-export const map: Translation<typeof english> = {
+export const map: Texts['map'] = {
   places: {
     pod: 'Pod',
     veth: 'veth pair',
@@ -153,4 +152,46 @@ export const map: Translation<typeof english> = {
       noLink: '下一跳与本机二层不通，内核拒绝添加这条路由。数据包只能走默认路由，而路由器并不认识 Pod 子网。',
     },
   },
+}
+
+export const picture: Texts['picture'] = {
+  pods: 'Pod',
+  bridge: '网桥',
+  tables: { route: '路由表', arp: 'ARP', fdb: 'FDB' },
+  someRows: (shown, count) => `${shown}/${count} 条`,
+  noRow: '没有匹配的表项',
+  engine: '转发引擎',
+  userspace: '用户态',
+  bypassed: '未经过',
+  port: (port) => `端口 ${port}`,
+  settings: (settings) => settings.join('，'),
+  onlyLease: '这里只知道这台宿主机的租约。',
+  underlay: '底层网络',
+  router: '路由器',
+  cloud: '云路由器',
+  notDrawn: (count) => `另有 ${count} 台宿主机未画出。`,
+  leases: '租约',
+  noLease: '没有租约',
+  change: (title) => `修改 ${title}`,
+  headers: {
+    outer: (name) => `外层 ${name}`,
+    inner: (name) => `内层 ${name}`,
+    data: '数据',
+    encrypted: '加密的数据包',
+  },
+  fields: {
+    outerSource: '源',
+    outerDestination: '目的',
+    sourcePort: '源端口',
+    port: '目的端口',
+    vni: 'VNI',
+    sourceMac: '源',
+    destinationMac: '目的',
+    source: '源',
+    destination: '目的',
+    ttl: 'TTL',
+    dontFragment: 'DF',
+    moreFragments: 'MF',
+  },
+  unknown: '未知',
 }

@@ -1,9 +1,8 @@
 // The texts of the playground's controls.
 import { INPUT_LIMITS } from '../../../base/input-limits.ts'
-import type { playground as english } from '../en/playground.ts'
-import type { Translation } from '../translation.ts'
+import type { Texts } from '../translation.ts'
 
-export const playground: Translation<typeof english> = {
+export const playground: Texts['playground'] = {
   cannotStart: (error) => `演练场无法启动：${error}。它需要启用了 WebAssembly SIMD 的浏览器。`,
   badFilter: (filter, syntax) => `无法使用过滤器“${filter}”。可用的语法：${syntax}。`,
   unchanged: '不变',
@@ -114,5 +113,86 @@ export const playground: Translation<typeof english> = {
     right: '你的预测是对的。',
     predicted: (choice) => `你的预测是：${choice}。`,
     fullStop: '。',
+  },
+}
+
+/** The choices keep their English order. */
+export const exercises: Texts['exercises'] = {
+  port: {
+    title: '宿主机能通，Pod 不通',
+    story: '昨晚有一台宿主机做了安全加固。它仍然能 ping 通，但其他宿主机上的 Pod 都访问不了它的 Pod。',
+    question: '这台宿主机上的 Pod 去 ping 另一台宿主机上的 Pod，丢的是什么？',
+    choices: ['请求', '应答', '什么都不丢'],
+    hints: [
+      '两个方向各跟踪一次 ping。哪台宿主机只发包，却从来收不到包？',
+      '没有哪个守护进程统计到丢包。数据报到达套接字之前，还有什么能丢弃它？',
+      '一台宿主机的防火墙在入方向丢弃了隧道的 UDP 端口。请放行这个端口。',
+    ],
+    explanation:
+      '防火墙丢弃了发往 UDP 8472 端口的入站数据报。隧道的两个方向是两条独立的流，目的端口都是它，所以这台宿主机能发不能收。',
+  },
+  lease: {
+    title: '今天早上之前还是好的',
+    story: '今天没人改过任何东西，一台宿主机上的 Pod 却访问不了了。昨天有一条告警没人理会。',
+    question: '一个 Pod 去 ping 那台宿主机上的 Pod，请求能走多远？',
+    choices: ['出不了自己的宿主机', '能到对方宿主机', '能到对方 Pod'],
+    hints: [
+      '向每台宿主机各跟踪一次 ping。它停在哪一步？',
+      '比较各宿主机的对端列表。少了哪个子网？对端信息又是从哪里来的？',
+      '一台宿主机没能续约。它需要把租约重新写入存储。',
+    ],
+    explanation:
+      '一台宿主机连不上存储，一天后它的租约过期。对端从转发表中删除了它的子网，于是既没有到它的路由，也拒收它发来的数据包。',
+  },
+  vni: {
+    title: '包都到了，却一个也没送达',
+    story: '一台宿主机重装时用了另一个集群的文件。它的守护进程在运行，但它的 Pod 与外界不通。',
+    question: '哪些隧道数据包会被丢弃？',
+    choices: ['发往那台宿主机的', '那台宿主机发出的', '两者都会'],
+    hints: [
+      '跟踪一次 ping。是哪台宿主机丢弃了它？原因是什么？',
+      '比较不同发送方的数据包中那 8 字节的 VXLAN 头部。',
+      '一台宿主机的网络配置里 VNI 与众不同。把它改成和其他宿主机一样。',
+    ],
+    explanation: '一台宿主机用了不同的 VNI。VNI 表明一个帧属于哪个 Overlay 网络，VTEP 会丢弃所有不属于自己网络的帧。',
+  },
+  mac: {
+    title: '地址对了，收件人不对',
+    story: '存储是从一份旧备份恢复的。一台宿主机还没有重新连上存储，它的 Pod 收不到任何数据包。',
+    question: '一个 Pod 去 ping 那台宿主机上的 Pod，谁会丢弃请求？',
+    choices: ['发送方宿主机', '底层网络', '接收方宿主机'],
+    hints: [
+      '跟踪一次 ping。丢弃它的宿主机不接受的是哪个头部？',
+      '比较内层以太网头部的目的地址和接收方 VTEP 的 MAC。发送方是从哪里得知这个地址的？',
+      '一台宿主机的租约里写的 VTEP MAC 并不是它的。请改正这份租约。',
+    ],
+    explanation:
+      '租约里的 VTEP MAC 已经过时。对端把它填入内层以太网头部，而接收方和任何网卡一样，会丢弃发给其他 MAC 的帧。',
+  },
+  spoof: {
+    title: '所有对端都拒收',
+    story: '一位运维人员在一台宿主机上试着改过地址。从那以后，其他宿主机都拒收它的 Pod 流量。',
+    question: '假如接收方接受这些数据包，ping 能通吗？',
+    choices: ['能', '不能，请求会丢', '不能，应答会丢'],
+    hints: [
+      '找出统计到丢包的宿主机。被它们丢弃的数据包是谁发的？',
+      '比较内层源地址和发送方宿主机的租约。',
+      '一台宿主机发出的数据包，源地址不在它的子网内。请修复发送方，不要关闭源地址检查。',
+    ],
+    explanation:
+      '一台宿主机发出的数据包，内层源地址不在它的租约内，因此被对端的源地址检查丢弃。即使不检查，请求虽能到达，应答也会发往那个假地址。',
+  },
+  mtu: {
+    title: '小包 ping 得通，网页打不开',
+    story: '一台宿主机换了一条新链路。ping 正常，连接也能建立，但从它的 Pod 下载时会卡住。',
+    question: '丢的是哪些数据包？',
+    choices: ['所有 TCP 包', '大包', '应答包'],
+    hints: [
+      '用不同的长度去 ping。能收到应答的最大数据包有多大？',
+      '比较同一个数据包在 Pod 里和在底层网络上的长度。隧道加上了什么？',
+      '一条链路丢弃大包，而且不发 ICMP 差错报文。Overlay 网络的 MTU 必须比它的上限小 50 字节。',
+    ],
+    explanation:
+      '一条链路能承载的数据包比宿主机以为的小，又不发 ICMP 差错报文，路径 MTU 发现因此失效。握手包很小，能够通过；满长度的分段加上 50 字节隧道头部就过不去了。',
   },
 }

@@ -1,8 +1,7 @@
 // The texts of the simulated cluster: its actions and their outcomes, its faults, and its responses to `why`.
-import type { simulation as english } from '../en/simulation.ts'
-import type { Translation } from '../translation.ts'
+import type { Texts } from '../translation.ts'
 
-export const simulation: Translation<typeof english> = {
+export const simulation: Texts['simulation'] = {
   settings: {
     mtuBytes: (value) => `MTU ${value}`,
     vni: (value) => `VNI ${value}`,

@@ -1,8 +1,7 @@
 // The texts of the tour.
-import type { tour as english } from '../en/tour.ts'
-import type { Translation } from '../translation.ts'
+import type { Texts } from '../translation.ts'
 
-export const tour: Translation<typeof english> = {
+export const tour: Texts['tour'] = {
   guide: { pages: '翻页', page: '页面', previous: '上一页', next: '下一页' },
   stops: (values) => ({
     pods: {

@@ -1,8 +1,7 @@
-// The texts around doctor's verdict on the page of a node.
-import type { verdict as english } from '../en/verdict.ts'
-import type { Translation } from '../translation.ts'
+// The texts of a node's page: doctor's verdict, and the overview of its connections.
+import type { Texts } from '../translation.ts'
 
-export const verdict: Translation<typeof english> = {
+export const verdict: Texts['verdict'] = {
   label: 'doctor 的结论',
   checking: '正在检查本节点…',
   checkAgain: '重新检查',
@@ -43,4 +42,18 @@ export const verdict: Translation<typeof english> = {
     published: '发布的端口',
   },
   results: { works: '通', fails: '不通', denied: '被策略拒绝', unknown: '无法确定', 'not-checked': '未检查' },
+}
+
+export const overview: Texts['overview'] = {
+  title: '连接',
+  starting: '正在开始抓包…',
+  empty: '暂无连接。请重复失败的操作，它会出现在这里。',
+  totals: (connections, failures) => `共 ${connections} 个，${failures} 个失败`,
+  behind: '抓包跟不上流量，可能漏掉连接。请在节点的终端里使用过滤器：',
+  connection: '客户端 → 服务',
+  verdict: '结论',
+  figures: { count: '数量', failed: '失败', roundTrip: '往返时间', retransmitted: '重传', wait: '最长等待' },
+  showPath: '查看其路径',
+  allRows: (count) => `显示 ${count} 行`,
+  fewerRows: '收起',
 }

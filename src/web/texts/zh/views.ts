@@ -1,9 +1,8 @@
 // The texts of the views Journey, Why, Tables, Traffic and Topology.
 import { shellCommand } from '../../../base/shell-command.ts'
-import type * as english from '../en/views.ts'
-import type { Translation } from '../translation.ts'
+import type { Texts } from '../translation.ts'
 
-export const terms: Translation<typeof english.terms> = {
+export const terms: Texts['terms'] = {
   host: '宿主机',
   from: '源',
   to: '目的',
@@ -20,7 +19,7 @@ export const terms: Translation<typeof english.terms> = {
   labelled: (label, text) => `${label}：${text}`,
 }
 
-export const journey: Translation<typeof english.journey> = {
+export const journey: Texts['journey'] = {
   connections: '连接',
   outcomes: {
     'no-response': '无响应',
@@ -91,7 +90,7 @@ export const journey: Translation<typeof english.journey> = {
   writtenBy: (header, writer) => `${header}，填写者：${writer}`,
 }
 
-export const why: Translation<typeof english.why> = {
+export const why: Texts['why'] = {
   words: {
     verdicts: { yes: '能到达', no: '不能到达', unknown: '不确定', 'not-here': '不在此处' },
     legs: { request: '请求', reply: '应答' },
@@ -155,7 +154,7 @@ export const why: Translation<typeof english.why> = {
   },
 }
 
-export const tables: Translation<typeof english.tables> = {
+export const tables: Texts['tables'] = {
   origins: {
     kernel: '这些表读自内核。',
     engine: '守护进程把这些表项放在一张表里；Linux 内核则用三张表。',
@@ -199,7 +198,7 @@ export const tables: Translation<typeof english.tables> = {
   },
 }
 
-export const traffic: Translation<typeof english.traffic> = {
+export const traffic: Texts['traffic'] = {
   noCounters: '没有宿主机上报计数器。',
   thisNode: '本节点',
   allHosts: '所有宿主机',
@@ -230,7 +229,7 @@ export const traffic: Translation<typeof english.traffic> = {
   now: '现在',
 }
 
-export const topology: Translation<typeof english.topology> = {
+export const topology: Texts['topology'] = {
   about: '宿主机的隧道端点把 Pod 的数据包封装起来，发往另一台宿主机的对外地址。',
   aboutRoutes: '这里的守护进程不建立隧道，Pod 的数据包靠路由到达其他宿主机。',
   aboutSettings: 'VNI 标识一个 Overlay 网络，MTU 是其中数据包的最大长度。源地址检查核对发送方是否与其租约相符。',
@@ -251,4 +250,30 @@ export const topology: Translation<typeof english.topology> = {
   tablesOf: (host) => `${host} 的转发表`,
   settings: { port: '端口', 'source check': '源地址检查', 'IP protocol': 'IP 协议号', mode: '模式' },
   fault: '故障',
+}
+
+export const frame: Texts['frame'] = {
+  views: {
+    map: { title: '全景图', question: '一个数据包走的是哪条路？' },
+    tour: { title: '学习', question: 'Overlay 网络是怎样工作的？' },
+    exercises: { title: '练习', question: '你能找出故障吗？' },
+    backends: { title: '后端对比', question: '同一个 ping，三种后端有什么不同？' },
+    leases: { title: '租约', question: '宿主机是怎样互相发现的？' },
+    journey: { title: '逐步解析', question: '一个数据包依次经历了什么？' },
+    why: { title: '诊断', question: '数据包能到达吗？如果不能，原因是什么？' },
+    tables: { title: '转发表', question: '宿主机怎么知道该把数据包发往哪里？' },
+    traffic: { title: '流量', question: 'Overlay 网络上有多少流量？丢了哪些包？' },
+    topology: { title: '拓扑', question: 'Pod 和宿主机是怎样连接的？' },
+  },
+  explore: '探索',
+  lookCloser: '细看：',
+  backToMap: '← 返回全景图',
+  kinds: { lab: '实验环境', node: '节点' },
+  simulation: '演练场',
+  viewsLabel: '视图',
+  controlsLabel: '控制面板',
+  reading: '正在读取集群…',
+  largeText: '大字号',
+  dark: '深色',
+  translationNote: '中文由 AI 模型翻译，未经人工校对；如有出入，以英文为准。',
 }

@@ -1,8 +1,8 @@
 // The figures that are read from the output of wrk and redis-benchmark.
 import { expect, test } from 'vitest'
 import { parseWrk } from '../../../../src/lab/bench/applications/http.ts'
+import { parseRedisBenchmark } from '../../../../src/lab/bench/applications/loads.ts'
 import { parsePgbench } from '../../../../src/lab/bench/applications/postgres.ts'
-import { parseRedisBenchmark } from '../../../../src/lab/bench/applications/redis.ts'
 
 const wrkOutput = ({ p99 = '4.50ms', requests = 3000, errors = '' }) => `Running 2s test @ http://10.244.1.2:80/file
   1 threads and 64 connections

@@ -1,7 +1,7 @@
 // Which versions and package revisions of etcd enforce the rights of their users.
 import { expect, test } from 'vitest'
 import type { MemberHealth } from '../../../../src/model/status/store-health.ts'
-import { limitationOf } from '../../../../src/setup/health/limitation.ts'
+import { limitationOf } from '../../../../src/setup/health/problems.ts'
 
 const own = (version: string): MemberHealth => ({ address: '192.0.2.1', isThisHost: true, state: 'healthy', version })
 

@@ -1,7 +1,6 @@
 // What the words of `network set` make of a config, and the config of a new network.
 import { expect, test } from 'vitest'
-import { editConfig, parseAssignments } from '../../../../src/setup/network/edit-config.ts'
-import { newConfigText } from '../../../../src/setup/network/new-config.ts'
+import { editConfig, newConfigText, parseAssignments } from '../../../../src/setup/network/edit-config.ts'
 
 const Network = '10.244.0.0/16'
 const PSK = `${'q'.repeat(42)}A=`

@@ -1,6 +1,6 @@
 // A member that other hosts do not reach gets no vote.
 import { expect, test } from 'vitest'
-import { refuseClosedStorePorts, requireConnectedMember } from '../../../../src/setup/ports/new-member-ports.ts'
+import { refuseClosedStorePorts, requireConnectedMember } from '../../../../src/setup/ports/closed-ports.ts'
 import { portFacts } from '../../../support/firewall/port-facts.ts'
 
 test('a closed port of this host is refused', () => {

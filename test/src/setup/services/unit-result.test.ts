@@ -1,8 +1,8 @@
 // The cause of a service's end, from the results that systemd has logged.
 import { expect, test } from 'vitest'
 import { serviceFailure } from '../../../../src/setup/node/host-setup.ts'
+import { endCauseIn } from '../../../../src/setup/services/service.ts'
 import { Systemd } from '../../../../src/setup/services/systemd.ts'
-import { endCauseIn } from '../../../../src/setup/services/unit-result.ts'
 
 function failureAfter(...results: string[]) {
   const services = Object.assign(new Systemd(), {

@@ -1,7 +1,7 @@
 // Every exercise without a kernel shows its symptom, hides its fault, and can be solved.
 import { expect, it } from 'vitest'
 import { EXERCISE_NAMES, EXERCISES } from '../../../../src/lab/exercise-catalog.ts'
-import { exerciseScenario, exerciseSolution, SIMULATED_EXERCISES } from '../../../../src/web/simulation/exercises.ts'
+import { exerciseScenario, exerciseScript, SIMULATED_EXERCISES } from '../../../../src/web/simulation/exercises.ts'
 import { Simulation } from '../../../../src/web/simulation/simulation.ts'
 
 it('has the exercises that need no kernel', () => {
@@ -15,7 +15,7 @@ it.each(SIMULATED_EXERCISES)('%s fails until it is solved, and differs by seed',
     expect(failed).toHaveLength(name === 'mtu' || name === 'spoof' ? 4 : 8)
     expect(simulation.snapshot().faults).toEqual([])
     expect(simulation.journeys().journeys).toEqual([])
-    for (const action of exerciseSolution(simulation.scenario)) simulation.apply(action)
+    for (const action of exerciseScript(simulation.scenario).solution) simulation.apply(action)
     expect(simulation.check().passed).toBe(true)
     return JSON.stringify(simulation.scenario.actions)
   })

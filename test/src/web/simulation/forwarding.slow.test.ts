@@ -4,7 +4,7 @@ import type { Fault } from '../../../../src/lab/lab-state.ts'
 import { ipOf } from '../../../../src/tools/why/hops/headers.ts'
 import { terminalAt } from '../../../../src/web/page/map/terminal.ts'
 import { figuresOf, type PacketLeg, stepsAt, type Trip } from '../../../../src/web/path/trip.ts'
-import { exerciseFault, exerciseScenario } from '../../../../src/web/simulation/exercises.ts'
+import { exerciseScenario, exerciseScript } from '../../../../src/web/simulation/exercises.ts'
 import { drawsOf } from '../../../../src/web/simulation/random.ts'
 import { tripIn } from '../../../../src/web/simulation/sample-trip.ts'
 import type { Action, Send, Setup } from '../../../../src/web/simulation/scenario.ts'
@@ -132,7 +132,7 @@ it('a trace of daemons shows nothing of a kernel host', () => {
 
 it('in the exercise of the hardened host, the ping ends at the interface of that host', () => {
   const scenario = exerciseScenario('port', 7)
-  const [{ to: hardened }] = exerciseFault(scenario) as [Action & { kind: 'link' }]
+  const [{ to: hardened }] = exerciseScript(scenario).fault as [Action & { kind: 'link' }]
   const from = hardened === 'host1' ? 'pod2.1' : 'pod1.1'
   const ping = { ...PING, from, to: `${hardened.replace('host', 'pod')}.1` }
   simulation.load({ ...scenario, actions: [ping] })

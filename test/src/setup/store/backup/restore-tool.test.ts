@@ -1,7 +1,7 @@
 // Which program may restore a snapshot for which etcd.
 import { symlinkSync, writeFileSync } from 'node:fs'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { findRestoreTool } from '../../../../../src/setup/store/backup/restore-tool.ts'
+import { findRestoreTool } from '../../../../../src/setup/store/backup/restore-snapshot.ts'
 import { temporaryDirectory } from '../../../../support/host/temporary-directory.ts'
 
 function install(versions: object): void {

@@ -1,7 +1,7 @@
 // Tree, line and diagrams of packets that passed through two real engines.
 import { expect, test } from 'vitest'
 import { FLAG_SYN } from '../../../../../dataplane/wire/tcp.ts'
-import { tracePage } from '../../../../../src/cli/trace/trace-page.ts'
+import { tracePage } from '../../../../../src/cli/trace/trace-outputs.ts'
 import { summarizePacket } from '../../../../../src/tools/capture/packet-summary.ts'
 import { byStart } from '../../../../../src/tools/trace/journey/journey.ts'
 import { diagramMermaid, diagramOf, diagramSvg, diagramText } from '../../../../../src/tools/trace/view/diagram.ts'

@@ -1,8 +1,8 @@
 // The programs at the receiving end of a measurement. Each runs for one round, in a pod or for `bench serve`.
 import { spawn } from 'node:child_process'
 import { join } from 'node:path'
-import { mainProgram } from '../../base/own-program.ts'
-import { commandFailure, endingWithParent, type InNamespace, inNamespace, isInstalled } from '../../host/command.ts'
+import { mainProgram } from '../base/own-program.ts'
+import { commandFailure, endingWithParent, type InNamespace, inNamespace, isInstalled } from '../host/command.ts'
 
 /** Ports of the receiving end; `iperf3` and `datagrams` are the first of a range. */
 export const LOAD_PORTS = { iperf3: 5301, requests: 5305, sockperf: 5306, datagrams: 5301 } as const
@@ -33,6 +33,8 @@ export interface ServerProgram {
   readonly reports?: true
   /** Default: SIGKILL. */
   readonly endSignal?: NodeJS.Signals
+  /** Words the error of a program that has printed `output` and does not listen. */
+  failure?(output: string): Error
 }
 
 const iperf3 = (index: number): ServerProgram => ({
@@ -78,6 +80,11 @@ export function startResponder(kind: ResponderKind, at: ServerLocation): Promise
   return startServerProgram(RESPONDERS[kind], at)
 }
 
+export async function withServer<T>(server: ServerProgram, at: ServerLocation, use: () => Promise<T>): Promise<T> {
+  const end = await startServerProgram(server, at)
+  return use().finally(end)
+}
+
 /** Starts a server and waits until it listens. @throws FlanneletteError `host-command` */
 export function startServerProgram(server: ServerProgram, at: ServerLocation): Promise<EndResponder> {
   const { argv, ready, reports, endSignal = 'SIGKILL' } = server
@@ -85,9 +92,15 @@ export function startServerProgram(server: ServerProgram, at: ServerLocation): P
   const [program = '', ...words] = inNamespace(at.namespace, asLoad(command))
   const child = spawn(program, words, { signal: at.signal, killSignal: endSignal })
   const output = { exitCode: 1, stdout: '', stderr: '' }
-  const limit = setTimeout(() => child.kill('SIGKILL'), START_LIMIT_MS)
+  const limit = setTimeout(() => {
+    output.stderr ||= 'it took too long to start'
+    child.kill('SIGKILL')
+  }, START_LIMIT_MS)
   const closed = new Promise((resolve) => child.on('close', resolve))
-  const failure = () => commandFailure(command, { ...output, stderr: output.stderr || output.stdout }, at.namespace)
+  const failure = () => {
+    const stderr = output.stderr || output.stdout
+    return server.failure?.(stderr) ?? commandFailure(command, { ...output, stderr }, at.namespace)
+  }
   const end = async () => {
     if (reports) child.stdin.on('error', () => {}).end()
     else child.kill(endSignal)

@@ -44,10 +44,12 @@ export function absentPodFault(
     host.podPorts.find(({ port }) => port.ifname === ifname),
   )
   if (pods.some((pod) => mayHave(pod, address, lastMac))) return null
-  const overlap = `; if ${address} is a machine outside, give ${bridge.ifname} another network`
+  const { ifname } = bridge
+  const restart = 'start that pod again, or use the address that it has now'
+  if (ifname === DEFAULT_BRIDGE) return { cause: `no pod on ${ifname} has the address ${address}`, remedy: restart }
   return {
-    cause: `no pod on ${bridge.ifname} has the address ${address}`,
-    remedy: `start that pod again, or use the address that it has now${bridge.ifname === DEFAULT_BRIDGE ? '' : overlap}`,
+    cause: `the network of ${ifname} contains ${address}, and no pod on ${ifname} has that address`,
+    remedy: `if ${address} is somewhere else, give ${ifname} another network; if it belongs on ${ifname}, ${restart}`,
   }
 }
 

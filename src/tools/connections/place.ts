@@ -144,7 +144,7 @@ export function nextStep(place: FailurePlace, connection: AssessedConnection): s
       return `Check the program in ${podName(place.pod)}, and read its log.`
     case 'peer': {
       if (role === 'lost' && place.isForPod && place.isForeign)
-        return `The source ${packet.source.host} is no address of a pod or node, so ${place.peer} may drop the packets. Run on ${place.peer}: flannelette trace --last-drops. If that shows inner-source-spoofed, masquerade them on ${sanitize(node.name)}; if not, run on ${place.peer}: flannelette trace --connections`
+        return `The source ${packet.source.host} is no address of a pod or node, so ${place.peer} may drop the packets, or send the responses by another path. Unless the network is set up to route that source, masquerade it on ${sanitize(node.name)}. If that does not help, run on ${place.peer}: flannelette trace --connections`
       const ping = shellCommand('flannelette', 'ping', place.peer)
       const hasGaps = role === 'origin' && ['large-packets-lost', 'retransmitted'].includes(connection.fault ?? '')
       if (place.isTraced || hasGaps) return `To test the path between the nodes, run on ${sanitize(node.name)}: ${ping}`

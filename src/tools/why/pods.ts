@@ -122,6 +122,6 @@ export function checkPodExists(path: PacketPath, { stack, link, packet, nextHop 
   if (rule && ownerOf(rule)?.name === 'kube-proxy')
     remedy = 'check the endpoints of the Service, and that kube-proxy runs on this node'
   else if (rule)
-    remedy = `if that pod is gone for good, delete the rule that sends the packet to it: ${describeRule(rule)}`
+    remedy = `start that pod again, and give this rule its present address; if the pod is gone for good, delete the rule: ${describeRule(rule)}`
   path.at(stack.name, 'bridge', 'no-neighbour').fault('drop', { ...fault, remedy })
 }

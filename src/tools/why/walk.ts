@@ -226,6 +226,6 @@ export async function checkReceiver(path: PacketPath, { stack, packet }: Positio
   }
   return record.drop(`no socket listens on ${protocol.toUpperCase()} port ${port}`, {
     notes: bound.map((local) => `a socket listens on ${local} only`),
-    remedy: `start the server, and let it listen on ${destination}`,
+    remedy: `${bound.length === 0 ? 'start the server, and let it' : 'let the server'} listen on ${destination}`,
   })
 }

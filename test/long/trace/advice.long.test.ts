@@ -63,8 +63,8 @@ async function applyRemedy(scene: Scene, node: string, advice: string): Promise<
   const rule = /dropped by iptables filter (\w+) rule \d+ \((.*?)\)/.exec(advice)
   if (rule !== null && /change that rule|allow it in/.test(remedy))
     return scene.shell(member, `iptables -w -D ${rule[1]} ${rule[2]}`)
-  if (/^(re)?start the server/.test(remedy)) return scene.startServer(/listen on (\S+)/.exec(remedy)?.[1])
-  if (/^start that pod|^delete these pods|^if that pod is gone/.test(remedy)) return scene.recreatePod()
+  if (/^((re)?start|let) the server/.test(remedy)) return scene.startServer(/listen on (\S+)/.exec(remedy)?.[1])
+  if (/^start that pod|^delete these pods/.test(remedy)) return scene.recreatePod()
   throw new Error('the test cannot follow this remedy')
 }
 

@@ -136,14 +136,15 @@ test('an upload that stalls in the tunnel leads its receiver to a ping, and not 
   expect(stdout).not.toMatch(/unanswered|Check the program|Run on host1/)
 })
 
-test('a client outside that enters the tunnel with its own address leads to the drops of the peer', async () => {
+test('a client outside that enters the tunnel with its own address leads to masquerading, for any dataplane', async () => {
   await withRules('host1', translate('tcp dport 8081 dnat to 10.244.2.2:80'))
   // With --ip-masq, the daemon would masquerade this client.
   const exception = 'POSTROUTING -t nat -s 192.168.56.1 -j ACCEPT'
   await shell('host1', `iptables -w -I ${exception}`)
   onTestFinished(async () => void (await shell('host1', `iptables -w -D ${exception}`)))
   const output = await traced('host1', () => curl('switch', '192.168.56.11:8081'))
-  expect(output).toMatch(/192\.168\.56\.1 is no address of a pod or node.*Run on host2: flannelette trace --last-drops/)
+  expect(output).toMatch(/192\.168\.56\.1 is no address of a pod or node.*masquerade it on host1/)
+  expect(output).not.toContain('--last-drops')
 })
 
 test('a wrong MAC for the gateway of a pod leads to the neighbours of that pod', async () => {

@@ -96,7 +96,7 @@ describe('in a dual-stack lab with a kernel host', () => {
     expect(stderr).toMatch(
       /pod2\.1:80: no response.*reach the kernel of host2.*Cause on host2: .*inet web.*CONNECTION/s,
     )
-    expect(stderr).toContain('that rule hits only single pods or ports')
+    expect(stderr).toContain('that rule applies only to certain pods or ports')
     expect(await run(flannelette('explain', file), { timeoutMs: 60_000 })).toMatch(
       /Verdict: no response.*reach the kernel of host2/s,
     )

@@ -258,10 +258,10 @@ function explanationOf(
   const remedy = 'change that rule if these packets should pass'
   const whose = owner === undefined ? '' : `, a rule of ${owner.name}`
   if (!isCertain && rule.position !== null && dropsOnlyUnusual(rule, verdict.rule)) {
-    return { kind: 'intended', cause: `${what}${whose}, which hits only floods or unusual packets`, remedy }
+    return { kind: 'intended', cause: `${what}${whose}, which applies only to floods or unusual packets`, remedy }
   }
   return isSelective()
-    ? { kind: 'intended', cause: `${what}${whose}, which hits only single pods or ports`, remedy }
+    ? { kind: 'intended', cause: `${what}${whose}, which applies only to certain pods or ports`, remedy }
     : null
 }
 

@@ -401,8 +401,11 @@ export class LeaseManager {
   async #takeOver(seen: Lease): Promise<void> {
     const { store } = this.#options
     const holder = seen.expiresAtMs === null && store.readHolder ? await this.#call(store.readHolder(seen)) : null
+    // A write that has timed out, also one of the start, can still reach the store, and would then look like that of
+    // another host. It compares the revision, so a write of our own settles it.
+    const mayWriteArrive = seen.revision === this.lease.revision && seen.expiresAtMs !== null && !store.assignsSubnets
     this.#confirm(seen)
-    if (holder?.awaited !== undefined) await this.#writeBack(seen)
+    if (holder?.awaited !== undefined || mayWriteArrive) await this.#writeBack(seen)
   }
 
   /** A successor that failed may have renewed the lease: that counts as an unanswered write of this node. */

@@ -337,6 +337,13 @@ describe('a lease kept from the last run', () => {
     expect(manager.lease.revision).toBeGreaterThan(lease.revision)
   })
 
+  test('is not lost to a write of the start that reaches the store late', async () => {
+    const { clock, manager, losses, lease, shared } = await makeManager({ confirmed: false, afterMs: 5 * SECOND })
+    await Promise.allSettled([shared.open().renew(lease)])
+    await clock.advance(5 * SECOND)
+    expect([manager.report().state, losses]).toEqual(['held', []])
+  })
+
   test('that belongs to another node now is lost', async () => {
     const { clock, manager, losses } = await makeManager({
       confirmed: false,

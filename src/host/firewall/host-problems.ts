@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs'
 import type { IpFamily } from '../../base/ip-family.ts'
 import { AFFECTS_ALL_BRIDGES } from '../kernel-features.ts'
 import type { NeededPacket } from '../packet.ts'
-import { findDropCauses } from './remedy/drop-causes.ts'
+import { findDropCauses, openingLine } from './remedy/drop-causes.ts'
 import { NETFILTER_NAMES } from './rules.ts'
 import type { HostRuleset } from './verdict/ruleset.ts'
 
@@ -30,5 +30,8 @@ export function bridgeNetfilterProblem(
 export function droppingRules(flows: readonly NeededPacket[], ruleset: HostRuleset): string[] {
   return findDropCauses(flows, ruleset)
     .filter(({ kind }) => kind === 'fault')
-    .map(({ cause, command, remedy }) => `${cause}; ${command === null ? remedy : `accept these packets: ${command}`}`)
+    .map((fault) => {
+      const remedy = fault.command === null ? fault.remedy : `accept these packets: ${openingLine([fault])}`
+      return `${fault.cause}; ${remedy}`
+    })
 }

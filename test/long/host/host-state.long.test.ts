@@ -54,6 +54,8 @@ describe('on a host with pods of both families', () => {
     await shell(/^next: (.*)/m.exec(stdout)![1]!)
     expect(await waitHealthy('30s')).toBe(0)
     await expect.poll(() => podsAnswer(1000), POLL).toBe(true)
+    // The file follows the daemon's state with a delay, and the next case may expect the same fault.
+    await expect.poll(() => faultsIn(statusOf(lab(), 'host1')), POLL).toEqual([])
   })
 
   test('a rule that only a trace can find is the first finding of doctor --peers, once for all peers', async () => {

@@ -16,7 +16,7 @@ const FULL =
   'on the first host load /var/lib/flannelette-etcd/etcdctl.env, compact and defragment the store, then: etcdctl alarm disarm'
 
 export const REPLACE_FIRST_HOST =
-  'if the first host is lost, run flannelette init --same-host on one node, and on the others the join that it prints; with a backup, run flannelette init --restore BACKUP instead, on a member of the store if one is left'
+  'if the first host is lost, run flannelette init --same-host on one node that all others can reach, and on the others the join that it prints; with a backup, run flannelette init --restore BACKUP instead, on a member of the store if one is left'
 
 export const WHAT_A_BACKUP_ADDS =
   'flannelette backup FILE saves config, logins and members; without it, all nodes must join again if this host is lost'

@@ -63,7 +63,10 @@ describe('doctor', () => {
       errors: number
     }
     const unreadable = findings.filter(({ severity }) => severity === 'unseen').map(({ check }) => check)
-    expect(unreadable).toEqual(expect.arrayContaining(['tun-device', 'api-socket', 'port-owner', 'forward-policy']))
+    expect(unreadable).toEqual(expect.arrayContaining(['api-socket', 'port-owner', 'forward-policy']))
+    // udev opens the device to all users, and a machine without udev may not.
+    const opening = await lab().exec('host1', [...user, 'sh', '-c', ': <>/dev/net/tun'])
+    expect(unreadable.includes('tun-device')).toBe(opening.exitCode !== 0)
     expect({ exitCode, errors }).toEqual({ exitCode: 1, errors: 0 })
   })
 

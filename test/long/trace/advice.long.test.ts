@@ -89,7 +89,8 @@ async function followAdvice(scene: Scene, fault: Fault, lines: Record<string, Li
       // A second fault may be named too, but no rule that is absent.
       expect(advice).not.toMatch(one.faults.length > 1 ? /^Cause/ : /^(Possible c|C)ause/)
     } else if (fault.stage === 'server' && one.route === 'outside') {
-      expect(advice).toMatch(new RegExp(`^Check ${one.address}`))
+      const check = fault.kind === 'small-mtu' ? 'check the MTU of the links on the way to' : '^Check'
+      expect(advice).toMatch(new RegExp(`${check} ${one.address}`))
       await scene.repairServer()
     } else if (mayBeSilent && !advice.includes('→')) {
       expect(advice).toMatch(/^Cause in the pod .*no socket listens/)

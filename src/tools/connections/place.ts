@@ -141,6 +141,9 @@ export function nextStep(place: FailurePlace, connection: AssessedConnection): s
       return `No rule or route of ${sanitize(node.name)} stops a new connection now. Look for ${suspects} whose counter rises: nft list ruleset; iptables-save -c`
     }
     case 'pod':
+      // No program takes part in the response to a SYN or a ping.
+      if (role === 'lost' && ['tcp', 'echo'].includes(connection.protocol) && connection.data?.isEstablished !== true)
+        return `The kernel of ${podName(place.pod)} should respond, whatever its program does. Compare its addresses, routes, neighbours and sysctls with those of a pod that works.`
       return `Check the program in ${podName(place.pod)}, and read its log.`
     case 'peer': {
       if (role === 'lost' && place.isForPod && place.isForeign)

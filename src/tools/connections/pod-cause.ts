@@ -6,10 +6,10 @@ import type { HostFault } from '../../host/faults/fault.ts'
 import { globalAddresses, linkNamed, linkWithAddress } from '../../host/links.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { describeDecision } from '../../host/routes/route-lookup.ts'
-import { readPodStack } from '../why/inside-pod.ts'
+import { readPodStack, shortPrefixFault } from '../why/inside-pod.ts'
 import { routeBack } from '../why/kernel.ts'
 import { nodeScope } from '../why/node-scope.ts'
-import type { ImaginedPacket } from '../why/packet.ts'
+import { type ImaginedPacket, replyTo } from '../why/packet.ts'
 import { packetOf } from '../why/question.ts'
 import type { Stack } from '../why/stack.ts'
 import { explainPath, type WhyResult } from '../why/walk.ts'
@@ -30,7 +30,10 @@ export async function readPod(place: PodPlace, isClient: boolean): Promise<HostF
   if (isClient)
     return explainPath(nodeScope(stack), imagined({ source: packet.destination, destination: packet.source }))
   const request = imagined(packet)
-  const fault = (await routeBackFault(stack, request, place)) ?? (await backlogFault(request, pod.netns!))
+  const fault =
+    (await shortPrefixFault(place.host, pod, stack, replyTo(request))) ??
+    (await routeBackFault(stack, request, place)) ??
+    (await backlogFault(request, pod.netns!))
   return fault ?? explainPath(nodeScope(stack), request)
 }
 

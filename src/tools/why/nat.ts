@@ -125,8 +125,14 @@ export async function changeSource(
   const text = `the source ${packet.source} becomes ${source} by ${describeRule(rule)}`
   if (source !== packet.source) {
     // The reply to an address of another host may not return.
-    if (linkWithAddress(stack, source) === undefined) record.suspect(text, { remedy: SPARE_PODS })
-    else record.pass(text)
+    if (linkWithAddress(stack, source) !== undefined) record.pass(text)
+    else {
+      // Only other pods have a route back to the original source.
+      const remedy = isInPodNetwork(stack, packet.destination)
+        ? SPARE_PODS
+        : `unless ${source} is routed to this host, change that rule so that it masquerades`
+      record.suspect(`${text}, and the host does not have that address`, { remedy })
+    }
   }
   if (missingLease(stack, source) !== undefined) {
     path.sourceRemedy = `remove the rule on ${stack.name} that sets the source ${source}: ${describeRule(rule)}`

@@ -224,7 +224,8 @@ export async function checkReceiver(path: PacketPath, { stack, packet }: Positio
   if (holder !== undefined && peerHolding(stack, destination) !== undefined) {
     return path.at(stack.name, 'address', 'refused').fault('drop', peerPodAddressFault(destination, holder))
   }
-  return record.drop(`no socket listens on ${protocol.toUpperCase()} port ${port}`, {
+  const ofAddress = bound.length === 0 ? '' : ` of ${destination}`
+  return record.drop(`no socket listens on ${protocol.toUpperCase()} port ${port}${ofAddress}`, {
     notes: bound.map((local) => `a socket listens on ${local} only`),
     remedy: `${bound.length === 0 ? 'start the server, and let it' : 'let the server'} listen on ${destination}`,
   })

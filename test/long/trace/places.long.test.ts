@@ -197,6 +197,45 @@ test('a bridge that takes the route to a server outside is named', async () => {
   )
 })
 
+test('a pod whose prefix covers the other nodes is named, as a server and as a client', async () => {
+  await serve('pod2.1', "s = socket.create_server(('', 80)); print('ready'); time.sleep(600)")
+  const setPrefix = (length: number) =>
+    shell(
+      'pod2.1',
+      `ip -4 address flush eth0; ip address add 10.244.2.2/${length} dev eth0; ip route add default via 10.244.2.1`,
+    )
+  await setPrefix(16)
+  onTestFinished(async () => void (await setPrefix(24)))
+  const connect = () => lab().exec('pod1.1', python("socket.create_connection(('10.244.2.2', 80), 3)"))
+  const cause = 'in the pod pod2.1: its address 10.244.2.2/16 covers 10.244.1.2'
+  const output = await traced('host2', connect)
+  expect(output).toContain(`Cause ${cause}`)
+  const why = () => lab().exec('host2', flannelette('why', '10.244.2.2', '10.244.1.2'))
+  expect((await why()).stdout.replace(/\s+/g, ' ')).toContain(cause)
+
+  await shell('host2', /nsenter .*? dev eth0/.exec(output)![0])
+  expect((await connect()).exitCode).toBe(0)
+  expect((await why()).stdout).not.toContain('covers')
+})
+
+test('a SYN that a pod ignores for an unknown reason is not blamed on its program', async () => {
+  await serve('pod2.1', "s = socket.create_server(('', 80)); print('ready'); time.sleep(600)")
+  await shell('pod2.1', 'ip xfrm policy add dir in proto tcp dport 80 action block')
+  onTestFinished(async () => void (await shell('pod2.1', 'ip xfrm policy flush')))
+  const output = await traced('host2', () => curl('pod1.1', '10.244.2.2'))
+  expect(output).toContain('The kernel of the pod pod2.1 should respond')
+  expect(output).not.toContain('Check the program')
+})
+
+test('source NAT to an address that the node lacks leads to masquerading if the server is outside', async () => {
+  await withRules(
+    'host1',
+    'chain s { type nat hook postrouting priority 90; oif eth0 tcp dport 80 snat to 192.168.56.51; }',
+  )
+  const output = await traced('host1', () => curl('pod1.1', '203.0.113.9'))
+  expect(output).toMatch(/becomes 192\.168\.56\.51 .*the host does not have that address.*so that it masquerades/)
+})
+
 test('SCTP is left out with a warning', async () => {
   const send = python("socket.socket(type=socket.SOCK_RAW, proto=132).sendto(bytes(32), ('10.244.2.2', 0))")
   expect(await traced('host1', () => lab().exec('pod1.1', send))).toContain('leaves out SCTP')

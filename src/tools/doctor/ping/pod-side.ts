@@ -94,7 +94,9 @@ async function findBridge(path: Path, run: PingRun): Promise<StepVerdict & { rea
   const filter = result.refusal === '' ? `${sourceFilterRemedy(path)}; ` : ''
   const isHostSilent = path.kind === 'route' && (await run.underlay(path)).verdict === 'unproven'
   const neighbour = shellCommand('ip', 'neigh', 'show', 'to', publicIp)
-  const first = isHostSilent ? `the host has not answered either: check that it is up: ${neighbour}; ` : filter
+  const rules = shellCommand(FAMILY_TOOLS[path.family].filterProgram, '-S', 'INPUT')
+  const ofHost = `the host has not answered either: check that it is up: ${neighbour}; and that it admits ICMP: ${rules} there; `
+  const first = isHostSilent ? ofHost : filter
   return outcome('bad', text + silent(result), first + inCloud + next)
 }
 

@@ -180,7 +180,7 @@ describe('IPv6 beside IPv4, both without a tunnel', () => {
       'ICMPv6 is dropped there',
       { answers: without(IPV6.host, IPV6.bridge) },
       ['underlay-ipv6 unproven', 'route-ipv6 good', 'sizes-ipv6 skipped', 'pod-side-ipv6 bad'],
-      /ip neigh show to 2001:db8::2; on 2001:db8::2: check that a pod has run/,
+      /ip neigh show to 2001:db8::2; .*ip6tables -S INPUT there; on 2001:db8::2: check that a pod has run/,
     ],
     [
       'only the pods are silent',

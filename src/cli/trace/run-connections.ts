@@ -18,7 +18,8 @@ import { findClosedTunnel } from './tunnel-entry.ts'
 
 const UPDATE_MS = 500
 const UNSEEN_FAILURE =
-  'if a failing client has no row, its packets may not leave its pod; ask on its node: flannelette why CLIENT SERVER --tcp PORT'
+  'if a failing client of this node has no row, ask: flannelette why CLIENT SERVER --tcp PORT. If its packets leave another node ' +
+  'for this one, run there: flannelette ping NODE; and look for drops of the daemon here: flannelette status'
 
 /** Resolves with the exit code. @throws FlanneletteError */
 export async function runConnections(expression: string, flags: TraceFlags): Promise<number> {

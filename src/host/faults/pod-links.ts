@@ -159,6 +159,13 @@ function narrowPrefixFault(bridge: LinkInfo, pod: AddressedPod): HostFault | nul
 export function usualGatewayFault(host: HostSnapshot, pod: AddressedPod, device: string): HostFault | null {
   const gateway = bridgeCidr(prefixOf(pod))
   if (linkWithAddress(host, gateway.split('/')[0]!) !== undefined) return null
+  // If the pod's prefix is too short, its gateway is still the first address of the bridge's network.
+  const hasNarrowerGateway = globalAddresses(linkNamed(host, device)).some(({ local, prefixlen }) => {
+    const cidr = `${local}/${prefixlen}`
+    const isFirst = bridgeCidr(parseIpPrefix(cidr)!) === cidr
+    return isFirst && prefixlen > pod.address.prefixlen && covers(cidr, pod.address.local)
+  })
+  if (hasNarrowerGateway) return null
   return {
     device,
     cause: `${device} does not have ${gateway}, the usual gateway of its pods`,

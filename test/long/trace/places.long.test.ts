@@ -211,7 +211,9 @@ test('a pod whose prefix covers the other nodes is named, as a server and as a c
   const output = await traced('host2', connect)
   expect(output).toContain(`Cause ${cause}`)
   const why = () => lab().exec('host2', flannelette('why', '10.244.2.2', '10.244.1.2'))
-  expect((await why()).stdout.replace(/\s+/g, ' ')).toContain(cause)
+  const answer = (await why()).stdout.replace(/\s+/g, ' ')
+  expect(answer).toContain(cause)
+  expect(answer).not.toContain('usual gateway')
 
   await shell('host2', /nsenter .*? dev eth0/.exec(output)![0])
   expect((await connect()).exitCode).toBe(0)

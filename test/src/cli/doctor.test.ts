@@ -197,7 +197,7 @@ describe("ping's verdict", () => {
     [[step('underlay', 'bad'), step('vtep', 'bad')], '✗ host3 does not answer on the network between the hosts.'],
     [
       [step('underlay', 'bad', { averageMs: 1 })],
-      '✗ host3 answers, but no daemon there accepts the packets of the tunnel.',
+      '✗ The address of host3 answers, but refuses the packets of the tunnel.',
     ],
     [[...REACHED, step('vtep-ipv6', 'bad')], '✗ Over IPv6: host3 answers, but not through the tunnel.'],
     [[step('underlay', 'warning'), step('sizes', 'bad')], '✗ Small packets reach host3, but large ones are lost.'],

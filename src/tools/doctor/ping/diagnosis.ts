@@ -63,7 +63,7 @@ const LEASE_FAILURES: Readonly<Record<Target['kind'], (host: string) => string>>
 function failureSentence(host: string, { name, averageMs }: StepResult, steps: readonly StepResult[]): string {
   if (name.startsWith('underlay')) {
     // The only failure of this step with a response is a refusal of the tunnel's packets.
-    if (averageMs !== null) return `${host} answers, but no daemon there accepts the packets of the tunnel.`
+    if (averageMs !== null) return `The address of ${host} answers, but refuses the packets of the tunnel.`
     return `${host} does not answer on the network between the hosts.`
   }
   if (name.startsWith('vtep')) {

@@ -75,7 +75,9 @@ export function hostResult({ publicIp, port }: PeerHost, { echoes, udp, transpor
     const listeners = isUdp
       ? `; this lists the port's listeners: ${shellCommand('ss', '-lunp', 'sport', '=', `:${port}`)}`
       : ''
-    const next = `check on ${publicIp} that the daemon runs: flannelette status${listeners}`
+    const neighbour = shellCommand('ip', 'neigh', 'show', 'to', publicIp)
+    const twice = `if it does, another machine may have that address: compare that host's MAC with ${neighbour} here`
+    const next = `check on ${publicIp} that the daemon runs: flannelette status${listeners}; ${twice}`
     return { ...outcome('bad', refused, next), averageMs: echoes.averageMs }
   }
   if (echoes.received > 0) return answered(text, echoes, publicIp)

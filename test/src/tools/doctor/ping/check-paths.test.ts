@@ -60,7 +60,11 @@ describe('ping', () => {
   const refusal = 'Destination Host Unreachable from 192.0.2.9'
   test.each([
     ['nothing answers', {}, /neither ICMP nor the tunnel/],
-    ['no program listens', { answers: ALL.slice(0, 1), refused: true }, /ss -lunp/],
+    [
+      'no program listens',
+      { answers: ALL.slice(0, 1), refused: true },
+      /ss -lunp.*another machine may have that address/,
+    ],
     ['a router refuses', { refusal }, /^check that it is up: ip neigh show to 192\.0\.2\.2; ip route get/],
   ])('fails at the underlay if %s', async (_, network, next) => {
     const steps = await ping({ answers: [], limits: LIMITS, ...network })

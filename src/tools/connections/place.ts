@@ -137,8 +137,8 @@ export function nextStep(place: FailurePlace, connection: AssessedConnection): s
       const next = packet.run.scope?.nextSighting(packet) ?? 'hidden'
       if (role !== 'origin' && next === 'hidden')
         return 'This trace may not show them beyond that. To see all devices, trace without a filter: flannelette trace --connections'
-      const suspects = next === 'none' ? 'the program on that node, and for a rule' : 'a rule'
-      return `No rule or route of ${sanitize(node.name)} stops a new connection now. Look for ${suspects} whose counter rises: nft list ruleset; iptables-save -c`
+      const suspects = `${next === 'none' ? 'the program on that node, and for ' : ''}a rule or queue`
+      return `No rule or route of ${sanitize(node.name)} stops a new connection now. Look for ${suspects} whose counter rises: nft list ruleset; iptables-save -c; tc -s qdisc`
     }
     case 'pod':
       // No program takes part in the response to a SYN or a ping.
@@ -153,6 +153,9 @@ export function nextStep(place: FailurePlace, connection: AssessedConnection): s
       if (place.isTraced || hasGaps) return `To test the path between the nodes, run on ${sanitize(node.name)}: ${ping}`
       // The trace leaves out the connections of a node's own sockets.
       const command = place.isForPod ? 'flannelette trace --connections' : whyCommandFor(connection, packet.source.host)
+      // Without the large packets, the peer sees only an idle connection.
+      if (role === 'lost' && connection.fault === 'large-packets-lost')
+        return `Test the MTU of the path: ${ping}; if that passes, run on ${place.peer}: ${command}`
       const step = `Run on ${place.peer}: ${command}`
       return role === 'lost' ? `${step}; if the packets do not arrive there, run here: ${ping}` : step
     }

@@ -53,12 +53,16 @@ export async function shortPrefixFault(
   }
 }
 
-/** Resolves with `null` unless a pod of this node sends the packet, and is certain to drop it or its reply itself. */
+/** Resolves with `null` unless a pod of this node sends the packet, and drops it or its reply itself, or has a rule that may. */
 export async function diagnoseSender(node: Stack, packet: ImaginedPacket): Promise<Diagnosis | null> {
   const pod = podWith(node, packet.source)
   const stack = pod && (await readPodStack(pod, node.name))
   if (!pod || !stack) return null
   const { verdict, obstacle } = await explainPath(nodeScope(stack), packet)
+  if (verdict === 'unknown' && obstacle!.step === 'firewall') {
+    const sentence = `Not on this host itself, but perhaps in ${podName(pod)}: ${obstacle!.text}.`
+    return { sign: '?', sentence, next: 'in that pod, check that rule, and any proxy to which it leads' }
+  }
   const fault =
     verdict === 'no'
       ? { cause: obstacle!.text, remedy: obstacle!.remedy }

@@ -128,8 +128,9 @@ test('an upload that stalls in the tunnel leads its receiver to a ping, and not 
   const upload =
     "s = socket.create_connection(('10.244.2.2', 80)); s.send(bytes(37)); time.sleep(0.1); s.send(bytes(5 * 1398)); time.sleep(5)"
   const { child, ended } = await startTrace('--connections', lab().namespace('host2'))
-  await lab().exec('pod1.1', python(upload))
-  await pause(2000)
+  expect(await traced('host1', () => lab().exec('pod1.1', python(upload)))).toContain(
+    'Test the MTU of the path: flannelette ping host2; if that passes, run on host2',
+  )
   child.kill('SIGINT')
   const { stdout } = await ended
   expect(stdout).toMatch(/stalled on large packets.*run on host2: flannelette ping host1/s)
@@ -236,6 +237,12 @@ test('source NAT to an address that the node lacks leads to masquerading if the 
   )
   const output = await traced('host1', () => curl('pod1.1', '203.0.113.9'))
   expect(output).toMatch(/becomes 192\.168\.56\.51 .*the host does not have that address.*so that it masquerades/)
+})
+
+test("why names a redirection in the sender's pod, as a service mesh writes one", async () => {
+  await withRules('pod1.1', 'chain o { type nat hook output priority -100; tcp dport 80 redirect to :15001; }')
+  const { stdout } = await lab().exec('host1', flannelette('why', '10.244.1.2', '10.244.2.2', '--tcp', '80'))
+  expect(stdout.replace(/\s+/g, ' ')).toMatch(/^\? .*in the pod pod1\.1: .* is redirected by .*any proxy/)
 })
 
 test('SCTP is left out with a warning', async () => {

@@ -121,16 +121,34 @@ class Soak {
   /** Resolves with the first observation that passes all checks. */
   async #awaitCalm(absence: Absence | null): Promise<Observation> {
     let seen!: Observation
+    const restarted = new Set<string>()
     await awaitNoProblem(this.#note, async () => {
       seen = await observe(this.#network, absence)
       this.#refuseCrashes()
       this.#refuseFalseClones()
+      for (const { name, says } of seen.hosts) {
+        if (!says?.conditions.includes('change-failed') || restarted.has(name)) continue
+        if (await this.#repeatInterruptedChange(name)) restarted.add(name)
+      }
       const growth = this.#growth.problems(seen)
       return [...holderProblems(seen), ...healthProblems(seen), ...settlingProblems(seen), ...growth]
     })
     const names = seen.hosts.filter(({ says }) => says?.state === 'ready').map(({ name }) => name)
     this.#ready = this.#network.hosts.filter(({ name }) => names.includes(name))
     return seen
+  }
+
+  /**
+   * A daemon that an event kills while it tries a change looks like one that the change has crashed, so its successor rolls
+   * back. This follows the remedy that the node prints. Resolves with false if the change has failed for another reason.
+   */
+  async #repeatInterruptedChange(name: string): Promise<boolean> {
+    const host = this.#network.hosts.find((candidate) => candidate.name === name)!
+    const conditions = (await host.status())?.conditions ?? []
+    if (!conditions.some(({ message }) => message.includes('the daemon ended while it tried the change'))) return false
+    this.#note(`${name} was killed while it tried a change, and is restarted`)
+    await restart(host, 'SIGTERM')
+    return true
   }
 
   /** The service hides a crash from all other checks, because it starts the daemon again. */

@@ -71,7 +71,7 @@ const forwarding = (match: string) => iptables(':FORWARD DROP', `-A FORWARD ${ma
 testCheck('forward-policy', [
   ['the network', forwarding('-s 10.244.0.0/16'), 'ok', 'forwards'],
   ['one direction only', forwarding('-i cni0'), 'error', /^TCP from 10.244.2.2 to 10.244.1.2 /],
-  ['one pod', iptables('-A FORWARD -d 10.244.1.2/32 -j DROP'), 'note', 'only single pods'],
+  ['one pod', iptables('-A FORWARD -d 10.244.1.2/32 -j DROP'), 'note', 'only to certain pods'],
   ['TCP only', forwarding('-p tcp'), 'error', /^UDP /],
   ['no replies to UDP', iptables('-A FORWARD -p udp -m conntrack ! --ctstate NEW -j DROP'), 'error', /^UDP reply /],
   ['no replies', forwarding('-m conntrack --ctstate NEW'), 'error', /^TCP reply /],

@@ -140,7 +140,7 @@ test('the rule of a published port for a pod that is gone hides that of its succ
   const broken = await askDoctor(lab(), 'host2', '--strict')
   expect(broken.exitCode).toBe(1)
   expect(rowsIn(broken)).toMatchObject([{ result: 'fails', reason: 'no pod on cni0 has the address 10.244.2.77' }])
-  const [, position] = /delete the rule .* nat PREROUTING rule (\d+) /.exec(rowsIn(broken)[0].fault.remedy)!
+  const [, position] = /delete the rule: .* nat PREROUTING rule (\d+) /.exec(rowsIn(broken)[0].fault.remedy)!
 
   await outputOn(lab(), 'host2', 'iptables', '-t', 'nat', '-D', 'PREROUTING', position!)
   await expect.poll(async () => (await lab().exec('host1', connect)).exitCode).toBe(0)

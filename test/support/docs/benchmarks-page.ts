@@ -108,6 +108,14 @@ function readmeBlock(results: readonly BenchResult[]): string {
   return `${markdownTable([heading, ...rows])}\n${notes.join('\n')}\n`
 }
 
+function directRoutingSentence(result: BenchResult): string {
+  const ratio = shortRatio(findEntry(result, 'wire', 'direct-routing')!, pairOf(result).kernel, 'tcp')
+  return (
+    'Within a LAN, [`DirectRouting`](docs/backends.md#vxlan) skips the tunnel and leaves the packets to the kernel, also without\n' +
+    `\`vxlan\`; one TCP stream then has a ratio of ${ratio}.\n`
+  )
+}
+
 /** Returns a row for each load and a column for each contestant, followed by the facts of the run. */
 function applicationsBlock(result: BenchResult): string {
   const kernel = findEntry(result, 'wire', 'kernel')!
@@ -150,7 +158,7 @@ export function benchmarkBlocks(): Record<string, string> {
   return {
     stream: streamBlock(streams),
     applications: applicationsBlock(applications),
-    readme: readmeBlock([applications, streams, publishedResult('additions')]),
+    readme: `${readmeBlock([applications, streams, publishedResult('additions')])}\n${directRoutingSentence(streams)}`,
   }
 }
 

@@ -125,9 +125,15 @@ export const NETWORK_CHECKS = {
     expect(hasName(readMemberCertificate(directory), MOVED_ADDRESS)).toBe(true)
   },
   'known members': (files, directory) => {
-    const { Members, Former } = JSON.parse(files['store-members.json']!)
+    const { Members, Former, Lasting = [] } = JSON.parse(files['store-members.json']!)
     expect(Members).toEqual(['https://192.0.2.1:2479'])
-    expect(new KnownMembers(directory).read()).toEqual({ members: Members, former: Former, lasting: [] })
+    const lasting = Lasting.map(({ Subnet, Address, Name, Invited }) => ({
+      subnet: Subnet,
+      address: Address,
+      name: Name,
+      isInvited: Invited,
+    }))
+    expect(new KnownMembers(directory).read()).toEqual({ members: Members, former: Former, lasting })
   },
   backup: async (files, directory) => {
     const content = Buffer.from(files['backup in base64']!, 'base64')

@@ -31,6 +31,7 @@ import {
   RELEASE_0_6_0,
   RELEASE_0_7_0,
   RELEASE_0_8_0,
+  RELEASE_0_9_0,
   type Release,
   recordOnce,
 } from './releases.ts'
@@ -142,7 +143,7 @@ export function sampleName(format: string): string {
 
 export const STORED_FORMATS = Object.keys(CHECKS) as StoredFormat[]
 
-/** Returns the formats that a release writes. */
+/** Returns the formats of which a release has samples. */
 export function formatsOf(release: Release): StoredFormat[] {
   const before = (format: StoredFormat) => STORED_FORMATS.slice(0, STORED_FORMATS.indexOf(format))
   if (release === RELEASE_0_1_0) return before('CNI data')
@@ -154,7 +155,9 @@ export function formatsOf(release: Release): StoredFormat[] {
   if (release === RELEASE_0_7_0) return before('changes of the leases')
   if (release === RELEASE_0_8_0) return before('owners of names')
   // Later releases read this format, but no longer write it.
-  return STORED_FORMATS.filter((format) => format !== 'changes of the leases')
+  const written = STORED_FORMATS.filter((format) => format !== 'changes of the leases')
+  // Later releases write the owners as 0.9.0 does, but only as a running service. names-upgrade.long.test.ts reads its files.
+  return release === RELEASE_0_9_0 ? written : written.filter((format) => format !== 'owners of names')
 }
 
 export function filesIn(directory: string, paths: readonly string[]): Files {

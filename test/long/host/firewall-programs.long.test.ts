@@ -159,9 +159,10 @@ test("doctor, why and the log give the same commands for Docker's drops, which a
   const why = await attempt(flannelette('why', remote, container, '--state-dir', host.stateDirectory, '--json'), host)
   for (const { remedy } of errors) {
     // `why` and the log may join several commands, and put their comment at the end.
-    const [command] = remedy!.split(' # ')
-    expect(why.stdout).toContain(command)
-    await expect.poll(() => restarted.output).toContain(command)
+    for (const part of remedy!.split(' # ')) {
+      expect(why.stdout).toContain(part)
+      await expect.poll(() => restarted.output).toContain(part)
+    }
     shell(remedy!)
   }
   await expect.poll(() => answers(container), { timeout: 20_000 }).toBe(true)

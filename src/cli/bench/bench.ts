@@ -69,7 +69,7 @@ function runCommand(output: Writers, exit: (code: number) => void): CliCommand {
     )
     .option(
       '--measure <names>',
-      `what is measured: ${MEASURE_NAMES.join(', ')}; apps for http-1k to tcp-ping, clients for postgres-1 to redis-4k; or short, the default with --to; or all`,
+      `what is measured: ${MEASURE_NAMES.join(', ')}; apps for http-1k to tcp-ping, clients for postgres-1 to redis-4k; or short, the default with --to; or all, which leaves out beside-100mbit`,
       parseMeasures,
     )
     .option(

@@ -1,5 +1,6 @@
 // What a run may change on a path that lies in a lab: the congestion control of TCP, and the rate of the link.
-import { run } from '../../host/command.ts'
+import { FlanneletteError } from '../../base/errors.ts'
+import { attempt, commandFailure, run } from '../../host/command.ts'
 import { type RouteInfo, showJson } from '../../host/ip.ts'
 import type { Endpoint } from '../ping.ts'
 import { UNDERLAY_INTERFACE } from '../plan.ts'
@@ -13,13 +14,30 @@ export interface LabPath {
   readonly directory: string
 }
 
-/** The options of tc-tbf(8) for each limited link. Each queue holds 12 ms of traffic. */
+interface LimitedLink {
+  /** The root qdisc, and its options. */
+  readonly root: readonly [kind: string, ...options: string[]]
+  /** What tc adds below the root, each with its type of object first. */
+  readonly children?: readonly (readonly [object: 'class' | 'qdisc', ...options: string[]])[]
+}
+
 const LINKS = {
-  // The burst holds two super-packets.
-  gigabit: ['rate', '1gbit', 'burst', '128k', 'limit', '1500k'],
-  // Packets arrive one by one, as they do on a cable.
-  '100mbit': ['rate', '100mbit', 'burst', '4k', 'limit', '150k'],
-} as const
+  // The burst holds two super-packets, and the queue 12 ms of traffic.
+  gigabit: { root: ['tbf', 'rate', '1gbit', 'burst', '128k', 'limit', '1500k'] },
+  // Packets arrive one by one, as they do on a cable. The queue holds 12 ms of traffic.
+  '100mbit': { root: ['tbf', 'rate', '100mbit', 'burst', '4k', 'limit', '150k'] },
+  // A card with pfifo_fast, whose queue counts a super-packet as one packet. tbf would segment it first; HTB does not.
+  '100mbit-fifo': {
+    root: ['htb', 'default', '1'],
+    children: [
+      ['class', 'parent', '1:', 'classid', '1:1', 'htb', 'rate', '100mbit', 'quantum', '1514'],
+      ['qdisc', 'parent', '1:1', 'pfifo', 'limit', '1000'],
+    ],
+  },
+} as const satisfies Record<string, LimitedLink>
+
+/** What tc prints for a qdisc that the kernel lacks. Old kernels return ENOENT without a message. */
+const UNKNOWN_QDISC = /qdisc (kind is unknown|not found)|RTNETLINK answers: No such file or directory/
 
 /**
  * Sets the congestion control of both ends, by a route to the other end. The sysctl of a namespace would accept only
@@ -42,15 +60,29 @@ export async function onLimitedLink<T>(
   link: keyof typeof LINKS,
   load: () => Promise<T>,
 ): Promise<T> {
-  const root = ['dev', UNDERLAY_INTERFACE, 'root']
+  const { root, children = [] }: LimitedLink = LINKS[link]
   const limited: string[] = []
   try {
     for (const namespace of hostNamespaces) {
-      await run(['tc', 'qdisc', 'add', ...root, 'tbf', ...LINKS[link]], { namespace })
+      await addRootQdisc(namespace, root)
       limited.push(namespace)
+      for (const [object, ...options] of children) {
+        await run(['tc', object, 'add', 'dev', UNDERLAY_INTERFACE, ...options], { namespace })
+      }
     }
     return await load()
   } finally {
-    for (const namespace of limited) await run(['tc', 'qdisc', 'delete', ...root], { namespace })
+    for (const namespace of limited) {
+      await run(['tc', 'qdisc', 'delete', 'dev', UNDERLAY_INTERFACE, 'root'], { namespace })
+    }
   }
+}
+
+async function addRootQdisc(namespace: string, [kind, ...options]: LimitedLink['root']): Promise<void> {
+  const argv = ['tc', 'qdisc', 'add', 'dev', UNDERLAY_INTERFACE, 'root', 'handle', '1:', kind, ...options]
+  const result = await attempt(argv, { namespace })
+  if (result.exitCode === 0) return
+  if (!UNKNOWN_QDISC.test(result.stderr)) throw commandFailure(argv, result, namespace)
+  const option = `CONFIG_NET_SCH_${kind.toUpperCase()}`
+  throw new FlanneletteError('host-command', `cannot limit the link: this kernel has no ${kind} qdisc (${option})`)
 }

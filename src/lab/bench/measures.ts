@@ -3,7 +3,12 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { BlastResult, RequestsResult } from '../../../dataplane/internal.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { flowPorts, LOAD_PORTS, loadProgram } from '../responders.ts'
-import { APPLICATION_MEASURES, CLIENT_MEASURES, SLOW_LINK_MEASURES } from './applications/loads.ts'
+import {
+  APPLICATION_MEASURES,
+  CLIENT_MEASURES,
+  REQUESTS_ON_SLOW_CARD,
+  SLOW_LINK_MEASURES,
+} from './applications/loads.ts'
 import { onLimitedLink } from './lab-path.ts'
 import { watchCpu } from './machine.ts'
 import { quantile, type RoundFigures } from './result.ts'
@@ -87,6 +92,7 @@ const TABLE = {
   'tcp-gigabit': tcpOnLink('TCP, 1 stream on 1 Gbit/s', 'gigabit'),
   'tcp-100mbit': tcpOnLink('TCP, 1 stream on 100 Mbit/s', '100mbit'),
   ...SLOW_LINK_MEASURES,
+  'beside-100mbit': REQUESTS_ON_SLOW_CARD,
   idle: { title: 'idle daemon', figure: 'daemonCpuPercent', length: IDLE_LENGTH, round: idle },
 } satisfies Record<string, Measure>
 

@@ -74,7 +74,9 @@ export function selectMeasures(wanted: WantedMeasures, hasLabs: boolean, warn: W
   if (wanted === 'short') return SHORT_MEASURES
   const fitsPath = (name: MeasureName) => hasLabs || !MEASURES[name].needsLab
   if (wanted === 'all') {
-    const { runnable, error } = checkPrograms(MEASURE_NAMES.filter(fitsPath))
+    const { runnable, error } = checkPrograms(
+      MEASURE_NAMES.filter((name) => fitsPath(name) && !MEASURES[name].onlyByName),
+    )
     if (error !== null) warn(inOneLine(error))
     return runnable
   }

@@ -60,7 +60,7 @@ export async function duringBulk(
   probe: () => Promise<RoundFigures>,
   leadMs = BULK_LEAD_MS,
 ): Promise<RoundFigures> {
-  const bulk = streams(path, seconds + 1, clients)
+  const bulk = streams(path, seconds + Math.ceil(leadMs / 1000), clients)
   const times = pause(leadMs).then(probe)
   await Promise.allSettled([bulk, times])
   return { ...(await times), gbitPerSecond: (await bulk).gbitPerSecond }

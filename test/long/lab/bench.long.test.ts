@@ -85,6 +85,18 @@ test('each load of few clients has a rate, and no database is left', async (cont
   expect(readdirSync(tmpdir()).filter((name) => name.startsWith('flannelette-postgres-'))).toEqual([])
 })
 
+test('requests beside downloads on a slow card have a rate and a latency', async (context) => {
+  if (!['nginx', 'wrk'].every(isInstalled)) context.skip('nginx or wrk is not installed')
+  const result = await bench('--measure beside-100mbit')
+  const lack = result.failures.find((failure) => failure.includes('has no htb qdisc'))
+  if (lack !== undefined) context.skip(`not applicable: ${lack}`)
+  expectMeasured(result, 2, ['beside-100mbit'])
+  for (const { measures } of result.entries) {
+    expect(measures['beside-100mbit']?.p99?.median).toBeGreaterThan(0)
+    expect(measures['beside-100mbit']?.gbitPerSecond?.median).toBeLessThan(0.1)
+  }
+})
+
 test('both ends use the chosen congestion control, and the limit of the link ends with its load', async ({
   signal,
 }) => {

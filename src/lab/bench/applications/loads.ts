@@ -21,6 +21,10 @@ const NEW_CONNECTIONS: HttpLoad = { fileBytes: 1000, connections: 32, keepAlive:
 const ONE_CLIENT: HttpLoad = { ...SMALL_FILE, connections: 1 }
 /** Milliseconds for the downloads to open their windows. */
 const DOWNLOAD_LEAD_MS = 800
+/** Milliseconds for the downloads to fill the queue of a slow card. */
+const FULL_QUEUE_LEAD_MS = 1500
+/** A round behind a full queue is this much longer than others, because one request can take most of a second. */
+const FULL_QUEUE_LENGTH = 3
 
 export const APPLICATION_MEASURES = {
   'http-1k': ofHttp('HTTP 1 kB, 64 connections', SMALL_FILE),
@@ -52,6 +56,17 @@ export const SLOW_LINK_MEASURES = {
   'http-100mbit': onSlowLink('HTTP 100 kB, 4 clients on 100 Mbit/s', 'cpuPerRequest', HTTP_PROGRAMS, (path, seconds) =>
     http(path, seconds, { ...LARGE_FILE, connections: 4 }),
   ),
+}
+
+/** Downloads fill the long queue of a slow card. They always use CUBIC, because BBR would keep the queue short. */
+export const REQUESTS_ON_SLOW_CARD: Measure = {
+  ...application('HTTP 1 kB beside 4 CUBIC downloads on 100 Mbit/s', HTTP_PROGRAMS, (path, seconds) =>
+    onLimitedLink(path.lab, '100mbit-fifo', () =>
+      requestsBeside(path, FULL_QUEUE_LENGTH * seconds, ['--parallel=4', '--congestion=cubic'], FULL_QUEUE_LEAD_MS),
+    ),
+  ),
+  length: FULL_QUEUE_LENGTH + 1,
+  onlyByName: true,
 }
 
 function application(title: string, programs: readonly string[], round: Round): Measure {
@@ -90,15 +105,22 @@ function onBusyHost(title: string, load: HttpLoad): Measure {
   })
 }
 
-/** Leaves out the CPU time, most of which belongs to the downloads. */
 function besideDownloads(count: number): Measure {
-  const round = async (path: PathInLab, seconds: number) => {
-    const requests = () => http(path, seconds, { ...SMALL_FILE, connections: 4 })
-    const all = await duringBulk(path, seconds, [[`--parallel=${count}`]], requests, DOWNLOAD_LEAD_MS)
-    const { cpuPerRequest: _machine, daemonCpuPerRequest: _daemons, ...figures } = all
-    return figures
-  }
+  const round: Round = (path, seconds) => requestsBeside(path, seconds, [`--parallel=${count}`], DOWNLOAD_LEAD_MS)
   return { ...application(`HTTP 1 kB beside ${count} downloads`, HTTP_PROGRAMS, round), length: 1.5 }
+}
+
+/** Leaves out the CPU time, most of which belongs to the downloads. */
+async function requestsBeside(
+  path: PathInLab,
+  seconds: number,
+  iperfFlags: readonly string[],
+  leadMs: number,
+): Promise<RoundFigures> {
+  const requests = () => http(path, seconds, { ...SMALL_FILE, connections: 4 })
+  const all = await duringBulk(path, seconds, [iperfFlags], requests, leadMs)
+  const { cpuPerRequest: _machine, daemonCpuPerRequest: _daemons, ...figures } = all
+  return figures
 }
 
 interface RedisLoad {

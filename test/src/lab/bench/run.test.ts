@@ -50,6 +50,27 @@ test.each([{}, { measure: 'all' } as const])('%j leaves out an application that 
   )
 })
 
+test.each([{}, { measure: 'all' } as const])('%j neither runs nor mentions the load of a slow card', (flags) => {
+  installOnly('nginx', 'wrk')
+  const planned = [...planBench(flags).values()].flat().flatMap(({ measures }) => measures)
+  expect(planned).toContain('beside-4')
+  expect(planned).not.toContain('beside-100mbit')
+
+  installOnly()
+  const warn = vi.fn()
+  planBench(flags, warn)
+  expect(warn).toHaveBeenCalledExactlyOnceWith(expect.stringContaining('beside-4'))
+  expect(warn).not.toHaveBeenCalledWith(expect.stringContaining('beside-100mbit'))
+})
+
+test("the load of a slow card runs when it is named, with the kernel's VXLAN as the baseline", () => {
+  installOnly('nginx', 'wrk')
+  expect(planBench({ measure: ['beside-100mbit'] }).get('wire')).toMatchObject([
+    { contestant: 'kernel', measures: ['beside-100mbit'] },
+    { contestant: 'ours', measures: ['beside-100mbit'] },
+  ])
+})
+
 test('all measures between two hosts are those that need no lab', () => {
   installOnly('nginx', 'wrk', 'ping')
   const [path] = planBench({ measure: 'all', between: [{ host: '127.0.0.1', port: 5300 }] }).get('two hosts')!

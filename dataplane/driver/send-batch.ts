@@ -46,7 +46,7 @@ export class SendBatch {
    */
   readonly sentPackets = new Uint32Array(MESSAGES)
   readonly sentBytes = new Uint32Array(MESSAGES)
-  /** Messages sent frame by frame since the last count, because the kernel refused the segmented send. */
+  /** Messages sent frame by frame since the last count, because the kernel refuses batches or the path loses them. */
   resent = 0
   /** 1 when the socket has disabled segmented sends since the last count. */
   gsoDisabled = 0

@@ -46,10 +46,13 @@ export interface UnderlaySocket {
   /** Returns the UDP source port of a message of the batch that was just sent, for traces; 0 if it is unknown. */
   sourcePortOf?(batch: SendBatch, message: number): number
   /**
-   * Enables again the offloads that the kernel has refused in use, because the underlay has changed. Absent if refusals
-   * are not remembered.
+   * Tries again the offloads that the kernel has refused in use. Absent if refusals are not remembered.
    */
   forgetRefusals?(): void
+  /** Sets the IDs of the peers whose path loses batches, and which therefore get single datagrams. Absent without batches. */
+  setUnbatchedPeers?(peers: readonly number[]): void
+  /** Returns whether {@link setUnbatchedPeers} has named the peer with that signed ID. */
+  isUnbatched?(peer: number): boolean
   /**
    * Present where sends complete after the call has returned: their errno is EINPROGRESS then, and `listener` is called
    * once for each.

@@ -44,6 +44,7 @@ export class DataplaneWorker {
   /** One for each command that is not confirmed yet, oldest first. */
   readonly #waiters: Record<ConfirmedCommand['type'], (() => void)[]> = { mtu: [], standby: [], ping: [], traces: [] }
   #isStandby = false
+  #unbatchedPeers: readonly number[] = []
   /** `null` until the TUN is opened again. */
   #replacedTun: TunDescriptors | null = null
   #mtuBytes: number
@@ -151,6 +152,17 @@ export class DataplaneWorker {
     this.#post({ type: 'device', ...this.#replacedTun })
   }
 
+  /** Sets the IDs of the peers that get single datagrams instead of batches. */
+  setUnbatchedPeers(peers: readonly number[]): void {
+    this.#unbatchedPeers = peers
+    this.#post({ type: 'unbatched-peers', peers })
+  }
+
+  /** Tries batches again where the kernel has refused them. */
+  forgetRefusals(): void {
+    this.#post({ type: 'forget-refusals' })
+  }
+
   /** Ends the pause after a stall. */
   resume(): void {
     this.#post({ type: 'resume' })
@@ -185,6 +197,7 @@ export class DataplaneWorker {
       traces: this.traces.running,
       table: this.#table!,
       isStandby: this.#isStandby,
+      unbatchedPeers: this.#unbatchedPeers,
     }
   }
 

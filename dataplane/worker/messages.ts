@@ -54,6 +54,8 @@ export interface WorkerSetup {
   /** In force before the first packet is read. */
   readonly table: WorkerTable
   readonly isStandby: boolean
+  /** As in the command `unbatched-peers`. Default: none. */
+  readonly unbatchedPeers?: readonly number[]
 }
 
 export type WorkerCommand =
@@ -67,6 +69,10 @@ export type WorkerCommand =
   | ({ readonly type: 'device' } & TunDescriptors)
   /** In standby the worker leaves TUN and socket to another process; the socket of the dgram driver is still read. */
   | { readonly type: 'standby'; readonly isStandby: boolean }
+  /** Send single datagrams to the peers with these IDs, and batches to all others. */
+  | { readonly type: 'unbatched-peers'; readonly peers: readonly number[] }
+  /** Try batches again where the kernel has refused them. */
+  | { readonly type: 'forget-refusals' }
   /** Answer with `pong`, which shows that the loop runs. */
   | { readonly type: 'ping' }
   /** End the pause after a stall. */

@@ -139,6 +139,7 @@ export class PacketLoop {
       onSocketFailed: (errno) => this.#restSockets(errno),
     })
     channel.report({ type: 'started', threadId: Number(basename(readlinkSync('/proc/thread-self'))) })
+    driver.socket.setUnbatchedPeers?.(setup.unbatchedPeers ?? [])
     this.#setStandby(setup.isStandby)
     this.#setTraces(setup.traces)
     this.#replaceTable(setup.table)
@@ -212,6 +213,8 @@ export class PacketLoop {
       }
       if (command.type === 'ping') this.#channel.report({ type: 'pong' })
       if (command.type === 'mtu') this.#nextMtu = command.mtuBytes
+      if (command.type === 'unbatched-peers') this.driver.socket.setUnbatchedPeers?.(command.peers)
+      if (command.type === 'forget-refusals') this.driver.socket.forgetRefusals?.()
       if (command.type === 'device') {
         this.#takeTun(command)
         this.#pollTun()

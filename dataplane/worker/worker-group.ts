@@ -103,6 +103,17 @@ export class WorkerGroup {
     }
   }
 
+  /** Sets the peers that get single datagrams: neither batches nor the super-packets of tunnel GSO. */
+  setUnbatchedPeers(addresses: readonly UnderlayAddress[]): void {
+    const peers = addresses.map((address) => this.#peerIds.of(address))
+    for (const worker of this.workers) worker.setUnbatchedPeers(peers)
+  }
+
+  /** Tries batches again where the kernel has refused them. */
+  forgetRefusals(): void {
+    for (const worker of this.workers) worker.forgetRefusals()
+  }
+
   /** Ends the pause after a stall. */
   resume(): void {
     for (const worker of this.workers) worker.resume()

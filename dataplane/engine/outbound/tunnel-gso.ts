@@ -29,11 +29,12 @@ export class TunnelGso {
 
   /** Returns whether a super-packet, with its virtio-net header still in front of it, may leave whole. */
   takes(packet: InnerPacket, gsoSize: number, table: ForwardingTable, entry: number): boolean {
-    const { memory, encapsulation } = this.#options
+    const { memory, encapsulation, socket } = this.#options
     const segments = packet.segments(gsoSize)
     return (
       this.#device.isEnabled &&
       !(this.#device.isForKernelPeers && table.isUserspacePeer(entry)) &&
+      !socket.isUnbatched?.(table.peer(entry)) &&
       packet.protocol === ipv4.PROTOCOL_TCP &&
       (virtioNet.getFlags(memory.view, packet.at - virtioNet.HEADER_LEN) & virtioNet.FLAG_NEEDS_CSUM) !== 0 &&
       // The kernel completes the outer checksum only when it segments.
@@ -70,6 +71,7 @@ export class TunnelGso {
     counters.add(SENT, 1)
     countMessage(counters, whole.segments, bytes)
     activity.sent(whole.peer, whole.segments, bytes)
+    activity.batched(whole.peer, whole.segments)
     return true
   }
 }

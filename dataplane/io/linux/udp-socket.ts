@@ -64,7 +64,9 @@ export class UdpSocket implements UnderlaySocket {
   readonly #messagesPerCall: number
   #receiveHeaders: MessageHeaders | null = null
   /** The signed IDs of the peers whose route takes no segmented sends. */
-  readonly #unsegmentedPeers = new Set<number>()
+  readonly #refusedPeers = new Set<number>()
+  /** The signed IDs of the peers whose path loses segmented sends. */
+  #unbatchedPeers: ReadonlySet<number> = new Set()
   readonly #singles: SingleSends
   readonly #errors: SendErrors | null
   #hasSent = false
@@ -158,7 +160,15 @@ export class UdpSocket implements UnderlaySocket {
   }
 
   forgetRefusals(): void {
-    this.#unsegmentedPeers.clear()
+    this.#refusedPeers.clear()
+  }
+
+  setUnbatchedPeers(peers: readonly number[]): void {
+    this.#unbatchedPeers = new Set(peers.map((peer) => peer | 0))
+  }
+
+  isUnbatched(peer: number): boolean {
+    return this.#unbatchedPeers.size > 0 && this.#unbatchedPeers.has(peer)
   }
 
   /** Not before the first send: until then the sockets may belong to a predecessor that does not expect the option. */
@@ -191,7 +201,9 @@ export class UdpSocket implements UnderlaySocket {
   }
 
   #leavesInFrames(batch: SendBatch, message: number): boolean {
-    return batch.packets[message]! > 1 && this.#unsegmentedPeers.has(batch.peer[message]! | 0)
+    if (batch.packets[message] === 1) return false
+    const peer = batch.peer[message]! | 0
+    return this.isUnbatched(peer) || (this.#refusedPeers.size > 0 && this.#refusedPeers.has(peer))
   }
 
   /** The place before which one call ends: at the next port, or at the next message that leaves frame by frame. */
@@ -243,8 +255,8 @@ export class UdpSocket implements UnderlaySocket {
     // When no single frame was sent either, segmentation was not the cause.
     const anySent = this.#sendFrames(batch, message)
     if (!anySent || errno !== EIO) return
-    if (this.#unsegmentedPeers.size === 0) batch.gsoDisabled = 1
-    this.#unsegmentedPeers.add(batch.peer[message]! | 0)
+    if (this.#refusedPeers.size === 0) batch.gsoDisabled = 1
+    this.#refusedPeers.add(batch.peer[message]! | 0)
   }
 
   /** Sends a message frame by frame; a failed frame does not stop the others. Returns whether any was sent. */

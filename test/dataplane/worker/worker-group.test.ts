@@ -8,8 +8,11 @@ const { Thread } = await vi.hoisted(async () => {
   class Thread extends EventEmitter {
     static readonly alive = new Set<Thread>()
 
-    constructor() {
+    readonly setup: unknown
+
+    constructor(_script: URL, { workerData }: { readonly workerData: unknown }) {
       super()
+      this.setup = workerData
       Thread.alive.add(this)
     }
 
@@ -38,6 +41,19 @@ test('a group that replaces another continues its table version', async () => {
   const replaced = group.replaceTable([])
   await group.stop()
   expect(await replaced).toBe(8)
+})
+
+test('a thread that replaces a dead one knows the unbatched peers', async () => {
+  scripted.otherwise(() => 0)
+  const options = { queues: [{ tunFd: 10, socketFd: 15 }], settings: {}, onReport: () => {}, onWorkerDeath: () => {} }
+  const group = await WorkerGroup.start(options as unknown as WorkerGroupOptions)
+  void group.replaceTable([])
+  group.setUnbatchedPeers([0xc0000202])
+  const [first] = Thread.alive
+  Thread.alive.clear()
+  first!.emit('exit', 1)
+  await expect.poll(() => [...Thread.alive][0]?.setup).toMatchObject({ unbatchedPeers: [0xc0000202] })
+  await group.stop()
 })
 
 test('a group whose last worker gets no wake-up eventfd is not started, and nothing of it remains', async () => {

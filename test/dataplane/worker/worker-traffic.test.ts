@@ -51,6 +51,14 @@ test('what is sent is counted for its peer alone, packets and inner bytes, with 
   expect(traffic.traffic().get(ip(OTHER.underlay))).toMatchObject({ sentPackets: 0, lastSentMs: 0 })
 })
 
+test('packets count as batched only if they share a send', () => {
+  const { a, traffic } = pairWithTraffic()
+  a.sendFromTun(toPeer())
+  expect(traffic.traffic().get(PEER)).not.toHaveProperty('batchedPackets')
+  a.sendFromTun(toPeer(), toPeer(), toPeer())
+  expect(traffic.traffic().get(PEER)).toMatchObject({ sentPackets: 4, batchedPackets: 3 })
+})
+
 test('a super-packet counts as the packets that it stands for', () => {
   const { a, traffic } = pairWithTraffic()
   a.sendFromTun(superFromTun(tcpPacket({ checksum: 'partial', payload: countingBytes(10 * 1000) }), 1000))

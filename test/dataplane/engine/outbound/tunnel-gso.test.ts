@@ -47,12 +47,14 @@ function pairWithDevice() {
       return true
     },
   }
-  const { a, b, memory } = enginePair({ wrapSocket: (socket) => Object.assign(socket, { tunnelGso: device }) })
+  const unbatched = new Set<number>()
+  const additions = { tunnelGso: device, isUnbatched: (peer: number) => unbatched.has(peer) }
+  const { a, b, memory } = enginePair({ wrapSocket: (socket) => Object.assign(socket, additions) })
   const arrived = () => {
     receive()
     return packets.splice(0)
   }
-  return { a, device, taken, arrived }
+  return { a, device, taken, arrived, unbatched }
 }
 
 const superPacket = (bytes: number, gsoSize: number, options: TcpOptions = {}) =>
@@ -125,6 +127,14 @@ test('a device for kernel peers gets nothing for a userspace peer', () => {
   a.learn(entryFor({ ...NODE_B, mac: 0xfa00_0000_0002 }))
   a.sendFromTun(superPacket(3000, 1000))
   expect([taken.length, a.counters.get('outbound.packets.passed')]).toEqual([1, 6])
+})
+
+test('the device gets nothing for a peer whose path loses batches', () => {
+  const { a, taken, unbatched } = pairWithDevice()
+  unbatched.add(ip(NODE_B.underlay) | 0)
+  a.sendFromTun(superPacket(3000, 1000))
+  expect(taken).toEqual([])
+  expect(a.counters.get('outbound.packets.passed')).toBe(3)
 })
 
 test('a trace shows every segment', () => {

@@ -142,6 +142,33 @@ describe.each(['parts', 'contiguous'] as const)('a segmented send that is refuse
   })
 })
 
+describe('an unbatched peer', () => {
+  /** Sends one message, of which the kernel accepts `sends` parts, and returns the sizes that it was given. */
+  function sizesSentTo(peer: number, sends: number): number[] {
+    seen.length = 0
+    message(1, 'contiguous')
+    batch.peer[0] = peer
+    scripted.give('sendmmsg', sends)
+    expect(send().counters.get('downgrade.udp-gso')).toBe(0)
+    return seen.map(({ bytes }) => bytes.length)
+  }
+  const BATCH_BYTES = FRAME_SIZES.reduce((sum, size) => sum + size)
+
+  test('gets single datagrams, while other peers get batches', () => {
+    socket.setUnbatchedPeers([PEER])
+    expect(sizesSentTo(PEER, FRAMES)).toEqual(FRAME_SIZES)
+    expect(sizesSentTo(PEER + 1, 1)).toEqual([BATCH_BYTES])
+  })
+
+  test('gets batches again only when it is taken off the list', () => {
+    socket.setUnbatchedPeers([PEER])
+    socket.forgetRefusals()
+    expect(sizesSentTo(PEER, FRAMES)).toEqual(FRAME_SIZES)
+    socket.setUnbatchedPeers([])
+    expect(sizesSentTo(PEER, 1)).toEqual([BATCH_BYTES])
+  })
+})
+
 describe('when segmented sends end', () => {
   const trySegments = (errno: number) => {
     message(1, 'parts')

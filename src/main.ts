@@ -8,7 +8,7 @@ import { EXIT, FlanneletteError } from './base/errors.ts'
 import { readerOf } from './base/log-line.ts'
 import { shellCommand } from './base/shell-command.ts'
 import { escapeWrites } from './base/standard-streams.ts'
-import { terminalOf } from './base/terminal.ts'
+import { type Terminal, terminalOf } from './base/terminal.ts'
 import { packageVersion } from './base/version.ts'
 import { addCommands } from './cli/command-table.ts'
 import { classifyFailure, type Failure, type FailureForm, failureFormOf, failureLine } from './cli/failure-line.ts'
@@ -28,6 +28,8 @@ export interface Output extends Writers {
   readonly form?: FailureForm
   /** A likely cause in the command line, which the line about a failure adds. */
   readonly hint?: string | null
+  /** Absent if a failure must be one line, as in a log. */
+  readonly terminal?: Terminal
 }
 
 /**
@@ -111,9 +113,9 @@ function report(thrown: unknown, output: Output): number {
   return EXIT.failed
 }
 
-function printFailure(failure: Failure, { err, form = 'plain', hint }: Output): void {
+function printFailure(failure: Failure, { err, form = 'plain', hint, terminal }: Output): void {
   const message = hint ? `${failure.message} (${hint})` : failure.message
-  err(failureLine({ ...failure, message }, form, systemClock().wallMs()))
+  err(failureLine({ ...failure, message }, form, systemClock().wallMs(), terminal))
 }
 
 /** Converts Commander's error to our format: `error: unknown option '--x'` gets our name and a remedy. */
@@ -142,7 +144,9 @@ export async function start(): Promise<void> {
   const reader = readerOf(process.stderr, process.env.JOURNAL_STREAM)
   const priority = reader === 'journal' ? '<3>' : ''
   const argv = process.argv.slice(2)
+  const isLog = reader === 'journal' || (argv[0] === 'run' && !process.stderr.isTTY)
   const output: Output = {
+    ...(!isLog && { terminal: terminalOf(process.stderr) }),
     form: failureFormOf(argv, process.env, reader),
     out: (text) => process.stdout.write(text),
     // A command that was interrupted has printed its line already.

@@ -1,4 +1,5 @@
 // The first lines of `status`, `doctor`, `ping` and `why`: the verdict in one sentence, then one next step.
+import type { Remedy } from './remedy.ts'
 import { mark, paint, type Terminal } from './terminal.ts'
 import { paragraph } from './wrap.ts'
 
@@ -8,7 +9,7 @@ export interface Diagnosis {
   /** A full sentence that a newcomer understands. It calls hosts by their names. */
   readonly sentence: string
   /** `null` if there is nothing to do. */
-  readonly next: string | null
+  readonly next: Remedy | null
 }
 
 export function diagnosisText({ sign, sentence, next }: Diagnosis, terminal: Terminal): string {

@@ -1,5 +1,6 @@
 // Errors for operators. Configuration, host and store failures are thrown as these errors; a refused packet returns a
 // drop reason instead.
+import { type Remedy, remedyText, steps } from './remedy.ts'
 
 /** Exit codes of every command; docs/configuration.md lists them. */
 export const EXIT = {
@@ -60,14 +61,14 @@ const EXIT_BY_CODE: Readonly<Partial<Record<ErrorCode, number>>> = {
  */
 export class FlanneletteError extends Error {
   readonly code: ErrorCode
-  readonly remedy: string
+  readonly remedy: Remedy
   readonly retryable: boolean
   readonly exitCode: number
 
   constructor(
     code: ErrorCode,
     message: string,
-    options: { remedy?: string; retryable?: boolean; cause?: unknown } = {},
+    options: { remedy?: Remedy; retryable?: boolean; cause?: unknown } = {},
   ) {
     super(message, options.cause === undefined ? undefined : { cause: options.cause })
     this.name = 'FlanneletteError'
@@ -83,8 +84,9 @@ export class FlanneletteError extends Error {
   }
 }
 
-export function withRemedy(message: string, remedy?: string | null): string {
-  return remedy ? `${message}; ${remedy}` : message
+/** Returns one line for a log. For a terminal, `steps(message, remedy)` keeps the commands apart. */
+export function withRemedy(message: string, remedy?: Remedy | null): string {
+  return remedyText(steps(message, remedy))
 }
 
 /**
@@ -97,6 +99,6 @@ export function inOneLine(error: unknown): string {
 }
 
 /** Returns the error for a wrong flag, argument or variable (exit code 2). */
-export function usageError(message: string, remedy: string): FlanneletteError {
+export function usageError(message: string, remedy: Remedy): FlanneletteError {
   return new FlanneletteError('usage', message, { remedy })
 }

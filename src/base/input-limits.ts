@@ -1,5 +1,7 @@
 // The limit of each kind of input, far above real use. docs/limits.md prints this table.
+
 import { FlanneletteError } from './errors.ts'
+import type { Remedy } from './remedy.ts'
 
 const KIB = 1024
 const MIB = 1024 * KIB
@@ -9,7 +11,7 @@ interface InputLimit {
   readonly noun: string
   readonly most: number
   readonly unit: 'bytes' | 'characters' | 'terms' | 'tokens' | 'headers'
-  readonly remedy: string
+  readonly remedy: Remedy
 }
 
 const ONE_CONTEXT = 'extract one context with `kubectl config view --minify --flatten`'

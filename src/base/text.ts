@@ -117,7 +117,8 @@ export function withEscapedStrings<T>(data: T): T {
   if (typeof data !== 'object' || data === null) return data
   if (Array.isArray(data)) return data.map(withEscapedStrings) as T
   const entries = Object.entries(data).map(([key, value]) => [escapeControls(key), withEscapedStrings(value)])
-  return Object.fromEntries(entries) as T
+  // The steps of a remedy keep their class.
+  return Object.setPrototypeOf(Object.fromEntries(entries), Object.getPrototypeOf(data))
 }
 
 /**

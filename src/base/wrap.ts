@@ -1,8 +1,9 @@
 // Breaks text into lines that fit a terminal. Addresses, paths and commands stay valid when the operator copies them:
 // half of a firewall rule would be a different rule.
-import { shownLine, type Terminal, widthOf } from './terminal.ts'
+import { leadOf, type Remedy } from './remedy.ts'
+import { paint, shownLine, type Terminal, widthOf } from './terminal.ts'
 
-/** How the commands in remedies begin. */
+/** How commands begin that stand inside a sentence. It only decides where a line may break. */
 const COMMAND_STARTS = [
   '(?:ip6?tables[\\w-]*|sysctl|tcpdump|ethtool|journalctl|nsenter|ip|nft|tar) -',
   '(?:bridge|cat|df|findmnt|kubectl|rm|ss|tc|tracepath|tshark) -',
@@ -23,19 +24,6 @@ const COMMAND_OR_WORD = new RegExp(
   'g',
 )
 const SHELL_WORD = new RegExp(` *(?:${QUOTED}|[^ ])+`, 'g')
-
-/** Returns the commands of a remedy without the punctuation behind them, and the words between them. */
-export function splitAtCommands(text: string): { text: string; isCommand: boolean }[] {
-  const parts: { text: string; isCommand: boolean }[] = []
-  for (const [match, start] of text.matchAll(COMMAND_OR_WORD)) {
-    const last = parts.at(-1)
-    if (start !== undefined && !start.startsWith('('))
-      parts.push({ text: match.trim().replace(/[;,:)]$/, ''), isCommand: true })
-    else if (last?.isCommand === false) last.text += match
-    else parts.push({ text: match, isCommand: false })
-  }
-  return parts
-}
 
 /** Returns the parts of a word that may stand on different lines: the items of a list with commas. */
 function itemsOf(word: string): string[] {
@@ -80,14 +68,29 @@ export function wrapLines(text: string, width: number): string[] {
   return fill(parts, width)
 }
 
+/** Sets a command apart from the sentences around it. */
+const COMMAND_INDENT = '  '
+
+/** Returns each sentence of a remedy, and below it its command, ready to paste. */
+function remedyLines(remedy: Remedy, terminal: Terminal, width: number): string[] {
+  if (typeof remedy === 'string') return wrapLines(shownLine(remedy, terminal), width)
+  return remedy.list.flatMap((step) => {
+    const sentence = wrapLines(shownLine(leadOf(step), terminal), width)
+    if (step.command === undefined) return sentence
+    const command = shellLines(shownLine(step.command, terminal), width - COMMAND_INDENT.length)
+    return [...sentence, ...command.map((line) => COMMAND_INDENT + paint('bold', line, terminal))]
+  })
+}
+
 /**
  * Returns `label` and `text` as lines with line feeds; further lines are indented by the width of the label. Each text
- * of a list starts a line. A line feed within a text does not, because it may come from outside.
+ * of a list starts a line, and so does each step and each command of a remedy. A line feed within a text does not,
+ * because it may come from outside.
  */
-export function paragraph(text: string | readonly string[], terminal: Terminal, label = ''): string {
+export function paragraph(text: Remedy | readonly Remedy[], terminal: Terminal, label = ''): string {
   const first = shownLine(label, terminal)
   const indent = ' '.repeat(widthOf(first))
   const width = (terminal.columns ?? Infinity) - indent.length
-  const lines = [text].flat().flatMap((line) => wrapLines(shownLine(line, terminal), width))
+  const lines = [text].flat().flatMap((part) => remedyLines(part, terminal, width))
   return lines.map((line, index) => `${((index === 0 ? first : indent) + line).trimEnd()}\n`).join('')
 }

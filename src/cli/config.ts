@@ -1,7 +1,8 @@
 // `flannelette config`: checks a network config, and prints the values of this node's flags and variables.
 
-import { EXIT, FlanneletteError, usageError, withRemedy } from '../base/errors.ts'
+import { EXIT, FlanneletteError, usageError } from '../base/errors.ts'
 import { orNull } from '../base/or-null.ts'
+import { steps } from '../base/remedy.ts'
 import { table } from '../base/table.ts'
 import { type Terminal, terminalOf } from '../base/terminal.ts'
 import { readDescriptor, readFileBytes } from '../base/text-input.ts'
@@ -102,8 +103,7 @@ async function hostResult(rawConfig: string, { options, daemon }: HostStart): Pr
 
 function hostText(host: HostResult | null, terminal: Terminal): string {
   if (host === null) return paragraph(WITHOUT_HOST, terminal)
-  if ('error' in host)
-    return paragraph(`this host: error: ${withRemedy(host.error.message, host.error.remedy)}`, terminal)
+  if ('error' in host) return paragraph(steps(`this host: error: ${host.error.message}`, host.error.remedy), terminal)
   const rows = [
     ['interface', host.interface],
     ['address', host.addresses.join(', ')],
@@ -126,7 +126,7 @@ function readBytes(file: string): Buffer {
 
 function checkText(name: string, { findings, derived }: ConfigReport, terminal: Terminal): string {
   const lines = findings.map(({ severity, line, column, message, remedy }) => {
-    return paragraph(`${name}:${line}:${column}: ${severity}: ${withRemedy(message, remedy)}`, terminal)
+    return paragraph(steps(`${name}:${line}:${column}: ${severity}: ${message}`, remedy), terminal)
   })
   const meaning = derived === null ? '' : table(['NAME', VALUE], Object.entries(derived), terminal)
   return lines.join('') + meaning

@@ -1,6 +1,7 @@
 // Renders doctor's report: as text, short if there are no problems, or as data.
 
 import { diagnosisText } from '../base/diagnosis.ts'
+import { type Remedy, steps } from '../base/remedy.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { table } from '../base/table.ts'
 import { mark, markColumn, paint, type Terminal } from '../base/terminal.ts'
@@ -125,10 +126,10 @@ function findingText(finding: ReportedFinding, terminal: Terminal, verbose: bool
   const { severity, message, remedy, guesses = [], explainedBy, docs } = finding
   const text = severity === 'unseen' ? `not checked: ${message}` : message
   const line = paragraph(text, terminal, `  ${markColumn(SIGNS[severity], terminal)} `)
-  const arrow = (sentence: string) => paragraph(sentence, terminal, '       → ')
+  const arrow = (sentence: Remedy) => paragraph(sentence, terminal, '       → ')
   const cause = explainedBy === undefined ? '' : arrow(`probably follows from the error of ${explainedBy}`)
   if (cause !== '' && !verbose) return line + cause
-  const advice = remedy === null ? '' : arrow(guesses.length === 0 ? remedy : `${remedy}; other causes:`)
+  const advice = remedy === null ? '' : arrow(guesses.length === 0 ? remedy : steps(remedy, 'other causes:'))
   const list = guesses.map((guess) => paragraph(guess, terminal, '         - ')).join('')
   const see = severity === 'error' || severity === 'warning' ? `       ${paint('dim', docs, terminal)}\n` : ''
   return line + cause + advice + list + see

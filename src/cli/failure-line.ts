@@ -1,8 +1,12 @@
 // The last line of a command that failed. `run` writes it in the format of its log if a program reads standard error,
 // so that the stream has one format.
+
 import { type ErrorCode, FlanneletteError, withRemedy } from '../base/errors.ts'
 import { jsonLine, klogLine, type LogFormat, type LogReader, logFormOf } from '../base/log-line.ts'
+import { prefixed, type Remedy, remedyText, Steps, stepsOf } from '../base/remedy.ts'
+import type { Terminal } from '../base/terminal.ts'
 import { escapeControls } from '../base/text.ts'
+import { paragraph } from '../base/wrap.ts'
 import { flagOf, variablesOf } from '../config/flag-table.ts'
 import type { Environment } from '../config/flag-values.ts'
 
@@ -10,8 +14,8 @@ export interface Failure {
   readonly code: ErrorCode | 'unexpected'
   /** What failed, without the remedy. */
   readonly message: string
-  /** The remedy as a second clause; may be empty. */
-  readonly remedy: string
+  /** May be empty. */
+  readonly remedy: Remedy
 }
 
 const NOT_PERMITTED = ['EACCES', 'EPERM']
@@ -34,7 +38,8 @@ export function classifyFailure(error: unknown): unknown {
   const { message } = error as Error
   // Root lacks no right that another user could give it: the remedy of our error is the better one then.
   if (NOT_PERMITTED.includes(code) && !(isOurs && process.geteuid?.() === 0)) {
-    const remedy = isOurs && error.remedy ? `run the command as root, or ${error.remedy}` : 'run the command as root'
+    const remedy =
+      isOurs && error.remedy ? prefixed('run the command as root, or ', error.remedy) : 'run the command as root'
     return new FlanneletteError('not-permitted', message, { remedy, cause: error })
   }
   const remedy = SYSTEM_REMEDIES[code]
@@ -66,12 +71,22 @@ function givenFormat(argv: readonly string[]): string | undefined {
   return given
 }
 
-/** One line with its line feed. `wallMs`: milliseconds since 1970. */
-export function failureLine({ code, message, remedy }: Failure, form: FailureForm, wallMs: number): string {
-  const sentence = form === 'json' ? message : withRemedy(message, remedy)
+/**
+ * One line with its line feed. `wallMs`: milliseconds since 1970. With a `terminal`, the steps of a remedy that has
+ * commands follow on further lines.
+ */
+export function failureLine(
+  { code, message, remedy }: Failure,
+  form: FailureForm,
+  wallMs: number,
+  terminal?: Terminal,
+): string {
+  const isListed = form === 'plain' && terminal !== undefined && remedy instanceof Steps
+  const sentence = form === 'json' || isListed ? message : withRemedy(message, remedy)
   // Commander puts its suggestion on a separate line; texts of other programs may contain any character.
   const text = escapeControls(sentence.trim().replace(/\s*\n\s*/g, ' '))
-  if (form === 'plain') return `flannelette: ${text}\n`
+  if (form === 'plain') return `flannelette: ${text}\n${isListed ? paragraph(remedy, terminal, '  ') : ''}`
   if (form === 'klog') return klogLine({ level: 'fatal', wallMs, event: 'failed', message: text, fields: { code } })
-  return jsonLine({ level: 'fatal', wallMs, event: 'failed', message: text, fields: { code, remedy } })
+  const fields = { code, remedy: remedyText(remedy), steps: stepsOf(remedy) }
+  return jsonLine({ level: 'fatal', wallMs, event: 'failed', message: text, fields })
 }

@@ -5,6 +5,7 @@ import { InvalidArgumentError, Option } from 'commander'
 import { checkCount } from '../base/check-count.ts'
 import { type Diagnosis, diagnosisText } from '../base/diagnosis.ts'
 import { EXIT, type FlanneletteError, usageError } from '../base/errors.ts'
+import { type Remedy, remedyText } from '../base/remedy.ts'
 import { nameOperand, shellCommand } from '../base/shell-command.ts'
 import { markColumn, type Terminal, terminalOf } from '../base/terminal.ts'
 import { paragraph } from '../base/wrap.ts'
@@ -153,8 +154,10 @@ export function nodePingText(
 }
 
 /** Leaves out the advice that was `given` above. */
-function stepsText(steps: readonly StepResult[], given: string | null, terminal: Terminal): string {
-  return steps.map((step) => pingStepText(step.next === given ? { ...step, next: null } : step, terminal)).join('')
+function stepsText(steps: readonly StepResult[], given: Remedy | null, terminal: Terminal): string {
+  return steps
+    .map((step) => pingStepText(remedyText(step.next) === remedyText(given) ? { ...step, next: null } : step, terminal))
+    .join('')
 }
 
 /** Each step as one line, and one more line with the remedy if it did not pass. */

@@ -9,6 +9,7 @@ import { InputTooLargeError } from '../base/input-limits.ts'
 import { isJsonObject, type JsonObject, parseJsonObject } from '../base/json-object.ts'
 import { repairJson } from '../base/json-repair.ts'
 import { orNull } from '../base/or-null.ts'
+import { remedyText } from '../base/remedy.ts'
 import { DEFAULT_SUBNET_FILE } from '../config/flag-table.ts'
 import { isRelayPort } from '../host/pod-bridge.ts'
 import {
@@ -99,7 +100,8 @@ function parseOwnConfig(text: string): JsonObject | null {
 
 function asCniError(error: unknown): CniError {
   if (error instanceof CniError) return error
-  if (error instanceof InputTooLargeError) return new CniError(CNI_CODE.undecodable, error.message, error.remedy)
+  if (error instanceof InputTooLargeError)
+    return new CniError(CNI_CODE.undecodable, error.message, remedyText(error.remedy))
   return new CniError(CNI_CODE.internal, String(error))
 }
 

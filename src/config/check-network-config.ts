@@ -4,6 +4,7 @@
 
 import { formatAddress, formatPrefix, type Prefix } from '../../dataplane/index.ts'
 import { repairJson } from '../base/json-repair.ts'
+import type { Remedy } from '../base/remedy.ts'
 import { nearest, sanitize } from '../base/text.ts'
 import { decodeText, encodingOf } from '../base/text-input.ts'
 import type { BackendConfig, WireguardConfig } from './backend-config.ts'
@@ -29,7 +30,7 @@ interface ConfigFinding extends TextPosition {
   /** `SubnetLen`, `Backend.VNI`; empty when the error is about no field. */
   readonly field: string
   readonly message: string
-  readonly remedy: string
+  readonly remedy: Remedy
 }
 
 export interface ConfigReport {

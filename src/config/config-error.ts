@@ -1,5 +1,7 @@
 // Errors in a network config: of the JSON, and of values that break a rule.
+
 import { FlanneletteError } from '../base/errors.ts'
+import type { Remedy } from '../base/remedy.ts'
 import { JsonProblem, type TextPosition } from './json-document.ts'
 
 /** A `config-invalid` error about the network config, with field and position. */
@@ -11,7 +13,7 @@ export class ConfigError extends FlanneletteError {
   /** Position in the text; `null` if only the field is known. */
   readonly position: TextPosition | null
 
-  constructor(field: string, sentence: string, remedy: string, position: TextPosition | null, detail = sentence) {
+  constructor(field: string, sentence: string, remedy: Remedy, position: TextPosition | null, detail = sentence) {
     const where = position === null ? '' : `line ${position.line}, column ${position.column}: `
     super('config-invalid', `network config: ${where}${sentence}`, { remedy })
     this.field = field

@@ -1,6 +1,7 @@
 // The syntax in which systemd reads the file of `EnvironmentFile=`, and splits `$VARIABLE` in a command line
 // (systemd.exec(5), systemd.service(5)). It is not that of a shell: nothing is expanded, `#` begins a comment only at the
 // start of a line, and `export` is no keyword.
+import type { Remedy } from '../base/remedy.ts'
 import { nameOddBlank } from '../base/text.ts'
 
 /** A line that does not have the effect that its author expects. The sentence never quotes it: it may hold a password. */
@@ -8,7 +9,7 @@ export interface LineProblem {
   /** From 1. */
   readonly line: number
   readonly message: string
-  readonly remedy: string
+  readonly remedy: Remedy
 }
 
 export interface EnvironmentFile {
@@ -71,7 +72,7 @@ export function parseEnvironmentFile(text: string, continuesComments: ContinuesC
   const problems: LineProblem[] = []
   for (scanner.take(BLANKS); !scanner.isAtEnd; scanner.take(BLANKS)) {
     const { line } = scanner
-    const report = (message: string, remedy: string): void => void problems.push({ line, message, remedy })
+    const report = (message: string, remedy: Remedy): void => void problems.push({ line, message, remedy })
     if (scanner.peek(COMMENT) !== null) {
       if (!skipComment(scanner, continuesComments)) continue
       report('ends in a backslash, so this systemd takes the next line as a comment too', 'remove the backslash')

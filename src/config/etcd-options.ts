@@ -4,6 +4,7 @@ import { isIP } from 'node:net'
 import { posix } from 'node:path'
 import { usageError } from '../base/errors.ts'
 import { orNull } from '../base/or-null.ts'
+import type { Remedy } from '../base/remedy.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { DEFAULT_ETCD_ENDPOINTS } from './flag-table.ts'
 import type { FlagValues } from './flag-values.ts'
@@ -78,7 +79,7 @@ const FORM = 'give http://HOST:PORT or https://HOST:PORT'
 const DEFAULT_PORT = 2379
 
 function parseEndpoint(text: string, source: string, defaultScheme: string): string {
-  const wrong = (what: string, remedy: string) => usageError(`${source}: ${text} ${what}`, remedy)
+  const wrong = (what: string, remedy: Remedy) => usageError(`${source}: ${text} ${what}`, remedy)
   const [, given = defaultScheme, authority = '', path = ''] = /^(?:([a-z][\w+.-]*):\/\/)?([^/?#]*)\/*([\s\S]*)$/i.exec(
     text,
   )!

@@ -6,6 +6,7 @@ import { createServer } from 'node:net'
 import { FlanneletteError } from '../base/errors.ts'
 import { IP_FAMILIES } from '../base/ip-family.ts'
 import { silentLog } from '../base/log.ts'
+import type { Remedy } from '../base/remedy.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { withPort } from '../base/text.ts'
 import { BACKENDS, type BackendType } from '../config/backend-rows.ts'
@@ -101,7 +102,7 @@ async function takenListeners(
   daemon: number | null,
 ) {
   const health = healthzPort === 0 ? null : { host: healthzIp, port: healthzPort }
-  const obstacles: { message: string; remedy: string }[] = []
+  const obstacles: { message: string; remedy: Remedy }[] = []
   for (const { host, port } of [...listenersOf(health, metricsAddress ?? null), ...(webListen ? [webListen] : [])]) {
     const server = createServer().listen({ host, port })
     try {

@@ -1,4 +1,5 @@
 // Finds the programs of a node that are missing, BusyBox's or too old, before a command depends on them.
+import type { Remedy } from '../base/remedy.ts'
 import { attempt, isInstalled, MissingProgramError } from './command.ts'
 import { PROGRAMS } from './programs.ts'
 
@@ -6,7 +7,7 @@ export interface ProgramFault {
   readonly program: string
   /** Says what is wrong, and what does not work therefore. */
   readonly message: string
-  readonly remedy: string
+  readonly remedy: Remedy
 }
 
 /** The programs that every node uses, apart from those of the firewall. */

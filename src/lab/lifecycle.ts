@@ -5,6 +5,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { formatPrefix, parseIpPrefix } from '../../dataplane/index.ts'
 import { writeFileAtomically } from '../base/atomic-file.ts'
 import { FlanneletteError, usageError } from '../base/errors.ts'
+import type { Remedy } from '../base/remedy.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { distinct, pluralize } from '../base/text.ts'
 import { attempt, commandFailure } from '../host/command.ts'
@@ -203,7 +204,7 @@ async function removeNamespaces(names: readonly string[]): Promise<void> {
 export async function claimName(state: LabState, progress: UpContext['progress']): Promise<void> {
   const { name } = state
   refuseNewerLab(name)
-  const taken = (what: string, remedy: string) =>
+  const taken = (what: string, remedy: Remedy) =>
     new FlanneletteError('lab-state', `the lab "${name}" ${what}`, { remedy: `${remedy}, or choose another --name` })
   const namespaces = new Set(existingNamespaces(name))
   const existing = readLabState(name)

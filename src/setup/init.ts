@@ -5,6 +5,7 @@ import { resolve } from 'node:path'
 import { formatAddress, formatPrefix } from '../../dataplane/index.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import { readRegularFile } from '../base/own-file.ts'
+import type { Remedy } from '../base/remedy.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { parseNetworkConfig } from '../config/network-config.ts'
 import { readStoredConfig } from '../daemon/preflight.ts'
@@ -193,7 +194,7 @@ async function newConfig({ options }: HostSetup, request: InitRequest, isNew: bo
 export function refuseOtherConfig(
   rawConfig: string,
   { network, ipv6Network, backend }: InitRequest,
-  remedy: string,
+  remedy: Remedy,
 ): void {
   const { ipv4, ipv6, backendType } = parseNetworkConfig(rawConfig)
   const stored = ipv4 === null ? 'no IPv4' : formatPrefix(ipv4.network)

@@ -1,6 +1,8 @@
 // `flannelette init --restore`: makes this host the first host of the network in a backup. The usual `init` follows.
+
 import { existsSync } from 'node:fs'
 import { readOwnFile } from '../base/own-file.ts'
+import type { Remedy } from '../base/remedy.ts'
 import { sanitize } from '../base/text.ts'
 import { selectUnderlay } from '../host/underlay/select.ts'
 import type { SetupRole } from '../model/status/setup-role.ts'
@@ -61,8 +63,8 @@ async function restoreHost(
 /** Makes the checks of the `init` that follows, because nothing undoes a restore. Changes nothing. */
 async function refuseUnfitHost(request: SetupRequest, role: SetupRole, backup: Backup): Promise<void> {
   const { address, port } = parseStoreRecord(backup.record, 'the backup')
-  const warnings: string[] = []
-  const report = { changed() {}, note() {}, warn: (sentence: string) => void warnings.push(sentence) }
+  const warnings: Remedy[] = []
+  const report = { changed() {}, note() {}, warn: (sentence: Remedy) => void warnings.push(sentence) }
   const setup = new HostSetup(role, { ...request, storePort: port, report })
   try {
     await setup.run(async () => {

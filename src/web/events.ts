@@ -1,4 +1,5 @@
 // The server-sent events from server/ to live/. Their data is JSON, extended by the bigints and bytes that journeys hold.
+import { withRemedies, withSteps } from '../base/remedy-json.ts'
 
 /** A `problem` holds until the next value; one that comes with a value is about that value. */
 export interface PageEvent<T> {
@@ -7,7 +8,7 @@ export interface PageEvent<T> {
 }
 
 export function encodeEvent(event: PageEvent<unknown>): string {
-  const json = JSON.stringify(event, function (this: Record<string, unknown>, key, value) {
+  const json = JSON.stringify(withSteps(event), function (this: Record<string, unknown>, key, value) {
     // `value` has passed toJSON, which the byte arrays of Node have.
     const raw = this[key]
     if (raw instanceof Uint8Array)
@@ -25,7 +26,7 @@ export async function* decodeEvents<T>(body: ReadableStream<Uint8Array>): AsyncG
   for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
     const texts = (rest + decoder.decode(chunk.value, { stream: true })).split('\n\n')
     rest = texts.pop()!
-    if (texts.length > 0) yield texts.map((text) => JSON.parse(text.slice('data: '.length), revive))
+    if (texts.length > 0) yield texts.map((text) => withRemedies(JSON.parse(text.slice('data: '.length), revive)))
   }
 }
 

@@ -1,5 +1,7 @@
 // Prints what the firewall of this host must allow for the containers that a command has just connected.
+
 import { inOneLine } from '../../base/errors.ts'
+import type { Remedy } from '../../base/remedy.ts'
 import { markColumn, terminalOf } from '../../base/terminal.ts'
 import { paragraph } from '../../base/wrap.ts'
 import { findContainerDropCauses } from '../../tools/doctor/container-firewall.ts'
@@ -7,7 +9,7 @@ import { findContainerDropCauses } from '../../tools/doctor/container-firewall.t
 /** Never rejects: the command has done its work, whatever the check finds. */
 export async function firewallWarnings(stateDirectory: string, ipMasq: boolean): Promise<string> {
   const terminal = terminalOf(process.stderr)
-  const warning = (...lines: string[]): string => paragraph(lines, terminal, `${markColumn('!', terminal)} `)
+  const warning = (...lines: Remedy[]): string => paragraph(lines, terminal, `${markColumn('!', terminal)} `)
   try {
     const dropCauses = await findContainerDropCauses(stateDirectory, ipMasq)
     return dropCauses

@@ -1,6 +1,7 @@
 // Finds the etcd that `flannelette network` works on: that of the flags, else that of the node of this host.
 
 import { FlanneletteError, usageError } from '../../base/errors.ts'
+import { steps } from '../../base/remedy.ts'
 import { type EtcdOptions, keyUnder } from '../../config/etcd-options.ts'
 import { DEFAULT_ENVIRONMENT_FILE } from '../../config/flag-table.ts'
 import type { GivenFlags } from '../../config/flag-values.ts'
@@ -80,6 +81,6 @@ function optionsOf(given: GivenFlags): RunOptions {
 function withRightsNeeded(error: unknown, { prefix }: EtcdOptions): unknown {
   if (!(error instanceof FlanneletteError) || error.code !== 'store-refused') return error
   const keys = `${keyUnder(prefix, 'config')} and ${keyUnder(prefix, 'config-undo')}`
-  const remedy = `${error.remedy}; this command needs a user who may also read and write ${keys}`
+  const remedy = steps(error.remedy, `this command needs a user who may also read and write ${keys}`)
   return new FlanneletteError(error.code, error.message, { remedy, cause: error })
 }

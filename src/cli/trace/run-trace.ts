@@ -4,6 +4,7 @@ import { json } from 'node:stream/consumers'
 import { setTimeout as pause } from 'node:timers/promises'
 import { EXIT } from '../../base/errors.ts'
 import { limitOldSpaceGrowth } from '../../base/heap-limits.ts'
+import { withSteps } from '../../base/remedy-json.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { pluralize } from '../../base/text.ts'
 import { ConnectionReport } from '../../tools/connections/connection-report.ts'
@@ -150,7 +151,7 @@ async function writePageOverviews(defaults: TraceFlags): Promise<void> {
   const write = async (): Promise<void> => {
     while (!signal.aborted) {
       const line: NodeOverview = { ...report.liveOverview(overview), notice }
-      await printOut(`${JSON.stringify(line)}\n`, signal)
+      await printOut(`${JSON.stringify(withSteps(line))}\n`, signal)
       await pause(UPDATE_MS, undefined, { ref: false })
     }
   }

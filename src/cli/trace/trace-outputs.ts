@@ -1,5 +1,7 @@
 // Where `trace` writes journeys. Trees, lines and JSON are written as they come; a diagram and a page at the end.
+
 import { once } from 'node:events'
+import { withSteps } from '../../base/remedy-json.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { pluralize } from '../../base/text.ts'
 import { writePage } from '../../tools/trace/html/html.ts'
@@ -68,7 +70,7 @@ export async function printOut(text: string, signal: AbortSignal): Promise<void>
 
 /** Returns one line of JSON, or one document of YAML. */
 export function dataLine(form: Exclude<OutputForm, 'text'>, data: ResultData): string {
-  return form === 'json' ? `${JSON.stringify(data)}\n` : resultText(form, data)
+  return form === 'json' ? `${JSON.stringify(withSteps(data))}\n` : resultText(form, data)
 }
 
 /** Writes an empty page at once, so that a wrong path fails before the trace. @throws FlanneletteError */

@@ -1,9 +1,10 @@
 // The result of `flannelette why` for terminals, programs and browsers.
 
 import { diagnosisText } from '../../base/diagnosis.ts'
+import { remedyText, stepsOf } from '../../base/remedy.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { markColumn, paint, type Terminal } from '../../base/terminal.ts'
-import { paragraph, splitAtCommands } from '../../base/wrap.ts'
+import { paragraph } from '../../base/wrap.ts'
 import { ENCAPSULATIONS } from '../../config/encapsulations.ts'
 import type { Block, Page } from '../../tools/trace/html/page.ts'
 import { diagnoseWhy } from '../../tools/why/diagnosis.ts'
@@ -32,7 +33,7 @@ export function whyText(answer: WhyResult, { from, to, labFlags }: WhyQuestion, 
   const diagnosis = diagnoseWhy(answer, from, to)
   const head = diagnosisText(diagnosis, terminal) + (labFlags === null ? '' : placeInLab(answer, labFlags, terminal))
   const said = [WHY_WORDS.arrives, WHY_WORDS.notHere, diagnosis.sentence, `→ ${diagnosis.next}`]
-  const reasons = conclusionOf(answer).filter((line) => !said.includes(line))
+  const reasons = conclusionOf(answer).filter((line) => !said.includes(remedyText(line)))
   const parts = [head, paragraph(reasons, terminal), ...legTexts(answer, terminal)]
   return parts.filter(Boolean).join('\n')
 }
@@ -40,8 +41,7 @@ export function whyText(answer: WhyResult, { from, to, labFlags }: WhyQuestion, 
 /** In the terminal that runs the lab, the command of a remedy would change the real machine. */
 function placeInLab({ obstacle }: WhyResult, labFlags: readonly string[], terminal: Terminal): string {
   if (!obstacle?.remedy) return ''
-  const commands = splitAtCommands(obstacle.remedy).filter(({ isCommand }) => isCommand)
-  if (commands.every(({ text }) => text.startsWith('flannelette lab '))) return ''
+  if (stepsOf(obstacle.remedy).every(({ command }) => command?.startsWith('flannelette lab '))) return ''
   const shell = shellCommand('flannelette', 'lab', 'shell', obstacle.where, ...labFlags)
   const label = `${paint('bold', 'where', terminal)}: `
   return paragraph(`in the lab's ${obstacle.where}, not on this machine: ${shell}`, terminal, label)
@@ -62,7 +62,7 @@ function legTexts(answer: WhyResult, terminal: Terminal): string[] {
 /** `ends` names both ends as the operator did. */
 export function whyPage(answer: WhyResult, ends: string): Page {
   const verdict = { good: answer.obstacle === null, text: WHY_WORDS.verdicts[answer.verdict] }
-  const blocks = conclusionOf(answer).map((text): Block => ({ kind: 'text', text }))
+  const blocks = conclusionOf(answer).map((text): Block => ({ kind: 'text', text: remedyText(text) }))
   const legs = answer.legs.map((leg) => ({ heading: headingOf(leg), blocks: blocksOf(leg) }))
   const about = `An imagined packet, followed by flannelette why at ${new Date().toISOString()}. Nothing was sent.`
   return { title: `From ${ends}`, about, sections: [{ heading: 'answer', verdict, blocks }, ...legs] }

@@ -1,4 +1,5 @@
 // Starts Wireshark on a trace, and installs its profile and the extcap program for the current user.
+
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { chownSync, existsSync, mkdtempSync, writeFileSync } from 'node:fs'
@@ -9,6 +10,7 @@ import { finished } from 'node:stream/promises'
 import { makeDirectory } from '../../base/directories.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { withOwnProgram } from '../../base/own-program.ts'
+import type { Remedy } from '../../base/remedy.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { isInstalled, MissingProgramError } from '../../host/command.ts'
 import type { TracedNode } from '../../tools/trace/packet-trace.ts'
@@ -99,7 +101,7 @@ function writeFile(path: string, text: string, mode: number): string {
   }
 }
 
-export function captureWriteError(path: string, cause: unknown, remedy: string): FlanneletteError {
+export function captureWriteError(path: string, cause: unknown, remedy: Remedy): FlanneletteError {
   const message = `cannot write ${path}: ${(cause as Error).message}`
   return new FlanneletteError('capture-unwritable', message, { remedy, cause })
 }

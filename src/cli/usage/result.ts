@@ -1,5 +1,7 @@
 // The result of a command in the form that `-o` selects.
+
 import { createRequire } from 'node:module'
+import { withSteps } from '../../base/remedy-json.ts'
 import { hasControls, jsonText } from '../../base/text.ts'
 
 export type OutputForm = 'text' | 'json' | 'yaml'
@@ -19,7 +21,7 @@ export type ResultData = Readonly<Record<string, unknown>> | (object & { readonl
  */
 export function resultText(form: OutputForm, data: ResultData, text = ''): string {
   if (form === 'text') return text
-  const document = { version: 1, ...data }
+  const document = withSteps({ version: 1, ...data })
   if (form === 'json') return jsonText(document)
   // Loaded on demand, because it takes as long as the rest of a short command.
   const yaml = createRequire(import.meta.url)('yaml') as typeof import('yaml')

@@ -4,6 +4,7 @@
 import { formatPrefix, type UnderlayAddress } from '../../../dataplane/index.ts'
 import { FlanneletteError, inOneLine, withRemedy } from '../../base/errors.ts'
 import { type CheckResult, Reconciler, type Watch } from '../../base/reconciler.ts'
+import type { Remedy } from '../../base/remedy.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import type { RunOptions } from '../../config/options.ts'
@@ -313,6 +314,6 @@ export class HostIntegration implements HostWork {
 }
 
 /** The remedy of an error, `null` without one. */
-function remedyIn(error: unknown): string | null {
+function remedyIn(error: unknown): Remedy | null {
   return error instanceof FlanneletteError && error.remedy !== '' ? error.remedy : null
 }

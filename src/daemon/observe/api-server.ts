@@ -19,6 +19,7 @@ import { type UnixStream, unixSockets } from '../../../dataplane/internal.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { isListening, MAX_SOCKET_PATH_BYTES } from '../../base/local-socket.ts'
 import { fileProblem, kindAt, refuseForeignFile, removeOwnFile } from '../../base/own-file.ts'
+import { withSteps } from '../../base/remedy-json.ts'
 import { SharedDescriptors } from '../../base/shared-descriptors.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import type { Tracer } from '../backend/backend.ts'
@@ -117,5 +118,5 @@ async function bind(path: string): Promise<number> {
 }
 
 function sendJson(response: ServerResponse, body: unknown): void {
-  response.writeHead(200, { 'content-type': 'application/json' }).end(`${JSON.stringify(body)}\n`)
+  response.writeHead(200, { 'content-type': 'application/json' }).end(`${JSON.stringify(withSteps(body))}\n`)
 }

@@ -10,6 +10,7 @@ import type { ChangeSignal } from '../../base/change-signal.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { ReadWatch } from '../../base/read-watch.ts'
 import { type CheckResult, Reconciler, type Watch } from '../../base/reconciler.ts'
+import { withSteps } from '../../base/remedy-json.ts'
 import { identityInWords } from '../../model/lease/lease.ts'
 import type { LeaseReport } from '../../model/lease/lease-manager.ts'
 import { describeConflict } from '../../model/lease/peer-selection.ts'
@@ -286,7 +287,7 @@ export class StatusFile {
 }
 
 function textOf({ since, ...rest }: DaemonStatus): string {
-  return JSON.stringify(rest, null, 2)
+  return JSON.stringify(withSteps(rest), null, 2)
 }
 
 function nodeStatus(node: LocalNode): DaemonStatus['node'] {

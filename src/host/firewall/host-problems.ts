@@ -1,7 +1,9 @@
 // Problems of a host that make the rules of a node ineffective: a missing kernel module, and chains of other programs
 // that drop packets.
+
 import { existsSync } from 'node:fs'
 import type { IpFamily } from '../../base/ip-family.ts'
+import { type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { AFFECTS_ALL_BRIDGES } from '../kernel-features.ts'
 import type { NeededPacket } from '../packet.ts'
 import { findDropCauses, openingLine } from './remedy/drop-causes.ts'
@@ -16,13 +18,17 @@ import type { HostRuleset } from './verdict/ruleset.ts'
 export function bridgeNetfilterProblem(
   families: readonly IpFamily[],
   directory = '/proc/sys/net/bridge',
-): { readonly message: string; readonly remedy: string } | null {
+): { readonly message: string; readonly remedy: Remedy } | null {
   const paths = families.map((family) => `${directory}/bridge-nf-call-${NETFILTER_NAMES[family]}tables`)
   const missing = paths.filter((path) => !existsSync(path))
   if (missing.length === 0) return null
   return {
     message: `the module br_netfilter is not loaded (there is no ${missing.join(', no ')}): iptables rules do not see packets between pods of one node`,
-    remedy: `only for the Services of Kubernetes, load it now and at every boot: modprobe br_netfilter; echo br_netfilter > /etc/modules-load.d/br_netfilter.conf # ${AFFECTS_ALL_BRIDGES}`,
+    remedy: steps(
+      step('If you use Kubernetes Services, load the module.', sh`modprobe br_netfilter`),
+      step('Load the module at every boot.', sh`echo br_netfilter > /etc/modules-load.d/br_netfilter.conf`),
+      `Note that ${AFFECTS_ALL_BRIDGES}.`,
+    ),
   }
 }
 

@@ -1,5 +1,6 @@
 // What a bridge of a lab does with a frame: its ports, the MACs that it has learned, and its rules.
 
+import { sh, step } from '../../base/remedy.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { isNftLiteral } from '../../host/firewall/remedy/accept-rules.ts'
 import { type ChainName, describeRule } from '../../host/firewall/verdict/ruleset.ts'
@@ -66,7 +67,7 @@ export function crossBridge(path: PacketPath, owner: Stack, crossing: Crossing, 
   const listing = (name: ChainName) => {
     const rules = isNftLiteral(name) ? ['table', ...name.table.split(' ')] : ['ruleset']
     return {
-      remedy: `read the rules: ${shellCommand('flannelette', 'lab', 'exec', owner.name, '--', 'nft', 'list', ...rules)}`,
+      remedy: step('Read the rules.', sh`flannelette lab exec ${owner.name} -- nft list ${rules}`),
     }
   }
   const chain = owner.ruleset.chains.find(({ devices }) => devices?.some((device) => names.includes(device)))?.name

@@ -2,7 +2,7 @@
 // not read; nor are those of a cloud.
 
 import { familyOf } from '../../base/ip-family.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { sh, step } from '../../base/remedy.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import type { ImaginedPacket } from '../../tools/why/packet.ts'
 import type { PacketPath } from '../../tools/why/path.ts'
@@ -45,7 +45,7 @@ export function checkFaults(path: PacketPath, lab: Lab, { stack, packet }: Depar
   const link = `the link from ${ends.join(' to ')}`
   for (const fault of faults) {
     const record = path.at('link', 'fault', fault.kind === 'mtu' ? 'mtu' : 'lost')
-    const details = { remedy: shellCommand('flannelette', 'lab', 'heal', fault.kind, '--name', lab.name) }
+    const details = { remedy: step('Remove the fault.', sh`flannelette lab heal ${fault.kind} --name ${lab.name}`) }
     if (fault.kind === 'cut') record.drop(`${link} is cut`, details)
     if (fault.kind === 'loss') {
       record[fault.percent === 100 ? 'drop' : 'mayDrop'](`${link} loses ${fault.percent} % of its packets`, details)
@@ -73,7 +73,10 @@ export function checkVpc(path: PacketPath, lab: Lab, { stack, packet }: Departur
 function crossCloud(path: PacketPath, crossing: CloudCrossing, { source, destination }: ImaginedPacket): null {
   const { lab, vpc, sender } = crossing
   const ask = (host: string) => ({
-    remedy: `read the conditions of its daemon: ${shellCommand('flannelette', 'lab', 'exec', host, '--name', lab, '--', 'flannelette', 'status')}`,
+    remedy: step(
+      `Read the warnings of the daemon on ${host}.`,
+      sh`flannelette lab exec ${host} --name ${lab} -- flannelette status`,
+    ),
   })
   const refuse = ({ host }: VpcInstance, what: string) =>
     path
@@ -86,7 +89,7 @@ function crossCloud(path: PacketPath, crossing: CloudCrossing, { source, destina
   const table = vpc.linkTables[sender.link]!
   const route = vpcRouteTo(vpc, table, destination)
   const compare = {
-    remedy: `compare routes and subnets: ${shellCommand('flannelette', 'lab', 'status', '--name', lab)}`,
+    remedy: step('Compare the routes with the subnets of the hosts.', sh`flannelette lab status --name ${lab}`),
   }
   if (route === undefined) return record.drop(`the table ${table} has no route to ${destination}`, compare)
   const text = `${route.destination} in the table ${table} leads to`

@@ -1,5 +1,6 @@
 // Follows a frame over a link of a lab: by the MAC of its next hop, through the ports of a bridge, to the receiving device.
 
+import { sh, step } from '../../base/remedy.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
 import { wrongNeighbourFault } from '../../host/faults/neighbours.ts'
 import { linkNamed, neighbourEntry } from '../../host/links.ts'
@@ -54,7 +55,7 @@ export async function crossLink(path: PacketPath, read: ReadLab, departure: Depa
 
 function withoutNeighbour(path: PacketPath, { stack, link, nextHop }: Departure): null {
   const notes = (stack.view?.status?.conflicts ?? []).map((conflict) => `leases conflict: ${conflict}`)
-  const remedy = 'compare the address with those in flannelette lab status'
+  const remedy = step('Compare the address with the addresses of the lab.', sh`flannelette lab status`)
   const text = `no neighbour on ${link.ifname} has the address ${nextHop}`
   return path.at(stack.name, 'neighbour', 'no-neighbour').drop(text, { notes, remedy })
 }

@@ -5,6 +5,7 @@
 // Instance 1 gives its chains and tables flannel's names; instance 2 uses `FLANNEL-POSTRTG-2`, `flannel-ipv4-2` and so on. The
 // names are not derived from the pod network, because they would then differ from flannel's even on a host with a single
 // daemon. Two daemons cannot share a UDP port, because `SO_REUSEPORT` would divide the datagrams between them.
+
 import { closeSync, fstatSync, statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -13,6 +14,7 @@ import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { openLocked } from '../../base/file-lock.ts'
 import type { Log } from '../../base/log.ts'
 import { ForeignFileError, isForeignFile, removeOwnFile } from '../../base/own-file.ts'
+import type { Remedy } from '../../base/remedy.ts'
 import { SharedDescriptors } from '../../base/shared-descriptors.ts'
 import { shellWord, withPort } from '../../base/text.ts'
 import { networkNamespaceOf } from '../../host/process.ts'
@@ -278,7 +280,7 @@ function sharedAddress(one: NetworkResources['tunnel'], other: NetworkResources[
   return address === undefined ? null : withPort(address, one.port)
 }
 
-function busy(code: 'device-busy' | 'port-busy' | 'network-overlap', what: string, other: Instance, remedy: string) {
+function busy(code: 'device-busy' | 'port-busy' | 'network-overlap', what: string, other: Instance, remedy: Remedy) {
   const who = `another daemon of this host (pid ${other.pid}, --state-dir ${shellWord(other.stateDirectory)})`
   return new FlanneletteError(code, `${what} ${who}`, { remedy })
 }

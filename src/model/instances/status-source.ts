@@ -1,4 +1,5 @@
 // Reads the status of a node for commands: from the local socket of its daemon, else from the last status file.
+
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { FlanneletteError } from '../../base/errors.ts'
@@ -6,6 +7,8 @@ import { isJsonObject } from '../../base/json-object.ts'
 import { getFromSocket, isSocketDenied, localSocketError } from '../../base/local-socket.ts'
 import { orNull } from '../../base/or-null.ts'
 import { readOwnFile } from '../../base/own-file.ts'
+import { sh, step } from '../../base/remedy.ts'
+import { withRemedies } from '../../base/remedy-json.ts'
 import { sanitize } from '../../base/text.ts'
 import { STATUS_FILE } from '../state/file-names.ts'
 import type { DaemonStatus, StatusFound } from '../status/daemon-status.ts'
@@ -35,7 +38,10 @@ export async function findStatus(location: StatusLocation): Promise<StatusFound>
   } catch (error) {
     if (isSocketDenied(error)) throw localSocketError(socket, error)
     if (error instanceof StatusProblem) {
-      const remedy = 'use the version of flannelette that the daemon has'
+      const remedy = step(
+        'Use the same version of flannelette as the daemon. Check the version of this program.',
+        sh`flannelette --version`,
+      )
       throw new FlanneletteError('daemon-unreachable', `the answer of ${socket} ${error.message}`, { remedy })
     }
     const last = readLast()
@@ -91,7 +97,7 @@ function statusIn(value: unknown): DaemonStatus {
   if (value.version !== 1) throw new StatusProblem(`is a status of version ${sanitize(`${value.version}`)}, not 1`)
   const wrong = Object.entries(PARTS).find(([name, isRight]) => !isRight(value[name]))
   if (wrong !== undefined) throw new StatusProblem(`is a status without ${wrong[0]}`)
-  return value as unknown as DaemonStatus
+  return withRemedies(value) as unknown as DaemonStatus
 }
 
 function isListOfObjects(value: unknown): boolean {

@@ -1,6 +1,8 @@
 // Decides which names a host serves, forwards and refuses. The service and `doctor` both ask this function, and
 // docs/containers.md#names-across-hosts has its rules.
+
 import { containsAddress, parseIpAddress, parseIpPrefix } from '../../../dataplane/index.ts'
+import type { Remedy } from '../../base/remedy.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { namedFew, sanitize } from '../../base/text.ts'
 import type { DaemonStatus } from '../status/daemon-status.ts'
@@ -31,7 +33,7 @@ export interface ServedName {
 
 export interface Refusal {
   readonly message: string
-  readonly remedy: string
+  readonly remedy: Remedy
 }
 
 export interface NamePlan {

@@ -1,5 +1,6 @@
 // Conditions as entries of the status document: code and data for programs, text for operators; bounded in number.
 
+import type { Remedy } from '../../base/remedy.ts'
 import {
   aboutOf,
   type Condition,
@@ -19,7 +20,7 @@ export interface ConditionStatus {
   readonly about: ConditionAbout
   readonly subject: string
   readonly message: string
-  readonly remedy: string | null
+  readonly remedy: Remedy | null
   readonly data: Readonly<Record<string, unknown>>
 }
 

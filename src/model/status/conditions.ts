@@ -2,6 +2,7 @@
 // programs compare, and whose messages and remedies are for people. State, health, `status`, doctor, metrics, the
 // log and docs/conditions.md are rendered from it. No code compares a message. The rows stand in conditions/.
 
+import type { Remedy } from '../../base/remedy.ts'
 import { CLOUD_CONDITIONS } from './conditions/cloud.ts'
 import { CPU_CONDITIONS } from './conditions/cpu.ts'
 import { DEVICE_CONDITIONS } from './conditions/device.ts'
@@ -59,7 +60,7 @@ export function messageOf({ code, subject, data }: Condition): string {
 }
 
 /** @param role given if `init` or `join` has made the node */
-export function remedyOf({ code, subject, data }: Condition, role?: SetupRole): string | null {
+export function remedyOf({ code, subject, data }: Condition, role?: SetupRole): Remedy | null {
   const { remedy, setupRemedy } = CONDITIONS[code] as Kind<unknown>
   if (role !== undefined && setupRemedy !== undefined) return setupRemedy(role)
   return remedy?.(data, subject) ?? null

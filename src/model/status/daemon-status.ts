@@ -3,6 +3,7 @@
 
 import type { SourceCheckMode, WorkerDriver } from '../../../dataplane/index.ts'
 import type { FeatureName } from '../../../dataplane/linux.ts'
+import type { Remedy } from '../../base/remedy.ts'
 import type { PortRange } from '../../host/packet.ts'
 import type { ConditionStatus } from './condition-status.ts'
 import type { ConditionCode } from './conditions.ts'
@@ -160,7 +161,7 @@ export interface PathStatus {
   /** Code of the reason in the table of conditions, `null` without a reason; absent in the status of version 0.1.0. */
   readonly code?: ConditionCode | null
   /** `null` or absent without a remedy. */
-  readonly remedy?: string | null
+  readonly remedy?: Remedy | null
 }
 
 export interface PeerStatus extends LeaseStatus {

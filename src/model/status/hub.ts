@@ -1,6 +1,8 @@
 // The hub of a WireGuard network in a status: which node it is, which peers are reached through it, and which would need one.
+
 import { containsAddress, parseIpAddress, parseIpPrefix } from '../../../dataplane/index.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { type Remedy, sh, step, steps } from '../../base/remedy.ts'
+import { nameOperand } from '../../base/shell-command.ts'
 import { withNetworkSet } from '../../config/network-set-remedy.ts'
 import type { DaemonStatus, PeerStatus } from './daemon-status.ts'
 import { hasPublicAddress, type LeaseStatus } from './lease-status.ts'
@@ -29,16 +31,19 @@ export function hubNameOf({ sessions }: Pick<Peer, 'sessions'>): string | undefi
 }
 
 /** The steps for a peer that does not answer through the hub. */
-export function silentThroughHubRemedy(hub: string): string {
-  const ping = shellCommand('flannelette', 'ping', hub)
-  return `check the hub: ${ping}; if it answers, run flannelette doctor there and on the peer, which needs flannelette 0.10.0 or newer`
+export function silentThroughHubRemedy(hub: string): Remedy {
+  return steps(
+    step('Check that the hub answers.', sh`flannelette ping ${nameOperand(hub)}`),
+    step('If the hub answers, look for a fault on it.', sh`flannelette doctor`, hub),
+    'Then run the same command on the peer, which needs flannelette 0.10.0 or newer.',
+  )
 }
 
 /**
  * Returns cause and remedy for a peer that has never made a handshake, if the network has no hub, both nodes have private
  * addresses, and either these are the same or a node with a public address answers. Otherwise `undefined`.
  */
-export function missingHubAdvice(peer: Peer, status: DaemonStatus | null): string | undefined {
+export function missingHubAdvice(peer: Peer, status: DaemonStatus | null): Remedy | undefined {
   if (status?.wireguard === undefined || status.wireguard.hub !== undefined || status.lease === null) return undefined
   if (hasHandshake(peer) || !isHidden(peer.publicIp) || !isHidden(status.lease.publicIp)) return undefined
   if (peer.reason !== undefined && peer.reason !== 'own-address') return undefined

@@ -1,6 +1,8 @@
 // The paths by which packets reach the subnets of peers, and the subnets that are pending: the types that each backend
 // reports, and their form in the status. backend.ts (`BackendReport.paths`) defines pending.
+
 import { memoizeByObject } from '../../base/memoize.ts'
+import type { Remedy } from '../../base/remedy.ts'
 import { type Lease, subnetTexts } from '../lease/lease.ts'
 import { aboutOf, type Condition, type ConditionCode, messageOf, remedyOf, traitsOf } from './conditions.ts'
 import type { PathStatus, PeerStatus } from './daemon-status.ts'
@@ -73,7 +75,7 @@ export interface PendingGroup {
   readonly why: string
   /** `null` in the status of version 0.1.0. */
   readonly code: ConditionCode | null
-  readonly remedy: string | null
+  readonly remedy: Remedy | null
   readonly subnets: readonly { readonly subnet: string; readonly publicIp: string }[]
 }
 

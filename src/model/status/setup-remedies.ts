@@ -2,6 +2,7 @@
 // change little in etcd, so these remedies name commands of flannelette.
 
 import { formatPrefix } from '../../../dataplane/index.ts'
+import { FIRST_HOST, placeholder, sh, step, steps } from '../../base/remedy.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { parseInvitedUser } from '../../config/invited-user.ts'
 import type { SetupRole } from './setup-role.ts'
@@ -49,8 +50,14 @@ export const WRITE_TLS_FILES: Readonly<Record<'first' | 'joined', string>> = {
   joined: 'if join was interrupted, repeat it; flannelette join ADDRESS --token TOKEN writes these files again',
 }
 
-export const REMOVE_NODE =
-  'flannelette nodes shows which node does not answer; if it is gone for good, free its lease on the first host: flannelette remove-node NAME'
+export const REMOVE_NODE = steps(
+  step('Find the node that does not answer.', sh`flannelette nodes`),
+  step(
+    'If that node is gone for good, remove it to free its lease.',
+    sh`flannelette remove-node ${placeholder('NAME')}`,
+    FIRST_HOST,
+  ),
+)
 
 /** Returns the command that changes an option of the node, and keeps its subnet. */
 export function repeatedSetup(role: SetupRole, flag = ''): string {

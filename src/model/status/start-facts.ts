@@ -1,5 +1,7 @@
 // What a start with given flags would meet. The code of the daemon finds it out; `doctor` and `config check` report it.
+
 import type { IpFamily } from '../../base/ip-family.ts'
+import type { Remedy } from '../../base/remedy.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
 import type { DataplaneKind } from '../../config/options.ts'
 
@@ -23,7 +25,7 @@ export interface HostChoice {
 export interface StartFacts {
   readonly origin: string
   /** What would end the start, or make it wait. */
-  readonly obstacles: readonly { readonly message: string; readonly remedy: string }[]
+  readonly obstacles: readonly { readonly message: string; readonly remedy: Remedy }[]
   /** From the network config; `null` if that cannot be read. `port` is 0 without a tunnel. */
   readonly network:
     | (Pick<BackendConfig, 'type' | 'port' | 'ipv6Port'> & { readonly families: readonly IpFamily[] })

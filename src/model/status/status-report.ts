@@ -1,7 +1,8 @@
 // The report of `flannelette status`, computed from the status document: drops with their meaning, warnings, the next
 // command, and the exit code. The format of `-o json` is stable: docs/status.schema.json.
 
-import { EXIT, withRemedy } from '../../base/errors.ts'
+import { EXIT } from '../../base/errors.ts'
+import { type Remedy, steps } from '../../base/remedy.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
 import { type ConditionCode, condition, messageOf, remedyOf } from './conditions.ts'
@@ -23,7 +24,7 @@ export interface StatusReport {
   readonly daemon: 'running' | 'dead'
   /** True if the node is ready and nothing needs attention: the exit code is 0 then. */
   readonly ready: boolean
-  readonly warnings: readonly string[]
+  readonly warnings: readonly Remedy[]
   /** By descending number of packets, without reasons that are 0. */
   readonly drops: readonly DropCount[]
   /** The command that the operator should type next. */
@@ -54,12 +55,12 @@ export function reportOf({ isLive, status }: StatusFound, flags: readonly string
 
 /** The problems of the store become warnings. They do not change `ready`, which is about this node. */
 export function withStoreHealth(report: StatusReport, storeHealth: StoreHealth): StatusReport {
-  const problems = storeHealth.problems.map(({ message, remedy }) => withRemedy(message, remedy))
+  const problems = storeHealth.problems.map(({ message, remedy }) => steps(message, remedy))
   return { ...report, warnings: [...problems, ...report.warnings], storeHealth }
 }
 
 export function withHostFault(report: StatusReport, { cause, remedy }: HostFault): StatusReport {
-  return { ...report, warnings: [withRemedy(cause, remedy), ...report.warnings], hostFault: { cause, remedy } }
+  return { ...report, warnings: [steps(cause, remedy), ...report.warnings], hostFault: { cause, remedy } }
 }
 
 export function exitCodeOf(report: StatusReport): number {
@@ -70,35 +71,35 @@ export function exitCodeOf(report: StatusReport): number {
 const isHealthy = ({ state, health }: DaemonStatus) => state === 'ready' && (health?.ready ?? true)
 
 /** Warnings about the node first, then about peers and counters. */
-function warningsOf(status: DaemonStatus): string[] {
+function warningsOf(status: DaemonStatus): Remedy[] {
   const conflicts = status.conflicts.map((example) => condition('leases-conflict', 'leases', { count: 1, example }))
   const derived = [...conflicts, ...noticesOf(status)]
   return [
     ...nodeWarnings(status, new Set(derived.map(({ code }) => code))),
     ...pendingGroups(status.peers).flatMap((group) => {
-      return pendingSentences(group).map((sentence) => withRemedy(sentence, group.remedy))
+      return pendingSentences(group).map((sentence) => steps(sentence, group.remedy))
     }),
     ...status.peers.flatMap(pathWarnings),
-    ...derived.map((one) => withRemedy(messageOf(one), remedyOf(one, status.setupRole))),
+    ...derived.map((one) => steps(messageOf(one), remedyOf(one, status.setupRole))),
   ]
 }
 
 /** Conditions of the whole node, except the `derived` ones, which warningsOf lists completely. */
-function nodeWarnings({ conditions, health }: DaemonStatus, derived: ReadonlySet<ConditionCode>): string[] {
+function nodeWarnings({ conditions, health }: DaemonStatus, derived: ReadonlySet<ConditionCode>): Remedy[] {
   if (conditions !== undefined) {
     return conditions
       .filter(({ code, about }) => about !== 'peer' && !derived.has(code))
-      .map(({ message, remedy }) => withRemedy(message, remedy))
+      .map(({ message, remedy }) => steps(message, remedy))
   }
   const failed = (health?.checks ?? []).filter(({ ok }) => !ok)
   return [...failed.map(({ name, about }) => `${name}: ${about}`), ...(health?.notes ?? [])]
 }
 
 /** Subnets whose packets a conflicting route diverts, wholly or in part. */
-function pathWarnings({ publicIp, ways }: DaemonStatus['peers'][number]): string[] {
+function pathWarnings({ publicIp, ways }: DaemonStatus['peers'][number]): Remedy[] {
   return (ways ?? [])
     .filter(isWarned)
-    .map(({ subnet, why, remedy = null }) => withRemedy(`${subnet} (${publicIp}): ${why}`, remedy))
+    .map(({ subnet, why, remedy = null }) => steps(`${subnet} (${publicIp}): ${why}`, remedy))
 }
 
 function command(...parts: readonly (readonly string[])[]): string {

@@ -1,4 +1,5 @@
 // The health of the store of `init`, as `nodes`, `status` and `doctor` show it. Each of them asks the members itself.
+import type { Remedy } from '../../base/remedy.ts'
 
 /**
  * `full`: it serves reads only. `unhealthy`: it responds, but has no leader or has raised another alarm. `waiting`: its port is
@@ -21,7 +22,7 @@ export interface StoreProblem {
   readonly about: 'members' | 'versions'
   readonly severity: 'error' | 'warning'
   readonly message: string
-  readonly remedy: string
+  readonly remedy: Remedy
 }
 
 export interface StoreHealth {

@@ -1,5 +1,6 @@
 // The record of what `init` or `join` has changed on this host. A change is stored before it is made, with what its
 // undoing needs. The same record serves a command that fails, and `leave` after any number of boots.
+
 import { dirname } from 'node:path'
 import { sweepTemporaryFiles, writeFileAtomically } from '../../base/atomic-file.ts'
 import { removeEmptyDirectory } from '../../base/directories.ts'
@@ -7,6 +8,7 @@ import { FlanneletteError } from '../../base/errors.ts'
 import { holdFileLock } from '../../base/file-lock.ts'
 import { isJsonObject, parseJsonObject } from '../../base/json-object.ts'
 import { readOwnFileIfPresent, removeOwnFile } from '../../base/own-file.ts'
+import type { Remedy } from '../../base/remedy.ts'
 import { jsonText, sanitize } from '../../base/text.ts'
 import { SETUP_RECORD_FILE } from '../../model/state/setup-record.ts'
 import { SETUP_ROLES, type SetupRole } from '../../model/status/setup-role.ts'
@@ -170,7 +172,7 @@ function isChange(value: unknown): value is HostChange {
   return Object.entries(FIELDS).some(([kind, fields]) => kind === value.kind && fields.every((name) => name in value))
 }
 
-export function setupError(message: string, remedy: string): FlanneletteError {
+export function setupError(message: string, remedy: Remedy): FlanneletteError {
   return new FlanneletteError('setup-failed', message, { remedy })
 }
 

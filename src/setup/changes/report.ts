@@ -1,9 +1,10 @@
 // What `init`, `join` and `leave` tell the operator while they work.
+import type { Remedy } from '../../base/remedy.ts'
 
 export interface Report {
   /** One change of the host, as verb and object in the past tense. */
   changed(what: string): void
-  warn(sentence: string): void
+  warn(sentence: Remedy): void
   /** Neither a change nor a problem. */
   note(sentence: string): void
 }

@@ -1,4 +1,5 @@
 // Derives the quorum and the problems of the store from the states and versions of its members.
+import type { Remedy } from '../../base/remedy.ts'
 import { sanitize } from '../../base/text.ts'
 import {
   joinNewStore,
@@ -137,7 +138,7 @@ function versionsOf(members: readonly MemberHealth[]): string[] {
   return members.flatMap(({ version }) => version ?? [])
 }
 
-export function warningAbout(about: StoreProblem['about']): (message: string, remedy: string) => StoreProblem {
+export function warningAbout(about: StoreProblem['about']): (message: string, remedy: Remedy) => StoreProblem {
   return (message, remedy) => ({ about, severity: 'warning', message, remedy })
 }
 

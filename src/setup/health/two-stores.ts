@@ -1,6 +1,8 @@
 // Finds a second store in one network. A node that takes the place of the first host makes one with another CA. A restore makes
 // one with the same CA and logins if it cannot reach the members that have survived; only the cluster IDs tell those apart.
+
 import { orNull } from '../../base/or-null.ts'
+import { steps } from '../../base/remedy.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { type EtcdOptions, keyUnder } from '../../config/etcd-options.ts'
 import type { RunOptions } from '../../config/options.ts'
@@ -84,7 +86,7 @@ function twoWorkingStores(ownStore: string, otherUrl: string, { awaited, absent 
     about: 'members',
     severity: 'warning',
     message: `${message}, and its lease here has expired`,
-    remedy: `${remedy}; if that host belongs to another network now, run on the first host: ${remove}`,
+    remedy: steps(remedy, `if that host belongs to another network now, run on the first host: ${remove}`),
   }
 }
 

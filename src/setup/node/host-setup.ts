@@ -6,6 +6,7 @@ import { isDirectory } from '../../base/directories.ts'
 import { FlanneletteError, inOneLine, usageError } from '../../base/errors.ts'
 import { silentLog } from '../../base/log.ts'
 import { mainProgram } from '../../base/own-program.ts'
+import { remedyText } from '../../base/remedy.ts'
 import { maskSecrets } from '../../base/secrets.ts'
 import { formatSpan } from '../../base/text.ts'
 import { DEFAULT_ENVIRONMENT_FILE } from '../../config/flag-table.ts'
@@ -87,7 +88,7 @@ export class HostSetup {
   #wasRestarted = false
   /** Names a change of this command that no failure undoes. */
   #lasting: string | null
-  #printedRemedies: ReadonlySet<string | null> = new Set()
+  #printedRemedies: ReadonlySet<string> = new Set()
   /** The network config that this run has read from the store; `null` if it has not asked. */
   #rawConfig: string | null = null
 
@@ -262,7 +263,7 @@ export class HostSetup {
   /** The preflight knows no peers, and does not run for a node that gets a new address or role. */
   async #warnOfClosedPorts(stateDirectory: string): Promise<void> {
     for (const port of closedPortsOf(await readPortFacts(stateDirectory), readMemberPort())) {
-      if (!this.#printedRemedies.has(port.remedy)) this.request.report.warn(closedPortText(port))
+      if (!this.#printedRemedies.has(remedyText(port.remedy))) this.request.report.warn(closedPortText(port))
     }
   }
 

@@ -5,7 +5,8 @@ import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { formatPrefix } from '../../../dataplane/index.ts'
-import { FlanneletteError, withRemedy } from '../../base/errors.ts'
+import { FlanneletteError } from '../../base/errors.ts'
+import { type Remedy, remedyText, steps } from '../../base/remedy.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { checkNetworkConfig } from '../../config/check-network-config.ts'
 import { DEFAULT_ENVIRONMENT_FILE } from '../../config/flag-table.ts'
@@ -83,7 +84,7 @@ interface HostCheck {
   readonly storePort: number | null
   /** Checks of doctor whose errors count as warnings. */
   readonly ignored: readonly string[]
-  readonly warn: (sentence: string) => void
+  readonly warn: (sentence: Remedy) => void
 }
 
 /**
@@ -97,13 +98,13 @@ export async function checkHost({
   storePort,
   ignored,
   warn,
-}: HostCheck): Promise<Set<string | null>> {
+}: HostCheck): Promise<Set<string>> {
   const start = await readStartFacts({ options, origin: 'these options', rawConfig }, null)
   const [blocker] = start.obstacles
   if (blocker !== undefined) {
     const change = isStored && start.underlay === null ? await changeToIpv4(options, rawConfig) : null
-    const alternative = change === null ? '' : `; or let the tunnel over IPv4 carry both families: ${change}`
-    throw setupError(blocker.message, blocker.remedy + alternative)
+    const alternative = change === null ? '' : `or let the tunnel over IPv4 carry both families: ${change}`
+    throw setupError(blocker.message, steps(blocker.remedy, alternative))
   }
   const facts = await gatherFacts({
     stateDirectory: options.stateDirectory,
@@ -119,7 +120,7 @@ export async function checkHost({
   const fatal = findings.find(({ severity, check }) => severity === 'error' && !ignored.includes(check))
   const problems = findings.filter(({ severity }) => severity === 'error' || severity === 'warning')
   for (const finding of problems) {
-    if (finding !== fatal) warn(withRemedy(finding.message, finding.remedy))
+    if (finding !== fatal) warn(steps(finding.message, finding.remedy))
   }
   if (fatal !== undefined) {
     warn(`the check ${fatal.check} has failed; --ignore-check ${fatal.check} goes on regardless`)
@@ -130,7 +131,7 @@ export async function checkHost({
   if (network !== undefined && overlap !== undefined) {
     warn(`the pod network ${formatPrefix(network)} overlaps ${overlap.user}: some addresses of one will be unreachable`)
   }
-  return new Set(problems.map(({ remedy }) => remedy))
+  return new Set(problems.map(({ remedy }) => remedyText(remedy)))
 }
 
 /** Resolves with the command after which the network needs no IPv6 address of this host; `null` unless that admits the host. */

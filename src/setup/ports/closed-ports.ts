@@ -2,9 +2,10 @@
 
 import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
-import { FlanneletteError, withRemedy } from '../../base/errors.ts'
+import { FlanneletteError } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { orNull } from '../../base/or-null.ts'
+import { prefixed, type Remedy, steps } from '../../base/remedy.ts'
 import { echo } from '../../host/echo.ts'
 import { findDropCauses } from '../../host/firewall/remedy/drop-causes.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
@@ -29,7 +30,7 @@ export interface PortFacts {
 
 export interface ClosedPort {
   readonly cause: string
-  readonly remedy: string
+  readonly remedy: Remedy
   /** The addresses of the hosts to which it is closed. */
   readonly peers: readonly string[]
 }
@@ -81,8 +82,8 @@ export function closedTo(flows: readonly Flow[], ruleset: HostRuleset): ClosedPo
   }))
 }
 
-export function closedPortText({ cause, remedy }: ClosedPort): string {
-  return withRemedy(`the firewall of this host closes a port: ${cause}`, remedy)
+export function closedPortText({ cause, remedy }: ClosedPort): Remedy {
+  return steps(`the firewall of this host closes a port: ${cause}`, remedy)
 }
 
 /** A firewall admits replies, so WireGuard can work through a closed port. Only a probe tells. */
@@ -106,10 +107,10 @@ const ESTABLISHED = '01'
 export function refuseClosedStorePorts(facts: PortFacts, memberPort: number): void {
   const closed = closedStorePorts(facts, memberPort)
   if (closed[0] === undefined) return
-  const remedies = closed.map(({ remedy }) => remedy).join('; ')
+  const remedies = steps(...closed.map(({ remedy }) => remedy))
   throw setupError(
     `other hosts would not reach the member: ${closed[0].cause}`,
-    `add --ignore-check ${STORE_PORTS_CHECK}, or repeat the command after this: ${remedies}`,
+    prefixed(`add --ignore-check ${STORE_PORTS_CHECK}, or repeat the command after this: `, remedies),
   )
 }
 

@@ -1,4 +1,5 @@
 // The programs of a host that `init` or `join` has set up, and the interface of what runs them.
+import type { Remedy } from '../../base/remedy.ts'
 
 export const NODE_SERVICE = 'flannelette'
 /** Debian's etcd-server has `etcd.service`, with other ports and data. */
@@ -37,7 +38,7 @@ export const MAX_LOG_LINES = 8
 export interface EndCause {
   /** A clause. */
   readonly why: string
-  readonly remedy: string
+  readonly remedy: Remedy
 }
 
 /** By the values of `$SERVICE_RESULT`, systemd.exec(5). */

@@ -1,5 +1,7 @@
 // Reads pcap and pcapng as a stream: memory does not grow with the file, and a pipe is read as packets arrive.
+
 import { FlanneletteError } from '../../base/errors.ts'
+import type { Remedy } from '../../base/remedy.ts'
 import { pluralize } from '../../base/text.ts'
 import { type CapturedPacket, type CaptureFormat, DamagedRecord, FieldReader } from './capture-format.ts'
 import { PcapReader } from './pcap-reader.ts'
@@ -95,7 +97,7 @@ class RecordSplitter {
     return this.#invalid('is neither pcap nor pcapng', 'decompress it, or convert it with editcap -F pcapng')
   }
 
-  #invalid(predicate: string, remedy: string): FlanneletteError {
+  #invalid(predicate: string, remedy: Remedy): FlanneletteError {
     return new FlanneletteError('capture-invalid', `${this.#name} ${predicate}`, { remedy })
   }
 }

@@ -1,4 +1,5 @@
 // Looks for the cause of a failure at the place where its packets were last seen.
+import { prefixed, type Remedy } from '../../base/remedy.ts'
 import { withPort } from '../../base/text.ts'
 import { addressTwiceFault } from '../../host/faults/pod-addresses.ts'
 import { podName } from '../why/inside-pod.ts'
@@ -123,6 +124,10 @@ function causeFrom(decision: Decision, { protocol }: AssessedConnection, where: 
   return step === 'deliver' && protocol === 'udp' ? cause : { ...cause, remedy }
 }
 
-export function causeLines({ isCertain, where, text, notes = [], remedy }: Cause): string[] {
-  return [`${isCertain ? 'Cause' : 'Possible cause'} ${where}: ${text}`, ...notes, ...(remedy ? [`→ ${remedy}`] : [])]
+export function causeLines({ isCertain, where, text, notes = [], remedy }: Cause): Remedy[] {
+  return [
+    `${isCertain ? 'Cause' : 'Possible cause'} ${where}: ${text}`,
+    ...notes,
+    ...(remedy ? [prefixed('→ ', remedy)] : []),
+  ]
 }

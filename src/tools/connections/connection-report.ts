@@ -1,5 +1,7 @@
 // What the nodes add to the verdict of a connection: names, the place where its packets end, and a cause or the next step.
+
 import { inOneLine } from '../../base/errors.ts'
+import type { Remedy } from '../../base/remedy.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import type { AddressNames } from '../trace/packet-trace.ts'
@@ -33,10 +35,10 @@ interface Finding {
   readonly place: string | null
   /** The address of the pod at that place. */
   readonly pod?: string | undefined
-  readonly cause: readonly string[]
+  readonly cause: readonly Remedy[]
   readonly isCertain?: boolean
   /** Empty if the cause is certain. */
-  readonly next: readonly string[]
+  readonly next: readonly Remedy[]
 }
 
 /** A question reads the host with a dozen programs. So many are asked in a period, for which their results also hold. */
@@ -161,7 +163,7 @@ export class ConnectionReport {
     })
   }
 
-  #detailsOf(connection: AssessedConnection): string[] {
+  #detailsOf(connection: AssessedConnection): Remedy[] {
     const advice = this.#adviceFor(connection)
     if (isWait(connection) && advice.length === 0) return []
     const { lastSeen } = connection
@@ -172,7 +174,7 @@ export class ConnectionReport {
     return [evidenceSentence(connection), place, ...advice, question].flatMap((line) => line || [])
   }
 
-  #adviceFor(connection: AssessedConnection): string[] {
+  #adviceFor(connection: AssessedConnection): Remedy[] {
     const finding = this.#findings.get(keyOf(connection))
     if (finding === undefined) return this.#pathTest(connection)
     const own = finding.cause.length === 0 ? this.#failures.get(finding.pod ?? '') : undefined
@@ -182,7 +184,7 @@ export class ConnectionReport {
   }
 
   /** The retransmissions of a connection that works do not show where its packets are lost. */
-  #pathTest(connection: AssessedConnection): string[] {
+  #pathTest(connection: AssessedConnection): Remedy[] {
     const { outcome, client, server, endpoint } = connection
     if (outcome !== 'slowed-by-loss' || placedPacket(connection) !== undefined) return []
     const [from, to] = [client, endpoint ?? server].map(({ host }) => this.#network?.nodeWith(host))

@@ -1,4 +1,5 @@
 // The verdicts of connections in words and as data.
+import type { Remedy } from '../../base/remedy.ts'
 import { markColumn, type Terminal } from '../../base/terminal.ts'
 import { sanitize, withPort } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
@@ -58,7 +59,7 @@ export function lossPlace({ node, direction, dropReason, destination }: Observat
 /** Returns a marked line, and `details` below it. */
 export function connectionText(
   verdict: AssessedConnection,
-  details: readonly string[],
+  details: readonly Remedy[],
   names: AddressNames,
   terminal: Terminal,
 ): string {

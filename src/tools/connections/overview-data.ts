@@ -1,4 +1,5 @@
 // The overview of connections as plain data, which the terminal, `explain` and the web page show.
+import type { Remedy } from '../../base/remedy.ts'
 import type { AddressNames } from '../trace/packet-trace.ts'
 import { connectionTitle, type EndData, endData, evidenceSentence } from './connection-text.ts'
 import type { ConnectionGroup, GroupedConnections } from './overview.ts'
@@ -14,11 +15,11 @@ export interface OverviewRow extends Readonly<Omit<ConnectionGroup, 'worst'>> {
   readonly client: EndData
   readonly server: EndData
   /** The last of the `details`, which name the cause and its remedy; empty unless a cause was found. */
-  readonly cause: readonly string[]
+  readonly cause: readonly Remedy[]
   /** That of the worst connection. */
   readonly outcome: ConnectionOutcome
   /** Sentences about the worst connection: the evidence, the cause and the next step. A wait has none. */
-  readonly details: readonly string[]
+  readonly details: readonly Remedy[]
   /** The question for `why` that follows its packets. */
   readonly question: ReturnType<typeof questionFor>
 }
@@ -34,8 +35,8 @@ export interface Overview {
 
 interface OverviewOptions {
   readonly names: AddressNames
-  readonly causeOf?: (connection: AssessedConnection) => readonly string[]
-  readonly detailsOf?: (connection: AssessedConnection) => readonly string[]
+  readonly causeOf?: (connection: AssessedConnection) => readonly Remedy[]
+  readonly detailsOf?: (connection: AssessedConnection) => readonly Remedy[]
 }
 
 export function overviewOf(grouped: GroupedConnections, options: OverviewOptions): Overview {

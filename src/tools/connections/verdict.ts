@@ -1,4 +1,5 @@
 // The verdict of one connection, as `trace`, `explain` and the web page show it.
+import type { Remedy } from '../../base/remedy.ts'
 import { type ExchangeMessage, hostAndPort, type Observation, type PacketEnd } from './observation.ts'
 
 /** The names of the outcomes, the worst first, with their words. */
@@ -129,7 +130,7 @@ export interface Cause {
   readonly where: string
   readonly text: string
   readonly notes?: readonly string[] | undefined
-  readonly remedy?: string | undefined
+  readonly remedy?: Remedy | undefined
 }
 
 export const IN_ORDER: ConnectionVerdict = { outcome: 'in-order', text: '' }

@@ -1,4 +1,5 @@
 // The part of doctor that `attach`, `podman-network` and `docker-network` run: only then is the bridge of their containers known.
+import { remedyText } from '../../base/remedy.ts'
 import { readMisplacedBridges, zoneConflict } from '../../host/firewall/remedy/docker-zone.ts'
 import { dnsFlows, localFlows, outsideFlow } from '../../host/flows.ts'
 import { readHost } from '../../host/snapshot.ts'
@@ -34,5 +35,7 @@ export async function findContainerDropCauses(stateDirectory: string, ipMasq: bo
   const errors = firewallFindings(forAnyPeer, ruleset).filter(({ severity }) => severity === 'error')
   const conflict = zoneConflict(await readMisplacedBridges(), carriedNetworks({ view }), links)
   if (conflict !== null) errors.unshift(error(conflict.message, conflict.remedy))
-  return errors.filter(({ remedy }, index) => errors.findIndex((other) => other.remedy === remedy) === index)
+  return errors.filter(
+    ({ remedy }, index) => errors.findIndex((other) => remedyText(other.remedy) === remedyText(remedy)) === index,
+  )
 }

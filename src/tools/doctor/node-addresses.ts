@@ -4,6 +4,7 @@
 import { isIP } from 'node:net'
 import { familyOf } from '../../base/ip-family.ts'
 import { PRIVATE_RANGES } from '../../base/private-ranges.ts'
+import { prefixed, steps } from '../../base/remedy.ts'
 import { nameOperand, shellCommand } from '../../base/shell-command.ts'
 import { echo } from '../../host/echo.ts'
 import { duplicateAddressFault } from '../../host/faults/devices.ts'
@@ -83,12 +84,14 @@ export function peerAddressFinding(peer: NodeLease, facts: AddressFacts): Findin
   if (!publishesNodeAddress(peer) && (publishesNodeAddress(own) || (peer.hasAddressOverwrite && isPublishedSilent))) {
     const message = `${nodeName} publishes ${publicIp}, but its Node has the address ${address}`
     // A peer whose Node is silent too may just be down.
-    if (reached === undefined) return warning(message, `if that node is up, ${remedy}`)
-    return linkAround(facts, publicIp) ? error(message, remedy) : warning(message, `unless that is intended, ${remedy}`)
+    if (reached === undefined) return warning(message, prefixed('if that node is up, ', remedy))
+    return linkAround(facts, publicIp)
+      ? error(message, remedy)
+      : warning(message, prefixed('unless that is intended, ', remedy))
   }
   if (!mayBeBehindNat || !isPublishedSilent || isPrivate(own.publicIp)) return null
   const message = `${nodeName} publishes the private address ${publicIp}, which is on no network of this host`
-  return warning(message, `if that node is behind NAT, ${remedy}`)
+  return warning(message, prefixed('if that node is behind NAT, ', remedy))
 }
 
 /** Returns the Node's other addresses in the family of the published one. */
@@ -142,7 +145,7 @@ export function sharedAddressFault(publicIp: string, { setupRole, launch }: Daem
       ? `start ${launch?.program ?? 'its daemon'} with ${launch?.program === 'k3s' ? '--flannel-iface' : '--iface'} NAME`
       : 'run there flannelette init --iface NAME, or join --iface NAME if it has joined'
   const { cause, remedy } = duplicateAddressFault(publicIp, 'a peer', device)
-  return { cause, remedy: `${remedy}; otherwise that peer publishes the wrong address, so ${command}` }
+  return { cause, remedy: steps(remedy, `otherwise that peer publishes the wrong address, so ${command}`) }
 }
 
 /** A lease does not say whether it is the first host's, so this compares the peers with the addresses of the store. */

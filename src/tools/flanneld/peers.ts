@@ -1,8 +1,10 @@
 // The peers of a node of flanneld: those of the store, or else those that the kernel's tables show. flanneld writes a route, a
 // neighbour entry and an FDB entry for each when it starts and when a lease changes. It restores only the routes of host-gw, and
 // never removes old entries, so this file compares them with the leases.
+
 import { formatAddress, formatMac, formatPrefix, parseIpPrefix, samePrefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
+import type { Remedy } from '../../base/remedy.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { namedFew, pluralize, sanitize } from '../../base/text.ts'
 import type { BackendRow } from '../../config/backend-rows.ts'
@@ -185,7 +187,7 @@ class PeerEntries {
     const { subnet, publicIp, name = publicIp } = peer
     const { device, family, underlayInterface } = this.overlay
     const target = name === undefined ? subnet : `${subnet} of ${name}`
-    const fault = (at: BlockedAt, message: string, remedy?: string): FlanneldFinding => ({
+    const fault = (at: BlockedAt, message: string, remedy?: Remedy): FlanneldFinding => ({
       check: CHECK,
       ...error(message, remedy ?? commandsOf(this.#evidence.settings.launch).restart),
       causes: ['underlay-interface', 'overlay-device'],

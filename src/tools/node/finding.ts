@@ -1,4 +1,5 @@
 // The output of `flannelette doctor`: findings, each with a severity, one sentence and a remedy.
+import type { Remedy } from '../../base/remedy.ts'
 import { namedFew } from '../../base/text.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
 import type { Flow } from '../../host/flows.ts'
@@ -22,11 +23,11 @@ export interface Finding {
   /** One sentence. */
   readonly message: string
   /** The remedy or command; `null` when there is nothing to do. */
-  readonly remedy: string | null
+  readonly remedy: Remedy | null
   /** Present for a note that the output has without `--verbose` too. */
   readonly isAlwaysShown?: true
   /** Possible causes that doctor cannot tell apart, the likeliest first, each with its test. */
-  readonly guesses?: readonly string[]
+  readonly guesses?: readonly Remedy[]
   /** Where on this host packets stop, if the name of the check does not tell. */
   readonly place?: FaultPlace | undefined
   readonly device?: string | undefined
@@ -50,7 +51,7 @@ interface PredictedDrop {
   /** Returns whether the drop cause of the flow would stop this packet too, which has the same devices. */
   readonly appliesTo: (packet: DescribedPacket, flow: Flow) => boolean
   /** Present if it is not known whether the rule drops: the remedy for as long as no probe has failed. */
-  readonly test?: string
+  readonly test?: Remedy
 }
 
 export interface ReportedFinding extends Finding {
@@ -63,15 +64,15 @@ export interface ReportedFinding extends Finding {
 }
 
 export const ok = (message: string): Finding => ({ severity: 'ok', message, remedy: null })
-export const note = (message: string, remedy: string | null = null): Finding => ({ severity: 'note', message, remedy })
-export const unreadable = (message: string, remedy: string | null = null): Finding => ({
+export const note = (message: string, remedy: Remedy | null = null): Finding => ({ severity: 'note', message, remedy })
+export const unreadable = (message: string, remedy: Remedy | null = null): Finding => ({
   severity: 'unseen',
   message,
   remedy,
 })
-export const warning = (message: string, remedy: string): Finding => ({ severity: 'warning', message, remedy })
-export const error = (message: string, remedy: string): Finding => ({ severity: 'error', message, remedy })
-export const shownNote = (message: string, remedy: string | null = null): Finding => asShownNote(note(message, remedy))
+export const warning = (message: string, remedy: Remedy): Finding => ({ severity: 'warning', message, remedy })
+export const error = (message: string, remedy: Remedy): Finding => ({ severity: 'error', message, remedy })
+export const shownNote = (message: string, remedy: Remedy | null = null): Finding => asShownNote(note(message, remedy))
 export const asShownNote = (finding: Finding): Finding => ({ ...finding, severity: 'note', isAlwaysShown: true })
 export const conditionWarning = ({ message, remedy }: ConditionStatus): Finding => warning(message, remedy ?? '')
 export const conditionError = ({ message, remedy }: ConditionStatus): Finding => error(message, remedy ?? '')

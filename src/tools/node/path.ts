@@ -4,6 +4,7 @@
 
 import { formatAddress, type Prefix, parseIpPrefix, parseIpv6Prefix, prefixBehind } from '../../../dataplane/index.ts'
 import { familyOf, type IpFamily } from '../../base/ip-family.ts'
+import type { Remedy } from '../../base/remedy.ts'
 import type { BackendRow } from '../../config/backend-rows.ts'
 import { overheadBytes, smallestOverlayBytes } from '../../config/mtu.ts'
 import { bridgeAddress } from '../../config/subnet-addresses.ts'
@@ -74,7 +75,7 @@ export interface Path {
   /** The daemon's reason for this path, or for which the subnet is pending; may be empty. */
   readonly why: string
   /** The remedy for a pending subnet; `null` if the daemon has none. */
-  readonly remedy: string | null
+  readonly remedy: Remedy | null
   /** The IPv4 path to the same peer, which is checked first; `null` for the first path. */
   readonly beside: Path | null
 }

@@ -1,6 +1,7 @@
 // The verdict of a stack's firewall as a decision on the path of a packet. Traffic of the overlay gets the remedies of `doctor`,
 // and any other packet no command.
 
+import { steps } from '../../base/remedy.ts'
 import { openingLine } from '../../host/firewall/remedy/drop-causes.ts'
 import { ownerOf } from '../../host/firewall/remedy/owners.ts'
 import { always, describeRule, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
@@ -99,7 +100,7 @@ function firewallRemedy(stack: Stack, packet: DescribedPacket, rule: RuleName): 
     const note = cause.replace(repetition, 'that rule ')
     return command === null && commands.length > 0 ? `${note}; ${remedy}` : note
   })
-  return { notes, remedy: openingLine(dropCauses) || dropCauses.map(({ remedy }) => remedy).join('; ') }
+  return { notes, remedy: openingLine(dropCauses) || steps(...dropCauses.map(({ remedy }) => remedy)) }
 }
 
 /** Returns the flows to which the packet belongs, beginning with its own; empty if the overlay does not need it. */

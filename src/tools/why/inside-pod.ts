@@ -1,5 +1,7 @@
 // Reads the network stack inside a pod of this node, whose routes and rules the node's own stack does not show.
+
 import type { Diagnosis } from '../../base/diagnosis.ts'
+import { prefixed } from '../../base/remedy.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { sanitize } from '../../base/text.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
@@ -69,5 +71,5 @@ export async function diagnoseSender(node: Stack, packet: ImaginedPacket): Promi
       : await shortPrefixFault(node, pod, stack, packet)
   if (fault === null) return null
   const sentence = `Not on this host itself, but in ${podName(pod)}: ${fault.cause}.`
-  return { sign: '!', sentence, next: fault.remedy ? `in that pod, ${fault.remedy}` : null }
+  return { sign: '!', sentence, next: fault.remedy ? prefixed('in that pod, ', fault.remedy) : null }
 }

@@ -1,6 +1,7 @@
 // What an imagined packet meets in one direction: the hops of its path, and the decisions about it in words.
 
 import type { TunnelName } from '../../../dataplane/index.ts'
+import type { Remedy } from '../../base/remedy.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
 import type { RuleName } from '../../host/firewall/verdict/ruleset.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
@@ -44,12 +45,12 @@ export interface Decision {
   /** Set on a doubt that shows a loss, but not its cause. */
   readonly isSymptom?: true
   readonly notes?: readonly string[]
-  readonly remedy?: string
+  readonly remedy?: Remedy
 }
 
 export type Details = Omit<Decision, 'where' | 'step' | 'result' | 'text'>
 
-export function advice(remedy: string | null | undefined): Details {
+export function advice(remedy: Remedy | null | undefined): Details {
   return remedy ? { remedy } : {}
 }
 
@@ -97,7 +98,7 @@ export class PacketPath {
   readonly goal: EnginePass | undefined
   hasReachedGoal = false
   /** Set once a rule has given the packet, or its request, a source without a lease. It names that rule. */
-  sourceRemedy: string | null = null
+  sourceRemedy: Remedy | null = null
   /** True if the packet may have left the path that is followed. A drop on that path is then not certain. */
   #mayBeElsewhere = false
 

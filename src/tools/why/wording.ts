@@ -1,4 +1,5 @@
 // The sentences of a response, shared by the terminal and the web page, which passes the words of its language.
+import { prefixed, type Remedy } from '../../base/remedy.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { withPort } from '../../base/text.ts'
 import { describePacket } from '../../host/packet.ts'
@@ -42,7 +43,7 @@ export function decisionPlace({ where }: Decision, words: WhyWords): string {
 }
 
 /** Returns the lines below the verdict. */
-export function conclusionOf(answer: WhyResult, words = WHY_WORDS): string[] {
+export function conclusionOf(answer: WhyResult, words = WHY_WORDS): Remedy[] {
   const { endpoints } = answer
   const lines = verdictLines(answer, words)
   if (endpoints === undefined) return lines
@@ -73,8 +74,9 @@ export function nextStepOf(legs: readonly WhyLeg[], words = WHY_WORDS): string {
   return words.checkServer(server) + (sender === undefined ? '' : words.checkSender(sender))
 }
 
-function verdictLines({ verdict, obstacle, legs, diagnosis }: WhyResult, words: WhyWords): string[] {
-  if (diagnosis !== undefined) return [diagnosis.sentence, ...(diagnosis.next === null ? [] : [`→ ${diagnosis.next}`])]
+function verdictLines({ verdict, obstacle, legs, diagnosis }: WhyResult, words: WhyWords): Remedy[] {
+  if (diagnosis !== undefined)
+    return [diagnosis.sentence, ...(diagnosis.next === null ? [] : [prefixed('→ ', diagnosis.next)])]
   if (verdict === 'yes') return [words.arrives]
   if (obstacle === null) return [words.notHere, `→ ${nextStepOf(legs, words)}`]
   const lines = dropCauseLines(obstacle, legs, words)
@@ -91,8 +93,8 @@ export function affectedLeg(obstacle: Decision, legs: readonly WhyLeg[]): WhyLeg
   return legs.find(({ decisions }) => decisions.some(({ result }) => result === obstacle.result))!.name
 }
 
-function dropCauseLines(obstacle: Decision, legs: readonly WhyLeg[], words: WhyWords): string[] {
+function dropCauseLines(obstacle: Decision, legs: readonly WhyLeg[], words: WhyWords): Remedy[] {
   const { text, notes = [], remedy } = obstacle
   const line = words.obstacle(words.legs[affectedLeg(obstacle, legs)], decisionPlace(obstacle, words), text)
-  return [line, ...notes, ...(remedy === undefined ? [] : [`→ ${remedy}`])]
+  return [line, ...notes, ...(remedy === undefined ? [] : [prefixed('→ ', remedy)])]
 }

@@ -1,22 +1,22 @@
 // A remedy, in which each command stands apart and can be copied.
 
+import { Fragment } from 'preact'
 import { useRef, useState } from 'preact/hooks'
-import { splitAtCommands } from '../../base/wrap.ts'
+import { Command, leadOf, type Remedy, stepsOf } from '../../base/remedy.ts'
 import { Button } from './elements.tsx'
 import { RULE_TEXT, useTexts } from './language.tsx'
 
-export function RemedyText({ text }: { text: string }) {
-  return splitAtCommands(text).map((part) =>
-    part.isCommand ? (
-      <Command key={part.text} command={part.text} />
-    ) : (
-      <UnbrokenWords key={part.text} text={part.text} />
-    ),
-  )
+export function RemedyText({ text }: { text: Remedy }) {
+  return stepsOf(text).map((step, index) => (
+    <Fragment key={index}>
+      <UnbrokenWords text={`${index === 0 ? '' : ' '}${leadOf(step)}`} />
+      {step.command !== undefined && <CommandLine command={new Command(step.command, step.hasPlaceholder)} />}
+    </Fragment>
+  ))
 }
 
 /** A line must not break at the hyphen of a flag. A firewall rule is set as code. */
-export function UnbrokenWords({ text }: { text: string }) {
+function UnbrokenWords({ text }: { text: string }) {
   const words = (part: string) =>
     part.split(/( )/).map((word, index) => (word.includes('-') ? <span key={index}>{word}</span> : word))
   return (
@@ -28,7 +28,8 @@ export function UnbrokenWords({ text }: { text: string }) {
   )
 }
 
-export function Command({ command }: { command: string }) {
+/** A command with a placeholder cannot be run as it stands, so it has no button. */
+export function CommandLine({ command: { line, hasPlaceholder } }: { command: Command }) {
   const texts = useTexts().verdict
   const code = useRef<HTMLElement>(null)
   const [isCopied, setCopied] = useState(false)
@@ -40,9 +41,9 @@ export function Command({ command }: { command: string }) {
   return (
     <span class="verdict-command line framed">
       <code ref={code} lang="en">
-        {command}
+        {line}
       </code>
-      <Button text={isCopied ? texts.copied : texts.copy} class="link" onClick={copy} />
+      {!hasPlaceholder && <Button text={isCopied ? texts.copied : texts.copy} class="link" onClick={copy} />}
     </span>
   )
 }

@@ -1,4 +1,5 @@
 // doctor's verdict, which stands above every view of a node.
+import { prefixed, type Remedy } from '../../base/remedy.ts'
 import { Button } from './elements.tsx'
 import { LatestOverview, worstProblem } from './node-overview.ts'
 import './verdict.css'
@@ -10,7 +11,7 @@ import type { ClusterSource } from '../source.ts'
 import { wordFor } from '../texts/translation.ts'
 import { useResponse } from './hooks.ts'
 import { Reported, useTexts } from './language.tsx'
-import { RemedyText, UnbrokenWords } from './remedy.tsx'
+import { RemedyText } from './remedy.tsx'
 import { openView } from './view-links.tsx'
 
 export const VERDICT_SIGNS = { good: '✓', bad: '✗', '!': '!', '?': '?', i: 'i', '-': '–' } as const
@@ -107,7 +108,7 @@ function Report({ verdict: { sentence, found, next, connections, others, broken 
             <Labelled
               key={index}
               label={wordFor(texts.severities, severity)}
-              text={remedy ? `${message} → ${remedy}` : message}
+              text={remedy ? prefixed(`${message} → `, remedy) : message}
             />
           ))}
           {explained.map(({ path, reason }) => (
@@ -119,13 +120,13 @@ function Report({ verdict: { sentence, found, next, connections, others, broken 
   )
 }
 
-function Labelled({ label, text }: { label: string; text: string | null }) {
+function Labelled({ label, text }: { label: string; text: Remedy | null }) {
   const { terms } = useTexts()
   if (text === null) return null
   return (
     <p>
       <b>{terms.labelled(label, '')}</b>
-      <UnbrokenWords text={text} />
+      <RemedyText text={text} />
     </p>
   )
 }

@@ -1,6 +1,7 @@
 // The Why view: the path of an imagined packet and of its reply, with every decision on it.
 
 import { useContext, useState } from 'preact/hooks'
+import { remedyText } from '../../base/remedy.ts'
 import type { Decision } from '../../tools/why/path.ts'
 import type { WhyLeg, WhyResult } from '../../tools/why/walk.ts'
 import { conclusionOf, decisionPlace, headingOf } from '../../tools/why/wording.ts'
@@ -10,6 +11,7 @@ import { Button, Card, Problem } from './elements.tsx'
 import { revisionOf, useIsWhyOff, useResponse } from './hooks.ts'
 import { Reported, useTexts } from './language.tsx'
 import { QuestionFields, useQuestion } from './question.tsx'
+import { RemedyText } from './remedy.tsx'
 import { Rechecks } from './verdict.tsx'
 
 const SIGNS = { passed: '✓', stopped: '✗', unknown: '?', 'out-of-sight': '–' } as const
@@ -55,12 +57,10 @@ function Verdict({ answer }: { answer: WhyResult }) {
       <strong>{words.verdicts[answer.verdict]}</strong>
       <div>
         <b>
-          <Reported text={conclusion} />
+          <Reported text={remedyText(conclusion)} />
         </b>
         {notes.map((note, index) => (
-          <div key={index}>
-            <Reported text={note} />
-          </div>
+          <div key={index}>{typeof note === 'string' ? <Reported text={note} /> : <RemedyText text={note} />}</div>
         ))}
       </div>
     </div>

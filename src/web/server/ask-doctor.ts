@@ -1,8 +1,10 @@
 // Runs `doctor` for the page of a node. It is a child process, so its work and memory never hold up a daemon.
+
 import { setTimeout as pause } from 'node:timers/promises'
 import { FlanneletteError } from '../../base/errors.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
 import { withOwnProgram } from '../../base/own-program.ts'
+import { withRemedies } from '../../base/remedy-json.ts'
 import { attempt } from '../../host/command.ts'
 import { type DoctorJson, type NodeVerdict, nodeVerdict } from '../node-verdict.ts'
 
@@ -16,7 +18,7 @@ export async function askDoctor(flags: readonly string[], signal: AbortSignal): 
   // The error would quote the command line, which may hold the password of the store.
   const result = await attempt(words, { timeoutMs: DOCTOR_LIMIT_MS, signal }).catch(() => null)
   const report: Partial<DoctorJson> | null = parseJsonObject(result?.stdout ?? '')
-  if (report?.verdict !== undefined) return nodeVerdict(report as DoctorJson)
+  if (report?.verdict !== undefined) return nodeVerdict(withRemedies(report as DoctorJson))
   throw new FlanneletteError('host-command', 'doctor has given no report', {
     remedy: 'run it in a terminal of the node',
   })

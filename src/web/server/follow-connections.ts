@@ -1,9 +1,11 @@
 // Runs `trace --connections` for the page of a node. It is a child process, so its work and memory never hold up a daemon.
+
 import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { FlanneletteError } from '../../base/errors.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
 import { withOwnProgram } from '../../base/own-program.ts'
+import { withRemedies } from '../../base/remedy-json.ts'
 import type { NodeOverview } from '../source.ts'
 
 /** The child reads it from its standard input, because flags may hold the password of the store. */
@@ -28,7 +30,7 @@ export async function* followConnections(node: PageNode, signal: AbortSignal): A
     complaint = text.trim()
   })
   for await (const line of createInterface(child.stdout)) {
-    const overview: Partial<NodeOverview> | null = parseJsonObject(line)
+    const overview: Partial<NodeOverview> | null = withRemedies(parseJsonObject(line))
     if (overview?.rows !== undefined) yield overview as NodeOverview
   }
   await closed

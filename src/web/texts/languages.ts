@@ -1,12 +1,12 @@
 // The languages of the page, each with its table of texts.
 import * as en from './en/index.ts'
-import type { Texts } from './translation.ts'
+import { type Texts, withFallback } from './translation.ts'
 import * as zh from './zh/index.ts'
 
 export type { Texts }
 
 const english: Texts = en
-const chinese: Texts = zh
+const chinese = withFallback(english, zh)
 
 /** A key is the value of `lang` in a link. `tag` is that of BCP 47; `name` is written in the language itself. */
 export const LANGUAGES = {

@@ -164,7 +164,7 @@ describe("doctor's report", () => {
       errors: 1,
       warnings: 0,
       unseen: 0,
-      findings: [GOOD, BAD],
+      findings: [GOOD, { ...BAD, steps: [{ text: BAD.remedy }] }],
       peers: null,
       peersNotProbed: null,
       verdict: expect.objectContaining({ sentence: expect.any(String) }),

@@ -35,6 +35,7 @@ describe('the line', () => {
       event: 'failed',
       code: 'network-overlap',
       remedy: 'move a',
+      steps: [{ text: 'move a' }],
       msg: 'a is in b',
     })
   })

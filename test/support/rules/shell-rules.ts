@@ -1,5 +1,6 @@
 // A rule about printed commands: an operator runs them as root, and names of interfaces, paths and nodes come from outside.
-// A command with a variable part is therefore a list of words for `shellCommand`, and never a template or a sum.
+// A command with a variable part therefore has the tag `sh` or is a list of words for `shellCommand`, and is never a plain
+// template or a sum.
 import { isParsed, type Rule } from './house-rules.ts'
 import { lineAt, type SourceFile, type SyntaxNode, syntaxTree, walk } from './source-tree.ts'
 
@@ -37,10 +38,21 @@ export const commandsAreWordLists: Rule = (files) =>
 
 function complaintsAbout(file: SourceFile): string[] {
   const lines = new Set<number>()
+  // `sh` quotes its values, and test/step-commands.test.ts checks its templates.
+  const marked = new Set(commandTemplates(file).map(({ quasi }) => quasi))
   walk(syntaxTree(file), (node) => {
-    if (isPasted(node) || mapsShellWord(node)) lines.add(lineAt(file.text, node.start))
+    if ((isPasted(node) && !marked.has(node)) || mapsShellWord(node)) lines.add(lineAt(file.text, node.start))
   })
-  return [...lines].map((line) => `${file.path}:${line}: give the words of this command to shellCommand()`)
+  return [...lines].map((line) => `${file.path}:${line}: write this command with the tag sh`)
+}
+
+/** Returns the templates of a file that have the tag `sh`. */
+export function commandTemplates(file: SourceFile): SyntaxNode[] {
+  const templates: SyntaxNode[] = []
+  walk(syntaxTree(file), (node) => {
+    if (node.type === 'TaggedTemplateExpression' && (node.tag as SyntaxNode).name === 'sh') templates.push(node)
+  })
+  return templates
 }
 
 function isPasted(node: SyntaxNode): boolean {

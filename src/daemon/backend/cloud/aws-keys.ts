@@ -1,10 +1,12 @@
 // Where the keys for AWS come from, in the order of AWS's own clients: the environment, the credential endpoint of a
 // container (EKS Pod Identity, ECS), the role of the instance.
+
 import { isIPv4 } from 'node:net'
 import type { Clock } from '../../../base/clock.ts'
 import { usageError } from '../../../base/errors.ts'
 import { parseJsonObject } from '../../../base/json-object.ts'
 import { fileProblem } from '../../../base/own-file.ts'
+import type { Remedy } from '../../../base/remedy.ts'
 import { sanitize } from '../../../base/text.ts'
 import { readTextFile } from '../../../base/text-input.ts'
 import { type CloudClientOptions, unusableCredentials } from './cloud-client.ts'
@@ -24,7 +26,7 @@ export interface KeySource {
   /** Whose permissions the keys have, for operators. */
   readonly holder: string
   /** What to do about keys that EC2 refuses, besides a check of the clock. */
-  readonly remedy: string
+  readonly remedy: Remedy
   /** @throws CloudError */
   issue(): Promise<IssuedCredentials<AwsKeys>>
 }

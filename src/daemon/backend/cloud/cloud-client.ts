@@ -1,7 +1,9 @@
 // What the reconciler of routes needs from a cloud: its route tables in one form, and the calls that change them.
+
 import type { Ipv4Prefix } from '../../../../dataplane/index.ts'
 import type { Clock } from '../../../base/clock.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
+import type { Remedy } from '../../../base/remedy.ts'
 import { type Condition, condition, messageOf, remedyOf } from '../../../model/status/conditions.ts'
 
 export interface CloudRoute {
@@ -100,7 +102,7 @@ export function failedWith(error: unknown, code: Condition['code']): boolean {
   return error instanceof CloudError && error.condition.code === code
 }
 
-export function unusableCredentials(cause: string, remedy: string): CloudError {
+export function unusableCredentials(cause: string, remedy: Remedy): CloudError {
   return new CloudError(condition('cloud-credentials-unusable', 'credentials', { cause, remedy }))
 }
 

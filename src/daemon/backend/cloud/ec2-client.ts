@@ -1,9 +1,11 @@
 // The route tables of an AWS VPC, by the EC2 Query API: a signed form is posted, and the response is XML.
+
 import { createRequire } from 'node:module'
 import aws4 from 'aws4'
 import { formatPrefix, type Ipv4Prefix, parsePrefix } from '../../../../dataplane/index.ts'
 import { isJsonObject, type JsonObject } from '../../../base/json-object.ts'
 import { orNull } from '../../../base/or-null.ts'
+import { prefixed } from '../../../base/remedy.ts'
 import { sanitize } from '../../../base/text.ts'
 import { condition } from '../../../model/status/conditions.ts'
 import { type AwsKeys, chooseKeySource, type KeySource } from './aws-keys.ts'
@@ -205,7 +207,7 @@ export class Ec2Client implements CloudClient {
     if (UNAUTHENTICATED.includes(code)) {
       // The cloud's own words are left out: they may quote the signed request.
       const cause = `EC2 answers ${code} to the keys of ${holder}`
-      return unusableCredentials(cause, `check this host's clock, and ${this.#keySource.remedy}`)
+      return unusableCredentials(cause, prefixed("check this host's clock, and ", this.#keySource.remedy))
     }
     const cause = quoteCloud(`${code}: ${textAt(error, 'Message')}`, secrets)
     if (code === 'RouteLimitExceeded') {

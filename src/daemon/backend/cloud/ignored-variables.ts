@@ -1,5 +1,6 @@
 // Variables that the vendors' own clients follow and ours do not. They are named and not refused, because a node whose
 // instance has the permissions works in spite of them.
+import type { Remedy } from '../../../base/remedy.ts'
 import type { CloudBackend } from '../../../config/backend-config.ts'
 import { type Condition, condition } from '../../../model/status/conditions.ts'
 import { variableOf } from './service.ts'
@@ -8,7 +9,7 @@ interface UnsupportedFeature {
   readonly variables: readonly string[]
   /** In the plural. */
   readonly feature: string
-  readonly remedy: string
+  readonly remedy: Remedy
 }
 
 const OTHER_AWS_KEYS =

@@ -3,11 +3,13 @@
 //
 // The vendors' SDKs need more memory than the whole daemon, so flannelette has a small client of its own for each cloud, built
 // on Node's `https`.
+
 import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
 import { FlanneletteError, usageError } from '../../../base/errors.ts'
 import { InputTooLargeError, refusePastLimit } from '../../../base/input-limits.ts'
 import { memoizeLast } from '../../../base/memoize.ts'
+import type { Remedy } from '../../../base/remedy.ts'
 import { MASK } from '../../../base/secrets.ts'
 import { sanitize } from '../../../base/text.ts'
 import { readBody } from '../../../base/text-input.ts'
@@ -105,7 +107,7 @@ export class CloudService {
   }
 
   /** The error for a missing or unusable response. */
-  failure(cause: string, remedy: string = KINDS[this.#kind].remedy): CloudError {
+  failure(cause: string, remedy: Remedy = KINDS[this.#kind].remedy): CloudError {
     return new CloudError(condition('cloud-unreachable', this.name, { cause, remedy }))
   }
 

@@ -1,8 +1,10 @@
 // Reports a FORWARD policy of iptables that cuts off the pods of a node with `EnableNFTables`. A change to that key is refused
 // under such a policy (firewall-check.ts), but Docker and ufw may set it at any later time.
+
 import { nftGeneration } from '../../../../dataplane/internal.ts'
 import type { Clock } from '../../../base/clock.ts'
 import { SAFETY_CHECK_MS } from '../../../base/reconciler.ts'
+import { steps } from '../../../base/remedy.ts'
 import { readConfiguredBridges } from '../../../host/configured-bridges.ts'
 import { findDropCauses } from '../../../host/firewall/remedy/drop-causes.ts'
 import { readRuleset } from '../../../host/firewall/verdict/read-ruleset.ts'
@@ -50,7 +52,7 @@ export class ForwardPolicyCheck {
     const dropped = flows.filter((flow) => !flow.isBridgeAssumed && findDroppingPolicy([flow], ruleset) !== undefined)
     const faults = findDropCauses(dropped, ruleset).filter(({ kind }) => kind === 'fault')
     if (faults[0] === undefined) return []
-    const remedy = faults.map((fault) => fault.command ?? fault.remedy).join('; ')
+    const remedy = steps(...faults.map((fault) => fault.command ?? fault.remedy))
     return [condition('forward-policy-drop', 'FORWARD', { cause: faults[0].cause, remedy })]
   }
 }

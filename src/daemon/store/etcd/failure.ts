@@ -1,6 +1,7 @@
 // Classifies an error of etcd, gRPC or TLS for operators: which endpoint failed, why, and the remedy.
 
 import { FlanneletteError } from '../../../base/errors.ts'
+import type { Remedy } from '../../../base/remedy.ts'
 import { type EtcdOptions, etcdctlCommand, keyUnder } from '../../../config/etcd-options.ts'
 import {
   joinNewStore,
@@ -17,7 +18,7 @@ export interface EtcdFailure {
   readonly tryNext: boolean
   readonly endpoint: string
   readonly why: string
-  readonly remedy: string
+  readonly remedy: Remedy
 }
 
 /** The format of grpc-js: `14 UNAVAILABLE: what happened`. */

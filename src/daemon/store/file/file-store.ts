@@ -20,6 +20,7 @@ import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
 import { holdFileLock, LockError } from '../../../base/file-lock.ts'
 import { InputTooLargeError } from '../../../base/input-limits.ts'
 import { ForeignFileError, readOwnFile } from '../../../base/own-file.ts'
+import type { Remedy } from '../../../base/remedy.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { shellWord } from '../../../base/text.ts'
 import { readNetworkConfigFile } from '../../../config/config-file.ts'
@@ -277,7 +278,7 @@ export class FileStore implements LeaseStore {
     return this.#unreadable(code === 'ENOENT' ? `${path ?? 'it'} does not exist` : message, CREATE_STORE, error)
   }
 
-  #unreadable(why: string, remedy: string, cause?: unknown): FlanneletteError {
+  #unreadable(why: string, remedy: Remedy, cause?: unknown): FlanneletteError {
     const message = `store ${this.name} cannot be used: ${why}`
     return new FlanneletteError('store-unreadable', message, { remedy, retryable: true, cause })
   }

@@ -2,7 +2,9 @@
 // cluster changes without the daemon: a role is granted, a token is renewed, a clock is set.
 //
 // The daemon must also keep running so that `status` and `doctor` can show the error.
+
 import { FlanneletteError } from '../../../base/errors.ts'
+import type { Remedy } from '../../../base/remedy.ts'
 import { sanitize } from '../../../base/text.ts'
 
 export interface ApiAction {
@@ -12,9 +14,9 @@ export interface ApiAction {
 
 /** A request could not be made because of a setting: a file, a credential plugin, a proxy. The message is a clause. */
 export class AccessError extends Error {
-  readonly remedy: string
+  readonly remedy: Remedy
 
-  constructor(why: string, remedy: string) {
+  constructor(why: string, remedy: Remedy) {
     super(why)
     this.remedy = remedy
   }
@@ -66,7 +68,7 @@ export const REACH_SERVER =
 const CHECK_CLOCK = "check this host's clock, then the server's certificate"
 
 /** Reason and remedy by the `code` of Node's error. */
-const CAUSES: Readonly<Record<string, readonly [why: string, remedy?: string]>> = {
+const CAUSES: Readonly<Record<string, readonly [why: string, remedy?: Remedy]>> = {
   ECONNREFUSED: ['connection refused'],
   ECONNRESET: ['it closed the connection'],
   ETIMEDOUT: ['no answer in time'],
@@ -94,7 +96,7 @@ export function connectionError(server: string, cause: unknown): FlanneletteErro
 }
 
 /** Returns reason and remedy if the fault lies in the settings of the daemon. */
-function ownCause(cause: unknown): readonly [why: string, remedy: string] | null {
+function ownCause(cause: unknown): readonly [why: string, remedy: Remedy] | null {
   if (cause instanceof AccessError) return [cause.message, cause.remedy]
   const { code = '', message } = cause as NodeJS.ErrnoException
   if (!code.startsWith('ERR_OSSL_')) return null

@@ -1,7 +1,9 @@
 // Finds bridges of Docker in firewalld's zone for pods, where the remedies of releases before 0.5.0 put them. At its next start
 // Docker fails to load their networks, and does not try again while it runs.
+
 import { existsSync } from 'node:fs'
 import { formatPrefix, type Prefix } from '../../../../dataplane/index.ts'
+import type { Remedy } from '../../../base/remedy.ts'
 import { attempt, isInstalled } from '../../command.ts'
 import { isDockerBridge } from '../../engine-bridges.ts'
 import type { LinkInfo } from '../../ip.ts'
@@ -22,7 +24,7 @@ export function zoneConflict(
   bridges: readonly string[],
   carried: readonly { readonly network: Prefix }[],
   links: readonly LinkInfo[],
-): { message: string; remedy: string } | null {
+): { message: string; remedy: Remedy } | null {
   if (bridges.length === 0) return null
   const message = `firewalld's zone ${POD_ZONE} has ${bridges.join(' and ')}, so Docker cannot load that network when it starts (ZONE_CONFLICT)`
   const networks = carried.map(({ network }) => formatPrefix(network))

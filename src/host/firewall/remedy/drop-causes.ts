@@ -3,6 +3,7 @@
 
 import { formatAddress, lastAddress, parseIpPrefix } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
+import type { Remedy } from '../../../base/remedy.ts'
 import { describePacket, type NeededPacket } from '../../packet.ts'
 import { tunnelTransport } from '../../tunnel-transport.ts'
 import {
@@ -35,7 +36,7 @@ export interface FirewallCause {
   /** A line for a shell that lets these flows pass, and nothing else; `null` if there is none. */
   readonly command: string | null
   /** What to do without a command; empty if the cause says it. */
-  readonly remedy: string
+  readonly remedy: Remedy
   readonly flows: readonly NeededPacket[]
 }
 

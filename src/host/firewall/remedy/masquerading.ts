@@ -1,6 +1,7 @@
 // Finds the rules that change the source of packets between pods, each with its remedy. No remedy deletes a rule, which
 // other traffic may need.
 
+import type { Remedy } from '../../../base/remedy.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { describePacket, type NeededPacket } from '../../packet.ts'
 import { describeRule, type HostRuleset } from '../verdict/ruleset.ts'
@@ -13,7 +14,7 @@ import { passagesOf } from './passage.ts'
 export interface Masquerading {
   /** What happens to the first of the flows, as a clause. */
   readonly cause: string
-  readonly remedy: string
+  readonly remedy: Remedy
   readonly flows: readonly NeededPacket[]
 }
 

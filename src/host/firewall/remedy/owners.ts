@@ -1,4 +1,5 @@
 // The programs that write firewall rules, recognized by the names of their tables and chains.
+import type { Remedy } from '../../../base/remedy.ts'
 import { matchedValues } from '../verdict/rule-terms.ts'
 import type { BaseChain, RuleName } from '../verdict/ruleset.ts'
 
@@ -18,7 +19,7 @@ interface Purpose {
   /** What the rule means, as a clause after "which". */
   readonly meaning: string
   /** Where the operator changes it. */
-  readonly remedy: string
+  readonly remedy: Remedy
   /** True if a cluster works as it should while the rule drops packets of all pods. */
   readonly isPolicy?: true
 }
@@ -29,7 +30,7 @@ const NETWORK_POLICY: Purpose = {
   isPolicy: true,
 }
 
-const ban = (remedy: string): Purpose => ({ meaning: 'bans addresses', remedy })
+const ban = (remedy: Remedy): Purpose => ({ meaning: 'bans addresses', remedy })
 
 const usesIpset = (prefix: string) => (rule: RuleName) =>
   rule.matches?.some(({ field, values }) => field === 'ipset' && values[0]?.startsWith(prefix))

@@ -1,10 +1,12 @@
 // `bench serve --tunnels`: admits one client at a time, and only one that has the same version and knows the secret.
+
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { checkCount } from '../../../base/check-count.ts'
 import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
 import { parseJsonObject } from '../../../base/json-object.ts'
+import type { Remedy } from '../../../base/remedy.ts'
 import { sanitize } from '../../../base/text.ts'
 import { packageVersion } from '../../../base/version.ts'
 import { type ListeningPoint, listenAt } from '../remote.ts'
@@ -113,7 +115,7 @@ function checkGreeting(line: string): void {
   throw refusal(message, 'install the same version on both machines')
 }
 
-function refusal(message: string, remedy: string): FlanneletteError {
+function refusal(message: string, remedy: Remedy): FlanneletteError {
   return new FlanneletteError('host-command', message, { remedy })
 }
 

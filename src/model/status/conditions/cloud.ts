@@ -1,6 +1,7 @@
 // Conditions of the backends `aws-vpc` and `gce`: of the node's route in the cloud, and of calls to the cloud's API.
 
 import { withRemedy } from '../../../base/errors.ts'
+import { type Remedy, steps } from '../../../base/remedy.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { withNetworkSet } from '../../../config/network-set-remedy.ts'
 import { type Caused, type Failed, type Kind, kind, type NoData } from './kind.ts'
@@ -141,11 +142,11 @@ export const CLOUD_CONDITIONS = {
     remedy: () => 'if this lasts, raise --cloud-resync on all nodes',
     ended: (service) => `${service} no longer throttles`,
   }),
-  'cloud-variable-ignored': logged<{ readonly feature: string; readonly remedy: string }>({
+  'cloud-variable-ignored': logged<{ readonly feature: string; readonly remedy: Remedy }>({
     severity: 'notice',
     example: ['AWS_PROFILE', { feature: 'profiles', remedy: 'use the role of the instance' }],
     message: ({ feature }, name) => `the variable ${name} has no effect: ${feature} are not supported`,
-    remedy: ({ remedy }, name) => `${remedy}; then unset ${name}`,
+    remedy: ({ remedy }, name) => steps(remedy, `then unset ${name}`),
     ended: (name) => `${name} is no longer set`,
   }),
   'cloud-network-reserved': logged<{ readonly range: string }>({

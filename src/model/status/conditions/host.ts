@@ -1,5 +1,7 @@
 // Conditions of what the daemon reads and keeps on its host.
+
 import { withRemedy } from '../../../base/errors.ts'
+import { steps } from '../../../base/remedy.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { shellWord } from '../../../base/text.ts'
 import type { HostFailure } from '../../../host/command.ts'
@@ -97,7 +99,7 @@ export const HOST_CONDITIONS = {
     about: 'host',
     example: ['nftables', { feature: 'nftables', programs: ['iptables-legacy'] }],
     message: ({ feature, programs }) => `${lackInWords(feature)}; the rules are written with ${programs.join(' and ')}`,
-    remedy: ({ feature }) => `${featureRemedy(feature)}; then restart the daemon`,
+    remedy: ({ feature }) => steps(featureRemedy(feature), 'then restart the daemon'),
     log: ({ feature }, _name, message) => ({
       begins: ['kernel-feature-missing', withRemedy(message, featureRemedy(feature))],
       ends: null,

@@ -1,6 +1,7 @@
 // The form of a row in the table of conditions, and what several rows share.
 
 import type { LogLevel } from '../../../base/log-line.ts'
+import type { Remedy } from '../../../base/remedy.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import type { SetupRole } from '../setup-role.ts'
 
@@ -67,10 +68,10 @@ export interface Kind<Data> extends Traits {
   readonly example: readonly [subject: string, data: Data]
   /** One clause. */
   readonly message: (data: Data, subject: string) => string
-  /** What to do or to type, as a clause; absent where the message says it, or nothing is to be done. */
-  readonly remedy?: (data: Data, subject: string) => string | null
+  /** What to do or to type; absent where the message says it, or nothing is to be done. */
+  readonly remedy?: (data: Data, subject: string) => Remedy | null
   /** Replaces `remedy` on a node that `init` or `join` has made. */
-  readonly setupRemedy?: (role: SetupRole) => string
+  readonly setupRemedy?: (role: SetupRole) => Remedy
   /** Absent if the code that raises the condition logs it, or if it follows from other conditions. */
   readonly log?: (data: NoInfer<Data>, subject: string, message: string, code: string) => ConditionLines
 }
@@ -85,7 +86,7 @@ export interface Caused {
 }
 /** An error that has its remedy. */
 export interface Failed extends Caused {
-  readonly remedy: string | null
+  readonly remedy: Remedy | null
 }
 export interface Route {
   /** The words of `ip route`, joined by blanks. No word has one: Linux refuses blanks in the name of a device. */

@@ -1,5 +1,6 @@
 // Conditions of all peers, and of one subnet of a peer.
 
+import type { Remedy } from '../../../base/remedy.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { pluralize } from '../../../base/text.ts'
 import { withNetworkSet } from '../../../config/network-set-remedy.ts'
@@ -238,7 +239,7 @@ export const PEER_CONDITIONS = {
       `the lease of ${publicIp} (${subnet}) has VNI ${vni}, and this node has VNI ${ownVni}: each drops the packets of the other`,
     remedy: sameVniRemedy,
   }),
-  'peer-left-out': kind<{ publicIp: string; reason: string; detail: string; advice?: string | undefined }>({
+  'peer-left-out': kind<{ publicIp: string; reason: string; detail: string; advice?: Remedy | undefined }>({
     severity: 'notice',
     about: 'peer',
     example: [SUBNET, { publicIp: '192.0.2.2', reason: 'incompatible-backend', detail: 'incompatible: host-gw' }],

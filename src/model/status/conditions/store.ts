@@ -1,6 +1,7 @@
 // Conditions of the store and the leases.
 
 import { withRemedy } from '../../../base/errors.ts'
+import { type Remedy, steps } from '../../../base/remedy.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import type { RestoredConfig } from '../../../config/encryption.ts'
 import { inviteAgain, REMOVE_NODE } from '../setup-remedies.ts'
@@ -11,7 +12,7 @@ const NO_ETCD = {
   remedy: 'check that etcd runs there, and --etcd-endpoints',
 }
 
-const otherConfig = ({ remedy }: { remedy: string }, _: string, message: string): ConditionLines => ({
+const otherConfig = ({ remedy }: { remedy: Remedy }, _: string, message: string): ConditionLines => ({
   begins: ['config-changed', withRemedy(message, remedy)],
   ends: ['config-back', 'the network config in the store is the one of this node'],
 })
@@ -40,7 +41,8 @@ export const STORE_CONDITIONS = {
     summary: 'the store is unreachable',
     example: ['etcd', NO_ETCD],
     message: ({ cause }) => `the store is unreachable, forwarding continues with the last table: ${cause}`,
-    remedy: ({ remedy }) => `${remedy ?? 'start the store or restore the connection'}; the daemon reconnects by itself`,
+    remedy: ({ remedy }) =>
+      steps(remedy ?? 'start the store or restore the connection', 'the daemon reconnects by itself'),
   }),
   'store-refused': kind<Failed>({
     severity: 'degraded',

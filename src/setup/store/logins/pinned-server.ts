@@ -1,5 +1,6 @@
 // The first contact of `join` with a server. No secret is sent here: the client certificate is public, and its
 // signature holds for one handshake only.
+
 import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
@@ -8,6 +9,7 @@ import { isIP } from 'node:net'
 import { connect, type DetailedPeerCertificate } from 'node:tls'
 import { parseIpAddress } from '../../../../dataplane/index.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
+import type { Remedy } from '../../../base/remedy.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { sanitize } from '../../../base/text.ts'
 import { tlsTrust } from '../../../daemon/store/tls-trust.ts'
@@ -115,7 +117,7 @@ function isAddressOfThisHost(host: string): boolean {
 }
 
 function contactError(server: string, { host, port }: Target, code: string, cause: unknown): FlanneletteError {
-  const unreachable = (why: string, remedy: string) =>
+  const unreachable = (why: string, remedy: Remedy) =>
     new FlanneletteError('store-unreadable', `cannot reach the store at ${server}: ${why}`, { remedy, cause })
   const noContact =
     'if the first host has moved, use the join ADDRESS that flannelette token prints there; ' +

@@ -1,4 +1,5 @@
 // Reports the usual paths that fail, unless another check has reported their fault.
+import { remedyText } from '../../../base/remedy.ts'
 import { duplicateAddressFault } from '../../../host/faults/devices.ts'
 import { linkWithAddress } from '../../../host/links.ts'
 import { covers } from '../../../host/routes/policy-rules.ts'
@@ -36,7 +37,9 @@ export function connectionFindings(facts: Facts): Finding[] {
   const explained = failed.filter(({ fault }) => fault?.isCauseKnown)
   const findings = [...new Set([...explained, ...failed])].map((connection) => findingFor(connection, facts))
   // Paths with the same remedy have the same fault.
-  return findings.filter(({ remedy }, index) => findings.findIndex((other) => other.remedy === remedy) === index)
+  return findings.filter(
+    ({ remedy }, index) => findings.findIndex((other) => remedyText(other.remedy) === remedyText(remedy)) === index,
+  )
 }
 
 /** This host answers the probes for such a peer itself, so they prove nothing. */

@@ -1,6 +1,7 @@
 // Checks of the daemon by its status: running, drops, unused peers.
 
 import type { DropReason } from '../../../../dataplane/index.ts'
+import { prefixed, type Remedy, remedyText, steps } from '../../../base/remedy.ts'
 import { pathOperand, shellCommand } from '../../../base/shell-command.ts'
 import { pluralize } from '../../../base/text.ts'
 import { tunnelTransport } from '../../../host/tunnel-transport.ts'
@@ -62,7 +63,7 @@ function daemon({ view, podCrash }: Facts): Finding[] {
   if (view.answers === false) return [note(`the daemon (pid ${status.pid}) was ${status.state} at ${status.since}`)]
   if (status.state === 'ready') return [ok(`the daemon (pid ${status.pid}) is ready`)]
   const why = reasonsOf(status)
-  const remedy = [...ownRemedies(status), `see the other findings, then its log: ${log}`].join('; ')
+  const remedy = steps(...ownRemedies(status), `see the other findings, then its log: ${log}`)
   const causes = checksThatExplain(status)
   if (isForwarding(status)) return [{ ...warning(`the daemon is degraded${why}`, remedy), causes }]
   return [{ ...error(`the daemon is ${stateInWords(status)}${why}`, remedy), causes }]
@@ -79,13 +80,13 @@ function checksThatExplain({ conditions = [] }: DaemonStatus): string[] {
 }
 
 /** Returns the remedies for the faults that only the daemon knows, and which no other finding has therefore. */
-function ownRemedies({ conditions = [] }: DaemonStatus): string[] {
+function ownRemedies({ conditions = [] }: DaemonStatus): Remedy[] {
   const remedies = conditions
     .filter(({ severity, about }) => severity !== 'notice' && about !== 'peer' && about !== 'cloud')
     .filter(({ code, about }) => about !== 'store' || code === 'store-waiting')
     .filter(({ code }) => code !== 'node-not-running' && !traitsOf(code).foundBy && !traitsOf(code).summary)
     .flatMap(({ remedy }) => remedy || [])
-  return [...new Set(remedies)]
+  return [...new Map(remedies.map((remedy) => [remedyText(remedy), remedy])).values()]
 }
 
 /** Returns the daemon's reasons for its state, as the end of a sentence. */
@@ -288,7 +289,7 @@ function ownAddressRemedy(subnet: string, role: SetupRole): string {
   ].join('; ')
 }
 
-function leftOutRemedy(peer: DaemonStatus['leftOut'][number], status: DaemonStatus): string {
+function leftOutRemedy(peer: DaemonStatus['leftOut'][number], status: DaemonStatus): Remedy {
   const { subnet, publicIp, reason } = peer
   const { setupRole, conditions = [] } = status
   if (reason === 'own-key') return SHARED_KEY_REMEDY
@@ -303,7 +304,9 @@ function leftOutRemedy(peer: DaemonStatus['leftOut'][number], status: DaemonStat
   const deletion = `delete its ${storeTermsOf(peer).entry}`
   if (advice !== undefined) return `${advice}. If that host no longer exists, ${deletion}`
   const correction = publicIp === '0.0.0.0' ? 'correct it with its owner' : `correct it on ${publicIp}`
-  return `${correction}, ${setupRole === undefined ? `or ${deletion}` : `where doctor names the cause; ${REMOVE_NODE}`}`
+  return setupRole === undefined
+    ? `${correction}, or ${deletion}`
+    : steps(`${correction}, where doctor names the cause`, REMOVE_NODE)
 }
 
 function peers({ view }: Facts): Finding[] {
@@ -357,7 +360,7 @@ function duplicateIdentity(facts: Facts): Finding[] {
   const sameMac = duplicates(all.map(({ vtepMac, subnet }) => [vtepMac, subnet])).map(([mac, subnets]) => {
     const message = `the VTEP MAC ${mac} is in the leases of ${subnets.join(' and ')}: only one of them can be reached`
     const remedy = 'stop one daemon, delete "mac" and "lease.json" in its --state-dir, start it again'
-    return error(message, `two nodes were cloned: ${remedy}`)
+    return error(message, prefixed('two nodes were cloned: ', remedy))
   })
   // WireGuard knows its peers by their keys, so several may be behind one address.
   const addresses =
@@ -371,7 +374,7 @@ function duplicateIdentity(facts: Facts): Finding[] {
         ? `delete the one that ${address} does not use; two nodes behind one address need --public-ip each`
         : SHARED_ADDRESS_REMEDY
     const message = `the public address ${address} has the leases ${subnets.join(' and ')}`
-    return error(message, `${ifMoved}; otherwise ${remedy}`)
+    return error(message, steps(ifMoved, prefixed('otherwise ', remedy)))
   })
   const found = [...sameMac, ...sameAddress, ...macTaken(facts)]
   return found.length > 0 || status.wireguard ? found : [ok('VTEP MACs and public addresses are unique')]

@@ -1,6 +1,7 @@
 // The checks of the survey of peers: one finding for each problem, however many peers have it. Scripts know the findings of a
 // path under `peer-matrix` with `--peers`, and under `large-packets` without it, where a fault of the peer is only a warning.
 
+import type { Remedy } from '../../../base/remedy.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { withNetworkSet } from '../../../config/network-set-remedy.ts'
 import { type TunnelTransport, tunnelTransport } from '../../../host/tunnel-transport.ts'
@@ -161,7 +162,7 @@ function evaluateTunnel(
   row: TunnelRow,
   tunnel: TunnelDevice,
   local: PathOrigin,
-  sizesRemedy: string | null,
+  sizesRemedy: Remedy | null,
 ): Symptom | null {
   const { publicIp, sizes } = row
   const name = `${publicIp} (${row.subnet})`
@@ -188,7 +189,7 @@ function evaluateTunnel(
 function evaluateSilence(row: TunnelRow, name: string, tunnel: TunnelDevice, local: PathOrigin): Symptom {
   const { publicIp, through, natEndpoint } = row
   const ping = shellCommand('flannelette', 'ping', publicIp)
-  const silent = (how: string, remedy: string): Finding => ({ ...error(`${name} ${how}`, remedy), causes: PATH_CHECKS })
+  const silent = (how: string, remedy: Remedy): Finding => ({ ...error(`${name} ${how}`, remedy), causes: PATH_CHECKS })
   if (row.direct) return ['route-silent', silent('does not answer on its direct route', ping)]
   if (through !== undefined)
     return ['hub-silent', silent(`does not answer through ${through}`, silentThroughHubRemedy(through))]
@@ -210,7 +211,7 @@ function evaluateSmallPath(
   name: string,
   tunnel: TunnelDevice,
   local: PathOrigin,
-  advice: string | null,
+  advice: Remedy | null,
 ): Finding {
   const { largestBytes: largest, namedBytes } = sizes!
   const full = tunnel.mtuBytes

@@ -1,9 +1,9 @@
 // The checks of how the daemon starts: what the next start would meet, and the environment file and the sandbox of its unit.
 
 import { existsSync } from 'node:fs'
-import { withRemedy } from '../../../base/errors.ts'
 import { orNull } from '../../../base/or-null.ts'
 import { readOwnFile } from '../../../base/own-file.ts'
+import { steps } from '../../../base/remedy.ts'
 import { sanitize } from '../../../base/text.ts'
 import { outageInWords, responseInWords } from '../../../model/status/status-line.ts'
 import { error, type Finding, note, ok, shownNote, warning } from '../../node/finding.ts'
@@ -22,10 +22,7 @@ export function nextStart({ start, view }: Facts): Finding[] {
   }
   const { origin, obstacles, underlay } = start
   const found = obstacles.map(({ message, remedy }) =>
-    error(
-      `a start with ${origin} would not succeed: ${message}`,
-      remedy ? withRemedy(remedy, OTHER_FLAGS) : OTHER_FLAGS,
-    ),
+    error(`a start with ${origin} would not succeed: ${message}`, remedy ? steps(remedy, OTHER_FLAGS) : OTHER_FLAGS),
   )
   for (const doubt of underlay?.warnings ?? []) found.push(warning(doubt, 'flannelette config check --host shows more'))
   return found.length > 0 ? found : [ok(`a start with ${origin} finds its store and a usable network config`)]
@@ -43,7 +40,7 @@ export function optionsFile({ optionsFile: file, view }: Facts): Finding[] {
     const failure = `a start with the flags of ${path} would not succeed: ${message}`
     if (!view.alive) return error(failure, remedy)
     const caution = 'do not restart or reboot before that, and then run: systemctl reload flannelette'
-    return warning(`the daemon runs with earlier flags, and ${failure}`, withRemedy(remedy, caution))
+    return warning(`the daemon runs with earlier flags, and ${failure}`, steps(remedy, caution))
   })
   const lines = problems
     .slice(0, MAX_SHOWN)

@@ -1,5 +1,6 @@
 // Checks of the backend `wireguard`: what carries its devices, who holds their ports, and the handshakes with peers.
 
+import type { Remedy } from '../../../base/remedy.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { pluralize } from '../../../base/text.ts'
 import type { BackendRow } from '../../../config/backend-rows.ts'
@@ -131,7 +132,7 @@ function evaluateOwnPort({ device, port, pid }: WireguardDeviceStatus, sockets: 
   return error(`UDP port ${port} of ${device} is held by ${holdersOf(foreign)}`, otherPort(port))
 }
 
-function otherPort(port: number): string {
+function otherPort(port: number): Remedy {
   const holder = `find the holder: ${shellCommand('ss', '-lunp', 'sport', '=', `:${port}`)}; wg show`
   return withNetworkSet(`${holder}; or choose another Backend.ListenPort or ListenPortV6`, 'Backend.ListenPort=PORT')
 }

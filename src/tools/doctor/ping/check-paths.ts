@@ -4,6 +4,7 @@
 import { parseIpAddress } from '../../../../dataplane/index.ts'
 import { FAMILY_NAMES } from '../../../base/ip-family.ts'
 import { memoizeByObject } from '../../../base/memoize.ts'
+import { prefixed, type Remedy } from '../../../base/remedy.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { formatSpan } from '../../../base/text.ts'
 import { readHost } from '../../../host/snapshot.ts'
@@ -238,10 +239,10 @@ async function withAddressRemedy(
   return doubt === null ? found : { ...found, next: `${doubt}. Otherwise ${found.next}` }
 }
 
-async function nodeAddressDoubt(publicIp: string, { peers, lease, launch }: DaemonStatus): Promise<string | null> {
+async function nodeAddressDoubt(publicIp: string, { peers, lease, launch }: DaemonStatus): Promise<Remedy | null> {
   const peer = peers.find((node) => node.publicIp === publicIp)
   if (peer?.nodeAddresses === undefined || lease === null) return null
   const [{ links }, answering] = await Promise.all([readHost(['links']), pingNodeAddresses([peer])])
   const finding = peerAddressFinding(peer, { links, answering, own: lease, program: launch?.program })
-  return finding && `${finding.message}: ${finding.remedy}`
+  return finding && prefixed(`${finding.message}: `, finding.remedy ?? '')
 }

@@ -1,6 +1,7 @@
 // Measures partial failures of a path. Connection attempts sample many flows, and a series of pings samples one flow many
 // times. Random loss hits both alike, whereas a fault that depends on the flow takes all of the pings or none.
 
+import { prefixed, type Remedy } from '../../../base/remedy.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import type { EchoOptions } from '../../../host/echo.ts'
 import type { Path } from '../../node/path.ts'
@@ -90,7 +91,7 @@ export function describeLoss({ kind, sent, lost }: PacketLoss, host: string): st
   return byKind[kind]
 }
 
-export function lossRemedy({ kind }: PacketLoss, path: Pick<Path, 'kind' | 'publicIp'>): string {
+export function lossRemedy({ kind }: PacketLoss, path: Pick<Path, 'kind' | 'publicIp'>): Remedy {
   if (kind === 'icmp-filtered') return 'allow ICMP echo between the two hosts'
   if (kind === 'per-flow') {
     const ports = path.kind === 'tunnel' ? "the tunnel's source ports" : 'the source ports'
@@ -98,5 +99,5 @@ export function lossRemedy({ kind }: PacketLoss, path: Pick<Path, 'kind' | 'publ
   }
   const ping = shellCommand('ping', '-c', '100', '-i', '0.05', path.publicIp)
   const remedy = `measure the network between the hosts: ${ping}; read the drop counters on both: ip -s link`
-  return kind === 'pings' ? `unless its firewall limits the rate of pings, ${remedy}` : remedy
+  return kind === 'pings' ? prefixed('unless its firewall limits the rate of pings, ', remedy) : remedy
 }

@@ -2,6 +2,7 @@
 // not pass. One probe is in flight at a time: a daemon sends packets that it reads together as one GSO batch, and
 // virtual links (veth, bridges) pass such a batch whatever the size of its segments.
 
+import type { Remedy } from '../../../base/remedy.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { configRemedy } from '../../../config/network-set-remedy.ts'
 import { leastUnderlayBytes, type Path, type PathOrigin, type TunnelDevice } from '../../node/path.ts'
@@ -161,7 +162,7 @@ export function holeRemedy(tunnel: TunnelDevice, local: PathOrigin, largest: num
 }
 
 /** `limit`: the largest packet that the underlay passes, in bytes. */
-function smallPathRemedy({ overheadBytes }: TunnelDevice, local: PathOrigin, limit: number): string {
+function smallPathRemedy({ overheadBytes }: TunnelDevice, local: PathOrigin, limit: number): Remedy {
   const least = leastUnderlayBytes(local)
   const takes = `the path passes ${limit} of ${local.underlayMtuBytes} bytes`
   if (limit < least) return `${takes}, and packets of pods need ${least} there: raise the MTU of the path`
@@ -180,7 +181,7 @@ function icmpRemedy({ underlayFamily }: TunnelDevice, { outerDf, backend }: Path
 }
 
 /** Names the setting that lowers the size of tunnel packets, between the two parts of a sentence. */
-function lowerMtuRemedy(local: PathOrigin, underlayBytes: number, before: string, after: string): string {
+function lowerMtuRemedy(local: PathOrigin, underlayBytes: number, before: string, after: string): Remedy {
   if (!local.backend.hasMtuKey) return `${before}set the MTU of the underlay interface to ${underlayBytes}${after}`
   return configRemedy(local, `${before}set Backend.MTU to ${underlayBytes}${after}`, `Backend.MTU=${underlayBytes}`)
 }

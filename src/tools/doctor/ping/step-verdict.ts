@@ -1,5 +1,6 @@
 // The result of one step of a path check.
 
+import type { Remedy } from '../../../base/remedy.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import type { EchoResult } from '../../../host/echo.ts'
 import type { Path, StepKind } from '../../node/path.ts'
@@ -28,7 +29,7 @@ export interface StepVerdict {
   /** Average round trip in milliseconds, `null` for a step without a measurement. */
   readonly averageMs: number | null
   /** The command to type or the place to look at next; `null` for a step that passed. */
-  readonly next: string | null
+  readonly next: Remedy | null
   /** Set if the cause is on this host: `judged` from its rules and routes, or `traced` by the kernel. */
   readonly obstacle?: 'judged' | 'traced'
   /** Present if some probes pass and others do not. */
@@ -41,7 +42,7 @@ export interface StepResult extends StepVerdict {
   readonly name: StepName
 }
 
-export function outcome(verdict: Verdict, text: string, next: string | null = null): StepVerdict {
+export function outcome(verdict: Verdict, text: string, next: Remedy | null = null): StepVerdict {
   return { verdict, text, averageMs: null, next }
 }
 

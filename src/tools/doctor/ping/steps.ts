@@ -2,6 +2,7 @@
 // network and interprets the response or its absence. check-paths.ts runs them in order.
 
 import { FAMILY_NAMES } from '../../../base/ip-family.ts'
+import { type Remedy, steps } from '../../../base/remedy.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import type { EchoOptions } from '../../../host/echo.ts'
 import type { Flow } from '../../../host/flows.ts'
@@ -52,10 +53,10 @@ async function dropCausesOn(path: Path, { probes }: PingRun, selects: (flow: Flo
 }
 
 /** A certain drop cause replaces the advice, a possible one precedes it. */
-function withDropCause(obstacle: Finding | undefined, advice: string): Pick<StepVerdict, 'next' | 'obstacle'> {
+function withDropCause(obstacle: Finding | undefined, advice: Remedy): Pick<StepVerdict, 'next' | 'obstacle'> {
   if (obstacle === undefined) return { next: advice }
   const remedy = obstacle.severity === 'error' ? obstacle.remedy : advice
-  return { next: `on this host ${obstacle.message}; ${remedy}`, obstacle: 'judged' }
+  return { next: steps(`on this host ${obstacle.message}`, remedy), obstacle: 'judged' }
 }
 
 /** Returns the device by which tunnel packets really leave, as an argument of tcpdump. */
@@ -139,7 +140,7 @@ async function tracedDrop(path: Path, { probes, signal }: PingRun): Promise<stri
 }
 
 /** Where to look for packets that enter the tunnel and are not answered. */
-async function silentTunnelRemedy(path: Path, run: PingRun, isUnderlayBad: boolean): Promise<string> {
+async function silentTunnelRemedy(path: Path, run: PingRun, isUnderlayBad: boolean): Promise<Remedy> {
   const { beside, publicIp, port, tunnel, session, hub } = path
   if (hub !== undefined) return silentThroughHubRemedy(hub.name)
   if (session !== undefined && path.steps.includes('underlay') && !isUnderlayBad) {

@@ -1,4 +1,5 @@
 // A row of doctor's table of connections, and of the field `connections` in its JSON.
+import type { Remedy } from '../../../base/remedy.ts'
 import type { FaultPlace } from '../../node/finding.ts'
 
 /** `pod`: between two pods of this node. `host`: from this host to a pod. `peer`: to another node. */
@@ -18,7 +19,7 @@ export interface ConnectionFault {
   readonly severity: 'error' | 'warning'
   /** False if the reason is only the symptom. */
   readonly isCauseKnown: boolean
-  readonly remedy: string
+  readonly remedy: Remedy
   readonly place?: FaultPlace | undefined
   readonly device?: string | undefined
 }
@@ -44,6 +45,6 @@ export const unknown = (reason: string): ProbeVerdict => ({ result: 'unknown', r
 export const notChecked = (reason: string): ProbeVerdict => ({ result: 'not-checked', reason })
 
 /** By default the fault is an error, and the reason is its cause. */
-export function fails(reason: string, remedy: string, fault: Partial<ConnectionFault> = {}): ProbeVerdict {
+export function fails(reason: string, remedy: Remedy, fault: Partial<ConnectionFault> = {}): ProbeVerdict {
   return { result: 'fails', reason, fault: { severity: 'error', isCauseKnown: true, remedy, ...fault } }
 }

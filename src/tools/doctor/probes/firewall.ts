@@ -1,6 +1,8 @@
 // What the firewall of this host does to a connection, according to `why`, and the remedy if it stops one.
+
 import { formatPrefix } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
+import type { Remedy } from '../../../base/remedy.ts'
 import { openingLine } from '../../../host/firewall/remedy/drop-causes.ts'
 import { ownerOf } from '../../../host/firewall/remedy/owners.ts'
 import { reachableRules, ruleMatches } from '../../../host/firewall/verdict/reachable-rules.ts'
@@ -137,7 +139,7 @@ export function openingCommand(
   return openingLine(faults) || null
 }
 
-export function ruleRemedy(rule: RuleName): string {
+export function ruleRemedy(rule: RuleName): Remedy {
   const owner = ownerOf(rule)
   if (owner?.purpose !== undefined) return owner.purpose.remedy
   const action = owner ? `allow these packets in the settings of ${owner.name}` : `change that rule of ${rule.chain}`

@@ -1,6 +1,8 @@
 // Tries the usual paths of a node's pods, all at the same time, and returns the rows of doctor's table.
+
 import { inOneLine } from '../../../base/errors.ts'
 import { memoizeByObject } from '../../../base/memoize.ts'
+import type { Remedy } from '../../../base/remedy.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { attempt } from '../../../host/command.ts'
 import { deviceColumns } from '../../../host/interface.ts'
@@ -205,7 +207,7 @@ export function withPeerSurvey(verdict: ProbeVerdict, tried: TriedConnection, su
 }
 
 /** The checks of peers report the fault with its severity. */
-function failsOnPath(reason: string, remedy: string): ProbeVerdict {
+function failsOnPath(reason: string, remedy: Remedy): ProbeVerdict {
   return fails(reason, remedy, { severity: 'warning', isCauseKnown: false })
 }
 

@@ -1,4 +1,5 @@
 // Selects packets by inner headers, outer headers, verdict, drop reason and peer: the same for a daemon and for a file.
+
 import {
   type BpfProgram,
   bpfMatcher,
@@ -11,6 +12,7 @@ import {
 import { compileWithLibpcap } from '../../../../dataplane/internal.ts'
 import { usageError } from '../../../base/errors.ts'
 import { refusePastLimit } from '../../../base/input-limits.ts'
+import type { Remedy } from '../../../base/remedy.ts'
 import { escapeControls, nearest, sanitize } from '../../../base/text.ts'
 import { type CapturedBytes, outerPacketsOf, type PacketTrace } from '../packet-trace.ts'
 import { BASIC_SYNTAX, compileBasicExpression } from './basic-expression.ts'
@@ -106,7 +108,7 @@ export async function compileExpression(expression: string, compile = compileWit
   if (expression.trim() === '') return null
   refusePastLimit('the filter', 'filter', expression.length)
   refusePastLimit('the filter', 'filterTerms', expression.split(/\b(?:and|or)\b|&&|\|\|/).length)
-  const refusal = (cause: string, remedy: string) =>
+  const refusal = (cause: string, remedy: Remedy) =>
     usageError(`cannot use the filter '${sanitize(expression, 200)}': ${escapeControls(cause)}`, remedy)
   const result = (await compile(expression)) ?? compileBasicExpression(expression)
   if (result === null) {

@@ -13,7 +13,7 @@ import { useConnections } from './connections.ts'
 import { journeyKey, PacketList } from './packet-list.tsx'
 import { PingCommand } from './ping-command.tsx'
 import { namesOf, useDemoPing, useJourneys } from './recent.ts'
-import { Steps } from './steps.tsx'
+import { StepList } from './steps.tsx'
 import './journey.css'
 import { concatBytes } from '../../../base/bytes.ts'
 import type { AddressNames } from '../../../tools/trace/packet-trace.ts'
@@ -94,7 +94,7 @@ export function JourneyView({ source, cluster }: ViewProps) {
         )}
       </section>
       {shown ? (
-        <Steps journey={shown} names={names} onStep={() => setChosen(shown)} />
+        <StepList journey={shown} names={names} onStep={() => setChosen(shown)} />
       ) : (
         <NoPackets filter={filter} cluster={cluster} />
       )}

@@ -1,11 +1,11 @@
 // The command that sends a real ping through the tunnel, for the views that wait for packets.
-import { shellCommand } from '../../../base/shell-command.ts'
+import { sh } from '../../../base/remedy.ts'
 import type { ClusterSnapshot } from '../../cluster.ts'
-import { Command } from '../remedy.tsx'
+import { CommandLine } from '../remedy.tsx'
 
 export function PingCommand({ cluster }: { cluster: ClusterSnapshot }) {
   const words = pingWords(cluster)
-  return words && <Command command={shellCommand(...words)} />
+  return words && <CommandLine command={sh`${words}`} />
 }
 
 /** Returns `null` without a second host, and in a simulation, which has a form that sends packets. */

@@ -25,7 +25,7 @@ import { Reported, useTexts } from '../language.tsx'
 import { PacketBytes } from './packet-bytes.tsx'
 import { EndMark, journeyKey } from './packet-list.tsx'
 
-interface StepsProps {
+interface StepListProps {
   readonly journey: Journey
   readonly names: AddressNames
   readonly startAt?: RecordedStep | undefined
@@ -39,7 +39,7 @@ interface Position {
 }
 
 /** Opens at `startAt`; without it, a failed packet opens where it ends. Other packets keep the chosen position, so that they can be compared. */
-export function Steps({ journey, names, startAt, onStep }: StepsProps) {
+export function StepList({ journey, names, startAt, onStep }: StepListProps) {
   const texts = useTexts()
   const { engine } = texts
   const stages = useMemo(() => stagesOf(journey, engine.trace), [journey, engine])
@@ -101,7 +101,7 @@ function stageTitle({ row }: Stage, { engine }: Texts): string {
   return stepTitle({ ...row, name: wordFor(engine.names, row.name) })
 }
 
-function Lanes({ journey, names, ...position }: Pick<StepsProps, 'journey' | 'names'> & Position) {
+function Lanes({ journey, names, ...position }: Pick<StepListProps, 'journey' | 'names'> & Position) {
   const { absences } = useTexts().journey
   const [first] = journey.traces
   const traces = [...new Set(position.stages.map(({ trace }) => trace))]

@@ -7,7 +7,7 @@ import type { ClusterSnapshot } from '../../cluster.ts'
 import type { Network } from '../../path/network.ts'
 import { type PacketLeg, stepsAt } from '../../path/trip.ts'
 import { namesOf } from '../journey/recent.ts'
-import { Steps } from '../journey/steps.tsx'
+import { StepList } from '../journey/steps.tsx'
 import { useTexts } from '../language.tsx'
 import { envelopeTitle } from '../picture/header-fields.ts'
 import { ValueHues } from '../picture/value.tsx'
@@ -105,7 +105,7 @@ function Inside({ cluster, journey, stops, index }: InsideProps) {
     <>
       {steps.length === 0 && <p class="dim">{inside.nearest}</p>}
       <div class="journey stack">
-        <Steps key={index} journey={journey} names={names} startAt={telling ?? steps[0] ?? nearest} />
+        <StepList key={index} journey={journey} names={names} startAt={telling ?? steps[0] ?? nearest} />
       </div>
     </>
   )

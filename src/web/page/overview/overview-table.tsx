@@ -1,7 +1,7 @@
 // The overview of a node's connections, above its map. A press on a row explains it, and shows its path on the map.
+import { placeholder, type Remedy, remedyText, sh } from '../../../base/remedy.ts'
 import './overview.css'
 import { useContext, useState } from 'preact/hooks'
-import { shellCommand } from '../../../base/shell-command.ts'
 import { durationText } from '../../../tools/connections/connection-text.ts'
 import { firstRows, type OverviewRow } from '../../../tools/connections/overview-data.ts'
 import { OUTCOME_SIGNS, percentText } from '../../../tools/connections/verdict.ts'
@@ -10,7 +10,7 @@ import { Button, Problem } from '../elements.tsx'
 import { Reported, useTexts } from '../language.tsx'
 import { LatestOverview, questionOfRow, worstProblem } from '../node-overview.ts'
 import { setQuestion } from '../question.tsx'
-import { RemedyText } from '../remedy.tsx'
+import { CommandLine, RemedyText } from '../remedy.tsx'
 import { VERDICT_SIGNS } from '../verdict.tsx'
 
 const FIRST_ROWS = 4
@@ -37,7 +37,7 @@ function Connections({ overview }: { overview: NodeOverview }) {
       {behind && (
         <p class="overview-notice" role="status">
           {texts.behind}{' '}
-          <RemedyText text={shellCommand('flannelette', 'trace', '--connections', behind.filter ?? 'FILTER')} />
+          <CommandLine command={sh`flannelette trace --connections ${behind.filter ?? placeholder('FILTER')}`} />
         </p>
       )}
       {rows.length > 0 && <Rows rows={rows} />}
@@ -136,7 +136,8 @@ function Row({ row, isOpen, onChoose }: { row: OverviewRow; isOpen: boolean; onC
 function Explanation({ row: { cause, details } }: { row: OverviewRow }) {
   const evidence = details.slice(0, details.length - cause.length)
   if (cause.length === 0) return <Sentences sentences={evidence} />
-  const [first = '', ...advice] = cause
+  const [found, ...advice] = cause
+  const first = remedyText(found)
   const labelEnd = first.indexOf(': ') + 1
   return (
     <>
@@ -154,9 +155,9 @@ function Explanation({ row: { cause, details } }: { row: OverviewRow }) {
   )
 }
 
-function Sentences({ sentences }: { sentences: readonly string[] }) {
+function Sentences({ sentences }: { sentences: readonly Remedy[] }) {
   return sentences.map((sentence) => (
-    <p key={sentence}>
+    <p key={remedyText(sentence)}>
       <RemedyText text={sentence} />
     </p>
   ))

@@ -8,7 +8,7 @@ import {
   type Step,
 } from '../../../../dataplane/index.ts'
 import { ecnText, endpointText, errnoText } from '../../../tools/trace/view/step-text.ts'
-import type { Texts } from '../translation.ts'
+import type { TranslatedTexts } from '../translation.ts'
 
 const CHECKSUMS = {
   completed: '已补全',
@@ -18,7 +18,7 @@ const CHECKSUMS = {
   bad: '错误',
 }
 
-export const engine: Texts['engine'] = {
+export const engine: TranslatedTexts['engine'] = {
   trace: {
     step: sentenceOf,
     unrecorded: {

@@ -1,7 +1,7 @@
 // The texts of the lease story.
-import type { Texts } from '../translation.ts'
+import type { TranslatedTexts } from '../translation.ts'
 
-export const leases: Texts['leases'] = {
+export const leases: TranslatedTexts['leases'] = {
   chapters: ({ subnet, lifeHours, marginHours }) => ({
     before: {
       title: '新的宿主机',

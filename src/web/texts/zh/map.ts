@@ -1,7 +1,7 @@
 // The texts of the map: its controls, one sentence for each stop, and the comparison of backends.
-import type { Texts } from '../translation.ts'
+import type { TranslatedTexts } from '../translation.ts'
 
-export const map: Texts['map'] = {
+export const map: TranslatedTexts['map'] = {
   places: {
     pod: 'Pod',
     veth: 'veth pair',
@@ -154,7 +154,7 @@ export const map: Texts['map'] = {
   },
 }
 
-export const picture: Texts['picture'] = {
+export const picture: TranslatedTexts['picture'] = {
   pods: 'Pod',
   bridge: '网桥',
   tables: { route: '路由表', arp: 'ARP', fdb: 'FDB' },

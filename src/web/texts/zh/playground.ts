@@ -1,8 +1,8 @@
 // The texts of the playground's controls.
 import { INPUT_LIMITS } from '../../../base/input-limits.ts'
-import type { Texts } from '../translation.ts'
+import type { TranslatedTexts } from '../translation.ts'
 
-export const playground: Texts['playground'] = {
+export const playground: TranslatedTexts['playground'] = {
   cannotStart: (error) => `演练场无法启动：${error}。它需要启用了 WebAssembly SIMD 的浏览器。`,
   badFilter: (filter, syntax) => `无法使用过滤器“${filter}”。可用的语法：${syntax}。`,
   unchanged: '不变',
@@ -117,7 +117,7 @@ export const playground: Texts['playground'] = {
 }
 
 /** The choices keep their English order. */
-export const exercises: Texts['exercises'] = {
+export const exercises: TranslatedTexts['exercises'] = {
   port: {
     title: '宿主机能通，Pod 不通',
     story: '昨晚有一台宿主机做了安全加固。它仍然能 ping 通，但其他宿主机上的 Pod 都访问不了它的 Pod。',

@@ -1,7 +1,7 @@
 // The texts of the simulated cluster: its actions and their outcomes, its faults, and its responses to `why`.
-import type { Texts } from '../translation.ts'
+import type { TranslatedTexts } from '../translation.ts'
 
-export const simulation: Texts['simulation'] = {
+export const simulation: TranslatedTexts['simulation'] = {
   settings: {
     mtuBytes: (value) => `MTU ${value}`,
     vni: (value) => `VNI ${value}`,

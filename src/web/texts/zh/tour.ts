@@ -1,7 +1,7 @@
 // The texts of the tour.
-import type { Texts } from '../translation.ts'
+import type { TranslatedTexts } from '../translation.ts'
 
-export const tour: Texts['tour'] = {
+export const tour: TranslatedTexts['tour'] = {
   guide: { pages: '翻页', page: '页面', previous: '上一页', next: '下一页' },
   stops: (values) => ({
     pods: {

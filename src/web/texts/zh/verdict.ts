@@ -1,7 +1,7 @@
 // The texts of a node's page: doctor's verdict, and the overview of its connections.
-import type { Texts } from '../translation.ts'
+import type { TranslatedTexts } from '../translation.ts'
 
-export const verdict: Texts['verdict'] = {
+export const verdict: TranslatedTexts['verdict'] = {
   label: 'doctor 的结论',
   checking: '正在检查本节点…',
   checkAgain: '重新检查',
@@ -44,7 +44,7 @@ export const verdict: Texts['verdict'] = {
   results: { works: '通', fails: '不通', denied: '被策略拒绝', unknown: '无法确定', 'not-checked': '未检查' },
 }
 
-export const overview: Texts['overview'] = {
+export const overview: TranslatedTexts['overview'] = {
   title: '连接',
   starting: '正在开始抓包…',
   empty: '暂无连接。请重复失败的操作，它会出现在这里。',

@@ -1,8 +1,8 @@
 // The texts of the views Journey, Why, Tables, Traffic and Topology.
 import { shellCommand } from '../../../base/shell-command.ts'
-import type { Texts } from '../translation.ts'
+import type { TranslatedTexts } from '../translation.ts'
 
-export const terms: Texts['terms'] = {
+export const terms: TranslatedTexts['terms'] = {
   host: '宿主机',
   from: '源',
   to: '目的',
@@ -19,7 +19,7 @@ export const terms: Texts['terms'] = {
   labelled: (label, text) => `${label}：${text}`,
 }
 
-export const journey: Texts['journey'] = {
+export const journey: TranslatedTexts['journey'] = {
   connections: '连接',
   outcomes: {
     'no-response': '无响应',
@@ -90,7 +90,7 @@ export const journey: Texts['journey'] = {
   writtenBy: (header, writer) => `${header}，填写者：${writer}`,
 }
 
-export const why: Texts['why'] = {
+export const why: TranslatedTexts['why'] = {
   words: {
     verdicts: { yes: '能到达', no: '不能到达', unknown: '不确定', 'not-here': '不在此处' },
     legs: { request: '请求', reply: '应答' },
@@ -154,7 +154,7 @@ export const why: Texts['why'] = {
   },
 }
 
-export const tables: Texts['tables'] = {
+export const tables: TranslatedTexts['tables'] = {
   origins: {
     kernel: '这些表读自内核。',
     engine: '守护进程把这些表项放在一张表里；Linux 内核则用三张表。',
@@ -198,7 +198,7 @@ export const tables: Texts['tables'] = {
   },
 }
 
-export const traffic: Texts['traffic'] = {
+export const traffic: TranslatedTexts['traffic'] = {
   noCounters: '没有宿主机上报计数器。',
   thisNode: '本节点',
   allHosts: '所有宿主机',
@@ -229,7 +229,7 @@ export const traffic: Texts['traffic'] = {
   now: '现在',
 }
 
-export const topology: Texts['topology'] = {
+export const topology: TranslatedTexts['topology'] = {
   about: '宿主机的隧道端点把 Pod 的数据包封装起来，发往另一台宿主机的对外地址。',
   aboutRoutes: '这里的守护进程不建立隧道，Pod 的数据包靠路由到达其他宿主机。',
   aboutSettings: 'VNI 标识一个 Overlay 网络，MTU 是其中数据包的最大长度。源地址检查核对发送方是否与其租约相符。',
@@ -252,7 +252,7 @@ export const topology: Texts['topology'] = {
   fault: '故障',
 }
 
-export const frame: Texts['frame'] = {
+export const frame: TranslatedTexts['frame'] = {
   views: {
     map: { title: '全景图', question: '一个数据包走的是哪条路？' },
     tour: { title: '学习', question: 'Overlay 网络是怎样工作的？' },

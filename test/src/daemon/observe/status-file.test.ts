@@ -98,6 +98,7 @@ test('a pending subnet has no path and the reason, and its peer is counted', asy
         why: 'the kernel refused its route or entry: No buffer space available',
         code: 'peer-refused-by-kernel',
         remedy: expect.stringContaining('tries again by itself'),
+        steps: [{ text: expect.any(String) }],
       },
     ],
   ])

@@ -4,6 +4,7 @@ import { expect, test } from 'vitest'
 import { parsePrefix } from '../../../../dataplane/index.ts'
 import { bridgeNetfilterProblem, droppingRules } from '../../../../src/host/firewall/host-problems.ts'
 import { podFlows } from '../../../../src/host/flows.ts'
+import { commandsOfSteps } from '../../../support/commands/remedy-steps.ts'
 import { savedRules } from '../../../support/firewall/described-host.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 
@@ -11,7 +12,7 @@ test('each family has its setting, and only families of this node count', () => 
   const directory = temporaryDirectory()
   const both = bridgeNetfilterProblem(['ipv4', 'ipv6'], directory)
   expect(both?.message).toContain(`${directory}/bridge-nf-call-iptables, no ${directory}/bridge-nf-call-ip6tables`)
-  expect(both?.remedy).toContain('modprobe br_netfilter')
+  expect(commandsOfSteps(both)).toContain('modprobe br_netfilter')
   writeFileSync(`${directory}/bridge-nf-call-iptables`, '0\n')
   expect(bridgeNetfilterProblem(['ipv4'], directory)).toBeNull()
   expect(bridgeNetfilterProblem(['ipv4', 'ipv6'], directory)?.message).toContain('bridge-nf-call-ip6tables')

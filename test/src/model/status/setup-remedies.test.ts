@@ -5,6 +5,7 @@ import { failureOf } from '../../../../src/daemon/store/etcd/failure.ts'
 import { conditionStatuses } from '../../../../src/model/status/condition-status.ts'
 import { condition } from '../../../../src/model/status/conditions.ts'
 import { findingsOf, peer, withStatus } from '../../../support/commands/doctor-facts.ts'
+import { commandsOfSteps } from '../../../support/commands/remedy-steps.ts'
 
 const ENDPOINT = 'https://192.0.2.1:2479'
 const ETCD: EtcdOptions = {
@@ -36,7 +37,7 @@ test.each([
 
 test('conflicting leases are removed by remove-node only on such a node', () => {
   const conflict = [condition('own-lease-conflict', '10.244.1.0/24', { rival: '192.0.2.3' })]
-  expect(conditionStatuses(conflict, 'joined').conditions[0]?.remedy).toContain('flannelette remove-node NAME')
+  expect(commandsOfSteps(conditionStatuses(conflict, 'joined').conditions[0])).toContain('flannelette remove-node NAME')
   expect(conditionStatuses(conflict).conditions[0]?.remedy).toContain('delete the lease')
 })
 

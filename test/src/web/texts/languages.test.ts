@@ -5,6 +5,7 @@ import { conclusionOf } from '../../../../src/tools/why/wording.ts'
 import { DEFAULT_SCENARIO } from '../../../../src/web/simulation/scenario.ts'
 import { Simulation } from '../../../../src/web/simulation/simulation.ts'
 import { chooseLanguage, LANGUAGES } from '../../../../src/web/texts/languages.ts'
+import { withFallback } from '../../../../src/web/texts/translation.ts'
 import { rounds } from '../../../support/seed.ts'
 import { randomScenario } from '../../../support/simulation/random-scenario.ts'
 
@@ -57,4 +58,12 @@ it('tells outcomes, faults, steps and the answers of why in Chinese, whatever ha
   }
   expect(new Set(told).size).toBeGreaterThan(300)
   expect(told.filter((text) => /undefined|\b(?!flannelette)[a-z]{2,} [a-z]{2,} /.test(text))).toEqual([])
+})
+
+it('shows the English text where a translation is missing', () => {
+  const english = { copy: 'Copy', results: { works: 'works', fails: 'fails' } }
+  expect(withFallback(english, { results: { fails: '失败' } })).toEqual({
+    copy: 'Copy',
+    results: { works: 'works', fails: '失败' },
+  })
 })

@@ -1,0 +1,129 @@
+// What the operator should do about a problem: a list of steps. A command is marked where it is written, with `sh`, and
+// no code looks for commands in text. docs/contributing.md has the conventions.
+import { shellCommand } from './shell-command.ts'
+import { escapeControls, shellWord } from './text.ts'
+
+/** A line for a shell. */
+export class Command {
+  readonly line: string
+  /** True if the operator must fill in a part before the command can run. */
+  readonly hasPlaceholder: boolean
+
+  /** Use {@link sh}, unless `shellCommand` has already quoted every variable part of the line. */
+  constructor(line: string, hasPlaceholder = false) {
+    this.line = line
+    this.hasPlaceholder = hasPlaceholder
+  }
+}
+
+type Words = string | number | Command | readonly Words[]
+
+/**
+ * Returns a command. Each value becomes exactly one word, and is quoted if it needs that. A list becomes one word for
+ * each item, and another command is inserted as it is. Never put a value between quotes.
+ */
+export function sh(literals: TemplateStringsArray, ...values: readonly Words[]): Command {
+  let line = literals[0]!
+  for (const [index, value] of values.entries()) {
+    const words = itemsOf(value).map((item, position) => {
+      if (item instanceof Command) return item.line
+      return line === '' && position === 0 ? shellCommand(item) : shellWord(String(item))
+    })
+    line = (words.length === 0 ? line.replace(/ $/, '') : line + words.join(' ')) + literals[index + 1]
+  }
+  const hasPlaceholder = itemsOf(values).some((item) => item instanceof Command && item.hasPlaceholder)
+  return new Command(line.trim(), hasPlaceholder)
+}
+
+function itemsOf(words: Words): (string | number | Command)[] {
+  return typeof words !== 'object' || words instanceof Command ? [words] : words.flatMap(itemsOf)
+}
+
+/** Returns the part of a command that the operator must replace, such as `TOKEN`. */
+export function placeholder(name: Uppercase<string>): Command {
+  return new Command(shellWord(name), true)
+}
+
+/** A step as JSON has it; docs/formats.md describes the fields. */
+export type Step = {
+  readonly text: string
+  readonly command?: string
+  /** Where to run the command; absent for the host that gives the advice. */
+  readonly host?: string
+  readonly hasPlaceholder?: true
+}
+
+/** Steps with at least one command. In a template and in `JSON.stringify` they turn into one line of text. */
+export class Steps {
+  readonly list: readonly Step[]
+
+  constructor(list: readonly Step[]) {
+    this.list = list
+  }
+
+  toString(): string {
+    return inOneText(this.list)
+  }
+
+  toJSON(): string {
+    return this.toString()
+  }
+}
+
+/** A string is advice without a command; the empty string is no advice. */
+export type Remedy = string | Steps
+
+/** The `host` of a step for the host that runs the store of `init`, whose name other nodes may not know. */
+export const FIRST_HOST = 'the first host'
+
+/** Returns a remedy of one sentence and its command. `host` is given if the command must run on another host. */
+export function step(text: string, { line, hasPlaceholder }: Command, host?: string): Steps {
+  return new Steps([{ text, command: line, ...(host && { host }), ...(hasPlaceholder && { hasPlaceholder }) }])
+}
+
+/** Returns the parts as one remedy, without those that are empty. A message may be the first part. */
+export function steps(...parts: readonly (Remedy | null | undefined | false)[]): Remedy {
+  return remedyFrom(parts.flatMap((part) => stepsOf(part || null)))
+}
+
+export function remedyFrom(list: readonly Step[]): Remedy {
+  return list.some(({ command }) => command !== undefined) ? new Steps(list) : inOneText(list)
+}
+
+export function stepsOf(remedy: Remedy | null | undefined): readonly Step[] {
+  if (remedy instanceof Steps) return remedy.list
+  return remedy ? [{ text: remedy }] : []
+}
+
+/** Puts words in front of the first sentence, which loses its capital letter after a comma: `If that node is up, `. */
+export function prefixed(words: string, remedy: Remedy): Remedy {
+  const [first = { text: '' }, ...rest] = stepsOf(remedy)
+  const text = words.endsWith(', ') ? first.text.replace(/^[A-Z](?=[a-z ])/, (one) => one.toLowerCase()) : first.text
+  return remedyFrom([{ ...first, text: words + text }, ...rest])
+}
+
+/** Moves the commands that name no host to `host`: for the advice of another node. */
+export function onHost(host: string, remedy: Remedy): Remedy {
+  return remedyFrom(stepsOf(remedy).map((one) => (one.command === undefined ? one : { host, ...one })))
+}
+
+/** Returns the remedy as one line of text, for a log or for a comparison. */
+export function remedyText(remedy: Remedy | null | undefined): string {
+  return String(remedy ?? '')
+}
+
+/** Returns the sentence of a step as it stands in front of its command: `Start the store (on host2):`. */
+export function leadOf({ text, command, host }: Step): string {
+  if (command === undefined) return text
+  return `${text.replace(/[.:]$/, '')}${host === undefined ? '' : ` (on ${escapeControls(host)})`}:`
+}
+
+/** A full sentence follows a full stop, and a clause follows a semicolon. */
+function inOneText(list: readonly Step[]): string {
+  return list.reduce((before, one) => {
+    const text = one.command === undefined ? one.text : `${leadOf(one)} \`${one.command}\`.`
+    if (before === '') return text
+    if (/[.?]$/.test(before)) return `${before} ${text}`
+    return `${before}${/^[A-Z].*\.$/s.test(text) ? '.' : ';'} ${text}`
+  }, '')
+}

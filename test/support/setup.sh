@@ -6,7 +6,7 @@
 #   test       what `npm test` needs, as far as this user can install it. All further modes insist on all of it, and on root
 #   bench      the programs that generate the loads of `flannelette bench`
 #   uml        QEMU and Debian's kernel, for guests
-#   boards     roots of Debian 11 and 12, one of Debian 13 for arm64, and an emulator
+#   boards     roots of Debian 11 and 12, one of Debian 13 for arm64, an emulator, and a kernel with the drivers of cards
 #   k8s        Kubernetes and Helm from conda-forge
 #   compat     builds of the released commits, and what k8s has
 #   cluster    a container runtime and images, and what compat has
@@ -54,6 +54,7 @@ GUEST_COMMANDS='qemu-system-x86_64:qemu-system-x86 cpio:cpio modprobe:kmod zstd:
 # The imitations of old kernels are written in C.
 BOARD_COMMANDS='gcc:gcc /usr/include/stdio.h:libc6-dev mke2fs:e2fsprogs'
 ARM64_COMMANDS='qemu-system-aarch64:qemu-system-arm'
+CARD_COMMANDS='iw:iw'
 BOARD_PACKAGES='busybox-static kmod iproute2 iptables nftables iputils-ping libstdc++6'
 
 check_privileges() {
@@ -126,8 +127,8 @@ unpack_name_servers() {
   make_root trixie-names trixie --variant=extract --include='dnsmasq-base jq'
 }
 
-unpack_guest_kernel() {
-  bash test/support/guests/unpack-kernel.sh </dev/null ||
+unpack_guest_kernel() { # options of the script…
+  bash test/support/guests/unpack-kernel.sh "$@" </dev/null ||
     fail "Debian's kernel could not be fetched" 'see the words above; is there a network?'
 }
 
@@ -218,7 +219,7 @@ case $MODE in
   k8s) commands="$TEST_COMMANDS $K8S_COMMANDS" ;;
   cluster) commands="$TEST_COMMANDS $PACKAGE_COMMANDS $CLUSTER_COMMANDS $MULTICAST_COMMANDS" ;;
   package) commands="$TEST_COMMANDS $PACKAGE_COMMANDS $MULTICAST_COMMANDS" ;;
-  boards) commands="$TEST_COMMANDS $PACKAGE_COMMANDS $BOARD_COMMANDS $ARM64_COMMANDS" ;;
+  boards) commands="$TEST_COMMANDS $PACKAGE_COMMANDS $BOARD_COMMANDS $ARM64_COMMANDS $CARD_COMMANDS" ;;
   compat) commands="$TEST_COMMANDS git:git chromium:chromium" ;;
   ci) commands="$TEST_COMMANDS $PACKAGE_COMMANDS git:git g++:g++ make:make $BROWSER_COMMANDS" ;;
   pictures) commands="$TEST_COMMANDS $BROWSER_COMMANDS pngquant:pngquant" ;;
@@ -254,6 +255,7 @@ case $MODE in package | all) make_manager_root trixie docker-cli ;; esac
 case $MODE in uml | ci | all) [ "$(uname -m)" != "$GUEST_MACHINE" ] || unpack_guest_kernel ;; esac
 case $MODE in boards | all) [ "$(uname -m)" != "$GUEST_MACHINE" ] || make_amd64_boards ;; esac
 [ "$MODE" != boards ] || make_arm64_board
+[ "$MODE" != boards ] || unpack_guest_kernel --with-cards
 case $MODE in package | all) unpack_name_servers ;; esac
 case $MODE in package | all) cache_dependencies ;; esac
 case $MODE in package | all) for version in $NPM_VERSIONS; do install_npm "$version"; done ;; esac

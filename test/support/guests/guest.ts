@@ -25,21 +25,28 @@ const AGENT = [process.execPath, join(FOLDER, 'guest-agent.mjs'), CONTROL_GUEST,
 const CLIENT = `exec 3<>/dev/tcp/${CONTROL_GUEST}/${AGENT_PORT} && printf '%s\\n' "$1" >&3 && exec cat <&3`
 
 /** Returns why this machine cannot boot a guest; `null` if it can. */
-export function guestObstacle(): string | null {
+export function guestObstacle(kernelTree = KERNEL_TREE, npmScript = 'test:uml'): string | null {
   if (process.getuid?.() !== 0) return 'needs root'
   if (process.arch !== 'x64') return 'a guest runs the programs of this machine, and has a kernel for x86-64'
   const programs = [ARCHITECTURES.amd64.program, 'cpio', 'modprobe']
-  const missing = existsSync(KERNEL_TREE) ? programs.find((program) => !isInstalled(program)) : KERNEL_TREE
-  return missing === undefined ? null : `${missing} is missing; npm run test:uml installs it`
+  const missing = existsSync(kernelTree) ? programs.find((program) => !isInstalled(program)) : kernelTree
+  return missing === undefined ? null : `${missing} is missing; npm run ${npmScript} installs it`
 }
 
-export interface GuestOptions {
+interface Hardware {
+  /** Default: 1024. */
+  readonly memoryMebibytes?: number
+  /** Default: {@link KERNEL_TREE}. */
+  readonly kernelTree?: string
+  /** Arguments of QEMU for additional devices. They follow the links on the PCI bus. */
+  readonly devices?: readonly string[]
+}
+
+export interface GuestOptions extends Hardware {
   /** QEMU runs in this network namespace, which can hold one guest. */
   readonly namespace: string
   /** `eth0`, `eth1` and so on: a TAP from `makeTap` or `bridgeToTap`, and the guest's address with its prefix length. */
   readonly links: readonly { readonly tap: string; readonly address: string }[]
-  /** Default: 1024. */
-  readonly memoryMebibytes?: number
 }
 
 /** Loads modules of the guest's kernel, `sch_netem` for example, and those that they need. */
@@ -63,13 +70,13 @@ export class Guest implements Place {
   }
 
   /** Resolves when the guest takes commands; the caller stops it. @throws Error with the text of the console */
-  static async boot({ namespace, links, memoryMebibytes }: GuestOptions): Promise<Guest> {
+  static async boot({ namespace, links, ...hardware }: GuestOptions): Promise<Guest> {
     makeTap(namespace, CONTROL_TAP, `${CONTROL_OUTSIDE}/30`)
     const control = { tap: CONTROL_TAP, address: `${CONTROL_GUEST}/30` }
     const directory = mkdtempSync(join(tmpdir(), 'flannelette-guest-'))
     let guest: Guest | undefined
     try {
-      guest = new Guest(namespace, prepareBoot(directory, [...links, control], AGENT, [], memoryMebibytes))
+      guest = new Guest(namespace, prepareBoot(directory, [...links, control], AGENT, [], hardware))
       await guest.#machine.readUntil(/the agent is listening\n/, 'the boot')
       return guest
     } catch (error) {
@@ -118,23 +125,24 @@ export function prepareBoot(
   links: GuestOptions['links'],
   program: readonly string[],
   modules: readonly string[] = [],
-  memoryMebibytes = 1024,
+  { memoryMebibytes = 1024, kernelTree = KERNEL_TREE, devices = [] }: Hardware = {},
 ): string[] {
   const addresses = links.map(({ address }) => address).join(' ')
   const initramfs = makeInitramfs(directory, {
-    tree: KERNEL_TREE,
+    tree: kernelTree,
     modules: [ARCHITECTURES.amd64.busModule, 'virtio_net', '9pnet_virtio', '9p', 'tun', ...modules],
     // With this cache the guest does not see later changes to a file that it has read.
     mount: '-t 9p -o ro,trans=virtio,cache=loose,msize=512000 machine',
     init: ['/bin/bash', join(FOLDER, 'guest-init.sh'), addresses, ...program],
   })
-  return qemuCommand({
+  const command = qemuCommand({
     architecture: 'amd64',
     memoryMebibytes,
-    kernel: join(KERNEL_TREE, 'vmlinux'),
+    kernel: join(kernelTree, 'vmlinux'),
     initramfs,
     kernelArguments: [],
     taps: links.map(({ tap }) => tap),
     rootDevice: ['-virtfs', 'local,path=/,mount_tag=machine,security_model=none,readonly=on,multidevs=remap'],
   })
+  return [...command, ...devices]
 }

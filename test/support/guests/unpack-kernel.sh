@@ -1,9 +1,14 @@
 #!/usr/bin/env bash
 # Unpacks Debian's kernel and a static BusyBox into the test cache, for guest.ts. Nothing is installed. The smaller cloud kernel
 # lacks 9p, with which a guest reads the machine's files.
+#
+#   unpack-kernel.sh [--with-cards]   the option makes a second, larger tree that has the drivers of network cards
 set -euo pipefail
 
 TARGET=/var/cache/flannelette-test/guest-kernel
+# The largest drivers for hardware that the guest does not have.
+unused=(sound drivers/{gpu,media,scsi,infiniband})
+if [ "${1:-}" = --with-cards ]; then TARGET+=-with-cards; else unused+=(drivers/net/{ethernet,wireless}); fi
 [ ! -d "$TARGET" ] || exit 0
 printf "setup: unpacking Debian's kernel into %s\n" "$TARGET" >&2
 mkdir -p "${TARGET%/*}"
@@ -17,8 +22,7 @@ for archive in ./*.deb; do dpkg-deb --extract "$archive" root; done
 # Debian 13 has the modules below /usr.
 [ -d root/lib ] || ln -s usr/lib root/lib
 release=$(ls root/lib/modules)
-# The largest drivers for hardware that no guest has.
-rm -rf "root/lib/modules/$release"/kernel/{sound,drivers/{gpu,media,scsi,infiniband,net/{ethernet,wireless}}}
+for folder in "${unused[@]}"; do rm -rf "root/lib/modules/$release/kernel/$folder"; done
 depmod --basedir root "$release"
 
 # An emulated processor needs seconds to decompress the kernel, and QEMU also boots the plain ELF file. The offsets are those of

@@ -1,6 +1,7 @@
 // `flannelette add-member`: adds a member to the etcd of `init`.
 import { isIP } from 'node:net'
 import { basename, resolve } from 'node:path'
+import { steps } from '../base/remedy.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { terminalOf } from '../base/terminal.ts'
 import { shellWord } from '../base/text.ts'
@@ -30,7 +31,7 @@ export function addMemberCommand(output: Writers, directory = STORE_DIRECTORY): 
       const target = resolve(given)
       for (const warning of await closedPortWarnings(address, directory)) output.err(warning)
       const id = await addMember({ directory, home: STORE_DIRECTORY, address, target })
-      printedProgress(output.err).note(`${WHAT_A_BACKUP_ADDS}; earlier backups lack this member`)
+      printedProgress(output.err).note(steps('Earlier backups lack this member.', WHAT_A_BACKUP_ADDS))
       const lines = [
         `added ${address} as the learner ${id}`,
         'Move the folder to that host, which must have joined and needs etcd. Then make it a member there:',

@@ -1,10 +1,15 @@
 // Advice that needs another value in the network config, with the command that sets it.
-import { type Remedy, steps } from '../base/remedy.ts'
-import { shellCommand } from '../base/shell-command.ts'
+import { type Command, type Remedy, sh, step, steps } from '../base/remedy.ts'
 
-/** The command serves only etcd, and most places that give advice do not know the store. */
-export function withNetworkSet(remedy: Remedy, ...assignments: string[]): Remedy {
-  return steps(remedy, `with etcd: ${shellCommand('flannelette', 'network', 'set', ...assignments)}`)
+/**
+ * The command serves only etcd, and most places that give advice do not know the store. An assignment with a placeholder
+ * is a command, such as sh`Backend.Port=${placeholder('PORT')}`.
+ */
+export function withNetworkSet(remedy: Remedy, ...assignments: readonly (string | Command)[]): Remedy {
+  return steps(
+    remedy,
+    step('If the store is etcd, this command changes the config.', sh`flannelette network set ${assignments}`),
+  )
 }
 
 /** As {@link withNetworkSet}, but without the command on a node of flanneld, whose store it would not find. */

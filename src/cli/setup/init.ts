@@ -183,7 +183,9 @@ function rejoinText(awaited: readonly ListedNode[], join: string | null, termina
     text += `\n  ${join} --same-host\n\n`
   }
   if (invited.length > 0) {
-    const lines = invited.map((node) => `  ${inviteAgain('NAME', subnetTexts(node.lease))}  # ${addressOf(node)}\n`)
+    const lines = invited.map(
+      (node) => `  ${inviteAgain('NAME', subnetTexts(node.lease)).line}  # ${addressOf(node)}\n`,
+    )
     text += paragraph('Invite the nodes of the old store, and add --same-host to each join:', terminal)
     text += `\n${lines.join('')}\n`
   }

@@ -1,4 +1,6 @@
 // Faults of the interfaces that carry the packets between nodes, and of their addresses.
+
+import { type Remedy, steps } from '../../base/remedy.ts'
 import { linkSetCommand, shellCommand } from '../../base/shell-command.ts'
 import type { LinkInfo } from '../ip.ts'
 import { linkNamed, linkWithAddress } from '../links.ts'
@@ -23,7 +25,7 @@ interface Underlay {
   /** The addresses that peers send to. */
   readonly addresses: readonly string[]
   /** How the operator chooses another interface. */
-  readonly chooseAnother: string
+  readonly chooseAnother: Remedy
 }
 
 export function underlayFault(
@@ -32,11 +34,11 @@ export function underlayFault(
 ): HostFault | null {
   const subject = `the underlay interface ${device}`
   const link = linkNamed({ links }, device)
-  if (link === undefined) return { device, cause: `${subject} is gone`, remedy: `restore it, or ${chooseAnother}` }
+  if (link === undefined)
+    return { device, cause: `${subject} is gone`, remedy: steps('Restore the interface.', chooseAnother) }
   const fault = linkFault(link, subject)
   // The remedy for a link that is down is a command.
-  if (fault !== null)
-    return { ...fault, remedy: `${fault.remedy}${link.flags.includes('UP') ? ';' : ' #'} or ${chooseAnother}` }
+  if (fault !== null) return { ...fault, remedy: steps(fault.remedy, chooseAnother) }
   if (isPort(link))
     return {
       device,
@@ -47,7 +49,7 @@ export function underlayFault(
   const lost = addresses.find((address) => linkWithAddress(holders, address) === undefined)
   if (lost === undefined) return null
   const cause = `${device} no longer has the address ${lost} that peers send to`
-  return { device, cause, remedy: `add the address again, or restart the daemon; or ${chooseAnother}` }
+  return { device, cause, remedy: steps('Add the address again, or restart the daemon.', chooseAnother) }
 }
 
 /** For the overlay device of a running daemon. Its carrier depends on the dataplane, and is not checked. */

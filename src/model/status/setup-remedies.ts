@@ -2,108 +2,168 @@
 // change little in etcd, so these remedies name commands of flannelette.
 
 import { formatPrefix } from '../../../dataplane/index.ts'
-import { FIRST_HOST, placeholder, sh, step, steps } from '../../base/remedy.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { type Command, FIRST_HOST, onHost, placeholder, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { parseInvitedUser } from '../../config/invited-user.ts'
 import type { SetupRole } from './setup-role.ts'
 
 /** Why the store that `init` runs does not serve a node. */
 export type StoreFault = 'unreachable' | 'login' | 'certificate' | 'no-leader' | 'full'
 
-const STORE_STATUS = 'systemctl status flannelette-etcd'
-const REPEAT_INIT = 'flannelette init restores what is missing'
-const NO_LEADER = `start more than half of the members, which flannelette nodes lists: ${STORE_STATUS} on each`
-const FULL =
-  'on the first host load /var/lib/flannelette-etcd/etcdctl.env, compact and defragment the store, then: etcdctl alarm disarm'
+const ADDRESS = placeholder('ADDRESS')
+const NAME = placeholder('NAME')
+const TOKEN = placeholder('TOKEN')
 
-export const REPLACE_FIRST_HOST =
-  'if the first host is lost, run flannelette init --same-host on one node that all others can reach, and on the others the join that it prints; with a backup, run flannelette init --restore BACKUP instead, on a member of the store if one is left'
+const STORE_STATUS = sh`systemctl status flannelette-etcd`
+const INVITE_WITH_SUBNET = sh`flannelette invite ${NAME} --subnet ${placeholder('CIDR')}`
 
-export const WHAT_A_BACKUP_ADDS =
-  'flannelette backup FILE saves config, logins and members; without it, all nodes must join again if this host is lost'
+const REPEAT_INIT = step('Run init again to restore what is missing.', sh`flannelette init`)
+
+const FOLLOW_FIRST_HOST = step(
+  'If the first host has a new address, join it at that address.',
+  sh`flannelette join ${ADDRESS}`,
+)
+
+const NO_LEADER = steps(
+  step('List the members of the store.', sh`flannelette nodes`),
+  step('More than half of the members must be running. Check the store on each member.', STORE_STATUS),
+)
+
+const FULL = steps(
+  'On the first host, export the variables in /var/lib/flannelette-etcd/etcdctl.env, then compact and defragment the store with etcdctl.',
+  step('Clear the alarm in the same shell.', sh`etcdctl alarm disarm`, FIRST_HOST),
+)
+
+export const REPLACE_FIRST_HOST = steps(
+  step(
+    'If the first host is lost and you have a backup, restore it, on a member of the store if one is left.',
+    sh`flannelette init --restore ${placeholder('BACKUP')}`,
+  ),
+  step(
+    'If it is lost and you have no backup, start a new store on one node that all others can reach. The command prints a join command for the other nodes.',
+    sh`flannelette init --same-host`,
+  ),
+)
+
+export const WHAT_A_BACKUP_ADDS = step(
+  'Back up the config, logins and members. Without a backup, all nodes must join again if this host is lost.',
+  sh`flannelette backup ${placeholder('FILE')}`,
+)
 
 export const RUNS_ANOTHER_STORE = 'runs another store, not the one that this node has joined'
 
-export const ON_FIRST_HOST = `run this command on the first host; ${REPLACE_FIRST_HOST}`
+export const ON_FIRST_HOST = steps('Run this command on the first host.', REPLACE_FIRST_HOST)
 
-export const STORE_REMEDIES: Readonly<Record<'first' | 'joined', Readonly<Record<StoreFault, string>>>> = {
+export const STORE_REMEDIES: Readonly<Record<'first' | 'joined', Readonly<Record<StoreFault, Remedy>>>> = {
   first: {
-    unreachable: `check the store of this host: ${STORE_STATUS}; flannelette doctor shows its members and its quorum; if flannelette init was interrupted, repeat it`,
+    unreachable: steps(
+      step('Check that the store is running on this host.', STORE_STATUS),
+      step('Check the members and the quorum of the store.', sh`flannelette doctor`),
+      'If init was interrupted, run the same init command again.',
+    ),
     login: REPEAT_INIT,
     certificate: REPEAT_INIT,
     'no-leader': NO_LEADER,
     full: FULL,
   },
   joined: {
-    unreachable: `if the first host has a new address, run flannelette join ADDRESS with it; else check there: ${STORE_STATUS}; ${REPLACE_FIRST_HOST}`,
-    login:
-      'the login of this host was revoked: run flannelette invite NAME --subnet CIDR with its subnet on the first host, and here the command that it prints; or flannelette leave',
-    certificate: 'if the first host has a new address, run flannelette join ADDRESS with it',
+    unreachable: steps(
+      FOLLOW_FIRST_HOST,
+      step('Otherwise, check that the store is running.', STORE_STATUS, FIRST_HOST),
+      REPLACE_FIRST_HOST,
+    ),
+    login: steps(
+      step(
+        "This host's login was revoked. To stay in the network, invite the host again with its current subnet.",
+        INVITE_WITH_SUBNET,
+        FIRST_HOST,
+      ),
+      'Then run the printed join command on this host.',
+      step('Or take this host out of the network.', sh`flannelette leave`),
+    ),
+    certificate: FOLLOW_FIRST_HOST,
     'no-leader': NO_LEADER,
     full: FULL,
   },
 }
 
 /** For a node whose certificate or key is damaged, as after a kill between their writes. */
-export const WRITE_TLS_FILES: Readonly<Record<'first' | 'joined', string>> = {
-  first: 'if init was interrupted, repeat it; flannelette init writes these files again',
-  joined: 'if join was interrupted, repeat it; flannelette join ADDRESS --token TOKEN writes these files again',
+export const WRITE_TLS_FILES: Readonly<Record<'first' | 'joined', Remedy>> = {
+  first: step(
+    'Run init again to rewrite these files. If init was interrupted, use the same flags.',
+    sh`flannelette init`,
+  ),
+  joined: step(
+    'Join again to rewrite these files. If join was interrupted, use the same flags.',
+    sh`flannelette join ${ADDRESS} --token ${TOKEN}`,
+  ),
 }
 
 export const REMOVE_NODE = steps(
   step('Find the node that does not answer.', sh`flannelette nodes`),
-  step(
-    'If that node is gone for good, remove it to free its lease.',
-    sh`flannelette remove-node ${placeholder('NAME')}`,
-    FIRST_HOST,
-  ),
+  step('If that node is gone for good, remove it to free its lease.', sh`flannelette remove-node ${NAME}`, FIRST_HOST),
 )
 
-/** Returns the command that changes an option of the node, and keeps its subnet. */
-export function repeatedSetup(role: SetupRole, flag = ''): string {
-  const command = { first: 'init', joined: 'join', external: 'init --etcd-endpoints URLS' }[role]
-  return `flannelette ${command} ${flag}`.trimEnd()
+/** Returns the command that changes an option of the node, and keeps its subnet. Each flag and value is one word. */
+export function repeatedSetup(role: SetupRole, ...flags: readonly (string | Command)[]): Command {
+  if (role === 'external') return sh`flannelette init --etcd-endpoints ${placeholder('URLS')} ${flags}`
+  return role === 'first' ? sh`flannelette init ${flags}` : sh`flannelette join ${flags}`
 }
 
-/** For another node, whose role is not known. */
-export const PEER_PUBLIC_IP = 'flannelette join --public-ip ADDRESS there, on the first host with init in place of join'
+/** Returns the step that sets the public address of another node, whose role is not known. */
+export function setPeerPublicIp(sentence: string, host = 'that node'): Remedy {
+  return steps(
+    step(sentence, sh`flannelette join --public-ip ${ADDRESS}`, host),
+    'If that node is the first host, use init instead of join.',
+  )
+}
 
 /** Returns the command that invites a host again. Without its subnets it would get others, which `join` refuses. */
-export function inviteAgain(name: string, subnets: readonly string[]): string {
+export function inviteAgain(name: string | Command, subnets: readonly string[]): Command {
   const flags = subnets.length === 0 ? [] : ['--subnet', subnets.join(',')]
-  return shellCommand('flannelette', 'invite', name, ...flags)
+  return sh`flannelette invite ${name} ${flags}`
 }
 
 /** Returns the command that takes a node to the store at an address or `ADDRESS:PORT`. */
-export function rejoinCommand(store: string): string {
-  return shellCommand('flannelette', 'join', store, '--token', 'TOKEN', '--same-host')
+export function rejoinCommand(store: string): Command {
+  return sh`flannelette join ${store} --token ${TOKEN} --same-host`
 }
 
 /** For a network with two stores that both work. Each is given as `rejoinCommand` takes it. */
-export function keepEitherStore(own: string, other: string): string {
-  return (
-    `to keep this store, run on each node of the other: ${rejoinCommand(own)}; ` +
-    `to keep the other, run on each node of this one: ${rejoinCommand(other)}; ` +
-    'nodes keep their subnets and containers, and the first host of the store that you give up joins last; ' +
-    'get TOKEN on the first host that stays, with flannelette token, or for an invited host with flannelette invite NAME --subnet CIDR'
+export function keepEitherStore(own: string, other: string): Remedy {
+  const keptHost = 'the first host of the store that you keep'
+  return steps(
+    step('Choose the store to keep, and get its token.', sh`flannelette token`, keptHost),
+    step('For a host that joined by invitation, create an invitation instead.', INVITE_WITH_SUBNET, keptHost),
+    step('To keep this store, move the other nodes to it.', rejoinCommand(own), 'each node of the other store'),
+    step('Or, to keep the other store, move these nodes to it.', rejoinCommand(other), 'each node of this store'),
+    'Move the first host of the abandoned store last. All nodes keep their subnets and containers.',
   )
 }
 
 /** For a node whose first host has a new store. @param username that of the node in the lost store */
-export function joinNewStore(endpoint: string, username: string | null): string {
-  const join = rejoinCommand(new URL(endpoint).host)
+export function joinNewStore(endpoint: string, username: string | null): Remedy {
   const invitee = parseInvitedUser(username)
-  const source = invitee === null ? 'flannelette token' : inviteAgain(invitee.name, [formatPrefix(invitee.subnet)])
-  return `if you have made that host the first host, get a token there with ${source}; this node then keeps its subnet and its containers with: ${join}`
+  const getToken = invitee === null ? sh`flannelette token` : inviteAgain(invitee.name, [formatPrefix(invitee.subnet)])
+  return steps(
+    step('If you have made that host the new first host, get a token.', getToken, FIRST_HOST),
+    step(
+      'Then join the new store. This node keeps its subnet and its containers.',
+      rejoinCommand(new URL(endpoint).host),
+    ),
+  )
 }
 
 /** For a first host whose published address does not lead to it. */
-export const PUBLISH_STORE_ADDRESS =
-  'run there flannelette init --iface NAME, or behind NAT flannelette init --public-ip ADDRESS'
+export const PUBLISH_STORE_ADDRESS = onHost(
+  FIRST_HOST,
+  steps(
+    step('Select the interface that the other nodes can reach.', repeatedSetup('first', '--iface', NAME)),
+    step('Or, behind NAT, publish the public address.', repeatedSetup('first', '--public-ip', ADDRESS)),
+  ),
+)
 
-/** Returns the advice to move a node to another interface. */
-export function chooseAnotherInterface(role: SetupRole | null = null): string {
-  return role === null
-    ? 'restart with another --iface'
-    : `move the node to another interface: ${repeatedSetup(role, '--iface NAME')}`
+/** Returns the advice to move a node to another interface. It is an alternative, so it follows another step. */
+export function chooseAnotherInterface(role: SetupRole | null = null): Remedy {
+  if (role === null) return 'Or restart the daemon with a different --iface.'
+  return step('Or move the node to a different interface.', repeatedSetup(role, '--iface', NAME))
 }

@@ -6,7 +6,7 @@ export interface Report {
   changed(what: string): void
   warn(sentence: Remedy): void
   /** Neither a change nor a problem. */
-  note(sentence: string): void
+  note(sentence: Remedy): void
 }
 
 const MAX_NAMED_NODES = 3

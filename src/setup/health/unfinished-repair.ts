@@ -52,11 +52,11 @@ export function awaitedProblems(nodes: readonly ListedNode[], store: string): St
   const problems = nodes.slice(0, MAX_NAMED_NODES).map((node) => {
     const { lease, invitation, awaited } = node
     const name = invitation?.name ?? awaited?.name ?? 'NAME'
-    const source = needsInvitation(node) ? inviteAgain(name, subnetTexts(lease)) : 'flannelette token'
+    const source = needsInvitation(node) ? inviteAgain(name, subnetTexts(lease)).line : 'flannelette token'
     const remove = shellCommand('flannelette', 'remove-node', identityInWords(lease.attributes))
     return warning(
       `${nodeInWords(node)} has not joined this store yet: it keeps its subnet, but learns of no change`,
-      `get a token on the first host with ${source}; then run on that node, or on its replacement: ${rejoinCommand(store)}; if it is lost for good: ${remove}`,
+      `get a token on the first host with ${source}; then run on that node, or on its replacement: ${rejoinCommand(store).line}; if it is lost for good: ${remove}`,
     )
   })
   const others = nodes.length - problems.length

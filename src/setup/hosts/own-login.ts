@@ -18,7 +18,7 @@ export function refuseOtherSubnet(username: string, stateDirectory: string): voi
   if (invitee === null || own === null || samePrefix(own.tunnels[0].subnet, invitee.subnet)) return
   const subnets = subnetTexts(own).join(',')
   const message = `this host has the subnet ${subnets}, and the invitation is for ${formatPrefix(invitee.subnet)}`
-  const replace = `${shellCommand('flannelette', 'remove-node', invitee.name)} && ${inviteAgain(invitee.name, subnetTexts(own))}`
+  const replace = `${shellCommand('flannelette', 'remove-node', invitee.name)} && ${inviteAgain(invitee.name, subnetTexts(own)).line}`
   const keep = `to keep the subnet, and if no other host uses that invitation, run on the first host: ${replace}`
   throw setupError(message, `run flannelette leave first; or, ${keep}`)
 }

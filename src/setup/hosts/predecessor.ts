@@ -77,7 +77,7 @@ export function otherLoginRemedy({ subnets, invitation, name }: KnownHost, usern
   const invitee = parseInvitedUser(username)
   const isAllowed = invitee === null ? invitation === null : samePrefix(invitee.subnet, subnets[0])
   if (isAllowed) return null
-  const commands = [inviteAgain(invitation ?? name ?? 'NAME', subnets.map(formatPrefix))]
+  const commands = [inviteAgain(invitation ?? name ?? 'NAME', subnets.map(formatPrefix)).line]
   if (invitee !== null) commands.unshift(shellCommand('flannelette', 'remove-node', invitee.name))
   return `run flannelette leave, and join with --same-host and the token that this prints on the first host: ${commands.join(' && ')}`
 }

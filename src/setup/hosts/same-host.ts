@@ -90,7 +90,8 @@ export function reportSuccession(succession: HostSuccession | null, { status }: 
   const { subnet, publicIp } = status.lease
   const host = knownHostInWords(predecessor)
   if (subnet !== formatPrefix(predecessor.subnets[0])) {
-    const remedy = loginBlocker(predecessor, setup) ?? `run: ${repeatedSetup(setup.record.kind.role, '--same-host')}`
+    const remedy =
+      loginBlocker(predecessor, setup) ?? `run: ${repeatedSetup(setup.record.kind.role, '--same-host').line}`
     if (isTaken) report.warn(`this node has the new subnet ${subnet}, because that of ${host} is no longer available`)
     else report.warn(`this node has the new subnet ${subnet}; if it replaces ${host} and needs that subnet, ${remedy}`)
     return

@@ -136,7 +136,7 @@ function refuseOtherInvitation({ own }: RememberedNetwork, { invitee, nodes }: N
   const subnets = subnetTexts(own)
   const reserved = nodes.find((node) => isReservedFor(invitee, node))
   if (reserved !== undefined && subnets.every((subnet) => subnetTexts(reserved.lease).includes(subnet))) return
-  const commands = `${shellCommand('flannelette', 'remove-node', invitee.name)} && ${inviteAgain(invitee.name, subnets)}`
+  const commands = `${shellCommand('flannelette', 'remove-node', invitee.name)} && ${inviteAgain(invitee.name, subnets).line}`
   throw setupError(
     `this node has ${subnets.join(' and ')}, and the invitation is for another subnet`,
     `unless another host uses that invitation, repeat this command with the token that this prints on the first host: ${commands}`,

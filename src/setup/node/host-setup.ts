@@ -271,7 +271,7 @@ export class HostSetup {
     if (this.#previousSubnet === null || lease === null || lease.subnet === this.#previousSubnet) return
     const { report, isSameHost } = this.request
     const change = `the subnet of this node has changed from ${this.#previousSubnet} to ${lease.subnet}`
-    const confirm = repeatedSetup(this.record.kind.role, '--same-host')
+    const confirm = repeatedSetup(this.record.kind.role, '--same-host').line
     const alternative = isSameHost ? '' : `; if its disk has moved to other hardware, run instead: ${confirm}`
     report.warn(`${change}: create the containers of the old subnet and their network again${alternative}`)
   }

@@ -1,5 +1,6 @@
 // Conditions of the device, the engine and the underlay.
 
+import { placeholder, step, steps } from '../../../base/remedy.ts'
 import { withNetworkSet } from '../../../config/network-set-remedy.ts'
 import { goneOverlayFault } from '../../../host/faults/devices.ts'
 import type { HostFault } from '../../../host/faults/fault.ts'
@@ -124,7 +125,11 @@ export const DEVICE_CONDITIONS = {
     example: [UNDERLAY.address, { flag: '--public-ip' }],
     message: ({ flag }, address) => `${address} is pinned by ${flag}: the daemon does not switch to another address`,
     remedy: ({ flag }) => `restart the daemon with another ${flag}`,
-    setupRemedy: (role) => `name the new address: ${repeatedSetup(role, '--public-ip ADDRESS')}, or --iface NAME`,
+    setupRemedy: (role) =>
+      steps(
+        step('Set the new address.', repeatedSetup(role, '--public-ip', placeholder('ADDRESS'))),
+        step('Or select an interface.', repeatedSetup(role, '--iface', placeholder('NAME'))),
+      ),
     log: (_data, _subject, message) => ({ begins: ['underlay-fixed', message], ends: null }),
   }),
   'underlay-vrf-changed': kind({

@@ -1,7 +1,7 @@
 // Conditions of the store and the leases.
 
 import { withRemedy } from '../../../base/errors.ts'
-import { type Remedy, steps } from '../../../base/remedy.ts'
+import { FIRST_HOST, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import type { RestoredConfig } from '../../../config/encryption.ts'
 import { inviteAgain, REMOVE_NODE } from '../setup-remedies.ts'
@@ -64,7 +64,11 @@ export const STORE_CONDITIONS = {
     message: (_, name) =>
       `this host (${name}) was removed from the network, or the store was restored from a backup without its invitation`,
     remedy: ({ subnets }, name) =>
-      `run flannelette leave; or join with the token that this prints on the first host: ${inviteAgain(name, subnets)}`,
+      steps(
+        step('To take this host out of the network, leave it.', sh`flannelette leave`),
+        step('Or, to bring this host back, invite it again.', inviteAgain(name, subnets), FIRST_HOST),
+        'Then run the printed join command on this host.',
+      ),
   }),
   'config-changed': kind({
     severity: 'notice',

@@ -3,7 +3,7 @@
 import { shellCommand } from '../../../base/shell-command.ts'
 import { namedFew, pluralize } from '../../../base/text.ts'
 import { withNetworkSet } from '../../../config/network-set-remedy.ts'
-import { PEER_PUBLIC_IP } from '../setup-remedies.ts'
+import { setPeerPublicIp } from '../setup-remedies.ts'
 import { type Failed, kind } from './kind.ts'
 import { pendingPeer } from './peers.ts'
 
@@ -74,7 +74,7 @@ export const WIREGUARD_CONDITIONS = {
     example: [SUBNET, { cause: 'its lease has no public IPv6 address' }],
     message: ({ cause }) => `${cause}, and no handshake of the peer has arrived`,
     remedy: () => 'give that node an address that this one reaches, with --iface, --public-ip or --public-ipv6',
-    setupRemedy: () => `give that node an address that this one reaches: ${PEER_PUBLIC_IP}`,
+    setupRemedy: () => setPeerPublicIp('Give that node an address that this node can reach.'),
     log: pendingPeer,
   }),
 }

@@ -78,7 +78,7 @@ async function logIn(
       const remedy = 'use the one that `flannelette token` prints on the first host, or an invitation if it is disabled'
       throw new FlanneletteError('store-refused', `${known}, but the token was replaced`, { remedy })
     }
-    const remedy = `on the first host: ${inviteAgain(invitee.name, ownSubnets)}`
+    const remedy = `on the first host: ${inviteAgain(invitee.name, ownSubnets).line}`
     throw new FlanneletteError('store-refused', `${known}, but the invitation was withdrawn`, { remedy })
   }
 }

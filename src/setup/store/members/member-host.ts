@@ -64,7 +64,7 @@ export async function detectClone(directory: string, check: CloneCheck = {}): Pr
   })
   if (relation !== 'clone') return null
   const why = isHolderRunning ? 'which still runs' : 'which is another machine'
-  const confirm = repeatedSetup(hasStore(directory) ? 'first' : 'joined', '--same-host')
+  const confirm = repeatedSetup(hasStore(directory) ? 'first' : 'joined', '--same-host').line
   return setupError(
     `the member of the store on this host is a copy of that on ${listedAddress}, ${why}`,
     `delete the copy with flannelette leave --member-only; if that host is off for good, take its place: ${confirm}`,

@@ -15,7 +15,7 @@ import { commandsOf } from '../../../model/status/launch.ts'
 import { localStoreNote } from '../../../model/status/local-store.ts'
 import { vniNotice } from '../../../model/status/notices.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
-import { PEER_PUBLIC_IP, REMOVE_NODE, repeatedSetup } from '../../../model/status/setup-remedies.ts'
+import { REMOVE_NODE, repeatedSetup, setPeerPublicIp } from '../../../model/status/setup-remedies.ts'
 import type { SetupRole } from '../../../model/status/setup-role.ts'
 import { sourceRemedy } from '../../../model/status/source-remedy.ts'
 import { backendOf } from '../../../model/status/status-backend.ts'
@@ -283,7 +283,7 @@ function warningOf(one: Condition, role?: SetupRole): Finding {
 /** The old lease may have the name of this host too, so only its subnet identifies it. */
 function ownAddressRemedy(subnet: string, role: SetupRole): string {
   return [
-    `if this host had ${subnet} before a new disk, take it back here: ${repeatedSetup(role, '--same-host')}`,
+    `if this host had ${subnet} before a new disk, take it back here: ${repeatedSetup(role, '--same-host').line}`,
     `if no host needs it, free it on the first host: ${shellCommand('flannelette', 'remove-node', subnet)}`,
     'if another host has it, start that host with an address of its own',
   ].join('; ')
@@ -350,7 +350,7 @@ function rejectedSources({ view }: Facts): Finding[] {
 const SHARED_ADDRESS_REMEDY = [
   'a host with a new disk gets its old subnet back with flannelette join --same-host there',
   'or free the subnet that it does not use, on the first host: flannelette remove-node SUBNET',
-  `a second node behind one NAT needs another address: ${PEER_PUBLIC_IP}`,
+  setPeerPublicIp('If two nodes are behind one NAT, give one of them a different public address.'),
 ].join('; ')
 
 function duplicateIdentity(facts: Facts): Finding[] {

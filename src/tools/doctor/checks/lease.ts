@@ -1,6 +1,7 @@
 // Checks of the cluster's view of this node: store, own lease, and subnet.env that is derived from it.
 
 import { containsPrefix, formatPrefix, parseIpPrefix, samePrefix } from '../../../../dataplane/index.ts'
+import { step } from '../../../base/remedy.ts'
 import { nameOperand, pathOperand, shellCommand } from '../../../base/shell-command.ts'
 import { formatSpan, sanitize } from '../../../base/text.ts'
 import { DEFAULT_ENVIRONMENT_FILE } from '../../../config/flag-table.ts'
@@ -94,13 +95,14 @@ function evaluatePublicIp(facts: Facts, { node, dataplane, setupRole }: DaemonSt
     const correction =
       setupRole === undefined
         ? terms.unsetPublicIp
-        : `remove FLANNELETTE_PUBLIC_IP from ${DEFAULT_ENVIRONMENT_FILE}, then: ${repeatedSetup(setupRole)}`
+        : `remove FLANNELETTE_PUBLIC_IP from ${DEFAULT_ENVIRONMENT_FILE}, then: ${repeatedSetup(setupRole).line}`
     return [note(message, `this is correct behind NAT; otherwise ${correction}`)]
   }
   // The kernel's VTEP receives on all addresses.
   if (dataplane !== 'userspace') return []
   const message = `peers send to ${publicIp}, an address of this host, but the socket has ${node.underlayAddress}`
-  if (setupRole !== undefined) return [error(message, repeatedSetup(setupRole, shellCommand('--iface', publicIp)))]
+  if (setupRole !== undefined)
+    return [error(message, step('Move the node to that address.', repeatedSetup(setupRole, '--iface', publicIp)))]
   return [error(message, `select that address with ${terms.selectAddress(publicIp)}, and restart the daemon`)]
 }
 

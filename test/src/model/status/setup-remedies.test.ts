@@ -1,5 +1,6 @@
 // On a node of `init` or `join`, remedies name the commands of such a network, and no flag or line of etcdctl that harms.
 import { expect, test } from 'vitest'
+import { remedyText } from '../../../../src/base/remedy.ts'
 import type { EtcdOptions } from '../../../../src/config/etcd-options.ts'
 import { failureOf } from '../../../../src/daemon/store/etcd/failure.ts'
 import { conditionStatuses } from '../../../../src/model/status/condition-status.ts'
@@ -22,17 +23,17 @@ test.each([
   ['joined', 'connect EHOSTUNREACH', 'flannelette join ADDRESS'],
   ['joined', 'connect ECONNREFUSED', 'flannelette join ADDRESS'],
   ['joined', 'Hostname/IP does not match', 'flannelette join ADDRESS'],
-  ['joined', 'etcdserver: authentication failed', 'flannelette invite NAME'],
-  ['joined', 'etcdserver: permission denied', 'flannelette invite NAME'],
+  ['joined', 'etcdserver: authentication failed', 'flannelette invite NAME --subnet CIDR'],
+  ['joined', 'etcdserver: permission denied', 'flannelette invite NAME --subnet CIDR'],
   ['joined', 'etcdserver: no leader', 'flannelette nodes'],
   ['first', 'connect ECONNREFUSED', 'systemctl status flannelette-etcd'],
   ['first', 'etcdserver: authentication failed', 'flannelette init'],
-  ['first', 'mvcc: database space exceeded', 'etcdctl.env'],
+  ['first', 'mvcc: database space exceeded', 'etcdctl alarm disarm'],
 ] as const)('a node in the role %s answers "%s" with %s', (setupRole, text, command) => {
   const { remedy } = failureOf(new Error(text), ENDPOINT, { ...ETCD, setupRole })
-  expect(remedy).toContain(command)
-  expect(remedy).not.toMatch(/--etcd-|--user/)
-  expect(failureOf(new Error(text), ENDPOINT, ETCD).remedy).not.toContain(command)
+  expect(commandsOfSteps(remedy)).toContain(command)
+  expect(remedyText(remedy)).not.toMatch(/--etcd-|--user/)
+  expect(commandsOfSteps(failureOf(new Error(text), ENDPOINT, ETCD))).not.toContain(command)
 })
 
 test('conflicting leases are removed by remove-node only on such a node', () => {
@@ -42,13 +43,13 @@ test('conflicting leases are removed by remove-node only on such a node', () => 
 })
 
 test.each([
-  ['joined', '10.244.2.7', 'run here: flannelette join 192.0.2.77'],
-  ['first', '10.244.2.7', 'flannelette status there'],
-  ['joined', '10.244.99.7', 'flannelette leave there'],
+  ['joined', '10.244.2.7', 'flannelette join 192.0.2.77'],
+  ['first', '10.244.2.7', 'flannelette status'],
+  ['joined', '10.244.99.7', 'flannelette leave'],
 ] as const)('in the role %s, packets of %s from a new address lead to "%s"', (setupRole, innerSource, advice) => {
   const lastSeen = '2026-03-01T12:00:00Z'
   const offenders = [{ outerSource: '192.0.2.77', innerSource, reason: 'unknown-peer', packets: 3, lastSeen }]
   const [finding] = findingsOf('offenders', withStatus({ setupRole, offenders, peers: [peer(2)] }))
-  expect(finding?.remedy).toContain(advice)
-  expect(finding?.remedy).not.toMatch(/--source-check|--iface/)
+  expect(commandsOfSteps(finding)).toContain(advice)
+  expect(remedyText(finding?.remedy)).not.toMatch(/--source-check|--iface/)
 })

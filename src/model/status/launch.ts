@@ -1,4 +1,6 @@
 // How a daemon was started, and the commands that follow from it: a remedy names systemd only where systemd runs it.
+
+import { Command, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { nameOperand, pathOperand, shellCommand } from '../../base/shell-command.ts'
 
 /** A lab sets this variable to `LAB/HOST` for each of its daemons. */
@@ -35,7 +37,7 @@ export function launchOf({ pid, env, cgroups, hasJournal, logFile }: ProcessFact
   return isService && unit !== undefined ? { by: 'systemd', unit } : { by: 'other', logFile }
 }
 
-/** Lines for a shell; an instruction where no command is known. */
+/** Lines for a shell; an instruction where no command is known. A remedy uses {@link launchStep} instead. */
 interface LaunchCommands {
   /** Starts a daemon that has ended. */
   readonly start: string
@@ -76,4 +78,20 @@ export function commandsOf(launch: Launch = { by: 'systemd', unit: 'flannelette'
   const start = 'repeat the command that started it (flannelette run)'
   const log = launch.logFile === null ? 'read its standard error' : shellCommand('tail', pathOperand(launch.logFile))
   return { start, restart: start, log }
+}
+
+/**
+ * Returns the step that starts or restarts a daemon, or shows its log. `sentence` says what to do, such as "Restart the
+ * daemon.", and must make sense alone, because the command of a daemon without a supervisor is not known.
+ */
+export function launchStep(sentence: string, action: keyof LaunchCommands, launch?: Launch): Remedy {
+  const known = step(sentence, new Command(commandsOf(launch)[action]))
+  if (launch?.by !== 'other') return known
+  if (action !== 'log') {
+    return launch.program === undefined ? `${sentence} Use the same command that started it before.` : sentence
+  }
+  if (launch.program === 'flanneld') {
+    return steps(step(sentence, sh`journalctl -u flanneld`), 'If flanneld runs in a pod, read the log with kubectl.')
+  }
+  return launch.program === 'k3s' || launch.logFile !== null ? known : `${sentence} The log goes to standard error.`
 }

@@ -7,7 +7,7 @@ import { shellCommand } from '../../base/shell-command.ts'
 import { linkNamed } from '../../host/links.ts'
 import { describeDecision } from '../../host/routes/route-lookup.ts'
 import { missingHubAdvice, silentThroughHubRemedy } from '../../model/status/hub.ts'
-import { commandsOf } from '../../model/status/launch.ts'
+import { launchStep } from '../../model/status/launch.ts'
 import { addressAndName, nameOfNode } from '../../model/status/node-names.ts'
 import { isSilent } from '../../model/status/peer-watch.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
@@ -112,7 +112,9 @@ function workingDevice(path: PacketPath, { name, view }: Stack, device: string):
   if (!view?.alive || own === null) {
     const notes = ['a WireGuard device forwards without the daemon; wg show lists its peers']
     const text = 'the daemon does not run, so the peers of the device are not known'
-    return path.at(name, 'daemon').cannotFollow(text, { notes, remedy: commandsOf(launch).start })
+    return path
+      .at(name, 'daemon')
+      .cannotFollow(text, { notes, remedy: launchStep('Start the daemon.', 'start', launch) })
   }
   const failure = conditions.find(({ code, subject }) => code === 'wireguard-failed' && subject === device)
   return failure ? path.at(name, 'device', 'no-daemon').drop(failure.message, { remedy: failure.remedy ?? '' }) : own

@@ -310,7 +310,7 @@ describe.each(['strict', 'off'])(
       }
       await expectPing(lab(), 'pod1.1', '10.244.2.2', / 0 received/)
       await eventually(() => expect(statusOf(lab(), 'host1').offenders[0]?.outerSource).toBe('192.168.56.200'))
-      expect(await doctorOn(lab(), 'host1')).toMatch(/--source-check off: then every host that reaches its UDP port/)
+      expect(await doctorOn(lab(), 'host1')).toMatch(/--source-check off\. Any host that can reach its UDP port/)
     })
   },
 )

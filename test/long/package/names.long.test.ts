@@ -2,6 +2,7 @@
 // @module-tag debian-etcd
 import { copyFileSync, realpathSync } from 'node:fs'
 import { expect, type TestContext, test } from 'vitest'
+import { commandsOfSteps } from '../../support/commands/remedy-steps.ts'
 import { etcdFolder } from '../../support/etcd/etcd-versions.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import type { CleanMachine } from '../../support/package/clean-machine.ts'
@@ -50,7 +51,9 @@ async function startSite(engine: 'docker' | 'podman', context: TestContext): Pro
 async function followAdvice(host: CleanMachine, first: CleanMachine): Promise<void> {
   const status = () => host.run('COLUMNS=900 flannelette status 2>&1 || true')
   await expect.poll(status, HOST_POLL).toContain('runs another store')
-  const [, getToken, join] = /get a token there with (.*?);.* with: (.*--same-host)/.exec(await status())!
+  const [getToken, join] = commandsOfSteps(
+    JSON.parse(await host.run('flannelette status -o json || true')).storeHealth.problems[0],
+  )
   for (const mayBeRefused of [true, false]) {
     const token = (await first.run(getToken!)).split(' ').at(-1)!
     const { exitCode, stderr } = await host.attempt(`COLUMNS=900 ${join!.replace('TOKEN', token)}`)

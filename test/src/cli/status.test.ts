@@ -147,7 +147,7 @@ describe('one screen', () => {
     const missing = condition('neighbour-missing', subnet, { gateway: '192.0.2.2', device: 'eth0', cause: 'no route' })
     const lost = textOf({ dataplane: 'routes', driver: 'none', node, peers: [by('none', missing)] })
     expect(lost).toContain(
-      'warning: 10.244.2.0/24 (192.0.2.2) is pending: 192.0.2.2 is not on the link of eth0 (no route); check',
+      'warning: 10.244.2.0/24 (192.0.2.2) is pending: 192.0.2.2 is not on the link of eth0 (no route)',
     )
     expect(textOf({ peers: [by('none', condition('route-conflict', subnet, { route }))] })).toContain(
       `is pending: a conflicting route takes its packets: ${route}; if no program needs it: ip route delete ${route}\n`,

@@ -1,6 +1,7 @@
 // A healthy host as doctor's facts, and builders that change one fact at a time.
 import { expect, test } from 'vitest'
 import type { IpFamily } from '../../../src/base/ip-family.ts'
+import { remedyText } from '../../../src/base/remedy.ts'
 import type { LinkInfo, RouteInfo } from '../../../src/host/ip.ts'
 import { EMPTY_HOST } from '../../../src/host/snapshot.ts'
 import type { DaemonStatus, PeerStatus } from '../../../src/model/status/daemon-status.ts'
@@ -308,7 +309,7 @@ function expectFinding(id: string, facts: Facts, severity: Severity, message: Re
   const matches = (text: string) => (typeof message === 'string' ? text.includes(message) : message.test(text))
   const found = findings.find((finding) => matches(finding.message))
   expect(found, JSON.stringify(findings)).toMatchObject({ severity })
-  if (severity === 'error' || severity === 'warning') expect(found?.remedy).toMatch(/\w/)
+  if (severity === 'error' || severity === 'warning') expect(remedyText(found?.remedy)).toMatch(/\w/)
 }
 
 type Row = readonly [title: string, difference: Partial<Facts>, severity: Severity, message: RegExp | string]

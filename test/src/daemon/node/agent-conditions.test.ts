@@ -1,5 +1,6 @@
 // Which conditions a node raises over its life, with a store in memory and a backend that forwards nothing.
 import { expect, test } from 'vitest'
+import { remedyText } from '../../../../src/base/remedy.ts'
 import { HealthWatch, LONGEST_LAG_MS } from '../../../../src/daemon/observe/health.ts'
 import { statusOf } from '../../../../src/daemon/observe/status-file.ts'
 import { LEASE_TTL_MS } from '../../../../src/model/lease/allocations.ts'
@@ -160,7 +161,7 @@ test.each([
 test.each([
   [[], ['192.0.2.1'], 'the underlay interface eth0 is down', 'ip link set eth0 up'],
   [['UP'], ['192.0.2.1'], 'the underlay interface eth0 has no carrier', 'check its cable'],
-  [['UP', 'LOWER_UP'], [], 'eth0 no longer has the address 192.0.2.1 that peers send to', 'add the address again'],
+  [['UP', 'LOWER_UP'], [], 'eth0 no longer has the address 192.0.2.1 that peers send to', 'Add the address again'],
 ])(
   'an underlay with the flags %j and the addresses %j has the cause that doctor names',
   async (flags, addresses, message, remedy) => {
@@ -170,7 +171,9 @@ test.each([
     ]
     node.carry(addresses, 1500, { flags })
     await node.clock.advance(500)
-    expect(node.status().conditions).toMatchObject([{ message, remedy: expect.stringContaining(remedy) }])
-    expect(node.status().conditions![0]!.remedy).toMatch(/[;#] or restart with another --iface$/)
+    expect(node.status().conditions).toMatchObject([{ message }])
+    const advice = remedyText(node.status().conditions![0]!.remedy)
+    expect(advice).toContain(remedy)
+    expect(advice).toContain('a different --iface')
   },
 )

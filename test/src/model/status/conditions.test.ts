@@ -2,6 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { withRemedy } from '../../../../src/base/errors.ts'
+import { remedyText } from '../../../../src/base/remedy.ts'
 import {
   aboutOf,
   CONDITION_CODES,
@@ -13,11 +14,10 @@ import {
 } from '../../../../src/model/status/conditions.ts'
 import { CONDITION_EXAMPLES } from '../../../support/docs/conditions-page.ts'
 
-test.each(CONDITION_EXAMPLES)('$code has a message and a remedy that are clauses, and not questions', (one) => {
+test.each(CONDITION_EXAMPLES)('$code has a message and a remedy without questions or missing values', (one) => {
   const message = messageOf(one)
-  expect(message).not.toBe('')
-  for (const text of [message, remedyOf(one) ?? 'none']) {
-    expect(text).toMatch(/^[^\n]+[^\s.;]$/)
+  expect(message).toMatch(/^[^\n]+[^\s.;]$/)
+  for (const text of [message, remedyText(remedyOf(one))]) {
     expect(text).not.toMatch(/undefined|null|\[object|\?/)
   }
   expect(['not-ready', 'degraded', 'notice', 'normal']).toContain(severityOf(one))

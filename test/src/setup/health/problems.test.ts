@@ -1,9 +1,11 @@
 // The quorum and the problems of a store, from the states and versions of its members.
 
 import { expect, test } from 'vitest'
+import { remedyText } from '../../../../src/base/remedy.ts'
 import { invitedUser } from '../../../../src/config/invited-user.ts'
 import type { HealthState, MemberHealth } from '../../../../src/model/status/store-health.ts'
 import { evaluateStore } from '../../../../src/setup/health/problems.ts'
+import { commandsOfSteps } from '../../../support/commands/remedy-steps.ts'
 import { prefixes } from '../../../support/host/peer-lease.ts'
 
 function member(index: number, state: HealthState, version: string | null): MemberHealth {
@@ -54,13 +56,13 @@ test('an invited member is sent to a new store with its own invitation', () => {
   const replaced = { ...member(1, 'unreachable', null), otherStore: 'https://192.0.2.2:2479' }
   const username = invitedUser({ name: 'db1', subnet: prefixes('10.244.7.0/24')[0] })
   const { problems } = evaluateStore([member(0, 'waiting', null), replaced], null, username)
-  expect(problems[0]?.remedy).toContain('flannelette invite db1 --subnet 10.244.7.0/24')
+  expect(commandsOfSteps(problems[0])).toContain('flannelette invite db1 --subnet 10.244.7.0/24')
 })
 
 test('if a former member runs another store beside one that works, the owner may keep either', () => {
   const replaced = { ...member(1, 'unreachable', null), otherStore: 'https://192.0.2.2:2479' }
   const { problems } = evaluateStore([member(0, 'healthy', null), replaced, member(2, 'healthy', null)], null)
-  expect(problems[0]?.remedy).toMatch(
+  expect(remedyText(problems[0]?.remedy)).toMatch(
     /keep this store.* join 192\.0\.2\.1:2479 .*keep the other.* join 192\.0\.2\.2:2479 /,
   )
 })

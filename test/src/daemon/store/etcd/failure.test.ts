@@ -3,6 +3,7 @@ import { expect, test } from 'vitest'
 import { etcdOptions } from '../../../../../src/config/etcd-options.ts'
 import { failureOf, storeError } from '../../../../../src/daemon/store/etcd/failure.ts'
 import { flagValues } from '../../../../support/commands/operator-input.ts'
+import { commandsOfSteps } from '../../../../support/commands/remedy-steps.ts'
 
 const optionsOf = (flags: Readonly<Record<string, string>>) => etcdOptions(flagValues(flags))
 
@@ -29,12 +30,12 @@ test('a certificate that is not trusted is named as the reason', () => {
 })
 
 test.each([
-  ['self-signed certificate in certificate chain', /flannelette join a:1 --token TOKEN --same-host$/],
-  ['sslv3 alert bad certificate', /flannelette join a:1 --token TOKEN --same-host$/],
-  ['the address a is not among the names of the certificate', /^if the first host has a new address/],
-])('a host that has joined gets the remedy for "%s"', (reason, remedy) => {
+  ['self-signed certificate in certificate chain', 'flannelette join a:1 --token TOKEN --same-host'],
+  ['sslv3 alert bad certificate', 'flannelette join a:1 --token TOKEN --same-host'],
+  ['the address a is not among the names of the certificate', 'flannelette join ADDRESS'],
+])('a host that has joined gets the remedy for "%s"', (reason, command) => {
   const error = new Error(`14 UNAVAILABLE: No connection established. Last error: ${reason}. Resolution note: `)
-  expect(failureOf(error, 'https://a:1', { ...OPTIONS, setupRole: 'joined' }).remedy).toMatch(remedy)
+  expect(commandsOfSteps(failureOf(error, 'https://a:1', { ...OPTIONS, setupRole: 'joined' }))).toContain(command)
 })
 
 test('endpoints that fail are named in one order, whichever was asked first', () => {

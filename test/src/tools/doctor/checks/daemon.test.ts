@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { DROP_REASON_NAMES } from '../../../../../dataplane/index.ts'
 import { FlanneletteError } from '../../../../../src/base/errors.ts'
+import { remedyText } from '../../../../../src/base/remedy.ts'
 import { hostUnreadable } from '../../../../../src/daemon/backend/host-conditions.ts'
 import { MissingProgramError } from '../../../../../src/host/command.ts'
 import { conditionStatuses } from '../../../../../src/model/status/condition-status.ts'
@@ -219,11 +220,12 @@ test('each cause of silence is an item of a short list, with a way to tell it ap
 })
 
 test.each([
-  ['10.244.2.7', /^10.244.2.7 belongs to peer 192.0.2.2: .* NAT.*--public-ip \S+ --iface 192.0.2.2$/],
-  ['10.9.0.1', /block it$/],
+  ['10.244.2.7', /^10.244.2.7 belongs to peer 192.0.2.2, .* NAT.*--public-ip \S+ --iface 192.0.2.2\.$/],
+  ['10.9.0.1', /block 192\.0\.2\.99/],
 ])('an unknown source that carries packets of %s: %s', (innerSource, remedy) => {
   const source = { outerSource: '192.0.2.99', innerSource, reason: 'unknown-peer', packets: 5, lastSeen: 'now' }
-  expect(findingsOf('offenders', withStatus({ offenders: [source], peers: [peer(2)] }))[0]?.remedy).toMatch(remedy)
+  const [finding] = findingsOf('offenders', withStatus({ offenders: [source], peers: [peer(2)] }))
+  expect(remedyText(finding?.remedy)).toMatch(remedy)
 })
 
 test('each reason of drops leads to its row in the docs, those with a cause outside the daemon also to what to do', () => {

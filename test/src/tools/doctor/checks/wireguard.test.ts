@@ -1,5 +1,6 @@
 // The checks of a node with the backend `wireguard`, and the paths that `ping` takes to its peers.
 import { expect, test } from 'vitest'
+import { remedyText } from '../../../../../src/base/remedy.ts'
 import { conditionStatuses } from '../../../../../src/model/status/condition-status.ts'
 import type { DaemonStatus, PeerStatus } from '../../../../../src/model/status/daemon-status.ts'
 import { clockNotices, noticesOf } from '../../../../../src/model/status/notices.ts'
@@ -22,6 +23,7 @@ import {
   status,
   withStatus,
 } from '../../../../support/commands/doctor-facts.ts'
+import { commandsOfSteps } from '../../../../support/commands/remedy-steps.ts'
 
 const DEVICE = 'flannel-wg'
 const PROGRAM = { pid: 900, program: 'wireguard-go' }
@@ -146,15 +148,16 @@ test('a peer behind the hub is probed through it, and is an alarm only if it is 
   ])
 })
 
+const SET_HUB = 'flannelette network set Backend.Hub=vps'
 test('a hub is advised only between private addresses without a handshake, while a public one answers', async () => {
   const server = wireguardPeer(2, {}, { hostName: 'vps' })
   const hidden = wireguardPeer(3, NEVER, { publicIp: '192.168.1.3', state: 'never-answered' })
   const advises = (facts: Facts) =>
-    findingsOf('wireguard-handshakes', facts).some(({ remedy }) => /Hub=vps$/.test(remedy!))
+    findingsOf('wireguard-handshakes', facts).some((finding) => commandsOfSteps(finding).includes(SET_HUB))
   const facts = board([server, hidden])
   expect(advises(facts)).toBe(true)
   const steps = await stepsTo('10.244.3.0/24', facts.view, pathOriginOf(facts.view.status, null), { answers: [] })
-  expect(stepOf(steps, 'underlay').next).toMatch(/behind NAT.*network set Backend\.Hub=vps$/)
+  expect(commandsOfSteps(stepOf(steps, 'underlay').next)).toContain(SET_HUB)
 
   expect(advises(board([server, hidden], 'other'))).toBe(false)
   expect(advises(board([server, hidden], undefined, '192.0.2.1'))).toBe(false)
@@ -168,16 +171,16 @@ test('a lease with the private address of this node is first of all that of a ho
     const leftOut = [{ subnet: '10.244.3.0/24', publicIp, reason, detail: '' }]
     const facts = wireguardHost({ ...board(peers, undefined, publicIp).view.status, leftOut, setupRole: 'joined' })
     const [notice] = conditionStatuses(noticesOf(facts.view.status!)).conditions
-    return { doctor: findingsOf('peers', facts)[0]?.remedy, status: notice?.remedy }
+    return { doctor: remedyText(findingsOf('peers', facts)[0]?.remedy), status: commandsOfSteps(notice) }
   }
   const server = wireguardPeer(2, {}, { hostName: 'vps' })
   expect(adviceOf([server], '192.168.1.50')).toEqual({
-    doctor: expect.stringMatching(/^if that is a host in another home.*Hub=vps\. Only if .*--same-host/),
-    status: expect.stringMatching(/network set Backend\.Hub=vps$/),
+    doctor: expect.stringMatching(/^if that is a host in another home.*Hub=vps.*Only if .*--same-host/i),
+    status: [SET_HUB],
   })
   expect(adviceOf([], '192.168.1.50').doctor).toMatch(/^if that is a host in another home.*Hub=NODE/)
   expect(adviceOf([server], '192.0.2.1').doctor).not.toContain('Hub')
-  expect(adviceOf([server], '192.168.1.50', 'own-key').status).toBeNull()
+  expect(adviceOf([server], '192.168.1.50', 'own-key').status).toEqual([])
 })
 
 test('until the daemon turns to the hub, ping asks for patience with a peer that has the address of this node', async () => {

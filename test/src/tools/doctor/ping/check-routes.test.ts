@@ -1,6 +1,7 @@
 // Peers that are reached by a direct route, without a tunnel, over a network that is only described.
 
 import { describe, expect, test } from 'vitest'
+import { remedyText } from '../../../../../src/base/remedy.ts'
 import { BACKENDS } from '../../../../../src/config/backend-rows.ts'
 import type { Hop } from '../../../../../src/host/routes/route-lookup.ts'
 import { type Condition, condition } from '../../../../../src/model/status/conditions.ts'
@@ -95,8 +96,8 @@ describe('without a tunnel', () => {
     expect(verdicts).toEqual([...UP_TO_VTEP, 'vtep-ipv6 bad', 'sizes good', 'pod-side good'])
     expect(steps[3]).toMatchObject({
       text: 'fd00:0:0:2::/64 is pending: 2001:db8::2 is not on the link of eth0 (No route to host)',
-      next: expect.stringMatching(/check the route: ip route get 2001:db8::2/),
     })
+    expect(remedyText(steps[3]?.next)).toContain('ip route get 2001:db8::2')
   })
 
   test('a peer of DirectRouting takes the same steps', async () => {
@@ -111,13 +112,14 @@ describe('without a tunnel', () => {
 
   test.each([
     ['conflicts', CONFLICT, /a conflicting route takes its packets/, /ip route delete 10\.244\.2\.0\/24/],
-    ['has no neighbour', noNeighbour(SUBNET, HOST), /not on the link/, /check the route: ip route get 192\.0\.2\.2/],
+    ['has no neighbour', noNeighbour(SUBNET, HOST), /not on the link/, /ip route get 192\.0\.2\.2/],
     ['cannot start', UNDERLAY_GONE, /is pending: eth0 is down or has lost its address/, /ip address show/],
     ['is refused', refused(SUBNET, 'No buffer space'), /route or entry: No buffer space/, /tries again by itself/],
   ])('a route that %s is reported with its remedy, and not probed', async (_what, reason, text, next) => {
     const { steps, verdicts } = await ping({ way: 'none', reason })
     expect(verdicts.slice(2)).toEqual(['route bad', 'sizes skipped', 'pod-side skipped'])
-    expect(steps[2]).toMatchObject({ text: expect.stringMatching(text), next: expect.stringMatching(next) })
+    expect(steps[2]?.text).toMatch(text)
+    expect(remedyText(steps[2]?.next)).toMatch(next)
   })
 
   test('a tunnel that a conflicting route replaces is not asked: the route is reported', async () => {
@@ -204,12 +206,12 @@ describe('IPv6 beside IPv4, both without a tunnel', () => {
   test.each([
     ['leads to another device', { ipv6Hop: into('tun9') }, /ip -6 route get fd00:0:0:2::2/],
     ['leads to another host', { ipv6Hop: { device: 'eth0', gateway: '2001:db8::9' } }, /ip -6 route get fd00:0:0:2::2/],
-    ['is pending', PENDING, 'check the route: ip route get 2001:db8::2'],
+    ['is pending', PENDING, 'ip route get 2001:db8::2'],
   ])('stops at a route that %s', async (_, situation, next) => {
     const { steps, verdicts } = await ping({ ipv6Way: 'direct', ...situation }, DUAL)
     const ipv6 = ['underlay-ipv6 good', 'route-ipv6 bad', 'sizes-ipv6 skipped', 'pod-side-ipv6 skipped']
     expect(verdicts).toEqual([...IPV4_GOOD, ...ipv6])
-    expect(steps.at(-3)?.next).toMatch(next)
+    expect(remedyText(steps.at(-3)?.next)).toMatch(next)
   })
 
   test('to a host without an IPv6 address has a step only if it is pending', async () => {

@@ -1,6 +1,7 @@
 // Nodes with a tunnel between IPv6 addresses of hosts beside that over IPv4: ping and doctor check both, each with its
 // underlay, device, sizes and remedies.
 import { describe, expect, test } from 'vitest'
+import { remedyText } from '../../../../../src/base/remedy.ts'
 import { doctorText } from '../../../../../src/cli/doctor-output.ts'
 import type { MatrixRow } from '../../../../../src/tools/doctor/ping/peer-survey.ts'
 import type { StepResult } from '../../../../../src/tools/doctor/ping/step-verdict.ts'
@@ -127,7 +128,7 @@ describe('ping', () => {
       { limits: small },
       'bad',
       'over IPv6: 1330 passes, 1331 to 1430 are lost; expected 1430 (1500 − 70)',
-      `passes 1400 of 1500 bytes: set Backend.MTU to 1400 (overlay 1330) on all nodes, or raise the MTU of the path; with etcd: flannelette network set Backend.MTU=1400; or ${allowIcmp}`,
+      'flannelette network set Backend.MTU=1400',
     ],
     [
       'a hole, the underlay not proven',
@@ -135,7 +136,7 @@ describe('ping', () => {
       { limits: small, ...without(IPV6.host) },
       'bad',
       'over IPv6: 1330 passes, 1331 to 1430 are lost; expected 1430 (1500 − 70)',
-      `pass 1400: find what drops larger UDP, or else set Backend.MTU to 1400 on all nodes; with etcd: flannelette network set Backend.MTU=1400; or ${allowIcmp}`,
+      'find what drops larger UDP',
     ],
     [
       'a path that is too small for IPv6 of pods',
@@ -165,8 +166,9 @@ describe('ping', () => {
     const steps = await ping({ answers: ALL, ...network }, local)
     expect(stepOf(steps, 'sizes').verdict).toBe('good')
     const step = stepOf(steps, 'sizes-ipv6')
-    expect(step).toMatchObject({ verdict, text: expect.stringContaining(text), next: expect.stringContaining(next) })
-    expect(step.next).not.toMatch(/outer-df/)
+    expect(step).toMatchObject({ verdict, text: expect.stringContaining(text) })
+    expect(remedyText(step.next)).toContain(next)
+    expect(remedyText(step.next)).not.toMatch(/outer-df/)
   })
 
   test('the remedy for IPv4 suggests no Backend.MTU that is too small for the IPv6 tunnel', async () => {

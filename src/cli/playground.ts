@@ -21,9 +21,12 @@ interface Flags {
 export function playgroundCommand({ out, err }: Writers): CliCommand {
   return new CliCommand('playground')
     .description('open a simulated cluster in a browser; needs neither root nor a network')
-    .option('--listen <address:port>', 'IP address and TCP port; :PORT is on loopback (default: a free port there)')
+    .option(
+      '--listen <address:port>',
+      'IP address and TCP port; :PORT alone means loopback (default: a free port on loopback)',
+    )
     .option('--no-open', 'only print the URL, also on a desktop')
-    .addOption(new Option('-w, --write <file>', 'write the page as one HTML file, and end').conflicts('listen'))
+    .addOption(new Option('-w, --write <file>', 'write the page as one HTML file, and exit').conflicts('listen'))
     .example('flannelette playground', 'serve the page to this machine, and open it')
     .example('flannelette playground --write playground.html', 'write a file to hand out')
     .example('flannelette playground --listen 192.0.2.1:9403', 'serve it to a classroom')
@@ -38,7 +41,7 @@ export function playgroundCommand({ out, err }: Writers): CliCommand {
       const signal = interruption()
       const server = await servePlayground(playgroundDocument(), address)
       out(`${server.url}\n`)
-      err('open this URL in a browser; Ctrl-C ends the server\n')
+      err('open this URL in a browser; press Ctrl-C to stop the server\n')
       if (open) openOnDesktop(server.url)
       if (!signal.aborted) await once(signal, 'abort')
       await server.close()
@@ -50,7 +53,7 @@ function writePage(path: string, document: string): string {
   try {
     writeFileSync(path, document)
   } catch (error) {
-    throw usageError(`${path} cannot be written: ${fileProblem(error)}`, 'choose another file with --write')
+    throw usageError(`${path} cannot be written: ${fileProblem(error)}`, 'Choose another file with --write.')
   }
   return pathToFileURL(path).href
 }

@@ -48,7 +48,7 @@ async function startOn(lab: string, host: HostPlan, flags: readonly string[], si
   const program = startInNamespace(host.namespace, withoutOperatorVariables(['etcd', ...flags]), log)
   if (await pollUntil(() => isListening(host), { limitMs: START_LIMIT_MS, pollMs: POLL_MS, program, signal })) return
   throw new FlanneletteError('lab-state', `etcd did not start on ${host.name}: ${lastLine(log)}`, {
-    remedy: `check that ${directory} has 130 MB free, or leave --etcd out`,
+    remedy: `Check that ${directory} has 130 MB free, or leave out --etcd.`,
   })
 }
 

@@ -104,7 +104,7 @@ async function removeIfUnused(directory: string): Promise<void> {
 /** Creates the directory if necessary. The lock file keeps it from being removed, and then taken by another user. */
 async function lockOwnDirectory(): Promise<{ directory: string; unlock: () => void }> {
   const directory = userDirectoryPath()
-  const remedy = 'set TMPDIR to a directory of your own, for all commands of the lab'
+  const remedy = 'Set TMPDIR to a directory that you own, and use the same value for every lab command.'
   for (;;) {
     try {
       mkdirSync(directory, { mode: 0o700 })
@@ -131,7 +131,9 @@ async function lock(directory: string): Promise<(() => void) | null> {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null
     throw error
   }
-  throw new FlanneletteError('lab-state', 'another command is starting or removing a lab', { remedy: 'stop it first' })
+  throw new FlanneletteError('lab-state', 'another command is starting or removing a lab', {
+    remedy: 'Wait for that command to finish, or stop it.',
+  })
 }
 
 async function startHolder(directory: string): Promise<void> {

@@ -78,7 +78,7 @@ function checkOptions({ seconds, streams, lengthBytes, bitrate, udp }: IperfOpti
     else checkCount('--length', lengthBytes, 1, 1_048_576)
   }
   if (bitrate !== undefined && !BITRATE.test(bitrate)) {
-    throw usageError(`--bitrate ${bitrate} is not a bit rate`, 'use bits per second such as 500000, 100M or 2.5G')
+    throw usageError(`--bitrate ${bitrate} is not a bit rate`, 'Give bits per second, such as 500000, 100M or 2.5G.')
   }
 }
 
@@ -127,7 +127,7 @@ async function startServerOnFreePort(
     if (portIsBusy && port === undefined && candidate < FIRST_PORT + PORTS - 1) continue
     const where = portIsBusy ? ` on port ${candidate}` : ''
     throw new FlanneletteError('host-command', `iperf3 does not listen in ${at.name}${where}: ${started}`, {
-      remedy: portIsBusy ? 'wait until the other measurement has ended' : '',
+      remedy: portIsBusy ? 'Wait until the other measurement has finished.' : '',
     })
   }
 }

@@ -1,5 +1,6 @@
 // State of a lab between commands: one JSON file, written atomically. That of root is in /run, and gone after a reboot
 // like the namespaces that it lists. Also finds out if this process runs on a host of a lab.
+
 import { existsSync, readdirSync, renameSync, rmSync, statSync, symlinkSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { writeFileAtomically } from '../base/atomic-file.ts'
@@ -8,7 +9,7 @@ import { FlanneletteError } from '../base/errors.ts'
 import { holdFileLock } from '../base/file-lock.ts'
 import { orNull } from '../base/or-null.ts'
 import { readOwnFile } from '../base/own-file.ts'
-import { shellCommand } from '../base/shell-command.ts'
+import { sh, step, steps } from '../base/remedy.ts'
 import { jsonText } from '../base/text.ts'
 import { identify, isAlive, type ProcessIdentity } from '../host/process.ts'
 import { isRoot, namespacesDirectory, userDirectory } from '../host/user-namespace.ts'
@@ -167,7 +168,10 @@ export function newerLabProblem(name: string): string | null {
 export function refuseNewerLab(name: string): void {
   const problem = newerLabProblem(name)
   if (problem === null) return
-  const remedy = `use the flannelette that brought it up, or remove it: ${shellCommand('flannelette', 'lab', 'down', '--name', name)}`
+  const remedy = steps(
+    'Use the version of flannelette that started the lab.',
+    step('Or remove the lab.', sh`flannelette lab down --name ${name}`),
+  )
   throw new FlanneletteError('lab-state', `cannot open the lab "${name}": ${problem}`, { remedy })
 }
 
@@ -214,8 +218,11 @@ export function requireLabState(name: string): LabState {
   const others = labNames().filter((other) => other !== name)
   const remedy =
     others.length === 0
-      ? 'bring one up: flannelette lab up'
-      : `bring it up with ${shellCommand('flannelette', 'lab', 'up', '--name', name)}, or name another: ${others.join(', ')}`
+      ? step('Start a lab.', sh`flannelette lab up`)
+      : steps(
+          step('Start the lab.', sh`flannelette lab up --name ${name}`),
+          `Or choose another lab: ${others.join(', ')}.`,
+        )
   const what = state === null ? `there is no lab "${name}"` : `the lab "${name}" is not up`
   throw new FlanneletteError('lab-state', what, { remedy })
 }
@@ -223,8 +230,11 @@ export function requireLabState(name: string): LabState {
 /** @throws FlanneletteError `lab-state` if the lab runs an exercise that was started with `--no-why` */
 export function refuseWhyIfOff(lab: string): void {
   if (readLabState(lab)?.exercise?.isWhyOff !== true) return
-  throw new FlanneletteError('lab-state', 'why is switched off in this exercise', {
-    remedy: 'watch real packets: flannelette lab exercise check, flannelette trace',
+  throw new FlanneletteError('lab-state', 'the why command is turned off in this exercise', {
+    remedy: steps(
+      step('Send test traffic to see what fails.', sh`flannelette lab exercise check`),
+      step('Or watch real packets.', sh`flannelette trace`),
+    ),
   })
 }
 
@@ -271,6 +281,6 @@ export function currentNamespace(): string | null {
 /** Runs `work` while this process holds the lock file. @throws FlanneletteError `lab-state` with the message `busy` */
 export async function withLabLock<T>(path: string, limitMs: number, busy: string, work: () => Promise<T>): Promise<T> {
   const release = await holdFileLock(path, limitMs)
-  if (release === null) throw new FlanneletteError('lab-state', busy, { remedy: 'stop it first' })
+  if (release === null) throw new FlanneletteError('lab-state', busy, { remedy: 'Wait for it to finish, or stop it.' })
   return work().finally(release)
 }

@@ -1,9 +1,10 @@
 // A lab: several hosts with pods on this machine, each host a network namespace with a separate daemon. The command
 // line, the tests and the benchmark use this class. A lab consists of its namespaces and its state file: no resource is
 // held between calls, and any process may open it again.
+
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import type { IpFamily } from '../base/ip-family.ts'
-import { shellCommand } from '../base/shell-command.ts'
+import { sh, step, steps } from '../base/remedy.ts'
 import { attempt, type CommandOptions, type CommandResult } from '../host/command.ts'
 import { endProcesses, identify, signal, waitGone } from '../host/process.ts'
 import { hasLostHolder, userDirectory } from '../host/user-namespace.ts'
@@ -129,7 +130,7 @@ export class Lab {
     refuseLabOfRoot(name)
     const lab = Lab.open(name)
     if (!hasLostHolder()) return lab
-    const remedy = `remove it: ${shellCommand('flannelette', 'lab', 'down', '--name', name)}`
+    const remedy = step('Remove what is left of the lab.', sh`flannelette lab down --name ${name}`)
     throw new FlanneletteError('lab-state', `the namespaces of the lab "${name}" are gone`, { remedy })
   }
 
@@ -179,7 +180,8 @@ export class Lab {
 
   /** Changes the network of the lab's cloud, as its operator would. @throws FlanneletteError `usage`, `host-command` */
   async changeCloud(edit: (vpc: Vpc) => Vpc): Promise<LabCloudReport> {
-    if (!this.hasCloud) throw usageError('this lab has no cloud', 'use a lab with --backend aws-vpc or gce')
+    if (!this.hasCloud)
+      throw usageError('this lab has no cloud', 'Start a lab with --backend aws-vpc or --backend gce.')
     await changeVpc(this.#state, edit)
     return labCloudReport(this.name)
   }
@@ -194,13 +196,17 @@ export class Lab {
     if (pod !== undefined) {
       const address = family === 'ipv6' || name === pod.ipv6Address ? pod.ipv6Address : pod.address
       if (address === null)
-        throw usageError(`${name} has no IPv6 address`, 'bring the lab up with --ipv6 or --family dual')
+        throw usageError(`${name} has no IPv6 address`, 'Start the lab with --ipv6 or --family dual.')
       return { name: pod.name, namespace: pod.namespace, address }
     }
     const host = hosts.find((entry) => [entry.name, entry.underlayAddress, entry.underlayIpv6].includes(name))
     if (host !== undefined) {
       const address = family === 'ipv6' || name === host.underlayIpv6 ? host.underlayIpv6 : host.underlayAddress
-      if (address === null) throw usageError(`${name} has no IPv6 address`, 'the underlay is IPv4: name pods')
+      if (address === null)
+        throw usageError(
+          `${name} has no IPv6 address`,
+          'The hosts of this lab have only IPv4 addresses. Give the name of a pod instead.',
+        )
       return { name: host.name, namespace: host.namespace, address }
     }
     throw unknownMember(name, [...this.#state.hosts, ...this.#state.pods])
@@ -319,7 +325,7 @@ export class Lab {
   #refuseInExercise(): void {
     if (this.#state.exercise === undefined) return
     throw new FlanneletteError('lab-state', 'faults cannot be added or healed during an exercise', {
-      remedy: 'repair the lab by hand, or read the solution: flannelette lab exercise solve',
+      remedy: steps('Repair the lab by hand.', step('Or read the solution.', sh`flannelette lab exercise solve`)),
     })
   }
 
@@ -399,7 +405,7 @@ export class Lab {
     const { daemon } = this.host(name)
     if (daemon === null || !signal(daemon, 'SIGKILL')) {
       throw new FlanneletteError('lab-state', `the daemon of ${name} does not run`, {
-        remedy: `start it again: ${shellCommand('flannelette', 'lab', 'heal', name)}`,
+        remedy: step('Start the daemon again.', sh`flannelette lab heal ${name}`),
       })
     }
     await waitGone([daemon], 2_000)
@@ -426,11 +432,11 @@ export class Lab {
 function refuseLabOfRoot(name: string): void {
   if (ownsLabs() || !labNames().includes(name)) return
   throw new FlanneletteError('not-permitted', `the lab "${name}" belongs to root`, {
-    remedy: 'run the command as root, or bring up your own: flannelette lab up',
+    remedy: steps('Run the command as root.', step('Or start your own lab.', sh`flannelette lab up`)),
   })
 }
 
 function unknownMember(name: string, members: readonly { readonly name: string }[]): FlanneletteError {
   const names = members.map((member) => member.name).join(', ')
-  return usageError(`there is no "${name}" in this lab`, `it has: ${names}`)
+  return usageError(`there is no "${name}" in this lab`, `Choose one of these: ${names}.`)
 }

@@ -5,8 +5,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { formatPrefix, parseIpPrefix } from '../../dataplane/index.ts'
 import { writeFileAtomically } from '../base/atomic-file.ts'
 import { FlanneletteError, usageError } from '../base/errors.ts'
-import type { Remedy } from '../base/remedy.ts'
-import { shellCommand } from '../base/shell-command.ts'
+import { type Remedy, sh, step, steps } from '../base/remedy.ts'
 import { distinct, pluralize } from '../base/text.ts'
 import { attempt, commandFailure } from '../host/command.ts'
 import { batch } from '../host/ip.ts'
@@ -168,7 +167,7 @@ function refuseFromInside(name: string): void {
   if (!belongsToLab(currentNamespace() ?? '', name)) return
   throw usageError(
     `this command runs in the lab "${name}", and cannot remove it`,
-    'repeat it outside; exit ends a lab shell',
+    'Run the command outside the lab. To leave a lab shell, type exit.',
   )
 }
 
@@ -205,7 +204,9 @@ export async function claimName(state: LabState, progress: UpContext['progress']
   const { name } = state
   refuseNewerLab(name)
   const taken = (what: string, remedy: Remedy) =>
-    new FlanneletteError('lab-state', `the lab "${name}" ${what}`, { remedy: `${remedy}, or choose another --name` })
+    new FlanneletteError('lab-state', `the lab "${name}" ${what}`, {
+      remedy: steps(remedy, 'Or choose another name with --name.'),
+    })
   const namespaces = new Set(existingNamespaces(name))
   const existing = readLabState(name)
   const why = whyStale(name, existing, namespaces)
@@ -213,9 +214,9 @@ export async function claimName(state: LabState, progress: UpContext['progress']
     progress?.(`removing the stale lab "${name}": ${why}`)
     await removeParts(name)
   } else if (existing?.phase === 'up') {
-    throw taken('is up already', `take it down first: ${shellCommand('flannelette', 'lab', 'down', '--name', name)}`)
+    throw taken('is already up', step('Remove that lab first.', sh`flannelette lab down --name ${name}`))
   }
-  if (!claimLab(state)) throw taken('is being started by another process', 'wait for it')
+  if (!claimLab(state)) throw taken('is being started by another process', 'Wait until that lab is up.')
 }
 
 export interface LabSummary {
@@ -257,7 +258,7 @@ export function impliedLab(
   const names = (live.length > 0 ? live : labs).map(({ name }) => name)
   if (names.length === 0 || names.includes(LAB_DEFAULTS.name)) return LAB_DEFAULTS.name
   if (names.length === 1) return names[0]!
-  throw usageError(`there are several labs: ${names.join(', ')}`, 'choose one with --name')
+  throw usageError(`there are several labs: ${names.join(', ')}`, 'Choose a lab with --name.')
 }
 
 /** Returns why the parts under a name belong to no running lab; `null` if there are none, or the lab starts or runs. */

@@ -1,17 +1,23 @@
 // Refuses a lab on a machine that cannot run one for any user, which is usually a container. Names all causes at once.
+
 import { closeSync, constants, openSync, readFileSync, statSync } from 'node:fs'
 import { FlanneletteError } from '../base/errors.ts'
 import { orNull } from '../base/or-null.ts'
-import { shellCommand } from '../base/shell-command.ts'
+import { sh, step, steps } from '../base/remedy.ts'
 import { missingNamespaceCapabilities } from '../host/process.ts'
 import { isRoot } from '../host/user-namespace.ts'
 import { userRefusal } from './user-blockers.ts'
 
 const TUN = '/dev/net/tun'
 /** With --cap-add and --device, /proc/sys stays read-only, and AppArmor forbids the mounts of `ip netns`. */
-const CONTAINER_REMEDY = 'if this is a container, start it with --privileged'
-const PLAYGROUND_REMEDY =
-  'the playground needs only a browser: flannelette playground --write playground.html, or in a clone: npm run playground:build'
+const CONTAINER_REMEDY = 'If this is a container, start it with --privileged.'
+const PLAYGROUND_REMEDY = steps(
+  step(
+    'Or try the playground, a simulation that needs only a browser.',
+    sh`flannelette playground --write playground.html`,
+  ),
+  step('In a clone of the repository, build the playground instead.', sh`npm run playground:build`),
+)
 
 export interface LabMachine {
   /** The error code of opening the TUN device; `null` if it opens, or if the lab needs none. */
@@ -55,9 +61,16 @@ export function machineRefusal(machine: LabMachine): FlanneletteError | null {
   if (tunError === null) return null
   if (tunError === 'EACCES' && tunMode !== null && (tunMode & 0o006) !== 0o006) {
     // Creating a device still needs CAP_NET_ADMIN in its network namespace (tuntap.rst).
-    return userRefusal(`${TUN} has mode ${tunMode.toString(8).padStart(4, '0')}`, shellCommand('chmod', '0666', TUN))
+    return userRefusal(
+      `${TUN} has mode ${tunMode.toString(8).padStart(4, '0')}`,
+      step('Let all users open the device.', sh`chmod 0666 ${TUN}`),
+    )
   }
-  const remedy = `${CONTAINER_REMEDY}, and otherwise run as root: modprobe tun; ${PLAYGROUND_REMEDY}`
+  const remedy = steps(
+    CONTAINER_REMEDY,
+    step('Otherwise load the tun module, as root.', sh`modprobe tun`),
+    PLAYGROUND_REMEDY,
+  )
   return new FlanneletteError('tun-unavailable', tunCause, { remedy })
 }
 
@@ -68,6 +81,6 @@ export function explainRefusedProgram(error: FlanneletteError): never {
 
 function containerRefusal(causes: readonly string[]): FlanneletteError {
   return new FlanneletteError('not-permitted', `a lab cannot run here: ${causes.join(', ')}`, {
-    remedy: `${CONTAINER_REMEDY}; ${PLAYGROUND_REMEDY}`,
+    remedy: steps(CONTAINER_REMEDY, PLAYGROUND_REMEDY),
   })
 }

@@ -194,10 +194,13 @@ function checkOptions(options: LabOptions): void {
   checkLabName(name)
   checkBackend(options)
   if (Object.keys(options.backendKeys ?? {}).some((key) => key.toLowerCase() === 'type')) {
-    throw usageError('--backend-keys cannot set Type', 'use --backend')
+    throw usageError('--backend-keys cannot set Type', 'Set the type with --backend.')
   }
   if (family !== 'ipv4' && ipv6) {
-    throw usageError(`--family ${family} has tunnels over IPv6, and --ipv6 carries IPv6 over IPv4`, 'leave one out')
+    throw usageError(
+      `--family ${family} has tunnels over IPv6, and --ipv6 carries IPv6 over IPv4`,
+      'Use only one of the two flags.',
+    )
   }
   checkCount('--hosts', hosts, 1, MAX_HOSTS)
   checkCount('--pods', pods, 0, MAX_PODS)
@@ -205,12 +208,17 @@ function checkOptions(options: LabOptions): void {
   checkHosts('--auto', auto, hosts)
   checkHosts('--routed', routed, hosts)
   const both = kernel.find((host) => auto.includes(host))
-  if (both !== undefined) throw usageError(`--kernel and --auto both name ${both}`, 'name it in one of them')
+  if (both !== undefined)
+    throw usageError(`--kernel and --auto both name ${both}`, `List ${both} in only one of the two flags.`)
   if (!udpChecksum && kernel.length + auto.length === 0) {
-    throw usageError('--udp-checksum off needs a host of --kernel or --auto', 'name one, or leave it out')
+    throw usageError(
+      '--udp-checksum off applies only to hosts with the kernel dataplane',
+      'List a host in --kernel or --auto, or leave out --udp-checksum.',
+    )
   }
   checkRoutes(options)
-  if (direct && hosts !== 2) throw usageError('--direct joins exactly two hosts', 'use it with --hosts 2')
+  if (direct && hosts !== 2)
+    throw usageError('--direct joins exactly two hosts', 'Add --hosts 2, or leave out --direct.')
 }
 
 function checkBackend(options: LabOptions): void {
@@ -218,7 +226,7 @@ function checkBackend(options: LabOptions): void {
   if (options.routed.length > 0 && LAB_BACKEND_ROWS[backend].carrier === 'routes') {
     throw usageError(
       `--backend ${backend} needs all hosts on one link, because the router of --routed has no route to pods`,
-      'use --backend vxlan --direct-routing, which takes the tunnel only across the router',
+      'Use --backend vxlan --direct-routing, which tunnels only the traffic that crosses the router.',
     )
   }
   const needs: [isGiven: boolean, option: string, has: (row: LabBackendRow) => boolean][] = [
@@ -231,24 +239,27 @@ function checkBackend(options: LabOptions): void {
   for (const [isGiven, option, has] of needs) {
     if (!isGiven || has(LAB_BACKEND_ROWS[backend])) continue
     const others = LAB_BACKENDS.filter((other) => has(LAB_BACKEND_ROWS[other]))
-    const remedy = `leave one out; ${option} works with ${others.join(', ')}`
+    const remedy = `Leave out ${option}, or use one of these backends: ${others.join(', ')}.`
     throw usageError(`${option} cannot be combined with --backend ${backend}`, remedy)
   }
 }
 
 function checkRoutes({ direct, routed, family }: LabOptions): void {
   if (routed.length === 0) return
-  if (direct) throw usageError('--direct cannot be combined with --routed', 'leave one out')
+  if (direct) throw usageError('--direct cannot be combined with --routed', 'Use only one of the two flags.')
   if (family === 'ipv4') return
-  throw usageError(`the router of --routed carries IPv4 only, not --family ${family}`, 'leave one out')
+  throw usageError(`the router of --routed carries IPv4 only, not --family ${family}`, 'Use only one of the two flags.')
 }
 
 function checkHosts(option: string, names: readonly string[], hosts: number): void {
   for (const [index, name] of names.entries()) {
-    if (names.indexOf(name) < index) throw usageError(`${option} names ${name} twice`, 'name each host once')
+    if (names.indexOf(name) < index) throw usageError(`${option} names ${name} twice`, 'List each host only once.')
     const number = /^host([1-9]\d*)$/.exec(name)?.[1]
     if (number === undefined || Number(number) > hosts) {
-      throw usageError(`${option} names "${name}", which this lab does not have`, `hosts are host1 to host${hosts}`)
+      throw usageError(
+        `${option} names "${name}", which this lab does not have`,
+        `Use the names host1 to host${hosts}.`,
+      )
     }
   }
 }
@@ -256,7 +267,10 @@ function checkHosts(option: string, names: readonly string[], hosts: number): vo
 /** The name becomes part of paths and namespaces. @throws FlanneletteError `usage` */
 export function checkLabName(name: string): void {
   if (NAME.test(name)) return
-  throw usageError(`the lab name "${name}" is not valid`, 'use up to 16 lower-case letters and digits, a letter first')
+  throw usageError(
+    `the lab name "${name}" is not valid`,
+    'Use up to 16 lower-case letters and digits, and start with a letter.',
+  )
 }
 
 function namespaceOf(lab: string, member: string): string {

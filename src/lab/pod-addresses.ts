@@ -33,7 +33,7 @@ export async function followLease(state: LabState, host: LabHost): Promise<LabSt
   const moved = pods.filter((pod) => pod.host === host.name)
   if (subnet !== null && moved.length > 2 ** (32 - subnet.length) - RESERVED_ADDRESSES) {
     throw new FlanneletteError('lab-state', `the subnet ${leased.subnet} is too small for the pods of ${host.name}`, {
-      remedy: 'lower SubnetLen in the network config, and restart the daemon',
+      remedy: 'Lower SubnetLen in the network config, and restart the daemon.',
     })
   }
   await renumberPodNetwork({ hostNamespace: host.namespace, subnets, mtuBytes: host.mtuBytes, pods: moved })

@@ -52,7 +52,7 @@ export async function daemonsToTrace({ lab, stateDir, apiSocket }: DaemonFlags, 
 /** Returns the lab of this machine, if it has one. @throws FlanneletteError `usage` if it has several */
 export function onlyLab(): string | undefined {
   const labs = labNames()
-  if (labs.length > 1) throw usageError(`there are several labs: ${labs.join(', ')}`, 'choose one with --lab')
+  if (labs.length > 1) throw usageError(`there are several labs: ${labs.join(', ')}`, 'Choose a lab with --lab.')
   return labs[0]
 }
 
@@ -79,7 +79,7 @@ export async function labDaemons(lab: string, namespace: string | null = null, f
 async function daemonsAt(locations: readonly StatusLocation[], filter: string): Promise<FoundDaemons> {
   const daemons = await Promise.all(locations.map((location) => daemonAt(location, undefined, filter)))
   if (new Set(daemons.map(({ node }) => node.name)).size < daemons.length) {
-    throw usageError('two sockets lead to the same node', 'give one socket for each node')
+    throw usageError('two sockets lead to the same node', 'Give only one socket for each node.')
   }
   return { daemons, names: new Map(), skipped: [] }
 }

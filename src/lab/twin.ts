@@ -1,8 +1,10 @@
 // One identical packet through both dataplanes. One host sends it twice, first with the userspace dataplane and then with
 // the kernel's VTEP, so that addresses and MACs are equal; its peer captures both frames on the underlay.
+
 import { describeLayers, type FieldNote } from '../../dataplane/index.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import { IP_VERSIONS, type IpFamily } from '../base/ip-family.ts'
+import { sh, step } from '../base/remedy.ts'
 import { run } from '../host/command.ts'
 import { deviceKindBlocker } from '../host/device-support.ts'
 import { loadRuleset, replaceTable } from '../host/firewall/nftables.ts'
@@ -22,7 +24,8 @@ export interface TwinFrames {
 export async function captureTwins(name: string, family: IpFamily, context: UpContext): Promise<TwinFrames> {
   // Another user cannot ask the kernel yet; the daemon of host1 reports the blocker later.
   const blocker = isRoot() ? await deviceKindBlocker('vxlan') : null
-  if (blocker !== null) throw new FlanneletteError('host-command', blocker, { remedy: 'modprobe vxlan' })
+  if (blocker !== null)
+    throw new FlanneletteError('host-command', blocker, { remedy: step('Load the vxlan module.', sh`modprobe vxlan`) })
   await run(['tcpdump', '--version'])
   // On a `wire` the sender completes its checksums.
   const lab = await Lab.up({ name, hosts: 2, pods: 1, underlay: 'wire', family }, { ...context, owned: true })

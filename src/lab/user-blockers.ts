@@ -2,7 +2,7 @@
 
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import { MAX_SOCKET_PATH_BYTES } from '../base/local-socket.ts'
-import { shellCommand } from '../base/shell-command.ts'
+import { prefixed, type Remedy, sh, step, steps } from '../base/remedy.ts'
 import { pluralize } from '../base/text.ts'
 import { systemFileText } from '../base/text-input.ts'
 import { firstLine } from '../host/command.ts'
@@ -22,13 +22,16 @@ type ReadProc = (path: string) => string
 export function namespaceRefusal(stderr: string, read: ReadProc = systemFileText): FlanneletteError {
   const setting = (name: string) => read(`/proc/sys/${name.replaceAll('.', '/')}`).trim()
   const forbiddenBy = (name: string, wanted: number) =>
-    userRefusal(`${name} is ${setting(name)}`, shellCommand('sysctl', '-w', `${name}=${wanted}`))
+    userRefusal(`${name} is ${setting(name)}`, step('Change the setting.', sh`sysctl -w ${`${name}=${wanted}`}`))
   const said = firstLine(stderr) || 'unshare exited without a message'
   if (said.includes('No space left on device')) {
     const zero = LIMITS.find((name) => setting(name) === '0')
     if (zero !== undefined) return forbiddenBy(zero, AMPLE_LIMIT)
     const limits = LIMITS.map((name) => `${name} is ${setting(name)}`).join(', ')
-    return userRefusal(`a limit of namespaces is reached, here or outside of this container (${limits})`, 'raise it')
+    return userRefusal(
+      `a limit of namespaces is reached, here or outside of this container (${limits})`,
+      'Raise that limit.',
+    )
   }
   if (/not permitted|permission denied/i.test(said)) {
     // Patches of Debian and of Ubuntu; other kernels lack these settings.
@@ -38,14 +41,14 @@ export function namespaceRefusal(stderr: string, read: ReadProc = systemFileText
     const isAppArmor = setting('kernel.apparmor_restrict_unprivileged_userns') === '1'
     if (isFiltered && (!isAppArmor || said.includes('unshare failed'))) {
       const cause = `a seccomp filter is active, as in a container or a service with RestrictNamespaces= (${said})`
-      return userRefusal(cause, 'start the container with --privileged')
+      return userRefusal(cause, 'Start the container with --privileged.')
     }
     if (isAppArmor) return forbiddenBy('kernel.apparmor_restrict_unprivileged_userns', 0)
   }
   if (read('/proc/self/uid_map') === '') {
-    return userRefusal('this kernel has no user namespaces', 'boot a kernel with CONFIG_USER_NS')
+    return userRefusal('this kernel has no user namespaces', 'Boot a kernel with CONFIG_USER_NS.')
   }
-  return userRefusal(said, 'allow user namespaces; a chroot or a security module may forbid them')
+  return userRefusal(said, 'Allow user namespaces. A chroot or a security module may forbid them.')
 }
 
 /** @throws FlanneletteError `usage` if TMPDIR makes the path of a socket of the lab's daemons too long */
@@ -53,7 +56,7 @@ export function requireShortPaths({ name, hosts }: LabPlan, backend: LabOptions[
   const socket = `${hostFiles(name, hosts.at(-1)!.name).directory}/${LAB_BACKEND_ROWS[backend].longestSocket}`
   const excess = Buffer.byteLength(socket) - MAX_SOCKET_PATH_BYTES
   if (excess <= 0) return
-  const remedy = 'set TMPDIR to a shorter directory, for all commands of the lab'
+  const remedy = 'Set TMPDIR to a shorter path, and use the same value for every lab command.'
   throw usageError(`the path of the socket ${socket} is ${pluralize(excess, 'byte')} too long`, remedy)
 }
 
@@ -64,14 +67,14 @@ export function explainRefusedRule(error: FlanneletteError): never {
     'not-permitted',
     'this kernel allows no rule that rewrites packets in a lab without root',
     {
-      remedy: 'use a lab of root',
+      remedy: 'Start the lab as root.',
       cause: error,
     },
   )
 }
 
-export function userRefusal(cause: string, change: string): FlanneletteError {
+export function userRefusal(cause: string, change: Remedy): FlanneletteError {
   return new FlanneletteError('not-permitted', `this system forbids a lab without root: ${cause}`, {
-    remedy: `run the command as root, or ask the administrator: ${change}`,
+    remedy: steps('Run the command as root.', prefixed('Or, as the administrator, ', change)),
   })
 }

@@ -12,5 +12,5 @@ export function parseQuestionPort(text: string): number | undefined {
   if (text === '') return undefined
   const port = Number(text)
   if (/^\d+$/.test(text) && port >= 1 && port <= 65535) return port
-  throw usageError(`"${sanitize(text)}" is not a port`, 'give a whole number from 1 to 65535')
+  throw usageError(`"${sanitize(text)}" is not a port`, 'Give a whole number from 1 to 65535.')
 }

@@ -51,7 +51,9 @@ function runCommand(output: Writers, exit: (code: number) => void): CliCommand {
   )
   return new CliCommand('run')
     .description('build a lab for each contestant, measure them in turn, and write JSON, Markdown and a chart')
-    .addOption(someOf('--contestant <names>', 'what forwards, the baseline first', Object.keys(CONTESTANTS)))
+    .addOption(
+      someOf('--contestant <names>', 'the dataplanes to compare, the baseline first', Object.keys(CONTESTANTS)),
+    )
     .option(
       '--variant <name=flags>',
       'add flannelette with these flags of `run`; a contestant may precede the flags; repeatable',
@@ -108,7 +110,7 @@ function runCommand(output: Writers, exit: (code: number) => void): CliCommand {
     )
     .outputForms('markdown')
     .note(
-      'Lists have commas. With --contestant, --variant, --measure or --underlay, every combination is measured in place of the standard set; the defaults are then kernel,ours and tcp and wire. Labs need root.',
+      'Separate list items with commas. With --contestant, --variant, --measure or --underlay, every combination is measured in place of the standard set; the defaults are then kernel,ours and tcp and wire. Labs need root.',
     )
     .example('flannelette bench run --peer ovs,nebula', 'add Open vSwitch, and an overlay that encrypts')
     .example('flannelette bench run --measure tcp,rtt --variant two=--workers=2', 'find out what a flag gains')
@@ -140,13 +142,13 @@ function benchCompareCommand(output: Writers): CliCommand {
       const b = readResult(second)
       const rows = compareResults(a, b)
       if (rows.length === 0)
-        throw usageError('the results have no measurement in common', 'run both with the same flags')
+        throw usageError('the results have no measurement in common', 'Run both benchmarks with the same flags.')
       output.out(formatReport(flags.output, { rows }, comparisonSections(a, b)))
     })
 }
 
 function readResult(path: string): BenchResult {
-  const remedy = 'name a JSON file that `flannelette bench` has written'
+  const remedy = 'Give a JSON result file that the bench command has saved.'
   try {
     const result = parsePlainJson(readTextFile(path, 'benchResult')) as BenchResult
     resultSections(result) // fails if a part is missing

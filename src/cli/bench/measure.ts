@@ -1,7 +1,9 @@
 // Carries out `flannelette bench run`: checks its flags, runs the plan, and prints and saves each result as soon as it exists.
+
 import { writingProblem } from '../../base/atomic-file.ts'
 import { checkCount } from '../../base/check-count.ts'
 import { EXIT, usageError } from '../../base/errors.ts'
+import { sh, step, steps } from '../../base/remedy.ts'
 import { MASK, maskSecrets } from '../../base/secrets.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { deviceKindBlocker } from '../../host/device-support.ts'
@@ -71,11 +73,14 @@ export function checkFlags({ rounds, time, mtu = [], to, secret }: BenchFlags, s
   checkCount('--time', time / 1000, 1, MAX_ROUND_SECONDS)
   for (const bytes of mtu) checkCount('--mtu', bytes, 1400, 9216)
   if ((to === undefined) !== (secret === undefined)) {
-    const remedy = 'run `flannelette bench serve --tunnels` on the other machine, and type the line that it prints'
-    throw usageError('--to and --secret need each other', remedy)
+    const remedy = steps(
+      step('Start the server.', sh`flannelette bench serve --tunnels`, 'the other machine'),
+      'Then run the command that it prints on this machine.',
+    )
+    throw usageError('--to and --secret must be used together', remedy)
   }
   const problem = save === false ? null : writingProblem(`${save}.json`)
-  if (problem !== null) throw usageError(`cannot write ${save}.json: ${problem}`, 'name another path with --save')
+  if (problem !== null) throw usageError(`cannot write ${save}.json: ${problem}`, 'Choose another path with --save.')
 }
 
 /** A user who chooses the rounds gets all of them, however long that takes. */

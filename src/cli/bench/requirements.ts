@@ -8,7 +8,7 @@ import { isRoot } from '../../host/user-namespace.ts'
 export function requireRootForBench(): void {
   if (isRoot()) return
   const message = 'a benchmark needs root: in a user namespace the socket buffers are too small for true figures'
-  throw new FlanneletteError('not-permitted', message, { remedy: 'run it as root' })
+  throw new FlanneletteError('not-permitted', message, { remedy: 'Run the command as root.' })
 }
 
 /** The remedy installs all that are missing. */

@@ -1,7 +1,9 @@
 // `flannelette bench serve`: the other end of a measurement between two machines.
+
 import type { AddressInfo } from 'node:net'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { PRIVATE_RANGES } from '../../base/private-ranges.ts'
+import { placeholder, sh, step, steps } from '../../base/remedy.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { withPort } from '../../base/text.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
@@ -39,7 +41,10 @@ export function benchServeCommand(output: Writers): CliCommand {
     .action((at: BenchServer | undefined, flags: { tunnels?: true }) => {
       if (flags.tunnels) return serveTunnels(at ?? { port: CONTROL_PORT }, output)
       if (at === undefined) {
-        throw usageError('bench serve needs an address or --tunnels', 'see flannelette bench serve --help')
+        throw usageError(
+          'bench serve needs an address or --tunnels',
+          step('See the examples in the help.', sh`flannelette bench serve --help`),
+        )
       }
       requireBenchPrograms()
       return serveBench(at, interruption(), () => output.err(`listening on ${withPort(at.host, at.port)}\n`))
@@ -63,8 +68,11 @@ function serveTunnels(at: ListeningPoint, output: Writers): Promise<void> {
 async function instructions({ address, port }: AddressInfo, secret: string): Promise<string> {
   const [arrivals, ruleset] = await Promise.all([arrivalsAt(address), readRuleset()])
   if (arrivals.length === 0) {
-    throw new FlanneletteError('interface-unsuitable', 'this machine has no address that another one could reach', {
-      remedy: 'connect it to a network, or name the address: flannelette bench serve --tunnels ADDRESS:5300',
+    throw new FlanneletteError('interface-unsuitable', 'this machine has no address that another machine could reach', {
+      remedy: steps(
+        'Connect this machine to a network.',
+        step('Or give the address to listen on.', sh`flannelette bench serve --tunnels ${placeholder('ADDRESS')}:5300`),
+      ),
     })
   }
   // A clone has no program of that name.

@@ -43,7 +43,7 @@ export function healCommand(): CliCommand {
     .outputForms()
     .example('flannelette lab heal', 'remove every fault')
     .example('flannelette lab heal host3', 'remove the faults of one host')
-    .argument('[what]', 'a kind of fault, such as loss, or a host; everything when absent')
+    .argument('[what]', 'a kind of fault, such as loss, or a host (default: everything)')
     .action(async (what: string | undefined, flags: LabFlags) => {
       const lab = Lab.enter(flags.name)
       await lab.heal(what)

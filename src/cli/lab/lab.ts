@@ -5,6 +5,7 @@ import { setImmediate as immediate } from 'node:timers/promises'
 import { InvalidArgumentError, Option } from 'commander'
 import { EXIT, usageError } from '../../base/errors.ts'
 import { type JsonObject, parseJsonObject } from '../../base/json-object.ts'
+import { sh, step, steps } from '../../base/remedy.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { pluralize } from '../../base/text.ts'
 import { DRIVERS } from '../../config/flag-table.ts'
@@ -80,7 +81,11 @@ function upCommand(): CliCommand {
     .option('--kernel <hosts>', 'hosts with the kernel dataplane: host2,host3', commaList, [])
     .option('--auto <hosts>', 'hosts that choose the kernel dataplane if possible', commaList, [])
     .addOption(choiceOption('--backend <type>', 'backend of the network', LAB_BACKENDS))
-    .option('--backend-keys <json>', 'further keys of Backend in the network config: {"Mode":"auto"}', jsonObject)
+    .option(
+      '--backend-keys <json>',
+      'additional keys for Backend in the network config, for example {"Mode":"auto"}',
+      jsonObject,
+    )
     .addOption(
       choiceOption(
         '--underlay <kind>',
@@ -126,7 +131,7 @@ function labOptions({ output: _, json: __, udpChecksum, driver, daemonArg, ...op
 
 function listCommand(): CliCommand {
   return new CliCommand('list')
-    .description('list your labs; without any, those of root')
+    .description("list your labs, or root's labs if you have none")
     .outputForms()
     .example('flannelette lab list', 'print one line for each lab')
     .example("flannelette lab list -o json | jq -r '.labs[].name'", 'print the names')
@@ -137,7 +142,7 @@ function listCommand(): CliCommand {
 }
 
 function statusCommand(): CliCommand {
-  return labSubcommand('status', 'hosts, daemons, pods, routes of a cloud, and faults')
+  return labSubcommand('status', 'show the hosts, daemons, pods, cloud routes and faults')
     .outputForms()
     .example('flannelette lab status', 'print the tables')
     .example("flannelette lab status -o json | jq '.pods[].address'", 'list the addresses of the pods')
@@ -159,12 +164,12 @@ interface PingFlags extends LabFlags {
 }
 
 function pingCommand(): CliCommand {
-  return labSubcommand('ping', 'ping one member from another, or every pair of pods')
+  return labSubcommand('ping', 'ping from one pod or host to another, or between every pair of pods')
     .outputForms()
     .example('flannelette lab ping all -6', 'ping every pair of pods by IPv6')
     .example('flannelette lab ping pod1.1 pod2.1 -c 10 -s 1400', 'send ten large echo requests')
     .argument('<from|all>', 'pod1.1, host1, …, or all')
-    .argument('[to]', 'member to ping, also by address')
+    .argument('[to]', 'pod or host to ping, by name or address')
     .option('-6', 'use IPv6 addresses')
     .option('-c, --count <n>', 'echo requests per pair', wholeNumber, 1)
     .option('-s, --size <bytes>', 'bytes of ICMP payload (default: 56)', wholeNumber)
@@ -186,11 +191,14 @@ function checkPair(from: string, to: string | undefined): void {
   if (from === 'all' && to !== undefined) {
     throw usageError(
       `"all" pings every pair of pods: ${to} is one argument too many`,
-      'use: ping all, or name two members',
+      `Leave out ${to}, or give two pods or hosts.`,
     )
   }
   if (from !== 'all' && to === undefined) {
-    throw usageError(`there is no second member for ${from} to ping`, 'add a second member, or use: ping all')
+    throw usageError(
+      `no destination is given for the ping from ${from}`,
+      steps('Add a pod or host as the destination.', step('Or ping every pair of pods.', sh`flannelette lab ping all`)),
+    )
   }
 }
 
@@ -204,7 +212,7 @@ interface IperfFlags extends LabFlags {
 }
 
 function iperfCommand(): CliCommand {
-  return labSubcommand('iperf', 'throughput between two members, by iperf3')
+  return labSubcommand('iperf', 'measure throughput between two pods or hosts with iperf3')
     .outputForms()
     .example('flannelette lab iperf pod1.1 pod3.1 --time 5s', 'measure one TCP stream')
     .example(
@@ -212,7 +220,7 @@ function iperfCommand(): CliCommand {
       'measure the loss of datagrams at a fixed rate',
     )
     .argument('<from>', 'sender')
-    .argument('<to>', 'receiver, also by address')
+    .argument('<to>', 'receiving pod or host, by name or address')
     .option('-6', 'use IPv6 addresses')
     .option('-u, --udp', 'datagrams instead of a TCP stream')
     .option('-b, --bitrate <rate>', 'rate to send at, such as 100M')

@@ -21,7 +21,7 @@ export function execCommand(): CliCommand {
     labSubcommand('exec', 'run a program in a host, a pod or the switch')
       .example('flannelette lab exec pod1.1 -- ip route', 'print the routes of a pod')
       .example('flannelette lab exec host1 -- flannelette status', 'check the node of a host')
-      .note('The exit code is that of the program, once it has started.')
+      .note('Once the program has started, its exit code is returned.')
       .argument('<member>', 'host1, pod1.1, switch, …')
       // Version 0.1.0 offered this flag. It has no effect: the output is that of the program.
       .addOption(new Option('-o, --output <form>').choices(['text', 'json']).hideHelp())
@@ -38,9 +38,9 @@ export function labShellCommand(): CliCommand {
     .example('flannelette lab shell host1', 'work on a node: flannelette status, tcpdump, ip')
     .example('flannelette lab shell pod1.1', 'work in a pod')
     .note(
-      "The network and the hostname are the member's, and on a host also /run/flannel, /etc/cni and /var/lib/cni. Other files and processes are those of this machine.",
+      'The shell has the network and hostname of the host or pod. On a host, it also has its own /run/flannel, /etc/cni and /var/lib/cni. All other files and processes belong to this machine.',
     )
-    .note('The exit code is that of the program, once it has started.')
+    .note('Once the program has started, its exit code is returned.')
     .argument('<member>', 'host1, pod1.1, switch, …')
     .action((member: string, flags: LabFlags) => {
       const lab = Lab.enter(flags.name)
@@ -84,7 +84,7 @@ export function logsCommand(): CliCommand {
     .outputForms()
     .example('flannelette lab logs host3 -c 20', 'print the last lines of one daemon')
     .example('flannelette lab logs --follow', 'watch all daemons')
-    .argument('[host...]', 'hosts, or cloud for the changes and refusals of its API; all hosts when absent')
+    .argument('[host...]', 'host names, or cloud for the log of the cloud API (default: all hosts)')
     .option('-f, --follow', 'print new lines until Ctrl-C, or until the lab is taken down')
     .option('-c, --count <n>', 'print only the last n lines', wholeNumber)
     .action(async (names: string[], flags: LogsFlags) => {

@@ -2,6 +2,7 @@
 
 import { basename } from 'node:path'
 import { withOwnProgram } from '../../base/own-program.ts'
+import { sh, step, steps } from '../../base/remedy.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { table } from '../../base/table.ts'
 import { mark, type Terminal } from '../../base/terminal.ts'
@@ -67,7 +68,9 @@ export function cloudText(cloud: LabCloudReport, terminal: Terminal): string {
   const stopped = cloud.instances.filter(({ mayForward }) => !mayForward).map(({ host }) => host)
   const problems = [
     ...(stopped.length === 0 ? [] : [`${whyNotForwarding} for ${stopped.join(', ')}`]),
-    ...(cloud.standInPid === null ? ['its stand-in does not run; start it: flannelette lab heal'] : []),
+    ...(cloud.standInPid === null
+      ? [step('The simulated cloud is not running. Start it.', sh`flannelette lab heal`)]
+      : []),
   ]
   const routes = table([isNamed ? 'CLOUD ROUTE' : 'CLOUD TABLE', 'DESTINATION', 'TARGET'], rows, terminal)
   return routes + problems.map((problem) => paragraph(problem, terminal, 'cloud: ')).join('')
@@ -92,7 +95,7 @@ export function lostText(losses: Readonly<Record<string, number>>, terminal: Ter
 }
 
 export function labListText(labs: readonly LabSummary[], terminal: Terminal): string {
-  if (labs.length === 0) return 'no lab is up; bring one up: flannelette lab up\n'
+  if (labs.length === 0) return paragraph(step('No lab is up. Start one.', sh`flannelette lab up`), terminal)
   const rows = labs.map(({ name, state, options, daemons, faults, faultsHidden }) => [
     name,
     state,
@@ -102,8 +105,8 @@ export function labListText(labs: readonly LabSummary[], terminal: Terminal): st
     faultsHidden ? 'hidden' : faults.map(describeFault).join('; ') || 'none',
   ])
   const stale = labs.flatMap(({ name, why }) => {
-    const removal = shellCommand('flannelette', 'lab', 'down', '--name', name)
-    return why === null ? [] : paragraph(`${why}; remove it: ${removal}`, terminal, `${name} is stale: `)
+    const removal = step('Remove the lab.', sh`flannelette lab down --name ${name}`)
+    return why === null ? [] : paragraph(steps(why, removal), terminal, `${name} is stale: `)
   })
   const heading = ['NAME', 'STATE', 'BACKEND', 'DAEMONS', 'PODS', { title: 'FAULTS', wrap: true }]
   return table(heading, rows, terminal) + stale.join('')

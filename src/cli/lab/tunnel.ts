@@ -1,7 +1,8 @@
 // `flannelette lab tunnel`: runs the tunnel in one file on this terminal, in place of a host's daemon.
+
 import { addAbortListener } from 'node:events'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { sh, step } from '../../base/remedy.ts'
 import { endProcesses } from '../../host/process.ts'
 import { Lab } from '../../lab/lab.ts'
 import { DAEMON_GRACE_MS, impliedLab } from '../../lab/lifecycle.ts'
@@ -25,17 +26,21 @@ export function tunnelCommand(): CliCommand {
       "A copy may import Node's modules and flannelette's library, but no other file. Its types are checked only in a clone.",
     )
     .argument('[host]', 'host1, host2, …')
-    .argument('[file]', 'a copy of the example; the example itself when absent')
+    .argument('[file]', 'your copy of the example (default: the example itself)')
     .option('--name <lab>', 'name of the lab; needed only if several are up')
     .option('--print', 'print the source of the example, and run nothing')
     .option('-v, --verbose', 'print a line for each packet, not only for each drop')
     .action(async (host: string | undefined, file: string | undefined, flags: TunnelFlags) => {
       if (flags.print) {
-        if (host !== undefined) throw usageError('--print takes no host and no file', 'leave them out')
+        if (host !== undefined) throw usageError('--print takes no host and no file', 'Use --print without arguments.')
         process.stdout.write(readTunnelSource(exampleTunnelFile()))
         return
       }
-      if (host === undefined) throw usageError('the tunnel needs a host', 'name one: flannelette lab tunnel host1')
+      if (host === undefined)
+        throw usageError(
+          'the tunnel needs a host',
+          step('Give the host to run it on, as in this example.', sh`flannelette lab tunnel host1`),
+        )
       await runTunnel(Lab.enter(flags.name ?? impliedLab()), host, file ?? exampleTunnelFile(), flags)
     })
 }
@@ -46,7 +51,7 @@ async function runTunnel(lab: Lab, host: string, file: string, { verbose }: Tunn
   if (typeErrors !== '') process.stderr.write(`${typeErrors}the tunnel starts in spite of these errors\n`)
   const interrupted = interruption()
   const tunnel = await lab.startTunnel(host, { ...program, flags: verbose ? ['--verbose'] : [] })
-  process.stderr.write(`${file} runs in place of the daemon of ${host}; Ctrl-C ends it\n`)
+  process.stderr.write(`${file} runs in place of the daemon of ${host}; press Ctrl-C to stop\n`)
   addAbortListener(interrupted, () => void endProcesses([tunnel.process], DAEMON_GRACE_MS))
   const { exitCode, signal } = await tunnel.ended
 
@@ -54,7 +59,10 @@ async function runTunnel(lab: Lab, host: string, file: string, { verbose }: Tunn
   const isInterrupted = interrupted.aborted || signal === 'SIGINT'
   if (!isInterrupted && (signal === 'SIGTERM' || signal === 'SIGKILL')) {
     // A new daemon would undo the work of `lab down` or `lab fault crash`.
-    const remedy = `if the host still needs a daemon: ${shellCommand('flannelette', 'lab', 'heal', host, '--name', lab.name)}`
+    const remedy = step(
+      'If the host still needs a daemon, start it.',
+      sh`flannelette lab heal ${host} --name ${lab.name}`,
+    )
     throw new FlanneletteError('lab-state', `another process has stopped the tunnel of ${host}`, { remedy })
   }
   await lab.stopAndStart(host)
@@ -64,7 +72,7 @@ async function runTunnel(lab: Lab, host: string, file: string, { verbose }: Tunn
     'host-command',
     `${file} ${signal ? `was killed by ${signal}` : `exited with code ${exitCode}`}`,
     {
-      remedy: 'correct the error that it has printed above',
+      remedy: 'Correct the error that is printed above.',
     },
   )
 }

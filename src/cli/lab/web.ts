@@ -14,14 +14,19 @@ interface WebFlags {
 
 export function webCommand(): CliCommand {
   return labSubcommand('web', 'serve a web page with packets, tables and traffic, and print its URL')
-    .option('--listen <address:port>', 'IP address and TCP port; :PORT is on loopback (default: a free port there)')
+    .option(
+      '--listen <address:port>',
+      'IP address and TCP port; :PORT alone means loopback (default: a free port on loopback)',
+    )
     .example('flannelette lab web', 'serve the page to this machine')
     .example('flannelette lab web --listen 192.0.2.1:9402', 'serve it to a classroom')
-    .note('The URL contains a token. It lets its holder read the packets of the lab, and change nothing.')
+    .note(
+      'The URL contains a token. Anyone who has the URL can read the packets of the lab, but cannot change anything.',
+    )
     .action((flags: LabFlags & WebFlags) =>
       serveUntil(interruption(), Lab.enter(flags.name), flags, (url) => {
         process.stdout.write(`${url}\n`)
-        process.stderr.write('open this URL in a browser; Ctrl-C ends the server\n')
+        process.stderr.write('open this URL in a browser; press Ctrl-C to stop the server\n')
       }),
     )
 }

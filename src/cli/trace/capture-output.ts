@@ -5,7 +5,9 @@ import { createWriteStream, openSync, statSync } from 'node:fs'
 import { release, type } from 'node:os'
 import { finished } from 'node:stream/promises'
 import { usageError } from '../../base/errors.ts'
+import { terminalOf } from '../../base/terminal.ts'
 import { packageVersion } from '../../base/version.ts'
+import { paragraph } from '../../base/wrap.ts'
 import type { JourneySource } from '../../tools/trace/journey/journey.ts'
 import { PcapngWriter } from '../../tools/trace/wireshark/pcapng-writer.ts'
 import { decodeHint, tcpAnalysisHint } from '../../tools/trace/wireshark/wireshark-profile.ts'
@@ -59,7 +61,8 @@ export function captureOutput(
     const peers = source.coverage.flatMap(({ addresses }) =>
       addresses.map((address) => source.names.get(address) ?? address),
     )
-    process.stderr.write(`${decodeHint(nodes, pcapng)}\n${tcpAnalysisHint([...new Set(peers)], pcapng)}\n`)
+    const hints = [decodeHint(nodes, pcapng), tcpAnalysisHint([...new Set(peers)], pcapng)]
+    process.stderr.write(paragraph(hints, terminalOf(process.stderr)))
   }
   const closed = new AbortController()
   const signal = AbortSignal.any([interrupted, closed.signal])
@@ -94,12 +97,15 @@ export function captureOutput(
 function openDestination(path: string): Destination {
   if (path === '-') {
     if (process.stdout.isTTY)
-      throw usageError('pcapng is binary, and standard output is a terminal', 'name a file, or use a pipe')
+      throw usageError(
+        'pcapng is binary, and standard output is a terminal',
+        'Give a file name, or pipe the output into another program.',
+      )
     // main.ts flushes standard output and reports its failures.
     return { stream: process.stdout, close: async () => {} }
   }
   const fail = (cause: unknown): never => {
-    throw captureWriteError(path, cause, 'check the directory and its free space, or name another file')
+    throw captureWriteError(path, cause, 'Check that the directory exists and has free space, or choose another file.')
   }
   try {
     const stream = createWriteStream(path, { fd: openSync(path, 'w') })

@@ -1,4 +1,5 @@
 // The output of `trace --connections` as a stream: each connection when its verdict is known or changes.
+import type { Remedy } from '../../base/remedy.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { pluralize } from '../../base/text.ts'
 import type { ConnectionReport } from '../../tools/connections/connection-report.ts'
@@ -45,7 +46,7 @@ export class ConnectionLines {
     return this.#left === 0
   }
 
-  async update(report: ConnectionReport, warning: string | null): Promise<void> {
+  async update(report: ConnectionReport, warning: Remedy | null): Promise<void> {
     if (warning !== null && !this.#hasWarned) {
       inform(warning)
       this.#hasWarned = true

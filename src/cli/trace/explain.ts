@@ -1,4 +1,5 @@
 // `flannelette explain [INPUT]`: explains a capture file, tcpdump's text or pasted bytes. It needs no daemon and no root.
+
 import { once } from 'node:events'
 import { createReadStream, existsSync } from 'node:fs'
 import { basename } from 'node:path'
@@ -8,6 +9,7 @@ import type { Layer } from '../../../dataplane/index.ts'
 import { checkCount } from '../../base/check-count.ts'
 import { EXIT, usageError } from '../../base/errors.ts'
 import { limitOldSpaceGrowth } from '../../base/heap-limits.ts'
+import { remedyText, steps } from '../../base/remedy.ts'
 import { markColumn, terminalOf } from '../../base/terminal.ts'
 import { pluralize, sanitize } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
@@ -60,9 +62,12 @@ const LAST_PACKETS_MS = 1000
 
 export function explainCommand(output: Writers, exit: (code: number) => void): CliCommand {
   return new CliCommand('explain')
-    .description('explain a capture file, pasted output of tcpdump or hex, and say what is wrong')
+    .description('explain a capture file, or pasted tcpdump output or hex, and say what is wrong')
     .example('flannelette explain', 'paste the output of tcpdump, then press Ctrl-D')
-    .example('flannelette explain eth0.pcap --packet 7 --html packet.html', 'one packet, also as a page')
+    .example(
+      'flannelette explain eth0.pcap --packet 7 --html packet.html',
+      'explain one packet, and save it as a web page',
+    )
     .example("flannelette explain eth0.pcap --inner 'tcp port 80' --simulate", 'what this node does with these packets')
     .exitCodes({ failed: 'no packet matches, or the capture is damaged', usage: 'wrong usage, or unreadable input' })
     .argument('[input...]', 'a file, or the bytes as text (default: standard input)')
@@ -72,13 +77,18 @@ export function explainCommand(output: Writers, exit: (code: number) => void): C
     .option('--inner <expression>', 'pcap-filter(7) for the inner packet, or for a packet without a tunnel')
     .option('--outer <expression>', 'pcap-filter(7) for the outer packet')
     .addOption(
-      new Option('--verdict <verdict>', 'verdict of the simulation, or else of the trace that wrote the file').choices(
-        JOURNEY_VERDICTS,
-      ),
+      new Option(
+        '--verdict <verdict>',
+        'only packets with this verdict, from --simulate or from the trace that wrote the file',
+      ).choices(JOURNEY_VERDICTS),
     )
     .option('--peer <addresses>', 'only packets to or from these public addresses, separated by commas')
-    .option('--reason <names>', 'drop reasons, separated by commas')
-    .addOption(new Option('--layer <name>', 'the first header, in place of the guess').choices(FIRST_HEADERS))
+    .option('--reason <names>', 'only packets dropped for these reasons, separated by commas')
+    .addOption(
+      new Option('--layer <name>', 'the header that each packet starts with (default: detected)').choices(
+        FIRST_HEADERS,
+      ),
+    )
     .option('--simulate', 'show what this node would do with each packet; sends nothing')
     .option('--state-dir <path>', 'state directory of the node, or a copy of it; implies --simulate')
     .option('--html <file>', 'also write one self-contained page')
@@ -151,7 +161,7 @@ async function explain(words: readonly string[], flags: Flags, output: Writers):
       const about = `${complete ? '' : 'The first '}${pluralize(count, 'packet')}. Point at a byte to see its field, or at a field to see its bytes.`
       writePage(flags.html, {
         title: `Packets of ${basename(input.name)}`,
-        about: [about, ...(verdict === null ? [] : verdictSentences(verdict))].join(' '),
+        about: remedyText(steps(about, ...(verdict === null ? [] : verdictSentences(verdict)))),
         sections: document.map(explanationSection),
       })
     }
@@ -205,7 +215,7 @@ function refuseFlagsForBytes({ inner, outer, peer, verdict, reason, simulate, st
   if (![inner, outer, peer, verdict, reason, simulate, stateDir].some(Boolean)) return
   throw usageError(
     'filters and --simulate need the bytes of packets, which this output of tcpdump lacks',
-    'leave them out, or capture again with -w FILE or -xx',
+    'Leave out these flags, or capture again with the tcpdump flag -w FILE or -xx.',
   )
 }
 
@@ -214,7 +224,10 @@ function inputOf(words: readonly string[], notify: (text: string) => void): Inpu
   const isFile = path === '-' || existsSync(path) || /^[\w./~-]*\.\w+$|^\/\w+\/[\w./-]*$/.test(path)
   if (!isFile) return { name: 'the command line', chunks: [Buffer.from(words.join(' '))] }
   if (words.length > 1)
-    throw usageError('explain reads one file', 'give a filter with --inner, or join files with mergecap')
+    throw usageError(
+      'explain reads one file',
+      'If the other arguments are a filter, pass it with --inner. To read several files, first merge them with mergecap.',
+    )
   if (path !== '-') return { name: path, chunks: chunksOfFile(path) }
   if (process.stdin.isTTY) notify('Paste the output of tcpdump or a hex dump, then press Ctrl-D on an empty line.')
   return { name: 'standard input', chunks: process.stdin.isTTY ? process.stdin : pipedInput() }
@@ -240,6 +253,9 @@ async function* chunksOfFile(path: string): AsyncGenerator<Uint8Array> {
   try {
     yield* createReadStream(path, { highWaterMark: CHUNK_BYTES })
   } catch (error) {
-    throw usageError(`cannot read ${sanitize(path)}: ${(error as Error).message}`, 'check the path and its permissions')
+    throw usageError(
+      `cannot read ${sanitize(path)}: ${(error as Error).message}`,
+      'Check the path and its permissions.',
+    )
   }
 }

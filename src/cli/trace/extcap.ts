@@ -1,11 +1,13 @@
 // `flannelette extcap`: lists daemons and labs among Wireshark's interfaces, and captures from them (extcap(4)).
 // Wireshark calls it through the script that `trace --install-wireshark-profile` writes.
+
 import { spawn } from 'node:child_process'
 import { addAbortListener, once } from 'node:events'
 import { openSync } from 'node:fs'
 import { text } from 'node:stream/consumers'
 import { EXIT, usageError } from '../../base/errors.ts'
 import { withOwnProgram } from '../../base/own-program.ts'
+import { sh, step } from '../../base/remedy.ts'
 import { packageVersion } from '../../base/version.ts'
 import { inNamespace, isInstalled, MissingProgramError } from '../../host/command.ts'
 import { labNames, readLabState } from '../../lab/lab-state.ts'
@@ -55,7 +57,11 @@ export function extcapCommand(output: Writers, exit: (code: number) => void): Cl
       else if (flags.extcapConfig) output.out(SETTINGS)
       else if (flags.fifo !== undefined) exit(await capture(flags.fifo, flags, output))
       // Wireshark also asks whether a filter is valid; a failure means that only the capture can tell.
-      else throw usageError('extcap is for Wireshark', 'set it up with flannelette trace --install-wireshark-profile')
+      else
+        throw usageError(
+          'extcap is meant to be called by Wireshark',
+          step('Set up Wireshark to use it.', sh`flannelette trace --install-wireshark-profile`),
+        )
     })
 }
 
@@ -91,7 +97,8 @@ async function capture(fifo: string, flags: ExtcapFlags, output: Writers): Promi
   // Wireshark waits until the pipe has been opened, even for a failure.
   const fd = openSync(fifo, 'w')
   const chosen = (await findInterfaces()).find(({ name }) => name === flags.extcapInterface)
-  if (chosen === undefined) throw usageError(`${flags.extcapInterface} does not run`, "refresh Wireshark's interfaces")
+  if (chosen === undefined)
+    throw usageError(`${flags.extcapInterface} does not run`, 'Refresh the list of interfaces in Wireshark.')
   if (flags.sudo && !isInstalled('sudo')) throw new MissingProgramError('sudo')
   const [program, ...words] = flags.sudo ? ['sudo', '-n', ...chosen.argv] : chosen.argv
   words.push('--pcapng', '-', ...(flags.drops ? ['--drops'] : []), '--', flags.extcapCaptureFilter ?? '')

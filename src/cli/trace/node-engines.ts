@@ -3,7 +3,7 @@
 import { DEFAULT_ENGINE_SETTINGS } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
 import { silentLog } from '../../base/log.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { placeholder, sh, step, steps } from '../../base/remedy.ts'
 import { BACKENDS } from '../../config/backend-rows.ts'
 import { decodeBackend } from '../../config/decode-backend.ts'
 import { overheadBytes } from '../../config/mtu.ts'
@@ -31,7 +31,7 @@ export async function loadNodeEngines(
   if (live.length > 0) return live
   const engines = enginesFromLeases(view)
   if (engines[0] === undefined)
-    throw usageError(`the node of ${directory} has no tunnel`, 'omit --simulate and --state-dir')
+    throw usageError(`the node of ${directory} has no tunnel`, 'Leave out --simulate and --state-dir.')
   notify(
     `no userspace dataplane answers; simulating one with the leases in ${directory}, MTU ${engines[0].settings.mtuBytes} and the strict source check`,
   )
@@ -44,7 +44,7 @@ function enginesFromLeases({ stateDirectory, status }: NodeView): EngineState[] 
   if (own === null) {
     throw usageError(
       `${stateDirectory} has no readable lease.json`,
-      "name a node's state directory, or a copy of it, with --state-dir",
+      "Set --state-dir to a node's state directory, or to a copy of it.",
     )
   }
   const config = parseNetworkConfig(own.config)
@@ -52,7 +52,13 @@ function enginesFromLeases({ stateDirectory, status }: NodeView): EngineState[] 
   const { carrier, engine: encapsulation, title } = BACKENDS[type]
   if (carrier !== 'tunnel') return []
   if (encapsulation === null) {
-    const remedy = `omit --simulate and --state-dir; ${shellCommand('flannelette', 'why')} follows a packet through ${title}`
+    const remedy = steps(
+      'Leave out --simulate and --state-dir.',
+      step(
+        `Or follow a packet through ${title} with why.`,
+        sh`flannelette why ${placeholder('FROM')} ${placeholder('TO')}`,
+      ),
+    )
     throw usageError(`the node of ${stateDirectory} uses ${title}, which cannot be simulated`, remedy)
   }
   const { peers } = selectPeers(state.readLeases(), own.lease, { ...podNetworks(config), hasNetworkRoute: true })

@@ -1,7 +1,8 @@
 // Runs `flannelette trace --connections`: feeds packets into the overview, and lets a screen or a stream show it.
+
 import { setTimeout as pause } from 'node:timers/promises'
 import { EXIT } from '../../base/errors.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { placeholder, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { redrawScreen } from '../../base/standard-streams.ts'
 import { markColumn, terminalOf } from '../../base/terminal.ts'
 import { paragraph } from '../../base/wrap.ts'
@@ -17,9 +18,18 @@ import { networkToTrace } from './traced-network.ts'
 import { findClosedTunnel } from './tunnel-entry.ts'
 
 const UPDATE_MS = 500
-const UNSEEN_FAILURE =
-  'if a failing client of this node has no row, ask: flannelette why CLIENT SERVER --tcp PORT. If its packets leave another node ' +
-  'for this one, run there: flannelette ping NODE; and look for drops of the daemon here: flannelette status'
+const UNSEEN_FAILURE = steps(
+  step(
+    'If a client on this node fails but is not listed, check its path.',
+    sh`flannelette why ${placeholder('CLIENT')} ${placeholder('SERVER')} --tcp ${placeholder('PORT')}`,
+  ),
+  step(
+    'If packets leave another node but do not arrive here, test the path to this node.',
+    sh`flannelette ping ${placeholder('NODE')}`,
+    'the other node',
+  ),
+  step('Then check whether the daemon on this node drops packets.', sh`flannelette status`),
+)
 
 /** Resolves with the exit code. @throws FlanneletteError */
 export async function runConnections(expression: string, flags: TraceFlags): Promise<number> {
@@ -38,7 +48,7 @@ export async function runConnections(expression: string, flags: TraceFlags): Pro
     warn: inform,
   })
   const isLive = flags.read === undefined
-  if (isLive) inform(`tracing the connections of ${source.nodes.join(', ')}; Ctrl-C ends it`)
+  if (isLive) inform(`tracing the connections of ${source.nodes.join(', ')}; press Ctrl-C to stop`)
   const closedTunnel = network && findClosedTunnel(network).then((warning) => warning !== null && inform(warning))
   if (flags.for !== undefined) setTimeout(() => stop.abort(), flags.for).unref()
 
@@ -71,13 +81,16 @@ function usesScreen({ output, count, read }: TraceFlags): boolean {
   return canRedraw && output === 'text' && count === undefined && read === undefined
 }
 
-function fallingBehind(overview: ConnectionOverview, expression: string): string | null {
+function fallingBehind(overview: ConnectionOverview, expression: string): Remedy | null {
   if (!overview.table.context.isBehind) return null
   const filter = overviewOf(overview.snapshot(), { names: new Map() }).behind?.filter
   const warning = 'the trace does not keep up, and may miss connections'
-  if (!filter) return `${warning}; use a filter`
+  if (!filter) return steps(warning, 'Use a filter.')
   const narrowed = expression.trim() === '' ? filter : `(${expression}) and ${filter}`
-  return `${warning}; leave out the busiest: ${shellCommand('flannelette', 'trace', '--connections', narrowed)}`
+  return steps(
+    `${warning}.`,
+    step('Leave out the busiest connections.', sh`flannelette trace --connections ${narrowed}`),
+  )
 }
 
 /** A serial console reports no height. */
@@ -89,7 +102,7 @@ class ConnectionScreen {
   readonly overview = new ConnectionOverview()
   readonly hasReachedCount = false
   /** The latest lines for standard error, which a redraw would erase. */
-  readonly #notices: string[] = []
+  readonly #notices: Remedy[] = []
   #hasDrawn = false
 
   constructor() {
@@ -99,7 +112,7 @@ class ConnectionScreen {
     })
   }
 
-  update(report: ConnectionReport, warning: string | null): void {
+  update(report: ConnectionReport, warning: Remedy | null): void {
     const terminal = terminalOf(process.stdout)
     const warningLines = warning === null ? '' : paragraph(warning, terminal, `${markColumn('!', terminal)} `)
     const heading = paragraph(this.#notices, terminal) + warningLines

@@ -54,7 +54,7 @@ export async function runTrace(expression: string, flags: TraceFlags): Promise<n
   const outputs = [capture ?? standardOutput(flags, source, selection.text, interrupted)]
   if (flags.html !== undefined) outputs.push(pageOutput(flags.html, source, flags.verbose !== undefined))
   const isLive = flags.read === undefined && !flags.lastDrops
-  if (isLive) inform(`tracing ${source.coverage.map(({ node }) => node.name).join(', ')}; Ctrl-C ends it`)
+  if (isLive) inform(`tracing ${source.coverage.map(({ node }) => node.name).join(', ')}; press Ctrl-C to stop`)
   if (flags.for !== undefined) setTimeout(() => stop.abort(), flags.for).unref()
   const overview = new ConnectionOverview()
   // Dropped packets alone say nothing about their connections.

@@ -2,6 +2,7 @@
 
 import { setTimeout as pause } from 'node:timers/promises'
 import { DROP_REASONS } from '../../../dataplane/index.ts'
+import type { Remedy } from '../../base/remedy.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { pluralize } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
@@ -89,14 +90,14 @@ export async function openInput(expression: string, flags: TraceFlags, signal: A
 
 export function informOfLostRecords({ lostRecords }: JourneySource): void {
   if (lostRecords === 0) return
-  const remedy = 'no packet was dropped for that; use a filter or --sample'
-  inform(`${pluralize(lostRecords, 'record')} not kept, because the trace was too slow; ${remedy}`)
+  const remedy = 'Forwarding was not affected. Use a filter or --sample.'
+  inform(`${pluralize(lostRecords, 'record')} not kept, because the trace was too slow. ${remedy}`)
 }
 
 /** Each receives a copy of the lines of `inform`. */
-export const noticeListeners = new Set<(line: string) => void>()
+export const noticeListeners = new Set<(line: Remedy) => void>()
 
-export function inform(line: string): void {
+export function inform(line: Remedy): void {
   for (const listener of noticeListeners) listener(line)
   process.stderr.write(paragraph(line, terminalOf(process.stderr)))
 }

@@ -24,12 +24,12 @@ export function traceCommand(exit: (code: number) => void): CliCommand {
     .example('flannelette trace -c 2 icmp', 'the next ping and its reply, step by step')
     .example('flannelette trace --last-drops', 'why the most recent packets were dropped')
     .note(
-      'Without a flag that names a source it traces this node; on a machine that is not a node, all hosts of its lab. ' +
+      'By default it traces this node. On a machine that is not a node, it traces all hosts of the running lab. ' +
         'The steps of a packet on several nodes are printed together. With -o json each packet is one line.',
     )
     .exitCodes({
       ok: 'done, or stopped by Ctrl-C',
-      failed: 'the packet of --until is not in the file, last drops or full diagram',
+      failed: 'no packet matched --until before the file or the last drops ended, or the diagram was full',
       timeout: '--for expired before --count or --until was reached',
       unreachable: 'daemon not reachable, or it exited',
     })
@@ -38,7 +38,7 @@ export function traceCommand(exit: (code: number) => void): CliCommand {
     .outputForms('line')
     .action(async (words: string[], flags: TraceFlags & { readonly inner?: string }) => {
       if (flags.inner !== undefined && words.length > 0)
-        throw usageError('there are two filters for the inner packet', 'put the whole filter of --inner in quotes')
+        throw usageError('there are two filters for the inner packet', 'Put the whole filter after --inner in quotes.')
       const { runTrace } = await import('./run-trace.ts')
       exit(await runTrace(flags.inner ?? words.join(' '), flags))
     })
@@ -48,13 +48,13 @@ function traceOptions(): Option[] {
   const text = ['output', 'json', 'diagram']
   return [
     new Option('--drops', 'only packets that are dropped, or lost between two traced nodes'),
-    new Option('--last-drops', 'print the recent drops that the daemon kept, and end'),
+    new Option('--last-drops', 'print the recent drops that the daemon kept, and exit'),
     new Option('--verdict <verdict>', 'only packets with this verdict').choices(JOURNEY_VERDICTS),
     new Option('--reason <reasons>', 'only packets dropped for these reasons, separated by commas'),
     new Option('--peer <node>', 'only packets to or from these public addresses, separated by commas'),
-    new Option('--inner <filter>', 'the filter for the inner packet as a flag, as for explain'),
+    new Option('--inner <filter>', 'pcap-filter(7) expression for the inner packet, instead of the argument'),
     new Option('--outer <filter>', 'pcap-filter(7) expression for the packet on the underlay'),
-    new Option('--sample <n>', 'only one of n flows, the same on every node')
+    new Option('--sample <n>', 'trace only one in n flows; every node picks the same flows')
       .argParser(between(1, MAX_SAMPLE_ONE_IN))
       .conflicts(NOT_LIVE),
     new Option(
@@ -68,7 +68,7 @@ function traceOptions(): Option[] {
     new Option('--api-socket <path>', 'local socket of a daemon; repeat it for several nodes')
       .argParser(collect)
       .conflicts('stateDir'),
-    new Option('-r, --read <file>', 'read a file of trace -o json; repeat it for several nodes')
+    new Option('-r, --read <file>', 'read a trace that was saved with -o json; repeat it for several nodes')
       .argParser(collect)
       .conflicts(['lab', 'stateDir', 'apiSocket', 'lastDrops']),
     new Option('--max-delay <duration>', 'time after which a packet between two traced nodes counts as lost')
@@ -98,7 +98,7 @@ function traceOptions(): Option[] {
     new Option('--html <file>', 'also write the packets as one self-contained web page'),
     new Option('-w, --pcapng <file>', 'write a capture file in place of text; - is standard output').conflicts(text),
     new Option('--wireshark', 'show the packets in Wireshark').conflicts([...text, 'pcapng']),
-    new Option('--install-wireshark-profile', "set up this user's Wireshark for traces, and end").conflicts([
+    new Option('--install-wireshark-profile', "set up this user's Wireshark for traces, and exit").conflicts([
       ...text,
       'pcapng',
       'wireshark',

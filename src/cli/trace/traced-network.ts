@@ -1,6 +1,7 @@
 // The nodes of this machine that `trace` can capture on and ask `why` about: this node, or the hosts of a lab.
 
 import { FlanneletteError } from '../../base/errors.ts'
+import { sh, step } from '../../base/remedy.ts'
 import { distinct } from '../../base/text.ts'
 import type { GivenFlags } from '../../config/flag-values.ts'
 import { sharesNetwork } from '../../host/process.ts'
@@ -128,7 +129,7 @@ function nodeNetwork(view: NodeView, askView: () => Promise<NodeView>): TracedNe
 function podNetworksOf({ status, stateDirectory, flanneld }: NodeView): string[] {
   if (status?.node) return distinct(status.node.network, status.node.ipv6Network)
   const message = flanneld ? 'flanneld has not set this node up' : `${stateDirectory} has no status of a started node`
-  throw new FlanneletteError('daemon-unreachable', message, { remedy: 'check the node with flannelette doctor' })
+  throw new FlanneletteError('daemon-unreachable', message, { remedy: step('Check the node.', sh`flannelette doctor`) })
 }
 
 /** The first address of a node's subnet is that of its tunnel device. */

@@ -1,4 +1,5 @@
 // A trace cannot show the connections of a peer whose tunnel packets the node drops, so it asks `why` about those at its start.
+import { type Remedy, steps } from '../../base/remedy.ts'
 import { causeLines } from '../../tools/connections/cause.ts'
 import type { TracedNetwork } from './traced-network.ts'
 
@@ -6,7 +7,7 @@ import type { TracedNetwork } from './traced-network.ts'
 const MAX_PEERS = 2
 
 /** Resolves with a warning if a rule of the one traced node drops the tunnel of a peer, else with `null`. Never rejects. */
-export async function findClosedTunnel({ nodes, peerSubnets, nodeWith, why }: TracedNetwork): Promise<string | null> {
+export async function findClosedTunnel({ nodes, peerSubnets, nodeWith, why }: TracedNetwork): Promise<Remedy | null> {
   const addressOf = (subnet: string) => subnet.split('/')[0]!
   const [ownSubnet] = nodes[0]!.subnets
   if (ownSubnet === undefined) return null
@@ -16,7 +17,7 @@ export async function findClosedTunnel({ nodes, peerSubnets, nodeWith, why }: Tr
     const drop = result?.legs[0]?.decisions.find(({ dropsTunnel }) => dropsTunnel)
     if (drop === undefined) continue
     const lines = causeLines({ ...drop, isCertain: true, where: 'on this node' })
-    return [`no connection from ${nodeWith(peer)} can arrive.`, ...lines].join(' ')
+    return steps(`no connection from ${nodeWith(peer)} can arrive.`, ...lines)
   }
   return null
 }

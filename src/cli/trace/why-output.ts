@@ -1,8 +1,7 @@
 // The result of `flannelette why` for terminals, programs and browsers.
 
 import { diagnosisText } from '../../base/diagnosis.ts'
-import { remedyText, stepsOf } from '../../base/remedy.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { remedyText, sh, step, stepsOf } from '../../base/remedy.ts'
 import { markColumn, paint, type Terminal } from '../../base/terminal.ts'
 import { paragraph } from '../../base/wrap.ts'
 import { ENCAPSULATIONS } from '../../config/encapsulations.ts'
@@ -41,10 +40,15 @@ export function whyText(answer: WhyResult, { from, to, labFlags }: WhyQuestion, 
 /** In the terminal that runs the lab, the command of a remedy would change the real machine. */
 function placeInLab({ obstacle }: WhyResult, labFlags: readonly string[], terminal: Terminal): string {
   if (!obstacle?.remedy) return ''
-  if (stepsOf(obstacle.remedy).every(({ command }) => command?.startsWith('flannelette lab '))) return ''
-  const shell = shellCommand('flannelette', 'lab', 'shell', obstacle.where, ...labFlags)
+  const commands = stepsOf(obstacle.remedy).flatMap(({ command }) => command ?? [])
+  if (commands.length > 0 && commands.every((command) => command.startsWith('flannelette lab '))) return ''
+  const { where } = obstacle
+  const shell = step(
+    `Do this on the lab's ${where}, not on this machine. Open a shell there.`,
+    sh`flannelette lab shell ${where} ${labFlags}`,
+  )
   const label = `${paint('bold', 'where', terminal)}: `
-  return paragraph(`in the lab's ${obstacle.where}, not on this machine: ${shell}`, terminal, label)
+  return paragraph(shell, terminal, label)
 }
 
 function legTexts(answer: WhyResult, terminal: Terminal): string[] {

@@ -28,14 +28,14 @@ export function whyCommand({ out, err }: Writers, exit: (code: number) => void):
     .exitCodes({
       ok: 'no obstacle was found',
       failed: 'an obstacle stops the packet, or may stop it',
-      unreachable: 'there is no status of a daemon',
+      unreachable: 'the status of the daemon cannot be read',
       notPermitted: 'not permitted',
     })
     .argument('<from>', 'source: an address, or the name of a node or of a pod of this node or lab')
-    .argument('<to>', 'destination: the same, or a multicast group')
+    .argument('<to>', 'destination: an address, a node, a pod, or a multicast group')
     .option('--tcp <port>', 'a TCP connection to this port, in place of a ping', wholeNumber)
     .addOption(new Option('--udp <port>', 'a UDP datagram to this port').argParser(wholeNumber).conflicts('tcp'))
-    .option('--size <bytes>', 'bytes of the IP packet with its headers, in both directions', wholeNumber)
+    .option('--size <bytes>', 'size of the IP packet including its headers, for both request and reply', wholeNumber)
     .option('--may-fragment', 'allow fragmentation: DF is clear')
     .option('-6', 'use the IPv6 addresses of nodes and pods that are given by name')
     .addOption(new Option('--name <lab>', 'name of the lab; needed only if several are up').conflicts('stateDir'))
@@ -67,7 +67,8 @@ export function whyCommand({ out, err }: Writers, exit: (code: number) => void):
 
 /** Keeps the exit code by which a script learns that our daemon is absent. */
 function failAsUnreachable(cause: unknown): never {
-  throw new FlanneletteError('daemon-unreachable', inOneLine(cause), { cause })
+  const { message, remedy } = cause instanceof FlanneletteError ? cause : { message: inOneLine(cause), remedy: '' }
+  throw new FlanneletteError('daemon-unreachable', message, { remedy, cause })
 }
 
 /** A question about a node does not load the lab. */

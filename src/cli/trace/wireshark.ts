@@ -10,8 +10,10 @@ import { finished } from 'node:stream/promises'
 import { makeDirectory } from '../../base/directories.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { withOwnProgram } from '../../base/own-program.ts'
-import type { Remedy } from '../../base/remedy.ts'
+import { type Remedy, sh, step } from '../../base/remedy.ts'
 import { shellCommand } from '../../base/shell-command.ts'
+import { terminalOf } from '../../base/terminal.ts'
+import { paragraph } from '../../base/wrap.ts'
 import { isInstalled, MissingProgramError } from '../../host/command.ts'
 import type { TracedNode } from '../../tools/trace/packet-trace.ts'
 import { profileFiles } from '../../tools/trace/wireshark/wireshark-profile.ts'
@@ -49,7 +51,7 @@ export function startWireshark(nodes: readonly TracedNode[], interrupted: AbortS
     await finished(child.stdin.end(), { readable: false }).catch(() => {}) // the window may be closed already
     await exited
     if (!child.exitCode) return
-    const remedy = 'without a display, write a file with --pcapng and open it elsewhere'
+    const remedy = 'If this machine has no display, write a capture file with --pcapng and open it on another machine.'
     throw new FlanneletteError('host-command', `wireshark exited with code ${child.exitCode}`, { remedy })
   }
   return { stream: child.stdin, close }
@@ -69,9 +71,9 @@ export function installWiresharkProfile(): string {
   ]
   const next =
     sudoCaller() === null
-      ? 'start Wireshark with: wireshark -C flannelette'
-      : 'these files belong to root; run this command without sudo for your own'
-  return `${paths.map((path) => `wrote ${path}\n`).join('')}${next}\n`
+      ? step('Start Wireshark with the new profile.', sh`wireshark -C flannelette`)
+      : 'These files belong to root. To set up Wireshark for your own user, run this command without sudo.'
+  return `${paths.map((path) => `wrote ${path}\n`).join('')}${paragraph(next, terminalOf(process.stdout))}`
 }
 
 /** Follows the section FILES of wireshark(1). */
@@ -97,7 +99,7 @@ function writeFile(path: string, text: string, mode: number): string {
     writeFileSync(path, text, { mode })
     return path
   } catch (cause) {
-    throw captureWriteError(path, cause, 'check the owner of the directory and its free space')
+    throw captureWriteError(path, cause, 'Check the owner of the directory and its free space.')
   }
 }
 

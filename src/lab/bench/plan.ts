@@ -81,7 +81,11 @@ export function selectMeasures(wanted: WantedMeasures, hasLabs: boolean, warn: W
     return runnable
   }
   const unfit = wanted.find((name) => !fitsPath(name))
-  if (unfit !== undefined) throw usageError(`${unfit} is measured in labs only`, 'leave it out between two machines')
+  if (unfit !== undefined)
+    throw usageError(
+      `${unfit} is measured in labs only`,
+      `Remove ${unfit} from --measure when you measure between two machines.`,
+    )
   const { runnable, error } = checkPrograms(wanted)
   if (error === null) return runnable
   const lacksOnlyPostgres = wanted.flatMap(missingPrograms).every((program) => program === 'postgres')
@@ -105,7 +109,7 @@ export function planBench(selection: BenchSelection, warn: Warn = () => {}): Ben
   const isStandard = isStandardSet(selection)
   const selected = selectMeasures(isStandard ? 'all' : (measure ?? ['tcp']), true, warn)
   const twice = Object.keys(build).find((name) => Object.hasOwn(variant ?? {}, name))
-  if (twice !== undefined) throw usageError(`--variant and --build both name ${twice}`, 'rename one')
+  if (twice !== undefined) throw usageError(`--variant and --build both name ${twice}`, 'Give them different names.')
   const added: Record<string, Contestant> = { ...variant, ...build }
   for (const overlay of peer) added[overlay.name] = { about: overlay.name, backend: 'host-gw', overlay }
   const known: Record<string, Contestant> = { ...CONTESTANTS, 'two-workers': TWO_WORKERS, ...added }
@@ -131,7 +135,7 @@ export function planBench(selection: BenchSelection, warn: Warn = () => {}): Ben
       .filter(({ measures }) => measures.length > 0)
   const plan = new Map(settings.map((setting) => [settingName(setting), entriesOf(setting)]))
   if ([...plan.values()].flat().length > 0) return plan
-  throw usageError('the backends udp and ipip and the peers are measured over IPv4 only', 'leave out --family')
+  throw usageError('the backends udp and ipip and the peers are measured over IPv4 only', 'Leave out --family.')
 }
 
 /** Over IPv6 there are no peers and fewer backends, and `rtt` replaces sockperf, which lacks IPv6 in Debian. */

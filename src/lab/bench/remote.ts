@@ -50,7 +50,7 @@ export async function listenAt(server: Server, at: ListeningPoint): Promise<void
   server.maxConnections = MAX_CONNECTIONS
   await once(server.listen(at), 'listening').catch((error: NodeJS.ErrnoException) => {
     const message = `cannot listen on ${withPort(at.host ?? '*', at.port)}: ${error.code}`
-    throw new FlanneletteError('port-busy', message, { remedy: 'name an address of this host and a free port' })
+    throw new FlanneletteError('port-busy', message, { remedy: 'Give an address of this host and a free port.' })
   })
 }
 
@@ -108,7 +108,7 @@ async function ask<T>(server: BenchServer, request: ResponderKind | 'describe', 
     socket.setTimeout(0)
     if (value !== undefined) return value as T
     socket.destroy()
-    const remedy = 'check that the same version of `flannelette bench serve` runs there'
+    const remedy = `Check that bench serve is running on ${server.host}, with the same version of flannelette.`
     throw new FlanneletteError(
       'host-command',
       `${withPort(server.host, server.port)}: ${sanitize(String(error), 300)}`,

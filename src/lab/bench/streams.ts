@@ -26,7 +26,7 @@ export function streams(path: TestPath, seconds: number, clients: Clients) {
     const summary = summarize(parseReport(output) ?? {}, false)
     if (summary.bytes > 0) return summary
     throw new FlanneletteError('host-command', `the TCP stream to ${path.address} connected, but carried no data`, {
-      remedy: 'check whether the path drops large packets or fragments',
+      remedy: 'Check whether the path drops large packets or fragments.',
     })
   }
   return responding(path, servers, async () => {

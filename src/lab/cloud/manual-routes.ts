@@ -2,6 +2,7 @@
 
 import { formatPrefix, parsePrefix } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
+import { sh, step } from '../../base/remedy.ts'
 import {
   DEFAULT_ROUTE_PRIORITY,
   DELETED_TARGET,
@@ -27,10 +28,14 @@ export function withManualRoute(vpc: Vpc, selection: RouteSelection, target: str
   const { destination, tables, others } = select(vpc, selection)
   const targets = [...vpc.instances.map(({ host }) => host), GATEWAY_TARGET, DELETED_TARGET]
   if (!targets.includes(target)) {
-    throw usageError(`a route cannot lead to "${target}"`, `name a host, ${GATEWAY_TARGET} or ${DELETED_TARGET}`)
+    throw usageError(
+      `a route cannot lead to "${target}"`,
+      `Give the name of a host, "${GATEWAY_TARGET}" or "${DELETED_TARGET}" as the target.`,
+    )
   }
   const full = tables.find((table) => others.filter((route) => route.table === table).length >= MAX_VPC_ROUTES)
-  if (full !== undefined) throw usageError(`the table ${full} has ${MAX_VPC_ROUTES} routes`, 'delete one first')
+  if (full !== undefined)
+    throw usageError(`the table ${full} has ${MAX_VPC_ROUTES} routes`, 'The table is full. Delete a route first.')
   // A route to an instance gets flannel's name, as if a node had written it.
   const name = `${target === GATEWAY_TARGET ? 'manual' : 'flannel'}-${destination.replace(/[./]/g, '-')}`
   const named = PROVIDERS[vpc.provider].namesRoutes ? { name, priority: DEFAULT_ROUTE_PRIORITY } : {}
@@ -41,19 +46,20 @@ export function withManualRoute(vpc: Vpc, selection: RouteSelection, target: str
 export function withoutRoute(vpc: Vpc, selection: RouteSelection): Vpc {
   const { destination, others } = select(vpc, selection)
   if (others.length < vpc.routes.length) return { ...vpc, routes: others }
-  throw usageError(`there is no route to ${destination}`, 'list the routes with flannelette lab status')
+  throw usageError(`there is no route to ${destination}`, step('List the routes.', sh`flannelette lab status`))
 }
 
 /** `others` are the routes that the selection does not name. */
 function select(vpc: Vpc, { destination: text, table }: RouteSelection) {
   const prefix = parsePrefix(text)
-  if (prefix === null) throw usageError(`"${text}" is not an IPv4 subnet`, 'write it as 10.244.2.0/24')
+  if (prefix === null)
+    throw usageError(`"${text}" is not an IPv4 subnet`, 'Use CIDR notation, for example 10.244.2.0/24.')
   if (isInsideVpc(prefix)) {
-    throw usageError(`${text} lies in the cloud's own network ${VPC_RANGE}`, 'name a subnet of pods')
+    throw usageError(`${text} lies in the cloud's own network ${VPC_RANGE}`, 'Give a pod subnet instead.')
   }
   const all = vpcTables(vpc)
   if (table !== undefined && !all.includes(table)) {
-    throw usageError(`there is no route table "${table}"`, `the cloud has: ${all.join(', ')}`)
+    throw usageError(`there is no route table "${table}"`, `Choose one of these: ${all.join(', ')}.`)
   }
   const tables = table === undefined ? all : [table]
   const destination = formatPrefix(prefix)

@@ -1,11 +1,12 @@
 // Serves a stand-in over HTTP. In a lab this is one process in the namespace of the switch.
+
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type Server } from 'node:http'
 import { writeFileAtomically } from '../../base/atomic-file.ts'
 import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { INPUT_LIMITS } from '../../base/input-limits.ts'
+import { sh, step } from '../../base/remedy.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
-import { shellCommand } from '../../base/shell-command.ts'
 import { sanitize } from '../../base/text.ts'
 import { identify } from '../../host/process.ts'
 import { STAND_IN_ADDRESS, STAND_IN_PORTS } from '../cloud-endpoints.ts'
@@ -68,7 +69,7 @@ export async function runStandIn(name: string): Promise<void> {
   const state = readLabState(name)
   if (state === null || state.switchNamespace === null || state.switchNamespace !== currentNamespace()) {
     throw new FlanneletteError('lab-state', `the cloud of the lab "${name}" runs only in its switch`, {
-      remedy: `let the lab start it: ${shellCommand('flannelette', 'lab', 'heal', '--name', name)}`,
+      remedy: step('Let the lab start its simulated cloud.', sh`flannelette lab heal --name ${name}`),
     })
   }
   const changes = new SerialQueue()

@@ -3,6 +3,7 @@
 import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
+import { sh, step } from '../../base/remedy.ts'
 import { inNamespace, run } from '../../host/command.ts'
 import { echo } from '../../host/echo.ts'
 import { EXERCISE_NAMES, EXERCISES, type ExerciseName } from '../exercise-catalog.ts'
@@ -17,7 +18,10 @@ import { EXERCISE_HOSTS, SCENES, variantOf } from './scenes.ts'
 export function parseExercise(word: string): ExerciseName {
   const name = EXERCISE_NAMES.find((known, index) => word === known || word === String(index + 1))
   if (name !== undefined) return name
-  const remedy = `use 1 to ${EXERCISE_NAMES.length}; flannelette lab exercise list has their titles`
+  const remedy = step(
+    `Give a number from 1 to ${EXERCISE_NAMES.length}. List the exercises to see their titles.`,
+    sh`flannelette lab exercise list`,
+  )
   throw usageError(`there is no exercise "${word}"`, remedy)
 }
 
@@ -53,7 +57,7 @@ export function requireExercise(labName: string): ExerciseState {
   checkLabName(labName)
   const exercise = readLabState(labName)?.exercise
   if (exercise !== undefined) return exercise
-  const remedy = 'start one: flannelette lab exercise start 1'
+  const remedy = step('Start an exercise.', sh`flannelette lab exercise start 1`)
   throw new FlanneletteError('lab-state', `no exercise runs in a lab "${labName}"`, { remedy })
 }
 

@@ -70,7 +70,10 @@ export const CLOUD_FAULTS: FaultRows<CloudFaultKind | 'source-check'> = {
       const known = PERMISSIONS[requireCloud(fault, lab)]
       const unknown = fault.permissions.find((permission) => !known.includes(permission))
       if (unknown === undefined) return
-      throw usageError(`the cloud of this lab has no permission "${unknown}"`, `it has: ${known.join(', ')}`)
+      throw usageError(
+        `the cloud of this lab has no permission "${unknown}"`,
+        `Choose from these: ${known.join(', ')}.`,
+      )
     },
   },
   quota: {
@@ -96,7 +99,10 @@ export const CLOUD_FAULTS: FaultRows<CloudFaultKind | 'source-check'> = {
 function requireCloud({ kind }: Fault, { options }: FaultTarget): CloudType {
   const { cloud } = LAB_BACKEND_ROWS[options.backend]
   if (cloud !== null) return cloud
-  throw usageError(`${kind} needs a cloud, and this lab has none`, 'use a lab with --backend aws-vpc or gce')
+  throw usageError(
+    `${kind} needs a cloud, and this lab has none`,
+    'Start a lab with --backend aws-vpc or --backend gce.',
+  )
 }
 
 function ofWholeCloud<Kind extends CloudFaultKind>(kind: Kind) {

@@ -1,7 +1,9 @@
 // Rows of the fault table for the links between hosts. They act outside the daemons, so they are the same for every
 // backend and dataplane.
+
 import { durationMs } from '../../base/duration.ts'
 import { usageError } from '../../base/errors.ts'
+import { sh, step } from '../../base/remedy.ts'
 import { formatBitrate } from '../../base/text.ts'
 import type { LabHost } from '../lab-state.ts'
 import type { FaultRows, FaultTarget } from './fault.ts'
@@ -85,7 +87,7 @@ export const LINK_FAULTS: FaultRows<'loss' | 'duplicate' | 'delay' | 'jitter' | 
     parse: ([text = '']) => {
       const percent = parsePercent(text)
       if (percent < 100) return { kind: 'reorder', percent }
-      throw usageError('with 100 % no packet is left to overtake', 'use a smaller share, such as 25')
+      throw usageError('with 100 % no packet is left to overtake', 'Use a smaller percentage, such as 25.')
     },
     describe: ({ percent }) => `${percent} % reordering`,
     shape: ({ percent }) => ({ reorderPercent: percent }),
@@ -129,7 +131,7 @@ export const LINK_FAULTS: FaultRows<'loss' | 'duplicate' | 'delay' | 'jitter' | 
     describe: ({ hosts: [host, other] }) => (other ? `no path between ${host} and ${other}` : `${host} cut off`),
     check: ({ hosts: [host, other] }) => {
       if (host !== other) return
-      const remedy = 'name two different hosts, or one alone to cut it off'
+      const remedy = 'Give two different hosts, or a single host to cut it off from all others.'
       throw usageError(`there is no path between ${host} and ${other} to cut`, remedy)
     },
     chains: ({ hosts }, lab) => dropChains(lab, hosts, ''),
@@ -165,16 +167,19 @@ function chance(percent: number): string {
 export function parsePercent(text: string, ofWhat = 'packets'): number {
   const percent = Number(/^(\d+(?:\.\d+)?)%?$/.exec(text)?.[1])
   if (percent > 0 && percent * PARTS_PER_PERCENT < 1) {
-    throw usageError(`${text} is a smaller share than nft can draw`, `use ${1 / PARTS_PER_PERCENT} % or more`)
+    throw usageError(`${text} is too small a percentage for nft`, `Use ${1 / PARTS_PER_PERCENT} % or more.`)
   }
   if (percent > 0 && percent <= 100) return percent
-  throw usageError(`"${text}" is not a percentage of ${ofWhat}`, 'use a percentage such as 1 or 0.5')
+  throw usageError(
+    `"${text}" is not a percentage of ${ofWhat}`,
+    'Give a number above 0 and up to 100, such as 1 or 0.5.',
+  )
 }
 
 function parseDelay(text: string): number {
   const ms = durationMs(text) ?? 0
   if (ms >= 1 && ms <= LONGEST_DELAY_MS) return ms
-  const remedy = 'give a unit, as in 50ms: a number alone means seconds'
+  const remedy = 'Add a unit, for example 50ms. A number without a unit means seconds.'
   throw usageError(`"${text}" is not a duration from 1ms to ${LONGEST_DELAY_MS / 1000}s`, remedy)
 }
 
@@ -183,11 +188,14 @@ function parseRate(text: string): number {
   const [, count, prefix = ''] = /^(\d+(?:\.\d+)?)([kmg]?)(?:bit(?:\/s)?)?$/.exec(text.toLowerCase()) ?? []
   const rate = Math.round(Number(count) * 1000 ** ['', 'k', 'm', 'g'].indexOf(prefix))
   if (rate >= 1e4 && rate <= 1e10) return rate
-  throw usageError(`"${text}" is not a bit rate from 10k to 10G`, 'use bits per second, such as 500k or 10M')
+  throw usageError(`"${text}" is not a bit rate from 10k to 10G`, 'Give bits per second, such as 500k or 10M.')
 }
 
 function parseMtu(text: string): number {
   const [least, most] = MTU_RANGE
   if (/^\d+$/.test(text) && Number(text) >= least && Number(text) <= most) return Number(text)
-  throw usageError(`"${text}" is not an MTU from ${least} to ${most}`, 'give the bytes first, as in: mtu 1300 host2')
+  throw usageError(
+    `"${text}" is not an MTU from ${least} to ${most}`,
+    step('Give the MTU in bytes before the host, as in this example.', sh`flannelette lab fault mtu 1300 host2`),
+  )
 }

@@ -5,7 +5,7 @@ import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync, w
 import { formatMac, type Prefix, parseIpv6Prefix, parsePrefix } from '../../../dataplane/index.ts'
 import { writeFileAtomically } from '../../base/atomic-file.ts'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { sh, step } from '../../base/remedy.ts'
 import { formatSubnetKey, makeLease, vxlanData } from '../../model/lease/flannel-json.ts'
 import { type Lease, type LeaseKey, leaseKey } from '../../model/lease/lease.ts'
 import { formatLeaseFile, parseLeaseFile } from '../../model/lease/lease-file.ts'
@@ -115,7 +115,7 @@ function requireVxlan({ kind }: Fault, { options }: FaultTarget): void {
   if (hasTunnels && LAB_BACKEND_ROWS[options.backend].nextHop === 'vtep-mac') return
   throw usageError(
     `${kind} needs VXLAN tunnels, and this lab uses none`,
-    'use a lab without --backend and --direct-routing',
+    'Start a lab that uses neither --backend nor --direct-routing.',
   )
 }
 
@@ -123,7 +123,7 @@ function refuseInCloud({ kind }: Fault, { options }: FaultTarget): void {
   if (LAB_BACKEND_ROWS[options.backend].cloud === null) return
   throw usageError(
     `${kind} needs hosts that forward by leases, and in this lab the cloud's routes decide`,
-    'change those: flannelette lab route --help',
+    step("Change the cloud's routes instead. The help shows how.", sh`flannelette lab route --help`),
   )
 }
 
@@ -173,7 +173,7 @@ function readLease(lab: FaultTarget, host: string): Lease {
   try {
     return parseLeaseFile(key, readFileSync(leasePath(lab, key), 'utf8')).lease
   } catch (cause) {
-    const remedy = `start its daemon: ${shellCommand('flannelette', 'lab', 'heal', host)}`
+    const remedy = step(`Start the daemon of ${host}.`, sh`flannelette lab heal ${host}`)
     throw new FlanneletteError('lab-state', `${host} has no readable lease in the store`, { remedy, cause })
   }
 }

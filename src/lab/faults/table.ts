@@ -1,8 +1,9 @@
 // The table of faults, and what is done with any row of it: check, inject, count, heal. Commands and their help are
 // made from the rows.
+
 import { rmSync } from 'node:fs'
 import { usageError } from '../../base/errors.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { sh, step } from '../../base/remedy.ts'
 import { awaitStatus } from '../daemon-process.ts'
 import { type Fault, hostFiles } from '../lab-state.ts'
 import { setSegmentation } from '../network.ts'
@@ -46,13 +47,13 @@ export function checkFault(lab: FaultTarget, fault: Fault, active: readonly Faul
   if (lab.options.etcd && affectsStore(fault)) {
     throw usageError(
       `${fault.kind} changes the directory of leases, and this lab has etcd`,
-      'change the keys with etcdctl on a host, or use a lab without --etcd',
+      'Change the keys with etcdctl on a host of the lab, or start a lab without --etcd.',
     )
   }
   rowOf(fault).check?.(fault, lab)
   const rival = active.filter(affectsStore).find((other) => hosts.length === 0 || isOnHost(other, hosts[0]!))
   if (!affectsStore(fault) || rival === undefined) return
-  const remedy = `heal that first: ${shellCommand('flannelette', 'lab', 'heal', rival.kind)}`
+  const remedy = step('Remove that fault first.', sh`flannelette lab heal ${rival.kind}`)
   throw usageError(`${fault.kind} cannot be combined with "${describeFault(rival)}"`, remedy)
 }
 
@@ -116,7 +117,7 @@ export function lossesOf(faults: readonly CountedFault[]): Map<string, number> {
 export function checkHealing(what: string, hosts: readonly { readonly name: string }[]): void {
   const known = [...Object.keys(FAULTS), ...hosts.map((host) => host.name)]
   if (known.includes(what)) return
-  const remedy = `name one of ${known.join(', ')}, or nothing to heal everything`
+  const remedy = `Give one of these: ${known.join(', ')}. To remove all faults, give no argument.`
   throw usageError(`"${what}" is neither a fault nor a host`, remedy)
 }
 

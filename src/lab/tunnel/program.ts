@@ -1,5 +1,6 @@
 // Turns docs/tunnel.ts, or a changed copy in any folder, into a program that every supported Node can run. It also checks
 // the types of a copy, because JavaScript reads a misspelt field as undefined and goes on.
+
 import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
@@ -8,6 +9,7 @@ import { writeFileAtomically } from '../../base/atomic-file.ts'
 import { usageError } from '../../base/errors.ts'
 import { fileProblem, readRegularFile } from '../../base/own-file.ts'
 import { mainProgram } from '../../base/own-program.ts'
+import { sh, step } from '../../base/remedy.ts'
 import { attempt } from '../../host/command.ts'
 
 export interface TunnelProgram {
@@ -31,7 +33,10 @@ export function readTunnelSource(file: string): string {
   try {
     return readRegularFile(file)
   } catch (error) {
-    const remedy = 'name a copy of the example, which this prints: flannelette lab tunnel --print'
+    const remedy = step(
+      'Give the path of your copy of the example tunnel. To get a copy, print the example.',
+      sh`flannelette lab tunnel --print`,
+    )
     throw usageError(`cannot read ${file}: ${fileProblem(error)}`, remedy)
   }
 }
@@ -49,7 +54,10 @@ export async function compileTunnel(path: string): Promise<TunnelProgram> {
     const { code } = transform(source, { transforms: ['typescript'], disableESTransforms: true })
     return { file, javaScript: `${code}\n//# sourceURL=${pathToFileURL(file)}\n` }
   } catch (error) {
-    throw usageError(`${path} has a syntax error: ${(error as Error).message}`, 'correct it at that line and column')
+    throw usageError(
+      `${path} has a syntax error: ${(error as Error).message}`,
+      'Correct the file at that line and column.',
+    )
   }
 }
 

@@ -1,7 +1,6 @@
 // What a bridge of a lab does with a frame: its ports, the MACs that it has learned, and its rules.
 
 import { sh, step } from '../../base/remedy.ts'
-import { shellCommand } from '../../base/shell-command.ts'
 import { isNftLiteral } from '../../host/firewall/remedy/accept-rules.ts'
 import { type ChainName, describeRule } from '../../host/firewall/verdict/ruleset.ts'
 import { bridgeVerdict } from '../../host/firewall/verdict/verdict.ts'
@@ -17,7 +16,7 @@ import { checkPodPort, VLAN_TAG_BYTES } from '../../tools/why/pods.ts'
 import type { Stack } from '../../tools/why/stack.ts'
 import type { Crossing } from './segment.ts'
 
-const SAME_MTU = 'give all devices of the link the same MTU'
+const SAME_MTU = 'Give all devices on the link the same MTU.'
 
 /** Returns the packet, or its largest fragment: br_netfilter fragments IPv4 for a port, and drops what it may not fragment. */
 export function fitToPort(path: PacketPath, owner: Stack, receiver: Stack, packet: ImaginedPacket): ImaginedPacket {
@@ -109,7 +108,7 @@ export function checkLearned(path: PacketPath, owner: Stack, crossing: Crossing,
   // A permanent entry stands for an address of the bridge itself.
   const member = entry.state === 'permanent' ? owner.name : entry.ifname
   if (member === receiver.name) return
-  const remedy = `read its entries: ${shellCommand('bridge', 'fdb', 'show', 'br', bridge.ifname)}`
+  const remedy = step('Check the forwarding database of the bridge.', sh`bridge fdb show br ${bridge.ifname}`)
   record.mayDivert(`${bridge.ifname} sends frames for ${mac} to ${member}, not to ${receiver.name}`, { remedy })
 }
 

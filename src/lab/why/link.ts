@@ -28,7 +28,7 @@ export async function crossLink(path: PacketPath, read: ReadLab, departure: Depa
   const receiver = (isMisaddressed && (await ownerOfMac(read, segment, row.mac))) || owner
   askNeighbour(path.hopList, stack.pathNode, device)
   if (segment.members.length === 0 && segment.bridgeOwner === null) {
-    return path.at(stack.name, 'leave').cannotFollow(`${link.ifname} is no link of the lab`)
+    return path.at(stack.name, 'leave').cannotFollow(`${link.ifname} is not a link of the lab`)
   }
   if (row === undefined) await checkArp(path, read, segment, departure, receiver)
   const mac = row?.mac ?? receiver?.link.address

@@ -1,7 +1,7 @@
 // Reads pcap and pcapng as a stream: memory does not grow with the file, and a pipe is read as packets arrive.
 
 import { FlanneletteError } from '../../base/errors.ts'
-import type { Remedy } from '../../base/remedy.ts'
+import { placeholder, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { pluralize } from '../../base/text.ts'
 import { type CapturedPacket, type CaptureFormat, DamagedRecord, FieldReader } from './capture-format.ts'
 import { PcapReader } from './pcap-reader.ts'
@@ -75,7 +75,7 @@ class RecordSplitter {
       if (!(error instanceof DamagedRecord)) throw error
       throw this.#invalid(
         `is damaged ${this.#position()}: ${error.message}`,
-        'copy it again, or repair it with pcapfix',
+        steps('Copy the file again.', step('Or repair it.', sh`pcapfix ${placeholder('FILE')}`)),
       )
     }
     this.#pendingBytes = rest.bytesLeft
@@ -85,7 +85,7 @@ class RecordSplitter {
   end(): void {
     if (this.#format === null) throw this.#notACapture()
     if (this.#pendingBytes === 0) return
-    throw this.#invalid(`is truncated in the record ${this.#position()}`, 'stop the capture before copying its file')
+    throw this.#invalid(`is truncated in the record ${this.#position()}`, 'Stop the capture before you copy its file.')
   }
 
   #position(): string {
@@ -93,8 +93,14 @@ class RecordSplitter {
   }
 
   #notACapture(): FlanneletteError {
-    if (this.#pendingBytes === 0) return this.#invalid('is empty', 'check that the capture started')
-    return this.#invalid('is neither pcap nor pcapng', 'decompress it, or convert it with editcap -F pcapng')
+    if (this.#pendingBytes === 0) return this.#invalid('is empty', 'Check that the capture program started.')
+    return this.#invalid(
+      'is neither pcap nor pcapng',
+      steps(
+        'If the file is compressed, decompress it.',
+        step('Otherwise convert it.', sh`editcap -F pcapng ${placeholder('FILE')} ${placeholder('NEW_FILE')}`),
+      ),
+    )
   }
 
   #invalid(predicate: string, remedy: Remedy): FlanneletteError {

@@ -19,7 +19,7 @@ export type AskWhy = (from: string, to: string, flags: PacketOptions) => Promise
 
 /** The steps of `why` that find a packet leaving with a wrong address, or by a wrong route. */
 const MISDIRECTING_STEPS = ['service', 'nat', 'lease', 'leave']
-const COUNTER_REMEDY = 'see whether that rule is meant for these packets, and whether its counter rises'
+const COUNTER_REMEDY = 'Check whether that rule is meant to match these packets, and whether its packet counter rises.'
 
 /** @param firstNode the node on which the packets of the client arrive first @throws FlanneletteError */
 export async function findCause(

@@ -1,8 +1,7 @@
 // What the nodes add to the verdict of a connection: names, the place where its packets end, and a cause or the next step.
 
 import { inOneLine } from '../../base/errors.ts'
-import type { Remedy } from '../../base/remedy.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { type Remedy, sh, step } from '../../base/remedy.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import type { AddressNames } from '../trace/packet-trace.ts'
 import { isWithin } from './capture-scope.ts'
@@ -138,7 +137,7 @@ export class ConnectionReport {
       this.#askedInPeriod.add(key)
       const finding = await findingFor(connection, network)
       const earlier = this.#findings.get(key)?.cause ?? []
-      const next = ['That cause was found earlier, and is not found now.']
+      const next = ['That cause was found earlier, but the latest check no longer finds it.']
       const isGone = earlier.length > 0 && finding.cause.length === 0
       this.#findings.set(key, isGone ? { ...finding, cause: earlier, next } : finding)
       this.#periodEndMs = performance.now() + PERIOD_MS
@@ -170,7 +169,9 @@ export class ConnectionReport {
     const asCaptured = lastSeen?.run.filter !== 'one-way' && lastSeen && lossPlace(lastSeen)
     const place = this.#findings.get(keyOf(connection))?.place ?? asCaptured
     const question =
-      isFailure(connection) && advice.length === 0 && `To find the rule or route: ${whyCommandFor(connection)}`
+      isFailure(connection) &&
+      advice.length === 0 &&
+      step('Find the rule or route that stops the packets.', whyCommandFor(connection))
     return [evidenceSentence(connection), place, ...advice, question].flatMap((line) => line || [])
   }
 
@@ -189,7 +190,7 @@ export class ConnectionReport {
     if (outcome !== 'slowed-by-loss' || placedPacket(connection) !== undefined) return []
     const [from, to] = [client, endpoint ?? server].map(({ host }) => this.#network?.nodeWith(host))
     if (from === undefined || to === undefined || from === to) return []
-    return [`To test the path between the nodes, run on ${from}: ${shellCommand('flannelette', 'ping', to)}`]
+    return [step('Test the path between the nodes.', sh`flannelette ping ${to}`, from)]
   }
 }
 

@@ -1,7 +1,8 @@
 // Compares a failed connection with its entry in conntrack. Rules decide only about the first packet of a connection, so
 // `why` cannot find these causes.
+
 import { familyOf } from '../../base/ip-family.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { sh, step, steps } from '../../base/remedy.ts'
 import { withPort } from '../../base/text.ts'
 import { inNamespace } from '../../host/command.ts'
 import { listConntrack } from '../../host/conntrack.ts'
@@ -34,8 +35,14 @@ export async function translationCause(
     return {
       ...cause,
       text: `conntrack has lost the entry that translated this connection to ${service}`,
-      remedy:
-        'let the client reconnect. Entries go when they are flushed, when the table is full, or after an idle time, which keepalives prevent: sysctl net.netfilter.nf_conntrack_tcp_timeout_established',
+      remedy: steps(
+        'Reconnect the client.',
+        'The kernel removes a conntrack entry when the table is flushed or full, or when the connection is idle for too long.',
+        step(
+          'TCP keepalives prevent the idle timeout. Check how long it is.',
+          sh`sysctl net.netfilter.nf_conntrack_tcp_timeout_established`,
+        ),
+      ),
     }
   }
   const used = entry ? { host: entry.reply.source, port: entry.reply.sourcePort } : endpoint
@@ -45,13 +52,13 @@ export async function translationCause(
   const now = `the rules now choose ${listEndpoints(targets)}`
   if (entries?.length === 0 || outcome === 'reset') {
     const text = `this connection to ${service} went to ${actual}, but ${now}`
-    return { ...cause, text, remedy: 'let the client connect again' }
+    return { ...cause, text, remedy: 'Reconnect the client.' }
   }
   const effect = actual === service ? `leaves ${service} untranslated` : `still sends ${service} to ${actual}`
   const stale = [...toService, '--reply-src', used.host, '--reply-port-src', used.port!]
   return {
     ...cause,
-    text: `a stale entry of conntrack ${effect}, although ${now}`,
-    remedy: `delete such entries: ${shellCommand('conntrack', '-D', ...stale)}`,
+    text: `a stale conntrack entry ${effect}, although ${now}`,
+    remedy: step('Delete the stale entries.', sh`conntrack -D ${stale}`),
   }
 }

@@ -1,6 +1,7 @@
 // The place at which the packets of a failed connection were last seen, and the next step that follows from that place.
+
 import { familyOf } from '../../base/ip-family.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { sanitize, withPort } from '../../base/text.ts'
 import { kernelQueries } from '../../host/kernel-queries.ts'
 import { linkWithAddress } from '../../host/links.ts'
@@ -121,9 +122,11 @@ export function placeSentence(place: FailurePlace, { client }: AssessedConnectio
   }
 }
 
+const TRACE = sh`flannelette trace --connections`
 /** Returns the next step where the node has shown no cause. */
-export function nextStep(place: FailurePlace, connection: AssessedConnection): string {
-  const { node, packet, role } = place
+export function nextStep(place: FailurePlace, connection: AssessedConnection): Remedy {
+  const here = sanitize(place.node.name)
+  const { packet, role } = place
   const address = packet.destination.host
   switch (place.kind) {
     case 'node': {
@@ -131,40 +134,57 @@ export function nextStep(place: FailurePlace, connection: AssessedConnection): s
         const sender = place.host.podPorts.find((pod) =>
           pod.addresses.some(({ local }) => local === packet.source.host),
         )
-        const list = shellCommand(...(sender?.netns ? ['nsenter', `--net=${sender.netns}`] : []), 'ip', 'neigh')
-        return `A neighbour entry may have a MAC that is gone. Compare on ${sanitize(node.name)}: ${list}; bridge fdb show`
+        const list = sender?.netns ? sh`nsenter ${`--net=${sender.netns}`} ip neigh` : sh`ip neigh`
+        return steps(
+          step('A neighbour entry may point to a MAC address that no longer exists. List the entries.', list, here),
+          step('Compare them with the MAC addresses that the bridge knows.', sh`bridge fdb show`, here),
+        )
       }
       const next = packet.run.scope?.nextSighting(packet) ?? 'hidden'
       if (role !== 'origin' && next === 'hidden')
-        return 'This trace may not show them beyond that. To see all devices, trace without a filter: flannelette trace --connections'
-      const suspects = `${next === 'none' ? 'the program on that node, and for ' : ''}a rule or queue`
-      return `No rule or route of ${sanitize(node.name)} stops a new connection now. Look for ${suspects} whose counter rises: nft list ruleset; iptables-save -c; tc -s qdisc`
+        return step('The filter may hide where the packets go next. To see all devices, trace without a filter.', TRACE)
+      return steps(
+        `No rule or route on ${here} stops a new connection now.`,
+        next === 'none' && 'Check the program on that node.',
+        step('Look for an nftables rule whose counter rises.', sh`nft list ruleset`, here),
+        step('Look for an iptables rule whose counter rises.', sh`iptables-save -c`, here),
+        step('Look for a queue that drops packets.', sh`tc -s qdisc`, here),
+      )
     }
     case 'pod':
       // No program takes part in the response to a SYN or a ping.
       if (role === 'lost' && ['tcp', 'echo'].includes(connection.protocol) && connection.data?.isEstablished !== true)
-        return `The kernel of ${podName(place.pod)} should respond, whatever its program does. Compare its addresses, routes, neighbours and sysctls with those of a pod that works.`
+        return `The kernel of ${podName(place.pod)} should respond, whatever its program does. Compare the pod's addresses, routes, neighbour entries and sysctls with a pod that works.`
       return `Check the program in ${podName(place.pod)}, and read its log.`
     case 'peer': {
       if (role === 'lost' && place.isForPod && place.isForeign)
-        return `The source ${packet.source.host} is no address of a pod or node, so ${place.peer} may drop the packets, or send the responses by another path. Unless the network is set up to route that source, masquerade it on ${sanitize(node.name)}. If that does not help, run on ${place.peer}: flannelette trace --connections`
-      const ping = shellCommand('flannelette', 'ping', place.peer)
+        return steps(
+          `The source address ${packet.source.host} does not belong to a pod or node, so ${place.peer} may drop the packets or send the responses by another path.`,
+          `Unless your network is set up to route that address, masquerade it on ${here}.`,
+          step('If that does not help, trace the other node.', TRACE, place.peer),
+        )
+      const ping = sh`flannelette ping ${place.peer}`
       const hasGaps = role === 'origin' && ['large-packets-lost', 'retransmitted'].includes(connection.fault ?? '')
-      if (place.isTraced || hasGaps) return `To test the path between the nodes, run on ${sanitize(node.name)}: ${ping}`
+      if (place.isTraced || hasGaps) return step('Test the path between the nodes.', ping, here)
       // The trace leaves out the connections of a node's own sockets.
-      const command = place.isForPod ? 'flannelette trace --connections' : whyCommandFor(connection, packet.source.host)
+      const command = place.isForPod ? TRACE : whyCommandFor(connection, packet.source.host)
       // Without the large packets, the peer sees only an idle connection.
       if (role === 'lost' && connection.fault === 'large-packets-lost')
-        return `Test the MTU of the path: ${ping}; if that passes, run on ${place.peer}: ${command}`
-      const step = `Run on ${place.peer}: ${command}`
-      return role === 'lost' ? `${step}; if the packets do not arrive there, run here: ${ping}` : step
+        return steps(
+          step('Test the MTU of the path.', ping, here),
+          step('If that test passes, check the other node.', command, place.peer),
+        )
+      return steps(
+        step('Check the other node.', command, place.peer),
+        role === 'lost' && step('If the packets do not arrive there, test the path between the nodes.', ping, here),
+      )
     }
     case 'outside': {
       const check =
         connection.fault === 'large-packets-lost'
           ? `Small packets pass, so check the MTU of the links on the way to ${address}`
           : `Check ${address}, and the routers and firewalls on the way to it`
-      return role === 'refused' ? `${check}.` : `${check}: ${shellCommand('tracepath', '-n', address)}`
+      return role === 'refused' ? `${check}.` : step(`${check}.`, sh`tracepath -n ${address}`)
     }
   }
 }

@@ -1,6 +1,7 @@
 // Reads a pod to which packets were handed in vain: its route back, its sockets and its firewall.
+
 import { familyOf } from '../../base/ip-family.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { sh, step, steps } from '../../base/remedy.ts'
 import { run } from '../../host/command.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
 import { globalAddresses, linkNamed, linkWithAddress } from '../../host/links.ts'
@@ -56,10 +57,13 @@ async function routeBackFault(
     ({ local }) => familyOf(local) === familyOf(destination) && isOnLink(local),
   )
   const via = isOnLink(source) || gateway === undefined ? [] : ['via', gateway.local, 'onlink']
-  const command = shellCommand('nsenter', `--net=${pod.netns}`, 'ip', 'route', 'replace', source, ...via, 'dev', device)
+  const command = sh`nsenter ${`--net=${pod.netns}`} ip route replace ${source} ${via} dev ${device}`
   return {
     cause: `the response does not return to the node by ${device}: ${source} ${describeDecision(decision)}`,
-    remedy: `correct the routes of the pod${decision.rule === null ? `; for this client alone: ${command}` : ''}`,
+    remedy: steps(
+      'Correct the routes inside the pod.',
+      decision.rule === null && step('Or, to fix only this client, add a route to the pod.', command),
+    ),
   }
 }
 
@@ -74,7 +78,7 @@ async function backlogFault(
     if (Number(waiting) <= Number(backlog)) continue
     return {
       cause: `the listen backlog of port ${destinationPort} is full: ${waiting} connections wait for the server to accept them`,
-      remedy: 'restart the server if it hangs; if it is only busy, raise its backlog',
+      remedy: 'If the server hangs, restart it. If it is only busy, raise its listen backlog.',
     }
   }
   return null

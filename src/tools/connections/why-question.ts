@@ -1,5 +1,5 @@
 // The question for `why` that follows the packets of a connection.
-import { shellCommand } from '../../base/shell-command.ts'
+import { type Command, sh } from '../../base/remedy.ts'
 import { withPort } from '../../base/text.ts'
 import type { AssessedConnection } from './verdict.ts'
 
@@ -36,10 +36,10 @@ function whyFlagsFor(connection: AssessedConnection): WhyFlags {
 }
 
 /** Asks about the endpoint: other nodes do not translate the address of a Service for this client. */
-export function whyCommandFor(connection: AssessedConnection, from = connection.client.host): string {
+export function whyCommandFor(connection: AssessedConnection, from = connection.client.host): Command {
   const server = connection.endpoint ?? connection.server
   const flags = Object.entries(whyFlagsFor({ ...connection, server })).flatMap(([name, value]) => [`--${name}`, value])
-  return shellCommand('flannelette', 'why', from, server.host, ...flags)
+  return sh`flannelette why ${from} ${server.host} ${flags}`
 }
 
 function lostPacketBytes({ farthest, lastSeen = farthest, evidence, server }: AssessedConnection): number | null {

@@ -28,7 +28,7 @@ export function hintsForText({ isPrintedAsOtv, badChecksums }: PrintedPacket): s
     isPrintedAsOtv && `What tcpdump calls OTV is VXLAN on port ${VXLAN_PORT}, and its "instance" is the VNI.`,
     causes.includes('offload') && `Checksums were left for the network card to complete. ${PARTIAL_CHECKSUM}`,
     causes.includes('unknown') &&
-      'tcpdump calls checksums bad, which is normal on a sender with checksum offload. To tell that from a fault, give the whole output of tcpdump -nvv',
+      'tcpdump calls checksums bad, which is normal on a sender with checksum offload. To tell that from a fault, capture with the tcpdump flags -nvv and paste the whole output.',
   ]
   return hints.filter((hint) => hint !== false)
 }

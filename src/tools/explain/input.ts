@@ -3,6 +3,7 @@
 import type { Layer } from '../../../dataplane/index.ts'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { INPUT_LIMITS, refusePastLimit } from '../../base/input-limits.ts'
+import { placeholder, sh, step } from '../../base/remedy.ts'
 import { decodeText } from '../../base/text-input.ts'
 import { type CapturedPacket, linkStart } from '../capture/capture-format.ts'
 import { dissectFrame } from '../capture/dissect/dissect.ts'
@@ -29,14 +30,16 @@ export interface InputPacket {
   readonly sighting?: Sighting
 }
 
-const CONVERT = 'convert it: editcap FILE - | flannelette explain'
+const FILE = placeholder('FILE')
+const CONVERT = step('Convert the file to pcapng.', sh`editcap ${FILE} - | flannelette explain`)
+const unpackWith = (program: string) => step('Decompress the file.', sh`${program} ${FILE} | flannelette explain`)
 /** Files that would otherwise be read as the raw bytes of one packet, by their first bytes in hex. */
 const OTHER_FORMATS = [
-  ['1f8b08', 'compressed', 'unpack it: zcat FILE | flannelette explain'],
-  ['fd377a58', 'compressed', 'unpack it: xzcat FILE | flannelette explain'],
-  ['28b52ffd', 'compressed', 'unpack it: zstdcat FILE | flannelette explain'],
-  ['04224d18', 'compressed', 'unpack it: lz4cat FILE | flannelette explain'],
-  ['504b0304', 'compressed', 'unpack it with unzip'],
+  ['1f8b08', 'compressed', unpackWith('zcat')],
+  ['fd377a58', 'compressed', unpackWith('xzcat')],
+  ['28b52ffd', 'compressed', unpackWith('zstdcat')],
+  ['04224d18', 'compressed', unpackWith('lz4cat')],
+  ['504b0304', 'compressed', step('Extract the capture from the archive first.', sh`unzip ${FILE}`)],
   ['34cdb2a1', 'a modified pcap', CONVERT],
   ['a1b2cd34', 'a modified pcap', CONVERT],
   ['736e6f6f', 'a capture of snoop', CONVERT],

@@ -33,7 +33,7 @@ export function readPasted(text: string): { readonly form: string; readonly pack
   }
   throw usageError(
     text.trim() === '' ? 'the input is empty' : `found no packet in "${sanitize(text.trim(), 40)}"`,
-    'give a capture file, the output of tcpdump, a hex dump, hex digits or base64',
+    'Give a capture file, the output of tcpdump, a hex dump, hex digits or base64.',
   )
 }
 
@@ -92,7 +92,11 @@ function readDigits(lines: readonly string[]): Uint8Array[] {
   const packets = paragraphsOf(lines).map((text) => text.replace(/\b0x|[\s:,"'[\]-]/g, ''))
   if (packets.some((digits) => /[^\da-f]/i.test(digits))) return []
   const odd = packets.find(({ length }) => length % 2 === 1)
-  if (odd !== undefined) throw usageError(`${odd.length} hex digits are not whole bytes`, 'copy the packet again')
+  if (odd !== undefined)
+    throw usageError(
+      `${odd.length} hex digits are not whole bytes`,
+      'A digit is missing or extra. Copy the packet again.',
+    )
   return packets.map((digits) => Buffer.from(digits, 'hex'))
 }
 

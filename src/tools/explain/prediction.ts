@@ -46,7 +46,7 @@ export function predict(frame: Frame, headers: readonly Header[], engines: reado
   if (receiver !== undefined) return receive(frame, headers, ip, receiver)
   if (ip.side === null) return engineAt('source') ? notSimulated(NOT_TUNNELLED) : send(frame, ip, engines)
   if (engineAt('source') === undefined) return notSimulated('neither outer address belongs to this node')
-  if (!isOwnTunnel(headers, engines[0]!)) return notSimulated('the tunnel is that of another program')
+  if (!isOwnTunnel(headers, engines[0]!)) return notSimulated('the tunnel belongs to another program')
   if (inner === undefined || isOuterFragment(headers)) return notSimulated('the frame holds no whole inner IP packet')
   return send(frame, inner, engines)
 }

@@ -123,7 +123,8 @@ async function ask(socketPath: string, path: string): Promise<IncomingMessage> {
   if (canReadRecords(response.headers['content-type'])) return response
   if (response.statusCode === 200 || response.statusCode === 404) {
     response.destroy()
-    const remedy = 'restart the daemon, or use the version of flannelette that it has'
+    const remedy =
+      'The daemon runs a different version of flannelette. Restart the daemon, or run this command with the same version.'
     throw new FlanneletteError('daemon-unreachable', `the daemon at ${socketPath} has another trace format`, { remedy })
   }
   const answer = sanitize((await text(untilDisconnected(response))).trim())

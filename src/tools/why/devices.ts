@@ -1,5 +1,5 @@
 // Whether a device passes a packet.
-import { shellCommand } from '../../base/shell-command.ts'
+import { sh, step } from '../../base/remedy.ts'
 import { blockingQdiscFault, linkFault } from '../../host/faults/devices.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
 import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
@@ -26,7 +26,7 @@ export function lossyHooks(stack: Stack, { ifname, xdp }: LinkInfo): HostFault[]
   if (blocking !== null) return [blocking]
   const faults: HostFault[] = []
   if (xdp !== undefined) {
-    const remedy = `find the program: ${shellCommand('ip', '-details', 'link', 'show', 'dev', ifname)}`
+    const remedy = step('Find out which XDP program is attached.', sh`ip -details link show dev ${ifname}`)
     faults.push({ device: ifname, cause: `an XDP program on ${ifname} may drop the packet`, remedy })
   }
   for (const { kind, options = {} } of stack.qdiscs.filter(({ dev }) => dev === ifname)) {
@@ -34,7 +34,7 @@ export function lossyHooks(stack: Stack, { ifname, xdp }: LinkInfo): HostFault[]
       ([key, value]) => /^(loss|corrupt)/.test(key) || (key === 'limit' && !value),
     )
     if (!loses && !['ingress', 'clsact', 'blackhole'].includes(kind)) continue
-    const remedy = `read its counters: ${shellCommand('tc', '-s', 'qdisc', 'show', 'dev', ifname)}`
+    const remedy = step('Check whether the qdisc counts drops.', sh`tc -s qdisc show dev ${ifname}`)
     faults.push({ device: ifname, cause: `the ${kind} qdisc of ${ifname} may drop the packet`, remedy })
   }
   return faults

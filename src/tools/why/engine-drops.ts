@@ -29,7 +29,8 @@ export function recordDrop(path: PacketPath, drop: Drop): null {
   const reason = drop.simulation.dropped!
   const { about } = DROP_REASONS[reason]
   const record = path.at(drop.stack.name, DECIDED_BY[reason] ?? (drop.vtep === undefined ? 'encap' : 'decap'), reason)
-  const { notes = [], remedy = `see docs/troubleshooting/dataplane.md#${reason}` } = remedyFor(drop)
+  const { notes = [], remedy = `See docs/troubleshooting/dataplane.md#${reason} for the usual causes.` } =
+    remedyFor(drop)
   if (drop.isKernel) return record.drop(`the kernel drops the packet: ${about}`, { notes, remedy })
   const steps = drop.simulation.steps.filter(({ kind }) => kind === DECIDED_BY[reason] || kind === 'icmp-answer')
   return record.drop(`${reason}: ${about}`, { reason, notes: [...steps.map(stepSentence), ...notes], remedy })
@@ -47,16 +48,18 @@ function remedyFor({ stack, engine, simulation, inner, outer, vtep }: Drop): Pic
     case 'link-local-or-multicast':
       return routeRemedy(stack, inner) ?? {}
     case 'too-big':
-      return { remedy: `send at most ${simulation.steps.find((step) => step.kind === 'fit')?.mtuBytes} bytes` }
+      return {
+        remedy: `Send packets of at most ${simulation.steps.find((step) => step.kind === 'fit')?.mtuBytes} bytes.`,
+      }
     case 'vni-unknown':
       return {
         notes: [`the frame has VNI ${vtep?.vni}, ${stack.name} has VNI ${vni}`],
-        remedy: 'restart the daemon whose VNI differs from the network config',
+        remedy: 'Restart the daemon whose VNI differs from the VNI in the network config.',
       }
     case 'inner-destination-mac':
       return {
         notes: [`the frame is for ${formatMac(vtep!.mac)}, ${stack.name} has ${formatMac(mac)}`],
-        remedy: `the lease of ${stack.name} must have its MAC; check that both nodes reach the store`,
+        remedy: `The sender has the wrong MAC address for ${stack.name}, which it takes from that node's lease. Check that both nodes can reach the store.`,
       }
     case 'unknown-peer':
     case 'inner-destination-foreign':
@@ -78,8 +81,8 @@ export function routeRemedy(stack: Stack, packet: ImaginedPacket): Details | und
   const status = stack.view?.status
   const isToPeer = peerWithAddress(stack, packet.destination) !== undefined
   if (isToPeer && status?.node && usesTransport(packet, tunnelTransport(backendOf(status), status.node.port))) {
-    const remedy = `add a route to ${packet.destination} through the underlay`
-    return { notes: ['a route leads the datagrams of the tunnel into the tunnel'], remedy }
+    const remedy = `Add a route to ${packet.destination} through the underlay interface.`
+    return { notes: ['a route sends the outer packets of the tunnel back into the tunnel'], remedy }
   }
   const found = status?.conditions?.find(
     ({ about, data }) => about === 'route' && covers(String(data.destination), packet.destination),

@@ -1,7 +1,7 @@
 // The verdict of a stack's firewall as a decision on the path of a packet. Traffic of the overlay gets the remedies of `doctor`,
 // and any other packet no command.
 
-import { steps } from '../../base/remedy.ts'
+import { sh, step, steps } from '../../base/remedy.ts'
 import { openingLine } from '../../host/firewall/remedy/drop-causes.ts'
 import { ownerOf } from '../../host/firewall/remedy/owners.ts'
 import { always, describeRule, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
@@ -16,7 +16,7 @@ import { firewallDropCauses } from './passage.ts'
 import type { Details, PacketPath } from './path.ts'
 import type { Stack } from './stack.ts'
 
-export const SPARE_PODS = 'change that rule so that it spares the packets of pods'
+export const SPARE_PODS = 'Change that rule so that it does not match pod traffic.'
 
 export function passFirewall(path: PacketPath, stack: Stack, packet: DescribedPacket): null {
   return recordVerdict(path, stack, packet, firewallVerdict(stack.ruleset, packet))
@@ -25,14 +25,18 @@ export function passFirewall(path: PacketPath, stack: Stack, packet: DescribedPa
 export function recordVerdict(path: PacketPath, stack: Stack, packet: DescribedPacket, verdict: FirewallVerdict): null {
   const record = path.at(stack.name, 'firewall', 'firewall')
   const what = describePacket(packet)
-  const remedy = 'send a real packet, and watch the receiving node: flannelette trace --connections'
+  const remedy = step(
+    'Start a trace, and then send a real packet.',
+    sh`flannelette trace --connections`,
+    'the receiving node',
+  )
   if (verdict.kind === 'unread') return record.mayDrop(`cannot read the rules: ${verdict.why}`)
   if (verdict.kind === 'accepted') {
     checkTracking(path, stack, packet)
     const { source, rule } = verdict
     if (source.kind === 'kept') return rule && record.pass(`accepted by ${describeRule(rule)}`)
     const verb = source.kind === 'translated' ? 'gets' : 'may get'
-    const text = `${what} ${verb} another source from ${describeRule(source.rule)}, and is not followed`
+    const text = `${what} ${verb} a different source address from ${describeRule(source.rule)}, and is not followed`
     return record.cannotFollow(text, { remedy })
   }
   const rule = describeRule(verdict.rule)
@@ -40,7 +44,9 @@ export function recordVerdict(path: PacketPath, stack: Stack, packet: DescribedP
     return record.mayDrop(`cannot decide what ${rule} does to ${what}`, { remedy, undecidedRuleFor: packet.direction })
   }
   if (verdict.kind === 'redirected') {
-    return record.cannotFollow(`${what} is redirected by ${rule}`, { remedy: 'ask again with the new destination' })
+    return record.cannotFollow(`${what} is redirected by ${rule}`, {
+      remedy: 'Repeat this command with the destination that the rule redirects to.',
+    })
   }
   // The advice is about all packets between the two ends, of which others are not translated.
   const plain = { ...packet, original: undefined, restored: undefined }
@@ -89,7 +95,7 @@ function firewallRemedy(stack: Stack, packet: DescribedPacket, rule: RuleName): 
   if (dropCauses.length === 0) {
     const owner = ownerOf(rule)
     const whose = owner && `the rule belongs to ${owner.name}${owner.purpose ? `, which ${owner.purpose.meaning}` : ''}`
-    const remedy = `if this packet should pass, allow it in ${owner ? `the settings of ${owner.name}` : 'the firewall'}`
+    const remedy = `If this packet should pass, allow it in ${owner ? `the settings of ${owner.name}` : 'the firewall'}.`
     return { notes: whose ? [whose] : [], remedy: owner?.purpose?.remedy ?? remedy }
   }
   const commands = dropCauses.flatMap(({ command }) => command ?? [])

@@ -49,13 +49,18 @@ export async function explainGroup(
 ): Promise<WhyResult> {
   const { source, destination } = packet
   if (!isInPodNetwork(stack, source) || linkWithAddress(stack, source) !== undefined) {
-    throw usageError(`${source} is not the address of a pod`, 'the relay does not carry the packets of a host')
+    throw usageError(
+      `${source} is not the address of a pod`,
+      "Give a pod's address as the source. The multicast relay does not carry packets that a host sends.",
+    )
   }
   const path = new PacketPath()
   const record = path.at(stack.name, 'relay')
   const backend = backendOf(stack.view!.status!)
   if (!isCarriedGroup(parseIpv4(destination)!)) {
-    record.drop(`the relay never carries ${destination}, the group of all hosts`, { remedy: 'use a different group' })
+    record.drop(`the relay never carries ${destination}, the group of all hosts`, {
+      remedy: 'Use a different multicast group.',
+    })
   } else if (report === null && backend.carrier !== 'tunnel') {
     record.drop(`the backend ${backend.type} cannot carry multicast`, { remedy: relays.USE_A_TUNNEL })
   } else if (report === null) record.drop(`no multicast relay runs on ${stack.name}`, { remedy: relays.START_RELAY })
@@ -87,7 +92,8 @@ async function send(walk: GroupWalk): Promise<void> {
   // Without the right to read the namespaces of pods, their bridge is not known.
   const bridge = pod?.port.master ?? report.bridges[0]
   if (bridge !== undefined && report.bridges.includes(bridge)) passBridge(walk, bridge)
-  else record.drop(`the relay has no port on the bridge of ${source}`, { remedy: 'read its log' })
+  else
+    record.drop(`the relay has no port on the bridge of ${source}`, { remedy: 'Read the log of the multicast relay.' })
 
   const { isLocal, receivers, silent } = relays.audienceOf(report, destination)
   const others = silent.length === 0 ? '' : `; ${relays.relayProblem(silent, stack.name)}`
@@ -121,7 +127,7 @@ async function receive(walk: GroupWalk): Promise<void> {
   }
   for (const bridge of report.bridges) passBridge(walk, bridge)
   const remedy =
-    'check the port of the program that listens, the sources that it has asked for, and the firewall of its pod'
+    'If the packet does not arrive, check which port the receiving program listens on, which sources it has subscribed to, and the firewall of its pod.'
   record.outOfSight('the relay delivers it to the pods that listen', { remedy })
 }
 

@@ -1,8 +1,7 @@
 // Reads the network stack inside a pod of this node, whose routes and rules the node's own stack does not show.
 
 import type { Diagnosis } from '../../base/diagnosis.ts'
-import { prefixed } from '../../base/remedy.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { prefixed, sh, step, steps } from '../../base/remedy.ts'
 import { sanitize } from '../../base/text.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
 import { globalAddresses, linkNamed, neighbourEntry } from '../../host/links.ts'
@@ -51,7 +50,13 @@ export async function shortPrefixFault(
   const route = ['ip', 'route', 'replace', destination, 'via', gateway.local, 'dev', device]
   return {
     cause: `its address ${source}/${own.prefixlen} covers ${destination}, so it skips its gateway, and finds no MAC for that address`,
-    remedy: `use the prefix length /${gateway.prefixlen}, as ${pod.port.master} does; for ${destination} alone: ${shellCommand('nsenter', `--net=${pod.netns}`, ...route)}`,
+    remedy: steps(
+      `Give the pod's address the prefix length /${gateway.prefixlen}, which ${pod.port.master} has.`,
+      step(
+        `Or, to fix only the traffic to ${destination}, add a route to the pod.`,
+        sh`nsenter ${`--net=${pod.netns}`} ${route}`,
+      ),
+    ),
   }
 }
 
@@ -63,7 +68,7 @@ export async function diagnoseSender(node: Stack, packet: ImaginedPacket): Promi
   const { verdict, obstacle } = await explainPath(nodeScope(stack), packet)
   if (verdict === 'unknown' && obstacle!.step === 'firewall') {
     const sentence = `Not on this host itself, but perhaps in ${podName(pod)}: ${obstacle!.text}.`
-    return { sign: '?', sentence, next: 'in that pod, check that rule, and any proxy to which it leads' }
+    return { sign: '?', sentence, next: 'Check that rule inside the pod, and any proxy that the rule redirects to.' }
   }
   const fault =
     verdict === 'no'
@@ -71,5 +76,5 @@ export async function diagnoseSender(node: Stack, packet: ImaginedPacket): Promi
       : await shortPrefixFault(node, pod, stack, packet)
   if (fault === null) return null
   const sentence = `Not on this host itself, but in ${podName(pod)}: ${fault.cause}.`
-  return { sign: '!', sentence, next: fault.remedy ? prefixed('in that pod, ', fault.remedy) : null }
+  return { sign: '!', sentence, next: fault.remedy ? prefixed('In that pod, ', fault.remedy) : null }
 }

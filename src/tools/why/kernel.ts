@@ -1,4 +1,5 @@
 // What the kernel of one stack does with a packet: route, firewall, NAT and MTU.
+import { sh, step } from '../../base/remedy.ts'
 
 import { pluralize } from '../../base/text.ts'
 import { duplicateAddressFault } from '../../host/faults/devices.ts'
@@ -149,7 +150,7 @@ function checkIpsec(path: PacketPath, stack: Stack, packet: ImaginedPacket, dire
   )
   if (policy === undefined) return
   const text = `an IPsec policy from ${policy.source} to ${policy.destination} may encrypt or drop the packet`
-  path.at(stack.name, 'route').mayDivert(text, { remedy: 'read the policies: ip xfrm policy list' })
+  path.at(stack.name, 'route').mayDivert(text, { remedy: step('Check the IPsec policies.', sh`ip xfrm policy list`) })
 }
 
 /** The lab keeps the tables of a cloud in tables of its router's kernel. */
@@ -164,7 +165,7 @@ function passRoute(path: PacketPath, { stack, packet, inputDevice }: Position, r
   const routing = { row, device: deviceIn(stack, link), isForwarded: inputDevice !== undefined, isToPeer }
   if (routing.isForwarded && path.hopList.ttl === 1) {
     const remedy =
-      'give the sender a higher TTL: net.ipv4.ip_default_ttl, hop_limit for IPv6, or the hoplimit of its route'
+      'Raise the TTL on the sender. It comes from the sysctl net.ipv4.ip_default_ttl (hop_limit for IPv6), or from the hoplimit of the route.'
     path.at(stack.name, 'route', 'ttl').drop(`the TTL of the packet from ${packet.source} runs out`, { remedy })
   }
   route(path.hopList, stack.pathNode, routing)
@@ -272,6 +273,6 @@ function fitMtu(path: PacketPath, position: Position, link: LinkInfo, mtu: numbe
   }
   const error = isSender ? 'EMSGSIZE' : 'an ICMP error with this MTU'
   const notes = [`the sender gets ${error}; TCP adapts its segments`]
-  record.drop(text, { notes, remedy: `send ${pluralize(packet.sizeBytes - mtu, 'byte')} less` })
+  record.drop(text, { notes, remedy: `Make the packet ${pluralize(packet.sizeBytes - mtu, 'byte')} smaller.` })
   return packet
 }

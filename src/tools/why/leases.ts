@@ -1,5 +1,7 @@
 // What a node's leases say about an address: its peer, or the nearest subnets and what happened to its own.
+
 import { formatPrefix } from '../../../dataplane/index.ts'
+import { sh, step } from '../../base/remedy.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
 import { podBridgeFaults, podsWithin } from '../../host/faults/pod-links.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
@@ -61,8 +63,13 @@ export function missingLease(stack: Stack, address: string): Pick<Decision, 'not
     ...leftOut.map(({ subnet, publicIp, detail }) => `${subnet} at ${publicIp} is left out: ${detail}`),
     ...(status.store.reachable ? [] : [`the table may be out of date: ${status.store.why}`]),
   ]
-  const command = stack.view?.flanneld ? 'flannelette doctor' : 'flannelette status'
-  return { notes, remedy: `a node must hold a usable lease for ${address}; check that node with ${command}` }
+  const command = stack.view?.flanneld ? sh`flannelette doctor` : sh`flannelette status`
+  const remedy = step(
+    `No node has a usable lease for ${address}. Check the node that should have it.`,
+    command,
+    'that node',
+  )
+  return { notes, remedy }
 }
 
 /** Returns a note on the last change of the address's subnet, unless that only added it. */

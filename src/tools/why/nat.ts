@@ -1,7 +1,7 @@
 // Address translation on the path of a packet: destination NAT, by which kube-proxy implements Services, a change of the
 // source, and the reverse translation of the reply by connection tracking.
+import { sh, step, steps } from '../../base/remedy.ts'
 
-import { shellCommand } from '../../base/shell-command.ts'
 import { withPort } from '../../base/text.ts'
 import { bridgeNetfilterFault } from '../../host/faults/forwarding.ts'
 import { ownerOf } from '../../host/firewall/remedy/owners.ts'
@@ -99,7 +99,7 @@ function recordTargets(path: PacketPath, position: Position, target: NatTarget, 
   else record.pass(text + choice)
   if (others.length === 0) return
   path.doubt(text + choice)
-  const remedy = 'ask again with the address of each'
+  const remedy = 'Repeat this command with the address of each of these endpoints.'
   if (path.endpoints.length > 0) {
     record.mayDivert(`NAT chooses a second time, and ${listEndpoints(others)} was not followed`, { remedy })
     return
@@ -130,12 +130,12 @@ export async function changeSource(
       // Only other pods have a route back to the original source.
       const remedy = isInPodNetwork(stack, packet.destination)
         ? SPARE_PODS
-        : `unless ${source} is routed to this host, change that rule so that it masquerades`
+        : `Unless your network routes ${source} to this host, change that rule to masquerade instead.`
       record.suspect(`${text}, and the host does not have that address`, { remedy })
     }
   }
   if (missingLease(stack, source) !== undefined) {
-    path.sourceRemedy = `remove the rule on ${stack.name} that sets the source ${source}: ${describeRule(rule)}`
+    path.sourceRemedy = `On ${stack.name}, remove the rule that changes the source address to ${source}: ${describeRule(rule)}`
   }
   return { ...packet, source }
 }
@@ -166,7 +166,10 @@ export function checkSameBridge(path: PacketPath, { stack, packet }: Position, s
   const closed = ports.filter((port) => !port.linkinfo?.info_slave_data?.hairpin)
   if (closed.length === 0) return
   const text = `the pod is its own endpoint, which needs hairpin mode on its port of ${ifname}`
-  const remedy = `set "hairpinMode": true in the delegate of the CNI config, and create the pod again; check it with: ${shellCommand('bridge', '-d', 'link', 'show', 'master', ifname)}`
+  const remedy = steps(
+    'Set "hairpinMode": true under "delegate" in the CNI config, and recreate the pod.',
+    step('Then check that the pod\'s port shows "hairpin on".', sh`bridge -d link show master ${ifname}`),
+  )
   record[closed.length === ports.length ? 'drop' : 'mayDrop'](text, { remedy })
 }
 

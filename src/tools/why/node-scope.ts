@@ -3,7 +3,7 @@
 import { formatAddress } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { sh, step, steps } from '../../base/remedy.ts'
 import { withNetworkSet } from '../../config/network-set-remedy.ts'
 import {
   arpIgnoredFault,
@@ -47,7 +47,7 @@ export function nodeScope(stack: Stack): Scope {
   return {
     async host(name) {
       if (name === stack.pathNode.name) return stack
-      throw usageError(`the packet was not recorded on ${stack.pathNode.name}`, 'choose a newer packet')
+      throw usageError(`the packet was not recorded on ${stack.pathNode.name}`, 'Choose a newer packet.')
     },
     start: (path, packet) => arrive(path, stack, packet),
     cross: leave,
@@ -159,8 +159,11 @@ function checkMasqueraded(path: PacketPath, { stack, packet }: Departure): void 
   const verdict = path.lastFiltered && firewallVerdict({ ...stack.ruleset, chains }, path.lastFiltered)
   const remedy =
     verdict?.kind === 'accepted' && verdict.rule?.position != null
-      ? `unless it has one, narrow or delete the rule that exempts it from NAT: ${describeRule(verdict.rule)}`
-      : 'unless it has one, start the daemon with --ip-masq; if that is set, run flannelette doctor'
+      ? `If ${destination} has no such route, narrow or delete the rule that exempts this traffic from NAT: ${describeRule(verdict.rule)}`
+      : steps(
+          `If ${destination} has no such route, start the daemon with --ip-masq.`,
+          step('If --ip-masq is already set, check this node.', sh`flannelette doctor`),
+        )
   path.at(stack.name, 'nat').suspect(text, { remedy })
 }
 
@@ -187,7 +190,7 @@ async function leave(path: PacketPath, departure: Departure): Promise<null> {
   checkMasqueraded(path, departure)
   const peer = peerAt(stack, destination)
   if (peer !== undefined && isSilent(peer)) {
-    const remedy = shellCommand('flannelette', 'ping', peer.publicIp)
+    const remedy = step('Test the path to the peer.', sh`flannelette ping ${peer.publicIp}`)
     record.mayDrop(`the peer ${addressAndName(peer)} has the state ${peer.state}`, { remedy, isSymptom: true })
   }
   // Peers accept this node's packets by its lease.
@@ -239,7 +242,10 @@ function switchBetweenPods(path: PacketPath, { stack, packet, link }: Departure)
 export function checkCloudRoutes(path: PacketPath, { stack, packet }: Departure, holder: PeerView | undefined): void {
   const record = path.at(stack.name, 'cloud')
   if (holder !== undefined && packet.family === 'ipv6') {
-    const remedy = withNetworkSet('add them, or use Backend.Type "vxlan"', 'Backend.Type=vxlan')
+    const remedy = withNetworkSet(
+      'Add the IPv6 routes to the cloud by hand, or set Backend.Type to "vxlan".',
+      'Backend.Type=vxlan',
+    )
     record.mayDrop('the daemons write no IPv6 routes into the cloud', { remedy })
     return
   }
@@ -273,7 +279,10 @@ function checkNextHop(path: PacketPath, { stack, packet, link, nextHop }: Depart
   else record.fault(isStatic ? 'drop' : 'mayDrop', wrongNeighbourFault(stack, device, nextHop, podMac))
   if (neighbourEntry(stack, device, nextHop)?.state?.some((state) => ['FAILED', 'INCOMPLETE'].includes(state))) {
     const text = `${nextHop} did not answer the last ${packet.family === 'ipv4' ? 'ARP request' : 'solicitation'}`
-    record.mayDrop(`${text} on ${device}`, { remedy: 'check that it exists and is up', isSymptom: true })
+    record.mayDrop(`${text} on ${device}`, {
+      remedy: `Check that a pod or host has the address ${nextHop} and is up.`,
+      isSymptom: true,
+    })
   }
 }
 
@@ -288,7 +297,7 @@ function checkArpRules(path: PacketPath, stack: Stack, { family }: ImaginedPacke
       ({ actions, matches }) => actions?.includes('drop') && (isOfArp || matches?.some(selectsArp)),
     )
     if (rule === undefined) continue
-    const remedy = 'change that rule so that it spares the ARP of pods and nodes'
+    const remedy = 'Change that rule so that it lets ARP from pods and nodes pass.'
     path.at(stack.name, 'neighbour').suspect(`${describeRule(rule)} may drop ARP`, { remedy })
     return
   }

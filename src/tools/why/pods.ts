@@ -1,5 +1,6 @@
 // What a host can tell about a pod behind one of its bridges.
-import { linkSetCommand, shellCommand } from '../../base/shell-command.ts'
+import { sh, step } from '../../base/remedy.ts'
+import { linkOperand } from '../../base/shell-command.ts'
 import { duplicateAddressFault, peerPodAddressFault } from '../../host/faults/devices.ts'
 import { missingOwnMacFault, wrongPortFault } from '../../host/faults/neighbours.ts'
 import { absentPodFault, addressTwiceFault } from '../../host/faults/pod-addresses.ts'
@@ -48,13 +49,13 @@ export function passPodPort(
   const record = path.at(stack.name, 'bridge', 'link-down')
   const { state = 'forwarding', locked } = linkinfo?.info_slave_data ?? {}
   if (state !== 'forwarding') {
-    const remedy = 'wait until STP has opened the port'
+    const remedy = 'Wait until the spanning tree protocol (STP) puts the port into the forwarding state.'
     record.mayDrop(`the port ${device} of ${master} is ${state}`, { device, remedy })
   }
-  const unlock = portCommand(device, 'locked', 'off')
+  const unlock = step('Unlock the port.', sh`bridge link set dev ${device} locked off`)
   if (locked) record.suspect(`the port ${device} of ${master} is locked`, { device, remedy: unlock })
   if (linkNamed(stack, master)?.linkinfo?.info_data?.vlan_filtering) {
-    const remedy = 'compare its ports: bridge vlan show'
+    const remedy = step('Check that the ports of the bridge are in the same VLAN.', sh`bridge vlan show`)
     record.suspect(`${master} filters VLANs, which are not read`, { device, remedy })
   }
   // The bandwidth plugin and network policies attach such hooks to healthy pods.
@@ -68,10 +69,6 @@ export function passPodPort(
   passFirewall(path, ofPort, { ...packet, direction: 'forward', inputDevice: device, outputDevice: device })
 }
 
-function portCommand(device: string, ...settings: readonly string[]): string {
-  return shellCommand('bridge', 'link', 'set', 'dev', device, ...settings)
-}
-
 /** A veth or a bridge passes frames that exceed the MTU by a VLAN tag (is_skb_forwardable). */
 export const VLAN_TAG_BYTES = 4
 
@@ -80,14 +77,21 @@ function checkPortMtu(path: PacketPath, stack: Stack, { port, podLink }: Address
   const { ifname: device, mtu } = port
   if (podLink === undefined || podLink.mtu <= mtu || packet.sizeBytes <= mtu + VLAN_TAG_BYTES) return
   const text = `the veth ${device} has MTU ${mtu} and its pod ${podLink.mtu}`
-  path.at(stack.name, 'bridge').mayDrop(text, { device, remedy: linkSetCommand(device, 'mtu', podLink.mtu) })
+  const remedy = step(
+    'Give the veth the same MTU as the pod.',
+    sh`ip link set ${linkOperand(device)} mtu ${podLink.mtu}`,
+  )
+  path.at(stack.name, 'bridge').mayDrop(text, { device, remedy })
 }
 
 /** A bridge passes no frame between two isolated ports. */
 export function checkIsolation(path: PacketPath, stack: Stack, { source, destination }: ImaginedPacket): void {
   const [from, to] = [source, destination].map((address) => podWith(stack, address)?.port)
   if (from === to || !from?.linkinfo?.info_slave_data?.isolated || !to?.linkinfo?.info_slave_data?.isolated) return
-  const remedy = `${portCommand(from.ifname, 'isolated', 'off')} # unless the pods are isolated on purpose`
+  const remedy = step(
+    'Unless the pods are isolated on purpose, turn port isolation off.',
+    sh`bridge link set dev ${from.ifname} isolated off`,
+  )
   const text = `the ports ${from.ifname} and ${to.ifname} are isolated`
   path.at(stack.name, 'bridge', 'link-down').drop(text, { device: from.ifname, remedy })
 }
@@ -120,8 +124,8 @@ export function checkPodExists(path: PacketPath, { stack, link, packet, nextHop 
   let { remedy } = fault
   // kube-proxy would write its rule again.
   if (rule && ownerOf(rule)?.name === 'kube-proxy')
-    remedy = 'check the endpoints of the Service, and that kube-proxy runs on this node'
+    remedy = 'Check the endpoints of the Service, and check that kube-proxy is running on this node.'
   else if (rule)
-    remedy = `start that pod again, and give this rule its present address; if the pod is gone for good, delete the rule: ${describeRule(rule)}`
+    remedy = `Start the pod again, and update the NAT rule with the pod's current address. If the pod is gone for good, delete the rule: ${describeRule(rule)}`
   path.at(stack.name, 'bridge', 'no-neighbour').fault('drop', { ...fault, remedy })
 }

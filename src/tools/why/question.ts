@@ -1,9 +1,10 @@
 // Converts the questions of the operator and of doctor into packets, and follows them through a node.
+
 import { formatAddress, parseIpAddress } from '../../../dataplane/index.ts'
 import { checkCount } from '../../base/check-count.ts'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { placeholder, sh, step, steps } from '../../base/remedy.ts'
 import { namedFew, sanitize } from '../../base/text.ts'
 import { ownerOf } from '../../host/firewall/remedy/owners.ts'
 import { destinationTargets } from '../../host/firewall/verdict/destination-nat.ts'
@@ -61,10 +62,13 @@ export const THIS_NODE = 'this node'
 export function packetOf(source: string, destination: string, flags: PacketOptions): ImaginedPacket {
   const family = familyOf(source)
   if (family !== familyOf(destination)) {
-    throw usageError(`${source} and ${destination} are of different families`, 'give two IPv4 or two IPv6 addresses')
+    throw usageError(
+      `${source} and ${destination} are in different address families`,
+      'Give two IPv4 addresses or two IPv6 addresses.',
+    )
   }
   const special = [source, destination].find((address) => !isRoutedUnicast(address))
-  if (special) throw usageError(`${special} is not a routed unicast address`, 'give the address of a pod or a host')
+  if (special) throw usageError(`${special} is not a routed unicast address`, 'Give the address of a pod or a host.')
   const destinationPort = flags.tcp ?? flags.udp
   const protocol = destinationPort === undefined ? 'icmp' : flags.tcp === undefined ? 'udp' : 'tcp'
   if (destinationPort !== undefined) checkCount(`--${protocol}`, destinationPort, 1, 65535)
@@ -83,7 +87,10 @@ export function groupPacketOf(source: string, group: string, flags: PacketOption
 
 function requireCarried(group: string, { tcp }: PacketOptions): void {
   if (familyOf(group) === 'ipv4' && tcp === undefined) return
-  throw usageError('multicast between hosts is carried only for UDP over IPv4', 'give an IPv4 group, and no --tcp')
+  throw usageError(
+    'multicast between hosts is carried only for UDP over IPv4',
+    'Give an IPv4 multicast group, and leave out --tcp.',
+  )
 }
 
 /** @throws FlanneletteError `usage` */
@@ -93,7 +100,10 @@ export function seenEndpointOf(packet: ImaginedPacket, { endpoint }: PacketOptio
   const [, host = '', port] = hasPort ? (/^\[?([^\]]*)\]?:(\d+)$/.exec(endpoint) ?? []) : ['', endpoint]
   const destination = addressIn(host)
   if (destination === null || familyOf(destination) !== packet.family || !isRoutedUnicast(destination))
-    throw usageError('the endpoint does not fit the packet', 'give ADDRESS:PORT in the family of the packet, or none')
+    throw usageError(
+      'the endpoint does not fit the packet',
+      'Give the endpoint as ADDRESS:PORT in the same address family as the packet, or leave it out.',
+    )
   if (!hasPort) return { destination }
   checkCount('the port of the endpoint', Number(port), 1, 65535)
   return { destination, destinationPort: Number(port) }
@@ -111,12 +121,17 @@ async function readNode(view: NodeView, name = THIS_NODE): Promise<Stack> {
   const { status, stateDirectory } = view
   if (view.flanneld && !view.alive) throw notSetUp(view.flanneld)
   if (status?.node == null) {
-    const remedy =
-      'check it with flannelette status; on a node of flanneld, add --flanneld; for a lab, give names or --name'
+    const remedy = steps(
+      step('Check whether the daemon is running.', sh`flannelette status`),
+      'If this node runs flanneld, add --flanneld. To ask about a lab, use the names of its pods or hosts, or add --name.',
+    )
     throw new FlanneletteError('daemon-unreachable', `${stateDirectory} has no status of a started node`, { remedy })
   }
   if (view.alive && !sharesNetwork(status.pid)) {
-    const remedy = `run the command there: ${shellCommand('nsenter', '-t', status.pid, '-n', 'flannelette', 'why')} …`
+    const remedy = step(
+      "Repeat the command in the daemon's namespace.",
+      sh`nsenter -t ${status.pid} -n flannelette why ${placeholder('FROM')} ${placeholder('TO')}`,
+    )
     throw usageError(`the daemon (pid ${status.pid}) runs in another network namespace`, remedy)
   }
   return nodeStack(view, await readHost(HOST_PARTS), name)
@@ -168,7 +183,7 @@ export async function askNode(
   const isService = target !== undefined && ownerOf(target.rule)?.name === 'kube-proxy'
   const isOnPath = isService ? peerHolding(stack, packet.source) === undefined : mayForward
   if (!isOnPath && !ends.some((end) => isInOwnSubnet(stack, end) || linkWithAddress(stack, end))) {
-    const remedy = `run the command on the node of one of them; this node has ${view.status?.lease?.subnet}`
+    const remedy = `Run this command on the node that has one of the two addresses. This node's subnet is ${view.status?.lease?.subnet}.`
     throw usageError(`neither ${from} nor ${to} belongs to this node`, remedy)
   }
   const result = await explainPath(nodeScope(stack), packet, seenEndpointOf(packet, flags))
@@ -205,20 +220,29 @@ export function addressOfPod(
   const exact = pods.filter(({ name }) => name === word)
   const found = exact.length > 0 ? exact : pods.filter(({ name }) => name?.endsWith(`/${word}`))
   if (found.length === 0) {
-    const known = namesOf(pods).length === 0 ? '' : `; this node has ${namedFew(namesOf(pods))}`
-    const remedy = `give an address, the name of a node, or the name of a pod or container of this node${known}`
+    const known = namesOf(pods).length === 0 ? '' : ` This node has ${namedFew(namesOf(pods))}.`
+    const remedy = `Give an IP address, the name of a node, or the name of a pod or container on this node.${known}`
     throw usageError(`"${sanitize(word)}" is not an address or a known name`, remedy)
   }
   const names = namesOf(found)
   if (names.length > 1)
-    throw usageError(`${names.length} pods have the name "${word}"`, `give one of ${namedFew(names)}`)
+    throw usageError(
+      `${names.length} pods have the name "${word}"`,
+      `Give one of these full names: ${namedFew(names)}.`,
+    )
   const all = found.flatMap(({ addresses }) => addresses)
   const wanted = isIpv6 || all.every(({ family }) => family === 'inet6') ? 'inet6' : 'inet'
   const addresses = all.filter(({ family }) => family === wanted).map(({ local }) => local)
   const address = addresses.find((local) => subnets.some((subnet) => covers(subnet, local))) ?? addresses[0]
   if (address !== undefined) return address
   const message = `${names[0]} has no ${isIpv6 ? 'IPv6 ' : ''}address that can be read`
-  throw usageError(message, 'give its address, or run flannelette doctor as root on the host')
+  throw usageError(
+    message,
+    steps(
+      'Give the IP address instead of the name.',
+      step('Or check the pods of this host, as root.', sh`flannelette doctor`),
+    ),
+  )
 }
 
 function namesOf(pods: readonly NamedPod[]): string[] {

@@ -78,7 +78,7 @@ export function checkPodRoute(path: PacketPath, stack: Stack, address: string, d
   const record = path.at(stack.name, 'route', 'unroutable')
   record.fault('drop', bridgeFaultFor(stack, address))
   if (bridge === undefined && isOverlay) {
-    const remedy = 'start a pod: the CNI plugin creates the bridge with the first one'
+    const remedy = 'Start a pod on this node. The CNI plugin creates the bridge when the first pod starts.'
     record.drop(`${address} lies in the subnet of this node, but no route leads to its pods`, { remedy })
   }
   // A lab follows the packet along the wrong route.

@@ -1,7 +1,9 @@
 // A packet that no rule translates, although its destination may be a Service. It follows the default route, and is lost.
 // A node does not know the range of Services, so the address and the rules have to show it.
+
 import { formatAddress, prefixAround } from '../../../dataplane/index.ts'
 import { PRIVATE_RANGES } from '../../base/private-ranges.ts'
+import { prefixed, sh, step, steps } from '../../base/remedy.ts'
 import { withPort } from '../../base/text.ts'
 import { offsetAddress } from '../../config/subnet-addresses.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
@@ -27,6 +29,7 @@ const USUAL_RANGES = ['10.96.0.0/12', '10.43.0.0/16', '10.233.0.0/18']
 const USUAL_LENGTHS = { ipv4: [24, 20, 16], ipv6: [112, 108] } as const
 /** Documentation addresses (RFC 5737, RFC 3849), which stand for any other destination. */
 const ANY_ADDRESS = { ipv4: '203.0.113.255', ipv6: '2001:db8:ffff::ffff' } as const
+const LIST_SERVICES = sh`kubectl get services --all-namespaces`
 /** Most rules that are left out to find the cause. Each attempt evaluates the whole firewall. */
 const MAX_TRIED_RULES = 32
 
@@ -74,9 +77,14 @@ export function isPodOrNode(stack: Stack, address: string): boolean {
 
 function missingRulesFault({ destination, destinationPort }: Request, hasProxy: boolean): HostFault {
   const cause = `no rule translates ${withPort(destination, destinationPort)}, which looks like the address of a Service`
-  const checkProxy = 'check that kube-proxy (in k3s, k3s itself) runs on this node, and read its log'
+  const checkProxy =
+    'Check that kube-proxy is running on this node, and read its log. In k3s, kube-proxy is part of the k3s process.'
   if (!hasProxy) return { cause: `${cause}: the rules of kube-proxy are absent`, remedy: checkProxy }
-  return { cause, remedy: `look for it in kubectl get services --all-namespaces; if it is there, ${checkProxy}` }
+  const remedy = steps(
+    step('Check whether a Service has this address.', LIST_SERVICES),
+    prefixed('If the Service exists, ', checkProxy),
+  )
+  return { cause, remedy }
 }
 
 function chainsBeforeRouting({ chains }: HostRuleset, { direction, family }: Request): HostRuleset['chains'] {
@@ -114,7 +122,10 @@ function otherPortsFault(ruleset: HostRuleset, packet: Request): HostFault | nul
     .map((protocol) => `--${protocol} PORT`)
   if (flags.length === 0) return null
   const another = flags.includes(`--${packet.protocol} PORT`) ? ' and another port' : ''
-  const remedy = `ask with ${flags.join(' or ')}${another}; kubectl get services --all-namespaces lists the ports`
+  const remedy = steps(
+    step('Look up the ports of the Service.', LIST_SERVICES),
+    `Then repeat this command with ${flags.join(' or ')}${another}.`,
+  )
   return { cause: `rules translate ${packet.destination}, as for a Service, but not for this packet`, remedy }
 }
 
@@ -129,5 +140,5 @@ function bypassFault(early: HostRuleset, packet: Request, accepting: RuleName | 
   })
   if (rule === undefined) return null
   const cause = `${describeRule(rule)} keeps the packet from the rule that translates ${packet.destination}`
-  return { cause, remedy: 'change that rule so that it spares the addresses of Services' }
+  return { cause, remedy: 'Change that rule so that it does not match Service addresses.' }
 }

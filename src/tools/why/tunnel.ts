@@ -10,6 +10,7 @@ import {
   type RemoteVtep,
 } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
+import { sh, step } from '../../base/remedy.ts'
 import { ENCAPSULATIONS, encapsulationOfLink } from '../../config/encapsulations.ts'
 import type { LinkInfo } from '../../host/ip.ts'
 import { likelySender, sourcePortsOf } from '../../host/source-ports.ts'
@@ -231,7 +232,7 @@ function leaveTunnel(path: PacketPath, stack: Stack, sent: Tunnelled): Position 
     if (tun !== undefined) reachTunnel(path.hopList, tunnelEndIn(stack, tun))
     return withoutEngine(path, stack)
   }
-  const remedy = 'compare address and port in flannelette status on both nodes'
+  const remedy = step('Compare the tunnel address and port of the two nodes.', sh`flannelette status`, 'both nodes')
   const what = outer.protocol === 'udp' ? `port ${vtep.port}` : 'for IP in IP'
   return path.at(stack.name, 'decap', 'port-closed').drop(`no VTEP listens on ${outer.destination} ${what}`, { remedy })
 }
@@ -275,7 +276,9 @@ function withoutEngine(path: PacketPath, { name, view }: Stack): null {
   if (view?.flanneld) return record.cannotFollow('flanneld forwards the packet itself, by a table that cannot be read')
   if (!view?.alive) return record.drop('the daemon does not run', { notes, remedy: start })
   if (view.answers === false) return record.cannotFollow('the daemon does not answer', { remedy: restart })
-  return record.drop('the engine does not run', { remedy: 'read the reason in flannelette status' })
+  return record.drop('the engine does not run', {
+    remedy: step('Find out why the engine is not running.', sh`flannelette status`),
+  })
 }
 
 export function withExit(sent: Tunnelled | null): InTunnel | null {
@@ -293,7 +296,7 @@ function checkGateway(path: PacketPath, departure: Departure, engine: EngineStat
   const text = `the route has the gateway ${gateway}, but a TUN does not learn it: the engine sends the packet to ${peer}`
   const holder = peerHolding(stack, packet.destination)
   if (holder && hasPublicAddress(holder, peer)) record.pass(`${text}, which holds the destination`)
-  else record.warn(text, routeRemedy(stack, packet) ?? { remedy: 'run this node with --dataplane kernel' })
+  else record.warn(text, routeRemedy(stack, packet) ?? { remedy: "Start this node's daemon with --dataplane kernel." })
 }
 
 /** The FDB entry that takes the frames for all VTEPs without one. */
@@ -317,7 +320,7 @@ function kernelEntries(path: PacketPath, departure: Departure, own: EngineState)
   }
   const remedy = stack.view?.flanneld
     ? commandsOf(stack.view.status?.launch).restart
-    : 'a running daemon restores the entries of its peers; check it with flannelette status'
+    : step('A running daemon restores this entry by itself, so check the daemon.', sh`flannelette status`)
   const details = { remedy, device: link.ifname }
   const row = neighbourRow(departure)
   const neighbour = path.at(stack.name, 'neighbour', 'no-neighbour')

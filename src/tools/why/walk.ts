@@ -1,7 +1,7 @@
 // Follows an imagined packet and its reply from stack to stack, until they arrive, are stopped, or leave what can be read.
 
 import type { Diagnosis } from '../../base/diagnosis.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { sh, step, steps } from '../../base/remedy.ts'
 import { withPort } from '../../base/text.ts'
 import { peerPodAddressFault } from '../../host/faults/devices.ts'
 import { linkWithAddress } from '../../host/links.ts'
@@ -115,14 +115,15 @@ async function followLeg(
 function checkReply(path: PacketPath, { stack, packet }: Position, { source, destination }: ImaginedPacket): void {
   const record = path.at(stack.name, 'deliver', 'unasked')
   if (packet.destination !== source) {
-    const remedy = 'remove the rule that sets the source of the request'
+    const remedy = 'Remove the rule that changes the source address of the request.'
     record.drop(`the reply goes to ${packet.destination}, not to ${source}`, { remedy })
   }
   if (packet.source === destination) return
   // The socket of ping is not connected, so it takes a reply from any source.
   const report = packet.protocol === 'icmp' ? record.warn : record.drop
   report(`the reply comes from ${packet.source}, not from ${destination}`, {
-    remedy: 'masquerade the request where its destination is translated, so that the reply returns through that host',
+    remedy:
+      'Masquerade the request on the host that translates its destination, so that the reply returns through that host.',
   })
 }
 
@@ -194,7 +195,7 @@ async function endLoop(path: PacketPath, scope: Scope, position: Position, earli
   }
   const text = `the packet to ${packet.destination} is in a routing loop`
   path.doubt(text)
-  return path.at(stack.name, 'route', 'ttl').drop(text, { remedy: 'correct one of the routes on its path' })
+  return path.at(stack.name, 'route', 'ttl').drop(text, { remedy: 'Correct one of the routes that form the loop.' })
 }
 
 export async function checkReceiver(path: PacketPath, { stack, packet }: Position): Promise<null> {
@@ -208,13 +209,17 @@ export async function checkReceiver(path: PacketPath, { stack, packet }: Positio
   if (packet.state === 'established' || (path.isReal && protocol !== 'icmp')) return accept('the reply arrives')
   const holder = linkWithAddress(stack, destination)
   if (holder?.ifname === 'kube-ipvs0') {
-    const remedy = 'ask for one of the endpoints that ipvsadm -Ln lists'
+    const remedy = steps(
+      step('List the endpoints of the Service.', sh`ipvsadm -Ln`),
+      'Then repeat this command with one of the endpoints as the destination.',
+    )
     return record.cannotFollow(`${destination} is a Service of kube-proxy in IPVS mode, which is not read`, { remedy })
   }
   if (protocol === 'icmp') {
     const setting = family === 'ipv4' ? 'net/ipv4/icmp_echo_ignore_all' : 'net/ipv6/icmp/echo_ignore_all'
     if (settingValue(stack, setting) === 0) return accept('the kernel answers the echo request')
-    return record.drop('the kernel ignores echo requests', { remedy: shellCommand('sysctl', '-w', `${setting}=0`) })
+    const remedy = step('Let the kernel answer pings.', sh`sysctl -w ${`${setting}=0`}`)
+    return record.drop('the kernel ignores echo requests', { remedy })
   }
   const bound = await stack.kernel.listeners(protocol, port!)
   const accepting =
@@ -227,6 +232,6 @@ export async function checkReceiver(path: PacketPath, { stack, packet }: Positio
   const ofAddress = bound.length === 0 ? '' : ` of ${destination}`
   return record.drop(`no socket listens on ${protocol.toUpperCase()} port ${port}${ofAddress}`, {
     notes: bound.map((local) => `a socket listens on ${local} only`),
-    remedy: `${bound.length === 0 ? 'start the server, and let it' : 'let the server'} listen on ${destination}`,
+    remedy: `${bound.length === 0 ? 'Start the server, and make it' : 'Make the server'} listen on ${destination}.`,
   })
 }

@@ -3,7 +3,7 @@
 
 import { wireguard } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { sh, step } from '../../base/remedy.ts'
 import { linkNamed } from '../../host/links.ts'
 import { describeDecision } from '../../host/routes/route-lookup.ts'
 import { missingHubAdvice, silentThroughHubRemedy } from '../../model/status/hub.ts'
@@ -108,7 +108,9 @@ function datagram(
 function workingDevice(path: PacketPath, { name, view }: Stack, device: string): WireguardStatus | null {
   const { wireguard: own = null, conditions = [], launch } = view?.status ?? {}
   if (view?.flanneld)
-    return path.at(name, 'device').cannotFollow(`the peers of ${device} are not read`, { remedy: 'wg show' })
+    return path
+      .at(name, 'device')
+      .cannotFollow(`the peers of ${device} are not read`, { remedy: step('List the WireGuard peers.', sh`wg show`) })
   if (!view?.alive || own === null) {
     const notes = ['a WireGuard device forwards without the daemon; wg show lists its peers']
     const text = 'the daemon does not run, so the peers of the device are not known'
@@ -153,7 +155,7 @@ async function findPeer(path: PacketPath, { stack, link }: Departure, address: s
     path.at(stack.name, 'handshake').mayDrop(`the peer does not answer through ${through.name}`, { remedy })
   } else if (isSilent(peer)) {
     const notes = silenceCauses(endpoint.port, natEndpointOf(peer, session))
-    const ping = shellCommand('flannelette', 'ping', peer.publicIp)
+    const ping = step('Test the path to the peer.', sh`flannelette ping ${peer.publicIp}`)
     const details = { notes, remedy: missingHubAdvice(peer, stack.view!.status) ?? ping }
     path.at(stack.name, 'handshake').mayDrop(`the peer does not answer: ${handshakeInWords(session)}`, details)
   }
@@ -163,7 +165,10 @@ async function findPeer(path: PacketPath, { stack, link }: Departure, address: s
   const subnet = familyOf(address) === 'ipv6' ? peer.ipv6Subnet! : peer.subnet
   const { publicKey: key, lastHandshake } = through ?? session
   if (route?.prefsrc !== undefined) return { key, subnet, lastHandshake, endpoint, localAddress: route.prefsrc }
-  const remedy = `correct the route; check it with: ${shellCommand('ip', 'route', 'get', endpoint.address)}`
+  const remedy = step(
+    `Add or correct the route to ${endpoint.address}, and then check it.`,
+    sh`ip route get ${endpoint.address}`,
+  )
   const text = `no route leads to the endpoint ${endpoint.address}`
   const routing = path.at(stack.name, 'route', 'unroutable')
   return link.linkinfo?.info_kind === 'tun'
@@ -184,7 +189,7 @@ function decrypt(path: PacketPath, stack: Stack, { inner, outer, senderKey, rece
   const devices = stack.view?.status?.wireguard?.devices ?? []
   const link = linkNamed(stack, devices.find(({ port }) => port === outer.destinationPort)?.device)
   if (link === undefined) {
-    const remedy = 'compare the ports in flannelette status on both nodes'
+    const remedy = step('Compare the WireGuard ports of the two nodes.', sh`flannelette status`, 'both nodes')
     const text = `no WireGuard device listens on ${outer.destination} port ${outer.destinationPort}`
     return path.at(stack.name, 'decap', 'port-closed').drop(text, { remedy })
   }
@@ -193,14 +198,18 @@ function decrypt(path: PacketPath, stack: Stack, { inner, outer, senderKey, rece
   reachTunnel(path.hopList, end)
   const own = workingDevice(path, stack, link.ifname)
   if (own === null) return null
-  const stale = { remedy: 'a lease publishes the key of its node; check that both nodes reach the store' }
+  const stale = {
+    remedy: "Nodes learn each other's keys from the leases in the store. Check that both nodes can reach the store.",
+  }
   if (own.publicKey !== receiverKey)
     return record.drop(`${stack.name} has the key ${own.publicKey}, not ${receiverKey}`, stale)
   const holder = peerHolding(stack, inner.source)
   const session = holder && sessionOn(holder, link.ifname)
   if ((session?.through ?? session)?.publicKey !== senderKey) {
     const text = `${link.ifname} does not have ${inner.source} among the allowed IPs of the key ${senderKey}`
-    const foreign = { remedy: "send from an address in the sending node's subnet, or masquerade the packet there" }
+    const foreign = {
+      remedy: "Send from an address in the sending node's subnet, or masquerade the packet on that node.",
+    }
     return record.drop(text, holder === undefined ? (missingLease(stack, inner.source) ?? foreign) : stale)
   }
   record.pass(`decrypted; ${inner.source} is among the allowed IPs of the sender`)

@@ -1,6 +1,5 @@
 // The sentences of a response, shared by the terminal and the web page, which passes the words of its language.
-import { prefixed, type Remedy } from '../../base/remedy.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { prefixed, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { withPort } from '../../base/text.ts'
 import { describePacket } from '../../host/packet.ts'
 import type { ImaginedPacket } from './packet.ts'
@@ -17,11 +16,15 @@ export const WHY_WORDS = {
   obstacle: (leg: string, where: string, text: string) => `${leg}, ${where}: ${text}`,
   arrives: 'the request arrives, and so does a reply',
   notHere: 'nothing on this node stops the request or a reply; pods, underlay and other nodes were not read',
-  askReceiver: (peer: string, server: string) =>
-    `ask ${peer} about ${server} too, and test the underlay with ${shellCommand('flannelette', 'ping', peer)}`,
-  checkServer: (server: string) => `check that ${server} is up, and the firewalls on it and in front of it`,
-  checkSender: (peer: string) =>
-    `; if ${peer} finds no obstacle either, test the underlay with ${shellCommand('flannelette', 'ping', peer)}`,
+  askReceiver: (peer: string, server: string): Remedy =>
+    steps(
+      `Run the same check for ${server} on ${peer}.`,
+      step('Also test the underlay.', sh`flannelette ping ${peer}`),
+    ),
+  checkServer: (server: string) =>
+    `Check that ${server} is up, and that no firewall on that host or in front of it blocks the packet.`,
+  checkSender: (peer: string): Remedy =>
+    step(`If the same check on ${peer} finds no obstacle either, test the underlay.`, sh`flannelette ping ${peer}`),
   replyUnchecked: 'the path of the reply was not checked',
   earlierStep: 'an earlier step may also stop it:',
   endpoints: {
@@ -63,7 +66,7 @@ function peersOf([request]: readonly WhyLeg[]): { sender: string | undefined; re
 }
 
 /** For a path without an obstacle on this node. The advice follows the request, so it never leads back. */
-export function nextStepOf(legs: readonly WhyLeg[], words = WHY_WORDS): string {
+export function nextStepOf(legs: readonly WhyLeg[], words = WHY_WORDS): Remedy {
   const { sender, receiver } = peersOf(legs)
   const [request, reply] = legs
   // The reply comes from the address behind NAT.
@@ -71,14 +74,14 @@ export function nextStepOf(legs: readonly WhyLeg[], words = WHY_WORDS): string {
     ? withPort(reply.packet.source, reply.packet.sourcePort)
     : withPort(request!.packet.destination, request!.packet.destinationPort)
   if (receiver !== undefined) return words.askReceiver(receiver, server)
-  return words.checkServer(server) + (sender === undefined ? '' : words.checkSender(sender))
+  return steps(words.checkServer(server), sender !== undefined && words.checkSender(sender))
 }
 
 function verdictLines({ verdict, obstacle, legs, diagnosis }: WhyResult, words: WhyWords): Remedy[] {
   if (diagnosis !== undefined)
     return [diagnosis.sentence, ...(diagnosis.next === null ? [] : [prefixed('→ ', diagnosis.next)])]
   if (verdict === 'yes') return [words.arrives]
-  if (obstacle === null) return [words.notHere, `→ ${nextStepOf(legs, words)}`]
+  if (obstacle === null) return [words.notHere, prefixed('→ ', nextStepOf(legs, words))]
   const lines = dropCauseLines(obstacle, legs, words)
   if (verdict === 'no' && legs.length === 1 && obstacle.step === 'deliver') lines.push(words.replyUnchecked)
   const doubt = legs.flatMap(({ decisions }) => decisions).find(({ result }) => result === 'unknown')

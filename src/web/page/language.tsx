@@ -41,7 +41,7 @@ export function Prose({ text }: { text: string }) {
 }
 
 /** Runs of Chinese characters and full-width punctuation. */
-const CHINESE = /([\p{Script=Han}\u3000-\u303f\uff00-\uffef]+)/u
+export const CHINESE = /([\p{Script=Han}\u3000-\u303f\uff00-\uffef]+)/u
 const TWO_WORDS = /[a-z] [a-z]/i
 
 /** The text of a firewall rule, in parentheses behind its place. */

@@ -4,7 +4,7 @@ import { Fragment } from 'preact'
 import { useRef, useState } from 'preact/hooks'
 import { Command, leadOf, type Remedy, stepsOf } from '../../base/remedy.ts'
 import { Button } from './elements.tsx'
-import { RULE_TEXT, useTexts } from './language.tsx'
+import { CHINESE, RULE_TEXT, useTexts } from './language.tsx'
 
 export function RemedyText({ text }: { text: Remedy }) {
   return stepsOf(text).map((step, index) => (
@@ -20,7 +20,7 @@ function UnbrokenWords({ text }: { text: string }) {
   const words = (part: string) =>
     part.split(/( )/).map((word, index) => (word.includes('-') ? <span key={index}>{word}</span> : word))
   return (
-    <span lang="en" class="verdict-words">
+    <span lang={CHINESE.test(text) ? undefined : 'en'} class="verdict-words">
       {text
         .split(RULE_TEXT)
         .map((part, index) => (index % 2 === 0 ? words(part) : <code key={index}>{words(part)}</code>))}

@@ -4,6 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { FlanneletteError } from '../../base/errors.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
 import { withOwnProgram } from '../../base/own-program.ts'
+import { sh, step } from '../../base/remedy.ts'
 import { withRemedies } from '../../base/remedy-json.ts'
 import { attempt } from '../../host/command.ts'
 import { type DoctorJson, type NodeVerdict, nodeVerdict } from '../node-verdict.ts'
@@ -19,8 +20,8 @@ export async function askDoctor(flags: readonly string[], signal: AbortSignal): 
   const result = await attempt(words, { timeoutMs: DOCTOR_LIMIT_MS, signal }).catch(() => null)
   const report: Partial<DoctorJson> | null = parseJsonObject(result?.stdout ?? '')
   if (report?.verdict !== undefined) return nodeVerdict(withRemedies(report as DoctorJson))
-  throw new FlanneletteError('host-command', 'doctor has given no report', {
-    remedy: 'run it in a terminal of the node',
+  throw new FlanneletteError('host-command', 'doctor did not return a report', {
+    remedy: step('Run doctor in a terminal on the node.', sh`flannelette doctor`),
   })
 }
 

@@ -1,9 +1,11 @@
 // The page of a node of flanneld. It has the tables and the path of an imagined packet, but no recorded packets.
+
 import { usageError } from '../../base/errors.ts'
 import { cached } from '../../base/memoize.ts'
 import type { GivenFlags } from '../../config/flag-values.ts'
 import type { ListenAddress } from '../../config/options.ts'
 import type { FlanneldView } from '../../tools/flanneld/view.ts'
+import { connectionsRemedy } from '../../tools/trace/journey/live.ts'
 import { askNode } from '../../tools/why/question.ts'
 import type { ClusterSnapshot } from '../cluster.ts'
 import { askDoctor } from './ask-doctor.ts'
@@ -26,7 +28,7 @@ export function serveFlanneldPage(
   const readView = cached(askView, VIEW_LIFETIME_MS)
   const readPods = cached(readPodTables, PODS_LIFETIME_MS)
   const refuseRecording = async (): Promise<never> => {
-    throw usageError('flanneld records no packets', 'flannelette trace prints the command that captures them')
+    throw usageError('flanneld records no packets', connectionsRemedy(''))
   }
   const reader: ClusterReader = {
     snapshot: async () => snapshotOf(await readView(), await readPods()),

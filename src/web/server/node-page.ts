@@ -66,7 +66,7 @@ function nodeReader({ run, status }: PageSources): ClusterReader {
     async trace(expression, signal) {
       // libpcap resolves names in a blocking call, which would stall the daemon.
       const filter = expression === '' ? undefined : compileBasicExpression(expression)
-      if (filter === null) throw usageError('a daemon cannot use this filter', `use only ${BASIC_SYNTAX}`)
+      if (filter === null) throw usageError('a daemon cannot use this filter', `Use only ${BASIC_SYNTAX}.`)
       const { node } = await daemonAt({ stateDirectory, apiSocket }, nameOnPage(status()))
       return journeysOf(node, await openTrace(apiSocket, { isLazy: true, ...(filter && { filter }) }), signal)
     },
@@ -79,7 +79,10 @@ function nodeReader({ run, status }: PageSources): ClusterReader {
 
 export async function readOwnTables(host: string, status: DaemonStatus, apiSocket: string | null): Promise<HostTables> {
   if (host !== nameOnPage(status) && host !== status.lease?.publicIp)
-    throw usageError('a node cannot read the tables of a peer', `choose ${nameOnPage(status)}`)
+    throw usageError(
+      'a node cannot read the tables of a peer',
+      `Choose ${nameOnPage(status)}, or open the page of that peer.`,
+    )
   return readTables(apiSocket, status)
 }
 

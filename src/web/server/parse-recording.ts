@@ -56,5 +56,5 @@ const isRecording = object({
 export function parseRecording(json: string): Recording {
   const value: unknown = parseJsonObject(json)
   if (isRecording(value)) return value as Recording
-  throw usageError('"recording" is not a recorded packet', 'reload the page, and choose the packet again')
+  throw usageError('"recording" is not a recorded packet', 'Reload the page, and choose the packet again.')
 }

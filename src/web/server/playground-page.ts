@@ -1,10 +1,12 @@
 // The playground of this package as one HTML document, and a server for it. The page holds no data of the host and asks the
 // server nothing, so its URL needs no token.
+
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import type { AddressInfo } from 'node:net'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
+import { sh, step } from '../../base/remedy.ts'
 import { withPort } from '../../base/text.ts'
 import type { ListenAddress } from '../../config/options.ts'
 import { createHttpServer, drainServer, refuseRequest } from '../../daemon/observe/http-server.ts'
@@ -40,7 +42,7 @@ export async function servePlayground(
     else response.writeHead(200, HEADERS).end(document)
   })
   await once(server.listen({ host, port }), 'listening').catch((cause: Error) => {
-    const remedy = 'choose another address with --listen'
+    const remedy = 'Choose another address with --listen.'
     throw new FlanneletteError('port-busy', `cannot listen on ${withPort(host, port)}: ${cause.message}`, {
       remedy,
       cause,
@@ -63,6 +65,9 @@ function readBuilt(name: string): string {
   try {
     return readFileSync(new URL(folder + name, import.meta.url), 'utf8').replace(/\r\n?/g, '\n')
   } catch (error) {
-    throw usageError(`cannot read the playground: ${(error as Error).message}`, 'build it first: npm run build')
+    throw usageError(
+      `cannot read the playground: ${(error as Error).message}`,
+      step('Build the playground first.', sh`npm run build`),
+    )
   }
 }

@@ -22,6 +22,7 @@ import type { AddressInfo } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { setTimeout as pause } from 'node:timers/promises'
 import { FlanneletteError, inOneLine, usageError } from '../../base/errors.ts'
+import { sh, step } from '../../base/remedy.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import type { ListenAddress } from '../../config/options.ts'
 import {
@@ -126,7 +127,7 @@ export class WebServer {
   /** `flag` sets the address; `fd` is an inherited listener. @throws FlanneletteError `port-busy` */
   async listen({ host, port }: ListenAddress, flag: string, fd?: number): Promise<this> {
     await once(this.#server.listen(fd === undefined ? { host, port } : { fd }), 'listening').catch((cause: Error) => {
-      const remedy = `choose another address with ${flag}`
+      const remedy = `Choose another address with ${flag}.`
       throw new FlanneletteError('port-busy', `cannot listen on ${host}:${port}: ${cause.message}`, { remedy, cause })
     })
     return this
@@ -209,7 +210,10 @@ export class WebServer {
   async #network(about: string): Promise<unknown> {
     const addresses = about === '' ? [] : about.split(',').map((word) => addressIn(word) ?? '')
     if (addresses.length <= MAX_ADDRESSES && !addresses.includes('')) return this.#reader.network(addresses)
-    throw usageError(`"about" is not a list of at most ${MAX_ADDRESSES} addresses`, 'separate IP addresses by commas')
+    throw usageError(
+      `"about" is not a list of at most ${MAX_ADDRESSES} addresses`,
+      'Separate the IP addresses with commas.',
+    )
   }
 
   async #why(text: (name: string) => string): Promise<unknown> {
@@ -274,13 +278,16 @@ function readPageFiles(): Map<string, { readonly type: string; readonly body: Bu
   try {
     return new Map(Object.entries(FILE_TYPES).map(([name, type]) => [name, { type, body: read(name) }]))
   } catch (error) {
-    throw usageError(`cannot read the web page: ${(error as Error).message}`, 'build it first: npm run build')
+    throw usageError(
+      `cannot read the web page: ${(error as Error).message}`,
+      step('Build the page first.', sh`npm run build`),
+    )
   }
 }
 
 /** Returns the flags of `why` for a protocol and its port. @throws FlanneletteError `usage` */
 function transportOptions(protocol: string, port: string): PacketOptions {
   if (protocol === 'icmp') return {}
-  if (protocol !== 'tcp' && protocol !== 'udp') throw usageError('the protocol is not known', 'use icmp, tcp or udp')
+  if (protocol !== 'tcp' && protocol !== 'udp') throw usageError('the protocol is not known', 'Use icmp, tcp or udp.')
   return { [protocol]: parseQuestionPort(port) ?? DEFAULT_QUESTION_PORTS[protocol] }
 }

@@ -1,8 +1,10 @@
 // The client's connection to `bench serve --tunnels`: it proves the secret, and then sends one request at a time.
+
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { FlanneletteError } from '../../../base/errors.ts'
 import { parseJsonObject } from '../../../base/json-object.ts'
+import { sh, step, steps } from '../../../base/remedy.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import { sanitize, withPort } from '../../../base/text.ts'
 import { packageVersion } from '../../../base/version.ts'
@@ -80,7 +82,11 @@ export class TunnelClient {
       throw new FlanneletteError('host-command', `${host}: ${sanitize(error, MAX_REMOTE_CHARACTERS)}`)
     }
     throw new FlanneletteError('host-command', `the program at ${withPort(host, port)} builds no tunnels`, {
-      remedy: `start version ${packageVersion()} there: flannelette bench serve --tunnels`,
+      remedy: step(
+        `Start the server with --tunnels, using flannelette ${packageVersion()}.`,
+        sh`flannelette bench serve --tunnels`,
+        host,
+      ),
     })
   }
 }
@@ -96,9 +102,13 @@ async function openSocket({ host, port }: BenchServer, signal: AbortSignal): Pro
     signal.throwIfAborted()
     const { code, message } = error as NodeJS.ErrnoException
     throw new FlanneletteError('host-command', `cannot connect to TCP port ${port} of ${host}: ${code ?? message}`, {
-      remedy:
-        'check that `flannelette bench serve --tunnels` runs there, that you have added any rules that it printed, and that the firewall of this machine lets a connection out and its replies in; ' +
-        `a server behind NAT needs its public address in --to, and firewalls on the path must pass ${benchPortsText(port)}`,
+      remedy: steps(
+        step('Start the server if it is not running.', sh`flannelette bench serve --tunnels`, host),
+        'Add any firewall rules that the server prints.',
+        'Check that the firewall of this machine allows the outgoing connection and its replies.',
+        'If the server is behind NAT, give its public address in --to.',
+        `Firewalls on the path must allow ${benchPortsText(port)}.`,
+      ),
     })
   } finally {
     clearTimeout(limit)

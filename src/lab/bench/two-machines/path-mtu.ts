@@ -1,10 +1,12 @@
 // Measures the largest packet that crosses the path between the two machines whole, in both directions. The probes are
 // datagrams on the port of a tunnel, because firewalls often drop pings and ICMP errors. Linux sends them with DF until an
 // error reports a smaller MTU; from then on it fragments them, and its route has that MTU.
+
 import { createSocket, type Socket } from 'node:dgram'
 import { once } from 'node:events'
 import { FlanneletteError } from '../../../base/errors.ts'
 import { familyOf } from '../../../base/ip-family.ts'
+import { sh, step } from '../../../base/remedy.ts'
 import { type RouteInfo, showJson } from '../../../host/ip.ts'
 import type { TunnelClient } from './client.ts'
 import { type ControlEnds, TUNNEL_PORTS, type TunnelKind } from './protocol.ts'
@@ -87,7 +89,7 @@ async function bindTunnelPort({ local }: ControlEnds, kind: TunnelKind): Promise
   } catch (error) {
     socket.close()
     throw new FlanneletteError('port-busy', `cannot use UDP port ${port}: ${(error as Error).message}`, {
-      remedy: 'find the program that has it with ss -lnup',
+      remedy: step('Find the program that uses the port.', sh`ss -lnup`),
     })
   }
   // A probe that cannot be sent counts as lost.

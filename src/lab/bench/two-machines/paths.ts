@@ -129,7 +129,7 @@ async function buildTunnel(machines: ProbedMachines, kind: TunnelKind): Promise<
   const lacking = onEachMachine(machines, ({ hasVxlan }) => (hasVxlan ? [] : ['the kernel has no vxlan']))
   if (kind === 'kernel' && lacking.length > 0) {
     throw new FlanneletteError('host-command', lacking.join(', and '), {
-      remedy: 'flannelette is compared with the bare link only',
+      remedy: 'The benchmark compares flannelette only with the bare link.',
     })
   }
   const linkMtuBytes = pathMtuBytes ?? linkMtuOf(machines)
@@ -150,7 +150,7 @@ function tryPath(path: OpenContestant, kind: PathKind, controlPort: number): Pro
     runClient(path, 1, [...argv, '--connect-timeout=5000']).catch((error: unknown) => {
       if (!inOneLine(error).includes('unable to connect')) throw error
       throw new FlanneletteError('host-command', `no connection crosses this path, which uses ${port}`, {
-        remedy: `the firewalls and any NAT between the machines must pass ${benchPortsText(controlPort)}`,
+        remedy: `Make sure that the firewalls and any NAT between the machines allow ${benchPortsText(controlPort)}.`,
       })
     }),
   )

@@ -25,7 +25,7 @@ export interface TunnelServerOptions {
   report(line: string): void
 }
 
-const USE_PRINTED_LINE = 'type the line that `bench serve --tunnels` has printed there'
+const USE_PRINTED_LINE = 'Run the command that the server printed when it started.'
 
 export class TunnelServer {
   readonly #options: TunnelServerOptions
@@ -75,7 +75,7 @@ export class TunnelServer {
     sendValue(channel, challenge)
     const { proof, roundSeconds } = parseJsonObject(await channel.receive()) ?? {}
     if (!isProofOfSecret(proof, this.#options.secret, challenge)) {
-      throw refusal('the secret is wrong', `${USE_PRINTED_LINE}; each start has a new secret`)
+      throw refusal('the secret is wrong', `${USE_PRINTED_LINE} The secret changes at each start.`)
     }
     checkCount('--time', Number(roundSeconds), 1, MAX_ROUND_SECONDS)
     channel.startHeartbeat(silenceLimitMs(Number(roundSeconds)))
@@ -84,7 +84,7 @@ export class TunnelServer {
   async #run(channel: ControlChannel, client: string, run: ServedRun): Promise<void> {
     const { report } = this.#options
     if (this.#client !== null) {
-      throw refusal(`the server is busy with ${this.#client}`, 'repeat the command when that run has ended')
+      throw refusal(`the server is busy with ${this.#client}`, 'Try again when that run has finished.')
     }
     this.#client = client
     report(`${client}: admitted; the results appear there`)
@@ -110,9 +110,10 @@ async function handleRequests(channel: ControlChannel, run: ServedRun): Promise<
 function checkGreeting(line: string): void {
   if (line === greeting()) return
   const version = /^tunnels (.+)/.exec(line)?.[1]
-  if (version === undefined) throw refusal('the server admits only `bench --to` with its secret', USE_PRINTED_LINE)
+  if (version === undefined)
+    throw refusal('the server accepts only clients that use --to and --secret', USE_PRINTED_LINE)
   const message = `the server has flannelette ${packageVersion()}, and the client ${sanitize(version, 40)}`
-  throw refusal(message, 'install the same version on both machines')
+  throw refusal(message, 'Install the same version on both machines.')
 }
 
 function refusal(message: string, remedy: Remedy): FlanneletteError {

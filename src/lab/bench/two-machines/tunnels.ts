@@ -39,7 +39,8 @@ export async function withTunnels<T>(use: (tunnels: Tunnels) => Promise<T>): Pro
   const unlock = await holdFileLock(lock, 0)
   if (unlock === null) {
     throw new FlanneletteError('port-busy', 'this machine already runs `bench serve --tunnels` or `bench --to`', {
-      remedy: 'each of the two belongs on a machine of its own; stop the other command, or wait for it',
+      remedy:
+        'The server and the client must run on different machines. Stop the other command, or wait until it has finished.',
     })
   }
   const tunnels = new Tunnels()
@@ -91,7 +92,7 @@ export class Tunnels {
 function setupOf(kind: TunnelKind, { role, local, peer }: ControlEnds, linkMtuBytes: number): TunnelSetup {
   if (parseIpAddress(local) === null || parseIpAddress(peer) === null) {
     throw new FlanneletteError('interface-unsuitable', `a tunnel cannot use the link-local address ${peer}`, {
-      remedy: 'give --to another address of the server',
+      remedy: 'Give another address of the server in --to.',
     })
   }
   return {

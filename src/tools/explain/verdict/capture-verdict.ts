@@ -1,6 +1,7 @@
 // Gives a whole capture one verdict: the symptom that says most about the cause, or what the capture shows to work.
 
 import { formatAddress } from '../../../../dataplane/index.ts'
+import type { Remedy } from '../../../base/remedy.ts'
 import { markColumn, type Terminal } from '../../../base/terminal.ts'
 import { pluralize } from '../../../base/text.ts'
 import { paragraph } from '../../../base/wrap.ts'
@@ -47,7 +48,7 @@ interface Run {
 }
 
 const MAY_BE_HEALTHY =
-  'A healthy network gives the same capture if that ends too early, holds only one direction, or shows a traceroute.'
+  'A healthy network can look the same if the capture ends too early, holds only one direction, or shows a traceroute.'
 
 export class CaptureAnalysis {
   /** Is complete after `verdict`. */
@@ -202,7 +203,7 @@ function symptomOf(connection: AssessedConnection, runs: readonly Run[]): Sympto
   const { fault, outcome, text, evidence, lastSeen } = connection
   if (fault === undefined || evidence === undefined) return null
   const certain = jsonVerdict(outcome) !== 'not-known'
-  const hints = [certain ? possibleCauses(connection)! : MAY_BE_HEALTHY]
+  const hints: Remedy[] = [certain ? possibleCauses(connection)! : MAY_BE_HEALTHY]
   const symptom = { kind: fault, certain, text, hints, packet: evidence.number }
   if (lastSeen === undefined || fault === 'large-packets-lost' || outcome === 'slowed-by-loss') return symptom
   const other = fault === 'unanswered' ? runs.find(({ table }) => table.hasResponseTo(evidence)) : undefined
@@ -236,7 +237,7 @@ function oneWayTunnel(runs: readonly Run[]): string | null {
 }
 
 /** Returns the verdict with the number of its packet, and then the hints. */
-export function verdictSentences({ text, packet, hints, worstConnection }: CaptureVerdict): [string, ...string[]] {
+export function verdictSentences({ text, packet, hints, worstConnection }: CaptureVerdict): [string, ...Remedy[]] {
   if (worstConnection !== undefined) {
     const { hint } = worstConnection
     return [`Verdict: ${worstConnection.text}.`, ...hints, ...(hint === null ? [] : [hint])]

@@ -1,4 +1,5 @@
 // Finds the symptoms that belong to no connection: wrong checksums, ICMP errors, and a tunnel with one direction.
+import { type Remedy, sh, step } from '../../../base/remedy.ts'
 import { pluralize } from '../../../base/text.ts'
 import { describeIcmpError, hostsKey, type ObservedIcmpError } from '../../connections/capture-context.ts'
 import { HANDSHAKE_PORTS, type Observation } from '../../connections/observation.ts'
@@ -57,11 +58,15 @@ function checksumSymptoms(pairs: readonly WrongChecksums[], mayBeEdited: boolean
   return pairs.flatMap(({ first, count, areAccepted }): Symptom[] => {
     if (areAccepted) return []
     const { source, destination } = first.tunnel ?? first
-    const hints = [
+    const hints: Remedy[] = [
       'The receiver drops such packets. These are not the partial checksums that a capture on a sender shows.',
       first.tunnel === null
         ? 'Suspect the checksum offload of the sender, or NAT on the path.'
-        : `A common cause is faulty checksum offload. To test that, run on ${source.host}: ethtool -K flannel.1 tx-checksum-ip-generic off`,
+        : step(
+            'A common cause is faulty checksum offload. To test that, turn the offload off.',
+            sh`ethtool -K flannel.1 tx-checksum-ip-generic off`,
+            source.host,
+          ),
     ]
     if (mayBeEdited) hints.push('This holds only if the addresses in the text are the real ones.')
     const text = `bad ${first.wrongChecksum} checksum in ${pluralize(count, 'packet')} from ${source.host} to ${destination.host}`

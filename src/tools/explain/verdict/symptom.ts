@@ -1,4 +1,5 @@
 // A symptom is one thing that is wrong in a capture. This file has its type, and the advice for a lost packet.
+import { type Command, type Remedy, sh, step } from '../../../base/remedy.ts'
 
 import { lossPlace } from '../../connections/connection-text.ts'
 import { hostAndPort, type Observation } from '../../connections/observation.ts'
@@ -13,7 +14,7 @@ export interface Symptom {
   readonly certain: boolean
   readonly text: string
   /** Sentences about the cause and the next step. */
-  readonly hints: readonly string[]
+  readonly hints: readonly Remedy[]
   /** The number of the first packet that shows the symptom. */
   readonly packet: number
 }
@@ -39,16 +40,16 @@ export function possibleCauses({ fault, outcome }: Pick<ConnectionVerdict, 'faul
 }
 
 /** Says how far a lost packet got, and where to look next. */
-export function pathHints(packet: Observation, whyCommand: string): string[] {
+export function pathHints(packet: Observation, whyCommand: Command): Remedy[] {
   const { device, direction, tunnel, dropReason } = packet
   const place = lossPlace(packet)
   if (place !== null && (direction === 'in' || dropReason !== undefined))
-    return [place, `To find the rule or route, run on that node: ${whyCommand}`]
+    return [place, step('Find the rule or route that stops the packets.', whyCommand, 'that node')]
   const hints: string[] = []
   if (device !== null && direction !== null)
     hints.push(`The packets are last seen ${direction === 'in' ? 'arriving on' : 'leaving by'} ${device}.`)
   if (tunnel !== null)
     hints.push(`The tunnel carries them from ${tunnel.source.host} to ${hostAndPort(tunnel.destination)}.`)
   const node = tunnel?.destination.host ?? (direction === 'in' ? 'the capturing node' : "the sender's node")
-  return [...hints, `To see where they end, and why, run on ${node}: flannelette trace --connections`]
+  return [...hints, step('Find out where the packets are lost, and why.', sh`flannelette trace --connections`, node)]
 }

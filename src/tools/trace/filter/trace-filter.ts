@@ -12,7 +12,7 @@ import {
 import { compileWithLibpcap } from '../../../../dataplane/internal.ts'
 import { usageError } from '../../../base/errors.ts'
 import { refusePastLimit } from '../../../base/input-limits.ts'
-import type { Remedy } from '../../../base/remedy.ts'
+import { type Remedy, sh, step } from '../../../base/remedy.ts'
 import { escapeControls, nearest, sanitize } from '../../../base/text.ts'
 import { type CapturedBytes, outerPacketsOf, type PacketTrace } from '../packet-trace.ts'
 import { BASIC_SYNTAX, compileBasicExpression } from './basic-expression.ts'
@@ -77,26 +77,35 @@ function parseReason(text: string): DropReason {
   const found = DROP_REASON_NAMES.find((name) => name === text)
   if (found !== undefined) return found
   const similar = nearest(text, DROP_REASON_NAMES)
-  const remedy = similar === null ? `use one of ${DROP_REASON_NAMES.join(', ')}` : `did you mean ${similar}?`
+  const remedy = similar === null ? `Use one of these: ${DROP_REASON_NAMES.join(', ')}.` : `Did you mean ${similar}?`
   throw usageError(`unknown drop reason "${sanitize(text)}"`, remedy)
 }
 
 function parsePeer(text: string): UnderlayAddress {
   const address = parseIpAddress(text)
   if (address !== null) return address
-  throw usageError(`peer "${sanitize(text)}" is not an IP address`, 'use its public IP, as flannelette status lists it')
+  throw usageError(
+    `peer "${sanitize(text)}" is not an IP address`,
+    step("Give the peer's public IP address, which the status lists.", sh`flannelette status`),
+  )
 }
 
 const EXAMPLE = "'tcp port 80 and host 10.244.2.3'"
 
 /** libpcap says "syntax error" for most mistakes. The first pattern that the expression matches gives the remedy. */
 const REMEDIES: readonly (readonly [RegExp, string])[] = [
-  [/[^\t-~]/, 'it has a character beyond ASCII, such as a curly quote or a no-break space; type it again'],
-  [/\b(ip|ipv6|tcp|udp|icmp|eth|frame|vxlan)\.[a-z]/, `that is a Wireshark display filter, write it like ${EXAMPLE}`],
-  [/\b(verdict|reason|peer)\b/, 'verdict, reason and peer are flags, such as --reason no-route'],
-  [/\b(ether|vlan|arp|vxlan|vni|inbound|outbound)\b/, 'a filter sees a packet from its IP header on'],
-  [/\bhost\s+\S+\//, "write a subnet as 'net 10.244.2.0/24'"],
-  [/^\s*[\da-f]*[.:][\da-f.:/]+\s*$/i, "put 'host' before an address, and 'net' before a subnet"],
+  [/[^\t-~]/, 'The filter contains a non-ASCII character, such as a curly quote or a no-break space. Type it again.'],
+  [
+    /\b(ip|ipv6|tcp|udp|icmp|eth|frame|vxlan)\.[a-z]/,
+    `That is a Wireshark display filter. Use tcpdump's syntax instead, for example ${EXAMPLE}.`,
+  ],
+  [/\b(verdict|reason|peer)\b/, 'To select by verdict, reason or peer, use the flags, for example --reason no-route.'],
+  [
+    /\b(ether|vlan|arp|vxlan|vni|inbound|outbound)\b/,
+    'A filter sees only the IP header and what follows it. Match on IP addresses, protocols or ports.',
+  ],
+  [/\bhost\s+\S+\//, "Write a subnet as 'net 10.244.2.0/24'."],
+  [/^\s*[\da-f]*[.:][\da-f.:/]+\s*$/i, "Put 'host' before an address, and 'net' before a subnet."],
 ]
 
 /**
@@ -112,13 +121,20 @@ export async function compileExpression(expression: string, compile = compileWit
     usageError(`cannot use the filter '${sanitize(expression, 200)}': ${escapeControls(cause)}`, remedy)
   const result = (await compile(expression)) ?? compileBasicExpression(expression)
   if (result === null) {
-    throw refusal('libpcap is not installed', `install it (it comes with tcpdump), or use only ${BASIC_SYNTAX}`)
+    throw refusal(
+      'libpcap is not installed',
+      `Install libpcap, which comes with tcpdump. Without it, a filter can use only ${BASIC_SYNTAX}.`,
+    )
   }
   if (typeof result === 'string') {
     const remedy = REMEDIES.find(([pattern]) => pattern.test(expression))?.[1]
-    throw refusal(result, remedy ?? `the syntax is tcpdump's (man pcap-filter), such as ${EXAMPLE}`)
+    throw refusal(
+      result,
+      remedy ?? `Use tcpdump's syntax, for example ${EXAMPLE}. The manual page pcap-filter(7) describes it.`,
+    )
   }
-  if (!isBpfProgram(result)) throw refusal('its program loops or is too long', 'shorten it, and avoid protochain')
+  if (!isBpfProgram(result))
+    throw refusal('its program loops or is too long', 'Shorten the filter, and do not use protochain.')
   return result
 }
 

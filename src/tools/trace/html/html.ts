@@ -20,7 +20,7 @@ export function writePage(path: string, page: Page): void {
   try {
     writeFileSync(path, text, { mode: 0o600 })
   } catch (error) {
-    throw usageError(`cannot write the page: ${(error as Error).message}`, 'give --html another path')
+    throw usageError(`cannot write the page: ${(error as Error).message}`, 'Choose another path with --html.')
   }
 }
 

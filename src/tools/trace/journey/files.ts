@@ -5,13 +5,18 @@ import { open, stat } from 'node:fs/promises'
 import { TUNNEL_HEADERS } from '../../../../dataplane/index.ts'
 import { type FlanneletteError, usageError } from '../../../base/errors.ts'
 import { repairJson } from '../../../base/json-repair.ts'
+import { placeholder, prefixed, sh, step, steps } from '../../../base/remedy.ts'
 import { sanitize } from '../../../base/text.ts'
 import { readLines } from '../../../base/text-lines.ts'
 import { byStart, type Coverage, type Journey, type JourneySource, journeyOf } from './journey.ts'
 import { type LastLine, type PacketLine, type StartLine, tracesInLine } from './json-lines.ts'
 import { JourneyMatcher } from './matcher.ts'
 
-const REMEDY = 'write it with flannelette trace -o json; for pcap and pcapng use flannelette explain'
+const RECORD_TRACE = step('Record a trace as JSON.', sh`flannelette trace -o json > ${placeholder('FILE')}`)
+const REMEDY = steps(
+  RECORD_TRACE,
+  step('Or, if the file is pcap or pcapng, read it with explain.', sh`flannelette explain ${placeholder('FILE')}`),
+)
 /** Longest time by which a line precedes that of an older packet, which the writer held back. */
 const DISORDER_NS = 2_000_000_000n
 
@@ -35,7 +40,8 @@ export async function readJourneys(
   for (const path of paths) files.push(await survey(path, warn))
   const coverage = files.flatMap((file) => file.coverage)
   const twice = coverage.find(({ node }, index) => coverage.findIndex((one) => one.node.name === node.name) < index)
-  if (twice) throw usageError(`node ${sanitize(twice.node.name)} is in several files`, 'give one file for each node')
+  if (twice)
+    throw usageError(`node ${sanitize(twice.node.name)} is in several files`, 'Give only one file for each node.')
   return {
     coverage,
     names: new Map(files.flatMap((file) => file.names)),
@@ -138,11 +144,18 @@ function whyNotJson(text: string): string {
 }
 
 async function openRegular(path: string) {
-  if (path === '-') throw usageError('a trace is read twice, so not from standard input', 'save it, and name the file')
+  if (path === '-')
+    throw usageError(
+      'cannot read a trace from standard input, because it is read twice',
+      'Save the trace to a file, and give the name of that file.',
+    )
   try {
     if (!(await stat(path)).isFile()) throw new Error('it is not a regular file')
     return await open(path)
   } catch (error) {
-    throw usageError(`cannot read ${path}: ${(error as Error).message}`, 'give a file of flannelette trace -o json')
+    throw usageError(
+      `cannot read ${path}: ${(error as Error).message}`,
+      steps('Check the path.', prefixed('If you have no trace file yet, ', RECORD_TRACE)),
+    )
   }
 }

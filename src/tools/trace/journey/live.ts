@@ -1,8 +1,9 @@
 // Journeys from running daemons, which their status describes: as packets pass, or the last drops that the daemons kept.
+
 import { setTimeout as pause } from 'node:timers/promises'
 import { FlanneletteError, usageError } from '../../../base/errors.ts'
 import { localSocketError } from '../../../base/local-socket.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
+import { type Remedy, sh, step } from '../../../base/remedy.ts'
 import { apiSocketOf } from '../../../model/instances/daemon-arguments.ts'
 import { findStatus, type StatusLocation } from '../../../model/instances/status-source.ts'
 import { backendOf } from '../../../model/status/status-backend.ts'
@@ -246,7 +247,7 @@ export async function daemonAt(location: StatusLocation, hostName?: string, filt
   if (!isLive) throw localSocketError(socketPath)
   if (node === null || lease === null) {
     throw new FlanneletteError('daemon-unreachable', `the daemon at ${socketPath} does not forward packets yet`, {
-      remedy: 'check it with flannelette status',
+      remedy: step('Find out what the daemon is waiting for.', sh`flannelette status`),
     })
   }
   const name = hostName ?? lease.publicIp
@@ -268,7 +269,9 @@ export async function daemonAt(location: StatusLocation, hostName?: string, filt
 }
 
 /** Returns the remedy for a node whose packets pass through no daemon. */
-export function connectionsRemedy(filter: string): string {
-  const command = shellCommand('flannelette', 'trace', '--connections', ...(filter === '' ? [] : [filter]))
-  return `follow its connections in a capture: ${command}`
+export function connectionsRemedy(filter: string): Remedy {
+  return step(
+    'Trace connections instead, which works on any node.',
+    sh`flannelette trace --connections ${filter === '' ? [] : filter}`,
+  )
 }

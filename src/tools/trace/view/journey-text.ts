@@ -62,8 +62,8 @@ export function journeyVerdictText(journey: Journey, names: AddressNames, words 
 
 /** What the verdict `lost` does and does not say. */
 export const LOST_HINT =
-  'the sender handed it to its kernel, and the receiving daemon did not read it in time: check the underlay, the ' +
-  'firewalls of both nodes, and the counter rx-queue-full of the receiver'
+  'the sender handed it to its kernel, and the receiving daemon did not read it in time. Check the underlay, the ' +
+  "firewalls of both nodes, and the receiver's rx-queue-full counter."
 
 export function markedVerdict(journey: Journey, names: AddressNames, terminal: Terminal): string {
   // A packet that a daemon passes on gets no check mark, because the kernel may still drop it.

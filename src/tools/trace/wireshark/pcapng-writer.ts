@@ -10,6 +10,7 @@ import {
   reasonForSendErrno,
 } from '../../../../dataplane/index.ts'
 import { bytesOfHex, concatBytes, viewOf, zeroBytes } from '../../../base/bytes.ts'
+import { remedyText } from '../../../base/remedy.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import { ipLayerByVersion } from '../../capture/packet-summary.ts'
 import {
@@ -62,7 +63,7 @@ export class PcapngWriter {
   /** The arguments name the writer in the section header. */
   start(application = 'flannelette', os = 'unknown'): Uint8Array {
     return concatBytes([
-      sectionBlock(application, os, decodeHint(this.#nodes, 'FILE')),
+      sectionBlock(application, os, remedyText(decodeHint(this.#nodes, 'FILE'))),
       ...this.#points.interfaces.map(({ name, description }) => interfaceBlock(name, description)),
       this.#names.size > 0 ? namesBlock(this.#names) : NOTHING,
     ])

@@ -1,7 +1,7 @@
 // What Wireshark needs to show a trace well: the tunnel's ports, the names in the file, columns and colours.
 
 import type { TunnelName } from '../../../../dataplane/index.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
+import { type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { BACKENDS } from '../../../config/backend-rows.ts'
 import type { TracedNode } from '../packet-trace.ts'
 
@@ -84,21 +84,26 @@ export function profileFiles(tunnels: readonly TunnelPort[]): Record<string, str
 }
 
 /**
- * Returns a line with the command that finds retransmissions. Wireshark would take the copies of a segment for such, so the
+ * Returns the command that finds retransmissions. Wireshark would take the copies of a segment for such, so the
  * first tshark keeps one copy: that of the first TUN. `peers` are the names of the traced nodes.
  */
-export function tcpAnalysisHint(peers: readonly string[], file: string): string {
+export function tcpAnalysisHint(peers: readonly string[], file: string): Remedy {
   const fromTraced = peers.length < 2 ? '' : `(?!write.* peer=(${peers.join('|')})( |$))`
   const filter = `frame.comment matches "^step=tun-${fromTraced}"`
-  const select = shellCommand('tshark', '-r', file, '-Y', filter, '-w', '-')
-  return `analyse TCP with: ${select} | ${shellCommand('tshark', '-r', '-', '-Y', 'tcp.analysis.flags')}`
+  return step(
+    'To find TCP retransmissions, use this filter.',
+    sh`tshark -r ${file} -Y ${filter} -w - | tshark -r - -Y tcp.analysis.flags`,
+  )
 }
 
-/** Returns one or two lines on how to read the file without the profile. */
-export function decodeHint(tunnels: readonly TunnelPort[], file: string): string {
+/** Returns advice on how to read the file without the profile. */
+export function decodeHint(tunnels: readonly TunnelPort[], file: string): Remedy {
   const rules = new Set(overUdp(tunnels).map(({ port, dissector }) => `udp.port==${port},${dissector.name}`))
   const options = [...rules].flatMap((rule) => ['-d', rule])
-  const command = `decode the tunnel with: ${shellCommand('tshark', ...options, '-r', file)}`
+
   const isOtv = tunnels.some(({ port }) => port === OTV_PORT)
-  return isOtv ? `${command}\ntcpdump may print VXLAN on port ${OTV_PORT} as OTV, and the VNI as its instance` : command
+  return steps(
+    step('Decode the tunnel with tshark.', sh`tshark ${options} -r ${file}`),
+    isOtv && `tcpdump may print VXLAN on port ${OTV_PORT} as OTV, and the VNI as its instance.`,
+  )
 }

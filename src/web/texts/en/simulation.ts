@@ -49,28 +49,30 @@ export const simulation = {
   discards: {
     noHost: (address: string, isOfLease: boolean) => ({
       text: `no host has the address ${address}`,
-      remedy: isOfLease ? 'correct the public address in the lease' : 'send to an address that Topology shows',
+      remedy: isOfLease
+        ? 'Correct the public address in the lease.'
+        : 'Send to an address that the Topology view shows.',
     }),
     linkMtu: (bytes: number, mtuBytes: number, innerBytes: number) => ({
       text: `${bytes} bytes exceed the link's MTU of ${mtuBytes}, and no ICMP error is sent`,
-      remedy: `lower the MTU of the hosts to ${innerBytes}`,
+      remedy: `Lower the MTU of the hosts to ${innerBytes}.`,
     }),
     firewall: (port: number, from: string, to: string) => ({
       text: `the firewall of ${to} drops UDP port ${port} from ${from}`,
-      remedy: `open the firewall for packets that leave ${from} and enter ${to}`,
+      remedy: `Open the firewall for packets that leave ${from} and enter ${to}.`,
     }),
     otherPort: (port: number, host: string, listening: number) => ({
       text: `the datagram is for port ${port}, and ${host} listens on ${listening}`,
-      remedy: 'give all hosts the same port',
+      remedy: 'Give all hosts the same port.',
     }),
     senderMtu: (bytes: number, mtuBytes: number, sender: string) => ({
       text: `${bytes} bytes exceed the MTU ${mtuBytes} of ${sender}`,
-      remedy: 'send a smaller packet, or clear DF',
+      remedy: "Send a smaller packet, or clear the Don't Fragment (DF) flag.",
     }),
     /** `onLinkOf` is empty with a tunnel. */
     noRoute: (where: string, destination: string, onLinkOf: string) => ({
       text: `${where} has no route to ${destination}`,
-      remedy: `a host must hold a usable lease for the destination${onLinkOf && `, on the link of ${onLinkOf}`}`,
+      remedy: `Make sure that a host${onLinkOf && ` on the same link as ${onLinkOf}`} has a usable lease for the destination.`,
     }),
     outside: (address: string) => ({ text: `${address} lies outside the pod network` }),
     broadcast: (address: string) => ({ text: `${address} is a broadcast address, for which nothing answers` }),
@@ -81,17 +83,17 @@ export const simulation = {
   },
   why: {
     kernelDrops: 'the kernel drops the packet',
-    healLink: 'set loss and corruption of the link to 0',
-    see: (page: string) => `see ${page}`,
+    healLink: 'Set the loss and corruption of the link to 0.',
+    see: (page: string) => `See ${page} for the usual causes.`,
     remedies: {
-      'no-route': 'a host must hold a usable lease for the destination',
-      'too-big': 'send a smaller packet, or clear DF',
-      'vni-unknown': 'give all hosts the same VNI',
-      'inner-destination-mac': 'the lease for the destination must have the address and the MAC of its host',
-      'inner-source-mac': 'give each host a different unicast MAC',
-      'unknown-peer': 'the sending host must hold a lease with its public address',
-      'inner-source-spoofed': 'send from an address inside the lease of the sending host',
-      'inner-destination-foreign': 'the lease of the receiving host must have its subnet',
+      'no-route': 'Make sure that a host has a usable lease for the destination.',
+      'too-big': "Send a smaller packet, or clear the Don't Fragment (DF) flag.",
+      'vni-unknown': 'Give all hosts the same VNI.',
+      'inner-destination-mac': "Put the address and the MAC of the destination's host into its lease.",
+      'inner-source-mac': 'Give each host a different unicast MAC.',
+      'unknown-peer': 'Make sure that the sending host has a lease with its public address.',
+      'inner-source-spoofed': "Send from an address inside the sending host's subnet.",
+      'inner-destination-foreign': "Correct the subnet in the receiving host's lease.",
     },
   },
 }

@@ -1,5 +1,5 @@
 // The texts of the views Journey, Why, Tables, Traffic and Topology.
-import { shellCommand } from '../../../base/shell-command.ts'
+import { sh, step } from '../../../base/remedy.ts'
 import type { TranslatedTexts } from '../translation.ts'
 
 export const terms: TranslatedTexts['terms'] = {
@@ -101,10 +101,9 @@ export const why: TranslatedTexts['why'] = {
     arrives: '请求能到达，应答也能返回',
     notHere: '本节点不会拦下请求或应答；Pod、底层网络和其他节点没有检查',
     askReceiver: (peer, server) =>
-      `请在 ${peer} 上也查一次 ${server}，并用 ${shellCommand('flannelette', 'ping', peer)} 测试底层网络`,
-    checkServer: (server) => `请确认 ${server} 正在运行，并检查它自身及其前方的防火墙`,
-    checkSender: (peer) =>
-      `；如果 ${peer} 上也没有发现阻碍，请用 ${shellCommand('flannelette', 'ping', peer)} 测试底层网络`,
+      step(`请在 ${peer} 上也查一次 ${server}，并测试底层网络`, sh`flannelette ping ${peer}`),
+    checkServer: (server) => `请确认 ${server} 正在运行，并检查它自身及其前方的防火墙。`,
+    checkSender: (peer) => step(`如果 ${peer} 上也没有发现阻碍，请测试底层网络`, sh`flannelette ping ${peer}`),
     replyUnchecked: '没有检查应答的路径',
     earlierStep: '更早的一步也可能拦下它：',
     endpoints: {

@@ -1,4 +1,5 @@
 // Names from outside stay single words in every printed command: by a rule for the sources, and as a shell splits them.
+import { commandsOfSteps } from './support/commands/remedy-steps.ts'
 import { describe, expect, test } from 'vitest'
 import { shellCommand } from '../src/base/shell-command.ts'
 import { wrapLines } from '../src/base/wrap.ts'
@@ -96,7 +97,7 @@ test.each(AWKWARD_NAMES)('the name %j of a file, a lab or a cloud interface is o
     ['flannelette', 'lab', 'logs', name, '--name', name],
     ['aws', 'ec2', 'modify-network-interface-attribute', '--network-interface-id', name, '--no-source-dest-check'],
   ])
-  expect(callsFrom('tshark', decodeHint([], name))).toEqual([['tshark', '-r', name]])
+  expect(callsOf(commandsOfSteps(decodeHint([], name)).join('\n'))).toEqual([['tshark', '-r', name]])
 })
 
 test.each(['tcpdump -ni', 'df -h', 'kubectl describe node', 'chmod 400', 'tail'])(

@@ -162,7 +162,7 @@ test.for(['iptables', 'nftables'])(
       expect(await onNode('pod1.1')).toMatch(
         /Not here: .*no obstacle on this node: \S+, \S+, \S+.*:80 becomes .*restores the source/,
       )
-      expect(await onNode('pod2.1')).toContain('run the command on the node of one of them')
+      expect(await onNode('pod2.1')).toContain('on the node that has one of the two addresses')
     }
     if (process.env.RECORD_KUBE_PROXY) await record(lab, mode)
 

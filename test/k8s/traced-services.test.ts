@@ -1,8 +1,11 @@
 // `trace --connections` on the client's node, through the rules of the real kube-proxy. The clients say what has failed.
+import { runSteps } from '../support/commands/remedy-steps.ts'
+import { steps, stepsOf } from '../../src/base/remedy.ts'
 import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { expect, onTestFinished, test } from 'vitest'
+import { withRemedies } from '../../src/base/remedy-json.ts'
 import { inNamespace } from '../../src/host/command.ts'
 import { Lab } from '../../src/lab/lab.ts'
 import type { connectionData } from '../../src/tools/connections/connection-text.ts'
@@ -84,12 +87,15 @@ async function traced(lab: Lab, act: () => Promise<unknown>, isComplete: (lines:
   return linesSoFar()
 }
 
-/** Returns the advice for a failure of each protocol. */
-async function adviceFor(lab: Lab, protocols: readonly Protocol[], act: () => Promise<unknown>) {
+/** Returns the line of a failure for each protocol. */
+async function failuresFor(lab: Lab, protocols: readonly Protocol[], act: () => Promise<unknown>) {
   const failureOf = (lines: Line[], wanted: Protocol) =>
     lines.find(({ protocol, why, outcome }) => protocol === wanted && why !== null && outcome !== 'slowed-by-loss')
   const lines = await traced(lab, act, (soFar) => protocols.every((protocol) => failureOf(soFar, protocol)))
-  return protocols.map((protocol) => failureOf(lines, protocol)!.why!.join('\n'))
+  return protocols.map((protocol) => withRemedies(failureOf(lines, protocol)!))
+}
+async function adviceFor(...scene: Parameters<typeof failuresFor>): Promise<string[]> {
+return (await failuresFor(...scene)).map(({ why }) => why!.join('\n'))
 }
 
 function expectBothFail(lab: Lab, address: string): Promise<unknown> {
@@ -133,8 +139,8 @@ async function checkDeadEndpoint(lab: Lab): Promise<void> {
     while ((failures() < 2 || !results.includes('ok')) && results.length < 40)
       results.push(await askOnce(startClient(lab, protocol, addressOf('mixed'), 4000)))
   }
-  const [tcp, dns] = await adviceFor(lab, PROTOCOLS, () => Promise.all(PROTOCOLS.map(failTwice)))
-  for (const advice of [tcp, dns]) expect(advice).toMatch(/^Run on host2: flannelette trace --connections/)
+  for (const { why } of await failuresFor(lab, PROTOCOLS, () => Promise.all(PROTOCOLS.map(failTwice))))
+expect(stepsOf(why![0])[0]).toMatchObject({ command: 'flannelette trace --connections', host: 'host2' })
 }
 
 /** kube-proxy leaves the entries of TCP. It deletes those of UDP, so the test puts that one back, as a lost race does. */
@@ -151,9 +157,11 @@ async function checkStaleEntries(lab: Lab): Promise<void> {
   await outputOn(lab, 'host1', 'conntrack', '-I', ...entry, '--dst-nat', old, '--timeout', '600')
   await outputOn(lab, 'pod2.2', 'ip', 'link', 'set', 'eth0', 'down')
 
-  const advice = await adviceFor(lab, PROTOCOLS, async () => expect(await askBoth()).toEqual(['failed', 'failed']))
-  for (const text of advice) expect(text).toMatch(`Cause on host1: a stale entry of conntrack still sends ${service}`)
-  for (const text of advice) await outputOn(lab, 'host1', 'sh', '-c', /conntrack -D .*/.exec(text)![0])
+  const failures = await failuresFor(lab, PROTOCOLS, async () => expect(await askBoth()).toEqual(['failed', 'failed']))
+for (const { why } of failures) {
+expect(why![0]).toMatch(`Cause on host1: a stale conntrack entry still sends ${service}`)
+await runSteps(steps(...why!), (line) => outputOn(lab, 'host1', 'sh', '-c', line))
+}
   expect(await clients[1]!.ask()).toBe('ok')
   for (const { end } of clients) end()
 }

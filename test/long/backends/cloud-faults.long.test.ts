@@ -210,7 +210,7 @@ describe.each(PROVIDERS)('a lab with %s', (backend) => {
     withoutHarm(lab(), async () => {
       await endProcesses([identify(lab().report().cloud!.standInPid!)!], 1000)
       const status = await command(lab(), 'lab status')
-      expect(status).toMatchObject({ exitCode: 1, stdout: expect.stringContaining('its stand-in does not run') })
+      expect(status).toMatchObject({ exitCode: 1, stdout: expect.stringContaining('simulated cloud is not running') })
     }))
 
   test('has no credential in a log, a status or a bundle after all these faults', async () => {

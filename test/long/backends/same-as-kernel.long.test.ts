@@ -235,7 +235,7 @@ describe.each(['kernel', 'userspace'])('the %s dataplane', (dataplane) => {
     if (isKernel) return expectPing(lab(), 'pod1.1', '10.244.2.2', / 0 received/)
     await eventually(async () => {
       const { obstacle } = await whyOn(lab(), 'host1', '10.244.1.2', '10.244.2.2')
-      expect(obstacle?.notes).toContain('a route leads the datagrams of the tunnel into the tunnel')
+      expect(obstacle?.notes).toContainEqual(expect.stringContaining('back into the tunnel'))
     })
     const read = () => counter(lab(), 'host1', 'outbound.packets.read')
     const before = read()

@@ -150,7 +150,7 @@ async function expectToolsKnowTheHub(homes: Homes): Promise<void> {
   }
   expect.soft(await homes.say('vps', 'doctor --peers --strict')).toMatch(/exit 0$/)
   const walk = await homes.say('anna', why)
-  expect.soft(walk).toContain('next: ask bert about')
+  expect.soft(walk).toMatch(/next: Run the same check for \S+ on bert/)
   expect.soft(walk).not.toContain('is missing')
 }
 

@@ -106,7 +106,7 @@ test.for([
 ] as const)('the remedy of why cures %s of "%s"', async ([member, fault]) => {
   await shell(fault, member)
   const why = (...flags: string[]) => attempt(flannelette('why', 'pod1.1', 'pod2.1', '--name', 'remedies', ...flags))
-  expect((await why()).stdout).toContain(`not on this machine: flannelette lab shell ${member} --name remedies\n`)
+  expect((await why()).stdout).toContain(`  flannelette lab shell ${member} --name remedies\n`)
   const { stdout } = await why('--json')
   await shell(commandIn(JSON.parse(stdout).obstacle.remedy), member)
   await expectPodsToAnswer()

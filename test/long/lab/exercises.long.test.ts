@@ -127,7 +127,7 @@ test('the lab neither shows nor heals the fault, gives hints one by one, and ref
   }
 
   const why = () => attempt(flannelette('why', 'pod1.1', 'pod2.1', '--name', 'exrules'), LIMIT)
-  const refused = { exitCode: 1, stdout: '', stderr: expect.stringContaining('why is switched off') }
+  const refused = { exitCode: 1, stdout: '', stderr: expect.stringContaining('turned off in this exercise') }
   expect((await why()).stdout).toContain('request: ICMP')
   const { pods } = await exercise('exrules', 'start 1 --no-why')
   expect(await exercise('exrules', 'hint')).toMatchObject({ whyAllowed: false })
@@ -152,7 +152,7 @@ test('the checksum exercise is solved by what lab status and doctor say', async 
 
 test('start and stop do not remove an ordinary lab', async () => {
   await Lab.up({ name: 'exrules', hosts: 1, pods: 0 })
-  await expect(exercise('exrules', 'start 1')).rejects.toThrow('is up already')
+  await expect(exercise('exrules', 'start 1')).rejects.toThrow('is already up')
   await expect(exercise('exrules', 'stop')).rejects.toThrow('no exercise runs')
   expect(Lab.open('exrules').host('host1').alive).toBe(true)
 })

@@ -159,7 +159,7 @@ test('a TMPDIR that is too long for sockets is named', async () => {
   mkdirSync(tmp)
   chmodSync(tmp, 0o1777)
   const { tries, leftovers } = labUser({ tmp })
-  expect((await tries('lab up')).stderr).toMatch(/api\.sock is \d+ bytes too long; set TMPDIR to a shorter directory/)
+  expect((await tries('lab up')).stderr).toMatch(/api\.sock is \d+ bytes too long\. Set TMPDIR/)
   expect(await leftovers()).toEqual([])
 })
 

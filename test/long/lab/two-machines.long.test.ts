@@ -97,7 +97,7 @@ test.for(['client', 'server'])('the next run removes what SIGKILL of the %s has 
 test('the line of the client is refused on the machine of the server', async () => {
   const { first } = await linkedMachines()
   const { stderr } = await startBench(first, ...(await startBenchServer(first)).flags, ...QUICK).ended
-  expect(stderr).toContain('belongs on a machine of its own')
+  expect(stderr).toContain('must run on different machines')
 })
 
 const NO_FRAGMENTS = 'ip frag-off & 0x3fff != 0 drop;'

@@ -1,8 +1,11 @@
 // Follows the advice of `trace --connections` as an operator would, who starts on the first node of the client. Each place must
 // be true, each remedy must cure, and no healthy client may be blamed. FLANNELETTE_TEST_SEEDS selects the cases.
+import { commandsOfSteps, runSteps } from '../../support/commands/remedy-steps.ts'
+import { remedyText, type Remedy } from '../../../src/base/remedy.ts'
 import { existsSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { withRemedies } from '../../../src/base/remedy-json.ts'
 import type { ConnectionReport } from '../../../src/tools/connections/connection-report.ts'
 import { isProblem } from '../../../src/tools/connections/verdict.ts'
 import { labUnderTest, NO_KEEPALIVES } from '../../support/lab/lab-under-test.ts'
@@ -41,7 +44,7 @@ async function traceClients(scenes: readonly Scene[]) {
   await pause(1000)
   for (const { child } of traces) child.kill('SIGINT')
   const [host1, host2] = (await Promise.all(traces.map(({ ended }) => ended))).map(({ stdout }) => {
-    const lines = stdout.match(/.+/g)?.map((line): Line => JSON.parse(line)) ?? []
+    const lines = stdout.match(/.+/g)?.map((line): Line => withRemedies(JSON.parse(line))) ?? []
     return [...new Map(lines.map((line) => [line.id, line])).values()]
   })
   return { successes, lines: { host1: host1!, host2: host2! } }
@@ -54,17 +57,18 @@ function truePlace(one: AdviceCase, fault: Fault, node: string): RegExp {
   return /leave host1 by eth0 for the next hop 192\.168\.56\.1, with the source 192\.168\.56\.11:\d+/
 }
 
-/** Does what the remedy says, from the printed words alone. */
-async function applyRemedy(scene: Scene, node: string, advice: string): Promise<unknown> {
-  const member = /^Cause in the pod/.test(advice) ? 'server' : node
-  const remedy = /^→ (.*)/m.exec(advice)![1]!
-  const command = /(?:nsenter|iptables -|ip route) .*/.exec(remedy) ?? /iptables -.*/.exec(remedy)
-  if (command !== null) return scene.shell(member, command[0])
+/** Runs the commands of the remedy, or else does what its words say. */
+async function applyRemedy(scene: Scene, node: string, why: readonly Remedy[]): Promise<unknown> {
+const advice = why.join('\n')
+const member = /^Cause in the pod/.test(advice) ? 'server' : node
+const remedy = why.find((line) => remedyText(line).startsWith('→ '))
+if (commandsOfSteps(remedy).length > 0) return runSteps(remedy, (line) => scene.shell(member, line))
+const words = remedyText(remedy)
   const rule = /dropped by iptables filter (\w+) rule \d+ \((.*?)\)/.exec(advice)
-  if (rule !== null && /change that rule|allow it in/.test(remedy))
+  if (rule !== null && /change that rule|allow it in/i.test(words))
     return scene.shell(member, `iptables -w -D ${rule[1]} ${rule[2]}`)
-  if (/^((re)?start|let) the server/.test(remedy)) return scene.startServer(/listen on (\S+)/.exec(remedy)?.[1])
-  if (/^start that pod|^delete these pods/.test(remedy)) return scene.recreatePod()
+  if (/(Start|Make) the server|If the server hangs/.test(words)) return scene.startServer(/listen on (\S+)\.$/.exec(words)?.[1])
+  if (/^→ (start|delete) .*\bpods?\b/i.test(words)) return scene.recreatePod()
   throw new Error('the test cannot follow this remedy')
 }
 
@@ -85,7 +89,7 @@ async function followAdvice(scene: Scene, fault: Fault, lines: Record<string, Li
     }
     expect(place).toMatch(truePlace(one, fault, node))
     if (!isLast) {
-      expect(advice).toMatch(/^Run on host2: flannelette trace --connections/m)
+      expect(why!.flatMap(stepsOf)).toContainEqual(expect.objectContaining({ command: 'flannelette trace --connections', host: 'host2' }))
       // A second fault may be named too, but no rule that is absent.
       expect(advice).not.toMatch(one.faults.length > 1 ? /^Cause/ : /^(Possible c|C)ause/)
     } else if (fault.stage === 'server' && one.route === 'outside') {
@@ -97,7 +101,7 @@ async function followAdvice(scene: Scene, fault: Fault, lines: Record<string, Li
       await scene.repairServer()
     } else {
       expect(advice).toMatch(/^Cause/)
-      await applyRemedy(scene, node, advice)
+      await applyRemedy(scene, node, why!)
       score.remedies++
     }
   }

@@ -103,7 +103,7 @@ test('a translation that cannot be decided is no stale entry', async () => {
   await withRules('host1', `${clients}; ${translate('ip saddr @clients tcp dport 80 dnat to 10.244.2.3')}`)
   await withRules('host2', forward('tcp dport 80 drop'))
   const output = await traced('host1', () => curl('pod1.1', '10.244.2.2'))
-  expect(output).toContain('Run on host2: flannelette trace --connections')
+  expect(output).toContain('(on host2): flannelette trace --connections')
   expect(output).not.toMatch(/[Cc]ause on/)
 })
 
@@ -115,7 +115,7 @@ while True:
   c, _ = s.accept(); c.recv(999); c.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack('ii', 1, 0)); c.close()`,
   )
   const act = () => curl('pod1.1', '10.244.2.2')
-  expect(await traced('host1', act)).toMatch(/: reset .*Run on host2: flannelette trace --connections CONNECTION/)
+  expect(await traced('host1', act)).toMatch(/: reset .*\(on host2\): flannelette trace --connections CONNECTION/)
   expect(await traced('host2', act)).toMatch(/: reset .*Check the program in the pod pod2\.1/)
 })
 
@@ -128,13 +128,13 @@ test('an upload that stalls in the tunnel leads its receiver to a ping, and not 
   const upload =
     "s = socket.create_connection(('10.244.2.2', 80)); s.send(bytes(37)); time.sleep(0.1); s.send(bytes(5 * 1398)); time.sleep(5)"
   const { child, ended } = await startTrace('--connections', lab().namespace('host2'))
-  expect(await traced('host1', () => lab().exec('pod1.1', python(upload)))).toContain(
-    'Test the MTU of the path: flannelette ping host2; if that passes, run on host2',
+  expect(await traced('host1', () => lab().exec('pod1.1', python(upload)))).toMatch(
+/MTU.*\(on host1\): flannelette ping host2 If .*\(on host2\)/,
   )
   child.kill('SIGINT')
   const { stdout } = await ended
-  expect(stdout).toMatch(/stalled on large packets.*run on host2: flannelette ping host1/s)
-  expect(stdout).not.toMatch(/unanswered|Check the program|Run on host1/)
+  expect(stdout).toMatch(/stalled on large packets.*\(on host2\):\s+flannelette ping host1/s)
+  expect(stdout).not.toMatch(/unanswered|Check the program|\(on host1\)/)
 })
 
 test('a client outside that enters the tunnel with its own address leads to masquerading, for any dataplane', async () => {
@@ -144,7 +144,7 @@ test('a client outside that enters the tunnel with its own address leads to masq
   await shell('host1', `iptables -w -I ${exception}`)
   onTestFinished(async () => void (await shell('host1', `iptables -w -D ${exception}`)))
   const output = await traced('host1', () => curl('switch', '192.168.56.11:8081'))
-  expect(output).toMatch(/192\.168\.56\.1 is no address of a pod or node.*masquerade it on host1/)
+  expect(output).toMatch(/192\.168\.56\.1 does not belong to a pod or node.*masquerade it on host1/)
   expect(output).not.toContain('--last-drops')
 })
 
@@ -187,7 +187,7 @@ test('a response from a new port, which NAT does not know, gets no advice to sta
   await withRules('host1', `${translate('udp dport 69 dnat to 10.244.2.2')}; ${masquerade}`)
   const output = await traced('host1', () => lab().exec('switch', datagrams('192.168.56.11', 69)))
   expect(output).toContain('no socket listens')
-  expect(output).not.toContain('start the server')
+  expect(output).not.toContain('Start the server')
 })
 
 test('a bridge that takes the route to a server outside is named', async () => {
@@ -236,7 +236,7 @@ test('source NAT to an address that the node lacks leads to masquerading if the 
     'chain s { type nat hook postrouting priority 90; oif eth0 tcp dport 80 snat to 192.168.56.51; }',
   )
   const output = await traced('host1', () => curl('pod1.1', '203.0.113.9'))
-  expect(output).toMatch(/becomes 192\.168\.56\.51 .*the host does not have that address.*so that it masquerades/)
+  expect(output).toMatch(/becomes 192\.168\.56\.51 .*the host does not have that address.*rule to masquerade/)
 })
 
 test("why names a redirection in the sender's pod, as a service mesh writes one", async () => {

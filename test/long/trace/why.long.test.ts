@@ -92,7 +92,7 @@ describe.each(['userspace', 'kernel'])('towards a %s host', (dataplane) => {
   test('the remedy for a forged source names its rule', async () => {
     await lab().fault(faultOf('spoof host1'))
     const { obstacle } = JSON.parse((await runMain('why', 'pod1.1', 'pod2.1', '--name', lab().name, '--json')).out)
-    expect(obstacle.remedy).toMatch(/^remove the rule on host1 that sets the source 10.244.254.2: nft .*saddr set/)
+    expect(obstacle.remedy).toMatch(/^On host1, remove the rule .* 10.244.254.2: nft .*saddr set/)
   })
 
   test('sizes are exact', async () => {

@@ -36,7 +36,7 @@ test('the demo and lab web print URLs that show the lab, also after the crash of
     expect(neighbours).toContainEqual({ address: '10.244.3.0', mac })
     expect(fdb).toContainEqual({ mac, destination: publicIp })
   }
-  expect(await answerOf(`${url}tables?host=../x`)).toContain('it has: host1')
+  expect(await answerOf(`${url}tables?host=../x`)).toContain('one of these: host1')
   expect(await answerOf(`${url}why?from=pod1.1&to=pod3.1&protocol=icmp&sizeBytes=84`)).toMatchObject({ verdict: 'yes' })
   expect(await answerOf(`${url}why?from=pod1.1&to=pod3.1&protocol=icmp&sizeBytes=x`)).toContain('65535')
 

@@ -80,7 +80,7 @@ describe('measurements', () => {
     await expect.poll(servers).toHaveLength(1)
     await expect(iperf(from, to, { seconds: 1, port: 5300 })).rejects.toMatchObject({
       code: 'host-command',
-      oneLine: expect.stringMatching(/does not listen in pod2\.1 on port 5300: .*in use; wait until the other/),
+      oneLine: expect.stringMatching(/does not listen in pod2\.1 on port 5300: .*in use\.? Wait until the other/),
     })
     enough.abort(new Error('enough'))
     await ended
@@ -169,6 +169,6 @@ describe('a lab with IPv6', () => {
   test('reports that hosts have none', async () => {
     const result = await lab('ping pod1.1 host2 -6')
     expect(result).toMatchObject({ exitCode: 2, stdout: '' })
-    expect(result.stderr).toContain('host2 has no IPv6 address; the underlay is IPv4: name pods')
+    expect(result.stderr).toContain('host2 has no IPv6 address. The hosts of this lab have only IPv4')
   })
 })

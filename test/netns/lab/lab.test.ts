@@ -85,7 +85,7 @@ describe('a lab of three hosts, one of them with the kernel as dataplane', () =>
 
   test('cannot be brought up twice', async () => {
     const error = await refusal(Lab.up({ name: 'three' }))
-    expect(error.oneLine).toMatch(/is up already; .*lab down --name three/)
+    expect(error.oneLine).toMatch(/is already up.*lab down --name three/)
     expect(await lab.ping('pod1.1', 'pod2.1')).toMatchObject({ received: 1 })
   })
 

@@ -33,8 +33,9 @@ test.each([
   )
   expect(exitCode).not.toBe(0)
   expect(stderr).toContain(causes)
-  expect(stderr).toMatch(/^[^\n]*--privileged; the playground [^\n]*\n$/)
-  expect(existingNamespaces('boxed')).toEqual([])
+  expect(stderr).toMatch(/^flannelette: .*\n {2}.*--privileged.*\n( {2}.*\n)+$/)
+  expect(stderr).toContain('flannelette playground --write')
+expect(existingNamespaces('boxed')).toEqual([])
 })
 
 test('without sbin in PATH, daemons and commands find bridge and nft', async () => {

@@ -1,5 +1,5 @@
 // Names from outside stay single words in every printed command: by a rule for the sources, and as a shell splits them.
-import { commandsOfSteps } from './support/commands/remedy-steps.ts'
+
 import { describe, expect, test } from 'vitest'
 import { shellCommand } from '../src/base/shell-command.ts'
 import { wrapLines } from '../src/base/wrap.ts'
@@ -13,6 +13,7 @@ import { decodeHint } from '../src/tools/trace/wireshark/wireshark-profile.ts'
 import { LOCAL, stepOf, stepsTo } from './support/commands/described-network.ts'
 import { healthy, peer, status, withPeers, withStatus } from './support/commands/doctor-facts.ts'
 import { AWKWARD_DEVICES, AWKWARD_NAMES, callsOf } from './support/commands/printed-command.ts'
+import { commandsOfSteps } from './support/commands/remedy-steps.ts'
 import { commandsAreWordLists } from './support/rules/shell-rules.ts'
 
 describe('the rule, which house-rules.test.ts applies to the sources', () => {

@@ -1,15 +1,16 @@
 // `trace --connections` on the client's node, through the rules of the real kube-proxy. The clients say what has failed.
-import { runSteps } from '../support/commands/remedy-steps.ts'
-import { steps, stepsOf } from '../../src/base/remedy.ts'
+
 import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { expect, onTestFinished, test } from 'vitest'
+import { steps, stepsOf } from '../../src/base/remedy.ts'
 import { withRemedies } from '../../src/base/remedy-json.ts'
 import { inNamespace } from '../../src/host/command.ts'
 import { Lab } from '../../src/lab/lab.ts'
 import type { connectionData } from '../../src/tools/connections/connection-text.ts'
 import { isProblem } from '../../src/tools/connections/verdict.ts'
+import { runSteps } from '../support/commands/remedy-steps.ts'
 import {
   clusterIps,
   createService,
@@ -95,7 +96,7 @@ async function failuresFor(lab: Lab, protocols: readonly Protocol[], act: () => 
   return protocols.map((protocol) => withRemedies(failureOf(lines, protocol)!))
 }
 async function adviceFor(...scene: Parameters<typeof failuresFor>): Promise<string[]> {
-return (await failuresFor(...scene)).map(({ why }) => why!.join('\n'))
+  return (await failuresFor(...scene)).map(({ why }) => why!.join('\n'))
 }
 
 function expectBothFail(lab: Lab, address: string): Promise<unknown> {
@@ -140,7 +141,7 @@ async function checkDeadEndpoint(lab: Lab): Promise<void> {
       results.push(await askOnce(startClient(lab, protocol, addressOf('mixed'), 4000)))
   }
   for (const { why } of await failuresFor(lab, PROTOCOLS, () => Promise.all(PROTOCOLS.map(failTwice))))
-expect(stepsOf(why![0])[0]).toMatchObject({ command: 'flannelette trace --connections', host: 'host2' })
+    expect(stepsOf(why![0])[0]).toMatchObject({ command: 'flannelette trace --connections', host: 'host2' })
 }
 
 /** kube-proxy leaves the entries of TCP. It deletes those of UDP, so the test puts that one back, as a lost race does. */
@@ -158,10 +159,10 @@ async function checkStaleEntries(lab: Lab): Promise<void> {
   await outputOn(lab, 'pod2.2', 'ip', 'link', 'set', 'eth0', 'down')
 
   const failures = await failuresFor(lab, PROTOCOLS, async () => expect(await askBoth()).toEqual(['failed', 'failed']))
-for (const { why } of failures) {
-expect(why![0]).toMatch(`Cause on host1: a stale conntrack entry still sends ${service}`)
-await runSteps(steps(...why!), (line) => outputOn(lab, 'host1', 'sh', '-c', line))
-}
+  for (const { why } of failures) {
+    expect(why![0]).toMatch(`Cause on host1: a stale conntrack entry still sends ${service}`)
+    await runSteps(steps(...why!), (line) => outputOn(lab, 'host1', 'sh', '-c', line))
+  }
   expect(await clients[1]!.ask()).toBe('ok')
   for (const { end } of clients) end()
 }

@@ -279,10 +279,10 @@ test.each([
   ['doctor --peer', /unknown option '--peer'.*--peers/],
   [
     'lab ping all pod1.1',
-    /^flannelette: "all" pings every pair of pods: pod1\.1 is one argument too many; use: ping all/,
+    /^flannelette: "all" pings every pair of pods: pod1\.1 is one argument too many\. Leave out pod1\.1/,
   ],
-  ['lab fault loss 0.00001', /smaller share than nft can draw; use 0\.001 % or more\n$/],
-  ['lab fault loss 0.0009%', /smaller share than nft can draw; use 0\.001 % or more\n$/],
+  ['lab fault loss 0.00001', /too small .* 0\.001 % or more\.\n$/],
+  ['lab fault loss 0.0009%', /too small .* 0\.001 % or more\.\n$/],
 ])('wrong usage is one line and exit code 2: %s', async (line, message) => {
   const { code, out, err } = await runMain(...line.split(' '))
   expect([code, out]).toEqual([2, ''])
@@ -305,7 +305,7 @@ test.each([['down'], ['status'], ['ping', 'all']])('lab %s refuses a name that c
   for (const name of ['..', '../store', 'a.b', '']) {
     const { code, err } = await runMain('lab', ...words, '--name', name)
     expect(code).toBe(2)
-    expect(err).toMatch(/^flannelette: the lab name ".*" is not valid; use up to 16/)
+    expect(err).toMatch(/^flannelette: the lab name ".*" is not valid\. Use up to 16/)
   }
 })
 

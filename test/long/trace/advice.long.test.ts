@@ -1,13 +1,14 @@
 // Follows the advice of `trace --connections` as an operator would, who starts on the first node of the client. Each place must
 // be true, each remedy must cure, and no healthy client may be blamed. FLANNELETTE_TEST_SEEDS selects the cases.
-import { commandsOfSteps, runSteps } from '../../support/commands/remedy-steps.ts'
-import { remedyText, type Remedy } from '../../../src/base/remedy.ts'
+
 import { existsSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { type Remedy, remedyText } from '../../../src/base/remedy.ts'
 import { withRemedies } from '../../../src/base/remedy-json.ts'
 import type { ConnectionReport } from '../../../src/tools/connections/connection-report.ts'
 import { isProblem } from '../../../src/tools/connections/verdict.ts'
+import { commandsOfSteps, runSteps } from '../../support/commands/remedy-steps.ts'
 import { labUnderTest, NO_KEEPALIVES } from '../../support/lab/lab-under-test.ts'
 import {
   type AdviceCase,
@@ -59,15 +60,16 @@ function truePlace(one: AdviceCase, fault: Fault, node: string): RegExp {
 
 /** Runs the commands of the remedy, or else does what its words say. */
 async function applyRemedy(scene: Scene, node: string, why: readonly Remedy[]): Promise<unknown> {
-const advice = why.join('\n')
-const member = /^Cause in the pod/.test(advice) ? 'server' : node
-const remedy = why.find((line) => remedyText(line).startsWith('→ '))
-if (commandsOfSteps(remedy).length > 0) return runSteps(remedy, (line) => scene.shell(member, line))
-const words = remedyText(remedy)
+  const advice = why.join('\n')
+  const member = /^Cause in the pod/.test(advice) ? 'server' : node
+  const remedy = why.find((line) => remedyText(line).startsWith('→ '))
+  if (commandsOfSteps(remedy).length > 0) return runSteps(remedy, (line) => scene.shell(member, line))
+  const words = remedyText(remedy)
   const rule = /dropped by iptables filter (\w+) rule \d+ \((.*?)\)/.exec(advice)
   if (rule !== null && /change that rule|allow it in/i.test(words))
     return scene.shell(member, `iptables -w -D ${rule[1]} ${rule[2]}`)
-  if (/(Start|Make) the server|If the server hangs/.test(words)) return scene.startServer(/listen on (\S+)\.$/.exec(words)?.[1])
+  if (/(Start|Make) the server|If the server hangs/.test(words))
+    return scene.startServer(/listen on (\S+)\.$/.exec(words)?.[1])
   if (/^→ (start|delete) .*\bpods?\b/i.test(words)) return scene.recreatePod()
   throw new Error('the test cannot follow this remedy')
 }
@@ -89,7 +91,9 @@ async function followAdvice(scene: Scene, fault: Fault, lines: Record<string, Li
     }
     expect(place).toMatch(truePlace(one, fault, node))
     if (!isLast) {
-      expect(why!.flatMap(stepsOf)).toContainEqual(expect.objectContaining({ command: 'flannelette trace --connections', host: 'host2' }))
+      expect(why!.flatMap(stepsOf)).toContainEqual(
+        expect.objectContaining({ command: 'flannelette trace --connections', host: 'host2' }),
+      )
       // A second fault may be named too, but no rule that is absent.
       expect(advice).not.toMatch(one.faults.length > 1 ? /^Cause/ : /^(Possible c|C)ause/)
     } else if (fault.stage === 'server' && one.route === 'outside') {

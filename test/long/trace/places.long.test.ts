@@ -129,7 +129,7 @@ test('an upload that stalls in the tunnel leads its receiver to a ping, and not 
     "s = socket.create_connection(('10.244.2.2', 80)); s.send(bytes(37)); time.sleep(0.1); s.send(bytes(5 * 1398)); time.sleep(5)"
   const { child, ended } = await startTrace('--connections', lab().namespace('host2'))
   expect(await traced('host1', () => lab().exec('pod1.1', python(upload)))).toMatch(
-/MTU.*\(on host1\): flannelette ping host2 If .*\(on host2\)/,
+    /MTU.*\(on host1\): flannelette ping host2 If .*\(on host2\)/,
   )
   child.kill('SIGINT')
   const { stdout } = await ended
@@ -279,12 +279,12 @@ test('a rule that exempts a server outside from masquerading is named', async ()
   expect(output).not.toContain('--ip-masq')
 })
 
-test('datagrams that a stale entry of conntrack misdirects are a failure', async () => {
+test('datagrams that a stale conntrack entry misdirects are a failure', async () => {
   const send = () =>
     lab().exec('switch', python("s = udp(40053)\nfor n in range(3): s.sendto(bytes(48), ('192.168.56.11', 5300))"))
   await serve('pod1.2', "s = udp(5300); print('ready'); time.sleep(600)")
   await withRules('host1', translate('udp dport 5300 dnat to 10.244.1.3'))
   await send()
   await shell('host1', "nft 'flush chain ip case n; add rule ip case n udp dport 5300 dnat to 10.244.1.2'")
-  expect(await traced('host1', send)).toMatch(/✗ UDP \S+ → host1:5300 \S+ no response.*a stale entry of conntrack/)
+  expect(await traced('host1', send)).toMatch(/✗ UDP \S+ → host1:5300 \S+ no response.*a stale conntrack entry/)
 })

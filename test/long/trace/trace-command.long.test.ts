@@ -100,7 +100,9 @@ describe('in a dual-stack lab with a kernel host', () => {
     expect(await run(flannelette('explain', file), { timeoutMs: 60_000 })).toMatch(
       /Verdict: no response.*reach the kernel of host2/s,
     )
-    const marked = await run(['sh', '-c', /^ {2}(tshark .*tcp\.analysis\.flags)$/m.exec(stderr)![1]!], { timeoutMs: 60_000 })
+    const marked = await run(['sh', '-c', /^ {2}(tshark .*tcp\.analysis\.flags)$/m.exec(stderr)![1]!], {
+      timeoutMs: 60_000,
+    })
     expect(marked.trim().split('\n')).toEqual([expect.stringContaining('Retransmission')])
   })
 

@@ -35,7 +35,7 @@ test.each([
   expect(stderr).toContain(causes)
   expect(stderr).toMatch(/^flannelette: .*\n {2}.*--privileged.*\n( {2}.*\n)+$/)
   expect(stderr).toContain('flannelette playground --write')
-expect(existingNamespaces('boxed')).toEqual([])
+  expect(existingNamespaces('boxed')).toEqual([])
 })
 
 test('without sbin in PATH, daemons and commands find bridge and nft', async () => {

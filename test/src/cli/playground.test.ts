@@ -22,7 +22,7 @@ test('--write makes one file that refers to no other', async () => {
 
 test('a file that cannot be written is wrong usage', async () => {
   const result = await playground('--write', join(temporaryDirectory(), 'missing', 'page.html'))
-  expect(result).toMatchObject({ exitCode: 2, stderr: expect.stringContaining('choose another file with --write') })
+  expect(result).toMatchObject({ exitCode: 2, stderr: expect.stringContaining('another file with --write') })
 })
 
 test('serves the page on loopback until Ctrl-C, and names a port that is in use', async () => {

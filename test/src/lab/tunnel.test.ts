@@ -1,8 +1,10 @@
 // The labs and files that `lab tunnel` refuses.
+
 import { expect, test } from 'vitest'
 import { LAB_DEFAULTS, type LabOptions } from '../../../src/lab/plan.ts'
 import { checkTunnelLab } from '../../../src/lab/tunnel/process.ts'
 import { compileTunnel } from '../../../src/lab/tunnel/program.ts'
+import { commandsOfSteps } from '../../support/commands/remedy-steps.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
 test.each<[string, Partial<LabOptions>]>([
@@ -17,5 +19,7 @@ test.each<[string, Partial<LabOptions>]>([
 
 test('a missing file leads to the command that prints the example', async () => {
   const compiled = compileTunnel(`${temporaryDirectory()}/none.ts`)
-  await expect(compiled).rejects.toMatchObject({ code: 'usage', remedy: expect.stringContaining('--print') })
+  const error = await compiled.catch((error) => error)
+  expect(error.code).toBe('usage')
+  expect(commandsOfSteps(error)).toEqual(['flannelette lab tunnel --print'])
 })

@@ -17,16 +17,16 @@ const APPARMOR = { 'sys/kernel/apparmor_restrict_unprivileged_userns': '1\n' }
 const SECCOMP = { 'self/status': 'Seccomp:\t2\n' }
 
 test.each<[RegExp, string, Record<string, string>]>([
-  [/is 0; .* sysctl -w user.max_user_namespaces=10000$/, FULL, { 'sys/user/max_user_namespaces': '0\n' }],
-  [/is 0; .* sysctl -w user.max_net_namespaces=10000$/, FULL, { 'sys/user/max_net_namespaces': '0\n' }],
+  [/is 0\b.*`sysctl -w user.max_user_namespaces=10000`/, FULL, { 'sys/user/max_user_namespaces': '0\n' }],
+  [/is 0\b.*`sysctl -w user.max_net_namespaces=10000`/, FULL, { 'sys/user/max_net_namespaces': '0\n' }],
   [/a limit of namespaces is reached.* user.max_net_namespaces is 4,/, FULL, {}],
-  [/sysctl -w kernel.unprivileged_userns_clone=1$/, REFUSED, { 'sys/kernel/unprivileged_userns_clone': '0\n' }],
-  [/sysctl -w kernel.apparmor_restrict_unprivileged_userns=0$/, NO_CAPABILITY, APPARMOR],
-  [/sysctl -w kernel.apparmor_restrict_unprivileged_userns=0$/, NO_CAPABILITY, { ...APPARMOR, ...SECCOMP }],
+  [/sysctl -w kernel.unprivileged_userns_clone=1`/, REFUSED, { 'sys/kernel/unprivileged_userns_clone': '0\n' }],
+  [/sysctl -w kernel.apparmor_restrict_unprivileged_userns=0`/, NO_CAPABILITY, APPARMOR],
+  [/sysctl -w kernel.apparmor_restrict_unprivileged_userns=0`/, NO_CAPABILITY, { ...APPARMOR, ...SECCOMP }],
   [/a seccomp filter is active/, REFUSED, SECCOMP],
   [/a seccomp filter is active/, REFUSED, { ...APPARMOR, ...SECCOMP }],
   [/CONFIG_USER_NS/, 'unshare: unshare failed: Invalid argument\n', { 'self/uid_map': '' }],
-  [/Operation not permitted; .* a chroot/, REFUSED, {}],
+  [/Operation not permitted.* chroot/, REFUSED, {}],
 ])('says %s', (message, stderr, changes) => {
   const files: Record<string, string> = { ...PERMISSIVE, ...changes }
   const error = namespaceRefusal(stderr, (path) => files[path.replace('/proc/', '')] ?? '')

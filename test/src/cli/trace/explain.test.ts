@@ -167,11 +167,11 @@ test('a document says that it reached its limit', async () => {
 test.each([
   ['cannot read missing.pcap: ENOENT', () => ['missing.pcap']],
   ['EISDIR', () => [temporaryDirectory()]],
-  ['is compressed; unpack it', () => [fileOf(gzipSync(CAPTURE))]],
-  ['unpack it: zstdcat', () => [fileOf(patched(PING, 0, '28b52ffd'))]],
-  ['a capture of snoop; convert it', () => [fileOf(Buffer.from('snoop\0\0\0'))]],
+  ['zcat FILE | flannelette explain', () => [fileOf(gzipSync(CAPTURE))]],
+  ['zstdcat FILE', () => [fileOf(patched(PING, 0, '28b52ffd'))]],
+  ['editcap FILE -', () => [fileOf(Buffer.from('snoop\0\0\0'))]],
   ['has more than 1 MiB', () => ['/dev/zero']],
-  ['give a filter with --inner', () => [fileOf(CAPTURE), 'icmp']],
+  ['pass it with --inner', () => [fileOf(CAPTURE), 'icmp']],
   ['has no readable lease.json', () => [hexOf(PING), '--state-dir', temporaryDirectory()]],
 ])('refuses with "%s"', async (text, argv) => {
   expect(await runMain('explain', ...argv())).toEqual({ code: 2, out: '', err: expect.stringContaining(text) })

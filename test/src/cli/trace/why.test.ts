@@ -4,7 +4,7 @@ import { runMain } from '../../../support/commands/command-line.ts'
 
 test.each([
   ['why web 10.244.2.2', 2, '"web" is not an address'],
-  ['why 10.244.1.2 fd00::2', 2, 'different families'],
+  ['why 10.244.1.2 fd00::2', 2, 'different address families'],
   ['why 224.0.0.1 10.244.1.2', 2, 'not a routed unicast address'],
   ['why 10.244.1.2 255.255.255.255', 2, 'not a routed unicast address'],
   ['why 10.244.1.2 239.1.2.3 --tcp 80', 2, 'only for UDP over IPv4'],

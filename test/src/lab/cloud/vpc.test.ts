@@ -1,5 +1,7 @@
 // The network of a lab's cloud: changes by hand, what the router makes of them, and what programs in the lab are told.
+
 import { describe, expect, test } from 'vitest'
+import { remedyText } from '../../../../src/base/remedy.ts'
 import { withManualRoute, withoutRoute } from '../../../../src/lab/cloud/manual-routes.ts'
 import { routerCommands } from '../../../../src/lab/cloud/router.ts'
 import { vpcRouteTo, withForwarding } from '../../../../src/lab/cloud/vpc.ts'
@@ -43,13 +45,13 @@ test('the longest prefix wins, then the lowest priority', () => {
 })
 
 test.each([
-  [() => withManualRoute(AWS, { destination: 'host2' }, 'host2'), 'write it as'],
-  [() => withManualRoute(AWS, { destination: '192.168.57.0/24' }, 'host2'), 'a subnet of pods'],
-  [() => withManualRoute(AWS, { destination }, 'host4'), 'name a host, gateway or deleted'],
+  [() => withManualRoute(AWS, { destination: 'host2' }, 'host2'), 'CIDR'],
+  [() => withManualRoute(AWS, { destination: '192.168.57.0/24' }, 'host2'), 'pod subnet'],
+  [() => withManualRoute(AWS, { destination }, 'host4'), '"gateway" or "deleted"'],
   [() => withManualRoute(AWS, { destination, table: 'main' }, 'host2'), 'rtb-00000001, rtb-00000002'],
   [() => withoutRoute(AWS, { destination }), 'flannelette lab status'],
 ])('an impossible change by hand is refused with a remedy (%#)', (change, remedy) => {
-  expect(refusalOf(change).remedy).toContain(remedy)
+  expect(remedyText(refusalOf(change).remedy)).toContain(remedy)
 })
 
 test('a program in a lab with a cloud has every endpoint at the stand-in, and no key of the operator', () => {

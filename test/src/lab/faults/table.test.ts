@@ -1,5 +1,7 @@
 // The table of faults: arguments, refusals, what healing removes, and the list in the docs.
+
 import { expect, test } from 'vitest'
+import { remedyText } from '../../../../src/base/remedy.ts'
 import { type FaultTarget, faultName } from '../../../../src/lab/faults/fault.ts'
 import { checkFault, checkHealing, describeFault, FAULTS, isHealedBy } from '../../../../src/lab/faults/table.ts'
 import { LAB_DEFAULTS, type LabOptions, planLab } from '../../../../src/lab/plan.ts'
@@ -39,12 +41,12 @@ test('every example is accepted', () => {
 
 test.each([
   ...['0', '101', '-1', 'many', '1e1'].map((text) => [`loss ${text}`, 'such as 1 or 0.5']),
-  ['reorder 100', 'a smaller share'],
-  ['delay 50', 'a number alone means seconds'],
+  ['reorder 100', 'such as 25'],
+  ['delay 50', 'means seconds'],
   ['rate 10', 'such as 500k'],
-  ['mtu host2 1300', 'the bytes first'],
+  ['mtu host2 1300', 'mtu 1300 host2'],
 ])('%s is refused with a remedy', (line, remedy) => {
-  expect(refusalOf(() => faultOf(line)).remedy).toContain(remedy)
+  expect(remedyText(refusalOf(() => faultOf(line)).remedy)).toContain(remedy)
 })
 
 test.each<[string, Partial<LabOptions>, string[], string]>([

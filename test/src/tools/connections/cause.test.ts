@@ -40,15 +40,20 @@ async function rowOf(...scene: Parameters<typeof traced>) {
 test.each([
   ['a drop where the packets end', 'in', [[DROP]], /^Cause on this node: a rule drops it\n→ change it$/],
   ['an undecided rule there', 'in', [[UNDECIDED]], /^Possible cause on this node: cannot decide/],
-  ['an undecided rule that they have passed', 'out', [[UNDECIDED]], /^Run on host2: flannelette trace --connections/],
-  ['a drop of a reply that has not come', 'out', [[], [DROP]], /^Possible cause.*\nRun on host2/s],
-  ['no obstacle', 'in', [[], []], /^No rule or route of host1/],
+  [
+    'an undecided rule that they have passed',
+    'out',
+    [[UNDECIDED]],
+    /^[^\n]*\(on host2\): `flannelette trace --connections`/,
+  ],
+  ['a drop of a reply that has not come', 'out', [[], [DROP]], /^Possible cause.*\n[^\n]*\(on host2\)/s],
+  ['no obstacle', 'in', [[], []], /^No rule or route on host1/],
 ] as const)('lost SYNs and %s', async (_, direction, legs, advice) => {
   expect((await rowOf(SYNS, direction, legs)).advice).toMatch(advice)
 })
 
 test('a filter that may hide the packets behind NAT does not make the node a suspect', async () => {
-  expect((await rowOf(SYNS, 'in', [[], []], 'hidden')).advice).toMatch(/^This trace may not show.*without a filter/)
+  expect((await rowOf(SYNS, 'in', [[], []], 'hidden')).advice).toMatch(/^The filter may hide.*without a filter/)
 })
 
 test.each([
@@ -64,7 +69,7 @@ test('a reset from another node leads to the trace there, and not to the underla
   const packets = [client(0, tcp('ACK', 101, 1000, 50)), server(1, tcp('RST', 1000))]
   expect(await rowOf(packets, 'in', [[], []])).toEqual({
     outcome: 'reset',
-    advice: 'Run on host2: flannelette trace --connections',
+    advice: expect.stringMatching(/^[^`]*\(on host2\): `flannelette trace --connections`\.$/),
   })
 })
 

@@ -1,9 +1,11 @@
 // Connections through a Service, as the client's node captures them. test/k8s/traced-services.test.ts has a real kube-proxy.
+
 import { expect, test } from 'vitest'
 import { parseConntrack } from '../../../../src/host/conntrack.ts'
 import { translationCause } from '../../../../src/tools/connections/conntrack-cause.ts'
 import type { PacketEnd, PacketMessage } from '../../../../src/tools/connections/observation.ts'
 import { questionFor } from '../../../../src/tools/connections/why-question.ts'
+import { commandsOfSteps } from '../../../support/commands/remedy-steps.ts'
 import { CLIENT, client, type Packet, SERVER, tableOf, tcp } from '../../../support/trace/observations.ts'
 
 const SERVICE = { host: '10.96.0.10', port: '53' }
@@ -139,9 +141,8 @@ test('an entry is stale only if the rules no longer choose its endpoint', async 
   const list = listing(entry(CLIENT.port, DEAD.host, CLIENT.port))
   expect(await translationCause(LOST_SYN!, ['10.244.2.9:53', '10.244.2.2:53'], NODE, list)).toBeNull()
   for (const read of [list, () => Promise.reject(new Error('conntrack is not installed'))]) {
-    expect(await translationCause(LOST_SYN!, ['10.244.2.2:53'], NODE, read)).toMatchObject({
-      remedy:
-        'delete such entries: conntrack -D -p tcp -d 10.96.0.10 --dport 53 --reply-src 10.244.2.9 --reply-port-src 53',
-    })
+    expect(commandsOfSteps(await translationCause(LOST_SYN!, ['10.244.2.2:53'], NODE, read))).toEqual([
+      'conntrack -D -p tcp -d 10.96.0.10 --dport 53 --reply-src 10.244.2.9 --reply-port-src 53',
+    ])
   }
 })

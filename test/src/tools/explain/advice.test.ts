@@ -1,7 +1,9 @@
 // The verdict of `explain` claims no more than a paste shows, and its advice fits the input.
+
 import { expect, test } from 'vitest'
 import { explainPacket } from '../../../../src/tools/explain/explanation.ts'
 import { CaptureAnalysis } from '../../../../src/tools/explain/verdict/capture-verdict.ts'
+import { commandsOfSteps } from '../../../support/commands/remedy-steps.ts'
 import { readPackets } from '../../../support/trace/single-packets.ts'
 
 async function verdictOf(lines) {
@@ -30,7 +32,8 @@ test('a handshake proves a path only with its last ACK', async () => {
 
 test('lost SYNs get possible causes, and the command that finds the real one', async () => {
   const { hints } = await verdictOf([0, 1, 3].map((at) => segment(at, CLIENT, '203.0.113.9.443', '[S], seq 100')))
-  expect(hints).toEqual([expect.stringMatching(/^Possible causes: /), expect.stringMatching(/trace --connections$/)])
+  expect(hints[0]).toMatch(/^Possible causes: /)
+  expect(hints.map(commandsOfSteps)).toEqual([[], ['flannelette trace --connections']])
 })
 
 test('the part of a long text that the remedy names is explained', async () => {

@@ -1,7 +1,10 @@
 // The first sentence of `why`.
+
 import { expect, test } from 'vitest'
+import { remedyText } from '../../../../src/base/remedy.ts'
 import { diagnoseWhy } from '../../../../src/tools/why/diagnosis.ts'
 import { verdictOf } from '../../../../src/tools/why/verdict.ts'
+import { commandsOfSteps } from '../../../support/commands/remedy-steps.ts'
 
 const PASSED = { where: 'host1', step: 'route', result: 'passed', text: 'routed' }
 
@@ -37,12 +40,12 @@ test.each([
 })
 
 test.each([
-  [{ step: 'leave', peer: 'host3' }, /^ask host3 about 10.244.3.2:8080 too/],
-  [{ step: 'arrive', peer: 'host1' }, /^check that 10.244.3.2:8080 is up.*flannelette ping host1$/],
-  [{ step: 'leave' }, /^check that 10.244.3.2:8080 is up[^;]*$/],
-])('if only this node was read, the next step follows the request: %o', (decision, next) => {
-  expect(diagnose([{ ...PASSED, result: 'out-of-sight', ...decision }])).toMatchObject({
-    sentence: expect.stringMatching(/^Not here: /),
-    next: expect.stringMatching(next),
-  })
+  [{ step: 'leave', peer: 'host3' }, '10.244.3.2:8080 on host3', ['flannelette ping host3']],
+  [{ step: 'arrive', peer: 'host1' }, '10.244.3.2:8080 is up', ['flannelette ping host1']],
+  [{ step: 'leave' }, '10.244.3.2:8080 is up', []],
+])('if only this node was read, the next step follows the request: %o', (decision, phrase, commands) => {
+  const { sentence, next } = diagnose([{ ...PASSED, result: 'out-of-sight', ...decision }])
+  expect(sentence).toMatch(/^Not here: /)
+  expect(remedyText(next)).toContain(phrase)
+  expect(commandsOfSteps(next)).toEqual(commands)
 })

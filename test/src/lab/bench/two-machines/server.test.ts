@@ -48,7 +48,7 @@ test('a client with the secret gets a tunnel to its own address, which ends with
 test('a wrong secret, an old proof, another version and `--between` are refused, and change nothing', async () => {
   const { join, send, secret, tunnels } = await startServer()
   const build = JSON.stringify(BUILD)
-  await expect(join(newBenchSecret())).rejects.toThrow('127.0.0.1: the secret is wrong; type the line')
+  await expect(join(newBenchSecret())).rejects.toThrow('127.0.0.1: the secret is wrong')
   const [first] = (await send(greeting())).split('\n')
   const begin = JSON.stringify({
     verb: 'begin',
@@ -57,8 +57,8 @@ test('a wrong secret, an old proof, another version and `--between` are refused,
   })
   expect(await send(greeting(), begin, build)).toContain('the secret is wrong')
   expect(await send(greeting(), build, build)).toContain('the secret is wrong')
-  expect(await send('tunnels 9.9.9', build)).toContain('and the client 9.9.9; install the same version')
-  expect(await send('iperf3-0')).toContain('admits only `bench --to`')
+  expect(await send('tunnels 9.9.9', build)).toContain('and the client 9.9.9. Install the same version')
+  expect(await send('iperf3-0')).toContain('only clients that use --to')
   expect(await send('x'.repeat(200_000))).toContain('more than 16384 characters')
   expect(tunnels.build).not.toHaveBeenCalled()
   expect(tunnels.removeAll).not.toHaveBeenCalled()
@@ -98,5 +98,5 @@ test('a server without --tunnels, as that of earlier releases, builds none', asy
   await new Promise((resolve) => serveBench({ host: HOST, port: 0 }, stop.signal, resolve))
   const options = { secret: 'any', roundSeconds: 1, signal: stop.signal }
   const error = await TunnelClient.connect({ host: HOST, port: listeners()[0].port }, options).catch(inOneLine)
-  expect(error).toMatch(/builds no tunnels; start version .* bench serve --tunnels$/)
+  expect(error).toMatch(/builds no tunnels.*`flannelette bench serve --tunnels`/)
 })

@@ -92,13 +92,13 @@ describe('beside tcpdump', () => {
   })
 
   test.each([
-    ['tcp port', 'man pcap-filter'],
+    ['tcp port', 'pcap-filter(7)'],
     ['ip.addr == 10.0.0.1', 'display filter'],
-    ['10.244.2.3', "put 'host' before"],
+    ['10.244.2.3', "'host' before"],
     ['host 10.244.2.0/24', "'net 10.244.2.0/24'"],
     ['reason no-route', '--reason'],
-    ['ether host 2:0:0:0:0:1', 'from its IP header on'],
-    ['ip6 protochain 6', 'avoid protochain'],
+    ['ether host 2:0:0:0:0:1', 'only the IP header'],
+    ['ip6 protochain 6', 'not use protochain'],
   ])('%s is refused with a hint', async (inner, remedy) => {
     const refusal = { code: 'usage', message: expect.stringContaining(inner), remedy: expect.stringContaining(remedy) }
     await expect(compileFilter({ inner })).rejects.toMatchObject(refusal)
@@ -126,7 +126,7 @@ test('a packet must meet every part of a filter, at any of its capture points', 
     expect(matches({ ...subject, ...change })).toBe(false)
     expect((await compileFilter({ inner: ' ' })).matches({ ...subject, ...change })).toBe(true)
   }
-  await expect(compileFilter({ reason: 'no-rout' })).rejects.toMatchObject({ remedy: 'did you mean no-route?' })
+  await expect(compileFilter({ reason: 'no-rout' })).rejects.toMatchObject({ remedy: 'Did you mean no-route?' })
   await expect(compileFilter({ peer: 'x' })).rejects.toThrow('not an IP address')
 })
 

@@ -283,7 +283,7 @@ function withUsedUpSubnet(error: unknown, config: JsonObject, subnets: readonly 
     const subnet = prefixes.find((prefix) => countReserved(names, prefix) >= podAddressesOf(prefix))
     if (subnet === undefined) return error
     const use = { folder, subnet, reserved: countReserved(names, subnet), pods: countPods(bridgeOf(config)) }
-    return new CniError(error.code, `${error.message}: ${describeUse(use)}`, remedyForUse(use))
+    return new CniError(error.code, `${error.message}: ${describeUse(use)}`, remedyText(remedyForUse(use)))
   } catch {
     return error
   }

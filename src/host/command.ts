@@ -6,8 +6,9 @@ import { existsSync } from 'node:fs'
 import { constants } from 'node:os'
 import { FlanneletteError } from '../base/errors.ts'
 import { memoizeLast } from '../base/memoize.ts'
+import type { Remedy } from '../base/remedy.ts'
 import { shellCommand } from '../base/shell-command.ts'
-import { installCommand } from './packages.ts'
+import { installStep } from './packages.ts'
 import { PROGRAMS } from './programs.ts'
 import { withOwnNamespaces } from './user-namespace.ts'
 
@@ -125,7 +126,7 @@ export function commandFailure(argv: readonly string[], result: CommandResult, n
   return new FlanneletteError(
     notPermitted ? 'not-permitted' : 'host-command',
     failureInWords(argv, cause, namespace),
-    notPermitted ? { remedy: 'run as root or with CAP_NET_ADMIN' } : {},
+    notPermitted ? { remedy: 'Run the command as root, or with CAP_NET_ADMIN.' } : {},
   )
 }
 
@@ -157,15 +158,15 @@ export class MissingProgramError extends FlanneletteError {
 }
 
 /** Returns `null` for a program whose package is not known. */
-export function installRemedy(program: string): string | null {
+export function installRemedy(program: string): Remedy | null {
   const debianPackage = PROGRAMS.get(program)?.debianPackage
-  return debianPackage === undefined ? null : `install it: ${installCommand([debianPackage])}`
+  return debianPackage === undefined ? null : installStep(`Install ${program}.`, [debianPackage])
 }
 
 /** The program in PATH is BusyBox's reduced version, so the full one is missing. */
 class BusyBoxAppletError extends MissingProgramError {
   constructor(program: string) {
-    const remedy = `install the package ${PROGRAMS.get(program)?.debianPackage}, and put its directory before BusyBox's in PATH`
+    const remedy = `Install the package ${PROGRAMS.get(program)?.debianPackage}, and put its directory before BusyBox's in PATH.`
     super(program, "is BusyBox's, which lacks options that flannelette needs", remedy)
   }
 }

@@ -1,5 +1,6 @@
 // The bridges of the networks that `podman-network` and `docker-network` create. Each engine keeps subnet and MTU in its
 // network, so a change of the bridge alone repairs nothing.
+import { type Remedy, sh, step, steps } from '../base/remedy.ts'
 
 export const DOCKER_BRIDGE = 'docker-flannel'
 /** Podman names its bridges so, with netavark and with CNI. */
@@ -19,11 +20,14 @@ export function isEngineBridge(name: string): boolean {
 }
 
 /** Returns how the network of an engine gets the node's subnet and MTU; `null` for the bridge of another program. */
-export function engineNetworkRemedy(bridge: string): string | null {
+export function engineNetworkRemedy(bridge: string): Remedy | null {
   if (bridge === DOCKER_BRIDGE) return recreation('Docker', 'docker-network')
   return PODMAN_BRIDGE.test(bridge) ? recreation('Podman', 'podman-network') : null
 }
 
-function recreation(engine: string, command: string): string {
-  return `remove the containers of ${engine}'s network, run flannelette ${command}, and create them again`
+function recreation(engine: string, command: string): Remedy {
+  return steps(
+    step(`Remove the containers of the ${engine} network, and then update the network.`, sh`flannelette ${command}`),
+    'Create the containers again.',
+  )
 }

@@ -1,5 +1,6 @@
 // Runs `ip` and `bridge` of iproute2: JSON responses, and batches of commands in one process. Callers decide what to do.
 import { FlanneletteError } from '../base/errors.ts'
+import { sh, step, steps } from '../base/remedy.ts'
 import { attempt, commandFailure, firstLine, type InNamespace, inNamespace, parseToolJson, run } from './command.ts'
 import { kernelHasIpv6 } from './sysctl.ts'
 import { withOwnNamespaces } from './user-namespace.ts'
@@ -139,7 +140,7 @@ export function parseIpJson<T>(text: string): T[] {
     return parseToolJson<T[]>(text)
   } catch (cause) {
     throw new FlanneletteError('host-command', 'iproute2 has printed invalid JSON, as its versions before 5.4 do', {
-      remedy: 'install iproute2 5.4 or newer; `ip -V` shows the version',
+      remedy: steps(step('Check the installed version.', sh`ip -V`), 'Install iproute2 5.4 or newer.'),
       cause,
     })
   }

@@ -1,6 +1,4 @@
-// What a node and its pods use of the kernel, and what is lost without each part. Messages of the daemon and of `doctor` are
-// made from this table, and the manual's table of requirements is held against it.
-import { shellCommand } from '../base/shell-command.ts'
+import { type Remedy, sh, step, steps } from '../base/remedy.ts'
 
 export interface KernelFeature {
   /** Completes "this kernel has no …". */
@@ -192,13 +190,16 @@ export function lackInWords(name: KernelFeatureName): string {
 }
 
 /** Returns the ways to get the feature, the easiest first. */
-export function featureRemedy(name: KernelFeatureName): string {
+export function featureRemedy(name: KernelFeatureName): Remedy {
   const { options, module, packages } = KERNEL_FEATURES[name]
-  const build = `boot a kernel with ${options.join(', ')}`
-  if (module === null) return build
+  const kernel = `a kernel with ${options.join(', ')}`
+  if (module === null) return `Boot ${kernel}.`
   const known = Object.entries(packages).map(([distribution, packageName]) => `${packageName} on ${distribution}`)
   const install = known.length === 0 ? '' : `install its package (${known.join(', ')}) or `
-  return `${shellCommand('modprobe', module)}; if there is no such module, ${install}${build}`
+  return steps(
+    step('Load the kernel module.', sh`modprobe ${module}`),
+    `If there is no such module, ${install}boot ${kernel}.`,
+  )
 }
 
 /** A warning for advice on br_netfilter, which sets `bridge-nf-call-iptables` to 1 when it is loaded. */

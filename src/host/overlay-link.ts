@@ -12,7 +12,7 @@ import {
 } from '../../dataplane/index.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import { familyOf, IP_FAMILIES, type IpFamily } from '../base/ip-family.ts'
-import { shellCommand } from '../base/shell-command.ts'
+import { type Command, sh, step } from '../base/remedy.ts'
 import type { InNamespace } from './command.ts'
 import { batch, type LinkInfo, type RouteInfo, readLink } from './ip.ts'
 import { isOurDevice, routeOwner } from './ownership.ts'
@@ -57,7 +57,7 @@ export type OverlayDevice =
       readonly kind: 'foreign'
       /** `a vxlan device`, `a tun device without our alias`, … */
       readonly what: string
-      readonly removeCommand: string
+      readonly removeCommand: Command
     }
 
 /** @throws FlanneletteError `host-command` */
@@ -73,7 +73,7 @@ export function isAttached(link: LinkInfo): boolean {
 /** Returns the error for a TUN that another process has opened. */
 export function deviceBusy(name: string): FlanneletteError {
   return new FlanneletteError('device-busy', `${name} is held by another process`, {
-    remedy: 'is another flannelette running here? Stop it first, or use another VNI',
+    remedy: 'If another flannelette daemon runs on this host, stop it first, or use a different VNI.',
   })
 }
 
@@ -93,7 +93,7 @@ export function evaluateOverlayDevice(name: string, link: LinkInfo | null): Over
   return {
     kind: 'foreign',
     what: `a ${type} device${alias}`,
-    removeCommand: shellCommand('ip', 'link', 'delete', 'dev', name),
+    removeCommand: sh`ip link delete dev ${name}`,
   }
 }
 
@@ -142,7 +142,7 @@ export class RouteConflictError extends FlanneletteError {
   constructor(network: string, conflicting: RouteInfo) {
     const route = describeRoute(conflicting)
     super('network-overlap', `a conflicting route takes the packets to ${network}: ${route}`, {
-      remedy: `if no program needs it: ${shellCommand('ip', 'route', 'delete', conflicting.dst)}`,
+      remedy: step('If no program needs that route, delete it.', sh`ip route delete ${conflicting.dst}`),
     })
     this.network = network
     this.route = route
@@ -284,7 +284,7 @@ export async function removeOverlayLink(name: string, where: InNamespace = {}): 
 export async function allowIpv6(name: string, where: InNamespace = {}): Promise<void> {
   if (!kernelHasIpv6()) {
     throw new FlanneletteError('host-command', 'EnableIPv6 is true, but this kernel has no IPv6', {
-      remedy: 'start a kernel with CONFIG_IPV6 and without ipv6.disable=1, or set EnableIPv6 to false',
+      remedy: 'Boot a kernel with CONFIG_IPV6 and without ipv6.disable=1, or set EnableIPv6 to false.',
     })
   }
   await writeSetting(`net/ipv6/conf/${name}/disable_ipv6`, 0, where).catch(() => {})

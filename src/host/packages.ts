@@ -1,6 +1,7 @@
 // The command that installs packages with the package manager of this host. Callers give Debian's names.
 import { orNull } from '../base/or-null.ts'
 import { readRegularFile } from '../base/own-file.ts'
+import { type Remedy, sh, step, steps } from '../base/remedy.ts'
 import { shellCommand } from '../base/shell-command.ts'
 
 interface PackageManager {
@@ -37,13 +38,31 @@ const MANAGERS: ReadonlyMap<string, PackageManager> = new Map([
   ['rhel', DNF],
 ])
 
+/** Returns the step `text` with the install command. On a distribution that is not known, it names Debian's packages. */
+export function installStep(
+  text: string,
+  debianPackages: readonly string[],
+  osRelease: string = readOsRelease(),
+): Remedy {
+  const words = installWords(debianPackages, osRelease)
+  if (words !== null) return step(text, sh`${words}`)
+  return steps(text, `Use the package manager of this host (on Debian: ${debianPackages.join(', ')}).`)
+}
+
 /** On a distribution that is not known, returns a phrase with Debian's names. */
 export function installCommand(debianPackages: readonly string[], osRelease: string = readOsRelease()): string {
+  const words = installWords(debianPackages, osRelease)
+  return words === null
+    ? `use the package manager of this host (on Debian: ${debianPackages.join(', ')})`
+    : shellCommand(...words)
+}
+
+function installWords(debianPackages: readonly string[], osRelease: string): string[] | null {
   const ids = [...osRelease.matchAll(/^ID(?:_LIKE)?=["']?([^"'\n]*)/gm)].flatMap(([, words = '']) => words.split(' '))
   const [manager] = ids.flatMap((id) => MANAGERS.get(id) ?? [])
-  if (manager === undefined) return `use the package manager of this host (on Debian: ${debianPackages.join(', ')})`
+  if (manager === undefined) return null
   const packages = debianPackages.flatMap((name) => (manager.names[name] ?? name).split(' '))
-  return shellCommand(...manager.install, ...new Set(packages))
+  return [...manager.install, ...new Set(packages)]
 }
 
 function readOsRelease(): string {

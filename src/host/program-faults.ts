@@ -42,6 +42,6 @@ export async function requireProgram(program: string): Promise<void> {
   const date = /^ip utility, iproute2-ss(\d{6})/.exec(stdout)?.[1]
   if (date !== undefined && Number(date) < OLDEST_IPROUTE_DATE) {
     const predicate = `comes from an iproute2 older than 5.0 (ss${date}), whose JSON is missing or invalid`
-    throw new MissingProgramError(program, predicate, 'install iproute2 5.4 or newer')
+    throw new MissingProgramError(program, predicate, 'Install iproute2 5.4 or newer.')
   }
 }

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { containsAddress, formatPrefix, type Prefix, parseIpAddress } from '../../dataplane/index.ts'
 import { goFields } from '../base/go-fields.ts'
 import { isJsonObject, type JsonObject } from '../base/json-object.ts'
+import { type Remedy, sh, step, steps } from '../base/remedy.ts'
 import { pluralize, shellWord } from '../base/text.ts'
 import { DEFAULT_BRIDGE } from '../config/subnet-addresses.ts'
 
@@ -63,10 +64,11 @@ export function describeUse({ folder, subnet, reserved, pods }: SubnetUse): stri
 }
 
 /** The remedy never removes the whole folder of a node with pods: their addresses would be given out twice. */
-export function remedyForUse({ folder, reserved, pods }: SubnetUse): string {
-  if (pods !== null && reserved <= pods) return 'run fewer pods on this node, or give nodes larger subnets'
-  return (
-    `each file in ${shellWord(folder)} that is named after an address begins with the ID of its pod: ` +
-    'remove only those whose pod is gone (crictl pods -q --no-trunc lists the IDs that exist)'
+export function remedyForUse({ folder, reserved, pods }: SubnetUse): Remedy {
+  if (pods !== null && reserved <= pods) return 'Run fewer pods on this node, or give the nodes larger subnets.'
+  return steps(
+    step('List the IDs of the pods that exist.', sh`crictl pods -q --no-trunc`),
+    `In ${shellWord(folder)}, each file that is named after an address begins with the ID of its pod.`,
+    'Remove only the files whose pod is gone.',
   )
 }

@@ -8,14 +8,15 @@ import {
   parseIpPrefix,
 } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
-import { linkOperand, linkSetCommand, shellCommand } from '../../base/shell-command.ts'
+import { prefixed, type Remedy, sh, step, steps } from '../../base/remedy.ts'
+import { linkOperand } from '../../base/shell-command.ts'
 import { bridgeCidr } from '../../config/subnet-addresses.ts'
 import { engineNetworkRemedy, isEngineBridge } from '../engine-bridges.ts'
 import type { LinkInfo } from '../ip.ts'
 import { globalAddresses } from '../links.ts'
 import { bridgesIn, type ConfiguredBridge, isBridge } from '../pod-bridge.ts'
 import { deviceSysctl } from '../sysctl.ts'
-import type { HostFault } from './fault.ts'
+import { bringUp, type HostFault } from './fault.ts'
 
 /** A subnet of this node. */
 export interface PodSubnet {
@@ -133,18 +134,22 @@ function staleFault(
       : held
     const wrong = suspects.find(({ isRight }) => !isRight)
     if (wrong === undefined) continue
-    const deletion = shellCommand('ip', 'link', 'delete', ...linkOperand(ifname))
-    const recreation = `drain the node, then: ${deletion} (the CNI plugin or container engine creates it again)`
+    const recreation = steps(
+      step(`Drain the node, and then delete ${ifname}.`, sh`ip link delete ${linkOperand(ifname)}`),
+      'The CNI plugin or the container engine creates the bridge again.',
+    )
+    const checkFirst = steps(
+      step('On the host itself, check whether the pods can stay.', sh`flannelette doctor`),
+      prefixed('If they cannot stay, ', recreation),
+    )
     return {
       device: ifname,
       kind: 'stale',
-      cause: `${ifname} has ${wrong.text}, but the subnet of this node is ${formatPrefix(subnet)}: other nodes do not reach its pods, and new pods cannot be created`,
+      cause: `${ifname} has ${wrong.text}, but the subnet of this node is ${formatPrefix(subnet)}: other nodes cannot reach its pods, and new pods cannot be created`,
       remedy:
         engineNetworkRemedy(ifname) ??
         addressCorrection(ifname, wrong.text, subnet, ranges) ??
-        (hasUnreadPods
-          ? `flannelette doctor on the host says whether its pods can stay; if not, ${recreation}`
-          : recreation),
+        (hasUnreadPods ? checkFirst : recreation),
     }
   }
   return null
@@ -156,15 +161,18 @@ function addressCorrection(
   wrong: string,
   subnet: Prefix,
   ranges: readonly BridgeRange[],
-): string | null {
+): Remedy | null {
   const ofPods = ranges.filter(
     (known) => known.bridge === bridge && familyOf(known.range.address) === familyOf(subnet.address),
   )
   if (ofPods.length === 0 || !ofPods.every(({ range }) => containsPrefix(subnet, range))) return null
-  return [
-    shellCommand('ip', 'address', 'replace', bridgeCidr(ofPods[0]!.range), 'dev', bridge),
-    shellCommand('ip', 'address', 'delete', wrong, 'dev', bridge),
-  ].join('; ')
+  return steps(
+    step(
+      `Give ${bridge} the gateway address of its pods.`,
+      sh`ip address replace ${bridgeCidr(ofPods[0]!.range)} dev ${bridge}`,
+    ),
+    step('Delete the wrong address.', sh`ip address delete ${wrong} dev ${bridge}`),
+  )
 }
 
 /** `missing`: the prefixes in which the bridge needs an address. A link that goes down loses its IPv6 addresses. */
@@ -178,13 +186,15 @@ function unusableFault(
   const lacksIpv6 = missing.some(({ address }) => familyOf(address) === 'ipv6')
   const isIpv6Off = lacksIpv6 && settings?.get(`net/ipv6/conf/${ifname}/disable_ipv6`) === '1'
   const ipv6Switch = deviceSysctl('ipv6', ifname, 'disable_ipv6')
-  const commands = [
-    ...(isIpv6Off ? [shellCommand('sysctl', '-w', `${ipv6Switch}=0`)] : []),
-    ...(isDown ? [linkSetCommand(ifname, 'up')] : []),
-    ...missing.map((subnet) => shellCommand('ip', 'address', 'add', bridgeCidr(subnet), 'dev', ifname)),
-  ]
+  const remedy = steps(
+    isIpv6Off && step(`Enable IPv6 on ${ifname}.`, sh`sysctl -w ${`${ipv6Switch}=0`}`),
+    isDown && bringUp(ifname),
+    ...missing.map((subnet) =>
+      step('Add the gateway address of the pods.', sh`ip address add ${bridgeCidr(subnet)} dev ${ifname}`),
+    ),
+  )
   const state = isDown ? 'is down' : `has no address in ${missing.map(formatPrefix).join(' and ')}`
   const reason = isIpv6Off ? `, and ${ipv6Switch} is 1` : ''
   const cause = `${ifname}, the bridge of the pods, ${state}${reason}: its pods are cut off`
-  return { device: ifname, kind: 'unusable', cause, remedy: commands.join('; ') }
+  return { device: ifname, kind: 'unusable', cause, remedy }
 }

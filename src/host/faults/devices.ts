@@ -1,22 +1,19 @@
-// Faults of the interfaces that carry the packets between nodes, and of their addresses.
-
-import { type Remedy, steps } from '../../base/remedy.ts'
-import { linkSetCommand, shellCommand } from '../../base/shell-command.ts'
+import { type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import type { LinkInfo } from '../ip.ts'
 import { linkNamed, linkWithAddress } from '../links.ts'
 import type { HostSnapshot } from '../snapshot.ts'
 import { hasCarrier, isLoopback, isPort } from '../underlay/topology.ts'
-import { type HostFault, removalRemedy } from './fault.ts'
+import { bringUp, type HostFault, removalRemedy } from './fault.ts'
 
 /** A TUN has no carrier without its daemon, which is a fault of the daemon. */
 export function linkFault(link: LinkInfo, subject = link.ifname): HostFault | null {
   const { ifname: device, flags, linkinfo } = link
-  if (!flags.includes('UP')) return { device, cause: `${subject} is down`, remedy: linkSetCommand(device, 'up') }
+  if (!flags.includes('UP')) return { device, cause: `${subject} is down`, remedy: bringUp(device) }
   if (hasCarrier(link) || linkinfo?.info_kind === 'tun') return null
   return {
     device,
     cause: `${subject} has no carrier`,
-    remedy: 'check its cable, or bring up the other end of its link',
+    remedy: `Check the cable of ${device}, or bring up the other end of the link.`,
   }
 }
 
@@ -35,21 +32,20 @@ export function underlayFault(
   const subject = `the underlay interface ${device}`
   const link = linkNamed({ links }, device)
   if (link === undefined)
-    return { device, cause: `${subject} is gone`, remedy: steps('Restore the interface.', chooseAnother) }
+    return { device, cause: `${subject} is gone`, remedy: steps(`Restore ${device}.`, chooseAnother) }
   const fault = linkFault(link, subject)
-  // The remedy for a link that is down is a command.
   if (fault !== null) return { ...fault, remedy: steps(fault.remedy, chooseAnother) }
   if (isPort(link))
     return {
       device,
       cause: `${device} is a port of ${link.master}, which takes its packets`,
-      remedy: `take it off ${link.master}, or move its addresses to ${link.master}`,
+      remedy: `Detach ${device} from ${link.master}, or move the addresses of ${device} to ${link.master}.`,
     }
   const holders = { links: [link, ...links.filter(isLoopback)] }
   const lost = addresses.find((address) => linkWithAddress(holders, address) === undefined)
   if (lost === undefined) return null
   const cause = `${device} no longer has the address ${lost} that peers send to`
-  return { device, cause, remedy: steps('Add the address again, or restart the daemon.', chooseAnother) }
+  return { device, cause, remedy: steps(`Add ${lost} to ${device} again, or restart the daemon.`, chooseAnother) }
 }
 
 /** For the overlay device of a running daemon. Its carrier depends on the dataplane, and is not checked. */
@@ -60,7 +56,7 @@ export function overlayFault(links: readonly LinkInfo[], device: string): HostFa
 }
 
 export function goneOverlayFault(device: string): HostFault {
-  const remedy = 'the daemon creates it again within seconds; else restart it'
+  const remedy = 'The daemon creates the device again within seconds. If it does not, restart the daemon.'
   return { device, cause: `the overlay device ${device} is gone`, remedy }
 }
 
@@ -70,11 +66,13 @@ export function goneOverlayFault(device: string): HostFault {
  */
 export function duplicateAddressFault(address: string, owner: 'a peer' | 'a pod', device?: string): HostFault {
   const place = device === undefined ? '' : ` on ${device}`
-  const listing = shellCommand('ip', 'address', 'show', 'to', address)
   return {
     ...(device !== undefined && { device }),
     cause: `${address} is a duplicate address: it belongs to ${owner}, but this host has it too${place}`,
-    remedy: `remove it from this host if it is not needed here (${listing})`,
+    remedy: steps(
+      step('Find the interface that has the address.', sh`ip address show to ${address}`),
+      `If this host does not need ${address}, remove the address from that interface.`,
+    ),
   }
 }
 
@@ -83,7 +81,8 @@ export function peerPodAddressFault(address: string, { ifname, addr_info = [] }:
   const fault = duplicateAddressFault(address, 'a peer', ifname)
   const held = addr_info.find(({ local }) => local === address)
   if (held === undefined || held.prefixlen !== (held.family === 'inet' ? 32 : 128)) return fault
-  return { ...fault, remedy: removalRemedy('ip', 'address', 'delete', `${address}/${held.prefixlen}`, 'dev', ifname) }
+  const deletion = sh`ip address delete ${`${address}/${held.prefixlen}`} dev ${ifname}`
+  return { ...fault, remedy: removalRemedy('address', deletion) }
 }
 
 /** For a root qdisc that lets no packet leave the device. */
@@ -96,6 +95,6 @@ export function blockingQdiscFault({ qdiscs }: HostSnapshot, device: string): Ho
   return {
     device,
     cause: `the ${kind} qdisc of ${device} ${hasNoRoom ? 'has the limit 0, and ' : ''}drops all outgoing packets`,
-    remedy: removalRemedy('tc', 'qdisc', 'delete', 'dev', device, 'root'),
+    remedy: removalRemedy('qdisc', sh`tc qdisc delete dev ${device} root`),
   }
 }

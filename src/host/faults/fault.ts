@@ -1,6 +1,6 @@
 // A fault of a host. Each one is worded once, in this folder, so that doctor, `why` and the daemon give the same advice.
-import type { Remedy } from '../../base/remedy.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { type Command, type Remedy, sh, step } from '../../base/remedy.ts'
+import { linkOperand } from '../../base/shell-command.ts'
 
 export interface HostFault {
   /** A clause that names the device, address, route or setting. */
@@ -10,7 +10,11 @@ export interface HostFault {
   readonly device?: string
 }
 
-/** Returns the remedy that removes what the operator or another program has added. */
-export function removalRemedy(...words: readonly (string | number)[]): string {
-  return `${shellCommand(...words)} # unless it is there on purpose`
+/** Returns the step that removes what the operator or another program has added. `what` is a noun, such as `route`. */
+export function removalRemedy(what: string, command: Command): Remedy {
+  return step(`Unless the ${what} is there on purpose, delete it.`, command)
+}
+
+export function bringUp(device: string): Remedy {
+  return step(`Bring ${device} up.`, sh`ip link set ${linkOperand(device)} up`)
 }

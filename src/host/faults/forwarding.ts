@@ -1,7 +1,7 @@
 // Whether the kernel forwards the packets of pods, by its settings (ip-sysctl.rst).
 
 import type { IpFamily } from '../../base/ip-family.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { sh, step, steps } from '../../base/remedy.ts'
 import { AFFECTS_ALL_BRIDGES, featureRemedy } from '../kernel-features.ts'
 import { isBridge } from '../pod-bridge.ts'
 import { type AdvertisedInterface, advertisedInterfaces } from '../router-advertisements.ts'
@@ -88,21 +88,21 @@ export function bridgeNetfilterFault(
   const setting = `net.bridge.bridge-nf-call-${tables}`
   const value = settings.get(setting.replaceAll('.', '/'))
   if (value === '1') return null
-  const forAll = `${sysctlRemedy(host, `${setting}=1`)}; ${AFFECTS_ALL_BRIDGES}`
+  const forAll = steps(sysctlRemedy(host, `${setting}=1`), `Note that ${AFFECTS_ALL_BRIDGES}.`)
   if (value === undefined) {
     return {
       cause: 'the module br_netfilter is not loaded',
-      remedy: `${featureRemedy('bridge-netfilter')}; then ${forAll}`,
+      remedy: steps(featureRemedy('bridge-netfilter'), forAll),
     }
   }
   const cause = `${setting} is 0`
   const hasOtherBridge = links.some((link) => isBridge(link) && !podBridges.includes(link.ifname))
   if (!hasOtherBridge || podBridges.length === 0) return { cause, remedy: forAll }
-  const commands = podBridges.map((name) =>
-    shellCommand('ip', 'link', 'set', name, 'type', 'bridge', `nf_call_${tables}`, 1),
+  const forEach = podBridges.map((name) =>
+    step(
+      `Pass the packets of ${name} to ${tables}, now and after each boot.`,
+      sh`ip link set ${name} type bridge ${`nf_call_${tables}`} 1`,
+    ),
   )
-  return {
-    cause,
-    remedy: `${commands.join('; ')} # and after each boot. The sysctl would do too, but ${AFFECTS_ALL_BRIDGES}`,
-  }
+  return { cause, remedy: steps(...forEach, `Setting ${setting} to 1 also works, but ${AFFECTS_ALL_BRIDGES}.`) }
 }

@@ -1,7 +1,7 @@
 // Faults that keep the multicast of a pod from the relay, or from the pods that should get it.
 import { ipv4, udp } from '../../../dataplane/index.ts'
 import { MAX_GROUPS, RELAY_OVERHEAD_BYTES } from '../../../dataplane/internal.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { type Command, placeholder, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { namedFew } from '../../base/text.ts'
 import { MULTICAST } from '../firewall/rules.ts'
 import { POD_PORT } from '../flows.ts'
@@ -31,13 +31,17 @@ export function findOtherListeners(
 }
 
 /** Returns the command of `why` for another host, which does not know the pod by its name. */
-export function groupQuestion({ source, destination, destinationPort }: GroupPacket): string {
+export function groupQuestion({ source, destination, destinationPort }: GroupPacket): Command {
   const port = destinationPort === POD_PORT ? [] : ['--udp', String(destinationPort)]
-  return shellCommand('flannelette', 'why', source, destination, ...port)
+  return sh`flannelette why ${[source, destination, ...port]}`
 }
 
-export function silentRelayRemedy(packet: GroupPacket): string {
-  return `start a relay there with flannelette multicast; if it runs, ask there with ${groupQuestion(packet)}, or check the path with flannelette ping`
+export function silentRelayRemedy(packet: GroupPacket, host = 'the other host'): Remedy {
+  return steps(
+    step('Start a multicast relay.', sh`flannelette multicast`, host),
+    step('If a relay already runs, find out what happens to the packet.', groupQuestion(packet), host),
+    step('Or check the path to that host.', sh`flannelette ping ${placeholder('NODE')}`),
+  )
 }
 
 /** Resolves with `null` if the pod routes the group to its bridge, or cannot be read. */
@@ -49,7 +53,10 @@ export async function readGroupRouteFault(pod: AddressedPod | undefined, group: 
   const route = device === undefined ? `has no route for ${group}` : `routes ${group} through ${device}`
   return {
     cause: `the pod ${podLabel(pod)} ${route}, so only a program that selects ${ifname} itself reaches the bridge`,
-    remedy: `give the pod that route: ${shellCommand('nsenter', `--net=${pod.netns}`, 'ip', 'route', 'replace', group, 'dev', ifname)}`,
+    remedy: step(
+      'Add a route for the group in the pod.',
+      sh`nsenter ${`--net=${pod.netns}`} ip route replace ${group} dev ${ifname}`,
+    ),
   }
 }
 
@@ -68,14 +75,17 @@ export function unknownGroupFault(
   const absent = `no pod ${where} listens to ${group}`
   if (fullHosts.length > 0) {
     const cause = `either ${absent}, or the group is past the limit of ${MAX_GROUPS} groups on ${namedFew(fullHosts)}`
-    return { cause, remedy: 'use fewer groups there' }
+    return { cause, remedy: `Use fewer multicast groups on ${namedFew(fullHosts)}.` }
   }
   if (listeners.length === 0) {
-    return { cause: absent, remedy: 'start the program that listens; if it runs, ask the same on its host' }
+    return {
+      cause: absent,
+      remedy: 'Start the program that listens to the group. If it already runs, repeat this command on its host.',
+    }
   }
   return {
     cause: `the relay gets no IGMP report from ${namedFew(listeners)}, where a program listens to ${group}`,
-    remedy: `the egress policy of that pod must allow ${MULTICAST.ipv4} with all protocols, and its firewall must let IGMP in and out`,
+    remedy: `Allow ${MULTICAST.ipv4} with all protocols in the egress policy of that pod. Also allow IGMP in both directions in the pod's firewall.`,
   }
 }
 
@@ -86,6 +96,7 @@ export function relayFragmentsFault(sizeBytes: number, tunnelMtu: number): HostF
   const payloadBytes = wholeBytes - ipv4.HEADER_LEN - udp.HEADER_LEN
   return {
     cause: `the relay must fragment a packet above ${wholeBytes} bytes, which is ${payloadBytes} bytes of UDP payload`,
-    remedy: 'send smaller datagrams: lost fragments can fill the memory for reassembly on the receiving host',
+    remedy:
+      'Send smaller datagrams. If fragments are lost, the others can fill the reassembly memory of the receiving host.',
   }
 }

@@ -1,5 +1,7 @@
 // Faults that keep a frame from its neighbour: ARP that is off, and wrong entries of the neighbour table or of a bridge.
-import { linkSetCommand, shellCommand } from '../../base/shell-command.ts'
+
+import { sh, step } from '../../base/remedy.ts'
+import { linkOperand } from '../../base/shell-command.ts'
 import type { LinkInfo } from '../ip.ts'
 import { neighbourEntry } from '../links.ts'
 import { effectiveSetting, settingValue } from '../network-settings.ts'
@@ -15,7 +17,11 @@ const IGNORE_ALL = 8
 /** Such a device answers no request, and gives its frames its own MAC as their destination. */
 export function arpOffFault({ ifname: device, flags }: LinkInfo): HostFault | null {
   if (!flags.includes('NOARP') || !flags.includes('BROADCAST')) return null
-  return { device, cause: `ARP is off on ${device}`, remedy: linkSetCommand(device, 'arp', 'on') }
+  return {
+    device,
+    cause: `ARP is off on ${device}`,
+    remedy: step('Turn ARP on.', sh`ip link set ${linkOperand(device)} arp on`),
+  }
 }
 
 export function arpIgnoredFault(host: HostSnapshot, device: string): HostFault | null {
@@ -54,7 +60,7 @@ export function wrongNeighbourFault(
   return {
     device,
     cause: `the neighbour entry for ${address} on ${device} has ${mac}, but that neighbour has ${rightMac}`,
-    remedy: shellCommand('ip', 'neighbour', 'delete', address, 'dev', device),
+    remedy: step('Delete the wrong entry.', sh`ip neighbour delete ${address} dev ${device}`),
   }
 }
 
@@ -65,7 +71,7 @@ export function staticNeighbourFault(host: HostSnapshot, device: string, address
   return {
     device,
     cause: `a static neighbour entry on ${device} gives ${address} the MAC ${mac}`,
-    remedy: removalRemedy('ip', 'neighbour', 'delete', address, 'dev', device),
+    remedy: removalRemedy('entry', sh`ip neighbour delete ${address} dev ${device}`),
   }
 }
 
@@ -79,7 +85,10 @@ export function wrongPortFault({ fdb }: HostSnapshot, { port, podLink }: PodPort
   return {
     device: port.ifname,
     cause: `an FDB entry of ${master} sends the frames for ${mac} to ${receiver}, not to ${port.ifname}`,
-    remedy: shellCommand('bridge', 'fdb', 'delete', mac, 'dev', ifname, ifname === master ? 'self' : 'master'),
+    remedy: step(
+      'Delete the wrong entry.',
+      sh`bridge fdb delete ${mac} dev ${ifname} ${ifname === master ? 'self' : 'master'}`,
+    ),
   }
 }
 
@@ -92,6 +101,6 @@ export function missingOwnMacFault({ fdb }: HostSnapshot, { ifname: device, addr
   return {
     device,
     cause: `${device} has no permanent FDB entry for its own MAC ${address}`,
-    remedy: shellCommand('bridge', 'fdb', 'replace', address, 'dev', device, 'self', 'permanent'),
+    remedy: step('Add the entry.', sh`bridge fdb replace ${address} dev ${device} self permanent`),
   }
 }

@@ -1,5 +1,6 @@
 // Which pods of this host have an address, and the faults if that is not exactly one.
 import { formatPrefix, type Prefix } from '../../../dataplane/index.ts'
+import { prefixed, steps } from '../../base/remedy.ts'
 import { namedFew } from '../../base/text.ts'
 import { DEFAULT_BRIDGE } from '../../config/subnet-addresses.ts'
 import type { LinkInfo } from '../ip.ts'
@@ -21,7 +22,7 @@ export function addressTwiceFault(host: Pick<HostSnapshot, 'podPorts'>, address:
   const names = namedFew(pods.map(({ name, port }) => name ?? `the one behind ${port.ifname}`))
   return {
     cause: `${pods.length} pods on ${bridge} have the address ${address}: ${names}`,
-    remedy: `delete these pods or containers, and create them again; if ${HOST_LOCAL_DIRECTORY} was emptied while pods ran, do so with all pods on ${bridge}, because host-local will give out their addresses too`,
+    remedy: `Delete these pods or containers, and create them again. If ${HOST_LOCAL_DIRECTORY} was emptied while pods were running, recreate all pods on ${bridge}, because host-local will hand out their addresses again too.`,
   }
 }
 
@@ -45,11 +46,14 @@ export function absentPodFault(
   )
   if (pods.some((pod) => mayHave(pod, address, lastMac))) return null
   const { ifname } = bridge
-  const restart = 'start that pod again, or use the address that it has now'
+  const restart = 'Start the pod again, or use its current address.'
   if (ifname === DEFAULT_BRIDGE) return { cause: `no pod on ${ifname} has the address ${address}`, remedy: restart }
   return {
     cause: `the network of ${ifname} contains ${address}, and no pod on ${ifname} has that address`,
-    remedy: `if ${address} is somewhere else, give ${ifname} another network; if it belongs on ${ifname}, ${restart}`,
+    remedy: steps(
+      `If ${address} belongs to another network, give ${ifname} a different address range.`,
+      prefixed(`If it belongs to a pod on ${ifname}, `, restart),
+    ),
   }
 }
 

@@ -2,7 +2,7 @@
 
 import { formatPrefix, overlaps, type Prefix, parseIpPrefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { prefixed, sh, step } from '../../base/remedy.ts'
 import { namedFew } from '../../base/text.ts'
 import { bridgeCidr, DEFAULT_BRIDGE } from '../../config/subnet-addresses.ts'
 import { engineNetworkRemedy, isEngineBridge } from '../engine-bridges.ts'
@@ -95,13 +95,17 @@ function strayFault(host: HostSnapshot, pods: readonly AddressedPod[], bridge: s
   const subject = isOne
     ? `the pod ${names} on ${bridge} has an address`
     : `the pods ${names} on ${bridge} have addresses`
-  const recreation = isOne ? 'delete that pod or container, and create it again' : 'delete them, and create them again'
+  const recreation = isOne
+    ? 'Delete that pod or container, and create it again.'
+    : 'Delete these pods or containers, and create them again.'
   // An engine whose network has the right subnet gives new containers the right addresses.
   const isBridgeRight = bridgesIn([subnet], host.links).some(({ ifname }) => ifname === bridge)
   return {
     device: bridge,
-    cause: `${subject} outside this node's subnet ${formatPrefix(subnet)}: other nodes do not reach ${isOne ? 'it' : 'them'}`,
-    remedy: isBridgeRight ? recreation : (engineNetworkRemedy(bridge) ?? `once ${bridge} is mended, ${recreation}`),
+    cause: `${subject} outside this node's subnet ${formatPrefix(subnet)}: other nodes cannot reach ${isOne ? 'it' : 'them'}`,
+    remedy: isBridgeRight
+      ? recreation
+      : (engineNetworkRemedy(bridge) ?? prefixed(`After you have fixed ${bridge}, `, recreation)),
   }
 }
 
@@ -139,7 +143,8 @@ function goneBridgeFault(host: HostSnapshot, pod: AddressedPod): HostFault | nul
   return {
     device: device ?? DEFAULT_BRIDGE,
     cause: `the bridge of the pods in ${formatPrefix(range)} (${device ?? `usually ${DEFAULT_BRIDGE}`}) is gone`,
-    remedy: 'delete its pods or containers, and create them again: the first one creates the bridge',
+    remedy:
+      'Delete the pods or containers of that bridge, and create them again. The first new one creates the bridge.',
   }
 }
 
@@ -151,7 +156,7 @@ function narrowPrefixFault(bridge: LinkInfo, pod: AddressedPod): HostFault | nul
   return {
     device,
     cause: `${device} has ${own.local}/${own.prefixlen}, which does not cover its pod ${pod.address.local}`,
-    remedy: shellCommand('ip', 'route', 'replace', range, 'dev', device),
+    remedy: step(`Route all of ${range} to ${device}.`, sh`ip route replace ${range} dev ${device}`),
   }
 }
 
@@ -169,6 +174,9 @@ export function usualGatewayFault(host: HostSnapshot, pod: AddressedPod, device:
   return {
     device,
     cause: `${device} does not have ${gateway}, the usual gateway of its pods`,
-    remedy: `${shellCommand('ip', 'address', 'add', gateway, 'dev', device)} # if the pods have that gateway`,
+    remedy: step(
+      `If the pods use that gateway, add the address to ${device}.`,
+      sh`ip address add ${gateway} dev ${device}`,
+    ),
   }
 }

@@ -1,6 +1,4 @@
-// Routes that leave by the veth of a pod, whose bridge takes all responses to ARP. A network manager such as ConnMan or dhcpcd
-// takes the veth for an uplink, gets no lease on it, and adds a link-local address with a default route.
-import { shellCommand } from '../../base/shell-command.ts'
+import { sh, step, steps } from '../../base/remedy.ts'
 import type { RouteInfo } from '../ip.ts'
 import { globalAddresses } from '../links.ts'
 import { describeRoute } from '../routes/route-entry.ts'
@@ -17,11 +15,14 @@ export function portRouteFault({ podPorts }: Pick<HostSnapshot, 'podPorts'>, rou
   const { ifname: device, master } = port
   const cause = `the route "${describeRoute(route)}" leaves by ${device}, which is a port of the bridge ${master}`
   if (globalAddresses(port).length === 0) {
-    const remedy = removalRemedy('ip', 'route', 'delete', dst, 'dev', device, ...(table ? ['table', table] : []))
+    const remedy = removalRemedy('route', sh`ip route delete ${dst} dev ${device} ${table ? ['table', table] : []}`)
     return { device, cause, remedy }
   }
-  const flush = shellCommand('ip', 'address', 'flush', 'dev', device, 'scope', 'global')
-  return { device, cause, remedy: `${IGNORE_VETHS}. If the route stays: ${flush}` }
+  const flush = step(
+    `If the route is still there, remove the addresses of ${device}.`,
+    sh`ip address flush dev ${device} scope global`,
+  )
+  return { device, cause, remedy: steps(IGNORE_VETHS, flush) }
 }
 
 /** Checks the main table. Hardly any packet uses the route to link-local addresses, and none a default route behind the first. */

@@ -1,13 +1,15 @@
 // Faults of a veth pair that cut off a single pod.
-import { linkSetCommand, shellCommand } from '../../base/shell-command.ts'
+
+import { type Remedy, sh, step, steps } from '../../base/remedy.ts'
+import { linkOperand } from '../../base/shell-command.ts'
 import type { AddressInfo, LinkInfo } from '../ip.ts'
 import { globalAddresses } from '../links.ts'
 import { isBridge } from '../pod-bridge.ts'
 import { covers } from '../routes/policy-rules.ts'
 import { hasCarrier } from '../underlay/topology.ts'
-import type { HostFault } from './fault.ts'
+import { bringUp, type HostFault } from './fault.ts'
 
-const RECREATE_POD = 'delete the pod or container, and create it again'
+const RECREATE_POD = 'Delete the pod or container, and create it again.'
 
 /** Returns what cuts the pod off; `null` if nothing does. `address`: that of the pod, if it is known. */
 export function portFault(
@@ -21,10 +23,10 @@ export function portFault(
   const [bridge] = bridges
   const isOnOtherBridge = linkinfo?.info_slave_kind === 'bridge' && !bridges.some((link) => link.ifname === master)
   if (bridge?.linkinfo?.info_kind === 'bridge' && (master === undefined || isOnOtherBridge)) {
-    return { cause: `${subject} is not on the bridge ${bridge.ifname}`, remedy: attachCommand(port, bridge, links) }
+    return { cause: `${subject} is not on the bridge ${bridge.ifname}`, remedy: attachRemedy(port, bridge, links) }
   }
   if (master === undefined) return { cause: `${subject} is on no bridge`, remedy: RECREATE_POD }
-  if (!flags.includes('UP')) return { cause: `${subject} is down`, remedy: linkSetCommand(ifname, 'up') }
+  if (!flags.includes('UP')) return { cause: `${subject} is down`, remedy: bringUp(ifname) }
   if (!hasCarrier(port)) {
     // The pod has lost its routes with the link, so bringing the link up is not enough.
     return { cause: `${subject} has no carrier, because the pod's interface is down`, remedy: RECREATE_POD }
@@ -32,7 +34,7 @@ export function portFault(
   // A bridge that is down disables all its ports, which is a fault of the bridge.
   const isBridgeUp = links.some((link) => link.ifname === master && link.flags.includes('UP'))
   if (isBridgeUp && linkinfo?.info_slave_data?.state === 'disabled') {
-    const remedy = shellCommand('bridge', 'link', 'set', 'dev', ifname, 'state', 'forwarding')
+    const remedy = step('Enable the port.', sh`bridge link set dev ${ifname} state forwarding`)
     return { cause: `${subject} is a disabled port of ${master}`, remedy }
   }
   return null
@@ -45,10 +47,14 @@ function isBridgeFor(pod: AddressInfo, link: LinkInfo): boolean {
 }
 
 /** A port loses its hairpin mode with its bridge, so it gets that of the other ports. */
-function attachCommand({ ifname }: LinkInfo, bridge: LinkInfo, links: readonly LinkInfo[]): string {
-  const attach = linkSetCommand(ifname, 'master', bridge.ifname, 'up')
+function attachRemedy({ ifname }: LinkInfo, bridge: LinkInfo, links: readonly LinkInfo[]): Remedy {
+  const attach = step(
+    `Attach ${ifname} to ${bridge.ifname}.`,
+    sh`ip link set ${linkOperand(ifname)} master ${bridge.ifname} up`,
+  )
   const needsHairpin = links.some(
     ({ master, linkinfo }) => master === bridge.ifname && linkinfo?.info_slave_data?.hairpin,
   )
-  return needsHairpin ? `${attach}; ${shellCommand('bridge', 'link', 'set', 'dev', ifname, 'hairpin', 'on')}` : attach
+  const hairpin = step('Turn on hairpin mode, as on the other ports.', sh`bridge link set dev ${ifname} hairpin on`)
+  return steps(attach, needsHairpin && hairpin)
 }

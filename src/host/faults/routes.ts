@@ -1,7 +1,7 @@
 // Faults of routes and policy rules. A remedy never deletes a route that other traffic than that of the overlay may need.
 import { formatPrefix, parseIpPrefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { type Command, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import type { LinkInfo, RouteInfo } from '../ip.ts'
 import { globalAddresses } from '../links.ts'
 import { describePacket } from '../packet.ts'
@@ -37,7 +37,7 @@ export function missingRuleFault(
   const priority = STANDARD_RULES[table]
   return {
     cause: `the policy rule "${priority}: from all lookup ${table}" is missing`,
-    remedy: shellCommand(...ipFor(address), 'rule', 'add', 'priority', priority, 'lookup', table),
+    remedy: step('Add the rule again.', sh`${ipFor(address)} rule add priority ${priority} lookup ${table}`),
   }
 }
 
@@ -63,7 +63,7 @@ export function missingLinkRouteFault(
   return {
     device,
     cause: `the route to ${prefix} on ${device} ${state}`,
-    remedy: shellCommand('ip', 'route', 'replace', prefix, 'dev', device, 'proto', 'kernel', 'src', own.local),
+    remedy: step('Restore the route.', sh`ip route replace ${prefix} dev ${device} proto kernel src ${own.local}`),
   }
 }
 
@@ -72,7 +72,7 @@ export function missingLocalRouteFault(address: string, device: string): HostFau
   return {
     device,
     cause: `the route "local ${address} dev ${device}" is missing in the table local`,
-    remedy: shellCommand('ip', 'route', 'replace', 'local', address, 'dev', device, 'table', 'local'),
+    remedy: step('Restore the route.', sh`ip route replace local ${address} dev ${device} table local`),
   }
 }
 
@@ -82,7 +82,10 @@ export function reversePathFault({ hops, query: { packet }, reverse }: PacketRou
   const setting = deviceSysctl('ipv4', packet.inputDevice ?? 'all', 'rp_filter')
   return {
     cause: `rp_filter discards ${describePacket(packet)} on ${packet.inputDevice}: the reply ${describeDecision(reverse)}`,
-    remedy: `correct the route of the reply, or: ${shellCommand('sysctl', '-w', `${setting}=2`)}`,
+    remedy: steps(
+      'Correct the route of the reply.',
+      step('Or switch rp_filter to loose mode.', sh`sysctl -w ${`${setting}=2`}`),
+    ),
   }
 }
 
@@ -96,27 +99,30 @@ export function misroutingFault(routing: PacketRoute, expected: Hop | null, podN
 }
 
 /** Returns the command that asks the kernel for the route. It leaves out ports that only stand for any ports. */
-export function routeGetCommand({ packet, ...query }: RouteQuery, ...more: string[]): string {
+export function routeGetCommand({ packet, ...query }: RouteQuery, ...more: (string | Command)[]): Command {
   const shown = packet.hasSamplePorts ? { ...packet, sourcePort: undefined, destinationPort: undefined } : packet
-  return shellCommand(...ipFor(packet.destination), 'route', 'get', ...queryWords({ ...query, packet: shown }), ...more)
+  return sh`${ipFor(packet.destination)} route get ${queryWords({ ...query, packet: shown })} ${more}`
 }
 
 /**
  * Returns the remedy for a packet that the kernel discards or sends to the wrong hop.
  * @param podNetwork present if the destination lies in it
  */
-export function misroutingRemedy({ rule, entry }: RouteDecision, query: RouteQuery, podNetwork?: string): string {
+export function misroutingRemedy({ rule, entry }: RouteDecision, query: RouteQuery, podNetwork?: string): Remedy {
   const { destination } = query.packet
   if (rule !== null) {
     const exception = ['to', podNetwork ?? destination, 'lookup', 'main', 'priority', Math.max(0, rule.priority - 1)]
-    return `delete the rule, or put an exception before it: ${shellCommand(...ipFor(destination), 'rule', 'add', ...exception)}`
+    return step(
+      'Delete that policy rule, or add an exception in front of it.',
+      sh`${ipFor(destination)} rule add ${exception}`,
+    )
   }
   const removal = entry && routeRemoval(entry, podNetwork ?? destination)
-  return removal ?? `correct the route; check it with: ${routeGetCommand(query)}`
+  return removal ?? step('Correct the route. Then check which route the kernel picks.', routeGetCommand(query))
 }
 
 /** Returns `null` unless another program has added the route, and it leads to a single address or a part of `range`. */
-export function routeRemoval(route: RouteInfo, range: string): string | null {
+export function routeRemoval(route: RouteInfo, range: string): Remedy | null {
   const { type = 'unicast', dst, gateway, dev, metric, table = 'main' } = route
   const isPart = covers(range, dst) && (dst !== range || !dst.includes('/'))
   if (!isPart || isConnected(route) || isOurRoute(route.protocol)) return null
@@ -125,5 +131,5 @@ export function routeRemoval(route: RouteInfo, range: string): string | null {
   if (dev !== undefined) words.push('dev', dev)
   if (metric !== undefined) words.push('metric', metric)
   if (table !== 'main') words.push('table', table)
-  return removalRemedy('ip', 'route', 'delete', ...words)
+  return removalRemedy('route', sh`ip route delete ${words}`)
 }

@@ -1,28 +1,34 @@
-// The remedy for a wrong kernel setting: the command, and the file that decides its value after the next boot.
-import { shellCommand } from '../../base/shell-command.ts'
+import { type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { sanitize, shellWord } from '../../base/text.ts'
 import { type BootSetting, settingPath } from '../boot-settings.ts'
 import type { HostSnapshot } from '../snapshot.ts'
 
-/** sysctl(8) applies the assignments in their order. The comment says how the last one lasts, which is the cure. */
+/** sysctl(8) applies the assignments in their order. The last one is the cure, and the advice says how to make it permanent. */
 export function sysctlRemedy(
   { bootSettings }: Pick<HostSnapshot, 'bootSettings'>,
   ...assignments: readonly string[]
-): string {
+): Remedy {
   const [name = '', value = ''] = assignments.at(-1)!.split('=')
-  return `${shellCommand('sysctl', '-w', ...assignments)} # ${lastingAdvice(bootSettings.get(settingPath(name)) ?? {}, value)}`
+  return steps(
+    step(`Set ${name} to ${value}.`, sh`sysctl -w ${assignments}`),
+    lastingAdvice(bootSettings.get(settingPath(name)) ?? {}, value),
+  )
 }
 
 function lastingAdvice({ atBoot, atReload }: BootSetting, wanted: string): string {
-  const steps = new Set<string>()
+  const sentences = new Set<string>()
   for (const setting of [atBoot, atReload]) {
     if (setting === undefined || setting.value === wanted) continue
     const file = shellWord(sanitize(setting.file))
     // An upgrade replaces the file of a package.
     const isEditable = setting.file.startsWith('/etc/')
-    steps.add(isEditable ? `in ${file}, which sets it back` : `in a file of /etc/sysctl.d that sorts after ${file}`)
+    sentences.add(
+      isEditable
+        ? `Also change the value in ${file}, which would set it back.`
+        : `Also set the value in a file in /etc/sysctl.d whose name sorts after ${file}.`,
+    )
   }
-  if (atBoot === undefined) steps.add('in /etc/sysctl.d for the next boot')
-  if (steps.size > 0) return `and ${[...steps].join(', and ')}`
-  return `${shellWord(sanitize(atBoot!.file))} sets that at boot; if it happens again, find the program that changes it`
+  if (atBoot === undefined) sentences.add('To keep the value after a reboot, add it to a file in /etc/sysctl.d.')
+  if (sentences.size > 0) return [...sentences].join(' ')
+  return `${shellWord(sanitize(atBoot!.file))} already sets this value at boot. If the value changes again, find the program that changes it.`
 }

@@ -2,6 +2,7 @@
 // that drop packets.
 
 import { existsSync } from 'node:fs'
+import { withRemedy } from '../../base/errors.ts'
 import type { IpFamily } from '../../base/ip-family.ts'
 import { type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { AFFECTS_ALL_BRIDGES } from '../kernel-features.ts'
@@ -36,8 +37,5 @@ export function bridgeNetfilterProblem(
 export function droppingRules(flows: readonly NeededPacket[], ruleset: HostRuleset): string[] {
   return findDropCauses(flows, ruleset)
     .filter(({ kind }) => kind === 'fault')
-    .map((fault) => {
-      const remedy = fault.command === null ? fault.remedy : `accept these packets: ${openingLine([fault])}`
-      return `${fault.cause}; ${remedy}`
-    })
+    .map((fault) => withRemedy(fault.cause, openingLine([fault]) || fault.remedy))
 }

@@ -25,7 +25,7 @@ export class KernelRefusal extends FlanneletteError {
 
   constructor(argv: readonly string[], message: string, stderr: string) {
     const program = argv[0]!
-    super('host-command', message, { remedy: `check that the kernel has the netfilter modules that ${program} needs` })
+    super('host-command', message, { remedy: `Check that the kernel has the netfilter modules that ${program} needs.` })
     this.concernsRules = program.endsWith('-restore') && !/initialize/i.test(stderr)
   }
 }
@@ -46,9 +46,9 @@ export function lacksNfTables(output: string): boolean {
 }
 
 function remedyFor(program: string, stderr: string): string {
-  if (/xtables lock|temporarily unavailable/i.test(stderr)) return 'find the program that holds /run/xtables.lock'
+  if (/xtables lock|temporarily unavailable/i.test(stderr)) return 'Find the program that holds /run/xtables.lock.'
   const name = program === 'nft' ? 'nft' : 'iptables'
-  return `use a current ${name}, at least as new as the one that wrote the rules of this host (in a container: a newer image)`
+  return `Use a current ${name}, at least as new as the one that wrote this host's rules. In a container, use a newer image.`
 }
 
 /**

@@ -87,5 +87,5 @@ export async function lostRoutesClause(device: string, where: InNamespace = {}):
     table === 'main' && dst.startsWith(`${gateway}/`)
   const lost = routes.filter((route) => isAddedInto(device, route) && !isOfFlannel(route)).map(describeTableRoute)
   if (lost.length === 0) return ''
-  return `; the kernel deletes the routes of other programs with it, add them again: ${namedFew(lost, NAMED_ROUTES)}`
+  return `; the kernel also deletes these routes of other programs, so add them again: ${namedFew(lost, NAMED_ROUTES)}`
 }

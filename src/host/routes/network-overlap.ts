@@ -52,9 +52,9 @@ export function findNetworkOverlap(routed: RoutedNetwork, routes: readonly Route
 /** The host needs the route of a link to reach its neighbours, so only another route may be deleted. */
 export function overlapRemedy(routed: RoutedNetwork, routes: readonly RouteInfo[]): string {
   const key = typeof routed.network.address === 'number' ? 'Network' : 'IPv6Network'
-  const choose = `choose another ${key} that this host does not use yet`
+  const choose = `Set ${key} in the network config to a range that this host does not use yet.`
   const isLink = findNetworkOverlap(routed, routes.filter(isConnected)) !== null
-  return isLink ? choose : `${choose}, or delete that route if nothing needs it`
+  return isLink ? choose : `${choose} Or delete that route, if nothing needs it.`
 }
 
 /** Returns whether a route is the prefix of a link, which contains all neighbours: from an address, a router or DHCP. */

@@ -401,12 +401,12 @@ class Choice {
     const isPublicAlone = this.#rulesOfFlags()[0]?.name.startsWith('--public-ip') === true
     const flag = this.#annotated === undefined ? '--iface' : 'the annotation'
     const advice = isPublicAlone
-      ? 'behind NAT, keep that flag and add the interface with --iface'
-      : `choose one with ${flag}`
+      ? 'If this host is behind NAT, keep --public-ip, and also choose one of these interfaces with --iface'
+      : `Choose one of these interfaces with ${flag}`
     const remedy =
       usable.length === 0
-        ? `add an ${kinds} address to an interface first, outside the pod network`
-        : `${advice}: ${usable.join(', ')}`
+        ? `First give an interface an ${kinds} address outside the pod network.`
+        : `${advice}: ${usable.join(', ')}.`
     return new FlanneletteError('interface-unsuitable', message, { remedy })
   }
 }

@@ -2,7 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { formatAddress } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { placeholder, sh, step } from '../../base/remedy.ts'
 import type { UnderlayFamilies } from '../../config/backend-config.ts'
 import type { UnderlayOptions } from '../../config/options.ts'
 import { type LinkInfo, type NexthopInfo, type RouteInfo, showJson } from '../ip.ts'
@@ -61,7 +61,10 @@ function requireUsableName(chosen: UnderlayInterface, { links }: UnderlayFacts):
     'interface-unsuitable',
     `the name of the underlay interface with index ${index} is not UTF-8`,
     {
-      remedy: `rename it (before Linux 6.2 only while it is down): ${shellCommand('ip', 'link', 'set', 'dev', `if${index}`, 'name', 'NAME')}`,
+      remedy: step(
+        'Rename the interface. Before Linux 6.2, it must be down for that.',
+        sh`ip link set dev ${`if${index}`} name ${placeholder('NAME')}`,
+      ),
     },
   )
 }

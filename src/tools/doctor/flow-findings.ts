@@ -1,7 +1,7 @@
 // Turns what `why` finds for flows into findings of `doctor` and `ping`: one for each rule or route, however many flows meet it.
 
 import { isDeepStrictEqual } from 'node:util'
-import { shellCommand } from '../../base/shell-command.ts'
+import { placeholder, prefixed, sh, step, steps } from '../../base/remedy.ts'
 import { pluralize } from '../../base/text.ts'
 import { type FirewallCause, openingLine } from '../../host/firewall/remedy/drop-causes.ts'
 import { describeRule, type HostRuleset, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
@@ -34,12 +34,16 @@ function findingOf(dropCause: FirewallCause, ruleset: HostRuleset): Finding {
   if (kind === 'intended') return note(cause, remedy)
   if (kind === 'unread') return unreadable(`firewall: ${cause}`)
   const client = flow!.kind === 'store' ? 'another host' : 'a pod'
+  const node = flow!.peer ?? placeholder('NODE')
   const test =
-    flow!.kind === 'tunnel' ? shellCommand('flannelette', 'ping', flow!.peer ?? 'NODE') : `a connection from ${client}`
-  const cure = command === null ? remedy : `accept these packets first: ${command}`
+    flow!.kind === 'tunnel'
+      ? step('Test the tunnel.', sh`flannelette ping ${node}`)
+      : `Test a connection from ${client}.`
   const appliesTo = (packet: DescribedPacket) => isStoppedBy(rule, 'unknown', ruleset, packet)
-  const prediction = { flows, appliesTo, test: `test it with ${test}` }
-  return { ...warning(cause, `${prediction.test}, or ${cure}`), prediction }
+  return {
+    ...warning(cause, steps(test, prefixed('If the test fails, ', command ?? remedy))),
+    prediction: { flows, appliesTo, test },
+  }
 }
 
 /** A redirected probe may get a response from elsewhere, so a redirection cannot be refuted. */

@@ -3,6 +3,7 @@
 import { parseIpv4, parsePrefix } from '../../../dataplane/index.ts'
 import { isCarriedGroup, RELAY_OVERHEAD_BYTES } from '../../../dataplane/internal.ts'
 import { usageError } from '../../base/errors.ts'
+import { step } from '../../base/remedy.ts'
 import { namedFew } from '../../base/text.ts'
 import * as faults from '../../host/faults/multicast.ts'
 import { bridgeVerdict } from '../../host/firewall/verdict/verdict.ts'
@@ -108,7 +109,11 @@ async function send(walk: GroupWalk): Promise<void> {
     return
   }
   for (const peer of receivers) await passBetweenRelays(walk, peer, report.subnet!, peer.subnet)
-  const remedy = `if it does not arrive, ask there with ${faults.groupQuestion(packet)}`
+  const remedy = step(
+    'If the packet does not arrive, follow it further.',
+    faults.groupQuestion(packet),
+    'the receiving host',
+  )
   const hosts = relays.namedRelayPeers(receivers)
   record.outOfSight(`the relay sends a copy to ${hosts}, where pods listen${others}`, { remedy })
 }

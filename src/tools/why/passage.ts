@@ -1,6 +1,4 @@
-// Would a packet pass the routes and the firewall of one host, and if not, why? The walk asks for one packet at each stack, and
-// the checks of `doctor` ask for all flows of a node (host/flows.ts) at once.
-import { shellCommand } from '../../base/shell-command.ts'
+import { placeholder, sh, step, steps } from '../../base/remedy.ts'
 import { duplicateAddressFault } from '../../host/faults/devices.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
 import { misroutingFault, reversePathFault, routeGetCommand } from '../../host/faults/routes.ts'
@@ -60,8 +58,13 @@ export function arrivalFault(routing: PacketRoute, sender: 'a peer' | 'a pod'): 
   const { query, hops, reverse } = routing
   if (query.mark === undefined) {
     const cause = `the route of ${describePacket(query.packet)} is not known: it depends on a mark that the firewall may set`
-    const listing = shellCommand('ip', ...(query.packet.family === 'ipv6' ? ['-6'] : []), 'rule', 'show')
-    const remedy = `try the marks of ${listing}: ${routeGetCommand(query, 'mark', 'MARK')}`
+    const remedy = steps(
+      step(
+        'List the marks that the policy rules use.',
+        sh`ip ${query.packet.family === 'ipv6' ? ['-6'] : []} rule show`,
+      ),
+      step('Look up the route for each mark.', routeGetCommand(query, 'mark', placeholder('MARK'))),
+    )
     return { effect: 'unknown', rule: null, cause, remedy }
   }
   if (hops.length === 0 && reverse?.entry?.type === 'local') {
@@ -79,7 +82,10 @@ export function misroutingOf({ kind, packet, expected, routing, network, usesAny
   const { hops, route, rule, query } = routing
   if (hops.length === 0 && route === null && rule === null && packet.direction === 'forward') {
     const setting = FAMILY_TOOLS[packet.family].forwarding
-    const remedy = `check forwarding and the route: ${shellCommand('sysctl', setting)}; ${routeGetCommand(query)}`
+    const remedy = steps(
+      step('Check that forwarding is on.', sh`sysctl ${setting}`),
+      step('Check the route.', routeGetCommand(query)),
+    )
     return { effect: 'lost', rule, cause: `the kernel does not forward ${describePacket(packet)}`, remedy }
   }
   const leavesHost = kind === 'tunnel' && packet.direction === 'output' && hops.length > 0

@@ -5,6 +5,7 @@ import { once } from 'node:events'
 import { formatAddress, formatMac } from '../../../../dataplane/index.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
 import { IP_FAMILIES } from '../../../base/ip-family.ts'
+import { step } from '../../../base/remedy.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { ENCAPSULATIONS, type Encapsulation } from '../../../config/encapsulations.ts'
 import { overheadBytes } from '../../../config/mtu.ts'
@@ -236,7 +237,7 @@ function requireUsable(link: LinkInfo | null, local: VtepPlan, udpChecksum: bool
   if (device.kind === 'ours' && isAttached(link)) throw deviceBusy(local.deviceName)
   if (differences.length === 0 || isOurDevice(link) || device.kind !== 'foreign') return differences
   const message = `${local.deviceName} is ${device.what} that is not ours (${differences.join('; ')})`
-  const remedy = `remove it if nothing needs it: ${device.removeCommand}`
+  const remedy = step('If nothing needs that device, delete it.', device.removeCommand)
   throw new FlanneletteError('device-foreign', message, { remedy })
 }
 

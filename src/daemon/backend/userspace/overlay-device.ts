@@ -8,6 +8,7 @@ import { formatPrefix, type OperatorSettings } from '../../../../dataplane/index
 import { errno, readDeviceMtu, type TunFailure } from '../../../../dataplane/linux.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
 import type { Log } from '../../../base/log.ts'
+import { step } from '../../../base/remedy.ts'
 import type { SharedDescriptors } from '../../../base/shared-descriptors.ts'
 import { linkOperand, shellCommand } from '../../../base/shell-command.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
@@ -42,7 +43,7 @@ export async function openDevice(
   const present = await inspectOverlayDevice(deviceName)
   if (present.kind === 'foreign') {
     throw new FlanneletteError('device-foreign', `${deviceName} is already there: ${present.what}`, {
-      remedy: `remove it with "${present.removeCommand}" if nothing needs it`,
+      remedy: step('If nothing needs that device, delete it.', present.removeCommand),
     })
   }
   // The kernel refuses this only for a device with one queue; to one with several it would attach another queue.

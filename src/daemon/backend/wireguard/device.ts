@@ -1,6 +1,7 @@
 // A WireGuard device as the backend sees it, whether the kernel or a program implements it. Keys are in base64.
 import { formatPrefix, parseIpPrefix } from '../../../../dataplane/index.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
+import { step } from '../../../base/remedy.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
 import { evaluateOverlayDevice } from '../../../host/overlay-link.ts'
 
@@ -87,7 +88,7 @@ export function implementationOf(link: LinkInfo): Implementation {
   const found = evaluateOverlayDevice(link.ifname, link)
   if (found.kind !== 'foreign') return 'program'
   throw new FlanneletteError('device-foreign', `${link.ifname} is already there: ${found.what}`, {
-    remedy: `remove it with "${found.removeCommand}" if nothing needs it`,
+    remedy: step('If nothing needs that device, delete it.', found.removeCommand),
   })
 }
 

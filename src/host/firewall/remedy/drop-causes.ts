@@ -3,7 +3,7 @@
 
 import { formatAddress, lastAddress, parseIpPrefix } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
-import type { Remedy } from '../../../base/remedy.ts'
+import { Command, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { describePacket, type NeededPacket } from '../../packet.ts'
 import { tunnelTransport } from '../../tunnel-transport.ts'
 import {
@@ -228,11 +228,18 @@ function mayStop(
   return true
 }
 
-/** Returns the line that runs the commands of these causes. The operator may have closed most ports on purpose. */
-export function openingLine(causes: readonly FirewallCause[]): string {
+/**
+ * Returns one step that runs the commands of these causes; empty if none has a command. The operator may have closed most
+ * ports on purpose, so the sentence warns of a rule that opens them all.
+ */
+export function openingLine(causes: readonly FirewallCause[]): Remedy {
   const opened = causes.filter(({ command }) => command !== null)
+  if (opened.length === 0) return ''
   const isForPods = opened.some(({ flows }) => flows.some(({ kind }) => kind === 'pods' || kind === 'local'))
-  return opened.map(({ command }) => command).join('; ') + (isForPods ? ' # opens all ports between pods' : '')
+  const text = isForPods
+    ? 'Allow these packets, which opens all ports between pods.'
+    : 'Allow these packets in the firewall.'
+  return step(text, new Command(opened.map(({ command }) => command).join('; ')))
 }
 
 type Explanation = Pick<FirewallCause, 'kind' | 'cause' | 'remedy' | 'rule' | 'isRedirection'>
@@ -256,7 +263,7 @@ function explanationOf(
       remedy,
     }
   }
-  const remedy = 'change that rule if these packets should pass'
+  const remedy = 'If these packets should pass, change that rule.'
   const whose = owner === undefined ? '' : `, a rule of ${owner.name}`
   if (!isCertain && rule.position !== null && dropsOnlyUnusual(rule, verdict.rule)) {
     return { kind: 'intended', cause: `${what}${whose}, which applies only to floods or unusual packets`, remedy }
@@ -292,12 +299,14 @@ function sourcePortClause({ sourcePorts, packet }: NeededPacket, ruleset: HostRu
 }
 
 const AWAIT_BRIDGE =
-  'the remedy depends on the bridge of the pods, which does not exist yet: docker-network, podman-network and attach print it, and so does doctor after the first pod'
+  'The rule to add depends on the bridge of the pods, which does not exist yet. The commands docker-network, podman-network and attach print the rule, and so does doctor after the first pod has started.'
 
-const AWAIT_PEER =
-  'the tunnel has no authentication, and this host is in no private network, so open it only to peers: flannelette doctor prints the rule after each has joined'
+const AWAIT_PEER = steps(
+  'The tunnel has no authentication, and this host is not in a private network, so open the tunnel only to peers.',
+  step('After each peer has joined, get the rule for it.', sh`flannelette doctor`),
+)
 
-function remedyOf(owner: Owner | undefined, flow: NeededPacket): string {
+function remedyOf(owner: Owner | undefined, flow: NeededPacket): Remedy {
   const { kind, network = 'the pod network', packet } = flow
   if (flow.isBridgeAssumed) return AWAIT_BRIDGE
   if (needsKnownPeer(flow)) return AWAIT_PEER
@@ -317,8 +326,8 @@ function remedyOf(owner: Owner | undefined, flow: NeededPacket): string {
     outside: `connections from ${network} on ${packet.inputDevice} to ${packet.outputDevice}`,
   }[kind]
   return isManager(owner)
-    ? `allow ${packets} in the settings of ${owner!.name}`
-    : `change that rule so that it spares ${packets}`
+    ? `Allow ${packets} in the settings of ${owner!.name}.`
+    : `Change that rule so that it allows ${packets}.`
 }
 
 function dropCauseOf(

@@ -97,5 +97,5 @@ export function settingOf(owner: Owner | undefined, blockage: Blockage): string 
   if (guardedContainer(rule) !== null) {
     return `Docker 28 drops routed packets to containers, unless their network has the option com.docker.network.bridge.trusted_host_interfaces=${packet.inputDevice}`
   }
-  return `Docker admits only published ports, and leaves exceptions to ${rule.program === 'nft' ? 'its option --bridge-accept-fwmark' : 'the chain DOCKER-USER'}`
+  return `Docker allows only published ports, and leaves exceptions to ${rule.program === 'nft' ? 'its option --bridge-accept-fwmark' : 'the chain DOCKER-USER'}`
 }

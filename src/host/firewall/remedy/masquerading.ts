@@ -1,8 +1,7 @@
 // Finds the rules that change the source of packets between pods, each with its remedy. No remedy deletes a rule, which
 // other traffic may need.
 
-import type { Remedy } from '../../../base/remedy.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
+import { Command, type Remedy, sh, step } from '../../../base/remedy.ts'
 import { describePacket, type NeededPacket } from '../../packet.ts'
 import { describeRule, type HostRuleset } from '../verdict/ruleset.ts'
 import { evaluatePacket, type RuleAction } from '../verdict/verdict.ts'
@@ -33,7 +32,10 @@ export function findMasquerading(flows: readonly NeededPacket[], ruleset: HostRu
     const what = describePacket(flow.packet)
     const flows = same.map((one) => one.flow)
     if (!isCertain) {
-      const remedy = `read the source of such packets: ${shellCommand('tcpdump', '-ni', flow.packet.outputDevice ?? 'any')}`
+      const remedy = step(
+        'Capture such packets, and check their source address.',
+        sh`tcpdump -ni ${flow.packet.outputDevice ?? 'any'}`,
+      )
       return { cause: `it is not known whether ${what} keeps its source: cannot decide ${rule}`, remedy, flows }
     }
     const owner = ownerOf(translation.rule)
@@ -45,13 +47,14 @@ export function findMasquerading(flows: readonly NeededPacket[], ruleset: HostRu
   })
 }
 
-function exemption(flows: readonly NeededPacket[], { rule, place }: RuleAction, { chains }: HostRuleset): string {
+function exemption(flows: readonly NeededPacket[], { rule, place }: RuleAction, { chains }: HostRuleset): Remedy {
   const owner = ownerOf(rule)
-  const advice = `exempt the destination ${flows[0]!.network ?? 'of pods'} from masquerading`
-  if (isManager(owner)) return `${advice} in the settings of ${owner!.name}`
-  if (flows.some(({ isBridgeAssumed }) => isBridgeAssumed)) return advice
+  const advice = `Exempt packets to ${flows[0]!.network ?? 'pods'} from masquerading`
+  if (isManager(owner)) return `${advice} in the settings of ${owner!.name}.`
+  if (flows.some(({ isBridgeAssumed }) => isBridgeAssumed)) return `${advice}.`
   const chain = chains.find(({ name }) => name === place?.chain)
   // The packets pass already, and kernels before 5.5 do not show their input device after routing.
   const passages = passagesOf(flows).map((passage) => ({ ...passage, inputDevice: undefined }))
-  return (chain && acceptCommands(passages, { ...chain, index: place!.index }))?.join('; ') ?? advice
+  const commands = chain && acceptCommands(passages, { ...chain, index: place!.index })
+  return commands ? step(`${advice}.`, new Command(commands.join('; '))) : `${advice}.`
 }

@@ -1,5 +1,5 @@
 // The programs that write firewall rules, recognized by the names of their tables and chains.
-import type { Remedy } from '../../../base/remedy.ts'
+import { type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { matchedValues } from '../verdict/rule-terms.ts'
 import type { BaseChain, RuleName } from '../verdict/ruleset.ts'
 
@@ -12,7 +12,7 @@ export interface Owner {
   /** Present if the program drops packets on purpose, so that no remedy may accept them. */
   readonly purpose?: Purpose
   /** How the program stops masquerading packets between pods. */
-  readonly withoutMasquerading?: string
+  readonly withoutMasquerading?: Remedy
 }
 
 interface Purpose {
@@ -26,7 +26,10 @@ interface Purpose {
 
 const NETWORK_POLICY: Purpose = {
   meaning: 'enforces a network policy',
-  remedy: 'if these packets should pass, change the policy: kubectl get networkpolicies --all-namespaces',
+  remedy: step(
+    'If these packets should pass, find the policy and change it.',
+    sh`kubectl get networkpolicies --all-namespaces`,
+  ),
   isPolicy: true,
 }
 
@@ -75,60 +78,65 @@ const OWNERS: readonly Owner[] = [
     pattern: /^(\S+ ){1,2}KUBE-|^\S+ kube-proxy /,
     purpose: {
       meaning: 'implements Services',
-      remedy:
-        'check that the Service with this address or port has this protocol and ready endpoints, and that no range of Services overlaps the pod network: kubectl get services,endpointslices --all-namespaces',
+      remedy: steps(
+        step('List the Services and their endpoints.', sh`kubectl get services,endpointslices --all-namespaces`),
+        'Check that the Service with this address or port uses this protocol and has ready endpoints.',
+        'Also check that no Service range overlaps the pod network.',
+      ),
     },
-    withoutMasquerading: 'give kube-proxy the pod network as its clusterCIDR, and turn masqueradeAll off',
+    withoutMasquerading: "Set kube-proxy's clusterCIDR to the pod network, and turn masqueradeAll off.",
   },
   {
     name: 'fail2ban',
     pattern: /^(\S+ ){1,2}(f2b|fail2ban)-/,
     hasWritten: usesIpset('f2b-'),
-    purpose: ban('lift the ban of that address with fail2ban-client, and add the nodes to ignoreip in jail.local'),
+    purpose: ban('Unban that address with fail2ban-client, and add the nodes to ignoreip in jail.local.'),
   },
   {
     name: 'CrowdSec',
     pattern: /^(\S+ ){1,2}(crowdsec|CROWDSEC)/,
     hasWritten: usesIpset('crowdsec'),
-    purpose: ban('delete the decision on that address with cscli'),
+    purpose: ban("Delete CrowdSec's decision for that address with cscli."),
   },
-  { name: 'SSHGuard', pattern: /^(\S+ ){1,2}sshguard /, purpose: ban('add the nodes to the whitelist of SSHGuard') },
+  { name: 'SSHGuard', pattern: /^(\S+ ){1,2}sshguard /, purpose: ban("Add the nodes to SSHGuard's whitelist.") },
   {
     name: 'libvirt',
     pattern: /^(\S+ ){1,2}LIBVIRT_|^\S+ libvirt_network /,
     purpose: {
       meaning: 'isolates a virtual network',
-      remedy: 'give that network the forward mode route or open, or the pods another bridge',
+      remedy: 'Set the forward mode of that libvirt network to "route" or "open", or move the pods to another bridge.',
     },
-    withoutMasquerading: 'give that network the forward mode route',
+    withoutMasquerading: 'Set the forward mode of that libvirt network to "route".',
   },
   {
     name: 'Tailscale',
     pattern: /^(\S+ ){1,2}ts-(input|forward) /,
-    purpose: { meaning: 'reserves 100.64.0.0/10 for its own device', remedy: 'use addresses outside that range' },
+    purpose: { meaning: 'reserves 100.64.0.0/10 for its own device', remedy: 'Use addresses outside 100.64.0.0/10.' },
   },
   {
     name: 'Podman (netavark)',
     pattern: /^(\S+ ){1,2}NETAVARK[-_]|^inet netavark /,
     purpose: {
       meaning: 'isolates a network of containers',
-      remedy: 'create that network again without --internal and --opt isolate',
+      remedy: 'Create that Podman network again, without --internal and --opt isolate.',
     },
-    withoutMasquerading:
-      'run flannelette podman-network, and start the containers with podman run --network flannelette',
+    withoutMasquerading: steps(
+      step('Create the Podman network flannelette.', sh`flannelette podman-network`),
+      'Then start the containers with the option --network flannelette.',
+    ),
   },
   {
     name: 'a CNI plugin',
     pattern: /^nat CNI-|^inet cni_plugins_masquerade /,
     withoutMasquerading:
-      'set "ipMasq": false in the CNI config and create the pods again; the daemon masquerades with --ip-masq',
+      'Set "ipMasq": false in the CNI config, and create the pods again. With --ip-masq, the daemon masquerades the traffic that leaves the pod network.',
   },
   {
     name: 'Docker (icc=false)',
     hasWritten: separatesContainers,
     purpose: {
       meaning: 'keeps the containers of a network apart',
-      remedy: 'if these packets should pass, create that network with com.docker.network.bridge.enable_icc=true',
+      remedy: 'If these packets should pass, create that network again with com.docker.network.bridge.enable_icc=true.',
       isPolicy: true,
     },
   },
@@ -138,7 +146,7 @@ const OWNERS: readonly Owner[] = [
     pattern: /^(\S+ ){1,2}DOCKER(?!-USER)[- ]|^ip6? docker-bridges /,
     hasWritten: masqueradesContainers,
     withoutMasquerading:
-      'start Docker with --ip-masq=false, or create its network with --opt com.docker.network.bridge.enable_ip_masquerade=false',
+      'Start Docker with --ip-masq=false, or create the Docker network with --opt com.docker.network.bridge.enable_ip_masquerade=false.',
   },
   { name: 'fw4', pattern: /^inet fw4 / },
   { name: 'firewalld', pattern: /^\S+ firewalld / },

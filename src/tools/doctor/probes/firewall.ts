@@ -124,12 +124,12 @@ export async function stoppedVerdict(
   return fails(reason, command ?? ruleRemedy(block.rule), { severity, place: 'firewall' })
 }
 
-/** Returns the line that lets the packets pass; `null` if there is none, as for a rule that singles out one pod. */
+/** Returns the step that lets the packets pass; `null` if there is none, as for a rule that singles out one pod. */
 export function openingCommand(
   node: TestedNode,
   kind: NeededPacket['kind'],
   packets: readonly DescribedPacket[],
-): string | null {
+): Remedy | null {
   const carried = carriedNetworks(node).find(({ family }) => family === packets[0]?.family)
   const requests = packets.filter(({ state }) => state === 'new')
   const flows = requests
@@ -142,6 +142,8 @@ export function openingCommand(
 export function ruleRemedy(rule: RuleName): Remedy {
   const owner = ownerOf(rule)
   if (owner?.purpose !== undefined) return owner.purpose.remedy
-  const action = owner ? `allow these packets in the settings of ${owner.name}` : `change that rule of ${rule.chain}`
-  return `unless that is intended, ${action}`
+  const action = owner
+    ? `allow these packets in the settings of ${owner.name}`
+    : `change that rule in the chain ${rule.chain}`
+  return `Unless that is intended, ${action}.`
 }

@@ -1,6 +1,7 @@
 // Checks the ports that Docker, Podman and `hostPort` publish. Only another machine could try them, so `why` decides.
 import { formatAddress, formatPrefix } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
+import type { Remedy } from '../../../base/remedy.ts'
 import { destinationTargets } from '../../../host/firewall/verdict/destination-nat.ts'
 import { addressText, fieldsOf } from '../../../host/firewall/verdict/fields.ts'
 import { reachableRules, ruleMatches } from '../../../host/firewall/verdict/reachable-rules.ts'
@@ -107,7 +108,7 @@ function unreachedVerdict(node: TestedNode, packet: DescribedPacket): ProbeVerdi
 }
 
 /** Tells a restriction from a fault. `command` opens the firewall for translated connections only. */
-function verdictOfBlock(block: FirewallBlock, protocol: string, command: string | null): ProbeVerdict {
+function verdictOfBlock(block: FirewallBlock, protocol: string, command: Remedy | null): ProbeVerdict {
   const ofPolicy = policyVerdict(block)
   if (ofPolicy !== null) return ofPolicy
   const reason = describeBlock(block, protocol)

@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { describe, expect, test } from 'vitest'
 import { FlanneletteError } from '../../../src/base/errors.ts'
+import { remedyText } from '../../../src/base/remedy.ts'
 import { runConfigured } from '../../../src/daemon/backend/extension/configured-command.ts'
 import {
   attempt,
@@ -79,12 +80,12 @@ describe('a program', () => {
   test('that lacks a permission has CAP_NET_ADMIN as its remedy', async () => {
     const error = await errorOf(['sh', '-c', 'echo "RTNETLINK answers: Operation not permitted" >&2; exit 2'])
     expect(error.code).toBe('not-permitted')
-    expect(error.remedy).toContain('CAP_NET_ADMIN')
+    expect(remedyText(error.remedy)).toContain('CAP_NET_ADMIN')
   })
 
   test('that is missing is named with its package', async () => {
     const saying = 'echo "exec of \\"iperf3\\" failed: No such file or directory" >&2; exit 255'
-    expect((await errorOf(['sh', '-c', saying])).oneLine).toMatch(/`iperf3` is missing; .*apt-get install iperf3/)
+    expect((await errorOf(['sh', '-c', saying])).oneLine).toMatch(/`iperf3` is missing.*apt-get install iperf3/)
     expect((await errorOf(['no-such-program-here'])).message).toBe('the program `no-such-program-here` is missing')
   })
 

@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import { parseIpv4, parseIpv6 } from '../../../dataplane/wire/address.ts'
 import { parseIpv6Prefix, parsePrefix } from '../../../dataplane/wire/prefix.ts'
+import { sh } from '../../../src/base/remedy.ts'
 import type { LinkInfo, RouteInfo } from '../../../src/host/ip.ts'
 import { evaluateOverlayDevice, planOverlayLink } from '../../../src/host/overlay-link.ts'
 
@@ -205,7 +206,7 @@ describe('a device under the overlay’s name', () => {
     expect(evaluateOverlayDevice('flannel.1', link)).toEqual({
       kind: 'foreign',
       what,
-      removeCommand: 'ip link delete dev flannel.1',
+      removeCommand: sh`ip link delete dev flannel.1`,
     })
   })
 })

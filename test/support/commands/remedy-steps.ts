@@ -20,6 +20,30 @@ export function commandsOfSteps(advice: Advice): string[] {
   return stepsIn(advice).flatMap(({ command }) => command ?? [])
 }
 
+function matcher(description: string, matches: (remedy: Remedy) => boolean): unknown {
+  return {
+    $$typeof: Symbol.for('jest.asymmetricMatcher'),
+    asymmetricMatch: (value: unknown) => (typeof value === 'string' || value instanceof Steps) && matches(value),
+    toString: () => description,
+    toAsymmetricMatcher: () => description,
+  }
+}
+
+/** For `toEqual` and `toMatchObject`: matches a remedy whose text has this key phrase. */
+export function remedyMatching(phrase: string | RegExp): unknown {
+  return matcher(`a remedy with ${phrase}`, (remedy) =>
+    typeof phrase === 'string' ? String(remedy).includes(phrase) : phrase.test(String(remedy)),
+  )
+}
+
+/** For `toEqual` and `toMatchObject`: matches a remedy with exactly these commands. */
+export function remedyWithCommands(...commands: readonly string[]): unknown {
+  return matcher(
+    `a remedy that runs ${commands.join(', ')}`,
+    (remedy) => commandsOfSteps(remedy).join('\n') === commands.join('\n'),
+  )
+}
+
 /** Runs a line in a shell of one host. It must throw or reject if the line fails. */
 export type Shell = (line: string) => unknown
 

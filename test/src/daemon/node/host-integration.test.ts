@@ -1,5 +1,6 @@
 // A host without any of the programs: the log, the conditions, and the next attempts.
 import { expect, onTestFinished, test } from 'vitest'
+import { sh, step } from '../../../../src/base/remedy.ts'
 import { HostIntegration } from '../../../../src/daemon/node/host-integration.ts'
 import { type Condition, condition, messageOf } from '../../../../src/model/status/conditions.ts'
 import { needsAttention } from '../../../../src/model/status/node-state.ts'
@@ -34,7 +35,7 @@ test('the missing program is named with its package; missing masquerading is a c
   const { host, failures } = withoutPrograms({ ipMasq: true, iptablesForwardRules: true })
   await host.start(NODE, 'iptables')
   expect(failures()).toMatchObject([
-    { level: 'error', message: expect.stringContaining('`iptables` is missing; install it: apt-get install iptables') },
+    { level: 'error', message: expect.stringMatching(/`iptables` is missing.*apt-get install iptables/) },
   ])
   expect(host.conditions().map(messageOf)).toEqual(['pods are not masqueraded: the program `iptables` is missing'])
 })
@@ -83,6 +84,6 @@ test('missing forward rules do not degrade a node; without wanted rules nothing 
 test('a blackhole route that cannot be made is missing, with what to do', async () => {
   const { host } = withoutPrograms({ ipMasq: false, iptablesForwardRules: false, blackholeRoute: true })
   await host.start(NODE, 'iptables')
-  const data = { cause: 'the program `ip` is missing', remedy: 'install it: apt-get install iproute2' }
+  const data = { cause: 'the program `ip` is missing', remedy: step('Install ip.', sh`apt-get install iproute2`) }
   expect(host.conditions()).toEqual([condition('blackhole-route-missing', '10.244.1.0/24', data)])
 })

@@ -2,6 +2,7 @@
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { expect, test } from 'vitest'
+import { stepsOf } from '../../../../src/base/remedy.ts'
 import { readBootSettings } from '../../../../src/host/boot-settings.ts'
 import { sysctlRemedy } from '../../../../src/host/faults/settings.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
@@ -20,11 +21,11 @@ function adviceWith(files: Record<string, string>, assignment = 'net.ipv4.ip_for
     if (content.startsWith('../')) symlinkSync(content, path)
     else writeFileSync(path, `${content}\n`)
   }
-  return sysctlRemedy({ bootSettings: readBootSettings(root) }, assignment).split(' # ')[1]!
+  return stepsOf(sysctlRemedy({ bootSettings: readBootSettings(root) }, assignment))[1]!.text
 }
 
-const ADD = 'and in /etc/sysctl.d for the next boot'
-const EDIT_CONF = 'and in /etc/sysctl.conf, which sets it back'
+const ADD = /^[^.]* add it to a file in \/etc\/sysctl.d\.$/
+const EDIT_CONF = /^[^.]* \/etc\/sysctl.conf, which would set it back\.$/
 
 test.each([
   ['no file', {}, ADD],
@@ -35,26 +36,26 @@ test.each([
   [
     'a later file, and the other name of the switch',
     { ...OURS, 'etc/sysctl.conf': ON, 'etc/sysctl.d/zz.conf': '-net/ipv4/conf/all/forwarding = 0' },
-    'and in /etc/sysctl.d/zz.conf, which sets it back',
+    /^[^.]* \/etc\/sysctl.d\/zz.conf, which would set it back\.$/,
   ],
   [
     'the file of a package',
     { 'etc/sysctl.d/10-own.conf': ON, 'usr/lib/sysctl.d/50-hard.conf': OFF },
-    'and in a file of /etc/sysctl.d that sorts after /usr/lib/sysctl.d/50-hard.conf',
+    /^[^.]* \/etc\/sysctl.d whose name sorts after \/usr\/lib\/sysctl.d\/50-hard.conf\.$/,
   ],
   ['a hidden file', { 'etc/sysctl.d/50-hard.conf': '', 'usr/lib/sysctl.d/50-hard.conf': OFF }, ADD],
   [
     'right files',
     { ...OURS, 'etc/sysctl.d/10-hard.conf': OFF },
-    '/etc/sysctl.d/99-zz-flannelette.conf sets that at boot; if it happens again, find the program that changes it',
+    /^\/etc\/sysctl.d\/99-zz-flannelette.conf already sets .* find the program/,
   ],
 ])('the lasting remedy with %s', (_, files, expected) => {
-  expect(adviceWith(files)).toBe(expected)
+  expect(adviceWith(files)).toMatch(expected)
 })
 
 test('a device with a dot is found in both notations', () => {
   for (const name of ['net/ipv4/conf/flannel.1/forwarding', 'net.ipv4.conf.flannel/1.forwarding']) {
     const files = { ...DEBIAN_12, 'etc/sysctl.conf': `${name} = 0` }
-    expect(adviceWith(files, 'net.ipv4.conf.flannel/1.forwarding=1')).toBe(EDIT_CONF)
+    expect(adviceWith(files, 'net.ipv4.conf.flannel/1.forwarding=1')).toMatch(EDIT_CONF)
   }
 })

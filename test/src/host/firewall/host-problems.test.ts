@@ -30,7 +30,7 @@ test('a rule that drops packets of pods is reported once, a policy behind accept
   expect(droppingRules(flows, savedRules('ipv4', ':FORWARD DROP', accept))).toEqual([])
   expect(droppingRules(flows, savedRules('ipv4', '-A FORWARD -j REJECT', accept))).toEqual([
     expect.stringMatching(
-      /dropped by iptables filter FORWARD rule 1 \(-j REJECT\); .*: iptables -I FORWARD -i cni0 -o flannel.1 /,
+      /dropped by iptables filter FORWARD rule 1 \(-j REJECT\)\. .*: `iptables -I FORWARD -i cni0 -o flannel.1 /,
     ),
   ])
 })

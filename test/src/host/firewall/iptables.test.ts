@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest'
 import { Iptables, parseIptablesVersion } from '../../../../src/host/firewall/iptables.ts'
 import { Nftables, replaceTable } from '../../../../src/host/firewall/nftables.ts'
+import { remedyWithCommands } from '../../../support/commands/remedy-steps.ts'
 import { temporaryPath } from '../../../support/host/this-process.ts'
 
 const CURRENT = { variant: 'legacy', randomFully: true, wait: ['-w', '5'], restoreWait: ['--wait=5'] }
@@ -28,7 +29,7 @@ test.each([
   await expect(make().sync([])).rejects.toMatchObject({
     code: 'host-command',
     message: `the program \`${program}\` is missing`,
-    remedy: `install it: apt-get install ${debianPackage}`,
+    remedy: remedyWithCommands(`apt-get install ${debianPackage}`),
   })
 })
 

@@ -40,7 +40,7 @@ test('a duplicate address is refused', async () => {
 
 const REACH = 'iface-can-reach=203.0.113.5'
 const JOINED = '--iface-can-reach 203.0.113.5'
-const WAITS = /is not usable, and eth0 is in another network; .* --iface eth0/
+const WAITS = /is not usable, and eth0 is in another network\. .* --iface eth0/
 
 // The routes of the host lead to eth0. The node's last underlay is `ADDRESS/LENGTH INTERFACE FLAGS`.
 test.each([

@@ -3,6 +3,7 @@ import { expect, test } from 'vitest'
 import type { ConnectionRow } from '../../../../src/tools/doctor/probes/connection-row.ts'
 import { LOCAL, probesOf, surveyed } from '../../../support/commands/described-network.ts'
 import { briefSurvey, findingsOf, healthy, iptables, peerRow } from '../../../support/commands/doctor-facts.ts'
+import { remedyMatching } from '../../../support/commands/remedy-steps.ts'
 
 test.each([
   ['-A INPUT -i eth0 -j DROP', {}, 'note'],
@@ -32,7 +33,7 @@ const UNDECIDED = '-m conntrack --ctorigdst 10.96.0.0/12 -j DROP'
 
 test.each([
   [`-A FORWARD ${UNDECIDED}`, TO_PEER, 'note', null],
-  [`-A FORWARD -p udp ${UNDECIDED}`, TO_PEER, 'warning', 'test it with a connection from a pod'],
+  [`-A FORWARD -p udp ${UNDECIDED}`, TO_PEER, 'warning', remedyMatching(/^Test a connection from a pod\.$/)],
   [
     `-A FORWARD ${UNDECIDED}`,
     {
@@ -42,7 +43,7 @@ test.each([
       fault: { severity: 'warning', isCauseKnown: false, remedy: '' },
     },
     'warning',
-    expect.stringContaining('-j ACCEPT'),
+    remedyMatching('-j ACCEPT'),
   ],
 ] as const)('the undecided rule %s is bypassed only after a probe has failed', async (rule, row, severity, remedy) => {
   const { survey } = await surveyed(healthy(), LOCAL, probesOf({ answers: ['192.0.2.2', '10.244.2.0', '10.244.2.1'] }))

@@ -1,11 +1,13 @@
 // What the addresses of Nodes say about a silent tunnel.
 import { expect, test } from 'vitest'
+import { remedyText } from '../../../../src/base/remedy.ts'
 import type { LinkInfo } from '../../../../src/host/ip.ts'
 import {
   type AddressFacts,
   ownAddressFinding,
   peerAddressFinding,
 } from '../../../../src/tools/doctor/node-addresses.ts'
+import { remedyMatching } from '../../../support/commands/remedy-steps.ts'
 
 function link(ifname: string, local: string): LinkInfo {
   return {
@@ -30,14 +32,18 @@ test('a node on the wrong interface learns the right one', () => {
   const silent = [node('node2', '192.0.2.2')]
   expect(ownAddressFinding(silent, ON_ETH0)).toMatchObject({
     message: 'this node publishes 10.0.3.1 of eth0, but its Node has the address 192.0.2.1 of eth1',
-    remedy: expect.stringMatching(/node1 \S+node-public-ip=192.0.2.1;.* --iface eth1$/),
+    remedy: remedyMatching(/node1 \S+node-public-ip=192.0.2.1;.* --iface eth1$/),
   })
-  expect(ownAddressFinding(silent, { ...ON_ETH0, program: 'k3s' })?.remedy).toContain('--flannel-iface eth1')
+  expect(remedyText(ownAddressFinding(silent, { ...ON_ETH0, program: 'k3s' })?.remedy)).toContain(
+    '--flannel-iface eth1',
+  )
 })
 
 test('a node behind NAT learns the annotation, unless its peers are private too', () => {
   const facts = { ...FACTS, own: node('node1', '10.0.3.1', '10.0.3.1', '203.0.113.1') }
-  expect(ownAddressFinding([node('node2', '198.51.100.2')], facts)?.remedy).toContain('public-ip-overwrite=203.0.113.1')
+  expect(remedyText(ownAddressFinding([node('node2', '198.51.100.2')], facts)?.remedy)).toContain(
+    'public-ip-overwrite=203.0.113.1',
+  )
   expect(ownAddressFinding([node('node2', '10.0.4.2')], facts)).toBeNull()
 })
 
@@ -48,7 +54,7 @@ test.each([
   ['behind NAT, without an ExternalIP', ['10.0.4.2'], [], 'warning', 'public-ip-overwrite=ADDRESS'],
 ])('a peer %s', (_, [published, ...ofNode], answering, severity, remedy) => {
   const finding = peerAddressFinding(node('node2', published!, ...ofNode), { ...FACTS, answering })
-  expect(finding).toMatchObject({ severity, remedy: expect.stringContaining(remedy) })
+  expect(finding).toMatchObject({ severity, remedy: remedyMatching(remedy) })
 })
 
 test.each([

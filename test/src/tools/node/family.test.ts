@@ -16,6 +16,7 @@ import {
   withIpv6Alone,
   withStatus,
 } from '../../../support/commands/doctor-facts.ts'
+import { remedyMatching, remedyWithCommands } from '../../../support/commands/remedy-steps.ts'
 
 const routes = (...more: RouteInfo[]) => routesOf('ipv6', [...IPV6_ROUTES, ...more])
 const WITHOUT_NETWORK = IPV6_ROUTES.filter(({ dst }) => dst !== 'fd00:10:244::/48')
@@ -100,14 +101,14 @@ test.each(HOSTS)('a healthy host with IPv6 %s has no problem and nothing unreada
 test('a fault of IPv6 is reported for IPv6 only', () => {
   const bad = (facts: Facts) =>
     examine(facts).flatMap(({ severity, remedy }) => (severity === 'error' || severity === 'warning' ? [remedy] : []))
-  expect(bad(withIpv6(OFF))).toEqual([expect.stringContaining('net.ipv6.conf.all.forwarding=1')])
+  expect(bad(withIpv6(OFF))).toEqual([remedyWithCommands('sysctl -w net.ipv6.conf.all.forwarding=1')])
   const bridges = ['10.244.1.1/24', 'fd00:10:244:1::1/64'].map((cidr) => bridge('cni0', cidr, 1430))
   const dualStack = { ...bridges[0]!, addr_info: bridges.flatMap(({ addr_info = [] }) => addr_info) }
   const others = withIpv6().links.filter(({ ifname }) => ifname !== 'cni0')
-  expect(bad(withIpv6({ ...ip6tables(':FORWARD DROP'), ...links(...others, dualStack) }))).toEqual([
-    ['-i cni0 -o flannel-v6.1', '-i flannel-v6.1 -o cni0']
-      .map((devices) => `ip6tables -A FORWARD ${devices} -s fd00:10:244::/48 -d fd00:10:244::/48 -j ACCEPT`)
-      .join('; ')
-      .concat(' # opens all ports between pods'),
-  ])
+  const remedies = bad(withIpv6({ ...ip6tables(':FORWARD DROP'), ...links(...others, dualStack) }))
+  const rules = ['-i cni0 -o flannel-v6.1', '-i flannel-v6.1 -o cni0'].map(
+    (devices) => `ip6tables -A FORWARD ${devices} -s fd00:10:244::/48 -d fd00:10:244::/48 -j ACCEPT`,
+  )
+  expect(remedies).toEqual([remedyWithCommands(rules.join('; '))])
+  expect(remedies).toEqual([remedyMatching('opens all ports between pods')])
 })

@@ -8,6 +8,7 @@ import type { Stack } from '../../../../src/tools/why/stack.ts'
 import { causeOfFailure } from '../../../../src/tools/why/verdict.ts'
 import { checkReceiver } from '../../../../src/tools/why/walk.ts'
 import { address as addressInfo, findingsOf, healthy, link, withIpv6 } from '../../../support/commands/doctor-facts.ts'
+import { commandsOfSteps } from '../../../support/commands/remedy-steps.ts'
 import { savedRules } from '../../../support/firewall/described-host.ts'
 import { DAMAGES, NODE_PATHS, type NodePath, POD } from '../../../support/why/damages.ts'
 import { expectExplained, loadRecordedHosts, recordedStack } from '../../../support/why/recorded-host.ts'
@@ -79,8 +80,8 @@ test('the remedy for IPv6 forwarding keeps the routes of router advertisements, 
   }
   const pod = 'fd00:10:244:1::2'
   const { next } = await diagnose(await withDefaultRoute(pod, host), pod, '2001:db8:9::1')
-  expect(next).toMatch(/^sysctl -w net.ipv6.conf.eth0.accept_ra=2 net.ipv6.conf.all.forwarding=1 /)
-  expect(findingsOf('ip-forward', withIpv6(host)).at(-1)?.remedy).toBe(next)
+  expect(commandsOfSteps(next)).toEqual(['sysctl -w net.ipv6.conf.eth0.accept_ra=2 net.ipv6.conf.all.forwarding=1'])
+  expect(findingsOf('ip-forward', withIpv6(host)).at(-1)?.remedy).toEqual(next)
 })
 
 describe('an address that no rule translates', () => {
@@ -117,5 +118,5 @@ test("a host that has the address of a peer's pod is not told to start a server"
   const stack = await withDefaultRoute(POD, { links: [link('lo', { addr_info: [addressInfo('10.244.2.2/32')] })] })
   const path = new PacketPath()
   await checkReceiver(path, { stack, packet: packetOf(POD, '10.244.2.2', { tcp: 80 }) })
-  expect(path.decisions.at(-1)?.remedy).toContain('ip address delete 10.244.2.2/32 dev lo')
+  expect(commandsOfSteps(path.decisions.at(-1))).toContain('ip address delete 10.244.2.2/32 dev lo')
 })

@@ -7,6 +7,7 @@ import type { LinkInfo } from '../../../../../src/host/ip.ts'
 import type { PodPort } from '../../../../../src/host/pod-ports.ts'
 import { remedyOf } from '../../../../../src/model/status/conditions.ts'
 import { address, bridge, link } from '../../../../support/commands/doctor-facts.ts'
+import { commandsOfSteps } from '../../../../support/commands/remedy-steps.ts'
 import { RecordingLog } from '../../../../support/host/recording-log.ts'
 import { VirtualClock } from '../../../../support/host/virtual-clock.ts'
 
@@ -35,10 +36,10 @@ async function watching(
   })
   onTestFinished(() => watch.stop())
   await watch.run()
-  return { host, watch, log, found: () => watch.conditions.map((one) => [one.code, remedyOf(one)]) }
+  return { host, watch, log, found: () => watch.conditions.map((one) => [one.code, ...commandsOfSteps(remedyOf(one))]) }
 }
 
-const STALE = ['pod-bridge-stale', expect.stringContaining('ip link delete cni0')]
+const STALE = ['pod-bridge-stale', 'ip link delete cni0']
 
 test.each<[string, LinkInfo[], unknown[]]>([
   ['that is right', withPod(RIGHT), []],
@@ -71,7 +72,9 @@ test.each<[string, LinkInfo[], unknown[]]>([
 
 test('the remedy for a bridge that is down also restores the IPv6 address that the kernel has removed', async () => {
   const { found } = await watching(withPod({ ...RIGHT, flags: [] }), [IPV4, IPV6])
-  expect(found()).toEqual([['pod-bridge-unusable', 'ip link set cni0 up; ip address add fd00:10:244:1::1/64 dev cni0']])
+  expect(found()).toEqual([
+    ['pod-bridge-unusable', 'ip link set cni0 up', 'ip address add fd00:10:244:1::1/64 dev cni0'],
+  ])
 })
 
 test('the bridge of another daemon is left alone', async () => {
@@ -106,23 +109,23 @@ test.each(['podman1', 'docker-flannel'])('%s beside another bridge gets its own 
 })
 
 const WRONG = withPod(bridge('cni0', '10.244.8.1/24'))
-const CORRECTION = 'ip address replace 10.244.1.1/24 dev cni0; ip address delete 10.244.8.1/24 dev cni0'
+const CORRECTION = ['ip address replace 10.244.1.1/24 dev cni0', 'ip address delete 10.244.8.1/24 dev cni0']
 
 test('a bridge whose address is replaced gets it back, and keeps its pods', async () => {
   const { host, watch, found } = await watching(withPod(RIGHT))
   host.links = WRONG
   await watch.run()
   await watch.run()
-  expect(found()).toEqual([['pod-bridge-stale', CORRECTION]])
+  expect(found()).toEqual([['pod-bridge-stale', ...CORRECTION]])
 })
 
 test.each([
   [['10.244.1.2/24'], CORRECTION],
-  [['10.244.8.2/24'], 'drain the node'],
-  [null, 'flannelette doctor'],
+  [['10.244.8.2/24'], ['ip link delete cni0']],
+  [null, ['flannelette doctor', 'ip link delete cni0']],
 ])('at a start, a wrong bridge whose pod has %j gets the remedy: %s', async (texts, remedy) => {
   const podLink = texts === null ? undefined : link('eth0')
   const pod = { port: WRONG[1]!, podLink, netns: undefined, name: undefined, addresses: texts?.map(address) ?? [] }
   const { found } = await watching(WRONG, [IPV4], [], [pod])
-  expect(found()).toEqual([['pod-bridge-stale', expect.stringMatching(`^${remedy}`)]])
+  expect(found()).toEqual([['pod-bridge-stale', ...remedy]])
 })

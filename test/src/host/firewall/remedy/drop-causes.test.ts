@@ -6,6 +6,7 @@ import { findDropCauses } from '../../../../../src/host/firewall/remedy/drop-cau
 import { dropsOnlyUnusual } from '../../../../../src/host/firewall/remedy/selective-rules.ts'
 import { reachableRules } from '../../../../../src/host/firewall/verdict/reachable-rules.ts'
 import { podFlows, tunnelFlows } from '../../../../../src/host/flows.ts'
+import { remedyMatching } from '../../../../support/commands/remedy-steps.ts'
 import { savedRules } from '../../../../support/firewall/described-host.ts'
 
 const NETWORK = '-s 10.244.0.0/16 -d 10.244.0.0/16'
@@ -44,7 +45,7 @@ test.each(['bridge-prerouting', 'bridge-input'])('a rule in %s gets advice, and 
   const ruleset = rules('-A FORWARD -j DROP')
   const chains = ruleset.chains.map((chain) => ({ ...chain, hook }))
   expect(findDropCauses(pods(), { ...ruleset, chains, bridges: ['cni0'] })).toMatchObject([
-    { kind: 'fault', command: null, remedy: expect.stringContaining('change that rule') },
+    { kind: 'fault', command: null, remedy: remedyMatching('Change that rule') },
   ])
 })
 
@@ -61,7 +62,7 @@ test('IP in IP is opened by its protocol number; ufw has no command for that', (
   ])
   expect(
     findDropCauses(flows, rules(...readFileSync('test/golden/firewall/ufw.v4', 'utf8').split('\n'))),
-  ).toMatchObject([{ command: null, remedy: 'allow IP protocol 4 between the nodes in the settings of ufw' }])
+  ).toMatchObject([{ command: null, remedy: remedyMatching(/IP protocol 4 .* settings of ufw/) }])
 })
 
 test('many peers are covered by a few prefixes', () => {
@@ -99,7 +100,7 @@ test.each([
   })
   const { command, remedy } = findDropCauses(flows, savedRules(family, ':INPUT DROP'))[0]!
   if (source !== null) expect(command).toContain(`-A INPUT -i eth0 ${source}-p udp --dport 7 -j ACCEPT`)
-  else expect({ command, remedy }).toEqual({ command: null, remedy: expect.stringContaining('only to peers') })
+  else expect({ command, remedy }).toEqual({ command: null, remedy: remedyMatching('only to peers') })
 })
 
 test('a rule before routing keeps its destination, because forwarded packets pass it too', () => {
@@ -161,10 +162,10 @@ test.each([
   ['a ban of a peer', tunnel('192.0.2.2'), called('INPUT', 'f2b-all', '-s 192.0.2.2/32 -j DROP'), 'fail2ban-client'],
   ['a virtual network', pods(), called('FORWARD', 'LIBVIRT_FWI', '-o cni0 -j REJECT'), 'forward mode route'],
   ['an edited before.rules', pods(), called('FORWARD', 'ufw-before-forward', '-j DROP'), 'settings of ufw'],
-  ['a device whose name is a wildcard', pods('br+'), [':FORWARD DROP'], 'change that rule'],
+  ['a device whose name is a wildcard', pods('br+'), [':FORWARD DROP'], 'Change that rule'],
 ])('%s is a fault without an accept', (_, flows, lines, remedy) => {
   expect(findDropCauses(flows, rules(...lines))).toMatchObject([
-    { kind: 'fault', command: null, remedy: expect.stringContaining(remedy) },
+    { kind: 'fault', command: null, remedy: remedyMatching(remedy) },
   ])
 })
 

@@ -202,7 +202,7 @@ test.each([
   [new Error('`ip -json route show` failed: Dump terminated'), /nsenter -t \d+ -n ip -json route show/],
 ])('a daemon that cannot read its host gets a remedy: %s', (cause, remedy) => {
   const [finding] = findingsOf('host-view', unreadable(cause))
-  expect(finding?.remedy).toMatch(remedy)
+  expect(remedyText(finding?.remedy)).toMatch(remedy)
 })
 
 test('whether a daemon of an earlier version can read its host is not known', () => {
@@ -257,13 +257,19 @@ test('a node that has gone back is told how to end that, and does not blame the 
     detail: 'wireguard',
   }
   const facts = withStatus({ state: 'degraded', ...conditions, leftOut: [changed] })
-  expect(findingsOf('daemon', facts)[0]?.remedy).toMatch(/^undo the change .*flannelette network undo/)
-  expect(findingsOf('peers', facts)[0]?.remedy).toMatch(/^this node does not use the network config of the store/)
+  expect(remedyText(findingsOf('daemon', facts)[0]?.remedy)).toMatch(/^undo the change .*flannelette network undo/)
+  expect(remedyText(findingsOf('peers', facts)[0]?.remedy)).toMatch(
+    /^this node does not use the network config of the store/,
+  )
 })
 
 test('a host with a new disk and its peers are told how it gets its old subnet back', () => {
   const leftOut = [{ subnet: '10.244.5.0/24', publicIp: '192.0.2.1', reason: 'own-address', detail: '' }]
   const facts = withStatus({ setupRole: 'joined', leftOut, peers: [peer(2), peer(3, { publicIp: '192.0.2.2' })] })
-  expect(findingsOf('peers', facts)[0]?.remedy).toMatch(/here: flannelette join --same-host.*remove-node 10.244.5.0/)
-  expect(findingsOf('duplicate-identity', facts)[0]?.remedy).toMatch(/join --same-host there.*remove-node SUBNET/)
+  expect(remedyText(findingsOf('peers', facts)[0]?.remedy)).toMatch(
+    /here: flannelette join --same-host.*remove-node 10.244.5.0/,
+  )
+  expect(remedyText(findingsOf('duplicate-identity', facts)[0]?.remedy)).toMatch(
+    /join --same-host there.*remove-node SUBNET/,
+  )
 })

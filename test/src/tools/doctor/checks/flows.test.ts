@@ -1,5 +1,6 @@
 // What doctor says about the firewall and the routes that packets of the tunnel and of pods meet.
 import { expect, test } from 'vitest'
+import { remedyText } from '../../../../../src/base/remedy.ts'
 import type { Flow } from '../../../../../src/host/flows.ts'
 import type { PolicyRule } from '../../../../../src/host/routes/policy-rules.ts'
 import type { RouteDecision } from '../../../../../src/host/routes/route-lookup.ts'
@@ -24,6 +25,7 @@ import {
   withPeers,
   withStatus,
 } from '../../../../support/commands/doctor-facts.ts'
+import { commandsOfSteps, remedyMatching, remedyWithCommands } from '../../../../support/commands/remedy-steps.ts'
 import { routed, savedRules } from '../../../../support/firewall/described-host.ts'
 
 const OPEN = '-A INPUT -p udp -m udp --dport 8472 -j ACCEPT'
@@ -86,7 +88,9 @@ test.each([
   ['-o flannel.1 -j SNAT --to-source 192.0.2.1', 'flannel.1'],
   ['-o cni0 -p udp -j MASQUERADE', 'cni0'],
 ])('the rule %s masquerades pods, and gets an exception for them alone', (rule, device) => {
-  const remedy = `iptables -t nat -I POSTROUTING -o ${device} -s 10.244.0.0/16 -d 10.244.0.0/16 -j ACCEPT`
+  const remedy = remedyWithCommands(
+    `iptables -t nat -I POSTROUTING -o ${device} -s 10.244.0.0/16 -d 10.244.0.0/16 -j ACCEPT`,
+  )
   expect(findingsOf('pods-masqueraded', healthy(nat(rule)))).toMatchObject([{ severity: 'warning', remedy }])
 })
 
@@ -100,7 +104,7 @@ test.each([
   ['a CNI plugin', [':CNI-4f2a -', '-A POSTROUTING -j CNI-4f2a', '-A CNI-4f2a -j MASQUERADE'], /"ipMasq": false/],
 ])('the masquerading of %s is ended by its own setting', (owner, lines, remedy) => {
   expect(findingsOf('pods-masqueraded', healthy(iptables('*nat', ':POSTROUTING ACCEPT', ...lines)))).toMatchObject([
-    { message: expect.stringContaining(`a rule of ${owner}`), remedy: expect.stringMatching(remedy) },
+    { message: expect.stringContaining(`a rule of ${owner}`), remedy: remedyMatching(remedy) },
   ])
 })
 
@@ -121,7 +125,7 @@ test.each([
 
 test('without peers the port is opened to the link of the underlay only', () => {
   expect(findingsOf('firewall-port', healthy({ ...withPeers(), ...iptables(REJECT) }))).toMatchObject([
-    { remedy: 'iptables -I INPUT -i eth0 -s 192.0.2.0/24 -p udp --dport 8472 -j ACCEPT' },
+    { remedy: remedyWithCommands('iptables -I INPUT -i eth0 -s 192.0.2.0/24 -p udp --dport 8472 -j ACCEPT') },
   ])
 })
 
@@ -239,8 +243,8 @@ const STORE = { storePorts: [2479, 2480] } as const
 test('a closed port of the store is found before the first start, with the rule that opens it', () => {
   const found = findingsOf('store-ports', neverRun({ ...iptables(...UFW), ...STORE }))
   expect(found).toMatchObject([
-    { severity: 'warning', remedy: expect.stringMatching(/^ufw allow .* port 2479 proto tcp$/) },
-    { severity: 'warning', remedy: expect.stringMatching(/^ufw allow .* port 2480 proto tcp$/) },
+    { severity: 'warning', remedy: remedyMatching(/`ufw allow .* port 2479 proto tcp`/) },
+    { severity: 'warning', remedy: remedyMatching(/`ufw allow .* port 2480 proto tcp`/) },
   ])
 })
 
@@ -267,7 +271,9 @@ testCheck('store-ports', [
 
 test('the rule for the store names TCP', () => {
   const [found] = findingsOf('store-ports', healthy({ ...iptables(OPEN, REJECT), ...STORE }))
-  expect(found?.remedy).toMatch(/^iptables -I INPUT 2 .* -p tcp --dport 2479 -j ACCEPT$/)
+  expect(commandsOfSteps(found)).toEqual([
+    expect.stringMatching(/^iptables -I INPUT 2 .* -p tcp --dport 2479 -j ACCEPT$/),
+  ])
 })
 
 test("a policy that the daemon's rules will precede is no finding before the first start", () => {
@@ -287,7 +293,7 @@ test('no finding shows the ports that stand for those of pods', () => {
 test('no command names a bridge that the host neither has nor has configured', () => {
   const links = healthy().links.filter(({ ifname }) => ifname !== 'cni0')
   const closed = { ...iptables('-A FORWARD -j REJECT'), links }
-  const remedy = expect.stringMatching(/^the remedy depends on the bridge/)
+  const remedy = remedyMatching('depends on the bridge')
   expect(findingsOf('forward-policy', neverRun(closed))).toMatchObject([{ severity: 'warning', remedy }])
   expect(findingsOf('forward-policy', healthy(closed))).toMatchObject([{ severity: 'error', remedy }])
   expect(findingsOf('forward-policy', withStatus({ setupRole: 'joined' }, closed))).toMatchObject([
@@ -302,7 +308,7 @@ test.each([
   const configuredBridges = [{ name: 'podman1', subnet: '10.244.1.128/25', nameServer: '10.244.1.129' }]
   const hostFlows = readable({ ruleset: savedRules('ipv4', ...rules), flows: [] })
   expect(findingsOf('pods-dns', { ...healthy(), links: [], configuredBridges, hostFlows })).toMatchObject([
-    { severity: 'error', remedy: `${command}; ${command.replace('udp', 'tcp')}` },
+    { severity: 'error', remedy: remedyWithCommands(`${command}; ${command.replace('udp', 'tcp')}`) },
   ])
 })
 
@@ -312,5 +318,5 @@ test.each([
 ])("this host has %s, the address of a peer's pod", (held, remedy) => {
   const kept = routing('pods', { hops: [into('lo')], entry: { type: 'local', dst: '10.244.2.2' } })
   const links = [...healthy().links, link('dummy0', { addr_info: [address(held)] })]
-  expect(findingsOf('route-lookup', healthy({ ...kept, links }))[0]?.remedy).toContain(remedy)
+  expect(remedyText(findingsOf('route-lookup', healthy({ ...kept, links }))[0]?.remedy)).toContain(remedy)
 })

@@ -1,6 +1,7 @@
 // What doctor finds about forwarding and filters, each on a host where one thing is wrong.
 import { expect, test } from 'vitest'
 import { bridge, findingsOf, healthy, sysctl, testCheck } from '../../../../support/commands/doctor-facts.ts'
+import { remedyMatching, remedyWithCommands } from '../../../../support/commands/remedy-steps.ts'
 import { savedRules } from '../../../../support/firewall/described-host.ts'
 
 testCheck('ip-forward', [
@@ -16,11 +17,11 @@ const POD_BRIDGE = bridge('cni0', '10.244.1.1/24')
 test.each([
   ['a CNI config without Services', UNFILTERED, { severity: 'note', remedy: null }],
   ['neither the module nor Services', { settings: new Map() }, { severity: 'note', remedy: null }],
-  ['Services', IN_CLUSTER, { severity: 'warning', remedy: expect.stringMatching(/^sysctl .*all bridges/) }],
+  ['Services', IN_CLUSTER, { severity: 'warning', remedy: remedyMatching(/`sysctl .*all bridges/) }],
   [
     'Services beside guests',
     { ...IN_CLUSTER, links: [POD_BRIDGE, bridge('vmbr0', '192.0.2.1/24')] },
-    { severity: 'warning', remedy: expect.stringMatching(/^ip link set cni0 type bridge nf_call_iptables 1 #/) },
+    { severity: 'warning', remedy: remedyWithCommands('ip link set cni0 type bridge nf_call_iptables 1') },
   ],
   [
     'the option of the bridge',

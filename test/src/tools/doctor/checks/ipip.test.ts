@@ -12,6 +12,7 @@ import {
   status,
   withStatus,
 } from '../../../../support/commands/doctor-facts.ts'
+import { commandsOfSteps } from '../../../../support/commands/remedy-steps.ts'
 
 const BARE = { module: 'absent', hasTunnel4: false, mayOpenRawSockets: readable(true) } as const
 
@@ -39,7 +40,7 @@ test.each([
   const [finding] = findingsOf('firewall-port', ipipHost(iptables(':INPUT DROP', `-A INPUT ${match} -j ACCEPT`)))
   expect(finding!.severity).toBe(severity)
   if (severity === 'ok') expect(finding!.message).toBe('the firewall accepts IP protocol 4 from and to peers')
-  else expect(finding!.remedy).toBe('iptables -A INPUT -i eth0 -s 192.0.2.0/24 -p 4 -j ACCEPT')
+  else expect(commandsOfSteps(finding)).toEqual(['iptables -A INPUT -i eth0 -s 192.0.2.0/24 -p 4 -j ACCEPT'])
 })
 
 test('the modules are reported: a faster device, and the errors that tunnel4 sends', () => {

@@ -1,8 +1,10 @@
 // What doctor says of a kernel that lacks features.
 import { expect, test } from 'vitest'
+import { remedyText } from '../../../../../src/base/remedy.ts'
 import { KERNEL_FEATURES, type KernelFeatureName } from '../../../../../src/host/kernel-features.ts'
 import { examine } from '../../../../../src/tools/doctor/checks/all.ts'
 import { findingsOf, healthy, neverRun, testCheck, withStatus } from '../../../../support/commands/doctor-facts.ts'
+import { remedyMatching } from '../../../../support/commands/remedy-steps.ts'
 
 const WRITERS = [{ program: 'iptables-legacy', sets: ['masquerade', 'forward'] }] as const
 const UNTRIED = { kernel: { whyUntried: 'unshare failed', lacking: [], writers: [] } }
@@ -32,7 +34,7 @@ testCheck('kernel-features', [
 test.each(Object.keys(KERNEL_FEATURES) as KernelFeatureName[])('the lack of %s names options and packages', (name) => {
   const { options, packages } = KERNEL_FEATURES[name]
   const [finding] = findingsOf('kernel-features', healthy(without(name)))
-  for (const word of [...options, ...Object.values(packages)]) expect(finding?.remedy).toContain(word)
+  for (const word of [...options, ...Object.values(packages)]) expect(remedyText(finding?.remedy)).toContain(word)
 })
 
 test('where nothing can be tried, the findings of the daemon are reported', () => {
@@ -55,6 +57,6 @@ test('a missing TUN is the first finding, and names the kernel option and host-g
   expect(examine(facts, { preflight: true })[0]).toMatchObject({
     severity: 'error',
     message: expect.stringContaining('host-gw'),
-    remedy: expect.stringContaining('CONFIG_TUN'),
+    remedy: remedyMatching('CONFIG_TUN'),
   })
 })

@@ -1,5 +1,6 @@
 // What doctor says of store, lease and subnet.env, each on a host where one thing is wrong.
 import { expect, test } from 'vitest'
+import { remedyText } from '../../../../../src/base/remedy.ts'
 import { conditionStatuses } from '../../../../../src/model/status/condition-status.ts'
 import { condition } from '../../../../../src/model/status/conditions.ts'
 import { examine } from '../../../../../src/tools/doctor/checks/all.ts'
@@ -18,6 +19,7 @@ import {
   withoutDaemon,
   withStatus,
 } from '../../../../support/commands/doctor-facts.ts'
+import { remedyMatching } from '../../../../support/commands/remedy-steps.ts'
 
 const file = (text: string | null, facts: Facts = healthy()): Facts => ({ ...facts, subnetFile: readable(text) })
 
@@ -41,7 +43,7 @@ test('a start that waits for the store is one error, with the remedy', () => {
     preflight: false,
   })
   const problems = findings.filter(({ severity, message }) => severity !== 'note' && message.includes('refused'))
-  expect(problems).toMatchObject([{ severity: 'error', remedy: expect.stringContaining('start etcd') }])
+  expect(problems).toMatchObject([{ severity: 'error', remedy: remedyMatching('start etcd') }])
 })
 
 const SHORT_MARGIN = { expiresAt: new Date(NOW + 600_000).toISOString(), renewsAt: new Date(NOW + 1000).toISOString() }
@@ -120,8 +122,8 @@ test.each([
   ['file:/store', '/store/subnets/$(reboot)', 'look at it with cat -v;'],
 ])('the command for an unreadable lease in %s at %s is safe to paste', (store, key, command) => {
   const [finding] = findingsOf('unreadable-leases', unreadableIn(store, key))
-  expect(finding?.remedy).toContain(command)
-  expect(finding?.remedy).not.toContain('reboot')
+  expect(remedyText(finding?.remedy)).toContain(command)
+  expect(remedyText(finding?.remedy)).not.toContain('reboot')
 })
 
 const OPTIONS_FILE = '/etc/default/flannelette'

@@ -1,9 +1,11 @@
 // What doctor finds about network managers, and that its remedy cuts no pod off.
 import { expect, test } from 'vitest'
+import { remedyText } from '../../../../../src/base/remedy.ts'
 import { managedDevice } from '../../../../../src/tools/doctor/checks/host.ts'
 import type { ManagedDevice } from '../../../../../src/tools/doctor/facts.ts'
 import { parseManaged } from '../../../../../src/tools/doctor/gather.ts'
 import { address, healthy, link, readable, testCheck } from '../../../../support/commands/doctor-facts.ts'
+import { commandsOfSteps } from '../../../../support/commands/remedy-steps.ts'
 
 const managed = (device: string, by: ManagedDevice['by']) => ({ managed: readable([{ device, by }]) })
 
@@ -26,22 +28,25 @@ function remedyWith(...lines: string[]) {
 }
 
 test('the remedy sets up again each veth that NetworkManager sets down', () => {
-  expect(remedyWith('veth1:connecting (getting IP configuration)', 'veth2:disconnected')).toMatch(
-    /; systemctl reload NetworkManager; ip link set veth1 up; ip link set veth2 up$/,
-  )
+  const remedy = remedyWith('veth1:connecting (getting IP configuration)', 'veth2:disconnected')
+  expect(commandsOfSteps(remedy).slice(1)).toEqual([
+    'systemctl reload NetworkManager',
+    'ip link set veth1 up',
+    'ip link set veth2 up',
+  ])
 })
 
 test.each(['veth1:connected (externally)', 'cni0:connected (externally)', 'veth-down:unavailable'])(
   'the remedy ends with the reload for %s',
   (line) => {
-    expect(remedyWith(line)).toMatch(/; systemctl reload NetworkManager$/)
+    expect(commandsOfSteps(remedyWith(line)).at(-1)).toBe('systemctl reload NetworkManager')
   },
 )
 
 test.each(['cni0', 'podman0'])('no command is printed that would remove the address of %s', (device) => {
   const remedy = remedyWith(`${device}:connected`)
-  expect(remedy).toContain(`would remove the addresses of ${device} `)
-  expect(remedy).not.toMatch(/printf|systemctl/)
+  expect(remedyText(remedy)).toContain(`would remove the addresses of ${device} `)
+  expect(remedyText(remedy)).not.toMatch(/printf|systemctl/)
 })
 
 test('no command is printed for an owned device while the links cannot be read', () => {
@@ -51,6 +56,6 @@ test('no command is printed for an owned device while the links cannot be read',
     managed: readable(parseManaged('veth1:connected', '')),
   })
   const { remedy } = managedDevice(facts)[0]!
-  expect(remedy).toContain('would set veth1 down ')
-  expect(remedy).not.toMatch(/printf|systemctl/)
+  expect(remedyText(remedy)).toContain('would set veth1 down ')
+  expect(remedyText(remedy)).not.toMatch(/printf|systemctl/)
 })

@@ -1,5 +1,6 @@
 // What doctor finds about the overlay device and its routes, each on a host where one thing is wrong.
 import { describe, expect, test } from 'vitest'
+import { remedyText } from '../../../../../src/base/remedy.ts'
 import type { RouteInfo } from '../../../../../src/host/ip.ts'
 import { type Condition, condition } from '../../../../../src/model/status/conditions.ts'
 import { reasonStatus } from '../../../../../src/model/status/peer-paths.ts'
@@ -22,6 +23,7 @@ import {
   withoutLink,
   withStatus,
 } from '../../../../support/commands/doctor-facts.ts'
+import { remedyMatching } from '../../../../support/commands/remedy-steps.ts'
 
 const route = (added: RouteInfo) => routesOf('ipv4', [...ROUTES, added])
 const NO_ROUTE = routesOf(
@@ -53,7 +55,7 @@ testCheck('overlay-device', [
 
 test('the remedy for a device without a process is the command that starts the daemon', () => {
   const facts = withStatus({ launch: { by: 'lab', lab: 'a', host: 'host3' } }, tun({ flags: ['UP'] }))
-  expect(findingsOf('overlay-device', facts)[0]!.remedy).toContain('lab heal host3')
+  expect(remedyText(findingsOf('overlay-device', facts)[0]!.remedy)).toContain('lab heal host3')
 })
 
 testCheck('kernel-vtep', [
@@ -142,13 +144,13 @@ test('of many routes that take parts of a subnet one is named, the others are co
   expect(found?.message).toBe(
     '10.244.2.0/24 (192.0.2.2): a conflicting route takes a part of its packets: 10.244.2.128/25 dev br-1, and 300 others',
   )
-  expect(found?.remedy).toMatch(/ip route delete 10\.244\.2\.128\/25 dev br-1;/)
-  expect(found?.remedy).toMatch(/; list them: ip route show root 10\.244\.2\.0\/24$/)
+  expect(remedyText(found?.remedy)).toMatch(/ip route delete 10\.244\.2\.128\/25 dev br-1;/)
+  expect(remedyText(found?.remedy)).toMatch(/; list them: ip route show root 10\.244\.2\.0\/24$/)
 })
 
 test('the remedy for strict rp_filter names the device as sysctl accepts it', () => {
   const [found] = findingsOf('rp-filter', healthy(NO_ROUTE))
-  expect(found?.remedy).toContain('sysctl -w net.ipv4.conf.flannel/1.rp_filter=2')
+  expect(remedyText(found?.remedy)).toContain('sysctl -w net.ipv4.conf.flannel/1.rp_filter=2')
 })
 
 describe('a LAN that covers the subnet of a peer', () => {
@@ -160,7 +162,7 @@ describe('a LAN that covers the subnet of a peer', () => {
     expect(findingsWith({ dst: '10.244.2.0/24', gateway: '10.244.2.0', dev: 'flannel.1' }, lan)).toMatchObject([
       {
         message: expect.stringContaining('covers the underlay'),
-        remedy: 'choose another Network that this host does not use yet',
+        remedy: remedyMatching(/^Set Network [^.]*\.$/),
       },
     ])
   })
@@ -173,6 +175,6 @@ describe('a LAN that covers the subnet of a peer', () => {
 
   test('keeps its interface on the node that has the subnet', () => {
     const facts = withStatus({}, links(link('eth0', { addr_info: [address('10.244.0.11/23')] })))
-    expect(findingsOf('subnet-twice', facts)[0]?.remedy).toMatch(/^choose another Network/)
+    expect(remedyText(findingsOf('subnet-twice', facts)[0]?.remedy)).toMatch(/^choose another Network/)
   })
 })

@@ -18,6 +18,7 @@ import {
   withoutLink,
   withStatus,
 } from '../../../../support/commands/doctor-facts.ts'
+import { commandsOfSteps } from '../../../../support/commands/remedy-steps.ts'
 
 const BRIDGE = { file: '05-other.conf', types: ['bridge'] }
 const FLANNEL = { file: '10-flannel.conflist', types: ['flannel'] }
@@ -153,8 +154,8 @@ testCheck('pod-addresses', [
 test('the remedy for a wrong bridge takes no gateway from a pod that uses it', () => {
   const remedyWith = (...pods: PodPort[]) =>
     findingsOf('bridge-address', healthy(withPods([bridge('cni0', '10.244.8.1/24')], ...pods)))[0]!.remedy
-  expect(remedyWith(WEB)).toContain('ip address delete 10.244.8.1/24')
-  expect(remedyWith(WEB, STRAY)).toMatch(/^drain the node/)
+  expect(commandsOfSteps(remedyWith(WEB))).toContain('ip address delete 10.244.8.1/24 dev cni0')
+  expect(commandsOfSteps(remedyWith(WEB, STRAY))).toEqual(['ip link delete cni0'])
 })
 
 testCheck('mtu', [

@@ -2,6 +2,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { formatAddress } from '../../../../../dataplane/index.ts'
+import { remedyText } from '../../../../../src/base/remedy.ts'
 import { relayPortName } from '../../../../../src/host/pod-bridge.ts'
 import { podReservations } from '../../../../../src/tools/doctor/checks/pods.ts'
 import { ownSubnets, podBridges } from '../../../../../src/tools/doctor/facts.ts'
@@ -42,8 +43,8 @@ test.each([
 test('a used-up subnet is reported with its folder, and no reservation of a pod is to be removed', () => {
   const [{ message, remedy } = expect.unreachable()] = judged(253, 3)
   expect(message).toMatch(new RegExp(`^${FOLDER} reserves 253 of the 253 addresses of .*, and this node has 3 pods`))
-  expect(remedy).toContain('remove only those whose pod is gone')
-  expect(judged(253, 253)[0]!.remedy).not.toContain('remove')
+  expect(remedyText(remedy)).toContain('only the files whose pod is gone')
+  expect(remedyText(judged(253, 253)[0]!.remedy)).not.toMatch(/remove/i)
 })
 
 test('pods without a bridge are not taken for gone, and an unreadable folder is no pass', () => {

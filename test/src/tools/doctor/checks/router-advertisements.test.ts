@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest'
 import type { Facts } from '../../../../../src/tools/doctor/facts.ts'
 import { findingsOf, link, links, routesOf, testCheck, withIpv6 } from '../../../../support/commands/doctor-facts.ts'
+import { commandsOfSteps } from '../../../../support/commands/remedy-steps.ts'
 
 const ROUTE = routesOf('ipv6', [{ dst: 'default', dev: 'eth0', protocol: 'ra', expires: 40 }])
 const SLAAC = { family: 'inet6', local: '2001:db8::1', prefixlen: 64, scope: 'global' } as const
@@ -22,7 +23,7 @@ testCheck('router-advertisements', [
 ])
 
 test('the advice to forward keeps an advertised default route', () => {
-  const remedy = (more: Partial<Facts>) => findingsOf('ip-forward', host('0', '1', more)).at(-1)?.remedy
+  const remedy = (more: Partial<Facts>) => commandsOfSteps(findingsOf('ip-forward', host('0', '1', more)).at(-1))
   expect(remedy(ROUTE)).toContain('sysctl -w net.ipv6.conf.eth0.accept_ra=2 net.ipv6.conf.all.forwarding=1')
   expect(remedy({})).toContain('sysctl -w net.ipv6.conf.all.forwarding=1')
 })

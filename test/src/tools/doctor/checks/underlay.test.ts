@@ -1,5 +1,6 @@
 // What doctor says of the interface below the tunnel: sizes, offloads, port, and who may reach it.
 import { expect, test } from 'vitest'
+import { remedyText } from '../../../../../src/base/remedy.ts'
 import type { Facts } from '../../../../../src/tools/doctor/facts.ts'
 import {
   address,
@@ -63,15 +64,15 @@ testCheck('mtu', [
 
 test.each([
   ['cni0', 'ip link set cni0 mtu 1450'],
-  ['docker-flannel', 'run flannelette docker-network'],
-  ['podman1', 'run flannelette podman-network'],
-  ['cni-podman1', 'run flannelette podman-network'],
+  ['docker-flannel', 'flannelette docker-network'],
+  ['podman1', 'flannelette podman-network'],
+  ['cni-podman1', 'flannelette podman-network'],
 ])('the remedy for the larger MTU of the bridge %s is the one that its new containers follow', (name, remedy) => {
   const [finding] = findingsOf(
     'mtu',
     healthy(links(bridge(name, '10.244.1.129/25', 1500), link('veth0', { master: name }))),
   )
-  expect(finding?.remedy).toContain(remedy)
+  expect(remedyText(finding?.remedy)).toContain(remedy)
 })
 
 test('the MTU of a bridge does not count while it has no ports', () => {

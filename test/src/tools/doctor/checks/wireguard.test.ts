@@ -23,7 +23,7 @@ import {
   status,
   withStatus,
 } from '../../../../support/commands/doctor-facts.ts'
-import { commandsOfSteps } from '../../../../support/commands/remedy-steps.ts'
+import { commandsOfSteps, remedyMatching } from '../../../../support/commands/remedy-steps.ts'
 
 const DEVICE = 'flannel-wg'
 const PROGRAM = { pid: 900, program: 'wireguard-go' }
@@ -68,7 +68,7 @@ test('a program that has its TUN open without virtio-net headers is noted as slo
     {
       severity: 'note',
       message: expect.stringMatching(/^the running program has no offloads.* Debian 13$/),
-      remedy: expect.stringMatching(/0\.0\.20231211 or newer.*\(pid 900\)/),
+      remedy: remedyMatching(/0\.0\.20231211 or newer.*\(pid 900\)/),
     },
   ])
   expect(findingsOf('wireguard-offloads', withTun(true))).toEqual([])
@@ -124,7 +124,7 @@ test.each([
   const nat = /^the peer is behind NAT.*198\.51\.100\.7:40000.*network set Backend\.PersistentKeepaliveInterval=25/
   expect(findingsOf('wireguard-handshakes', facts)[0]?.guesses?.[0]).toMatch(nat)
   const steps = await stepsTo('10.244.2.0/24', facts.view, pathOriginOf(facts.view.status, null), { answers: [] })
-  expect(stepOf(steps, 'underlay').next).toMatch(nat)
+  expect(remedyText(stepOf(steps, 'underlay').next)).toMatch(nat)
 })
 
 const NEVER = { lastHandshake: null, endpoint: '192.168.1.3:51820' }
@@ -187,8 +187,8 @@ test('until the daemon turns to the hub, ping asks for patience with a peer that
   const twin = wireguardPeer(3, NEVER, { publicIp: '192.168.1.3', state: 'never-answered' })
   const { view } = board([wireguardPeer(2), twin], 'vps', '192.168.1.3')
   const steps = await stepsTo('10.244.3.0/24', view, pathOriginOf(view.status, null), { answers: [] })
-  expect(stepOf(steps, 'underlay').next).toMatch(/^only the hub leads to that peer/)
-  expect(stepOf(steps, 'vtep').next).toMatch(/^only the hub leads to that peer/)
+  expect(remedyText(stepOf(steps, 'underlay').next)).toMatch(/^only the hub leads to that peer/)
+  expect(remedyText(stepOf(steps, 'vtep').next)).toMatch(/^only the hub leads to that peer/)
 })
 
 type Flags = Partial<NonNullable<StartFacts['wireguard']>>

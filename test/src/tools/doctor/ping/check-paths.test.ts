@@ -1,5 +1,6 @@
 // Pings over a network that is only described: which step fails, and what it says to do.
 import { describe, expect, test } from 'vitest'
+import { remedyText } from '../../../../../src/base/remedy.ts'
 import { checkPaths } from '../../../../../src/tools/doctor/ping/check-paths.ts'
 import type { NodeView } from '../../../../../src/tools/node/node-view.ts'
 import { findTarget } from '../../../../../src/tools/node/target.ts'
@@ -69,17 +70,17 @@ describe('ping', () => {
   ])('fails at the underlay if %s', async (_, network, next) => {
     const steps = await ping({ answers: [], limits: LIMITS, ...network })
     expect(verdictsOf(steps)).toBe('good bad bad skipped skipped')
-    expect(stepOf(steps, 'underlay').next).toMatch(next)
+    expect(remedyText(stepOf(steps, 'underlay').next)).toMatch(next)
   })
 
   test.each([
     ['the tunnel is blocked', into('flannel.1'), 'check that the network passes UDP 8472'],
-    ['a route bypasses it', into('eth0'), 'goes to eth0, not to flannel.1; correct the route'],
+    ['a route bypasses it', into('eth0'), 'goes to eth0, not to flannel.1. Correct the route'],
     ['there is no route', null, 'to 10.244.2.2 has no route'],
   ])('fails at the VTEP if %s', async (_, hop, next) => {
     const steps = await ping({ answers: ALL.slice(0, 1), limits: LIMITS, hopTo: () => hop })
     expect(verdictsOf(steps)).toBe('good good bad skipped skipped')
-    expect(stepOf(steps, 'vtep').next).toContain(next)
+    expect(remedyText(stepOf(steps, 'vtep').next)).toContain(next)
   })
 
   test.each([
@@ -116,19 +117,21 @@ describe('ping', () => {
     ['kernel', /check that the network passes UDP 8472/],
   ] as const)('explains a silent %s tunnel after the daemon has ended', async (dataplane, next) => {
     const view = { ...withStatus({ dataplane, launch: { by: 'lab', lab: 'a', host: 'host3' } }).view, alive: false }
-    expect(stepOf(await ping({ answers: ALL.slice(0, 1) }, '192.0.2.2', view), 'vtep').next).toMatch(next)
+    expect(remedyText(stepOf(await ping({ answers: ALL.slice(0, 1) }, '192.0.2.2', view), 'vtep').next)).toMatch(next)
   })
 
   test('warns of packet loss', async () => {
     const steps = await ping({ answers: ALL, limits: LIMITS, received: 2 })
     expect(verdictsOf(steps)).toBe('good warning warning good warning')
-    expect(stepOf(steps, 'vtep').next).toContain('packets are lost')
+    expect(remedyText(stepOf(steps, 'vtep').next)).toContain('packets are lost')
   })
 
   test('measures an MTU black hole', async () => {
     const steps = await ping({ answers: ALL, limits: { '10.244.2.0': 1350, '192.0.2.2': 1400 } })
     expect(verdictsOf(steps)).toBe('good good good bad good')
-    expect(stepOf(steps, 'sizes').next).toContain('passes 1400 of 1500 bytes: set Backend.MTU to 1400 (overlay 1350)')
+    expect(remedyText(stepOf(steps, 'sizes').next)).toContain(
+      'passes 1400 of 1500 bytes: set Backend.MTU to 1400 (overlay 1350)',
+    )
     expect(stepOf(steps, 'sizes').text).toBe('1350 passes, 1351 to 1450 are lost; expected 1450 (1500 − 50)')
   })
 
@@ -184,7 +187,7 @@ describe('with IPv6 on both ends', () => {
   test('silence there is a failure that leaves the other steps their verdicts', async () => {
     const steps = await ipv6Ping(ALL)
     expect(verdictsOf(steps)).toBe('good good good bad good good')
-    expect(stepOf(steps, 'vtep-ipv6').next).toMatch(/IPv4 passes, so look at IPv6 on 192\.0\.2\.2/)
+    expect(remedyText(stepOf(steps, 'vtep-ipv6').next)).toMatch(/IPv4 passes, so look at IPv6 on 192\.0\.2\.2/)
   })
 
   test('a node without IPv6 does not ask', async () => {

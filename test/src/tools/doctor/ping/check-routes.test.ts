@@ -19,6 +19,7 @@ import {
   withMtu,
 } from '../../../../support/commands/described-network.ts'
 import { peer, withPeers } from '../../../../support/commands/doctor-facts.ts'
+import { remedyMatching } from '../../../../support/commands/remedy-steps.ts'
 
 const HOST = '192.0.2.2'
 const BRIDGE = '10.244.2.1'
@@ -125,7 +126,7 @@ describe('without a tunnel', () => {
   test('a tunnel that a conflicting route replaces is not asked: the route is reported', async () => {
     const { steps, verdicts } = await ping({ way: 'none', reason: CONFLICT }, LOCAL)
     expect(verdicts).toEqual(['store good', 'underlay good', 'route bad', 'sizes skipped', 'pod-side skipped'])
-    expect(steps[2]?.next).toMatch(/ip route delete 10\.244\.2\.0\/24/)
+    expect(remedyText(steps[2]?.next)).toMatch(/ip route delete 10\.244\.2\.0\/24/)
   })
 
   test.each([
@@ -143,7 +144,7 @@ describe('without a tunnel', () => {
     [withMtu(LOCAL, 1380), 'warning', "1400 passes of the link's 1500; pods send up to 1380"],
   ])('a link that takes less is measured', async (local, verdict, text) => {
     const { steps } = await ping({ limitBytes: 1400 }, local)
-    expect(steps[3]).toMatchObject({ verdict, text, next: expect.stringMatching(/tracepath/) })
+    expect(steps[3]).toMatchObject({ verdict, text, next: remedyMatching(/tracepath/) })
   })
 
   test('a host that answers no ICMP is not measured, and its pods are asked all the same', async () => {
@@ -199,7 +200,7 @@ describe('IPv6 beside IPv4, both without a tunnel', () => {
   ])('is reported by the step that fails, and IPv4 is well: %s', async (_, situation, expected, next) => {
     const { steps, verdicts } = await ping({ ipv6Way: 'direct', ...situation }, DUAL)
     expect(verdicts).toEqual([...IPV4_GOOD, ...expected])
-    expect(steps.find(({ verdict }) => verdict === 'bad')?.next).toMatch(next)
+    expect(remedyText(steps.find(({ verdict }) => verdict === 'bad')?.next)).toMatch(next)
   })
 
   const PENDING = { ipv6Way: 'none', ipv6Reason: noNeighbour(IPV6.subnet, IPV6.host) } as const
@@ -243,5 +244,7 @@ test('in a cloud any gateway of the underlay leads to the peer, and a silent bri
   const hop = { device: 'eth0', gateway: '192.0.2.254' }
   expect((await ping({ hop }, inCloud)).verdicts).toEqual(IPV4_GOOD)
   expect((await ping({ hop })).verdicts).toContain('route bad')
-  expect((await ping({ hop, answers: [HOST] }, inCloud)).steps.at(-1)?.next).toContain("the cloud's firewall")
+  expect(remedyText((await ping({ hop, answers: [HOST] }, inCloud)).steps.at(-1)?.next)).toContain(
+    "the cloud's firewall",
+  )
 })

@@ -19,6 +19,7 @@ import {
   verdictsOf,
 } from '../../../../support/commands/described-network.ts'
 import { findingsOf, withIpv6 } from '../../../../support/commands/doctor-facts.ts'
+import { remedyMatching } from '../../../../support/commands/remedy-steps.ts'
 
 const WITH_DF: PathOrigin = { ...TWO_TUNNELS, outerDf: 'set' }
 const IPV4 = { host: '192.0.2.2', vtep: '10.244.2.0', bridge: '10.244.2.1' }
@@ -50,7 +51,7 @@ describe('ping', () => {
     const names = ['store', 'underlay', 'vtep', 'underlay-ipv6', 'vtep-ipv6', 'sizes', 'sizes-ipv6', 'pod-side']
     expect(namesOf(steps)).toEqual(names)
     expect(verdictsOf(steps.slice(3, 7))).toBe(expected)
-    if (next !== null) expect(stepOf(steps, 'underlay-ipv6').next).toMatch(next)
+    if (next !== null) expect(remedyText(stepOf(steps, 'underlay-ipv6').next)).toMatch(next)
   })
 
   test('each tunnel has its sizes, and says which it is', async () => {
@@ -87,7 +88,7 @@ describe('ping', () => {
   ] as const)('a tunnel that %s is reported beside a direct route', async (_, network, vtep, sizes, next) => {
     const steps = await ping({ limits: WHOLE, hopTo, ...network }, TWO_TUNNELS, IPV4.host, direct('tunnel'))
     expect([stepOf(steps, 'vtep-ipv6').verdict, stepOf(steps, 'sizes-ipv6').verdict]).toEqual([vtep, sizes])
-    if (next !== null) expect(stepOf(steps, 'vtep-ipv6').next).toMatch(next)
+    if (next !== null) expect(remedyText(stepOf(steps, 'vtep-ipv6').next)).toMatch(next)
     expect(stepOf(steps, 'pod-side').verdict).toBe('good')
   })
 
@@ -173,7 +174,9 @@ describe('ping', () => {
 
   test('the remedy for IPv4 suggests no Backend.MTU that is too small for the IPv6 tunnel', async () => {
     const steps = await ping({ answers: ALL, limits: { ...WHOLE, [IPV4.vtep]: 1290, [IPV4.host]: 1340 } })
-    expect(stepOf(steps, 'sizes').next).toMatch(/passes 1340 of 1500 bytes, and packets of pods need 1350 there/)
+    expect(remedyText(stepOf(steps, 'sizes').next)).toMatch(
+      /passes 1340 of 1500 bytes, and packets of pods need 1350 there/,
+    )
   })
 })
 
@@ -238,7 +241,7 @@ describe('the peer matrix', () => {
     ],
   ])('%s over IPv6 is reported of that tunnel alone', async (_, network, local, severity, message, remedy) => {
     expect(await judged(network, local)).toMatchObject([
-      { severity, message: expect.stringMatching(message), remedy: expect.stringMatching(remedy) },
+      { severity, message: expect.stringMatching(message), remedy: remedyMatching(remedy) },
     ])
   })
 

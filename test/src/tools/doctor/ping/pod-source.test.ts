@@ -1,6 +1,7 @@
 // Ping and doctor on an underlay that passes only a host's own source address, over a network that is only described.
 
 import { describe, expect, test } from 'vitest'
+import { remedyText } from '../../../../../src/base/remedy.ts'
 import { BACKENDS } from '../../../../../src/config/backend-rows.ts'
 import type { EchoOptions, EchoResult } from '../../../../../src/host/echo.ts'
 import { examine } from '../../../../../src/tools/doctor/checks/all.ts'
@@ -8,6 +9,7 @@ import type { Probes } from '../../../../../src/tools/doctor/ping/network.ts'
 import type { PathOrigin } from '../../../../../src/tools/node/path.ts'
 import { HOST_GW, LOCAL, probesOf, stepOf, stepsTo, surveyed } from '../../../../support/commands/described-network.ts'
 import { peer, withPeers } from '../../../../support/commands/doctor-facts.ts'
+import { remedyMatching } from '../../../../support/commands/remedy-steps.ts'
 
 const HOST = '192.0.2.2'
 const BRIDGE = '10.244.2.1'
@@ -64,9 +66,9 @@ describe.each<[string, PathOrigin, string]>([
   ])('ping and doctor name a source filter at %s, and both cures', async (_, underlay) => {
     const message = `${HOST} answers packets to 10.244.2.0/24 from this host's address, but not from its pod address ${OWN_BRIDGE}`
     const step = await ping(underlay, local)
-    expect(step).toMatchObject({ verdict: 'bad', text: message, next: expect.stringMatching(FILTER) })
-    expect(step.next).toContain(tunnelCure)
-    expect(step.next).not.toContain('ip_forward')
+    expect(step).toMatchObject({ verdict: 'bad', text: message, next: remedyMatching(FILTER) })
+    expect(remedyText(step.next)).toContain(tunnelCure)
+    expect(remedyText(step.next)).not.toContain('ip_forward')
     expect(await doctor(underlay, local)).toMatchObject([{ severity: 'error', message, remedy: step.next }])
   })
 })
@@ -76,12 +78,12 @@ test.each<[string, Underlay]>([
   ['this node has no pod', { filtered: ['own', 'peer'], hasOwnPods: false }],
   ['destinations are filtered too', { dropsDestinations: true }],
 ])('ping names the filter as the first cause of a silent bridge if %s', async (_, underlay) => {
-  expect(await ping(underlay)).toMatchObject({ verdict: 'bad', next: expect.stringMatching(FILTER) })
+  expect(await ping(underlay)).toMatchObject({ verdict: 'bad', next: remedyMatching(FILTER) })
 })
 
 test('doctor warns of a host that answers while its whole subnet is silent', async () => {
   expect(await doctor({ dropsDestinations: true })).toMatchObject([
-    { severity: 'warning', remedy: expect.stringContaining('turn that filter off') },
+    { severity: 'warning', remedy: remedyMatching('turn that filter off') },
   ])
 })
 

@@ -3,6 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 import { parseIpAddress } from '../../../../../dataplane/index.ts'
+import { remedyText } from '../../../../../src/base/remedy.ts'
 import { blockingQdiscFault } from '../../../../../src/host/faults/devices.ts'
 import type { KernelQueries } from '../../../../../src/host/kernel-queries.ts'
 import { linkWithAddress } from '../../../../../src/host/links.ts'
@@ -30,6 +31,7 @@ import {
 import { kernelStack } from '../../../../../src/tools/why/question.ts'
 import { LOCAL, type Network, probesOf, surveyed } from '../../../../support/commands/described-network.ts'
 import { address, healthy, link, peer, withPeers } from '../../../../support/commands/doctor-facts.ts'
+import { commandsOfSteps, remedyWithCommands } from '../../../../support/commands/remedy-steps.ts'
 import { savedRules } from '../../../../support/firewall/described-host.ts'
 
 const SERVICES = [
@@ -184,20 +186,20 @@ test.each([
 test('rising checksum errors name the offload, and a stray one does not', async () => {
   const withErrors = (count: number) =>
     verdict('peer', { answersPing: true, reachesPeer: 'tcp' }, [], { counters: new Map([['UdpInCsumErrors', count]]) })
-  expect((await withErrors(10)).fault?.remedy).toContain('ethtool -K flannel.1 tx-checksum-ip-generic off')
+  expect(remedyText((await withErrors(10)).fault?.remedy)).toContain('ethtool -K flannel.1 tx-checksum-ip-generic off')
   expect((await withErrors(1)).result).toBe('unknown')
 })
 
 test('the remedy for an API server on this host opens only its port, and only to pods', async () => {
-  expect((await verdict('api', {}, ['-A INPUT -j DROP'])).fault?.remedy).toBe(
+  expect(commandsOfSteps((await verdict('api', {}, ['-A INPUT -j DROP'])).fault)).toEqual([
     'iptables -I INPUT -i cni0 -s 10.244.0.0/16 -d 192.0.2.1 -p tcp --dport 6443 -j ACCEPT',
-  )
+  ])
 })
 
 describe('a published port', () => {
   test('is opened only for translated connections', async () => {
     const [row] = await checkPublishedPorts(nodeWith('-A FORWARD -j REJECT', ...NAT))
-    expect(row?.fault?.remedy.split('; ')).toEqual([
+    expect(commandsOfSteps(row?.fault)[0]?.split('; ')).toEqual([
       'iptables -I FORWARD -i eth0 -o cni0 -d 10.244.0.0/16 -m conntrack --ctstate DNAT -j ACCEPT',
       'iptables -I FORWARD -i cni0 -o eth0 -s 10.244.0.0/16 -m conntrack --ctstate DNAT -j ACCEPT',
     ])
@@ -216,7 +218,7 @@ test('two leases of one address are told apart by their subnets', () => {
 })
 
 test('without a cause on the host, the next step follows the packet from the pod', async () => {
-  expect((await verdict('gateway', {})).fault?.remedy).toMatch(
+  expect(remedyText((await verdict('gateway', {})).fault?.remedy)).toMatch(
     /flannelette why 10.244.1.2 10.244.1.1 .*tcpdump -eni veth2$/,
   )
 })
@@ -234,12 +236,12 @@ test('a qdisc without room is an error, and its remedy deletes it', async () => 
   const { fault } = await failureVerdict(node, tried, { obstacle, counters: new Map(), hasPodFilter: false })
   expect(fault).toMatchObject({
     severity: 'error',
-    remedy: expect.stringMatching(/^tc qdisc delete dev flannel.1 root/),
+    remedy: remedyWithCommands('tc qdisc delete dev flannel.1 root'),
   })
 })
 
 test('a silent Service sends the operator to the node of its endpoint', async () => {
-  expect((await verdict('dns', {})).fault?.remedy).toContain(
+  expect(remedyText((await verdict('dns', {})).fault?.remedy)).toContain(
     'endpoint 10.244.2.2, run on 192.0.2.2: flannelette doctor',
   )
 })

@@ -1,3 +1,4 @@
+// Faults of the interfaces that carry the packets between nodes, and of their addresses.
 import { type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import type { LinkInfo } from '../ip.ts'
 import { linkNamed, linkWithAddress } from '../links.ts'

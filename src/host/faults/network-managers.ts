@@ -1,3 +1,4 @@
+// How the operator tells each network manager to leave the devices of pods alone.
 import { type Command, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { namedFew } from '../../base/text.ts'
 import { globalAddresses } from '../links.ts'

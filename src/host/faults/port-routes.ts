@@ -1,3 +1,5 @@
+// Routes that leave by the veth of a pod, whose bridge takes all responses to ARP. A network manager such as ConnMan or dhcpcd
+// takes the veth for an uplink, gets no lease on it, and adds a link-local address with a default route.
 import { sh, step, steps } from '../../base/remedy.ts'
 import type { RouteInfo } from '../ip.ts'
 import { globalAddresses } from '../links.ts'

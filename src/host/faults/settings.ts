@@ -1,3 +1,4 @@
+// The remedy for a wrong kernel setting: the command, and the file that decides its value after the next boot.
 import { type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { sanitize, shellWord } from '../../base/text.ts'
 import { type BootSetting, settingPath } from '../boot-settings.ts'

@@ -1,3 +1,5 @@
+// Would a packet pass the routes and the firewall of one host, and if not, why? The walk asks for one packet at each stack, and
+// the checks of `doctor` ask for all flows of a node (host/flows.ts) at once.
 import { placeholder, sh, step, steps } from '../../base/remedy.ts'
 import { duplicateAddressFault } from '../../host/faults/devices.ts'
 import type { HostFault } from '../../host/faults/fault.ts'

@@ -9,6 +9,7 @@ import { readRuleset } from '../../../src/host/firewall/verdict/read-ruleset.ts'
 import { type Flow, podFlows, tunnelFlows } from '../../../src/host/flows.ts'
 import type { DescribedPacket } from '../../../src/host/packet.ts'
 import { firewallFindings } from '../../../src/tools/doctor/flow-findings.ts'
+import { commandsOfSteps } from '../commands/remedy-steps.ts'
 import { seededRandom } from '../wire/seeded-random.ts'
 import { ADDRESSES, FirewallHost, type Links, type RuleFile } from './firewall-host.ts'
 import { RandomRules } from './random-rules.ts'
@@ -109,10 +110,14 @@ class Twin {
     const packetsBefore = this.#send(packets)
     const ruleset = await readRuleset()
     const findings = this.#checks.flatMap((flows) => firewallFindings(flows, ruleset))
-    const commands = findings.flatMap(({ severity, remedy }) => {
-      if (severity === 'note') return []
-      return severity === 'error' ? remedy! : remedy!.split('accept these packets first: ')[1]!
-    })
+    // The remedy of a warning first tests the rule with a command of flannelette.
+    const commands = findings
+      .filter(({ severity }) => severity !== 'note')
+      .flatMap((finding) => {
+        const opening = commandsOfSteps(finding).filter((line) => !line.startsWith('flannelette '))
+        expect(opening, finding.message).toHaveLength(1)
+        return opening
+      })
     const message = [
       ...files.map(({ program, text }) => `# ${program}\n${text}`),
       JSON.stringify(findings, null, 1),

@@ -56,7 +56,7 @@ const CASES: Record<HostName, readonly Case[]> = {
     ['::1 is refused', 'ipv6 iface=::1', 'interface lo has no usable IPv6 address: ::1 is a loopback address'],
   ],
   bare: [
-    ['a missing default route is named', '', 'there is no IPv4 default route in the main table; add an IPv4 address'],
+    ['a missing default route is named', '', 'there is no IPv4 default route in the main table. First give an interface an IPv4 address'],
     ['a missing route is named', 'iface-can-reach=203.0.113.5', 'there is no route (--iface-can-reach 203.0.113.5)'],
   ],
   multipath: [
@@ -70,7 +70,7 @@ const CASES: Record<HostName, readonly Case[]> = {
   'nexthop ids': [['a route without devices is resolved', '', 'eth1 ', 'next hops on eth1, eth0']],
   unreachable: [
     ['a blackhole default route is passed over', '', 'eth0 '],
-    ['an unreachable default route is named', 'ipv6', 'the IPv6 default route is of type unreachable; choose one'],
+    ['an unreachable default route is named', 'ipv6', 'the IPv6 default route is of type unreachable. Choose one'],
   ],
   split: [['default routes by two interfaces are refused', 'dual', 'the default routes use', 'IPv4 eth0 and IPv6 eth1']],
   'virtual IPs': [

@@ -160,8 +160,8 @@ test.each([
 
 test.each([
   [[], ['192.0.2.1'], 'the underlay interface eth0 is down', 'ip link set eth0 up'],
-  [['UP'], ['192.0.2.1'], 'the underlay interface eth0 has no carrier', 'check its cable'],
-  [['UP', 'LOWER_UP'], [], 'eth0 no longer has the address 192.0.2.1 that peers send to', 'Add the address again'],
+  [['UP'], ['192.0.2.1'], 'the underlay interface eth0 has no carrier', 'cable'],
+  [['UP', 'LOWER_UP'], [], 'eth0 no longer has the address 192.0.2.1 that peers send to', 'Add 192.0.2.1 to eth0'],
 ])(
   'an underlay with the flags %j and the addresses %j has the cause that doctor names',
   async (flags, addresses, message, remedy) => {

@@ -46,7 +46,7 @@ test('a list has each condition once, by severity, and counts those beyond its l
     about: 'device',
     subject: 'flannel.1',
     message: 'the overlay device flannel.1 is gone',
-    remedy: expect.stringContaining('creates it again'),
+    remedy: expect.stringContaining('creates the device again'),
     data: {},
   })
   expect(JSON.stringify(conditions).length).toBeLessThan(60_000)

@@ -160,7 +160,7 @@ test.each([
 
 test.each([
   ['a ban of a peer', tunnel('192.0.2.2'), called('INPUT', 'f2b-all', '-s 192.0.2.2/32 -j DROP'), 'fail2ban-client'],
-  ['a virtual network', pods(), called('FORWARD', 'LIBVIRT_FWI', '-o cni0 -j REJECT'), 'forward mode route'],
+  ['a virtual network', pods(), called('FORWARD', 'LIBVIRT_FWI', '-o cni0 -j REJECT'), 'forward mode'],
   ['an edited before.rules', pods(), called('FORWARD', 'ufw-before-forward', '-j DROP'), 'settings of ufw'],
   ['a device whose name is a wildcard', pods('br+'), [':FORWARD DROP'], 'Change that rule'],
 ])('%s is a fault without an accept', (_, flows, lines, remedy) => {

@@ -95,7 +95,7 @@ test.each([
 })
 
 test.each([
-  ['Docker', ['-A POSTROUTING -s 10.244.1.0/24 ! -o docker0 -j MASQUERADE'], /^start Docker with --ip-masq=false/],
+  ['Docker', ['-A POSTROUTING -s 10.244.1.0/24 ! -o docker0 -j MASQUERADE'], /^Start Docker with --ip-masq=false/],
   [
     'Podman',
     [':NETAVARK-1D87 -', '-A POSTROUTING -s 10.244.1.0/25 -j NETAVARK-1D87', '-A NETAVARK-1D87 -j MASQUERADE'],

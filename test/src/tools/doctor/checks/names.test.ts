@@ -53,7 +53,7 @@ test.each<[string, Facts, RegExp]>([
   [
     'lacks dnsmasq',
     factsWith({ ...DEAD, hasDnsmasq: false }),
-    /^error .* dnsmasq is missing; install it: .*dnsmasq.*; then run: systemctl restart/,
+    /^error .* dnsmasq is missing; Install .*dnsmasq.*; then run: systemctl restart/,
   ],
   ['is silent', factsWith({ questions: [asked('silent')] }), /^error .*; if this host has a firewall, admit port 53/],
   ['has no unit', factsWith({ ...DEAD, hasUnit: false }), /^error .*; run: flannelette names$/],

@@ -1,5 +1,7 @@
 // The multicast relay, and system calls of the daemon, the lab and the tools that move no packet of the overlay. They are in this
 // tree because all native calls are. This file is no export of the package. The first call loads native code, the import does not.
+import type { BatchProbeTarget } from './encap/echo-frame.ts'
+import type { BatchProbeSockets } from './io/linux/batch-probe-sockets.ts'
 import type { DatagramSender } from './io/linux/datagram-sender.ts'
 import type { EchoSocket } from './io/linux/echo-socket.ts'
 import type { PcapCaptureOptions } from './io/linux/pcap-capture.ts'
@@ -13,7 +15,7 @@ export { isCarriedGroup } from './multicast/filter.ts'
 export { MAX_BRIDGES, RELAY_OVERHEAD_BYTES } from './multicast/forwarder.ts'
 export type { MulticastRelay } from './multicast/relay.ts'
 export { MAX_GROUPS, RELAY_PORT } from './wire/relay-message.ts'
-export type { DatagramSender, EchoSocket }
+export type { BatchProbeSockets, BatchProbeTarget, DatagramSender, EchoSocket }
 
 /** Loads the multicast relay; see multicast/relay.ts. */
 export async function loadMulticastRelay() {
@@ -42,6 +44,13 @@ export async function unixSockets() {
 export async function openEchoSocket(family: 'ipv4' | 'ipv6'): Promise<EchoSocket | number> {
   const { openEcho } = await import('./io/linux/echo-socket.ts')
   return openEcho(family)
+}
+
+/** Opens the sockets of a batch probe; `null` when that fails. See io/linux/batch-probe-sockets.ts. */
+export async function openBatchProbeSockets(target: BatchProbeTarget): Promise<BatchProbeSockets | null> {
+  const { openProbeSockets } = await import('./io/linux/batch-probe-sockets.ts')
+  const { EchoFrames } = await import('./encap/echo-frame.ts')
+  return openProbeSockets(new EchoFrames(target, Math.floor(Math.random() * 2 ** 16)))
 }
 
 /** Loads the probes that start in the namespace of a pod; see io/linux/connection-probe.ts. */

@@ -5,7 +5,7 @@ import type { TunnelName } from './overhead.ts'
 import { UdpEncapsulation } from './udp.ts'
 import { VxlanEncapsulation } from './vxlan.ts'
 
-interface TunnelSettings {
+export interface TunnelSettings {
   readonly encapsulation: TunnelName
   readonly vni: number
   readonly mac: number

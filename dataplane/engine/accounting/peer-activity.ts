@@ -17,7 +17,7 @@ const RECEIVED_BYTES = 4
 const LAST_RECEIVED = 5
 const PATH_LIMIT = 6
 const ANSWERS = 7
-const BATCHED_PACKETS = 8
+const BATCHED_BYTES = 8
 const CELLS = 9
 /** Result of a lookup for an ID that belongs to no peer. */
 const NONE = -1
@@ -33,8 +33,8 @@ export interface PeerTraffic {
   readonly lastReceivedMs: number
   /** Grows with received packets that prove that the peer receives ours (inbound/answers.ts); absent while there are none. */
   readonly answers?: number
-  /** Packets that the engine has put into batches for the peer, whether or not they left; absent while there are none. */
-  readonly batchedPackets?: number
+  /** Bytes that the engine has put into batches for the peer, whether or not they left; absent while there are none. */
+  readonly batchedBytes?: number
 }
 
 /** Memory for the cells of a table's peers. */
@@ -87,9 +87,9 @@ export class PeerActivity {
     cells[cell + LAST_SENT] = this.#now
   }
 
-  batched(peer: number, packets: number): void {
+  batched(peer: number, bytes: number): void {
     const cell = this.#cellOf(peer)
-    if (cell !== NONE) this.#cells[cell + BATCHED_PACKETS]! += packets
+    if (cell !== NONE) this.#cells[cell + BATCHED_BYTES]! += bytes
   }
 
   received(peer: number, packets: number, bytes: number, answers = 0): void {
@@ -175,7 +175,7 @@ export function mergeTraffic(
 }
 
 function isSilent(cells: Float64Array, at: number): boolean {
-  return cells[at + SENT_PACKETS] === 0 && cells[at + RECEIVED_PACKETS] === 0 && cells[at + BATCHED_PACKETS] === 0
+  return cells[at + SENT_PACKETS] === 0 && cells[at + RECEIVED_PACKETS] === 0 && cells[at + BATCHED_BYTES] === 0
 }
 
 function trafficAt(cells: Float64Array, at: number): PeerTraffic {
@@ -187,7 +187,7 @@ function trafficAt(cells: Float64Array, at: number): PeerTraffic {
     receivedBytes: cells[at + RECEIVED_BYTES]!,
     lastReceivedMs: cells[at + LAST_RECEIVED]!,
     ...answersField(cells[at + ANSWERS]!),
-    ...batchedField(cells[at + BATCHED_PACKETS]!),
+    ...batchedField(cells[at + BATCHED_BYTES]!),
   }
 }
 
@@ -195,8 +195,8 @@ function answersField(answers: number): Pick<PeerTraffic, 'answers'> | null {
   return answers === 0 ? null : { answers }
 }
 
-function batchedField(batchedPackets: number): Pick<PeerTraffic, 'batchedPackets'> | null {
-  return batchedPackets === 0 ? null : { batchedPackets }
+function batchedField(batchedBytes: number): Pick<PeerTraffic, 'batchedBytes'> | null {
+  return batchedBytes === 0 ? null : { batchedBytes }
 }
 
 function add(total: Map<UnderlayAddress, PeerTraffic>, address: UnderlayAddress, more: PeerTraffic): void {
@@ -215,6 +215,6 @@ export function sumTraffic(one: PeerTraffic, other: PeerTraffic): PeerTraffic {
     receivedBytes: one.receivedBytes + other.receivedBytes,
     lastReceivedMs: Math.max(one.lastReceivedMs, other.lastReceivedMs),
     ...answersField((one.answers ?? 0) + (other.answers ?? 0)),
-    ...batchedField((one.batchedPackets ?? 0) + (other.batchedPackets ?? 0)),
+    ...batchedField((one.batchedBytes ?? 0) + (other.batchedBytes ?? 0)),
   }
 }

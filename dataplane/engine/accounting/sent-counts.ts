@@ -37,7 +37,7 @@ export function countSent(
     const bytes = batch.bytes[message]! - packets * encapBytes
     counters.add(messageSizeCellOf(packets), 1)
     counters.add(MESSAGES_PACKETS, packets)
-    if (packets > 1) activity?.batched(batch.peer[message]! | 0, packets)
+    if (packets > 1) activity?.batched(batch.peer[message]! | 0, bytes)
     if (errno === 0 || errno === EINPROGRESS) activity?.sent(batch.peer[message]! | 0, packets, bytes)
     if (errno === EINPROGRESS) continue
     if (errno !== 0 && isProbe?.(message)) {

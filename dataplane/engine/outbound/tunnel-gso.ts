@@ -71,7 +71,7 @@ export class TunnelGso {
     counters.add(SENT, 1)
     countMessage(counters, whole.segments, bytes)
     activity.sent(whole.peer, whole.segments, bytes)
-    activity.batched(whole.peer, whole.segments)
+    activity.batched(whole.peer, bytes)
     return true
   }
 }

@@ -15,6 +15,7 @@ const MAX_REPLIES = 1024
 const X_IS_K = 0x01
 const X_IS_IPV4_HEADER_LENGTH = 0xb1
 const A_IS_BYTE_AT_X_PLUS_K = 0x50
+const A_IS_HALF_WORD_AT_X_PLUS_K = 0x48
 const A_IS_WORD_AT_X_PLUS_K = 0x40
 const JUMP_IF_A_IS_K = 0x15
 const ACCEPT_K_BYTES = 0x06
@@ -33,27 +34,38 @@ export interface EchoSocket {
   close(): void
 }
 
-/** Returns the socket, or an errno: EPERM without CAP_NET_RAW, EAFNOSUPPORT if the kernel lacks the family. */
-export function openEcho(family: keyof typeof FAMILIES): EchoSocket | number {
+/** Opens a raw socket that receives only the echo replies with that identifier and, if given, that sequence. Returns it or -errno. */
+export function openReplySocket(family: keyof typeof FAMILIES, identifier: number, sequence?: number): number {
   const { domain, protocol, icmp, findIcmp } = FAMILIES[family]
   const fd = libc.socket(domain, SOCK_RAW | SOCK_NONBLOCK | SOCK_CLOEXEC, protocol)
-  if (fd < 0) return -fd
-  const identifierAndSequence = icmpv4.KEEPALIVE_IDENTIFIER * 2 ** 16 + randomInt(2 ** 16)
+  if (fd < 0) return fd
+  const load = sequence === undefined ? A_IS_HALF_WORD_AT_X_PLUS_K : A_IS_WORD_AT_X_PLUS_K
+  const wanted = sequence === undefined ? identifier : identifier * 2 ** 16 + sequence
   // Without the filter, the replies to other programs could fill the queue.
   const attached = libc.attachFilter(fd, [
     [findIcmp, 0, 0, 0],
     [A_IS_BYTE_AT_X_PLUS_K, 0, 0, 0],
     [JUMP_IF_A_IS_K, 0, 3, icmp.TYPE_ECHO_REPLY],
-    [A_IS_WORD_AT_X_PLUS_K, 0, 0, icmpv4.REST_OFFSET],
-    [JUMP_IF_A_IS_K, 0, 1, identifierAndSequence],
+    [load, 0, 0, icmpv4.REST_OFFSET],
+    [JUMP_IF_A_IS_K, 0, 1, wanted],
     [ACCEPT_K_BYTES, 0, 0, 0xffff],
     [ACCEPT_K_BYTES, 0, 0, 0],
   ])
   if (attached < 0) {
     libc.close(fd)
-    return -attached
+    return attached
   }
   readSenders(fd) // discards what arrived before the filter
+  return fd
+}
+
+/** Returns the socket, or an errno: EPERM without CAP_NET_RAW, EAFNOSUPPORT if the kernel lacks the family. */
+export function openEcho(family: keyof typeof FAMILIES): EchoSocket | number {
+  const sequence = randomInt(2 ** 16)
+  const fd = openReplySocket(family, icmpv4.KEEPALIVE_IDENTIFIER, sequence)
+  if (fd < 0) return -fd
+  const { icmp } = FAMILIES[family]
+  const identifierAndSequence = icmpv4.KEEPALIVE_IDENTIFIER * 2 ** 16 + sequence
   const request = new Uint8Array(icmpv4.HEADER_LEN)
   const view = new DataView(request.buffer)
   icmpv4.write(view, 0, icmp.TYPE_ECHO_REQUEST, 0, identifierAndSequence)

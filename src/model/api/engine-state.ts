@@ -6,6 +6,7 @@ import type {
   TableAdditions,
   UnderlayAddress,
 } from '../../../dataplane/index.ts'
+import type { BatchProbeTarget } from '../../../dataplane/internal.ts'
 
 /** All that determines the decisions of the engine of one tunnel. `askEngines` (daemon-tables.ts) reads those of a daemon. */
 export interface EngineState {
@@ -19,4 +20,15 @@ export interface EngineState {
   readonly generation: number
   /** The largest inner packet towards a peer, in bytes, where outer DF is set and the path is limited. Default: none. */
   readonly pathLimits?: readonly (readonly [peer: UnderlayAddress, bytes: number])[]
+}
+
+/** Returns how to probe a peer with the largest packets that the engine sends it; `null` if the engine has no such peer. */
+export function batchProbeTarget(engine: EngineState, address: UnderlayAddress): BatchProbeTarget | null {
+  const { settings, entries, pathLimits = [] } = engine
+  const peer = entries.find(({ vtep }) => vtep.underlayAddress === address)
+  if (peer === undefined) return null
+  const source = typeof peer.prefix.address === 'number' ? settings.overlayAddress : settings.overlayIpv6
+  if (source === null) return null
+  const packetBytes = new Map(pathLimits).get(address) ?? settings.mtuBytes
+  return { tunnel: settings, source, peer, packetBytes }
 }

@@ -3,6 +3,7 @@
 // log and docs/conditions.md are rendered from it. No code compares a message. The rows stand in conditions/.
 
 import type { Remedy } from '../../base/remedy.ts'
+import { BATCH_CONDITIONS } from './conditions/batches.ts'
 import { CLOUD_CONDITIONS } from './conditions/cloud.ts'
 import { CPU_CONDITIONS } from './conditions/cpu.ts'
 import { DEVICE_CONDITIONS } from './conditions/device.ts'
@@ -21,6 +22,7 @@ export type { ConditionAbout, ConditionLines, ConditionSeverity }
 
 export const CONDITIONS = {
   ...NODE_CONDITIONS,
+  ...BATCH_CONDITIONS,
   ...STORE_CONDITIONS,
   ...DEVICE_CONDITIONS,
   ...HOST_CONDITIONS,

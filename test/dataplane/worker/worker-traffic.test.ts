@@ -54,9 +54,9 @@ test('what is sent is counted for its peer alone, packets and inner bytes, with 
 test('packets count as batched only if they share a send', () => {
   const { a, traffic } = pairWithTraffic()
   a.sendFromTun(toPeer())
-  expect(traffic.traffic().get(PEER)).not.toHaveProperty('batchedPackets')
+  expect(traffic.traffic().get(PEER)).not.toHaveProperty('batchedBytes')
   a.sendFromTun(toPeer(), toPeer(), toPeer())
-  expect(traffic.traffic().get(PEER)).toMatchObject({ sentPackets: 4, batchedPackets: 3 })
+  expect(traffic.traffic().get(PEER)).toMatchObject({ sentPackets: 4, batchedBytes: 3 * 128 })
 })
 
 test('a super-packet counts as the packets that it stands for', () => {

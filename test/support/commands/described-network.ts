@@ -3,6 +3,7 @@
 
 import { parseIpPrefix } from '../../../dataplane/index.ts'
 import { BACKENDS } from '../../../src/config/backend-rows.ts'
+import type { BatchVerdict } from '../../../src/host/batch-probe.ts'
 import type { EchoOptions, EchoResult } from '../../../src/host/echo.ts'
 import { type Flow, podFlows } from '../../../src/host/flows.ts'
 import type { Hop } from '../../../src/host/routes/route-lookup.ts'
@@ -60,6 +61,8 @@ export function withMtu(local: PathOrigin, mtuBytes: number): PathOrigin {
 }
 
 export interface Network {
+  /** The result of the test of batches; default: `unknown`. */
+  readonly batches?: BatchVerdict
   /** Addresses that answer. */
   readonly answers: readonly string[]
   /** Largest packet that passes to each, bytes; default everything. */
@@ -115,6 +118,7 @@ export function probesOf(network: Network) {
       ruleset: savedRules('ipv4', ...(network.rules ?? [])),
       flows: flowsOf(path, network),
     }),
+    batches: async () => network.batches ?? 'unknown',
     traceDrop: async () => null,
     now: () => NOW,
   }

@@ -35,8 +35,11 @@ export function describeWireChecksums(lab: () => Lab, wanted: number): void {
       const found = frames.map((_, index) => index).filter(wrong)
       const fields = found.slice(0, 5).map((index) => Object.fromEntries(dissected[index]!))
       expect(found, JSON.stringify(fields)).toEqual([planted])
+      // The daemon's batch probes are pings of IPv4, whichever family the pods use.
+      const headersOf = (index: number) =>
+        values(index, 'icmp.checksum.status').length > 0 ? `${GOOD},${GOOD}` : headers
       const unchecked = (index: number) =>
-        values(index, 'ip.checksum.status').join() !== headers ||
+        values(index, 'ip.checksum.status').join() !== headersOf(index) ||
         values(index, 'udp.checksum.status')[0] !== GOOD ||
         values(index, 'vxlan.vni').join() !== '1'
       expect(frames.map((_, index) => index).filter(unchecked)).toEqual([planted].filter(unchecked))

@@ -23,6 +23,7 @@ import { ConflictingRouteWatch } from '../routes/conflicting-route-watch.ts'
 import { allCarried } from '../routes/peer-route-plan.ts'
 import type { RouteTools } from '../routes/peer-routes.ts'
 import type { TablePolicy } from '../routes/table-additions.ts'
+import { BatchSupervisor } from './batch-supervisor.ts'
 import { DeviceSupervisor } from './device-supervisor.ts'
 import { openTunnelGso } from './open-tunnel-gso.ts'
 import { findOwnVtep, refuseGroupPolicy, removeOwnVtep, transmitDropped } from './overlay-device.ts'
@@ -65,6 +66,7 @@ interface Started {
   node: LocalVtep
   /** `null` where tunnel GSO is not used. */
   tunnelGso: TunnelGsoSupervisor | null
+  readonly batches: BatchSupervisor
   /** Set when a move failed after it had stopped the workers: there are none until the next move. */
   stoppedEngine: Condition | null
 }
@@ -113,7 +115,11 @@ export class UserspaceBackend implements TunnelBackend {
       this.#loop?.kick()
     }
     const onChange = () => options.onChange?.()
-    const onActive = () => (this.#phase.name === 'started' ? this.#phase.tunnelGso?.wake() : undefined)
+    const onActive = () => {
+      if (this.#phase.name !== 'started') return
+      this.#phase.tunnelGso?.wake()
+      this.#phase.batches.wake()
+    }
     this.#workers = new WorkerPool({ settings, clock, log, onStall, onDeviceFailed, onChange, onActive })
     this.#table = new TableSupervisor(tools, settings)
     this.#conflicts = new ConflictingRouteWatch({ table, log })
@@ -156,7 +162,15 @@ export class UserspaceBackend implements TunnelBackend {
     }
     if (this.#phase.name !== 'open') throw new Error('the backend is not prepared')
     const { sockets } = this.#phase
-    const started: Started = { name: 'started', node, tunnelGso: null, stoppedEngine: null }
+    const batches = new BatchSupervisor({
+      ...this.#options.tools,
+      settings: this.#settings,
+      workers: this.#workers,
+      node: () => started.node,
+      peerCount: () => this.#peers.length,
+      engine: () => this.#engineState(started.node),
+    })
+    const started: Started = { name: 'started', node, tunnelGso: null, batches, stoppedEngine: null }
     this.#phase = started
     await this.#device.configure(node)
     if (this.#settings.tunnelGso || this.#settings.autoTunnelGso) started.tunnelGso = await this.#openTunnelGso(started)
@@ -274,11 +288,12 @@ export class UserspaceBackend implements TunnelBackend {
     return this.#setPeersNow(this.#running(), peers)
   }
 
-  async #setPeersNow({ node, tunnelGso }: Started, peers: readonly Lease[]): Promise<number> {
+  async #setPeersNow({ node, tunnelGso, batches }: Started, peers: readonly Lease[]): Promise<number> {
     if (this.#workers.group === null) throw new Error('no dataplane worker is running')
     this.#peers = peers
     this.#loop?.kick() // there may be routes that conflict with new peers
     await this.#workers.replaceTable(this.#table.plan(peers, node))
+    batches.onPeers()
     await tunnelGso?.recheck()
     return this.#workers.generation
   }
@@ -291,6 +306,7 @@ export class UserspaceBackend implements TunnelBackend {
     await this.#stopWorkers()
     const phase = this.#phase
     if (phase.name === 'started') {
+      phase.batches.stop()
       await phase.tunnelGso?.close()
       phase.tunnelGso = null
       if (mode === 'remove') await removeOverlayLink(phase.node.deviceName)
@@ -309,6 +325,7 @@ export class UserspaceBackend implements TunnelBackend {
       ...unreadable,
       ...(this.#table.table?.conditions ?? []),
       this.#workers.priority.refusal,
+      started?.batches.condition ?? null,
     ].filter((found) => found !== null)
     return {
       dataplane: 'userspace',
@@ -372,6 +389,7 @@ export class UserspaceBackend implements TunnelBackend {
       await this.#move(started, node).catch(() => {})
       return { retryInMs: REST_MS }
     }
+    started.batches.onHostChange()
     const isDeviceRead = await this.#device.repair(node, (...fds) => this.#workers.group?.replaceDevice(...fds))
     const areRoutesRead = await this.#conflicts.check(node, this.#peers)
     return isDeviceRead && areRoutesRead && this.#impairment(started) === null ? 'in-sync' : { retryInMs: REST_MS }

@@ -9,7 +9,7 @@ import {
   type UnderlayAddress,
   type WorkerGroup,
 } from '../../../../dataplane/index.ts'
-import type { Feature } from '../../../../dataplane/linux.ts'
+import type { Feature, FeatureName } from '../../../../dataplane/linux.ts'
 import type { Log } from '../../../base/log.ts'
 import { memoizeLast } from '../../../base/memoize.ts'
 import { sumCounters } from '../report.ts'
@@ -18,6 +18,10 @@ type Counts = Readonly<Record<string, number>>
 
 /** Prefix of the counters of refused features. */
 const DOWNGRADE = 'downgrade.'
+
+const REFUSED = 'refused by the kernel at run time'
+/** The kernel answers both causes with the same errno. */
+const BATCHES_REFUSED = `${REFUSED}, because checksum offload (tx-checksumming) is off or the path uses IPsec; the daemon retries every minute`
 
 export type CountingWorkers = Pick<WorkerGroup, 'counters' | 'traffic' | 'pathLimits' | 'restarts'>
 
@@ -55,7 +59,7 @@ export class WorkerCounters {
   /** Takes and logs the new state of the feature that the control plane switches. */
   switch(feature: Feature): void {
     this.#switched = feature
-    if (feature.on) this.#log.info('feature-used', `${feature.name} is used: ${feature.why}`, { feature: feature.name })
+    if (feature.on) this.#logUse(feature)
     else if (feature.downgrade) this.#logDowngrade(feature)
   }
 
@@ -65,7 +69,7 @@ export class WorkerCounters {
 
   /** Keeps the sums of workers that have ended. */
   close(): void {
-    this.#counted = this.#sums()
+    this.#counted = this.sums()
     this.#traffic = this.traffic()
     this.#restarts = this.workerRestarts()
     this.#workers = null
@@ -74,21 +78,31 @@ export class WorkerCounters {
   /** The engine tries again the features that it has disabled at run time. */
   tryAgain(): void {
     this.#features = this.#initial
-    this.#tried = this.#sums()
+    this.#tried = this.sums()
+  }
+
+  /** Takes and logs that a feature which was refused at run time works again. */
+  restore(name: FeatureName): void {
+    const initial = this.#initial.find((feature) => feature.name === name)
+    if (initial === undefined || this.features().includes(initial)) return
+    this.#features = this.#features.map((feature) => (feature.name === name ? initial : feature))
+    this.#tried = { ...this.#tried, [DOWNGRADE + name]: this.sums()[DOWNGRADE + name] ?? 0 }
+    this.#logUse(initial)
   }
 
   /** Counters of the backend, except those that only the device and the sockets know. */
   counters(): Counts {
-    return this.#published(this.#sums(), ...this.features())
+    return this.#published(this.sums(), ...this.features())
   }
 
   /** Offloads of the driver. Logs those that the engine has disabled since the last call, because the kernel refused them. */
   features(): readonly Feature[] {
-    const counts = this.#sums()
+    const counts = this.sums()
     this.#features = this.#features.map((feature) => {
       const name = DOWNGRADE + feature.name
       if (!feature.on || (counts[name] ?? 0) <= (this.#tried[name] ?? 0)) return feature
-      const disabled: Feature = { ...feature, on: false, why: 'refused by the kernel at run time', downgrade: true }
+      const why = feature.name === 'udp-gso' ? BATCHES_REFUSED : REFUSED
+      const disabled: Feature = { ...feature, on: false, why, downgrade: true }
       this.#logDowngrade(disabled)
       return disabled
     })
@@ -111,8 +125,13 @@ export class WorkerCounters {
     return restarts ?? this.#restarts
   }
 
-  #sums(): Counts {
+  /** The counters of the workers, in which `downgrade.*` counts each refusal. */
+  sums(): Counts {
     return this.#add(this.#counted, this.#workers?.counters() ?? {})
+  }
+
+  #logUse({ name, why }: Feature): void {
+    this.#log.info('feature-used', `${name} is used: ${why}`, { feature: name })
   }
 
   #logDowngrade({ name, why }: Feature): void {

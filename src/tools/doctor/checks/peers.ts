@@ -96,11 +96,12 @@ function peerSteps({ survey }: Facts): Finding[] {
 
 /** Returns whether a step has found a fault that no other check reports. */
 function isUnreported(
-  { name, verdict, obstacle }: StepResult,
+  { name, verdict, obstacle, batches }: StepResult,
   { row, podSides }: PeerReport,
   isBrief: boolean,
 ): boolean {
   if (obstacle !== undefined) return obstacle === 'traced'
+  if (batches === 'lost') return false
   const rows = tunnelRows(row)
   if (row.ipv6Ms === null || rows.some(({ refused, whole, loss }) => refused || !whole || loss)) return false
   // A brief run sends too few pings to count them, and does not measure a link beyond the needs of pods.
@@ -143,12 +144,16 @@ function about(row: TunnelRow, symptom: Symptom | null): RowFinding[] {
 function evaluatePeer({ row, steps }: PeerReport, local: PathOrigin): RowFinding[] {
   const { publicIp, subnet, ipv6Tunnel, ipv6Ms, vtepMs } = row
   const remedyOf = (step: StepResult['name']) => steps.find(({ name }) => name === step)?.next ?? null
-  const found = about(row, evaluateTunnel(row, local.tunnels.ipv4, local, remedyOf('sizes')))
+  // The fragments of a ping share a batch, so a path that loses batches proves nothing about fragments.
+  const losesBatches = steps.some(({ batches }) => batches === 'lost')
+  const evaluate = (one: TunnelRow, tunnel: TunnelDevice, step: StepResult['name']) =>
+    evaluateTunnel(losesBatches ? { ...one, fragmented: true } : one, tunnel, local, remedyOf(step))
+  const found = about(row, evaluate(row, local.tunnels.ipv4, 'sizes'))
   if (ipv6Tunnel !== undefined) {
     // The host is down, or no program listens there.
     const isGone = (tunnel: TunnelRow) => tunnel.refused || (tunnel.vtepMs === null && tunnel.underlayMs === null)
     if (isGone(row) && isGone(ipv6Tunnel)) return found
-    const ofIpv6 = evaluateTunnel(ipv6Tunnel, local.tunnels.ipv6, local, remedyOf('sizes-ipv6'))
+    const ofIpv6 = evaluate(ipv6Tunnel, local.tunnels.ipv6, 'sizes-ipv6')
     return [...found, ...about(ipv6Tunnel, ofIpv6)]
   }
   if (vtepMs === null || ipv6Ms !== null || row.loss?.kind === 'per-flow') return found

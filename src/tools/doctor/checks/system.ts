@@ -20,6 +20,7 @@ import {
   type ModuleSupport,
   type Reading,
 } from '../facts.ts'
+import { lostBatches } from './batches.ts'
 
 export const SYSTEM_CHECKS: readonly Check[] = [
   // First, because no other remedy helps a host without TUN.
@@ -147,7 +148,8 @@ function fileLimit({ openFileLimit }: Facts): Finding[] {
 const DAMAGED_FROM = [7, 0, 0] as const
 const CORRECT_FROM = [7, 1, 5] as const
 
-function udpSegments({ kernelRelease, view }: Facts): Finding[] {
+function udpSegments(facts: Facts): Finding[] {
+  const { kernelRelease, view } = facts
   const damaged = isKernelAtLeast(kernelRelease, DAMAGED_FROM) && !isKernelAtLeast(kernelRelease, CORRECT_FROM)
   const isOn = view.status?.features['udp-gso']?.on === true
   if (damaged && isOn) {
@@ -155,6 +157,8 @@ function udpSegments({ kernelRelease, view }: Facts): Finding[] {
     return [error(`kernel ${kernelRelease} damages segmented UDP sends, and they are switched on`, remedy)]
   }
   if (view.status?.dataplane === 'kernel') return []
+  const lost = lostBatches(facts)
+  if (lost.length > 0) return lost
   if (damaged) return [note(`kernel ${kernelRelease} damages segmented UDP sends; they are off by default`)]
   return [ok('segmented UDP sends are not known to be damaged')]
 }
@@ -178,11 +182,9 @@ function udpMerging({ kernelRelease, view }: Facts): Finding[] {
 
 function features({ view: { status } }: Facts): Finding[] {
   if (status === null) return []
-  const found = Object.entries(status.features).map(([name, { on, why }]) => {
-    if (on) return ok(`${name} is on: ${why}`)
-    const givenUp = (status.counters[`downgrade.${name}`] ?? 0) > 0
-    return note(`${name} is ${givenUp ? 'given up' : 'off'}: ${why}`)
-  })
+  const found = Object.entries(status.features).map(([name, { on, why }]) =>
+    on ? ok(`${name} is on: ${why}`) : note(`${name} is off: ${why}`),
+  )
   if (status.driver !== 'dgram') return found
   return [...found, note("outer ECN is neither sent nor seen: Node's sockets have no TOS (--driver dgram)")]
 }

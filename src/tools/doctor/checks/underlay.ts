@@ -44,6 +44,7 @@ import {
 import { describeLoss, isSevereLoss, lossRemedy } from '../ping/loss.ts'
 import { PEERS_ASKED } from '../ping/peer-survey.ts'
 import { droppedSourceRemedy, droppedSourceText, type PodSourceProbe, sourceFilterRemedy } from '../ping/pod-source.ts'
+import { batchOffloads, lostBatches } from './batches.ts'
 import { firewallPort } from './flows.ts'
 import { largePackets } from './peers.ts'
 
@@ -145,7 +146,8 @@ function podsWithLargerMtu({ podPorts }: Facts, bridge: string, overlayMtu: numb
   return [warning(message, engineNetworkRemedy(bridge) ?? 'delete these pods or containers, and create them again')]
 }
 
-function offloads({ offloads: reading, view }: Facts): Finding[] {
+function offloads(facts: Facts): Finding[] {
+  const { offloads: reading, view } = facts
   if (view.status?.node == null) return []
   // No packet depends on this check: the kernel turns large-receive-offload off where it forwards.
   if (reading === null) return [note('offloads are not listed: ethtool is not installed', installCommand(['ethtool']))]
@@ -160,10 +162,8 @@ function offloads({ offloads: reading, view }: Facts): Finding[] {
     const message = `${name} has generic-receive-offload off: datagrams arrive one by one, not in GRO batches`
     found.push(note(message, shellCommand('ethtool', '-K', name, 'gro', 'on')))
   }
-  if (reading.value['tx-udp-segmentation'] === false && backendOf(view.status).protocol === 'udp') {
-    found.push(note(`${name} has tx-udp-segmentation off: the kernel segments GSO batches in software`))
-  }
-  return found.length === 0 ? [ok(`offloads of ${name} are right`)] : found
+  if (backendOf(view.status).protocol === 'udp') found.push(...batchOffloads(view.status, name, reading.value))
+  return found.length === 0 && lostBatches(facts).length === 0 ? [ok(`offloads of ${name} are right`)] : found
 }
 
 export function holdersOf({ holders }: PortSocket): string {

@@ -5,6 +5,7 @@ import { icmpv4 } from '../../../../dataplane/index.ts'
 import { inOneLine } from '../../../base/errors.ts'
 import { familyOf, type IpFamily } from '../../../base/ip-family.ts'
 import { memoizeByObject } from '../../../base/memoize.ts'
+import type { BatchVerdict } from '../../../host/batch-probe.ts'
 import { type EchoOptions, type EchoResult, echo } from '../../../host/echo.ts'
 import { traceDrop } from '../../../host/firewall/verdict/nft-trace.ts'
 import type { HostFlows } from '../../../host/flows.ts'
@@ -21,6 +22,7 @@ import { underlayAddressesOf } from '../../node/family.ts'
 import type { NodeView } from '../../node/node-view.ts'
 import { type Path, type PathOrigin, pathOriginOf } from '../../node/path.ts'
 import { FLOW_PARTS, routeHostFlows } from '../node-flows.ts'
+import { askBatches } from './batches.ts'
 import { type ForwardingQuestion, type PeerForwarding, probeForwarding } from './forwarding.ts'
 import { findLargest, type LargestPacket, type SizeResult } from './sizes.ts'
 
@@ -34,6 +36,8 @@ export interface Probes {
   podAddress(family: IpFamily): Promise<string | null>
   isOwnAddress(address: number | bigint): boolean
   askTunnel(address: string, transport: TunnelTransport): Promise<UdpResponse>
+  /** Tests whether the daemon's batches reach the peer with that underlay address. Never rejects. */
+  batches(publicIp: string, signal?: AbortSignal): Promise<BatchVerdict>
   /** The firewall of this host, and the routes of the packets along a path. */
   flowsAlong(path: Path): Promise<HostFlows>
   /** Returns the firewall rule that drops datagrams of the tunnel to a peer while `probe` runs; `null` if none is found. */
@@ -152,6 +156,7 @@ export function networkProbes(view: NodeView): Probes {
           : askUdpPort(address, port, localAddress, REFUSAL_WAIT_MS)
       return response.catch(() => 'silent' as const)
     },
+    batches: (publicIp, signal) => askBatches(view, publicIp, signal),
     flowsAlong: memoizeByObject(async (path: Path) => routeHostFlows(view, await readHost(FLOW_PARTS), [path])),
     traceDrop,
     now: Date.now,

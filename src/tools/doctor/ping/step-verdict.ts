@@ -34,6 +34,8 @@ export interface StepVerdict {
   readonly obstacle?: 'judged' | 'traced'
   /** Present if some probes pass and others do not. */
   readonly loss?: PacketLoss
+  /** Present for the step `sizes` if the test of batches has reached a verdict. */
+  readonly batches?: 'arrive' | 'lost'
 }
 
 export type StepName = 'store' | `${StepKind}${Path['suffix']}`

@@ -13,6 +13,7 @@ import type { Path, StepKind } from '../../node/path.ts'
 import { handshakeInWords, natCause, silenceCauses } from '../../node/wireguard-session.ts'
 import { blockOf } from '../../why/passage.ts'
 import { firewallFindings, routeFindings } from '../flow-findings.ts'
+import { withBatches } from './batches.ts'
 import { describeLoss, despiteLoss, lossRemedy } from './loss.ts'
 import { askSize, largestTo, type PeerHost, type UnderlayResponse } from './network.ts'
 import { askOnce, type PingRun } from './ping-run.ts'
@@ -25,7 +26,7 @@ export const STEPS: Readonly<Record<StepKind, Step>> = {
   underlay: underlayStep,
   vtep: vtepStep,
   route: routeStep,
-  sizes: (path, run) => (path.kind === 'tunnel' ? tunnelSizesStep(path, run) : linkSizesStep(path, run)),
+  sizes: sizesStep,
   'pod-side': podSideStep,
 }
 
@@ -187,6 +188,13 @@ function pending({ subnet, why, remedy }: Path): StepVerdict {
 export const RETRY_REMEDY = 'the daemon tries again by itself; its log shows each change'
 
 const NOT_MEASURED = outcome('unproven', 'small pings are lost too, as under a rate limit')
+
+async function sizesStep(path: Path, run: PingRun): Promise<StepVerdict> {
+  if (path.kind === 'route') return linkSizesStep(path, run)
+  const sizes = await tunnelSizesStep(path, run)
+  if (sizes.verdict !== 'good' && sizes.verdict !== 'warning') return sizes
+  return withBatches(sizes, await run.probes.batches(path.publicIp, run.signal), path)
+}
 
 /** Measures tunnel and underlay at the same time. */
 async function tunnelSizesStep(path: Path, run: PingRun): Promise<StepVerdict> {

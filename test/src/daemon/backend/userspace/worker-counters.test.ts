@@ -124,13 +124,24 @@ describe('a feature', () => {
     const { counters, refusals, logged, gso } = started()
     refusals['downgrade.udp-gso'] = 1
     expect(gso()).toEqual({ on: false, downgrades: 1 })
-    expect(counters.features()[0]?.why).toBe('refused by the kernel at run time')
+    expect(counters.features()[0]?.why).toMatch(/^refused by the kernel at run time, .*checksum offload.*IPsec/)
     expect(logged()).toEqual(['tun-uso', 'udp-gso'])
     counters.tryAgain()
     expect(gso()).toEqual({ on: true, downgrades: 0 })
     refusals['downgrade.udp-gso'] = 2
     expect(gso()).toEqual({ on: false, downgrades: 1 })
     expect(logged()).toEqual(['tun-uso', 'udp-gso', 'udp-gso'])
+  })
+
+  test('that works again is logged and on, until the next refusal', () => {
+    const { log, counters, refusals, gso } = started()
+    refusals['downgrade.udp-gso'] = 3
+    counters.restore('udp-gso')
+    counters.restore('udp-gso')
+    expect(gso()).toEqual({ on: true, downgrades: 0 })
+    expect(log.messages('feature-used')).toEqual(['udp-gso is used: 127 segments a send'])
+    refusals['downgrade.udp-gso'] = 4
+    expect(gso()).toEqual({ on: false, downgrades: 1 })
   })
 
   test.each([true, false])('is on again for new workers (refusal noticed: %s)', (isNoticed) => {

@@ -95,10 +95,10 @@ testCheck('udp-merging', [
 
 testCheck('features', [
   [
-    'one given up',
+    'one that the kernel has refused',
     withStatus({ ...feature('udp-gro', false), counters: { 'downgrade.udp-gro': 1 } }),
     'note',
-    /udp-gro is given up: because/,
+    /udp-gro is off: because/,
   ],
   ['one that works', withFeature('udp-gro', true, '6.12.1'), 'ok', /udp-gro is on: because/],
   ["Node's own sockets", withStatus({ driver: 'dgram' }), 'note', /outer ECN is neither sent nor seen/],

@@ -128,7 +128,7 @@ async function runWithTunnels(
     const client = await TunnelClient.connect(server, credentials)
     const load = new ResidentLoad(client.signal)
     try {
-      const plan = await planTwoMachines({ client, tunnels, load }, measures, options.warn)
+      const plan = await planTwoMachines({ client, tunnels, load }, measures)
       const sampleServer = () => client.ask<number>({ verb: 'busy' })
       const result = await runBench(plan, { ...options, signal: client.signal, sampleServer })
       return { result, stoppedBy: client.signal.reason }

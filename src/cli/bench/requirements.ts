@@ -1,7 +1,7 @@
 // What a benchmark needs of its machine, checked before it starts.
 import { FlanneletteError } from '../../base/errors.ts'
 import { isInstalled, MissingProgramError } from '../../host/command.ts'
-import { installCommand } from '../../host/packages.ts'
+import { installStep } from '../../host/packages.ts'
 import { PROGRAMS } from '../../host/programs.ts'
 import { isRoot } from '../../host/user-namespace.ts'
 
@@ -19,6 +19,6 @@ export function requireBenchPrograms(more: readonly string[] = []): void {
   throw new MissingProgramError(
     missing[0],
     'is missing',
-    packages.length > 0 ? `run ${installCommand(packages)}` : null,
+    packages.length > 0 ? installStep('Install the missing programs.', packages) : null,
   )
 }

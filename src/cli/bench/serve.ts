@@ -5,7 +5,9 @@ import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { PRIVATE_RANGES } from '../../base/private-ranges.ts'
 import { placeholder, sh, step, steps } from '../../base/remedy.ts'
 import { shellCommand } from '../../base/shell-command.ts'
+import { terminalOf } from '../../base/terminal.ts'
 import { withPort } from '../../base/text.ts'
+import { paragraph } from '../../base/wrap.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { type BenchServer, type ListeningPoint, serveBench } from '../../lab/bench/remote.ts'
@@ -84,8 +86,8 @@ async function instructions({ address, port }: AddressInfo, secret: string): Pro
         ? `To measure over ${arrival.device}, run as root on the other machine:`
         : `Or over ${arrival.device}:`,
       `  ${shellCommand(...program, '--to', withPort(arrival.local, port), '--secret', secret)}`,
-      ...(closed.length > 0 ? ['Until that run has ended, the firewall of this machine needs these rules:'] : []),
-      ...closed.map((clause) => `  ${clause}`),
+      ...(closed.length > 0 ? ['The firewall of this machine needs these rules until the run has finished:'] : []),
+      ...closed.map((remedy) => paragraph(remedy, terminalOf(process.stdout), '  ').trimEnd()),
     ]
   })
   const { local } = arrivals[0]!
@@ -93,5 +95,5 @@ async function instructions({ address, port }: AddressInfo, secret: string): Pro
     lines.push(`If this machine is behind 1:1 NAT, as in a cloud, type its public address in place of ${local}.`)
   }
   lines.push(`Firewalls on the path must pass ${benchPortsText(port)}.`)
-  return `${lines.join('\n')}\nWaiting for clients; Ctrl-C ends the server.\n`
+  return `${lines.join('\n')}\nWaiting for clients; press Ctrl-C to stop the server.\n`
 }

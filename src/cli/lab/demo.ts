@@ -10,7 +10,7 @@ import { table } from '../../base/table.ts'
 import { paint, type Terminal, terminalOf } from '../../base/terminal.ts'
 import { paragraph } from '../../base/wrap.ts'
 import { isInstalled } from '../../host/command.ts'
-import { installCommand } from '../../host/packages.ts'
+import { installStep } from '../../host/packages.ts'
 import type { LabReport } from '../../lab/lab.ts'
 import { Lab } from '../../lab/lab.ts'
 import { labFiles } from '../../lab/lab-state.ts'
@@ -149,7 +149,10 @@ async function pingEveryPair(lab: Lab, { terminal, isVerbose, show }: Screen): P
 async function measure(lab: Lab, { terminal, show }: Screen, signal: AbortSignal): Promise<boolean> {
   if (!isInstalled('iperf3')) {
     show(
-      paragraph(`not measured, because iperf3 is missing; to see this part: ${installCommand(['iperf3'])}`, terminal),
+      paragraph(
+        installStep('Not measured, because iperf3 is missing. To see this part, install iperf3.', ['iperf3']),
+        terminal,
+      ),
     )
     return true
   }

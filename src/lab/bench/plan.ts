@@ -2,7 +2,7 @@
 import { FlanneletteError, inOneLine, usageError } from '../../base/errors.ts'
 import { withPort } from '../../base/text.ts'
 import { isInstalled } from '../../host/command.ts'
-import { installCommand } from '../../host/packages.ts'
+import { installStep } from '../../host/packages.ts'
 import { PROGRAMS } from '../../host/programs.ts'
 import { LAB_BACKEND_ROWS } from '../backends.ts'
 import type { UnderlayKind } from '../plan.ts'
@@ -65,7 +65,7 @@ function checkPrograms(measures: readonly MeasureName[]): { runnable: MeasureNam
   const programs = [...new Set(others.flatMap(missingPrograms))]
   const packages = programs.map((program) => PROGRAMS.get(program)!.debianPackage)
   const message = `cannot measure ${others.join(', ')} without ${programs.join(', ')}`
-  const remedy = `run ${installCommand(packages)}`
+  const remedy = installStep('Install the missing programs.', packages)
   return { runnable, error: new FlanneletteError('host-command', message, { remedy }) }
 }
 

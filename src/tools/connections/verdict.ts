@@ -129,7 +129,7 @@ export interface Cause {
   /** `on host1`, `in the pod web`. */
   readonly where: string
   readonly text: string
-  readonly notes?: readonly string[] | undefined
+  readonly notes?: readonly Remedy[] | undefined
   readonly remedy?: Remedy | undefined
 }
 

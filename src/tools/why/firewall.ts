@@ -104,7 +104,7 @@ function firewallRemedy(stack: Stack, packet: DescribedPacket, rule: RuleName): 
   const repetition = `${describePacket(packet)} is dropped by ${describeRule(rule)}, which `
   const notes = (isNamed ? [] : dropCauses).map(({ cause, command, remedy }) => {
     const note = cause.replace(repetition, 'that rule ')
-    return command === null && commands.length > 0 ? `${note}; ${remedy}` : note
+    return command === null && commands.length > 0 ? steps(note, remedy) : note
   })
   return { notes, remedy: openingLine(dropCauses) || steps(...dropCauses.map(({ remedy }) => remedy)) }
 }

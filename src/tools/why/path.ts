@@ -44,7 +44,7 @@ export interface Decision {
   readonly dropsTunnel?: true
   /** Set on a doubt that shows a loss, but not its cause. */
   readonly isSymptom?: true
-  readonly notes?: readonly string[]
+  readonly notes?: readonly Remedy[]
   readonly remedy?: Remedy
 }
 

@@ -1,7 +1,10 @@
 // `why` on one damaged node against real connections, and its remedies for real. With RECORD_HOSTS=1 the run writes the hosts
 // that test/src/tools/why/node-scope.test.ts reads.
+
 import { existsSync } from 'node:fs'
 import { afterAll, beforeEach, expect, test } from 'vitest'
+import { remedyText } from '../../../src/base/remedy.ts'
+import { runSteps } from '../../support/commands/remedy-steps.ts'
 import { DamagedNode } from '../../support/why/damaged-node.ts'
 import { DAMAGES } from '../../support/why/damages.ts'
 import { expectExplained, type RecordedHost, recordHost, saveRecordedHosts } from '../../support/why/recorded-host.ts'
@@ -27,8 +30,8 @@ test.for(DAMAGES)('%s', async ([damage, cause, remedy]) => {
   node.shell(damage)
   const host = await recordHost(node, damage)
   recorded.push(host)
-  const [command] = await expectExplained(host, cause)
+  const [advice] = await expectExplained(host, cause)
   if (remedy !== 'mends') return
-  node.shell(command!)
-  await expect.poll(() => node.failingPaths(), { timeout: 15_000, message: command! }).toEqual([])
+  await runSteps(advice, (line) => node.shell(line))
+  await expect.poll(() => node.failingPaths(), { timeout: 15_000, message: remedyText(advice) }).toEqual([])
 })

@@ -123,7 +123,7 @@ export async function routedMachines(pathMtuBytes: number) {
 }
 
 export async function typePrintedRules(machine: Place, output: string): Promise<void> {
-  const commands = [...output.matchAll(/open (?:TCP|UDP) ports? [\d-]+: (.*)/g)].map(([, command]) => command!)
+  const commands = [...output.matchAll(/[Oo]pen (?:TCP|UDP) ports? .*:\n +(.*)/g)].map(([, command]) => command!)
   expect(commands, output).not.toEqual([])
   await mustRunIn(machine, ['sh', '-ec', commands.join('\n')])
 }

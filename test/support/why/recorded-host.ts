@@ -1,7 +1,9 @@
 // Snapshots of the node of damaged-node.ts, with the kernel's responses to the queries of `why`.
+
 import { readFileSync, writeFileSync } from 'node:fs'
 import { isDeepStrictEqual } from 'node:util'
 import { expect } from 'vitest'
+import { type Remedy, remedyText } from '../../../src/base/remedy.ts'
 import { parseNetworkConfig } from '../../../src/config/network-config.ts'
 import { nftChains } from '../../../src/host/firewall/verdict/nft-listing.ts'
 import { type KernelQueries, kernelQueries } from '../../../src/host/kernel-queries.ts'
@@ -116,20 +118,20 @@ function viewOf(host: HostSnapshot) {
 }
 
 /** Expects the cause for each path that has failed, and no certain drop on any other. Returns the remedies. */
-export async function expectExplained({ failing, tables }: RecordedHost, cause: RegExp): Promise<string[]> {
+export async function expectExplained({ failing, tables }: RecordedHost, cause: RegExp): Promise<Remedy[]> {
   const stack = await recordedStack(tables)
-  const remedies = new Set<string>()
+  const remedies = new Map<string, Remedy>()
   expect(failing).not.toEqual([])
   for (const [path, [from, to]] of Object.entries(NODE_PATHS)) {
     const found = causeOfFailure(await askStack(stack, packetOf(from, to, { tcp: 9 })))
     if (failing.includes(path as NodePath)) {
       expect.soft(found?.text ?? 'no cause', `${path} fails`).toMatch(cause)
-      remedies.add(found?.remedy ?? '')
+      remedies.set(remedyText(found?.remedy), found?.remedy ?? '')
     } else {
       expect.soft(found?.result, `${path} works, but ${found?.text}`).not.toBe('stopped')
     }
   }
-  return [...remedies]
+  return [...remedies.values()]
 }
 
 function mapRows(

@@ -1,6 +1,7 @@
 // The ports of a run that the firewall of this machine closes to the other one, with the rules that open them.
 
 import { familyOf } from '../../../base/ip-family.ts'
+import { Command, type Remedy, step, steps } from '../../../base/remedy.ts'
 import { findDropCauses } from '../../../host/firewall/remedy/drop-causes.ts'
 import type { HostRuleset } from '../../../host/firewall/verdict/ruleset.ts'
 import { CLIENT_PORT, fromPorts } from '../../../host/flows.ts'
@@ -38,16 +39,19 @@ export function benchPortsText(controlPort: number): string {
   return `TCP ${list(tcp)} and UDP ${list(udp)} to the server, and UDP ${list(CLIENT_PORTS.udp)} to the client`
 }
 
-/** Returns a clause for each range of closed ports. Rules whose effect is not known close none. */
-export function closedBenchPorts(ports: Ports, arrival: Arrival, ruleset: HostRuleset): string[] {
+/** Returns a remedy for each range of closed ports. Rules whose effect is not known close none. */
+export function closedBenchPorts(ports: Ports, arrival: Arrival, ruleset: HostRuleset): Remedy[] {
   return (['tcp', 'udp'] as const).flatMap((protocol) => {
     const faultsOf = (first: number, last: number) =>
       findDropCauses(flowsOf(arrival, protocol, first, last), ruleset).filter(({ kind }) => kind === 'fault')
     const closed = ports[protocol].filter((port) => faultsOf(port, port).length > 0)
     return rangesOf(closed).map(([first, last]) => {
       const name = first === last ? `port ${first}` : `ports ${first}-${last}`
-      const remedies = faultsOf(first, last).map(({ command, cause }) => command ?? `change the rule by which ${cause}`)
-      return `open ${protocol.toUpperCase()} ${name}: ${remedies.join('; ')}`
+      const open = `Open ${protocol.toUpperCase()} ${name}`
+      const remedies = faultsOf(first, last).map(({ command, cause }) =>
+        command === null ? `${open} by changing this firewall rule: ${cause}.` : step(`${open}.`, new Command(command)),
+      )
+      return steps(...remedies)
     })
   })
 }

@@ -1,6 +1,8 @@
 // The three paths of `bench --to` as a plan: the kernel's tunnel, the bare link, and our tunnel.
+
 import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
 import { familyOf } from '../../../base/ip-family.ts'
+import { prefixed, remedyText, steps } from '../../../base/remedy.ts'
 import { sanitize } from '../../../base/text.ts'
 import { LOAD_PORTS } from '../../responders.ts'
 import { CONTESTANTS, type OpenContestant } from '../contestants.ts'
@@ -40,13 +42,12 @@ const MAX_LINK_MTU_BYTES = 9216
 const TCP_IP_HEADER_BYTES = { ipv4: 40, ipv6: 60 }
 
 /**
- * Builds nothing yet. `warn` receives a line for each range of closed ports.
+ * Builds nothing yet.
  * @throws FlanneletteError `host-command`, also for closed ports
  */
 export async function planTwoMachines(
   { client, tunnels, load }: ClientParts,
   measures: readonly MeasureName[],
-  warn: (line: string) => void,
 ): Promise<BenchPlan> {
   const [own, other] = await Promise.all([
     readOwnFacts(client.ends, client.server.port),
@@ -54,11 +55,16 @@ export async function planTwoMachines(
     load.prepare(),
   ])
   const machines = { client, tunnels, load, own, other }
-  const closed = onEachMachine(machines, ({ closedPorts }) => closedPorts)
-  for (const line of closed) warn(line)
+  // What the server sends stays text, so that it cannot become a command here.
+  const closed = [
+    ...own.closedPorts.map((remedy) => prefixed('On this machine, ', remedy)),
+    ...other.closedPorts.map((remedy) =>
+      prefixed(`On ${client.server.host}, `, sanitize(remedyText(remedy), MAX_REMOTE_CHARACTERS)),
+    ),
+  ]
   if (closed.length > 0) {
-    throw new FlanneletteError('host-command', 'a firewall closes ports of the benchmark', {
-      remedy: 'add the rules above, repeat the command, and delete them afterwards',
+    throw new FlanneletteError('host-command', 'a firewall blocks ports that the benchmark needs', {
+      remedy: steps(...closed, 'Then run the benchmark again, and delete the new rules afterwards.'),
     })
   }
   const probed = { ...machines, pathMtuBytes: await smallerPathMtu(machines) }

@@ -2,8 +2,10 @@
 // is a `BenchRequest` as JSON, `begin` first. Each response is `{"value":…}` or `{"error":…}`.
 //
 // A request holds only numbers and names from the server's tables. The addresses of the tunnels are those of the connection.
+
 import { createHmac, randomInt, timingSafeEqual } from 'node:crypto'
 import type { Socket } from 'node:net'
+import type { Remedy } from '../../../base/remedy.ts'
 import { packageVersion } from '../../../base/version.ts'
 import type { ResponderKind } from '../../responders.ts'
 import { unmapped } from '../remote.ts'
@@ -28,7 +30,7 @@ export interface MachineFacts {
   readonly link: BenchLink
   readonly hasVxlan: boolean
   /** Each with the rule that opens it. */
-  readonly closedPorts: readonly string[]
+  readonly closedPorts: readonly Remedy[]
 }
 
 export interface ControlEnds {

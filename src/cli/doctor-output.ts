@@ -1,8 +1,7 @@
 // Renders doctor's report: as text, short if there are no problems, or as data.
 
 import { diagnosisText } from '../base/diagnosis.ts'
-import { type Remedy, steps } from '../base/remedy.ts'
-import { shellCommand } from '../base/shell-command.ts'
+import { placeholder, type Remedy, sh, step, steps } from '../base/remedy.ts'
 import { table } from '../base/table.ts'
 import { mark, markColumn, paint, type Terminal } from '../base/terminal.ts'
 import { escapeControls, namedFew, pluralize } from '../base/text.ts'
@@ -129,7 +128,7 @@ function findingText(finding: ReportedFinding, terminal: Terminal, verbose: bool
   const arrow = (sentence: Remedy) => paragraph(sentence, terminal, '       → ')
   const cause = explainedBy === undefined ? '' : arrow(`probably follows from the error of ${explainedBy}`)
   if (cause !== '' && !verbose) return line + cause
-  const advice = remedy === null ? '' : arrow(guesses.length === 0 ? remedy : steps(remedy, 'other causes:'))
+  const advice = remedy === null ? '' : arrow(guesses.length === 0 ? remedy : steps(remedy, 'Other possible causes:'))
   const list = guesses.map((guess) => paragraph(guess, terminal, '         - ')).join('')
   const see = severity === 'error' || severity === 'warning' ? `       ${paint('dim', docs, terminal)}\n` : ''
   return line + cause + advice + list + see
@@ -183,8 +182,9 @@ function closingLine(report: DoctorReport): string {
 /** The contents of a bundle, so that the operator can read it before sending it. `path`: `null` for standard output. */
 export function bundleText(path: string | null, files: readonly BundledFile[]): string {
   const rows = files.map(({ name, bytes }) => `  ${String(bytes).padStart(9)}  ${escapeControls(name)}\n`).join('')
-  const read = `read it before you send it: ${shellCommand('tar', '-xOzf', path ?? 'FILE')} | less`
-  return `\n${escapeControls(path ?? 'the bundle')} contains, with secrets masked:\n${rows}${read}\n`
+  const list = sh`tar -xOzf ${path ?? placeholder('FILE')} | less`
+  const read = paragraph(step('Read the bundle before you send it.', list), { colour: false, unicode: true })
+  return `\n${escapeControls(path ?? 'the bundle')} contains, with secrets masked:\n${rows}${read}`
 }
 
 const RESULTS: Readonly<Record<ConnectionRow['result'], string>> = {

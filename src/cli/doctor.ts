@@ -63,7 +63,7 @@ const STANDARD_OUTPUT = ['-', '/dev/stdout']
 
 export function doctorCommand(exit: (code: number) => void): CliCommand {
   const command = new CliCommand('doctor')
-    .description('check this host: kernel, daemon, lease, underlay, routes, firewall, pods; leaves all as it was')
+    .description('check this host: kernel, daemon, lease, underlay, routes, firewall, pods; changes nothing')
     .example('flannelette doctor', 'find what is wrong on this host, and what to do')
     .example(
       'flannelette doctor --preflight --etcd-endpoints http://192.0.2.10:2379',
@@ -77,18 +77,12 @@ export function doctorCommand(exit: (code: number) => void): CliCommand {
       ok: 'nothing is wrong',
       failed: 'an error was found, or a check could not run; with --strict also a warning',
     })
-    .option('-v, --verbose', 'also print checks that passed, notes, and what an error explains', false)
-    .option('--strict', 'exit code 1 also for warnings', false)
-    .option(
-      '--preflight',
-      'check only what a start needs: this host, and the store of the flags below; needs no daemon',
-      false,
-    )
-    .option('--host-only', 'for --preflight: leave out the store, as on a host whose etcd does not exist yet', false)
+    .option('-v, --verbose', 'also print passed checks, notes, and findings that follow from another error', false)
+    .option('--strict', 'exit with code 1 for warnings too', false)
+    .option('--preflight', 'check that a daemon could start: this host, and the store that the flags below name', false)
+    .option('--host-only', 'with --preflight: skip the store, for example if etcd is not set up yet', false)
     .addOption(flanneldOption().conflicts('preflight'))
-    .note(
-      'With --flanneld, the flags of the store replace those of flanneld, and --web-listen serves the page of the node.',
-    )
+    .note("With --flanneld, the store flags override flanneld's own, and --web-listen serves the node's web page.")
     .option('--peers', 'probe every peer through the underlay and the tunnel', false)
     .option(
       '--bundle <file>',
@@ -101,7 +95,7 @@ export function doctorCommand(exit: (code: number) => void): CliCommand {
     .option(
       // Node takes `--env-file` for itself, also behind the name of the script.
       '--environment-file <path>',
-      `for --preflight: file with the flags of the unit (default: ${DEFAULT_ENVIRONMENT_FILE})`,
+      `with --preflight: file with the flags of the systemd unit (default: ${DEFAULT_ENVIRONMENT_FILE})`,
     )
     .outputForms()
   const otherFlags = acceptOtherRunFlags(addRunFlags(command, START_FLAGS), '--preflight')
@@ -116,20 +110,23 @@ export function doctorCommand(exit: (code: number) => void): CliCommand {
 
 function refuseContradictions(flags: Flags, given: GivenFlags): void {
   const { preflight, hostOnly, peers, environmentFile, bundle = '' } = flags
-  if (preflight && peers) throw usageError('--preflight probes no peers', 'leave out --preflight or --peers')
+  if (preflight && peers) throw usageError('--preflight probes no peers', 'Remove either --preflight or --peers.')
   const unused = [...given.keys()].filter((name) => !(flags.flanneld && FLANNELD_FLAGS.includes(name)))
   if (flags.flanneld && unused.length > 0)
-    throw usageError(`--${unused[0]} has no effect with --flanneld`, 'leave it out')
+    throw usageError(`--${unused[0]} has no effect with --flanneld`, `Remove --${unused[0]}.`)
   const startFlag = environmentFile === undefined ? unused[0] : 'environment-file'
   const preflightFlag = hostOnly ? 'host-only' : startFlag
   if (!preflight && preflightFlag !== undefined) {
-    throw usageError(`--${preflightFlag} has no effect without --preflight`, 'add --preflight')
+    throw usageError(`--${preflightFlag} has no effect without --preflight`, 'Add --preflight.')
   }
   if (hostOnly && startFlag !== undefined) {
-    throw usageError(`--${startFlag} has no effect with --host-only`, 'leave one of them out')
+    throw usageError(`--${startFlag} has no effect with --host-only`, 'Remove one of the two flags.')
   }
   if (STANDARD_OUTPUT.includes(bundle) && process.stdout.isTTY) {
-    throw usageError(`--bundle ${bundle} would write an archive to the terminal`, 'redirect the output, or name a file')
+    throw usageError(
+      `--bundle ${bundle} would write an archive to the terminal`,
+      'Redirect the output, or give --bundle a file name.',
+    )
   }
 }
 
@@ -244,7 +241,7 @@ async function serveUntilInterrupted(listen: string, given: GivenFlags, cniDirec
   ])
   const interrupted = once(interruption(), 'abort')
   process.stdout.write(`${server.url}\n`)
-  process.stderr.write('open this URL in a browser; Ctrl-C ends the server\n')
+  process.stderr.write('open this URL in a browser; Ctrl-C stops the server\n')
   await interrupted
   await server.close()
 }

@@ -5,8 +5,8 @@ import { InvalidArgumentError, Option } from 'commander'
 import { checkCount } from '../base/check-count.ts'
 import { type Diagnosis, diagnosisText } from '../base/diagnosis.ts'
 import { EXIT, type FlanneletteError, usageError } from '../base/errors.ts'
-import { type Remedy, remedyText } from '../base/remedy.ts'
-import { nameOperand, shellCommand } from '../base/shell-command.ts'
+import { type Remedy, remedyText, sh, step, steps } from '../base/remedy.ts'
+import { nameOperand } from '../base/shell-command.ts'
 import { markColumn, type Terminal, terminalOf } from '../base/terminal.ts'
 import { paragraph } from '../base/wrap.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
@@ -42,7 +42,7 @@ export function pingNodeCommand(exit: (code: number) => void): CliCommand {
     .option('-c, --count <n>', 'echo requests at each step (1-1000)', wholeNumber, 3)
     .optionAlias('-n <n>', 'count') // the flag of version 0.1.0
     .addOption(
-      new Option('--timeout <duration>', 'time limit for all steps, as 30s or 2m')
+      new Option('--timeout <duration>', 'time limit for all steps, such as 30s or 2m')
         .argParser(parseLimit)
         .default(30_000, '30s'),
     )
@@ -57,7 +57,7 @@ const LONGEST_MS = 86_400_000
 function parseLimit(text: string): number {
   const ms = parseDuration(text)
   if (ms > 0 && ms <= LONGEST_MS) return ms
-  throw new InvalidArgumentError('a time limit is above 0 and at most 24h')
+  throw new InvalidArgumentError('the time limit must be above 0 and at most 24h')
 }
 
 async function pingNode(word: string, flags: Flags): Promise<number> {
@@ -108,20 +108,29 @@ async function pingFrom(view: NodeView, word: string, flags: Flags): Promise<num
 function otherNamespace(word: string, pid: number, stateDirectory: string): FlanneletteError {
   return usageError(
     `the daemon (pid ${pid}) runs in another network namespace`,
-    `run it there: ${shellCommand('nsenter', '-t', pid, '-n', 'flannelette', 'ping', word, '--state-dir', stateDirectory)}`,
+    step(
+      "Run ping in the daemon's namespace.",
+      sh`nsenter -t ${pid} -n flannelette ping ${word} --state-dir ${stateDirectory}`,
+    ),
   )
 }
 
 function unannotatedNode(word: string): FlanneletteError {
-  const remedy = `a Node needs a podCIDR and the annotations of its daemon: ${shellCommand('kubectl', 'describe', 'node', ...nameOperand(word))}`
+  const remedy = step(
+    'Check that the Node has a podCIDR and the annotations that its daemon writes.',
+    sh`kubectl describe node ${nameOperand(word)}`,
+  )
   return usageError(`no Node "${word}" has a lease`, remedy)
 }
 
 function unknownNode(word: string, names: readonly string[]): FlanneletteError {
   const remedy =
     names.length > 0
-      ? `give an address or one of ${names.join(', ')}`
-      : 'give a public address, a subnet, an address in it, or a name that flannelette status shows'
+      ? `Use an address, or one of these names: ${names.join(', ')}.`
+      : steps(
+          "Use a node's name, public address or subnet, or an address in its subnet.",
+          step('List the nodes.', sh`flannelette status`),
+        )
   return usageError(`"${word}" does not belong to any node`, remedy)
 }
 

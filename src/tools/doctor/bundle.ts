@@ -81,7 +81,7 @@ export async function writeBundle(options: BundleOptions): Promise<BundledFile[]
   } catch (cause) {
     if (cause instanceof FlanneletteError) throw cause
     const message = `the bundle ${options.path} cannot be written: ${(cause as Error).message}`
-    throw new FlanneletteError('host-command', message, { remedy: 'name a file in a directory that exists', cause })
+    throw new FlanneletteError('host-command', message, { remedy: 'Choose a file in a directory that exists.', cause })
   } finally {
     rmSync(directory, { recursive: true, force: true })
   }

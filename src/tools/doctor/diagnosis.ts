@@ -1,9 +1,9 @@
 // The result of `doctor` in one plain sentence: what does not work, and the finding with which the operator should begin.
 import { type Diagnosis, notAnswering } from '../../base/diagnosis.ts'
-import { nameOperand, shellCommand } from '../../base/shell-command.ts'
+import { nameOperand } from '../../base/shell-command.ts'
 import { pluralize } from '../../base/text.ts'
 import { uniqueNames } from '../../model/status/node-names.ts'
-import type { ReportedFinding } from '../node/finding.ts'
+import { pingRemedy, type ReportedFinding } from '../node/finding.ts'
 import { answersBy } from './evidence.ts'
 import { type Facts, PATH_CHECKS } from './facts.ts'
 
@@ -93,7 +93,7 @@ function diagnoseSilence(
     errors.find(({ check }) => PATH_CHECKS.includes(check)) ?? errors[0] ?? store ?? problems.find(isFailedConnection)
   if (cause === undefined) {
     const lead = findings.find(({ isSilence }) => isSilence) ?? null
-    const next = lead?.remedy ?? shellCommand('flannelette', 'ping', ...nameOperand(silent[0]!))
+    const next = lead?.remedy ?? pingRemedy(nameOperand(silent[0]!))
     return { sign: 'bad', sentence: effect, next, lead, quotesLead: false }
   }
   const found = diagnoseFinding(cause)

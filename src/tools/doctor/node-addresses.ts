@@ -4,7 +4,7 @@
 import { isIP } from 'node:net'
 import { familyOf } from '../../base/ip-family.ts'
 import { PRIVATE_RANGES } from '../../base/private-ranges.ts'
-import { prefixed, steps } from '../../base/remedy.ts'
+import { type Command, placeholder, prefixed, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { nameOperand, shellCommand } from '../../base/shell-command.ts'
 import { echo } from '../../host/echo.ts'
 import { duplicateAddressFault } from '../../host/faults/devices.ts'
@@ -43,7 +43,10 @@ export function ownAddressFinding(silent: readonly NodeLease[], facts: AddressFa
   const used = linkWithAddress(facts, own.publicIp)
   if (own.hasAddressOverwrite && used === undefined && !publishesNodeAddress(own)) {
     const message = `this node publishes ${own.publicIp} because of its annotation ${overwriteName(own)}, and neither it nor its Node has that address`
-    return warning(message, `unless a NAT forwards that address to this node, ${overwriteRemedy(own, program)}`)
+    return warning(
+      message,
+      prefixed('Unless a NAT forwards that address to this node, ', overwriteRemedy(own, program)),
+    )
   }
   // An operator has chosen an address that no interface has, and peers on the same link show that the interface is right.
   if (used === undefined || silent.some(({ publicIp }) => linkAround({ links: [used] }, publicIp))) return null
@@ -74,7 +77,7 @@ export function peerAddressFinding(peer: NodeLease, facts: AddressFacts): Findin
   const mayBeBehindNat = isPrivate(publicIp) && !linkAround(facts, publicIp) && publishesNodeAddress(peer)
   const remedy =
     mayBeBehindNat || address === undefined
-      ? natRemedy(peer, address ?? 'ADDRESS')
+      ? natRemedy(peer, address ?? placeholder('ADDRESS'))
       : interfaceRemedy(peer, address, 'NAME', program)
   const isPublishedSilent = !answering.includes(publicIp)
   if (reached !== undefined && isPublishedSilent) {
@@ -84,14 +87,14 @@ export function peerAddressFinding(peer: NodeLease, facts: AddressFacts): Findin
   if (!publishesNodeAddress(peer) && (publishesNodeAddress(own) || (peer.hasAddressOverwrite && isPublishedSilent))) {
     const message = `${nodeName} publishes ${publicIp}, but its Node has the address ${address}`
     // A peer whose Node is silent too may just be down.
-    if (reached === undefined) return warning(message, prefixed('if that node is up, ', remedy))
+    if (reached === undefined) return warning(message, prefixed('If that node is up, ', remedy))
     return linkAround(facts, publicIp)
       ? error(message, remedy)
-      : warning(message, prefixed('unless that is intended, ', remedy))
+      : warning(message, prefixed('Unless that is intended, ', remedy))
   }
   if (!mayBeBehindNat || !isPublishedSilent || isPrivate(own.publicIp)) return null
   const message = `${nodeName} publishes the private address ${publicIp}, which is on no network of this host`
-  return warning(message, prefixed('if that node is behind NAT, ', remedy))
+  return warning(message, prefixed('If that node is behind NAT, ', remedy))
 }
 
 /** Returns the Node's other addresses in the family of the published one. */
@@ -108,57 +111,86 @@ function isPrivate(address: string): boolean {
 }
 
 /** The annotation comes first, because a flag of the DaemonSet would change all nodes. */
-function interfaceRemedy(node: NodeLease, address: string, ifname: string, program: Launch['program']): string {
+function interfaceRemedy(node: NodeLease, address: string, ifname: string, program: Launch['program']): Remedy {
   if (node.hasAddressOverwrite) return overwriteRemedy(node, program)
-  if (program === 'k3s') return `on ${node.nodeName}, start k3s with ${shellCommand('--flannel-iface', ifname)}`
-  const command = annotate(node, `${familyOf(address) === 'ipv6' ? 'node-public-ipv6' : 'node-public-ip'}=${address}`)
-  return `choose the interface of ${address}: ${command}; then restart flannel on ${node.nodeName}; or start it with ${shellCommand('--iface', ifname)}`
+  if (program === 'k3s') return `On ${node.nodeName}, start k3s with ${shellCommand('--flannel-iface', ifname)}.`
+  const command = annotate(node, familyOf(address) === 'ipv6' ? 'node-public-ipv6' : 'node-public-ip', address)
+  return steps(
+    step(`Choose the interface that has ${address}.`, command),
+    `Then restart flannel on ${node.nodeName}.`,
+    `Instead of the annotation, you can start flannel with ${shellCommand('--iface', ifname)}.`,
+  )
 }
 
 /** This annotation outranks every choice of an interface. k3s writes it from a flag. */
-function overwriteRemedy(node: NodeLease, program: Launch['program']): string {
+function overwriteRemedy(node: NodeLease, program: Launch['program']): Remedy {
   const name = overwriteName(node)
-  const removal = annotate(node, `${name}-`)
   const restart = program === 'k3s' ? 'check --node-external-ip, and restart k3s' : 'restart flannel'
-  return `correct the annotation ${name}, or remove it: ${removal}; then ${restart} on ${node.nodeName}`
+  return steps(
+    step(`Correct the annotation ${name}, or remove it with this command.`, annotate(node, name, null)),
+    `Then ${restart} on ${node.nodeName}.`,
+  )
 }
 
 function overwriteName({ publicIp }: NodeLease): string {
   return familyOf(publicIp) === 'ipv6' ? 'public-ipv6-overwrite' : 'public-ip-overwrite'
 }
 
-function natRemedy(node: NodeLease, address: string): string {
-  const command = annotate(node, `${overwriteName(node)}=${address}`)
-  return `publish the address that peers reach: ${command}; then restart flannel on ${node.nodeName}; a NAT must forward the port of the tunnel`
+function natRemedy(node: NodeLease, address: string | Command): Remedy {
+  return steps(
+    step('Publish the address that peers can reach.', annotate(node, overwriteName(node), address)),
+    `Then restart flannel on ${node.nodeName}.`,
+    "The NAT must forward the tunnel's port to that node.",
+  )
 }
 
-/** `change` is `NAME=VALUE`, or `NAME-` to remove the annotation. */
-function annotate({ nodeName = 'NODE' }: NodeLease, change: string): string {
-  const words = [...(change.includes('=') ? ['--overwrite'] : []), 'node', ...nameOperand(nodeName)]
-  return shellCommand('kubectl', 'annotate', ...words, `flannel.alpha.coreos.com/${change}`)
+/** The value `null` removes the annotation. */
+function annotate({ nodeName }: NodeLease, name: string, value: string | Command | null): Command {
+  const node = nodeName === undefined ? placeholder('NODE') : nameOperand(nodeName)
+  const key = `flannel.alpha.coreos.com/${name}`
+  if (value === null) return sh`kubectl annotate node ${node} ${`${key}-`}`
+  return sh`kubectl annotate --overwrite node ${node} ${key}=${value}`
 }
 
 /** For a peer that publishes an address of this host, as the guests of Vagrant do. */
 export function sharedAddressFault(publicIp: string, { setupRole, launch }: DaemonStatus, device?: string): HostFault {
-  const command =
+  const flag = launch?.program === 'k3s' ? '--flannel-iface' : '--iface'
+  const chooseInterface =
     setupRole === undefined
-      ? `start ${launch?.program ?? 'its daemon'} with ${launch?.program === 'k3s' ? '--flannel-iface' : '--iface'} NAME`
-      : 'run there flannelette init --iface NAME, or join --iface NAME if it has joined'
+      ? `On the peer, start ${launch?.program ?? 'the daemon'} with ${flag} NAME to choose the right interface.`
+      : steps(
+          step(
+            'If the peer is the first host, choose its interface with init.',
+            sh`flannelette init --iface ${placeholder('NAME')}`,
+            'the peer',
+          ),
+          step(
+            'If the peer has joined, choose its interface with join.',
+            sh`flannelette join --iface ${placeholder('NAME')}`,
+            'the peer',
+          ),
+        )
   const { cause, remedy } = duplicateAddressFault(publicIp, 'a peer', device)
-  return { cause, remedy: steps(remedy, `otherwise that peer publishes the wrong address, so ${command}`) }
+  return { cause, remedy: steps(remedy, 'Otherwise, the peer publishes the wrong address.', chooseInterface) }
 }
 
 /** A lease does not say whether it is the first host's, so this compares the peers with the addresses of the store. */
-export function firstHostDoubt(publicIp: string, { store, peers, lease, setupRole }: DaemonStatus): string | null {
+export function firstHostDoubt(publicIp: string, { store, peers, lease, setupRole }: DaemonStatus): Remedy | null {
   if (setupRole !== 'joined') return null
   const servers = [...store.name.matchAll(/https:\/\/([\w.-]+):/g)].map(([, host]) => host!)
   if (!store.reachable) {
     if (!servers.includes(publicIp)) return null
-    return 'the store at this address is silent too; if the first host has moved, run here: flannelette join ADDRESS'
+    return steps(
+      'The store at this address does not respond either.',
+      step('If the first host has moved, join it at its new address.', sh`flannelette join ${placeholder('ADDRESS')}`),
+    )
   }
   const nodes = lease === null ? peers : [lease, ...peers]
   const unpublished = servers.find((server) => !nodes.some((node) => hasPublicAddress(node, server)))
   // A name may stand for the published address.
   if (unpublished === undefined || isIP(unpublished) === 0) return null
-  return `this host reaches the store at ${unpublished}; if this peer is the first host, it publishes the wrong address: ${PUBLISH_STORE_ADDRESS}`
+  return steps(
+    `This host reaches the store at ${unpublished}. If this peer is the first host, it publishes the wrong address.`,
+    PUBLISH_STORE_ADDRESS,
+  )
 }

@@ -1,9 +1,10 @@
 // Compares flanneld's process, device and settings with the lease and the config in its store.
 import { containsPrefix, formatAddress, formatMac, formatPrefix, samePrefix } from '../../../dataplane/index.ts'
-import { linkSetCommand } from '../../base/shell-command.ts'
+import { prefixed, type Remedy, steps } from '../../base/remedy.ts'
+import { bringUp } from '../../host/faults/fault.ts'
 import { holderOf, tunnelFor } from '../../model/lease/lease.ts'
 import { hasOnlyOptions } from '../../model/state/options-in-subnet-file.ts'
-import { commandsOf } from '../../model/status/launch.ts'
+import { launchStep } from '../../model/status/launch.ts'
 import { error, type Finding, ok, unreadable, warning } from '../node/finding.ts'
 import type { FlanneldFinding } from '../node/node-view.ts'
 import { crashFinding } from '../node/pod-crash.ts'
@@ -26,26 +27,33 @@ export function ownFindings(evidence: Evidence, node: FlanneldNode | null): Flan
 
 function processFinding({ settings, store, crash }: Evidence, node: FlanneldNode | null): FlanneldFinding {
   const { pid, launch, subnetFile } = settings
-  const { log, start } = commandsOf(launch)
   const check = 'daemon'
   if (crash && (pid === null || node === null)) return { check, ...crashFinding(crash) }
   if (node === null) {
     const message = `${launch.program} ${pid === null ? 'does not run, and' : 'runs, but'} has written no subnet to ${subnetFile}`
-    const needs =
-      'it needs its store, a network config, the module br_netfilter, and on Kubernetes a podCIDR inside Network'
-    return { check, ...error(message, `${needs}; its log says what is missing: ${log}`) }
+    const needs = `To start, ${launch.program} needs its store, a network config and the module br_netfilter. On Kubernetes, it also needs a podCIDR inside Network.`
+    return { check, ...error(message, steps(needs, launchStep('Read its log to see what is missing.', 'log', launch))) }
   }
   if (pid !== null) return { check, ...ok(`${launch.program} (pid ${pid}) runs the backend ${node.backend.type}`) }
   // flanneld ends when its lease is deleted.
   const causes = store.leases !== null && node.lease === null ? ['lease'] : []
   const message = `${launch.program} does not run, so this node does not follow changes of its peers`
-  return { check, causes, ...error(message, `its log says why it exited: ${log}; then ${start}`) }
+  const remedy = steps(
+    launchStep(`Read the log to see why ${launch.program} exited.`, 'log', launch),
+    launchStep(`Then start ${launch.program}.`, 'start', launch),
+  )
+  return { check, causes, ...error(message, remedy) }
+}
+
+export function restartRemedy(launch: Evidence['settings']['launch']): Remedy {
+  return launchStep(`Restart ${launch.program} on this node.`, 'restart', launch)
 }
 
 function storeFindings({ store }: Evidence): FlanneldFinding[] {
   if (store.leases !== null) return []
   const message = `whether routes, ARP and FDB agree with the leases: ${store.problem}`
-  const remedy = 'check that the store answers, or name it: set FLANNELD_KUBECONFIG_FILE or FLANNELD_ETCD_ENDPOINTS'
+  const remedy =
+    'Check that the store responds. To tell doctor where the store is, set FLANNELD_KUBECONFIG_FILE or FLANNELD_ETCD_ENDPOINTS.'
   return [{ check: 'store', ...unreadable(message, remedy) }]
 }
 
@@ -54,7 +62,7 @@ function subnetFileFindings({ settings, subnetBytes, subnetText }: Evidence): Fl
   const problem = subnetBytes && !hasOnlyOptions(subnetText) ? pluginProblem(subnetBytes) : null
   if (problem === null) return []
   const { subnetFile, launch } = settings
-  const remedy = `let ${launch.program} write the file again: ${commandsOf(launch).restart}`
+  const remedy = launchStep(`Restart ${launch.program}, which writes the file again.`, 'restart', launch)
   const effect = problem.isRefused ? `refuses ${subnetFile}, so no pod can start` : `misreads ${subnetFile}`
   return [{ check: 'subnet-file', ...error(`flannel's CNI plugin ${effect}: ${problem.cause}`, remedy) }]
 }
@@ -66,13 +74,16 @@ function leaseFindings(evidence: Evidence, node: FlanneldNode, overlay: FamilyOv
   if (fault !== null) return [{ check: 'lease', ...fault, blocks }]
   if (containsPrefix(network, subnet)) return []
   const message = `this node's subnet ${formatPrefix(subnet)} lies outside flannel's network ${formatPrefix(network)}`
-  const remedy = "set the network in net-conf.json to the cluster's --cluster-cidr, and restart flanneld on all nodes"
+  const remedy = "Set the network in net-conf.json to the cluster's --cluster-cidr, and restart flanneld on all nodes."
   return [{ check: 'lease', ...error(message, remedy) }]
 }
 
 function missingOwnLease({ store, settings }: Evidence, { subnet }: FamilyOverlay): Finding | null {
   if (store.leases === null) return null
-  const remedy = `${commandsOf(settings.launch).restart}; if the node then gets another subnet, create its pods again`
+  const remedy = steps(
+    restartRemedy(settings.launch),
+    'If the node then gets a different subnet, create its pods again.',
+  )
   const rival = store.leases.find(({ tunnels }) => tunnels.some((tunnel) => samePrefix(tunnel.subnet, subnet)))
   const own = `this node's subnet ${formatPrefix(subnet)}`
   if (rival === undefined) return error(`the store has no lease for ${own}, so peers have no route to it`, remedy)
@@ -86,24 +97,24 @@ function wrongMac({ settings }: Evidence, { lease }: FlanneldNode, overlay: Fami
   // In etcd, flanneld takes any lease with its public address for its own.
   if (underlayAddress === NAT_GUEST_ADDRESS && lease?.nodeName === undefined) {
     const message = `this node publishes ${underlayAddress}, which every guest of VirtualBox or QEMU has, and its lease has the MAC of another device`
-    return error(message, 'start flanneld on each node with --iface NAME of the interface between the nodes')
+    return error(message, 'On each node, start flanneld with --iface, and name the interface that connects the nodes.')
   }
   const message = `${device} has the MAC ${link.address}, but peers send to ${formatMac(mac)}, which is in this node's lease`
   const guesses = [
-    'systemd-udevd changes the MAC after each boot, unless a .link file sets MACAddressPolicy=none for flannel*',
-    'another host with the same public address or Node name overwrites the lease',
+    'Unless a .link file sets MACAddressPolicy=none for flannel*, systemd-udevd changes the MAC after each boot.',
+    'Another host with the same public address or Node name may overwrite the lease.',
   ]
-  return { ...error(message, commandsOf(settings.launch).restart), guesses }
+  return { ...error(message, restartRemedy(settings.launch)), guesses }
 }
 
 function deviceFindings({ settings }: Evidence, { device, link, subnet, network }: FamilyOverlay): FlanneldFinding[] {
   if (device === '') return []
   const check = 'overlay-device'
-  const { restart } = commandsOf(settings.launch)
+  const restart = restartRemedy(settings.launch)
   const blocks = { subnet: formatPrefix(network), at: 'device' } as const
   if (link === undefined) return [{ check, blocks, ...error(`the overlay device ${device} is gone`, restart) }]
   if (!link.flags.includes('UP')) {
-    const remedy = `${linkSetCommand(device, 'up')}; then, to restore its routes: ${restart}`
+    const remedy = steps(bringUp(device), prefixed('To restore its routes, ', restart))
     return [{ check, blocks, ...error(`${device} is down`, remedy) }]
   }
   const address = formatAddress(subnet.address)
@@ -127,6 +138,6 @@ function configFindings({ settings, store }: Evidence, node: FlanneldNode): Flan
   if (changed === undefined) return []
   const [name, used, wanted] = changed
   const message = `this node uses the ${name} ${used}, but the network config has ${wanted}`
-  const remedy = 'flanneld reads the config only when it starts: restart it on all nodes, or undo the change'
+  const remedy = 'Restart flanneld on all nodes, because it reads the config only at startup. Or undo the change.'
   return [{ check: 'daemon', ...warning(message, remedy) }]
 }

@@ -4,8 +4,7 @@
 
 import { formatAddress, formatMac, formatPrefix, parseIpPrefix, samePrefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
-import type { Remedy } from '../../base/remedy.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { prefixed, type Remedy, sh, step } from '../../base/remedy.ts'
 import { namedFew, pluralize, sanitize } from '../../base/text.ts'
 import type { BackendRow } from '../../config/backend-rows.ts'
 import type { RouteInfo } from '../../host/ip.ts'
@@ -14,11 +13,11 @@ import { covers } from '../../host/routes/policy-rules.ts'
 import { vniIn } from '../../model/lease/flannel-json.ts'
 import { holderOf, type Lease, subnetTexts, tunnelFor } from '../../model/lease/lease.ts'
 import type { DaemonStatus, PathStatus, PeerStatus } from '../../model/status/daemon-status.ts'
-import { commandsOf } from '../../model/status/launch.ts'
 import { type LeaseStatus, leaseStatus } from '../../model/status/lease-status.ts'
 import { error, note, ok, shownNote, warning } from '../node/finding.ts'
 import type { BlockedAt, FlanneldFinding } from '../node/node-view.ts'
 import type { Evidence, FamilyOverlay, FlanneldNode } from './node.ts'
+import { restartRemedy } from './own-findings.ts'
 
 export interface FlanneldPeers extends Pick<DaemonStatus, 'peers' | 'leftOut'> {
   readonly findings: readonly FlanneldFinding[]
@@ -189,13 +188,14 @@ class PeerEntries {
     const target = name === undefined ? subnet : `${subnet} of ${name}`
     const fault = (at: BlockedAt, message: string, remedy?: Remedy): FlanneldFinding => ({
       check: CHECK,
-      ...error(message, remedy ?? commandsOf(this.#evidence.settings.launch).restart),
+      ...error(message, remedy ?? restartRemedy(this.#evidence.settings.launch)),
       causes: ['underlay-interface', 'overlay-device'],
       blocks: { subnet, at },
     })
     if (device === '' && publicIp !== undefined && !this.#linkPrefixes.some((prefix) => covers(prefix, publicIp))) {
       const message = `${publicIp} is not on the link of ${underlayInterface}, so host-gw cannot route ${subnet} to it`
-      const remedy = 'use the backend vxlan across routers; if that node has moved or is gone, delete its lease or Node'
+      const remedy =
+        'If a router lies between the nodes, use the vxlan backend. If that node has moved or is gone, delete its lease or Node.'
       return fault('route', message, remedy)
     }
     const route = this.#routes.get(subnet)
@@ -224,7 +224,7 @@ class PeerEntries {
       .filter(({ dst }) => dst === own)
       .map((route): FlanneldFinding => {
         const finding = this.#routes.get(own) === route ? error : warning
-        const message = `a stale route leads this node's own subnet ${own} to ${nextHopOf(route)}`
+        const message = `a stale route sends this node's own subnet ${own} to ${nextHopOf(route)}`
         return { check: CHECK, ...finding(message, deletionOf(route)) }
       })
     // An entry may belong to a lease that was not read.
@@ -234,7 +234,7 @@ class PeerEntries {
       .filter(({ dst }) => !leased.has(dst))
       .map((route): FlanneldFinding => {
         const message = `the route to ${route.dst} is stale: no lease has that subnet`
-        return { check: CHECK, ...warning(message, `if its node is gone: ${deletionOf(route)}`) }
+        return { check: CHECK, ...warning(message, prefixed('If its node is gone, ', deletionOf(route))) }
       })
     return [...shadowing, ...unleased, ...this.#unusedMacs(leases)]
   }
@@ -271,6 +271,6 @@ function nextHopOf({ gateway, dev, type }: RouteInfo): string {
   return gateway === undefined ? dev : `${gateway} on ${dev}`
 }
 
-function deletionOf({ dst, gateway }: RouteInfo): string {
-  return shellCommand('ip', 'route', 'delete', dst, 'via', gateway!)
+function deletionOf({ dst, gateway }: RouteInfo): Remedy {
+  return step('Delete the route.', sh`ip route delete ${dst} via ${gateway!}`)
 }

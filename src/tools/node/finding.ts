@@ -1,5 +1,5 @@
 // The output of `flannelette doctor`: findings, each with a severity, one sentence and a remedy.
-import type { Remedy } from '../../base/remedy.ts'
+import { type Remedy, sh, step } from '../../base/remedy.ts'
 import { namedFew } from '../../base/text.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
 import type { Flow } from '../../host/flows.ts'
@@ -77,6 +77,13 @@ export const asShownNote = (finding: Finding): Finding => ({ ...finding, severit
 export const conditionWarning = ({ message, remedy }: ConditionStatus): Finding => warning(message, remedy ?? '')
 export const conditionError = ({ message, remedy }: ConditionStatus): Finding => error(message, remedy ?? '')
 export const faultFinding = ({ cause, remedy }: HostFault): Finding => error(cause, remedy)
+
+export const DOCTOR_AS_ROOT = step('Run doctor as root on the host itself.', sh`flannelette doctor`)
+
+/** Returns the step that runs `ping` for a peer, given by its address or as the words of its name. */
+export function pingRemedy(peer: string | readonly string[]): Remedy {
+  return step('Check the path to the peer, layer by layer.', sh`flannelette ping ${peer}`)
+}
 
 export function atMostWarning(finding: Finding): Finding {
   return finding.severity === 'error' ? { ...finding, severity: 'warning' } : finding

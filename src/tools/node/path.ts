@@ -4,7 +4,7 @@
 
 import { formatAddress, type Prefix, parseIpPrefix, parseIpv6Prefix, prefixBehind } from '../../../dataplane/index.ts'
 import { familyOf, type IpFamily } from '../../base/ip-family.ts'
-import type { Remedy } from '../../base/remedy.ts'
+import { type Remedy, sh, step } from '../../base/remedy.ts'
 import type { BackendRow } from '../../config/backend-rows.ts'
 import { overheadBytes, smallestOverlayBytes } from '../../config/mtu.ts'
 import { bridgeAddress } from '../../config/subnet-addresses.ts'
@@ -222,6 +222,7 @@ export function hopsToPeer({ local: { backend }, hub }: Path): number {
 }
 
 /** Returns the advice for a fault that only the peer can name. */
-export function askPeerRemedy({ local, beside, publicIp, hub }: Path): string {
-  return `run on ${hub?.peerIp ?? beside?.publicIp ?? publicIp}: flannelette doctor${local.runsFlanneld ? ' --flanneld' : ''}`
+export function askPeerRemedy({ local, beside, publicIp, hub }: Path): Remedy {
+  const doctor = sh`flannelette doctor ${local.runsFlanneld ? ['--flanneld'] : []}`
+  return step('Check the peer.', doctor, hub?.peerIp ?? beside?.publicIp ?? publicIp)
 }

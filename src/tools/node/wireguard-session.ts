@@ -1,7 +1,7 @@
 // What the session of a WireGuard device with a peer says about the path to it, for `doctor`, `ping` and `why`.
 
 import { formatAddress, parseIpAddress } from '../../../dataplane/index.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { DEFAULT_KEEPALIVE_SECONDS } from '../../config/backends/wireguard.ts'
 import { withNetworkSet } from '../../config/network-set-remedy.ts'
 import type { SessionStatus } from '../../model/status/wireguard-status.ts'
@@ -35,28 +35,49 @@ export function natEndpointOf(peer: PeerView, session?: SessionStatus): string |
 }
 
 export const KEEPALIVE_REMEDY = withNetworkSet(
-  `set Backend.PersistentKeepaliveInterval to ${DEFAULT_KEEPALIVE_SECONDS}`,
+  `Set Backend.PersistentKeepaliveInterval to ${DEFAULT_KEEPALIVE_SECONDS}.`,
   `Backend.PersistentKeepaliveInterval=${DEFAULT_KEEPALIVE_SECONDS}`,
 )
 
-export function natCause(natEndpoint: string): string {
-  const evidence = `it was heard from ${natEndpoint}, which is not the address of its lease`
-  return `the peer is behind NAT, which forgets it when it is idle (${evidence}): ${KEEPALIVE_REMEDY}`
+export function natCause(natEndpoint: string): Remedy {
+  return steps(
+    `The peer is behind NAT: its packets came from ${natEndpoint}, which is not the address in its lease.`,
+    'A NAT drops the mapping of an idle peer.',
+    KEEPALIVE_REMEDY,
+  )
 }
 
 /**
  * WireGuard answers no message that it cannot verify, so these causes look the same from here. The likeliest is first.
  * @param natEndpoint the result of {@link natEndpointOf}
  */
-export function silenceCauses(port: number, natEndpoint?: string): string[] {
+export function silenceCauses(port: number, natEndpoint?: string): Remedy[] {
   const causes = [
-    `a firewall: flannelette doctor on the peer finds a rule there; with one on the path, ${shellCommand('tcpdump', '-ni', 'any', 'udp', 'port', port)} on the peer shows nothing`,
-    'one node does not have the present key of the other: both must reach the store; compare flannelette status -o json',
-    'the nodes have started with different values of Backend.PSK: restart the daemon that reports config-changed',
-    'the clock of one node went back, as at a reboot, and the other refuses its handshakes: compare date on both',
+    steps(
+      step('A firewall may drop the packets. Check the firewall of the peer.', sh`flannelette doctor`, 'the peer'),
+      step(
+        'If a firewall on the path drops them, this capture shows nothing.',
+        sh`tcpdump -ni any udp port ${port}`,
+        'the peer',
+      ),
+    ),
+    step(
+      "One node may lack the other's current key. Check that both reach the store, and compare their keys.",
+      sh`flannelette status -o json`,
+      'both nodes',
+    ),
+    'The nodes may have started with different values of Backend.PSK. Restart the daemon that reports config-changed.',
+    step(
+      "A node's clock may have gone back, for example at a reboot, so that the other node refuses its handshakes. Compare the clocks.",
+      sh`date`,
+      'both nodes',
+    ),
   ]
   if (natEndpoint !== undefined) return [natCause(natEndpoint), ...causes]
-  return [...causes, `the peer is behind NAT and has not sent first: ${KEEPALIVE_REMEDY}`]
+  return [
+    ...causes,
+    steps('The peer may be behind NAT, where it is unreachable until it sends a packet.', KEEPALIVE_REMEDY),
+  ]
 }
 
 export function handshakeInWords({ lastHandshake }: SessionStatus): string {

@@ -154,7 +154,7 @@ async function findPeer(path: PacketPath, { stack, link }: Departure, address: s
     const remedy = silentThroughHubRemedy(through.name)
     path.at(stack.name, 'handshake').mayDrop(`the peer does not answer through ${through.name}`, { remedy })
   } else if (isSilent(peer)) {
-    const notes = silenceCauses(endpoint.port, natEndpointOf(peer, session))
+    const notes = silenceCauses(endpoint.port, natEndpointOf(peer, session)).map(remedyText)
     const ping = step('Test the path to the peer.', sh`flannelette ping ${peer.publicIp}`)
     const details = { notes, remedy: missingHubAdvice(peer, stack.view!.status) ?? ping }
     path.at(stack.name, 'handshake').mayDrop(`the peer does not answer: ${handshakeInWords(session)}`, details)

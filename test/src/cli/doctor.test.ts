@@ -5,6 +5,7 @@ import { nodePingText, pingStepText } from '../../../src/cli/ping-node.ts'
 import { resultText } from '../../../src/cli/usage/result.ts'
 import type { Finding, ReportedFinding } from '../../../src/tools/node/finding.ts'
 import { error, note, ok, unreadable, warning } from '../../../src/tools/node/finding.ts'
+import { step } from '../../../src/base/remedy.ts'
 
 const TERMINAL = { colour: false, unicode: true }
 const ASCII = { colour: false, unicode: false }
@@ -43,7 +44,7 @@ describe("doctor's report", () => {
       'next: look there\nor else: NAT\nor else: a firewall\n',
     )
     expect(doctorText(report([silent]), TERMINAL, true)).toContain(
-      '       → look there; other causes:\n         - NAT\n         - a firewall\n',
+      '       → look there; Other possible causes:\n         - NAT\n         - a firewall\n',
     )
     expect(doctorText(report([{ ...silent, explainedBy: 'ip-forward' }, BAD]), TERMINAL, false)).toMatch(
       /ip_forward is 0.*no answer\n {7}→ probably follows from the error of ip-forward\n\n2 errors/s,
@@ -90,10 +91,8 @@ describe("doctor's report", () => {
       TERMINAL,
       false,
     ).split('\n')
-    expect(lines.slice(0, 2)).toEqual([
-      "✗ host2 and host3 do not answer this host's probes.",
-      'next: flannelette ping host2',
-    ])
+expect(lines[0]).toBe("✗ host2 and host3 do not answer this host's probes.")
+expect(lines[2]?.trim()).toBe('flannelette ping host2')
     expect(lines).toContain('  !    the store is away')
   })
 

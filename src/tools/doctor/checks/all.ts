@@ -1,7 +1,16 @@
 // Runs every check of `flannelette doctor`, and relates the findings to their causes, so that the operator reads the cause first.
 
 import { inOneLine } from '../../../base/errors.ts'
-import { type Finding, GROUPS, type Group, type ReportedFinding, shownNote, unreadable } from '../../node/finding.ts'
+import { sh, step } from '../../../base/remedy.ts'
+import {
+  DOCTOR_AS_ROOT,
+  type Finding,
+  GROUPS,
+  type Group,
+  type ReportedFinding,
+  shownNote,
+  unreadable,
+} from '../../node/finding.ts'
 import { weighEvidence, withProbeResponses } from '../evidence.ts'
 import { type Check, type Facts, knownBackend } from '../facts.ts'
 import { DAEMON_CHECKS } from './daemon.ts'
@@ -57,7 +66,7 @@ const HIDDEN_BY_SANDBOX = ['managed-device', 'docker-zone', 'cpu-limit']
 function inSandbox({ id }: Check, finding: Finding): Finding {
   if (finding.severity !== 'unseen' || !HIDDEN_BY_SANDBOX.includes(id)) return finding
   const message = `the check ${id} cannot run in the sandbox of the daemon`
-  return shownNote(message, 'run flannelette doctor as root on the host')
+  return shownNote(message, DOCTOR_AS_ROOT)
 }
 
 /** A check that lacks its facts, or fails on them, has not passed; the other checks still run. */
@@ -67,7 +76,15 @@ function findingsOf({ id, evaluate }: Check, facts: Facts): readonly Finding[] {
   try {
     return evaluate(facts).map((finding) => weighEvidence(finding, facts))
   } catch (cause) {
-    return [unreadable(`the check ${id} failed: ${inOneLine(cause)}`, 'please report it with doctor --bundle')]
+    return [
+      unreadable(
+        `the check ${id} failed: ${inOneLine(cause)}`,
+        step(
+          'This is a bug. Please report it, and attach a bundle.',
+          sh`flannelette doctor --bundle flannelette-report.tar.gz`,
+        ),
+      ),
+    ]
   }
 }
 

@@ -1,8 +1,8 @@
 // Checks of the daemon by its status: running, drops, unused peers.
 
 import type { DropReason } from '../../../../dataplane/index.ts'
-import { prefixed, type Remedy, remedyText, steps } from '../../../base/remedy.ts'
-import { pathOperand, shellCommand } from '../../../base/shell-command.ts'
+import { FIRST_HOST, placeholder, type Remedy, remedyText, sh, step, steps } from '../../../base/remedy.ts'
+import { pathOperand } from '../../../base/shell-command.ts'
 import { pluralize } from '../../../base/text.ts'
 import { tunnelTransport } from '../../../host/tunnel-transport.ts'
 import type { ConditionStatus } from '../../../model/status/condition-status.ts'
@@ -11,7 +11,7 @@ import { type Condition, condition, messageOf, remedyOf, traitsOf } from '../../
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
 import { type DropCount, dropCounts } from '../../../model/status/drop-counts.ts'
 import { missingHubAdvice } from '../../../model/status/hub.ts'
-import { commandsOf } from '../../../model/status/launch.ts'
+import { launchStep } from '../../../model/status/launch.ts'
 import { localStoreNote } from '../../../model/status/local-store.ts'
 import { vniNotice } from '../../../model/status/notices.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
@@ -47,23 +47,36 @@ function daemon({ view, podCrash }: Facts): Finding[] {
   const { status, stateDirectory } = view
   if (status === null) {
     if (view.statusProblem !== null) {
-      const remedy = 'run doctor as root, or with the --state-dir of the daemon'
+      const remedy = "Run doctor as root, or pass the daemon's --state-dir."
       return [unreadable(`${stateDirectory}/status.json cannot be used: ${view.statusProblem}`, remedy)]
     }
-    const remedy =
-      'start it: flannelette run …; or give its --state-dir; before a start: flannelette doctor --preflight; on a node of flanneld: flannelette doctor --flanneld'
+    const remedy = steps(
+      step(
+        'If the daemon is not running, start it with the flags for your network.',
+        sh`flannelette run ${placeholder('FLAGS')}`,
+      ),
+      'If it runs with a different state directory, pass that directory with --state-dir.',
+      step('To check this host before the first start, use --preflight.', sh`flannelette doctor --preflight`),
+      step('If this node runs flanneld, use --flanneld.', sh`flannelette doctor --flanneld`),
+    )
     return [unreadable(`there is no status of a daemon in ${stateDirectory}`, remedy)]
   }
-  const { start, log } = commandsOf(status.launch)
+  const { launch } = status
   if (!view.alive) {
     const left = endInWords(status, 'is gone')
-    const remedy = `its log says why it exited: ${log}; then ${start}`
-    return [error(`the daemon ${left}; its last status is of ${status.since}`, remedy)]
+    const remedy = steps(
+      launchStep('Read the log to see why the daemon exited.', 'log', launch),
+      launchStep('Then start the daemon.', 'start', launch),
+    )
+    return [error(`the daemon ${left}; its last status is from ${status.since}`, remedy)]
   }
   if (view.answers === false) return [note(`the daemon (pid ${status.pid}) was ${status.state} at ${status.since}`)]
   if (status.state === 'ready') return [ok(`the daemon (pid ${status.pid}) is ready`)]
   const why = reasonsOf(status)
-  const remedy = steps(...ownRemedies(status), `see the other findings, then its log: ${log}`)
+  const remedy = steps(
+    ...ownRemedies(status),
+    launchStep("If the other findings do not explain this, read the daemon's log.", 'log', launch),
+  )
   const causes = checksThatExplain(status)
   if (isForwarding(status)) return [{ ...warning(`the daemon is degraded${why}`, remedy), causes }]
   return [{ ...error(`the daemon is ${stateInWords(status)}${why}`, remedy), causes }]
@@ -121,9 +134,12 @@ function hostAccess({ view }: Facts): Finding[] {
 function networkNamespace({ view, inOtherNamespace }: Facts): Finding[] {
   if (!view.alive) return []
   if (!inOtherNamespace) return [ok('doctor and daemon are in the same network namespace')]
-  const pid = view.status?.pid ?? 'PID'
-  const message = `the daemon (pid ${pid}) runs in another network namespace: doctor cannot read its devices, routes and firewall`
-  const remedy = shellCommand('nsenter', '-t', pid, '-n', 'flannelette', 'doctor', '--state-dir', view.stateDirectory)
+  const pid = view.status?.pid
+  const message = `the daemon (pid ${pid ?? 'unknown'}) runs in another network namespace: doctor cannot read its devices, routes and firewall`
+  const remedy = step(
+    "Run doctor in the daemon's namespace.",
+    sh`nsenter -t ${pid ?? placeholder('PID')} -n flannelette doctor --state-dir ${view.stateDirectory}`,
+  )
   return [error(message, remedy)]
 }
 
@@ -132,17 +148,23 @@ function apiSocket({ view, apiSocket: path, apiAnswers }: Facts): Finding[] {
   if (!apiAnswers.readable) return [unreadable(`the daemon's local socket: ${apiAnswers.why}`)]
   if (apiAnswers.value) return [ok('the daemon answers on its local socket')]
   const message = `the daemon does not answer on ${path}`
-  return [error(message, 'if it is still starting, wait; else restart it and keep its log')]
+  return [
+    error(message, 'If the daemon is still starting, wait. Otherwise, save its log for a bug report, and restart it.'),
+  ]
 }
 
 function stateDirectory({ view, stateProblem }: Facts): Finding[] {
   const { stateDirectory: path } = view
   if (stateProblem === null) return view.status === null ? [] : [ok(`${path} is writable`)]
   const word = pathOperand(path)
-  const looks = [shellCommand('df', '-h', word), shellCommand('df', '-i', word), shellCommand('findmnt', '-T', word)]
   const stale = view.status === null ? '' : ', and status.json is out of date'
   const message = `${path}: ${stateProblem}: the daemon cannot persist its lease${stale}`
-  const remedy = `make room or mount a writable file system there, or choose another --state-dir: ${looks.join('; ')}`
+  const remedy = steps(
+    step('Check the free space.', sh`df -h ${word}`),
+    step('Check the free inodes.', sh`df -i ${word}`),
+    step('Check whether the file system is read-only.', sh`findmnt -T ${word}`),
+    'Then free some space, mount a writable file system there, or choose a different --state-dir.',
+  )
   return [error(message, remedy)]
 }
 
@@ -185,8 +207,11 @@ function checksums({ view: { alive, status }, laterCounters }: Facts): Finding[]
   const now = laterCounters?.[counter] ?? before
   if (!alive || now === 0) return []
   const message = `${pluralize(now, 'packet')} arrived with a wrong TCP or UDP checksum, which pods discard`
-  const device = status?.node?.device ?? 'DEVICE'
-  const remedy = `flannelette trace shows the sender; turn off its checksum offload: ${shellCommand('ethtool', '-K', device, 'tx-checksum-ip-generic', 'off')}`
+  const device = status?.node?.device ?? placeholder('DEVICE')
+  const remedy = steps(
+    step('Find the node that sends these packets.', sh`flannelette trace`),
+    step('Turn off its checksum offload.', sh`ethtool -K ${device} tx-checksum-ip-generic off`, 'that node'),
+  )
   return [now > before ? warning(message, remedy) : note(`${message}; none just now`, remedy)]
 }
 
@@ -200,34 +225,56 @@ const DROP_CAUSES: Readonly<Partial<Record<DropReason, readonly string[]>>> = {
 }
 
 /** Remedies for dropped packets, for the reasons whose cause lies outside the daemon. */
-const DROP_REMEDIES: Readonly<Partial<Record<DropReason, string>>> = {
-  'no-route': 'pods send to a subnet that no node holds: flannelette status -o wide lists existing subnets',
-  'too-big': 'pods have a larger MTU than the overlay: compare FLANNEL_MTU in subnet.env with ip link show in a pod',
-  'tx-unreachable': 'the underlay has no route to a peer: flannelette doctor --peers shows the peer',
-  'tx-queue-full':
-    'the link is slower than the pods, or packets wait for hosts that are off; if the daemon runs in a user namespace and the sysctl net.core.wmem_max of the host is below 4194304, raise it to that and restart the daemon',
-  'tx-nobufs': 'the underlay interface is slower than the pods, or drops frames: tc -s qdisc; ip -s link',
-  'tx-too-big':
-    'the underlay passes less than its MTU: flannelette doctor --peers shows the peer, ping NODE measures the size',
-  'tun-queue-full': 'pods send more than this host forwards: see docs/troubleshooting/dataplane.md#low-throughput',
-  'rx-queue-full': 'this host receives more than it forwards: see docs/troubleshooting/dataplane.md#low-throughput',
-  'vni-unknown': 'another overlay uses this port: compare VNI and Port of Backend on all nodes',
-  'vxlan-no-vni': 'datagrams other than VXLAN arrive at this port: tcpdump -ni any udp port shows the sender',
+const DROP_REMEDIES: Readonly<Partial<Record<DropReason, Remedy>>> = {
+  'no-route': step(
+    'Pods send to a subnet that no node holds. List the existing subnets.',
+    sh`flannelette status -o wide`,
+  ),
+  'too-big': step(
+    "Pods have a larger MTU than the overlay. Compare a pod's MTU with FLANNEL_MTU in subnet.env.",
+    sh`ip link show`,
+    'the pod',
+  ),
+  'tx-unreachable': step('The underlay has no route to a peer. Find that peer.', sh`flannelette doctor --peers`),
+  'tx-queue-full': steps(
+    'Pods send faster than the link can carry, or packets are waiting for hosts that are down.',
+    'If the daemon runs in a user namespace, raise the sysctl net.core.wmem_max on the host to at least 4194304, and restart the daemon.',
+  ),
+  'tx-nobufs': steps(
+    step('The underlay interface is too slow for the pods, or drops frames. Check its queue.', sh`tc -s qdisc`),
+    step('Check its drop counters.', sh`ip -s link`),
+  ),
+  'tx-too-big': steps(
+    step(
+      'The path to a peer carries smaller packets than the underlay MTU. Find that peer.',
+      sh`flannelette doctor --peers`,
+    ),
+    step('Measure the largest size that passes.', sh`flannelette ping ${placeholder('NODE')}`),
+  ),
+  'tun-queue-full':
+    'Pods send more than this host can forward. See docs/troubleshooting/dataplane.md#low-throughput for tuning.',
+  'rx-queue-full':
+    'This host receives more than it can forward. See docs/troubleshooting/dataplane.md#low-throughput for tuning.',
+  'vni-unknown': 'Another overlay uses this port. Compare Backend.VNI and Backend.Port on all nodes.',
+  'vxlan-no-vni': step(
+    'Datagrams that are not VXLAN arrive at the tunnel port. Find their sender.',
+    sh`tcpdump -ni any udp port ${placeholder('PORT')}`,
+  ),
   'inner-destination-mac':
-    'peers have another MAC of this node: its lease in the store is not the one that the daemon wrote (cloned node, edited lease): restart the daemon',
+    "Peers use the wrong MAC for this node, because a cloned node or an edit has changed this node's lease. Restart the daemon.",
   'inner-destination-foreign':
-    'peers send packets for a subnet that this node does not hold: two nodes with one public address, or an old lease',
-  'unknown-peer': 'the check "offenders" lists the senders',
-  'inner-source-spoofed': 'the check "offenders" lists the senders',
-  'bad-checksum':
-    'packets are damaged on the path or by an offload: turn off tx-udp-segmentation on the interface of the sender',
+    'Peers send packets for a subnet that this node does not hold. Look for an old lease, or for two nodes with the same public address.',
+  'unknown-peer': 'The check "offenders" lists the senders.',
+  'inner-source-spoofed': 'The check "offenders" lists the senders.',
+  'bad-checksum': "The path or an offload damages packets. Turn off tx-udp-segmentation on the sender's interface.",
 }
 
 /** @param reason as in the counters */
-export function dropRemedy(reason: string): string {
-  const meaning = `docs/troubleshooting/dataplane.md#${reason} explains it`
-  const todo = DROP_REMEDIES[reason as DropReason]
-  return todo === undefined ? meaning : `${todo}; ${meaning}`
+export function dropRemedy(reason: string): Remedy {
+  return steps(
+    DROP_REMEDIES[reason as DropReason],
+    `See docs/troubleshooting/dataplane.md#${reason} for an explanation.`,
+  )
 }
 
 /** Fewer packets sent without a response indicate no fault. */
@@ -273,7 +320,10 @@ const MAX_SHOWN = 8
 function shortened(found: readonly Finding[]): readonly Finding[] {
   const rest = found.length - MAX_SHOWN
   if (rest <= 0) return found
-  return [...found.slice(0, MAX_SHOWN), warning(`and ${rest} more of this kind`, 'flannelette status -o wide')]
+  return [
+    ...found.slice(0, MAX_SHOWN),
+    warning(`and ${rest} more of this kind`, step('List all of them.', sh`flannelette status -o wide`)),
+  ]
 }
 
 function warningOf(one: Condition, role?: SetupRole): Finding {
@@ -281,12 +331,15 @@ function warningOf(one: Condition, role?: SetupRole): Finding {
 }
 
 /** The old lease may have the name of this host too, so only its subnet identifies it. */
-function ownAddressRemedy(subnet: string, role: SetupRole): string {
-  return [
-    `if this host had ${subnet} before a new disk, take it back here: ${repeatedSetup(role, '--same-host').line}`,
-    `if no host needs it, free it on the first host: ${shellCommand('flannelette', 'remove-node', subnet)}`,
-    'if another host has it, start that host with an address of its own',
-  ].join('; ')
+function ownAddressRemedy(subnet: string, role: SetupRole): Remedy {
+  return steps(
+    step(
+      `If this host had ${subnet} before it got a new disk, take the subnet back.`,
+      repeatedSetup(role, '--same-host'),
+    ),
+    step('If no host needs the subnet, free it.', sh`flannelette remove-node ${subnet}`, FIRST_HOST),
+    'If another host uses the subnet, give that host a different public address.',
+  )
 }
 
 function leftOutRemedy(peer: DaemonStatus['leftOut'][number], status: DaemonStatus): Remedy {
@@ -294,19 +347,22 @@ function leftOutRemedy(peer: DaemonStatus['leftOut'][number], status: DaemonStat
   const { setupRole, conditions = [] } = status
   if (reason === 'own-key') return SHARED_KEY_REMEDY
   if (reason === 'incompatible-backend' && conditions.some(({ code }) => code === 'config-changed')) {
-    return 'this node does not use the network config of the store yet: follow that finding first'
+    return "This node does not use the store's current network config yet. Fix that finding first."
   }
   const advice = missingHubAdvice(peer, status)
   if (reason === 'own-address' && setupRole !== undefined) {
     const usual = ownAddressRemedy(subnet, setupRole)
-    return advice === undefined ? usual : `${advice}. Only if it is no such host: ${usual}`
+    return advice === undefined
+      ? usual
+      : steps(advice, 'The following steps apply only if the peer is not such a host.', usual)
   }
   const deletion = `delete its ${storeTermsOf(peer).entry}`
-  if (advice !== undefined) return `${advice}. If that host no longer exists, ${deletion}`
-  const correction = publicIp === '0.0.0.0' ? 'correct it with its owner' : `correct it on ${publicIp}`
+  if (advice !== undefined) return steps(advice, `If that host no longer exists, ${deletion}.`)
+  const correction =
+    publicIp === '0.0.0.0' ? 'Correct the configuration of that peer' : `Correct the configuration on ${publicIp}`
   return setupRole === undefined
-    ? `${correction}, or ${deletion}`
-    : steps(`${correction}, where doctor names the cause`, REMOVE_NODE)
+    ? `${correction}, or ${deletion}.`
+    : steps(`${correction}. On that host, doctor names the cause.`, REMOVE_NODE)
 }
 
 function peers({ view }: Facts): Finding[] {
@@ -338,7 +394,8 @@ function rejectedSources({ view }: Facts): Finding[] {
   if (dataplane === 'kernel') {
     const hasPort = backendOf(view.status).protocol === 'udp'
     const message = `the kernel dataplane checks no source: any host that reaches ${hasPort ? 'its UDP port' : 'it by IP protocol 4'} can send packets to pods`
-    return [note(message, `let only nodes reach ${hasPort ? 'the port' : 'it so'}, or run with --dataplane userspace`)]
+    const remedy = `Allow ${hasPort ? 'that port' : 'IP protocol 4'} only from other nodes, or run the daemon with --dataplane userspace.`
+    return [note(message, remedy)]
   }
   if (list.length === 0) return [ok('the source check has rejected no packets recently')]
   return list.slice(0, 3).map(({ outerSource, innerSource, reason, packets, lastSeen }) => {
@@ -347,11 +404,15 @@ function rejectedSources({ view }: Facts): Finding[] {
   })
 }
 
-const SHARED_ADDRESS_REMEDY = [
-  'a host with a new disk gets its old subnet back with flannelette join --same-host there',
-  'or free the subnet that it does not use, on the first host: flannelette remove-node SUBNET',
-  setPeerPublicIp('If two nodes are behind one NAT, give one of them a different public address.'),
-].join('; ')
+const SHARED_ADDRESS_REMEDY = steps(
+  step('If the host has a new disk, take its old subnet back.', sh`flannelette join --same-host`, 'that host'),
+  step(
+    'Or free the subnet that the host does not use.',
+    sh`flannelette remove-node ${placeholder('SUBNET')}`,
+    FIRST_HOST,
+  ),
+  setPeerPublicIp('If two nodes are behind the same NAT, give one of them a different public address.'),
+)
 
 function duplicateIdentity(facts: Facts): Finding[] {
   const { status } = facts.view
@@ -359,22 +420,24 @@ function duplicateIdentity(facts: Facts): Finding[] {
   const all = [...(status.lease === null ? [] : [status.lease]), ...status.peers]
   const sameMac = duplicates(all.map(({ vtepMac, subnet }) => [vtepMac, subnet])).map(([mac, subnets]) => {
     const message = `the VTEP MAC ${mac} is in the leases of ${subnets.join(' and ')}: only one of them can be reached`
-    const remedy = 'stop one daemon, delete "mac" and "lease.json" in its --state-dir, start it again'
-    return error(message, prefixed('two nodes were cloned: ', remedy))
+    const remedy =
+      'One node is a clone of the other. On one of them, stop the daemon, delete "mac" and "lease.json" in its --state-dir, and start the daemon again.'
+    return error(message, remedy)
   })
   // WireGuard knows its peers by their keys, so several may be behind one address.
   const addresses =
     status.wireguard || backendOf(status).nextHop === 'key'
       ? []
       : all.map(({ publicIp, subnet }) => [publicIp, subnet] as const)
-  const ifMoved = 'if a host that is switched off had this address, start it, and its lease gets its new address'
+  const ifMoved =
+    'If this address belonged to a host that is switched off, start that host. Its lease then gets its new address.'
   const sameAddress = duplicates(addresses).map(([address, subnets]) => {
     const remedy =
       status.setupRole === undefined
-        ? `delete the one that ${address} does not use; two nodes behind one address need --public-ip each`
+        ? `Otherwise, delete the lease that ${address} does not use. If two nodes are behind the same address, give each its own --public-ip.`
         : SHARED_ADDRESS_REMEDY
     const message = `the public address ${address} has the leases ${subnets.join(' and ')}`
-    return error(message, steps(ifMoved, prefixed('otherwise ', remedy)))
+    return error(message, steps(ifMoved, remedy))
   })
   const found = [...sameMac, ...sameAddress, ...macTaken(facts)]
   return found.length > 0 || status.wireguard ? found : [ok('VTEP MACs and public addresses are unique')]
@@ -389,7 +452,7 @@ function macTaken({ view, links }: Facts): Finding[] {
   if (node === null || node.mac === NO_MAC) return []
   const same = links.filter(({ address, ifname }) => address === node.mac && ifname !== node.device)
   return same.map(({ ifname }) => {
-    const remedy = 'give that interface another MAC, or delete it'
+    const remedy = `Give ${ifname} a different MAC, or delete it.`
     return error(`the interface ${ifname} has the VTEP's MAC ${node.mac}`, remedy)
   })
 }

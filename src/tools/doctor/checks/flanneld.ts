@@ -1,5 +1,7 @@
 // Adapts the checks to a node of flanneld. Those of the host and the network stay as they are.
-import { commandsOf } from '../../../model/status/launch.ts'
+
+import { type Remedy, remedyText, steps } from '../../../base/remedy.ts'
+import { launchStep } from '../../../model/status/launch.ts'
 import { type Finding, oneForAllPeers } from '../../node/finding.ts'
 import type { FlanneldReport } from '../../node/node-view.ts'
 import type { Check, Facts } from '../facts.ts'
@@ -63,20 +65,24 @@ function reportedFor(id: string, { findings }: FlanneldReport): Finding[] {
   const each = findings
     .filter(({ check }) => check === id)
     .map(({ check, blocks, ...finding }) => {
-      const key = check === 'peer-routes' && blocks ? `${blocks.at} ${finding.remedy}` : finding.message
+      const key = check === 'peer-routes' && blocks ? `${blocks.at} ${remedyText(finding.remedy)}` : finding.message
       return { key, peer: blocks?.subnet ?? '', finding: blocks ? { ...finding, place: PLACES[blocks.at] } : finding }
     })
   return oneForAllPeers(each)
 }
 
 /** By check: the remedies in place of those that name our daemon's flags, files or repairs. */
-function remediesOf({ view }: Facts, { program }: FlanneldReport): Readonly<Record<string, string>> {
-  const { restart } = commandsOf(view.status?.launch)
-  const iface = `start ${program} with ${program === 'k3s' ? '--flannel-iface' : '--iface'} NAME of the interface between the nodes`
+function remediesOf({ view }: Facts, { program }: FlanneldReport): Readonly<Record<string, Remedy>> {
+  const restart = launchStep(`Restart ${program}.`, 'restart', view.status?.launch)
+  const flag = program === 'k3s' ? '--flannel-iface' : '--iface'
   return {
-    'subnet-file': `${restart}; then restart the pods created meanwhile`,
-    'port-owner': `stop any other program on that port, or set another Backend.Port on all nodes; then ${restart}`,
-    'duplicate-identity': `delete the lease or Node of a host that is gone; on hosts with one address, ${iface}; on clones with one MAC, renew /etc/machine-id`,
-    'engine-options': 'run mk-docker-opts.sh again, then restart the container engine',
+    'subnet-file': steps(restart, 'Then restart the pods that were created in the meantime.'),
+    'port-owner': steps('Stop any other program on that port, or set a different Backend.Port on all nodes.', restart),
+    'duplicate-identity': steps(
+      'If one of the hosts is gone, delete its lease or Node.',
+      `If the hosts share one address, start ${program} with ${flag}, and name the interface that connects the nodes.`,
+      'If the hosts are clones with the same MAC, give each a new /etc/machine-id.',
+    ),
+    'engine-options': 'Run your mk-docker-opts.sh call again, and then restart the container engine.',
   }
 }

@@ -2,7 +2,7 @@
 // other files list them, each in its group.
 
 import { familyOf } from '../../../base/ip-family.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
+import { placeholder, sh, step, steps } from '../../../base/remedy.ts'
 import { isEngineBridge } from '../../../host/engine-bridges.ts'
 import { peerPodAddressFault } from '../../../host/faults/devices.ts'
 import { podsWithin } from '../../../host/faults/pod-links.ts'
@@ -31,7 +31,7 @@ import { describePacket, type PortRange } from '../../../host/packet.ts'
 import { describePolicyRule, discardingRule } from '../../../host/routes/policy-rules.ts'
 import { usualSourcePorts } from '../../../host/source-ports.ts'
 import { tunnelTransport } from '../../../host/tunnel-transport.ts'
-import { commandsOf } from '../../../model/status/launch.ts'
+import { launchStep } from '../../../model/status/launch.ts'
 import { FAMILY_TOOLS } from '../../node/family.ts'
 import { atMostWarning, error, type Finding, faultFinding, note, ok, unreadable, warning } from '../../node/finding.ts'
 import { blockOf } from '../../why/passage.ts'
@@ -59,7 +59,7 @@ export function storePortsOpen(facts: Facts): Finding[] {
   const isAloneLikely = facts.view.status?.setupRole === 'first'
   return evaluateFirewall(facts, `the firewall accepts TCP ${clientPort} and ${peerPort} for the store`, (ruleset) => [
     ...findingsAt(clientPort, ruleset, 'other hosts need the store'),
-    ...findingsAt(peerPort, ruleset, 'further members of the store need this port').map((found) =>
+    ...findingsAt(peerPort, ruleset, 'additional members of the store need this port').map((found) =>
       isAloneLikely ? note(found.message, found.remedy) : found,
     ),
   ])
@@ -176,9 +176,12 @@ function discardedByRule(flows: readonly Flow[], facts: Facts, ruleset: HostRule
     const rule = discardingRule({ packet: { ...packet, destination: packet.destination! } }, facts.rules)
     if (rule === undefined || routeQueryOf({ rules: facts.rules, ruleset }, packet).mark !== 0) return null
     const name = describePolicyRule(rule)
-    const listing = shellCommand('ip', packet.family === 'ipv6' ? '-6' : '-4', 'rule', 'show')
+    const listing = sh`ip ${packet.family === 'ipv6' ? '-6' : '-4'} rule show`
     const message = `${describePacket(packet)} is discarded by rule "${name}"`
-    return [`${packet.family} ${name}`, warning(message, `unless that is intended, delete that rule; see: ${listing}`)]
+    return [
+      `${packet.family} ${name}`,
+      warning(message, step('Unless that is intended, find the rule in this list and delete it.', listing)),
+    ]
   })
 }
 
@@ -200,15 +203,20 @@ function unmasqueraded({ packet }: Flow, ruleset: HostRuleset, { view }: Facts):
   const verdict = firewallVerdict(ruleset, packet)
   if (verdict.kind !== 'accepted' || verdict.source.kind === 'translated') return []
   const what = describePacket(packet)
-  const remedy = `find the rule that exempts it from NAT: ${FAMILY_TOOLS[packet.family].filterProgram}-save; nft list ruleset`
+  const remedy = steps(
+    step('Find the rule that exempts the packet from NAT.', sh`${`${FAMILY_TOOLS[packet.family].filterProgram}-save`}`),
+    step('Also search the nftables rules.', sh`nft list ruleset`),
+  )
   if (verdict.source.kind === 'unknown') {
     const rule = describeRule(verdict.source.rule)
     return [warning(`it is not known whether ${what} is masqueraded: cannot decide ${rule}`, remedy)]
   }
   if (!hasMasqueradeRule(packet, ruleset)) {
-    const { restart } = commandsOf(view.status?.launch)
     const message = `the masquerade rule of --ip-masq is missing, so ${what} keeps its source`
-    const advice = `a reload of the firewall may have deleted it; unless it is back within seconds: ${restart}`
+    const advice = steps(
+      'A reload of the firewall may have deleted the rule.',
+      launchStep('If the rule is not back within seconds, restart the daemon.', 'restart', view.status?.launch),
+    )
     return [warning(message, advice)]
   }
   const last = verdict.rule === null ? '' : `; the last rule that accepts it is ${describeRule(verdict.rule)}`
@@ -231,8 +239,8 @@ export function routeLookup(facts: Facts): Finding[] {
   const found = routeFindings(flows, answersBy('publicIp', facts))
   const rest = view.peers.length - MAX_CHECKED_PEERS
   if (rest > 0 && (facts.survey?.isBrief ?? true)) {
-    const message = `routes and firewall for ${rest} more peers are not checked: flannelette ping NODE checks any peer`
-    found.push(note(message))
+    const message = `routes and firewall for ${rest} more peers are not checked`
+    found.push(note(message, step('Check any single peer.', sh`flannelette ping ${placeholder('NODE')}`)))
   }
   return found.length > 0 ? found : [ok('the kernel routes packets from and to peers as the daemon intends')]
 }

@@ -1,6 +1,7 @@
 // Checks of the backend `ipip`: the kernel's modules, the right to open raw sockets, and other devices that take its packets.
 
-import { linkSetCommand } from '../../../base/shell-command.ts'
+import { prefixed, sh, step, steps } from '../../../base/remedy.ts'
+import { linkOperand } from '../../../base/shell-command.ts'
 import type { BackendRow } from '../../../config/backend-rows.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
 import { featureRemedy } from '../../../host/kernel-features.ts'
@@ -16,7 +17,7 @@ export const IPIP_CHECKS: readonly Check[] = [
   { id: 'ipip-devices', appliesTo, evaluate: otherDevices },
 ]
 
-const USE_KERNEL = 'restart the daemon with --dataplane kernel'
+const USE_KERNEL = 'Restart the daemon with --dataplane kernel.'
 
 function modules(facts: Facts): Finding[] {
   const dataplane = facts.view.status?.dataplane
@@ -27,7 +28,7 @@ function modules(facts: Facts): Finding[] {
     ? note('the kernel can make ipip devices, which are faster than the userspace dataplane', USE_KERNEL)
     : note(
         `the kernel ${facts.ipip?.module === 'absent' ? 'has' : 'may have'} no ipip; raw sockets need none`,
-        `for the kernel dataplane: ${featureRemedy('ipip')}`,
+        prefixed('To use the kernel dataplane, ', featureRemedy('ipip')),
       )
   if (facts.ipip?.hasTunnel4 !== true) return [found]
   const effect = 'the kernel answers packets of peers with ICMP "port unreachable", although the daemon gets them'
@@ -52,7 +53,11 @@ function otherDevices({ view, links, unread }: Facts): Finding[] {
   if (rivals.length === 0) return [ok('no device of the kernel takes the packets of peers as well')]
   return rivals.map(({ ifname }) => {
     const message = `the kernel's device ${ifname} takes the packets of peers too: pods may get them twice, and without the source check`
-    return error(message, `${USE_KERNEL}; or, if no program needs the device: ${linkSetCommand(ifname, 'down')}`)
+    const takeDown = step(
+      `Or, if no program needs ${ifname}, take it down.`,
+      sh`ip link set ${linkOperand(ifname)} down`,
+    )
+    return error(message, steps(USE_KERNEL, takeDown))
   })
 }
 

@@ -1,8 +1,8 @@
 // Checks of the cluster's view of this node: store, own lease, and subnet.env that is derived from it.
 
 import { containsPrefix, formatPrefix, parseIpPrefix, samePrefix } from '../../../../dataplane/index.ts'
-import { step } from '../../../base/remedy.ts'
-import { nameOperand, pathOperand, shellCommand } from '../../../base/shell-command.ts'
+import { Command, FIRST_HOST, placeholder, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
+import { nameOperand, pathOperand } from '../../../base/shell-command.ts'
 import { formatSpan, sanitize } from '../../../base/text.ts'
 import { DEFAULT_ENVIRONMENT_FILE } from '../../../config/flag-table.ts'
 import { linkWithAddress } from '../../../host/links.ts'
@@ -10,7 +10,7 @@ import { optionOf } from '../../../model/instances/daemon-arguments.ts'
 import { parseDotenv, parseSubnetFile } from '../../../model/state/subnet-file.ts'
 import { messageOf } from '../../../model/status/conditions.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
-import { commandsOf } from '../../../model/status/launch.ts'
+import { launchStep } from '../../../model/status/launch.ts'
 import type { LeaseStatus } from '../../../model/status/lease-status.ts'
 import { repeatedSetup } from '../../../model/status/setup-remedies.ts'
 import { outageInWords, responseInWords } from '../../../model/status/status-line.ts'
@@ -53,7 +53,8 @@ function store({ view }: Facts): Finding[] {
   if (store.reachable) return [ok(`the store ${responseInWords(store)}`), ...ofStore.map(conditionWarning)]
   const then = own === null ? 'the start waits for it' : 'forwarding continues with the last leases'
   const message = `the store is ${outageInWords(view.status)}; ${then}`
-  const remedy = ofStore[0]?.remedy ?? 'start the store or restore the connection; the daemon reconnects by itself'
+  const remedy =
+    ofStore[0]?.remedy ?? 'Start the store, or restore the connection to it. The daemon reconnects by itself.'
   return [{ ...warning(message, remedy), ...effectOfWaiting(view.status) }]
 }
 
@@ -69,7 +70,7 @@ function lease(facts: Facts): Finding[] {
   const { lease: own } = status
   if (own === null) {
     if (!facts.view.alive) return []
-    const remedy = `the log shows what it waits for: ${commandsOf(status.launch).log}`
+    const remedy = launchStep('Read the log to see what the daemon is waiting for.', 'log', status.launch)
     const message = `this node has no lease (${status.store.why || 'the store answers'})`
     return [{ ...error(message, remedy), ...effectOfWaiting(status) }]
   }
@@ -77,7 +78,7 @@ function lease(facts: Facts): Finding[] {
   for (const { network, subnet } of carriedNetworks(facts)) {
     if (subnet === undefined || containsPrefix(network, subnet)) continue
     const message = `the lease ${formatPrefix(subnet)} lies outside the network ${formatPrefix(network)}`
-    found.push(error(message, 'the network config was changed: restart the daemon'))
+    found.push(error(message, 'The network config has changed. Restart the daemon.'))
   }
   found.push(...evaluatePublicIp(facts, status, own))
   found.push(...conditionsWith(facts, 'lease-unpublished').map(conditionError))
@@ -94,16 +95,19 @@ function evaluatePublicIp(facts: Facts, { node, dataplane, setupRole }: DaemonSt
     const message = `peers send to ${publicIp}, which is not an address of this host (the socket has ${node.underlayAddress})`
     const correction =
       setupRole === undefined
-        ? terms.unsetPublicIp
-        : `remove FLANNELETTE_PUBLIC_IP from ${DEFAULT_ENVIRONMENT_FILE}, then: ${repeatedSetup(setupRole).line}`
-    return [note(message, `this is correct behind NAT; otherwise ${correction}`)]
+        ? `Otherwise, ${terms.unsetPublicIp}.`
+        : step(
+            `Otherwise, remove FLANNELETTE_PUBLIC_IP from ${DEFAULT_ENVIRONMENT_FILE}, and repeat the setup.`,
+            repeatedSetup(setupRole),
+          )
+    return [note(message, steps('If this host is behind NAT, that is correct.', correction))]
   }
   // The kernel's VTEP receives on all addresses.
   if (dataplane !== 'userspace') return []
   const message = `peers send to ${publicIp}, an address of this host, but the socket has ${node.underlayAddress}`
   if (setupRole !== undefined)
     return [error(message, step('Move the node to that address.', repeatedSetup(setupRole, '--iface', publicIp)))]
-  return [error(message, `select that address with ${terms.selectAddress(publicIp)}, and restart the daemon`)]
+  return [error(message, `Select that address with ${terms.selectAddress(publicIp)}, and restart the daemon.`)]
 }
 
 /** Remaining lifetime below which an overdue renewal is a warning, milliseconds. */
@@ -114,7 +118,7 @@ function evaluateExpiry(lease: NonNullable<DaemonStatus['lease']>, now: number):
   if (storeTermsOf(lease).assignsSubnets) return ok(`lease ${subnet}, the podCIDR of the Node ${holderName(lease)}`)
   if (expiresAt === null) return ok(`lease ${subnet}, never expires`)
   const left = Date.parse(expiresAt) - now
-  const remedy = 'restore the connection to the store, then restart the daemon'
+  const remedy = 'Restore the connection to the store, and then restart the daemon.'
   if (left <= 0) {
     const message = `the lease ${subnet} expired ${formatSpan(-left)} ago: peers remove this node`
     // A store that has replaced this node's keeps the lease, and needs a join.
@@ -126,24 +130,30 @@ function evaluateExpiry(lease: NonNullable<DaemonStatus['lease']>, now: number):
   return warning(`the lease ${subnet} expires in ${formatSpan(left)} and was not renewed`, remedy)
 }
 
-const RESTORED = 'a running daemon restores it at the next resync, or at once after SIGHUP'
+const RESTORED = 'A running daemon restores the file at its next resync, or at once if you send it SIGHUP.'
 
 /** Pods cannot be created without the file; the usual reasons are distinguished. */
 function missingSubnetFile({ view, daemonArguments, subnetFilePath: path }: Facts): Finding {
   const written = daemonArguments.readable ? optionOf(daemonArguments.value, 'subnet-file') : null
   if (written !== null && written !== path) {
     const message = `${path} is missing: the daemon writes ${written}`
-    return warning(message, `CNI plugins read ${path}: set their subnetFile, or leave --subnet-file out`)
+    return warning(
+      message,
+      `The CNI plugins read ${path}. Set subnetFile in their config to ${written}, or start the daemon without --subnet-file.`,
+    )
   }
   if (!view.alive) {
     const message = `${path} is missing, and no daemon runs that would write it: pods cannot be created`
-    return { ...warning(message, 'start the daemon; the directory is empty after each boot'), causes: ['daemon'] }
+    return {
+      ...warning(message, 'Start the daemon. It must write the file again after each boot.'),
+      causes: ['daemon'],
+    }
   }
   const { status } = view
   if (status?.lease == null) {
     const why = status?.store.why || (status?.store.reachable === true ? 'no lease yet' : 'the store does not answer')
     const message = `${path} is missing: the daemon has no lease (${why})`
-    const remedy = 'the daemon writes it once it has a lease: see the other findings'
+    const remedy = 'The daemon writes the file as soon as it has a lease. See the other findings.'
     return { ...error(message, remedy), ...effectOfWaiting(status) }
   }
   const message = `${path} is missing although this node has the lease ${status.lease.subnet}`
@@ -177,13 +187,13 @@ function subnetFile(facts: Facts): Finding[] {
   for (const { name, has, wanted } of new Set([...named, ...ipv6])) {
     const prefix = parseIpPrefix(wanted ?? '')
     if (prefix === null || has.some((one) => samePrefix(one, prefix))) continue
-    const message = `${path} says ${name} ${lineOf(name) || 'nothing'}, the daemon ${wanted}: new pods get addresses of another node`
-    found.push(error(message, `${RESTORED}; then restart the pods created meanwhile`))
+    const message = `${path} says ${name} ${lineOf(name) || 'nothing'}, but the daemon has ${wanted}: new pods get addresses of another node`
+    found.push(error(message, `${RESTORED} Then restart the pods that were created in the meantime.`))
   }
   const mtu = Number(lineOf('FLANNEL_MTU'))
   // The MTU of flanneld is known only from this file.
   if (status.node !== null && !view.flanneld && mtu !== status.node.mtu) {
-    const message = `${path} says FLANNEL_MTU ${lineOf('FLANNEL_MTU')}, the daemon ${status.node.mtu}`
+    const message = `${path} says FLANNEL_MTU ${lineOf('FLANNEL_MTU')}, but the daemon has ${status.node.mtu}`
     found.push(warning(message, RESTORED))
   }
   return found.length === 0 ? [ok(`${path} agrees with the lease`)] : found
@@ -206,23 +216,33 @@ function unreadableLeases({ view }: Facts): Finding[] {
 const PLAIN_KEY = /^[\w./:&-]+$/
 
 /** `-w fields` escapes characters that a terminal would interpret, as cat -v does. */
-function inspectionRemedy({ store, setupRole }: DaemonStatus, key: string): string {
+function inspectionRemedy({ store, setupRole }: DaemonStatus, key: string): Remedy {
   const { name, client = 'etcdctl' } = store
   const isPlain = PLAIN_KEY.test(key)
   if (client === 'kubectl') {
-    return `look at it: ${shellCommand('kubectl', 'describe', isPlain ? key : 'nodes')}; the daemon of a Node writes its annotations again`
+    return steps(
+      step('Inspect the Node.', sh`kubectl describe ${isPlain ? key : 'nodes'}`),
+      'The daemon of that Node writes its annotations again.',
+    )
   }
-  const owner = 'restart the daemon that owns the lease, or delete the lease if no node owns it'
-  if (name.startsWith('file:'))
-    return `look at it${isPlain ? `: ${shellCommand('cat', '-v', pathOperand(key))}` : ' with cat -v'}; ${owner}`
-  const get = ['get', '-w', 'fields', ...(isPlain ? nameOperand(key) : ['--prefix', 'PREFIX/subnets/'])]
+  const inspect = 'Inspect the lease.'
+  const restart = 'Restart the daemon that owns the lease, so that it writes the lease again.'
+  const deletion = 'If no node owns the lease, delete it.'
+  if (name.startsWith('file:')) {
+    return steps(step(inspect, sh`cat -v ${isPlain ? pathOperand(key) : placeholder('FILE')}`), restart, deletion)
+  }
+  const get = sh`get -w fields ${isPlain ? nameOperand(key) : sh`--prefix ${placeholder('PREFIX')}/subnets/`}`
   if (setupRole === 'first' || setupRole === 'joined') {
     // The password of a node is not one that its operator knows, and an invited node may delete nothing.
-    return `look at it on the first host: . /var/lib/flannelette-etcd/etcdctl.env && ${shellCommand('etcdctl', ...get)}; the daemon that owns the lease writes it again after a restart`
+    return steps(step(inspect, sh`. /var/lib/flannelette-etcd/etcdctl.env && etcdctl ${get}`, FIRST_HOST), restart)
   }
   // The daemon has printed `client` as a command.
-  const deletion = isPlain ? `: ${client} ${shellCommand('del', ...nameOperand(key))}` : ''
-  return `look at it: ${client} ${shellCommand(...get)}; ${owner}${deletion}`
+  const etcdctl = new Command(client)
+  return steps(
+    step(inspect, sh`${etcdctl} ${get}`),
+    restart,
+    isPlain ? step(deletion, sh`${etcdctl} del ${nameOperand(key)}`) : deletion,
+  )
 }
 
 function storeMembers({ storeHealth }: Facts): Finding[] {

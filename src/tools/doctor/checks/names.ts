@@ -1,5 +1,6 @@
 // The checks of container names. A setup that may be intended gets a note, because a warning would fail `--strict`.
-import { shellCommand } from '../../../base/shell-command.ts'
+
+import { prefixed, sh, step, steps } from '../../../base/remedy.ts'
 import { namedFew, pluralize, sanitize } from '../../../base/text.ts'
 import { installRemedy } from '../../../host/command.ts'
 import { error, type Finding, ok, shownNote, unreadable } from '../../node/finding.ts'
@@ -10,9 +11,11 @@ import type { Question, ServiceFacts } from '../read-names.ts'
 const MAX_SHOWN_ALIASES = 5
 const MAX_NAMES_CHARACTERS = 200
 const MAX_SHOWN_REFUSALS = 20
-const ENABLE = 'systemctl enable --now flannelette-names'
+const ENABLE = sh`systemctl enable --now flannelette-names`
+const RESTART = sh`systemctl restart flannelette-names`
+const SHOW_LOG = sh`journalctl -u flannelette-names`
 const PAGE = 'docs/containers.md#names-across-hosts'
-const ADMIT = `admit port 53 within the pod network (${PAGE})`
+const ADMIT = `Allow port 53 within the pod network (see ${PAGE}).`
 
 const namedClients = (clients: readonly string[]): string => namedFew(clients.map((name) => sanitize(name)))
 const hasFailed = ({ result }: Pick<Question, 'result'>): boolean => typeof result === 'string'
@@ -23,7 +26,7 @@ export function nameServers({ names, engine }: Pick<Facts, 'names' | 'engine'>):
   if (!service) return []
   const { address, questions, missing } = service
   if (address === null) {
-    const remedy = 'use a backend with a tunnel; in place of host-gw, that is vxlan with DirectRouting'
+    const remedy = 'Use a backend with a tunnel. The closest to host-gw is vxlan with DirectRouting.'
     return [error('names of containers need a tunnel device, and the backend of this network has none', remedy)]
   }
   const failed = questions.filter(hasFailed)
@@ -42,34 +45,51 @@ export function nameServers({ names, engine }: Pick<Facts, 'names' | 'engine'>):
 function missingNamesFinding({ address, missing, hasUnit }: ServiceFacts, found: Facts['engine']): Finding {
   const message = `the name server ${address} does not resolve ${namedFew(missing.map(({ name }) => name))} to the running container`
   if (found?.isRecorded === false) {
-    const setUp = `flannelette ${found.engine.program}-network`
-    return error(`${message}, because it asks ${found.engine.name} only after ${setUp}`, `run: ${setUp}`)
+    const setUp = sh`flannelette ${`${found.engine.program}-network`}`
+    return error(
+      `${message}, because it asks ${found.engine.name} only after ${setUp.line} has run`,
+      step(`Connect ${found.engine.name} to this node.`, setUp),
+    )
   }
-  const restart = 'read journalctl -u flannelette-names, then run: flannelette names --restart'
-  return error(message, hasUnit ? restart : 'read the log of flannelette names, and start it again')
+  if (!hasUnit) return error(message, 'Read the output of the names command, and then start that command again.')
+  return error(
+    message,
+    steps(
+      step('Read the log of the name server.', SHOW_LOG),
+      step('Then restart the name server.', sh`flannelette names --restart`),
+    ),
+  )
 }
 
 function deadServerFinding({ address, questions, hasDnsmasq, hasUnit }: ServiceFacts, isEnabled: boolean): Finding {
   const own = questions.filter(({ server }) => server === address)
   const clients = own.flatMap((question) => question.clients)
-  const effect = clients.length > 0 ? `${namedClients(clients)} can resolve no name` : 'no name of this host resolves'
+  const effect =
+    clients.length > 0 ? `${namedClients(clients)} cannot resolve any name` : 'no name of this host resolves'
   const message = `the name server ${address} does not respond, so ${effect}`
   // The kernel refuses a query to a port that no program has.
   if (own.some(({ clients, result }) => clients.length === 0 && result === 'silent')) {
-    const restart = hasUnit ? 'run: systemctl restart flannelette-names' : 'start flannelette names again'
-    return error(message, `if this host has a firewall, ${ADMIT}; otherwise dnsmasq hangs, so ${restart}`)
+    const restart = hasUnit
+      ? step('Restart the name server.', RESTART)
+      : step('Stop the name server, and start it again.', sh`flannelette names`)
+    return error(
+      message,
+      steps(prefixed('If this host has a firewall, ', ADMIT), prefixed('Otherwise, dnsmasq hangs. ', restart)),
+    )
   }
-  let start = 'run: flannelette names'
-  if (hasUnit) start = `run: ${isEnabled ? 'systemctl restart flannelette-names' : ENABLE}`
-  if (!hasDnsmasq) return error(`${message}; dnsmasq is missing`, `${installRemedy('dnsmasq')}; then ${start}`)
-  if (hasUnit && isEnabled) start = `journalctl -u flannelette-names says why; to start it, ${start}`
-  return error(message, start)
+  const startUnit = isEnabled ? RESTART : ENABLE
+  const start = step('Start the name server.', hasUnit ? startUnit : sh`flannelette names`)
+  if (!hasDnsmasq) return error(`${message}; dnsmasq is missing`, steps(installRemedy('dnsmasq'), start))
+  return error(message, steps(hasUnit && isEnabled && step('Read the log to see why it stopped.', SHOW_LOG), start))
 }
 
 function clientFinding({ server, clients }: Question, address: string): Finding {
   const message = `the name server ${sanitize(server)} does not respond to ${namedClients(clients)}`
   if (server === address) return error(`${message}, although it responds to this host`, ADMIT)
-  return error(`${message}; that of this node is ${address}`, `set dns: [${address}], and create the containers again`)
+  return error(
+    `${message}; this node's name server is ${address}`,
+    `Set dns: [${address}] for these containers, and create them again.`,
+  )
 }
 
 /** A host may run without names on purpose. Another check reports a peer that is silent altogether. */
@@ -80,7 +100,10 @@ export function peerNameServers(facts: Facts): Finding[] {
   if (failed.length === 0)
     return asked.length === 0 ? [] : [ok(`the name servers of ${pluralize(asked.length, 'peer')} respond`)]
   const hosts = namedFew(failed.map(({ name }) => sanitize(name)))
-  const remedy = `unless that is intended, on that host ${ADMIT}, and run: ${ENABLE}`
+  const remedy = steps(
+    `Unless that is intended, allow port 53 within the pod network on that host (see ${PAGE}).`,
+    step('Then start its name server.', ENABLE, 'that host'),
+  )
   return [shownNote(`no name server responds on ${hosts}, so the containers there have no names`, remedy)]
 }
 
@@ -89,15 +112,17 @@ export function refusedNames({ names }: Pick<Facts, 'names'>): Finding[] {
   const findings = refused.slice(0, MAX_SHOWN_REFUSALS).map(({ message, remedy }) => shownNote(message, remedy))
   if (refused.length <= MAX_SHOWN_REFUSALS) return findings
   const message = `${refused.length - MAX_SHOWN_REFUSALS} more names are refused`
-  return [...findings, shownNote(message, 'list them with journalctl -u flannelette-names')]
+  return [...findings, shownNote(message, step('List all refused names.', SHOW_LOG))]
 }
 
 export function namesCopy({ names }: Pick<Facts, 'names'>): Finding[] {
   if (!names || names.copies.length === 0) return []
   const message = `a copy hides flannelette-names of the package, and gets none of its fixes: ${names.copies.join(', ')}`
-  const restart = ['systemctl reenable flannelette-names', 'systemctl restart flannelette-names']
-  const commands = [shellCommand('rm', ...names.copies), ...(names.isEnabled ? restart : ['systemctl daemon-reload'])]
-  return [shownNote(message, `unless you have edited it, run: ${commands.join(' && ')}`)]
+  const removal = step('Unless you have edited the copy, remove it.', sh`rm ${names.copies}`)
+  const usePackage = names.isEnabled
+    ? step("Then switch to the package's unit.", sh`systemctl reenable flannelette-names && ${RESTART}`)
+    : step('Then reload systemd.', sh`systemctl daemon-reload`)
+  return [shownNote(message, steps(removal, usePackage))]
 }
 
 /** Compose makes the name of a service an alias on each of its networks, and the engine resolves it to all that have it. */
@@ -113,8 +138,8 @@ export function sharedAliases({ engine }: Pick<Facts, 'engine'>): Finding[] {
   return shared.slice(0, MAX_SHOWN_ALIASES).map(([alias, projects]) => {
     const owners = [...projects].map((project) => (project === null ? 'a container without one' : project)).sort()
     const list = sanitize(owners.join(', '), MAX_NAMES_CHARACTERS)
-    const message = `on the network flannelette, the name ${sanitize(alias)} leads to containers of several Compose projects: ${list}`
-    const remedy = `let clients use SERVICE.PROJECT.HOST.internal (${PAGE}), or give the services different names`
+    const message = `on the network flannelette, the name ${sanitize(alias)} resolves to containers of several Compose projects: ${list}`
+    const remedy = `Use SERVICE.PROJECT.HOST.internal in the clients (see ${PAGE}), or give the services different names.`
     return shownNote(message, remedy)
   })
 }

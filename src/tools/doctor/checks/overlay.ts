@@ -9,7 +9,8 @@ import {
   samePrefix,
 } from '../../../../dataplane/index.ts'
 import { FAMILY_NAMES } from '../../../base/ip-family.ts'
-import { linkOperand, shellCommand } from '../../../base/shell-command.ts'
+import { remedyText, sh, step, steps } from '../../../base/remedy.ts'
+import { linkOperand } from '../../../base/shell-command.ts'
 import { overlayFault } from '../../../host/faults/devices.ts'
 import { routeRemoval } from '../../../host/faults/routes.ts'
 import type { LinkInfo, RouteInfo } from '../../../host/ip.ts'
@@ -25,7 +26,7 @@ import { isOurPeerRoute } from '../../../host/routes/route-entry.ts'
 import { deviceSysctl } from '../../../host/sysctl.ts'
 import { hasCarrier } from '../../../host/underlay/topology.ts'
 import { awaitsHub, hubNameOf } from '../../../model/status/hub.ts'
-import { commandsOf } from '../../../model/status/launch.ts'
+import { launchStep } from '../../../model/status/launch.ts'
 import { isWarned, pendingGroups, pendingSentences } from '../../../model/status/peer-paths.ts'
 import { backendOf } from '../../../model/status/status-backend.ts'
 import { type CarriedNetwork, carriedNetworks, FAMILY_TOOLS } from '../../node/family.ts'
@@ -86,18 +87,22 @@ function evaluateDevice(name: string, links: readonly LinkInfo[], { alive, statu
   if (fault !== null) return faultFinding(fault)
   if (!hasCarrier(link!) && status?.dataplane === 'userspace') {
     const message = `no process holds ${name}: packets of pods are lost (IPv4) or refused (IPv6)`
-    return error(message, commandsOf(status.launch).start)
+    return error(message, launchStep('Start the daemon.', 'start', status.launch))
   }
   if (!hasCarrier(link!) && status?.driver === 'program') {
-    const remedy = alive ? 'the daemon restarts it within seconds' : commandsOf(status.launch).start
+    const remedy = alive
+      ? 'The daemon restarts the program within seconds.'
+      : launchStep('Start the daemon.', 'start', status.launch)
     return error(`the program of ${name} has exited: packets of pods are lost`, remedy)
   }
   return ok(`${name} is up`)
 }
 
 /** The device may carry the packets of running pods. */
-const KEEP_FLANNELD =
-  'to diagnose a node of flanneld: flannelette doctor --flanneld; to replace flanneld: flannelette doctor --preflight'
+const KEEP_FLANNELD = steps(
+  step('If this node runs flanneld, check it as such.', sh`flannelette doctor --flanneld`),
+  step('If you want to replace flanneld, check that flannelette can start.', sh`flannelette doctor --preflight`),
+)
 
 function kernelVtep(facts: Facts): Finding[] {
   const { view, links } = facts
@@ -113,7 +118,10 @@ function kernelVtep(facts: Facts): Finding[] {
     const { id, port: itsPort } = linkinfo?.info_data ?? {}
     const message = `${ifname} is a kernel VTEP (VNI ${id}, port ${itsPort}) that uses our port or our name`
     if (!view.alive && !facts.isPreflight) return warning(message, KEEP_FLANNELD)
-    const remedy = `stop flanneld if it is still running; ${shellCommand('ip', 'link', 'delete', ...linkOperand(ifname))}`
+    const remedy = step(
+      `Stop flanneld if it is still running, and then delete ${ifname}.`,
+      sh`ip link delete ${linkOperand(ifname)}`,
+    )
     return isKernel || !view.alive ? warning(message, remedy) : error(message, remedy)
   })
 }
@@ -142,7 +150,10 @@ function evaluateNetworkRoute(carried: CarriedNetwork, facts: Facts): Finding[] 
   if (overlap !== null) found.push(error(`the pod network ${text} ${overlap}`, overlapRemedy(routed, routes)))
   if (view.alive && needsNetworkRoute(view) && !hasNetworkRoute(routes, network, deviceName)) {
     const message = `the route of ${text} into ${deviceName} is missing`
-    const remedy = 'the daemon restores it within seconds; find the program that deletes it: ip monitor route'
+    const remedy = steps(
+      'The daemon restores the route within seconds.',
+      step('To find the program that deletes it, watch the routes.', sh`ip monitor route`),
+    )
     found.push(error(message, remedy))
   }
   found.push(...partialRoutes(routes, carried, facts))
@@ -180,7 +191,13 @@ function partialRoutes(
     const via = gateway === undefined ? '' : ` via ${gateway}`
     const nextHop = dev === undefined ? `nowhere (${type ?? 'no device'})` : `${via} to ${dev}`.trim()
     const message = `${formatPrefix(prefix)} of the pod network leads ${nextHop}, not into ${device}`
-    const advice = `give another range to the program that added the route, such as a container engine: see ${shellCommand(...FAMILY_TOOLS[family].showRoutes, dst)}`
+    const advice = steps(
+      step(
+        'Find out which program added the route, for example a container engine.',
+        sh`${FAMILY_TOOLS[family].showRoutes} ${dst}`,
+      ),
+      'Give that program a different address range.',
+    )
     const hit = peers.filter((peer) => leaseSubnets(peer).some((subnet) => takesPacketsOf(subnet, route, routes)))
     // The overlap with the underlay has its own finding.
     if (hit.length === 0 && dev === status?.node?.underlayInterface && isConnected(route)) return []
@@ -237,7 +254,15 @@ function rpFilter(facts: Facts): Finding[] {
   if (isStrict && !isRouted && needsNetworkRoute(view)) {
     const message = `strict rp_filter (${text}) drops packets from the tunnel while the network route is missing`
     const setting = deviceSysctl('ipv4', node.device, 'rp_filter')
-    return [error(message, `${shellCommand('sysctl', '-w', `${setting}=2`)} # and see network-route`)]
+    return [
+      error(
+        message,
+        steps(
+          step('Switch rp_filter to loose mode.', sh`sysctl -w ${`${setting}=2`}`),
+          'Also see the finding of the check network-route.',
+        ),
+      ),
+    ]
   }
   return [ok(`rp_filter: ${text}${isStrict ? ' (strict, and the route exists)' : ''}`)]
 }
@@ -283,16 +308,22 @@ function peerAddresses(facts: Facts): Finding[] {
     const ofNode = compared && peerAddressFinding(lease, compared)
     if (ofNode !== null) return [{ key: peer, peer, finding: ofNode }]
     if (facts.movedStoreAddress !== undefined) {
-      const join = shellCommand('flannelette', 'join', facts.movedStoreAddress)
+      const join = step(
+        'Join the first host at its new address.',
+        sh`flannelette join ${facts.movedStoreAddress}`,
+        'each node that cannot reach the store',
+      )
       // If some peers answer, the move may be long past.
       const finding = isCutOff ? error : warning
       const message = `the peer at ${peer} is silent, and may not know the new address of this first host`
-      return [{ key: join, peer, finding: finding(message, `run on each node that does not reach the store: ${join}`) }]
+      return [{ key: remedyText(join), peer, finding: finding(message, join) }]
     }
     // The check `store` has the advice for a store that does not answer.
     const doubt = status.store.reachable ? firstHostDoubt(peer, status) : null
     if (doubt === null) return []
-    return [{ key: doubt, peer, finding: warning(`the peer at ${peer} may publish the wrong address`, doubt) }]
+    return [
+      { key: remedyText(doubt), peer, finding: warning(`the peer at ${peer} may publish the wrong address`, doubt) },
+    ]
   })
   const findings = [...oneForAllPeers(found), ...own]
   return findings.length > 0 ? findings : [ok('no peer is known to publish a wrong address')]

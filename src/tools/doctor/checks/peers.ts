@@ -1,8 +1,7 @@
 // The checks of the survey of peers: one finding for each problem, however many peers have it. Scripts know the findings of a
 // path under `peer-matrix` with `--peers`, and under `large-packets` without it, where a fault of the peer is only a warning.
 
-import type { Remedy } from '../../../base/remedy.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
+import { placeholder, prefixed, type Remedy, remedyText, sh, step, steps } from '../../../base/remedy.ts'
 import { withNetworkSet } from '../../../config/network-set-remedy.ts'
 import { type TunnelTransport, tunnelTransport } from '../../../host/tunnel-transport.ts'
 import { missingHubAdvice, silentThroughHubRemedy } from '../../../model/status/hub.ts'
@@ -17,6 +16,7 @@ import {
   ok,
   oneForAllPeers,
   type PeerFinding,
+  pingRemedy,
   warning,
 } from '../../node/finding.ts'
 import { askPeerRemedy, type PathOrigin, type TunnelDevice } from '../../node/path.ts'
@@ -86,9 +86,9 @@ function peerSteps({ survey }: Facts): Finding[] {
     const { publicIp, subnet } = report.row
     const { name, verdict, text, next, obstacle } = step
     const message = `${publicIp} (${subnet}), step ${name} of ping: ${text}`
-    const remedy = next ?? shellCommand('flannelette', 'ping', publicIp)
+    const remedy = next ?? pingRemedy(publicIp)
     const finding = verdict === 'bad' ? error(message, remedy) : warning(message, remedy)
-    const key = obstacle === 'traced' ? `${next}` : `${name} ${verdict}`
+    const key = obstacle === 'traced' ? remedyText(next) : `${name} ${verdict}`
     return [{ key, peer: publicIp, finding: survey.isBrief ? asShownNote(finding) : finding }]
   })
   return oneForAllPeers(each)
@@ -120,7 +120,7 @@ function peerForwarding(facts: Facts): Finding[] {
     // ufw does this by default, and so does a firewall that admits only the ports of its applications.
     if (forwarding.result === 'pings-only') {
       const message = `a firewall filters ${path.subnet} on ${peer}: ${forwarding.text}`
-      const finding = warning(message, `unless that is intended, ${askPeerRemedy(path)}`)
+      const finding = warning(message, prefixed('Unless that is intended, ', askPeerRemedy(path)))
       return [{ key: forwarding.result, peer, finding }]
     }
     const finding = error(`${path.subnet} on ${peer} is cut off, because ${forwarding.text}`, askPeerRemedy(path))
@@ -158,7 +158,7 @@ function evaluatePeer({ row, steps }: PeerReport, local: PathOrigin): RowFinding
   }
   if (vtepMs === null || ipv6Ms !== null || row.loss?.kind === 'per-flow') return found
   if (steps.some(({ name, loss }) => name === 'vtep-ipv6' && loss?.kind === 'icmp-filtered')) return found
-  const remedy = remedyOf('vtep-ipv6') ?? shellCommand('flannelette', 'ping', publicIp)
+  const remedy = remedyOf('vtep-ipv6') ?? pingRemedy(publicIp)
   return about(row, ['ipv6-silent', error(`${publicIp} (${subnet}) is reached by IPv4, but not by IPv6`, remedy)])
 }
 
@@ -173,7 +173,7 @@ function evaluateTunnel(
   const name = `${publicIp} (${row.subnet})`
   if (row.refused) {
     const protocol = local.backend.protocol === 'udp' ? 'UDP' : local.backend.title
-    const remedy = `on ${publicIp}, check that the daemon runs: flannelette doctor`
+    const remedy = step('Check that the daemon runs.', sh`flannelette doctor`, publicIp)
     const finding = error(`${name} refuses ${protocol}: no program listens there`, remedy)
     return ['refused', { ...finding, causes: ['peer-address'] }]
   }
@@ -184,7 +184,7 @@ function evaluateTunnel(
   if (!row.whole) return ['few-replies', note(`${name} answers too few pings to measure packet sizes`)]
   if (!row.fragmented && row.loss === undefined) {
     const remedy =
-      'check that no firewall on the path drops fragments, and that the peer has no larger MTU than this host'
+      "Check that no firewall on the path drops fragments, and that the peer's MTU is not larger than this host's."
     return ['fragments-lost', warning(`${name} does not answer fragmented packets`, remedy)]
   }
   if (row.underlayMs !== null || row.through !== undefined) return null
@@ -193,14 +193,15 @@ function evaluateTunnel(
 
 function evaluateSilence(row: TunnelRow, name: string, tunnel: TunnelDevice, local: PathOrigin): Symptom {
   const { publicIp, through, natEndpoint } = row
-  const ping = shellCommand('flannelette', 'ping', publicIp)
+  const ping = pingRemedy(publicIp)
   const silent = (how: string, remedy: Remedy): Finding => ({ ...error(`${name} ${how}`, remedy), causes: PATH_CHECKS })
   if (row.direct) return ['route-silent', silent('does not answer on its direct route', ping)]
   if (through !== undefined)
     return ['hub-silent', silent(`does not answer through ${through}`, silentThroughHubRemedy(through))]
   if (row.underlayMs === null) {
-    const isDown = `check that it is up: ${ping}`
-    const remedy = natEndpoint === undefined ? isDown : `${natCause(natEndpoint)}; otherwise ${isDown}`
+    const isDown = step(`Check that ${publicIp} is up, and test the path to it.`, sh`flannelette ping ${publicIp}`)
+    const remedy =
+      natEndpoint === undefined ? isDown : steps(natCause(natEndpoint), prefixed('If that does not help, ', isDown))
     return ['host-silent', silent('answers neither ICMP nor through the tunnel', remedy)]
   }
   const port = tunnel.port ?? local.port
@@ -220,14 +221,14 @@ function evaluateSmallPath(
 ): Finding {
   const { largestBytes: largest, namedBytes } = sizes!
   const full = tunnel.mtuBytes
-  const ping = shellCommand('flannelette', 'ping', publicIp)
+  const ping = pingRemedy(publicIp)
   if (largest === null) return error(`${name} answers small packets only: there is an MTU black hole`, ping)
   if (local.outerDf === 'set' && largest === namedBytes) {
     const limit = `${name} receives packets of pods up to ${largest} of ${full} bytes`
     return note(`${limit}; pods learn the limit by ICMP`, ping)
   }
-  const message = `${name} answers packets of pods up to ${largest} bytes, those of ${sizeRange(largest + 1, full)} are lost: there is an MTU black hole in one direction or both`
-  return error(message, `${DIRECTION_REMEDY}; ${advice ?? holeRemedy(tunnel, local, largest)}; ${ping}`)
+  const message = `${name} answers packets of pods up to ${largest} bytes, but packets of ${sizeRange(largest + 1, full)} bytes are lost: there is an MTU black hole in one direction or both`
+  return error(message, steps(DIRECTION_REMEDY, advice ?? holeRemedy(tunnel, local, largest), ping))
 }
 
 /** Returns the finding of a tunnel without a response: its usual reasons, and how to tell them apart. */
@@ -239,15 +240,30 @@ export function silentTunnel(
 ): Finding {
   const port = transport.packet.destinationPort
   const guesses = [
-    `a firewall on the path drops the packets; then this shows nothing on the peer: ${shellCommand('tcpdump', '-ni', 'any', ...transport.capture)}`,
+    step(
+      'A firewall on the path may drop the packets. In that case, this capture shows nothing.',
+      sh`tcpdump -ni any ${transport.capture}`,
+      peer,
+    ),
     port === undefined
       ? withNetworkSet(
-          'a cloud or a NAT that passes only TCP, UDP and ICMP: use the backend vxlan there',
+          'A cloud or a NAT may pass only TCP, UDP and ICMP. In that case, use the vxlan backend.',
           'Backend.Type=vxlan',
         )
-      : `a hypervisor takes UDP ${port} for its own overlay; then plain text to that port still arrives (echo x | ${shellCommand('nc', '-u', peer, port)})`,
-    'a NAT rule changes the packets; to find it, run this on both nodes: flannelette why POD_IP PEER_POD_IP',
+      : step(
+          `A hypervisor may take UDP ${port} for its own overlay. In that case, plain text to that port still arrives.`,
+          sh`echo x | nc -u ${peer} ${port}`,
+        ),
+    step(
+      'A NAT rule may change the packets. Look for such a rule.',
+      sh`flannelette why ${placeholder('POD_IP')} ${placeholder('PEER_POD_IP')}`,
+      'both nodes',
+    ),
   ]
-  const remedy = `flannelette doctor on ${peer} checks its firewall${port === undefined ? '' : ', port and VNI'}`
+  const remedy = step(
+    `Check the peer's firewall${port === undefined ? '' : ', port and VNI'}.`,
+    sh`flannelette doctor`,
+    peer,
+  )
   return { severity, message, remedy, guesses, causes: PATH_CHECKS }
 }

@@ -11,7 +11,8 @@ import {
   samePrefix,
 } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
-import { linkSetCommand } from '../../../base/shell-command.ts'
+import { prefixed, sh, step, steps } from '../../../base/remedy.ts'
+import { linkOperand } from '../../../base/shell-command.ts'
 import { sanitize } from '../../../base/text.ts'
 import { isFlannelPlugin } from '../../../host/cni-config.ts'
 import { ENGINE_NETWORK } from '../../../host/container-engine.ts'
@@ -28,7 +29,17 @@ import { covers } from '../../../host/routes/policy-rules.ts'
 import { hasCarrier } from '../../../host/underlay/topology.ts'
 import { storeTermsOf } from '../../../model/status/store-terms.ts'
 import { carriedNetworks, FAMILY_TOOLS } from '../../node/family.ts'
-import { conditionError, error, type Finding, faultFinding, note, ok, unreadable, warning } from '../../node/finding.ts'
+import {
+  conditionError,
+  DOCTOR_AS_ROOT,
+  error,
+  type Finding,
+  faultFinding,
+  note,
+  ok,
+  unreadable,
+  warning,
+} from '../../node/finding.ts'
 import { leaseSubnets } from '../../node/path.ts'
 import { type Check, type CniConfig, type Facts, overlayNames, ownSubnets, podBridges } from '../facts.ts'
 import { connectionFindings } from './connections.ts'
@@ -94,7 +105,7 @@ function podAddresses(facts: Facts): Finding[] {
   const isHidden = facts.podPorts.some(
     ({ port, podLink }) => bridges.includes(port.master ?? '') && podLink === undefined,
   )
-  if (isHidden) return [note('the addresses of pods are not checked', 'run doctor as root on the host itself')]
+  if (isHidden) return [note('the addresses of pods are not checked', DOCTOR_AS_ROOT)]
   return [ok("no pod has an address outside this node's subnet")]
 }
 
@@ -137,8 +148,8 @@ function subnetTwice(facts: Facts): Finding[] {
     const underlay = facts.view.status?.node?.underlayInterface
     const areBridges = covering.every(({ ifname }) => ifname !== underlay && isBridge(linkNamed(facts, ifname)!))
     const remedy = areBridges
-      ? 'delete the one without pods; this lists the ports of each: bridge link show'
-      : `choose another ${FAMILY_TOOLS[familyOf(subnet.address)].networkKey}, or give the interface without pods an address outside it`
+      ? step('List the ports of the bridges, and delete the bridge that has no pods.', sh`bridge link show`)
+      : `Choose a different ${FAMILY_TOOLS[familyOf(subnet.address)].networkKey} in the network config, or give the interface without pods an address outside the pod network.`
     return [error(`two interfaces cover this node's subnet ${formatPrefix(subnet)}: ${what}`, remedy)]
   })
   return found.length > 0 ? found : [ok("this node's subnet is on one interface at most")]
@@ -156,7 +167,7 @@ function cniOrder({ cniConfigs }: Facts): Finding[] {
   if (usesFlannel(first)) return [ok(`CNI configs: ${listed}`)]
   if (!cniConfigs.some(usesFlannel)) return [note(`no CNI config uses the flannel plugin: ${listed}`)]
   const message = `the first CNI config is not flannel's: ${listed}; pods get addresses of another plugin`
-  return [error(message, `remove ${first.file}, or give flannel's a name that sorts before it`)]
+  return [error(message, `Remove ${first.file}, or rename flannel's config so that it sorts first.`)]
 }
 
 /** A warning, not an error: a runtime may search further directories, and CRI-O needs no `loopback`. */
@@ -167,7 +178,7 @@ function missingCniPlugins({ cniPlugins }: Facts): Finding[] {
   const names = sanitize(cniPlugins.missing.join(', '))
   const message = `CNI plugins are missing in ${place}: ${names}; pods cannot start, unless the runtime has its own`
   const source = "Debian's package containernetworking-plugins has the reference plugins in /usr/lib/cni"
-  return [warning(message, `copy them into the plugin directory of this node; ${source}`)]
+  return [warning(message, `Copy the plugins into the plugin directory of this node. ${source}.`)]
 }
 
 function engineOptions(facts: Facts): Finding[] {
@@ -180,7 +191,12 @@ function engineOptions(facts: Facts): Finding[] {
   const found: Finding[] = []
   if (!samePrefix(bip, subnet)) {
     const message = `${options.path} says --bip=${text}, but the subnet of this node is ${formatPrefix(subnet)}`
-    found.push(error(message, 'flannelette docker-opts writes it again; then restart the container engine'))
+    found.push(
+      error(
+        message,
+        steps(step('Write the file again.', sh`flannelette docker-opts`), 'Then restart the container engine.'),
+      ),
+    )
   }
   found.push(...engineBridge(facts, subnet))
   return found.length === 0 ? [ok(`${options.path} agrees with the subnet`)] : found
@@ -192,7 +208,7 @@ function engineBridge({ links }: Facts, subnet: Prefix): Finding[] {
   const wrong = addressesOf(bridges, subnet).filter(({ prefix }) => !samePrefix(prefix, subnet))
   return wrong.map(({ text }) => {
     const message = `docker0 has ${text}, but the subnet of this node is ${formatPrefix(subnet)}`
-    return warning(message, 'restart the container engine: it was started with older options')
+    return warning(message, 'Restart the container engine, which still runs with its old options.')
   })
 }
 
@@ -217,7 +233,8 @@ function checkPort(pod: PodPort, facts: Facts): Finding | null {
   if (podLink === undefined || podLink.mtu <= port.mtu) return null
   const message = `the veth ${port.ifname} has MTU ${port.mtu} and its pod ${podLink.mtu}: large packets of that pod are lost`
   const fitsOverlay = podLink.mtu <= (facts.view.status?.node?.mtu ?? 0)
-  return error(message, fitsOverlay ? linkSetCommand(port.ifname, 'mtu', podLink.mtu) : 'create the pod again')
+  const raiseMtu = step("Give the veth the pod's MTU.", sh`ip link set ${linkOperand(port.ifname)} mtu ${podLink.mtu}`)
+  return error(message, fitsOverlay ? raiseMtu : 'Delete the pod, and create it again.')
 }
 
 /** CNI plugins and container engines name their ports `veth…`. Such a port may be of another network, so it gets no command. */
@@ -225,7 +242,7 @@ function checkUnknownPort({ port, podLink }: PodPort): Finding | null {
   const isDetached = port.master === undefined && hasCarrier(port)
   if (podLink !== undefined || !isDetached || !port.ifname.startsWith('veth')) return null
   const message = `${port.ifname} is on no bridge: if it belongs to a pod, that pod is cut off`
-  return warning(message, 'run doctor as root on the host itself, where it can read the addresses of pods')
+  return warning(message, prefixed('To read the addresses of pods, ', DOCTOR_AS_ROOT))
 }
 
 /** Compares the addresses that host-local has reserved with the pods of this node. */
@@ -268,7 +285,10 @@ function evaluateUse(use: SubnetUse): Finding {
   const stale = reserved - pods
   if (stale <= 0) return ok(describeUse(use))
   const isMany = stale >= podAddressesOf(subnet) / 10 || stale >= free
-  return (isMany ? warning : note)(`${describeUse(use)}: reservations have outlived their pods`, remedyForUse(use))
+  return (isMany ? warning : note)(
+    `${describeUse(use)}: some reservations belong to pods that no longer exist`,
+    remedyForUse(use),
+  )
 }
 
 /** Compares the network flannelette of Docker or Podman with what this node has set up. */
@@ -277,19 +297,23 @@ export function engineNetwork({ engine: found, view }: Pick<Facts, 'engine' | 'v
   if (!found || !lease) return []
   const { engine, network, isRecorded } = found
   const subject = `the ${engine.name} network ${ENGINE_NETWORK}`
-  const setUp = `flannelette ${engine.program}-network`
+  const setUp = sh`flannelette ${`${engine.program}-network`}`
   if (network === null) {
-    const message = `${subject} is missing, as after a prune, so no container can join it`
-    return isRecorded ? [warning(message, `run: ${setUp}`)] : []
+    const message = `${subject} is missing, perhaps after a prune, so no container can join it`
+    return isRecorded ? [warning(message, step('Create the network again.', setUp))] : []
   }
   const own = leaseSubnets(lease)
   const isOutside = (text: string): boolean => {
     const subnet = parseIpPrefix(text)
     return subnet !== null && !own.some((prefix) => containsPrefix(prefix, subnet))
   }
-  const removal = network.hasOwnLabel ? '' : `${engine.program} network rm ${ENGINE_NETWORK} && `
-  const remedy = `remove its containers, as with Compose's down, and create them again after this command: ${removal}${setUp}`
-  const maker = network.hasOwnLabel ? subject : `${subject} was not created by ${setUp}; it`
+  const remedy = steps(
+    "Remove the containers of the network, for example with Compose's down command.",
+    !network.hasOwnLabel && step('Remove the network.', sh`${engine.program} network rm ${ENGINE_NETWORK}`),
+    step("Create the network with this node's subnet.", setUp),
+    'Then create the containers again.',
+  )
+  const maker = network.hasOwnLabel ? subject : `${subject} was not created by ${setUp.line}; it`
   if (network.subnets.length > 0 && network.subnets.every(isOutside)) {
     const subnets = sanitize(network.subnets.join(', '))
     const message = `${maker} has ${subnets}, which is not in this node's subnet, so other hosts cannot reach its containers`

@@ -3,14 +3,19 @@
 import { existsSync } from 'node:fs'
 import { orNull } from '../../../base/or-null.ts'
 import { readOwnFile } from '../../../base/own-file.ts'
-import { steps } from '../../../base/remedy.ts'
+import { placeholder, sh, step, steps } from '../../../base/remedy.ts'
 import { sanitize } from '../../../base/text.ts'
 import { outageInWords, responseInWords } from '../../../model/status/status-line.ts'
 import { error, type Finding, note, ok, shownNote, warning } from '../../node/finding.ts'
 import type { Facts } from '../facts.ts'
 
-const OTHER_FLAGS =
-  'to check other flags, give them as to run: flannelette doctor --preflight --etcd-endpoints URL; --host-only leaves the store out'
+const OTHER_FLAGS = steps(
+  step(
+    'To check other flags of the run command, pass them to doctor, as in this example.',
+    sh`flannelette doctor --preflight --etcd-endpoints ${placeholder('URL')}`,
+  ),
+  'To skip the store, add --host-only.',
+)
 
 export function nextStart({ start, view }: Facts): Finding[] {
   if (start === undefined) {
@@ -18,13 +23,19 @@ export function nextStart({ start, view }: Facts): Finding[] {
     const { store, conditions = [] } = view.status
     if (store.reachable) return [ok(`the store ${responseInWords(store, 'answers the running daemon')}`)]
     const remedy = conditions.find(({ about }) => about === 'store')?.remedy
-    return [error(`the store is ${outageInWords(view.status)}`, remedy ?? 'start the store or restore the connection')]
+    return [
+      error(
+        `the store is ${outageInWords(view.status)}`,
+        remedy ?? 'Start the store, or restore the connection to it.',
+      ),
+    ]
   }
   const { origin, obstacles, underlay } = start
   const found = obstacles.map(({ message, remedy }) =>
-    error(`a start with ${origin} would not succeed: ${message}`, remedy ? steps(remedy, OTHER_FLAGS) : OTHER_FLAGS),
+    error(`a start with ${origin} would not succeed: ${message}`, steps(remedy, OTHER_FLAGS)),
   )
-  for (const doubt of underlay?.warnings ?? []) found.push(warning(doubt, 'flannelette config check --host shows more'))
+  for (const doubt of underlay?.warnings ?? [])
+    found.push(warning(doubt, step('See how the interface is chosen.', sh`flannelette config check --host`)))
   return found.length > 0 ? found : [ok(`a start with ${origin} finds its store and a usable network config`)]
 }
 
@@ -39,7 +50,10 @@ export function optionsFile({ optionsFile: file, view }: Facts): Finding[] {
   const failedStarts = (isStoreAway ? [] : obstacles).map(({ message, remedy }): Finding => {
     const failure = `a start with the flags of ${path} would not succeed: ${message}`
     if (!view.alive) return error(failure, remedy)
-    const caution = 'do not restart or reboot before that, and then run: systemctl reload flannelette'
+    const caution = steps(
+      'Do not restart the daemon or reboot until you have fixed this.',
+      step('Then apply the new flags.', sh`systemctl reload flannelette`),
+    )
     return warning(`the daemon runs with earlier flags, and ${failure}`, steps(remedy, caution))
   })
   const lines = problems
@@ -67,6 +81,6 @@ export function sandbox({ sandboxDropIn: dropIn }: Pick<Facts, 'sandboxDropIn'>)
   if (reasons.length === 0) return [ok('the sandbox of the unit has all its limits on paths')]
   if (/^InaccessiblePaths=/m.test(dropIn)) return reasons.map((reason) => note(reason))
   const remedy =
-    'an Exec line with the prefix +, as in ExecStartPre=+COMMAND, runs outside the sandbox, and leaves the limits in place'
+    'To keep the limits, prefix your Exec line with +, as in ExecStartPre=+COMMAND. That command then runs outside the sandbox.'
   return [shownNote(reasons.join('; '), remedy)]
 }

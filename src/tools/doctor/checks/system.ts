@@ -1,14 +1,23 @@
 // Checks of kernel, Node, programs and permissions.
 
 import { isKernelAtLeast } from '../../../../dataplane/linux.ts'
-import { withRemedy } from '../../../base/errors.ts'
+import { prefixed, steps } from '../../../base/remedy.ts'
 import { DEFAULT_ENVIRONMENT_FILE } from '../../../config/flag-table.ts'
 import { featureRemedy, KERNEL_FEATURES, type KernelFeatureName, lackInWords } from '../../../host/kernel-features.ts'
 import type { KernelProbe } from '../../../host/kernel-probe.ts'
-import { installCommand } from '../../../host/packages.ts'
+import { installStep } from '../../../host/packages.ts'
 import { cpuLimitRemedy, describeCpuLimit } from '../../../model/status/conditions/cpu.ts'
 import { backendOf } from '../../../model/status/status-backend.ts'
-import { conditionWarning, error, type Finding, note, ok, unreadable, warning } from '../../node/finding.ts'
+import {
+  conditionWarning,
+  DOCTOR_AS_ROOT,
+  error,
+  type Finding,
+  note,
+  ok,
+  unreadable,
+  warning,
+} from '../../node/finding.ts'
 import {
   type Check,
   conditionsWith,
@@ -21,6 +30,9 @@ import {
   type Reading,
 } from '../facts.ts'
 import { lostBatches } from './batches.ts'
+
+const TUN_IN_CONTAINER = 'If this is a container, start it with --device /dev/net/tun.'
+export const TUN_REMEDY = steps(featureRemedy('tun'), TUN_IN_CONTAINER)
 
 export const SYSTEM_CHECKS: readonly Check[] = [
   // First, because no other remedy helps a host without TUN.
@@ -41,20 +53,21 @@ export const SYSTEM_CHECKS: readonly Check[] = [
 
 function nodeVersion({ nodeVersion: version }: Facts): Finding[] {
   if (isKernelAtLeast(version, [20, 19, 0])) return [ok(`Node ${version}`)]
-  return [error(`Node ${version} is older than 20.19`, 'install Node 20.19 or newer')]
+  return [error(`Node ${version} is older than 20.19`, 'Install Node 20.19 or newer.')]
 }
 
 function koffi({ koffiProblem }: Facts): Finding[] {
   if (koffiProblem === '') return [ok('the koffi library loads')]
   if (koffiProblem === null) return [unreadable('the koffi library did not load in time: the host may be too busy')]
   const remedy =
-    "install the package or tarball for this host's processor and C library (glibc or musl); with npm, install again with --include=optional"
+    "Install the package or tarball that matches this host's processor and C library (glibc or musl). If you use npm, install again with --include=optional."
   return [error(`the koffi library, which makes the system calls, does not load: ${koffiProblem}`, remedy)]
 }
 
 function programs({ installed, programFaults, root }: Facts): Finding[] {
-  if (!root) return [unreadable('programs of the daemon: this user cannot try them; run doctor as root')]
-  if (!installed.ip) return [error('the program ip is missing: a daemon cannot start', installCommand(['iproute2']))]
+  if (!root) return [unreadable('programs of the daemon: this user cannot try them', DOCTOR_AS_ROOT)]
+  if (!installed.ip)
+    return [error('the program ip is missing: a daemon cannot start', installStep('Install iproute2.', ['iproute2']))]
   const ipFault = programFaults.find(({ program }) => program === 'ip')
   if (ipFault !== undefined) return [error(ipFault.message, ipFault.remedy)]
   return [...firewallPrograms(installed), ...programFaults.map(({ message, remedy }) => note(message, remedy))]
@@ -63,7 +76,7 @@ function programs({ installed, programFaults, root }: Facts): Finding[] {
 function firewallPrograms(installed: Facts['installed']): Finding[] {
   if (installed.iptables) return [ok('ip and iptables are installed')]
   if (installed.nft) return [note('iptables is missing: the daemon writes its firewall rules with nft')]
-  const remedy = installCommand(['iptables'])
+  const remedy = installStep('Install iptables.', ['iptables'])
   return [warning('iptables and nft are missing: the daemon cannot write forward and masquerade rules', remedy)]
 }
 
@@ -79,20 +92,24 @@ function tunDevice(facts: Facts): Finding[] {
     return [note(`/dev/net/tun cannot be opened (${tunProblem}); the kernel dataplane does not need it`)]
   }
   if (tunProblem === 'EACCES' || tunProblem === 'EPERM') {
-    if (!root) return [unreadable('/dev/net/tun may not be opened by this user: run doctor as root')]
-    return [error('/dev/net/tun may not be opened', 'in a container: --device /dev/net/tun; systemd: DeviceAllow=')]
+    if (!root) return [unreadable('/dev/net/tun may not be opened by this user', DOCTOR_AS_ROOT)]
+    return [
+      error(
+        '/dev/net/tun may not be opened',
+        `${TUN_IN_CONTAINER} Under systemd, allow the device with DeviceAllow= in the unit.`,
+      ),
+    ]
   }
-  let remedy = `${featureRemedy('tun')}; in a container: --device /dev/net/tun`
-  if (knownBackend(facts).linkKind === 'vxlan' && isSupported(vxlan)) {
-    remedy += `; or use this kernel's vxlan with --dataplane auto (for init and join: in FLANNELETTE_OPTS of ${DEFAULT_ENVIRONMENT_FILE})`
-  }
+  const hasVxlan = knownBackend(facts).linkKind === 'vxlan' && isSupported(vxlan)
+  const useVxlan = `Or use the kernel's VXLAN with --dataplane auto. If you use init or join, add that flag to FLANNELETTE_OPTS in ${DEFAULT_ENVIRONMENT_FILE}.`
+  const remedy = steps(TUN_REMEDY, hasVxlan && useVxlan)
   return [error(`/dev/net/tun cannot be opened (${tunProblem}): ${KERNEL_FEATURES.tun.lost}`, remedy)]
 }
 
 function vxlanModule({ vxlan, view, kernelRelease }: Facts): Finding[] {
   const kind = view.status?.dataplane ?? null
   if (isSupported(vxlan)) return [ok(`the kernel can make VXLAN devices (${vxlan})`)]
-  const forKernel = `for the kernel dataplane: ${featureRemedy('vxlan')}`
+  const forKernel = prefixed('To use the kernel dataplane, ', featureRemedy('vxlan'))
   if (kind === 'userspace') {
     const has = vxlan === 'absent' ? 'has no' : 'may have no'
     return [note(`the kernel ${has} vxlan; the userspace dataplane does not need it`, forKernel)]
@@ -104,7 +121,10 @@ function vxlanModule({ vxlan, view, kernelRelease }: Facts): Finding[] {
     return [note(`it is not known whether the kernel has vxlan: ${where}; ${otherwise}`)]
   }
   const message = `kernel ${kernelRelease} has no vxlan module: ${sign}`
-  const remedy = `run with --dataplane userspace (the default), which needs only /dev/net/tun; ${forKernel}`
+  const remedy = steps(
+    'Run the daemon with --dataplane userspace (the default), which needs only /dev/net/tun.',
+    forKernel,
+  )
   return [kind === 'kernel' ? error(message, remedy) : note(message, remedy)]
 }
 
@@ -115,7 +135,7 @@ function dataplane({ view, vxlan }: Facts): Finding[] {
   const { linkKind } = backendOf(view.status)
   if (kind === 'userspace' && node !== null && linkKind === 'vxlan' && isSupported(vxlan)) {
     const message = `userspace dataplane (${why}); meanwhile the kernel can make VXLAN devices`
-    return [note(message, 'restart the daemon to use the kernel dataplane')]
+    return [note(message, 'Restart the daemon to use the kernel dataplane.')]
   }
   return [ok(`${kind} dataplane (${why})`)]
 }
@@ -126,7 +146,7 @@ export function capability(name: string, reading: Reading<boolean>, effect: stri
   const whose = view.alive ? 'the daemon' : 'this process'
   if (reading.value) return ok(`${whose} has CAP_${name}`)
   if (!view.alive && !root) return unreadable('capabilities of a daemon: none runs, and doctor is not root')
-  const remedy = `give it CAP_${name}: AmbientCapabilities=CAP_${name} in the unit, --cap-add ${name} in a container`
+  const remedy = `Grant the capability. In a systemd unit, set AmbientCapabilities=CAP_${name}. For a container, pass --cap-add ${name}.`
   return error(`${whose} has no CAP_${name}: ${effect}`, remedy)
 }
 
@@ -141,7 +161,12 @@ function fileLimit({ openFileLimit }: Facts): Finding[] {
   if (!openFileLimit.readable) return [unreadable(`limit of open files: ${openFileLimit.why}`)]
   const { value } = openFileLimit
   if (!(value < LEAST_OPEN_FILES)) return [ok(`${value} open files allowed`)]
-  return [warning(`only ${value} open files are allowed`, 'raise the limit, as with LimitNOFILE=65536 in the unit')]
+  return [
+    warning(
+      `only ${value} open files are allowed`,
+      'Raise the limit, for example with LimitNOFILE=65536 in the systemd unit.',
+    ),
+  ]
 }
 
 /** Kernel versions: segmented sends are damaged from the first on and correct again from the second. */
@@ -153,7 +178,7 @@ function udpSegments(facts: Facts): Finding[] {
   const damaged = isKernelAtLeast(kernelRelease, DAMAGED_FROM) && !isKernelAtLeast(kernelRelease, CORRECT_FROM)
   const isOn = view.status?.features['udp-gso']?.on === true
   if (damaged && isOn) {
-    const remedy = '--udp-gso auto or off, or a kernel from 7.1.5 on'
+    const remedy = 'Start the daemon with --udp-gso auto or off, or upgrade to kernel 7.1.5 or newer.'
     return [error(`kernel ${kernelRelease} damages segmented UDP sends, and they are switched on`, remedy)]
   }
   if (view.status?.dataplane === 'kernel') return []
@@ -175,7 +200,7 @@ function udpMerging({ kernelRelease, view }: Facts): Finding[] {
   }
   if (feature?.on === true) {
     const message = `kernel ${kernelRelease} loses merged UDP of pods that run tunnels, and merging is on`
-    return [warning(message, '--tun-offload off, or a kernel from 6.8.5 on')]
+    return [warning(message, 'Start the daemon with --tun-offload off, or upgrade to kernel 6.8.5 or newer.')]
   }
   return [note(`UDP is not merged on receive: kernel ${kernelRelease} (before 6.8.5) would lose it in pods' tunnels`)]
 }
@@ -195,7 +220,7 @@ function cpuLimit({ view, cpuLimits }: Facts): Finding[] {
   if (!alive || status?.dataplane !== 'userspace') return []
   const throttled = conditionsWith({ view }, 'cpu-throttled')
   if (throttled.length > 0) return throttled.map(conditionWarning)
-  const remedy = 'run doctor as root, where /sys/fs/cgroup is mounted'
+  const remedy = 'Run doctor as root, in a place where /sys/fs/cgroup is mounted.'
   if (!cpuLimits.readable) return [unreadable(`CPU limits of the daemon: ${cpuLimits.why}`, remedy)]
   if (cpuLimits.value.length === 0) return [ok('no CPU limit is visible on the cgroups of the daemon')]
   // A start uses up a small limit too, so earlier throttling alone is not a fault.
@@ -232,8 +257,8 @@ function evaluateLack(name: KernelFeatureName, { writers }: KernelProbe, { start
   const message = lackInWords(name)
   const remedy = featureRemedy(name)
   if (name === 'ipv6' && start?.network?.families.includes('ipv6')) {
-    const ifDisabled = 'remove ipv6.disable=1 from the command line of the kernel, if it is there'
-    return error(message, withRemedy(ifDisabled, remedy))
+    const ifDisabled = "If the kernel's command line has ipv6.disable=1, remove it."
+    return error(message, steps(ifDisabled, prefixed('Otherwise, ', remedy)))
   }
   if (UNNEEDED.includes(name)) return note(message, remedy)
   // A running daemon may have chosen before a module came or went; its status names its programs.

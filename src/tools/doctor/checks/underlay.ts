@@ -2,14 +2,15 @@
 
 import { formatAddress } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
-import { linkSetCommand, shellCommand } from '../../../base/shell-command.ts'
+import { placeholder, sh, step, steps } from '../../../base/remedy.ts'
+import { linkOperand } from '../../../base/shell-command.ts'
 import { namedFew } from '../../../base/text.ts'
 import { overheadBytes } from '../../../config/mtu.ts'
 import { configRemedy, withNetworkSet } from '../../../config/network-set-remedy.ts'
 import { engineNetworkRemedy } from '../../../host/engine-bridges.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
 import { linkNamed } from '../../../host/links.ts'
-import { installCommand } from '../../../host/packages.ts'
+import { installStep } from '../../../host/packages.ts'
 import { chooseUnderlay } from '../../../host/underlay/choice.ts'
 import { addressAndName } from '../../../model/status/node-names.ts'
 import { backendOf } from '../../../model/status/status-backend.ts'
@@ -23,6 +24,7 @@ import {
   ok,
   oneForAllPeers,
   type PeerFinding,
+  pingRemedy,
   shownNote,
   unreadable,
   warning,
@@ -47,6 +49,8 @@ import { droppedSourceRemedy, droppedSourceText, type PodSourceProbe, sourceFilt
 import { batchOffloads, lostBatches } from './batches.ts'
 import { firewallPort } from './flows.ts'
 import { largePackets } from './peers.ts'
+
+const LIST_VXLAN_DEVICES = sh`ip -d link show type vxlan`
 
 export const UNDERLAY_CHECKS: readonly Check[] = [
   { id: 'underlay-interface', preflight: true, evaluate: underlayInterface },
@@ -83,7 +87,7 @@ function likelyUnderlay(links: readonly LinkInfo[], routes: Facts['routes']['ipv
     const { name, addresses, how } = chooseUnderlay(facts, { ifaces: [], ifaceRegexes: [] }, request)
     return ok(`the underlay would be ${name} (${formatAddress(addresses[0])}, by ${how})`)
   } catch (problem) {
-    return warning((problem as Error).message, 'choose the interface with --iface')
+    return warning((problem as Error).message, 'Choose the interface with --iface.')
   }
 }
 
@@ -101,12 +105,17 @@ function mtu(facts: Facts): Finding[] {
   for (const { device, mtu: set } of [node, ...(node.ipv6Device ? [node.ipv6Device] : [])]) {
     const has = linkNamed(facts, device)?.mtu
     if (has === undefined || has === set) continue
-    found.push(warning(`${device} has MTU ${has}, the daemon set ${set}`, linkSetCommand(device, 'mtu', set)))
+    found.push(
+      warning(
+        `${device} has MTU ${has}, but the daemon set ${set}`,
+        step('Restore the MTU.', sh`ip link set ${linkOperand(device)} mtu ${set}`),
+      ),
+    )
   }
   const sum = `underlay ${underlay} − overhead ${overhead}`
   if (underlay !== undefined && node.mtu + overhead > underlay) {
     const message = `overlay MTU ${node.mtu} is more than ${sum} = ${underlay - overhead}: large packets are fragmented or lost`
-    const remedy = `set Backend.MTU to ${underlay} or leave it out, then restart the daemons`
+    const remedy = `Set Backend.MTU to ${underlay} or remove it, and then restart the daemons.`
     found.push(error(message, configRemedy({ runsFlanneld: view.flanneld !== undefined }, remedy, 'Backend.MTU=')))
   } else if (underlay !== undefined && node.mtu + overhead < underlay) {
     found.push(note(`overlay MTU ${node.mtu} is less than ${sum} = ${underlay - overhead}`))
@@ -122,8 +131,11 @@ function mtu(facts: Facts): Finding[] {
     }
     // The kernel gives a bridge without ports the MTU 1500, and lowers it with the first port.
     if (!links.some(({ master }) => master === ifname)) continue
-    const message = `${ifname} has MTU ${has}, the overlay ${node.mtu}: packets of pods are refused or fragmented`
-    const setMtu = `${linkSetCommand(ifname, 'mtu', node.mtu)} # new pods get FLANNEL_MTU of subnet.env`
+    const message = `${ifname} has MTU ${has}, but the overlay has ${node.mtu}: packets of pods are refused or fragmented`
+    const setMtu = steps(
+      step(`Lower the MTU of ${ifname}.`, sh`ip link set ${linkOperand(ifname)} mtu ${node.mtu}`),
+      'New pods get their MTU from FLANNEL_MTU in subnet.env.',
+    )
     found.push(warning(message, engineNetworkRemedy(ifname) ?? setMtu))
   }
   for (const { publicIp, pathMtu } of view.status?.peers ?? []) {
@@ -143,24 +155,25 @@ function podsWithLargerMtu({ podPorts }: Facts, bridge: string, overlayMtu: numb
   if (pods.length === 0) return []
   const names = namedFew(pods.map(({ name, port }) => `${name ?? port.ifname} (${port.mtu})`))
   const message = `pods on ${bridge} have a larger MTU than the overlay's ${overlayMtu}, so their large packets are refused or lost: ${names}`
-  return [warning(message, engineNetworkRemedy(bridge) ?? 'delete these pods or containers, and create them again')]
+  return [warning(message, engineNetworkRemedy(bridge) ?? 'Delete these pods or containers, and create them again.')]
 }
 
 function offloads(facts: Facts): Finding[] {
   const { offloads: reading, view } = facts
   if (view.status?.node == null) return []
   // No packet depends on this check: the kernel turns large-receive-offload off where it forwards.
-  if (reading === null) return [note('offloads are not listed: ethtool is not installed', installCommand(['ethtool']))]
+  if (reading === null)
+    return [note('offloads are not listed: ethtool is not installed', installStep('Install ethtool.', ['ethtool']))]
   if (!reading.readable) return [unreadable(`offloads: ${reading.why}`)]
   const name = view.status.node.underlayInterface
   const found: Finding[] = []
   if (reading.value['large-receive-offload'] === true) {
     const message = `${name} has large-receive-offload on, which damages forwarded packets`
-    found.push(warning(message, 'turn that offload off with ethtool'))
+    found.push(warning(message, step('Turn that offload off.', sh`ethtool -K ${name} lro off`)))
   }
   if (reading.value['generic-receive-offload'] === false) {
     const message = `${name} has generic-receive-offload off: datagrams arrive one by one, not in GRO batches`
-    found.push(note(message, shellCommand('ethtool', '-K', name, 'gro', 'on')))
+    found.push(note(message, step('Turn that offload on.', sh`ethtool -K ${name} gro on`)))
   }
   if (backendOf(view.status).protocol === 'udp') found.push(...batchOffloads(view.status, name, reading.value))
   return found.length === 0 && lostBatches(facts).length === 0 ? [ok(`offloads of ${name} are right`)] : found
@@ -185,7 +198,10 @@ function portOwner(facts: Facts): Finding[] {
     const [first] = sockets
     if (first === undefined) return [ok(`UDP port ${port} is free`)]
     const message = `UDP port ${port} is held by ${holdersOf(first)}: a daemon cannot start`
-    const remedy = `${shellCommand('ss', '-lunp', 'sport', '=', `:${port}`)}; ip -d link show type vxlan`
+    const remedy = steps(
+      step('Find the program that holds the port.', sh`ss -lunp sport = ${`:${port}`}`),
+      step('If no program is listed, look for a VXLAN device with that port.', LIST_VXLAN_DEVICES),
+    )
     // The holder may be a daemon whose status is not known, or the device that a start takes over.
     if (view.statusProblem !== null) return [unreadable(`the holder of UDP port ${port} may be the daemon`, remedy)]
     const isKept = first.holders.length === 0 && facts.links.some((link) => isOverlayVtep(link, facts))
@@ -196,16 +212,22 @@ function portOwner(facts: Facts): Finding[] {
   const others = sockets.filter((one) => one.holders.length > 0 && !isOurs(one))
   if (others.length > 0) {
     const message = `UDP port ${port} is also held by ${others.map(holdersOf).join(', ')}: packets go to one of them`
-    return [error(message, withNetworkSet('stop it, or choose another Backend.Port', 'Backend.Port=PORT'))]
+    const remedy = 'Stop the other program, or choose a different Backend.Port.'
+    return [error(message, withNetworkSet(remedy, sh`Backend.Port=${placeholder('PORT')}`))]
   }
   if (sockets.some(isOurs)) return [ok(`UDP port ${port} is the daemon's`)]
   if (sockets.length === 0) {
     if (view.status?.state === 'starting') return [ok(`UDP port ${port} is free`)]
-    return [error(`no process listens on UDP port ${port}`, 'restart the daemon and keep its log')]
+    return [
+      error(
+        `no process listens on UDP port ${port}`,
+        "Save the daemon's log for a bug report, and restart the daemon.",
+      ),
+    ]
   }
   if (view.status?.dataplane === 'kernel') return [ok(`UDP port ${port} is held by the kernel's VTEP`)]
   if (!root) return [unreadable(`processes that hold UDP port ${port}: only root can read them`)]
-  const remedy = 'ip -d link show type vxlan; delete the device if no program needs it'
+  const remedy = step('Find the VXLAN device with that port, and delete it if no program needs it.', LIST_VXLAN_DEVICES)
   return [error(`UDP port ${port} is held by the kernel, not by the daemon`, remedy)]
 }
 
@@ -228,13 +250,20 @@ function faultOf(probe: PodSourceProbe, all: readonly PodSourceProbe[]): PeerFin
   const about = { key: `${fate} ${path.family}`, peer: path.publicIp }
   if (fate === 'dropped') {
     const reachesOthers = all.some((other) => other.fate === 'passes' && other.path.family === path.family)
-    const ofPeer = `other peers answer that address, so this one may lack its route back; ${askPeerRemedy(path)}`
+    const ofPeer = steps(
+      'Other peers respond to that address, so this peer may lack the route back.',
+      askPeerRemedy(path),
+    )
     return [{ ...about, finding: error(droppedSourceText(probe), reachesOthers ? ofPeer : droppedSourceRemedy(path)) }]
   }
   if (fate !== 'silent') return []
   // A filter of destinations looks like this, and so does a peer that has a blackhole route and no pod yet.
   const message = `${path.publicIp} answers, but no address in its subnet ${path.subnet} does`
-  const remedy = `if pods run there, ${sourceFilterRemedy(path)}; see ${shellCommand('flannelette', 'ping', path.publicIp)}`
+  const remedy = steps(
+    'If the peer has no pods yet, you can ignore this.',
+    sourceFilterRemedy(path),
+    pingRemedy(path.publicIp),
+  )
   return [{ ...about, finding: warning(message, remedy) }]
 }
 
@@ -256,5 +285,5 @@ function packetLoss(facts: Facts): Finding[] {
 function unprobedPeers({ survey, view: { peers } }: Facts): Finding[] {
   if (!survey?.isBrief || survey.reports.length === 0 || peers.length <= PEERS_ASKED) return []
   const message = `only ${PEERS_ASKED} of ${peers.length} peers were probed`
-  return [shownNote(message, 'add --peers to probe all')]
+  return [shownNote(message, 'Add --peers to probe all of them.')]
 }

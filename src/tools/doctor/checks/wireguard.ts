@@ -1,13 +1,12 @@
 // Checks of the backend `wireguard`: what carries its devices, who holds their ports, and the handshakes with peers.
 
-import type { Remedy } from '../../../base/remedy.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
+import { placeholder, prefixed, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { pluralize } from '../../../base/text.ts'
 import type { BackendRow } from '../../../config/backend-rows.ts'
 import { withNetworkSet } from '../../../config/network-set-remedy.ts'
 import { featureRemedy } from '../../../host/kernel-features.ts'
 import { isAttached } from '../../../host/overlay-link.ts'
-import { installCommand } from '../../../host/packages.ts'
+import { installStep } from '../../../host/packages.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
 import { hubNameOf, missingHubAdvice, silentThroughHubRemedy } from '../../../model/status/hub.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
@@ -15,6 +14,7 @@ import type { WireguardDeviceStatus } from '../../../model/status/wireguard-stat
 import {
   conditionError,
   conditionWarning,
+  DOCTOR_AS_ROOT,
   error,
   type Finding,
   note,
@@ -33,6 +33,7 @@ import {
   silenceCauses,
 } from '../../node/wireguard-session.ts'
 import { type Check, conditionsWith, type Facts, PATH_CHECKS, type PortSocket, tunnelPorts } from '../facts.ts'
+import { TUN_REMEDY } from './system.ts'
 import { holdersOf } from './underlay.ts'
 
 const appliesTo = ({ nextHop }: BackendRow): boolean => nextHop === 'key'
@@ -67,11 +68,11 @@ function offloads(facts: Facts): Finding[] {
   if (slow.length === 0) return []
   // The status names the program that the daemon would start. The running one outlives a restart, so it may be another.
   const message =
-    "the running program has no offloads, like Debian 12's wireguard-go; TCP is about 3.5 times as fast with that of Debian 13"
-  const install = 'install wireguard-go 0.0.20231211 or newer, or name one with --wireguard-program'
+    "the running program has no offloads, like Debian 12's wireguard-go; TCP is about 3.5 times as fast with Debian 13's version"
+  const install = 'Install wireguard-go 0.0.20231211 or newer, or point --wireguard-program to such a version.'
   const pids = slow.flatMap(({ pid }) => (pid === null ? [] : String(pid)))
   const which = pids.length === 0 ? '' : ` (pid ${pids.join(', ')})`
-  const remedy = `${install}; then kill the running program${which}, which interrupts the tunnel until the daemon has replaced it`
+  const remedy = `${install} Then kill the running program${which}. The tunnel is down until the daemon has started the new one.`
   return [note(message, remedy)]
 }
 
@@ -85,17 +86,20 @@ function nextImplementation({ start, wireguardModule = 'unknown', tunProblem, ro
   const programLacks = hasProgram ? tunLacks : `the program ${name} is missing`
   const forKernel =
     wireguardModule === 'absent'
-      ? `leave --dataplane out, or ${featureRemedy('wireguard')}`
-      : installCommand(['wireguard-tools'])
+      ? steps('Remove the --dataplane flag.', prefixed('Or, to use the kernel, ', featureRemedy('wireguard')))
+      : installStep('Install wg.', ['wireguard-tools'])
   const forProgram = hasProgram
-    ? `${featureRemedy('tun')}; in a container: --device /dev/net/tun`
-    : `${installCommand(['wireguard-go'])}, or name another program with --wireguard-program`
+    ? TUN_REMEDY
+    : steps(
+        installStep('Install wireguard-go.', ['wireguard-go']),
+        'Or choose another program with --wireguard-program.',
+      )
   const mayUseKernel = dataplane !== 'userspace' && kernelLacks === null
   if (mayUseKernel && wireguardModule !== 'unknown') return [ok("a start would use the kernel's WireGuard")]
   if (dataplane !== 'kernel' && programLacks === null) {
     return [ok(`a start would use ${name}${mayUseKernel ? ', unless the kernel has WireGuard' : ''}`)]
   }
-  if (!root) return [unreadable('programs of WireGuard: this user cannot try them; run doctor as root')]
+  if (!root) return [unreadable('programs of WireGuard: this user cannot try them', DOCTOR_AS_ROOT)]
   const usesProgram = dataplane !== 'kernel'
   const unknown = 'it is not known whether the kernel has WireGuard'
   if (mayUseKernel) return [usesProgram ? warning(`${unknown}, and ${programLacks}`, forProgram) : note(unknown)]
@@ -123,7 +127,7 @@ function ports(facts: Facts): Finding[] {
 
 function evaluateOwnPort({ device, port, pid }: WireguardDeviceStatus, sockets: readonly PortSocket[]): Finding {
   if (sockets.length === 0) {
-    const finding = error(`${device} does not listen on UDP port ${port}`, 'the log of the daemon says why')
+    const finding = error(`${device} does not listen on UDP port ${port}`, "Read the daemon's log to see why.")
     return { ...finding, causes: ['wireguard-program', 'overlay-device'] }
   }
   const foreign = sockets.find(({ holders }) => holders.length > 0 && holders.every((holder) => holder.pid !== pid))
@@ -133,8 +137,14 @@ function evaluateOwnPort({ device, port, pid }: WireguardDeviceStatus, sockets: 
 }
 
 function otherPort(port: number): Remedy {
-  const holder = `find the holder: ${shellCommand('ss', '-lunp', 'sport', '=', `:${port}`)}; wg show`
-  return withNetworkSet(`${holder}; or choose another Backend.ListenPort or ListenPortV6`, 'Backend.ListenPort=PORT')
+  return steps(
+    step('Find the program that holds the port.', sh`ss -lunp sport = ${`:${port}`}`),
+    step('If no program is listed, look for a WireGuard device with that port.', sh`wg show`),
+    withNetworkSet(
+      'Or choose a different Backend.ListenPort or ListenPortV6.',
+      sh`Backend.ListenPort=${placeholder('PORT')}`,
+    ),
+  )
 }
 
 function handshakes(facts: Facts): Finding[] {
@@ -170,13 +180,16 @@ function evaluateSessions(peer: PeerView, status: DaemonStatus): PeerFinding[] {
     const message = `${name} does not answer at ${session.endpoint}: ${handshakeInWords(session)}`
     const advice = missingHubAdvice(peer, status)
     if (advice !== undefined) return [{ key: 'without a hub', peer: peer.publicIp, finding: warning(message, advice) }]
-    const finding = warning(message, `flannelette doctor on ${peer.publicIp} checks its firewall and its device`)
+    const finding = warning(
+      message,
+      step("Check the peer's firewall and WireGuard device.", sh`flannelette doctor`, peer.publicIp),
+    )
     const natEndpoint = natEndpointOf(peer, session)
     const guesses = silenceCauses(endpoint.port, natEndpoint)
     const key = natEndpoint === undefined ? 'silent' : 'silent behind NAT'
     return [{ key, peer: peer.publicIp, finding: { ...finding, guesses } }]
   }
   if (!endpoint.isBehindNat || status.wireguard?.keepaliveSeconds) return []
-  const message = `${name} sends from ${session.endpoint}, as from behind NAT, which forgets an idle peer`
+  const message = `${name} sends from ${session.endpoint}, so it seems to be behind NAT, which drops the mapping of an idle peer`
   return [{ key: 'nat', peer: peer.publicIp, finding: note(message, KEEPALIVE_REMEDY) }]
 }

@@ -4,14 +4,13 @@
 import { parseIpAddress } from '../../../../dataplane/index.ts'
 import { FAMILY_NAMES } from '../../../base/ip-family.ts'
 import { memoizeByObject } from '../../../base/memoize.ts'
-import { prefixed, type Remedy } from '../../../base/remedy.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
+import { prefixed, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { formatSpan } from '../../../base/text.ts'
 import { readHost } from '../../../host/snapshot.ts'
 import { messageOf, remedyOf } from '../../../model/status/conditions.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
 import { awaitsHub, missingHubAdvice } from '../../../model/status/hub.ts'
-import { commandsOf } from '../../../model/status/launch.ts'
+import { launchStep } from '../../../model/status/launch.ts'
 import { addressAndName } from '../../../model/status/node-names.ts'
 import { vniNotice } from '../../../model/status/notices.ts'
 import type { NodeView } from '../../node/node-view.ts'
@@ -89,7 +88,10 @@ export function startRun(paths: readonly Path[], { alive, status }: NodeView, op
     probes,
     signal,
     isBrief,
-    startCommand: !alive && status?.dataplane === 'userspace' ? commandsOf(status.launch).start : null,
+    startRemedy:
+      !alive && status?.dataplane === 'userspace'
+        ? launchStep('Start the daemon, because this host has no tunnel without it.', 'start', status.launch)
+        : null,
     ask,
     host,
     underlay: async (path) => hostResult(path, await host(path)),
@@ -128,7 +130,10 @@ export async function* takeSteps(run: PingRun, { status }: NodeView): AsyncGener
   }
 }
 
-const AWAIT_HUB = 'only the hub leads to that peer; try again in 20 s, or check the hub: flannelette status'
+const AWAIT_HUB = steps(
+  'That peer is reachable only through the hub. Try again in 20 seconds.',
+  step('Or check the state of the hub.', sh`flannelette status`),
+)
 
 /** The underlay of a path through a hub ends at the hub. Without a hub, a silent peer may need one. */
 function withHub(found: StepVerdict, kind: StepKind, path: Path, status: NodeView['status']): StepVerdict {
@@ -174,9 +179,8 @@ function askWithRetry({ probes, count, signal, isBrief }: CheckOptions): Ask {
 export function storeStep(target: Target, view: NodeView, now: number): StepVerdict {
   const ofFlanneld = flanneldStoreStep(target, view)
   if (ofFlanneld !== null) return ofFlanneld
-  const see = view.flanneld
-    ? 'flannelette doctor --flanneld'
-    : shellCommand('flannelette', 'doctor', '--state-dir', view.stateDirectory)
+  const flags = view.flanneld ? ['--flanneld'] : ['--state-dir', view.stateDirectory]
+  const see = step('Check this node.', sh`flannelette doctor ${flags}`)
   if (target.kind === 'left-out') {
     const unused = view.status?.leftOut.find(({ subnet }) => subnet === target.subnet)
     const advice = unused && missingHubAdvice(unused, view.status)
@@ -188,17 +192,25 @@ export function storeStep(target: Target, view: NodeView, now: number): StepVerd
       const file = `${view.stateDirectory}/status.json`
       return outcome('bad', `no peer is known: ${file}: ${view.statusProblem ?? 'it does not exist'}`, see)
     }
-    return outcome('bad', `no lease covers it${nearest}`, 'check that its daemon runs, with the same store and network')
+    return outcome(
+      'bad',
+      `no lease covers it${nearest}`,
+      "Check that the other node's daemon runs, and that it uses the same store and network.",
+    )
   }
   const { lease } = target
   const what = `lease ${lease.subnet}, ${addressAndName(lease)}`
-  if (target.kind === 'self') return outcome('bad', `${what} is this node's own`, 'name another node')
+  if (target.kind === 'self') return outcome('bad', `${what} is this node's own`, 'Choose a different node.')
   const left = lease.expiresAt === null ? null : Date.parse(lease.expiresAt) - now
   const isOverdue = left !== null && left <= 0
   // A store that answers removes an expired lease. The expiry here is an estimate, which a step of the clock makes wrong.
   const isInStore = view.alive && view.status?.store.reachable === true
   if (isOverdue && !isInStore) {
-    return outcome('bad', `${what} expired ${formatSpan(-left)} ago`, `check that the daemon on ${lease.publicIp} runs`)
+    return outcome(
+      'bad',
+      `${what} expired ${formatSpan(-left)} ago`,
+      `Check that the daemon on ${lease.publicIp} runs.`,
+    )
   }
   let until = 'never expires'
   if (left !== null) until = isOverdue ? 'still in the store' : `for ${formatSpan(left)} more`
@@ -236,7 +248,9 @@ async function withAddressRemedy(
   }
   const isSilent = found.verdict === 'bad' && found.averageMs === null
   const doubt = isSilent ? (firstHostDoubt(publicIp, status) ?? (await nodeAddressDoubt(publicIp, status))) : null
-  return doubt === null ? found : { ...found, next: `${doubt}. Otherwise ${found.next}` }
+  return doubt === null
+    ? found
+    : { ...found, next: steps(doubt, found.next && prefixed('If that does not apply, ', found.next)) }
 }
 
 async function nodeAddressDoubt(publicIp: string, { peers, lease, launch }: DaemonStatus): Promise<Remedy | null> {
@@ -244,5 +258,5 @@ async function nodeAddressDoubt(publicIp: string, { peers, lease, launch }: Daem
   if (peer?.nodeAddresses === undefined || lease === null) return null
   const [{ links }, answering] = await Promise.all([readHost(['links']), pingNodeAddresses([peer])])
   const finding = peerAddressFinding(peer, { links, answering, own: lease, program: launch?.program })
-  return finding && prefixed(`${finding.message}: `, finding.remedy ?? '')
+  return finding && steps(`The node ${finding.message}.`, finding.remedy)
 }

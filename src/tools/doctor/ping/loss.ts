@@ -1,12 +1,11 @@
 // Measures partial failures of a path. Connection attempts sample many flows, and a series of pings samples one flow many
 // times. Random loss hits both alike, whereas a fault that depends on the flow takes all of the pings or none.
 
-import { prefixed, type Remedy } from '../../../base/remedy.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
+import { prefixed, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import type { EchoOptions } from '../../../host/echo.ts'
 import type { Path } from '../../node/path.ts'
 import type { Ask, Probes } from './network.ts'
-import type { PacketLoss } from './step-verdict.ts'
+import { measureLossRemedy, type PacketLoss } from './step-verdict.ts'
 
 /** If one of 16 source ports or paths fails, 95 % of the rounds meet it. */
 const FLOWS = { count: 48 } as const
@@ -92,12 +91,11 @@ export function describeLoss({ kind, sent, lost }: PacketLoss, host: string): st
 }
 
 export function lossRemedy({ kind }: PacketLoss, path: Pick<Path, 'kind' | 'publicIp'>): Remedy {
-  if (kind === 'icmp-filtered') return 'allow ICMP echo between the two hosts'
+  if (kind === 'icmp-filtered') return 'Allow ICMP echo between the two hosts.'
   if (kind === 'per-flow') {
     const ports = path.kind === 'tunnel' ? "the tunnel's source ports" : 'the source ports'
-    return `look between the hosts for a firewall rule that passes only some of ${ports}, or for one broken link of a bond or an ECMP route`
+    return `Look for a firewall between the hosts that passes only some of ${ports}. One broken link of a bond or an ECMP route has the same effect.`
   }
-  const ping = shellCommand('ping', '-c', '100', '-i', '0.05', path.publicIp)
-  const remedy = `measure the network between the hosts: ${ping}; read the drop counters on both: ip -s link`
-  return kind === 'pings' ? prefixed('unless its firewall limits the rate of pings, ', remedy) : remedy
+  const remedy = steps(measureLossRemedy(path.publicIp), step('Read the drop counters.', sh`ip -s link`, 'both hosts'))
+  return kind === 'pings' ? prefixed("Unless the peer's firewall limits the rate of pings, ", remedy) : remedy
 }

@@ -1,5 +1,6 @@
 // What the steps of one run of `ping` share. `doctor` makes such a run for each peer.
 
+import type { Remedy } from '../../../base/remedy.ts'
 import type { EchoResult } from '../../../host/echo.ts'
 import type { Path } from '../../node/path.ts'
 import type { PeerForwarding } from './forwarding.ts'
@@ -26,7 +27,7 @@ export interface PingRun {
   /** True if the run leaves out probes that are slow on a healthy path. */
   readonly isBrief: boolean
   /** How to start the daemon, if it has ended and its userspace dataplane with it; else `null`. */
-  readonly startCommand: string | null
+  readonly startRemedy: Remedy | null
   /** Sends a series of echo requests; a series without any response is repeated. */
   readonly ask: Ask
   readonly host: (path: Path) => Promise<UnderlayResponse>

@@ -1,7 +1,7 @@
 // The probes of the step `pod-side`: whether the bridge of a peer's pods answers, what its silence means, and whether
 // the peer forwards packets to that bridge.
 
-import { shellCommand } from '../../../base/shell-command.ts'
+import { sh, step, steps } from '../../../base/remedy.ts'
 import { type EchoResult, forwardedBy } from '../../../host/echo.ts'
 import { FAMILY_TOOLS } from '../../node/family.ts'
 import { askPeerRemedy, engineBridgeIp, hopsToPeer, type Path } from '../../node/path.ts'
@@ -17,8 +17,7 @@ import {
 } from './pod-source.ts'
 import { answered, outcome, type StepVerdict, silent } from './step-verdict.ts'
 
-const CLOUD_REMEDY =
-  "the cloud's firewall must admit the pod network and the hosts; run flannelette doctor on the peer; "
+const CLOUD_REMEDY = "Allow the pod network and the hosts in the cloud's firewall."
 
 /** The bridge is asked from the host's address, so along a direct route its response does not prove that pods get one. */
 export async function askPodSide(path: Path, run: PingRun): Promise<PodSide> {
@@ -82,22 +81,31 @@ async function findBridge(path: Path, run: PingRun): Promise<StepVerdict & { rea
     if (ofEngine.received > 0) return { ...answered(about, ofEngine, publicIp), bridgeIp: engineIp }
   }
   if (hasNoBridge) return outcome('skipped', `${text}no pod has run there yet`)
-  const showBridge = shellCommand('ip', 'address', 'show', 'to', bridgeIp)
-  const showForwarding = shellCommand('sysctl', FAMILY_TOOLS[path.family].forwarding)
-  const next = `on ${publicIp}: check that a pod has run there: ${showBridge}; ${showForwarding}`
+  const next = steps(
+    step(
+      'Check that a pod has run on the peer, which creates the bridge.',
+      sh`ip address show to ${bridgeIp}`,
+      publicIp,
+    ),
+    step('Check that forwarding is on.', sh`sysctl ${FAMILY_TOOLS[path.family].forwarding}`, publicIp),
+  )
   // The VTEP has proven that packets for the subnet arrive. Along a route nothing has: the underlay may drop them.
   if (path.kind === 'tunnel' && result.refusal === '') {
     return outcome('unproven', `${text}no answer: no pod has run there yet, or its firewall drops ICMP`, next)
   }
-  const inCloud = path.local.backend.carrier === 'cloud' ? CLOUD_REMEDY : ''
+  const inCloud = path.local.backend.carrier === 'cloud' && steps(CLOUD_REMEDY, askPeerRemedy(path))
   // The filter may be at the peer's port alone, where it drops the reply of the bridge.
-  const filter = result.refusal === '' ? `${sourceFilterRemedy(path)}; ` : ''
+  const filter = result.refusal === '' && sourceFilterRemedy(path)
   const isHostSilent = path.kind === 'route' && (await run.underlay(path)).verdict === 'unproven'
-  const neighbour = shellCommand('ip', 'neigh', 'show', 'to', publicIp)
-  const rules = shellCommand(FAMILY_TOOLS[path.family].filterProgram, '-S', 'INPUT')
-  const ofHost = `the host has not answered either: check that it is up: ${neighbour}; and that it admits ICMP: ${rules} there; `
+  const ofHost = steps(
+    step(
+      'The host has not responded either. Check that it is up and has a neighbour entry here.',
+      sh`ip neigh show to ${publicIp}`,
+    ),
+    step('Check that its firewall allows ICMP.', sh`${FAMILY_TOOLS[path.family].filterProgram} -S INPUT`, publicIp),
+  )
   const first = isHostSilent ? ofHost : filter
-  return outcome('bad', text + silent(result), first + inCloud + next)
+  return outcome('bad', text + silent(result), steps(first, inCloud, next))
 }
 
 /**

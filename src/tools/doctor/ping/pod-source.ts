@@ -3,6 +3,7 @@
 // would masquerade a packet from a pod's address to the peer's own.
 
 import { parseIpPrefix } from '../../../../dataplane/index.ts'
+import { type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { configRemedy } from '../../../config/network-set-remedy.ts'
 import { podAddress } from '../../../config/subnet-addresses.ts'
 import { type EchoOptions, type EchoResult, forwardedBy } from '../../../host/echo.ts'
@@ -67,17 +68,20 @@ export function droppedSourceText({ path, source }: PodSourceProbe): string {
 }
 
 /** Names the filter, and its two cures. */
-export function sourceFilterRemedy({ tunnel, local }: Path): string {
+export function sourceFilterRemedy({ tunnel, local }: Path): Remedy {
   const useTunnel = tunnel.device === '' ? 'set Backend.Type to "vxlan"' : 'turn Backend.DirectRouting off'
   const assignment = tunnel.device === '' ? 'Backend.Type=vxlan' : 'Backend.DirectRouting=false'
-  return (
-    "the underlay may pass only a host's own source address, as clouds and hypervisors do: " +
-    'turn that filter off for all nodes (AWS: the source/destination check; GCE: set canIpForward; OpenStack: port security), ' +
-    configRemedy(local, `or ${useTunnel} and restart all daemons`, assignment)
+  return steps(
+    "The underlay may drop packets whose source is not the host's own address, as clouds and hypervisors do.",
+    'Turn that filter off for all nodes (AWS: the source/destination check; GCE: set canIpForward; OpenStack: port security).',
+    configRemedy(local, `Or ${useTunnel}, and restart all daemons.`, assignment),
   )
 }
 
 /** A peer without a route back, or with a firewall, looks the same from here. */
-export function droppedSourceRemedy(path: Path): string {
-  return `${sourceFilterRemedy(path)}; without such a filter, run flannelette doctor on ${path.publicIp}`
+export function droppedSourceRemedy(path: Path): Remedy {
+  return steps(
+    sourceFilterRemedy(path),
+    step('If there is no such filter, check the peer.', sh`flannelette doctor`, path.publicIp),
+  )
 }

@@ -2,8 +2,7 @@
 // not pass. One probe is in flight at a time: a daemon sends packets that it reads together as one GSO batch, and
 // virtual links (veth, bridges) pass such a batch whatever the size of its segments.
 
-import type { Remedy } from '../../../base/remedy.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
+import { placeholder, prefixed, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { configRemedy } from '../../../config/network-set-remedy.ts'
 import { leastUnderlayBytes, type Path, type PathOrigin, type TunnelDevice } from '../../node/path.ts'
 import { outcome, type StepVerdict } from './step-verdict.ts'
@@ -93,24 +92,29 @@ export function evaluateTunnelSizes(
         : ''
     const text = `${holeText(inTunnel, expected)}; expected ${expected} (${needed})${safe}`
     if (tooLarge) {
-      const next = `set Backend.MTU to ${whole} or leave it out, then restart the daemons`
+      const next = `Set Backend.MTU to ${whole} or remove it, and then restart the daemons.`
       return outcome('bad', text, configRemedy(local, next, 'Backend.MTU='))
     }
     if (local.outerDf === 'set' && largest > 0 && largest === inTunnel.namedBytes) {
       const next = smallPathRemedy(tunnel, local, largest + overheadBytes)
       return outcome('warning', `${text}; pods learn the limit by ICMP and adapt`, next)
     }
-    if (isPathSmaller) return outcome('bad', text, smallPathRemedy(tunnel, local, path) + icmpRemedy(tunnel, local))
+    if (isPathSmaller)
+      return outcome('bad', text, steps(smallPathRemedy(tunnel, local, path), icmpRemedy(tunnel, local)))
     const next =
       largest === 0
-        ? `find what drops large ${outerPackets(local)} between the nodes: ${shellCommand('tracepath', '-n', '-l', whole)} on both`
+        ? step(
+            `Find what drops large ${outerPackets(local)} between the nodes.`,
+            sh`tracepath -n -l ${whole} ${placeholder('OTHER_NODE')}`,
+            'both nodes',
+          )
         : holeRemedy(tunnel, local, largest)
     return outcome('bad', text, next)
   }
   const limit = above.passes ? `${expected + 1} passes too` : `${expected + 1} too big for the tunnel (${needed})`
   const text = `${expected} passes, ${limit}; underlay ${underlay === null ? 'not proven' : `passes ${path ?? 'nothing large'}`}`
   if (tooLarge) {
-    const next = `each packet of ${expected} is fragmented into two: set Backend.MTU to ${whole} or leave it out`
+    const next = `Each packet of ${expected} bytes is split into two fragments. Set Backend.MTU to ${whole}, or remove it.`
     return outcome('warning', text, configRemedy(local, next, 'Backend.MTU='))
   }
   if (isPathSmaller) {
@@ -141,47 +145,57 @@ export function evaluateLinkSizes(
     return outcome('good', `${what}, the whole MTU of the link; pods send up to ${pods}`)
   }
   const text = `${what} of the link's ${expected}; pods send up to ${pods}`
-  const next = `find the hop that drops them: ${shellCommand('tracepath', '-n', '-l', expected, publicIp)}`
+  const next = step('Find the hop that drops large packets.', sh`tracepath -n -l ${expected} ${publicIp}`)
   return outcome(largest < pods ? 'bad' : 'warning', text, next)
 }
 
 /** A probe and its reply have the same size, so a missing reply does not show which of them was lost. */
-export const DIRECTION_REMEDY =
-  'to see whether the request or the reply is lost, repeat this while flannelette trace or tcpdump runs on both hosts'
+export const DIRECTION_REMEDY = step(
+  'To see whether the request or the reply is lost, repeat this check while you capture packets with trace or tcpdump.',
+  sh`flannelette trace`,
+  'both hosts',
+)
 
 function outerPackets({ backend }: PathOrigin): string {
-  return backend.protocol === 'udp' ? 'UDP' : 'packets'
+  return backend.protocol === 'udp' ? 'UDP packets' : 'packets'
 }
 
 /** The remedy if larger packets are lost silently. `largest`: the largest pod packet that passes, in bytes. */
-export function holeRemedy(tunnel: TunnelDevice, local: PathOrigin, largest: number): string {
+export function holeRemedy(tunnel: TunnelDevice, local: PathOrigin, largest: number): Remedy {
   const passes = largest + tunnel.overheadBytes
-  const find = `the underlay seems to pass ${passes}: find what drops larger ${outerPackets(local)}`
-  if (passes < leastUnderlayBytes(local)) return find + icmpRemedy(tunnel, local)
-  return lowerMtuRemedy(local, passes, `${find}, or else `, ' on all nodes') + icmpRemedy(tunnel, local)
+  const find = `The underlay seems to carry at most ${passes} bytes. Find what drops larger ${outerPackets(local)}.`
+  const canLower = passes >= leastUnderlayBytes(local)
+  return steps(
+    find,
+    canLower && prefixed('If you cannot fix that, ', lowerMtuRemedy(local, passes)),
+    icmpRemedy(tunnel, local),
+  )
 }
 
 /** `limit`: the largest packet that the underlay passes, in bytes. */
 function smallPathRemedy({ overheadBytes }: TunnelDevice, local: PathOrigin, limit: number): Remedy {
   const least = leastUnderlayBytes(local)
-  const takes = `the path passes ${limit} of ${local.underlayMtuBytes} bytes`
-  if (limit < least) return `${takes}, and packets of pods need ${least} there: raise the MTU of the path`
-  const rest = ` (overlay ${limit - overheadBytes}) on all nodes, or raise the MTU of the path`
-  return lowerMtuRemedy(local, limit, `${takes}: `, rest)
+  const takes = `The path carries only ${limit} of ${local.underlayMtuBytes} bytes.`
+  if (limit < least) return `${takes} Raise the MTU of the path, because pod traffic needs at least ${least}.`
+  return steps(
+    takes,
+    lowerMtuRemedy(local, limit),
+    `That gives the overlay an MTU of ${limit - overheadBytes}. Or raise the MTU of the path.`,
+  )
 }
 
 /**
  * With DF set a small path MTU causes losses only if its ICMP is filtered; over IPv6 always, since no router fragments.
  */
 function icmpRemedy({ underlayFamily }: TunnelDevice, { outerDf, backend }: PathOrigin): string {
-  if (underlayFamily === 'ipv6') return '; or let ICMPv6 "packet too big" of the routers reach the nodes'
+  if (underlayFamily === 'ipv6') return 'Or allow ICMPv6 "packet too big" messages from the routers to the nodes.'
   if (outerDf === 'clear') return ''
-  const clear = backend.copiesDfAndTtl ? '' : '; or run them with --outer-df clear'
-  return `; or let ICMP "fragmentation needed" of the routers reach the nodes${clear}`
+  const clear = backend.copiesDfAndTtl ? '' : ' Or run the daemons with --outer-df clear.'
+  return `Or allow ICMP "fragmentation needed" messages from the routers to the nodes.${clear}`
 }
 
-/** Names the setting that lowers the size of tunnel packets, between the two parts of a sentence. */
-function lowerMtuRemedy(local: PathOrigin, underlayBytes: number, before: string, after: string): Remedy {
-  if (!local.backend.hasMtuKey) return `${before}set the MTU of the underlay interface to ${underlayBytes}${after}`
-  return configRemedy(local, `${before}set Backend.MTU to ${underlayBytes}${after}`, `Backend.MTU=${underlayBytes}`)
+/** Names the setting that lowers the size of tunnel packets. */
+function lowerMtuRemedy(local: PathOrigin, underlayBytes: number): Remedy {
+  if (!local.backend.hasMtuKey) return `Set the MTU of the underlay interface to ${underlayBytes} on all nodes.`
+  return configRemedy(local, `Set Backend.MTU to ${underlayBytes} on all nodes.`, `Backend.MTU=${underlayBytes}`)
 }

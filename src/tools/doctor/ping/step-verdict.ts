@@ -1,7 +1,6 @@
 // The result of one step of a path check.
 
-import type { Remedy } from '../../../base/remedy.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
+import { type Remedy, sh, step } from '../../../base/remedy.ts'
 import type { EchoResult } from '../../../host/echo.ts'
 import type { Path, StepKind } from '../../node/path.ts'
 
@@ -44,6 +43,10 @@ export interface StepResult extends StepVerdict {
   readonly name: StepName
 }
 
+export function measureLossRemedy(publicIp: string): Remedy {
+  return step('Measure the packet loss between the hosts.', sh`ping -c 100 -i 0.05 ${publicIp}`)
+}
+
 export function outcome(verdict: Verdict, text: string, next: Remedy | null = null): StepVerdict {
   return { verdict, text, averageMs: null, next }
 }
@@ -51,7 +54,7 @@ export function outcome(verdict: Verdict, text: string, next: Remedy | null = nu
 /** Evaluates a series with at least one answer. */
 export function answered(text: string, { sent, received, averageMs }: EchoResult, publicIp: string): StepVerdict {
   if (received === sent) return { verdict: 'good', text: `${text}answers`, averageMs, next: null }
-  const next = `packets are lost: ${shellCommand('ping', '-c', '100', '-i', '0.05', publicIp)}`
+  const next = measureLossRemedy(publicIp)
   return { verdict: 'warning', text: `${text}${received} of ${sent} answered`, averageMs, next }
 }
 

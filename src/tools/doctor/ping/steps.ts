@@ -2,8 +2,7 @@
 // network and interprets the response or its absence. check-paths.ts runs them in order.
 
 import { FAMILY_NAMES } from '../../../base/ip-family.ts'
-import { type Remedy, steps } from '../../../base/remedy.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
+import { prefixed, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import type { EchoOptions } from '../../../host/echo.ts'
 import type { Flow } from '../../../host/flows.ts'
 import { tunnelTransport } from '../../../host/tunnel-transport.ts'
@@ -39,9 +38,14 @@ async function underlayStep(path: Path, run: PingRun): Promise<StepVerdict> {
   if (evaluated.verdict === 'unproven' && (await run.loss(path)) !== null) return evaluated
   const icmp = publicIp.includes(':') ? 'icmp6' : 'icmp'
   const filter = `host ${publicIp} and (${icmp} or ${tunnelTransport(path.local.backend, port).capture.join(' ')})`
-  const capture = shellCommand('tcpdump', '-ni', await egressDevice(path, run), filter)
-  const isDown = evaluated.next ?? `neither ICMP nor the tunnel answers: check that ${publicIp} is up; ${capture}`
-  const advice = path.natEndpoint === undefined ? isDown : `${natCause(path.natEndpoint)}; otherwise ${isDown}`
+  const capture = step('Watch for packets from that host.', sh`tcpdump -ni ${await egressDevice(path, run)} ${filter}`)
+  const isDown =
+    evaluated.next ??
+    steps(`Check that ${publicIp} is up, because it responds neither to ICMP nor through the tunnel.`, capture)
+  const advice =
+    path.natEndpoint === undefined
+      ? isDown
+      : steps(natCause(path.natEndpoint), prefixed('If that does not help, ', isDown))
   const [obstacle] = await dropCausesOn(path, run, ({ kind }) => kind === 'tunnel')
   return { ...evaluated, verdict: 'bad', ...withDropCause(obstacle, advice) }
 }
@@ -57,7 +61,7 @@ async function dropCausesOn(path: Path, { probes }: PingRun, selects: (flow: Flo
 function withDropCause(obstacle: Finding | undefined, advice: Remedy): Pick<StepVerdict, 'next' | 'obstacle'> {
   if (obstacle === undefined) return { next: advice }
   const remedy = obstacle.severity === 'error' ? obstacle.remedy : advice
-  return { next: steps(`on this host ${obstacle.message}`, remedy), obstacle: 'judged' }
+  return { next: steps(`On this host, ${obstacle.message}.`, remedy), obstacle: 'judged' }
 }
 
 /** Returns the device by which tunnel packets really leave, as an argument of tcpdump. */
@@ -74,22 +78,26 @@ export function hostResult({ publicIp, port }: PeerHost, { echoes, udp, transpor
   if (transport !== null && udp === 'refused') {
     const refused = `${text}${transport.name} is refused: no program listens there`
     const isUdp = transport.packet.protocol === 'udp'
-    const listeners = isUdp
-      ? `; this lists the port's listeners: ${shellCommand('ss', '-lunp', 'sport', '=', `:${port}`)}`
-      : ''
-    const neighbour = shellCommand('ip', 'neigh', 'show', 'to', publicIp)
-    const twice = `if it does, another machine may have that address: compare that host's MAC with ${neighbour} here`
-    const next = `check on ${publicIp} that the daemon runs: flannelette status${listeners}; ${twice}`
+    const next = steps(
+      step('Check that the daemon runs.', sh`flannelette status`, publicIp),
+      isUdp && step('List the programs that listen on the port.', sh`ss -lunp sport = ${`:${port}`}`, publicIp),
+      step(
+        "If the daemon runs, another machine may have the same address. Compare the peer's MAC with this host's neighbour entry.",
+        sh`ip neigh show to ${publicIp}`,
+      ),
+    )
     return { ...outcome('bad', refused, next), averageMs: echoes.averageMs }
   }
   if (echoes.received > 0) return answered(text, echoes, publicIp)
   if (echoes.refusal === '') return outcome('unproven', `${text}no answer (ICMP may be blocked: not proven)`)
   // The peer does not answer ARP (over IPv6 neighbour solicitation), on this link or at the last router.
   const isNeighbourSilent = /Host Unreachable|Address unreachable/.test(echoes.refusal)
-  const neighbour = isNeighbourSilent
-    ? `check that it is up: ${shellCommand('ip', 'neigh', 'show', 'to', publicIp)}; `
-    : ''
-  return outcome('bad', text + echoes.refusal, `${neighbour}${shellCommand('ip', 'route', 'get', publicIp)}`)
+  const next = steps(
+    isNeighbourSilent &&
+      step(`Check that ${publicIp} is up and has a neighbour entry here.`, sh`ip neigh show to ${publicIp}`),
+    step(`Check the route to ${publicIp}.`, sh`ip route get ${publicIp}`),
+  )
+  return outcome('bad', text + echoes.refusal, next)
 }
 
 const LOSS_VERDICTS = { random: 'warning', pings: 'warning', 'per-flow': 'bad', 'icmp-filtered': 'unproven' } as const
@@ -109,9 +117,7 @@ async function vtepStep(path: Path, run: PingRun): Promise<StepVerdict> {
   const partial = result.received > 0 || result.refusal === '' ? await partialFailure(path, run) : null
   if (partial !== null) return { ...partial, averageMs: result.averageMs }
   if (result.received > 0) return answered(text, result, peer)
-  if (run.startCommand !== null) {
-    return outcome('bad', text + silent(result), `this host has no tunnel without its daemon: ${run.startCommand}`)
-  }
+  if (run.startRemedy !== null) return outcome('bad', text + silent(result), run.startRemedy)
   const isUnderlayBad = path.steps.includes('underlay') && (await underlayStep(path, run)).verdict === 'bad'
   // The step before has reported the drop causes of tunnel packets if the host is silent too.
   const isReported = isUnderlayBad && (await run.underlay(path)).averageMs === null
@@ -137,7 +143,7 @@ async function tracedDrop(path: Path, { probes, signal }: PingRun): Promise<stri
   const rule = await probes.traceDrop(publicIp, transport, () =>
     probes.echo(respondingIp, { ...TRACED_SERIES, signal }),
   )
-  return rule && `on this host a traced probe was dropped by ${rule}; accept ${transport.name} before it`
+  return rule && `On this host, a traced probe was dropped by ${rule}. Allow ${transport.name} in front of that rule.`
 }
 
 /** Where to look for packets that enter the tunnel and are not answered. */
@@ -145,25 +151,41 @@ async function silentTunnelRemedy(path: Path, run: PingRun, isUnderlayBad: boole
   const { beside, publicIp, port, tunnel, session, hub } = path
   if (hub !== undefined) return silentThroughHubRemedy(hub.name)
   if (session !== undefined && path.steps.includes('underlay') && !isUnderlayBad) {
-    return `${handshakeInWords(session)}; possible causes: ${silenceCauses(port, path.natEndpoint).join('; or ')}`
+    return steps(`In WireGuard, ${handshakeInWords(session)}.`, ...silenceCauses(port, path.natEndpoint))
   }
   if (beside === null) {
-    if (isUnderlayBad) return 'repair the underlay first: the tunnel runs over it'
+    if (isUnderlayBad) return 'Fix the underlay first, because the tunnel runs over it.'
     const { capture, shortName } = tunnelTransport(path.local.backend, port)
-    const here = shellCommand('tcpdump', '-ni', await egressDevice(path, run), ...capture)
-    const there = shellCommand('tcpdump', '-ni', 'any', ...capture)
-    return `run flannelette doctor on ${publicIp}. If it finds nothing, check that the network passes ${shortName}: the packets that leave here (${here}) must arrive there (${there})`
+    return steps(
+      step('Check the peer.', sh`flannelette doctor`, publicIp),
+      step(
+        `If doctor finds nothing, check that the network passes ${shortName}. Capture the packets that leave this host.`,
+        sh`tcpdump -ni ${await egressDevice(path, run)} ${capture}`,
+      ),
+      step('The same packets must arrive at the peer.', sh`tcpdump -ni any ${capture}`, publicIp),
+    )
   }
   const isRoute = beside.kind === 'route'
   const capture = (...filter: string[]) =>
-    `on ${beside.publicIp}: ${shellCommand('tcpdump', '-ni', 'any', ...filter, 'udp', 'port', port)}`
+    step("Check that the tunnel's packets arrive.", sh`tcpdump -ni any ${filter} udp port ${port}`, beside.publicIp)
   if (path.steps.includes('underlay')) {
-    const seeFirst = isUnderlayBad ? 'see the underlay over IPv6 first; ' : ''
-    const ipv4 = isRoute ? 'IPv4 does not use its tunnel' : 'the tunnel over IPv4 passes'
-    return `${seeFirst}${ipv4}, that over IPv6 does not pass: ${shellCommand('ping', publicIp)}; ${capture('ip6', 'and')}`
+    const ipv4 = isRoute ? 'IPv4 does not use its tunnel' : 'The tunnel over IPv4 works'
+    return steps(
+      isUnderlayBad && 'Fix the IPv6 underlay first.',
+      `${ipv4}, but the tunnel over IPv6 fails.`,
+      step("Ping the peer's IPv6 address.", sh`ping ${publicIp}`),
+      capture('ip6', 'and'),
+    )
   }
-  if (isRoute) return `IPv4 does not use the tunnel, and IPv6 needs it: ${capture()}`
-  return `IPv4 passes, so look at IPv6 on ${publicIp}: ${shellCommand('ip', '-6', 'address', 'show', tunnel.device)}; ip6tables -S INPUT`
+  if (isRoute) return steps('IPv4 does not use the tunnel, but IPv6 needs it.', capture())
+  return steps(
+    step(
+      "IPv4 works, so check the IPv6 address of the peer's overlay device.",
+      sh`ip -6 address show ${tunnel.device}`,
+      publicIp,
+    ),
+    step("Check the peer's IPv6 firewall.", sh`ip6tables -S INPUT`, publicIp),
+  )
 }
 
 /** Checks that this host sends packets for the peer's pods directly to the peer, without the tunnel. */
@@ -185,7 +207,7 @@ function pending({ subnet, why, remedy }: Path): StepVerdict {
 }
 
 /** The remedy for a pending subnet if the daemon has none for the reason. */
-export const RETRY_REMEDY = 'the daemon tries again by itself; its log shows each change'
+export const RETRY_REMEDY = 'The daemon retries by itself, and logs each change.'
 
 const NOT_MEASURED = outcome('unproven', 'small pings are lost too, as under a rate limit')
 

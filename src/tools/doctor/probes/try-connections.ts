@@ -2,14 +2,14 @@
 
 import { inOneLine } from '../../../base/errors.ts'
 import { memoizeByObject } from '../../../base/memoize.ts'
-import type { Remedy } from '../../../base/remedy.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
+import { type Remedy, remedyText } from '../../../base/remedy.ts'
 import { attempt } from '../../../host/command.ts'
 import { deviceColumns } from '../../../host/interface.ts'
 import { countersSince, type KernelCounters, readKernelCounters } from '../../../host/kernel-counters.ts'
 import { globalAddresses, linkNamed } from '../../../host/links.ts'
 import { inPodNamespace } from '../../../host/pod-namespaces.ts'
 import type { HostSnapshot } from '../../../host/snapshot.ts'
+import { pingRemedy } from '../../node/finding.ts'
 import type { NodeView } from '../../node/node-view.ts'
 import { askPeerRemedy, type Path } from '../../node/path.ts'
 import type { Decision } from '../../why/path.ts'
@@ -81,7 +81,7 @@ async function tryFromHost(planned: PlannedConnection, survey: PeerSurvey | null
   const reachesPod = await probeRemotePod(planned, pod)
   const tried = { ...planned, destination: pod, source: null, tcp: null, reachesPod }
   const reason =
-    "a pod there responds to the pod network, but not to this host; the peer's firewall may admit only pods"
+    "a pod there responds to the pod network, but not to this host; the peer's firewall may allow only pods"
   return rowOf(tried, reachesPod ? WORKS : unknown(reason), survey)
 }
 
@@ -213,7 +213,7 @@ function failsOnPath(reason: string, remedy: Remedy): ProbeVerdict {
 
 function partialFailure(path: Path, report: PeerReport): ProbeVerdict | null {
   const row = tunnelRows(report.row).find(({ subnet }) => subnet === path.subnet) ?? report.row
-  if (isBlackHole(row)) return failsOnPath('large packets are lost', shellCommand('flannelette', 'ping', path.publicIp))
+  if (isBlackHole(row)) return failsOnPath('large packets are lost', pingRemedy(path.publicIp))
   if (row.loss === undefined || row.loss.kind === 'icmp-filtered') return null
   const reason = describeLoss(row.loss, 'the peer')
   return isSevereLoss(row.loss) ? failsOnPath(reason, lossRemedy(row.loss, path)) : unknown(reason)
@@ -227,9 +227,10 @@ function beyondPeer(verdict: ProbeVerdict, tried: TriedConnection, forwarding: P
   if (client === undefined) return { result: 'works', reason: 'as far as the peer itself' }
   if (forwarding === null) return notChecked(`the peer is reached, but no bridge was found there; ${IF_PODS}`)
   const { result, text } = forwarding
-  const advice = askPeerRemedy(tried.peer!)
-  if (result === 'works') return unknown(`${text} only to this host, as under a network policy; ${advice}`)
+  // A reason is one line in a table.
+  const advice = remedyText(askPeerRemedy(tried.peer!))
+  if (result === 'works') return unknown(`${text} only to this host, perhaps because of a network policy. ${advice}`)
   if (result === 'filtered') return unknown(text)
-  if (result === 'unknown' || result === 'pings-only') return unknown(`${text}; ${advice}`)
+  if (result === 'unknown' || result === 'pings-only') return unknown(`${text}. ${advice}`)
   return notChecked(`${text}; ${IF_PODS}`)
 }

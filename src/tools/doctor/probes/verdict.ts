@@ -1,6 +1,6 @@
 // The verdict on one connection. Its probes decide whether it works; `why` and the kernel's counters say why not.
 import { formatAddress } from '../../../../dataplane/index.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
+import { placeholder, prefixed, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { blockingQdiscFault } from '../../../host/faults/devices.ts'
 import { destinationTargets } from '../../../host/firewall/verdict/destination-nat.ts'
 import { describeRule } from '../../../host/firewall/verdict/ruleset.ts'
@@ -11,7 +11,7 @@ import { isBridge } from '../../../host/pod-bridge.ts'
 import { covers } from '../../../host/routes/policy-rules.ts'
 import { DISCARD_PORT } from '../../../host/tcp-probe.ts'
 import { hasPublicAddress } from '../../../model/status/lease-status.ts'
-import type { FaultPlace } from '../../node/finding.ts'
+import { type FaultPlace, pingRemedy } from '../../node/finding.ts'
 import { askPeerRemedy, type Path, pathOriginOf, pathsTo } from '../../node/path.ts'
 import { blockOf, type FirewallBlock } from '../../why/passage.ts'
 import type { Decision } from '../../why/path.ts'
@@ -79,7 +79,10 @@ export async function untranslatedVerdict(node: TestedNode, planned: PlannedConn
   const reason = 'no rule translates this Service'
   // A cluster need not have DNS.
   if (path === 'dns' || hasCilium(node) || node.ruleset.unread.length > 0) return notChecked(reason)
-  const remedy = 'check that kube-proxy runs on this node, and read its log: kubectl get pods -n kube-system -o wide'
+  const remedy = step(
+    'Check that kube-proxy runs on this node, and read the log of its pod.',
+    sh`kubectl get pods -n kube-system -o wide`,
+  )
   return fails(reason, remedy, { severity: 'warning' })
 }
 
@@ -90,7 +93,7 @@ export async function probedVerdict(node: TestedNode, tried: TriedConnection): P
   if (tried.peer?.isPending) return pendingVerdict(tried, tried.peer)
   if (source === null) {
     if (client === undefined) return isAnswer(tcp) ? WORKS : null
-    const remedy = 'unless the pod has removed that route itself, delete the pod and create it again'
+    const remedy = 'Unless the pod has removed that route itself, delete the pod and create it again.'
     return fails(`the pod has no route to ${tried.destination}`, remedy, { severity: 'warning' })
   }
   if (client && source !== client.address) return notChecked(`the pod sends there from its other address ${source}`)
@@ -165,7 +168,7 @@ export async function failureVerdict(
   // The endpoints of a Service may be down, and so may a peer whatever this host suspects. The host may not need its path.
   const isPeerInDoubt = peer !== undefined && obstacle !== null
   const severity = port === DISCARD_PORT && client !== undefined && !isPeerInDoubt ? 'error' : 'warning'
-  return fails(reason, obstacle?.remedy || endpointRemedy(node, translated) + next, {
+  return fails(reason, obstacle?.remedy || steps(endpointRemedy(node, translated), next), {
     severity,
     isCauseKnown: obstacle !== null,
     ...locateFault(node, obstacle),
@@ -173,23 +176,26 @@ export async function failureVerdict(
 }
 
 /** Returns the beginning of a remedy if a Service has an endpoint on a peer; else it is empty. */
-function endpointRemedy({ view }: TestedNode, translated: readonly DescribedPacket[]): string {
+function endpointRemedy({ view }: TestedNode, translated: readonly DescribedPacket[]): Remedy {
   const local = pathOriginOf(view.status, null)
   if (local === null || translated.length === 0) return ''
   const paths = view.peers.flatMap((peer) => pathsTo(peer, local))
   for (const { destination = '' } of translated) {
     const path = paths.find(({ subnet }) => covers(subnet, destination))
-    if (path !== undefined) return `for its endpoint ${destination}, ${askPeerRemedy(path)}; or `
+    if (path !== undefined) return prefixed(`The endpoint ${destination} is on a peer. `, askPeerRemedy(path))
   }
   return ''
 }
 
 /** `why` has been asked already, but it also reads the sending pod, and lists the endpoints of a Service. */
-function nextStep({ peer, client, server, source, destination, port }: TriedConnection): string {
-  if (peer !== undefined) return shellCommand('flannelette', 'ping', peer.publicIp)
-  const follow = `follow the packet: ${shellCommand('flannelette', 'why', source ?? 'SOURCE', destination, '--tcp', port)}`
+function nextStep({ peer, client, server, source, destination, port }: TriedConnection): Remedy {
+  if (peer !== undefined) return pingRemedy(peer.publicIp)
+  const follow = step(
+    'Follow the packet.',
+    sh`flannelette why ${source ?? placeholder('SOURCE')} ${destination} --tcp ${port}`,
+  )
   const pod = port === DISCARD_PORT ? (client ?? server) : undefined
-  return pod ? `${follow} # or capture while doctor runs: ${shellCommand('tcpdump', '-eni', pod.veth)}` : follow
+  return steps(follow, pod && step("Or capture the pod's packets while doctor runs.", sh`tcpdump -eni ${pod.veth}`))
 }
 
 function innocentExplanation(
@@ -217,8 +223,12 @@ function innocentExplanation(
 function checksumFault(reason: string, { to }: TriedConnection, peer: Path): ProbeVerdict {
   const device = peer.kind === 'tunnel' ? peer.tunnel.device : peer.local.underlayInterface
   const place = peer.kind === 'tunnel' ? 'tunnel' : 'nic'
-  const command = shellCommand('ethtool', '-K', device, 'tx-checksum-ip-generic', 'off')
-  return fails(reason, `here and on ${to}, and again after each boot: ${command}`, { device, place })
+  const command = sh`ethtool -K ${device} tx-checksum-ip-generic off`
+  return fails(
+    reason,
+    step(`Turn off checksum offload on this host and on ${to}, and repeat that after each boot.`, command),
+    { device, place },
+  )
 }
 
 function symptomOf({ tcp, source, destination, answersPing }: TriedConnection): string {

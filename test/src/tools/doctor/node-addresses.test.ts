@@ -7,7 +7,7 @@ import {
   ownAddressFinding,
   peerAddressFinding,
 } from '../../../../src/tools/doctor/node-addresses.ts'
-import { remedyMatching } from '../../../support/commands/remedy-steps.ts'
+import { remedyMatching, remedyWithCommands } from '../../../support/commands/remedy-steps.ts'
 
 function link(ifname: string, local: string): LinkInfo {
   return {
@@ -32,7 +32,7 @@ test('a node on the wrong interface learns the right one', () => {
   const silent = [node('node2', '192.0.2.2')]
   expect(ownAddressFinding(silent, ON_ETH0)).toMatchObject({
     message: 'this node publishes 10.0.3.1 of eth0, but its Node has the address 192.0.2.1 of eth1',
-    remedy: remedyMatching(/node1 \S+node-public-ip=192.0.2.1;.* --iface eth1$/),
+    remedy: remedyMatching(/node1 \S+node-public-ip=192.0.2.1`.* --iface eth1/),
   })
   expect(remedyText(ownAddressFinding(silent, { ...ON_ETH0, program: 'k3s' })?.remedy)).toContain(
     '--flannel-iface eth1',
@@ -49,7 +49,7 @@ test('a node behind NAT learns the annotation, unless its peers are private too'
 
 test.each([
   ['on the wrong interface', ['10.0.4.2', '192.0.2.2'], ['192.0.2.2'], 'error', 'node-public-ip=192.0.2.2'],
-  ['on the wrong interface, or down', ['10.0.4.2', '192.0.2.2'], [], 'warning', 'if that node is up'],
+  ['on the wrong interface, or down', ['10.0.4.2', '192.0.2.2'], [], 'warning', 'If that node is up'],
   ['behind NAT', ['10.0.4.2', '10.0.4.2', '203.0.113.2'], ['203.0.113.2'], 'error', 'public-ip-overwrite=203.0.113.2'],
   ['behind NAT, without an ExternalIP', ['10.0.4.2'], [], 'warning', 'public-ip-overwrite=ADDRESS'],
 ])('a peer %s', (_, [published, ...ofNode], answering, severity, remedy) => {
@@ -68,7 +68,7 @@ test.each([
 
 test('an outdated overwrite is named on both sides, because no choice of an interface would help', () => {
   const outdated = { ...node('node2', '192.0.2.77', '192.0.2.2'), hasAddressOverwrite: true } as const
-  const remedy = expect.stringContaining('kubectl annotate node node2 flannel.alpha.coreos.com/public-ip-overwrite-;')
+const remedy = remedyWithCommands('kubectl annotate node node2 flannel.alpha.coreos.com/public-ip-overwrite-')
   expect(peerAddressFinding(outdated, { ...FACTS, answering: ['192.0.2.2'] })).toMatchObject({
     severity: 'error',
     remedy,

@@ -72,7 +72,7 @@ test.each<[string, Partial<Evidence>]>([
 })
 
 test.each<[RegExp, Partial<Evidence>]>([
-  [/^the route to 10.244.2.0\/24 .*is missing; systemctl restart flanneld$/, { routes: { ipv4: [], ipv6: [] } }],
+  [/^the route to 10.244.2.0\/24 .*is missing.*`systemctl restart flanneld`/, { routes: { ipv4: [], ipv6: [] } }],
   [/^the ARP entry .* is missing/, { neighbours: [] }],
   [/^the FDB entry .* is missing/, { fdb: [] }],
   [/flannel.1 is gone/, { links: [ETH0] }],
@@ -87,7 +87,7 @@ test.each<[RegExp, Partial<Evidence>]>([
 test.each<[RegExp, Partial<Evidence>]>([
   [/^the ARP entry .* is stale/, withLeases([lease(1), lease(2, 2, 7)])],
   [/^the FDB entry .* is stale/, withLeases([lease(1), lease(2, 7, 2)])],
-  [/is stale: no lease .* ip route delete 10.244.2.0\/24 via 10.244.2.0$/, withLeases([lease(1)])],
+  [/is stale: no lease .*`ip route delete 10.244.2.0\/24 via 10.244.2.0`/, withLeases([lease(1)])],
   [/leads to 192.0.2.7 on eth0/, { routes: { ipv4: [{ ...DIRECT_ROUTE, gateway: '192.0.2.7' }], ipv6: [] } }],
   [/no lease for this node/, withLeases([lease(2)])],
   [/has leased this node's subnet 10.244.1.0\/24 to 192.0.2.7/, withLeases([lease(1, 7), lease(2)])],

@@ -19,7 +19,7 @@ import {
   withoutDaemon,
   withStatus,
 } from '../../../../support/commands/doctor-facts.ts'
-import { remedyMatching } from '../../../../support/commands/remedy-steps.ts'
+import { remedyMatching, commandsOfSteps } from '../../../../support/commands/remedy-steps.ts'
 
 const file = (text: string | null, facts: Facts = healthy()): Facts => ({ ...facts, subnetFile: readable(text) })
 
@@ -105,24 +105,24 @@ testCheck('subnet-file', [
   ['a list of networks', file(SUBNET_FILE.replace('NETWORK=', 'NETWORK=10.9.0.0/16,')), 'ok', /agrees/],
   ['an unreadable network', file(SUBNET_FILE.replace('/16', '/x')), 'error', /unreadable FLANNEL_NETWORK: "10/],
   ['no network', file(SUBNET_FILE.replace('NETWORK', 'X')), 'error', /contains no FLANNEL_NETWORK/],
-  ['another subnet', file(SUBNET_FILE.replace('244.1.1', '244.9.1')), 'error', '10.244.9.1/24, the daemon 10.244.1.0'],
+  ['another subnet', file(SUBNET_FILE.replace('244.1.1', '244.9.1')), 'error', '10.244.9.1/24, but the daemon has 10.244.1.0'],
   ['another network', file(SUBNET_FILE.replace('0.0/16', '0.0/20')), 'error', /FLANNEL_NETWORK/],
-  ['another MTU', file(SUBNET_FILE.replace('1450', '1500')), 'warning', /FLANNEL_MTU 1500, the daemon 1450/],
+  ['another MTU', file(SUBNET_FILE.replace('1450', '1500')), 'warning', /FLANNEL_MTU 1500, but the daemon has 1450/],
 ])
 
 test.each([
   [
     'etcd',
     '/net/subnets/10.244.2.0-24&fd00::-64',
-    "etcdctl --endpoints e:1 get -w fields '/net/subnets/10.244.2.0-24&fd00::-64';",
+    "etcdctl --endpoints e:1 get -w fields '/net/subnets/10.244.2.0-24&fd00::-64'",
   ],
-  ['etcd', "/net/subnets/x'; reboot '", 'etcdctl --endpoints e:1 get -w fields --prefix PREFIX/subnets/;'],
-  ['etcd', '/net/subnets/x\\x1b[2J', 'etcdctl --endpoints e:1 get -w fields --prefix PREFIX/subnets/;'],
-  ['file:/store', '/store/subnets/10.244.2.0-24', 'cat -v /store/subnets/10.244.2.0-24;'],
-  ['file:/store', '/store/subnets/$(reboot)', 'look at it with cat -v;'],
+  ['etcd', "/net/subnets/x'; reboot '", 'etcdctl --endpoints e:1 get -w fields --prefix PREFIX/subnets/'],
+  ['etcd', '/net/subnets/x\\x1b[2J', 'etcdctl --endpoints e:1 get -w fields --prefix PREFIX/subnets/'],
+  ['file:/store', '/store/subnets/10.244.2.0-24', 'cat -v /store/subnets/10.244.2.0-24'],
+  ['file:/store', '/store/subnets/$(reboot)', 'cat -v FILE'],
 ])('the command for an unreadable lease in %s at %s is safe to paste', (store, key, command) => {
   const [finding] = findingsOf('unreadable-leases', unreadableIn(store, key))
-  expect(remedyText(finding?.remedy)).toContain(command)
+  expect(commandsOfSteps(finding)[0]).toBe(command)
   expect(remedyText(finding?.remedy)).not.toContain('reboot')
 })
 

@@ -175,6 +175,6 @@ describe('a LAN that covers the subnet of a peer', () => {
 
   test('keeps its interface on the node that has the subnet', () => {
     const facts = withStatus({}, links(link('eth0', { addr_info: [address('10.244.0.11/23')] })))
-    expect(remedyText(findingsOf('subnet-twice', facts)[0]?.remedy)).toMatch(/^choose another Network/)
+    expect(remedyText(findingsOf('subnet-twice', facts)[0]?.remedy)).toMatch(/a different Network/)
   })
 })

@@ -13,6 +13,7 @@ import {
   withoutDaemon,
   withStatus,
 } from '../../../../support/commands/doctor-facts.ts'
+import { remedyText } from '../../../../../src/base/remedy.ts'
 
 const feature = (name: string, on: boolean): Facts['view']['status'] =>
   status({ features: { [name]: { on, why: 'because' } } as never })
@@ -40,7 +41,7 @@ test.for([
   ['unknown', false],
 ] as const)('without TUN, and with the module vxlan %s, the kernel dataplane is offered: %s', ([vxlan, isOffered]) => {
   const [finding] = findingsOf('tun-device', neverRun({ tunProblem: 'ENOENT', vxlan }))
-  expect(finding!.remedy!.includes('--dataplane auto')).toBe(isOffered)
+  expect(remedyText(finding!.remedy).includes('--dataplane auto')).toBe(isOffered)
 })
 
 testCheck('vxlan-module', [

@@ -45,7 +45,7 @@ testCheck('underlay-interface', [
 
 testCheck('mtu', [
   ['larger than fits', eth0({ mtu: 1400 }), 'error', /more than underlay 1400 − overhead 50 = 1350/],
-  ['changed by another program', tun({ mtu: 1500 }), 'warning', /has MTU 1500, the daemon set 1450/],
+  ['changed by another program', tun({ mtu: 1500 }), 'warning', /has MTU 1500, but the daemon set 1450/],
   [
     'a smaller path MTU',
     withPeers(peer(2, { pathMtu: 1350 })),
@@ -123,7 +123,7 @@ testCheck('large-packets', [
     'some vanish',
     probed(hole, peerRow(3)),
     'error',
-    /^192\.0\.2\.2 .* up to 1350 bytes, those of 1351 to 1450 are lost/,
+    /^192\.0\.2\.2 .* up to 1350 bytes, but packets of 1351 to 1450 bytes are lost/,
   ],
   ['a reported limit', probed({ ...hole, sizes: { largestBytes: 1350, namedBytes: 1350 } }), 'ok', /no large packets/],
   [

@@ -67,7 +67,7 @@ test('a program that has its TUN open without virtio-net headers is noted as slo
   expect(findingsOf('wireguard-offloads', withTun(false))).toMatchObject([
     {
       severity: 'note',
-      message: expect.stringMatching(/^the running program has no offloads.* Debian 13$/),
+      message: expect.stringMatching(/^the running program has no offloads.* Debian 13/),
       remedy: remedyMatching(/0\.0\.20231211 or newer.*\(pid 900\)/),
     },
   ])
@@ -121,8 +121,8 @@ test.each([
   ['where it was last heard from', { heardFrom: '198.51.100.7:40000' }],
 ])('NAT is the first cause for a silent peer, if its lease has another address than %s', async (_, session) => {
   const facts = wireguardHost({ peers: [wireguardPeer(2, session, { state: 'no-answer' })] })
-  const nat = /^the peer is behind NAT.*198\.51\.100\.7:40000.*network set Backend\.PersistentKeepaliveInterval=25/
-  expect(findingsOf('wireguard-handshakes', facts)[0]?.guesses?.[0]).toMatch(nat)
+  const nat = /^The peer is behind NAT.*198\.51\.100\.7:40000.*network set Backend\.PersistentKeepaliveInterval=25/
+  expect(remedyText(findingsOf('wireguard-handshakes', facts)[0]?.guesses?.[0])).toMatch(nat)
   const steps = await stepsTo('10.244.2.0/24', facts.view, pathOriginOf(facts.view.status, null), { answers: [] })
   expect(remedyText(stepOf(steps, 'underlay').next)).toMatch(nat)
 })
@@ -187,8 +187,8 @@ test('until the daemon turns to the hub, ping asks for patience with a peer that
   const twin = wireguardPeer(3, NEVER, { publicIp: '192.168.1.3', state: 'never-answered' })
   const { view } = board([wireguardPeer(2), twin], 'vps', '192.168.1.3')
   const steps = await stepsTo('10.244.3.0/24', view, pathOriginOf(view.status, null), { answers: [] })
-  expect(remedyText(stepOf(steps, 'underlay').next)).toMatch(/^only the hub leads to that peer/)
-  expect(remedyText(stepOf(steps, 'vtep').next)).toMatch(/^only the hub leads to that peer/)
+  expect(remedyText(stepOf(steps, 'underlay').next)).toMatch(/only through the hub/)
+  expect(remedyText(stepOf(steps, 'vtep').next)).toMatch(/only through the hub/)
 })
 
 type Flags = Partial<NonNullable<StartFacts['wireguard']>>

@@ -44,7 +44,7 @@ describe('ping', () => {
       'nothing answers',
       Object.values(IPV4),
       'bad bad good skipped',
-      /neither ICMP nor the tunnel answers: check that 2001:db8::2 is up; .*\(icmp6 or udp/,
+/2001:db8::2 is up.*neither to ICMP .*\(icmp6 or udp/,
     ],
   ] as const)('its underlay, its VTEP and its sizes are steps: %s', async (_, answers, expected, next) => {
     const steps = await ping({ answers, limits: WHOLE })
@@ -105,9 +105,7 @@ describe('ping', () => {
       text: expect.stringMatching(/^over IPv4: 1350/),
     })
     const silent = stepOf(await through({}, Object.values(IPV4)), 'vtep-ipv6')
-    expect(silent.next).toBe(
-      'IPv4 does not use the tunnel, and IPv6 needs it: on 192.0.2.2: tcpdump -ni any udp port 8472',
-    )
+expect(silent.next).toMatchObject({ list: [{ text: expect.stringContaining('IPv6 needs it') }, { command: 'tcpdump -ni any udp port 8472', host: '192.0.2.2' }] })
   })
 
   test('no tunnel is asked where both families take routes', async () => {
@@ -120,7 +118,7 @@ describe('ping', () => {
     expect(verdictsOf(steps)).toBe(Array(9).fill('good').join(' '))
   })
 
-  const allowIcmp = 'let ICMPv6 "packet too big" of the routers reach the nodes'
+  const allowIcmp = 'allow ICMPv6 "packet too big" of the routers reach the nodes'
   const small = { ...WHOLE, [IPV6.vtep]: 1330, [IPV6.host]: 1400 }
   test.each<[string, PathOrigin, Partial<Network>, StepResult['verdict'], string, string]>([
     [
@@ -137,7 +135,7 @@ describe('ping', () => {
       { limits: small, ...without(IPV6.host) },
       'bad',
       'over IPv6: 1330 passes, 1331 to 1430 are lost; expected 1430 (1500 − 70)',
-      'find what drops larger UDP',
+'drops larger UDP',
     ],
     [
       'a path that is too small for IPv6 of pods',
@@ -145,7 +143,7 @@ describe('ping', () => {
       { limits: { ...small, [IPV6.vtep]: 1230, [IPV6.host]: 1300 } },
       'bad',
       'over IPv6: 1230 passes, 1231 to 1430 are lost; expected 1430 (1500 − 70)',
-      `the path passes 1300 of 1500 bytes, and packets of pods need 1350 there: raise the MTU of the path; or ${allowIcmp}`,
+`needs at least 1350. Or ${allowIcmp}`,
     ],
     [
       'a small path that is reported to pods',
@@ -153,7 +151,7 @@ describe('ping', () => {
       { limits: small, reportsLimit: true },
       'warning',
       'over IPv6: 1330 passes, 1331 to 1430 are refused (reported limit: 1330); expected 1430 (1500 − 70); pods learn the limit by ICMP and adapt',
-      'set Backend.MTU to 1400 (overlay 1330)',
+'Backend.MTU=1400`. That gives the overlay an MTU of 1330',
     ],
     [
       'packets that this host fragments',
@@ -161,7 +159,7 @@ describe('ping', () => {
       { limits: { ...small, [IPV6.vtep]: 1430 } },
       'warning',
       'underlay passes 1400 of 1500: large packets are fragmented before they leave',
-      'set Backend.MTU to 1400 (overlay 1330)',
+'Backend.MTU=1400`. That gives the overlay an MTU of 1330',
     ],
   ])('%s of the IPv6 tunnel is measured there only', async (_, local, network, verdict, text, next) => {
     const steps = await ping({ answers: ALL, ...network }, local)
@@ -175,7 +173,7 @@ describe('ping', () => {
   test('the remedy for IPv4 suggests no Backend.MTU that is too small for the IPv6 tunnel', async () => {
     const steps = await ping({ answers: ALL, limits: { ...WHOLE, [IPV4.vtep]: 1290, [IPV4.host]: 1340 } })
     expect(remedyText(stepOf(steps, 'sizes').next)).toMatch(
-      /passes 1340 of 1500 bytes, and packets of pods need 1350 there/,
+/1340 of 1500 bytes.* at least 1350/,
     )
   })
 })
@@ -212,8 +210,8 @@ describe('the peer matrix', () => {
       { answers: ALL, limits: { ...WHOLE, [IPV6.vtep]: 1330 } },
       TWO_TUNNELS,
       'error',
-      /^2001:db8::2 \(fd00:10:244:2::\/64\) answers packets of pods up to 1330 bytes, those of 1331 to 1430 are lost/,
-      /^to see whether the request or the reply is lost, .*flannelette trace .* or else set Backend\.MTU to 1400 .*; or let ICMPv6 .*; flannelette ping 2001:db8::2$/,
+/^2001:db8::2 \(fd00:10:244:2::\/64\) .* up to 1330 bytes, .* 1331 to 1430 bytes are lost/,
+/`flannelette trace`.*Backend\.MTU=1400.*ICMPv6 .*`flannelette ping 2001:db8::2`/,
     ],
     [
       'a small path, reported',
@@ -221,7 +219,7 @@ describe('the peer matrix', () => {
       WITH_DF,
       'note',
       /up to 1330 of 1430 bytes; pods learn the limit by ICMP/,
-      /flannelette ping 2001:db8::2$/,
+/`flannelette ping 2001:db8::2`/,
     ],
     [
       'a blocked tunnel',
@@ -237,7 +235,7 @@ describe('the peer matrix', () => {
       TWO_TUNNELS,
       'error',
       /^2001:db8::2 .* neither/,
-      /check that it is up/,
+/2001:db8::2 is up/,
     ],
   ])('%s over IPv6 is reported of that tunnel alone', async (_, network, local, severity, message, remedy) => {
     expect(await judged(network, local)).toMatchObject([

@@ -15,7 +15,7 @@ test.each([
   ['dead', { answers: [] }, 'error', /answers neither/],
   ['no daemon', { answers: ALL.slice(0, 1), refused: true }, 'error', /refuses UDP/],
   ['blocked', { answers: ALL.slice(0, 1) }, 'error', /but not through the tunnel/],
-  ['a hole', SMALL, 'error', /up to 1400 bytes, those of 1401 to 1450 are lost: there is an MTU black hole/],
+  ['a hole', SMALL, 'error', /up to 1400 bytes, .* 1401 to 1450 bytes are lost: there is an MTU black hole/],
   [
     'a reported limit',
     { ...SMALL, reportsLimit: true },

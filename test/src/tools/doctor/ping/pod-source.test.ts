@@ -83,7 +83,7 @@ test.each<[string, Underlay]>([
 
 test('doctor warns of a host that answers while its whole subnet is silent', async () => {
   expect(await doctor({ dropsDestinations: true })).toMatchObject([
-    { severity: 'warning', remedy: remedyMatching('turn that filter off') },
+    { severity: 'warning', remedy: remedyMatching('Turn that filter off') },
   ])
 })
 

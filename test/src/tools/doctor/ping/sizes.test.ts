@@ -12,6 +12,7 @@ import {
 } from '../../../../../src/tools/doctor/ping/sizes.ts'
 import type { PathOrigin } from '../../../../../src/tools/node/path.ts'
 import { LOCAL, WITH_DF } from '../../../../support/commands/described-network.ts'
+import { remedyText } from '../../../../../src/base/remedy.ts'
 
 /** A path with a limit: `named` when a router reports it. */
 function path(limit: number, named: boolean) {
@@ -102,11 +103,11 @@ test.each([
   ['measured below', largest(1400)],
   ['not proven below', null],
 ])('a hole is repaired by the MTU; with DF set also by letting ICMP through, or by DF clear: %s', (_, underlay) => {
-  const nextOf = (local: PathOrigin) => evaluate(local, largest(1350), underlay).next
-  expect(nextOf(LOCAL)).toMatch(/set Backend\.MTU to 1400/)
+const nextOf = (local: PathOrigin) => remedyText(evaluate(local, largest(1350), underlay).next)
+expect(nextOf(LOCAL)).toContain('Backend.MTU=1400')
   expect(nextOf(LOCAL)).not.toMatch(/ICMP|outer-df/)
   expect(nextOf(WITH_DF)).toMatch(
-    /set Backend\.MTU to 1400 .*; or let ICMP .* reach the nodes; or .* --outer-df clear$/,
+/Backend\.MTU=1400.*allow ICMP .*--outer-df clear/,
   )
 })
 
@@ -145,7 +146,7 @@ test.each([
 
 test('the backend udp has no Backend.MTU, so the remedy names the interface', () => {
   const remedy = (isPlainUdp: boolean) =>
-    holeRemedy(LOCAL.tunnels.ipv4, { ...LOCAL, backend: isPlainUdp ? BACKENDS.udp : BACKENDS.vxlan }, 1350)
+remedyText(holeRemedy(LOCAL.tunnels.ipv4, { ...LOCAL, backend: isPlainUdp ? BACKENDS.udp : BACKENDS.vxlan }, 1350))
   expect(remedy(false)).toContain('set Backend.MTU to 1400')
   expect(remedy(true)).toContain('set the MTU of the underlay interface to 1400')
 })

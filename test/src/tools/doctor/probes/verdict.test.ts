@@ -219,7 +219,7 @@ test('two leases of one address are told apart by their subnets', () => {
 
 test('without a cause on the host, the next step follows the packet from the pod', async () => {
   expect(remedyText((await verdict('gateway', {})).fault?.remedy)).toMatch(
-    /flannelette why 10.244.1.2 10.244.1.1 .*tcpdump -eni veth2$/,
+    /flannelette why 10.244.1.2 10.244.1.1 .*tcpdump -eni veth2`/,
   )
 })
 
@@ -241,9 +241,7 @@ test('a qdisc without room is an error, and its remedy deletes it', async () => 
 })
 
 test('a silent Service sends the operator to the node of its endpoint', async () => {
-  expect(remedyText((await verdict('dns', {})).fault?.remedy)).toContain(
-    'endpoint 10.244.2.2, run on 192.0.2.2: flannelette doctor',
-  )
+expect(remedyText((await verdict('dns', {})).fault?.remedy)).toMatch(/endpoint 10.244.2.2 .*on 192.0.2.2\): `flannelette doctor`/)
 })
 
 const behindBridge = (result: PeerForwarding['result']) => ({ forwarding: { result, text: '' } })

@@ -144,7 +144,7 @@ test('a healthy node of k3s has no finding, and a lost ARP entry is named', asyn
 
   await cluster().on(SERVER, ['ip', 'neighbour', 'flush', 'dev', 'flannel.1', 'nud', 'permanent'])
   const { stdout } = await cluster().tryOn(SERVER, why)
-  expect(stdout).toMatch(/No: the ARP entry of flannel.1 for \S+ of node2 is missing.\nnext: restart k3s/)
+  expect(stdout).toMatch(/No: the ARP entry of flannel.1 for \S+ of node2 is missing.\nnext: Restart k3s/)
 })
 
 test("the last error of flanneld's pod in a crash loop is the verdict", async () => {
@@ -159,7 +159,8 @@ test("the last error of flanneld's pod in a crash loop is the verdict", async ()
   // The kubelet would start the container again while doctor runs.
   await cluster().signal('node2', 'kubelet', 'SIGSTOP')
   await untilOn('node2', '! pgrep --exact flanneld')
-  const verdict = /^[^:]+: flanneld fails in the pod kube-flannel\/.* doesn't contain "10\.42\..* next: set Network in/
+  const verdict =
+    /^[^:]+: flanneld fails in the pod kube-flannel\/.* doesn't contain "10\.42\..* next: .*set Network in/
   expect.soft(await outputOn('node2', 'doctor', '--flanneld')).toMatch(verdict)
   // After a boot there is no subnet file.
   await cluster().on('node2', ['rm', '/run/flannel/subnet.env'])

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
 import * as ipv4 from '../../dataplane/wire/ipv4.ts'
+import { runSteps } from '../support/commands/remedy-steps.ts'
 import { guestObstacle, loadModules } from '../support/guests/guest.ts'
 import { expectIntact, STATE, startDaemonIn, statusIn } from '../support/guests/guest-without-vxlan.ts'
 import { doctorIn, filesInGuest } from '../support/guests/guest-without-vxlan-tests.ts'
@@ -91,7 +92,10 @@ test('without the module a daemon uses raw sockets, and its next start with the 
   const { findings } = (await doctorIn(guest, filesInGuest(STATE))).report
   expect(findings.find(({ check }) => check === 'ipip-devices')).toMatchObject({ severity: 'error' })
   expect(findings.map(({ message }) => message).join('\n')).toContain('the module tunnel4 is loaded')
-  await shell(/ip link set .*/.exec(findings.find(({ check }) => check === 'ipip-devices')!.remedy!)![0])
+  await runSteps(
+    findings.find(({ check }) => check === 'ipip-devices'),
+    shell,
+  )
   const cured = (await doctorIn(guest, filesInGuest(STATE))).report
   expect(cured.findings.find(({ check }) => check === 'ipip-devices')).toMatchObject({ severity: 'ok' })
   await shell('ip link set tunl0 up')

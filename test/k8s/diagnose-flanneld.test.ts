@@ -42,7 +42,7 @@ async function expectLostRouteNamed(node: FlanneldHost, remedy: string): Promise
   node.shell(`kill -STOP ${node.daemon!.pid}; ip route delete 10.244.2.0/24`)
   const { verdict, output } = await node.run('why --flanneld 10.244.1.2 10.244.2.2')
   expect(verdict, output).toBe('No: the route to 10.244.2.0/24 of node2 is missing.')
-  expect(output).toContain(`next: ${remedy}`)
+  expect(output.slice(output.indexOf('next: '))).toContain(remedy)
 }
 
 test.for([
@@ -58,7 +58,7 @@ test.for([
   }
   expect((await node.run('nodes --flanneld')).output).toMatch(/node1 192.0.2.1 \S+ this host node2 192.0.2.2 \S+ yes/)
   expect((await server().call('GET', 'nodes')).items).toEqual(nodesBefore)
-  await expectLostRouteNamed(node, 'restart flanneld')
+  await expectLostRouteNamed(node, 'Restart flanneld')
 })
 
 test('the backend udp is probed, and the commands say what they cannot read', async () => {
@@ -98,7 +98,7 @@ test("for k3s, which hides its flags, the files of its agent are read, also if o
 
   const refused = server().kubeconfig(network.url, 'another-token')
   node.shell(`cd ${k3s}/agent; mv k3scontroller.kubeconfig kubelet.kubeconfig; cp ${refused} k3scontroller.kubeconfig`)
-  await expectLostRouteNamed(node, 'restart k3s')
+  await expectLostRouteNamed(node, 'Restart k3s')
 
   await node.stop()
   const { verdict, output } = await node.run('doctor --flanneld')

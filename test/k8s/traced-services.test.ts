@@ -215,7 +215,7 @@ test.for(['iptables', 'nftables'])(
     await checkHealthy(lab)
     await checkDeadEndpoint(lab)
     for (const advice of await adviceFor(lab, PROTOCOLS, () => expectBothFail(lab, addressOf('empty'))))
-      expect(advice).toMatch(/^Cause on this node: .*has this protocol and ready endpoints/s)
+      expect(advice).toMatch(/^Cause on this node: .*uses this protocol and has ready endpoints/s)
     await filterBridges(0)
     for (const advice of await adviceFor(lab, PROTOCOLS, () => expectBothFail(lab, addressOf('neighbour'))))
       expect(advice).toContain('Cause on this node: br_netfilter does not run')

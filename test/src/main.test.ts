@@ -272,7 +272,7 @@ test.each([
   ['run --store file:/x --source-ports 1.5', /1 to 256/],
   ['run --store file:/x --subnet-lease-renew-margin 0', /1 to 1439/],
   ['run --host-name 192.0.2.1', /is not the name of a host; give at most 253 characters/],
-  ['ping host9', /"host9" does not belong to any node; give a public address/],
+  ['ping host9', /"host9" does not belong to any node.*public address/],
   ['ping 192.0.2.2 --timeout 30x', /--timeout.*must be a duration/],
   ['ping 192.0.2.2 --timeout 25h', /at most 24h/],
   ['ping 192.0.2.2 -c x', /--count.*must be a whole number/],

@@ -141,7 +141,7 @@ describe('two hosts with host-gw and both families', () => {
     const turnOff = await filterSources(lab(), 'host1', 'host2')
     expect(await lab().ping('pod1.1', 'pod2.1')).toMatchObject({ received: 0 })
     const [ping, doctor] = await Promise.all([askPing(lab(), 'host1', 'host2', '-c', '1'), askDoctor(lab(), 'host2')])
-    const cures = expect.stringMatching(/turn that filter off for all nodes .* or set Backend.Type to "vxlan"/)
+    const cures = expect.stringMatching(/Turn that filter off .* Or set Backend.Type to "vxlan"/)
     expect(ping.steps.filter(({ verdict }) => verdict !== 'good')).toMatchObject([
       { name: 'pod-side', text: expect.stringContaining('not from its pod address 10.244.1.1'), next: cures },
       {

@@ -1,5 +1,6 @@
 // The backend ipip on the userspace dataplane: the life of a node, paths, tools, workers and takeover.
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { runSteps } from '../../support/commands/remedy-steps.ts'
 import { askDoctor, askInHost, askPing } from '../../support/lab/ask-in-host.ts'
 import {
   daemonArguments,
@@ -72,9 +73,9 @@ describe('two hosts with two workers each', () => {
     const { steps } = await askPing(lab(), 'host1', 'host2', '-c', '1')
     expect(steps[2]).toMatchObject({ verdict: 'bad', next: expect.stringContaining('tcpdump -ni any ip proto 4') })
     const { errors } = await askDoctor(lab(), 'host2')
-    const { message, remedy } = errors.find(({ check }) => check === 'firewall-port')!
-    expect(message).toMatch(/^IPIP from 192\.168\.56\.11 to 192\.168\.56\.12 is dropped/)
-    await outputOn(lab(), 'host2', 'sh', '-c', remedy)
+    const finding = errors.find(({ check }) => check === 'firewall-port')!
+    expect(finding.message).toMatch(/^IPIP from 192\.168\.56\.11 to 192\.168\.56\.12 is dropped/)
+    await runSteps(finding, (line) => outputOn(lab(), 'host2', 'sh', '-c', line))
     await expectPodsReachEachOther(lab(), 1)
   })
 

@@ -29,7 +29,7 @@ test('a node that adds --public-ip is told to add --iface, then keeps its subnet
   const alone = daemonArguments(inside, ['--public-ip', PUBLIC]).filter((word) => !['--iface', 'eth0'].includes(word))
   const refused = new RunningDaemon(inside, alone)
   expect(await refused.exited()).not.toBe(0)
-  expect(refused.messages.join()).toContain(`behind NAT, keep that flag and add the interface with --iface: eth0`)
+  expect(refused.messages.join()).toMatch(/behind NAT, keep --public-ip.*--iface: eth0/)
 
   const after = await readyDaemon(inside, 1, ['--public-ip', PUBLIC, '--iface', inside.address])
   expect(after.status?.lease).toMatchObject({ subnet, vtepMac, publicIp: PUBLIC })

@@ -60,7 +60,7 @@ const otherDevice = (args: string, says: RegExp): Failure => ({
   prepare: runsIp(args),
   exitCode: 1,
   says,
-  remedy: /remove it with "ip link delete dev flannel\.1"/,
+  remedy: /`ip link delete dev flannel\.1`/,
 })
 const portInUse = (prepare: (host: Host) => void): Failure => ({
   prepare,
@@ -72,7 +72,7 @@ const notPermitted = (says: RegExp): Failure => ({
   wrapper: WITHOUT_NET_ADMIN,
   exitCode: 5,
   says,
-  remedy: /run as root or give the process CAP_NET_ADMIN/,
+  remedy: /as root, or give the process CAP_NET_ADMIN/,
 })
 const badStore = (prepare: (host: Host) => void, says: RegExp): Failure => ({
   prepare,
@@ -126,7 +126,7 @@ const FAILURES: Readonly<Record<string, Failure>> = {
     flags: KERNEL,
     exitCode: 1,
     says: /flannel\.1 is a bridge device that is not ours \(kind bridge, wanted vxlan\);/,
-    remedy: /remove it if nothing needs it: ip link delete dev flannel\.1/,
+    remedy: /`ip link delete dev flannel\.1`/,
   },
 
   'no /dev/net/tun': {
@@ -161,13 +161,13 @@ const FAILURES: Readonly<Record<string, Failure>> = {
     prepare: runsIp(`route add ${NETWORK} via 192.0.2.2`),
     exitCode: 1,
     says: /10\.244\.0\.0\/16 already has a route of another program: via 192\.0\.2\.2 dev eth0/,
-    remedy: /choose another Network/,
+    remedy: /Set Network in the network config/,
   },
   'a pod network that covers the underlay': {
     prepare: (host) => writeConfig(host.store, { Network: '192.0.2.0/24', Backend: { Type: 'vxlan' } }),
     exitCode: 1,
     says: /192\.0\.2\.0\/24 covers this host's own address 192\.0\.2\.1/,
-    remedy: /choose another Network/,
+    remedy: /Set Network in the network config/,
   },
   'a public address inside the pod network': {
     flags: ['--public-ip', '10.244.7.7'],

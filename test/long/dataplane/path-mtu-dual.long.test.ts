@@ -51,7 +51,7 @@ test('an MTU black hole of the IPv6 path is measured by ping, and reported by do
     {
       severity: 'error',
       message: expect.stringContaining(`${PEER.ipv6} (fd00:10:244:2::/64) answers packets of pods up to 1330 bytes`),
-      remedy: expect.stringMatching(/set Backend\.MTU to 1400 .* let ICMPv6 "packet too big"/),
+      remedy: expect.stringMatching(/Backend\.MTU=1400.* allow ICMPv6 "packet too big"/),
     },
   ])
 })

@@ -64,7 +64,7 @@ test('ping and doctor report an MTU black hole, with the remedy', async () => {
   const { exitCode, verdicts, steps } = await askPing(lab(), 'host1', 'host2', '--count', '1')
   expect(verdicts).toBe('good good good bad good')
   expect(steps[3]!.text).toBe(`${WHOLE} passes, ${WHOLE + 1} to 1450 are lost; expected 1450 (1500 − 50)`)
-  expect(steps[3]!.next).toMatch(/set Backend\.MTU to 1400.*let ICMP "fragmentation needed".*--outer-df clear/)
+  expect(steps[3]!.next).toMatch(/Backend\.MTU=1400.*allow ICMP "fragmentation needed".*--outer-df clear/)
   expect(exitCode).toBe(1)
   const { errors } = await askDoctor(lab(), 'host1')
   expect(errors).toMatchObject([
@@ -83,8 +83,8 @@ test('an MTU black hole is reported by doctor with its size, for every peer that
   expect(errors).toMatchObject([
     {
       check: 'peer-matrix',
-      message: expect.stringContaining(`up to ${WHOLE} bytes, those of ${WHOLE + 1} to 1450 are lost`),
-      remedy: expect.stringContaining('set Backend.MTU to 1400'),
+      message: expect.stringContaining(`up to ${WHOLE} bytes, but packets of ${WHOLE + 1} to 1450 bytes are lost`),
+      remedy: expect.stringContaining('Backend.MTU=1400'),
     },
   ])
 })

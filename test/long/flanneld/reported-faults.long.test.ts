@@ -1,6 +1,7 @@
 // The unpacked tarball beside the real flanneld on etcd, which must be in PATH. All faults share one cluster.
 import { expect, test } from 'vitest'
 import { isInstalled, run } from '../../../src/host/command.ts'
+import { printedSteps, runSteps } from '../../support/commands/remedy-steps.ts'
 import { Underlay } from '../../support/etcd/etcd-network.ts'
 import { FlanneldHost, NO_FLANNELD } from '../../support/flanneld/flanneld-host.ts'
 import { type FaultyCluster, REPORTED_FAULTS } from '../../support/flanneld/reported-faults.ts'
@@ -25,9 +26,10 @@ async function startCluster(): Promise<FaultyCluster> {
 }
 
 async function followRemedy({ node, restart }: FaultyCluster, report: string): Promise<void> {
-  const remedy = /^next: (.*)/m.exec(report)![1]!
-  if (remedy.startsWith('restart flanneld')) await restart(node)
-  else node.shell(remedy)
+  // The advice of the verdict ends at the first empty line.
+  const advice = report.slice(report.indexOf('next: ')).split('\n\n')[0]!
+  if (advice.startsWith('next: Restart flanneld')) await restart(node)
+  else await runSteps(printedSteps(advice), (line) => node.shell(line))
 }
 
 test("the first sentence of doctor names the cause of faults that flannel's users have reported", async (context) => {

@@ -1,6 +1,7 @@
 // doctor's real connections on healthy nodes, behind firewalls and policies, and with faults that pings do not show.
 import { expect, test } from 'vitest'
-import { ClusterNode, commandsIn, type DoctorRun } from '../../support/probes/cluster-node.ts'
+import { commandsOfSteps, runSteps } from '../../support/commands/remedy-steps.ts'
+import { ClusterNode, type DoctorRun } from '../../support/probes/cluster-node.ts'
 import { pathName, TruePaths } from '../../support/probes/true-paths.ts'
 
 async function startNode(): Promise<{ node: ClusterNode; paths: TruePaths }> {
@@ -84,7 +85,7 @@ test('a wrong outer checksum on TCP is named with its remedy, whichever node sen
     expect(await paths.failing()).toContain('peer 10.244.1.2')
     const { exitCode, sentence, problems } = await node.doctor()
     expect.soft(sentence).toMatch(evidence)
-    expect.soft(commandsIn(problems[0]!.remedy)).toBe('ethtool -K flannel.1 tx-checksum-ip-generic off')
+    expect.soft(commandsOfSteps(problems[0])).toEqual(['ethtool -K flannel.1 tx-checksum-ip-generic off'])
     expect.soft(exitCode).toBe(1)
   }
 })
@@ -108,7 +109,7 @@ test('one round of remedies opens all usual paths through a closed FORWARD chain
     expect
       .soft(resultsOf(report), rule)
       .toEqual({ ...ALL_WORK, ...each(['pod', 'peer', 'dns', 'api', 'published'], 'fails') })
-    for (const { remedy } of report.problems) await node.shell(remedy!)
+    for (const finding of report.problems) await runSteps(finding, (line) => node.shell(line))
     expect.soft(await paths.failing(), rule).toEqual([])
     expect.soft(await pingFromLan(), rule).toContain(' 0 received')
     await expectHealthy(node, ALL_WORK)

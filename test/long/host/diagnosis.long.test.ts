@@ -1,6 +1,7 @@
 // doctor, ping and the daemon on hosts whose firewall, policy rules or switch port stop the packets of pods.
 import { describe, expect, onTestFinished, test } from 'vitest'
 import type { Lab } from '../../../src/lab/lab.ts'
+import { runSteps } from '../../support/commands/remedy-steps.ts'
 import { askDoctor, askPing } from '../../support/lab/ask-in-host.ts'
 import { expectState, ipOn, labUnderTest, outputOn, statusOf } from '../../support/lab/lab-under-test.ts'
 
@@ -29,7 +30,7 @@ describe('with a tunnel', () => {
       { check: 'firewall-port', message: expect.stringContaining('filter INPUT rule 1 (-j REJECT') },
       { check: 'forward-policy', message: expect.stringContaining('filter FORWARD rule 1 (-j REJECT') },
     ])
-    for (const { remedy } of errors) await shell(lab(), remedy)
+    for (const finding of errors) await runSteps(finding, (line) => shell(lab(), line))
     expect(await podsAnswer(lab(), 10_000)).toBe(true)
     expect((await askDoctor(lab(), 'host1')).errors).toEqual([])
   })
@@ -77,7 +78,7 @@ describe.each([
     const [{ errors }, { steps }] = await Promise.all([askDoctor(lab(), 'host1'), ping(lab())])
     expect(errors[0]).toMatchObject({ check: 'route-lookup', message })
     expect(steps.find(({ verdict }) => verdict === 'bad')).toMatchObject({ text: message })
-    await shell(lab(), /ip rule add .*/.exec(errors[0]!.remedy)![0])
+    await runSteps(errors[0], (line) => shell(lab(), line))
     await expectState(lab(), 'host1', 'ready')
     expect(await podsAnswer(lab(), 10_000)).toBe(true)
   })

@@ -2,6 +2,7 @@
 import { existsSync, symlinkSync, writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { attempt } from '../../../src/host/command.ts'
+import { commandsOfSteps, runSteps } from '../../support/commands/remedy-steps.ts'
 import { execIn, ip, ownNamespace } from '../../support/host/own-namespace.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { findingsIn } from '../../support/lab/ask-in-host.ts'
@@ -93,13 +94,13 @@ test('a firewall program that crashes or cannot list is named with its remedy, a
   execIn(host.namespace, 'iptables-legacy', '-S')
   const nft = pathOf('nft')
   for (const [program, script, cause] of [
-    ['nft', 'kill -SEGV $$', 'crashed .SIGSEGV.; use a current nft'],
+    ['nft', 'kill -SEGV $$', 'crashed .SIGSEGV.\\. Use a current nft'],
     [
       'nft',
       `case "$*" in *json*) echo '{"nftables": [';; *) exec ${nft} "$@";; esac`,
-      'not a complete ruleset; use a current nft',
+      'not a complete ruleset\\. Use a current nft',
     ],
-    ['iptables-legacy-save', 'exit 0', 'lists no table.*; use a current iptables'],
+    ['iptables-legacy-save', 'exit 0', 'lists no table.*Use a current iptables'],
   ] as const) {
     const { exitCode, findings } = await doctorOn(host, withScripts({ [program]: script }))
     const unreadable = { severity: 'unseen', message: expect.stringMatching(cause) }
@@ -157,13 +158,13 @@ test("doctor, why and the log give the same commands for Docker's drops, which a
   expect(errors).toMatchObject([ofDocker, ofDocker])
   const remote = other.overlayAddress.replace(/\d+$/, '2')
   const why = await attempt(flannelette('why', remote, container, '--state-dir', host.stateDirectory, '--json'), host)
-  for (const { remedy } of errors) {
-    // `why` and the log may join several commands, and put their comment at the end.
-    for (const part of remedy!.split(' # ')) {
-      expect(why.stdout).toContain(part)
-      await expect.poll(() => restarted.output).toContain(part)
+  for (const finding of errors) {
+    // `why` and the log may join several commands into one line.
+    for (const command of commandsOfSteps(finding)) {
+      expect(why.stdout).toContain(command)
+      await expect.poll(() => restarted.output).toContain(command)
     }
-    shell(remedy!)
+    await runSteps(finding, shell)
   }
   await expect.poll(() => answers(container), { timeout: 20_000 }).toBe(true)
   expect((await doctorOn(host)).errors).toEqual([])

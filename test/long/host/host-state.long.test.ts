@@ -4,6 +4,7 @@ import { dirname } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { attempt, run } from '../../../src/host/command.ts'
 import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
+import { printedSteps, runSteps } from '../../support/commands/remedy-steps.ts'
 import { execIn } from '../../support/host/own-namespace.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { askDoctor, askInHost, findingsIn } from '../../support/lab/ask-in-host.ts'
@@ -51,7 +52,7 @@ describe('on a host with pods of both families', () => {
     const { stdout, exitCode } = await lab().exec('host1', flannelette('doctor'))
     expect([/#doctor-(.*)/.exec(stdout)?.[1], exitCode]).toEqual([check, 1])
     expect(stdout).toContain(' 0 warnings')
-    await shell(/^next: (.*)/m.exec(stdout)![1]!)
+    await runSteps(printedSteps(stdout.split('\n\n')[0]!), (command) => shell(command))
     expect(await waitHealthy('30s')).toBe(0)
     await expect.poll(() => podsAnswer(1000), POLL).toBe(true)
     // The file follows the daemon's state with a delay, and the next case may expect the same fault.

@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest'
 import { Lab } from '../../../src/lab/lab.ts'
 import { hostFiles } from '../../../src/lab/lab-state.ts'
+import { runSteps } from '../../support/commands/remedy-steps.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { downAtEnd, outputOn } from '../../support/lab/lab-under-test.ts'
 
@@ -33,7 +34,7 @@ test.for([
 
   const found = await errors()
   expect(found[0]).toMatchObject({ severity: 'error', message: expect.stringContaining('neighbour discovery on cni0') })
-  for (const { remedy } of found) await outputOn(lab, 'host1', 'sh', '-ec', remedy)
+  for (const finding of found) await runSteps(finding, (line) => outputOn(lab, 'host1', 'sh', '-ec', line))
   await forget()
   await expect.poll(() => answers(pod), { timeout: 30_000 }).toBe(true)
   expect(await answers(lab.endpoint('pod1.1', 'ipv6').address.replace(/2$/, '1'))).toBe(false)

@@ -60,7 +60,7 @@ describe.each(['vxlan', 'host-gw'] as const)('with %s', (backend) => {
     ] as const) {
       const report = await doctorAfter(node, script)
       expect.soft(report.sentence, script).toContain(cause)
-      expect.soft(report.next, script).toBe('run on 192.0.2.2: flannelette doctor --flanneld')
+      expect.soft(report.next, script).toContain('(on 192.0.2.2): `flannelette doctor --flanneld`')
       expect.soft(peerResults(report), script).toBe(results)
     }
     const withResets = await doctorAfter(node, 'iptables -A FORWARD -p tcp -j REJECT --reject-with tcp-reset')
@@ -97,7 +97,7 @@ test('a node with jumbo frames beside a peer without them learns the MTU to set'
   const report = await node.doctor()
   expect(report.sentence).toContain('large ones are lost')
   // A veth takes four bytes more than its MTU, for a VLAN tag.
-  expect(report.next).toMatch(/the path passes 150[04] of 9000 bytes: set Backend.MTU/)
+  expect(report.next).toMatch(/150[04] of 9000 bytes.* Backend.MTU/)
   expect(peerResults(report)).toBe('fails')
 })
 

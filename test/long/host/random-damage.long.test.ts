@@ -4,7 +4,7 @@
 import { createHash } from 'node:crypto'
 import { expect, test } from 'vitest'
 import type { FlanneldHost } from '../../support/flanneld/flanneld-host.ts'
-import { ClusterNode, commandsIn, type DoctorRun, type NodeKind } from '../../support/probes/cluster-node.ts'
+import { ClusterNode, type DoctorRun, localNetworkCommands, type NodeKind } from '../../support/probes/cluster-node.ts'
 import type { Layout } from '../../support/probes/node-layout.ts'
 import { damageAtRandom } from '../../support/probes/random-damage.ts'
 import { pathName, TruePaths } from '../../support/probes/true-paths.ts'
@@ -44,7 +44,7 @@ interface Consultation {
 /** Runs doctor on the peer if the next step says so. If it finds nothing there, the first report stands. */
 async function followAdvice(node: ClusterNode, report: DoctorRun): Promise<Consultation> {
   const peer = '(192.0.2.2|2001:db8::2)'
-  if (new RegExp(`doctor on ${peer}|on ${peer}.*: flannelette doctor`).test(report.next ?? '')) {
+  if (new RegExp(`\\(on ${peer}\\): .flannelette doctor`).test(report.next ?? '')) {
     const ofPeer = await node.doctor(node.peer)
     if (ofPeer.problems.length > 0) return { host: node.peer, report: ofPeer }
   }
@@ -53,10 +53,10 @@ async function followAdvice(node: ClusterNode, report: DoctorRun): Promise<Consu
 
 /** Runs the commands of all remedies. Resolves with those that change the host. */
 async function applyRemedies(node: ClusterNode, { host, report }: Consultation): Promise<string[]> {
-  const commands = [...new Set(report.problems.map(({ remedy }) => commandsIn(remedy)))].filter(Boolean)
+  const commands = [...new Set(report.problems.flatMap(localNetworkCommands))]
   for (const command of commands) await node.shell(command, host.host.namespace)
   const applied = commands.filter((command) => CHANGING_COMMAND.test(command))
-  if (!/restart flanneld/.test(report.next ?? '')) return applied
+  if (!/restart flanneld/i.test(report.next ?? '')) return applied
   await node.restartFlanneld(host)
   return [...applied, 'restart flanneld']
 }

@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { attempt } from '../../../src/host/command.ts'
 import { hostFiles } from '../../../src/lab/lab-state.ts'
+import { type Advice, commandsOfSteps, printedSteps, runSteps } from '../../support/commands/remedy-steps.ts'
 import { askDoctor } from '../../support/lab/ask-in-host.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { expectState, labUnderTest, outputOn, statusOf } from '../../support/lab/lab-under-test.ts'
@@ -12,23 +13,21 @@ const POLL = { timeout: 60_000, interval: 300 }
 const lab = labUnderTest({ name: 'remedies', hosts: 2, pods: 1 })
 const shell = (line: string, member = 'host1') => outputOn(lab(), member, 'sh', '-ec', line)
 
-/** Returns the command at the end of a remedy, without an explanation in brackets. */
-function commandIn(remedy: string): string {
-  const command = /\b(ip (address|link|route)|sysctl -w|ethtool -K|iptables -t) [^("\n]*/.exec(remedy)?.[0]
-  expect(command, remedy).toBeDefined()
-  return command!
+/** Runs the steps that can run as they stand. The others are alternatives. */
+function follow(advice: Advice, run: (line: string) => unknown = shell): Promise<unknown> {
+  return runSteps(advice, run, { only: ({ hasPlaceholder }) => !hasPlaceholder })
 }
 
-async function remediesOf(check: string, asked = lab()): Promise<string[]> {
+async function remediesOf(check: string, asked = lab()) {
   const { findings } = await askDoctor(asked, 'host1')
-  return findings.filter((finding) => finding.check === check).flatMap(({ remedy }) => remedy ?? [])
+  return findings.filter((finding) => finding.check === check && finding.remedy !== null)
 }
 
 async function expectCure(check: string, fault: string): Promise<void> {
   await shell(fault)
   const remedies = await remediesOf(check)
   expect(remedies).toHaveLength(1)
-  await shell(commandIn(remedies[0]!))
+  await follow(remedies[0])
   expect(await remediesOf(check)).toEqual([])
 }
 
@@ -80,10 +79,9 @@ test.for(['10.244.2.0/24', '10.244.0.0/16'])(
   'the remedy of the status removes a conflicting route to %s',
   async (prefix) => {
     await shell(`ip route replace ${prefix} via 192.168.56.99`)
-    const remedy = () =>
-      statusOf(lab(), 'host1').conditions?.find(({ message }) => message.includes('192.168.56.99'))?.remedy
-    await expect.poll(remedy, POLL).toBeDefined()
-    await shell(commandIn(remedy()!))
+    const conflict = () => statusOf(lab(), 'host1').conditions?.find(({ message }) => message.includes('192.168.56.99'))
+    await expect.poll(conflict, POLL).toBeDefined()
+    await follow(conflict())
     await expectState(lab(), 'host1', 'ready', POLL.timeout)
     await expectPodsToAnswer()
   },
@@ -93,7 +91,7 @@ test('the remedy of docker-opts removes a route that leads its subnet elsewhere'
   await shell('ip route add 10.244.1.0/24 via 192.168.56.99 metric 9')
   const { directory, subnetFile } = hostFiles('remedies', 'host1')
   const write = () => lab().exec('host1', flannelette('docker-opts', '-d', `${directory}/docker.env`, '-f', subnetFile))
-  await shell(commandIn((await write()).stderr))
+  await follow(printedSteps((await write()).stderr))
   expect(await write()).toMatchObject({ exitCode: 0 })
   await expectPodsToAnswer()
 })
@@ -108,7 +106,7 @@ test.for([
   const why = (...flags: string[]) => attempt(flannelette('why', 'pod1.1', 'pod2.1', '--name', 'remedies', ...flags))
   expect((await why()).stdout).toContain(`  flannelette lab shell ${member} --name remedies\n`)
   const { stdout } = await why('--json')
-  await shell(commandIn(JSON.parse(stdout).obstacle.remedy), member)
+  await follow(JSON.parse(stdout).obstacle, (line) => shell(line, member))
   await expectPodsToAnswer()
 })
 
@@ -123,8 +121,9 @@ describe('in a lab that loses its bridge', () => {
     await spareShell('ip address flush dev cni0; ip address add 10.244.8.1/24 dev cni0')
     await spareShell('ip address flush dev eth0; ip address add 10.244.8.2/24 dev eth0', 'pod1.1')
     const remedies = await remediesOf('bridge-address', spare())
-    expect(remedies).toEqual([expect.stringMatching(/^drain the node/)])
-    await spareShell(`ip link delete pod1.1; ${commandIn(remedies[0]!)}`)
+    expect(remedies.map(commandsOfSteps)).toEqual([['ip link delete cni0']])
+    await spareShell('ip link delete pod1.1')
+    await follow(remedies[0], spareShell)
     expect(await remediesOf('bridge-address', spare())).toEqual([])
   })
 })

@@ -20,7 +20,7 @@ describe('ping', () => {
     await lab().fault({ kind: 'cut', hosts: ['host1', 'host2'] })
     const { exitCode, verdicts, steps } = await ping('host1', '192.168.56.12', '-c', '1')
     expect([verdicts, exitCode]).toEqual(['good bad bad skipped skipped', 1])
-    expect(steps[1]!.next).toContain('neither ICMP nor the tunnel answers')
+    expect(steps[1]!.next).toContain('neither to ICMP nor through the tunnel')
   })
 
   test('lost packets are counted, and fail no step', async () => {
@@ -35,7 +35,7 @@ describe('ping', () => {
     const lossy = {
       verdict: 'warning',
       text: expect.stringContaining('15 of 20 answered'),
-      next: expect.stringContaining('packets are lost'),
+      next: expect.stringContaining('ping -c 100'),
     }
     expect(steps.slice(1, 3)).toMatchObject([lossy, lossy])
     expect(exitCode).toBe(0)

@@ -1,6 +1,7 @@
 // Faults that spare some packets, flows or pods, and healthy networks that look like them.
 import { describe, expect, onTestFinished, test } from 'vitest'
 import type { LabOptions } from '../../../src/lab/plan.ts'
+import { runSteps } from '../../support/commands/remedy-steps.ts'
 import { askDoctor, askInHost, askPing } from '../../support/lab/ask-in-host.ts'
 import { killDaemon, labUnderTest, outputOn, statusOf } from '../../support/lab/lab-under-test.ts'
 import { changeForTest, rulesForTest } from '../../support/lab/manual-changes.ts'
@@ -70,7 +71,7 @@ describe('on two hosts', () => {
     await outputOn(lab(), 'host1', 'sh', '-ec', change)
     const { errors } = await askDoctor(lab(), 'host1')
     expect(errors).toMatchObject([{ check: 'bridge-ports', message: expect.stringMatching(message) }])
-    await outputOn(lab(), 'host1', 'sh', '-ec', errors[0]!.remedy)
+    await runSteps(errors[0], (line) => outputOn(lab(), 'host1', 'sh', '-ec', line))
     // An ARP request for one of doctor's probes may still time out, and its error ends a ping.
     const ping = () => lab().exec('pod1.1', ['ping', '-c1', '-w3', '-Mdo', '-s1422', '10.244.2.2'])
     await expect.poll(ping, { timeout: 15_000 }).toMatchObject({ exitCode: 0 })

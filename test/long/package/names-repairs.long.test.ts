@@ -1,6 +1,7 @@
 // With Debian's docker-compose and podman-compose: recreations leave nothing behind, and for each way in which names break,
 // doctor says why, and its advice repairs them.
 import { expect, test } from 'vitest'
+import { runSteps } from '../../support/commands/remedy-steps.ts'
 import type { CleanMachine } from '../../support/package/clean-machine.ts'
 import { findingsOf, NamedProjects } from '../../support/package/named-projects.ts'
 import { nameServerOf } from '../../support/package/names-recipe.ts'
@@ -51,7 +52,7 @@ test.for(['docker', 'podman'] as const)(
     expect(foreign).toMatchObject({ severity: 'error' })
     await hosts.expectNames({ db: null, 'db.shop': null }, 'on a network that was created by hand')
     await hosts.compose('shop', 'down')
-    await hosts.onBoth((host) => host.run(foreign!.remedy.split('command: ')[1]!))
+    await hosts.onBoth((host) => runSteps(foreign, (line) => host.run(line)))
     await hosts.compose('shop', 'up -d')
     await hosts.expectNames(NAMES, 'after a prune')
 
@@ -82,17 +83,19 @@ async function expectClientToBeRepaired(hosts: NamedProjects, host: CleanMachine
   const [dead] = await findingsOf(host, 'name-server')
   expect(dead).toMatchObject({
     severity: 'error',
-    message: expect.stringMatching(/client can resolve no name; dnsmasq is missing/),
+    message: expect.stringMatching(/client cannot resolve any name; dnsmasq is missing/),
   })
   expect(await findingsOf(first, 'peer-name-servers', '--peers')).toMatchObject([
     { severity: 'note', message: expect.stringContaining('host2') },
   ])
-  await host.run(`mv /var/tmp/dnsmasq /usr/sbin; ${dead!.remedy.split('run: ')[1]}`)
+  await host.run('mv /var/tmp/dnsmasq /usr/sbin')
+  // The first command would install dnsmasq.
+  await runSteps(dead, (line) => host.run(line), { only: (_, index) => index > 0 })
   await expectPage('with dnsmasq')
 
   await host.run('for link in lo eth0 flannel.1; do iptables -A INPUT -i $link -j ACCEPT; done; iptables -P INPUT DROP')
   expect(await findingsOf(host, 'name-server')).toMatchObject([{ severity: 'error' }])
-  for (const { remedy } of await findingsOf(host, 'pods-dns')) await host.run(remedy)
+  for (const finding of await findingsOf(host, 'pods-dns')) await runSteps(finding, (line) => host.run(line))
   await expectPage('behind a firewall')
 
   await host.run(
@@ -103,12 +106,12 @@ async function expectClientToBeRepaired(hosts: NamedProjects, host: CleanMachine
   await startClient(oldServer)
   const newServer = await nameServerOf(host)
   expect(await findingsOf(host, 'name-server')).toMatchObject([
-    { severity: 'error', remedy: expect.stringContaining(`set dns: [${newServer}]`) },
+    { severity: 'error', remedy: expect.stringContaining(`dns: [${newServer}]`) },
   ])
   await host.run(`${engine} rm --force client`)
   await startClient(newServer)
   const [disabled] = await findingsOf(host, 'name-server')
-  await host.run(disabled!.remedy.split('run: ')[1]!)
+  await runSteps(disabled, (line) => host.run(line))
   await expectPage('after leave and join')
   await hosts.compose('shop', 'up -d')
 }

@@ -2,6 +2,7 @@
 // Hosts of 0.9.0 upgrade under a stream of lookups, and roll back.
 import { copyFileSync, readFileSync } from 'node:fs'
 import { expect, type TestContext, test } from 'vitest'
+import { runSteps } from '../../support/commands/remedy-steps.ts'
 import { RELEASE_0_8_0, RELEASE_0_9_0, requireBuild } from '../../support/compat/releases.ts'
 import { codeBlocks } from '../../support/docs/code-blocks.ts'
 import { findingsOf, NamedProjects } from '../../support/package/named-projects.ts'
@@ -83,7 +84,7 @@ test('an upgrade from 0.8.0 loses no name', LIMIT, async (context) => {
 
   await hosts.onBoth(async (host) => {
     const [copy] = await findingsOf(host, 'names-copy')
-    await host.run(copy!.remedy.split('run: ')[1]!)
+    await runSteps(copy, (line) => host.run(line))
     expect(await findingsOf(host, 'names-copy')).toEqual([])
     expect(await host.run('systemctl show --value -p FragmentPath flannelette-names')).toContain('/lib/systemd/')
   })

@@ -96,7 +96,7 @@ test('init refuses a host with flanneld, a busy port, or several interfaces', as
   await host.sh(`ip link add lan type veth peer name lan-peer; ip link set lan up
     ip link set lan-peer up; ip address add 198.51.100.2/24 dev lan`)
   await expect.poll(() => host.sh('ip -brief link')).not.toMatch(/DOWN/)
-  await expectRefusal(host, 'init', /choose one with --iface: eth0 .*lan/)
+  await expectRefusal(host, 'init', /interfaces with --iface: eth0 .*lan/)
 })
 
 test('init --etcd-endpoints starts a network in an existing etcd, and enters it on the next host', async () => {

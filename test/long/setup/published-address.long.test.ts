@@ -22,7 +22,7 @@ test.for([
   const { output } = await second.startNode(line.replace('10.0.2.15', '192.0.2.1'))
   expect(output.stderr).toMatch(/publishes the wrong address.*flannelette init --iface NAME/)
   const { stdout } = await second.command('doctor')
-  expect(stdout).toMatch(isShared ? /^next: .*init --iface NAME/m : /may publish the wrong address\s.*init --iface/)
+  expect(stdout).toMatch(isShared ? /^next: .*init --iface NAME/ms : /may publish the wrong address\s.*init --iface/s)
 
   await init.interrupt()
   await first.startNode('init --iface eth0')
@@ -54,7 +54,7 @@ test('the address from which it has moved', async () => {
   await first.startNode('init')
 
   const ping = async () => (await second.command('ping 192.0.2.1')).stdout
-  await expect.poll(ping, { timeout: 120_000 }).toContain('has moved, run here: flannelette join ADDRESS')
+  await expect.poll(ping, { timeout: 120_000 }).toMatch(/has moved.*\s+flannelette join ADDRESS/)
   await joined.interrupt()
   expect((await second.command(line)).stderr).toMatch(/if the first host has moved, use the join ADDRESS/)
 

@@ -80,7 +80,7 @@ describe('neighbours and a host behind a router', () => {
     expect((await askDoctor(lab(), 'host1', '--peers')).errors).toMatchObject([
       {
         message: expect.stringMatching(/^192\.168\.56\.12 .* not from its pod address/),
-        remedy: expect.stringMatching(/turn that filter off .* or turn Backend.DirectRouting off/),
+        remedy: expect.stringMatching(/Turn that filter off .* Or turn Backend.DirectRouting off/),
       },
     ])
   })

@@ -8,6 +8,7 @@ import type { FirewallMode } from '../../../src/host/firewall/rules.ts'
 import type { KernelFeatureName } from '../../../src/host/kernel-features.ts'
 import { tryKernel } from '../../../src/host/kernel-probe.ts'
 import { runRemoval } from '../../../src/host/stale-entries.ts'
+import { remedyMatching } from '../../support/commands/remedy-steps.ts'
 import { type Lack, poorKernel } from '../../support/firewall/minimal-kernel.ts'
 import { IPV4, IPV6 } from '../../support/host/firewall-listings.ts'
 import { enterNetwork } from '../../support/host/namespace-socket.ts'
@@ -162,7 +163,7 @@ test('a start after the modules have come replaces the rules of the poorer kerne
 test('without NAT the forward rules are kept, and masquerading begins when the module has come', async () => {
   const { directory, real, rulesOf } = enterHost(['nat'])
   const rules = new FirewallRules(OPTIONS)
-  const refusal = { sets: ['masquerade'], error: { remedy: expect.stringContaining('CONFIG_IP_NF_NAT') } }
+  const refusal = { sets: ['masquerade'], error: { remedy: remedyMatching('CONFIG_IP_NF_NAT') } }
   expect((await rules.sync()).failures).toMatchObject([refusal])
   real('iptables-nft', '-F', 'FLANNEL-FWD')
   expect((await rules.sync()).failures).toMatchObject([refusal])

@@ -90,11 +90,15 @@ test('iproute2 4.20 is named with the version that is needed, by the preflight a
   const withOldIp = ['env', `PATH=${directory}:${process.env.PATH}`]
   const preflight = await attempt([...withOldIp, ...flannelette('doctor', '--preflight', '-o', 'json')], a)
   expect(JSON.parse(preflight.stdout).findings).toContainEqual(
-    expect.objectContaining({ check: 'programs', severity: 'error', remedy: 'install iproute2 5.4 or newer' }),
+    expect.objectContaining({
+      check: 'programs',
+      severity: 'error',
+      remedy: expect.stringContaining('iproute2 5.4 or newer'),
+    }),
   )
   const daemon = new RunningDaemon(a, [...withOldIp, ...daemonArguments(a)])
   expect(await daemon.exited()).not.toBe(0)
-  expect(daemon.output).toContain('install iproute2 5.4 or newer')
+  expect(daemon.output).toContain('iproute2 5.4 or newer')
 })
 
 test('without the program bridge the kernel dataplane is refused before a device exists, and auto takes the other', async () => {

@@ -58,7 +58,7 @@ describe('ping', () => {
     expect(steps[3]).toMatchObject({
       verdict: 'bad',
       text: '1350 passes, 1351 to 1450 are lost; expected 1450 (1500 − 50)',
-      next: expect.stringContaining('set Backend.MTU to 1400 (overlay 1350)'),
+      next: expect.stringMatching(/Backend.MTU=1400.*MTU of 1350/),
     })
     expect(exitCode).toBe(1)
   })

@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 import { runMain } from '../../support/commands/command-line.ts'
+import { runSteps } from '../../support/commands/remedy-steps.ts'
 import { askDoctor } from '../../support/lab/ask-in-host.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { labUnderTest, outputOn } from '../../support/lab/lab-under-test.ts'
@@ -150,8 +151,8 @@ test('the rule of a published port for a pod that is gone hides that of its succ
 
 test.each([
   // This is what ConnMan 1.41 adds.
-  ['ip address add 169.254.9.9/16 dev pod2.1; ip route prepend default dev pod2.1', /ignore veth\*.*: (ip address .*)/],
-  ['ip route add 203.0.113.0/24 dev pod2.1', /^(ip route delete .*)/],
+  ['ip address add 169.254.9.9/16 dev pod2.1; ip route prepend default dev pod2.1', /ignore veth\*.*`ip address flush/],
+  ['ip route add 203.0.113.0/24 dev pod2.1', /`ip route delete /],
 ])('a route that leaves by the port of a bridge is an error: %s', async (change, expected) => {
   await changeForTest(lab(), 'host2', change, 'ip -4 address flush dev pod2.1; ip -4 route flush dev pod2.1')
   const { errors } = await askDoctor(lab(), 'host2')
@@ -161,7 +162,10 @@ test.each([
       `No: the request is lost at this node, because ${errors[0]!.message}`,
     )
   }
-  await outputOn(lab(), 'host2', 'sh', '-c', expected.exec(errors[0]!.remedy)![1]!)
+  expect(errors[0]!.remedy).toMatch(expected)
+  await runSteps(errors[0], (line) => outputOn(lab(), 'host2', 'sh', '-c', line), {
+    only: ({ command }) => command !== 'flannelette doctor',
+  })
   expect(await outputOn(lab(), 'host2', 'ip', 'route')).not.toContain('pod2.1')
 })
 
@@ -175,7 +179,7 @@ test('veths that have left their bridge are named, and the remedies bring them b
   const { failed, errors } = await askDoctor(lab(), 'host2')
   expect(failed).toEqual(['bridge-ports', 'bridge-ports'])
   expect(errors[0]?.message).toBe(cause)
-  for (const { remedy } of errors) await outputOn(lab(), 'host2', 'sh', '-c', remedy)
+  for (const finding of errors) await runSteps(finding, (line) => outputOn(lab(), 'host2', 'sh', '-c', line))
   await expect.poll(() => isPingAnswered('pod1.1', '10.244.2.2', 1)).toBe(true)
 })
 

@@ -5,6 +5,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
 import { run } from '../../../src/host/command.ts'
 import { Lab } from '../../../src/lab/lab.ts'
+import { runSteps } from '../../support/commands/remedy-steps.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { downAtEnd, ipOn, killDaemon, labUnderTest, outputOn } from '../../support/lab/lab-under-test.ts'
@@ -174,9 +175,9 @@ test('why follows the packet from the route of its pod, and at its size', async 
   expect((await why()).sentence).toMatch(/^No: the pod pod1.1 .* has no route for 239.1.2.3/)
   await on('pod1.1', `ip link add net1 up type veth peer name far; ip link set far up; ip route add ${GROUP} dev net1`)
   onTestFinished(async () => void (await on('pod1.1', 'ip link delete net1')))
-  const { sentence, next } = await why('10.244.1.2')
+  const { sentence, nextSteps } = await why('10.244.1.2')
   expect(sentence).toMatch(/^No: .* routes 239.1.2.3 through net1/)
-  await on('host1', next.slice(next.indexOf('nsenter')))
+  await runSteps(nextSteps, (line) => on('host1', line))
   await expectCrossing(listener, 'routed')
 })
 
@@ -202,7 +203,7 @@ test('why knows a listener on the host of the sender, and names one whose report
   for (const answer of [await why(), await why('10.244.1.2', GROUP, 'host2')]) {
     expect(answer).toMatchObject({
       sentence: expect.stringMatching(/^No: the relay gets no IGMP report from pod2.1/),
-      next: expect.stringContaining('must allow 224.0.0.0/4'),
+      next: expect.stringContaining('Allow 224.0.0.0/4'),
     })
   }
   await insertRule('-d 224.0.0.0/4 -j ACCEPT')
@@ -230,7 +231,7 @@ test('the line that it prints for a closed firewall opens it, and a stateful fir
   await expectReceivers(lab(), 'host1', GROUP, HOST2)
   expect((await why()).sentence).toMatch(/gets nothing from host1/)
   const line = /run: (iptables .*ACCEPT)/.exec(closed!.text)![1]!
-  expect(await why('10.244.1.2', GROUP, 'host2')).toMatchObject({ exitCode: 1, next: line })
+  expect(await why('10.244.1.2', GROUP, 'host2')).toMatchObject({ exitCode: 1, nextSteps: [{ command: line }] })
   await on('host2', line)
   await expectCrossing(listener, 'opened')
 
@@ -257,9 +258,9 @@ test('a tunnel that is blocked in one direction is reported at once, and the rem
   expect(reports.map(({ peers }) => peers[0]!.relay)).not.toContain('ok')
   expect(await why()).toMatchObject({ exitCode: 1, sign: 'bad' })
 
-  const { sentence, next } = await why('10.244.1.2', GROUP, 'host2')
+  const { sentence, nextSteps } = await why('10.244.1.2', GROUP, 'host2')
   expect(sentence).toContain('--dport 8472 -j DROP')
-  await on('host2', next)
+  await runSteps(nextSteps, (line) => on('host2', line))
   await expectCrossing(listener, 'after')
 })
 

@@ -30,8 +30,8 @@ test('both hosts resolve the names of the model, and doctor notices when that en
   expect(findings.filter(({ check }: { check: string }) => check === 'name-server')).toMatchObject([
     {
       severity: 'error',
-      message: expect.stringContaining('client can resolve no name'),
-      remedy: 'run: flannelette names',
+      message: expect.stringContaining('client cannot resolve any name'),
+      steps: [{ command: 'flannelette names' }],
     },
   ])
 })

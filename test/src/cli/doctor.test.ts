@@ -5,7 +5,6 @@ import { nodePingText, pingStepText } from '../../../src/cli/ping-node.ts'
 import { resultText } from '../../../src/cli/usage/result.ts'
 import type { Finding, ReportedFinding } from '../../../src/tools/node/finding.ts'
 import { error, note, ok, unreadable, warning } from '../../../src/tools/node/finding.ts'
-import { step } from '../../../src/base/remedy.ts'
 
 const TERMINAL = { colour: false, unicode: true }
 const ASCII = { colour: false, unicode: false }
@@ -91,8 +90,8 @@ describe("doctor's report", () => {
       TERMINAL,
       false,
     ).split('\n')
-expect(lines[0]).toBe("✗ host2 and host3 do not answer this host's probes.")
-expect(lines[2]?.trim()).toBe('flannelette ping host2')
+    expect(lines[0]).toBe("✗ host2 and host3 do not answer this host's probes.")
+    expect(lines[2]?.trim()).toBe('flannelette ping host2')
     expect(lines).toContain('  !    the store is away')
   })
 

@@ -10,7 +10,7 @@ export type Advice =
   | null
   | undefined
 
-function stepsIn(advice: Advice): readonly Step[] {
+export function stepsIn(advice: Advice): readonly Step[] {
   if (!advice || typeof advice === 'string' || advice instanceof Steps) return stepsOf(advice)
   return 'length' in advice ? advice : (advice.steps ?? stepsOf(advice.remedy))
 }

@@ -111,7 +111,7 @@ export const REPORTED_FAULTS: readonly ReportedFault[] = [
   {
     title: 'the route to a former peer takes the packets of cni0',
     source: `${ISSUES}/2554`,
-    cause: /stale route leads this node's own subnet/,
+    cause: /stale route sends this node's own subnet/,
     apply: onNode('ip route prepend 10.244.1.0/24 via 192.0.2.101'),
     undo: 'remedy',
   },

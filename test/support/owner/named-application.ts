@@ -3,6 +3,7 @@
 // The engines are stand-ins, and a container shares the network namespace of its host.
 import { expect, onTestFinished } from 'vitest'
 import { NODES_FILE } from '../../../src/model/names/name-files.ts'
+import { commandsOfSteps, runSteps } from '../commands/remedy-steps.ts'
 import type { Started } from '../host/private-host.ts'
 import { OPTIONS_FILE } from '../host/setup-steps.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
@@ -87,15 +88,14 @@ class Application {
     const finding = findings.find(({ check, remedy }) => CHECKS.includes(check) && remedy !== null)
     if (finding === undefined) return undefined
     const { message, remedy } = finding
-    const nameServer = /^set dns: \[(.*)\]/.exec(remedy)?.[1]
-    const recreation = /create them again after this command: (.*)/.exec(remedy)?.[1]
-    const command = /run: (.*)/.exec(remedy)?.[1]
+    const nameServer = /dns: \[(.*?)\]/.exec(remedy)?.[1]
+    const needsRecreation = remedy.startsWith('Remove the containers')
+    const commands = commandsOfSteps(finding)
+    if (needsRecreation) await this.engine.removeAll()
     if (nameServer !== undefined) this.nameServer = nameServer
-    else if (recreation !== undefined) await this.engine.removeAll().then(() => this.type(recreation))
-    else if (command === 'flannelette names') await this.startService()
-    else if (command !== undefined) await this.type(command)
-    else expect.unreachable(`advice that cannot be followed: ${message}; ${remedy}`)
-    if (nameServer !== undefined || recreation !== undefined) await this.up()
+    else if (commands.length === 0) expect.unreachable(`advice that cannot be followed: ${message}; ${remedy}`)
+    else await runSteps(finding, (line) => (line === 'flannelette names' ? this.startService() : this.type(line)))
+    if (nameServer !== undefined || needsRecreation) await this.up()
     return message
   }
 }

@@ -77,8 +77,8 @@ export async function tryLowerMtu(web: WebContainer, peer: WebContainer): Promis
   await expect
     .poll(() => host.run('journalctl --unit flannelette-docker --output cat'), HOST_POLL)
     .toMatch(/and the MTU 1450, and this node needs \S+ and the MTU 1350; containers use it: web/)
-  expect((await host.attempt('flannelette doctor')).stdout.replace(/\s+/g, ' ')).toContain(
-    "remove the containers of Docker's network, run flannelette docker-network",
+  expect((await host.attempt('flannelette doctor')).stdout.replace(/\s+/g, ' ')).toMatch(
+    /Remove the containers of the Docker network.*: flannelette docker-network/,
   )
   await expectTrueAddresses(web, peer)
   await host.run(`docker rm --force web\n${containersStep('Docker')}`)

@@ -40,7 +40,7 @@ type Engine = (typeof ENGINES)[number]
 
 /** From the first command of a line to its end. Without a terminal, flannelette does not wrap lines. */
 export const PRINTED_COMMANDS =
-  /(?:firewall-cmd '?--|ufw (?:allow|route|prepend) |ip6?tables -|nft '?(?:add|insert) |printf ).*/g
+  /(?:firewall-cmd '?--|ufw (?:allow|route|prepend) |ip6?tables -|nft '?(?:add|insert) |printf |systemctl (?:reload NetworkManager|restart systemd-networkd|reset-failed 'docker))[^`\n]*/g
 
 /** Serves /etc/hostname, as the containers do. */
 const SERVE = 'busybox httpd -f -h /'
@@ -203,7 +203,7 @@ export async function tryManager(
     if (name === 'NetworkManager') await host.letNetworkManagerClaimVeth()
     const printed = await host.follow('flannelette doctor || true')
     // Only doctor reports a network manager. For a firewall, a command of doctor would be a second round.
-    expect.soft(printed.match(PRINTED_COMMANDS) ?? [], printed).toHaveLength(manager.isFirewall ? 0 : 1)
+    expect.soft(printed.match(PRINTED_COMMANDS) ?? [], printed).toHaveLength(manager.isFirewall ? 0 : 2)
   })
   await onBoth((host, peer) => expectTraffic(host, peer, engine, 'after the remedies'))
 

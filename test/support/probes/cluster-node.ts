@@ -4,6 +4,7 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { attempt, run } from '../../../src/host/command.ts'
 import type { ConnectionRow } from '../../../src/tools/doctor/probes/connection-row.ts'
 import type { ReportedFinding } from '../../../src/tools/node/finding.ts'
+import { type Advice, commandsOfSteps } from '../commands/remedy-steps.ts'
 import { PREFIX, startOnEtcd, Underlay } from '../etcd/etcd-network.ts'
 import { type EtcdServer, freePort } from '../etcd/etcd-server.ts'
 import { FlanneldHost } from '../flanneld/flanneld-host.ts'
@@ -235,9 +236,10 @@ export class ClusterNode {
   }
 }
 
-/** Returns the commands in a remedy that change or read the network, as one line; empty if it has none. */
-export function commandsIn(remedy: string | null): string {
-  const command = /(?:^|: |then )((?:ip|bridge|ip6?tables|nft|sysctl|ethtool|tc) [^(#]*?)(?:, | \(| #|$)/
-  const clauses = (remedy ?? '').split('; ')
-  return clauses.flatMap((clause) => command.exec(clause)?.[1] ?? []).join('; ')
+/** Returns the commands of a finding that change or read the network of its own host, and that can run as they stand. */
+export function localNetworkCommands(finding: Advice): string[] {
+  const local = stepsIn(finding).filter(({ host, hasPlaceholder }) => host === undefined && !hasPlaceholder)
+  return commandsOfSteps(local).filter((line) =>
+    /^(ip (?!monitor)|(bridge|ip6?tables|nft|sysctl|ethtool|tc) )/.test(line),
+  )
 }

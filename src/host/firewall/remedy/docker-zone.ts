@@ -10,10 +10,7 @@ import type { LinkInfo } from '../../ip.ts'
 import { POD_ZONE, podZoneCommands } from './firewalld.ts'
 
 /** Without its default bridge Docker exits, and after three such failures systemd refuses to start it. */
-const RESTART_DOCKER = steps(
-  step("Clear Docker's failed starts.", sh`systemctl reset-failed 'docker.*'`),
-  step('Restart Docker.', sh`systemctl restart docker`),
-)
+const RESTART_DOCKER = step('Then restart Docker.', sh`systemctl reset-failed 'docker.*'; systemctl restart docker`)
 
 /** Resolves with none while firewalld is stopped, because Docker then uses no zone. */
 export async function readMisplacedBridges(): Promise<string[]> {

@@ -231,7 +231,9 @@ function inspectionRemedy({ store, setupRole }: DaemonStatus, key: string): Reme
   if (name.startsWith('file:')) {
     return steps(step(inspect, sh`cat -v ${isPlain ? pathOperand(key) : placeholder('FILE')}`), restart, deletion)
   }
-  const get = sh`get -w fields ${isPlain ? nameOperand(key) : sh`--prefix ${placeholder('PREFIX')}/subnets/`}`
+  const get = isPlain
+    ? sh`get -w fields ${nameOperand(key)}`
+    : sh`get -w fields --prefix ${placeholder('PREFIX')}/subnets/`
   if (setupRole === 'first' || setupRole === 'joined') {
     // The password of a node is not one that its operator knows, and an invited node may delete nothing.
     return steps(step(inspect, sh`. /var/lib/flannelette-etcd/etcdctl.env && etcdctl ${get}`, FIRST_HOST), restart)

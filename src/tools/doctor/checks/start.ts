@@ -35,7 +35,15 @@ export function nextStart({ start, view }: Facts): Finding[] {
     error(`a start with ${origin} would not succeed: ${message}`, steps(remedy, OTHER_FLAGS)),
   )
   for (const doubt of underlay?.warnings ?? [])
-    found.push(warning(doubt, step('See how the interface is chosen.', sh`flannelette config check --host`)))
+    found.push(
+      warning(
+        doubt,
+        step(
+          'To see how the interface is chosen, check a file with your network config.',
+          sh`flannelette config check --host ${placeholder('FILE')}`,
+        ),
+      ),
+    )
   return found.length > 0 ? found : [ok(`a start with ${origin} finds its store and a usable network config`)]
 }
 

@@ -68,7 +68,7 @@ test.each([
 
 test('an outdated overwrite is named on both sides, because no choice of an interface would help', () => {
   const outdated = { ...node('node2', '192.0.2.77', '192.0.2.2'), hasAddressOverwrite: true } as const
-const remedy = remedyWithCommands('kubectl annotate node node2 flannel.alpha.coreos.com/public-ip-overwrite-')
+  const remedy = remedyWithCommands('kubectl annotate node node2 flannel.alpha.coreos.com/public-ip-overwrite-')
   expect(peerAddressFinding(outdated, { ...FACTS, answering: ['192.0.2.2'] })).toMatchObject({
     severity: 'error',
     remedy,

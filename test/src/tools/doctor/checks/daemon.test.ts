@@ -26,7 +26,7 @@ import {
   withPeers,
   withStatus,
 } from '../../../../support/commands/doctor-facts.ts'
-import { remedyMatching, commandsOfSteps } from '../../../../support/commands/remedy-steps.ts'
+import { commandsOfSteps, remedyMatching } from '../../../../support/commands/remedy-steps.ts'
 
 /** Packets that have gone out and come in. */
 const passed = (sent: number, received: number) => ({
@@ -213,9 +213,9 @@ test('whether a daemon of an earlier version can read its host is not known', ()
 test('each cause of silence is an item of a short list, with a way to tell it apart', () => {
   const [finding] = findingsOf('silence', withStatus({ counters: passed(200, 0) }, { survey: null }))
   expect(finding).toMatchObject({
-remedy: { list: [{ command: 'flannelette doctor', host: '192.0.2.2' }] },
+    remedy: { list: [{ command: 'flannelette doctor', host: '192.0.2.2' }] },
     guesses: [/firewall .*tcpdump/, /hypervisor .*nc -u 192\.0\.2\.2 8472/, /NAT .*flannelette why/].map((one) =>
-remedyMatching(one),
+      remedyMatching(one),
     ),
   })
 })
@@ -232,12 +232,12 @@ test.each([
 test('each reason of drops leads to its row in the docs, those with a cause outside the daemon also to what to do', () => {
   const page = readFileSync('docs/troubleshooting/dataplane.md', 'utf8')
   for (const reason of DROP_REASON_NAMES) {
-const anchor = /docs\/troubleshooting\/dataplane\.md#([\w-]+) for an explanation/.exec(remedyText(dropRemedy(reason)))?.[1]
+    const anchor = /docs\/troubleshooting\/dataplane\.md#([\w-]+) for an explanation/.exec(
+      remedyText(dropRemedy(reason)),
+    )?.[1]
     expect(page).toContain(`<a id="${anchor}">`)
   }
-  expect(dropRemedy('inner-destination-mac')).toMatch(
-/wrong MAC .*Restart the daemon.* docs/,
-  )
+  expect(dropRemedy('inner-destination-mac')).toMatch(/wrong MAC .*Restart the daemon.* docs/)
 })
 
 test('the remedy for a lease with the own WireGuard key deletes no lease: it may be that of the original', () => {
@@ -259,16 +259,15 @@ test('a node that has gone back is told how to end that, and does not blame the 
   }
   const facts = withStatus({ state: 'degraded', ...conditions, leftOut: [changed] })
   expect(remedyText(findingsOf('daemon', facts)[0]?.remedy)).toMatch(/^undo the change .*flannelette network undo/)
-  expect(remedyText(findingsOf('peers', facts)[0]?.remedy)).toMatch(
-/does not use the store's current network config/,
-  )
+  expect(remedyText(findingsOf('peers', facts)[0]?.remedy)).toMatch(/does not use the store's current network config/)
 })
 
 test('a host with a new disk and its peers are told how it gets its old subnet back', () => {
   const leftOut = [{ subnet: '10.244.5.0/24', publicIp: '192.0.2.1', reason: 'own-address', detail: '' }]
   const facts = withStatus({ setupRole: 'joined', leftOut, peers: [peer(2), peer(3, { publicIp: '192.0.2.2' })] })
-expect(commandsOfSteps(findingsOf('peers', facts)[0])).toEqual(['flannelette join --same-host', 'flannelette remove-node 10.244.5.0/24'])
-  expect(remedyText(findingsOf('duplicate-identity', facts)[0]?.remedy)).toMatch(
-    /join --same-host.*remove-node SUBNET/,
-  )
+  expect(commandsOfSteps(findingsOf('peers', facts)[0])).toEqual([
+    'flannelette join --same-host',
+    'flannelette remove-node 10.244.5.0/24',
+  ])
+  expect(remedyText(findingsOf('duplicate-identity', facts)[0]?.remedy)).toMatch(/join --same-host.*remove-node SUBNET/)
 })

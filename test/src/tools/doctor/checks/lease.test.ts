@@ -19,7 +19,7 @@ import {
   withoutDaemon,
   withStatus,
 } from '../../../../support/commands/doctor-facts.ts'
-import { remedyMatching, commandsOfSteps } from '../../../../support/commands/remedy-steps.ts'
+import { commandsOfSteps, remedyMatching } from '../../../../support/commands/remedy-steps.ts'
 
 const file = (text: string | null, facts: Facts = healthy()): Facts => ({ ...facts, subnetFile: readable(text) })
 
@@ -105,7 +105,12 @@ testCheck('subnet-file', [
   ['a list of networks', file(SUBNET_FILE.replace('NETWORK=', 'NETWORK=10.9.0.0/16,')), 'ok', /agrees/],
   ['an unreadable network', file(SUBNET_FILE.replace('/16', '/x')), 'error', /unreadable FLANNEL_NETWORK: "10/],
   ['no network', file(SUBNET_FILE.replace('NETWORK', 'X')), 'error', /contains no FLANNEL_NETWORK/],
-  ['another subnet', file(SUBNET_FILE.replace('244.1.1', '244.9.1')), 'error', '10.244.9.1/24, but the daemon has 10.244.1.0'],
+  [
+    'another subnet',
+    file(SUBNET_FILE.replace('244.1.1', '244.9.1')),
+    'error',
+    '10.244.9.1/24, but the daemon has 10.244.1.0',
+  ],
   ['another network', file(SUBNET_FILE.replace('0.0/16', '0.0/20')), 'error', /FLANNEL_NETWORK/],
   ['another MTU', file(SUBNET_FILE.replace('1450', '1500')), 'warning', /FLANNEL_MTU 1500, but the daemon has 1450/],
 ])

@@ -30,9 +30,7 @@ function remedyWith(...lines: string[]) {
 test('the remedy sets up again each veth that NetworkManager sets down', () => {
   const remedy = remedyWith('veth1:connecting (getting IP configuration)', 'veth2:disconnected')
   expect(commandsOfSteps(remedy).slice(1)).toEqual([
-    'systemctl reload NetworkManager',
-    'ip link set veth1 up',
-    'ip link set veth2 up',
+    'systemctl reload NetworkManager; ip link set veth1 up; ip link set veth2 up',
   ])
 })
 

@@ -11,8 +11,8 @@ import {
 } from '../../../../../src/tools/doctor/checks/names.ts'
 import type { Facts } from '../../../../../src/tools/doctor/facts.ts'
 import type { NameFacts, ServiceFacts } from '../../../../../src/tools/doctor/read-names.ts'
-import { type ContainerPlan, inspected, replicaOf } from '../../../../support/names/inspected.ts'
 import { remedyWithCommands } from '../../../../support/commands/remedy-steps.ts'
+import { type ContainerPlan, inspected, replicaOf } from '../../../../support/names/inspected.ts'
 
 const UNIT = '/etc/systemd/system/flannelette-names.service'
 const OWN = '10.244.1.0'
@@ -48,28 +48,28 @@ test.each<[string, Facts, RegExp]>([
   [
     'is disabled',
     factsWith(DEAD, { isEnabled: false }),
-/^error .* web cannot resolve .*`systemctl enable --now flannelette-names`/,
+    /^error .* web cannot resolve .*`systemctl enable --now flannelette-names`/,
   ],
-['has failed', factsWith(DEAD), /^error .*`journalctl .*`systemctl restart flannelette-names`/],
+  ['has failed', factsWith(DEAD), /^error .*`journalctl .*`systemctl restart flannelette-names`/],
   [
     'lacks dnsmasq',
     factsWith({ ...DEAD, hasDnsmasq: false }),
-/^error .* dnsmasq is missing; Install .*dnsmasq.*`systemctl restart/,
+    /^error .* dnsmasq is missing; Install .*dnsmasq.*`systemctl restart/,
   ],
-['is silent', factsWith({ questions: [asked('silent')] }), /^error .*a firewall, allow port 53/],
-['has no unit', factsWith({ ...DEAD, hasUnit: false }), /^error .*`flannelette names`/],
+  ['is silent', factsWith({ questions: [asked('silent')] }), /^error .*a firewall, allow port 53/],
+  ['has no unit', factsWith({ ...DEAD, hasUnit: false }), /^error .*`flannelette names`/],
   [
     'is hidden from a container',
     factsWith({ questions: [asked([]), asked('silent', ['web'])] }),
-/^error .* although it responds to this host; Allow port 53/,
+    /^error .* although it responds to this host; Allow port 53/,
   ],
   [
     'is that of an earlier subnet',
     factsWith({ questions: [asked('silent', ['web'], '10.244.7.0')] }),
-/^error .*10.244.7.0 .*; Set dns: \[10.244.1.0\]/,
+    /^error .*10.244.7.0 .*; Set dns: \[10.244.1.0\]/,
   ],
-['lacks a name', factsWith(MISSING), /^error .* does not resolve db.one.internal .*`flannelette names --restart`/],
-['lacks a name, and knows no engine', factsWith(MISSING, {}, false), /^error .*`flannelette docker-network`/],
+  ['lacks a name', factsWith(MISSING), /^error .* does not resolve db.one.internal .*`flannelette names --restart`/],
+  ['lacks a name, and knows no engine', factsWith(MISSING, {}, false), /^error .*`flannelette docker-network`/],
   ['is a copy with other rules', factsWith(MISSING, { copies: [UNIT] }), /^ok /],
   ['cannot be asked', factsWith({}, { service: null, problem: 'too slow' }), /^unseen .*: too slow/],
   ['has no tunnel', factsWith({ address: null }), /^error .* need a tunnel/],
@@ -114,7 +114,7 @@ test('the remedy for a copy starts the packaged service only in place of an enab
   const remedies = (copies: string[], isEnabled: boolean) =>
     namesCopy({ names: { copies, isEnabled, service: null } }).map(({ remedy }) => remedy)
   expect(remedies([], true)).toEqual([])
-const reenable = 'systemctl reenable flannelette-names && systemctl restart flannelette-names'
-expect(remedies([UNIT], true)).toEqual([remedyWithCommands(`rm ${UNIT}`, reenable)])
-expect(remedies([UNIT], false)).toEqual([remedyWithCommands(`rm ${UNIT}`, 'systemctl daemon-reload')])
+  const reenable = 'systemctl reenable flannelette-names && systemctl restart flannelette-names'
+  expect(remedies([UNIT], true)).toEqual([remedyWithCommands(`rm ${UNIT}`, reenable)])
+  expect(remedies([UNIT], false)).toEqual([remedyWithCommands(`rm ${UNIT}`, 'systemctl daemon-reload')])
 })

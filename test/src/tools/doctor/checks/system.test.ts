@@ -1,5 +1,6 @@
 // What doctor says of kernel, Node and the features that were found to work, each on a host where one thing is wrong.
 import { expect, test } from 'vitest'
+import { remedyText } from '../../../../../src/base/remedy.ts'
 import { conditionStatuses } from '../../../../../src/model/status/condition-status.ts'
 import { condition } from '../../../../../src/model/status/conditions.ts'
 import type { Facts } from '../../../../../src/tools/doctor/facts.ts'
@@ -13,7 +14,6 @@ import {
   withoutDaemon,
   withStatus,
 } from '../../../../support/commands/doctor-facts.ts'
-import { remedyText } from '../../../../../src/base/remedy.ts'
 
 const feature = (name: string, on: boolean): Facts['view']['status'] =>
   status({ features: { [name]: { on, why: 'because' } } as never })
@@ -31,7 +31,7 @@ testCheck('tun-device', [
   ['no /dev/net/tun', { tunProblem: 'ENOENT' }, 'error', 'cannot be opened (ENOENT)'],
   ['no TUN, kernel dataplane', withStatus({ dataplane: 'kernel' }, { tunProblem: 'ENOENT' }), 'note', 'not need it'],
   ['no permission as root', { tunProblem: 'EPERM' }, 'error', /may not be opened/],
-  ['no permission as a user', { tunProblem: 'EACCES', root: false }, 'unseen', /as root/],
+  ['no permission as a user', { tunProblem: 'EACCES', root: false }, 'unseen', /by this user/],
 ])
 
 test.for([

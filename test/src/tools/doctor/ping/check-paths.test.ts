@@ -37,8 +37,8 @@ describe('ping', () => {
     const { view } = withIpv6Alone()
     const ipv6 = await ping({ answers: ['2001:db8::2', 'fd00:10:244:2::'] }, '2001:db8::2', view, ONE_TUNNEL)
     const ipv4 = await ping({ answers: ALL.slice(0, 2) })
-const checks = [ipv6, ipv4].map((steps) => commandsOfSteps(stepOf(steps, 'pod-side').next).at(-1))
-expect(checks).toEqual(['sysctl net.ipv6.conf.all.forwarding', 'sysctl net.ipv4.ip_forward'])
+    const checks = [ipv6, ipv4].map((steps) => commandsOfSteps(stepOf(steps, 'pod-side').next).at(-1))
+    expect(checks).toEqual(['sysctl net.ipv6.conf.all.forwarding', 'sysctl net.ipv4.ip_forward'])
   })
 
   test('passes every step', async () => {
@@ -61,13 +61,13 @@ expect(checks).toEqual(['sysctl net.ipv6.conf.all.forwarding', 'sysctl net.ipv4.
 
   const refusal = 'Destination Host Unreachable from 192.0.2.9'
   test.each([
-['nothing answers', {}, /neither to ICMP nor through the tunnel/],
+    ['nothing answers', {}, /neither to ICMP nor through the tunnel/],
     [
       'no program listens',
       { answers: ALL.slice(0, 1), refused: true },
-/ss -lunp.*another machine may have the same address/,
+      /ss -lunp.*another machine may have the same address/,
     ],
-['a router refuses', { refusal }, /is up.*`ip neigh show to 192\.0\.2\.2`.*`ip route get/],
+    ['a router refuses', { refusal }, /is up.*`ip neigh show to 192\.0\.2\.2`.*`ip route get/],
   ])('fails at the underlay if %s', async (_, network, next) => {
     const steps = await ping({ answers: [], limits: LIMITS, ...network })
     expect(verdictsOf(steps)).toBe('good bad bad skipped skipped')
@@ -114,7 +114,7 @@ expect(checks).toEqual(['sysctl net.ipv6.conf.all.forwarding', 'sysctl net.ipv4.
   })
 
   test.each([
-['userspace', /no tunnel .*`flannelette lab heal host3/],
+    ['userspace', /no tunnel .*`flannelette lab heal host3/],
     ['kernel', /check that the network passes UDP 8472/],
   ] as const)('explains a silent %s tunnel after the daemon has ended', async (dataplane, next) => {
     const view = { ...withStatus({ dataplane, launch: { by: 'lab', lab: 'a', host: 'host3' } }).view, alive: false }
@@ -124,13 +124,13 @@ expect(checks).toEqual(['sysctl net.ipv6.conf.all.forwarding', 'sysctl net.ipv4.
   test('warns of packet loss', async () => {
     const steps = await ping({ answers: ALL, limits: LIMITS, received: 2 })
     expect(verdictsOf(steps)).toBe('good warning warning good warning')
-expect(commandsOfSteps(stepOf(steps, 'vtep').next)).toEqual(['ping -c 100 -i 0.05 192.0.2.2'])
+    expect(commandsOfSteps(stepOf(steps, 'vtep').next)).toEqual(['ping -c 100 -i 0.05 192.0.2.2'])
   })
 
   test('measures an MTU black hole', async () => {
     const steps = await ping({ answers: ALL, limits: { '10.244.2.0': 1350, '192.0.2.2': 1400 } })
     expect(verdictsOf(steps)).toBe('good good good bad good')
-expect(remedyText(stepOf(steps, 'sizes').next)).toMatch(/1400 of 1500 bytes.*Backend.MTU=1400.*MTU of 1350/)
+    expect(remedyText(stepOf(steps, 'sizes').next)).toMatch(/1400 of 1500 bytes.*Backend.MTU=1400.*MTU of 1350/)
     expect(stepOf(steps, 'sizes').text).toBe('1350 passes, 1351 to 1450 are lost; expected 1450 (1500 − 50)')
   })
 
@@ -186,7 +186,7 @@ describe('with IPv6 on both ends', () => {
   test('silence there is a failure that leaves the other steps their verdicts', async () => {
     const steps = await ipv6Ping(ALL)
     expect(verdictsOf(steps)).toBe('good good good bad good good')
-expect(remedyText(stepOf(steps, 'vtep-ipv6').next)).toMatch(/IPv4 works.*on 192\.0\.2\.2.*`ip -6 address show/)
+    expect(remedyText(stepOf(steps, 'vtep-ipv6').next)).toMatch(/IPv4 works.*on 192\.0\.2\.2.*`ip -6 address show/)
   })
 
   test('a node without IPv6 does not ask', async () => {

@@ -44,7 +44,7 @@ describe('ping', () => {
       'nothing answers',
       Object.values(IPV4),
       'bad bad good skipped',
-/2001:db8::2 is up.*neither to ICMP .*\(icmp6 or udp/,
+      /2001:db8::2 is up.*neither to ICMP .*\(icmp6 or udp/,
     ],
   ] as const)('its underlay, its VTEP and its sizes are steps: %s', async (_, answers, expected, next) => {
     const steps = await ping({ answers, limits: WHOLE })
@@ -105,7 +105,12 @@ describe('ping', () => {
       text: expect.stringMatching(/^over IPv4: 1350/),
     })
     const silent = stepOf(await through({}, Object.values(IPV4)), 'vtep-ipv6')
-expect(silent.next).toMatchObject({ list: [{ text: expect.stringContaining('IPv6 needs it') }, { command: 'tcpdump -ni any udp port 8472', host: '192.0.2.2' }] })
+    expect(silent.next).toMatchObject({
+      list: [
+        { text: expect.stringContaining('IPv6 needs it') },
+        { command: 'tcpdump -ni any udp port 8472', host: '192.0.2.2' },
+      ],
+    })
   })
 
   test('no tunnel is asked where both families take routes', async () => {
@@ -118,7 +123,7 @@ expect(silent.next).toMatchObject({ list: [{ text: expect.stringContaining('IPv6
     expect(verdictsOf(steps)).toBe(Array(9).fill('good').join(' '))
   })
 
-  const allowIcmp = 'allow ICMPv6 "packet too big" of the routers reach the nodes'
+  const allowIcmp = 'allow ICMPv6 "packet too big"'
   const small = { ...WHOLE, [IPV6.vtep]: 1330, [IPV6.host]: 1400 }
   test.each<[string, PathOrigin, Partial<Network>, StepResult['verdict'], string, string]>([
     [
@@ -135,7 +140,7 @@ expect(silent.next).toMatchObject({ list: [{ text: expect.stringContaining('IPv6
       { limits: small, ...without(IPV6.host) },
       'bad',
       'over IPv6: 1330 passes, 1331 to 1430 are lost; expected 1430 (1500 − 70)',
-'drops larger UDP',
+      'drops larger UDP',
     ],
     [
       'a path that is too small for IPv6 of pods',
@@ -143,7 +148,7 @@ expect(silent.next).toMatchObject({ list: [{ text: expect.stringContaining('IPv6
       { limits: { ...small, [IPV6.vtep]: 1230, [IPV6.host]: 1300 } },
       'bad',
       'over IPv6: 1230 passes, 1231 to 1430 are lost; expected 1430 (1500 − 70)',
-`needs at least 1350. Or ${allowIcmp}`,
+      `needs at least 1350. Or ${allowIcmp}`,
     ],
     [
       'a small path that is reported to pods',
@@ -151,7 +156,7 @@ expect(silent.next).toMatchObject({ list: [{ text: expect.stringContaining('IPv6
       { limits: small, reportsLimit: true },
       'warning',
       'over IPv6: 1330 passes, 1331 to 1430 are refused (reported limit: 1330); expected 1430 (1500 − 70); pods learn the limit by ICMP and adapt',
-'Backend.MTU=1400`. That gives the overlay an MTU of 1330',
+      'Backend.MTU=1400`. That gives the overlay an MTU of 1330',
     ],
     [
       'packets that this host fragments',
@@ -159,7 +164,7 @@ expect(silent.next).toMatchObject({ list: [{ text: expect.stringContaining('IPv6
       { limits: { ...small, [IPV6.vtep]: 1430 } },
       'warning',
       'underlay passes 1400 of 1500: large packets are fragmented before they leave',
-'Backend.MTU=1400`. That gives the overlay an MTU of 1330',
+      'Backend.MTU=1400`. That gives the overlay an MTU of 1330',
     ],
   ])('%s of the IPv6 tunnel is measured there only', async (_, local, network, verdict, text, next) => {
     const steps = await ping({ answers: ALL, ...network }, local)
@@ -172,9 +177,7 @@ expect(silent.next).toMatchObject({ list: [{ text: expect.stringContaining('IPv6
 
   test('the remedy for IPv4 suggests no Backend.MTU that is too small for the IPv6 tunnel', async () => {
     const steps = await ping({ answers: ALL, limits: { ...WHOLE, [IPV4.vtep]: 1290, [IPV4.host]: 1340 } })
-    expect(remedyText(stepOf(steps, 'sizes').next)).toMatch(
-/1340 of 1500 bytes.* at least 1350/,
-    )
+    expect(remedyText(stepOf(steps, 'sizes').next)).toMatch(/1340 of 1500 bytes.* at least 1350/)
   })
 })
 
@@ -210,8 +213,8 @@ describe('the peer matrix', () => {
       { answers: ALL, limits: { ...WHOLE, [IPV6.vtep]: 1330 } },
       TWO_TUNNELS,
       'error',
-/^2001:db8::2 \(fd00:10:244:2::\/64\) .* up to 1330 bytes, .* 1331 to 1430 bytes are lost/,
-/`flannelette trace`.*Backend\.MTU=1400.*ICMPv6 .*`flannelette ping 2001:db8::2`/,
+      /^2001:db8::2 \(fd00:10:244:2::\/64\) .* up to 1330 bytes, .* 1331 to 1430 bytes are lost/,
+      /`flannelette trace`.*Backend\.MTU=1400.*ICMPv6 .*`flannelette ping 2001:db8::2`/,
     ],
     [
       'a small path, reported',
@@ -219,7 +222,7 @@ describe('the peer matrix', () => {
       WITH_DF,
       'note',
       /up to 1330 of 1430 bytes; pods learn the limit by ICMP/,
-/`flannelette ping 2001:db8::2`/,
+      /`flannelette ping 2001:db8::2`/,
     ],
     [
       'a blocked tunnel',
@@ -229,14 +232,7 @@ describe('the peer matrix', () => {
       /^2001:db8::2 .* but not through the tunnel/,
       /firewall/,
     ],
-    [
-      'an outage',
-      without(IPV6.vtep, IPV6.host),
-      TWO_TUNNELS,
-      'error',
-      /^2001:db8::2 .* neither/,
-/2001:db8::2 is up/,
-    ],
+    ['an outage', without(IPV6.vtep, IPV6.host), TWO_TUNNELS, 'error', /^2001:db8::2 .* neither/, /2001:db8::2 is up/],
   ])('%s over IPv6 is reported of that tunnel alone', async (_, network, local, severity, message, remedy) => {
     expect(await judged(network, local)).toMatchObject([
       { severity, message: expect.stringMatching(message), remedy: remedyMatching(remedy) },

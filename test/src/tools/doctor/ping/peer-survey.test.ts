@@ -89,7 +89,7 @@ test('plain doctor tries each of 16 peers, and says when it leaves out more', as
 
 test('a peer that does not forward fails ping and doctor --peers, and is a warning of plain doctor', async () => {
   const probes = probesOf({ answers: ALL, forwarding: { result: 'blocked', text: 'it drops them' } })
-const remedy = { list: [{ command: 'flannelette doctor', host: '192.0.2.2' }] }
+  const remedy = { list: [{ command: 'flannelette doctor', host: '192.0.2.2' }] }
   expect(await problemsWith(probes)).toMatchObject([{ check: 'peer-forwarding', severity: 'warning', remedy }])
   expect(await problemsWith(probes, '--peers')).toMatchObject([{ check: 'peer-forwarding', severity: 'error' }])
   const steps = await stepsTo('192.0.2.2', withPeers(peer(2)).view, LOCAL, probes)

@@ -14,7 +14,7 @@ import { remedyMatching } from '../../../../support/commands/remedy-steps.ts'
 const HOST = '192.0.2.2'
 const BRIDGE = '10.244.2.1'
 const OWN_BRIDGE = '10.244.1.1'
-const FILTER = /^the underlay may pass only a host's own source address.*: turn that filter off for all nodes/
+const FILTER = /^The underlay may drop .*Turn that filter off/
 
 interface Underlay {
   /** The ports that drop the source addresses of pods. */

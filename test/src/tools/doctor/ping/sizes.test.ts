@@ -3,6 +3,7 @@
 
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
+import { remedyText } from '../../../../../src/base/remedy.ts'
 import { BACKENDS } from '../../../../../src/config/backend-rows.ts'
 import {
   evaluateTunnelSizes,
@@ -12,7 +13,6 @@ import {
 } from '../../../../../src/tools/doctor/ping/sizes.ts'
 import type { PathOrigin } from '../../../../../src/tools/node/path.ts'
 import { LOCAL, WITH_DF } from '../../../../support/commands/described-network.ts'
-import { remedyText } from '../../../../../src/base/remedy.ts'
 
 /** A path with a limit: `named` when a router reports it. */
 function path(limit: number, named: boolean) {
@@ -103,12 +103,10 @@ test.each([
   ['measured below', largest(1400)],
   ['not proven below', null],
 ])('a hole is repaired by the MTU; with DF set also by letting ICMP through, or by DF clear: %s', (_, underlay) => {
-const nextOf = (local: PathOrigin) => remedyText(evaluate(local, largest(1350), underlay).next)
-expect(nextOf(LOCAL)).toContain('Backend.MTU=1400')
+  const nextOf = (local: PathOrigin) => remedyText(evaluate(local, largest(1350), underlay).next)
+  expect(nextOf(LOCAL)).toContain('Backend.MTU=1400')
   expect(nextOf(LOCAL)).not.toMatch(/ICMP|outer-df/)
-  expect(nextOf(WITH_DF)).toMatch(
-/Backend\.MTU=1400.*allow ICMP .*--outer-df clear/,
-  )
+  expect(nextOf(WITH_DF)).toMatch(/Backend\.MTU=1400.*allow ICMP .*--outer-df clear/)
 })
 
 test.each([
@@ -146,7 +144,7 @@ test.each([
 
 test('the backend udp has no Backend.MTU, so the remedy names the interface', () => {
   const remedy = (isPlainUdp: boolean) =>
-remedyText(holeRemedy(LOCAL.tunnels.ipv4, { ...LOCAL, backend: isPlainUdp ? BACKENDS.udp : BACKENDS.vxlan }, 1350))
-  expect(remedy(false)).toContain('set Backend.MTU to 1400')
-  expect(remedy(true)).toContain('set the MTU of the underlay interface to 1400')
+    remedyText(holeRemedy(LOCAL.tunnels.ipv4, { ...LOCAL, backend: isPlainUdp ? BACKENDS.udp : BACKENDS.vxlan }, 1350))
+  expect(remedy(false)).toContain('Backend.MTU=1400')
+  expect(remedy(true)).toContain('MTU of the underlay interface to 1400')
 })

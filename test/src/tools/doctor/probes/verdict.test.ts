@@ -241,7 +241,9 @@ test('a qdisc without room is an error, and its remedy deletes it', async () => 
 })
 
 test('a silent Service sends the operator to the node of its endpoint', async () => {
-expect(remedyText((await verdict('dns', {})).fault?.remedy)).toMatch(/endpoint 10.244.2.2 .*on 192.0.2.2\): `flannelette doctor`/)
+  expect(remedyText((await verdict('dns', {})).fault?.remedy)).toMatch(
+    /endpoint 10.244.2.2 .*on 192.0.2.2\): `flannelette doctor`/,
+  )
 })
 
 const behindBridge = (result: PeerForwarding['result']) => ({ forwarding: { result, text: '' } })

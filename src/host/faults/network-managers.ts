@@ -1,9 +1,9 @@
 // How the operator tells each network manager to leave the devices of pods alone.
 import { type Command, type Remedy, sh, step, steps } from '../../base/remedy.ts'
+import { linkOperand } from '../../base/shell-command.ts'
 import { namedFew } from '../../base/text.ts'
 import { globalAddresses } from '../links.ts'
 import type { PartlyReadHost } from '../snapshot.ts'
-import { bringUp } from './fault.ts'
 
 /** Most devices that a finding names; a host has a veth for each pod. */
 export const MAX_NAMED_DEVICES = 4
@@ -40,11 +40,20 @@ export function networkManagerRemedy(
   const devices = patterns.map((pattern) => `interface-name:${pattern}`).join()
   // `+=` keeps the devices that other files of NetworkManager list.
   const lines = printLines('[keyfile]', `unmanaged-devices+=${devices}`)
+  // The reload returns after NetworkManager has released the devices. In one line, the pods are cut off only for a moment.
+  const released = ownedLinks.filter(({ flags }) => flags.includes('UP'))
+  const reload = released.reduce(
+    (before, { ifname }) => sh`${before}; ip link set ${linkOperand(ifname)} up`,
+    sh`systemctl reload NetworkManager`,
+  )
   return steps(
     step('Tell NetworkManager to ignore the devices.', sh`${lines} >/etc/NetworkManager/conf.d/zz-flannelette.conf`),
-    // The reload returns after NetworkManager has released the devices.
-    step('Reload NetworkManager.', sh`systemctl reload NetworkManager`),
-    ...ownedLinks.filter(({ flags }) => flags.includes('UP')).map(({ ifname }) => bringUp(ifname)),
+    step(
+      released.length === 0
+        ? 'Reload NetworkManager.'
+        : 'Reload NetworkManager, and bring up the devices that it takes down.',
+      reload,
+    ),
   )
 }
 

@@ -69,7 +69,7 @@ describe.each(AWKWARD_DEVICES)('the device %s is one word', (dev) => {
     const down = links.map((link) => ({ ...link, ifname: dev, flags: [] }))
     const findings = examine({ ...facts, links: down })
     const { remedy } = findings.find(({ check }) => check === 'underlay-interface')!
-    expect(callsOf(remedy!)).toEqual([['ip', 'link', 'set', dev, 'up']])
+    expect(commandsOfSteps(remedy).flatMap(callsOf)).toEqual([['ip', 'link', 'set', dev, 'up']])
   })
 
   test('in the advice of ping', async () => {
@@ -79,7 +79,7 @@ describe.each(AWKWARD_DEVICES)('the device %s is one word', (dev) => {
       { ...LOCAL, underlayInterface: dev },
       { answers: [] },
     )
-    expect(callsFrom('tcpdump', stepOf(steps, 'underlay').next)).toEqual([
+    expect(commandsOfSteps(stepOf(steps, 'underlay').next).flatMap(callsOf)).toEqual([
       ['tcpdump', '-ni', dev, 'host 192.0.2.2 and (icmp or udp port 8472)'],
     ])
   })

@@ -3,7 +3,7 @@
 
 import { wireguard } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
-import { sh, step } from '../../base/remedy.ts'
+import { remedyText, sh, step } from '../../base/remedy.ts'
 import { linkNamed } from '../../host/links.ts'
 import { describeDecision } from '../../host/routes/route-lookup.ts'
 import { missingHubAdvice, silentThroughHubRemedy } from '../../model/status/hub.ts'

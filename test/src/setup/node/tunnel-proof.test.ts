@@ -44,7 +44,7 @@ test.each([
 })
 
 test.each<[string, Network, RegExp]>([
-  ['a rule of this host', { ...HOST_ONLY, rules: ['*filter', ':INPUT DROP [0:0]', 'COMMIT'] }, /on this host/],
+  ['a rule of this host', { ...HOST_ONLY, rules: ['*filter', ':INPUT DROP [0:0]', 'COMMIT'] }, /On this host/],
   ['a peer without a daemon', { ...HOST_ONLY, refused: true }, /no program listens there/],
   ['a peer that is off', { answers: [] }, /that 192\.0\.2\.2 is up/],
 ])('%s is named in place of NAT', async (_, network, named) => {

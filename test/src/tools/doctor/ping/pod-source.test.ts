@@ -55,9 +55,9 @@ async function doctor(underlay: Underlay, local = HOST_GW, facts = factsWith('di
 }
 
 describe.each<[string, PathOrigin, string]>([
-  ['host-gw', HOST_GW, 'or set Backend.Type to "vxlan"'],
-  ['DirectRouting', LOCAL, 'or turn Backend.DirectRouting off'],
-  ['the routes of a cloud', { ...HOST_GW, backend: BACKENDS.gce }, 'or set Backend.Type to "vxlan"'],
+  ['host-gw', HOST_GW, 'Or set Backend.Type to "vxlan"'],
+  ['DirectRouting', LOCAL, 'Or turn Backend.DirectRouting off'],
+  ['the routes of a cloud', { ...HOST_GW, backend: BACKENDS.gce }, 'Or set Backend.Type to "vxlan"'],
 ])('with %s', (_, local, tunnelCure) => {
   test.each<[string, Underlay]>([
     ['all ports', { filtered: ['own', 'peer'] }],

@@ -32,8 +32,3 @@ export function nameOperand(name: string): string[] {
 export function linkOperand(name: string): string[] {
   return /^(?!flannel)[a-z_-]+$/.test(name) ? ['dev', name] : [name]
 }
-
-/** Returns the command that changes a device: `ip link set eth0 mtu 1400`. */
-export function linkSetCommand(name: string, ...settings: readonly (string | number)[]): string {
-  return shellCommand('ip', 'link', 'set', ...linkOperand(name), ...settings)
-}

@@ -1,12 +1,12 @@
 #!/usr/bin/env node
-// Maps argv to a command and an exit code. A failure is one line on stderr, never a stack trace.
 import { realpathSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { CommanderError } from 'commander'
 import { systemClock } from './base/clock.ts'
 import { EXIT, FlanneletteError } from './base/errors.ts'
 import { readerOf } from './base/log-line.ts'
-import { shellCommand } from './base/shell-command.ts'
+// Maps argv to a command and an exit code. A failure is one line on stderr, never a stack trace.
+import { sh, step } from './base/remedy.ts'
 import { escapeWrites } from './base/standard-streams.ts'
 import { type Terminal, terminalOf } from './base/terminal.ts'
 import { packageVersion } from './base/version.ts'
@@ -108,7 +108,7 @@ function report(thrown: unknown, output: Output): number {
     printFailure(error, output)
     return error.exitCode
   }
-  const remedy = 'please report it together with the command'
+  const remedy = 'Please report this error, together with the command that you ran.'
   printFailure({ code: 'unexpected', message: `unexpected: ${(error as Error).message}`, remedy }, output)
   return EXIT.failed
 }
@@ -120,7 +120,7 @@ function printFailure(failure: Failure, { err, form = 'plain', hint, terminal }:
 
 /** Converts Commander's error to our format: `error: unknown option '--x'` gets our name and a remedy. */
 function usageFailure(text: string, command: CliCommand): Failure {
-  const remedy = `see ${shellCommand(...command.path, '--help')}`
+  const remedy = step('See the help.', sh`${command.path} --help`)
   return { code: 'usage', message: text.replace(/^error: /, '').replace(/[.\s]+$/, ''), remedy }
 }
 

@@ -18,7 +18,7 @@ const LOCK_NB = 4
 /** flock(2) failed for another reason than a holder, as with ENOLCK on NFS without its lock service. */
 export class LockError extends FlanneletteError {
   constructor(path: string, errno: number) {
-    const remedy = 'use a directory on a file system that supports flock(2)'
+    const remedy = 'Use a directory on a file system that supports flock(2).'
     super('host-command', `${path} cannot be locked (${getSystemErrorName(-errno)})`, { remedy })
   }
 }

@@ -1,7 +1,9 @@
 // The client side of a daemon's local socket: HTTP over a Unix socket.
+
 import { get, type IncomingMessage } from 'node:http'
 import { connect } from 'node:net'
 import { FlanneletteError } from './errors.ts'
+import { sh, step } from './remedy.ts'
 
 /** Size of sun_path without the final zero, unix(7). */
 export const MAX_SOCKET_PATH_BYTES = 107
@@ -41,9 +43,9 @@ export function isSocketDenied(cause: unknown): boolean {
 /** Returns the error `not-permitted` or `daemon-unreachable` for a failed request. */
 export function localSocketError(socketPath: string, cause?: unknown): FlanneletteError {
   if (isSocketDenied(cause)) {
-    const remedy = 'run the command as root'
+    const remedy = 'Run the command as root.'
     return new FlanneletteError('not-permitted', `permission denied for the socket ${socketPath}`, { remedy })
   }
-  const remedy = 'check it with flannelette status'
+  const remedy = step('Check whether the daemon is running.', sh`flannelette status`)
   return new FlanneletteError('daemon-unreachable', `no daemon answers at ${socketPath}`, { remedy, cause })
 }

@@ -41,7 +41,7 @@ export class ForeignFileError extends FlanneletteError {
   readonly why: string
 
   constructor(path: string, found: FileKind, own: FileKind) {
-    super('file-foreign', `${path} is a ${found}, not a ${own}`, { remedy: 'remove it if no program needs it' })
+    super('file-foreign', `${path} is a ${found}, not a ${own}`, { remedy: 'Remove it if no program needs it.' })
     this.why = `it is a ${found}, not a ${own}`
   }
 }

@@ -1,4 +1,5 @@
 // `flannelette add-member`: adds a member to the etcd of `init`.
+
 import { isIP } from 'node:net'
 import { basename, resolve } from 'node:path'
 import { steps } from '../base/remedy.ts'
@@ -19,7 +20,7 @@ export function addMemberCommand(output: Writers, directory = STORE_DIRECTORY): 
     .argument('<directory>', 'a new directory for its key, certificate and configuration')
     .outputForms()
     .note(
-      'Run it as root on the first host. The member votes after `join --member` on its host. Two members survive no failure: add two.',
+      'Run it as root on the first host. The member starts to vote after `join --member` on its host. A store needs three members to survive a failure, so add two.',
     )
     .example('flannelette add-member 192.0.2.11 second', 'add a second member')
     .example('flannelette add-member 192.0.2.12 third --json', 'add a third, and print its ID for a script')

@@ -25,7 +25,7 @@ export function backupCommand(output: Writers, directory = STORE_DIRECTORY): Cli
       if (isStandardOutput(given) && flags.output !== 'text') {
         throw usageError(
           'standard output cannot take both the backup and the result',
-          'give a file, or leave out --json and -o',
+          'Give a file, or omit --json and -o.',
         )
       }
       const { file, bytes } = await writeBackup(directory, given, interruption())

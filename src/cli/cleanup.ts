@@ -2,6 +2,7 @@
 
 import { resolve } from 'node:path'
 import { FlanneletteError } from '../base/errors.ts'
+import { placeholder, sh, step } from '../base/remedy.ts'
 import { pluralize } from '../base/text.ts'
 import { type CniRemoval, findCniRemoval } from '../cni/removal.ts'
 import { DEFAULT_STATE_DIRECTORY, DEFAULT_SUBNET_FILE, WIREGUARD_SOCKET_DIRECTORY } from '../config/flag-table.ts'
@@ -33,27 +34,29 @@ interface Flags {
 
 export function cleanupCommand(): CliCommand {
   return new CliCommand('cleanup')
-    .description('remove everything of flannelette from this host; the lease in the store stays until it expires')
+    .description(
+      'remove everything that flannelette has created on this host; the lease in the store stays until it expires',
+    )
     .example('flannelette cleanup --dry-run', 'print what would be done, as commands for a shell')
     .example('flannelette cleanup --yes', 'remove device, routes, firewall rules and subnet.env')
     .example('flannelette cleanup --yes --state', 'also remove the persisted MAC and lease')
     .exitCodes({
-      ok: 'done, also when nothing was there',
+      ok: 'done, or nothing was there',
       failed: 'failed, a daemon runs here, the cloud cannot be read, or pods still need the CNI plugin',
       notPermitted: 'not permitted',
     })
     .option('-y, --yes', 'run the commands without asking')
     .option('-n, --dry-run', 'only print the commands')
-    .option('--state', 'also remove MAC, lease and peers of this node: it may get another subnet next time')
+    .option('--state', 'also remove the saved MAC, lease and peers; the node may get a different subnet next time')
     .option('--subnet-file <path>', 'subnet file, removed if it belongs to this node', DEFAULT_SUBNET_FILE)
     .option(
       '--docker-opts-file <path>',
-      'Docker options, removed if made from the subnet file (default: docker beside it)',
+      'file of Docker options, removed if it was made from the subnet file (default: "docker" in the same directory)',
     )
     .option('--wireguard-socket-dir <path>', 'directory of the sockets of wireguard-go', WIREGUARD_SOCKET_DIRECTORY)
     .option(
       '--cni-plugin <path>',
-      'also remove this file of install-cni, with Node.js, 10-flannel.conflist and its bridge',
+      'also remove the plugin that install-cni wrote to this path, with its Node.js, 10-flannel.conflist and its bridge',
     )
     .option('--cni-dir <path>', 'directory of the CNI configs', DEFAULT_CNI_DIRECTORY)
     .option('--state-dir <path>', 'state directory of the node', DEFAULT_STATE_DIRECTORY)
@@ -97,7 +100,11 @@ function refuseAttachedPods({ pods }: CniRemoval): void {
     'device-busy',
     `cannot remove the CNI plugin: this host still has ${pluralize(pods, 'pod')}`,
     {
-      remedy: 'delete the pods that do not use the host network (kubectl drain), then repeat the command',
+      remedy: step(
+        'Delete the pods that do not use the host network, then repeat this command.',
+        sh`kubectl drain ${placeholder('NODE')} --ignore-daemonsets`,
+        'a host with kubectl',
+      ),
     },
   )
 }
@@ -112,7 +119,7 @@ async function remove(options: CleanupOptions, plan: CleanupPlan, agreed: boolea
     process.stderr.write(isClean ? 'nothing of flannelette is on this host\n' : 'nothing else is to be removed\n')
     return []
   }
-  const remedy = 'use --yes, or --dry-run to print the commands'
+  const remedy = 'Use --yes, or --dry-run to print the commands.'
   const agrees = agreement('cleanup asks before it removes anything', agreed, remedy)
   if (!(await agrees(`${plan.steps.map((step) => `  ${stepText(step)}\n`).join('')}Run these commands?`))) return []
   const skipped = await runCleanup(options, plan)

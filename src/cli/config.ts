@@ -33,7 +33,7 @@ export function configCommand(write: (text: string) => void, exit: (code: number
 /** The flags of `run` on which the choice of the underlay depends. */
 const HOST_FLAGS = flagNames(/^(iface|public-ip|state-dir$|subnet-file$|store$|etcd-|kube)/)
 const WITHOUT_HOST =
-  'not checked: whether a node has a usable interface and MTU, and whether the pod network overlaps its addresses and routes; add --host on a node'
+  'not checked: whether a node has a usable interface and MTU, and whether the pod network overlaps its addresses and routes. To check that too, add --host on a node.'
 
 /** The choice on this host, or the error with which a start would end. */
 type HostResult = HostChoice | { readonly error: Pick<FlanneletteError, 'code' | 'message' | 'remedy'> }
@@ -50,12 +50,12 @@ function checkCommand(write: (text: string) => void, exit: (code: number) => voi
       'etcdctl get --print-value-only /coreos.com/network/config | flannelette config check -',
       'check the config in etcd',
     )
-    .exitCodes({ ok: 'valid, also with warnings', usage: 'a node would not start with it, or wrong usage' })
+    .exitCodes({ ok: 'valid, possibly with warnings', usage: 'a node would not start with it, or wrong usage' })
   acceptOtherRunFlags(addRunFlags(command, HOST_FLAGS), '--host')
   return command.action(async (file: string, flags: { output: OutputForm; host?: true }) => {
     const given = givenFlags(command)
     const [unused] = flags.host ? [] : given.keys()
-    if (unused !== undefined) throw usageError(`--${unused} has no effect without --host`, 'add --host')
+    if (unused !== undefined) throw usageError(`--${unused} has no effect without --host`, 'Add --host.')
     const start = flags.host ? await hostStart(new FlagValues(given, process.env)) : null
     const { text: rawConfig, findings, derived } = checkConfigFile(readBytes(file))
     const host = start === null || derived === null ? null : await hostResult(rawConfig, start)

@@ -49,7 +49,7 @@ export function canReadTerminal(): boolean {
  * Returns a function that asks on the terminal, unless `--yes` is given.
  * @param asking begins the error without a terminal: `leave asks before it changes anything`
  */
-export function agreement(asking: string, hasYes: boolean | undefined, remedy = 'use --yes') {
+export function agreement(asking: string, hasYes: boolean | undefined, remedy = 'Add --yes to confirm.') {
   return async (question: string): Promise<boolean> => {
     if (hasYes) return true
     if (process.stdin.isTTY) return confirm(question)

@@ -7,7 +7,7 @@ import { isDirectory } from '../base/directories.ts'
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import { InputTooLargeError } from '../base/input-limits.ts'
 import { fileProblem, kindAt, readRegularFile } from '../base/own-file.ts'
-import { shellCommand } from '../base/shell-command.ts'
+import { sh, step, steps } from '../base/remedy.ts'
 import { readTextFile } from '../base/text-input.ts'
 import { DEFAULT_SUBNET_FILE } from '../config/flag-table.ts'
 import { type RouteInfo, showJson } from '../host/ip.ts'
@@ -34,10 +34,10 @@ export function dockerOptsCommand(): CliCommand {
       'flannelette docker-opts -c -k DOCKER_NETWORK_OPTIONS -d /run/docker-network',
       'write one variable for the unit of Docker',
     )
-    .note("The letters of the flags are those of flannel's mk-docker-opts.sh.")
+    .note("The flags are the same as in flannel's mk-docker-opts.sh.")
     .note('If -d names subnet.env itself, the FLANNEL_* lines stay, and the daemon keeps the options up to date.')
     .note(
-      'Docker 28 and later also drop the packets of other nodes; flannelette doctor prints the rules that admit them.',
+      'Docker 28 and later also drop the packets of other nodes; flannelette doctor prints the rules that allow them.',
     )
     .exitCodes({ failed: 'subnet.env is missing or invalid, or its subnet is routed elsewhere' })
     .option('-f <file>', "this node's subnet.env", DEFAULT_SUBNET_FILE)
@@ -57,7 +57,7 @@ export function dockerOptsCommand(): CliCommand {
 
 async function writeDockerOptions({ f, d, i, c, m, k }: Flags): Promise<void> {
   if (!/^[A-Za-z_]\w*$/.test(k)) {
-    throw usageError(`-k ${k} is not a variable name`, 'give one such as DOCKER_OPTS')
+    throw usageError(`-k ${k} is not a variable name`, 'Give a name such as DOCKER_OPTS.')
   }
   const subnetFile = read(f)
   const both = i === undefined && c === undefined
@@ -90,7 +90,10 @@ function read(path: string): string {
     if (cause instanceof InputTooLargeError) throw cause
     const isMissing = (cause as NodeJS.ErrnoException).code === 'ENOENT'
     const message = `${path} ${isMissing ? 'is missing' : `cannot be read: ${fileProblem(cause)}`}`
-    const remedy = 'wait for the daemon with flannelette status --wait, or choose another file with -f'
+    const remedy = steps(
+      step('Wait until the daemon has written the file.', sh`flannelette status --wait`),
+      'Or choose another file with -f.',
+    )
     throw new FlanneletteError('config-missing', message, { remedy, cause })
   }
 }
@@ -103,7 +106,7 @@ function write(path: string, text: string): void {
     if (STREAM.test(path)) writeFileSync(path, text)
     else writeFileAtomically(path, text, { mode: 0o644, durable: false })
   } catch (cause) {
-    const remedy = 'choose another file with -d'
+    const remedy = 'Choose another file with -d.'
     throw new FlanneletteError('usage', `${path} cannot be written: ${fileProblem(cause)}`, { remedy, cause })
   }
 }
@@ -114,7 +117,7 @@ async function refuseRouteElsewhere(subnet: string | null): Promise<void> {
   const routes = await showJson<RouteInfo>('ip', ['-4', 'route', 'show'])
   const route = routes.find(({ dst, gateway }) => dst === subnet && gateway !== undefined)
   if (route === undefined) return
-  throw new FlanneletteError('network-overlap', `there is a route to ${subnet} via ${route.gateway} already`, {
-    remedy: `remove it with "${shellCommand('ip', 'route', 'delete', subnet, 'via', route.gateway!)}"`,
+  throw new FlanneletteError('network-overlap', `there is already a route to ${subnet} via ${route.gateway}`, {
+    remedy: step('Remove that route.', sh`ip route delete ${subnet} via ${route.gateway!}`),
   })
 }

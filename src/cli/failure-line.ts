@@ -3,7 +3,7 @@
 
 import { type ErrorCode, FlanneletteError, withRemedy } from '../base/errors.ts'
 import { jsonLine, klogLine, type LogFormat, type LogReader, logFormOf } from '../base/log-line.ts'
-import { prefixed, type Remedy, remedyText, Steps, stepsOf } from '../base/remedy.ts'
+import { prefixed, type Remedy, remedyText, Steps, sh, step, steps, stepsOf } from '../base/remedy.ts'
 import type { Terminal } from '../base/terminal.ts'
 import { escapeControls } from '../base/text.ts'
 import { paragraph } from '../base/wrap.ts'
@@ -21,13 +21,13 @@ export interface Failure {
 const NOT_PERMITTED = ['EACCES', 'EPERM']
 
 /** Remedies for refusals of the operating system that are no defect of this program, by errno(3). */
-const SYSTEM_REMEDIES: Readonly<Record<string, string>> = {
-  ENOSPC: 'make room on that file system',
-  EDQUOT: 'make room on that file system, or raise the quota',
-  EROFS: 'mount it writable, or choose another path',
-  EMFILE: 'raise the limit of open files (RLIMIT_NOFILE)',
-  ENFILE: 'raise fs.file-max',
-  EIO: 'check the disk: dmesg',
+const SYSTEM_REMEDIES: Readonly<Record<string, Remedy>> = {
+  ENOSPC: 'Free some space on that file system.',
+  EDQUOT: 'Free some space on that file system, or raise the quota.',
+  EROFS: 'Mount the file system writable, or choose another path.',
+  EMFILE: 'Raise the limit of open files (RLIMIT_NOFILE).',
+  ENFILE: 'Raise the sysctl fs.file-max.',
+  EIO: step('Look for disk errors in the kernel log.', sh`dmesg`),
 }
 
 /** Returns a refusal of the operating system as an error with its exit code and remedy; any other error as it is. */
@@ -38,8 +38,10 @@ export function classifyFailure(error: unknown): unknown {
   const { message } = error as Error
   // Root lacks no right that another user could give it: the remedy of our error is the better one then.
   if (NOT_PERMITTED.includes(code) && !(isOurs && process.geteuid?.() === 0)) {
-    const remedy =
-      isOurs && error.remedy ? prefixed('run the command as root, or ', error.remedy) : 'run the command as root'
+    const remedy = steps(
+      'Run the command as root.',
+      isOurs && error.remedy && prefixed('Alternatively, ', error.remedy),
+    )
     return new FlanneletteError('not-permitted', message, { remedy, cause: error })
   }
   const remedy = SYSTEM_REMEDIES[code]

@@ -1,8 +1,9 @@
 // How `doctor`, `why`, `ping` and `nodes` choose between our daemon and flanneld. Scripts learn from exit codes and from JSON
 // that our daemon is absent, so only `--flanneld` changes those. Text is about flanneld also without the flag.
+
 import { Option } from 'commander'
 import { FlanneletteError, usageError } from '../base/errors.ts'
-import { shellCommand } from '../base/shell-command.ts'
+import { sh, step } from '../base/remedy.ts'
 import type { GivenFlags } from '../config/flag-values.ts'
 import { runningFlannel } from '../model/instances/flanneld-process.ts'
 import { readPodCrash } from '../model/instances/pod-log.ts'
@@ -24,11 +25,11 @@ export function flanneldOption(): Option {
 /** `given` replaces flags of flanneld. @throws FlanneletteError `usage`, `not-permitted`, `host-command` */
 export async function askFlanneld(given: GivenFlags = new Map()): Promise<FlanneldView> {
   if (process.geteuid?.() !== 0) {
-    const remedy = 'run the command as root'
+    const remedy = 'Run the command as root.'
     throw new FlanneletteError('not-permitted', 'cannot read the flags of flanneld and the firewall', { remedy })
   }
   if (runningFlannel() !== 'flanneld' && (await listInstances()).length > 0) {
-    throw usageError('this node runs flannelette, not flanneld', 'leave out --flanneld')
+    throw usageError('this node runs flannelette, not flanneld', 'Omit --flanneld.')
   }
   const { readFlanneldView } = await import('../tools/flanneld/view.ts')
   const { readFlanneldStore } = await import('./flanneld-store.ts')
@@ -59,6 +60,6 @@ function crashedFlanneld(): 'flanneld' | undefined {
 export function withFlanneldRemedy(error: unknown, command: 'doctor' | 'nodes'): unknown {
   const program = runningFlannel() ?? crashedFlanneld()
   if (program === undefined || !(error instanceof FlanneletteError)) return error
-  const remedy = `this node runs ${program}: ${shellCommand('flannelette', command, '--flanneld')}`
+  const remedy = step(`This node runs ${program}, so use --flanneld.`, sh`flannelette ${command} --flanneld`)
   return new FlanneletteError(error.code, error.message, { remedy, retryable: error.retryable, cause: error })
 }

@@ -54,7 +54,7 @@ async function choose(source: string, path: string, { binDir, stateDir }: Flags)
   if ('list' in wanted) return { list: wanted.list, problem: null }
   const problem = `${source} is not a usable CNI config: ${wanted.problem}`
   if ('list' in installed && !(await isLocked(join(stateDir, 'lock')))) return { list: installed.list, problem }
-  throw usageError(problem, 'correct it')
+  throw usageError(problem, 'Correct the config.')
 }
 
 function read(path: string): Checked {
@@ -83,7 +83,10 @@ function install(path: string, list: JsonObject): void {
   try {
     if (!holdsAlready(path, text)) writeFileAtomically(path, text, { mode: 0o644, durable: true })
   } catch (error) {
-    throw usageError(`${path} cannot be written: ${fileProblem(error)}`, 'run it as root, or give another path')
+    throw usageError(
+      `${path} cannot be written: ${fileProblem(error)}`,
+      'Run the command as root, or give another path.',
+    )
   }
 }
 

@@ -20,7 +20,7 @@ interface Flags {
 }
 
 const MOVE_ALL =
-  'Nodes that use v2 and nodes that use v3 do not see changes of each other: move all nodes before a new one joins.'
+  'Nodes that use v2 and nodes that use v3 do not see the changes that the other side makes. Move all nodes before a new one joins.'
 
 export function migrateCommand(output: Writers, exit: (code: number) => void): CliCommand {
   const command = new CliCommand('etcd-v2')
@@ -29,7 +29,7 @@ export function migrateCommand(output: Writers, exit: (code: number) => void): C
     .note(FLAG_NOTES)
     .example('flannelette migrate etcd-v2 --dry-run', 'print the plan')
     .example('flannelette migrate etcd-v2 --etcd-endpoints http://192.0.2.10:2379 --yes', 'copy without asking')
-    .exitCodes({ ok: 'done, also when v3 has everything', failed: 'failed, or a key conflicts with one of v3' })
+    .exitCodes({ ok: 'done, or v3 already has everything', failed: 'failed, or a key conflicts with one of v3' })
     .option('-y, --yes', 'copy without asking')
     .option('-n, --dry-run', 'only print the plan')
     .outputForms()
@@ -52,7 +52,7 @@ async function migrate(etcd: EtcdOptions, flags: Flags, output: Writers): Promis
   const isText = flags.output === 'text'
   const write = isText ? output.out : output.err
   const terminal = terminalOf(isText ? process.stdout : process.stderr)
-  const agrees = agreement('migrate asks before it writes', flags.yes, 'use --yes, or --dry-run to print the plan')
+  const agrees = agreement('migrate asks before it writes', flags.yes, 'Use --yes, or --dry-run to print the plan.')
   const migration = openMigration(etcd)
   try {
     const plan = await migration.plan()

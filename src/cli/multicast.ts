@@ -74,7 +74,7 @@ export function listText(report: RelayReport, terminal: Terminal): string {
     ...lineOn('one-way', 'Peers whose relay does not hear this one'),
     ...lineOn('silent', 'Peers without a relay, or behind a firewall'),
     ...hostsAtGroupLimit(report).map(
-      (host) => `The limit of groups is reached on ${host}; further ones are not carried.`,
+      (host) => `${host} has reached the limit of groups. Additional groups are not carried.`,
     ),
     ...(report.areAllPeersListed ? [] : ['With this backend flanneld does not show the peers without a relay.']),
     ...(report.bridges.length > 0 ? [] : [`No bridge of this host has a pod in ${report.subnet}.`]),

@@ -1,5 +1,7 @@
 // On a host that is in no network, a command that reads the store falls back to flanneld's default, an etcd on loopback.
+
 import { FlanneletteError } from '../base/errors.ts'
+import { placeholder, sh, step, steps } from '../base/remedy.ts'
 import { DEFAULT_ETCD_ENDPOINTS } from '../config/flag-table.ts'
 import type { RunOptions } from '../config/options.ts'
 import { instanceOf } from '../model/instances/registry.ts'
@@ -10,6 +12,13 @@ export async function explainNoNetwork(error: unknown, { store, etcd, stateDirec
   const isDefault = store === 'etcd' && etcd.endpoints.join(',') === DEFAULT_ETCD_ENDPOINTS
   if (!isUnreachable || !isDefault || (await instanceOf(stateDirectory)) !== undefined) return error
   const message = `this host is in no network: no daemon runs, and the default ${error.message}`
-  const remedy = 'run flannelette init or flannelette join, or name an etcd with --etcd-endpoints'
+  const remedy = steps(
+    step('To start a network, run init.', sh`flannelette init`),
+    step(
+      'To join a network, use the command that its init printed.',
+      sh`flannelette join ${placeholder('ADDRESS')} --token ${placeholder('TOKEN')}`,
+    ),
+    'To use an existing etcd, add --etcd-endpoints.',
+  )
   return new FlanneletteError(error.code, message, { remedy, cause: error })
 }

@@ -2,6 +2,7 @@
 // those in the environment file of the systemd unit. Variables count as they do for `run`.
 
 import { FlanneletteError, usageError } from '../base/errors.ts'
+import { sh, step } from '../base/remedy.ts'
 import { type EnvironmentFile, splitArguments } from '../config/environment-file.ts'
 import { DEFAULT_ENVIRONMENT_FILE } from '../config/flag-table.ts'
 import { type Environment, FlagValues, fromGoFlags, type GivenFlags } from '../config/flag-values.ts'
@@ -82,7 +83,10 @@ export function parseRunFlags(words: readonly string[], file: string): GivenFlag
     command.parse(fromGoFlags(words), { from: 'user' })
   } catch (error) {
     const why = (error as Error).message.replace(/^error: /, '').replace(/\s*\n\s*/g, ' ')
-    throw usageError(`${file}: ${why}`, 'correct it; see flannelette run --help')
+    throw usageError(
+      `${file}: ${why}`,
+      step('Correct the file. The help lists the valid flags.', sh`flannelette run --help`),
+    )
   }
   return givenFlags(command)
 }

@@ -1,5 +1,7 @@
 // `flannelette status -o table`: the rows that `ip` and `bridge` cannot list, in the form in which they would.
+
 import { usageError } from '../base/errors.ts'
+import { sh, step } from '../base/remedy.ts'
 import { apiSocketOf } from '../model/instances/daemon-arguments.ts'
 import type { StatusLocation } from '../model/instances/status-source.ts'
 import type { DaemonStatus } from '../model/status/daemon-status.ts'
@@ -9,7 +11,7 @@ import { readDaemonRows } from '../web/server/daemon-rows.ts'
 /** @throws FlanneletteError `usage` for a node without such a table, `daemon-unreachable`, `not-permitted` */
 export async function daemonTableText(status: DaemonStatus, location: StatusLocation): Promise<string> {
   if (status.dataplane !== 'userspace' && status.wireguard === undefined) {
-    const remedy = 'list the entries of the kernel with ip route, ip neigh and bridge fdb'
+    const remedy = step("List the kernel's entries instead.", sh`ip route; ip neigh; bridge fdb`)
     throw usageError(`the daemon holds no forwarding table (dataplane ${status.dataplane})`, remedy)
   }
   const apiSocket = location.apiSocket ?? apiSocketOf(status.pid, location.stateDirectory)

@@ -1,6 +1,8 @@
 // `flannelette token`: prints the command with which a host joins, and replaces or disables the shared token.
+
 import { Option } from 'commander'
 import { FlanneletteError, usageError } from '../base/errors.ts'
+import { placeholder, sh, step } from '../base/remedy.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { STORE_DIRECTORY } from '../setup/store/etcd/layout.ts'
 import { noteOutdatedBackup } from './setup/progress.ts'
@@ -19,14 +21,14 @@ interface Flags {
 export function tokenCommand(output: Writers, directory = STORE_DIRECTORY): CliCommand {
   const disable = new Option(
     '--disable',
-    'revoke the token and the login that its nodes share; `invite` admits hosts then',
+    'revoke the token and the login that its nodes share; new hosts then need `invite`',
   )
   return new CliCommand('token')
     .description('print the command with which another host joins the network of this host')
-    .option('--replace', 'make a new token; the old one admits no further host, and nodes that have joined continue')
+    .option('--replace', 'make a new token; the old token stops working, and nodes that have joined keep running')
     .option('-q, --quiet', 'print only the token, for `join --token-file`')
     .addOption(disable.conflicts(['replace', 'quiet']))
-    .option('--force', 'with --disable: also if nodes without an invitation lose their access to the store')
+    .option('--force', 'with --disable: even if nodes without an invitation lose their access to the store')
     .option('-y, --yes', 'do not ask')
     .outputForms()
     .note('Run it as root on the host on which `flannelette init` created the network.')
@@ -44,7 +46,7 @@ export function tokenCommand(output: Writers, directory = STORE_DIRECTORY): CliC
       const { refuseReplacedHost } = await import('../setup/store/members/member-host.ts')
       await refuseReplacedHost(directory)
       if (flags.disable) return (await import('./hosts/disable-token.ts')).disableToken(flags, output, directory)
-      if (flags.force) throw usageError('--force has no effect without --disable', 'leave it out')
+      if (flags.force) throw usageError('--force has no effect without --disable', 'Omit --force.')
       const { readJoinLine, replaceToken } = await import('../setup/store/first-host/provision.ts')
       await refuseDisabled(directory)
       if (flags.replace) {
@@ -64,6 +66,6 @@ async function refuseDisabled(directory: string): Promise<void> {
   const root = rootOptions(directory)
   // The token can be printed while etcd is stopped.
   if (await asRoot(root, hasSharedLogin).catch(() => true)) return
-  const remedy = 'make a token for one host: flannelette invite NAME'
+  const remedy = step('Invite each host instead.', sh`flannelette invite ${placeholder('NAME')}`)
   throw new FlanneletteError('setup-failed', 'this network has no shared token', { remedy })
 }

@@ -1,8 +1,10 @@
 // The config of the delegate, made of the plugin's own config and subnet.env as flannel's plugin makes it.
+
 import { formatPrefix, type Prefix, parseIpv6Prefix, parsePrefix } from '../../dataplane/index.ts'
 import { shadowedKeys } from '../base/go-fields.ts'
 import { isJsonObject, type JsonObject } from '../base/json-object.ts'
 import { fileProblem, readRegularFile } from '../base/own-file.ts'
+import { remedyText, sh, step, steps } from '../base/remedy.ts'
 import { parseDotenv } from '../model/state/subnet-file.ts'
 import { CNI_CODE, CniError } from './protocol.ts'
 
@@ -17,6 +19,15 @@ export interface SubnetEnv {
 /** Stands in for subnet.env in a DEL: delegates require a range, and release addresses by container. RFC 5737. */
 export const UNKNOWN_NETWORK: SubnetEnv = { networks: [], subnets: ['192.0.2.0/24'], mtuBytes: 1500, ipMasq: true }
 
+const FIND_WHY_NOT_READY = steps(
+  'The daemon of this node writes the file when it is ready.',
+  step(
+    'On Kubernetes, find the flannel pod of this node, and read its log with kubectl logs.',
+    sh`kubectl get pods -A -o wide`,
+  ),
+  step('With systemd, read the journal.', sh`journalctl -u flannelette`),
+)
+
 /** @throws CniError `tryAgainLater`: the daemon writes the file, and restores it */
 export function readSubnetEnv(path: string): SubnetEnv {
   const refusal = (why: string) =>
@@ -24,7 +35,7 @@ export function readSubnetEnv(path: string): SubnetEnv {
       CNI_CODE.tryAgainLater,
       `${path} ${why}`,
       // A node of Kubernetes has no flannelette outside the daemon's pod.
-      'the daemon of this node writes it when it is ready; its log says why it is not (Kubernetes: kubectl logs of the flannel pod on this node, which kubectl get pods -A -o wide lists; systemd: journalctl -u flannelette)',
+      remedyText(FIND_WHY_NOT_READY),
     )
   let values: ReadonlyMap<string, string>
   try {
@@ -66,8 +77,8 @@ export function delegateConfig(own: JsonObject, { networks, subnets, mtuBytes, i
   if (typeof own.name !== 'string' || own.name === '') throw invalidConfig('the network has no "name"')
   if (typeof type !== 'string') throw invalidConfig('"delegate.type" is not a string')
   if ('name' in delegate)
-    throw invalidConfig('"delegate" must not have a "name"', 'the delegate gets the name of the network')
-  if ('ipam' in delegate) throw invalidConfig('"delegate" must not have an "ipam"', 'put "ipam" beside "delegate"')
+    throw invalidConfig('"delegate" must not have a "name"', 'The delegate gets the name of the network.')
+  if ('ipam' in delegate) throw invalidConfig('"delegate" must not have an "ipam"', 'Put "ipam" beside "delegate".')
   if (!Array.isArray(routes)) throw invalidConfig('"ipam.routes" is not a list')
   return {
     ipMasq: !ipMasq,

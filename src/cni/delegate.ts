@@ -87,12 +87,12 @@ export async function runDelegate(
 /** Returns the path of a plugin. @throws CniError */
 export function findPlugin(type: string, environment: CniEnvironment): string {
   if (type.includes('/'))
-    throw invalidConfig(`the type "${type}" of the delegate is a path`, 'give the name of a file in CNI_PATH')
+    throw invalidConfig(`the type "${type}" of the delegate is a path`, 'Give the name of a file in CNI_PATH.')
   const directories = requireVariable(environment, 'CNI_PATH').split(':').filter(Boolean)
   const found = directories
     .map((directory) => `${directory}/${type}`)
     .find((path) => statSync(path, { throwIfNoEntry: false })?.isFile())
   if (found !== undefined) return found
-  const remedy = 'install the reference plugins there (Debian: containernetworking-plugins)'
+  const remedy = 'Install the CNI reference plugins there (Debian: containernetworking-plugins).'
   throw new CniError(CNI_CODE.internal, `found no plugin "${type}" in ${directories.join(':')}`, remedy)
 }

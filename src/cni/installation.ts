@@ -58,7 +58,10 @@ export function installPlugin(plugin: string, script: string, node: NodeProgram)
     else replace(plugin, pluginContent, hasRuntime ? null : content)
   } catch (error) {
     if (error instanceof FlanneletteError && error.code === 'usage') throw error
-    throw usageError(`${plugin} cannot be written: ${fileProblem(error)}`, 'run it as root, or give another path')
+    throw usageError(
+      `${plugin} cannot be written: ${fileProblem(error)}`,
+      'Run the command as root, or give another path.',
+    )
   }
   return runtime
 }
@@ -102,7 +105,7 @@ function requireResponse(plugin: string): void {
   const cause = firstLine(stderr ?? '') || error?.message || signal || `exit code ${status}`
   const remedy =
     (error as NodeJS.ErrnoException | undefined)?.code === 'EACCES'
-      ? 'give a path on a file system that is mounted without noexec'
-      : 'install the package or build the image again, with Node 24 from nodejs.org'
+      ? 'Give a path on a file system that is mounted without noexec.'
+      : 'Install the package or build the image again, with Node 24 from nodejs.org.'
   throw usageError(`the new plugin does not answer the CNI command VERSION, so no file was replaced: ${cause}`, remedy)
 }

@@ -1,5 +1,7 @@
 // The first lines of an installed plugin, which start it with the copy of Node.js beside it, and by which it is recognized.
+
 import { closeSync, openSync, readSync, statSync } from 'node:fs'
+import { placeholder, remedyText, sh, step, steps } from '../base/remedy.ts'
 import { CNI_CODE, CNI_VERSIONS } from './protocol.ts'
 
 /** The copy of Node.js beside the plugin. */
@@ -9,8 +11,13 @@ const RUNTIME_MISSING = JSON.stringify({
   cniVersion: CNI_VERSIONS.at(-1),
   code: CNI_CODE.internal,
   msg: '%s, the copy of Node.js that runs this plugin, is missing or not executable',
-  details:
-    'copy that hidden file along with the plugin, or install the plugin again (Kubernetes: restart the DaemonSet of flannelette; with the package: flannelette install-cni PATH)',
+  details: remedyText(
+    steps(
+      'Copy that hidden file along with the plugin, or install the plugin again.',
+      'On Kubernetes, restart the DaemonSet of flannelette.',
+      step('With the package, run install-cni.', sh`flannelette install-cni ${placeholder('PATH')}`),
+    ),
+  ),
 })
 /** A shell runs the second line, and Node.js reads it as a string and a comment. */
 const FIRST_WORDS = "#!/bin/sh\n':' //; "

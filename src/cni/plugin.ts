@@ -118,7 +118,7 @@ function runOperation(environment: CniEnvironment, own: JsonObject | null, notic
     throw new CniError(
       CNI_CODE.incompatibleVersion,
       `cannot run ${command} with cniVersion ${version}`,
-      `use one of ${usable.join(', ')}`,
+      `Use one of ${usable.join(', ')}.`,
     )
   }
   const saved = new SavedConfigs(textAt(own, 'dataDir', DEFAULT_DATA_DIRECTORY))
@@ -195,7 +195,7 @@ async function check({ environment, own, subnetFile, saved }: Invocation): Promi
     throw new CniError(
       CNI_CODE.internal,
       `the pod has an address of ${before}, the node has ${now}`,
-      'recreate the pod',
+      'Recreate the pod.',
     )
   await runDelegate({ ...config, cniVersion: own.cniVersion, prevResult: withGateways(own.prevResult) }, environment)
   return ''

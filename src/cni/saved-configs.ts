@@ -35,7 +35,7 @@ export class SavedConfigs {
       throw new CniError(
         CNI_CODE.ioFailure,
         `cannot write ${path}: ${(error as Error).message}`,
-        'check the disk, or set "dataDir"',
+        'Check the disk, or set "dataDir".',
       )
     }
   }

@@ -77,7 +77,7 @@ export class BridgePorts {
     const pods = rangeOnLink(bridge, subnet) as Ipv4Prefix
     const failure = this.#relay.openPort(name, { pods, address: heldAddresses(subnet, bridge)[0]! })
     if (failure !== null) {
-      const remedy = 'the relay needs /dev/net/tun, and that no other device has this name'
+      const remedy = 'Check that /dev/net/tun exists, and that no other device has this name.'
       throw new FlanneletteError('tun-unavailable', `cannot create the TAP ${name} (errno ${failure.errno})`, {
         remedy,
       })

@@ -55,7 +55,7 @@ export async function readRelayNode(given: NodeFiles): Promise<NodeReading> {
   if (problem !== null) return waitingFor(`${subnetFile} cannot be read: ${problem}`)
   const { network: networks, subnet, ipv6Subnet } = parseSubnetFile(subnetText ?? '')
   if (subnet === null && ipv6Subnet !== null)
-    throw usageError('this network has no IPv4', 'the relay carries only IPv4')
+    throw usageError('this network has no IPv4', 'The relay carries only IPv4.')
   const network = subnet && networks.find((candidate) => containsPrefix(candidate, subnet))
   if (!subnet || !network) return waitingFor(`${subnetFile} names no subnet; the daemon of this node writes it`)
 
@@ -147,7 +147,7 @@ function possiblePeers(network: Ipv4Prefix, own: Ipv4Prefix): NodePeer[] {
   const count = 2 ** (own.length - network.length)
   if (count > MAX_POSSIBLE_PEERS) {
     const problem = `flanneld does not show its peers with this backend, and ${formatPrefix(network)} has more than ${MAX_POSSIBLE_PEERS} subnets to try`
-    throw usageError(problem, 'use the backend vxlan, or run flannelette in place of flanneld')
+    throw usageError(problem, 'Use the backend vxlan, or replace flanneld with flannelette.')
   }
   const addresses = Array.from({ length: count }, (_, index) => network.address + index * 2 ** (32 - own.length))
   return addresses

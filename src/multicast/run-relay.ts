@@ -1,4 +1,5 @@
 // The process `flannelette multicast`: follows the node, keeps a session for its subnet, and serves reports.
+
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { createServer, type Server } from 'node:net'
@@ -7,6 +8,7 @@ import { systemClock } from '../base/clock.ts'
 import { FlanneletteError, inOneLine, usageError } from '../base/errors.ts'
 import type { Log } from '../base/log.ts'
 import { type CheckResult, Reconciler } from '../base/reconciler.ts'
+import { sh, step, steps } from '../base/remedy.ts'
 import { requireNetworkAdmin } from '../host/process.ts'
 import { sharedMonitor } from '../host/route-monitor.ts'
 import { RELAY_SOCKET, type RelayReport } from '../model/api/relay-report.ts'
@@ -29,10 +31,16 @@ export async function runRelay(files: NodeFiles, log: Log, signal: AbortSignal):
 function requireKernel(): void {
   requireNetworkAdmin('the TAP of the relay')
   if (!existsSync('/dev/net/tun')) {
-    throw usageError('the relay needs /dev/net/tun', 'run modprobe tun; give a container the device /dev/net/tun')
+    throw usageError(
+      'the relay needs /dev/net/tun',
+      steps(step('Load the tun module.', sh`modprobe tun`), 'In a container, also pass in the device /dev/net/tun.'),
+    )
   }
   if (!existsSync('/proc/net/igmp')) {
-    throw usageError('this kernel has no IGMP, so pods cannot report their groups', 'use one with CONFIG_IP_MULTICAST')
+    throw usageError(
+      'this kernel has no IGMP, so pods cannot report their groups',
+      'Use a kernel with CONFIG_IP_MULTICAST.',
+    )
   }
 }
 
@@ -80,7 +88,7 @@ class RelayProcess {
     server.maxConnections = MAX_READERS
     await once(server.listen(RELAY_SOCKET).unref(), 'listening').catch((cause) => {
       if (cause.code !== 'EADDRINUSE') throw cause
-      const remedy = 'see its groups with flannelette multicast list'
+      const remedy = step('To see the groups of the running relay, list them.', sh`flannelette multicast list`)
       throw new FlanneletteError('port-busy', 'a multicast relay already runs on this host', { remedy })
     })
   }

@@ -1,9 +1,11 @@
 // The relay for as long as the node has one subnet.
+
 import { formatAddress, formatIpv4, formatPrefix } from '../../dataplane/index.ts'
 import { loadMulticastRelay, MAX_GROUPS, type MulticastRelay, RELAY_PORT } from '../../dataplane/internal.ts'
 import { errno } from '../../dataplane/linux.ts'
 import { FlanneletteError, withRemedy } from '../base/errors.ts'
 import type { Log } from '../base/log.ts'
+import { sh, step } from '../base/remedy.ts'
 import { findDropCauses } from '../host/firewall/remedy/drop-causes.ts'
 import { filtersBridged } from '../host/flows.ts'
 import { groupFlow, relayFlows } from '../host/multicast-flows.ts'
@@ -35,7 +37,7 @@ export class RelaySession {
     const where = `${formatAddress(node.subnet.address)}:${RELAY_PORT}`
     if ('step' in opened) {
       if (opened.errno !== errno.EADDRINUSE) throw new Error(`cannot listen on ${where} (errno ${opened.errno})`)
-      const remedy = `find it with ss -ulpn sport = ${RELAY_PORT}, and give it another port`
+      const remedy = step('Find that program, and move it to another port.', sh`ss -ulpn sport = ${RELAY_PORT}`)
       throw new FlanneletteError('port-busy', `another program has the UDP port ${where}`, { remedy })
     }
     log.info('multicast-started', `relaying multicast for ${formatPrefix(node.subnet)} on UDP ${where}`)

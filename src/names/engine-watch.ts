@@ -1,9 +1,11 @@
 // Follows the containers of this host: reads them all after each burst of the engine's events.
+
 import { type ChildProcess, spawn } from 'node:child_process'
 import { systemClock } from '../base/clock.ts'
 import { inOneLine, usageError } from '../base/errors.ts'
 import type { Log } from '../base/log.ts'
 import { type CheckResult, Reconciler, SAFETY_CHECK_MS } from '../base/reconciler.ts'
+import { sh, step, steps } from '../base/remedy.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
 import { endingWithParent } from '../host/command.ts'
 import {
@@ -62,7 +64,13 @@ export class EngineWatch {
     try {
       const engine = this.#stateDirectories.map(recordedEngine).find((found) => found !== null)
       if (engine === undefined) {
-        throw usageError('no engine has the network flannelette', 'run flannelette podman-network or docker-network')
+        throw usageError(
+          'neither Podman nor Docker has the network flannelette',
+          steps(
+            step('For Podman, create the network.', sh`flannelette podman-network`),
+            step('Or create it for Docker.', sh`flannelette docker-network`),
+          ),
+        )
       }
       if (this.#events?.engine !== engine) await this.#openEvents(engine)
       this.#listener.onContainers(await readContainers(engine))

@@ -1,4 +1,5 @@
 // The process `flannelette names`: follows the node, the engine and the owners of names, and gives dnsmasq what results.
+
 import { once } from 'node:events'
 import { rmSync } from 'node:fs'
 import { writeFileAtomically } from '../base/atomic-file.ts'
@@ -8,6 +9,7 @@ import { FlanneletteError, inOneLine, usageError, withRemedy } from '../base/err
 import { holdFileLock } from '../base/file-lock.ts'
 import type { Log } from '../base/log.ts'
 import { type CheckResult, Reconciler, SAFETY_CHECK_MS } from '../base/reconciler.ts'
+import { sh, step } from '../base/remedy.ts'
 import { run } from '../host/command.ts'
 import { findStatus } from '../model/instances/status-source.ts'
 import type { Container } from '../model/names/containers.ts'
@@ -40,14 +42,17 @@ export async function runNames(stateDirectory: string, log: Log, signal: AbortSi
   delete process.env.NOTIFY_SOCKET
   for (const directory of [NAMES_RUN_DIRECTORY, OWNERS_DIRECTORY]) makeDirectory(directory)
   if ((await holdFileLock(`${NAMES_RUN_DIRECTORY}/lock`, 0)) === null) {
-    const remedy = 'test it with flannelette doctor'
+    const remedy = step('To test the running name server, use doctor.', sh`flannelette doctor`)
     throw new FlanneletteError('port-busy', 'flannelette names already runs on this host', { remedy })
   }
   const { status } = await findStatus({ stateDirectory })
   const place = nameServerOf(status)
   if (place === null) {
     const message = 'this node has no tunnel device with an address for the name server'
-    throw usageError(message, 'the daemon must have a subnet, and a backend with a tunnel; see flannelette status')
+    throw usageError(
+      message,
+      step('Check that the daemon has a subnet, and a backend with a tunnel.', sh`flannelette status`),
+    )
   }
   const service = new NameService(stateDirectory, place, log)
   await service.start(status)
@@ -80,7 +85,10 @@ class NameService {
     if (ownNode() === undefined) await this.#listNodes(status)
     const host = ownNode()?.name
     if (host === undefined) {
-      throw usageError('flannelette nodes does not list this host with a name', 'give it a host name of one DNS label')
+      throw usageError(
+        'this host has no name in the list of nodes',
+        'Give this host a host name that is a single DNS label.',
+      )
     }
     this.#publish()
     await this.#dnsmasq.start(address)
@@ -145,7 +153,9 @@ class NameService {
 
   #fail(message: string): void {
     this.#failure.abort(
-      new FlanneletteError('host-command', message, { remedy: 'start the service again, as its unit does' }),
+      new FlanneletteError('host-command', message, {
+        remedy: 'Start the service again. Its systemd unit does that automatically.',
+      }),
     )
   }
 

@@ -5,12 +5,12 @@ import { resolve } from 'node:path'
 import { formatAddress, formatPrefix } from '../../dataplane/index.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import { readRegularFile } from '../base/own-file.ts'
-import type { Remedy } from '../base/remedy.ts'
-import { shellCommand } from '../base/shell-command.ts'
+import { type Remedy, sh, step, steps } from '../base/remedy.ts'
 import { parseNetworkConfig } from '../config/network-config.ts'
 import { readStoredConfig } from '../daemon/preflight.ts'
 import { isEngineBridge } from '../host/engine-bridges.ts'
 import { WHAT_A_BACKUP_ADDS } from '../model/status/setup-remedies.ts'
+import { LEAVE_FIRST } from './changes/common-steps.ts'
 import { SECRET_MODE } from './changes/files.ts'
 import type { NodeFlags } from './changes/node-options.ts'
 import { SETUP_DIRECTORY, setupError } from './changes/record.ts'
@@ -80,7 +80,11 @@ export function initWithOwnStore(request: InitRequest): Promise<FirstNode> {
       .catch(async (error: unknown) => {
         throw await explainLostQuorum(error, setup.options.run.stateDirectory)
       })
-    refuseOtherConfig(store.networkConfig, request, 'leave it out: the addresses of containers depend on it')
+    refuseOtherConfig(
+      store.networkConfig,
+      request,
+      'Omit that flag. The addresses of containers depend on the existing value.',
+    )
     const token = await sharedTokenOf(store, STORE_DIRECTORY, request.isInviteOnly === true)
     setup.useStore(store.access)
     if (!isNew) await setup.check(store.networkConfig)
@@ -110,7 +114,7 @@ export function initWithEtcd(request: InitRequest, etcd: NodeFlags): Promise<Fir
     const previous = endpointsOf()
     options.set(etcd)
     if (setup.isRepeated && !endpointsOf().some((endpoint) => previous.includes(endpoint))) {
-      throw setupError(`this host is a node of the network in ${previous.join(',')}`, 'run flannelette leave first')
+      throw setupError(`this host is a node of the network in ${previous.join(',')}`, LEAVE_FIRST)
     }
     await preferOnlyInterface(options)
     const stored = await readStoredConfig(options.run).catch(nullIfMissing)
@@ -118,7 +122,7 @@ export function initWithEtcd(request: InitRequest, etcd: NodeFlags): Promise<Fir
     await setup.check(wanted, stored !== null)
     const inForce = stored ?? (await putConfigIfAbsent(options.run.etcd, wanted))
     if (stored === null) request.report.note('wrote the network config to etcd, where it stays')
-    refuseOtherConfig(inForce, request, 'leave it out, or start another network with --etcd-prefix')
+    refuseOtherConfig(inForce, request, 'Omit that flag, or start another network with --etcd-prefix.')
     options.set(reachableFiles(setup, etcd))
     const succession = await succeedPredecessor(setup, options.run.etcd)
     const node = await setup.startNode()
@@ -146,14 +150,20 @@ function reachableFiles(setup: HostSetup, etcd: NodeFlags): NodeFlags {
 
 function newStorePort({ record }: HostSetup, { storePort = DEFAULT_STORE_PORT }: InitRequest): number {
   if (!existsSync(STORE_DIRECTORY) || record.has('store')) return storePort
-  const message = `${STORE_DIRECTORY} exists, and is not the store of a first node`
-  throw setupError(message, 'on a further member of a store use flannelette join; otherwise move the folder away')
+  const message = `${STORE_DIRECTORY} exists, but is not the store of a first host`
+  throw setupError(
+    message,
+    steps(
+      step('If this host is an additional member of a store, use join instead.', sh`flannelette join`),
+      'Otherwise move the folder away.',
+    ),
+  )
 }
 
 function keptStorePort({ storePort }: InitRequest): number {
   const { port } = readStoreRecord(STORE_DIRECTORY)
   if (storePort === undefined || storePort === port) return port
-  throw setupError(`the store in ${STORE_DIRECTORY} has the port ${port}`, 'leave out --store-port')
+  throw setupError(`the store in ${STORE_DIRECTORY} has the port ${port}`, 'Omit --store-port.')
 }
 
 /** Resolves with the addresses under which other hosts may reach the store, that of the node first. */
@@ -174,7 +184,7 @@ export async function storeAddresses(
   const others = interfaces.filter(({ name }) => name !== underlay.name && !isEngineBridge(name))
   if (others.length > 0 && !options.namesUnderlay) {
     const listed = others.map(({ name, addresses }) => `${name} (${addresses[0]})`).join(', ')
-    report.note(`using ${underlay.name} of the default route; --iface selects another interface: ${listed}`)
+    report.note(`using ${underlay.name}, which has the default route; --iface selects another interface: ${listed}`)
   }
   const own = [publicIp ?? underlay.addresses[0], ...underlay.addresses].map(formatAddress)
   return [...new Set([...own, ...ofHost, ...(await readIpv6Addresses(underlay.name))])]
@@ -203,12 +213,22 @@ export function refuseOtherConfig(
       throw setupError(`the network exists with ${has}, not ${flag} ${given}`, advice)
   }
   differs('--network', network, stored)
-  const addIpv6 = shellCommand('flannelette', 'network', 'set', 'EnableIPv6=true', `IPv6Network=${ipv6Network}`)
+  const addIpv6 = sh`flannelette network set EnableIPv6=true ${`IPv6Network=${ipv6Network}`}`
   if (ipv6 === null)
-    differs('--ipv6-network', ipv6Network, 'no IPv6', `leave it out; to add IPv6, then run: ${addIpv6}`)
+    differs(
+      '--ipv6-network',
+      ipv6Network,
+      'no IPv6',
+      steps('Omit --ipv6-network.', step('You can add IPv6 afterwards.', addIpv6)),
+    )
   else differs('--ipv6-network', ipv6Network, formatPrefix(ipv6.network))
-  const change = shellCommand('flannelette', 'network', 'set', `Backend.Type=${backend}`)
-  differs('--backend', backend, backendType, `leave it out; to change the backend of all nodes, then run: ${change}`)
+  const change = sh`flannelette network set ${`Backend.Type=${backend}`}`
+  differs(
+    '--backend',
+    backend,
+    backendType,
+    steps('Omit --backend.', step('You can change the backend of all nodes afterwards.', change)),
+  )
 }
 
 export async function startStore(
@@ -226,8 +246,14 @@ export async function startStore(
   else if (!setup.isRepeated) report.note(`using the store in ${STORE_DIRECTORY}, with its network and its token`)
   if (hasMoved) {
     const address = plan.addresses[0]!
-    const join = shellCommand('flannelette', 'join', address)
-    report.changed(`gave the store the address ${address}; on hosts that do not follow: ${join}`)
+    report.changed(`gave the store the address ${address}`)
+    report.note(
+      step(
+        'If a node does not find the new address by itself, point it there.',
+        sh`flannelette join ${address}`,
+        'that node',
+      ),
+    )
   }
   await startStoreServices(setup, plan.etcd)
 }

@@ -4,10 +4,11 @@ import { existsSync } from 'node:fs'
 import { usageError } from '../base/errors.ts'
 import { orNull } from '../base/or-null.ts'
 import { readOwnFile } from '../base/own-file.ts'
-import { shellCommand } from '../base/shell-command.ts'
+import { FIRST_HOST, placeholder, prefixed, sh, step, steps } from '../base/remedy.ts'
 import { subnetTexts } from '../model/lease/lease.ts'
 import type { DaemonStatus } from '../model/status/daemon-status.ts'
 import { isForwarding } from '../model/status/status-line.ts'
+import { GIVE_TOKEN, LEAVE_FIRST, PRINT_JOIN_COMMAND } from './changes/common-steps.ts'
 import { exclusively, SetupRecord, setupError } from './changes/record.ts'
 import { refuseOtherSubnet } from './hosts/own-login.ts'
 import { reportSuccession, succeedPredecessor } from './hosts/same-host.ts'
@@ -38,11 +39,10 @@ export function joinNetwork(
   return exclusively(async () => {
     const setup = new HostSetup(isDemotion(request, server?.token ?? null) ? 'first' : 'joined', request)
     if (server?.token === null && !setup.isRepeated) {
-      const remedy = 'give --token, --token-file or FLANNELETTE_TOKEN; `flannelette token` on the first host prints it'
-      throw usageError('no token is given', remedy)
+      throw usageError('no token is given', GIVE_TOKEN)
     }
     if (server === null && !setup.isRepeated) {
-      throw usageError('join needs the address of the first host', 'flannelette token prints the whole command there')
+      throw usageError('join needs the address of the first host', PRINT_JOIN_COMMAND)
     }
     return setup.run(async () => {
       if (setup.isRepeated && server?.token && isOfOtherStore(server.token)) {
@@ -97,15 +97,19 @@ function isDemotion({ isSameHost }: SetupRequest, token: string | null): boolean
 async function joinOtherStore(setup: HostSetup, server: JoinLine, memberFolder?: string): Promise<ReadyNode> {
   const access = await verifyToken(setup, server)
   if (!setup.request.isSameHost) {
-    const join = shellCommand('flannelette', 'join', server.address, '--token', 'TOKEN', '--same-host')
-    const remedy = `if its first host was replaced, keep the subnet and the containers with: ${join}; otherwise run flannelette leave first`
+    const join = sh`flannelette join ${server.address} --token ${placeholder('TOKEN')} --same-host`
+    const remedy = steps(
+      step('If the first host was replaced, join with --same-host to keep the subnet and the containers.', join),
+      prefixed('Otherwise, ', LEAVE_FIRST),
+    )
     throw setupError('this host has joined another network', remedy)
   }
   const wasFirst = setup.record.kind.role === 'first'
   const node = await changeStore(setup, access)
   if (wasFirst || (await hasMemberOfOtherStore(setup))) {
     await retireMember(setup)
-    setup.request.report.note('flannelette add-member on the first host makes this host a member of the new store')
+    const add = sh`flannelette add-member ${placeholder('ADDRESS')} ${placeholder('FOLDER')}`
+    setup.request.report.note(step('To make this host a member of the new store, add it again.', add, FIRST_HOST))
   }
   if (memberFolder !== undefined) await becomeMember(setup, memberFolder)
   return node

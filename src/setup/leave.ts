@@ -2,13 +2,16 @@
 // data go. The data of the first host, and a member that the operator has started by hand, go only on request.
 //
 // A step has its place and its condition in `planLeave`, and its code in `STEPS`.
+
 import { existsSync, rmSync } from 'node:fs'
 import { inOneLine } from '../base/errors.ts'
+import { placeholder, sh, step, steps } from '../base/remedy.ts'
 import { pluralize } from '../base/text.ts'
 import { refuseContainersInUse, removeContainerNetworks } from '../cni/containers/removal.ts'
 import type { RunOptions } from '../config/options.ts'
 import { NAMES_DIRECTORY, NAMES_UNIT } from '../model/names/name-files.ts'
 import type { SetupRole } from '../model/status/setup-role.ts'
+import { RESTORE_BACKUP } from './changes/common-steps.ts'
 import { NodeOptions, type ReadUnitStart } from './changes/node-options.ts'
 import { otherNodes } from './changes/node-removal.ts'
 import { exclusively, type HostChange, SetupRecord, setupError } from './changes/record.ts'
@@ -28,7 +31,13 @@ const STORE: HostChange = { kind: 'store', target: STORE_DIRECTORY }
 /** What a further member needs to run without a node, as the record names it. */
 const MEMBER_TARGETS: readonly string[] = [STORE_DIRECTORY, STORE_SERVICE, unitPath(STORE_SERVICE)]
 const KEEPER_TARGETS: readonly string[] = [KEEPER_SERVICE, unitPath(KEEPER_SERVICE)]
-const TO_REMOVE_MEMBER = 'run flannelette join with a token, then flannelette leave --delete-store'
+const TO_REMOVE_MEMBER = steps(
+  step(
+    'To remove the member, first join the network.',
+    sh`flannelette join ${placeholder('ADDRESS')} --token ${placeholder('TOKEN')}`,
+  ),
+  step('Then leave, and delete the member.', sh`flannelette leave --delete-store`),
+)
 
 interface LeaveRequest {
   readonly deletesStore: boolean
@@ -86,19 +95,26 @@ interface LeaveRun extends LeaveRequest {
 /** A plan has a step that needs `options` or `record` only if the host has them. */
 const STEPS = {
   'warn-of-stray-member'({ report }) {
-    const message = 'this host runs a member of a store, and only a node can reach the store to take it out'
-    report.warn(`${message}; ${TO_REMOVE_MEMBER}`)
+    const message =
+      'this host runs a member of a store, but is not a node, so it cannot reach the store to remove the member'
+    report.warn(steps(message, TO_REMOVE_MEMBER))
   },
   async 'refuse-used-store'({ options }) {
     const nodes = await otherNodes(options!)
     if (nodes.length === 0) return
     const message = `this host runs the store of ${pluralize(nodes.length, 'other node')} (${firstNodes(nodes)})`
-    throw setupError(message, 'let them leave first, or add --force: they keep forwarding, but no node can join')
+    throw setupError(
+      message,
+      steps(
+        step('Take the other nodes out of the network first.', sh`flannelette leave`, 'each other node'),
+        'Or add --force. The other nodes then keep forwarding, but no node can join.',
+      ),
+    )
   },
   'refuse-used-containers': ({ options }) => refuseContainersInUse(options!.stateDirectory),
   'keep-member'(run) {
     run.keepsMember = true
-    run.report.warn(`kept the member of the store that was started by hand; to remove it, ${TO_REMOVE_MEMBER}`)
+    run.report.warn(steps('kept the member of the store that was started by hand', TO_REMOVE_MEMBER))
   },
   async 'withdraw-member'(run) {
     run.keepsMember = (await withdrawMember(run.options, run.isForced, run.report)) === 'keep'
@@ -128,7 +144,10 @@ const STEPS = {
   'delete-store': (run) => undoChange(STORE, run),
   'note-kept-store'({ report }) {
     // The removal of the package runs this command too, so the advice must work without flannelette.
-    const note = `kept the store for a later init; to delete it with its secrets: rm -r ${STORE_DIRECTORY}`
+    const note = step(
+      'Kept the store for a later init. If you no longer need it, delete it with its secrets.',
+      sh`rm -r ${STORE_DIRECTORY}`,
+    )
     if (hasStore(STORE_DIRECTORY)) report.note(note)
   },
 } satisfies Record<string, (run: LeaveRun) => Promise<void> | void>
@@ -182,7 +201,10 @@ export function leaveMembers(request: LeaveRequest): Promise<LeaveResult> {
     const isFirst = record.kind.role === 'first'
     // Without the directory, an earlier run of this command was killed before its last step.
     if (isFirst && existsSync(STORE_DIRECTORY) && !(await hasOtherFirstHost())) {
-      const remedy = 'to replace it, stop its etcd, and run flannelette init --restore BACKUP on another member'
+      const remedy = steps(
+        'To replace the first host, stop its etcd.',
+        step('Then restore a backup.', RESTORE_BACKUP, 'another member'),
+      )
       throw setupError('the first host must be a member of the store', remedy)
     }
     const isMember = !isFirst && isFurtherMember(STORE_DIRECTORY)
@@ -191,7 +213,10 @@ export function leaveMembers(request: LeaveRequest): Promise<LeaveResult> {
     const question = 'This will remove the member of the store on this host, and delete its data and its keys. Go on?'
     if (!(await request.agrees(question))) return 'declined'
     if (isMember && (await withdrawMember(options, request.isForced, request.report)) === 'keep') {
-      throw setupError('the member has no login with which it could leave', 'upgrade flannelette on the first host')
+      throw setupError(
+        'the member cannot leave, because it has no login for the store',
+        'Upgrade flannelette on the first host.',
+      )
     }
     recordMember(record)
     const services = record.kind.manager === 'systemd' ? new Systemd() : new Foreground()

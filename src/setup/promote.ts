@@ -3,9 +3,11 @@
 //
 // The store is complete before the host changes its role, and the node is not touched until then. So after a power cut a
 // repetition either begins again, or is the usual `init` of a first host.
+
 import { existsSync } from 'node:fs'
 import { formatAddress } from '../../dataplane/index.ts'
 import { FlanneletteError } from '../base/errors.ts'
+import { sh, step, steps } from '../base/remedy.ts'
 import { namedFew } from '../base/text.ts'
 import { parseInvitedUser } from '../config/invited-user.ts'
 import type { RunOptions } from '../config/options.ts'
@@ -16,6 +18,7 @@ import { recallHolder } from '../model/state/lasting-holders.ts'
 import { hostIn, KnownMembers } from '../model/state/store-members.ts'
 import { joinNewStore, RUNS_ANOTHER_STORE, WHAT_A_BACKUP_ADDS } from '../model/status/setup-remedies.ts'
 import { isServing } from '../model/status/store-health.ts'
+import { RESTORE_BACKUP } from './changes/common-steps.ts'
 import type { NodeOptions } from './changes/node-options.ts'
 import { SetupRecord, setupError } from './changes/record.ts'
 import { type StoreProbe, surveyStores } from './health/store-survey.ts'
@@ -38,7 +41,7 @@ import { RESPONSE_MS } from './store/members/find-members.ts'
 import { copyLeases, readConfigWrite } from './store/network/carry-over.ts'
 import { readAwaitedNodes } from './store/network/node-list.ts'
 
-const STOP_MEMBER = `systemctl stop ${STORE_SERVICE}`
+const STOP_MEMBER = sh`systemctl stop ${STORE_SERVICE}`
 
 /** Asks the operator; `null` if nobody can be asked. */
 type Agrees = ((question: string) => Promise<boolean>) | null
@@ -59,7 +62,11 @@ async function promote(setup: HostSetup, request: InitRequest, agrees: Agrees): 
   const { options } = setup
   const { report } = request
   const remembered = await readRememberedNetwork(options.run.stateDirectory, null)
-  refuseOtherConfig(remembered.config, request, 'leave it out: the addresses of containers depend on it')
+  refuseOtherConfig(
+    remembered.config,
+    request,
+    'Omit that flag. The addresses of containers depend on the existing value.',
+  )
   await refuseRunningStores(options.run)
   const etcd = findEtcd()
   await confirmIfCutOff(remembered.peers, request, agrees)
@@ -94,7 +101,10 @@ async function refuseRunningStores(options: RunOptions): Promise<void> {
   if (newStore !== undefined && !found.some(isServing)) {
     throw setupError(
       `${hostIn(newStore.url)} ${RUNS_ANOTHER_STORE}`,
-      `if that store is obsolete, stop it there with ${STOP_MEMBER}; ${joinNewStore(newStore.url, options.etcd.username)}`,
+      steps(
+        step('If that store is obsolete, stop it.', STOP_MEMBER, hostIn(newStore.url)),
+        joinNewStore(newStore.url, options.etcd.username),
+      ),
     )
   }
   const known = new KnownMembers(options.stateDirectory).endpoints(options.etcd.endpoints)
@@ -103,8 +113,15 @@ async function refuseRunningStores(options: RunOptions): Promise<void> {
   if (members.length === 0) return
   throw setupError(
     `the store of this node still responds at ${namedFew(members)}`,
-    'to stay a node, use flannelette join; if the first host is lost and you have a backup, run flannelette init --restore BACKUP on a member; ' +
-      `to replace the store and its CA, repeat this command after you have run on each member: ${STOP_MEMBER}`,
+    steps(
+      step('To stay an ordinary node, use join instead.', sh`flannelette join`),
+      step(
+        'If the first host is lost and you have a backup, restore the backup.',
+        RESTORE_BACKUP,
+        'a member of the store',
+      ),
+      step('To replace the store and its CA, stop the store and then repeat this command.', STOP_MEMBER, 'each member'),
+    ),
   )
 }
 
@@ -124,7 +141,13 @@ async function confirmIfCutOff(peers: readonly Lease[], { report }: InitRequest,
   if ([...responses.values()].includes(true)) return
   const silent = namedFew(peers.map(({ attributes }) => identityInWords(attributes)))
   const risk = `reaches no other node (${silent}); if only its own link is down, the network will have two stores`
-  if (agrees === null) return report.warn(`this host ${risk}; flannelette doctor then says how to keep one`)
+  if (agrees === null)
+    return report.warn(
+      steps(
+        `this host ${risk}`,
+        step('If that happens, doctor explains how to keep one store.', sh`flannelette doctor`),
+      ),
+    )
   if (await agrees(`This host ${risk}. Is the first host really lost?`)) return
   throw new FlanneletteError('interrupted', 'nothing was changed')
 }

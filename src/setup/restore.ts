@@ -2,10 +2,11 @@
 
 import { existsSync } from 'node:fs'
 import { readOwnFile } from '../base/own-file.ts'
-import type { Remedy } from '../base/remedy.ts'
+import { type Remedy, sh, step, steps } from '../base/remedy.ts'
 import { sanitize } from '../base/text.ts'
 import { selectUnderlay } from '../host/underlay/select.ts'
 import type { SetupRole } from '../model/status/setup-role.ts'
+import { THEN_REPEAT } from './changes/common-steps.ts'
 import { NodeOptions } from './changes/node-options.ts'
 import { exclusively, SetupRecord, setupError } from './changes/record.ts'
 import { prepareFirstHost } from './init.ts'
@@ -40,8 +41,8 @@ async function restoreHost(
   const record = SetupRecord.read()
   const hasOtherCa = existsSync(CA_FILE) && readOwnFile(CA_FILE) !== backup.ca
   if (record !== null && (record.kind.role === 'external' || hasOtherCa)) {
-    const leave = hasStore(STORE_DIRECTORY) ? 'flannelette leave --delete-store' : 'flannelette leave'
-    const remedy = `to give up the present network, repeat this command after: ${leave}`
+    const leave = sh`flannelette leave ${hasStore(STORE_DIRECTORY) ? ['--delete-store'] : []}`
+    const remedy = steps(step('To give up the current network, leave it.', leave), THEN_REPEAT)
     throw setupError('this host and the backup belong to different networks', remedy)
   }
   const services = record?.kind.manager === 'foreground' ? new Foreground() : new Systemd()
@@ -71,8 +72,8 @@ async function refuseUnfitHost(request: SetupRequest, role: SetupRole, backup: B
       const choosesInterface = !setup.isRepeated && !setup.options.namesUnderlay
       if (choosesInterface && (await findInterfaceTo(address)) === undefined) {
         request.report.warn(
-          `the first host had ${sanitize(address)}, and this host is not in that network, so the store and its tunnel move to another; ` +
-            'if that was a VPN, bring it up first, or name its interface with --iface',
+          `the first host had ${sanitize(address)}, and this host is not in that network, so the store and its tunnel move to another network. ` +
+            'If the old network was a VPN, bring the VPN up first, or name its interface with --iface.',
         )
       }
       await prepareFirstHost(setup, port, address)

@@ -18,12 +18,12 @@ export function attachCommand({ out, err }: Writers): CliCommand {
     .example('flannelette attach /proc/4242/ns/net --interface eth1', 'give a running container a second interface')
     .note(
       "The address is from the lower half of the node's subnet. A namespace without a default route gets one. " +
-        'The CNI plugins bridge and host-local do the work; CNI_PATH names their directory, if it is not a usual one.',
+        'The CNI plugins bridge and host-local do the work; CNI_PATH names their directory, if they are not in a standard directory.',
     )
     .exitCodes({ failed: 'the node has no subnet, or a CNI plugin is missing or fails', notPermitted: 'not permitted' })
     .action(async (name: string, flags: { output: OutputForm; interface: string }, command: CliCommand) => {
       const { isNew, ipMasq, ...connection } = await namespacesOf(command).attach(name, flags.interface)
-      if (!isNew) err(`${sanitize(name)} was attached already\n`)
+      if (!isNew) err(`${sanitize(name)} is already attached\n`)
       if (!ipMasq) err('the daemon runs without --ip-masq, so the namespace may reach only pods and nodes\n')
       err(await firewallWarnings(currentLabHost()?.stateDirectory ?? DEFAULT_STATE_DIRECTORY, ipMasq))
       out(resultText(flags.output, connection, addressLines([connection])))
@@ -49,7 +49,7 @@ export function detachCommand({ out, err }: Writers): CliCommand {
 
 function namespaceCommand(name: string): CliCommand {
   return new CliCommand(name)
-    .argument('<netns>', 'name of "ip netns list", or path of a network namespace')
+    .argument('<netns>', 'name from "ip netns list", or path of a network namespace')
     .option('--subnet-file <path>', "this node's subnet.env", DEFAULT_SUBNET_FILE)
     .outputForms()
 }

@@ -1,7 +1,11 @@
 // `flannelette podman-network` and `docker-network`: set up or remove a network whose containers are in the pod network.
+
 import { resolve } from 'node:path'
 import { parseIpPrefix } from '../../../dataplane/index.ts'
+import { sh, step, steps } from '../../base/remedy.ts'
 import { shellCommand } from '../../base/shell-command.ts'
+import { terminalOf } from '../../base/terminal.ts'
+import { paragraph } from '../../base/wrap.ts'
 import { fixedRange } from '../../cni/containers/address-ranges.ts'
 import { removeDockerNetwork, setUpDockerNetwork } from '../../cni/containers/docker-network.ts'
 import {
@@ -38,7 +42,8 @@ interface EngineCommand {
   readonly warnings: (setup: NetworkSetup) => string[]
 }
 
-const CHANGING_ADDRESSES = 'a container may get another address at each start; for fixed addresses, add --fixed-range'
+const CHANGING_ADDRESSES =
+  'a container may get a different address at each start; for fixed addresses, add --fixed-range'
 const NO_SERVICE = 'flannelette.service does not run the daemon, so repeat this command'
 
 export function podmanNetworkCommand(writers: Writers): CliCommand {
@@ -102,8 +107,11 @@ function networkCommand({ out, err }: Writers, kind: EngineCommand): CliCommand 
       const setup = await kind.setUp({ subnetFile, stateDirectory }, options).catch((error: unknown) => {
         // An operator who types the command has asked for the new MTU. The unit only has to keep containers working.
         if (!(error instanceof OutdatedMtuError && isInEngineUnit(kind.engine))) throw error
-        const repetition = shellCommand('flannelette', `${program}-network`)
-        err(`warning: ${error.message}; they keep working; for the new MTU, remove them and run ${repetition}\n`)
+        const repetition = step(
+          'They keep working. To apply the new MTU, remove them and recreate the network.',
+          sh`flannelette ${`${program}-network`}`,
+        )
+        err(paragraph(steps(`warning: ${error.message}`, repetition), terminalOf(process.stderr)))
         return null
       })
       if (setup === null) return

@@ -12,9 +12,7 @@ export async function firewallWarnings(stateDirectory: string, ipMasq: boolean):
   const warning = (...lines: Remedy[]): string => paragraph(lines, terminal, `${markColumn('!', terminal)} `)
   try {
     const dropCauses = await findContainerDropCauses(stateDirectory, ipMasq)
-    return dropCauses
-      .map(({ message, remedy }) => warning(`${message}. To let containers through:`, remedy ?? ''))
-      .join('')
+    return dropCauses.map(({ message, remedy }) => warning(`${message}.`, remedy ?? '')).join('')
   } catch (error) {
     return warning(`cannot check the firewall: ${inOneLine(error)}`)
   }

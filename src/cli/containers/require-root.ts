@@ -7,5 +7,5 @@ import type { CliCommand } from '../usage/command.ts'
 export function requireRootFor(command: CliCommand): void {
   if (isRoot()) return
   const message = `${command.name()} changes the network of this host`
-  throw new FlanneletteError('not-permitted', message, { remedy: 'run it as root' })
+  throw new FlanneletteError('not-permitted', message, { remedy: 'Run the command as root.' })
 }

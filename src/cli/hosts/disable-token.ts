@@ -22,7 +22,7 @@ interface Flags {
 const READY_LIMIT_MS = 120_000
 
 const OUTCOMES: Readonly<Record<DisableResult, string>> = {
-  disabled: 'The shared token and its login are revoked. A further host needs: flannelette invite NAME\n',
+  disabled: 'The shared token and its login are revoked. To add a host, invite it:\n  flannelette invite NAME\n',
   declined: 'Nothing was changed.\n',
   'nothing-to-do': 'Nothing was changed: this network has no shared token.\n',
 }

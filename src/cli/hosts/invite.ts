@@ -16,16 +16,18 @@ interface Flags {
 
 export function inviteCommand({ out, err }: Writers, directory = STORE_DIRECTORY): CliCommand {
   return new CliCommand('invite')
-    .description('print the command with which one host joins with a login of its own')
+    .description('print a join command that gives one host its own login')
     .argument('<name>', 'name of the host; a node that has this name keeps its subnet')
     .option(
       '--subnet <cidr>',
-      'the subnet that the host has already; with IPv6 both, joined by a comma',
+      'subnet that the host already has; with IPv6, both subnets separated by a comma',
       parseSubnetFlag,
     )
     .option('-q, --quiet', 'print only the token, for `join --token-file`')
     .outputForms()
-    .note('Run it as root on the first host. A repetition prints the same token, which is valid until `remove-node`.')
+    .note(
+      'Run it as root on the first host. Running it again prints the same token, which is valid until `remove-node`.',
+    )
     .example('flannelette invite db1', 'print the join command for the host db1')
     .example(
       'flannelette invite db1 -q | ssh root@192.0.2.11 flannelette join 192.0.2.10 --token-file -',

@@ -20,7 +20,7 @@ export const STORE_FLAGS = flagNames(/^(store$|etcd-|kube-(subnet-mgr|api-url|an
 
 export function addNetworkFlags(command: CliCommand): CliCommand {
   command
-    .note('Without flags of a store it uses the store of the daemon of this host, which needs root.')
+    .note('Without store flags, it uses the same store as the daemon on this host, which needs root.')
     .option('--state-dir <path>', `state directory of the daemon (default: ${DEFAULT_STATE_DIRECTORY})`)
   return addRunFlags(command, STORE_FLAGS)
 }
@@ -50,7 +50,7 @@ async function optionsOfNode(stateDirectory: string): Promise<RunOptions> {
     return startRequestOf(new Map(), DEFAULT_ENVIRONMENT_FILE, process.env).options
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).code !== 'EACCES') throw cause
-    const remedy = 'run it as root, or give the flags of the store'
+    const remedy = 'Run the command as root, or name the store with flags such as --etcd-endpoints.'
     throw new FlanneletteError('not-permitted', 'cannot read the options of the daemon', { remedy, cause })
   }
 }

@@ -1,5 +1,5 @@
 // `flannelette nodes`: lists the nodes of the network.
-import { withRemedy } from '../../base/errors.ts'
+import { steps } from '../../base/remedy.ts'
 import { type Column, table } from '../../base/table.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { runningFlannel } from '../../model/instances/flanneld-process.ts'
@@ -21,9 +21,9 @@ export function nodesCommand({ out, err }: Writers, networkOf = networkOfCommand
   const command = new CliCommand('nodes')
     .description('list the nodes of the network: address, subnet, whether each answers, and how it was admitted')
     .example('flannelette nodes', 'list the nodes of the network of this host')
-    .example('flannelette nodes --etcd-endpoints http://192.0.2.10:2379 -o json', 'list those of any etcd')
+    .example('flannelette nodes --etcd-endpoints http://192.0.2.10:2379 -o json', 'list the nodes in any etcd')
     .exitCodes({
-      ok: 'listed, also if nodes do not answer',
+      ok: 'listed, even if some nodes do not answer',
       failed: 'the store does not answer',
       notPermitted: 'not run as root',
     })
@@ -68,7 +68,7 @@ async function listFlanneldNodes(
 
 /** Standard output has only the table, for programs that read its lines. */
 function reportHealth({ members, problems }: StoreHealth, report: Report): void {
-  for (const { message, remedy } of problems) report.warn(withRemedy(message, remedy))
+  for (const { message, remedy } of problems) report.warn(steps(message, remedy))
   report.note(`members of the store: ${membersInWords(members)}`)
 }
 

@@ -1,5 +1,7 @@
 // `flannelette remove-node`: frees the lease of another node, and ends its invitation.
+
 import { EXIT } from '../../base/errors.ts'
+import { FIRST_HOST, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { sanitize } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
@@ -16,7 +18,14 @@ interface Flags {
   readonly output: OutputForm
 }
 
-const TO_EXPEL = 'To keep it out, invite all other nodes, run flannelette token --disable --force, and remove it again.'
+const TO_EXPEL = steps(
+  step(
+    'To keep it out, invite all other nodes, and then disable the shared token.',
+    sh`flannelette token --disable --force`,
+    FIRST_HOST,
+  ),
+  'Then remove the node again.',
+)
 
 export function removeNodeCommand(
   { out, err }: Writers,
@@ -24,13 +33,13 @@ export function removeNodeCommand(
   networkOf = networkOfCommand,
 ): CliCommand {
   const command = new CliCommand('remove-node')
-    .description('free the lease of another node, and end its invitation')
+    .description('free the lease of another node, and revoke its invitation')
     .argument('<node>', 'name, address or subnet, as `nodes` shows them')
     .note('Only an invited host is kept out. Any other host keeps its login, and its daemon writes the lease again.')
     .example('flannelette remove-node db1', 'on the first host: expel an invited host')
     .example('flannelette remove-node 10.244.7.0/24 --yes', 'free the subnet of a host that no longer exists')
     .exitCodes({
-      ok: 'done, also when no node has that name',
+      ok: 'done, or no node has that name',
       failed: 'refused, the store does not answer, or the node has written its lease again',
       notPermitted: 'not run as root',
     })
@@ -52,13 +61,13 @@ export function removeNodeCommand(
   })
 }
 
-function outcomeText(outcome: Removal['outcome'], word: string, admitted: Admission | null): string {
+function outcomeText(outcome: Removal['outcome'], word: string, admitted: Admission | null): Remedy {
   if (outcome === 'declined') return 'Nothing was changed.'
   if (outcome === 'nothing-to-do') return `Nothing was changed: no node has the name, address or subnet "${word}".`
   if (outcome === 'returned') {
     const returned = `${word} is a node again: its daemon runs, and has written its lease.`
     if (admitted === null) return `${returned} Stop that daemon first.`
-    return `${returned} Run flannelette leave on it. ${TO_EXPEL}`
+    return steps(returned, step('Take that host out of the network.', sh`flannelette leave`, word), TO_EXPEL)
   }
   if (admitted === null) return `${word} is removed. It returns if its daemon reaches the store again.`
   if (admitted === 'shared-token') return `${word} is removed. It can return as long as the shared login exists.`

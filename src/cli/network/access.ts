@@ -32,16 +32,16 @@ export async function withNetwork<Result>(
   const namesEtcd = given.has('etcd-endpoints')
   const [unused] = namesEtcd ? [] : given.keys()
   if (unused !== undefined) {
-    throw usageError(`--${unused} has no effect without --etcd-endpoints`, 'add that flag, or leave this one out')
+    throw usageError(`--${unused} has no effect without --etcd-endpoints`, `Add --etcd-endpoints, or omit --${unused}.`)
   }
   const options = optionsOf(given)
   if (options.store !== 'etcd') {
     const place = options.kubernetes === null ? 'the file config in that directory' : 'net-conf.json in its ConfigMap'
-    throw usageError(`this node has the store ${options.store}, not etcd`, `its network config is ${place}`)
+    throw usageError(`this node has the store ${options.store}, not etcd`, `Its network config is ${place}.`)
   }
   const role = namesEtcd ? null : readSetupRole(options.stateDirectory)
   if (purpose === 'write' && role === 'joined') {
-    throw new FlanneletteError('store-refused', 'a host that has joined may not change the network config', {
+    throw new FlanneletteError('store-refused', 'only the first host may change the network config', {
       remedy: ON_FIRST_HOST,
     })
   }
@@ -69,7 +69,7 @@ function optionsOf(given: GivenFlags): RunOptions {
     return startRequestOf(given, DEFAULT_ENVIRONMENT_FILE, process.env).options
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).code !== 'EACCES') throw cause
-    const remedy = 'run it as root, or name an etcd with --etcd-endpoints'
+    const remedy = 'Run the command as root, or name an etcd with --etcd-endpoints.'
     throw new FlanneletteError('not-permitted', `cannot read ${DEFAULT_ENVIRONMENT_FILE} as this user`, {
       remedy,
       cause,
@@ -81,6 +81,6 @@ function optionsOf(given: GivenFlags): RunOptions {
 function withRightsNeeded(error: unknown, { prefix }: EtcdOptions): unknown {
   if (!(error instanceof FlanneletteError) || error.code !== 'store-refused') return error
   const keys = `${keyUnder(prefix, 'config')} and ${keyUnder(prefix, 'config-undo')}`
-  const remedy = steps(error.remedy, `this command needs a user who may also read and write ${keys}`)
+  const remedy = steps(error.remedy, `This command needs a user who may also read and write ${keys}.`)
   return new FlanneletteError(error.code, error.message, { remedy, cause: error })
 }

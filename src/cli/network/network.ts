@@ -1,5 +1,7 @@
 // `flannelette network`: prints and changes the network config in etcd.
+
 import { FlanneletteError, usageError } from '../../base/errors.ts'
+import { sh, step } from '../../base/remedy.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { readStandardInput } from '../../base/text-input.ts'
 import { configChanges } from '../../config/config-changes.ts'
@@ -23,10 +25,10 @@ interface Flags {
 export function networkCommand(writers: Writers): CliCommand {
   return new CliCommand('network')
     .description('print or change the network config in etcd')
-    .note('It uses the etcd of the node of this host, unless --etcd-endpoints names one.')
+    .note('It uses the same etcd as the node on this host, unless --etcd-endpoints names another.')
     .example('flannelette network show', 'print the config')
     .example('flannelette network set Backend.Type=wireguard', 'encrypt the traffic between the hosts')
-    .example('flannelette network undo', 'take the last change back')
+    .example('flannelette network undo', 'revert the last change')
     .exitCodes({ failed: 'refused, or etcd does not answer', notPermitted: 'not run as root' })
     .addCommand(showCommand(writers))
     .addCommand(setCommand(writers))
@@ -84,7 +86,7 @@ function setCommand(writers: Writers): CliCommand {
 function undoCommand(writers: Writers): CliCommand {
   const command = new CliCommand('undo')
     .description('restore the network config from before the last `network set`; a second undo changes nothing')
-    .example('flannelette network undo', 'take the last change back')
+    .example('flannelette network undo', 'revert the last change')
     .example('flannelette network undo --dry-run', 'say what that would change')
   return addChangeFlags(command).action(async (flags: Flags) => {
     process.title = 'flannelette network undo'
@@ -110,7 +112,11 @@ function withSecret(assignment: KeyAssignment, { err }: Writers): KeyAssignment 
   }
   const text = readStandardInput('secret').trim()
   // A failed program before the pipe must not remove the PSK.
-  if (text === '') throw usageError('standard input holds no PSK', 'pipe the output of wg genpsk into this command')
+  if (text === '')
+    throw usageError(
+      'standard input holds no PSK',
+      step('Pipe a key into the command.', sh`wg genpsk | flannelette network set Backend.PSK=-`),
+    )
   return { ...assignment, text }
 }
 
@@ -127,7 +133,10 @@ async function runChange(
     if (!process.stdin.isTTY && !plan.removesSubnets) return true
     if (flags.output !== 'text') err(planText(plan, terminalOf(process.stderr)))
     if (process.stdin.isTTY) return confirm('Write this change?')
-    throw usageError('this change removes the IPv6 subnets, and there is no terminal to ask on', 'use --yes')
+    throw usageError(
+      'this change removes the IPv6 subnets, and there is no terminal to ask on',
+      'Add --yes to confirm.',
+    )
   }
   const result = await withNetwork(givenFlags(command), 'write', (network) => change({ ...network, agrees }))
   const { changes, effects, restartNeeded, isClosedHere, rawConfig } = result

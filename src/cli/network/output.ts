@@ -1,5 +1,7 @@
 // What `flannelette network` prints. Nothing here shows a PSK.
+
 import { isJsonObject, type JsonObject, parseJsonObject } from '../../base/json-object.ts'
+import { sh, step, steps } from '../../base/remedy.ts'
 import { MASK } from '../../base/secrets.ts'
 import { table } from '../../base/table.ts'
 import type { Terminal } from '../../base/terminal.ts'
@@ -67,6 +69,10 @@ export function outcomeText(outcome: ChangeResult['outcome'] | 'dry-run', isUndo
   if (outcome === 'unchanged') {
     return `Nothing was changed: ${isUndo ? 'there is no change to undo' : 'the config has these values already'}.\n`
   }
-  const next = isUndo ? '' : '\nTo go back: flannelette network undo'
-  return `${paragraph('Wrote the network config. Check each host in a few seconds: flannelette status', terminal).trimEnd()}${next}\n`
+  const next = steps(
+    'Wrote the network config.',
+    step('Check each host in a few seconds.', sh`flannelette status`),
+    !isUndo && step('If something is wrong, revert the change.', sh`flannelette network undo`),
+  )
+  return paragraph(next, terminal)
 }

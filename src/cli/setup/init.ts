@@ -3,6 +3,7 @@
 import { InvalidArgumentError, Option } from 'commander'
 import { formatPrefix, parseIpv6Prefix, parsePrefix } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
+import { placeholder } from '../../base/remedy.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { type Terminal, terminalOf } from '../../base/terminal.ts'
 import { namedFew } from '../../base/text.ts'
@@ -49,35 +50,39 @@ const STORE_PORTS = { min: 1024, max: 65_534 }
 export function initCommand(writers: Writers): CliCommand {
   const command = new CliCommand('init')
     .description('make this host the first node of a new network, and print the command for the other hosts')
-    .note('It needs the program etcd (apt-get install etcd-server), unless --etcd-endpoints names an existing cluster.')
+    .note('etcd must be installed (apt-get install etcd-server), unless --etcd-endpoints names an existing cluster.')
     .example('flannelette init', 'start a network with an etcd on this host')
-    .example('flannelette init --etcd-endpoints http://192.0.2.10:2379', 'use your etcd; the same on every host')
-    .example('flannelette init --same-host', 'on a node: take the place of a first host that is lost')
+    .example('flannelette init --etcd-endpoints http://192.0.2.10:2379', 'use an existing etcd; run this on every host')
+    .example('flannelette init --same-host', 'on a node: replace a lost first host')
     .option('--network <cidr>', 'IPv4 pod network (default: a /16 that overlaps nothing on this host)', parseNetwork)
-    .option('--ipv6-network <cidr>', 'IPv6 pod network, beside that of IPv4 (default: no IPv6)', parseIpv6Network)
+    .option(
+      '--ipv6-network <cidr>',
+      'IPv6 pod network, in addition to the IPv4 network (default: no IPv6)',
+      parseIpv6Network,
+    )
     .addOption(new Option('--backend <type>', 'backend, by default vxlan; wireguard encrypts').choices(BACKENDS))
     .option(
       '--store-port <port>',
-      `TCP port of the new etcd, which also uses the next (default: ${DEFAULT_STORE_PORT})`,
+      `TCP port of the new etcd, which also uses the next port (default: ${DEFAULT_STORE_PORT})`,
       parsePort,
     )
-    .option('--invite-only', 'make no shared token: each host needs a token of `flannelette invite`')
+    .option('--invite-only', 'create no shared token: each host needs a token from `flannelette invite`')
     .addOption(
       new Option(
         '--restore <file>',
-        'become the first host of the network in this file of `flannelette backup`; - is standard input',
+        'restore the network from this backup file, with this host as its first host; - is standard input',
       ).conflicts(SETTINGS_OF_A_BACKUP),
     )
     .addOption(
       new Option(
         '--subnet <cidr>',
-        'the subnet of this host, such as that of the host it replaces; implies --same-host',
+        'subnet for this host, for example the subnet of the host it replaces; implies --same-host',
       )
         .argParser(parseSubnetFlag)
         .implies({ sameHost: true }),
     )
     .option('-y, --yes', 'with --restore or --same-host: do not ask; this never turns encryption off')
-  addRunFlags(addNewNodeFlags(command, 'that of the default route', 'a restored store'), ETCD_FLAGS)
+  addRunFlags(addNewNodeFlags(command, 'the interface of the default route', 'a restored store'), ETCD_FLAGS)
   // The default of `run` would read as if `init` used an etcd on port 2379.
   command.options.find(({ long }) => long === '--etcd-endpoints')?.default(undefined)
   return command.action(async (flags: Flags) => {
@@ -116,10 +121,11 @@ function etcdFlagsOf(command: CliCommand, { storePort, inviteOnly }: Flags): Nod
   if (!given.has('etcd-endpoints')) {
     const [unused] = given.keys()
     if (unused === undefined) return null
-    throw usageError(`--${unused} has no effect without --etcd-endpoints`, 'add that flag, or leave this one out')
+    throw usageError(`--${unused} has no effect without --etcd-endpoints`, `Add --etcd-endpoints, or omit --${unused}.`)
   }
-  if (storePort !== undefined) throw usageError('--store-port has no effect with --etcd-endpoints', 'leave it out')
-  if (inviteOnly) throw usageError('--invite-only has no effect with --etcd-endpoints', 'leave it out')
+  if (storePort !== undefined)
+    throw usageError('--store-port has no effect with --etcd-endpoints', 'Omit --store-port.')
+  if (inviteOnly) throw usageError('--invite-only has no effect with --etcd-endpoints', 'Omit --invite-only.')
   const values = new FlagValues(given, process.env)
   const set = values.settings.filter(({ flag, origin }) => ETCD_FLAGS.includes(flag.name) && origin !== 'default')
   return Object.fromEntries(
@@ -143,7 +149,7 @@ function invitation({ join, status, awaited = [] }: FirstNode, line: string): st
   const terminal = terminalOf(process.stdout)
   const ports = join === null ? [] : [`TCP port ${join.port}`]
   if (status.node !== null && backendOf(status).protocol === 'udp') ports.push(`UDP port ${status.node.port}`)
-  const reach = ports.length === 0 ? '' : `, which must reach ${ports.join(' and ')} of this one`
+  const reach = ports.length === 0 ? '' : `, which must reach ${ports.join(' and ')} of this host`
   const where = join?.token === null ? 'here for' : 'as root on'
   const rejoin = rejoinText(awaited, join?.token ? line : null, terminal)
   const host = awaited.length === 0 ? 'other host' : 'new host'
@@ -184,7 +190,7 @@ function rejoinText(awaited: readonly ListedNode[], join: string | null, termina
   }
   if (invited.length > 0) {
     const lines = invited.map(
-      (node) => `  ${inviteAgain('NAME', subnetTexts(node.lease)).line}  # ${addressOf(node)}\n`,
+      (node) => `  ${inviteAgain(placeholder('NAME'), subnetTexts(node.lease)).line}  # ${addressOf(node)}\n`,
     )
     text += paragraph('Invite the nodes of the old store, and add --same-host to each join:', terminal)
     text += `\n${lines.join('')}\n`

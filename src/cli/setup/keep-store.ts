@@ -10,9 +10,9 @@ import type { Writers } from '../usage/result.ts'
 
 export function keepStoreCommand({ err }: Writers): CliCommand {
   return new CliCommand('keep-store')
-    .description("keep this host's member of the store at the address of the host")
+    .description("update this host's member of the store when the address of the host changes")
     .option('--upgrade', 'install or restart the service that does so, if this host has a member')
-    .example('flannelette keep-store --upgrade', 'after an upgrade without the scripts of a package')
+    .example('flannelette keep-store --upgrade', 'after an upgrade that did not run the scripts of a package')
     .action(async ({ upgrade }: { upgrade?: true }) => {
       if (upgrade) return upgradeKeeper()
       const restartEtcd = () => new Systemd().restartIfRunning(STORE_SERVICE)

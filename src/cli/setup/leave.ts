@@ -24,7 +24,7 @@ const OUTCOMES = {
 const OUTCOMES_OF_MEMBER = {
   ...OUTCOMES,
   left: 'This host runs no member of the store now, and stays a node.\n',
-  'nothing-to-do': 'Nothing was changed: this host is no node with a member of the store.\n',
+  'nothing-to-do': 'Nothing was changed: this host does not run a member of the store.\n',
 } as const
 
 export function leaveCommand({ out, err }: Writers): CliCommand {
@@ -34,23 +34,24 @@ export function leaveCommand({ out, err }: Writers): CliCommand {
     .example('flannelette leave --yes --delete-store', 'on the first host, after all others: delete the network')
     .example('flannelette leave --member-only', 'stop being a member of the store, and stay a node')
     .exitCodes({
-      ok: 'done, also when nothing was set up',
-      failed: 'containers, other nodes or the store need this host; or a step failed, at which the next leave goes on',
+      ok: 'done, or nothing was set up',
+      failed: 'containers, other nodes or the store need this host; or a step failed, and the next leave resumes there',
       notPermitted: 'not run as root',
     })
     .option('-y, --yes', 'do not ask')
     .option(
       '--force',
-      'stop the store of the first host although other nodes use it; delete a member although the store is away',
+      'stop the store of the first host even if other nodes use it; delete a member even if the store is unreachable',
     )
     .option(
       '--delete-store',
       "also delete the store's data, CA and token on the first host, or a member started by hand",
     )
     .addOption(
-      new Option('--member-only', "end only this host's member of the store; its node and containers stay").conflicts(
-        'deleteStore',
-      ),
+      new Option(
+        '--member-only',
+        "remove only this host's member of the store; its node and containers stay",
+      ).conflicts('deleteStore'),
     )
     .outputForms()
     .action(async ({ yes, force = false, deleteStore = false, memberOnly, output }: Flags) => {

@@ -1,8 +1,7 @@
 // What the commands `init` and `join` share: flags, exit codes, the result, and the time in the foreground.
 
 import { Option } from 'commander'
-import { withRemedy } from '../../base/errors.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { sh, step, steps } from '../../base/remedy.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { paragraph } from '../../base/wrap.ts'
 import { isForwarding } from '../../model/status/status-line.ts'
@@ -31,11 +30,11 @@ type Request = SetupRequest & { readonly report: Progress }
  * @param lasting what the command does not undo after a failure
  */
 export function addNewNodeFlags(command: CliCommand, defaultInterface: string, lasting: string): CliCommand {
-  const undone = `the host is as it was, but ${lasting} stays`
+  const undone = `all changes are undone, except ${lasting}`
   const timeout = new Option('--timeout <duration>', 'longest wait for a service to become ready')
   return command
     .exitCodes({
-      ok: 'the node is ready, also if it is degraded; in the foreground: it was stopped',
+      ok: 'the node is ready, even if it is degraded; in the foreground: it was stopped',
       failed: `refused or failed; ${undone}`,
       timeout: `not ready within --timeout; ${undone}`,
       notPermitted: 'not run as root',
@@ -46,7 +45,7 @@ export function addNewNodeFlags(command: CliCommand, defaultInterface: string, l
     .option('--same-host', 'keep the subnet after a change of the disk, of the hardware, or of the store')
     .option('--foreground', 'run in the foreground until Ctrl-C, as on a host without systemd')
     .addOption(timeout.argParser(parseDuration).default(120_000, '2m'))
-    .option('--ignore-check <check>', 'go on after an error of this check of doctor (repeatable)', collect)
+    .option('--ignore-check <check>', 'continue even if this doctor check fails (repeatable)', collect)
     .outputForms()
 }
 
@@ -80,7 +79,7 @@ export async function finishSetup(node: ReadyNode, { report, signal }: Request, 
   const faults = (node.status.conditions ?? []).filter(
     ({ severity }) => severity === 'degraded' || severity === 'not-ready',
   )
-  for (const { message, remedy } of faults) report.warn(withRemedy(message, remedy))
+  for (const { message, remedy } of faults) report.warn(steps(message, remedy))
   const { changes, warnings } = report
   const { lease, node: facts } = node.status
   const summary = {
@@ -95,12 +94,12 @@ export async function finishSetup(node: ReadyNode, { report, signal }: Request, 
   const verdict = isCutOff ? 'runs, but no packet passes its tunnel' : health
   const state = `${verdict}: it has ${result.subnet} of ${result.network} (${result.backend}), at ${result.publicIp}.`
   const sentence =
-    changes.length > 0 ? `This node ${state}` : `Nothing was changed. This node exists already and ${state}`
+    changes.length > 0 ? `This node ${state}` : `Nothing was changed. This node already exists and ${state}`
   out(resultText(form, result, paragraph(sentence, terminalOf(process.stdout)) + text))
   if (node.foreground === null) return
   surviveLostOutput()
   report.note(
-    `running in the foreground: Ctrl-C stops the node, ${shellCommand('flannelette', command)} starts it again`,
+    step('Running in the foreground. Ctrl-C stops the node. You can start it again later.', sh`flannelette ${command}`),
   )
   const failed = await node.foreground.runToEnd(signal)
   if (failed !== null) throw await serviceFailure(failed, node.foreground, report)

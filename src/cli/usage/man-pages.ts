@@ -26,7 +26,7 @@ export function manPagesCommand(): CliCommand {
         for (const command of self.parent!.tree)
           writeFileSync(join(directory, `${nameOf(command)}.1`), manPage(command, date))
       } catch (error) {
-        throw usageError(`${directory} cannot be written: ${(error as Error).message}`, 'choose another directory')
+        throw usageError(`${directory} cannot be written: ${(error as Error).message}`, 'Choose another directory.')
       }
     })
 }

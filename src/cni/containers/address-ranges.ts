@@ -25,7 +25,7 @@ export function needsFixedRange(subnets: readonly string[], stateDirectory: stri
   if (hasRoomForFixedRange(subnets)) return isRequested || existsSync(recordFile(stateDirectory))
   if (!isRequested) return false
   throw new FlanneletteError('config-invalid', `${subnets.join(', ')} is too small for a range of fixed addresses`, {
-    remedy: 'leave --fixed-range out and give every container a fixed address, or give each node at least a /27',
+    remedy: 'Omit --fixed-range and give every container a fixed address, or give each node at least a /27.',
   })
 }
 

@@ -1,9 +1,10 @@
 // The Docker network with the upper half of the node's subnet. It needs no firewall rule of ours, so it also works on a
 // kernel without nftables: Docker does not masquerade it, and the daemon masquerades what leaves the pod network.
+
 import { rmSync } from 'node:fs'
 import { writeFileAtomically } from '../../base/atomic-file.ts'
 import { FlanneletteError } from '../../base/errors.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { sh, step, steps } from '../../base/remedy.ts'
 import { isInstalled, MissingProgramError } from '../../host/command.ts'
 import {
   DOCKER,
@@ -102,9 +103,13 @@ async function findOwnNetwork(): Promise<{ isPresent: boolean; failure: Flannele
     return { isPresent: network !== null && isOwn(network), failure: null }
   } catch (cause) {
     const message = `the Docker network ${ENGINE_NETWORK} stays: ${(cause as Error).message}`
-    const listing = shellCommand('docker', 'ps', '--all', '--filter', `network=${ENGINE_NETWORK}`)
-    const removal = shellCommand('docker', 'network', 'rm', ENGINE_NETWORK)
-    const remedy = `when Docker runs again, remove the containers that "${listing}" lists, then run ${removal}`
+    const remedy = steps(
+      step(
+        'When Docker runs again, list the containers of the network, and remove them.',
+        sh`docker ps --all --filter ${`network=${ENGINE_NETWORK}`}`,
+      ),
+      step('Then remove the network.', sh`docker network rm ${ENGINE_NETWORK}`),
+    )
     return { isPresent: false, failure: new FlanneletteError('host-command', message, { remedy, cause }) }
   }
 }
@@ -113,13 +118,15 @@ async function findOwnNetwork(): Promise<{ isPresent: boolean; failure: Flannele
 async function readMajorVersion(): Promise<number> {
   if (!isInstalled('docker')) throw new MissingProgramError('docker')
   const printed = await runEngine(DOCKER, 'version', '--format', '{{json .Server}}').catch((cause: Error) => {
-    const remedy =
-      'start Docker, as with systemctl start docker; if docker is only a name of Podman, use podman-network'
+    const remedy = steps(
+      step('Start Docker.', sh`systemctl start docker`),
+      step('If docker is only an alias for Podman, set up a Podman network instead.', sh`flannelette podman-network`),
+    )
     throw new FlanneletteError('host-command', cause.message, { remedy, cause })
   })
   const { Version, Components = [] }: DockerServer = JSON.parse(printed)
   if (Components.some(({ Name }) => Name === 'Podman Engine')) {
-    const remedy = 'run flannelette podman-network'
+    const remedy = step('Set up a Podman network instead.', sh`flannelette podman-network`)
     throw new FlanneletteError('host-command', 'Podman answers on the socket of Docker', { remedy })
   }
   // A build from Docker's main branch has a version such as `dev`, and is newer than all releases.

@@ -53,7 +53,7 @@ function familyOptions(families: readonly IpFamily[], majorVersion: number): str
   if (families.includes('ipv4')) return ['--ipv6']
   if (majorVersion >= FIRST_VERSION_WITHOUT_IPV4) return ['--ipv6', '--ipv4=false']
   const message = `this node has only an IPv6 subnet, and each network of Docker ${majorVersion} needs IPv4`
-  const remedy = `use Docker ${FIRST_VERSION_WITHOUT_IPV4} or later, or Podman`
+  const remedy = `Use Docker ${FIRST_VERSION_WITHOUT_IPV4} or later, or Podman.`
   throw new FlanneletteError('config-invalid', message, { remedy })
 }
 

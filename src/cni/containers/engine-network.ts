@@ -1,7 +1,8 @@
 // What the networks of Podman and of Docker have in common: the upper half of the node's subnet, and the rule
 // that no network is removed below its containers.
+
 import { FlanneletteError } from '../../base/errors.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { placeholder, sh, step, steps } from '../../base/remedy.ts'
 import { sanitize } from '../../base/text.ts'
 import { type ContainerEngine, ENGINE_NETWORK, hasNetwork, OWN_LABEL, runEngine } from '../../host/container-engine.ts'
 import type { SubnetEnv } from '../delegate-config.ts'
@@ -32,14 +33,17 @@ export interface NetworkRemoval {
 export function refuseNetworkOf(other: ContainerEngine, stateDirectory: string): void {
   if (!hasNetwork(other, stateDirectory)) return
   const message = `the ${other.name} network ${ENGINE_NETWORK} has the upper half of this node's subnet`
-  const removal = shellCommand('flannelette', `${other.program}-network`, '--remove')
-  const remedy = `start the containers of this host with ${other.name}, or first run ${removal}`
+  const removal = sh`flannelette ${`${other.program}-network`} --remove`
+  const remedy = steps(
+    `Start the containers of this host with ${other.name}.`,
+    step('Or remove that network first.', removal),
+  )
   throw new FlanneletteError('network-overlap', message, { remedy })
 }
 
 export function foreignNetworkError({ name, program }: ContainerEngine): FlanneletteError {
   const message = `${name} has a network ${ENGINE_NETWORK} that this command did not create`
-  const remedy = `remove it if it is unused: ${shellCommand(program, 'network', 'rm', ENGINE_NETWORK)}`
+  const remedy = step('If that network is unused, remove it.', sh`${program} network rm ${ENGINE_NETWORK}`)
   return new FlanneletteError('device-foreign', message, { remedy })
 }
 
@@ -58,8 +62,11 @@ export async function refuseContainers(engine: ContainerEngine, predicate: strin
   if (names.length === 0) return
   const users = sanitize(names.join(', '), 200)
   const message = `the ${engine.name} network ${ENGINE_NETWORK} ${predicate}; containers use it: ${users}`
-  const disconnection = shellCommand(engine.program, 'network', 'disconnect', ENGINE_NETWORK, 'NAME')
-  const remedy = `remove them, or run "${disconnection}" for each; then repeat the command`
+  const disconnection = sh`${engine.program} network disconnect ${ENGINE_NETWORK} ${placeholder('NAME')}`
+  const remedy = steps(
+    step('Remove these containers, or disconnect each of them.', disconnection),
+    'Then repeat this command.',
+  )
   throw new FlanneletteError('device-busy', message, { remedy })
 }
 

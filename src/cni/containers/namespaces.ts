@@ -8,6 +8,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import type { JsonObject } from '../../base/json-object.ts'
 import { fileProblem } from '../../base/own-file.ts'
+import { placeholder, sh, step, steps } from '../../base/remedy.ts'
 import { sanitize } from '../../base/text.ts'
 import { cniPluginPath } from '../../host/cni-config.ts'
 import { attempt, commandFailure, run } from '../../host/command.ts'
@@ -126,7 +127,7 @@ export class AttachedNamespaces {
     const { ifname } = attachment
     // The DEL after a failed ADD would delete an interface of this name, also one that was there before.
     if ((await showIn<LinkInfo>(netns, 'link')).some((link) => link.ifname === ifname))
-      throw usageError(`${netns} has an interface ${ifname} already`, 'choose another name with --interface')
+      throw usageError(`${netns} has an interface ${ifname} already`, 'Choose another name with --interface.')
     const defaultRoutes = await Promise.all(
       ipFamilies().map((family) => showIn(netns, family, 'route', 'show', 'default')),
     )
@@ -164,7 +165,7 @@ export class AttachedNamespaces {
   async #refuseBridgeOfOthers(): Promise<void> {
     if (this.#saved.list().length > 0 || ((await portsOfBridge()) ?? []).length === 0) return
     const message = `the bridge ${BRIDGE} has namespaces that ${this.#directory} does not list`
-    const remedy = 'detach them first, with the --subnet-file that attached them'
+    const remedy = 'Detach those namespaces first, with the same --subnet-file that attached them.'
     throw new FlanneletteError('device-foreign', message, { remedy })
   }
 
@@ -205,7 +206,10 @@ function idOf(netns: string): string | null {
 
 /** @throws FlanneletteError `usage` */
 function attachmentIn(netns: string, ifname: string): Attachment {
-  const remedy = 'give a name of "ip netns list", or a path such as /proc/PID/ns/net; "ip netns add NAME" creates one'
+  const remedy = steps(
+    step('Give a path such as /proc/PID/ns/net, or the name of an existing namespace.', sh`ip netns list`),
+    step('Or create a namespace first.', sh`ip netns add ${placeholder('NAME')}`),
+  )
   let problem: string | null
   try {
     if (statfsSync(netns).type !== NSFS_MAGIC) problem = 'is not a namespace'
@@ -216,7 +220,7 @@ function attachmentIn(netns: string, ifname: string): Attachment {
   }
   if (problem !== null) throw usageError(`${sanitize(netns)} ${problem}`, remedy)
   if (!/^\w[\w.-]{0,14}$/.test(ifname))
-    throw usageError(`"${sanitize(ifname)}" is not a name for an interface`, 'give up to 15 letters and digits')
+    throw usageError(`"${sanitize(ifname)}" is not a name for an interface`, 'Give up to 15 letters and digits.')
   return { containerID: idOf(netns)!, ifname }
 }
 
@@ -248,6 +252,6 @@ async function showIn<T>(netns: string, ...args: string[]): Promise<T[]> {
   const result = await attempt(argv)
   if (result.exitCode === 0) return parseIpJson<T>(result.stdout.trim() || '[]')
   if (/^nsenter: .*Invalid argument/.test(result.stderr))
-    throw usageError(`${netns} is not a network namespace`, 'give a path such as /proc/PID/ns/net')
+    throw usageError(`${netns} is not a network namespace`, 'Give a path such as /proc/PID/ns/net.')
   throw commandFailure(argv, result)
 }

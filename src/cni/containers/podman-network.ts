@@ -3,6 +3,7 @@
 import { rmSync } from 'node:fs'
 import { holdsAlready, writeFileAtomically } from '../../base/atomic-file.ts'
 import { FlanneletteError } from '../../base/errors.ts'
+import { sh, step, steps } from '../../base/remedy.ts'
 import { attempt, commandFailure, isInstalled, MissingProgramError, run } from '../../host/command.ts'
 import {
   DOCKER,
@@ -95,7 +96,10 @@ async function checkRules(rules: string): Promise<void> {
   if (!(failure instanceof KernelRefusal)) throw failure
   const options = [...KERNEL_FEATURES.nftables.options, 'CONFIG_NFT_NAT'].join(', ')
   const message = `podman-network needs nf_tables with NAT, which this kernel lacks (${failure.message})`
-  const remedy = `use Docker and flannelette docker-network, which needs no nf_tables, or boot a kernel with ${options}`
+  const remedy = steps(
+    step('Use Docker, whose network does not need nf_tables.', sh`flannelette docker-network`),
+    `Or boot a kernel with ${options}.`,
+  )
   throw new FlanneletteError('host-command', message, { remedy })
 }
 

@@ -1,7 +1,9 @@
 // Divides the node's subnet between `attach` and a container engine. Each keeps its own record of the addresses that it has
 // given out, and Podman refuses a subnet of which the host has an address, so each gets one half with a separate bridge.
+
 import { formatPrefix, overlaps, type Prefix, parseIpPrefix, prefixBehind } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
+import { sh, step, steps } from '../../base/remedy.ts'
 import { type LinkInfo, showJson } from '../../host/ip.ts'
 import { readSubnetEnv, type SubnetEnv } from '../delegate-config.ts'
 
@@ -26,7 +28,10 @@ function readWhole(subnetFile: string): SubnetEnv {
   try {
     return readSubnetEnv(subnetFile)
   } catch (cause) {
-    const remedy = 'run flannelette init or join first, or wait for the daemon with flannelette status --wait'
+    const remedy = steps(
+      'If this host is not a node yet, run init or join first.',
+      step('Otherwise wait until the daemon is ready.', sh`flannelette status --wait`),
+    )
     throw new FlanneletteError('config-missing', (cause as Error).message, { remedy, cause })
   }
 }
@@ -35,7 +40,7 @@ function halfOf(subnet: Prefix, half: Half): Prefix {
   const maxLength = (typeof subnet.address === 'number' ? 32 : 128) - MIN_HOST_BITS
   if (subnet.length > maxLength) {
     throw new FlanneletteError('config-invalid', `the subnet ${formatPrefix(subnet)} is too small for containers`, {
-      remedy: `give nodes subnets of /${maxLength} or larger in the network config`,
+      remedy: `Give nodes subnets of /${maxLength} or larger in the network config.`,
     })
   }
   const lower = { ...subnet, length: subnet.length + 1 }
@@ -55,7 +60,7 @@ export async function refuseSharedAddresses({ subnets }: SubnetEnv, ownBridge: s
       const share = shares.find((half) => prefix !== null && overlaps(half, prefix))
       if (share === undefined) continue
       const message = `the bridge ${ifname} has ${held}, so another program gives out the addresses of ${formatPrefix(share)}`
-      const remedy = 'start the containers of this host with that program, or remove its network first'
+      const remedy = 'Start the containers of this host with that program, or remove its network first.'
       throw new FlanneletteError('network-overlap', message, { remedy })
     }
   }

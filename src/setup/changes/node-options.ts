@@ -1,6 +1,8 @@
 // The options of the node in the environment file of the unit. `init` and `join` keep theirs as variables in a block, so
 // that FLANNELETTE_OPTS and every other line remain the operator's.
+
 import { usageError } from '../../base/errors.ts'
+import { sh, step, steps } from '../../base/remedy.ts'
 import { hasControls } from '../../base/text.ts'
 import { DEFAULT_ENVIRONMENT_FILE, flagOf, variablesOf } from '../../config/flag-table.ts'
 import type { FlagValues } from '../../config/flag-values.ts'
@@ -60,8 +62,14 @@ export class NodeOptions {
   refuseOtherStore(): void {
     const name = setFlags(this.#operator).find((one) => STORE_FLAG.test(one))
     if (name === undefined) return
-    const message = `${this.#path} configures a store already, by ${this.#operator.source(name)}`
-    throw setupError(message, 'remove the options of that store from the file, or keep it: systemctl start flannelette')
+    const message = `${this.#path} already configures a store, with ${this.#operator.source(name)}`
+    throw setupError(
+      message,
+      steps(
+        'To set up a new node, remove the options of that store from the file.',
+        step('To keep using that store, start the service instead.', sh`systemctl start flannelette`),
+      ),
+    )
   }
 
   /** Adds or replaces options. @throws FlanneletteError `setup-failed` if the operator has set another value, `usage` */
@@ -69,12 +77,15 @@ export class NodeOptions {
     const variables = parseUnitEnvironment(this.#lines).variables
     for (const [name, value] of Object.entries(flags)) {
       if (hasControls(value) || value.includes("'")) {
-        throw usageError(`the value of --${name} contains an apostrophe or a control character`, 'use another value')
+        throw usageError(
+          `the value of --${name} contains an apostrophe or a control character`,
+          'Use a value without these characters.',
+        )
       }
       if (!setFlags(this.#operator).includes(name)) variables.set(variablesOf(flagOf(name)!)[0]!, value)
       else if (this.#operator.text(name) !== value) {
-        const message = `${this.#path} sets another value for --${name}, by ${this.#operator.source(name)}`
-        throw setupError(message, 'remove it there, or leave the flag out')
+        const message = `${this.#path} sets a different value for --${name}, with ${this.#operator.source(name)}`
+        throw setupError(message, `Remove that setting from the file, or omit --${name}.`)
       }
     }
     this.#lines = linesOf(variables)
@@ -99,7 +110,7 @@ export class NodeOptions {
       const lines = problems.map(({ line, message }) => `; line ${line} ${message}`).join('')
       throw setupError(
         `systemd would not read the options in ${this.#path}${lines}`,
-        'check its quotes and its encoding',
+        'Check the quotes and the encoding of the file.',
       )
     }
     return putBlock(record, this.#path, this.#lines)

@@ -117,7 +117,7 @@ export async function releaseLease(options: RunOptions, { changed, warn }: Repor
     }
     const why = isCertain ? null : await whyNotOwn(stored, persisted, inquiry)
     if (why !== null)
-      return warn(`the lease of ${subnetsInWords(own)} stays, because it is that of another host: ${why}`)
+      return warn(`the lease of ${subnetsInWords(own)} stays, because it belongs to another host: ${why}`)
     await store.release(stored)
     changed(`released the lease of ${subnetsInWords(own)}`)
     if (knownMembers(options.stateDirectory) === undefined) return

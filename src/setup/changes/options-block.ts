@@ -59,7 +59,9 @@ export function restoreBlock({ target, previous, mode, isRepeated }: HostChange 
     while (split(text, target).block !== null) text = withBlock(text, null, target)
     if (hasLeftBlock && text.search(STORE_LINE) >= 0) {
       text = text.replace(STORE_LINE, '')
-      warnings.push(`the marks in ${target} were changed: removed the options of the store; check its other lines`)
+      warnings.push(
+        `the BEGIN and END markers in ${target} were changed, so only the options of the store were removed. Check the remaining lines.`,
+      )
     }
   }
   const opensToOthers = mode !== null && (mode & ~file.mode & 0o077) !== 0
@@ -85,7 +87,7 @@ function split(text: string, path: string): { before: string; block: string | nu
   const rest = text.slice(begin.index + begin[0].length)
   const end = END_LINE.exec(rest)
   if (end === null)
-    throw setupError(`${path} lacks the line "${END}"`, 'add it behind the lines that init or join wrote')
+    throw setupError(`${path} lacks the line "${END}"`, 'Add that line after the lines that init or join wrote.')
   return {
     before: text.slice(0, begin.index).replace(/\r?\n$/, ''),
     block: rest.slice(0, end.index),

@@ -83,13 +83,16 @@ export class SetupRecord {
     const { version, role, manager, changes } = parseJsonObject(content) ?? {}
     if (typeof version === 'number' && version > RECORD_VERSION) {
       const message = `${path} has version ${sanitize(`${version}`)}, and this program reads version ${RECORD_VERSION}`
-      throw setupError(message, 'use the version of flannelette that wrote it')
+      throw setupError(message, 'Use the version of flannelette that wrote the file.')
     }
     const knownRole = SETUP_ROLES.find((known) => known === role)
     const knownManager = MANAGERS.find((one) => one === manager)
     const isList = Array.isArray(changes) && changes.every(isChange)
     if (version !== RECORD_VERSION || knownRole === undefined || knownManager === undefined || !isList) {
-      throw setupError(`${path} is damaged`, 'restore it from a backup, or undo by hand what docs/install.md lists')
+      throw setupError(
+        `${path} is damaged`,
+        'Restore the file from a backup, or manually undo the changes that docs/install.md lists.',
+      )
     }
     return new SetupRecord({ role: knownRole, manager: knownManager }, path, changes)
   }
@@ -179,10 +182,16 @@ export function setupError(message: string, remedy: Remedy): FlanneletteError {
 /** Runs `work` as the only `init`, `join` or `leave` of this host. @throws FlanneletteError `not-permitted`, `setup-failed` */
 export async function exclusively<T>(work: () => Promise<T>): Promise<T> {
   if (process.geteuid?.() !== 0) {
-    throw new FlanneletteError('not-permitted', 'cannot change this host as this user', { remedy: 'run it as root' })
+    throw new FlanneletteError('not-permitted', 'cannot change this host as this user', {
+      remedy: 'Run the command as root.',
+    })
   }
   const release = await holdFileLock(LOCK_FILE, 0)
-  if (release === null) throw setupError('another init, join or leave runs on this host', 'wait until it has ended')
+  if (release === null)
+    throw setupError(
+      'another init, join or leave runs on this host',
+      'Wait until it has finished, then repeat this command.',
+    )
   try {
     return await work()
   } finally {

@@ -1,5 +1,5 @@
 // Derives the quorum and the problems of the store from the states and versions of its members.
-import type { Remedy } from '../../base/remedy.ts'
+import { FIRST_HOST, placeholder, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { sanitize } from '../../base/text.ts'
 import {
   joinNewStore,
@@ -22,6 +22,7 @@ import { isAtLeast, minorsAhead } from '../store/etcd/version.ts'
 import type { LocalEtcd } from './local-etcd.ts'
 
 const UPGRADE_STEPS = 'docs/running-a-network.md#upgrade-etcd'
+const SEE_UPGRADE = `See ${UPGRADE_STEPS}.`
 /** Earlier releases of 3.5 keep a stale list of members in the database, from which 3.6 starts. */
 const NEEDED_BEFORE_3_6 = '3.5.26'
 
@@ -73,13 +74,19 @@ function memberProblem(
     return { about: 'members', severity: 'warning', message, remedy: keepEitherStore(own.host, other.host) }
   }
   if (hasQuorum) {
-    const remedy = `on that host: systemctl status ${STORE_SERVICE}; if it is lost, on the first host: flannelette remove-node ADDRESS; ${REPLACE_FIRST_HOST}`
+    const remedy = steps(
+      step('Check etcd.', sh`systemctl status ${STORE_SERVICE}`, 'the affected member'),
+      step('If that host is lost, remove it.', sh`flannelette remove-node ${placeholder('ADDRESS')}`, FIRST_HOST),
+      REPLACE_FIRST_HOST,
+    )
     return { about: 'members', severity: 'warning', message: `in the store, ${state}`, remedy }
   }
-  const remedy =
-    'check from another member that this host is not just cut off; ' +
-    'run more than half of the members at these addresses, where they must reach each other; ' +
-    `or continue with one member: docs/running-a-network.md#when-the-quorum-is-lost; ${REPLACE_FIRST_HOST}`
+  const remedy = steps(
+    'Check from another member that this host is not just cut off.',
+    'Start more than half of the members at the listed addresses, and make sure that they can reach each other.',
+    'To continue with one member instead, see docs/running-a-network.md#when-the-quorum-is-lost.',
+    REPLACE_FIRST_HOST,
+  )
   return { about: 'members', severity: 'error', message: `the store has lost its quorum; ${state}`, remedy }
 }
 
@@ -94,7 +101,7 @@ function mixedVersions(members: readonly MemberHealth[]): StoreProblem | null {
   if (versions.every((version) => minorsAhead(version, versions[0]!) === 0)) return null
   const listed = members.flatMap(({ address, version }) => (version === null ? [] : `${version} on ${address}`))
   const message = `the members of the store run mixed versions of etcd: ${listed.join(', ')}`
-  return { about: 'versions', severity: 'warning', message, remedy: `upgrade the older ones: ${UPGRADE_STEPS}` }
+  return { about: 'versions', severity: 'warning', message, remedy: `Upgrade the older members. ${SEE_UPGRADE}` }
 }
 
 /** Compares the program that the member of this host runs with the one that its next start would run. */
@@ -102,9 +109,9 @@ function installedProblem(members: readonly MemberHealth[], { running, installed
   const own = members.find(({ isThisHost }) => isThisHost)?.version ?? null
   const stillRuns = `the member of this host still runs ${own ?? 'etcd'} from`
   const replaced = `${stillRuns} a file that was replaced`
-  const restart = `while all members are healthy: systemctl restart ${STORE_SERVICE}`
+  const restart = step('While all members are healthy, restart this member.', sh`systemctl restart ${STORE_SERVICE}`)
   const warning = warningAbout('versions')
-  if (running?.isReplaced && running.path !== installed?.path) return warning(replaced, `follow ${UPGRADE_STEPS}`)
+  if (running?.isReplaced && running.path !== installed?.path) return warning(replaced, `Follow ${UPGRADE_STEPS}.`)
   if (installed === null) return null
 
   const program = `etcd ${sanitize(installed.version)} is installed as ${sanitize(installed.path)}`
@@ -113,12 +120,15 @@ function installedProblem(members: readonly MemberHealth[], { running, installed
     // An older etcd in PATH is no upgrade that waits for its restart.
     if (own === null || isAtLeast(own, installed.version)) return null
     if (blocker !== null)
-      return warning(`${program}, but ${blocker}`, `do not start the member with it: ${UPGRADE_STEPS}`)
-    const remedy = `name the new program with systemctl edit --full ${STORE_SERVICE}; then, ${restart}`
+      return warning(`${program}, but ${blocker}`, `Do not start the member with that version. ${SEE_UPGRADE}`)
+    const remedy = steps(
+      step('Put the path of the new etcd into the unit.', sh`systemctl edit --full ${STORE_SERVICE}`),
+      restart,
+    )
     return warning(`${program}, but ${stillRuns} ${sanitize(running.path)}`, remedy)
   }
   if (blocker === null) return running === null ? null : warning(`${program}, but ${replaced}`, restart)
-  const remedy = `install a version that fits before this member starts again: ${UPGRADE_STEPS}`
+  const remedy = `Install a compatible version of etcd before this member starts again. ${SEE_UPGRADE}`
   return { about: 'versions', severity: 'error', message: `${program}, but ${blocker}`, remedy }
 }
 

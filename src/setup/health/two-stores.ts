@@ -2,8 +2,7 @@
 // one with the same CA and logins if it cannot reach the members that have survived; only the cluster IDs tell those apart.
 
 import { orNull } from '../../base/or-null.ts'
-import { steps } from '../../base/remedy.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { FIRST_HOST, sh, step, steps } from '../../base/remedy.ts'
 import { type EtcdOptions, keyUnder } from '../../config/etcd-options.ts'
 import type { RunOptions } from '../../config/options.ts'
 import { interfaceWith } from '../../host/underlay/own-address.ts'
@@ -12,6 +11,7 @@ import { identityInWords } from '../../model/lease/lease.ts'
 import { hostIn } from '../../model/state/store-members.ts'
 import { joinNewStore, keepEitherStore, RUNS_ANOTHER_STORE } from '../../model/status/setup-remedies.ts'
 import type { StoreHealth, StoreProblem } from '../../model/status/store-health.ts'
+import { RESTORE_BACKUP } from '../changes/common-steps.ts'
 import { readTlsMaterial, withCalls } from '../store/etcd/client.ts'
 import type { HolderRecord } from '../store/first-host/last-holders.ts'
 import type { ListedNode } from '../store/network/node-list.ts'
@@ -81,12 +81,12 @@ function twoWorkingStores(ownStore: string, otherUrl: string, { awaited, absent 
     return { about: 'members', severity: 'error', message, remedy }
   }
   // A host that has left without reaching the store may have started an unrelated network.
-  const remove = shellCommand('flannelette', 'remove-node', address)
+  const remove = sh`flannelette remove-node ${address}`
   return {
     about: 'members',
     severity: 'warning',
     message: `${message}, and its lease here has expired`,
-    remedy: steps(remedy, `if that host belongs to another network now, run on the first host: ${remove}`),
+    remedy: steps(remedy, step(`If ${address} now belongs to another network, remove it.`, remove, FIRST_HOST)),
   }
 }
 
@@ -111,9 +111,12 @@ function twoStores(stores: readonly (readonly string[])[]): StoreProblem {
   return {
     about: 'members',
     severity: 'error',
-    message: `two stores run in this network, ${places}; the nodes of one do not learn of changes in the other`,
-    remedy:
-      'keep the one that has survived, whose data are newer: on the restored host run flannelette leave --force --delete-store, ' +
-      'on a surviving member flannelette init --restore BACKUP, and on the restored host the join that this prints, with --same-host',
+    message: `two stores run in this network, ${places}; the nodes of one store do not see changes in the other`,
+    remedy: steps(
+      'Keep the surviving store, because its data is newer.',
+      step('Delete the restored store.', sh`flannelette leave --force --delete-store`, 'the restored host'),
+      step('Make a surviving member the first host.', RESTORE_BACKUP, 'a surviving member'),
+      'On the restored host, run the join command that init prints, and add --same-host.',
+    ),
   }
 }

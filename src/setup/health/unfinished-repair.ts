@@ -1,11 +1,12 @@
 // Finds what the repair of a network has left to do: nodes that have yet to join the new store, and a second store.
 
-import { shellCommand } from '../../base/shell-command.ts'
+import { FIRST_HOST, placeholder, sh, step, steps } from '../../base/remedy.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
 import type { RunOptions } from '../../config/options.ts'
 import { identityInWords, subnetTexts } from '../../model/lease/lease.ts'
 import { inviteAgain, rejoinCommand } from '../../model/status/setup-remedies.ts'
 import { isServing, type StoreHealth, type StoreProblem } from '../../model/status/store-health.ts'
+import { LIST_NODES } from '../changes/common-steps.ts'
 import { httpsUrl } from '../store/etcd/layout.ts'
 import { readAbsentHosts } from '../store/first-host/last-holders.ts'
 import { type ListedNode, listAdmittedNodes, needsInvitation, nodeInWords } from '../store/network/node-list.ts'
@@ -51,15 +52,19 @@ export function awaitedProblems(nodes: readonly ListedNode[], store: string): St
   const warning = warningAbout('members')
   const problems = nodes.slice(0, MAX_NAMED_NODES).map((node) => {
     const { lease, invitation, awaited } = node
-    const name = invitation?.name ?? awaited?.name ?? 'NAME'
-    const source = needsInvitation(node) ? inviteAgain(name, subnetTexts(lease)).line : 'flannelette token'
-    const remove = shellCommand('flannelette', 'remove-node', identityInWords(lease.attributes))
+    const name = invitation?.name ?? awaited?.name ?? placeholder('NAME')
+    const source = needsInvitation(node) ? inviteAgain(name, subnetTexts(lease)) : sh`flannelette token`
+    const address = identityInWords(lease.attributes)
     return warning(
-      `${nodeInWords(node)} has not joined this store yet: it keeps its subnet, but learns of no change`,
-      `get a token on the first host with ${source}; then run on that node, or on its replacement: ${rejoinCommand(store).line}; if it is lost for good: ${remove}`,
+      `${nodeInWords(node)} has not joined this store yet: it keeps its subnet, but does not see changes in the network`,
+      steps(
+        step('Get a token.', source, FIRST_HOST),
+        step('Join with that token.', rejoinCommand(store), `${address} or its replacement`),
+        step('If the node is lost for good, remove it instead.', sh`flannelette remove-node ${address}`, FIRST_HOST),
+      ),
     )
   })
   const others = nodes.length - problems.length
-  if (others > 0) problems.push(warning(`${others} more have not joined yet`, 'flannelette nodes lists them'))
+  if (others > 0) problems.push(warning(`${others} more have not joined yet`, LIST_NODES))
   return problems
 }

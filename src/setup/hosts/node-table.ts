@@ -55,7 +55,8 @@ export async function readNodeTable(network: NetworkHandle, report: Report): Pro
   const hostOf = (lease: Lease): UnderlayAddress => identityOf(lease.attributes)
   const targetOf = (lease: Lease) => (hasTunnel ? lease.tunnels[0].subnet.address : hostOf(lease))
   const answers = await askAddresses(leases.flatMap((lease) => [targetOf(lease), hostOf(lease)]))
-  if (leases.length > 0 && answers.size === 0) report.warn('no node was asked, because that needs root or CAP_NET_RAW')
+  if (leases.length > 0 && answers.size === 0)
+    report.warn('the nodes were not probed, because that needs root or CAP_NET_RAW')
   const hubs = hasTunnel ? await readHubs(network) : null
   return nodes.map((node) => {
     const { lease, name, admitted, invitation } = node

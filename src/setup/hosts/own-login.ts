@@ -1,7 +1,7 @@
 // The change of this host's node to an invitation, which keeps its subnet and its containers.
 
 import { formatPrefix, samePrefix } from '../../../dataplane/index.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { FIRST_HOST, sh, step, steps } from '../../base/remedy.ts'
 import { parseInvitedUser } from '../../config/invited-user.ts'
 import { subnetTexts } from '../../model/lease/lease.ts'
 import { inviteAgain } from '../../model/status/setup-remedies.ts'
@@ -17,10 +17,19 @@ export function refuseOtherSubnet(username: string, stateDirectory: string): voi
   const own = readOwnLease(stateDirectory)
   if (invitee === null || own === null || samePrefix(own.tunnels[0].subnet, invitee.subnet)) return
   const subnets = subnetTexts(own).join(',')
-  const message = `this host has the subnet ${subnets}, and the invitation is for ${formatPrefix(invitee.subnet)}`
-  const replace = `${shellCommand('flannelette', 'remove-node', invitee.name)} && ${inviteAgain(invitee.name, subnetTexts(own)).line}`
-  const keep = `to keep the subnet, and if no other host uses that invitation, run on the first host: ${replace}`
-  throw setupError(message, `run flannelette leave first; or, ${keep}`)
+  const message = `this host has the subnet ${subnets}, but the invitation is for ${formatPrefix(invitee.subnet)}`
+  const replace = sh`flannelette remove-node ${invitee.name} && ${inviteAgain(invitee.name, subnetTexts(own))}`
+  throw setupError(
+    message,
+    steps(
+      step('To use the subnet of the invitation, leave the network first.', sh`flannelette leave`),
+      step(
+        'To keep the current subnet instead, replace the invitation, unless another host uses it.',
+        replace,
+        FIRST_HOST,
+      ),
+    ),
+  )
 }
 
 /** Gives the node of the first host another login, and restarts its daemon. A failure leaves the node as it was. */
@@ -30,7 +39,12 @@ export function changeFirstNodeLogin({ username, password }: Login, request: Set
     if (setup.services instanceof Systemd) {
       await setup.startNode()
     } else if (setup.options.save(setup.record)) {
-      request.report.warn('the daemon of this host uses its invitation after a restart: Ctrl-C, then flannelette init')
+      request.report.warn(
+        step(
+          'The daemon of this host must restart to use its invitation. Stop it with Ctrl-C, then start it again.',
+          sh`flannelette init`,
+        ),
+      )
     }
   })
 }

@@ -1,6 +1,7 @@
 // Chooses, among the hosts that a store knows, the one whose place this host may be taking.
+
 import { formatPrefix, samePrefix } from '../../../dataplane/index.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { FIRST_HOST, placeholder, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { namedFew, sanitize } from '../../base/text.ts'
 import { parseInvitedUser } from '../../config/invited-user.ts'
 import { type IdentityEvidence, identifyHost } from '../../model/lease/host-identity.ts'
@@ -73,13 +74,17 @@ export function knownHostInWords({ name, invitation, address, subnets }: KnownHo
 }
 
 /** Returns what the operator must do if this user of etcd may not have the host's subnets; else `null`. */
-export function otherLoginRemedy({ subnets, invitation, name }: KnownHost, username: string | null): string | null {
+export function otherLoginRemedy({ subnets, invitation, name }: KnownHost, username: string | null): Remedy | null {
   const invitee = parseInvitedUser(username)
   const isAllowed = invitee === null ? invitation === null : samePrefix(invitee.subnet, subnets[0])
   if (isAllowed) return null
-  const commands = [inviteAgain(invitation ?? name ?? 'NAME', subnets.map(formatPrefix)).line]
-  if (invitee !== null) commands.unshift(shellCommand('flannelette', 'remove-node', invitee.name))
-  return `run flannelette leave, and join with --same-host and the token that this prints on the first host: ${commands.join(' && ')}`
+  const invite = inviteAgain(invitation ?? name ?? placeholder('NAME'), subnets.map(formatPrefix))
+  const command = invitee === null ? invite : sh`flannelette remove-node ${invitee.name} && ${invite}`
+  return steps(
+    step('Leave the network.', sh`flannelette leave`),
+    step('Get an invitation for that subnet.', command, FIRST_HOST),
+    'On this host, run the join command that invite prints, and add --same-host.',
+  )
 }
 
 /**
@@ -90,17 +95,20 @@ export function planSuccession(
   best: PredecessorHost | undefined,
   stopped: readonly PredecessorHost[],
   { isSameHost, hasSubnet, namesSubnets }: Readonly<Record<'isSameHost' | 'hasSubnet' | 'namesSubnets', boolean>>,
-): { predecessor?: PredecessorHost; note?: string; warning?: string } {
+): { predecessor?: PredecessorHost; note?: Remedy; warning?: string } {
   if (stopped.length === 1) return { predecessor: stopped[0]! }
   if (stopped.length > 1) {
-    const message = `several hosts have had the name of this one: ${namedFew(stopped.map(knownHostInWords))}`
-    const remedy =
-      'to get the subnet of one, join with the token of flannelette invite NAME --subnet CIDR, and --same-host'
+    const message = `several hosts have had the same name as this host: ${namedFew(stopped.map(knownHostInWords))}`
+    const invite = sh`flannelette invite ${placeholder('NAME')} --subnet ${placeholder('CIDR')}`
+    const remedy = steps(
+      step('To take over one of their subnets, get an invitation for that subnet.', invite, FIRST_HOST),
+      'Then join with its token, and add --same-host.',
+    )
     if (isSameHost) throw setupError(message, remedy)
-    return { note: `${message}; ${remedy}` }
+    return { note: steps(message, remedy) }
   }
   if (!isSameHost) return {}
-  const warning = '--same-host has no effect: no earlier host has had the name or the address of this one'
+  const warning = '--same-host has no effect: no earlier host has had the name or the address of this host'
   if (best === undefined) return hasSubnet ? {} : { warning }
   const refusal = stillRunning(best)
   // A namesake that runs must not make a repetition fail.
@@ -112,7 +120,14 @@ function stillRunning({ address, subnets, invitation }: PredecessorHost): Error 
   const subnet = formatPrefix(subnets[0])
   const remedy =
     invitation === null
-      ? `switch that host off; if another device has its address, run first on the first host: ${shellCommand('flannelette', 'remove-node', subnet)}`
-      : 'switch that host off; a copy that runs beside it needs its own invitation'
+      ? steps(
+          'Switch that host off.',
+          step(
+            `If a different device now has the address ${address}, free the lease first.`,
+            sh`flannelette remove-node ${subnet}`,
+            FIRST_HOST,
+          ),
+        )
+      : 'Switch that host off. To run a copy alongside it, give the copy its own invitation.'
   return setupError(`the host at ${address} still runs with the lease ${subnet}`, remedy)
 }

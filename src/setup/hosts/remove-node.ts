@@ -3,7 +3,8 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { formatPrefix } from '../../../dataplane/index.ts'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
-import { nameOperand, shellCommand } from '../../base/shell-command.ts'
+import { FIRST_HOST, sh, step, steps } from '../../base/remedy.ts'
+import { nameOperand } from '../../base/shell-command.ts'
 import { type EtcdOptions, keyUnder } from '../../config/etcd-options.ts'
 import { invitedUser, parseInvitedUser } from '../../config/invited-user.ts'
 import { withStore } from '../../daemon/with-store.ts'
@@ -17,6 +18,7 @@ import {
 } from '../../model/lease/lease.ts'
 import { canonicalNodeWord } from '../../model/lease/node-word.ts'
 import { ON_FIRST_HOST, REPLACE_FIRST_HOST } from '../../model/status/setup-remedies.ts'
+import { LIST_NODES } from '../changes/common-steps.ts'
 import { setupError } from '../changes/record.ts'
 import type { Report } from '../changes/report.ts'
 import { noteLimitation } from '../health/read-health.ts'
@@ -91,16 +93,19 @@ export async function removeOtherNode(request: RemovalRequest): Promise<Removal>
 function refuseRemoval(node: ListedNode, { options, directory }: NetworkHandle): void {
   const { nodeName } = node.lease
   if (nodeName !== undefined) {
-    const remedy = `delete the Node: ${shellCommand('kubectl', 'delete', 'node', ...nameOperand(nodeName))}`
+    const remedy = step('Delete the Node instead.', sh`kubectl delete node ${nameOperand(nodeName)}`)
     throw usageError(`Kubernetes assigns ${subnetsInWords(node.lease)} as long as the Node ${nodeName} exists`, remedy)
   }
   if (isOwnNode(node, readOwnLease(options.stateDirectory))) {
-    throw usageError(`${nodeInWords(node)} is this host`, 'use flannelette leave')
+    throw usageError(
+      `${nodeInWords(node)} is this host`,
+      step('To remove this host, leave the network.', sh`flannelette leave`),
+    )
   }
   if (directory !== null) return
   if (node.invitation !== null) throw setupError(`${nodeInWords(node)} has an invitation`, ON_FIRST_HOST)
   if (parseInvitedUser(options.etcd.username) !== null) {
-    throw setupError('an invited host can change no other lease', ON_FIRST_HOST)
+    throw setupError('an invited host cannot change the lease of another node', ON_FIRST_HOST)
   }
 }
 
@@ -108,7 +113,9 @@ async function endMember({ id, address }: PublishedMember, { network, report }: 
   const staying = await removeMember(network.options.etcd, id)
   report.changed(`removed the member ${address} of the store`)
   warnOfTwoMembers(staying, report)
-  report.warn('that host has a copy of the store and the key of a member: if you do not trust it, create a new network')
+  report.warn(
+    'That host still has a copy of the store and the key of a member. If you do not trust it, create a new network.',
+  )
 }
 
 async function removeWithoutLease(request: RemovalRequest, nodes: readonly ListedNode[]): Promise<Removal['outcome']> {
@@ -164,7 +171,10 @@ async function findMember(node: ListedNode, nodes: readonly ListedNode[], networ
   // A learner that is silent may only not have been started yet.
   if (isShared && (member.isLearner || !(await isLost(member, network)))) return null
   if (member.isFirst)
-    throw setupError(`${nodeInWords(node)} is the first host`, `run flannelette leave there; ${REPLACE_FIRST_HOST}`)
+    throw setupError(
+      `${nodeInWords(node)} is the first host`,
+      steps(step('The first host must leave by itself.', sh`flannelette leave`, FIRST_HOST), REPLACE_FIRST_HOST),
+    )
   if (network.directory === null) throw setupError(`${nodeInWords(node)} is a member of the store`, ON_FIRST_HOST)
   return member
 }
@@ -217,7 +227,7 @@ async function deleteLease(lease: Lease, { options }: NetworkHandle): Promise<vo
   })
   if (stored === null || sameHolder(stored, lease)) return
   const message = `${subnetsInWords(lease)} belongs to ${identityInWords(stored.attributes)} now, and was left alone`
-  throw new FlanneletteError('lease-conflict', message, { remedy: 'see flannelette nodes' })
+  throw new FlanneletteError('lease-conflict', message, { remedy: LIST_NODES })
 }
 
 function awaitReturn(lease: Lease, { options }: NetworkHandle): Promise<boolean> {

@@ -1,11 +1,12 @@
 // Gives a host the subnet of its predecessor. Hosts from one image share a name, and DHCP passes addresses on, so a
 // replacement needs `--same-host`. Without that flag it becomes a new node, and is told the command.
+
 import { hostname, networkInterfaces } from 'node:os'
 import { formatAddress, formatPrefix, type Ipv4Prefix, type Ipv6Prefix, samePrefix } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { silentLog } from '../../base/log.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { FIRST_HOST, prefixed, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
 import { parseInvitedUser } from '../../config/invited-user.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
@@ -70,7 +71,10 @@ export async function succeedPredecessor(setup: HostSetup, login: EtcdOptions): 
   const { evidence, lease } = predecessor
   const blocker = loginBlocker(predecessor, setup)
   if (isSameHost && blocker !== null) {
-    throw setupError(`this login may not have the subnet of ${knownHostInWords(predecessor)}`, blocker)
+    throw setupError(
+      `the login of this host is not allowed to use the subnet of ${knownHostInWords(predecessor)}`,
+      blocker,
+    )
   }
   const isRestoredInPlace = isAfterRestore && evidence.hasAddress && evidence.hasName === true
   const hasReturned = lease === null && identifyHost(evidence) === 'same'
@@ -91,18 +95,28 @@ export function reportSuccession(succession: HostSuccession | null, { status }: 
   const host = knownHostInWords(predecessor)
   if (subnet !== formatPrefix(predecessor.subnets[0])) {
     const remedy =
-      loginBlocker(predecessor, setup) ?? `run: ${repeatedSetup(setup.record.kind.role, '--same-host').line}`
-    if (isTaken) report.warn(`this node has the new subnet ${subnet}, because that of ${host} is no longer available`)
-    else report.warn(`this node has the new subnet ${subnet}; if it replaces ${host} and needs that subnet, ${remedy}`)
+      loginBlocker(predecessor, setup) ??
+      step('Take the subnet over.', repeatedSetup(setup.record.kind.role, '--same-host'))
+    if (isTaken)
+      report.warn(`this node has the new subnet ${subnet}, because the subnet of ${host} is no longer available`)
+    else
+      report.warn(
+        steps(
+          `this node has the new subnet ${subnet}`,
+          prefixed(`If it replaces ${host} and needs that subnet, `, remedy),
+        ),
+      )
     return
   }
   if (isTaken) report.changed(`took over the subnet of ${host}`)
   if (!wasMember || isFurtherMember(STORE_DIRECTORY)) return
-  const commands = [shellCommand('flannelette', 'add-member', publicIp, 'member')]
-  if (predecessor.address !== publicIp)
-    commands.unshift(shellCommand('flannelette', 'remove-node', predecessor.address!))
+  const add = sh`flannelette add-member ${publicIp} member`
+  const command = predecessor.address === publicIp ? add : sh`flannelette remove-node ${predecessor.address!} && ${add}`
   report.warn(
-    `the member of the store at ${predecessor.address} is lost; run on the first host: ${commands.join(' && ')}`,
+    steps(
+      `the member of the store at ${predecessor.address} is lost`,
+      step('Replace that member.', command, FIRST_HOST),
+    ),
   )
 }
 
@@ -179,7 +193,7 @@ async function isRunning(
 }
 
 /** The first host makes the login that it needs. */
-function loginBlocker(predecessor: PredecessorHost, { record, options }: HostSetup): string | null {
+function loginBlocker(predecessor: PredecessorHost, { record, options }: HostSetup): Remedy | null {
   return record.kind.role === 'first' ? null : otherLoginRemedy(predecessor, options.run.etcd.username)
 }
 
@@ -202,7 +216,7 @@ function predecessorWith(
   for (const subnet of subnets) {
     const range = ranges[familyOf(subnet.address)]
     if (range !== null && fitsRange(range, subnet)) continue
-    throw usageError(`${formatPrefix(subnet)} is not a subnet of this network`, 'check --subnet and --network')
+    throw usageError(`${formatPrefix(subnet)} is not a subnet of this network`, 'Check --subnet and --network.')
   }
   if (own.subnets !== null && samePrefix(own.subnets[0], subnets[0])) return null
   const holder = known.find(
@@ -212,8 +226,11 @@ function predecessorWith(
   const evidence = compareHosts(own, host)
   if (host.name === null || host.isAwaited) return { ...host, evidence: { ...evidence, hasName: true } }
   if (evidence.hasName || evidence.hasAddress) return { ...host, evidence }
-  const remove = shellCommand('flannelette', 'remove-node', formatPrefix(subnets[0]))
-  throw setupError(`${knownHostInWords(host)} has that subnet`, `if that host is gone for good, run first: ${remove}`)
+  const remove = step(
+    'If that host is gone for good, remove it first.',
+    sh`flannelette remove-node ${formatPrefix(subnets[0])}`,
+  )
+  throw setupError(`${knownHostInWords(host)} has that subnet`, remove)
 }
 
 /** The least of IPv6. The daemon writes the real MTU before it is ready. */
@@ -237,7 +254,7 @@ async function startWithSubnets(predecessor: PredecessorHost, setup: HostSetup, 
     const { report } = setup.request
     // The node is stopped, so the command must go on to its start.
     await releaseLease(setup.options.run, report).catch((error: Error) => {
-      report.warn(`the present lease of this node stays: ${error.message}`)
+      report.warn(`the current lease of this node stays: ${error.message}`)
     })
     state.writeLease(withSubnets(persisted, subnets))
   }

@@ -3,6 +3,7 @@
 import { hostname } from 'node:os'
 import type { Prefix } from '../../../dataplane/index.ts'
 import { isHostName } from '../../base/host-name.ts'
+import { placeholder, sh, step, steps } from '../../base/remedy.ts'
 import { pluralize } from '../../base/text.ts'
 import { invitedUser, parseInvitedUser } from '../../config/invited-user.ts'
 import type { RunOptions } from '../../config/options.ts'
@@ -48,7 +49,13 @@ export async function disableSharedLogin(request: DisableRequest): Promise<Disab
   const nodes = await listAdmittedNodes(root)
   const dependent = nodes.filter((node) => node.admitted === 'shared-token' && !isOwnNode(node, own))
   if (dependent.length > 0 && !request.isForced) {
-    const remedy = 'change each with flannelette invite NAME, or add --force: they lose their access to the store'
+    const remedy = steps(
+      step(
+        'Invite each of these nodes, and join it again with its invitation.',
+        sh`flannelette invite ${placeholder('NAME')}`,
+      ),
+      'Or add --force, and these nodes lose their access to the store.',
+    )
     throw setupError(`the shared login is in use by ${nodesInWords(dependent)}`, remedy)
   }
   const loss = dependent.length === 0 ? '' : `, and cut ${nodesInWords(dependent)} off the store`
@@ -62,7 +69,13 @@ export async function disableSharedLogin(request: DisableRequest): Promise<Disab
   // This key goes last: as long as it exists, a repetition does all steps again.
   await asRoot(root, deleteNodePassword)
   await noteLimitation(directory, report)
-  if (dependent.length > 0) report.warn('the leases of those nodes stay for now; flannelette remove-node frees one')
+  if (dependent.length > 0)
+    report.warn(
+      step(
+        'The leases of those nodes stay for now. To free a lease, remove its node.',
+        sh`flannelette remove-node ${placeholder('NAME')}`,
+      ),
+    )
   return 'disabled'
 }
 
@@ -82,8 +95,11 @@ export async function sharedTokenOf(
   if (!(await asRoot(rootOptions(directory), hasSharedLogin))) return null
   if (!isInviteOnly) return token
   throw setupError(
-    'the network exists with a shared token',
-    'leave out --invite-only, then: flannelette token --disable',
+    'the network already exists, and has a shared token',
+    steps(
+      'Repeat this command without --invite-only.',
+      step('Then disable the shared token.', sh`flannelette token --disable`),
+    ),
   )
 }
 

@@ -1,5 +1,6 @@
 // Restarts the etcd of the first host. etcd checks the rights of a watch only when it is opened, and has no call that ends the
 // watch of another client. So a deleted user reads on until its connection breaks.
+import { sh, step } from '../../base/remedy.ts'
 import { run } from '../../host/command.ts'
 import type { Report } from '../changes/report.ts'
 import { STORE_SERVICE } from '../services/service.ts'
@@ -15,12 +16,20 @@ const RESTART_LIMIT_MS = 120_000
 /** Ends the watches that deleted users have opened, and says where that is left to the operator. */
 export async function endOpenWatches(directory: string, report: Report): Promise<void> {
   const { members } = await asRoot(rootOptions(directory), ({ cluster }) => cluster.memberList({}))
-  const until = 'a watch that the removed login has opened receives changes until'
+  const until = 'A watch that the removed login has opened still receives changes until'
   if (await restartStore(directory)) report.changed(`restarted ${STORE_SERVICE}, which has closed all open watches`)
-  else report.warn(`${until} etcd is restarted; in the foreground: Ctrl-C, then flannelette init`)
+  else
+    report.warn(
+      step(
+        `${until} etcd is restarted. If etcd runs in the foreground, press Ctrl-C and start it again.`,
+        sh`flannelette init`,
+      ),
+    )
   if (members.length === 1) return
-  const restart = `systemctl restart ${STORE_SERVICE}`
-  report.warn(`at a further member, ${until} that member is restarted; on each, one after the other: ${restart}`)
+  const restart = sh`systemctl restart ${STORE_SERVICE}`
+  report.warn(
+    step(`${until} its member is restarted. Restart the other members one at a time.`, restart, 'each other member'),
+  )
 }
 
 /** Resolves with false if systemd does not run this store; else when the store answers again. */

@@ -97,7 +97,7 @@ export class MemberAddress {
   async #addressOf(name: string, families: Family): Promise<string> {
     const request = { families, podPrefixes: [], previous: [] }
     const underlay = await selectUnderlay({ ifaces: [name], ifaceRegexes: [] }, request).catch((cause: Error) => {
-      const remedy = `bring ${name} up; to move the store to the node's interface instead, remove ${this.#interfaceFile}`
+      const remedy = `Bring ${name} up. To move the store to the node's interface instead, remove ${this.#interfaceFile}.`
       throw setupError(cause.message, remedy)
     })
     return formatAddress(underlay.addresses[0])

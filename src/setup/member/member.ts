@@ -1,12 +1,14 @@
 // The parts of `join` and `leave` for a host that runs a further member of the store.
+
 import { existsSync } from 'node:fs'
 import { formatAddress } from '../../../dataplane/index.ts'
 import { removeEmptyDirectory } from '../../base/directories.ts'
 import { inOneLine } from '../../base/errors.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { FIRST_HOST, placeholder, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
 import type { RunOptions } from '../../config/options.ts'
 import { KnownMembers } from '../../model/state/store-members.ts'
+import { RESTORE_BACKUP } from '../changes/common-steps.ts'
 import { setupError } from '../changes/record.ts'
 import type { Report } from '../changes/report.ts'
 import type { HostSetup } from '../node/host-setup.ts'
@@ -65,8 +67,10 @@ export async function becomeMember(setup: HostSetup, folder: string): Promise<vo
   const node = nodeEtcd(setup.options.run)
   const written = readMemberFolder(source, node)
   if (existsSync(STORE_DIRECTORY) && (isNew || keyIdIn(source) !== keyIdIn(STORE_DIRECTORY))) {
-    const remedy = isNew ? 'move it away' : 'to replace that member, run flannelette leave --member-only first'
-    throw setupError(`${STORE_DIRECTORY} has another member or store`, remedy)
+    const remedy = isNew
+      ? 'Move that folder away.'
+      : step('To replace that member, remove it first.', sh`flannelette leave --member-only`)
+    throw setupError(`${STORE_DIRECTORY} already holds another member or store`, remedy)
   }
   const login = memberOptions(source, node)
   const member = await checkMember(written, await loginToCheck(written, login, node), etcd)
@@ -106,7 +110,17 @@ async function refuseNewMember(member: ListedMember, { publicIp }: RunOptions): 
   const { address, hasStarted, port } = member
   if (!isOwnAddress(address) && (publicIp === undefined || formatAddress(publicIp) !== address)) {
     const message = `the folder is for the host with the address ${address}, which this host does not have`
-    throw setupError(message, 'copy it to that host, or repeat flannelette add-member with an address of this one')
+    throw setupError(
+      message,
+      steps(
+        `Copy the folder to ${address}.`,
+        step(
+          'Or write a new folder for an address of this host.',
+          sh`flannelette add-member ${placeholder('ADDRESS')} ${placeholder('NEW_FOLDER')}`,
+          FIRST_HOST,
+        ),
+      ),
+    )
   }
   if (hasStarted) throw unknownMember(member)
   await refuseBusyPorts(storePorts(port))
@@ -135,12 +149,19 @@ async function promote(setup: HostSetup, login: EtcdOptions, { id, address, port
     await leaveStore(STORE_DIRECTORY, login).then(
       () =>
         report.note(
-          `to try again, repeat on the first host: ${shellCommand('flannelette', 'add-member', address, 'NEW-FOLDER')}`,
+          step(
+            'To try again, write a new folder.',
+            sh`flannelette add-member ${address} ${placeholder('NEW_FOLDER')}`,
+            FIRST_HOST,
+          ),
         ),
       () => {
         setup.record.commit()
         report.warn(
-          'the member stays, because the store does not answer; repeat this command, or run flannelette leave --member-only',
+          steps(
+            'the member stays, because the store does not answer',
+            step('Repeat this command, or remove the member.', sh`flannelette leave --member-only`),
+          ),
         )
       },
     )
@@ -186,23 +207,35 @@ export async function withdrawMember(
 export function planFailedWithdrawal(
   cause: Error,
   member: Readonly<{ isFirst: boolean; knownMembers: number; hasNoLogin: boolean; isForced: boolean }>,
-): { data: 'delete' | 'keep'; warning?: string } {
+): { data: 'delete' | 'keep'; warning?: Remedy } {
   const { isFirst, knownMembers, hasNoLogin, isForced } = member
   // The only member need not run to be deleted.
   if (isFirst && knownMembers < 2) return { data: 'delete' }
   const message = `this host stays a member of the store: ${cause.message}`
   // A first host with version 0.3.0 gives a member no login, and publishes no members. Its store may need this vote.
   if (hasNoLogin || (!isFirst && knownMembers === 0 && !isForced)) {
-    const cure =
-      'upgrade flannelette on the first host, then run flannelette join with a token and flannelette leave --delete-store here'
-    return { data: 'keep', warning: `${message}; its etcd and ${STORE_DIRECTORY} are kept; to remove them, ${cure}` }
+    const warning = steps(
+      message,
+      `Its etcd and ${STORE_DIRECTORY} are kept. To remove them, first upgrade flannelette on the first host.`,
+      step('Then join again.', sh`flannelette join ${placeholder('ADDRESS')} --token ${placeholder('TOKEN')}`),
+      step('Then leave, and delete the member.', sh`flannelette leave --delete-store`),
+    )
+    return { data: 'keep', warning }
   }
   if (!isForced)
-    throw setupError(message, 'start the other members, or add --force, which may cost the store its quorum')
+    throw setupError(message, 'Start the other members. Or add --force, which may cost the store its quorum.')
+  const address = placeholder('ADDRESS')
   const remedy = isFirst
-    ? 'flannelette init --restore on a member removes it'
-    : 'if the first host still lists it, remove it there with flannelette remove-node ADDRESS, or replace it with flannelette add-member'
-  return { data: 'delete', warning: `${message}; ${remedy}` }
+    ? step('To remove this host from the store, restore a backup.', RESTORE_BACKUP, 'another member')
+    : steps(
+        step(
+          'If the first host still lists this member, remove it.',
+          sh`flannelette remove-node ${address}`,
+          FIRST_HOST,
+        ),
+        step('Or replace it.', sh`flannelette add-member ${address} ${placeholder('NEW_FOLDER')}`, FIRST_HOST),
+      )
+  return { data: 'delete', warning: steps(message, remedy) }
 }
 
 /** A copy may have the address that its original had when the disk was copied. */
@@ -217,6 +250,6 @@ async function detectCloneOfMovedMember(login: EtcdOptions): Promise<Error | nul
 
 function loginToLeave(node: RunOptions | null): EtcdOptions {
   if (hasStore(STORE_DIRECTORY)) return rootOptions(STORE_DIRECTORY)
-  if (node === null) throw new Error('only a host that has joined can reach it')
+  if (node === null) throw new Error('only a host that has joined can reach the store')
   return memberOptions(STORE_DIRECTORY, nodeEtcd(node))
 }

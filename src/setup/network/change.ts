@@ -1,7 +1,8 @@
 // `flannelette network set` and `undo`: check a new network config, say what it means, and write it.
 
 import { formatPrefix } from '../../../dataplane/index.ts'
-import { FlanneletteError, inOneLine, usageError } from '../../base/errors.ts'
+import { FlanneletteError, usageError } from '../../base/errors.ts'
+import { placeholder, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { namedFew, pluralize } from '../../base/text.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
 import type { DecodedConfig } from '../../config/check-network-config.ts'
@@ -19,6 +20,7 @@ import { hubCandidates } from '../../model/status/hub.ts'
 import type { LeaseStatus } from '../../model/status/lease-status.ts'
 import { addressAndName } from '../../model/status/node-names.ts'
 import type { HostChoice } from '../../model/status/start-facts.ts'
+import { LIST_NODES, SET_KEYS, SHOW_CONFIG } from '../changes/common-steps.ts'
 import { setupError } from '../changes/record.ts'
 import type { PortCheck } from '../ports/new-tunnel-port.ts'
 import type { LastChange, ReadConfig, StoredConfig } from '../store/network/stored-config.ts'
@@ -30,7 +32,7 @@ const ETHERNET_MTU_BYTES = 1500
 
 export interface ChangePlan {
   readonly changes: readonly ConfigChange[]
-  readonly effects: readonly string[]
+  readonly effects: readonly Remedy[]
   /** The nodes that keep the old config until their daemon is restarted. */
   readonly restartNeeded: readonly string[]
   /** True if containers lose addresses, which needs the operator's consent. */
@@ -94,7 +96,7 @@ export async function undoLastChange(request: ChangeRequest): Promise<ChangeResu
   if (last !== null && !isInForce(last, read.text) && configChanges(read.text, last.before).length > 0) {
     throw setupError(
       'another program has changed the network config after the last network set, and an undo would discard that',
-      'read it with flannelette network show, and change keys with flannelette network set',
+      steps(SHOW_CONFIG, step('Then change the keys yourself.', SET_KEYS)),
     )
   }
   return change(read, last?.before ?? read.text, 'undo', request)
@@ -144,12 +146,12 @@ function requireOneHub(hub: string, nodes: readonly LeaseStatus[]): void {
   const candidates = hubCandidates(hub, nodes).map(addressAndName)
   if (candidates.length === 1) return
   if (candidates.length === 0) {
-    const remedy = 'give a name or an address that flannelette nodes lists; the hub must have joined'
+    const remedy = steps('Give the name or the address of a node that has already joined.', LIST_NODES)
     throw usageError(`no node has the name or the public address ${hub}`, remedy)
   }
   throw usageError(
     `the hub ${hub} may be any of ${namedFew(candidates)}`,
-    'give a name or an address that only one has',
+    'Give a name or an address that only one node has.',
   )
 }
 
@@ -184,7 +186,7 @@ async function tryOnHost(rawConfig: string, kind: 'set' | 'undo', { checkStart, 
     if (kind === 'undo') {
       return {
         interfaceBytes: ETHERNET_MTU_BYTES,
-        warnings: [`This host cannot use that config: ${inOneLine(cause)}.`],
+        warnings: [steps(`This host cannot use that config: ${cause.message}.`, cause.remedy)],
         isClosedHere: false,
       }
     }
@@ -217,7 +219,10 @@ function refuseStranding(leases: readonly Lease[], { before, after, mayDropIpv6 
     )
     throw setupError(
       `the change would strand ${pluralize(stranded.length, 'lease')}: ${namedFew(listed)}`,
-      'choose values that keep these subnets, or free them first with flannelette remove-node',
+      steps(
+        'Choose values that keep these subnets.',
+        step('Or remove each of these nodes first.', sh`flannelette remove-node ${placeholder('NAME')}`),
+      ),
     )
   }
   // A lease has all its subnets in its key. Its node writes the new key with an expiry, and an invited host may not write it.
@@ -226,8 +231,12 @@ function refuseStranding(leases: readonly Lease[], { before, after, mayDropIpv6 
   if (reservations.length === 0) return
   const listed = reservations.map((lease) => described(lease, nameOf(lease)))
   throw setupError(
-    `other address families would strand ${pluralize(reservations.length, 'reservation')}: ${namedFew(listed)}`,
-    'let the hosts join that flannelette status names; free the others with flannelette remove-node, and invite or reserve them again after the change',
+    `changing the address families would strand ${pluralize(reservations.length, 'reservation')}: ${namedFew(listed)}`,
+    steps(
+      step('Find the hosts that have not joined yet, and join them first.', sh`flannelette status`),
+      step('Free each remaining reservation.', sh`flannelette remove-node ${placeholder('NAME')}`),
+      'After the change, invite those hosts or reserve their subnets again.',
+    ),
   )
 }
 

@@ -2,6 +2,7 @@
 
 import { usageError } from '../../base/errors.ts'
 import { isJsonObject, parseJsonObject } from '../../base/json-object.ts'
+import { placeholder, sh, step } from '../../base/remedy.ts'
 import { nearest } from '../../base/text.ts'
 import { backendNamed } from '../../config/backend-rows.ts'
 import { BACKEND_DECODERS } from '../../config/decode-backend.ts'
@@ -33,14 +34,14 @@ export function parseAssignments(words: readonly string[]): KeyAssignment[] {
     const [, backend, name, text = ''] = ASSIGNMENT.exec(word.trim()) ?? []
     if (backend === undefined && name?.toLowerCase() === 'backend') {
       const type = backendNamed(text.toLowerCase())?.type ?? 'NAME'
-      throw usageError('Backend is an object, whose keys are set one by one', `write Backend.Type=${type}`)
+      throw usageError('Backend is an object, whose keys are set one by one', `Write Backend.Type=${type}.`)
     }
     if (name !== undefined) return { isOfBackend: backend !== undefined, name, text }
-    throw usageError(`argument ${index + 1} is not KEY=VALUE`, 'write it without blanks, such as Backend.MTU=1400')
+    throw usageError(`argument ${index + 1} is not KEY=VALUE`, 'Write it without spaces, for example Backend.MTU=1400.')
   })
   const keys = assignments.map((assignment) => keyOf(assignment).toLowerCase())
   const repeated = assignments.find((_, index) => keys.indexOf(keys[index]!) !== index)
-  if (repeated !== undefined) throw usageError(`${keyOf(repeated)} is given twice`, 'give it once')
+  if (repeated !== undefined) throw usageError(`${keyOf(repeated)} is given twice`, 'Give each key only once.')
   return assignments
 }
 
@@ -55,7 +56,10 @@ export function isPsk({ isOfBackend, name }: KeyAssignment): boolean {
 export function editConfig(rawConfig: string, assignments: readonly KeyAssignment[]): string {
   const config: Fields | null = parseJsonObject(rawConfig)
   if (config === null) {
-    throw setupError('the network config in etcd is not a JSON object', 'write a whole config with etcdctl put')
+    throw setupError(
+      'the network config in etcd is not a JSON object',
+      step('Write a complete config.', sh`etcdctl put ${placeholder('PREFIX')}/config ${placeholder('JSON')}`),
+    )
   }
   const before = JSON.stringify(config)
   const ofBackend = assignments.filter(({ isOfBackend }) => isOfBackend)
@@ -76,7 +80,7 @@ function editBackend(config: Fields, assignments: readonly KeyAssignment[]): voi
   const type = assignments.find(isType)?.text.toLowerCase() ?? typeOf(backend)
   const keys = Object.entries(BACKEND_DECODERS).find(([known]) => known === type)?.[1].keys
   if (keys === undefined) {
-    throw usageError('Backend.Type names no backend', `use one of ${Object.keys(BACKEND_DECODERS).join(', ')}`)
+    throw usageError('Backend.Type is not a known backend', `Use one of ${Object.keys(BACKEND_DECODERS).join(', ')}.`)
   }
   if (type !== typeOf(backend)) changeType(backend, type, keys, read(config, 'EnableIPv6') === true)
   for (const assignment of assignments) {
@@ -126,10 +130,10 @@ function assign(fields: Fields, assignment: KeyAssignment, keys: FieldKinds, own
 
 function keyRemedy({ isOfBackend, name }: KeyAssignment, keys: FieldKinds): string {
   const owners = Object.entries(BACKEND_DECODERS).filter(([, decoder]) => spellingIn(decoder.keys, name) !== undefined)
-  if (!isOfBackend && owners.length > 0) return `did you mean Backend.${name}?`
-  if (owners.length === 1) return `it needs Backend.Type=${owners[0]![0]}`
+  if (!isOfBackend && owners.length > 0) return `Did you mean Backend.${name}?`
+  if (owners.length === 1) return `That key needs Backend.Type=${owners[0]![0]}.`
   const close = nearest(name, Object.keys(keys))
-  return close === null ? `its keys are ${Object.keys(keys).join(', ')}` : `did you mean ${close}?`
+  return close === null ? `Its keys are ${Object.keys(keys).join(', ')}.` : `Did you mean ${close}?`
 }
 
 /** A text that is not of its kind stays a string, so that the check of the config says what the key needs. */
@@ -184,7 +188,7 @@ export function newConfigText({ network, backend, ipv6Network, hasIpv6Hosts = tr
   if (backendNamed(backend)?.families.includes('ipv6') === false) {
     throw usageError(
       `--backend ${backend} carries no IPv6`,
-      'choose vxlan, wireguard or host-gw, or leave --ipv6-network out',
+      'Choose vxlan, wireguard or host-gw, or omit --ipv6-network.',
     )
   }
   const overIpv4 = hasIpv6Hosts ? null : keysOverIpv4(backend)

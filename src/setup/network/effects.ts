@@ -27,7 +27,7 @@ function agreementOf({ leaseType, encapsulation, vni, port, groupPolicy = false,
 function gapEffect(before: BackendConfig, after: BackendConfig): string {
   const gap = isDeepStrictEqual(agreementOf(before), agreementOf(after))
     ? 'Each node may lose packets for a few seconds while it applies the change.'
-    : 'Pods on two nodes do not reach each other from when the first applies the change until the second has.'
+    : 'Pods on two nodes cannot reach each other while only one of the nodes has applied the change.'
   return `Containers keep their addresses. ${gap}`
 }
 
@@ -41,8 +41,8 @@ function mtuEffects(before: BackendConfig, after: BackendConfig, interfaceBytes:
     overlayBytes < old ? ': their host fragments larger packets, or refuses them by ICMP, which TCP follows' : ''
   return [
     `On an interface with an MTU of ${interfaceBytes}, new containers get an MTU of ${overlayBytes} in place of ${old}. ` +
-      `Running containers keep theirs until they are created again${tooLarge}. ` +
-      'The network of flannelette podman-network or docker-network takes the new MTU when you remove all its containers, and repeat that command. With docker-opts, Docker takes it at its next start.',
+      `Running containers keep the old MTU until they are created again${tooLarge}. ` +
+      'If you use podman-network or docker-network, remove all its containers and repeat that command to apply the new MTU. With docker-opts, Docker takes it at its next start.',
     ...(warning === null ? [] : [`${warning}.`]),
   ]
 }
@@ -90,7 +90,7 @@ function hostEffects(before: BackendConfig, after: BackendConfig): string[] {
     effects.push(`The backend ${type} has no tunnel: ${need}.`)
   }
   if (needsIpv6Hosts(after) && !needsIpv6Hosts(before))
-    effects.push('Each host needs an IPv6 address that the others reach.')
+    effects.push('Each host needs an IPv6 address that the other hosts can reach.')
   return effects
 }
 

@@ -4,7 +4,7 @@ import { existsSync, mkdtempSync, renameSync } from 'node:fs'
 import { silentLog } from '../../base/log.ts'
 import { orNull } from '../../base/or-null.ts'
 import { readOwnFile } from '../../base/own-file.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { FIRST_HOST, placeholder, sh, step, steps } from '../../base/remedy.ts'
 import { sanitize } from '../../base/text.ts'
 import { parseInvitedUser } from '../../config/invited-user.ts'
 import { answersPing } from '../../host/address-in-use.ts'
@@ -16,6 +16,7 @@ import { readSetupRole } from '../../model/state/setup-record.ts'
 import { StateDirectory } from '../../model/state/state-directory.ts'
 import { hostIn, KnownMembers } from '../../model/state/store-members.ts'
 import type { SetupRole } from '../../model/status/setup-role.ts'
+import { LEAVE_FIRST } from '../changes/common-steps.ts'
 import { setupError } from '../changes/record.ts'
 import { undoChange } from '../changes/undo.ts'
 import { recordMember } from '../member/store-services.ts'
@@ -67,7 +68,14 @@ async function refuseOtherUnderlay({ own, first, peers }: RememberedNetwork, sto
   const address = identityInWords(store.first.lease.attributes)
   throw setupError(
     `the network runs over ${sanitize(before)}, and the first host now has ${address}, which is behind ${sanitize(now)}`,
-    `if that is intended, add --iface ${sanitize(now)}; otherwise name the interface of the network on the first host: flannelette init --iface NAME`,
+    steps(
+      `If that is intended, add --iface ${sanitize(now)}.`,
+      step(
+        'Otherwise move the first host to the interface of the network.',
+        sh`flannelette init --iface ${placeholder('NAME')}`,
+        FIRST_HOST,
+      ),
+    ),
   )
 }
 
@@ -122,8 +130,9 @@ export async function retireMember(setup: HostSetup): Promise<void> {
   if (existsSync(STORE_DIRECTORY)) {
     const aside = mkdtempSync(`${STORE_DIRECTORY}.old-`)
     renameSync(STORE_DIRECTORY, aside)
-    request.report.changed(
-      `stopped the member of the old store; to delete its data and keys: ${shellCommand('rm', '-r', aside)}`,
+    request.report.changed('stopped the member of the old store')
+    request.report.note(
+      step('When you no longer need the data and keys of the old member, delete them.', sh`rm -r ${aside}`),
     )
   }
   await undo([STORE_DIRECTORY])
@@ -150,7 +159,7 @@ export async function readRememberedNetwork(
   const state = new StateDirectory(stateDirectory, silentLog)
   const persisted = state.readLease()
   if (persisted === null || persisted.isLost) {
-    throw setupError('this node has no subnet that it could keep', 'run flannelette leave, and join again')
+    throw setupError('this node has no subnet that it could keep', steps(LEAVE_FIRST, 'Then join again.'))
   }
   const { lease: own, config } = persisted
   const peers = state

@@ -1,8 +1,9 @@
 // Decides whether a node can change to the store that `init` has made after the loss of the first host. The node must keep its
 // subnets and its encryption. It may not write the network config, so each refusal names commands for the first host.
+
 import { formatPrefix, samePrefix, type UnderlayAddress } from '../../../dataplane/index.ts'
 import { orNull } from '../../base/or-null.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { type Command, FIRST_HOST, placeholder, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { configChanges } from '../../config/config-changes.ts'
 import { encryptionLoss, isEncrypted, presharedKeyOf } from '../../config/encryption.ts'
 import type { Invitee } from '../../config/invited-user.ts'
@@ -22,6 +23,7 @@ import { sameTunnelEnd } from '../../model/lease/own-lease.ts'
 import { strandedSubnets } from '../../model/lease/stranded.ts'
 import { isVacant } from '../../model/lease/vacant-lease.ts'
 import { inviteAgain } from '../../model/status/setup-remedies.ts'
+import { THEN_REPEAT } from '../changes/common-steps.ts'
 import { setupError } from '../changes/record.ts'
 import { type ListedNode, nodeInWords } from '../store/network/node-list.ts'
 
@@ -50,11 +52,18 @@ export interface NewStore {
 export interface StoreChange {
   /** The leases of peers that the new store is to get. */
   readonly peers: readonly Lease[]
-  readonly warnings: readonly string[]
+  readonly warnings: readonly Remedy[]
 }
 
-const ON_FIRST = 'repeat this command after you have run on the first host:'
-const GIVE_UP_SUBNET = 'to get a new subnet instead, run flannelette leave, and join again'
+const GIVE_UP_SUBNET = step(
+  'To get a new subnet instead, leave the network and then join again.',
+  sh`flannelette leave`,
+)
+
+/** Returns the advice to run a command on the first host, and then to repeat the join. */
+function fixOnFirstHost(sentence: string, command: Command | null): Remedy {
+  return steps(command === null ? sentence : step(sentence, command, FIRST_HOST), THEN_REPEAT)
+}
 
 /** @throws FlanneletteError `setup-failed` */
 export function planStoreChange(remembered: RememberedNetwork, store: NewStore): StoreChange {
@@ -62,18 +71,22 @@ export function planStoreChange(remembered: RememberedNetwork, store: NewStore):
   refuseTakenSubnet(remembered, store)
   refuseOtherInvitation(remembered, store)
   refuseWeakerConfig(remembered, store)
-  const warnings: string[] = []
+  const warnings: Remedy[] = []
   if (encryptionLoss(remembered.config, store.config) === 'psk') {
-    warnings.push('the new store has another PSK, so this node reaches only the nodes that have joined it')
+    warnings.push('the new store has a different PSK, so this node reaches only the nodes that have joined it')
   }
   // A store that has the memory of another node knows more than a node that may have been off for months.
   const isFilled = remembered.wasFirst || hasOtherNodes(remembered, store) || isOnSurvivor(remembered, store)
   if (isFilled) return { peers: [], warnings }
 
   const reclaim = commandToReclaim(remembered, store)
-  if (reclaim !== null) warnings.push(`the first host had another subnet; to get it back, run there: ${reclaim}`)
+  if (reclaim !== null)
+    warnings.push(
+      step('The first host used to have a different subnet. You can give it that subnet back.', reclaim, FIRST_HOST),
+    )
   const set = commandToSet(store.config, remembered.config)
-  if (set !== null) warnings.push(`the network had another config; to get it back, run on the first host: ${set}`)
+  if (set !== null)
+    warnings.push(step('The network used to have a different config. You can restore that config.', set, FIRST_HOST))
   // An invited host may write only its own lease.
   const peers = store.invitee === null ? remembered.peers.filter((peer) => isAvailable(peer, store)) : []
   return { peers, warnings }
@@ -92,8 +105,11 @@ function refuseUnrelatedStore({ wasFirst, peers }: RememberedNetwork, { nodes }:
     nodes.some(({ lease }) => sameSubnet(lease, peer) && (sameHolder(lease, peer) || sameTunnelEnd(lease, peer)))
   if (peers.some(hasMoved)) return
   throw setupError(
-    'this host runs the store of other nodes, and none of them is in the store of that token',
-    'check the token, or let those nodes join first; flannelette remove-node removes one that is gone',
+    'this host runs the store of other nodes, and none of them has joined the store that the token belongs to',
+    steps(
+      'Check the token, or join those nodes to the new store first.',
+      step('If one of those nodes is gone, remove it.', sh`flannelette remove-node ${placeholder('NAME')}`),
+    ),
   )
 }
 
@@ -108,13 +124,19 @@ function refuseOtherRanges(remembered: RememberedNetwork, store: NewStore): void
   const message = `the subnet ${formatPrefix(stranded)} of this node does not fit the network config of the new store`
   const ranges = parseNetworkConfig(remembered.config)
   if (store.nodes.every(({ lease }) => fitsNetwork(ranges, lease))) {
-    throw setupError(message, `${ON_FIRST} ${commandToSet(store.config, remembered.config)}`)
+    throw setupError(
+      message,
+      fixOnFirstHost('Restore the previous network config.', commandToSet(store.config, remembered.config)),
+    )
   }
   if (hasOtherNodes(remembered, store)) throw setupError(`${message}, which has other nodes`, GIVE_UP_SUBNET)
-  const commands = `flannelette leave --delete-store && ${commandToInit(store.config, remembered.config)}`
+  const recreate = sh`flannelette leave --delete-store && ${commandToInit(store.config, remembered.config)}`
   throw setupError(
     message,
-    `create that store again, with any further flags of its init, and repeat this command with the new token; on the first host: ${commands}`,
+    steps(
+      step('Create the new store again. Add any other flags that you gave to its init.', recreate, FIRST_HOST),
+      'Then repeat this command with the new token.',
+    ),
   )
 }
 
@@ -124,11 +146,12 @@ function refuseTakenSubnet(remembered: RememberedNetwork, store: NewStore): void
   if (rival === undefined) return
   const message = `in the new store, ${nodeInWords(rival)} has the subnet of this node`
   if (rival === store.first) {
-    const reclaim = commandToReclaim(remembered, store) ?? 'flannelette init --same-host --subnet FREE-SUBNET'
-    throw setupError(message, `${ON_FIRST} ${reclaim}`)
+    const reclaim =
+      commandToReclaim(remembered, store) ?? sh`flannelette init --same-host --subnet ${placeholder('FREE_SUBNET')}`
+    throw setupError(message, fixOnFirstHost('Move the first host to a different subnet.', reclaim))
   }
-  const remove = shellCommand('flannelette', 'remove-node', subnetTexts(rival.lease)[0]!)
-  throw setupError(message, `${GIVE_UP_SUBNET}; if no host uses that lease, ${ON_FIRST} ${remove}`)
+  const remove = sh`flannelette remove-node ${subnetTexts(rival.lease)[0]!}`
+  throw setupError(message, steps(fixOnFirstHost('If no host uses that lease, free it.', remove), GIVE_UP_SUBNET))
 }
 
 function refuseOtherInvitation({ own }: RememberedNetwork, { invitee, nodes }: NewStore): void {
@@ -136,15 +159,18 @@ function refuseOtherInvitation({ own }: RememberedNetwork, { invitee, nodes }: N
   const subnets = subnetTexts(own)
   const reserved = nodes.find((node) => isReservedFor(invitee, node))
   if (reserved !== undefined && subnets.every((subnet) => subnetTexts(reserved.lease).includes(subnet))) return
-  const commands = `${shellCommand('flannelette', 'remove-node', invitee.name)} && ${inviteAgain(invitee.name, subnets).line}`
+  const replace = sh`flannelette remove-node ${invitee.name} && ${inviteAgain(invitee.name, subnets)}`
   throw setupError(
     `this node has ${subnets.join(' and ')}, and the invitation is for another subnet`,
-    `unless another host uses that invitation, repeat this command with the token that this prints on the first host: ${commands}`,
+    steps(
+      step('Unless another host uses that invitation, replace it.', replace, FIRST_HOST),
+      'Then repeat this command with the new token.',
+    ),
   )
 }
 
 function refuseWeakerConfig({ config }: RememberedNetwork, store: NewStore): void {
-  const remedy = `${ON_FIRST} ${commandToSet(store.config, config)}`
+  const remedy = fixOnFirstHost('Restore the encryption settings of the network.', commandToSet(store.config, config))
   if (encryptionLoss(config, store.config) === 'encryption') {
     throw setupError('this node encrypts, and the network of the new store does not', remedy)
   }
@@ -154,7 +180,7 @@ function refuseWeakerConfig({ config }: RememberedNetwork, store: NewStore): voi
 }
 
 /** Returns `null` if the first host has its earlier subnets, or cannot get them. */
-function commandToReclaim({ first }: RememberedNetwork, store: NewStore): string | null {
+function commandToReclaim({ first }: RememberedNetwork, store: NewStore): Command | null {
   if (first === null || store.first === null || sameSubnet(first, store.first.lease)) return null
   if (strandedSubnets(parseNetworkConfig(store.config), first).length > 0) return null
   const isTaken = store.nodes.some(
@@ -163,7 +189,7 @@ function commandToReclaim({ first }: RememberedNetwork, store: NewStore): string
       collide(node.lease, leaseKey(first)) &&
       identityInWords(node.lease.attributes) !== identityInWords(first.attributes),
   )
-  return isTaken ? null : shellCommand('flannelette', 'init', '--same-host', '--subnet', subnetTexts(first).join(','))
+  return isTaken ? null : sh`flannelette init --same-host --subnet ${subnetTexts(first).join(',')}`
 }
 
 /** The lease of this node may be there already: from a peer that has joined, or from `invite`. */
@@ -190,7 +216,7 @@ function isAvailable(peer: Lease, { config, nodes }: NewStore): boolean {
  * The node may not write the config itself, because a config can name programs that all nodes run as root. The command never
  * weakens the encryption of `stored`. It makes a new PSK in place of the remembered one, which must not be printed.
  */
-function commandToSet(stored: string, remembered: string): string | null {
+function commandToSet(stored: string, remembered: string): Command | null {
   const keepsBackend = encryptionLoss(stored, remembered) === 'encryption'
   const hasOtherType = parseNetworkConfig(stored).backendType !== parseNetworkConfig(remembered).backendType
   const words = configChanges(stored, remembered).flatMap(({ key, after }) => {
@@ -200,11 +226,11 @@ function commandToSet(stored: string, remembered: string): string | null {
       if (hasOtherType && after === null) return []
     }
     // A long value is cut off, and is no JSON then.
-    const value = after === null ? '' : (orNull(() => String(JSON.parse(after))) ?? 'VALUE')
-    return `${key}=${value}`
+    const value = after === null ? '' : orNull(() => String(JSON.parse(after)))
+    return value === null ? sh`${key}=${placeholder('VALUE')}` : `${key}=${value}`
   })
-  const set = shellCommand('flannelette', 'network', 'set', ...words)
-  if (lacksPresharedKey(stored, remembered)) return `openssl rand -base64 32 | ${set} Backend.PSK=-`
+  const set = sh`flannelette network set ${words}`
+  if (lacksPresharedKey(stored, remembered)) return sh`openssl rand -base64 32 | ${set} Backend.PSK=-`
   return words.length === 0 ? null : set
 }
 
@@ -213,11 +239,11 @@ function lacksPresharedKey(stored: string, remembered: string): boolean {
 }
 
 /** Returns the `init` of a store with the remembered pod networks. */
-function commandToInit(stored: string, remembered: string): string {
+function commandToInit(stored: string, remembered: string): Command {
   const { ipv4, ipv6 } = parseNetworkConfig(remembered)
   const flags: string[] = []
   if (ipv4 !== null) flags.push('--network', formatPrefix(ipv4.network))
   if (ipv6 !== null) flags.push('--ipv6-network', formatPrefix(ipv6.network))
   if (isEncrypted(stored) || isEncrypted(remembered)) flags.push('--backend', 'wireguard')
-  return shellCommand('flannelette', 'init', ...flags)
+  return sh`flannelette init ${flags}`
 }

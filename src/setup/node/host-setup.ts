@@ -6,7 +6,7 @@ import { isDirectory } from '../../base/directories.ts'
 import { FlanneletteError, inOneLine, usageError } from '../../base/errors.ts'
 import { silentLog } from '../../base/log.ts'
 import { mainProgram } from '../../base/own-program.ts'
-import { remedyText } from '../../base/remedy.ts'
+import { prefixed, remedyText, sh, step, steps } from '../../base/remedy.ts'
 import { maskSecrets } from '../../base/secrets.ts'
 import { formatSpan } from '../../base/text.ts'
 import { DEFAULT_ENVIRONMENT_FILE } from '../../config/flag-table.ts'
@@ -20,6 +20,7 @@ import { KnownMembers } from '../../model/state/store-members.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { repeatedSetup } from '../../model/status/setup-remedies.ts'
 import { isForwarding, statusLine } from '../../model/status/status-line.ts'
+import { LEAVE_FIRST } from '../changes/common-steps.ts'
 import { putFile, recordDirectories, SECRET_MODE } from '../changes/files.ts'
 import { enableForwarding } from '../changes/forwarding.ts'
 import { readBuiltIns } from '../changes/netfilter.ts'
@@ -45,9 +46,9 @@ export const CA_FILE = NODE_TLS_FILES.ca
 const POLL_MS = 200
 
 const ROLES: Readonly<Record<SetupKind['role'], string>> = {
-  first: 'is the first node of a network',
-  joined: 'has joined a network',
-  external: 'is a node of a network in an etcd of yours',
+  first: 'is already the first node of a network',
+  joined: 'has already joined a network',
+  external: 'is already a node of a network in an external etcd',
 }
 
 export interface SetupRequest {
@@ -99,7 +100,10 @@ export class HostSetup {
     const { kind } = this.record
     if (kind.role !== role) throw otherRole(kind.role, role)
     if (kind.manager === 'systemd' && manager === 'foreground') {
-      throw usageError('the node of this host is a service of systemd', 'run flannelette leave first')
+      throw usageError(
+        'the node of this host runs as a systemd service, so it cannot run in the foreground',
+        LEAVE_FIRST,
+      )
     }
     this.request = request
     this.#lasting = request.isAfterRestore ? 'the restore' : null
@@ -140,10 +144,13 @@ export class HostSetup {
       if (this.#wasRestarted) await this.#restartNode()
     } catch (error) {
       report.warn(inOneLine(cause))
-      throw setupError(`cannot undo all changes: ${inOneLine(error)}`, 'remove the cause, then run flannelette leave')
+      throw setupError(
+        `cannot undo all changes: ${inOneLine(error)}`,
+        step('Fix the cause, then undo the remaining changes.', sh`flannelette leave`),
+      )
     }
     report.note(
-      this.#lasting === null ? 'this host is as it was' : `${this.#lasting} stays; the changes after it are undone`,
+      this.#lasting === null ? 'all changes are undone' : `${this.#lasting} stays; the changes after it are undone`,
     )
   }
 
@@ -271,9 +278,15 @@ export class HostSetup {
     if (this.#previousSubnet === null || lease === null || lease.subnet === this.#previousSubnet) return
     const { report, isSameHost } = this.request
     const change = `the subnet of this node has changed from ${this.#previousSubnet} to ${lease.subnet}`
-    const confirm = repeatedSetup(this.record.kind.role, '--same-host').line
-    const alternative = isSameHost ? '' : `; if its disk has moved to other hardware, run instead: ${confirm}`
-    report.warn(`${change}: create the containers of the old subnet and their network again${alternative}`)
+    const confirm = repeatedSetup(this.record.kind.role, '--same-host')
+    report.warn(
+      steps(
+        change,
+        'Recreate the containers of the old subnet, and their network.',
+        !isSameHost &&
+          step('If the disk of this host has moved to other hardware, get the old subnet back instead.', confirm),
+      ),
+    )
   }
 
   /** Stops the daemon until `startNode`. If the command fails, systemd runs it again with its previous options. */
@@ -324,7 +337,7 @@ export class HostSetup {
         }
         if (performance.now() < end) continue
         const message = `${this.services.label(name)} is not ready after ${formatSpan(timeoutMs)}: ${state()}`
-        throw new FlanneletteError('setup-timeout', message, { remedy: 'remove the cause, or raise --timeout' })
+        throw new FlanneletteError('setup-timeout', message, { remedy: 'Fix the cause, or raise --timeout.' })
       }
     }
     return Promise.race([wait(ending), watch()]).finally(() => done.abort())
@@ -344,14 +357,13 @@ export function setUpHost<T>(
 }
 
 function otherRole(present: SetupKind['role'], wanted: SetupKind['role']): FlanneletteError {
-  const message = `this host ${ROLES[present]} already`
-  const leave = 'run flannelette leave first'
-  if (present === 'external' || wanted === 'external') return setupError(message, leave)
+  const message = `this host ${ROLES[present]}`
+  if (present === 'external' || wanted === 'external') return setupError(message, LEAVE_FIRST)
   const change =
     wanted === 'first'
-      ? 'to take the place of a lost first host, run flannelette init --same-host'
-      : 'if another host has taken its place, join with the token of that host, and --same-host'
-  return setupError(message, `${change}; otherwise ${leave}`)
+      ? step('To replace a lost first host, add --same-host.', sh`flannelette init --same-host`)
+      : 'If another host has replaced this one as the first host, join with the token of that host, and add --same-host.'
+  return setupError(message, steps(change, prefixed('Otherwise, ', LEAVE_FIRST)))
 }
 
 /** Prints the end of the service's log, and resolves with the error. */
@@ -363,5 +375,5 @@ export async function serviceFailure(
   for (const line of await services.lastLines(name)) report.note(`${name}: ${maskSecrets(line)}`)
   const cause = await services.endCause?.(name)
   if (cause) return setupError(`${services.label(name)} has failed: ${cause.why}`, cause.remedy)
-  return setupError(`${services.label(name)} has failed`, 'its log above says why')
+  return setupError(`${services.label(name)} has failed`, 'See its log above for the cause.')
 }

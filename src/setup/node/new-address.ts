@@ -1,9 +1,12 @@
 // `flannelette join ADDRESS` without a token: tells a host that has joined where its store is now.
+
 import { formatAddress } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
+import { FIRST_HOST, prefixed, sh, step, steps } from '../../base/remedy.ts'
 import { hasOtherCa } from '../../daemon/store/tls-trust.ts'
 import { hostIn } from '../../model/state/store-members.ts'
 import { joinNewStore, PUBLISH_STORE_ADDRESS, RUNS_ANOTHER_STORE } from '../../model/status/setup-remedies.ts'
+import { PRINT_JOIN_COMMAND } from '../changes/common-steps.ts'
 import type { NodeOptions } from '../changes/node-options.ts'
 import { isWrongPassword, withEtcd } from '../store/etcd/client.ts'
 import { otherEndpoints } from '../store/etcd/member-keys.ts'
@@ -23,8 +26,11 @@ export async function useStoreAt(setup: HostSetup, address: string): Promise<voi
         cause,
       })
     const remedy = isWrongPassword(cause)
-      ? 'this host has lost its login; join with a new token'
-      : `give the address that flannelette token prints on the first host; if that one is wrong, ${PUBLISH_STORE_ADDRESS}`
+      ? steps('The login of this host is no longer valid. Join again with a new token.', PRINT_JOIN_COMMAND)
+      : steps(
+          step('Look up the address of the first host, and use that address.', sh`flannelette token`, FIRST_HOST),
+          prefixed('If that address is wrong, ', PUBLISH_STORE_ADDRESS),
+        )
     throw new FlanneletteError(cause.code, cause.message, { remedy, cause })
   })
   followStoreAddress(options, endpoint)

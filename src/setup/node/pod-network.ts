@@ -71,5 +71,5 @@ export function choosePodNetwork(used: readonly UsedPrefix[]): string {
   const free = CANDIDATES.map((text) => parsePrefix(text)!).find((one) => findOverlap(one, used) === undefined)
   if (free !== undefined) return formatPrefix(free)
   const message = 'cannot choose a pod network: this host has routes to all of 10.128.0.0/9 and 172.24.0.0/13'
-  throw setupError(message, 'name an unused one with --network')
+  throw setupError(message, 'Choose an unused network with --network.')
 }

@@ -6,8 +6,7 @@ import { existsSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { formatPrefix } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
-import { type Remedy, remedyText, steps } from '../../base/remedy.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { type Command, FIRST_HOST, type Remedy, remedyText, sh, step, steps } from '../../base/remedy.ts'
 import { checkNetworkConfig } from '../../config/check-network-config.ts'
 import { DEFAULT_ENVIRONMENT_FILE } from '../../config/flag-table.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
@@ -28,7 +27,7 @@ import { NODE_SERVICE, type ServiceManager } from '../services/service.ts'
 import { storePorts } from '../store/etcd/layout.ts'
 import { findOverlap, readUsedPrefixes } from './pod-network.ts'
 
-const MIGRATE = 'to replace flanneld and keep its network, see docs/migrating-from-flannel.md'
+const MIGRATE = 'To replace flanneld and keep its network, see docs/migrating-from-flannel.md.'
 
 /** `leave` removes everything of a node, so it could not restore an earlier one. @throws FlanneletteError */
 export async function refuseOtherNode(options: RunOptions, services: ServiceManager): Promise<void> {
@@ -36,22 +35,27 @@ export async function refuseOtherNode(options: RunOptions, services: ServiceMana
   const flanneld = findFlanneld()
   if (flanneld !== null) throw setupError(`flanneld runs on this host (pid ${flanneld})`, MIGRATE)
   if (await services.isEnabled('flanneld')) throw setupError('flanneld.service is enabled on this host', MIGRATE)
-  const removeIt = 'remove what it has left: flannelette cleanup --state'
+  const cleanUp = sh`flannelette cleanup --state`
+  const removeIt = step('Then remove its devices, routes, rules and state.', cleanUp)
   if ((await services.isEnabled(NODE_SERVICE)) || (await services.isRunning(NODE_SERVICE))) {
-    const remedy = `if you no longer need that node, run systemctl disable --now ${NODE_SERVICE}, and ${removeIt}`
+    const remedy = steps(
+      step('If you no longer need that node, stop it.', sh`systemctl disable --now ${NODE_SERVICE}`),
+      removeIt,
+    )
     throw setupError(`${NODE_SERVICE}.service is in use on this host, and neither init nor join has set it up`, remedy)
   }
   const daemon = await instanceOf(stateDirectory)
   if (daemon !== undefined) {
     throw setupError(
       `a daemon runs on this host (pid ${daemon.pid})`,
-      `if you no longer need that node, stop it and ${removeIt}`,
+      steps('If you no longer need that node, stop its daemon.', removeIt),
     )
   }
-  const { steps } = await planCleanup({ stateDirectory, subnetFile, state: true })
-  if (steps.some(({ kind }) => kind !== 'directory')) throw setupError('this host has been a node before', removeIt)
+  const plan = await planCleanup({ stateDirectory, subnetFile, state: true })
+  if (plan.steps.some(({ kind }) => kind !== 'directory'))
+    throw setupError('this host has been a node before', step('Remove what the old node has left behind.', cleanUp))
   if (existsSync(subnetFile)) {
-    throw setupError(`${subnetFile} belongs to another node`, `remove it if that node no longer runs; ${MIGRATE}`)
+    throw setupError(`${subnetFile} belongs to another node`, `Remove the file if that node no longer runs. ${MIGRATE}`)
   }
 }
 
@@ -67,8 +71,8 @@ export async function refuseBusyPorts(ports: readonly number[], isNewStore = fal
       await once(server.close(), 'close')
     } catch (cause) {
       const message = `the store cannot listen on TCP port ${port} (${(cause as NodeJS.ErrnoException).code})`
-      const findHolder = `find the holder: ${shellCommand('ss', '-ltnp', 'sport', '=', `:${port}`)}`
-      const remedy = isNewStore ? `choose another with --store-port, or ${findHolder}` : findHolder
+      const findHolder = step('Find the program that uses the port.', sh`ss -ltnp sport = ${`:${port}`}`)
+      const remedy = steps(findHolder, isNewStore && 'Or choose another port with --store-port.')
       throw new FlanneletteError('port-busy', message, { remedy, cause })
     }
   }
@@ -103,7 +107,8 @@ export async function checkHost({
   const [blocker] = start.obstacles
   if (blocker !== undefined) {
     const change = isStored && start.underlay === null ? await changeToIpv4(options, rawConfig) : null
-    const alternative = change === null ? '' : `or let the tunnel over IPv4 carry both families: ${change}`
+    const alternative =
+      change !== null && step('Or let the IPv4 tunnel carry both address families.', change, FIRST_HOST)
     throw setupError(blocker.message, steps(blocker.remedy, alternative))
   }
   const facts = await gatherFacts({
@@ -123,19 +128,21 @@ export async function checkHost({
     if (finding !== fatal) warn(steps(finding.message, finding.remedy))
   }
   if (fatal !== undefined) {
-    warn(`the check ${fatal.check} has failed; --ignore-check ${fatal.check} goes on regardless`)
+    warn(`the check ${fatal.check} has failed. To continue anyway, add --ignore-check ${fatal.check}.`)
     throw setupError(fatal.message, fatal.remedy ?? '')
   }
   const network = parseNetworkConfig(rawConfig).ipv4?.network
   const overlap = network === undefined ? undefined : findOverlap(network, await readUsedPrefixes())
   if (network !== undefined && overlap !== undefined) {
-    warn(`the pod network ${formatPrefix(network)} overlaps ${overlap.user}: some addresses of one will be unreachable`)
+    warn(
+      `the pod network ${formatPrefix(network)} overlaps ${overlap.user}, so some addresses in the overlap will be unreachable`,
+    )
   }
   return new Set(problems.map(({ remedy }) => remedyText(remedy)))
 }
 
 /** Resolves with the command after which the network needs no IPv6 address of this host; `null` unless that admits the host. */
-async function changeToIpv4(options: RunOptions, rawConfig: string): Promise<string | null> {
+async function changeToIpv4(options: RunOptions, rawConfig: string): Promise<Command | null> {
   if (checkNetworkConfig(rawConfig).derived === null) return null
   const { backendType, ipv6 } = parseNetworkConfig(rawConfig)
   const keys = ipv6 === null ? null : keysOverIpv4(backendType)
@@ -144,7 +151,7 @@ async function changeToIpv4(options: RunOptions, rawConfig: string): Promise<str
   const changed = editConfig(rawConfig, parseAssignments(words))
   // Another blocker remains if this check fails too, and the caller reports that.
   return checkStart(changed, { options, openStore, isChange: false }).then(
-    () => shellCommand('flannelette', 'network', 'set', ...words),
+    () => sh`flannelette network set ${words}`,
     () => null,
   )
 }

@@ -1,7 +1,8 @@
 // Proves after `join` that a packet passes through the tunnel. A node is ready without that: it has only talked to the store.
+
 import { setTimeout as pause } from 'node:timers/promises'
-import { inOneLine, withRemedy } from '../../base/errors.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { inOneLine } from '../../base/errors.ts'
+import { FIRST_HOST, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { namedFew } from '../../base/text.ts'
 import { type RouteInfo, showJson } from '../../host/ip.ts'
 import { tunnelTransport } from '../../host/tunnel-transport.ts'
@@ -20,7 +21,7 @@ export interface TunnelProof {
   /** The peer that has answered, else the first one that was tried. */
   readonly peer: string | null
   /** With its remedy; `null` if a packet passes or there is no peer. */
-  readonly cause: string | null
+  readonly cause: Remedy | null
 }
 
 /** Peers that are probed at the same time. One that is switched off must not look like a fault of this host. */
@@ -79,7 +80,7 @@ export async function probePeers(
  * A proof needs only one peer. This resolves with a warning about those that this node does not reach for lack of a hub, and
  * with `null` if there are none. It waits for the daemon's result only while such a peer has made no handshake.
  */
-export async function findPeersBehindNat(stateDirectory: string, signal: AbortSignal): Promise<string | null> {
+export async function findPeersBehindNat(stateDirectory: string, signal: AbortSignal): Promise<Remedy | null> {
   for (let round = 0; round < MAX_HANDSHAKE_ROUNDS && !signal.aborted; round++) {
     const { status, peers } = await askNodeView(stateDirectory)
     if (status?.wireguard === undefined || status.wireguard.hub !== undefined || status.lease === null) return null
@@ -92,7 +93,7 @@ export async function findPeersBehindNat(stateDirectory: string, signal: AbortSi
       const unreached = hidden.filter((peer) => missingHubAdvice(peer, status) !== undefined)
       if (unreached[0] === undefined) return null
       const message = `this node does not reach ${namedFew(unreached.map(addressAndName))}`
-      return withRemedy(message, missingHubAdvice(unreached[0], status)!)
+      return steps(message, missingHubAdvice(unreached[0], status)!)
     }
     await pause(1000)
   }
@@ -107,7 +108,7 @@ async function isAnswering(peer: PeerStatus, { local, probes, signal }: ProofToo
 }
 
 /** Takes the steps of `flannelette ping` up to the first that fails; resolves with `null` if the tunnel works now. */
-async function findCause(peer: PeerStatus, view: NodeView, tools: ProofTools): Promise<string | null> {
+async function findCause(peer: PeerStatus, view: NodeView, tools: ProofTools): Promise<Remedy | null> {
   const { local, probes, signal } = tools
   let failed: StepResult | undefined
   for await (const step of checkPaths({ kind: 'peer', lease: peer }, view, { count: 2, local, probes, signal })) {
@@ -115,26 +116,33 @@ async function findCause(peer: PeerStatus, view: NodeView, tools: ProofTools): P
     if (step.verdict === 'bad') failed ??= step
   }
   if (failed === undefined) return null
-  if (failed.loss !== undefined) return withRemedy(failed.text, failed.next)
+  if (failed.loss !== undefined) return steps(failed.text, failed.next)
   const isExplained = failed.name !== 'vtep' || failed.obstacle !== undefined
-  if (isExplained || local.backend.nextHop === 'key') return withRemedy(failed.text, failed.next)
+  if (isExplained || local.backend.nextHop === 'key') return steps(failed.text, failed.next)
   return silenceCause(peer, view, tools)
 }
 
 /** The peer's host is up and no rule of this host is in the way. NAT and a firewall look the same from here. */
-async function silenceCause({ publicIp }: PeerStatus, { status }: NodeView, tools: ProofTools): Promise<string> {
+async function silenceCause({ publicIp }: PeerStatus, { status }: NodeView, tools: ProofTools): Promise<Remedy> {
   const transport = tunnelTransport(tools.local.backend, tools.local.port).name
-  const firewall = `a firewall on that host or on the path drops ${transport}; run there: flannelette doctor`
+  const firewall = `a firewall on that host or on the path drops ${transport}`
+  const checkPeer = step('Check the firewall of the peer.', sh`flannelette doctor`, publicIp)
   const gateway = await tools.gatewayTo(publicIp)
   const own = status?.lease?.publicIp ?? ''
-  if (gateway === null) return firewall
+  if (gateway === null) return steps(firewall, checkPeer)
   if (own !== status?.node?.underlayAddress)
-    return `NAT does not forward ${transport} from ${own} to this host, or ${firewall}`
-  const nat =
-    `this host is behind NAT at or beyond ${gateway}, so that peers cannot send to its address ${own}; ` +
-    `run on the first host: ${shellCommand('flannelette', 'network', 'set', 'Backend.Type=wireguard')}; ` +
-    `or forward ${transport} to this host, and repeat join with the --public-ip of the NAT`
-  return isHidden(own) ? `probably ${nat}. Without NAT, ${firewall}` : `${firewall}; or ${nat}`
+    return steps(`NAT does not forward ${transport} from ${own} to this host, or ${firewall}`, checkPeer)
+  const nat = `this host is behind NAT at or beyond ${gateway}, so peers cannot send to its address ${own}`
+  const passNat = steps(
+    step(
+      'If this host is behind NAT, switch the network to WireGuard.',
+      sh`flannelette network set Backend.Type=wireguard`,
+      FIRST_HOST,
+    ),
+    `Or forward ${transport} to this host, and repeat join with --public-ip set to the public address of the NAT.`,
+  )
+  if (isHidden(own)) return steps(`probably ${nat}`, passNat, `Without NAT, ${firewall}.`, checkPeer)
+  return steps(`${firewall}, or ${nat}`, checkPeer, passNat)
 }
 
 async function gatewayTo(address: string): Promise<string | null> {

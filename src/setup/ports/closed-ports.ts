@@ -5,7 +5,7 @@ import { isIP } from 'node:net'
 import { FlanneletteError } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { orNull } from '../../base/or-null.ts'
-import { prefixed, type Remedy, steps } from '../../base/remedy.ts'
+import { type Remedy, steps } from '../../base/remedy.ts'
 import { echo } from '../../host/echo.ts'
 import { findDropCauses } from '../../host/firewall/remedy/drop-causes.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
@@ -110,7 +110,7 @@ export function refuseClosedStorePorts(facts: PortFacts, memberPort: number): vo
   const remedies = steps(...closed.map(({ remedy }) => remedy))
   throw setupError(
     `other hosts would not reach the member: ${closed[0].cause}`,
-    prefixed(`add --ignore-check ${STORE_PORTS_CHECK}, or repeat the command after this: `, remedies),
+    steps(remedies, `Then repeat this command. To skip this check instead, add --ignore-check ${STORE_PORTS_CHECK}.`),
   )
 }
 
@@ -126,7 +126,7 @@ export function requireConnectedMember(memberPort: number, sockets = readTcpSock
   })
   if (isConnected) return
   throw new FlanneletteError('setup-failed', `no other member has connected to TCP port ${peerPort} of this host`, {
-    remedy: `open the ports ${clientPort} and ${peerPort} in the firewalls between the hosts`,
+    remedy: `Open the ports ${clientPort} and ${peerPort} in the firewalls between the hosts.`,
     retryable: true,
   })
 }

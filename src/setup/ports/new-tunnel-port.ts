@@ -1,6 +1,6 @@
 // Checks before `network set` moves the tunnel to another port or protocol that the hosts let its packets in.
 
-import { withRemedy } from '../../base/errors.ts'
+import { type Remedy, steps } from '../../base/remedy.ts'
 import { pluralize } from '../../base/text.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
 import { BACKENDS } from '../../config/backend-rows.ts'
@@ -14,7 +14,7 @@ const PROBE_WAIT_MS = 1000
 const MAX_NAMED_HOSTS = 8
 
 export interface PortCheck {
-  readonly warnings: readonly string[]
+  readonly warnings: readonly Remedy[]
   /** True if the firewall of this host drops the packets of the new tunnel. */
   readonly isClosedHere: boolean
 }
@@ -27,7 +27,7 @@ export async function checkNewTunnelPort(
 ): Promise<PortCheck> {
   const flows = newFlows(facts, backend)
   const closed = closedTo(flows, facts.ruleset).map(({ cause, remedy }) =>
-    withRemedy(`The firewall of this host will cut its containers off: ${cause}`, remedy),
+    steps(`The firewall of this host will cut its containers off: ${cause}`, remedy),
   )
   return { warnings: [...closed, ...(await probePeers(flows, ask))], isClosedHere: closed.length > 0 }
 }

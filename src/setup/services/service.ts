@@ -1,5 +1,7 @@
 // The programs of a host that `init` or `join` has set up, and the interface of what runs them.
-import type { Remedy } from '../../base/remedy.ts'
+
+import { type Remedy, sh, step, steps } from '../../base/remedy.ts'
+import { THEN_REPEAT } from '../changes/common-steps.ts'
 
 export const NODE_SERVICE = 'flannelette'
 /** Debian's etcd-server has `etcd.service`, with other ports and data. */
@@ -47,15 +49,24 @@ const CAUSES: ReadonlyMap<string, EndCause> = new Map([
     'watchdog',
     {
       why: 'it did not answer for seconds, so the watchdog of systemd killed it',
-      remedy: 'check this host for load and swapping (uptime; free -m), then repeat the command',
+      remedy: steps(step('Check this host for high load and swapping.', sh`uptime; free -m`), THEN_REPEAT),
     },
   ],
-  ['oom-kill', { why: 'the kernel killed it for lack of memory', remedy: 'free memory, then repeat the command' }],
+  [
+    'oom-kill',
+    { why: 'the kernel killed it for lack of memory', remedy: 'Free some memory, then repeat this command.' },
+  ],
   [
     'timeout',
-    { why: 'it exceeded a time limit of its unit', remedy: 'check this host for load, then repeat the command' },
+    { why: 'it exceeded a time limit of its unit', remedy: 'Check this host for high load, then repeat this command.' },
   ],
-  ['signal', { why: 'a signal killed it', remedy: 'journalctl -e may name the sender; then repeat the command' }],
+  [
+    'signal',
+    {
+      why: 'a signal killed it',
+      remedy: steps(step('Look for the sender of the signal in the journal.', sh`journalctl -e`), THEN_REPEAT),
+    },
+  ],
 ])
 
 /** Returns the first cause among the results of a unit's runs; `null` if the program has ended by itself. */

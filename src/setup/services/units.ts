@@ -131,7 +131,7 @@ function packagedFile(program: string, ...places: string[]): string {
   const paths = places.map((place) => join(dirname(program), place))
   const found = paths.find((path) => existsSync(path))
   if (found !== undefined) return found
-  throw new FlanneletteError('setup-failed', `there is no ${paths[0]}`, { remedy: 'install the package again' })
+  throw new FlanneletteError('setup-failed', `there is no ${paths[0]}`, { remedy: 'Install the package again.' })
 }
 
 /** Removes what the script flannelette-unit keeps in /run for a unit. Returns whether it had the drop-in. */

@@ -33,7 +33,7 @@ export interface ReadOptions {
 export async function readBackup(given: string, { onSnapshot = () => {}, signal }: ReadOptions = {}): Promise<Backup> {
   const isStandardInput = given === '-' || given === '/dev/stdin'
   if (isStandardInput && isatty(STDIN)) {
-    throw usageError('standard input is a terminal', 'pipe the backup into this command, or give its file')
+    throw usageError('standard input is a terminal', 'Pipe the backup into this command, or give its path.')
   }
   const name = isStandardInput ? 'standard input' : given
   const input = isStandardInput ? process.stdin : createReadStream(given)
@@ -48,7 +48,7 @@ export async function readBackup(given: string, { onSnapshot = () => {}, signal 
     const { code } = cause as NodeJS.ErrnoException
     if (code?.startsWith('Z_')) throw damagedBackupError(name)
     const problem = code === 'EISDIR' ? 'it is a directory' : fileProblem(cause)
-    throw usageError(`cannot read ${name}: ${problem}`, 'give the file that flannelette backup has written')
+    throw usageError(`cannot read ${name}: ${problem}`, 'Give a file that the backup command has written.')
   }
 }
 
@@ -62,17 +62,17 @@ export function isStandardOutput(given: string): boolean {
  */
 export async function backupTarget(given: string, ca: string): Promise<BackupTarget> {
   if (isStandardOutput(given)) return standardOutput()
-  if (given === '') throw usageError('the path of the backup is empty', `give a file, such as ${DEFAULT_NAME}`)
+  if (given === '') throw usageError('the path of the backup is empty', `Give a file, such as ${DEFAULT_NAME}.`)
   const name = given.endsWith('/') || isDirectory(given) ? resolve(given, DEFAULT_NAME) : resolve(given)
-  if (!isDirectory(dirname(name))) throw usageError(`${dirname(name)} is not a directory`, 'give another path')
+  if (!isDirectory(dirname(name))) throw usageError(`${dirname(name)} is not a directory`, 'Give another path.')
   if (kindAt(name) === null) return regularFile(name, name)
   const found = orNull(() => statSync(name))
-  if (found === null) throw usageError(`the symbolic link ${name} leads to no file`, 'give the path of its target')
+  if (found === null) throw usageError(`the symbolic link ${name} leads to no file`, 'Give the path of its target.')
   if (found.isFIFO() || found.isCharacterDevice()) {
     return { name, write: (content) => pipeline(content, createWriteStream(name, { mode: SECRET_MODE })) }
   }
   const isReplaceable = found.isFile() && (found.size === 0 || (await isBackupOf(ca, name)))
-  if (!isReplaceable) throw usageError(`${name} exists, and is not a backup of this network`, 'give another path')
+  if (!isReplaceable) throw usageError(`${name} exists, and is not a backup of this network`, 'Give another path.')
   return regularFile(name, realpathSync(name))
 }
 
@@ -81,7 +81,7 @@ function regularFile(name: string, path: string): BackupTarget {
 }
 
 function standardOutput(): BackupTarget {
-  if (isatty(STDOUT)) throw usageError('standard output is a terminal', 'redirect it, or give a file')
+  if (isatty(STDOUT)) throw usageError('standard output is a terminal', 'Redirect the output, or give a file.')
   return {
     name: 'standard output',
     write: async (content) => {

@@ -1,10 +1,12 @@
 // The format of a backup: one JSON object in gzip, whose checksum shows damage. Its field `snapshot` may be larger than the
 // memory of the host, so that field is encoded and decoded in chunks.
+
 import { StringDecoder } from 'node:string_decoder'
 import { type FlanneletteError, usageError } from '../../../base/errors.ts'
 import { isHostName } from '../../../base/host-name.ts'
 import { refusePastLimit } from '../../../base/input-limits.ts'
 import { isJsonObject, parseJsonObject } from '../../../base/json-object.ts'
+import { sh, step, steps } from '../../../base/remedy.ts'
 
 const FORMAT = 'flannelette backup'
 /** See docs/formats.md. */
@@ -90,7 +92,7 @@ function parseFields(text: string, name: string): Backup {
   const { format, version, record, ca, caKey, etcdVersion, members, networkConfig, createdAt, invitations } = fields
   if (format === FORMAT && typeof version === 'number' && version > VERSION) {
     const message = `${name} has version ${version}, and this flannelette reads version ${VERSION}`
-    throw usageError(message, 'install the version of flannelette that wrote it')
+    throw usageError(message, 'Install the version of flannelette that wrote the backup.')
   }
   const hasSecrets = typeof record === 'string' && typeof ca === 'string' && typeof caKey === 'string'
   const hasData = typeof etcdVersion === 'string' && fields.snapshot === '' && Array.isArray(members)
@@ -111,6 +113,12 @@ function parseFields(text: string, name: string): Backup {
 }
 
 export function damagedBackupError(name: string): FlanneletteError {
-  const remedy = 'give a file that flannelette backup has written; unpack an archive of tar in /var/lib, and run init'
+  const remedy = steps(
+    'Give a file that the backup command has written.',
+    step(
+      'If the file is a tar archive of the store, unpack it in /var/lib and run init without --restore.',
+      sh`flannelette init`,
+    ),
+  )
   return usageError(`${name} is damaged, or is not a backup`, remedy)
 }

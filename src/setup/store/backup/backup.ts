@@ -94,6 +94,6 @@ async function writeCompressed(
     packed.destroy()
     signal?.throwIfAborted()
     const isOfTarget = (cause as NodeJS.ErrnoException).syscall !== undefined
-    throw isOfTarget ? usageError(`cannot write ${target.name}: ${fileProblem(cause)}`, 'give another path') : cause
+    throw isOfTarget ? usageError(`cannot write ${target.name}: ${fileProblem(cause)}`, 'Give another path.') : cause
   }
 }

@@ -1,7 +1,8 @@
 // What a restore of the snapshot takes back, as far as this host can know, and what the store keeps in spite of it.
+
 import { statSync } from 'node:fs'
 import { silentLog } from '../../../base/log.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
+import { type Remedy, sh, step } from '../../../base/remedy.ts'
 import { formatSpan, namedFew } from '../../../base/text.ts'
 import { changeInWords, configChanges } from '../../../config/config-changes.ts'
 import { encryptionLoss } from '../../../config/encryption.ts'
@@ -11,7 +12,7 @@ import type { StoreRecord } from '../etcd/layout.ts'
 import type { Backup } from './backup-format.ts'
 
 export interface RestoreEffects {
-  readonly warnings: readonly string[]
+  readonly warnings: readonly Remedy[]
   /** The raw config of this host's node, if that of the backup has less encryption. */
   readonly keptConfig: string | null
   /** True if a host that is known to be removed gets its login back. */
@@ -41,9 +42,11 @@ export function restoreEffects(
   return {
     warnings: [
       ...configWarnings(backup.networkConfig ?? '', nodeConfig, keepsConfig),
-      ...removed.map(
-        (name) =>
-          `${name} was removed after the backup, and gets its login back; remove it again: ${shellCommand('flannelette', 'remove-node', name)}`,
+      ...removed.map((name) =>
+        step(
+          `${name} was removed after the backup, and gets its login back. Remove it again.`,
+          sh`flannelette remove-node ${name}`,
+        ),
       ),
       revertedCommands(backup, nodeConfig, ofHost),
     ],
@@ -72,7 +75,7 @@ function configWarnings(restored: string, nodeConfig: string | null, keepsConfig
   const changes = configChanges(nodeConfig, restored).map(changeInWords).join(', ')
   if (keepsConfig) {
     return [
-      `the network keeps the config of this node, because that of the backup would weaken its encryption (${changes})`,
+      `the network keeps the config of this node, because the config in the backup would weaken its encryption (${changes})`,
     ]
   }
   return changes === '' ? [] : [`the network config is reverted (${changes})`]
@@ -85,7 +88,7 @@ function revertedCommands({ invitations }: Backup, nodeConfig: string | null, of
   if (ofHost === null) commands.push('token --replace')
   // Versions before 0.5.0 did not record that the token is disabled.
   if (!ofHost?.isTokenDisabled) commands.push('token --disable')
-  const sentence = `repeat any of these commands that you have run since the backup: ${commands.join(', ')}`
+  const sentence = `Repeat any of these commands that you have run since the backup: ${commands.join(', ')}.`
   if (invitations.length === 0) return sentence
-  return `${sentence}; a removed host can log in again (the backup admits ${namedFew(invitations.map(({ name }) => name))})`
+  return `${sentence} A removed host can log in again: the backup has invitations for ${namedFew(invitations.map(({ name }) => name))}.`
 }

@@ -62,7 +62,7 @@ export async function refuseWorkingStore({ backup, knownEndpoints, nodeAddresses
   if (working === undefined) return found
   throw setupError(
     `the store still works at ${working}, and this host is not one of its working members`,
-    `run this command on ${hostIn(working)}, and here the join that it prints, with --same-host; or stop all members first`,
+    `Run this command on ${hostIn(working)} instead. Then run the join command that it prints on this host, and add --same-host. To restore here anyway, stop all members first.`,
   )
 }
 

@@ -36,7 +36,7 @@ const RESTORE_TOOL_MS = 300_000
 
 /** A firewall or a new address hides such members from a host that is not a node. */
 const UNKNOWN_MEMBERS =
-  'if you have added members since the backup, restore it on one of them instead: beside them this starts a second store, which flannelette doctor there reports'
+  'If you have added members since the backup, restore it on one of those members instead. Restoring here would start a second store, which doctor reports on those members.'
 
 /** Reads a backup once, as a pipe requires, and keeps its snapshot beside the store's directory while `use` runs. */
 export async function withBackup(
@@ -50,7 +50,7 @@ export async function withBackup(
     try {
       appendFileSync(`${work}/snapshot`, bytes)
     } catch (cause) {
-      throw setupError(`cannot unpack the backup in ${work}: ${fileProblem(cause)}`, 'make room on that disk')
+      throw setupError(`cannot unpack the backup in ${work}: ${fileProblem(cause)}`, 'Free some space on that disk.')
     }
   }
   rmSync(work, { recursive: true, force: true })
@@ -79,9 +79,11 @@ export async function restoreSnapshot(plan: RestorePlan): Promise<void> {
   const { warnings, keptConfig, readmitsHosts } = restoreEffects(backup, plan.stateDirectory, ofHost)
   for (const warning of warnings) report.warn(warning)
   if (survivors.length > 0)
-    report.warn(`the member at ${namedFew(survivors.map(hostIn))} has newer data, which a restore on its host keeps`)
+    report.warn(
+      `the member at ${namedFew(survivors.map(hostIn))} has newer data. To keep that data, restore on that host instead.`,
+    )
   else if (backup.members.length > 1)
-    report.warn('a member that has survived has newer data, which a restore on its host keeps')
+    report.warn('A member that has survived has newer data. To keep that data, restore on its host instead.')
   else if (plan.stateDirectory === null) report.warn(UNKNOWN_MEMBERS)
   await askToRestore(plan, 'This will take the store back to the backup.', readmitsHosts ? 'required' : 'optional')
 
@@ -191,7 +193,7 @@ interface RestoreTool {
   readonly matchesEtcd: boolean
 }
 
-const INSTALL_RESTORE_TOOL = 'put etcdutl from the release of that etcd into PATH; before 3.5 it is etcdctl'
+const INSTALL_RESTORE_TOOL = 'Put etcdutl from the same etcd release into PATH. Before etcd 3.5, use etcdctl.'
 
 /** @throws FlanneletteError `host-command` without a tool, `setup-failed` if none fits this version of etcd */
 export async function findRestoreTool(etcdVersion: string): Promise<RestoreTool> {

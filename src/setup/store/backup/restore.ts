@@ -9,7 +9,7 @@ import { FlanneletteError } from '../../../base/errors.ts'
 import { isJsonObject, parseJsonObject } from '../../../base/json-object.ts'
 import { orNull } from '../../../base/or-null.ts'
 import { fileProblem, readOwnFile } from '../../../base/own-file.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
+import { sh, step, steps } from '../../../base/remedy.ts'
 import type { EtcdOptions } from '../../../config/etcd-options.ts'
 import { tlsTrust } from '../../../daemon/store/tls-trust.ts'
 import { setupError } from '../../changes/record.ts'
@@ -39,11 +39,17 @@ export async function restoreStore(plan: RestorePlan): Promise<void> {
   const caFile = [memberCa, ca].find((path) => existsSync(path))
   const hasData = existsSync(`${data}/member/wal`)
   if (caFile === undefined || (hasData && !existsSync(config))) {
-    throw setupError(`${directory} exists without the files of a member`, 'move it away, then repeat this command')
+    throw setupError(
+      `${directory} exists without the files of a member`,
+      'Move that folder away, then repeat this command.',
+    )
   }
   if (readOwnFile(caFile, 'certificate') !== backup.ca) {
-    const move = shellCommand('mv', directory, `${directory}.old`)
-    const remedy = `give the backup of this network; or set its store aside, and repeat this command: ${move}`
+    const move = sh`mv ${directory} ${`${directory}.old`}`
+    const remedy = steps(
+      'Give a backup of this network.',
+      step('Or set the current store aside, and then repeat this command.', move),
+    )
     throw setupError(`${directory} and the backup belong to different networks`, remedy)
   }
   if (!hasData) return restoreSnapshot(plan)
@@ -54,7 +60,7 @@ export async function restoreStore(plan: RestorePlan): Promise<void> {
     if (!(error instanceof EtcdEndedError)) throw error
     if (!error.isDamage) {
       throw new FlanneletteError(error.code, error.message, {
-        remedy: 'its data stay; remove the cause, and repeat this command',
+        remedy: 'The data of etcd is kept. Fix the cause, then repeat this command.',
       })
     }
     copy.putBack()
@@ -106,7 +112,7 @@ async function takeFirstPlace(plan: RestorePlan, copy: DatabaseCopy): Promise<vo
     }
     restoreSecrets(plan)
     await replaceStaleToken(directory, report)
-    report.note('the store keeps its data, which are newer than those of the backup')
+    report.note('the store keeps its data, which is newer than the backup')
   } finally {
     await server?.stop()
     rmSync(paths.aloneConfig, { force: true })
@@ -134,7 +140,11 @@ async function removeLostFirstMember(plan: RestorePlan, root: EtcdOptions): Prom
   const lost = (await withEtcd(root, readMembers)).find(({ id, isFirst }) => isFirst && id !== ownId)
   if (lost === undefined) return
   if (await responds(root, [lost.url])) {
-    const remedy = 'a network has one first host; to retire it, run there: flannelette leave --force --delete-store'
+    const remedy = step(
+      'A network has only one first host. To replace it, retire it first.',
+      sh`flannelette leave --force --delete-store`,
+      lost.address,
+    )
     throw setupError(`the first host still answers at ${lost.url}`, remedy)
   }
   await askToRestore(plan, `This will remove the first host, ${lost.address}, from the store for good.`, 'required')
@@ -217,7 +227,13 @@ async function refuseLearner(directory: string): Promise<void> {
   if (own?.isLearner !== true) return
   throw setupError(
     'the member of this host does not vote, so it cannot continue the store alone',
-    'run this command on a member that votes; without one, run flannelette leave --member-only --force here, and repeat this command',
+    steps(
+      'Run this command on a voting member instead.',
+      step(
+        'If no voting member is left, remove the member of this host, and then repeat this command.',
+        sh`flannelette leave --member-only --force`,
+      ),
+    ),
   )
 }
 

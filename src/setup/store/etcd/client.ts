@@ -108,7 +108,7 @@ export async function putConfigIfAbsent(etcd: EtcdOptions, config: string): Prom
       .commit({ when: [{ ...key, version: 0 }], puts, readOtherwise: key })
       .catch((cause: unknown) => {
         if (!(cause instanceof FlanneletteError) || cause.code !== 'store-refused') throw cause
-        const remedy = 'write the config as a user who may, then repeat this command'
+        const remedy = 'Write the config as an etcd user with write access to that key, then repeat this command.'
         throw new FlanneletteError('store-refused', `cannot write ${name}: ${cause.message}`, { remedy, cause })
       })
     return pairs[0]?.value ?? config

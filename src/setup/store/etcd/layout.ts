@@ -97,14 +97,16 @@ export function parseStoreRecord(text: string, path: string): StoreRecord {
     parseJsonObject(text) ?? {}
   if (typeof version === 'number' && version > RECORD_VERSION) {
     const message = `${path} has version ${version}, and this flannelette reads version ${RECORD_VERSION}`
-    throw new FlanneletteError('store-unreadable', message, { remedy: 'install the newer flannelette again' })
+    throw new FlanneletteError('store-unreadable', message, {
+      remedy: 'Install the newer version of flannelette again.',
+    })
   }
   const hasPasswords = typeof rootPassword === 'string' && typeof joinPassword === 'string'
   if (hasPasswords && typeof clientSeed === 'string' && typeof address === 'string' && typeof port === 'number') {
     const record = { address, port, clientSeed, rootPassword, joinPassword }
     return isTokenDisabled === true ? { ...record, isTokenDisabled } : record
   }
-  throw new FlanneletteError('store-unreadable', `${path} is damaged`, { remedy: 'restore it from a backup' })
+  throw new FlanneletteError('store-unreadable', `${path} is damaged`, { remedy: 'Restore the file from a backup.' })
 }
 
 function recordText(path: string): string {
@@ -115,7 +117,8 @@ function recordText(path: string): string {
     if (code === 'ENOENT') {
       throw new FlanneletteError('usage', `this host has no store: ${path} does not exist`, { remedy: ON_FIRST_HOST })
     }
-    if (code === 'EACCES') throw new FlanneletteError('not-permitted', `cannot read ${path}`, { remedy: 'run as root' })
+    if (code === 'EACCES')
+      throw new FlanneletteError('not-permitted', `cannot read ${path}`, { remedy: 'Run the command as root.' })
     throw new FlanneletteError('store-unreadable', `cannot read ${path}: ${fileProblem(cause)}`, { cause })
   }
 }

@@ -1,7 +1,9 @@
 // The configuration file of a member, for etcd 3.4 and later. With a file etcd ignores the `ETCD_*` variables of the host.
+
 import { FlanneletteError } from '../../../base/errors.ts'
 import { isJsonObject, parseJsonObject } from '../../../base/json-object.ts'
 import { readOwnFile } from '../../../base/own-file.ts'
+import { sh, step, steps } from '../../../base/remedy.ts'
 import { hostIn } from '../../../model/state/store-members.ts'
 import { httpsUrl, storePaths, storePorts } from './layout.ts'
 
@@ -48,7 +50,10 @@ export function readMemberConfig(directory: string): Member {
   const [own = '', ...others] = String(readSetting(directory, 'initial-cluster')).split(',')
   const urls = [own, ...others].map((entry) => entry.slice(entry.indexOf('=') + 1))
   if (!urls.every((url) => /^https:\/\/.+:\d+$/.test(url) && URL.canParse(url))) {
-    const remedy = 'on the first host repeat flannelette init; a further member needs a new folder of add-member'
+    const remedy = steps(
+      step('If this is the first host, repeat init.', sh`flannelette init`),
+      'Any other member needs a new folder from add-member.',
+    )
     throw new FlanneletteError('store-unreadable', `${storePaths(directory).config} is damaged`, { remedy })
   }
   const { port } = new URL(clientUrlFor(urls[0]!))

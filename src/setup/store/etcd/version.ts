@@ -14,7 +14,7 @@ export async function readEtcdVersion(etcd: string): Promise<string> {
   const version = /^etcd Version: (\d+\.\d+\S*)/m.exec(output)?.[1]
   if (version !== undefined && minorsAhead(version, OLDEST) >= 0) return version
   const message = `${etcd} has version ${sanitize(version ?? 'unknown')}, and the store needs ${OLDEST} or later`
-  throw new FlanneletteError('host-command', message, { remedy: 'install a newer etcd' })
+  throw new FlanneletteError('host-command', message, { remedy: 'Install a newer etcd.' })
 }
 
 /** @param members the versions of the store's members @throws FlanneletteError `setup-failed` */
@@ -25,7 +25,7 @@ export function refuseOtherVersion(own: string, members: readonly string[]): voi
   if (ahead === 0 || ahead === 1) return
   const [major, minor] = numbersIn(oldest)
   const message = `this host has etcd ${sanitize(own)}, which cannot run a store of etcd ${sanitize(oldest)}`
-  const remedy = `install etcd ${major}.${minor} or ${major}.${minor + 1} here, or take another host`
+  const remedy = `Install etcd ${major}.${minor} or ${major}.${minor + 1} on this host, or use another host.`
   throw new FlanneletteError('setup-failed', message, { remedy })
 }
 

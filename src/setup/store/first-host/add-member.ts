@@ -1,9 +1,10 @@
 // Adds a member to the store of `init`, and writes the files with which another host runs it.
+
 import { existsSync, lstatSync, mkdirSync, readdirSync, rmSync } from 'node:fs'
 import type { Etcd3, IMember } from 'etcd3'
 import { usageError } from '../../../base/errors.ts'
 import { kindAt } from '../../../base/own-file.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
+import { type Command, placeholder, sh, step, steps } from '../../../base/remedy.ts'
 import { identityInWords } from '../../../model/lease/lease.ts'
 import { hostIn } from '../../../model/state/store-members.ts'
 import { retrying } from '../etcd/client.ts'
@@ -19,7 +20,7 @@ import { SETTLE_MS } from '../members/membership.ts'
 import { readSnapshot, withLeaseStore } from '../network/node-list.ts'
 import { asRoot, rootOptions } from './provision.ts'
 
-const PROMOTION = 'run flannelette join --member FOLDER there'
+const PROMOTE = sh`flannelette join --member ${placeholder('FOLDER')}`
 
 export interface NewMember {
   /** The directory of the store on this host, and `home` that on the member's host. */
@@ -79,7 +80,7 @@ function createTarget(target: string): void {
   try {
     mkdirSync(target, { mode: 0o711 })
   } catch (error) {
-    throw usageError(`cannot create the directory: ${(error as Error).message}`, 'give a path that does not exist yet')
+    throw usageError(`cannot create the directory: ${(error as Error).message}`, 'Give a path that does not exist yet.')
   }
 }
 
@@ -100,18 +101,27 @@ async function addLearner({ cluster }: Etcd3, url: string, directory: string): P
   if (known?.name === '') return members
   if (known?.isLearner === false && !(await hasLostMember(url, directory))) {
     throw usageError(
-      `${url} is a member already`,
-      `if its host has a new disk, join it with --same-host first; if that host is gone: ${removal(known)}`,
+      `${url} is already a member`,
+      steps(
+        'If its host has a new disk, join that host with --same-host first.',
+        step('If its host is gone, remove the member.', removal(known)),
+      ),
     )
   }
   const learner = members.find(({ isLearner }) => isLearner)
   if (learner !== undefined && learner !== known) {
-    const message = `etcd allows one learner at a time, and ${learner.peerURLs[0]} is one`
-    throw usageError(message, `${PROMOTION}; or give it up: ${removal(learner)}`)
+    const message = `etcd allows only one learner (a member that does not vote yet), and ${learner.peerURLs[0]} is a learner`
+    throw usageError(
+      message,
+      steps(step('Finish adding that member.', PROMOTE, 'its host'), step('Or remove that member.', removal(learner))),
+    )
   }
   if (known !== undefined) {
     if ((await readCertificateAt(clientUrlFor(url), directory)) !== null) {
-      throw usageError(`${url} is a member already, which does not vote yet`, PROMOTION)
+      throw usageError(
+        `${url} is already a member, but does not vote yet`,
+        step('Finish adding that member.', PROMOTE, hostIn(url)),
+      )
     }
     // A member that has started cannot start again without its data, which a failed `join` or a new disk has cost it.
     await cluster.memberRemove({ ID: known.ID })
@@ -130,9 +140,9 @@ async function hasLostMember(url: string, directory: string): Promise<boolean> {
   })
 }
 
-function removal({ ID, isLearner, peerURLs: [url = ''] }: IMember): string {
-  if (!isLearner) return shellCommand('flannelette', 'remove-node', hostIn(url))
+function removal({ ID, isLearner, peerURLs: [url = ''] }: IMember): Command {
+  if (!isLearner) return sh`flannelette remove-node ${hostIn(url)}`
   // `remove-node` would also remove the node of a learner's host.
   const variables = storePaths(STORE_DIRECTORY).etcdctlVariables
-  return `${shellCommand('.', variables)} && ${shellCommand('etcdctl', 'member', 'remove', hexId(ID))}`
+  return sh`. ${variables} && etcdctl member remove ${hexId(ID)}`
 }

@@ -5,7 +5,7 @@ import { FlanneletteError, usageError } from '../../../base/errors.ts'
 import { isHostName } from '../../../base/host-name.ts'
 import { formatLimit } from '../../../base/input-limits.ts'
 import { familyOf } from '../../../base/ip-family.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
+import { placeholder, sh, step, steps } from '../../../base/remedy.ts'
 import { sanitize } from '../../../base/text.ts'
 import { type EtcdOptions, keyUnder } from '../../../config/etcd-options.ts'
 import { invitedUser } from '../../../config/invited-user.ts'
@@ -16,6 +16,7 @@ import { formatLeaseValue, formatSubnetKey } from '../../../model/lease/flannel-
 import { LAST_HOLDERS_PREFIX } from '../../../model/lease/holder.ts'
 import { type LeaseKey, leaseKey } from '../../../model/lease/lease.ts'
 import { VACANT_ATTRIBUTES } from '../../../model/lease/vacant-lease.ts'
+import { LIST_NODES } from '../../changes/common-steps.ts'
 import { NETWORK_PREFIX, withCalls, withEtcd } from '../etcd/client.ts'
 import { deleteAccount, hasUser, upgradeStore } from '../logins/accounts.ts'
 import {
@@ -58,7 +59,7 @@ const MAX_ATTEMPTS = 5
 /** @throws FlanneletteError `usage`, `out-of-subnets`, `lease-conflict`, and those of the store */
 export async function inviteHost(request: InviteRequest): Promise<InvitedHost> {
   if (!isHostName(request.name)) {
-    const remedy = `give at most ${formatLimit('hostName')}: letters, digits, dots and hyphens, and not an address`
+    const remedy = `Use at most ${formatLimit('hostName')}: letters, digits, dots and hyphens. The name must not be an IP address.`
     throw usageError(`"${sanitize(request.name)}" cannot be the name of a host`, remedy)
   }
   const root = rootOptions(request.directory)
@@ -67,7 +68,7 @@ export async function inviteHost(request: InviteRequest): Promise<InvitedHost> {
     if (invited !== null) return invited
   }
   const message = `other nodes changed the chosen lease ${MAX_ATTEMPTS} times in a row`
-  throw new FlanneletteError('lease-conflict', message, { remedy: 'repeat the command' })
+  throw new FlanneletteError('lease-conflict', message, { remedy: 'Repeat the command.' })
 }
 
 /** Resolves with `null` if the lease has changed meanwhile. The record is written last: without it no token is known. */
@@ -110,11 +111,11 @@ function chooseNode({ name, subnets: [subnet] }: InviteRequest, nodes: readonly 
   const holder = nodeWithSubnet(subnet, nodes)
   const namesake = nodes.find(({ invitation }) => invitation?.name.toLowerCase() === name.toLowerCase())
   if (namesake !== undefined && namesake !== holder) {
-    const remedy = `use another name, or withdraw it first: ${shellCommand('flannelette', 'remove-node', name)}`
+    const remedy = step('Use another name, or withdraw that invitation first.', sh`flannelette remove-node ${name}`)
     throw usageError(`${nodeInWords(namesake)} has an invitation for another subnet`, remedy)
   }
   if (holder?.invitation && holder !== namesake) {
-    const remedy = `print that invitation: ${shellCommand('flannelette', 'invite', holder.invitation.name)}`
+    const remedy = step('Print the existing invitation.', sh`flannelette invite ${holder.invitation.name}`)
     throw usageError(`${formatPrefix(subnet)} is the subnet of the invited host ${holder.name}`, remedy)
   }
   return holder
@@ -124,7 +125,13 @@ function findNodeToInvite(name: string, nodes: readonly ListedNode[]): ListedNod
   try {
     return findNode(name, nodes)
   } catch (error) {
-    const remedy = 'give each a name of its own, and its subnet from `flannelette nodes`: invite NAME --subnet CIDR'
+    const remedy = steps(
+      LIST_NODES,
+      step(
+        'Invite each of these nodes with a unique name and its subnet.',
+        sh`flannelette invite ${placeholder('NAME')} --subnet ${placeholder('CIDR')}`,
+      ),
+    )
     throw usageError((error as Error).message, remedy)
   }
 }
@@ -133,7 +140,9 @@ async function readConfig(root: EtcdOptions): Promise<NetworkConfig> {
   const key = { from: keyUnder(NETWORK_PREFIX, 'config'), to: null }
   const [config] = (await withCalls(root, (calls) => calls.range(key))).pairs
   if (config !== undefined) return parseNetworkConfig(config.value)
-  throw new FlanneletteError('config-missing', 'the store has no network config', { remedy: 'repeat flannelette init' })
+  throw new FlanneletteError('config-missing', 'the store has no network config', {
+    remedy: step('Repeat init to write the config.', sh`flannelette init`),
+  })
 }
 
 /** Returns a subnet of each family: the wanted one, else any free one. */
@@ -149,13 +158,13 @@ async function freeSubnets(
   const ranges = [ipv4, ipv6].filter((range) => range !== null)
   for (const subnet of wanted) {
     if (ranges.some((range) => fitsRange(range, subnet)) && !taken.some((other) => overlaps(other, subnet))) continue
-    throw usageError(`${formatPrefix(subnet)} is not a free subnet of this network`, 'see flannelette nodes')
+    throw usageError(`${formatPrefix(subnet)} is not a free subnet of this network`, LIST_NODES)
   }
   const subnets = ranges.map((range): Prefix => {
     const given = wanted.find(({ address }) => familyOf(address) === familyOf(range.subnetMin))
     const subnet = given ?? allocateAvoiding(range, taken, former, nodes.length === 0 ? lowestSubnet : Math.random)
     if (subnet !== null) return subnet
-    const remedy = 'free one with flannelette remove-node'
+    const remedy = step('Remove a node to free its subnet.', sh`flannelette remove-node ${placeholder('NAME')}`)
     throw new FlanneletteError('out-of-subnets', `all subnets of ${formatPrefix(range.network)} are taken`, { remedy })
   })
   return subnets as [Prefix, ...Prefix[]]

@@ -1,6 +1,9 @@
 // Finds and repairs the logins for which a member has stored the empty password; passwords.ts has the cause. The damage stays
 // in that member's database after an upgrade, and passes to other members with its snapshots.
+
 import type { Etcd3 } from 'etcd3'
+import { remedyText, sh, step } from '../../../base/remedy.ts'
+import { nameOperand } from '../../../base/shell-command.ts'
 import { sanitize } from '../../../base/text.ts'
 import type { EtcdOptions } from '../../../config/etcd-options.ts'
 import { invitedUser } from '../../../config/invited-user.ts'
@@ -66,7 +69,9 @@ async function repair(name: string, directory: string): Promise<string> {
       return 'wrote its password again'
     }
     if (await asRoot(root, (etcd) => forgetMemberKey(etcd, name))) return 'deleted it until its member runs'
-    return 'set a password with etcdctl user passwd, at the member with the oldest etcd'
+    return remedyText(
+      step('Set a password.', sh`etcdctl user passwd ${nameOperand(name)}`, 'the member with the oldest etcd'),
+    )
   })
 }
 

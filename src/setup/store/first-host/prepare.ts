@@ -6,9 +6,11 @@ import { resolve } from 'node:path'
 import { makeDirectory } from '../../../base/directories.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
 import { readOwnFile } from '../../../base/own-file.ts'
+import { sh, step, steps } from '../../../base/remedy.ts'
 import { shellWord } from '../../../base/text.ts'
 import { isInstalled, MissingProgramError } from '../../../host/command.ts'
 import { installCommand } from '../../../host/packages.ts'
+import { RESTORE_BACKUP } from '../../changes/common-steps.ts'
 import { clientOptions, retrying, withEtcd } from '../etcd/client.ts'
 import { clientIdentity } from '../etcd/client-identity.ts'
 import {
@@ -100,8 +102,12 @@ function refuseIncomplete(directory: string, hasRecord: boolean): void {
   if (hasRecord === existsSync(data)) return
   const [present, absent] = hasRecord ? [record, data] : [data, record]
   const remedy = hasRecord
-    ? `restore ${directory} from a backup, or move it away to create a new network`
-    : `on a further member of a store use \`flannelette join\` or \`init --restore\`; else restore ${directory} from a backup, or move it away`
+    ? `Restore ${directory} from a backup, or move it away to create a new network.`
+    : steps(
+        step('If this host is an additional member of a store, use join instead.', sh`flannelette join`),
+        step('To make such a member the first host, restore a backup.', RESTORE_BACKUP),
+        `Otherwise restore ${directory} from a backup, or move it away.`,
+      )
   throw new FlanneletteError('store-unreadable', `${present} exists without ${absent}`, { remedy })
 }
 

@@ -74,7 +74,9 @@ export async function withAccountsLock<T>(directory: string, work: () => Promise
   const release = await holdFileLock(`${directory}/token.lock`, LOCK_WAIT_MS)
   if (release === null) {
     const message = 'another command is changing the token or an invitation'
-    throw new FlanneletteError('device-busy', message, { remedy: 'wait for its end' })
+    throw new FlanneletteError('device-busy', message, {
+      remedy: 'Wait until it has finished, then repeat this command.',
+    })
   }
   try {
     return await work()

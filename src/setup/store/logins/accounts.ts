@@ -99,7 +99,7 @@ export async function readNodePassword({ kv }: Etcd3): Promise<string> {
   const { kvs } = await kv.range({ key: Buffer.from(NODE_PASSWORD_KEY) })
   const password = kvs[0]?.value.toString() ?? ''
   if (/^[\w+/=.-]{1,72}$/.test(password)) return password
-  const remedy = `write the password of the user ${STORE_USERS.node} there: up to 72 letters and digits`
+  const remedy = `Write the password of the user ${STORE_USERS.node} to that key. Use up to 72 letters and digits.`
   throw new FlanneletteError('store-refused', `etcd has no usable password at ${NODE_PASSWORD_KEY}`, { remedy })
 }
 

@@ -53,7 +53,7 @@ export async function certifyMember(directory: string, target: string, names: re
   if (wrong !== undefined) {
     throw usageError(
       `"${sanitize(wrong)}" is neither an IP address nor a DNS name`,
-      'give one without a port or a prefix length',
+      'Give an address or a name without a port or a prefix length.',
     )
   }
   const { ca } = storePaths(directory)
@@ -92,7 +92,7 @@ export function installCertificate(directory: string, certificatePem: string): v
   const certificate = new X509Certificate(certificatePem)
   const key = createPrivateKey(readOwnFile(memberKey, 'certificate'))
   if (!covers(certificate, caPem, []) || !certificate.checkPrivateKey(key)) {
-    throw usageError('the new certificate is not one of the CA for this member', 'check the CA on the first host')
+    throw usageError('the new certificate was not issued by the CA for this member', 'Check the CA on the first host.')
   }
   writePrivateFile(memberChain, certificate.toString() + caPem)
 }

@@ -1,11 +1,14 @@
 // The invitations in the store of `init`. Each has an etcd user that may write two keys, a reservation at the first of them, and
 // a record that only root may write.
+
 import { createHmac } from 'node:crypto'
 import type { Etcd3 } from 'etcd3'
 import type { Ipv4Prefix } from '../../../../dataplane/index.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
 import { isHostName } from '../../../base/host-name.ts'
 import { parseJsonObject } from '../../../base/json-object.ts'
+import { sh, step, steps } from '../../../base/remedy.ts'
+import { nameOperand } from '../../../base/shell-command.ts'
 import { keyUnder } from '../../../config/etcd-options.ts'
 import { type Invitee, invitedUser } from '../../../config/invited-user.ts'
 import { type EtcdCalls, keysUnder } from '../../../daemon/store/etcd/calls.ts'
@@ -26,7 +29,7 @@ export interface Invitation extends Invitee {
 export function newInvitation(name: string, subnets: LeaseKey, nonce: string): Invitation {
   const [{ address, length }] = subnets
   if (typeof address !== 'number') {
-    const remedy = 'give the network config a Network, or use the shared token'
+    const remedy = 'Set Network in the network config, or use the shared token.'
     throw new FlanneletteError('usage', 'an invitation needs an IPv4 subnet', { remedy })
   }
   const subnet: Ipv4Prefix = { address, length }
@@ -57,7 +60,10 @@ export async function readInvitations(calls: EtcdCalls): Promise<Invitation[]> {
     if (version === RECORD_VERSION && subnets !== null && typeof nonce === 'string' && isHostName(name)) {
       return newInvitation(name, subnets, nonce)
     }
-    const remedy = 'install the flannelette that has written it, or delete that key with etcdctl'
+    const remedy = steps(
+      'Install the version of flannelette that wrote the invitation.',
+      step('Or delete that key.', sh`etcdctl del ${nameOperand(key)}`),
+    )
     throw new FlanneletteError('store-unreadable', `cannot read the invitation at ${key}`, { remedy })
   })
 }

@@ -1,5 +1,6 @@
 // Writes passwords so that every member stores them. etcd 3.5 hashes a password before it replicates it, in a field that 3.4
 // does not know, so a member with 3.4 stores the empty password (etcd-io/etcd#11943). All versions understand what 3.4 sends.
+import { placeholder, sh, step, steps } from '../../../base/remedy.ts'
 import type { EtcdOptions } from '../../../config/etcd-options.ts'
 import { readTlsMaterial } from '../../../daemon/store/etcd/credentials.ts'
 import { hostIn } from '../../../model/state/store-members.ts'
@@ -44,7 +45,10 @@ export async function atOldestMember(root: EtcdOptions): Promise<EtcdOptions> {
   const hosts = maybeOld.map(({ url }) => hostIn(url)).join(' or ')
   throw setupError(
     `a password must be written through the member with etcd 3.4, but ${hosts} serves no clients`,
-    'start that member, or upgrade its etcd; if its host is lost: flannelette remove-node NAME',
+    steps(
+      'Start that member, or upgrade its etcd.',
+      step('If its host is lost, remove it.', sh`flannelette remove-node ${placeholder('NAME')}`),
+    ),
   )
 }
 

@@ -9,12 +9,12 @@ import { isIP } from 'node:net'
 import { connect, type DetailedPeerCertificate } from 'node:tls'
 import { parseIpAddress } from '../../../../dataplane/index.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
-import type { Remedy } from '../../../base/remedy.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
+import { FIRST_HOST, placeholder, prefixed, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { sanitize } from '../../../base/text.ts'
 import { tlsTrust } from '../../../daemon/store/tls-trust.ts'
 import { carriesAddress } from '../../../host/interface.ts'
 import { PUBLISH_STORE_ADDRESS } from '../../../model/status/setup-remedies.ts'
+import { PRINT_JOIN_COMMAND } from '../../changes/common-steps.ts'
 import { refuseInterrupted } from '../etcd/client.ts'
 import type { ClientIdentity } from '../etcd/client-identity.ts'
 import { pinOf } from './token.ts'
@@ -30,7 +30,7 @@ const CONTACT_MS = 10_000
 /** Certificates of a chain that are searched; a root is its own issuer, so the chain has no end. */
 const MAX_CHAIN = 8
 
-const CHECK_ADDRESS = 'check the address; `flannelette token` on the first host prints the whole command'
+const CHECK_ADDRESS = steps('Check the address.', PRINT_JOIN_COMMAND)
 
 /**
  * Takes the CA with that pin from the server's chain. Anyone can send that CA, so a second connection verifies the server with it.
@@ -102,7 +102,7 @@ async function readDate(target: Target, caPem: string, signal: AbortSignal): Pro
 
 function otherCa(server: string): FlanneletteError {
   const message = `the server at ${server} does not have the CA that the token pins, so no secret was sent`
-  const remedy = `it serves another network, or one that was created again: ${CHECK_ADDRESS}`
+  const remedy = steps('That server belongs to another network, or the network was created again.', CHECK_ADDRESS)
   return new FlanneletteError('store-refused', message, { remedy })
 }
 
@@ -119,29 +119,44 @@ function isAddressOfThisHost(host: string): boolean {
 function contactError(server: string, { host, port }: Target, code: string, cause: unknown): FlanneletteError {
   const unreachable = (why: string, remedy: Remedy) =>
     new FlanneletteError('store-unreadable', `cannot reach the store at ${server}: ${why}`, { remedy, cause })
-  const noContact =
-    'if the first host has moved, use the join ADDRESS that flannelette token prints there; ' +
-    `if it publishes the wrong address, ${PUBLISH_STORE_ADDRESS}; else check that no firewall blocks TCP port ${port}`
+  const noContact = steps(
+    `Check that no firewall blocks TCP port ${port}.`,
+    step(
+      'If the first host has moved, look up its new address and join with that address.',
+      sh`flannelette token`,
+      FIRST_HOST,
+    ),
+    prefixed('If that address is wrong, ', PUBLISH_STORE_ADDRESS),
+  )
   const reason = sanitize((cause as { reason?: string }).reason ?? (cause as Error).message, 400)
   if (code === 'ECONNREFUSED' && isAddressOfThisHost(host)) {
-    const remedy =
-      'if the first host has it too, it publishes the wrong address: run there flannelette init --iface NAME, with the interface that leads to this host'
+    const remedy = step(
+      'If the first host has the same address, it publishes the wrong one. Choose its interface that leads to this host.',
+      sh`flannelette init --iface ${placeholder('NAME')}`,
+      FIRST_HOST,
+    )
     return unreachable(`${host} is an address of this host`, remedy)
   }
   if (code === 'ECONNREFUSED') {
-    return unreachable('the port is closed', `on the first host: systemctl status flannelette-etcd; ${noContact}`)
+    return unreachable(
+      'the port is closed',
+      steps(step('Check that the store is running.', sh`systemctl status flannelette-etcd`, FIRST_HOST), noContact),
+    )
   }
   if (code === 'ETIMEDOUT') return unreachable(`no answer within ${CONTACT_MS / 1000} s`, noContact)
   if (code === 'EHOSTUNREACH' || code === 'ENETUNREACH') return unreachable('no route to it', noContact)
   if (code === 'ENOTFOUND' || code === 'EAI_AGAIN') return unreachable('its name cannot be resolved', CHECK_ADDRESS)
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') {
     const message = `the first host does not publish this address, so the certificate of its store is not valid for ${server}: ${reason}`
-    const publish = shellCommand('flannelette', 'init', '--public-ip', isIP(host) === 4 ? host : 'ADDRESS')
-    const remedy = `join with one of its names; or, if it is behind NAT, first run there: ${publish}`
+    const publish = sh`flannelette init --public-ip ${isIP(host) === 4 ? host : placeholder('ADDRESS')}`
+    const remedy = steps(
+      'Join with a name or an address that the certificate lists.',
+      step('If the first host is behind NAT, publish its public address first.', publish, FIRST_HOST),
+    )
     return new FlanneletteError('store-refused', message, { remedy, cause })
   }
   if (/CERT|SIGNATURE/.test(code) && !code.startsWith('ERR_SSL_')) {
-    const message = `the server at ${server} sends the CA that the token pins, but no valid certificate of it (${reason}), so no secret was sent`
+    const message = `the server at ${server} sends the CA that the token pins, but no valid certificate from that CA (${reason}), so no secret was sent`
     return new FlanneletteError('store-refused', message, { remedy: CHECK_ADDRESS, cause })
   }
   return unreachable(`no TLS connection (${code === 'EPROTO' ? 'the handshake failed' : reason})`, CHECK_ADDRESS)

@@ -1,7 +1,9 @@
 // Trades a token for the credentials of a node. Nothing is written, on this host or in the store.
+
 import { isIP } from 'node:net'
 import { type Clock, systemClock } from '../../../base/clock.ts'
 import { FlanneletteError, usageError } from '../../../base/errors.ts'
+import { FIRST_HOST, placeholder, sh, step, steps } from '../../../base/remedy.ts'
 import { maskSecrets } from '../../../base/secrets.ts'
 import { formatSpan, sanitize } from '../../../base/text.ts'
 import { keyUnder, parseEndpoints } from '../../../config/etcd-options.ts'
@@ -51,7 +53,7 @@ export async function verifyJoin(request: JoinRequest): Promise<NodeAccess & { n
   return withEtcd(clientOptions(access), async (etcd) => {
     const [config] = (await etcd.kv.range({ key: Buffer.from(keyUnder(NETWORK_PREFIX, 'config')) })).kvs
     if (config === undefined) {
-      const remedy = 'repeat `flannelette init` on the first host'
+      const remedy = step('Repeat init to write the config.', sh`flannelette init`, FIRST_HOST)
       throw new FlanneletteError('config-missing', `the store at ${server} has no network config`, { remedy })
     }
     return { ...access, endpoints: [endpoint, ...(await otherEndpoints(etcd))], networkConfig: config.value.toString() }
@@ -73,12 +75,19 @@ async function logIn(
     )
   } catch (error) {
     if (!isWrongPassword(error)) throw error
-    const known = `the store at ${server} is that of the token`
+    const known = `the token belongs to the store at ${server}`
     if (invitee === undefined) {
-      const remedy = 'use the one that `flannelette token` prints on the first host, or an invitation if it is disabled'
+      const remedy = steps(
+        step('Get the current token.', sh`flannelette token`, FIRST_HOST),
+        step(
+          'If the shared token is disabled, get an invitation instead.',
+          sh`flannelette invite ${placeholder('NAME')}`,
+          FIRST_HOST,
+        ),
+      )
       throw new FlanneletteError('store-refused', `${known}, but the token was replaced`, { remedy })
     }
-    const remedy = `on the first host: ${inviteAgain(invitee.name, ownSubnets).line}`
+    const remedy = step('Get a new invitation.', inviteAgain(invitee.name, ownSubnets), FIRST_HOST)
     throw new FlanneletteError('store-refused', `${known}, but the invitation was withdrawn`, { remedy })
   }
 }
@@ -98,7 +107,7 @@ export function joinEndpoint(address: string): string {
     // The message of the parser is about the flags of `run`.
   }
   const shown = sanitize(maskSecrets(address.replace(/^.*@/s, '…@')))
-  throw usageError(`"${shown}" is not the address of a host`, 'give HOST, HOST:PORT or [IPV6]:PORT')
+  throw usageError(`"${shown}" is not the address of a host`, 'Give HOST, HOST:PORT or [IPV6]:PORT.')
 }
 
 function refuseClockOffset(server: string, ownMs: number, serverMs: number): void {
@@ -107,8 +116,8 @@ function refuseClockOffset(server: string, ownMs: number, serverMs: number): voi
   const span = formatSpan(Math.round(offsetMs / 60_000) * 60_000)
   const minute = (ms: number) => `${new Date(ms).toISOString().slice(0, 16).replace('T', ' ')} UTC`
   const times = `${minute(ownMs)} here, ${minute(serverMs)} there`
-  const message = `the clock of this host is ${span} ${ownMs > serverMs ? 'ahead of' : 'behind'} that of ${server} (${times})`
+  const message = `the clock of this host is ${span} ${ownMs > serverMs ? 'ahead of' : 'behind'} the clock of ${server} (${times})`
   throw new FlanneletteError('clock-offset', message, {
-    remedy: 'set the wrong one, for example by turning on NTP',
+    remedy: 'Correct the clock that is wrong, for example by turning on NTP.',
   })
 }

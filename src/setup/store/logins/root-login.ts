@@ -1,6 +1,8 @@
 // The login of etcd's user `root`, which only the first host has.
+
 import { FlanneletteError } from '../../../base/errors.ts'
 import { readOwnFile } from '../../../base/own-file.ts'
+import { sh, step } from '../../../base/remedy.ts'
 import type { EtcdOptions } from '../../../config/etcd-options.ts'
 import type { RunOptions } from '../../../config/options.ts'
 import { readSetupRole } from '../../../model/state/setup-record.ts'
@@ -21,8 +23,12 @@ export const asRoot: typeof withEtcd = (root, perform) =>
   withEtcd(root, perform).catch((cause: unknown) => {
     if (!(cause instanceof FlanneletteError) || !cause.code.startsWith('store-')) throw cause
     const remedy = cause.retryable
-      ? 'check that most members run: systemctl status flannelette-etcd'
-      : 'store.json and the data of etcd must come from the same backup'
+      ? step(
+          'Check that more than half of the members are running.',
+          sh`systemctl status flannelette-etcd`,
+          'each member',
+        )
+      : 'Make sure that store.json and the data of etcd come from the same backup.'
     throw new FlanneletteError(cause.code, cause.message, { remedy, retryable: cause.retryable, cause: cause.cause })
   })
 

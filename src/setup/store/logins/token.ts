@@ -4,12 +4,15 @@
 // is a part of the format.
 //
 // An invitation is `FLT2_PIN_SEED_SECRET_USER_CHECK`. USER is the etcd user of that one host, and SECRET is its password.
+
 import { createHash, randomBytes, X509Certificate } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { FlanneletteError, usageError } from '../../../base/errors.ts'
+import { FIRST_HOST, placeholder, sh, step, steps } from '../../../base/remedy.ts'
 import { readStandardInput, readTextFile } from '../../../base/text-input.ts'
 import type { Environment } from '../../../config/flag-values.ts'
 import { formatInvitee, type Invitee, parseInvitee } from '../../../config/invited-user.ts'
+import { GIVE_TOKEN } from '../../changes/common-steps.ts'
 
 export interface JoinToken {
   readonly pin: string
@@ -22,7 +25,10 @@ export interface JoinToken {
 const COMMON_PARTS = '[0-9a-f]{64}_[0-9a-f]{32}_[0-9a-f]{32}'
 const TOKENS = new RegExp(`(?:FLT1_${COMMON_PARTS}|FLT2_${COMMON_PARTS}_[0-9a-f]+)_[0-9a-f]{8}`, 'g')
 const TOKEN_START = /FLT[12]_/
-const PRINT_AGAIN = 'copy it again from `flannelette token` or `flannelette invite NAME` on the first host'
+const PRINT_AGAIN = steps(
+  step('Print the token, and copy it again.', sh`flannelette token`, FIRST_HOST),
+  step('For an invited host, print its invitation instead.', sh`flannelette invite ${placeholder('NAME')}`, FIRST_HOST),
+)
 
 /** Returns 128 random bits as hexadecimal digits, which need no quotes in a shell or in a unit's variables. */
 export function newPassword(): string {
@@ -58,7 +64,7 @@ export function parseToken(text: string): JoinToken {
 function findToken(text: string): string {
   const plain = text.replace(/\W/g, '')
   const [token, other] = new Set(plain.match(TOKENS)?.filter(hasRightCheck))
-  if (other !== undefined) throw usageError('several different tokens are given', 'give only the one for this host')
+  if (other !== undefined) throw usageError('several different tokens are given', 'Give only the token for this host.')
   if (token !== undefined) return token
   if (TOKEN_START.test(plain)) throw usageError('the token is incomplete, or has a wrong character', PRINT_AGAIN)
   throw usageError('the token does not begin with FLT1_ or FLT2_', PRINT_AGAIN)
@@ -78,19 +84,18 @@ export function readToken(
   environment: Environment,
 ): string {
   if (token !== undefined && tokenFile !== undefined) {
-    throw usageError('--token and --token-file are both given', 'give one of them')
+    throw usageError('--token and --token-file are both given', 'Give only one of them.')
   }
   const text = (tokenFile === undefined ? (token ?? environment.FLANNELETTE_TOKEN ?? '') : fileText(tokenFile)).trim()
   if (text === '') {
-    const remedy = 'give --token, --token-file or FLANNELETTE_TOKEN; `flannelette token` on the first host prints it'
-    throw usageError(tokenFile === undefined ? 'no token is given' : 'the file of --token-file is empty', remedy)
+    throw usageError(tokenFile === undefined ? 'no token is given' : 'the file of --token-file is empty', GIVE_TOKEN)
   }
   return formatToken(parseToken(text))
 }
 
 function fileText(path: string): string {
   if (TOKEN_START.test(path) && !existsSync(path)) {
-    throw usageError('--token-file is given a token, not a path', 'use --token')
+    throw usageError('--token-file is given a token, not a path', 'Use --token instead.')
   }
   try {
     return path === '-' ? readStandardInput('secret') : readTextFile(path, 'secret')

@@ -1,9 +1,11 @@
 // How a further member with a new address gets a certificate for it. The other members refuse it until then, but still serve
 // it as a client: it writes a request under a key that only the role `root` may write, and the first host replaces the
 // request by the certificate. No private key travels.
+
 import type { Etcd3 } from 'etcd3'
 import { FlanneletteError } from '../../../base/errors.ts'
 import { parseJsonObject } from '../../../base/json-object.ts'
+import { FIRST_HOST, sh, step } from '../../../base/remedy.ts'
 import type { EtcdOptions } from '../../../config/etcd-options.ts'
 import { keysUnder } from '../../../daemon/store/etcd/calls.ts'
 import { retrying, withEtcd } from '../etcd/client.ts'
@@ -35,7 +37,11 @@ export async function requestCertificate(
     const certificate = await retrying(RESPONSE_MS, signal, async () => {
       const response = parseJsonObject((await kv.range({ key })).kvs[0]?.value.toString() ?? '')
       if (response?.address === address && typeof response.certificate === 'string') return response.certificate
-      const remedy = 'check on the first host: systemctl status flannelette-etcd-keeper'
+      const remedy = step(
+        'Check the service that signs certificates.',
+        sh`systemctl status flannelette-etcd-keeper`,
+        FIRST_HOST,
+      )
       const message = `the first host has not signed a certificate for ${address}`
       throw new FlanneletteError('store-unreadable', message, { remedy, retryable: true })
     })

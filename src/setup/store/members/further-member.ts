@@ -1,8 +1,9 @@
 // The steps by which the folder of `add-member` becomes a voting member, and by which a member leaves the store.
+
 import { chmodSync, existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
 import { type FlanneletteError, usageError } from '../../../base/errors.ts'
 import { readOwnFile } from '../../../base/own-file.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
+import { FIRST_HOST, placeholder, sh, step } from '../../../base/remedy.ts'
 import type { EtcdOptions } from '../../../config/etcd-options.ts'
 import { readTlsMaterial } from '../../../daemon/store/etcd/credentials.ts'
 import { certificatesIn } from '../../../daemon/store/tls-trust.ts'
@@ -31,12 +32,19 @@ export function isMemberFolder(folder: string): boolean {
 export function readMemberFolder(folder: string, node: EtcdOptions): Member {
   const paths = storePaths(folder)
   if (!isMemberFolder(folder)) {
-    const remedy = 'copy the whole folder that flannelette add-member has written on the first host'
+    const remedy = 'Copy the whole folder that add-member wrote on the first host.'
     throw usageError(`${folder} is not the folder of a member`, remedy)
   }
   const [ca] = certificatesIn(readOwnFile(paths.memberCa, 'certificate'))
   if (ca !== undefined && certificatesIn(readTlsMaterial(node).ca ?? '').includes(ca)) return readMemberConfig(folder)
-  throw usageError(`${folder} belongs to another network`, 'run flannelette add-member on the first host of this one')
+  throw usageError(
+    `${folder} belongs to another network`,
+    step(
+      'Write a folder for this network.',
+      sh`flannelette add-member ${placeholder('ADDRESS')} ${placeholder('NEW_FOLDER')}`,
+      FIRST_HOST,
+    ),
+  )
 }
 
 export interface ListedMember extends Member {
@@ -84,8 +92,8 @@ export async function checkMember(member: Member, login: EtcdOptions, etcd: stri
 }
 
 export function unknownMember({ address }: Member): FlanneletteError {
-  const again = shellCommand('flannelette', 'add-member', address, 'NEW-FOLDER')
-  return setupError('the store does not accept this folder any more', `write a new one on the first host: ${again}`)
+  const again = sh`flannelette add-member ${address} ${placeholder('NEW_FOLDER')}`
+  return setupError('the store does not accept this folder any more', step('Write a new folder.', again, FIRST_HOST))
 }
 
 /** Creates `directory`, which appears whole or not at all. */

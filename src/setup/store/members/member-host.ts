@@ -8,6 +8,7 @@ import { parseJsonObject } from '../../../base/json-object.ts'
 import { silentLog } from '../../../base/log.ts'
 import { orNull } from '../../../base/or-null.ts'
 import { readOwnFile } from '../../../base/own-file.ts'
+import { sh, step, steps } from '../../../base/remedy.ts'
 import { jsonText } from '../../../base/text.ts'
 import { readMachineId } from '../../../host/machine-id.ts'
 import { interfaceWith } from '../../../host/underlay/own-address.ts'
@@ -66,8 +67,11 @@ export async function detectClone(directory: string, check: CloneCheck = {}): Pr
   const why = isHolderRunning ? 'which still runs' : 'which is another machine'
   const confirm = repeatedSetup(hasStore(directory) ? 'first' : 'joined', '--same-host').line
   return setupError(
-    `the member of the store on this host is a copy of that on ${listedAddress}, ${why}`,
-    `delete the copy with flannelette leave --member-only; if that host is off for good, take its place: ${confirm}`,
+    `the member of the store on this host is a copy of the member on ${listedAddress}, ${why}`,
+    steps(
+      step('Delete the copy.', sh`flannelette leave --member-only`),
+      step(`If ${listedAddress} is switched off for good, take its place instead.`, confirm),
+    ),
   )
 }
 
@@ -157,6 +161,9 @@ export async function refuseReplacedHost(directory = STORE_DIRECTORY, isConfirme
   if (hasStore(directory)) await refuseClone(directory, { isConfirmed })
   const successor = await findSuccessor()
   if (successor === null) return
-  const remedy = 'run this command there; to keep this host as a node: flannelette leave --member-only'
+  const remedy = steps(
+    `Run this command on ${successor} instead.`,
+    step('To keep this host as an ordinary node, remove its old member.', sh`flannelette leave --member-only`),
+  )
   throw setupError(`${successor} has replaced this host as the first host`, remedy)
 }

@@ -2,6 +2,7 @@
 
 import type { Etcd3, IMember } from 'etcd3'
 import { FlanneletteError } from '../../../base/errors.ts'
+import { FIRST_HOST, placeholder, sh, step, steps } from '../../../base/remedy.ts'
 import type { EtcdOptions } from '../../../config/etcd-options.ts'
 import { setupError } from '../../changes/record.ts'
 import type { Report } from '../../changes/report.ts'
@@ -65,7 +66,7 @@ export async function removeMember(login: EtcdOptions, id: string): Promise<Publ
 /** @param members those that the store has after a change */
 export function warnOfTwoMembers(members: readonly PublishedMember[], report: Report): void {
   if (members.filter(({ isLearner }) => !isLearner).length !== 2) return
-  report.warn('the store has two members, and stops when either is lost; add a third')
+  report.warn('the store has two members, and stops when either is lost. Add a third member.')
 }
 
 /** etcd takes a member's URL for its peers from the configuration only once, and the host may have moved since. */
@@ -74,7 +75,14 @@ export async function updatePeerUrl(etcd: Etcd3, id: string, url: string): Promi
   if (member === undefined || member.peerURLs.includes(url)) return
   // Before 3.5.31 the update also makes a learner vote (etcd-io/etcd#21737), which can cost the store its quorum.
   if (member.isLearner) {
-    const remedy = 'run flannelette leave --member-only on its host, and add it again with flannelette add-member'
+    const remedy = steps(
+      step('Remove the member.', sh`flannelette leave --member-only`, 'its host'),
+      step(
+        'Then add it with its new address.',
+        sh`flannelette add-member ${placeholder('ADDRESS')} ${placeholder('NEW_FOLDER')}`,
+        FIRST_HOST,
+      ),
+    )
     throw setupError('a member that does not vote yet cannot get another address', remedy)
   }
   await etcd.cluster.memberUpdate({ ID: member.ID, peerURLs: [url] })

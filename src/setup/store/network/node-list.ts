@@ -173,7 +173,10 @@ export function findNode(word: string, nodes: readonly ListedNode[]): ListedNode
   })
   if (found.length <= 1) return found[0] ?? null
   const subnets = found.slice(0, MAX_LISTED).map(({ lease }) => nameOf(lease))
-  throw usageError(`"${sanitize(word)}" fits ${found.length} nodes`, `give the subnet of one: ${subnets.join(', ')}`)
+  throw usageError(
+    `"${sanitize(word)}" matches ${found.length} nodes`,
+    `Name the node by its subnet: ${subnets.join(', ')}.`,
+  )
 }
 
 export function nodeWithSubnet(subnet: Prefix, nodes: readonly ListedNode[]): ListedNode | null {

@@ -1,8 +1,10 @@
 // The network config in etcd, and beside it the record by which `network undo` takes the last change back. One transaction
 // writes both, and only if the config is still the one that was read.
+
 import { systemClock } from '../../../base/clock.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
 import { parseJsonObject } from '../../../base/json-object.ts'
+import { sh, step, steps } from '../../../base/remedy.ts'
 import { keyUnder } from '../../../config/etcd-options.ts'
 import { type EtcdCalls, inBytes, type KeyRange, keysUnder } from '../../../daemon/store/etcd/calls.ts'
 import { isRefusal } from '../../../daemon/store/etcd/failure.ts'
@@ -12,6 +14,7 @@ import { type Holder, parseHolder } from '../../../model/lease/holder.ts'
 import { identityInWords, type Lease, leaseKey } from '../../../model/lease/lease.ts'
 import { isVacant } from '../../../model/lease/vacant-lease.ts'
 import { type LeaseStatus, leaseStatus } from '../../../model/status/lease-status.ts'
+import { SET_KEYS, SHOW_CONFIG, THEN_REPEAT } from '../../changes/common-steps.ts'
 import { setupError } from '../../changes/record.ts'
 
 /** See docs/formats.md. */
@@ -43,7 +46,7 @@ export class StoredConfig {
     const [pair] = (await this.#calls.range(this.#key('config'))).pairs
     if (pair !== undefined) return { text: pair.value, revision: pair.modRevision }
     throw new FlanneletteError('config-missing', `etcd has no network config at ${keyUnder(this.#prefix, 'config')}`, {
-      remedy: 'check --etcd-prefix, or start a network with flannelette init',
+      remedy: steps('Check --etcd-prefix.', step('Or start a new network.', sh`flannelette init`)),
     })
   }
 
@@ -54,7 +57,7 @@ export class StoredConfig {
     const { version, before, after } = parseJsonObject(pair.value) ?? {}
     if (version === UNDO_VERSION && typeof before === 'string' && typeof after === 'string') return { before, after }
     const message = `${keyUnder(this.#prefix, 'config-undo')} is damaged, or a later version has written it`
-    throw setupError(message, 'change the keys back with flannelette network set')
+    throw setupError(message, step('Change the keys back yourself.', SET_KEYS))
   }
 
   /** Resolves with all leases, reservations included. */
@@ -116,7 +119,7 @@ export class StoredConfig {
     if (done || pairs[0]?.value === text) return
     throw setupError(
       'another program has changed the network config meanwhile, and nothing was written',
-      'read it with flannelette network show, then repeat this command',
+      steps(SHOW_CONFIG, THEN_REPEAT),
     )
   }
 

@@ -99,7 +99,10 @@ export async function finishSetup(node: ReadyNode, { report, signal }: Request, 
   if (node.foreground === null) return
   surviveLostOutput()
   report.note(
-    step('Running in the foreground. Ctrl-C stops the node. You can start it again later.', sh`flannelette ${command}`),
+    steps(
+      'running in the foreground',
+      step('Ctrl-C stops the node. You can start it again later.', sh`flannelette ${command}`),
+    ),
   )
   const failed = await node.foreground.runToEnd(signal)
   if (failed !== null) throw await serviceFailure(failed, node.foreground, report)

@@ -1,5 +1,5 @@
 // Prints what `init`, `join` and `leave` do, line by line on standard error, and keeps it for their result.
-import { placeholder, type Remedy, sh, step } from '../../base/remedy.ts'
+import { placeholder, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { markColumn, terminalOf } from '../../base/terminal.ts'
 import { paragraph } from '../../base/wrap.ts'
 import type { Report } from '../../setup/changes/report.ts'
@@ -25,5 +25,5 @@ export function printedProgress(err: (text: string) => void): Progress {
 /** For each command whose change a restore would take back. */
 export function noteOutdatedBackup(err: (text: string) => void): void {
   const backup = sh`flannelette backup ${placeholder('FILE')}`
-  printedProgress(err).note(step('Earlier backups lack this change. Take a new backup.', backup))
+  printedProgress(err).note(steps('earlier backups lack this change', step('Take a new backup.', backup)))
 }

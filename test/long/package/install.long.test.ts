@@ -165,7 +165,7 @@ test('without a packaged unit init writes one, also for a program in a home dire
   await machine.run('echo FLANNELETTE_DOCKER_OPTS_FILE=/proc/options >/etc/default/flannelette')
   expect(await machine.attempt(init)).toMatchObject({
     exitCode: 1,
-    stderr: expect.stringMatching(/\/proc\/options.*this host is as it was.*flannelette.service has failed/s),
+    stderr: expect.stringMatching(/\/proc\/options.*all changes are undone.*flannelette.service has failed/s),
   })
   await machine.run('rm /etc/default/flannelette')
 

@@ -1,8 +1,10 @@
 // The application of docs/containers.md finds redis by name, also after the first disk is lost without a backup.
 // @module-tag debian-etcd
+
 import { copyFileSync, realpathSync } from 'node:fs'
 import { expect, type TestContext, test } from 'vitest'
-import { commandsOfSteps } from '../../support/commands/remedy-steps.ts'
+import { FIRST_HOST } from '../../../src/base/remedy.ts'
+import { commandsOfSteps, printedSteps } from '../../support/commands/remedy-steps.ts'
 import { etcdFolder } from '../../support/etcd/etcd-versions.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import type { CleanMachine } from '../../support/package/clean-machine.ts'
@@ -57,8 +59,9 @@ async function followAdvice(host: CleanMachine, first: CleanMachine): Promise<vo
   for (const mayBeRefused of [true, false]) {
     const token = (await first.run(getToken!)).split(' ').at(-1)!
     const { exitCode, stderr } = await host.attempt(`COLUMNS=900 ${join!.replace('TOKEN', token)}`)
-    for (const [, command] of stderr.matchAll(/(?:run there|on the first host): (flannelette .*)/g))
-      await runWithRules(first, command!)
+    for (const step of printedSteps(stderr)) {
+      if (step.host === FIRST_HOST) await runWithRules(first, step.command!)
+    }
     if (exitCode === 0) return
     // By chance the new first host may have the subnet of this node.
     expect(mayBeRefused, stderr).toBe(true)

@@ -12,7 +12,7 @@ import {
   twoPrivateHosts,
 } from '../../support/host/setup-steps.ts'
 
-const AS_IT_WAS = 'this host is as it was'
+const UNDONE = 'all changes are undone'
 
 test('an encrypted network outlives a stop, its first host, and leave without a store', async (context) => {
   if (!isInstalled('wireguard-go')) context.skip('wireguard-go is not installed')
@@ -48,13 +48,13 @@ test('a refusal, a failure and Ctrl-C leave the host as it was', async () => {
   await expectRefusal(host, 'join', /needs the address/)
 
   await host.sh(`echo FLANNELETTE_OPTS=--etcd-endpoints=http://192.0.2.2:2379 >${OPTIONS_FILE}`)
-  await expectRefusal(host, 'init', /configures a store already, by --etcd-endpoints/)
+  await expectRefusal(host, 'init', /already configures a store, with --etcd-endpoints/)
   await host.sh(`echo FLANNELETTE_OPTS=--iface=eth0 >${OPTIONS_FILE}`)
-  await expectRefusal(host, 'init --iface lo', /sets another value for --iface/)
+  await expectRefusal(host, 'init --iface lo', /sets a different value for --iface/)
 
   // Only the daemon finds out that it cannot write this file.
   await host.sh(`echo FLANNELETTE_DOCKER_OPTS_FILE=/proc/options >${OPTIONS_FILE}`)
-  await expectRefusal(host, 'init', new RegExp(`started the daemon.*${AS_IT_WAS}.*the daemon has failed`, 's'))
+  await expectRefusal(host, 'init', new RegExp(`started the daemon.*${UNDONE}.*the daemon has failed`, 's'))
   await host.sh(OPERATOR_OPTIONS)
   await expectRefusal(host, 'init --timeout 1ms', /is not ready after/)
 
@@ -62,7 +62,7 @@ test('a refusal, a failure and Ctrl-C leave the host as it was', async () => {
   for (const step of ['created the store', 'started the daemon']) {
     const init = host.start('init')
     await expect.poll(() => init.output.stderr, { interval: 5, timeout: 60_000 }).toContain(step)
-    expect(await init.interrupt()).toMatchObject({ exitCode: 130, stderr: expect.stringContaining(AS_IT_WAS) })
+    expect(await init.interrupt()).toMatchObject({ exitCode: 130, stderr: expect.stringContaining(UNDONE) })
     expect(await host.state()).toBe(before)
   }
 
@@ -88,7 +88,7 @@ test('init refuses a host with flanneld, a busy port, or several interfaces', as
   }
   await host.sh('ln -s /bin/sleep /run/flanneld')
   await beside('/run/flanneld 100', /flanneld runs on this host/, 'ps -eo args | grep "^/run/flanneld" || true')
-  await beside(`${process.execPath} -e "net.createServer().listen(2479)"`, /TCP port 2479.*--store-port/, 'ss -Hltn')
+  await beside(`${process.execPath} -e "net.createServer().listen(2479)"`, /TCP port 2479.*--store-port/s, 'ss -Hltn')
 
   const holdUdp = `${process.execPath} -e "dgram.createSocket('udp4').bind(8472)"`
   await beside(holdUdp, /--ignore-check port-owner.*8472/s, 'ss -Hlun')

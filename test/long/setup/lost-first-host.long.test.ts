@@ -1,6 +1,8 @@
 // The loss of the first disk, in the forms that the seeded test of an owner does not draw.
 // @module-tag debian-etcd
+
 import { expect, test } from 'vitest'
+import { printedSteps, runSteps } from '../../support/commands/remedy-steps.ts'
 import { PATIENCE } from '../../support/host/member-steps.ts'
 import { joinLineIn } from '../../support/host/setup-steps.ts'
 import { keyOf } from '../../support/host/wireguard-leases.ts'
@@ -64,7 +66,7 @@ test('doctor names two stores after a restore that has missed the members, and i
   await first.switchOff()
   await first.installSystem()
   await first.machine.sh('iptables -I OUTPUT -o vpn0 -p tcp -j REJECT')
-  expect(await first.boot(`init --restore ${network.backups[0]} --yes`)).toContain('starts a second store')
+  expect(await first.boot(`init --restore ${network.backups[0]} --yes`)).toContain('a second store')
   await first.machine.sh('iptables -D OUTPUT -o vpn0 -p tcp -j REJECT')
   for (const host of network.hosts) {
     await expect.poll(() => outputOf(host, 'doctor'), PATIENCE).toContain('two stores run in this network')
@@ -99,8 +101,9 @@ test('the advice leads from a mistaken `init` to the restore', async () => {
     await first.boot('init')
     if (keepsStore) await first.command('leave --yes')
     const refusal = await first.tryToBoot(restore)
-    if (keepsStore) await first.machine.sh(/mv .*/.exec(refusal)![0])
-    else await first.command(`${/flannelette (leave.*)/.exec(refusal)![1]} --yes`)
+    await runSteps(printedSteps(refusal), (line) =>
+      keepsStore ? first.machine.sh(line) : first.command(`${line.replace('flannelette ', '')} --yes`),
+    )
     await first.boot(restore)
     expect(await first.command('token -q')).toContain(network.token)
   }
@@ -118,7 +121,7 @@ test('a promotion that fails leaves a node of the old store, and one that succee
   expect(await second.tryToBoot('init --same-host --backend vxlan')).toContain('exists with wireguard')
   const interrupted = second.machine.start('init --same-host')
   await expect.poll(() => interrupted.output.stderr, { ...PATIENCE, interval: 2 }).toContain('ca.pem')
-  expect((await interrupted.interrupt()).stderr).toContain('this host is as it was')
+  expect((await interrupted.interrupt()).stderr).toContain('all changes are undone')
   expect(await files()).toBe(before)
 
   await second.boot('init --same-host')

@@ -11,7 +11,7 @@ function addUplink(host: PrivateHost): Promise<string> {
 
 test.for([
   ['which the other host has too', true, /10\.0\.2\.15 is an address of this host; .*init --iface/],
-  ['to which the other host has no route', false, /no route to it; .*wrong address, .*init --iface/],
+  ['to which the other host has no route', false, /no route to it.*address is wrong.*init --iface/s],
 ] as const)('the address of its default route, %s', async ([, isShared, refusal]) => {
   const [first, second] = await twoPrivateHosts()
   for (const host of isShared ? [first, second] : [first]) await addUplink(host)
@@ -20,7 +20,7 @@ test.for([
   await expectRefusal(second, line, refusal)
 
   const { output } = await second.startNode(line.replace('10.0.2.15', '192.0.2.1'))
-  expect(output.stderr).toMatch(/publishes the wrong address.*flannelette init --iface NAME/)
+  expect(output.stderr).toMatch(/publishes the wrong address.*flannelette init --iface NAME/s)
   const { stdout } = await second.command('doctor')
   expect(stdout).toMatch(isShared ? /^next: .*init --iface NAME/ms : /may publish the wrong address\s.*init --iface/s)
 
@@ -36,7 +36,7 @@ test('its address behind 1:1 NAT', async () => {
   await second.sh('ip route add 203.0.113.1 via 192.0.2.1')
   const init = await first.startNode('init')
   const line = joinLineIn(init.output.stdout).replace('192.0.2.1', '203.0.113.1')
-  await expectRefusal(second, line, /does not publish this address.*flannelette init --public-ip 203\.0\.113\.1/)
+  await expectRefusal(second, line, /does not publish this address.*flannelette init --public-ip 203\.0\.113\.1/s)
 
   await init.interrupt()
   await first.startNode('init --public-ip 203.0.113.1')
@@ -56,7 +56,7 @@ test('the address from which it has moved', async () => {
   const ping = async () => (await second.command('ping 192.0.2.1')).stdout
   await expect.poll(ping, { timeout: 120_000 }).toMatch(/has moved.*\s+flannelette join ADDRESS/)
   await joined.interrupt()
-  expect((await second.command(line)).stderr).toMatch(/if the first host has moved, use the join ADDRESS/)
+  expect((await second.command(line)).stderr).toMatch(/first host has moved.*flannelette token/s)
 
   await second.startNode('join 192.0.2.10')
   await expectPing(second, first)

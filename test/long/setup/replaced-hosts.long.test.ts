@@ -49,7 +49,7 @@ test('a subnet returns after leave and after the end of its lease, but is taken 
   await first.command('invite host1')
   await host.switchOff()
   await host.setLink('down')
-  expect(await outputOf(spare, `${join} --same-host`)).toContain('this login may not have the subnet of host1')
+  expect(await outputOf(spare, `${join} --same-host`)).toContain('not allowed to use the subnet of host1')
 
   await host.setLink('up')
   await host.boot()
@@ -86,7 +86,7 @@ test('a member moves to other hardware only on request, and is replaced after th
   }
   await network.checkAll()
   await host.switchOff()
-  expect(await outputOf(first, `add-member ${host.address} ${files}/off`)).toContain('is a member already')
+  expect(await outputOf(first, `add-member ${host.address} ${files}/off`)).toContain('is already a member')
   await host.copyDisk(`${files}/image`)
   await spare.installSystem(`${files}/image`)
   const keeper = spare.machine.start('keep-store')

@@ -114,7 +114,7 @@ test('the store grows to three members, survives the first, and shrinks to one a
     const promote = () => etcdctlAsRoot(directory, `member promote ${id}`).text
     await expect.poll(promote, { timeout: 60_000, interval: 500 }).toMatch(/promoted/)
     await expect.poll(() => etcdctlAsRoot(directory, 'member list').text).not.toContain('unstarted')
-    await expect(add(`${home}-again`)).rejects.toThrow(/is a member already/)
+    await expect(add(`${home}-again`)).rejects.toThrow(/is already a member/)
   }
   const { endpoints } = (await store.provision()).access
   expect(endpoints.map((url) => new URL(url).hostname)).toEqual(['127.0.0.1', second.address, third.address])

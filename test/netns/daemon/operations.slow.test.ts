@@ -121,7 +121,7 @@ test('systemd is notified of readiness, status, watchdog and stop; a reload ends
 test.each([
   [
     [],
-    /^<3>flannelette: unknown option '--etcd-endpoint' \(Did you mean --etcd-endpoints\?\); see flannelette run --help\n$/,
+    /^<3>flannelette: unknown option '--etcd-endpoint' \(Did you mean --etcd-endpoints\?\)\. .*`flannelette run --help`\.\n$/,
   ],
   [['--log-format=json'], /^<3>\{"level":"fatal"[^\n]*"code":"usage"[^\n]*unknown option '--etcd-endpoint'[^\n]*\}\n$/],
 ])('under systemd a start with %j that fails is an error in the journal, in one line', (args, line) => {

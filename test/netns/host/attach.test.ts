@@ -43,7 +43,7 @@ test('namespaces get addresses of the lower half and reach each other, and the l
   expect(ip('-n', blue, 'route')).toMatch(/default via 10\.244\.7\.1 .*10\.244\.0\.0\/16 via 10\.244\.7\.1 /s)
 
   const again = await host.run('attach', `/run/netns/${green}`, '--json')
-  expect(again.stderr).toContain('attached already')
+  expect(again.stderr).toContain('already attached')
   expect(JSON.parse(again.stdout)).toMatchObject({ version: 1, interface: 'eth0', addresses: [address] })
 
   const other = hostWith('10.244.8.1/24')

@@ -65,10 +65,10 @@ test('two commands make a network, can be repeated, and leave restores both host
     join: { command: `flannelette ${line}` },
   })
   await expectRefusal(first, 'init --backend udp', /exists with vxlan, not --backend udp/)
-  await expectRefusal(first, line, /is the first node of a network already/)
-  await expectRefusal(second, 'init', /has joined a network already/)
+  await expectRefusal(first, line, /is already the first node/)
+  await expectRefusal(second, 'init', /has already joined/)
   await expectRefusal(first, 'leave --yes', /runs the store of 1 other node .*192\.0\.2\.2/)
-  await expectRefusal(second, 'leave', /no terminal; use --yes/)
+  await expectRefusal(second, 'leave', /no terminal.*--yes/)
 
   const left = await second.command('leave --yes')
   expect(left).toMatchObject({ exitCode: 0, stderr: expect.stringContaining('released the lease') })

@@ -1,5 +1,8 @@
 // `flannelette network` on hosts that `init` and `join` have set up, with a real etcd and a container on each host.
+
 import { expect, onTestFinished, test } from 'vitest'
+import { FIRST_HOST } from '../../../src/base/remedy.ts'
+import { runSteps } from '../../support/commands/remedy-steps.ts'
 import { NamespaceSocket } from '../../support/host/namespace-socket.ts'
 import { execIn, ip, ownNamespace } from '../../support/host/own-namespace.ts'
 import { PrivateHost } from '../../support/host/private-host.ts'
@@ -173,7 +176,11 @@ test('`join` names NAT as the cause, and its remedy connects a network of both f
   expect(warnings).toContainEqual(expect.stringContaining('no packet passes through the tunnel'))
   expect(await second.sh('cat /etc/sysctl.d/*flannelette*')).toContain('net.ipv6.conf.all.forwarding = 1')
 
-  await network(first, /flannelette network (set [^;]+)/.exec(tunnel.cause)![1]!)
+  const onFirstHost = (line: string) => network(first, line.replace('flannelette network ', ''))
+  await runSteps(tunnel.causeSteps, onFirstHost, {
+    hosts: { [FIRST_HOST]: onFirstHost },
+    only: ({ host }) => host === FIRST_HOST,
+  })
   await awaitReady(hosts, { device: 'flannel-wg' })
   await expectPing(first, second)
   await first.sh(`ping -c1 -w20 ${(await statusOf(second)).node.overlayIpv6}`)

@@ -28,5 +28,5 @@ test('a host without IPv6 is refused unchanged, and the command in the remedy ad
   await initAgain.interrupt()
   const { stderr } = await first.command(`init --restore ${backup} --yes --timeout 1ms`)
   expect(stderr).toMatch(/undoing these changes.*the restore stays/s)
-  expect(stderr).not.toContain('this host is as it was')
+  expect(stderr).not.toContain('all changes are undone')
 })

@@ -41,7 +41,7 @@ test('a subnet stays with its running host, also when the store is lost', { time
   expect((await second.command(newLine)).stderr).toContain('has joined another network')
   expect((await second.command(`${newLine} --same-host`)).stderr).toContain('the network runs over eth0')
   const { output } = await second.startNode(`${newLine} --same-host --iface eth1`)
-  expect(output.stderr, 'the advice comes before a step can fail').toMatch(/had another config.*ca\.pem/s)
+  expect(output.stderr, 'the advice comes before a step can fail').toMatch(/a different config.*ca\.pem/s)
   expect((await statusOf(second)).lease.subnet).toBe(subnet)
   await expectPing(second, first)
 

@@ -1,5 +1,6 @@
 // The leases that a new store gets from a node, and the hosts that it has lost sight of, with a real etcd.
 // @module-tag etcd
+
 import { expect, onTestFinished, test } from 'vitest'
 import { systemClock } from '../../../src/base/clock.ts'
 import { silentLog } from '../../../src/base/log.ts'
@@ -14,6 +15,7 @@ import { noteLastHolders, readAbsentHosts } from '../../../src/setup/store/first
 import { rootOptions } from '../../../src/setup/store/first-host/provision.ts'
 import { copyLeases } from '../../../src/setup/store/network/carry-over.ts'
 import { listAdmittedNodes, readAwaitedNodes, readSnapshot } from '../../../src/setup/store/network/node-list.ts'
+import { commandsOfSteps } from '../../support/commands/remedy-steps.ts'
 import { PREFIX } from '../../support/etcd/etcd-network.ts'
 import { firstHost, joinAs, optionsOfNode } from '../../support/etcd/first-host.ts'
 import { createOwnStore, etcdctlAsRoot } from '../../support/etcd/own-store.ts'
@@ -36,8 +38,12 @@ test('a copied lease does not expire until its host has joined, in whatever way 
   expect(etcdctl('lease list')).toBe('found 0 leases')
   const problems = awaitedProblems(await readAwaitedNodes(login), '192.0.2.9:2479')
   expect(problems).toHaveLength(5)
-  expect(problems[0]?.remedy).toMatch(/flannelette token.*join 192.0.2.9:2479 .*remove-node 192.0.2.1$/)
-  expect(problems[3]?.remedy).toContain('flannelette invite NAME --subnet 10.244.4.0/24')
+  expect(commandsOfSteps(problems[0])).toEqual([
+    'flannelette token',
+    'flannelette join 192.0.2.9:2479 --token TOKEN --same-host',
+    'flannelette remove-node 192.0.2.1',
+  ])
+  expect(commandsOfSteps(problems[3])).toContain('flannelette invite NAME --subnet 10.244.4.0/24')
 
   const { lease } = await joinAs(access, 'host1', '192.0.2.1')
   expect(nameOf(lease)).toBe('10.244.1.0/24')

@@ -54,5 +54,7 @@ test('the Nodes of Kubernetes are listed, and their removal is left to kubectl',
   await apiServer().create(nodeObject('node1', ['10.244.1.0/24'], vxlanAnnotations('127.0.0.2', '0a:00:00:00:00:01')))
   const { nodes, removeNode } = commandsWith('--kube-subnet-mgr', '--kubeconfig-file', apiServer().kubeconfig())
   expect(await nodes()).toMatchObject([{ name: 'node1', address: '127.0.0.2', subnet: '10.244.1.0/24', answers: true }])
-  await expect(removeNode('node1')).rejects.toMatchObject({ remedy: 'delete the Node: kubectl delete node node1' })
+  await expect(removeNode('node1')).rejects.toMatchObject({
+    remedy: { list: [{ command: 'kubectl delete node node1' }] },
+  })
 })

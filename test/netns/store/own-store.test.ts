@@ -218,7 +218,7 @@ test('a server whose certificate names the pinned CA without its signature gets 
   })
   const address = await listening(server, await freePort())
   const token = formatToken({ pin: pinOf(caPem), seed: 'b'.repeat(32), secret: 'a'.repeat(32) })
-  expect(await refusalOf({ address, token })).toMatch(/^store-refused: .* pins, but no valid certificate of it/)
+  expect(await refusalOf({ address, token })).toMatch(/^store-refused: .* pins, but no valid certificate/)
   expect(received).toEqual([])
 })
 

@@ -52,7 +52,7 @@ test('a member of version 0.3.0 gains its login, and continues alone when the qu
     })
   await expect.poll(upgraded, { timeout: 60_000, interval: 500 }).toBe(true)
   await expect.poll(() => etcdctlAsRoot(directory, 'member list').text, { timeout: 60_000 }).not.toContain('unstarted')
-  await expect(add('198.18.9.1', `${home}-again`)).rejects.toThrow(/is a member already, which does not vote/)
+  await expect(add('198.18.9.1', `${home}-again`)).rejects.toThrow(/already a member, but does not vote/)
   expect(existsSync(`${home}-again`)).toBe(false)
   await writeBackup(directory, `${files}/backup`)
   await Promise.all([member.stop('SIGKILL'), further.stop('SIGKILL')])

@@ -44,6 +44,18 @@ export function remedyWithCommands(...commands: readonly string[]): unknown {
   )
 }
 
+/** A sentence with its host, and below it the command, which is indented further. */
+const PRINTED_STEP = /^(.*?)(?: \(on ([^()]+)\))?:\n {2,}(\S.*)$/gm
+
+/** Reads back the steps that `paragraph` has printed to a pipe. That output does not mark placeholders. */
+export function printedSteps(output: string): Step[] {
+  return [...output.matchAll(PRINTED_STEP)].map(([, text = '', host, command = '']) => ({
+    text: text.trim(),
+    command,
+    ...(host && { host }),
+  }))
+}
+
 /** Runs a line in a shell of one host. It must throw or reject if the line fails. */
 export type Shell = (line: string) => unknown
 

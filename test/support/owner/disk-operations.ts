@@ -1,5 +1,7 @@
 // The operations in which a disk dies, is copied or goes back in time, and the start during which the store stops.
+
 import { expect } from 'vitest'
+import { commandsOfSteps, printedSteps } from '../commands/remedy-steps.ts'
 import { type OwnedHost, VPN } from './owned-host.ts'
 import type { OwnedNetwork } from './owned-network.ts'
 
@@ -7,7 +9,8 @@ const WAIT = { timeout: 90_000, interval: 200 }
 
 /** Types the command that a start has printed for a replacement, if it has printed one. Resolves with all output. */
 export async function confirmReplacement(host: OwnedHost, printed: string): Promise<string> {
-  const [, line] = /run(?: instead)?: flannelette (\w+ --same-host)/.exec(printed) ?? []
+  const commands = commandsOfSteps(printedSteps(printed))
+  const line = ['init --same-host', 'join --same-host'].find((words) => commands.includes(`flannelette ${words}`))
   return line === undefined ? printed : printed + (await host.boot(line))
 }
 

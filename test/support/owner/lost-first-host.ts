@@ -1,7 +1,10 @@
 // The first disk is lost without a backup, or with one that is older than the members. The owner types what is printed.
+
 import { randomBytes } from 'node:crypto'
 import { expect } from 'vitest'
+import { FIRST_HOST } from '../../../src/base/remedy.ts'
 import { configChanges } from '../../../src/config/config-changes.ts'
+import { printedSteps } from '../commands/remedy-steps.ts'
 import { joinLineIn } from '../host/setup-steps.ts'
 import { type OwnedHost, VPN } from './owned-host.ts'
 import type { OwnedNetwork } from './owned-network.ts'
@@ -10,7 +13,6 @@ import type { Operation } from './plan.ts'
 const WAIT = { timeout: 90_000, interval: 500 }
 /** Interface, pod network, subnet, invitation and encryption may each cause one. */
 const MAX_REFUSALS = 5
-const FOR_FIRST_HOST = /(?:on the first host|run there): (.*flannelette .*)/g
 
 async function loseFirstDisk({ first }: OwnedNetwork): Promise<void> {
   await first.switchOff()
@@ -56,7 +58,9 @@ async function joinNewStore(host: OwnedHost, network: OwnedNetwork): Promise<voi
   while (refusals.length <= MAX_REFUSALS) {
     const source = host.invitation === null ? 'token' : `invite ${host.invitation.name} --subnet ${host.subnet}`
     const printed = await host.tryToBoot(`${joinLineIn(await first.command(source))} --same-host`)
-    for (const [, commands] of printed.matchAll(FOR_FIRST_HOST)) await typeOnFirstHost(commands!, first)
+    for (const step of printedSteps(printed)) {
+      if (step.host === FIRST_HOST) await typeOnFirstHost(step.command!, first)
+    }
     if (printed.includes('running in the foreground')) return
     expect(refusals, 'the advice leads on').not.toContain(printed)
     refusals.push(printed)
@@ -84,8 +88,7 @@ async function typeOnFirstHost(commands: string, first: OwnedHost): Promise<void
 export async function restoreBesideMembers(network: OwnedNetwork): Promise<void> {
   await loseFirstDisk(network)
   const refusal = await network.first.tryToBoot(`init --restore ${network.backups.at(-1)} --yes`)
-  const [, address] =
-    /run this command on (\S+), and here the join that it prints, with --same-host/.exec(refusal) ?? []
+  const [, address] = /Run this command on (\S+) instead/.exec(refusal) ?? []
   const member = network.members.find((host) => host.address === address)
   expect(member, refusal).toBeDefined()
   await restoreOnMember(member!, network)

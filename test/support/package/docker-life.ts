@@ -1,5 +1,7 @@
 // The life of a node with Docker, by the commands of the manual, beside a node with a container of Podman.
+
 import { expect } from 'vitest'
+import { commandsOfSteps, printedSteps } from '../commands/remedy-steps.ts'
 import { codeBlocks } from '../docs/code-blocks.ts'
 import { textOf } from '../rules/source-tree.ts'
 import type { CleanMachine } from './clean-machine.ts'
@@ -107,9 +109,10 @@ export async function removeWhileDockerIsStopped(host: CleanMachine): Promise<st
   const { exitCode, stderr } = await host.attempt(`${command} --remove`)
   expect(exitCode).toBe(1)
   expect(stderr).toContain('the Docker network flannelette stays')
-  expect(stderr).toContain('remove the containers that "docker ps --all --filter network=flannelette" lists')
+  const [listing, removal] = commandsOfSteps(printedSteps(stderr))
+  expect(listing).toBe('docker ps --all --filter network=flannelette')
   await expectRefusal(host, `${command} --remove`, 'the Docker network flannelette stays')
-  return /when Docker runs again, .* then run (.*)/.exec(stderr)![1]!
+  return removal!
 }
 
 /** A restart and a crash of the daemon must end neither the container nor Docker. */

@@ -65,7 +65,7 @@ export async function detectClone(directory: string, check: CloneCheck = {}): Pr
   })
   if (relation !== 'clone') return null
   const why = isHolderRunning ? 'which still runs' : 'which is another machine'
-  const confirm = repeatedSetup(hasStore(directory) ? 'first' : 'joined', '--same-host').line
+  const confirm = repeatedSetup(hasStore(directory) ? 'first' : 'joined', '--same-host')
   return setupError(
     `the member of the store on this host is a copy of the member on ${listedAddress}, ${why}`,
     steps(

@@ -10,7 +10,7 @@ function addUplink(host: PrivateHost): Promise<string> {
 }
 
 test.for([
-  ['which the other host has too', true, /10\.0\.2\.15 is an address of this host; .*init --iface/],
+  ['which the other host has too', true, /10\.0\.2\.15 is an address of this host.*init --iface/s],
   ['to which the other host has no route', false, /no route to it.*address is wrong.*init --iface/s],
 ] as const)('the address of its default route, %s', async ([, isShared, refusal]) => {
   const [first, second] = await twoPrivateHosts()

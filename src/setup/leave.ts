@@ -144,7 +144,10 @@ const STEPS = {
   'delete-store': (run) => undoChange(STORE, run),
   'note-kept-store'({ report }) {
     // The removal of the package runs this command too, so the advice must work without flannelette.
-    const note = steps('kept the store for a later init', step('If you no longer need the store, delete it with its secrets.', sh`rm -r ${STORE_DIRECTORY}`))
+    const note = steps(
+      'kept the store for a later init',
+      step('If you no longer need the store, delete it with its secrets.', sh`rm -r ${STORE_DIRECTORY}`),
+    )
     if (hasStore(STORE_DIRECTORY)) report.note(note)
   },
 } satisfies Record<string, (run: LeaveRun) => Promise<void> | void>

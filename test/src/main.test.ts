@@ -298,7 +298,7 @@ test.each([
 ])('a line about %s begins with our name and ends with how to get help', async (_, argv, help) => {
   const { err } = await runMain(...argv)
   expect(err).toMatch(/^flannelette: [a-z]/)
-  expect(err.endsWith(`; see ${help}\n`)).toBe(true)
+  expect(err.endsWith(`\`${help}\`.\n`)).toBe(true)
 })
 
 test.each([['down'], ['status'], ['ping', 'all']])('lab %s refuses a name that could be a path', async (...words) => {

@@ -59,7 +59,7 @@ describe('with a heap of 64 MiB', () => {
     const { exitCode, stderr } = await capped('yes 2>/dev/null | "$@"', ...words())
     const { noun, remedy } = INPUT_LIMITS[kind]
     expect(stderr.trimEnd().split('\n')).toEqual([
-      expect.stringContaining(`has more than ${formatLimit(kind)}, the limit for ${noun}; ${remedy}`),
+      expect.stringContaining(`has more than ${formatLimit(kind)}, the limit for ${noun}. ${remedy}`),
     ])
     expect(exitCode).toBe(2)
   })

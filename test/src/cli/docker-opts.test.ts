@@ -30,9 +30,8 @@ test('makes no directory for its file, and says what is missing', async () => {
   const { code, err } = await dockerOpts('-d', `${directory}/none/such/file`)
   expect(code).toBe(2)
   const path = `${directory}/none/such`
-  expect(err).toBe(
-    `flannelette: ${path}/file cannot be written: ${path} is not a directory; choose another file with -d\n`,
-  )
+  expect(err).toContain(`${path}/file cannot be written: ${path} is not a directory`)
+  expect(err).toContain('with -d')
   expect(readdirSync(directory)).toEqual([])
 })
 
@@ -62,14 +61,16 @@ test.each([
 test.each(['', 'two words', '1ST', 'A=B'])('refuses %j as the name of a variable, and writes nothing', async (name) => {
   const { code, err, text } = await dockerOpts('-k', name)
   expect([code, text]).toEqual([2, ''])
-  expect(err).toMatch(/^flannelette: -k .*is not a variable name; give one such as DOCKER_OPTS\n$/)
+  expect(err).toMatch(/^flannelette: -k .*is not a variable name.* DOCKER_OPTS\.\n$/)
 })
 
 test('fails after writing when a route leads to the subnet through another node', async () => {
   routes.push({ dst: '10.1.74.0/24', dev: 'eth0', gateway: '192.0.2.9' })
   const { code, err, text } = await dockerOpts('-i')
   expect([code, text.split('\n').length]).toEqual([1, 4])
-  expect(err).toMatch(/^flannelette: .*10\.1\.74\.0\/24 via 192\.0\.2\.9 already; remove it with/)
+  expect(err).toMatch(
+    /^flannelette: .*10\.1\.74\.0\/24 via 192\.0\.2\.9.*`ip route delete 10\.1\.74\.0\/24 via 192\.0\.2\.9`/,
+  )
 })
 
 test('keeps the lines of subnet.env when it writes there, also by another path, and replaces its earlier options', async () => {

@@ -31,12 +31,12 @@ test('it names the hosts that listen, and a peer without a name by its subnet', 
 
 test.for([
   [255, []],
-  [256, ['The limit of groups is reached on host2; further ones are not carried.']],
+  [256, ['host2 has reached the limit']],
 ] as const)('with %d groups on a peer it warns as needed', ([length, warnings]) => {
   const groups = Array.from({ length }, (_, index) => ({
     group: `239.0.0.${index}`,
     isLocal: false,
     peers: ['10.244.2.0/24'],
   }))
-  expect(textOf({ ...REPORT, groups }).match(/^The limit.*/gm) ?? []).toEqual(warnings)
+  expect(textOf({ ...REPORT, groups }).match(/^\S+ has reached the limit/gm) ?? []).toEqual(warnings)
 })

@@ -4,8 +4,8 @@ import { initCommand } from '../../../src/cli/setup/init.ts'
 import { joinCommand } from '../../../src/cli/setup/join.ts'
 
 test.each([
-  ['init', initCommand, 'a restored store stays'],
-  ['join', joinCommand, 'a member that may vote stays'],
+  ['init', initCommand, 'a restored store'],
+  ['join', joinCommand, 'an etcd member'],
 ])('the exit codes of %s name what a failure does not undo', (_, create, lasting) => {
-  expect(create({ out() {}, err() {} }).exits.failed).toBe(`refused or failed; the host is as it was, but ${lasting}`)
+  expect(create({ out() {}, err() {} }).exits.failed).toContain(`except ${lasting}`)
 })

@@ -230,7 +230,7 @@ describe('the other operations', () => {
     await run('ADD', NEWEST)
     expect([await run('CHECK', config), calls()[1]]).toMatchObject([{ exitCode: 0 }, { command: 'CHECK', config }])
     writeFileSync(subnetFile, SUBNET_ENV.replace('17', '18'))
-    expect(await run('CHECK', config)).toMatchObject({ exitCode: 1, details: 'recreate the pod' })
+    expect(await run('CHECK', config)).toMatchObject({ exitCode: 1, details: 'Recreate the pod.' })
   })
 
   test('STATUS is 50 without subnet.env, else that of the delegate', async () => {

@@ -28,6 +28,6 @@ test('each command has a page without warnings, in 80 columns, whose flags and e
 test.each(['/dev/null/man1', '/proc/man/man1'])('%s cannot be written, which is wrong usage', async (path) => {
   expect(await runMain('man-pages', path)).toMatchObject({
     code: 2,
-    err: expect.stringContaining('choose another'),
+    err: expect.stringContaining('another directory'),
   })
 })

@@ -24,12 +24,12 @@ test('saved options reach the daemon together with those of the operator', () =>
 
 test.each(['FLANNELETTE_OPTS=--store=file:/x', 'FLANNELD_ETCD_PREFIX=/x', 'FLANNELLETTE_OPTS=-kube-subnet-mgr'])(
   'a host with %s has another store',
-  (line) => expect(() => optionsIn(line).options.refuseOtherStore()).toThrow('configures a store already'),
+  (line) => expect(() => optionsIn(line).options.refuseOtherStore()).toThrow('already configures a store'),
 )
 
 test('a value that the daemon would not get is refused', () => {
   const { options } = optionsIn('FLANNELETTE_OPTS=--iface=eth1\n')
-  expect(() => options.set({ iface: 'eth2' })).toThrow('sets another value for --iface')
+  expect(() => options.set({ iface: 'eth2' })).toThrow('sets a different value for --iface')
   for (const value of ["it's", 'a\nB=1']) {
     expect(() => options.set({ 'etcd-password': value })).toThrow('apostrophe or a control character')
   }

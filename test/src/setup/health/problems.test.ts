@@ -5,7 +5,7 @@ import { remedyText } from '../../../../src/base/remedy.ts'
 import { invitedUser } from '../../../../src/config/invited-user.ts'
 import type { HealthState, MemberHealth } from '../../../../src/model/status/store-health.ts'
 import { evaluateStore } from '../../../../src/setup/health/problems.ts'
-import { commandsOfSteps } from '../../../support/commands/remedy-steps.ts'
+import { adviceWith, commandsOfSteps } from '../../../support/commands/remedy-steps.ts'
 import { prefixes } from '../../../support/host/peer-lease.ts'
 
 function member(index: number, state: HealthState, version: string | null): MemberHealth {
@@ -38,18 +38,18 @@ test.each([
   const local = { running: { path, isReplaced: true }, installed: { path, version }, packageVersion: null }
   const { problems } = evaluateStore(members, local)
   expect(problems).toMatchObject([{ severity, message: expect.stringContaining(message) }])
-  expect(problems[0]!.remedy.includes('systemctl restart')).toBe(severity === 'warning')
+  expect(commandsOfSteps(problems[0]).includes('systemctl restart flannelette-etcd')).toBe(severity === 'warning')
 })
 
 test.each([
   ['3.4.23', []],
   ['3.5.33', ['systemctl edit']],
-  ['3.6.14', ['do not start']],
+  ['3.6.14', ['Do not start']],
 ])('etcd %s in PATH, beside a member that runs another file, leads to the advice %j', (version, remedies) => {
   const running = { path: '/usr/bin/etcd', isReplaced: false }
   const local = { running, installed: { path: '/usr/local/bin/etcd', version }, packageVersion: null }
   const { problems } = evaluateStore([member(0, 'healthy', '3.5.16')], local)
-  expect(problems).toMatchObject(remedies.map((remedy) => ({ remedy: expect.stringContaining(remedy) })))
+  expect(problems).toMatchObject(remedies.map((remedy) => ({ remedy: adviceWith(remedy) })))
 })
 
 test('an invited member is sent to a new store with its own invitation', () => {

@@ -1,4 +1,5 @@
 // Which of the hosts in a store a new host may be replacing.
+
 import { describe, expect, test } from 'vitest'
 import { parsePrefix } from '../../../../dataplane/index.ts'
 import { invitedUser } from '../../../../src/config/invited-user.ts'
@@ -11,6 +12,7 @@ import {
   planSuccession,
   type ThisHost,
 } from '../../../../src/setup/hosts/predecessor.ts'
+import { adviceWith, commandsOfSteps } from '../../../support/commands/remedy-steps.ts'
 
 const OWN: ThisHost = { name: 'Pi', machine: 'new', addresses: ['192.0.2.1'], subnets: null }
 
@@ -47,8 +49,13 @@ test('the subnet of an invitation needs its login, which gets no other subnet', 
   const user = invitedUser({ name: 'pi', subnet: parsePrefix('10.244.2.0/24')! })
   expect(otherLoginRemedy(byName, 'node')).toBeNull()
   expect(otherLoginRemedy(invited, user)).toBeNull()
-  expect(otherLoginRemedy(invited, 'node')).toContain('invite pi --subnet 10.244.2.0/24')
-  expect(otherLoginRemedy(namesake, user)).toContain('invite pi --subnet 10.244.3.0/24')
+  expect(commandsOfSteps(otherLoginRemedy(invited, 'node'))).toEqual([
+    'flannelette leave',
+    'flannelette invite pi --subnet 10.244.2.0/24',
+  ])
+  expect(commandsOfSteps(otherLoginRemedy(namesake, user))).toContain(
+    'flannelette remove-node pi && flannelette invite pi --subnet 10.244.3.0/24',
+  )
 })
 
 describe('the plan of a succession', () => {
@@ -64,7 +71,7 @@ describe('the plan of a succession', () => {
   test.for<[string, PredecessorHost | undefined, PredecessorHost[], Request, object]>([
     ['takes the only stopped host', one, [other], SAME, { predecessor: other }],
     ['names that host without --same-host too', one, [one], NEW, { predecessor: one }],
-    ['notes several stopped hosts', one, [one, other], NEW, { note: expect.stringContaining('several hosts') }],
+    ['notes several stopped hosts', one, [one, other], NEW, { note: adviceWith('several hosts') }],
     ['ignores a running host', one, [], NEW, {}],
     [
       'warns of --same-host without a candidate',

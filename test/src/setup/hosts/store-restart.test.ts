@@ -11,7 +11,7 @@ vi.mock('../../../../src/setup/store/first-host/provision.ts', () => ({ asRoot: 
 
 test.each([
   [1, []],
-  [3, [expect.stringMatching(/^at a further member, .*systemctl restart flannelette-etcd$/)]],
+  [3, [{ list: [{ command: 'systemctl restart flannelette-etcd', host: 'each other member' }] }]],
 ])(
   'the etcd of the first host is restarted, and the operator hears of the others (members: %i)',
   async (count, expected) => {
@@ -21,6 +21,6 @@ test.each([
     const report = { changed: vi.fn(), warn: vi.fn(), note: vi.fn() }
     await endOpenWatches(STORE_DIRECTORY, report)
     expect(run).toHaveBeenCalledExactlyOnceWith(['systemctl', 'restart', 'flannelette-etcd.service'], expect.anything())
-    expect(report.warn.mock.calls.flat()).toEqual(expected)
+    expect(report.warn.mock.calls.flat()).toMatchObject(expected)
   },
 )

@@ -1,10 +1,12 @@
 // `network set` and `undo` on an etcd in memory: what they refuse, say and write.
+
 import { expect, test } from 'vitest'
 import { FlanneletteError } from '../../../../src/base/errors.ts'
 import { configData } from '../../../../src/cli/network/output.ts'
 import { type ChangeRequest, setKeys, undoLastChange } from '../../../../src/setup/network/change.ts'
 import { parseAssignments } from '../../../../src/setup/network/edit-config.ts'
 import { StoredConfig } from '../../../../src/setup/store/network/stored-config.ts'
+import { adviceWith } from '../../../support/commands/remedy-steps.ts'
 import { StubEtcd } from '../../../support/etcd/stub-etcd.ts'
 import { VirtualClock } from '../../../support/host/virtual-clock.ts'
 
@@ -45,7 +47,7 @@ test('a hub must be one node of a WireGuard network, and the plan says what it c
   const name = (key: string, host: number, Name: string) =>
     etcd.put(`/net/names/${key}`, JSON.stringify({ Version: 1, Name, Address: `192.0.2.${host}` }))
   name('10.244.1.0-24', 1, 'vps')
-  await expect(set('Backend.Hub=vps')).rejects.toMatchObject({ remedy: 'it needs Backend.Type=wireguard' })
+  await expect(set('Backend.Hub=vps')).rejects.toMatchObject({ remedy: adviceWith('Backend.Type=wireguard') })
   await expect(set('Backend.Type=wireguard', 'Backend.Hub=vsp')).rejects.toThrow('no node has the name')
   const { effects } = await set('Backend.Type=wireguard', 'Backend.Hub=vps')
   expect(effects).toContainEqual(expect.stringMatching(/^vps decrypts .* can read and forge/))
@@ -150,7 +152,7 @@ test('the plan says what pods notice and which daemons need a restart, and shows
   const { rawConfig, ...plan } = await set('Backend.Type=wireguard', `Backend.PSK=${PSK}`)
   expect(plan.restartNeeded).toEqual(['192.0.2.2 (db2)', '192.0.2.3', '192.0.2.4'])
   expect(plan.effects.join()).toMatch(
-    /do not reach each other.*1420 in place of 1450.*Running containers keep.*UDP 51820/,
+    /cannot reach each other.*1420 in place of 1450.*Running containers keep.*UDP 51820/,
   )
   expect(rawConfig).toContain(PSK)
   expect(JSON.stringify([plan, configData(rawConfig)])).not.toContain('qqqq')

@@ -1,6 +1,8 @@
 // What the words of `network set` make of a config, and the config of a new network.
+
 import { expect, test } from 'vitest'
 import { editConfig, newConfigText, parseAssignments } from '../../../../src/setup/network/edit-config.ts'
+import { adviceWith } from '../../../support/commands/remedy-steps.ts'
 
 const Network = '10.244.0.0/16'
 const PSK = `${'q'.repeat(42)}A=`
@@ -50,14 +52,14 @@ test('values that the config has already leave its text alone', () => {
 })
 
 test.each([
-  [['MTU=1400'], /did you mean Backend\.MTU/],
-  [['SubnetLem=25'], /did you mean SubnetLen/],
+  [['MTU=1400'], /Did you mean Backend\.MTU/],
+  [['SubnetLem=25'], /Did you mean SubnetLen/],
   [['Backend.ListenPort=1'], /vxlan has no key ListenPort/],
-  [['Backend.Type=ipsec'], /use one of vxlan, /],
-  [['Backend.Type='], /names no backend/],
+  [['Backend.Type=ipsec'], /one of vxlan, /],
+  [['Backend.Type='], /not a known backend/],
   [['Backend={}'], /Backend is an object/],
   [['Backend.MTU=1', 'backend.mtu=2'], /given twice/],
-  [['Backend.PSK=', PSK], /^argument 2 is not KEY=VALUE;[^q]*$/],
+  [['Backend.PSK=', PSK], /^argument 2 is not KEY=VALUE\.[^q]*$/],
 ])('%j is refused', (words, oneLine) => {
   expect(() => edited({ Network, Backend: { Type: 'vxlan' } }, ...words)).toThrow(
     expect.objectContaining({ code: 'usage', oneLine: expect.stringMatching(oneLine) }),
@@ -87,6 +89,6 @@ test.each(['Backend.MTU=1400\r', 'Backend.MTU=1400 ', '\ufeffBackend.MTU = 1400\
 )
 
 test('a value for Backend itself leads to Backend.Type', () => {
-  const error = expect.objectContaining({ remedy: 'write Backend.Type=wireguard' })
+  const error = expect.objectContaining({ remedy: adviceWith('Backend.Type=wireguard') })
   expect(() => parseAssignments(['Backend=WireGuard'])).toThrow(error)
 })

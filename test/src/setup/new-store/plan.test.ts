@@ -1,9 +1,11 @@
 // When a node may change to a new store, and what it tells the first host.
+
 import { expect, test } from 'vitest'
 import { inOneLine } from '../../../../src/base/errors.ts'
 import { identityOf, type Lease } from '../../../../src/model/lease/lease.ts'
 import { VACANT_ATTRIBUTES } from '../../../../src/model/lease/vacant-lease.ts'
 import { planStoreChange } from '../../../../src/setup/new-store/plan.ts'
+import { adviceWith } from '../../../support/commands/remedy-steps.ts'
 import { alteredLease, hostLease, peerLease, prefixes } from '../../../support/host/peer-lease.ts'
 import { keyOf } from '../../../support/host/wireguard-leases.ts'
 
@@ -37,23 +39,23 @@ const ELSEWHERE = { now: config({ Type: 'vxlan' }, '10.9.0.0/16'), leases: [host
 
 test.each([
   ['none of the nodes of its own store', { wasFirst: true, leases: [hostLease(4)] }, /runs the store of other nodes/],
-  ['no encryption', { before: WIREGUARD }, /encrypts.*: flannelette network set Backend.Type=wireguard$/],
-  ['no PSK', { before: withPsk(1), now: WIREGUARD }, /has a PSK.* \| flannelette network set Backend.PSK=-$/],
+  ['no encryption', { before: WIREGUARD }, /encrypts.*`flannelette network set Backend.Type=wireguard`/],
+  ['no PSK', { before: withPsk(1), now: WIREGUARD }, /has a PSK.* \| flannelette network set Backend.PSK=-`/],
   [
     'a smaller network',
     { now: config({ Type: 'vxlan' }, '10.244.4.0/22'), leases: [hostLease(5)] },
-    /set Network=10.244.0.0\/16$/,
+    /set Network=10.244.0.0\/16`/,
   ],
-  ['another network', ELSEWHERE, /leave --delete-store && flannelette init --network 10.244.0.0\/16$/],
+  ['another network', ELSEWHERE, /leave --delete-store && flannelette init --network 10.244.0.0\/16`/],
   [
     'another network in use',
     { ...ELSEWHERE, leases: [...ELSEWHERE.leases, hostLease(4, '10.9.4.0/24')] },
-    /other nodes; to get a new subnet/,
+    /other nodes.*`flannelette leave`/,
   ],
   [
     'its subnet on the first host',
     { leases: [hostLease(1, '10.244.2.0/24')] },
-    /init --same-host --subnet 10.244.1.0\/24$/,
+    /init --same-host --subnet 10.244.1.0\/24`/,
   ],
   [
     'its subnet on another node',
@@ -68,7 +70,7 @@ test.each([
   [
     'an invitation for another subnet',
     { leases: [hostLease(1), vacant('10.244.8.0/24')], invited: '10.244.8.0/24' },
-    /invite db1 --subnet 10.244.2.0\/24$/,
+    /invite db1 --subnet 10.244.2.0\/24`/,
   ],
 ])('a node refuses a store with %s', async (_name, situation, remedy) => {
   const refusal = await Promise.resolve(situation).then(plan).catch(inOneLine)
@@ -85,11 +87,11 @@ test('only the first node with the shared login brings its peers along', () => {
 test.each([
   ['the subnet of the first host', { leases: [hostLease(1, '10.244.7.0/24')] }, ['--subnet 10.244.1.0/24']],
   ['a key that is missing', { before: config({ Type: 'vxlan', MTU: 1400 }) }, ['network set Backend.MTU=1400']],
-  ['another PSK', { before: withPsk(1), now: withPsk(2) }, ['another PSK']],
+  ['another PSK', { before: withPsk(1), now: withPsk(2) }, ['different PSK']],
   ['nothing that would end encryption', { now: WIREGUARD }, []],
   ['nothing that would remove a PSK', { before: WIREGUARD, now: withPsk(1) }, []],
 ])('the warnings name %s', (_name, situation, parts) => {
-  expect(plan(situation).warnings).toEqual(parts.map((part) => expect.stringContaining(part)))
+  expect(plan(situation).warnings).toEqual(parts.map(adviceWith))
 })
 
 test.each([

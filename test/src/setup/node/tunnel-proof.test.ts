@@ -1,9 +1,11 @@
 // The probe after `join`: whom it asks, and the cause that it names.
+
 import { expect, test } from 'vitest'
 import type { DaemonStatus } from '../../../../src/model/status/daemon-status.ts'
 import { probePeers } from '../../../../src/setup/node/tunnel-proof.ts'
 import { LOCAL, type Network, probesOf } from '../../../support/commands/described-network.ts'
 import { peer, status } from '../../../support/commands/doctor-facts.ts'
+import { adviceWith } from '../../../support/commands/remedy-steps.ts'
 
 const HOST_ONLY = { answers: ['192.0.2.2'] }
 
@@ -33,13 +35,13 @@ test.each([
     'a public address behind a router',
     '203.0.113.5',
     '203.0.113.1',
-    /^a firewall .* UDP port 8472.*; or this host is behind NAT/,
+    /^a firewall .* UDP port 8472, or this host is behind NAT/,
   ],
-  ['the same link', '192.168.1.5', null, /^a firewall .* UDP port 8472; run there: flannelette doctor$/],
+  ['the same link', '192.168.1.5', null, /^a firewall .* UDP port 8472\..*`flannelette doctor`\.$/],
 ])('the cause of a silent tunnel with %s', async (_, own, gateway, cause) => {
   expect(await proof(HOST_ONLY, { own, gateway })).toMatchObject({
     outcome: 'fails',
-    cause: expect.stringMatching(cause),
+    cause: adviceWith(cause),
   })
 })
 

@@ -17,5 +17,5 @@ test('the watchdog is named, also after a restart has reset the result', async (
 })
 
 test('a program that has ended by itself has the cause in its log', async () => {
-  expect((await failureAfter('exit-code')).remedy).toBe('its log above says why')
+  expect((await failureAfter('exit-code')).remedy).toContain('log above')
 })

@@ -69,13 +69,13 @@ test('the path of a token file may contain the start of a token', () => {
 })
 
 test.each([
-  [{}, /^no token is given; /],
+  [{}, /^no token is given\. /],
   [{ token: TOKEN, tokenFile: '/t' }, /are both given/],
-  [{ token: `${TOKEN} ${INVITATION}` }, /^several different tokens are given; /],
+  [{ token: `${TOKEN} ${INVITATION}` }, /^several different tokens are given\. /],
   [{ tokenFile: '/dev/null' }, /is empty/],
   [{ tokenFile: '/dev/zero' }, /more than 64 KiB/],
   [{ tokenFile: '/nonexistent' }, /cannot be read: ENOENT/],
-  [{ tokenFile: TOKEN }, /^--token-file is given a token, not a path; use --token$/],
+  [{ tokenFile: TOKEN }, /^--token-file is given a token, not a path.* --token /],
 ])('a wrong source is refused: %#', (flags, message) => {
   expect(refusal(() => readToken(flags, {}))).toMatch(message)
 })

@@ -17,7 +17,7 @@ function memberOf(machine: string | null): string {
 test('a member at a new address is a copy on another machine, unless the operator confirms the move', async (context) => {
   if (readMachineId() === null) context.skip('not applicable: this machine has no ID')
   expect(await detectClone(memberOf(readMachineId()))).toBeNull()
-  expect((await detectClone(memberOf('other')))?.message).toContain('a copy of that on 198.18.77.1')
+  expect((await detectClone(memberOf('other')))?.message).toContain('a copy of the member on 198.18.77.1')
   expect(await detectClone(memberOf('other'), { isConfirmed: true })).toBeNull()
 })
 

@@ -51,7 +51,7 @@ test('a node names the v2 key space, and starts with its old subnet after the co
     exitCode: 0,
     stdout: expect.stringMatching(/10\.244\.8\.0-24 +192\.0\.2\.2 +in 1h\S* +copy\n.*192\.0\.2\.3 +never +copy/),
   })
-  expect(await inHost(command)).toMatchObject({ exitCode: 2, stderr: expect.stringContaining('use --yes') })
+  expect(await inHost(command)).toMatchObject({ exitCode: 2, stderr: expect.stringContaining('--yes') })
   expect(etcd.revision).toBe(revision)
 
   expect(await inHost(`${command} --yes`)).toMatchObject({ exitCode: 0, stdout: expect.stringContaining('Copied 4') })

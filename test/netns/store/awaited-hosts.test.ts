@@ -15,7 +15,7 @@ import { noteLastHolders, readAbsentHosts } from '../../../src/setup/store/first
 import { rootOptions } from '../../../src/setup/store/first-host/provision.ts'
 import { copyLeases } from '../../../src/setup/store/network/carry-over.ts'
 import { listAdmittedNodes, readAwaitedNodes, readSnapshot } from '../../../src/setup/store/network/node-list.ts'
-import { adviceWith, commandsOfSteps } from '../../support/commands/remedy-steps.ts'
+import { commandsOfSteps, remedyMatching } from '../../support/commands/remedy-steps.ts'
 import { PREFIX } from '../../support/etcd/etcd-network.ts'
 import { firstHost, joinAs, optionsOfNode } from '../../support/etcd/first-host.ts'
 import { createOwnStore, etcdctlAsRoot } from '../../support/etcd/own-store.ts'
@@ -138,6 +138,6 @@ test('a host whose lease has expired is asked whether it runs a second store', a
   const health = { members: [], hasQuorum: true, problems: [], limitation: null }
   expect(await findSecondStore(health, `192.0.2.9:${port}`, missing, options)).toMatchObject({
     message: expect.stringMatching(/^127\.0\.0\.2 .*its lease here has expired$/),
-    remedy: adviceWith(`join 127.0.0.2:${port} `),
+    remedy: remedyMatching(`join 127.0.0.2:${port} `),
   })
 })

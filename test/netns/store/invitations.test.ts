@@ -110,7 +110,7 @@ test('an invited host writes its lease and its name and nothing else, and after 
   expect((await host.removeNode('db1', '--yes')).outcome).toBe('nothing-to-do')
 
   expect((await host.invite('db1', '--subnet', '10.244.1.0/24')).token).not.toBe(token)
-  expect(await verifyJoin({ address, token }).catch(inOneLine)).toMatch(/the invitation was withdrawn; /)
+  expect(await verifyJoin({ address, token }).catch(inOneLine)).toMatch(/the invitation was withdrawn\. /)
 })
 
 test('nodes change to invitations with their subnets, and then the shared login ends', async () => {

@@ -131,7 +131,7 @@ test('join names what is wrong, a replaced token leaves the nodes alone, and no 
   expect(await off(DAY_MS)).toMatch(/^clock-offset: the clock of this host is 1d ahead of that of 127/)
   expect(await off(-DAY_MS)).toMatch(/^clock-offset: the clock of this host is 1d behind that of 127/)
   expect(await off(-600_000)).toBe('joined')
-  expect(await refusalOf({ address: `127.0.0.1:${await freePort()}`, token })).toMatch(/: the port is closed; /)
+  expect(await refusalOf({ address: `127.0.0.1:${await freePort()}`, token })).toMatch(/: the port is closed\. /)
   expect(await refusalOf({ address: `127.0.0.2:${plan.port}`, token })).toMatch(/not valid for 127.0.0.2.*127.0.0.1/)
   const plain = createTcpServer((socket) =>
     socket
@@ -158,7 +158,7 @@ test('join names what is wrong, a replaced token leaves the nodes alone, and no 
     await tokenCommand(output, directory).parseAsync(words, { from: 'user' })
   expect(printed[0]).toBe(`flannelette join ${address} --token ${token}\n`)
   expect(JSON.parse(printed[2]!)).toEqual({ version: 1, address, token: printed[1]!.trim() })
-  expect(await refusalOf({ address, token })).toMatch(/^store-refused: .* but the token was replaced; /)
+  expect(await refusalOf({ address, token })).toMatch(/^store-refused: .* but the token was replaced\. /)
   expect(await verifyJoin({ address, token: printed[1]!.trim() })).toMatchObject(access)
   expect((await store.renew(lease)).revision).toBeGreaterThan(lease.revision)
 
@@ -197,7 +197,7 @@ test('a server of another CA gets no byte, also if it sends the pinned CA along'
       socket.on('data', (data: Buffer) => received.push(data)).on('error', () => {})
     })
     const address = await listening(server, await freePort())
-    expect(await refusalOf({ address, token })).toMatch(/^store-refused: the server at .* so no secret was sent; /)
+    expect(await refusalOf({ address, token })).toMatch(/^store-refused: the server at .* so no secret was sent\. /)
   }
   expect(received).toEqual([])
 })

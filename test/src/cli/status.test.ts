@@ -16,7 +16,7 @@ import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
 import { reasonStatus } from '../../../src/model/status/peer-paths.ts'
 import { exitCodeOf, reportOf } from '../../../src/model/status/status-report.ts'
 import { statusText } from '../../../src/model/status/status-text.ts'
-import { adviceWith } from '../../support/commands/remedy-steps.ts'
+import { remedyMatching } from '../../support/commands/remedy-steps.ts'
 import { HEALTHY, SILENT_PEER, TAKEN_MS, TROUBLED } from '../../support/docs/status-example.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { ROOT } from '../../support/rules/source-tree.ts'
@@ -325,7 +325,7 @@ describe('the command', () => {
 
   test('-o table names the commands of the kernel where the daemon holds no table', async () => {
     const directory = await daemonWith(() => ({ ...HEALTHY, dataplane: 'kernel' }))
-    const refusal = { code: 'usage', remedy: adviceWith('bridge fdb') }
+    const refusal = { code: 'usage', remedy: remedyMatching('bridge fdb') }
     await expect(run(directory, '-o', 'table')).rejects.toMatchObject(refusal)
   })
 

@@ -4,7 +4,7 @@ import { readdirSync, writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { setUpPodmanNetwork } from '../../../../src/cni/containers/podman-network.ts'
 import { SUBNET_FILE } from '../../../support/commands/doctor-facts.ts'
-import { adviceWith } from '../../../support/commands/remedy-steps.ts'
+import { remedyMatching } from '../../../support/commands/remedy-steps.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 import { temporaryPath } from '../../../support/host/this-process.ts'
 
@@ -20,6 +20,6 @@ test.for([
   writeFileSync(`${programs}/podman`, '#!/bin/sh\nexit 125\n', { mode: 0o755 })
   const host = { subnetFile: `${temporaryDirectory()}/subnet.env`, stateDirectory: temporaryDirectory() }
   writeFileSync(host.subnetFile, SUBNET_FILE)
-  await expect(setUpPodmanNetwork(host)).rejects.toMatchObject({ code, remedy: adviceWith(remedy) })
+  await expect(setUpPodmanNetwork(host)).rejects.toMatchObject({ code, remedy: remedyMatching(remedy) })
   expect(readdirSync(host.stateDirectory)).toEqual([])
 })

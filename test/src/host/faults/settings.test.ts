@@ -13,7 +13,7 @@ const OURS = { 'etc/sysctl.d/99-zz-flannelette.conf': ON }
 const DEBIAN_12 = { 'etc/sysctl.d/99-sysctl.conf': '../sysctl.conf' }
 
 /** A content that begins with `../` is the target of a link. */
-function adviceWith(files: Record<string, string>, assignment = 'net.ipv4.ip_forward=1'): string {
+function remedyMatching(files: Record<string, string>, assignment = 'net.ipv4.ip_forward=1'): string {
   const root = temporaryDirectory()
   for (const [name, content] of Object.entries(files)) {
     const path = join(root, name)
@@ -50,12 +50,12 @@ test.each([
     /^\/etc\/sysctl.d\/99-zz-flannelette.conf already sets .* find the program/,
   ],
 ])('the lasting remedy with %s', (_, files, expected) => {
-  expect(adviceWith(files)).toMatch(expected)
+  expect(remedyMatching(files)).toMatch(expected)
 })
 
 test('a device with a dot is found in both notations', () => {
   for (const name of ['net/ipv4/conf/flannel.1/forwarding', 'net.ipv4.conf.flannel/1.forwarding']) {
     const files = { ...DEBIAN_12, 'etc/sysctl.conf': `${name} = 0` }
-    expect(adviceWith(files, 'net.ipv4.conf.flannel/1.forwarding=1')).toMatch(EDIT_CONF)
+    expect(remedyMatching(files, 'net.ipv4.conf.flannel/1.forwarding=1')).toMatch(EDIT_CONF)
   }
 })

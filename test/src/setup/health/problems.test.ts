@@ -5,7 +5,7 @@ import { remedyText } from '../../../../src/base/remedy.ts'
 import { invitedUser } from '../../../../src/config/invited-user.ts'
 import type { HealthState, MemberHealth } from '../../../../src/model/status/store-health.ts'
 import { evaluateStore } from '../../../../src/setup/health/problems.ts'
-import { adviceWith, commandsOfSteps } from '../../../support/commands/remedy-steps.ts'
+import { commandsOfSteps, remedyMatching } from '../../../support/commands/remedy-steps.ts'
 import { prefixes } from '../../../support/host/peer-lease.ts'
 
 function member(index: number, state: HealthState, version: string | null): MemberHealth {
@@ -49,7 +49,7 @@ test.each([
   const running = { path: '/usr/bin/etcd', isReplaced: false }
   const local = { running, installed: { path: '/usr/local/bin/etcd', version }, packageVersion: null }
   const { problems } = evaluateStore([member(0, 'healthy', '3.5.16')], local)
-  expect(problems).toMatchObject(remedies.map((remedy) => ({ remedy: adviceWith(remedy) })))
+  expect(problems).toMatchObject(remedies.map((remedy) => ({ remedy: remedyMatching(remedy) })))
 })
 
 test('an invited member is sent to a new store with its own invitation', () => {

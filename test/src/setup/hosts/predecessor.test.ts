@@ -12,7 +12,7 @@ import {
   planSuccession,
   type ThisHost,
 } from '../../../../src/setup/hosts/predecessor.ts'
-import { adviceWith, commandsOfSteps } from '../../../support/commands/remedy-steps.ts'
+import { commandsOfSteps, remedyMatching } from '../../../support/commands/remedy-steps.ts'
 
 const OWN: ThisHost = { name: 'Pi', machine: 'new', addresses: ['192.0.2.1'], subnets: null }
 
@@ -71,7 +71,7 @@ describe('the plan of a succession', () => {
   test.for<[string, PredecessorHost | undefined, PredecessorHost[], Request, object]>([
     ['takes the only stopped host', one, [other], SAME, { predecessor: other }],
     ['names that host without --same-host too', one, [one], NEW, { predecessor: one }],
-    ['notes several stopped hosts', one, [one, other], NEW, { note: adviceWith('several hosts') }],
+    ['notes several stopped hosts', one, [one, other], NEW, { note: remedyMatching('several hosts') }],
     ['ignores a running host', one, [], NEW, {}],
     [
       'warns of --same-host without a candidate',

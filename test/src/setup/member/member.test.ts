@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { planFailedWithdrawal } from '../../../../src/setup/member/member.ts'
-import { adviceWith } from '../../../support/commands/remedy-steps.ts'
+import { remedyMatching } from '../../../support/commands/remedy-steps.ts'
 
 type Member = Parameters<typeof planFailedWithdrawal>[1]
 
@@ -19,7 +19,7 @@ test.for<[string, Partial<Member>, 'delete' | 'keep', string | undefined]>([
   ['a member that knows no others', { knownMembers: 0 }, 'keep', 'upgrade flannelette'],
   ['a member that knows no others, with --force', { knownMembers: 0, isForced: true }, 'delete', 'remove-node ADDRESS'],
 ])('%s', ([, member, data, warning]) => {
-  expect(plan(member)).toEqual({ data, warning: warning && adviceWith(warning) })
+  expect(plan(member)).toEqual({ data, warning: warning && remedyMatching(warning) })
 })
 
 test.for<[string, Partial<Member>]>([

@@ -6,7 +6,7 @@ import { configData } from '../../../../src/cli/network/output.ts'
 import { type ChangeRequest, setKeys, undoLastChange } from '../../../../src/setup/network/change.ts'
 import { parseAssignments } from '../../../../src/setup/network/edit-config.ts'
 import { StoredConfig } from '../../../../src/setup/store/network/stored-config.ts'
-import { adviceWith } from '../../../support/commands/remedy-steps.ts'
+import { remedyMatching } from '../../../support/commands/remedy-steps.ts'
 import { StubEtcd } from '../../../support/etcd/stub-etcd.ts'
 import { VirtualClock } from '../../../support/host/virtual-clock.ts'
 
@@ -47,7 +47,7 @@ test('a hub must be one node of a WireGuard network, and the plan says what it c
   const name = (key: string, host: number, Name: string) =>
     etcd.put(`/net/names/${key}`, JSON.stringify({ Version: 1, Name, Address: `192.0.2.${host}` }))
   name('10.244.1.0-24', 1, 'vps')
-  await expect(set('Backend.Hub=vps')).rejects.toMatchObject({ remedy: adviceWith('Backend.Type=wireguard') })
+  await expect(set('Backend.Hub=vps')).rejects.toMatchObject({ remedy: remedyMatching('Backend.Type=wireguard') })
   await expect(set('Backend.Type=wireguard', 'Backend.Hub=vsp')).rejects.toThrow('no node has the name')
   const { effects } = await set('Backend.Type=wireguard', 'Backend.Hub=vps')
   expect(effects).toContainEqual(expect.stringMatching(/^vps decrypts .* can read and forge/))

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { editConfig, newConfigText, parseAssignments } from '../../../../src/setup/network/edit-config.ts'
-import { adviceWith } from '../../../support/commands/remedy-steps.ts'
+import { remedyMatching } from '../../../support/commands/remedy-steps.ts'
 
 const Network = '10.244.0.0/16'
 const PSK = `${'q'.repeat(42)}A=`
@@ -89,6 +89,6 @@ test.each(['Backend.MTU=1400\r', 'Backend.MTU=1400 ', '\ufeffBackend.MTU = 1400\
 )
 
 test('a value for Backend itself leads to Backend.Type', () => {
-  const error = expect.objectContaining({ remedy: adviceWith('Backend.Type=wireguard') })
+  const error = expect.objectContaining({ remedy: remedyMatching('Backend.Type=wireguard') })
   expect(() => parseAssignments(['Backend=WireGuard'])).toThrow(error)
 })

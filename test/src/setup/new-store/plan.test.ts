@@ -5,7 +5,7 @@ import { inOneLine } from '../../../../src/base/errors.ts'
 import { identityOf, type Lease } from '../../../../src/model/lease/lease.ts'
 import { VACANT_ATTRIBUTES } from '../../../../src/model/lease/vacant-lease.ts'
 import { planStoreChange } from '../../../../src/setup/new-store/plan.ts'
-import { adviceWith } from '../../../support/commands/remedy-steps.ts'
+import { remedyMatching } from '../../../support/commands/remedy-steps.ts'
 import { alteredLease, hostLease, peerLease, prefixes } from '../../../support/host/peer-lease.ts'
 import { keyOf } from '../../../support/host/wireguard-leases.ts'
 
@@ -91,7 +91,7 @@ test.each([
   ['nothing that would end encryption', { now: WIREGUARD }, []],
   ['nothing that would remove a PSK', { before: WIREGUARD, now: withPsk(1) }, []],
 ])('the warnings name %s', (_name, situation, parts) => {
-  expect(plan(situation).warnings).toEqual(parts.map(adviceWith))
+  expect(plan(situation).warnings).toEqual(parts.map(remedyMatching))
 })
 
 test.each([

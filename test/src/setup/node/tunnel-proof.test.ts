@@ -5,7 +5,7 @@ import type { DaemonStatus } from '../../../../src/model/status/daemon-status.ts
 import { probePeers } from '../../../../src/setup/node/tunnel-proof.ts'
 import { LOCAL, type Network, probesOf } from '../../../support/commands/described-network.ts'
 import { peer, status } from '../../../support/commands/doctor-facts.ts'
-import { adviceWith } from '../../../support/commands/remedy-steps.ts'
+import { remedyMatching } from '../../../support/commands/remedy-steps.ts'
 
 const HOST_ONLY = { answers: ['192.0.2.2'] }
 
@@ -41,7 +41,7 @@ test.each([
 ])('the cause of a silent tunnel with %s', async (_, own, gateway, cause) => {
   expect(await proof(HOST_ONLY, { own, gateway })).toMatchObject({
     outcome: 'fails',
-    cause: adviceWith(cause),
+    cause: remedyMatching(cause),
   })
 })
 

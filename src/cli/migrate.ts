@@ -20,7 +20,7 @@ interface Flags {
 }
 
 const MOVE_ALL =
-  'Nodes that use v2 and nodes that use v3 do not see the changes that the other side makes. Move all nodes before a new one joins.'
+  "Nodes that use v2 and nodes that use v3 do not see each other's changes. Move all nodes before a new one joins."
 
 export function migrateCommand(output: Writers, exit: (code: number) => void): CliCommand {
   const command = new CliCommand('etcd-v2')

@@ -6,7 +6,7 @@ import { errno } from '../../dataplane/linux.ts'
 import { FlanneletteError, withRemedy } from '../base/errors.ts'
 import type { Log } from '../base/log.ts'
 import { sh, step } from '../base/remedy.ts'
-import { findDropCauses } from '../host/firewall/remedy/drop-causes.ts'
+import { findDropCauses, openingLine } from '../host/firewall/remedy/drop-causes.ts'
 import { filtersBridged } from '../host/flows.ts'
 import { groupFlow, relayFlows } from '../host/multicast-flows.ts'
 import { bridgedPods } from '../host/pod-bridge.ts'
@@ -103,9 +103,9 @@ export class RelaySession {
       .filter(({ bridge }) => filtersBridged({ links, settings }, bridge, 'ipv4'))
       .map(({ bridge, pod }) => groupFlow(formatPrefix(network), bridge, pod, SAMPLE_GROUP))
     const flows = [...relayFlows(network, subnet, tunnel.ifname, peers[0]?.subnet), ...bridged]
-    for (const { kind, cause, command, remedy } of findDropCauses(flows, ruleset)) {
-      if (kind === 'fault')
-        this.#log.warn('multicast-firewall', withRemedy(cause, command === null ? remedy : `run: ${command}`))
+    for (const found of findDropCauses(flows, ruleset)) {
+      if (found.kind !== 'fault') continue
+      this.#log.warn('multicast-firewall', withRemedy(found.cause, openingLine([found]) || found.remedy))
     }
   }
 }

@@ -13,7 +13,7 @@ import { sanitize } from '../../base/text.ts'
 import { cniPluginPath } from '../../host/cni-config.ts'
 import { attempt, commandFailure, run } from '../../host/command.ts'
 import { ipFamilies, type LinkInfo, parseIpJson, showJson } from '../../host/ip.ts'
-import { installCommand } from '../../host/packages.ts'
+import { installStep } from '../../host/packages.ts'
 import { podPortsOf } from '../../host/pod-bridge.ts'
 import { findPlugin, runDelegate, withAttachmentLock } from '../delegate.ts'
 import { delegateConfig, type SubnetEnv } from '../delegate-config.ts'
@@ -234,7 +234,10 @@ function requirePlugins(): void {
   try {
     for (const type of ['bridge', 'host-local']) findPlugin(type, { CNI_PATH: cniPluginPath() })
   } catch (cause) {
-    const remedy = `install it: ${installCommand(['containernetworking-plugins'])}; or name its directory in CNI_PATH`
+    const remedy = steps(
+      installStep('Install the CNI plugins.', ['containernetworking-plugins']),
+      'If they are already installed, name their directory in CNI_PATH.',
+    )
     throw new FlanneletteError('host-command', (cause as Error).message, { remedy, cause })
   }
 }

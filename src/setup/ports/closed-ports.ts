@@ -7,7 +7,7 @@ import { familyOf } from '../../base/ip-family.ts'
 import { orNull } from '../../base/or-null.ts'
 import { type Remedy, steps } from '../../base/remedy.ts'
 import { echo } from '../../host/echo.ts'
-import { findDropCauses } from '../../host/firewall/remedy/drop-causes.ts'
+import { findDropCauses, openingLine } from '../../host/firewall/remedy/drop-causes.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
 import type { HostRuleset } from '../../host/firewall/verdict/ruleset.ts'
 import { type Flow, storeFlows } from '../../host/flows.ts'
@@ -75,10 +75,10 @@ export function closedStorePorts({ view, links, ruleset, members }: PortFacts, m
 /** Leaves out rules whose effect is not known. */
 export function closedTo(flows: readonly Flow[], ruleset: HostRuleset): ClosedPort[] {
   const faults = findDropCauses(flows, ruleset).filter(({ kind }) => kind === 'fault')
-  return faults.map(({ cause, command, remedy, flows: stopped }) => ({
-    cause,
-    remedy: command ?? remedy,
-    peers: stopped.flatMap(({ peer }) => peer ?? []),
+  return faults.map((fault) => ({
+    cause: fault.cause,
+    remedy: openingLine([fault]) || fault.remedy,
+    peers: fault.flows.flatMap(({ peer }) => peer ?? []),
   }))
 }
 

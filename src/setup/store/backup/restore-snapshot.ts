@@ -8,7 +8,7 @@ import { fileProblem } from '../../../base/own-file.ts'
 import { namedFew } from '../../../base/text.ts'
 import { keyUnder } from '../../../config/etcd-options.ts'
 import { isInstalled, MissingProgramError, run } from '../../../host/command.ts'
-import { installCommand } from '../../../host/packages.ts'
+import { installStep } from '../../../host/packages.ts'
 import { hostIn } from '../../../model/state/store-members.ts'
 import { setupError } from '../../changes/record.ts'
 import { retrying, withEtcd } from '../etcd/client.ts'
@@ -200,7 +200,7 @@ export async function findRestoreTool(etcdVersion: string): Promise<RestoreTool>
   const programs = ['etcdutl', 'etcdctl'].filter((program) => isInstalled(program))
   const needsEtcdutl = isAtLeast(etcdVersion, '3.6')
   if (programs.length === 0 && !needsEtcdutl)
-    throw new MissingProgramError('etcdctl', 'is missing', installCommand(['etcd-client']))
+    throw new MissingProgramError('etcdctl', 'is missing', installStep('Install etcdctl.', ['etcd-client']))
   const tools: RestoreTool[] = []
   for (const program of programs) {
     const output = await run(['env', 'ETCDCTL_API=3', program, 'version'])

@@ -9,7 +9,7 @@ import { readOwnFile } from '../../../base/own-file.ts'
 import { sh, step, steps } from '../../../base/remedy.ts'
 import { shellWord } from '../../../base/text.ts'
 import { isInstalled, MissingProgramError } from '../../../host/command.ts'
-import { installCommand } from '../../../host/packages.ts'
+import { installStep } from '../../../host/packages.ts'
 import { RESTORE_BACKUP } from '../../changes/common-steps.ts'
 import { clientOptions, retrying, withEtcd } from '../etcd/client.ts'
 import { clientIdentity } from '../etcd/client-identity.ts'
@@ -52,8 +52,11 @@ export function findEtcd(): string {
     { program: 'openssl', debianPackage: 'openssl' },
   ].filter(({ program }) => !isInstalled(program))
   if (missing[0] !== undefined) {
-    const install = installCommand(missing.map(({ debianPackage }) => debianPackage))
-    const remedy = `use an existing cluster with --etcd-endpoints, or install it: ${install}`
+    const packages = missing.map(({ debianPackage }) => debianPackage)
+    const remedy = steps(
+      installStep('Install what the store needs.', packages),
+      'Or use an existing etcd with --etcd-endpoints.',
+    )
     throw new MissingProgramError(missing[0].program, 'is missing', remedy)
   }
   const paths = (process.env.PATH ?? '').split(':').map((directory) => resolve(`${directory}/etcd`))

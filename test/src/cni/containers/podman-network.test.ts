@@ -13,7 +13,7 @@ const OTHER_WAYS = /docker-network.*CONFIG_NF_TABLES.*CONFIG_NFT_NAT/
 test.for([
   ['Unable to initialize Netlink socket: Protocol not supported', 'host-command', OTHER_WAYS],
   ['Error: Could not process rule: No such file or directory', 'host-command', OTHER_WAYS],
-  ['netlink: Error: cache initialization failed: Operation not permitted', 'not-permitted', /^run as root/],
+  ['netlink: Error: cache initialization failed: Operation not permitted', 'not-permitted', /as root/],
 ] as const)('"%s" gets its remedy before any change', async ([complaint, code, remedy]) => {
   const programs = temporaryPath('/usr/bin:/bin')
   writeFileSync(`${programs}/nft`, `#!/bin/sh\ncat >/dev/null\necho '${complaint}' >&2\nexit 1\n`, { mode: 0o755 })

@@ -51,6 +51,6 @@ test.each<[string, Network, RegExp]>([
   ['a peer that is off', { answers: [] }, /that 192\.0\.2\.2 is up/],
 ])('%s is named in place of NAT', async (_, network, named) => {
   const { cause } = await proof(network, { own: '192.168.1.5', gateway: '192.168.1.1' })
-  expect(cause).toMatch(named)
+  expect(cause).toEqual(remedyMatching(named))
   expect(cause).not.toContain('NAT')
 })

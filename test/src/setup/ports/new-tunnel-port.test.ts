@@ -1,8 +1,10 @@
 // The check of firewalls before the tunnel gets another port.
+
 import { expect, test } from 'vitest'
 import { decodeBackend } from '../../../../src/config/decode-backend.ts'
 import { parseNetworkConfig } from '../../../../src/config/network-config.ts'
 import { checkNewTunnelPort, type PortCheck } from '../../../../src/setup/ports/new-tunnel-port.ts'
+import { remedyMatching } from '../../../support/commands/remedy-steps.ts'
 import { portFacts } from '../../../support/firewall/port-facts.ts'
 
 function check(Type: string, ...accepted: string[]): Promise<PortCheck> {
@@ -17,7 +19,7 @@ test.each([
   ['ipip', '-s 192.0.2.0/24 -p 4 '],
 ])('%s gets a warning with the rule while this host drops it', async (type, rule) => {
   expect(await check(type)).toEqual({
-    warnings: expect.arrayContaining([expect.stringContaining(rule)]),
+    warnings: expect.arrayContaining([remedyMatching(rule)]),
     isClosedHere: true,
   })
 })

@@ -1,11 +1,11 @@
 #!/usr/bin/env node
+// Maps argv to a command and an exit code. A failure is one line on stderr, never a stack trace.
 import { realpathSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { CommanderError } from 'commander'
 import { systemClock } from './base/clock.ts'
 import { EXIT, FlanneletteError } from './base/errors.ts'
 import { readerOf } from './base/log-line.ts'
-// Maps argv to a command and an exit code. A failure is one line on stderr, never a stack trace.
 import { sh, step } from './base/remedy.ts'
 import { escapeWrites } from './base/standard-streams.ts'
 import { type Terminal, terminalOf } from './base/terminal.ts'

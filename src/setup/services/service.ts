@@ -1,7 +1,6 @@
 // The programs of a host that `init` or `join` has set up, and the interface of what runs them.
 
 import { type Remedy, sh, step, steps } from '../../base/remedy.ts'
-import { THEN_REPEAT } from '../changes/common-steps.ts'
 
 export const NODE_SERVICE = 'flannelette'
 /** Debian's etcd-server has `etcd.service`, with other ports and data. */
@@ -49,7 +48,10 @@ const CAUSES: ReadonlyMap<string, EndCause> = new Map([
     'watchdog',
     {
       why: 'it did not answer for seconds, so the watchdog of systemd killed it',
-      remedy: steps(step('Check this host for high load and swapping.', sh`uptime; free -m`), THEN_REPEAT),
+      remedy: steps(
+        step('Check this host for high load and swapping.', sh`uptime; free -m`),
+        'Then repeat this command.',
+      ),
     },
   ],
   [
@@ -64,7 +66,10 @@ const CAUSES: ReadonlyMap<string, EndCause> = new Map([
     'signal',
     {
       why: 'a signal killed it',
-      remedy: steps(step('Look for the sender of the signal in the journal.', sh`journalctl -e`), THEN_REPEAT),
+      remedy: steps(
+        step('Look for the sender of the signal in the journal.', sh`journalctl -e`),
+        'Then repeat this command.',
+      ),
     },
   ],
 ])

@@ -1,6 +1,7 @@
 // The probe after `join`: whom it asks, and the cause that it names.
 
 import { expect, test } from 'vitest'
+import { remedyText } from '../../../../src/base/remedy.ts'
 import type { DaemonStatus } from '../../../../src/model/status/daemon-status.ts'
 import { probePeers } from '../../../../src/setup/node/tunnel-proof.ts'
 import { LOCAL, type Network, probesOf } from '../../../support/commands/described-network.ts'
@@ -52,5 +53,5 @@ test.each<[string, Network, RegExp]>([
 ])('%s is named in place of NAT', async (_, network, named) => {
   const { cause } = await proof(network, { own: '192.168.1.5', gateway: '192.168.1.1' })
   expect(cause).toEqual(remedyMatching(named))
-  expect(cause).not.toContain('NAT')
+  expect(remedyText(cause)).not.toContain('NAT')
 })

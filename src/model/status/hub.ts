@@ -1,7 +1,7 @@
 // The hub of a WireGuard network in a status: which node it is, which peers are reached through it, and which would need one.
 
 import { containsAddress, parseIpAddress, parseIpPrefix } from '../../../dataplane/index.ts'
-import { type Remedy, sh, step, steps } from '../../base/remedy.ts'
+import { placeholder, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { nameOperand } from '../../base/shell-command.ts'
 import { withNetworkSet } from '../../config/network-set-remedy.ts'
 import type { DaemonStatus, PeerStatus } from './daemon-status.ts'
@@ -52,10 +52,13 @@ export function missingHubAdvice(peer: Peer, status: DaemonStatus | null): Remed
   if (server === undefined && !isTwin) return undefined
   const name = server && uniqueNames([status.lease, ...status.peers])(server)
   const cause = isTwin
-    ? 'if that is a host in another home with the same private address'
-    : `a private address has never answered while the public one of ${name} does, so unless that peer is down`
-  const remedy = `make ${name ?? 'a node with a public address'} the hub, which can read what it forwards`
-  return withNetworkSet(`${cause}, both hosts are behind NAT; ${remedy}`, `Backend.Hub=${name ?? 'NODE'}`)
+    ? 'If that peer is on a different private network that uses the same address, both hosts are behind NAT.'
+    : `The peer's private address has never answered, but the public address of ${name} does. Unless the peer is down, both hosts are behind NAT.`
+  const remedy = `Make ${name ?? 'a node with a public address'} the hub. A hub can read the traffic that it forwards.`
+  return withNetworkSet(
+    steps(cause, remedy),
+    name === undefined ? sh`Backend.Hub=${placeholder('NODE')}` : `Backend.Hub=${name}`,
+  )
 }
 
 /** A peer with the address of this node has no direct path, and the daemon takes up to 20 s to turn to the hub. */

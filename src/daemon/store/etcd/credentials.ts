@@ -30,12 +30,16 @@ export function readTlsMaterial({ keyFile, certFile, caFile, pem, setupRole }: T
   const cert = readCertificates(certFile, '--etcd-certfile')
   if (new X509Certificate(cert).checkPrivateKey(parseKey(key, keyFile))) return { ca, key, cert }
   const message = `--etcd-keyfile ${keyFile} is not the key of the certificate in --etcd-certfile ${certFile}`
-  throw usageError(message, setupRole === undefined ? 'give the key that belongs to it' : WRITE_TLS_FILES[setupRole])
+  throw usageError(
+    message,
+    setupRole === undefined ? 'Use the key that belongs to this certificate.' : WRITE_TLS_FILES[setupRole],
+  )
 }
 
 function readCertificates(path: string, flag: string): string {
   const certificates = certificatesIn(readPem(path, flag))
-  if (certificates.length === 0) throw usageError(`${flag} ${path} contains no certificate`, 'give another file')
+  if (certificates.length === 0)
+    throw usageError(`${flag} ${path} contains no certificate`, `Set ${flag} to a certificate in PEM format.`)
   return `${certificates.join('\n')}\n`
 }
 
@@ -45,7 +49,7 @@ function parseKey(pem: string, path: string): KeyObject {
     return createPrivateKey({ key: pem, passphrase: '' })
   } catch (cause) {
     const message = `--etcd-keyfile ${path} contains no private key without a passphrase`
-    throw new FlanneletteError('usage', message, { remedy: 'give another file', cause })
+    throw new FlanneletteError('usage', message, { remedy: 'Set --etcd-keyfile to an unencrypted private key.', cause })
   }
 }
 
@@ -57,7 +61,7 @@ function readPem(path: string, flag: string): string {
     if (error instanceof FlanneletteError) throw error
     throw new FlanneletteError('usage', `${flag} ${path} cannot be read: ${(error as Error).message}`, { cause: error })
   }
-  if (!text.includes('-----BEGIN ')) throw usageError(`${flag} ${path} contains no PEM`, 'give a file in PEM form')
+  if (!text.includes('-----BEGIN ')) throw usageError(`${flag} ${path} contains no PEM`, 'Use a file in PEM format.')
   // OpenSSL refuses the indentation of a block that was copied from YAML, and the byte order mark of an appended file.
   return text.replace(/^[ \t\ufeff]+|\r(?=\n)/gm, '')
 }

@@ -1,7 +1,7 @@
 // Classifies an error of etcd, gRPC or TLS for operators: which endpoint failed, why, and the remedy.
 
 import { FlanneletteError } from '../../../base/errors.ts'
-import type { Remedy } from '../../../base/remedy.ts'
+import { type Remedy, step } from '../../../base/remedy.ts'
 import { type EtcdOptions, etcdctlCommand, keyUnder } from '../../../config/etcd-options.ts'
 import {
   joinNewStore,
@@ -30,7 +30,11 @@ const CERTIFICATE = /certificate|self-signed|altnames|Hostname\/IP|\bCERT_|\bssl
 export function failureOf(error: unknown, endpoint: string, options: EtcdOptions, hasAnswered = false): EtcdFailure {
   const text = error instanceof Error ? error.message : String(error)
   const [, , status = '', details = text] = STATUS.exec(text) ?? []
-  const base = { endpoint, why: details, remedy: 'check that etcd runs there, and --etcd-endpoints' }
+  const base = {
+    endpoint,
+    why: details,
+    remedy: 'Check that etcd is running at that address, and that --etcd-endpoints is correct.',
+  }
   if (/required revision has been compacted/.test(text)) return { ...base, kind: 'compacted', tryNext: false }
   if (/authentication is not enabled/.test(text)) return { ...base, kind: 'auth-disabled', tryNext: false }
   const withRemedyFor = (fault: StoreFault, failure: EtcdFailure): EtcdFailure =>
@@ -53,17 +57,17 @@ function loginFailure(text: string, base: Base, { username, prefix }: EtcdOption
   if (/authentication failed|UNAUTHENTICATED/.test(text)) {
     const why = `authentication failed for user "${username ?? ''}"`
     // Each member checks a password against its own database, which may be damaged.
-    return { ...refused, tryNext: true, why, remedy: 'check --etcd-username and --etcd-password' }
+    return { ...refused, tryNext: true, why, remedy: 'Check --etcd-username and --etcd-password.' }
   }
   if (/user name is empty/.test(text)) {
-    return { ...refused, why: 'it requires a user name', remedy: 'give --etcd-username and --etcd-password' }
+    return { ...refused, why: 'it requires a user name', remedy: 'Set --etcd-username and --etcd-password.' }
   }
   if (!isPermissionDenied(text)) return null
   const who = username === null ? 'without a user' : `for user "${username}"`
   return {
     ...refused,
     why: `permission denied ${who}`,
-    remedy: `grant read on ${keyUnder(prefix, 'config')}, and read and write on ${keyUnder(prefix, 'subnets/')}`,
+    remedy: `In etcd, grant read on ${keyUnder(prefix, 'config')}, and read and write on ${keyUnder(prefix, 'subnets/')}.`,
   }
 }
 
@@ -71,8 +75,8 @@ function tlsFailure(text: string, base: Base): EtcdFailure | null {
   if (!CERTIFICATE.test(text)) return null
   const why = `no TLS connection: ${lastReason(base.why)}`
   const remedy = /bad certificate|certificate required|unknown ca/i.test(text)
-    ? 'give a client certificate that etcd trusts with --etcd-certfile and --etcd-keyfile'
-    : 'give the CA of its certificate with --etcd-cafile, and an endpoint name that is in the certificate'
+    ? 'Set --etcd-certfile and --etcd-keyfile to a client certificate that etcd trusts, and its key.'
+    : "Set --etcd-cafile to the CA that signed etcd's certificate. The endpoint must use a name that is in the certificate."
   return { kind: 'refused', tryNext: true, endpoint: base.endpoint, why, remedy }
 }
 
@@ -86,16 +90,23 @@ function connectionFailure(
   const unreachable = { kind: 'unreachable', tryNext: true, remedy: base.remedy } as const
   if (/ECONNREFUSED/.test(text)) return { ...unreachable, why: 'connection refused' }
   if (/ENOTFOUND|EAI_AGAIN|Name resolution failed/.test(text)) {
-    return { ...unreachable, why: 'its name cannot be resolved', remedy: 'check --etcd-endpoints and the name service' }
+    return {
+      ...unreachable,
+      why: 'its name cannot be resolved',
+      remedy: 'Check the hostname in --etcd-endpoints, and that DNS works.',
+    }
   }
   if (/EHOSTUNREACH|ENETUNREACH/.test(text)) return { ...unreachable, why: 'no route to it' }
   if (status === 'DEADLINE_EXCEEDED') return { ...unreachable, why: 'no answer in time' }
   if (/no leader|request timed out|leader changed/.test(text)) {
-    const remedy = 'check that most members of the cluster run'
+    const remedy = 'Check that more than half of the etcd members are running.'
     return { ...unreachable, fault: 'no-leader', why: 'its cluster has no leader', remedy }
   }
   if (/database space exceeded/.test(text)) {
-    const remedy = `compact and defragment it, then: ${etcdctlCommand(options, 'alarm', 'disarm')}`
+    const remedy = step(
+      'Compact and defragment the database, then clear the alarm.',
+      etcdctlCommand(options, 'alarm', 'disarm'),
+    )
     return { ...unreachable, fault: 'full', tryNext: false, why: 'its database is full', remedy }
   }
   // grpc-js has no last error for a connection that the other end closed before it sent anything.
@@ -106,11 +117,12 @@ function connectionFailure(
   ) {
     // The scheme of an endpoint that has answered is right.
     if (hasAnswered) {
-      const remedy = 'check that etcd runs there, and that no firewall or proxy on the path drops connections'
+      const remedy =
+        'Check that etcd is running at that address, and that no firewall or proxy on the path drops connections.'
       return { ...unreachable, why: 'the connection broke', remedy }
     }
-    const [other, speaks] = base.endpoint.startsWith('https:') ? ['http', 'does not speak'] : ['https', 'speaks']
-    const remedy = `check that etcd runs there; if it ${speaks} TLS, give ${other}:// in --etcd-endpoints`
+    const [other, uses] = base.endpoint.startsWith('https:') ? ['http', 'does not use'] : ['https', 'uses']
+    const remedy = `Check that etcd is running at that address. If it ${uses} TLS, write ${other}:// in --etcd-endpoints.`
     return { ...unreachable, why: 'it closed the connection', remedy }
   }
   return { ...unreachable, why: lastReason(base.why) }

@@ -1,8 +1,7 @@
 // Conditions of the backends `aws-vpc` and `gce`: of the node's route in the cloud, and of calls to the cloud's API.
 
 import { withRemedy } from '../../../base/errors.ts'
-import { type Remedy, steps } from '../../../base/remedy.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
+import { placeholder, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { withNetworkSet } from '../../../config/network-set-remedy.ts'
 import { type Caused, type Failed, type Kind, kind, type NoData } from './kind.ts'
 
@@ -36,29 +35,35 @@ export const CLOUD_CONDITIONS = {
       tables.length === 0
         ? `the cloud is not known to route ${subnet} to this node`
         : `the cloud does not route ${subnet} to this node in ${tables.join(', ')}`,
-    remedy: () => 'the daemon tries again by itself; the other conditions of this node say what stops it',
+    remedy: () => 'The daemon tries again by itself. The other warnings of this node show what is blocking it.',
   }),
   'cloud-source-check-on': logged<NoData>({
     severity: 'not-ready',
     example: ['eni-0a1b2c3d', {}],
-    message: (_, id) => `the source/destination check of ${id} is on: the cloud drops the packets of pods`,
+    message: (_, id) => `the source/destination check of ${id} is on, so the cloud drops pod traffic`,
     remedy: (_, id) =>
-      shellCommand(
-        'aws',
-        'ec2',
-        'modify-network-interface-attribute',
-        '--network-interface-id',
-        id,
-        '--no-source-dest-check',
+      step(
+        'Turn the check off.',
+        sh`aws ec2 modify-network-interface-attribute --network-interface-id ${id} --no-source-dest-check`,
       ),
     ended: (id) => `the source/destination check of ${id} is off`,
   }),
   'cloud-ip-forward-off': logged<NoData>({
     severity: 'not-ready',
     example: ['node-1', {}],
-    message: (_, name) => `canIpForward of the instance ${name} is false: the cloud drops the packets of pods`,
-    remedy: () =>
-      'set it with gcloud compute instances update-from-file, and create further instances with --can-ip-forward',
+    message: (_, name) => `canIpForward of the instance ${name} is false, so the cloud drops pod traffic`,
+    remedy: (_, name) =>
+      steps(
+        step(
+          "Export the instance's properties.",
+          sh`gcloud compute instances export ${name} --destination instance.yaml`,
+        ),
+        step(
+          'Set canIpForward to true in instance.yaml, and apply the file.',
+          sh`gcloud compute instances update-from-file ${name} --source instance.yaml`,
+        ),
+        'Create new instances with --can-ip-forward.',
+      ),
     ended: (name) => `the instance ${name} may forward packets`,
   }),
   'cloud-unreachable': logged<Failed>({
@@ -66,7 +71,7 @@ export const CLOUD_CONDITIONS = {
     failsAllCalls: true,
     example: [
       'the EC2 API at https://ec2.eu-west-1.amazonaws.com',
-      { cause: 'no answer within 20 s', remedy: 'check the route to it, its name and the firewall' },
+      { cause: 'no answer within 20 s', remedy: 'Check DNS, the route to the API and the firewall.' },
     ],
     message: ({ cause }, service) => `${service} fails (${cause}): routes in the cloud stay as they are`,
     remedy: ({ remedy }) => remedy,
@@ -77,7 +82,7 @@ export const CLOUD_CONDITIONS = {
     failsAllCalls: true,
     example: [
       'credentials',
-      { cause: 'the instance has no IAM role', remedy: 'attach an instance profile to the instance' },
+      { cause: 'the instance has no IAM role', remedy: 'Attach an instance profile to the instance.' },
     ],
     message: ({ cause }) => `the daemon has no usable credentials for the cloud: ${cause}`,
     remedy: ({ remedy }) => remedy,
@@ -87,7 +92,7 @@ export const CLOUD_CONDITIONS = {
     severity: 'degraded',
     example: ['ec2:CreateRoute', { holder: "the instance's role" }],
     message: (_, action) => `the cloud refuses a call: the permission ${action} is missing`,
-    remedy: ({ holder }, action) => `grant ${action} to ${holder}`,
+    remedy: ({ holder }, action) => `Grant ${action} to ${holder}.`,
     ended: (action) => `${action} is no longer refused`,
   }),
   'cloud-quota-reached': logged<Caused>({
@@ -96,7 +101,7 @@ export const CLOUD_CONDITIONS = {
     message: ({ cause }, table) => `the quota of routes is reached in ${table} (${cause})`,
     remedy: () =>
       withNetworkSet(
-        'ask the cloud for a higher quota, or move the cluster to Backend.Type "vxlan", which needs no routes',
+        'Ask the cloud provider for a higher quota, or set Backend.Type to "vxlan", which needs no cloud routes.',
         'Backend.Type=vxlan',
       ),
     ended: (table) => `no quota stops the route in ${table}`,
@@ -105,22 +110,23 @@ export const CLOUD_CONDITIONS = {
     severity: 'degraded',
     example: ['ec2:CreateRoute', { cause: 'InvalidParameterValue: the destination lies inside the VPC' }],
     message: ({ cause }, call) => `the cloud refuses ${call} (${cause})`,
-    remedy: () => 'remove the cause that the cloud names; the daemon tries again by itself',
+    remedy: () => 'Fix the error that the cloud reports. The daemon tries again by itself.',
     ended: (call) => `${call} is no longer refused`,
   }),
   'cloud-address-unknown': logged<{ readonly instance: string }>({
     severity: 'degraded',
     example: ['192.0.2.1', { instance: 'i-0a1b2c3d' }],
     message: ({ instance }, address) => `no network interface of the instance ${instance} has the address ${address}`,
-    remedy: () => "choose the interface of the instance's private address with --iface",
+    remedy: () => "Set --iface to the interface that has the instance's private address.",
     ended: (address) => `${address} is no longer unknown to the cloud`,
   }),
   'cloud-route-foreign': logged<{ readonly subnet: string; readonly target: string }>({
     severity: 'degraded',
     example: [`${SUBNET} in ${TABLE}`, { subnet: SUBNET, target: 'pcx-0a1b2c3d' }],
     message: ({ subnet, target }, route) =>
-      `the route ${route}, of another program, conflicts with this node's ${subnet}: it leads to ${target}`,
-    remedy: () => 'delete it if nothing needs it; if another network uses these addresses, choose another Network',
+      `another program's route ${route} conflicts with this node's ${subnet}: it leads to ${target}`,
+    remedy: () =>
+      'Delete the route if nothing needs it. If another network uses these addresses, choose a different Network in the network config.',
     ended: (route) => `the route ${route} no longer conflicts`,
   }),
   'cloud-table-unknown': logged<NoData>({
@@ -129,8 +135,8 @@ export const CLOUD_CONDITIONS = {
     message: (_, table) => `the VPC of this node has no route table ${table}`,
     remedy: () =>
       withNetworkSet(
-        'correct Backend.RouteTableID in the network config, and restart the daemon',
-        'Backend.RouteTableID=ID',
+        'Correct Backend.RouteTableID in the network config, and restart the daemon.',
+        sh`Backend.RouteTableID=${placeholder('ID')}`,
       ),
     ended: (table) => `found the route table ${table}`,
   }),
@@ -139,14 +145,14 @@ export const CLOUD_CONDITIONS = {
     failsAllCalls: true,
     example: ['the EC2 API at https://ec2.eu-west-1.amazonaws.com', {}],
     message: (_, service) => `${service} throttles calls: the daemon tries again later`,
-    remedy: () => 'if this lasts, raise --cloud-resync on all nodes',
+    remedy: () => 'If this continues, raise --cloud-resync on all nodes.',
     ended: (service) => `${service} no longer throttles`,
   }),
   'cloud-variable-ignored': logged<{ readonly feature: string; readonly remedy: Remedy }>({
     severity: 'notice',
-    example: ['AWS_PROFILE', { feature: 'profiles', remedy: 'use the role of the instance' }],
+    example: ['AWS_PROFILE', { feature: 'profiles', remedy: "Use the instance's role." }],
     message: ({ feature }, name) => `the variable ${name} has no effect: ${feature} are not supported`,
-    remedy: ({ remedy }, name) => steps(remedy, `then unset ${name}`),
+    remedy: ({ remedy }, name) => steps(remedy, `Then unset ${name}.`),
     ended: (name) => `${name} is no longer set`,
   }),
   'cloud-network-reserved': logged<{ readonly range: string }>({
@@ -154,7 +160,7 @@ export const CLOUD_CONDITIONS = {
     example: ['10.244.0.0/16', { range: '10.128.0.0/9' }],
     message: ({ range }, network) =>
       `the pod network ${network} overlaps ${range}, which a network in auto mode reserves for the subnets of new regions`,
-    remedy: ({ range }) => `give new clusters a Network outside ${range}, or a network in custom mode`,
+    remedy: ({ range }) => `For new clusters, choose a Network outside ${range}, or use a VPC network in custom mode.`,
     ended: (network) => `${network} is no longer reserved`,
   }),
   'cloud-peer-unrouted': kind({
@@ -162,6 +168,7 @@ export const CLOUD_CONDITIONS = {
     about: 'peer',
     example: ['10.244.2.0/24', { table: TABLE, publicIp: '192.0.2.2' }],
     message: ({ table }) => `${table} had no working route to it at the last check`,
-    remedy: ({ publicIp }) => `each node writes its own route: run flannelette status on ${publicIp}`,
+    remedy: ({ publicIp }) =>
+      step('Each node writes its own cloud route, so check that node.', sh`flannelette status`, publicIp),
   }),
 }

@@ -1,5 +1,6 @@
 // The conditions of a daemon that does not get the CPU time it needs, and the wording that doctor shares with them.
 import { basename } from 'node:path'
+import { withRemedy } from '../../../base/errors.ts'
 import type { Launch } from '../launch.ts'
 import { kind } from './kind.ts'
 
@@ -21,15 +22,15 @@ export function describeCpuLimit(cgroup: string, millicores: number): string {
 
 export function cpuLimitRemedy(cgroup: string, startedBy: Launch['by'] | undefined): string {
   if (startedBy === 'kubernetes') {
-    return 'remove resources.limits.cpu from the DaemonSet, and any LimitRange that adds it; keep the request'
+    return 'Remove resources.limits.cpu from the DaemonSet, and any LimitRange that adds it. Keep the CPU request.'
   }
   const name = basename(cgroup)
   if (startedBy === 'systemd' && name.endsWith('.service')) {
-    return `remove CPUQuota= from ${name} and its drop-ins`
+    return `Remove CPUQuota= from ${name} and its drop-ins.`
   }
   // A slice limits other services too, so its limit may have to stay.
-  if (name.endsWith('.slice')) return `raise CPUQuota= of ${name}, or run the daemon in another slice (Slice=)`
-  return 'remove the limit, or raise it (--cpus of a container, CPUQuota= of systemd)'
+  if (name.endsWith('.slice')) return `Raise CPUQuota= of ${name}, or move the daemon to a different slice with Slice=.`
+  return 'Remove or raise the limit. It is --cpus for a container, and CPUQuota= for a systemd unit.'
 }
 
 export type RealtimeBlocker = 'filter' | 'permission' | 'budget' | 'other'
@@ -49,15 +50,15 @@ const REALTIME_CAUSES: Readonly<Record<RealtimeBlocker, string>> = {
 }
 
 function realtimeRemedy({ obstacle, startedBy }: RealtimeRefused): string {
-  if (obstacle === 'other') return 'leave --worker-priority out'
+  if (obstacle === 'other') return 'Remove --worker-priority.'
   if (obstacle === 'budget') {
-    return 'boot with rt_group_sched=0 (Linux 6.16), raise cpu.rt_runtime_us of the cgroup and its parents (cgroup v1), or leave --worker-priority out'
+    return 'Boot with rt_group_sched=0 (Linux 6.16), or raise cpu.rt_runtime_us of the cgroup and its parents (cgroup v1). Otherwise, remove --worker-priority.'
   }
   if (startedBy === 'systemd')
-    return 'set RestrictRealtime=no and LimitRTPRIO=1 in a drop-in of the unit, and restart it'
-  if (obstacle === 'filter') return 'allow sched_setscheduler in the seccomp profile'
-  if (startedBy === 'kubernetes') return 'add SYS_NICE to securityContext.capabilities.add of the DaemonSet'
-  return 'grant CAP_SYS_NICE, or start the daemon with an RLIMIT_RTPRIO of 1'
+    return 'Set RestrictRealtime=no and LimitRTPRIO=1 in a drop-in of the systemd unit, and restart the unit.'
+  if (obstacle === 'filter') return 'Allow sched_setscheduler in the seccomp profile.'
+  if (startedBy === 'kubernetes') return 'Add SYS_NICE to securityContext.capabilities.add in the DaemonSet.'
+  return 'Grant the daemon CAP_SYS_NICE, or start it with an RLIMIT_RTPRIO of 1.'
 }
 
 export const CPU_CONDITIONS = {
@@ -68,7 +69,7 @@ export const CPU_CONDITIONS = {
     message: ({ obstacle, error }) => `the workers run at normal priority: ${REALTIME_CAUSES[obstacle]} (${error})`,
     remedy: realtimeRemedy,
     log: (data, _, message) => ({
-      begins: ['realtime-refused', `${message}; ${realtimeRemedy(data)}`],
+      begins: ['realtime-refused', withRemedy(message, realtimeRemedy(data))],
       ends: ['realtime-granted', 'the workers run at real-time priority'],
     }),
   }),
@@ -86,7 +87,7 @@ export const CPU_CONDITIONS = {
     log: ({ millicores, startedBy }, cgroup) => ({
       begins: [
         'cpu-throttled',
-        `packets are delayed: ${describeCpuLimit(cgroup, millicores)} throttles the daemon; ${cpuLimitRemedy(cgroup, startedBy)}`,
+        `packets are delayed: ${describeCpuLimit(cgroup, millicores)} throttles the daemon. ${cpuLimitRemedy(cgroup, startedBy)}`,
       ],
       ends: ['cpu-throttling-ended', 'the daemon is no longer throttled'],
     }),

@@ -1,6 +1,6 @@
 // Conditions of the device, the engine and the underlay.
 
-import { placeholder, step, steps } from '../../../base/remedy.ts'
+import { placeholder, sh, step, steps } from '../../../base/remedy.ts'
 import { withNetworkSet } from '../../../config/network-set-remedy.ts'
 import { goneOverlayFault } from '../../../host/faults/devices.ts'
 import type { HostFault } from '../../../host/faults/fault.ts'
@@ -20,7 +20,8 @@ const underlayCause = ({ interface: name, address, fault }: LostUnderlay) =>
   fault?.cause ?? `${name} is down or has lost its address ${address}`
 
 const underlayRemedy = ({ fault }: LostUnderlay) =>
-  fault?.remedy ?? 'the daemon resumes when the interface is back: ip address show'
+  fault?.remedy ??
+  step('The daemon resumes when the interface is back. Check its state and addresses.', sh`ip address show`)
 
 /** One event for both conditions: either of them may be raised first when the address is gone. */
 const lostAddress = ({ interface: name, address }: LostUnderlay): ConditionLines => ({
@@ -49,7 +50,8 @@ export const DEVICE_CONDITIONS = {
     foundBy: 'overlay-device',
     example: ['flannel.1', {}],
     message: (_, device) => `the overlay device ${device} is gone, down, or lacks its address or route`,
-    remedy: () => 'the daemon repairs it within seconds; if not, its log has the cause',
+    remedy: () =>
+      "The daemon repairs the device within seconds. If it does not, look for the cause in the daemon's log.",
   }),
   'network-route-conflict': kind({
     severity: 'not-ready',
@@ -65,14 +67,14 @@ export const DEVICE_CONDITIONS = {
     example: ['fd00:10:244::/48', {}],
     message: (_, network) => `packets to other nodes in ${network} are not tunnelled: "udp" carries IPv4 only`,
     remedy: () =>
-      withNetworkSet('route this network outside the overlay, or use Backend.Type "vxlan"', 'Backend.Type=vxlan'),
+      withNetworkSet('Route this network outside the overlay, or set Backend.Type to "vxlan".', 'Backend.Type=vxlan'),
   }),
   'engine-stopped': kind<NoData>({
     severity: 'not-ready',
     about: 'device',
     example: ['flannel.1', {}],
     message: () => 'the engine is stopped: it could not be restarted on another underlay address',
-    remedy: () => 'the daemon tries again by itself; its log has the cause',
+    remedy: () => 'The daemon tries again by itself. Its log shows the cause.',
     log: (_, device, message) => ({
       level: 'error',
       begins: ['engine-stopped', message],
@@ -84,7 +86,8 @@ export const DEVICE_CONDITIONS = {
     about: 'device',
     example: ['flannel.1', { cause: 'poll failed (errno 12)' }],
     message: ({ cause }, device) => `a worker of ${device} dies repeatedly: ${cause}`,
-    remedy: () => 'the daemon restarts it; if it keeps dying, save the log and try --driver plain',
+    remedy: () =>
+      'The daemon restarts the worker. If the worker keeps dying, save the log and restart the daemon with --driver plain.',
   }),
   'underlay-gone': kind({
     severity: 'not-ready',
@@ -112,8 +115,9 @@ export const DEVICE_CONDITIONS = {
     isOfHostSetup: true,
     example: ['wg0', { prefix: '10.8.0.0/24' }],
     message: ({ prefix }, name) =>
-      `${name} has no route to ${prefix}, and a guard route keeps those packets off the default route`,
-    remedy: () => 'bring that link and its routes back, or add a route to that prefix over an interface that you trust',
+      `${name} has no route to ${prefix}, so a guard route blocks these packets to keep them off the default route`,
+    remedy: ({ prefix }, name) =>
+      `Bring ${name} and its routes back, or add a route to ${prefix} over an interface that you trust.`,
     log: (_data, name, message) => ({
       begins: ['underlay-unrouted', message],
       ends: ['underlay-routed', `the peers on ${name} have a route again`],
@@ -124,7 +128,7 @@ export const DEVICE_CONDITIONS = {
     about: 'underlay',
     example: [UNDERLAY.address, { flag: '--public-ip' }],
     message: ({ flag }, address) => `${address} is pinned by ${flag}: the daemon does not switch to another address`,
-    remedy: ({ flag }) => `restart the daemon with another ${flag}`,
+    remedy: ({ flag }) => `Restart the daemon with the new address in ${flag}.`,
     setupRemedy: (role) =>
       steps(
         step('Set the new address.', repeatedSetup(role, '--public-ip', placeholder('ADDRESS'))),
@@ -136,8 +140,13 @@ export const DEVICE_CONDITIONS = {
     severity: 'not-ready',
     about: 'underlay',
     example: ['eth0', { vrf: 'red' }],
-    message: ({ vrf }, name) => `packets of peers do not arrive: ${name} was moved to the VRF ${vrf}`,
-    remedy: () => 'move it back; or stop the daemon, run flannelette cleanup, and start it with --dataplane kernel',
+    message: ({ vrf }, name) => `packets from peers do not arrive: ${name} was moved to the VRF ${vrf}`,
+    remedy: (_, name) =>
+      steps(
+        `Move ${name} back.`,
+        step('Or, to use the VRF, stop the daemon and remove its devices.', sh`flannelette cleanup`),
+        'Then start the daemon with --dataplane kernel.',
+      ),
     log: (_data, _subject, message) => ({ begins: ['underlay-vrf-changed', message], ends: null }),
   }),
   'underlay-unfollowed': kind({

@@ -1,9 +1,7 @@
 // Conditions of what the daemon reads and keeps on its host.
 
 import { withRemedy } from '../../../base/errors.ts'
-import { steps } from '../../../base/remedy.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
-import { shellWord } from '../../../base/text.ts'
+import { type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import type { HostFailure } from '../../../host/command.ts'
 import { featureRemedy, type KernelFeatureName, lackInWords } from '../../../host/kernel-features.ts'
 import { type Failed, kind } from './kind.ts'
@@ -15,7 +13,7 @@ const NO_IP: HostFailure = { failure: 'program-missing', program: 'ip', cause: '
 
 const NO_IPTABLES = {
   cause: 'the program `iptables` is missing',
-  remedy: 'install it: apt-get install iptables',
+  remedy: step('Install iptables.', sh`apt-get install iptables`),
 }
 
 /** Events of `host-unreadable`, by the part of the host that cannot be read. */
@@ -25,17 +23,32 @@ const UNREADABLE = {
   tables: ['kernel-tables-unreadable', 'kernel-tables-readable'],
 } as const
 
-function unreadableRemedy({ failure, program, pid }: HostUnreadable): string {
+function unreadableRemedy({ failure, program, pid }: HostUnreadable): Remedy {
   if (failure === 'program-missing') {
-    return `install \`${program}\` (Debian: iproute2); if it is installed, add its directory to the daemon's PATH: tr '\\0' '\\n' < ${shellWord(`/proc/${pid}/environ`)} | grep ^PATH=`
+    return steps(
+      `Install ${program}. On Debian, it is in the package iproute2.`,
+      step(
+        "If it is already installed, add its directory to the daemon's PATH. Show the current PATH.",
+        sh`tr '\\0' '\\n' < ${`/proc/${pid}/environ`} | grep ^PATH=`,
+      ),
+    )
   }
   if (failure === 'files-exhausted') {
-    return `the daemon is out of file descriptors: ${shellCommand('grep', 'files', `/proc/${pid}/limits`)}; raise LimitNOFILE=`
+    return steps(
+      step('The daemon is out of file descriptors. Check its limit.', sh`grep files ${`/proc/${pid}/limits`}`),
+      'Raise the limit, for example with LimitNOFILE= in the systemd unit.',
+    )
   }
   if (failure === 'not-permitted') {
-    return 'check that the daemon may run `ip`: ls -l "$(command -v ip)", then the systemd unit, AppArmor and SELinux'
+    return steps(
+      step('Check that the daemon may run the program ip.', sh`ls -l "$(command -v ip)"`),
+      'Then check whether the systemd unit, AppArmor or SELinux blocks it.',
+    )
   }
-  return `run the command by hand: ${shellCommand('nsenter', '-t', pid, '-n', 'ip', '-json', 'route', 'show')}; the daemon tries again by itself`
+  return steps(
+    step("Run ip in the daemon's network namespace to see the error.", sh`nsenter -t ${pid} -n ip -json route show`),
+    'The daemon tries again by itself.',
+  )
 }
 
 export const HOST_CONDITIONS = {
@@ -84,7 +97,7 @@ export const HOST_CONDITIONS = {
       'FORWARD',
       {
         cause: 'TCP to 10.244.2.2 is dropped by the policy of FORWARD',
-        remedy: 'iptables -A FORWARD -i cni0 -o flannel.1 -j ACCEPT',
+        remedy: step('Accept pod traffic.', sh`iptables -A FORWARD -i cni0 -o flannel.1 -j ACCEPT`),
       },
     ],
     message: ({ cause }) => `with EnableNFTables, iptables cuts pods off: ${cause}`,
@@ -99,7 +112,7 @@ export const HOST_CONDITIONS = {
     about: 'host',
     example: ['nftables', { feature: 'nftables', programs: ['iptables-legacy'] }],
     message: ({ feature, programs }) => `${lackInWords(feature)}; the rules are written with ${programs.join(' and ')}`,
-    remedy: ({ feature }) => steps(featureRemedy(feature), 'then restart the daemon'),
+    remedy: ({ feature }) => steps(featureRemedy(feature), 'Then restart the daemon.'),
     log: ({ feature }, _name, message) => ({
       begins: ['kernel-feature-missing', withRemedy(message, featureRemedy(feature))],
       ends: null,
@@ -108,7 +121,7 @@ export const HOST_CONDITIONS = {
   'blackhole-route-missing': kind<Failed>({
     severity: 'degraded',
     about: 'host',
-    example: ['10.244.1.0/24', { cause: 'Operation not permitted', remedy: 'run as root or with CAP_NET_ADMIN' }],
+    example: ['10.244.1.0/24', { cause: 'Operation not permitted', remedy: 'Run as root or with CAP_NET_ADMIN.' }],
     message: ({ cause }) => `the blackhole route is missing: ${cause}`,
     remedy: ({ remedy }) => remedy,
     log: ({ remedy }, subnets, message) => ({
@@ -125,15 +138,17 @@ export const HOST_CONDITIONS = {
       'IPv4 rule 5270',
       {
         cause: 'TCP to 10.244.2.2 goes to wg0 by rule "5270: from all lookup 52", not to flannel.1',
-        remedy:
-          'delete the rule, or put an exception before it: ip rule add to 10.244.0.0/16 lookup main priority 5269',
+        remedy: step(
+          'Delete the rule, or add an exception before it.',
+          sh`ip rule add to 10.244.0.0/16 lookup main priority 5269`,
+        ),
       },
     ],
-    message: ({ cause }) => `a policy rule takes packets of the overlay: ${cause}`,
+    message: ({ cause }) => `a policy rule diverts overlay traffic: ${cause}`,
     remedy: ({ remedy }) => remedy,
     log: ({ remedy }, rule, message) => ({
       begins: ['policy-rule-conflict', withRemedy(message, remedy)],
-      ends: ['policy-rule-conflict-gone', `${rule} no longer takes packets of the overlay`],
+      ends: ['policy-rule-conflict-gone', `${rule} no longer diverts overlay traffic`],
     }),
   }),
 }

@@ -1,8 +1,7 @@
 // The form of a row in the table of conditions, and what several rows share.
 
 import type { LogLevel } from '../../../base/log-line.ts'
-import type { Remedy } from '../../../base/remedy.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
+import { type Remedy, sh, step } from '../../../base/remedy.ts'
 import type { SetupRole } from '../setup-role.ts'
 
 /**
@@ -94,6 +93,7 @@ export interface Route {
 }
 
 export const deleteUnneededRoute = ({ route }: Route) =>
-  `if no program needs it: ${shellCommand('ip', 'route', 'delete', ...route.split(' '))}`
+  step('If no program needs the conflicting route, delete it.', sh`ip route delete ${route.split(' ')}`)
 
-export const deleteLease = () => 'delete the lease that no running node holds (in Kubernetes: its Node)'
+export const deleteLease = () =>
+  'Find out which lease belongs to no running node, and delete it from the store. In Kubernetes, delete its Node.'

@@ -1,4 +1,6 @@
 // Conditions of the node as a whole.
+
+import { sh, step, steps } from '../../../base/remedy.ts'
 import { pluralize } from '../../../base/text.ts'
 import { kind } from './kind.ts'
 
@@ -10,7 +12,8 @@ export const NODE_CONDITIONS = {
     failsLiveness: true,
     example: ['event loop', { lagMs: 6000 }],
     message: ({ lagMs }) => `the main thread stalled for ${lagMs} ms in the last 10 s`,
-    remedy: () => 'check the host for CPU load and swapping; if it is idle, save the log and restart the daemon',
+    remedy: () =>
+      'Check the host for high CPU load and swapping. If the host is idle, save the log and restart the daemon.',
     log: () => ({
       begins: ['event-loop-late', 'the main thread is delayed by seconds'],
       ends: ['event-loop-in-time', 'the main thread is on time again'],
@@ -30,8 +33,8 @@ export const NODE_CONDITIONS = {
     message: ({ fault }, path) => `${path} ${fault}`,
     remedy: ({ cause }) =>
       cause === null
-        ? 'the daemon restores it at the next resync, or at once after SIGHUP'
-        : `remove the cause, and the daemon restores it: ${cause}`,
+        ? 'The daemon restores the file at the next resync, or immediately if you send it SIGHUP.'
+        : `The daemon restores the file once you have fixed this error: ${cause}.`,
   }),
   'change-failed': kind({
     severity: 'degraded',
@@ -39,14 +42,20 @@ export const NODE_CONDITIONS = {
     example: ['node', { cause: 'UDP 192.0.2.1:4789 is in use by another program or by a kernel vxlan device' }],
     message: ({ cause }) => `a change has failed, and the node uses the settings that last worked: ${cause}`,
     remedy: () =>
-      'undo the change (with etcd: flannelette network undo), or remove the cause and restart the daemon (in a rollout: delete the new pod)',
+      steps(
+        'Fix the cause and restart the daemon. During a Kubernetes rollout, delete the new pod instead.',
+        step(
+          'Or undo the change. If the store is etcd, this command restores the previous network config.',
+          sh`flannelette network undo`,
+        ),
+      ),
   }),
   'workers-restarted': kind({
     severity: 'notice',
     about: 'driver',
     example: ['workers', { times: 3 }],
     message: ({ times }) => `worker threads died and were restarted ${pluralize(times, 'time')}`,
-    remedy: () => "the daemon's log has the cause",
+    remedy: () => "Look for the cause in the daemon's log.",
   }),
   'feature-unused': kind({
     severity: 'notice',

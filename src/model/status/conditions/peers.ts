@@ -1,13 +1,12 @@
 // Conditions of all peers, and of one subnet of a peer.
 
-import type { Remedy } from '../../../base/remedy.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
+import { type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { pluralize } from '../../../base/text.ts'
 import { withNetworkSet } from '../../../config/network-set-remedy.ts'
 import { REMOVE_NODE } from '../setup-remedies.ts'
 import { type ConditionLines, deleteLease, deleteUnneededRoute, kind, type NoData, type Route } from './kind.ts'
 
-const retried = () => 'the daemon tries again by itself; its log shows each change'
+const retried = () => 'The daemon tries again by itself, and logs the result.'
 
 const SUBNET = '10.244.2.0/24'
 
@@ -28,9 +27,9 @@ const conflictingRoute = ({ route }: Route, subnet: string): ConditionLines => (
 const WINDOWS = { leastVni: 4096, port: 4789 }
 
 function sameVniRemedy({ vni }: { readonly vni: number }): string {
-  const all = 'give all nodes one network config and restart their daemons'
+  const all = 'Give all nodes the same network config, and restart their daemons.'
   if (vni < WINDOWS.leastVni) return all
-  return `${all}; Windows nodes need Backend.VNI ${WINDOWS.leastVni} or more and Backend.Port ${WINDOWS.port}: "Backend": {"Type": "vxlan", "VNI": ${vni}, "Port": ${WINDOWS.port}}`
+  return `${all} Windows nodes need Backend.VNI ${WINDOWS.leastVni} or more and Backend.Port ${WINDOWS.port}, for example "Backend": {"Type": "vxlan", "VNI": ${vni}, "Port": ${WINDOWS.port}}.`
 }
 
 interface SilentPeer {
@@ -44,8 +43,8 @@ function throughHub({ hub }: SilentPeer): string {
 }
 
 /** A peer behind a hub may have the address of another node. */
-function pingSilentPeer({ publicIp, hub }: SilentPeer, subnet: string): string {
-  return shellCommand('flannelette', 'ping', hub === undefined ? publicIp : subnet)
+function pingSilentPeer({ publicIp, hub }: SilentPeer, subnet: string): Remedy {
+  return step('Find out where the packets are lost.', sh`flannelette ping ${hub === undefined ? publicIp : subnet}`)
 }
 
 export const PEER_CONDITIONS = {
@@ -67,7 +66,7 @@ export const PEER_CONDITIONS = {
     foundBy: 'peer-routes',
     example: ['peers', { count: 3 }],
     message: ({ count }) => `${pluralize(count, 'peer')} ${count === 1 ? 'is' : 'are'} pending`,
-    remedy: () => 'flannelette status lists each one with its reason',
+    remedy: () => step('List the pending peers and the reason for each.', sh`flannelette status`),
   }),
   'peers-not-programmed': kind({
     severity: 'degraded',
@@ -96,13 +95,13 @@ export const PEER_CONDITIONS = {
     example: [SUBNET, { route: '10.244.2.128/25 dev eth1 proto static', others: 2 }],
     message: ({ route, others }) => {
       const more = others === 0 ? '' : `, and ${pluralize(others, 'other')}`
-      return `a conflicting route takes a part of its packets: ${route}${more}`
+      return `a conflicting route takes some of its packets: ${route}${more}`
     },
     remedy: ({ route, others }, subnet) => {
       const family = subnet.includes(':') ? ['-6'] : []
-      return (
-        deleteUnneededRoute({ route }) +
-        (others === 0 ? '' : `; list them: ${shellCommand('ip', ...family, 'route', 'show', 'root', subnet)}`)
+      return steps(
+        deleteUnneededRoute({ route }),
+        others > 0 && step('List the other conflicting routes.', sh`ip ${family} route show root ${subnet}`),
       )
     },
     log: conflictingRoute,
@@ -141,7 +140,10 @@ export const PEER_CONDITIONS = {
     message: ({ gateway, device, cause }) => `${gateway} is not on the link of ${device} (${cause})`,
     remedy: ({ gateway }) =>
       withNetworkSet(
-        `check the route: ${shellCommand('ip', 'route', 'get', gateway)}; peers behind a router need Backend.Type "vxlan", optionally with DirectRouting`,
+        steps(
+          step('Check the route to the peer.', sh`ip route get ${gateway}`),
+          'If the peer is behind a router, set Backend.Type to "vxlan", optionally with DirectRouting.',
+        ),
         'Backend.Type=vxlan',
       ),
     log: pendingPeer,
@@ -167,7 +169,7 @@ export const PEER_CONDITIONS = {
     about: 'peer',
     example: [SUBNET, { mac: '0a:00:00:00:00:03', holder: '192.0.2.3' }],
     message: ({ mac, holder }) => `its VTEP MAC ${mac} is also used by ${holder}`,
-    remedy: () => 'give each node its own state directory: the MAC is stored there, and a cloned disk duplicates it',
+    remedy: () => 'Give each node its own state directory. The MAC is stored there, so a cloned disk duplicates it.',
     log: pendingPeer,
   }),
   'gateway-duplicate': kind({
@@ -191,7 +193,7 @@ export const PEER_CONDITIONS = {
     example: [SUBNET, { command: 'SubnetAddCommand', failures: 3, cause: 'exit code 2' }],
     message: ({ command, failures, cause }) =>
       `${command} failed${failures === 1 ? '' : ` ${failures} times`}: ${cause}`,
-    remedy: ({ command }) => `fix the cause on this host, or Backend.${command} in the network config`,
+    remedy: ({ command }) => `Fix the cause on this host, or correct Backend.${command} in the network config.`,
   }),
   'peer-unroutable': kind<NoData>({
     severity: 'normal',
@@ -236,7 +238,7 @@ export const PEER_CONDITIONS = {
     about: 'peer',
     example: [SUBNET, { publicIp: '192.0.2.2', vni: 4096, ownVni: 1 }],
     message: ({ publicIp, vni, ownVni }, subnet) =>
-      `the lease of ${publicIp} (${subnet}) has VNI ${vni}, and this node has VNI ${ownVni}: each drops the packets of the other`,
+      `the lease of ${publicIp} (${subnet}) has VNI ${vni}, and this node has VNI ${ownVni}, so they drop each other's packets`,
     remedy: sameVniRemedy,
   }),
   'peer-left-out': kind<{ publicIp: string; reason: string; detail: string; advice?: Remedy | undefined }>({

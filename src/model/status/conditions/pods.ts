@@ -1,6 +1,6 @@
 // Conditions of the path between the overlay and the pods of this host. The operator and the CNI plugin own that path.
 import { withRemedy } from '../../../base/errors.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
+import { type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { type Caused, type Failed, kind } from './kind.ts'
 
 const bridgeLines = ({ remedy }: Failed, bridge: string, message: string) =>
@@ -10,9 +10,16 @@ const bridgeLines = ({ remedy }: Failed, bridge: string, message: string) =>
   }) as const
 
 /** IPv6 forwarding makes the kernel ignore router advertisements; doctor knows which interfaces depend on them. */
-function forwardingRemedy({ family }: { readonly family: string }, setting: string): string {
-  if (family === 'IPv6') return 'flannelette doctor prints the command, which keeps routes of router advertisements'
-  return `${shellCommand('sysctl', '-w', `${setting}=1`)} # flannelette doctor says how to keep it after the next boot`
+function forwardingRemedy({ family }: { readonly family: string }, setting: string): Remedy {
+  if (family === 'IPv6')
+    return step(
+      'Ask doctor how to turn forwarding on without losing the routes from router advertisements.',
+      sh`flannelette doctor`,
+    )
+  return steps(
+    step('Turn forwarding on.', sh`sysctl -w ${`${setting}=1`}`),
+    'To keep the setting after a reboot, follow the advice of doctor.',
+  )
 }
 
 export const POD_CONDITIONS = {
@@ -43,7 +50,10 @@ export const POD_CONDITIONS = {
       {
         cause:
           'cni0 has 10.244.8.1/24, but the subnet of this node is 10.244.1.0/24: other nodes do not reach its pods, and new pods cannot be created',
-        remedy: 'drain the node, then: ip link delete cni0 (the CNI plugin or container engine creates it again)',
+        remedy: step(
+          'Drain the node, then delete the bridge. The CNI plugin or container engine creates it again.',
+          sh`ip link delete cni0`,
+        ),
       },
     ],
     message: ({ cause }) => cause,
@@ -57,7 +67,10 @@ export const POD_CONDITIONS = {
     foundBy: 'bridge-address',
     example: [
       'cni0',
-      { cause: 'cni0, the bridge of the pods, is down: its pods are cut off', remedy: 'ip link set cni0 up' },
+      {
+        cause: 'cni0, the bridge of the pods, is down: its pods are cut off',
+        remedy: step('Bring cni0 up.', sh`ip link set cni0 up`),
+      },
     ],
     message: ({ cause }) => cause,
     remedy: ({ remedy }) => remedy,
@@ -68,7 +81,7 @@ export const POD_CONDITIONS = {
     about: 'host',
     example: ['the bridge of the pods', { cause: '`ip -json -details address show` failed: exit code 139' }],
     message: ({ cause }, what) => `cannot check ${what}: ${cause}`,
-    remedy: () => 'remove the cause; the daemon tries again by itself',
+    remedy: () => 'Fix that error. The daemon tries again by itself.',
     log: (_data, what, message) => ({
       begins: ['check-failed', message],
       ends: ['check-recovered', `${what} can be checked again`],

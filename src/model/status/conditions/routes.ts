@@ -1,12 +1,13 @@
 // Conditions of routes that other programs have added into the TUN. The subject is the route, in the syntax of `ip route`.
 import { withRemedy } from '../../../base/errors.ts'
+import { type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { type ConditionLines, kind, type NoData } from './kind.ts'
 
 const ROUTE = '198.51.100.0/24 via 10.244.2.0 dev flannel.1'
 
 const KERNEL = 'run this node with --dataplane kernel'
 
-const ONE_GATEWAY = `lead all routes to these destinations through one peer, or ${KERNEL}`
+const ONE_GATEWAY = `Route all of these destinations through the same peer, or ${KERNEL}.`
 
 interface Unfollowed {
   readonly destination: string
@@ -21,9 +22,12 @@ function unfollowedCause({ flaw, gateway }: Unfollowed): string {
   return 'the userspace dataplane carries no link-local, multicast or reserved destinations'
 }
 
-function unfollowedRemedy({ flaw }: Unfollowed): string {
-  if (flaw === 'not-unicast') return KERNEL
-  return "give the route the first address of a peer's subnet as its gateway, with ipip the peer's public address; flannelette status lists the peers"
+function unfollowedRemedy({ flaw }: Unfollowed): Remedy {
+  if (flaw === 'not-unicast') return `To use this route, ${KERNEL}.`
+  return steps(
+    "Set the route's gateway to the first address of a peer's subnet. With ipip, use the peer's public address.",
+    step('List the peers and their subnets.', sh`flannelette status`),
+  )
 }
 
 function lines(event: string, route: string, sentence: string): ConditionLines {
@@ -57,7 +61,7 @@ export const ROUTE_CONDITIONS = {
     example: ['198.51.100.0/24 nexthop via 10.244.2.0 dev flannel.1 nexthop via 10.244.3.0 dev flannel.1', {}],
     message: (_, route) =>
       `all packets of the route "${route}" go to the first of its gateways that is a peer: a TUN does not learn the kernel's choice`,
-    remedy: () => `to spread the load, ${KERNEL}`,
+    remedy: () => `To spread the load, ${KERNEL}.`,
     log: (_, route, message) => lines('route-single-path', route, message),
   }),
   'route-nexthop-object': kind({
@@ -66,7 +70,7 @@ export const ROUTE_CONDITIONS = {
     example: [ROUTE, { id: 5 }],
     message: ({ id }, route) =>
       `the route "${route}" uses the nexthop object ${id}: the kernel deletes both when the daemon stops and the TUN loses its carrier`,
-    remedy: () => `write the gateway into the route itself, or ${KERNEL}`,
+    remedy: () => `Put the gateway into the route itself, or ${KERNEL}.`,
     log: (_, route, message) => lines('route-nexthop-object', route, message),
   }),
 }

@@ -2,14 +2,13 @@
 
 import { withRemedy } from '../../../base/errors.ts'
 import { FIRST_HOST, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
 import type { RestoredConfig } from '../../../config/encryption.ts'
 import { inviteAgain, REMOVE_NODE } from '../setup-remedies.ts'
 import { type ConditionLines, deleteLease, type Failed, kind, type NoData } from './kind.ts'
 
 const NO_ETCD = {
   cause: 'etcd cannot be reached (http://192.0.2.10:2379: connection refused)',
-  remedy: 'check that etcd runs there, and --etcd-endpoints',
+  remedy: 'Check that etcd is running at that address, and that --etcd-endpoints is correct.',
 }
 
 const otherConfig = ({ remedy }: { remedy: Remedy }, _: string, message: string): ConditionLines => ({
@@ -17,15 +16,25 @@ const otherConfig = ({ remedy }: { remedy: Remedy }, _: string, message: string)
   ends: ['config-back', 'the network config in the store is the one of this node'],
 })
 
-function restoredConfigRemedy({ loss, backend }: RestoredConfig): string {
-  if (loss === 'psk') return 'set a new key on the first host: wg genpsk | flannelette network set Backend.PSK=-'
-  const consent = shellCommand('flannelette', 'network', 'set', `Backend.Type=${backend}`)
-  return `on the first host run flannelette network set Backend.Type=wireguard, or to give up encryption: ${consent}`
+function restoredConfigRemedy({ loss, backend }: RestoredConfig): Remedy {
+  if (loss === 'psk')
+    return step('Set a new pre-shared key.', sh`wg genpsk | flannelette network set Backend.PSK=-`, FIRST_HOST)
+  return steps(
+    step('Turn encryption back on.', sh`flannelette network set Backend.Type=wireguard`, FIRST_HOST),
+    step(
+      'Or confirm that you want to give up encryption.',
+      sh`flannelette network set ${`Backend.Type=${backend}`}`,
+      FIRST_HOST,
+    ),
+  )
 }
 
-const AFTER_GOING_BACK =
-  'on the first host check flannelette nodes and flannelette network show, and repeat any later remove-node, token --replace or --disable; ' +
-  'then clear this notice here: systemctl reload flannelette'
+const AFTER_GOING_BACK = steps(
+  step('Check the list of nodes.', sh`flannelette nodes`, FIRST_HOST),
+  step('Check the network config.', sh`flannelette network show`, FIRST_HOST),
+  'Repeat every remove-node, token --replace and token --disable that the store has forgotten.',
+  step('Then clear this notice.', sh`systemctl reload flannelette`),
+)
 
 export const STORE_CONDITIONS = {
   'store-waiting': kind<Failed>({
@@ -40,9 +49,9 @@ export const STORE_CONDITIONS = {
     about: 'store',
     summary: 'the store is unreachable',
     example: ['etcd', NO_ETCD],
-    message: ({ cause }) => `the store is unreachable, forwarding continues with the last table: ${cause}`,
+    message: ({ cause }) => `the store is unreachable, forwarding continues with the last known peers: ${cause}`,
     remedy: ({ remedy }) =>
-      steps(remedy ?? 'start the store or restore the connection', 'the daemon reconnects by itself'),
+      steps(remedy ?? 'Start the store, or restore the connection to it.', 'The daemon reconnects by itself.'),
   }),
   'store-refused': kind<Failed>({
     severity: 'degraded',
@@ -51,9 +60,9 @@ export const STORE_CONDITIONS = {
     summary: 'the store refuses access',
     example: [
       'etcd',
-      { cause: 'etcd refuses access (authentication failed)', remedy: 'check --etcd-username and --etcd-password' },
+      { cause: 'etcd refuses access (authentication failed)', remedy: 'Check --etcd-username and --etcd-password.' },
     ],
-    message: ({ cause }) => `${cause}, forwarding continues with the last table`,
+    message: ({ cause }) => `${cause}, forwarding continues with the last known peers`,
     remedy: ({ remedy }) => remedy,
   }),
   'node-removed': kind<{ readonly subnets: readonly string[] }>({
@@ -65,7 +74,7 @@ export const STORE_CONDITIONS = {
       `this host (${name}) was removed from the network, or the store was restored from a backup without its invitation`,
     remedy: ({ subnets }, name) =>
       steps(
-        step('To take this host out of the network, leave it.', sh`flannelette leave`),
+        step('If the host should stay out of the network, clean it up.', sh`flannelette leave`),
         step('Or, to bring this host back, invite it again.', inviteAgain(name, subnets), FIRST_HOST),
         'Then run the printed join command on this host.',
       ),
@@ -75,7 +84,7 @@ export const STORE_CONDITIONS = {
     about: 'store',
     example: [
       'network config',
-      { changes: 'Backend.VNI: 1 → 2', remedy: 'restart the daemon of every node to use it' },
+      { changes: 'Backend.VNI: 1 → 2', remedy: 'Restart the daemon on every node to apply the new config.' },
     ],
     message: ({ changes }) => `the network config in the store has changed (${changes})`,
     remedy: ({ remedy }) => remedy,
@@ -110,8 +119,14 @@ export const STORE_CONDITIONS = {
   'config-deleted': kind({
     severity: 'notice',
     about: 'store',
-    example: ['network config', { remedy: 'write it again: "Config" in /var/lib/flannelette/lease.json has its text' }],
-    message: () => 'the network config is gone from the store: no daemon can start',
+    example: [
+      'network config',
+      {
+        remedy:
+          'Write the config to the store again. The field "Config" in /var/lib/flannelette/lease.json has a copy.',
+      },
+    ],
+    message: () => 'the network config is gone from the store, so no daemon can start',
     remedy: ({ remedy }) => remedy,
     log: otherConfig,
   }),
@@ -127,7 +142,7 @@ export const STORE_CONDITIONS = {
     isDerived: true,
     example: ['10.244.1.0/24', {}],
     message: () => 'the lease is not confirmed by the store',
-    remedy: () => 'check access to the store; the daemon tries again every 30 s',
+    remedy: () => 'Check that this node can reach the store and write to it. The daemon tries again every 30 s.',
     log: (_, subnet) => ({
       begins: ['lease-unconfirmed', `the lease ${subnet} is not confirmed by the store, forwarding continues`],
       ends: ['lease-confirmed', `the store confirmed the lease ${subnet}`],
@@ -139,9 +154,12 @@ export const STORE_CONDITIONS = {
     foundBy: 'lease',
     example: [
       '10.244.1.0/24',
-      { cause: 'the Node node1 does not exist', remedy: 'compare NODE_NAME with kubectl get nodes' },
+      {
+        cause: 'the Node node1 does not exist',
+        remedy: step('Check that NODE_NAME is the name of a Node.', sh`kubectl get nodes`),
+      },
     ],
-    message: ({ cause }, subnet) => `peers do not find the lease ${subnet} in the store: ${cause}`,
+    message: ({ cause }, subnet) => `peers cannot find the lease ${subnet} in the store: ${cause}`,
     remedy: ({ remedy }) => remedy,
   }),
   'lease-expired': kind<NoData>({
@@ -150,7 +168,7 @@ export const STORE_CONDITIONS = {
     foundBy: 'lease',
     example: ['10.244.1.0/24', {}],
     message: (_, subnet) => `the lease ${subnet} has expired`,
-    remedy: () => 'restore the connection to the store, then restart the daemon',
+    remedy: () => 'Restore the connection to the store, then restart the daemon.',
   }),
   'lease-lost': kind<NoData>({
     severity: 'not-ready',
@@ -158,7 +176,7 @@ export const STORE_CONDITIONS = {
     failsLiveness: true,
     example: ['10.244.1.0/24', {}],
     message: (_, subnet) => `the lease ${subnet} belongs to another node`,
-    remedy: () => 'restart the daemon to acquire another subnet, then recreate the pods of this node',
+    remedy: () => 'Restart the daemon to get a new subnet, then recreate the pods on this node.',
   }),
   'own-lease-conflict': kind({
     severity: 'degraded',

@@ -1,6 +1,7 @@
 // Conditions of the backend `wireguard`.
 
-import { shellCommand } from '../../../base/shell-command.ts'
+import { placeholder, sh, step, steps } from '../../../base/remedy.ts'
+import { nameOperand } from '../../../base/shell-command.ts'
 import { namedFew, pluralize } from '../../../base/text.ts'
 import { withNetworkSet } from '../../../config/network-set-remedy.ts'
 import { setPeerPublicIp } from '../setup-remedies.ts'
@@ -10,7 +11,8 @@ import { pendingPeer } from './peers.ts'
 const SUBNET = '10.244.2.0/24'
 
 /** Deleting a lease is no cure: its node writes it again, or is cut off. */
-export const SHARED_KEY_REMEDY = 'remove the key file on the node that was set up later, and restart its daemon'
+export const SHARED_KEY_REMEDY =
+  'On the node that was set up later, delete the WireGuard key file and restart the daemon.'
 
 export const WIREGUARD_CONDITIONS = {
   'wireguard-failed': kind<Failed>({
@@ -19,7 +21,7 @@ export const WIREGUARD_CONDITIONS = {
     foundBy: 'wireguard-program',
     example: ['flannel-wg', { cause: 'UDP port 51820 is in use by another program', remedy: null }],
     message: ({ cause }, device) => `the WireGuard device ${device} does not work: ${cause}`,
-    remedy: ({ remedy }) => remedy ?? 'the daemon tries again by itself',
+    remedy: ({ remedy }) => remedy ?? 'The daemon tries again by itself.',
     log: (_, device, message) => ({
       level: 'error',
       begins: ['wireguard-failed', message],
@@ -32,15 +34,15 @@ export const WIREGUARD_CONDITIONS = {
     example: ['flannel-wg', { program: 'wireguard-go', times: 2 }],
     message: ({ program, times }, device) => `restarted ${program} for ${device} ${pluralize(times, 'time')}`,
     remedy: () =>
-      "once is normal after the previous pod has exited or you have killed the program; otherwise check the kernel's log for lack of memory",
+      'One restart is normal after the previous pod has exited, or after you have killed the program. Otherwise, check the kernel log for out-of-memory kills.',
   }),
   'clock-behind': kind({
     severity: 'notice',
     about: 'driver',
     example: ['clock', { lastRun: '2026-03-01T12:00:00.000Z' }],
     message: ({ lastRun }) =>
-      `the clock is behind the last run (${lastRun}), so WireGuard peers refuse this node's handshakes`,
-    remedy: () => 'set the clock: timedatectl set-ntp true',
+      `the clock is earlier than the daemon's last run (${lastRun}), so WireGuard peers refuse this node's handshakes`,
+    remedy: () => step('Synchronize the clock.', sh`timedatectl set-ntp true`),
   }),
   'hub-unknown': kind<{ readonly candidates: readonly string[] }>({
     severity: 'notice',
@@ -51,20 +53,26 @@ export const WIREGUARD_CONDITIONS = {
         ? `the hub ${hub} is not among the known nodes, so this node uses only direct paths`
         : `the hub ${hub} may be any of ${namedFew(candidates)}, so this node uses only direct paths`,
     remedy: () =>
-      withNetworkSet('start that node, or set Backend.Hub to a node that flannelette nodes lists', 'Backend.Hub=NODE'),
+      withNetworkSet(
+        steps(
+          step('List the nodes.', sh`flannelette nodes`),
+          'Start the hub if it is missing, or set Backend.Hub to exactly one of the listed nodes.',
+        ),
+        sh`Backend.Hub=${placeholder('NODE')}`,
+      ),
   }),
   'hub-silent': kind({
     severity: 'notice',
     about: 'peers',
     example: ['vps', { count: 2 }],
     message: ({ count }, hub) => `the hub ${hub} does not answer, which cuts off ${pluralize(count, 'other peer')}`,
-    remedy: (_, hub) => shellCommand('flannelette', 'ping', hub),
+    remedy: (_, hub) => step('Test the path to the hub.', sh`flannelette ping ${nameOperand(hub)}`),
   }),
   'wireguard-key-duplicate': kind({
     severity: 'notice',
     about: 'peer',
     example: [SUBNET, { holder: '192.0.2.3', subnet: '10.244.3.0/24' }],
-    message: ({ holder, subnet }) => `its WireGuard key is also that of ${holder} (${subnet})`,
+    message: ({ holder, subnet }) => `it has the same WireGuard key as ${holder} (${subnet})`,
     remedy: () => SHARED_KEY_REMEDY,
     log: pendingPeer,
   }),
@@ -72,8 +80,8 @@ export const WIREGUARD_CONDITIONS = {
     severity: 'notice',
     about: 'peer',
     example: [SUBNET, { cause: 'its lease has no public IPv6 address' }],
-    message: ({ cause }) => `${cause}, and no handshake of the peer has arrived`,
-    remedy: () => 'give that node an address that this one reaches, with --iface, --public-ip or --public-ipv6',
+    message: ({ cause }) => `${cause}, and no handshake from the peer has arrived`,
+    remedy: () => 'Give that node an address that this node can reach, with --iface, --public-ip or --public-ipv6.',
     setupRemedy: () => setPeerPublicIp('Give that node an address that this node can reach.'),
     log: pendingPeer,
   }),

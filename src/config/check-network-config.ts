@@ -117,8 +117,9 @@ export function checkConfigFile(bytes: Uint8Array): ConfigReport & { readonly te
       severity: 'warning',
       field: '',
       ...positionOf(text, at),
-      message: `${cause}: flannelette accepts that in a file, but flanneld refuses it, and in etcd both do`,
-      remedy: cause === encoding ? 'save it as UTF-8 without a byte order mark' : 'make it plain JSON',
+      message: `${cause}: flannelette accepts this in a file but not in etcd, and flanneld refuses it`,
+      remedy:
+        cause === encoding ? 'Save the file as UTF-8 without a byte order mark.' : 'Change the file to plain JSON.',
     }),
   )
   const { findings, derived } = checkNetworkConfig(text)
@@ -180,7 +181,7 @@ class Check {
       if (ignored > MAX_IGNORED_KEYS) continue
       const field = `${within}${name ?? member.key}`
       if (name === undefined) this.#warn(field, unknownKey(field, member.key, Object.keys(kinds)), member.at)
-      else this.#warn(field, `${field} is repeated further on, and the last one counts`, member.at)
+      else this.#warn(field, `${field} appears again later, and the last value is used`, member.at)
     }
     if (ignored > MAX_IGNORED_KEYS)
       this.#warn(within.replace('.', ''), `${ignored - MAX_IGNORED_KEYS} more keys without effect`, object.at)

@@ -22,7 +22,7 @@ export class ConfigError extends FlanneletteError {
   }
 }
 
-const REMEDY = 'correct the network config'
+const REMEDY = 'Correct the network config.'
 
 /** Runs a decoder and converts its JsonProblem to a ConfigError. `within`: the object that the decoder reads. */
 export function asConfigError<T>(decode: () => T, within = ''): T {

@@ -35,7 +35,7 @@ const VALID_NAME = /^[A-Za-z_]\w*$/
 /** What a decoder of UTF-8 makes of other bytes. */
 const NOT_UTF8 = '\ufffd'
 const BYTE_ORDER_MARK = '\ufeff'
-const RETYPE = 'delete that character, or type a plain space in its place'
+const RETYPE = 'Delete that character, or type a plain space in its place.'
 
 class Scanner {
   readonly #text: string
@@ -75,40 +75,41 @@ export function parseEnvironmentFile(text: string, continuesComments: ContinuesC
     const report = (message: string, remedy: Remedy): void => void problems.push({ line, message, remedy })
     if (scanner.peek(COMMENT) !== null) {
       if (!skipComment(scanner, continuesComments)) continue
-      report('ends in a backslash, so this systemd takes the next line as a comment too', 'remove the backslash')
+      report('ends in a backslash, so this systemd takes the next line as a comment too', 'Remove the backslash.')
       continue
     }
     const name = withoutEndBlanks(scanner.take(NAME)![0])
     const hasMark = name.startsWith(BYTE_ORDER_MARK)
     if (hasMark)
-      report('is ignored by systemd: it begins with a byte order mark', 'save the file as UTF-8 without a BOM')
+      report('is ignored by systemd: it begins with a byte order mark', 'Save the file as UTF-8 without a BOM.')
     const oddInName = hasMark ? null : nameOddBlank(name)
     if (oddInName !== null) report(`is ignored by systemd: it has ${oddInName}`, RETYPE)
     const isReported = hasMark || oddInName !== null
     if (scanner.take(EQUALS) === null) {
       if (isReported) continue
-      report('is ignored by systemd: it has no "="', 'write NAME=VALUE, or end the line before it with a backslash')
+      report('is ignored by systemd: it has no "="', 'Write NAME=VALUE, or end the line before it with a backslash.')
       continue
     }
     const { value, isClosed, hasComment } = readValue(scanner)
     if ((name + value).includes(NOT_UTF8)) return refusedFile(line, 'is not UTF-8')
-    if (!isClosed) report('opens a quote that takes the rest of the file into its value', 'close the quote')
+    if (!isClosed) report('opens a quote that takes the rest of the file into its value', 'Close the quote.')
     if (isReported) continue
     // Another variable may be a password, which can have any character.
     const oddInFlags = name.endsWith('_OPTS') ? nameOddBlank(value) : null
     if (oddInFlags !== null) report(`has ${oddInFlags}, which does not separate flags`, RETYPE)
     if (hasComment)
-      report('ends in a comment, which systemd takes as part of the value', 'move the comment to a line of its own')
+      report('ends in a comment, which systemd takes as part of the value', 'Move the comment to a line of its own.')
     if (VALID_NAME.test(name)) variables.set(name, value)
-    else if (/^export\s/.test(name)) report('is ignored by systemd, which does not know "export"', 'remove that word')
-    else report('is ignored by systemd: its name is invalid', 'use letters, digits and "_" before the "="')
+    else if (/^export\s/.test(name))
+      report('is ignored by systemd, which does not know "export"', 'Remove the word "export".')
+    else report('is ignored by systemd: its name is invalid', 'Use only letters, digits and "_" before the "=".')
   }
   const beforeNul = text.split('\0')[0]!
   return beforeNul === text ? { variables, problems } : refusedFile(beforeNul.split('\n').length, 'has a NUL byte')
 }
 
 function refusedFile(line: number, fault: string): EnvironmentFile {
-  const problem = { line, message: `${fault}, so systemd ignores the whole file`, remedy: 'save the file as UTF-8' }
+  const problem = { line, message: `${fault}, so systemd ignores the whole file`, remedy: 'Save the file as UTF-8.' }
   return { variables: new Map(), problems: [problem] }
 }
 

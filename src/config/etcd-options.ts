@@ -4,8 +4,7 @@ import { isIP } from 'node:net'
 import { posix } from 'node:path'
 import { usageError } from '../base/errors.ts'
 import { orNull } from '../base/or-null.ts'
-import type { Remedy } from '../base/remedy.ts'
-import { shellCommand } from '../base/shell-command.ts'
+import { type Command, placeholder, type Remedy, sh } from '../base/remedy.ts'
 import { DEFAULT_ETCD_ENDPOINTS } from './flag-table.ts'
 import type { FlagValues } from './flag-values.ts'
 
@@ -42,7 +41,7 @@ export function etcdOptions(values: FlagValues): EtcdOptions {
   if ((keyFile === null) !== (certFile === null)) {
     const present = keyFile === null ? 'etcd-certfile' : 'etcd-keyfile'
     const missing = keyFile === null ? 'etcd-keyfile' : 'etcd-certfile'
-    throw usageError(`${values.source(present)} without --${missing}`, 'give both, or neither')
+    throw usageError(`${values.source(present)} without --${missing}`, 'Set both flags, or neither.')
   }
   return {
     endpoints,
@@ -64,7 +63,10 @@ export function parseEndpoints(text: string, source = '--etcd-endpoints', scheme
   if (text.includes('@')) {
     // The text before the @ is not printed: it may be a password, with commas in it.
     const shown = text.slice(text.lastIndexOf('@') + 1)
-    throw usageError(`${source}: …@${shown} contains a user`, 'give --etcd-username and --etcd-password')
+    throw usageError(
+      `${source}: …@${shown} contains a user`,
+      'Remove the user from the URL, and set --etcd-username and --etcd-password instead.',
+    )
   }
   const endpoints = text
     .split(',')
@@ -72,10 +74,10 @@ export function parseEndpoints(text: string, source = '--etcd-endpoints', scheme
     .filter((part) => part !== '')
     .map((part) => parseEndpoint(part, source, scheme))
   if (endpoints.length > 0) return [...new Set(endpoints)]
-  throw usageError(`${source} contains no server`, `give one or more, for example ${DEFAULT_ETCD_ENDPOINTS}`)
+  throw usageError(`${source} contains no server`, `List at least one server, for example ${DEFAULT_ETCD_ENDPOINTS}.`)
 }
 
-const FORM = 'give http://HOST:PORT or https://HOST:PORT'
+const FORM = 'Use the form http://HOST:PORT or https://HOST:PORT.'
 const DEFAULT_PORT = 2379
 
 function parseEndpoint(text: string, source: string, defaultScheme: string): string {
@@ -84,19 +86,19 @@ function parseEndpoint(text: string, source: string, defaultScheme: string): str
     text,
   )!
   const scheme = given.toLowerCase()
-  if (/\s/.test(text)) throw wrong('contains a blank', 'separate endpoints by commas')
+  if (/\s/.test(text)) throw wrong('contains a space', 'Separate endpoints with commas.')
   if (!/^https?$/.test(scheme)) throw wrong('is not an endpoint', FORM)
   if (/^[^[].*:.*:/.test(authority)) {
-    throw wrong('is not an endpoint', `put an IPv6 address in brackets: ${scheme}://[ADDRESS]:PORT`)
+    throw wrong('is not an endpoint', `Put an IPv6 address in brackets: ${scheme}://[ADDRESS]:PORT.`)
   }
   const [, name = '', port = ''] = /^(\[.*\]|[^:]*)(?::(.*))?$/.exec(authority) ?? []
   const host = hostOf(name)
   if (host === null) throw wrong('contains no host', FORM)
   if (path !== '') {
-    const remedy = `${FORM}${port === '' ? '' : `, ${scheme}://${authority}`}; --etcd-prefix sets the key prefix`
+    const remedy = `${port === '' ? FORM : `Use ${scheme}://${authority}.`} To set the key prefix, use --etcd-prefix.`
     throw wrong('has more than host and port', remedy)
   }
-  const example = `write for example ${scheme}://${name}:${DEFAULT_PORT}`
+  const example = `Include a valid port, for example ${scheme}://${name}:${DEFAULT_PORT}.`
   if (port === '') throw wrong('has no port', example)
   if (!/^\d{1,5}$/.test(port) || Number(port) < 1 || Number(port) > 65_535) {
     throw wrong('has no port from 1 to 65535', example)
@@ -121,15 +123,14 @@ export function keyUnder(prefix: string, name: string): string {
 }
 
 /** An etcdctl command with the endpoints and credentials of the daemon; etcdctl asks for the password. */
-export function etcdctlCommand(options: EtcdOptions, ...words: string[]): string {
+export function etcdctlCommand(options: EtcdOptions, ...words: string[]): Command {
   const { endpoints, caFile, certFile, keyFile, username } = options
   const flags = { endpoints: endpoints.join(','), cacert: caFile, cert: certFile, key: keyFile, user: username }
-  return shellCommand('etcdctl', ...flagWords(flags), ...words)
+  return sh`etcdctl ${flagWords(flags)} ${words}`
 }
 
 /** The command that copies this network from etcd's v2 key space. The operator fills in the password. */
-export function migrateCommandLine(options: EtcdOptions): string {
-  const password = options.password === null ? '' : 'FLANNELETTE_ETCD_PASSWORD=PASSWORD '
+export function migrateCommandLine(options: EtcdOptions): Command {
   const flags = flagWords({
     'etcd-endpoints': options.endpoints.join(','),
     'etcd-prefix': options.prefix,
@@ -138,7 +139,8 @@ export function migrateCommandLine(options: EtcdOptions): string {
     'etcd-keyfile': options.keyFile,
     'etcd-username': options.username,
   })
-  return password + shellCommand('flannelette', 'migrate', 'etcd-v2', ...flags)
+  const migrate = sh`flannelette migrate etcd-v2 ${flags}`
+  return options.password === null ? migrate : sh`FLANNELETTE_ETCD_PASSWORD=${placeholder('PASSWORD')} ${migrate}`
 }
 
 function flagWords(flags: Readonly<Record<string, string | null>>): string[] {

@@ -80,7 +80,7 @@ const LENIENT = { acceptsLess: true } as const
 const IGNORED = { effect: 'none' } as const
 
 const STORE = [
-  own.text('store', 'store', 'etcd', 'store of leases and network config: etcd, kubernetes, or file:DIR'),
+  own.text('store', 'store', 'etcd', 'where leases and the network config are stored: etcd, kubernetes, or file:DIR'),
   own.text(
     'host-name',
     'text',
@@ -93,7 +93,7 @@ const STORE = [
     DEFAULT_ETCD_ENDPOINTS,
     'etcd servers as http://HOST:PORT or https://HOST:PORT, separated by commas',
   ),
-  flannel.text('etcd-prefix', 'key', '/coreos.com/network', 'key prefix of network config and leases in etcd'),
+  flannel.text('etcd-prefix', 'key', '/coreos.com/network', 'etcd key prefix for the network config and leases'),
   flannel.text('etcd-keyfile', 'path', '', 'private key of the etcd client certificate, PEM (default: none)'),
   flannel.text('etcd-certfile', 'path', '', 'etcd client certificate, PEM (default: none)'),
   flannel.text('etcd-cafile', 'path', '', "CA of etcd's certificate, PEM (default: the CAs of the system)"),
@@ -102,7 +102,7 @@ const STORE = [
     'etcd-password',
     'word',
     '',
-    'password of the etcd user; every user of this host sees it in the process list: better in the environment',
+    'password of the etcd user; prefer the environment variable, because flags are visible in the process list',
     { secret: true },
   ),
   flannel.integer(
@@ -119,21 +119,35 @@ export const KUBERNETES_FLAGS = [
   flannel.toggle(
     'kube-subnet-mgr',
     false,
-    'keep leases in Node objects, as --store kubernetes; NODE_NAME names this Node',
+    'store leases in Node objects (same as --store kubernetes); set NODE_NAME to the name of this Node',
   ),
-  flannel.text('kube-api-url', 'url', '', 'URL of the API server (default: that of the kubeconfig, else of the pod)'),
-  flannel.text('kubeconfig-file', 'path', '', "file with server and credentials (default: the pod's service account)"),
-  flannel.text('kube-annotation-prefix', 'prefix', DEFAULT_ANNOTATION_PREFIX, 'prefix of the annotations of Nodes'),
+  flannel.text(
+    'kube-api-url',
+    'url',
+    '',
+    'URL of the API server (default: from the kubeconfig, or the in-cluster address)',
+  ),
+  flannel.text(
+    'kubeconfig-file',
+    'path',
+    '',
+    "kubeconfig with the server and credentials (default: the pod's service account)",
+  ),
+  flannel.text('kube-annotation-prefix', 'prefix', DEFAULT_ANNOTATION_PREFIX, 'prefix of the Node annotations'),
   flannel.text('net-config-path', 'path', '/etc/kube-flannel/net-conf.json', 'file with the network config'),
   flannel.toggle('set-node-network-unavailable', true, 'keep the node condition NetworkUnavailable up to date'),
 ]
 
 const UNDERLAY = [
-  flannel.list('iface', 'name|address', 'underlay interface (repeatable: the first usable one is taken)'),
-  flannel.list('iface-regex', 'pattern', 'underlay interface: pattern for its address, else its name (repeatable)'),
-  flannel.text('iface-can-reach', 'address', '', 'underlay interface: that of the route to this address'),
-  flannel.text('public-ip', 'address', '', 'IPv4 address that peers send to (default: that of the interface)'),
-  flannel.text('public-ipv6', 'address', '', 'IPv6 address that peers send to (default: that of the interface)'),
+  flannel.list('iface', 'name|address', 'underlay interface (repeatable; the first usable interface wins)'),
+  flannel.list(
+    'iface-regex',
+    'pattern',
+    'select the underlay interface by a regular expression for its address, then for its name (repeatable)',
+  ),
+  flannel.text('iface-can-reach', 'address', '', 'use the interface that routes to this address as the underlay'),
+  flannel.text('public-ip', 'address', '', 'IPv4 address that peers send to (default: the address of the interface)'),
+  flannel.text('public-ipv6', 'address', '', 'IPv6 address that peers send to (default: the address of the interface)'),
 ]
 
 const FILES = [
@@ -143,18 +157,32 @@ const FILES = [
     DEFAULT_SUBNET_FILE,
     'file with the subnet and MTU of this node, for CNI plugins',
   ),
-  own.text('docker-opts-file', 'path', '', 'file with Docker options made of the subnet file (default: none)'),
-  own.text('state-dir', 'path', DEFAULT_STATE_DIRECTORY, 'directory of MAC, lease, last peers and status.json'),
+  own.text('docker-opts-file', 'path', '', 'file to which Docker options for this subnet are written (default: none)'),
+  own.text(
+    'state-dir',
+    'path',
+    DEFAULT_STATE_DIRECTORY,
+    'directory for the MAC, the lease, the last known peers and status.json',
+  ),
   own.toggle('take-over', false, 'replace the running daemon of the state directory without a gap in forwarding'),
   own.toggle('detach', false, 'with --take-over: run in the background, and return once the takeover is complete'),
-  own.toggle('supervise', false, 'in a container: take over, restart a daemon that dies or hangs, idle once replaced'),
+  own.toggle(
+    'supervise',
+    false,
+    'for containers: take over from the running daemon, restart the daemon if it dies or hangs, and idle once replaced',
+  ),
   own.text('ready-file', 'path', '', 'with --supervise: file that exists while this daemon is ready (default: none)'),
   own.toggle(
     'apply-config',
     false,
     'apply a changed network config while running, unless this node would lose its subnet',
   ),
-  own.choice('on-exit', 'mode', ['keep', 'remove'], 'what a stop does with device, routes, rules and subnet file'),
+  own.choice(
+    'on-exit',
+    'mode',
+    ['keep', 'remove'],
+    'whether the device, routes, rules and subnet file stay when the daemon stops',
+  ),
 ]
 
 const FIREWALL = [
@@ -162,7 +190,7 @@ const FIREWALL = [
   own.list(
     'ip-masq-exclude',
     'cidr',
-    'destinations outside the overlay network that see pod addresses and have a route to them (repeatable)',
+    'do not masquerade traffic to these destinations, which need a route back to the pods (repeatable)',
   ),
   flannel.toggle('ip-masq-fully-random-disable', false, 'keep the source port when masquerading, if it is free'),
   flannel.integer(
@@ -170,17 +198,17 @@ const FIREWALL = [
     'seconds',
     5,
     [1, 86_400],
-    'seconds between two checks of firewall rules, blackhole route, subnet file and network config (1-86400)',
+    'seconds between checks of firewall rules, blackhole route, subnet file and network config (1-86400)',
     { unit: 'seconds', ...LENIENT },
   ),
-  flannel.toggle('iptables-forward-rules', true, 'accept pod packets that the host forwards'),
+  flannel.toggle('iptables-forward-rules', true, 'add firewall rules that accept forwarded pod traffic'),
   flannel.toggle('ip-blackhole-route', false, "drop packets to addresses of this node's subnet that no pod has"),
   own.integer(
     'cloud-resync',
     'seconds',
     60,
     [1, 86_400],
-    'seconds between two checks of the routes of aws-vpc and gce (1-86400); longer above 100 nodes',
+    'seconds between checks of the aws-vpc or gce routes (1-86400); the interval grows above 100 nodes',
     { unit: 'seconds' },
   ),
 ]
@@ -201,7 +229,7 @@ const PROBES = [
     '',
     'IP address and TCP port of /metrics, /healthz and /readyz; :PORT is on loopback (default: not served)',
   ),
-  own.choice('metrics-peers', 'mode', ['on', 'off'], 'metrics for each peer'),
+  own.choice('metrics-peers', 'mode', ['on', 'off'], 'export separate metrics for each peer'),
   own.text(
     'web-listen',
     'address:port',
@@ -218,7 +246,7 @@ const PROBES = [
     'seconds',
     'auto',
     [0, 3600],
-    'seconds without a packet from a peer after which it gets an empty probe (0-3600); auto: only peers that leave traffic unanswered; 0: no probes',
+    'probe a peer after this many seconds of silence (0-3600); auto: probe only peers that leave traffic unanswered; 0: no probes',
     { unit: 'seconds', acceptsAuto: true },
   ),
   own.text('api-socket', 'path', '', 'local socket for other commands (default: api.sock in the state directory)'),
@@ -229,11 +257,11 @@ const DATAPLANE = [
     'dataplane',
     'kind',
     ['userspace', 'kernel', 'auto'],
-    'what forwards packets; auto, the default of ipip and wireguard: the kernel if it can',
+    'what forwards packets; auto: the kernel if it can (the default for ipip and wireguard)',
   ),
   own.choice('driver', 'kind', DRIVERS, 'I/O driver of the userspace dataplane', USERSPACE),
   own.choice('udp-gso', 'mode', ['auto', 'on', 'off'], 'send several datagrams as one GSO batch', USERSPACE),
-  own.choice('tun-offload', 'mode', ['on', 'off'], 'super-packets and partial checksums on the TUN device', USERSPACE),
+  own.choice('tun-offload', 'mode', ['on', 'off'], 'segmentation and checksum offload on the TUN device', USERSPACE),
   own.text(
     'tunnel-gso',
     'true|false|auto',
@@ -245,11 +273,16 @@ const DATAPLANE = [
     'outer-df',
     'mode',
     ['clear', 'set'],
-    'DF of tunnel packets; set: pods get ICMP fragmentation-needed when the path MTU is smaller',
+    "Don't Fragment bit of tunnel packets; set: pods get ICMP fragmentation-needed when they exceed the path MTU",
   ),
   own.choice('source-check', 'mode', ['strict', 'peer', 'off'], 'source check for received packets', USERSPACE),
-  own.list('source-allow', 'cidr', 'inner sources that the source check accepts from any peer (repeatable)', USERSPACE),
-  own.toggle('peer-transit', true, "accept packets of peers to addresses outside this node's subnet", USERSPACE),
+  own.list(
+    'source-allow',
+    'cidr',
+    'inner source addresses that the source check accepts from any peer (repeatable)',
+    USERSPACE,
+  ),
+  own.toggle('peer-transit', true, "accept packets from peers to addresses outside this node's subnet", USERSPACE),
   own.integer(
     'workers',
     'n',
@@ -262,7 +295,7 @@ const DATAPLANE = [
     'worker-priority',
     'priority',
     ['normal', 'realtime'],
-    'priority of the workers; realtime: before all normal processes, for at most 80 % of a CPU each',
+    'priority of the workers; realtime: run ahead of all normal processes, using at most 80 % of a CPU each',
     USERSPACE,
   ),
   own.integer(
@@ -270,23 +303,28 @@ const DATAPLANE = [
     'microseconds',
     'auto',
     [0, 1000],
-    'microseconds for which a worker polls after a packet before it sleeps (0-1000); auto: while that is measured to raise the rate of requests',
+    'microseconds for which a worker polls after a packet before it sleeps (0-1000); auto: poll only while polling measurably raises the request rate',
     { unit: 'microseconds', acceptsAuto: true, ...USERSPACE },
   ),
-  own.toggle('warm-up', false, 'compile the packet path before forwarding; the start takes a second longer', USERSPACE),
+  own.toggle('warm-up', false, 'compile the packet path before forwarding; adds a second to the start', USERSPACE),
   own.integer(
     'source-ports',
     'n',
     'auto',
     [1, 256],
-    'UDP source ports over which flows are hashed (1-256); auto: 128, and a TCP connection that times out gets another; 1: the service port; above 1 with --driver raw: all local ports',
+    'UDP source ports over which flows are hashed (1-256); auto: 128, and a TCP connection that times out moves to a different port; 1: the service port; above 1 with --driver raw: all local ports',
     { acceptsAuto: true, ...USERSPACE },
   ),
   own.choice('udp-checksum', 'mode', ['on', 'off'], 'outer UDP checksum of the kernel dataplane', KERNEL),
 ]
 
 const WIREGUARD = [
-  own.text('wireguard-program', 'program', 'wireguard-go', 'WireGuard for kernels without it'),
+  own.text(
+    'wireguard-program',
+    'program',
+    'wireguard-go',
+    'userspace WireGuard program, used if the kernel lacks WireGuard',
+  ),
   own.text(
     'wireguard-key-file',
     'path',
@@ -297,7 +335,7 @@ const WIREGUARD = [
     'wireguard-socket-dir',
     'path',
     WIREGUARD_SOCKET_DIRECTORY,
-    "directory of the program's sockets; another one needs CAP_SYS_ADMIN",
+    "directory for that program's sockets; a non-default directory needs CAP_SYS_ADMIN",
   ),
 ]
 
@@ -306,7 +344,7 @@ const LOGGING = [
     'log-format',
     'format',
     ['auto', 'text', 'json', 'klog'],
-    'form of log lines; auto: text on a terminal, with priorities and without time under systemd, JSON elsewhere',
+    'log format; auto: text on a terminal, text with priorities and no timestamps under systemd, JSON elsewhere',
   ),
   flannel.integer('v', 'level', 0, [0, 1_000_000], 'log level; 0: info and above, 1 and above: also debug', LENIENT),
 ]

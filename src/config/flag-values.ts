@@ -122,17 +122,17 @@ function check(flag: Flag, { text, asWritten }: GivenValue): void {
   const { kind, choices, range, acceptsAuto, unit = 'a number' } = flag
   if (acceptsAuto && text === 'auto') return
   if (kind === 'boolean' && readBoolean(text) === null) {
-    throw usageError(`${asWritten} is neither true nor false`, `use true or false${acceptsAuto ? ', or auto' : ''}`)
+    throw usageError(`${asWritten} is neither true nor false`, `Use true or false${acceptsAuto ? ', or auto' : ''}.`)
   }
   if (choices !== undefined && !choices.includes(text)) {
-    throw usageError(`${asWritten} is not a choice`, `choose one of ${choices.join(', ')}`)
+    throw usageError(`${asWritten} is not a choice`, `Choose one of ${choices.join(', ')}.`)
   }
   if (range === undefined) return
   const [least, most] = range
   const number = readNumber(flag, text)
   if (Number.isInteger(number) && number >= least && number <= most) return
   const problem = Number.isInteger(number) ? 'is out of range' : 'is not a whole number'
-  throw usageError(`${asWritten} ${problem}`, `give ${unit} from ${least} to ${most}${acceptsAuto ? ', or auto' : ''}`)
+  throw usageError(`${asWritten} ${problem}`, `Use ${unit} from ${least} to ${most}${acceptsAuto ? ', or auto' : ''}.`)
 }
 
 const TIME_UNIT_MS: Readonly<Record<string, number>> = { seconds: 1000, minutes: 60_000 }
@@ -203,5 +203,5 @@ export function fromGoFlags(words: readonly string[]): string[] {
 
 function bareBoolean({ name, acceptsAuto }: Flag, next: string | undefined): string {
   if (next === undefined || (readBoolean(next) === null && !(acceptsAuto && next === 'auto'))) return 'true'
-  throw usageError(`--${name} takes its value after an equals sign`, `write --${name}=${next}`)
+  throw usageError(`--${name} takes its value after an equals sign`, `Write --${name}=${next}.`)
 }

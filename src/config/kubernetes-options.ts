@@ -47,7 +47,7 @@ function parseApiUrl({ text }: GivenValue): string {
   const whole = withScheme(text)
   const url = /^https?:\/\/[^/]/.test(whole) && URL.canParse(whole) ? new URL(whole) : null
   if (url !== null && url.username + url.password + url.search === '') return url.href.replace(/\/+$/, '')
-  throw usageError('--kube-api-url is not the URL of a server', 'give one as https://192.0.2.10:6443')
+  throw usageError('--kube-api-url is not the URL of a server', 'Use a URL such as https://192.0.2.10:6443.')
 }
 
 /** `org.com` gives `org.com/`, and `org.com/net` gives `org.com/net-`, as with flannel. */
@@ -55,6 +55,6 @@ function parseAnnotationPrefix(text: string, source: string): string {
   const withSlash = text.includes('/') ? text : `${text}/`
   const prefix = /[/-]$/.test(withSlash) ? withSlash : `${withSlash}-`
   if (/^[a-z0-9_-]+(?:\.[a-z0-9_-]+)+\/[a-z0-9_-]*$/.test(prefix)) return prefix
-  const remedy = 'give a domain in lower case, and optionally a name: example.org or example.org/net'
-  throw usageError(`${source} "${text}" is not a prefix of annotations`, remedy)
+  const remedy = 'Use a lowercase domain, optionally followed by a name, such as example.org or example.org/net.'
+  throw usageError(`${source} "${text}" is not a valid annotation prefix`, remedy)
 }

@@ -90,13 +90,13 @@ export function readNetworkConfig(text: string, document: JsonNode): NetworkConf
 /** Returns the error for a config that enables no family; the given networks show which family the operator wants. */
 function noFamily({ Network, IPv6Network }: FieldValues<typeof NETWORK_KEYS>): ConfigError {
   if (Network !== null && IPv6Network === null) {
-    const remedy = 'leave EnableIPv4 out, or set EnableIPv6 to true and add an IPv6Network'
+    const remedy = 'Remove EnableIPv4, or set EnableIPv6 to true and add an IPv6Network.'
     return invalid('EnableIPv4', 'is false and EnableIPv6 is not true: pods would have no addresses', remedy)
   }
   const addIpv6 = IPv6Network === null ? ' and add an IPv6Network' : ''
   const addIpv4 = Network === null ? ' and add a Network' : ''
-  const remedy = `set EnableIPv6 to true${addIpv6}, or leave EnableIPv4 out${addIpv4}`
-  return invalid('EnableIPv6', 'must be true where EnableIPv4 is false', remedy)
+  const remedy = `Set EnableIPv6 to true${addIpv6}, or remove EnableIPv4${addIpv4}.`
+  return invalid('EnableIPv6', 'must be true when EnableIPv4 is false', remedy)
 }
 
 function readBackend(source: string, node: JsonNode | null) {
@@ -108,7 +108,7 @@ function readBackend(source: string, node: JsonNode | null) {
   const given = backend.get('Type', 'string') ?? ''
   const backendType = KNOWN_BACKENDS.find((known) => known === given.toLowerCase())
   if (backendType !== undefined) return { backendType, backend, notices: [] } as const
-  const remedy = `use one of ${BACKEND_TYPES.join(', ')}`
+  const remedy = `Set Backend.Type to one of ${BACKEND_TYPES.join(', ')}.`
   if (given === '') throw invalid('Backend', 'has no Type', remedy)
   throw invalid('Backend.Type', `"${sanitize(given)}" is unknown`, remedy)
 }

@@ -175,13 +175,13 @@ export function runOptions(values: FlagValues): RunOptions {
 
 function refuseStartFlags(values: FlagValues): void {
   if (values.boolean('detach') && !values.boolean('take-over')) {
-    throw usageError('--detach needs --take-over', 'add it, or leave --detach out')
+    throw usageError('--detach needs --take-over', 'Add --take-over, or remove --detach.')
   }
   if (values.boolean('detach') && values.boolean('supervise')) {
-    throw usageError('--detach contradicts --supervise', 'leave one of them out')
+    throw usageError('--detach contradicts --supervise', 'Remove one of the two flags.')
   }
   if (values.last('ready-file') !== null && !values.boolean('supervise')) {
-    throw usageError('--ready-file needs --supervise', 'add it, or leave --ready-file out')
+    throw usageError('--ready-file needs --supervise', 'Add --supervise, or remove --ready-file.')
   }
 }
 
@@ -192,7 +192,7 @@ function storeOf(values: FlagValues): string {
   if (!isGiven || store === 'kubernetes') return 'kubernetes'
   throw usageError(
     `${values.source('kube-subnet-mgr')} contradicts ${values.last('store')?.asWritten}`,
-    'leave one of them out',
+    'Remove one of the two flags.',
   )
 }
 
@@ -214,7 +214,10 @@ function operatorSettings(values: FlagValues): UserspaceSettings {
   const sourcePorts = values.integerUnlessAuto('source-ports')
   if (realtime && busyPollUs > 0) {
     const both = `${values.source('busy-poll')} contradicts ${values.last('worker-priority')?.asWritten}`
-    throw usageError(`${both}: a real-time worker that polls keeps its CPU from the pods`, 'leave one of them out')
+    throw usageError(
+      `${both}: a real-time worker that polls keeps its CPU from the pods`,
+      'Remove one of the two flags.',
+    )
   }
   return {
     driver,
@@ -308,7 +311,7 @@ function hostIpv6({ text }: GivenValue): bigint | null {
 }
 
 function refuseHost({ asWritten }: GivenValue, family = ''): never {
-  throw usageError(`${asWritten} is not the ${family}address of a host`, 'give one, or leave it out')
+  throw usageError(`${asWritten} is not the ${family}address of a host`, 'Use a unicast address, or remove the flag.')
 }
 
 /**
@@ -321,7 +324,10 @@ function parsePattern({ text, asWritten }: GivenValue): RegExp {
     return new RegExp(pattern!, flags)
   } catch (cause) {
     const why = (cause as Error).message.replace(/^Invalid regular expression: /, '')
-    throw new FlanneletteError('usage', `${asWritten} is not a pattern: ${why}`, { remedy: 'correct it', cause })
+    throw new FlanneletteError('usage', `${asWritten} is not a pattern: ${why}`, {
+      remedy: 'Correct the regular expression.',
+      cause,
+    })
   }
 }
 
@@ -329,7 +335,7 @@ function parsePattern({ text, asWritten }: GivenValue): RegExp {
 function addressText(value: GivenValue | null): string {
   if (value === null) return '0.0.0.0'
   if (isIP(value.text) !== 0) return value.text
-  throw usageError(`${value.asWritten} is not an IP address`, 'give one, such as 127.0.0.1')
+  throw usageError(`${value.asWritten} is not an IP address`, 'Use an address such as 127.0.0.1.')
 }
 
 /** Parses an address and a TCP port; `:9401` is on loopback. @throws FlanneletteError `usage` */
@@ -338,7 +344,7 @@ export function parseListenAddress(value: GivenValue): ListenAddress {
   const host = (bracketed ?? plain ?? '') || '127.0.0.1'
   const port = Number(portText)
   if (port > 0 && port < 65_536 && isIP(host) !== 0) return { host, port }
-  const remedy = 'give :PORT for loopback, or ADDRESS:PORT'
+  const remedy = 'Use ADDRESS:PORT, or :PORT to listen on loopback.'
   throw usageError(`${value.asWritten} is not an address to listen on`, remedy)
 }
 
@@ -351,7 +357,7 @@ function refuseWorkersOf(driver: WorkerDriver, workers: number): void {
   if (workers === 1 || hasOwnThreads(driver)) return
   throw usageError(
     `--driver ${driver} supports one worker, not ${workers}`,
-    'leave --workers out, or use --driver offload',
+    'Remove --workers, or use --driver offload.',
   )
 }
 
@@ -364,12 +370,12 @@ function refuseWorkersOf(driver: WorkerDriver, workers: number): void {
 function refuseOuterDf(dataplane: DataplaneKind, driver: WorkerDriver): void {
   if (dataplane !== 'userspace') {
     const message = `--outer-df set cannot be used with --dataplane ${dataplane}: the kernel would not inform pods`
-    throw usageError(message, 'leave --outer-df out, or use --dataplane userspace')
+    throw usageError(message, 'Remove --outer-df, or use --dataplane userspace.')
   }
   if (driver === 'offload' || driver === 'plain') return
   throw usageError(
     `--driver ${driver} cannot set DF on tunnel packets`,
-    'leave --outer-df out, or use --driver offload or plain',
+    'Remove --outer-df, or use --driver offload or plain.',
   )
 }
 
@@ -377,24 +383,24 @@ function hostNameOption(values: FlagValues): Pick<RunOptions, 'hostName'> {
   const given = values.last('host-name')
   if (given === null) return {}
   if (isHostName(given.text)) return { hostName: given.text }
-  const remedy = `give at most ${formatLimit('hostName')}: letters, digits, dots and hyphens, and not an address`
+  const remedy = `Use a name of at most ${formatLimit('hostName')}, with only letters, digits, dots and hyphens. An IP address is not allowed.`
   throw usageError(`${given.asWritten} is not the name of a host`, remedy)
 }
 
 function parseHostName({ text, asWritten }: GivenValue): string {
   const name = /^([\w-]+(?:\.[\w-]+)*)\.?$/.exec(text)?.[1]
   if (name !== undefined) return name.toLowerCase()
-  throw usageError(`${asWritten} is not a DNS name`, 'give one without scheme and port, such as node1.example.org')
+  throw usageError(`${asWritten} is not a DNS name`, 'Use a name without scheme or port, such as node1.example.org.')
 }
 
 function parseExclusion(value: GivenValue): Prefix {
   const prefix = parseCidr(value)
   if (prefix.length > 0) return prefix
-  throw usageError(`${value.asWritten} covers all addresses`, 'leave --ip-masq out instead')
+  throw usageError(`${value.asWritten} covers all addresses`, 'To turn masquerading off, remove --ip-masq instead.')
 }
 
 function parseCidr({ text, asWritten }: GivenValue): Prefix {
   const prefix = parseIpPrefix(text)
   if (prefix !== null) return prefix
-  throw usageError(`${asWritten} is not a CIDR`, 'give one as 10.8.0.0/16 or fd00:8::/64')
+  throw usageError(`${asWritten} is not a CIDR`, 'Use a prefix such as 10.8.0.0/16 or fd00:8::/64.')
 }

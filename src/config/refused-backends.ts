@@ -2,10 +2,10 @@
 import { type ConfigError, invalid } from './config-error.ts'
 
 const CLOUD_ROUTES =
-  'use "alloc" with the cloud controller that writes its routes, use "vxlan", or run flanneld on this network'
+  'Use "vxlan", or use "alloc" with a cloud controller that writes the routes. Otherwise, run flanneld on this network.'
 
 const REMEDIES = {
-  ipsec: 'use "wireguard", which encrypts too, or run flanneld on this network',
+  ipsec: 'Use "wireguard", which encrypts too, or run flanneld on this network.',
   'tencent-vpc': CLOUD_ROUTES,
   'ali-vpc': CLOUD_ROUTES,
 }

@@ -87,14 +87,14 @@ export function subnetRange<P extends Prefix>(family: Family<P>, given: GivenRan
 function requireNetwork<Network extends Prefix>(family: Family, network: Network | null): Network {
   const name = `${family.prefix}Network`
   if (network === null || (network.length === 0 && BigInt(network.address) === 0n)) {
-    throw invalid(name, 'is missing', `add for example "${name}": "${family.example}"`)
+    throw invalid(name, 'is missing', `Add it, for example "${name}": "${family.example}".`)
   }
   const special = family.unusable.find((prefix) => overlaps(prefix, network))
   if (special === undefined) return network
   throw invalid(
     name,
-    `${formatPrefix(network)} overlaps ${formatPrefix(special)}, which contains no pod addresses`,
-    `use a private network, for example ${family.example}`,
+    `${formatPrefix(network)} overlaps ${formatPrefix(special)}, which cannot be used for pods`,
+    `Use a private network, for example ${family.example}.`,
   )
 }
 
@@ -108,7 +108,7 @@ function checkedLength({ prefix, bits, defaultLength }: Family, network: Prefix,
     throw invalid(`${prefix}SubnetLen`, `${given} leaves fewer than four subnets in ${prefix}Network ${text}`)
   }
   if (network.length > bits - 4) {
-    throw invalid(`${prefix}Network`, `${text} is too small for four subnets`, `use a /${bits - 4} or larger`)
+    throw invalid(`${prefix}Network`, `${text} is too small for four subnets`, `Use a /${bits - 4} or larger.`)
   }
   return network.length <= defaultLength - 2 ? defaultLength : network.length + 2
 }

@@ -142,7 +142,7 @@ async function removeTraces({ state, log }: Daemon, created: readonly string[]):
 
 /** SIGHUP checks the host again. It must not end the pod network: operators send it to all daemons of a host. */
 function resync(agent: NodeAgent, log: Log): void {
-  const rest = 'flags, variables and the network config take a restart'
+  const rest = 'flags, variables and the network config need a restart'
   log.info('reload', `SIGHUP: checking rules, routes, files and the config in the store now; ${rest}`)
   agent.resync()
 }
@@ -188,7 +188,7 @@ export async function openStore(
   }
   const directory = /^file:(.+)$/.exec(store)?.[1]
   if (directory === undefined) {
-    const remedy = 'use --store etcd, --store kubernetes, or --store file:DIRECTORY'
+    const remedy = 'Use --store etcd, --store kubernetes, or --store file:DIRECTORY.'
     throw new FlanneletteError('usage', `--store ${store} is not known`, { remedy })
   }
   return new FileStore(resolve(directory), tools)

@@ -1,7 +1,8 @@
 // One start of a node in the daemon's process: its parts, the start or takeover with its trial, and the stop.
 import { setTimeout } from 'node:timers/promises'
 import { pausable } from '../base/clock.ts'
-import { EXIT, FlanneletteError } from '../base/errors.ts'
+import { EXIT, FlanneletteError, withRemedy } from '../base/errors.ts'
+import { sh, step } from '../base/remedy.ts'
 import { sharedMonitor } from '../host/route-monitor.ts'
 import { STATE_LOCK } from '../model/state/state-directory.ts'
 import { isReady } from '../model/status/node-state.ts'
@@ -146,7 +147,11 @@ export async function serve(daemon: Daemon, starting: Promise<void>): Promise<En
     const kept = node === null || outlivesDaemon(node) ? 'device, routes and rules stay' : 'rules stay'
     log.info('stopping', `${event}: stopping, ${onExit === 'keep' ? kept : 'removing all'}`)
     const isIncomplete = !(await stopAgent(daemon, onExit)) && onExit === 'remove'
-    if (isIncomplete) log.error('removal-incomplete', 'cannot remove everything in time; run: flannelette cleanup')
+    if (isIncomplete)
+      log.error(
+        'removal-incomplete',
+        withRemedy('cannot remove everything in time', step('Remove the rest.', sh`flannelette cleanup`)),
+      )
     log.close(['stopped', 'stopped'])
     return isIncomplete ? EXIT.failed : EXIT.ok
   } finally {

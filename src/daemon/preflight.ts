@@ -6,8 +6,7 @@ import { createServer } from 'node:net'
 import { FlanneletteError } from '../base/errors.ts'
 import { IP_FAMILIES } from '../base/ip-family.ts'
 import { silentLog } from '../base/log.ts'
-import type { Remedy } from '../base/remedy.ts'
-import { shellCommand } from '../base/shell-command.ts'
+import { type Remedy, sh, step } from '../base/remedy.ts'
 import { withPort } from '../base/text.ts'
 import { BACKENDS, type BackendType } from '../config/backend-rows.ts'
 import { decodeBackend } from '../config/decode-backend.ts'
@@ -114,7 +113,10 @@ async function takenListeners(
       const message = `cannot listen on TCP ${withPort(host, port)} (${code})`
       obstacles.push({
         message,
-        remedy: `choose another address, or find the holder: ${shellCommand('ss', '-ltnp', 'sport', '=', `:${port}`)}`,
+        remedy: step(
+          'Choose a different address, or find the program that holds the port.',
+          sh`ss -ltnp sport = ${`:${port}`}`,
+        ),
       })
     }
   }

@@ -28,9 +28,9 @@ const SHELL_SYNTAX: readonly (readonly [RegExp, string])[] = [
   [/&&/, '"&&"'],
   [/\|/, '"|"'],
   [/[<>]/, '"<" or ">"'],
-  [/`|\$\(/, 'a command inside the command'],
+  [/`|\$\(/, 'a command substitution'],
   [/\\/, 'a backslash'],
-  [/^\s*(export|cd|if|for|while|set|source|eval|exec)\s/, 'a word of the shell'],
+  [/^\s*(export|cd|if|for|while|set|source|eval|exec)\s/, 'a shell keyword or builtin'],
   [/^\s*\w+=/, 'an assignment'],
 ]
 
@@ -50,8 +50,8 @@ export function extensionBackend(config: NetworkConfig, fields: JsonFields): Bac
     const text = commandOf(key) ?? ''
     const found = SHELL_SYNTAX.filter(([pattern]) => pattern.test(text)).map(([, name]) => name)
     if (shell || found.length === 0) return []
-    const problem = `holds ${found.join(', ')}: they are plain characters without a shell, as with flannel`
-    return [noticeOn(key, `${problem}; put the command into a script, or set Backend.Shell to true`)]
+    const problem = `contains ${found.join(', ')}, but runs without a shell, as in flannel`
+    return [noticeOn(key, `${problem}. Put the command into a script, or set Backend.Shell to true.`)]
   })
   return { ...withoutTunnel(config), commands, notices }
 }

@@ -13,8 +13,8 @@ export const IPIP_KEYS = { Type: 'string', MTU: 'integer', DirectRouting: 'boole
 /** IP in IP has no port and no VNI, so a host can be in one such network. */
 export function ipipBackend(config: NetworkConfig, fields: JsonFields): BackendSettings {
   if (config.ipv6 !== null) {
-    const remedy = 'set it to false, or use Backend.Type "vxlan"'
-    throw invalid('EnableIPv6', 'needs another Backend: "ipip" carries IPv4 only', remedy)
+    const remedy = 'Set EnableIPv6 to false, or set Backend.Type to "vxlan".'
+    throw invalid('EnableIPv6', 'needs a different backend: "ipip" carries IPv4 only', remedy)
   }
   const given = fields.all(IPIP_KEYS)
   return {

@@ -13,7 +13,7 @@ export const UDP_KEYS = { Type: 'string', Port: 'integer' } as const satisfies F
 export function udpBackend({ backend, ipv4, ipv6 }: NetworkConfig): BackendSettings {
   const why = '"udp" carries IPv4 only'
   if (ipv4 === null) {
-    const add = 'add for example "Backend": {"Type": "vxlan"}'
+    const add = 'Add a backend, for example "Backend": {"Type": "vxlan"}.'
     if (backend === null) throw invalid('Backend', `is missing, and flannel's default ${why}`, add)
     throw invalid('EnableIPv6', `without IPv4 needs another Backend: ${why}`, 'use Backend.Type "vxlan"')
   }

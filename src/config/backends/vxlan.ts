@@ -58,7 +58,11 @@ export function vxlanBackend(config: NetworkConfig, fields: JsonFields, row: Bac
 
 function overIpv4({ ipv4 }: NetworkConfig): UnderlayFamilies {
   if (ipv4 !== null) return 'ipv4'
-  throw invalid(`Backend.${IPV6_KEY}`, 'is true, but EnableIPv4 is false: there is no IPv4 tunnel', 'leave it out')
+  throw invalid(
+    `Backend.${IPV6_KEY}`,
+    'is true, but EnableIPv4 is false: there is no IPv4 tunnel',
+    `Remove Backend.${IPV6_KEY}.`,
+  )
 }
 
 /** IFNAMSIZ − 1, netdevice(7). */

@@ -8,7 +8,7 @@ export function warnOfRemovedAddresses(removed: readonly string[], local: LocalV
   const foreign = removed.filter((text) => !local.networks.some(({ subnet }) => beginsSubnet(text, subnet)))
   if (foreign.length === 0) return
   const what = `removed ${foreign.join(', ')} from ${local.deviceName}, which holds only the node's address`
-  log.warn('address-removed', `${what}; put other addresses on another device, such as lo`)
+  log.warn('address-removed', `${what}. Put other addresses on a different device, such as lo.`)
 }
 
 /** Returns whether the text is the first address of a subnet that is as large as this one. */

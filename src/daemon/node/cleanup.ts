@@ -8,6 +8,7 @@ import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { holdFileLock } from '../../base/file-lock.ts'
 import { isListening } from '../../base/local-socket.ts'
 import { isForeignFile, kindAt, readOwnFile, removeOwnFile } from '../../base/own-file.ts'
+import { sh, step as remedyStep } from '../../base/remedy.ts'
 import { pathOperand, shellCommand } from '../../base/shell-command.ts'
 import type { InNamespace } from '../../host/command.ts'
 import type { FirewallCommand } from '../../host/firewall/rules.ts'
@@ -66,7 +67,9 @@ const NO_ENTRIES: StaleEntries = { commands: [], unlisted: [], devices: [], addr
 export async function planCleanup(options: CleanupOptions): Promise<CleanupPlan> {
   if (!isNetworkAdmin()) {
     const message = 'cannot list the rules and devices of this host: CAP_NET_ADMIN is missing'
-    throw new FlanneletteError('not-permitted', message, { remedy: 'run it as root, also with --dry-run' })
+    throw new FlanneletteError('not-permitted', message, {
+      remedy: 'Run the command as root. Even --dry-run needs root.',
+    })
   }
   if (kindAt(lockOf(options)) === 'regular file') {
     const release = await holdFileLock(lockOf(options), 0)
@@ -209,7 +212,7 @@ async function removeProgramSocket(path: string): Promise<void> {
 function daemonRunningError(pid: number | null): FlanneletteError {
   const who = pid === null ? 'a daemon' : `a daemon (pid ${pid})`
   return new FlanneletteError('device-busy', `${who} runs on this host`, {
-    remedy: `stop it first${pid === null ? '' : `: ${shellCommand('kill', pid)}`}`,
+    remedy: pid === null ? 'Stop the daemon first.' : remedyStep('Stop the daemon first.', sh`kill ${pid}`),
   })
 }
 

@@ -61,7 +61,7 @@ export class ConfigCheck {
     } catch (error) {
       // The watch reports a store that cannot be read.
       if (!(error instanceof FlanneletteError) || error.code !== 'config-missing') return 'in-sync'
-      const remedy = `write it again: "Config" in ${state.path}/lease.json has its text`
+      const remedy = `Write the config to the store again. The field "Config" in ${state.path}/lease.json has a copy.`
       this.#conditionLog.replace([condition('config-deleted', SUBJECT, { remedy })])
       return 'in-sync'
     }
@@ -88,7 +88,8 @@ function compareConfigs(stored: string, whyFailed: string, options: ConfigCheckO
   const changes = hasKeys(stored) ? shown.join(', ') : 'the whole text'
   const why = validationError(stored, options) || whyFailed
   const isFollowed = why === '' && rollout?.mayApply(stored) === true
-  const remedy = why === '' ? howToApply(changed, isFollowed) : `this node cannot start with it: ${why}`
+  const remedy =
+    why === '' ? howToApply(changed, isFollowed) : `Correct the config, because this node cannot start with it: ${why}`
   return { conditions: [condition('config-changed', SUBJECT, { changes, remedy })], isFollowed }
 }
 
@@ -104,8 +105,8 @@ function validationError(stored: string, { validate }: ConfigCheckOptions): stri
 }
 
 function howToApply(changed: readonly ConfigChange[], isFollowed: boolean): string {
-  if (isFollowed) return 'this node applies it by itself, as soon as it can work on this host'
+  if (isFollowed) return 'This node applies the new config by itself, as soon as the config can work on this host.'
   const affectsPods = changed.some(({ key }) => AFFECTS_PODS.test(key))
   const pods = affectsPods ? ', then recreate the pods where subnet.env has changed' : ''
-  return `restart the daemon of every node to use it${pods}`
+  return `Restart the daemon on every node to apply the new config${pods}.`
 }

@@ -4,6 +4,7 @@
 import { formatAddress } from '../../../dataplane/index.ts'
 import { type Clock, delay } from '../../base/clock.ts'
 import { FlanneletteError } from '../../base/errors.ts'
+import type { Remedy } from '../../base/remedy.ts'
 import { BACKENDS } from '../../config/backend-rows.ts'
 import { AUTO_SOURCE_PORTS } from '../../config/options.ts'
 import { isUnchanged } from '../../model/lease/diff.ts'
@@ -48,13 +49,13 @@ function countsAgainstDaemon(fault: Condition): boolean {
   return needsAttention(fault) && !traitsOf(fault.code).isOfHostSetup && fault.code !== 'change-failed'
 }
 
-export function takeoverError(why: string, remedy = 'restart the daemon instead'): FlanneletteError {
+export function takeoverError(why: string, remedy: Remedy = 'Restart the daemon instead.'): FlanneletteError {
   return new FlanneletteError('takeover-failed', `cannot take over: ${why}`, { remedy })
 }
 
 /** A takeover is refused because of a difference that a restart of the node would apply. */
 export class RestartNeededError extends FlanneletteError {
-  constructor(why: string, remedy = 'restart the daemon instead') {
+  constructor(why: string, remedy: Remedy = 'Restart the daemon instead.') {
     super('takeover-failed', `cannot take over: ${why}`, { remedy })
   }
 }
@@ -111,7 +112,10 @@ export function refuseChanges(running: Invariants, own: Invariants): void {
   const changes = changed
     .map((name) => `${name} from ${valueInWords(running, name)} to ${valueInWords(own, name)}`)
     .join(', ')
-  throw new RestartNeededError(`that would change ${changes}`, 'keep the settings of the running daemon, or restart it')
+  throw new RestartNeededError(
+    `that would change ${changes}`,
+    'Use the same settings as the running daemon, or restart the daemon instead.',
+  )
 }
 
 /**
@@ -120,7 +124,7 @@ export function refuseChanges(running: Invariants, own: Invariants): void {
  */
 export async function confirmLease(inherited: InheritedNode, store: LeaseStore, clock: Clock) {
   const lease = fromWritten(inherited.lease)
-  const remedy = 'correct the flags of the store, or restart the daemon'
+  const remedy = 'Correct the store flags, or restart the daemon instead.'
   let stored: Lease | null
   try {
     stored = await withDeadline(clock, store.read(lease), store.name)
@@ -145,7 +149,7 @@ export async function awaitHealth({ isHealthy }: InheritedNode, report: () => No
     const problem = report().conditions.find(countsAgainstDaemon)
     if (problem === undefined) return
     if (clock.bootMs() >= deadline) {
-      throw takeoverError(`the node would be degraded: ${messageOf(problem)}`, 'remove the cause, then try again')
+      throw takeoverError(`the node would be degraded: ${messageOf(problem)}`, 'Fix that problem, then try again.')
     }
     await delay(clock, SETTLE_POLL_MS)
   }
@@ -155,6 +159,6 @@ export async function awaitHealth({ isHealthy }: InheritedNode, report: () => No
 export async function awaitTrial(report: () => NodeReport, clock: Clock): Promise<void> {
   await delay(clock, TRIAL_MS)
   if (report().backend.workerRestarts.some((count) => count > 0)) {
-    throw takeoverError('a dataplane worker of the new daemon died', 'see its log')
+    throw takeoverError('a dataplane worker of the new daemon died', "Look for the cause in the new daemon's log.")
   }
 }

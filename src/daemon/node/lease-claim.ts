@@ -8,6 +8,7 @@
 // clone, their WireGuard devices would switch to its address.
 import { formatAddress, type Prefix, samePrefix, type UnderlayAddress } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
+import { FIRST_HOST, placeholder, sh, step, steps } from '../../base/remedy.ts'
 import { sameAttributes } from '../../model/lease/diff.ts'
 import { areOtherMachines, type Holder } from '../../model/lease/holder.ts'
 import { identifyHost } from '../../model/lease/host-identity.ts'
@@ -61,7 +62,8 @@ export async function prepareClaim(plan: StartPlan, options: AgentOptions, signa
   const why = await whyNotOwn(stored, persisted, inquiry)
   if (why !== null) {
     log.warn('clone-detected', `this host has the state of another node, and becomes a new node: ${why}`, {
-      remedy: 'if init or join has set up that node, and this host replaces it, repeat that command with --same-host',
+      remedy:
+        'If this host replaces that node, and the node was set up with init or join, run the same command again with --same-host.',
     })
     return claim
   }
@@ -88,7 +90,7 @@ export async function claimAfterOutage(moved: Lease, persisted: PersistedLease, 
     : `${identityInWords(stored.attributes)} has taken it`
   if (why !== null) {
     const message = `the lease ${subnetsInWords(moved)} does not belong to this host: ${why}`
-    throw new FlanneletteError('lease-conflict', message, { remedy: 'start again to get another subnet' })
+    throw new FlanneletteError('lease-conflict', message, { remedy: 'Start the daemon again to get a new subnet.' })
   }
   log.info('lease-moved', `taking the lease ${subnetsInWords(stored)} along from ${identityInWords(stored.attributes)}`)
   const { revision, expiresAtMs } = stored
@@ -151,9 +153,15 @@ async function requireOwnReservation(reserved: Lease, plan: StartPlan, options: 
   if (why === null) return
   giveUpSubnet(plan.persisted, options)
   const message = `this host has the invitation of another host, and does not take its lease ${subnetsInWords(reserved)}: ${why}`
-  const remedy =
-    'if this is that host on other hardware, repeat flannelette join with --same-host, on the first host flannelette init --same-host; ' +
-    'on a copy, run flannelette leave, and join with a new token from flannelette invite NAME'
+  const remedy = steps(
+    'If this is the same host on new hardware, run its join command again with --same-host. On the first host, use init instead of join.',
+    step('If this host is a copy, take it out of the network.', sh`flannelette leave`),
+    step(
+      'Then invite the copy under a new name, and run the printed join command on it.',
+      sh`flannelette invite ${placeholder('NAME')}`,
+      FIRST_HOST,
+    ),
+  )
   throw new FlanneletteError('lease-conflict', message, { remedy })
 }
 
@@ -171,7 +179,7 @@ async function refuseSharedAddress(stored: Lease, plan: StartPlan, options: Agen
   giveUpSubnet(plan.persisted, options)
   const address = identityInWords(stored.attributes)
   const message = `another host runs with the public address ${address} and the lease ${subnetsInWords(stored)}`
-  const remedy = 'this host is a copy of it: give it another address, and correct or remove --public-ip'
+  const remedy = 'This host is a copy of that host. Give it a different address, and correct or remove --public-ip.'
   throw new FlanneletteError('lease-conflict', message, { remedy })
 }
 

@@ -74,7 +74,9 @@ function planTunnel(
   const least = smallestOverlayBytes(carriesIpv6(networks))
   if (mtu.overlayBytes < least) {
     const message = `the MTU of the underlay is too small: ${mtu.how}, at least ${least} are needed`
-    throw new FlanneletteError('interface-unsuitable', message, { remedy: 'choose another interface with --iface' })
+    throw new FlanneletteError('interface-unsuitable', message, {
+      remedy: 'Choose a different interface with --iface.',
+    })
   }
   // Without devices all MTUs are the same.
   if (!isSecond || BACKENDS[backend.type].carrier === 'tunnel') {

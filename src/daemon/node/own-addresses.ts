@@ -56,12 +56,12 @@ function refuseInside(networks: PodNetworks, address: UnderlayAddress, flag: str
   if (flag === null) {
     const key = family === 'ipv4' ? 'Network' : 'IPv6Network'
     throw new FlanneletteError('network-overlap', `the pod network ${network} covers this host's own address ${own}`, {
-      remedy: `choose another ${key} that this host does not use yet, or another interface with --iface`,
+      remedy: `Set ${key} to a range that this host does not use, or choose a different interface with --iface.`,
     })
   }
   const why = 'peers would send the tunnel into itself'
   throw new FlanneletteError('network-overlap', `${flag} ${own} lies inside the pod network ${network}: ${why}`, {
-    remedy: `give an address that peers reach without the tunnel, or leave ${flag} out`,
+    remedy: `Use an address that peers can reach without the tunnel, or remove ${flag}.`,
   })
 }
 
@@ -77,10 +77,10 @@ export function refuseOtherGateway(
   if (BACKENDS[type].carrier !== 'routes') return
   const other = [publicIp, publicIpv6].find((one) => one !== 0 && one !== null && !addresses.includes(one)) ?? null
   if (other === null) return
-  const words = `${formatAddress(other)} is not that of ${name} (${addresses.map(formatAddress).join(', ')})`
-  const message = `the public address ${words}, and routes of peers lead to it`
+  const words = `${formatAddress(other)} is not an address of ${name} (${addresses.map(formatAddress).join(', ')})`
+  const message = `the public address ${words}, but peers use it as the next hop of their routes`
   throw new FlanneletteError('interface-unsuitable', message, {
-    remedy: 'leave --public-ip out, choose its interface with --iface, or take a backend with a tunnel',
+    remedy: 'Remove --public-ip, set --iface to the interface that has this address, or use a backend with a tunnel.',
   })
 }
 

@@ -24,7 +24,7 @@ export function passedOverAddresses(assignment: Assignment | null, choice: Choic
   ]
 }
 
-/** Yields the sentences for one family. A flag precedes the annotation `node-public-ip`, and `public-ip-overwrite` both. */
+/** Yields the sentences for one family. A flag overrides the annotation `node-public-ip`, and `public-ip-overwrite` both. */
 function* passedOverIn(family: IpFamily, assignment: Assignment, { underlay, flagged }: Choice): Generator<string> {
   const { nodeName, addresses, internalAddresses = [] } = assignment
   const ofFamily = (list: readonly UnderlayAddress[]) => list.filter((address) => familyOf(address) === family)
@@ -44,10 +44,10 @@ function* passedOverIn(family: IpFamily, assignment: Assignment, { underlay, fla
     return
   }
   if (flag !== undefined && local !== undefined && local !== flag) {
-    yield ignored(`the annotation ${localName}`, local, `${publicAddressFlag(flag)} precedes it`)
+    yield ignored(`the annotation ${localName}`, local, `${publicAddressFlag(flag)} overrides it`)
   }
   if (flag !== undefined && published !== undefined && published !== flag) {
-    yield `peers send to ${formatAddress(published)}: the annotation ${publishedName} precedes ${publicAddressFlag(flag)}`
+    yield `peers send to ${formatAddress(published)}: the annotation ${publishedName} overrides ${publicAddressFlag(flag)}`
   }
   const internal = ofFamily(internalAddresses)
   const isChosen = underlay.isChosenByOperator || (flag ?? local ?? published) !== undefined

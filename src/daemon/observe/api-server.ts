@@ -67,7 +67,10 @@ export class ApiServer {
       shared.offer('api', () => [fd])
     } catch (error) {
       const message = `cannot create the socket ${path}: ${fileProblem(error)}`
-      throw new FlanneletteError('usage', message, { remedy: 'choose another with --api-socket', cause: error })
+      throw new FlanneletteError('usage', message, {
+        remedy: 'Choose a different path with --api-socket.',
+        cause: error,
+      })
     }
   }
 

@@ -70,8 +70,10 @@ async function open(family: IpFamily): Promise<EchoSocket | null> {
   if (socket === constants.errno.EAFNOSUPPORT) return null
   const message = `cannot open an ICMP socket for --peer-keepalive (${getSystemErrorName(-socket)})`
   if (socket === constants.errno.EPERM || socket === constants.errno.EACCES) {
-    throw new FlanneletteError('not-permitted', message, { remedy: 'grant CAP_NET_RAW, or leave the flag out' })
+    throw new FlanneletteError('not-permitted', message, {
+      remedy: 'Grant the daemon CAP_NET_RAW, or remove --peer-keepalive.',
+    })
   }
-  const remedy = 'check the limits on open files and memory, or leave the flag out'
+  const remedy = 'Check the limits on open files and memory, or remove --peer-keepalive.'
   throw new FlanneletteError('host-command', message, { remedy })
 }

@@ -134,6 +134,6 @@ async function listen(server: Server, { host, port }: ListenAddress, [fd]: reado
       cause = error as Error
     }
   }
-  const remedy = 'choose another address with --healthz-ip, --healthz-port or --metrics-address'
+  const remedy = 'Choose a different address or port with --healthz-ip, --healthz-port or --metrics-address.'
   throw new FlanneletteError('port-busy', `cannot listen on ${host}:${port}: ${cause?.message}`, { remedy, cause })
 }

@@ -74,7 +74,9 @@ async function checkKernelDevice(plan: NodePlan, host: BackendHost): Promise<voi
   const backend = BACKENDS[plan.backend]
   const dropCause = await kernelBlocker(backend, host)
   if (dropCause !== null) {
-    throw new FlanneletteError('host-command', dropCause, { remedy: 'use --dataplane userspace, which needs none' })
+    throw new FlanneletteError('host-command', dropCause, {
+      remedy: 'Use --dataplane userspace, which does not need this kernel feature.',
+    })
   }
   if (backend.protocol !== 'udp') return
   const devices = await showJson<LinkInfo>('ip', ['link', 'show', 'type', backend.linkKind!])

@@ -3,7 +3,7 @@
 import { formatPrefix } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { orNull } from '../../base/or-null.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { sh, step, steps } from '../../base/remedy.ts'
 import { type NetworkConfig, parseNetworkConfig } from '../../config/network-config.ts'
 import type { RunOptions } from '../../config/options.ts'
 import { isInstalled, MissingProgramError } from '../../host/command.ts'
@@ -52,13 +52,18 @@ export async function checkFirewallChange(
   )
   if (blocked[0] === undefined) return
   const commands = blocked.flatMap(({ policy, network }) =>
-    ['-s', '-d'].map((end) => shellCommand(policy.program, '-A', 'FORWARD', end, network, '-j', 'ACCEPT')),
+    ['-s', '-d'].map((end) =>
+      step(
+        `Accept traffic ${end === '-s' ? 'from' : 'to'} ${network}.`,
+        sh`${policy.program} -A FORWARD ${end} ${network} -j ACCEPT`,
+      ),
+    ),
   )
   throw new FlanneletteError(
     'host-command',
     `with EnableNFTables the packets of pods would be dropped by ${describeRule(blocked[0].policy)}`,
     {
-      remedy: `leave that key off, or accept them now and at each boot: ${commands.join(' && ')}`,
+      remedy: steps('Leave EnableNFTables off, or add these rules now and at every boot.', ...commands),
     },
   )
 }

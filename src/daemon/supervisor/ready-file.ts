@@ -19,7 +19,7 @@ export class ReadyFile {
       refuseForeignFile(path)
       removeOwnFile(path)
     } catch (error) {
-      throw usageError(`--ready-file ${path} cannot be used: ${fileProblem(error)}`, 'give another path')
+      throw usageError(`--ready-file ${path} cannot be used: ${fileProblem(error)}`, 'Choose a different path.')
     }
   }
 

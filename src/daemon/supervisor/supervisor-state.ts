@@ -123,8 +123,8 @@ function takeTurn(state: SupervisorState, claims: OtherClaims): Step {
   const { phase } = state
   if (mustYield(state, claims)) {
     if (phase.name === 'yielding') return [state, [POLL]]
-    const remedy = 'undo the change, or delete this pod to try it again'
-    const message = `the new settings have failed: the older supervisor has the node; ${remedy}`
+    const remedy = 'Undo the change, or delete this pod to try again.'
+    const message = `the new settings have failed: the older supervisor runs the node. ${remedy}`
     return [{ ...state, phase: { name: 'yielding' } }, [log('error', 'supervisor-failed', message), POLL]]
   }
   if (claims.isSuperseded) return standBy(state, claims)

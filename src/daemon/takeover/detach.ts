@@ -37,7 +37,7 @@ export async function startDetached(): Promise<void> {
     if (line === READY) return clearTimeout(limit)
     successor = identify(Number(line))
   }
-  throw takeoverError('the new daemon exited before it was ready', 'see the log of both daemons')
+  throw takeoverError('the new daemon exited before it was ready', 'Look for the cause in the logs of both daemons.')
 }
 
 /** Ends the wait of {@link startDetached}. */

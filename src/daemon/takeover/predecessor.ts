@@ -8,6 +8,7 @@ import { getSystemErrorName } from 'node:util'
 import { unixSockets } from '../../../dataplane/internal.ts'
 import { errno } from '../../../dataplane/linux.ts'
 import { FlanneletteError, inOneLine } from '../../base/errors.ts'
+import { placeholder, sh, step as remedyStep, steps } from '../../base/remedy.ts'
 import type { NamedDescriptors } from '../../base/shared-descriptors.ts'
 import type { RunOptions } from '../../config/options.ts'
 import { listInstances } from '../../model/instances/registry.ts'
@@ -120,7 +121,9 @@ async function openChannel(files: Files): Promise<Channel | null> {
   const stream = (await unixSockets()).UnixStream.connect(path)
   if (stream === -errno.ENOENT || stream === -errno.ECONNREFUSED) return null
   if (stream === -errno.EACCES) {
-    throw new FlanneletteError('not-permitted', `permission denied for the socket ${path}`, { remedy: 'run as root' })
+    throw new FlanneletteError('not-permitted', `permission denied for the socket ${path}`, {
+      remedy: 'Run the command as root.',
+    })
   }
   if (typeof stream === 'number') throw takeoverError(`cannot connect to ${path} (${getSystemErrorName(stream)})`)
   return new Channel(stream, UPGRADE_REQUEST)
@@ -158,7 +161,10 @@ function refuseUnsuitable(offer: Offer, own: Successor): void {
 /** systemd would stop the unit when the running daemon ends, or supervise a process without the unit's limits. */
 function refuseOtherUnit({ service }: Offer, own: Successor): void {
   if (service.NOTIFY_SOCKET === undefined || service.INVOCATION_ID === own.service.INVOCATION_ID) return
-  throw takeoverError('the running daemon belongs to a systemd unit', 'use "systemctl reload" on that unit')
+  throw takeoverError(
+    'the running daemon belongs to a systemd unit',
+    remedyStep('Reload that unit instead.', sh`systemctl reload ${placeholder('UNIT')}`),
+  )
 }
 
 function errorOf(response: Received): FlanneletteError {
@@ -166,10 +172,10 @@ function errorOf(response: Received): FlanneletteError {
     if (response.canStop === true) return new RestartNeededError(`the running daemon refuses: ${response.why}`)
     return takeoverError(
       `the running daemon refuses: ${response.why}`,
-      'check it with "flannelette status", or restart it',
+      steps(remedyStep('Check the running daemon.', sh`flannelette status`), 'Or restart the daemon instead.'),
     )
   }
   if (response.type === 'timeout') return takeoverError('the running daemon does not answer')
-  if (response.type === 'closed') return takeoverError('the running daemon closed the connection', 'try again')
+  if (response.type === 'closed') return takeoverError('the running daemon closed the connection', 'Try again.')
   return takeoverError('the version of the running daemon does not support takeovers')
 }

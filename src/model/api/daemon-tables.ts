@@ -36,6 +36,6 @@ async function askJson(socketPath: string, path: string): Promise<string> {
   } catch (cause) {
     throw localSocketError(socketPath, cause)
   }
-  const remedy = 'restart it with this version of flannelette'
+  const remedy = 'Restart the daemon with this version of flannelette.'
   throw new FlanneletteError('daemon-unreachable', `the daemon at ${socketPath} does not serve ${path}`, { remedy })
 }

@@ -4,6 +4,7 @@ import { text } from 'node:stream/consumers'
 import { MAX_GROUPS } from '../../../dataplane/internal.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { MAX_SOCKET_PATH_BYTES } from '../../base/local-socket.ts'
+import { sh, step, steps } from '../../base/remedy.ts'
 import { namedFew, withEscapedStrings } from '../../base/text.ts'
 
 /**
@@ -11,9 +12,12 @@ import { namedFew, withEscapedStrings } from '../../base/text.ts'
  * share. Some versions of Node pad a shorter name, and others do not.
  */
 export const RELAY_SOCKET = `\0${'flannelette-multicast'.padEnd(MAX_SOCKET_PATH_BYTES, '.')}`
-export const START_RELAY = 'run flannelette multicast, or enable its unit flannelette-multicast.service'
+export const START_RELAY = steps(
+  step('Start the multicast relay.', sh`flannelette multicast`),
+  step('Or run the relay as a service.', sh`systemctl enable --now flannelette-multicast.service`),
+)
 export const USE_A_TUNNEL =
-  'use the backend vxlan, udp or wireguard; vxlan with DirectRouting still routes pods on one link without a tunnel, as host-gw does'
+  'Use the vxlan, udp or wireguard backend. Like host-gw, vxlan with DirectRouting routes pod traffic on the same link without a tunnel.'
 const RESPONSE_TIMEOUT_MS = 10_000
 
 export interface RelayPeer {
@@ -88,6 +92,6 @@ export async function askRelay(): Promise<RelayReport | null> {
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).code === 'ECONNREFUSED') return null
     const message = `the multicast relay gives no report: ${(cause as Error).message}`
-    throw new FlanneletteError('daemon-unreachable', message, { remedy: 'restart it', cause })
+    throw new FlanneletteError('daemon-unreachable', message, { remedy: 'Restart the relay.', cause })
   }
 }

@@ -167,7 +167,7 @@ export class OwnInstance {
       if (performance.now() >= deadline) {
         const who = `another daemon on this host (pid ${holder.pid})`
         throw new FlanneletteError('device-busy', `${who} has the address ${identity.publicIp} in ${identity.store}`, {
-          remedy: 'stop it first, or give this one another address with --public-ip',
+          remedy: 'Stop the other daemon first, or give this daemon a different address with --public-ip.',
         })
       }
       await pause(IDENTITY_RETRY_MS)
@@ -238,7 +238,7 @@ function isSame(one: Identity, other: Identity): boolean {
 function refuseSharedFile(files: InstanceFiles, other: Instance): void {
   const refuse = (name: 'subnetFile' | 'dockerOptsFile' | 'apiSocket', flag: string) => {
     if (files[name] === null || files[name] !== other[name]) return
-    throw busy('device-busy', `${files[name]} is written by`, other, `give each daemon its own with ${flag}`)
+    throw busy('device-busy', `${files[name]} is written by`, other, `Give each daemon its own file with ${flag}.`)
   }
   refuse('subnetFile', '--subnet-file')
   refuse('dockerOptsFile', '--docker-opts-file')
@@ -250,12 +250,12 @@ function refuseSharedResource({ devices, networks, tunnel }: NetworkResources, o
   if (resources === null) return
   const device = devices.find((name) => resources.devices.includes(name))
   if (device !== undefined) {
-    throw busy('device-busy', `${device} is the device of`, other, 'give each network its own Backend.VNI')
+    throw busy('device-busy', `${device} is used by`, other, 'Give each network its own Backend.VNI.')
   }
   const shared = sharedAddress(tunnel, resources.tunnel)
   if (shared !== null) {
-    const what = `UDP ${shared} is the port of`
-    throw busy('port-busy', what, other, 'give each network its own Backend.Port')
+    const what = `UDP ${shared} is used by`
+    throw busy('port-busy', what, other, 'Give each network its own Backend.Port.')
   }
   for (const text of networks) {
     const network = parseIpPrefix(text)
@@ -264,10 +264,10 @@ function refuseSharedResource({ devices, networks, tunnel }: NetworkResources, o
       .find((prefix) => prefix !== null && network !== null && overlaps(prefix, network))
     if (hit == null) continue
     const isSameNetwork = formatPrefix(hit) === text
-    const what = `the pod network ${text} ${isSameNetwork ? 'is that of' : `overlaps ${formatPrefix(hit)} of`}`
+    const what = `the pod network ${text} ${isSameNetwork ? 'is used by' : `overlaps ${formatPrefix(hit)} of`}`
     const remedy = isSameNetwork
-      ? 'a host needs one daemon for a network: stop one of them'
-      : 'give each network its own range'
+      ? 'Stop one of the two daemons. A host needs only one daemon for each network.'
+      : 'Give each network its own range.'
     throw busy('network-overlap', what, other, remedy)
   }
 }
@@ -281,6 +281,6 @@ function sharedAddress(one: NetworkResources['tunnel'], other: NetworkResources[
 }
 
 function busy(code: 'device-busy' | 'port-busy' | 'network-overlap', what: string, other: Instance, remedy: Remedy) {
-  const who = `another daemon of this host (pid ${other.pid}, --state-dir ${shellWord(other.stateDirectory)})`
+  const who = `another daemon on this host (pid ${other.pid}, --state-dir ${shellWord(other.stateDirectory)})`
   return new FlanneletteError(code, `${what} ${who}`, { remedy })
 }

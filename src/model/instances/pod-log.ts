@@ -2,6 +2,7 @@
 // do not.
 import { statSync } from 'node:fs'
 import { join } from 'node:path'
+import { withRemedy } from '../../base/errors.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
 import { orNull } from '../../base/or-null.ts'
 import { readFileEnd } from '../../base/own-file.ts'
@@ -93,5 +94,5 @@ function errorIn(line: string): LoggedError | null {
   if (plain !== undefined) return { program: 'flannelette', text: plain }
   const { level, msg, remedy } = parseJsonObject(line) ?? {}
   if (level !== 'fatal' || typeof msg !== 'string') return null
-  return { program: 'flannelette', text: typeof remedy === 'string' ? `${msg}; ${remedy}` : msg }
+  return { program: 'flannelette', text: typeof remedy === 'string' ? withRemedy(msg, remedy) : msg }
 }

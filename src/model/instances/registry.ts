@@ -232,7 +232,7 @@ export async function selectDaemon(
     some.map(({ stateDirectory }) => `--state-dir ${shellWord(stateDirectory)}`)
   if (selected === undefined && running.length > 1 && !existsSync(usual)) {
     throw new FlanneletteError('usage', `${running.length} daemons run on this host`, {
-      remedy: `select one with ${flagsOf(running).join(', or ')}`,
+      remedy: `Select a daemon with ${flagsOf(running).join(', or ')}.`,
     })
   }
   const others = flagsOf(running.filter((instance) => instance !== selected))

@@ -47,7 +47,8 @@ export async function findStatus(location: StatusLocation): Promise<StatusFound>
     const last = readLast()
     if (last !== null) return { isLive: false, status: last }
     const message = `no daemon answers at ${socket}`
-    const remedy = 'start it (flannelette init, join or run), or give its directory with --state-dir'
+    const remedy =
+      'Start the daemon with the init, join or run command. If it is already running with a different state directory, pass --state-dir.'
     throw new FlanneletteError('daemon-unreachable', message, { remedy, retryable: true, cause: error })
   }
 }

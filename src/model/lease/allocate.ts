@@ -15,6 +15,7 @@ import {
 } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
+import { placeholder, sh } from '../../base/remedy.ts'
 import type { NetworkConfig } from '../../config/network-config.ts'
 import { withNetworkSet } from '../../config/network-set-remedy.ts'
 import type { SubnetRange } from '../../config/subnet-range.ts'
@@ -122,11 +123,11 @@ function findReserved(reserved: Lease, network: NetworkRanges, leases: readonly 
   const what = `the reserved lease ${subnetsInWords(reserved)}`
   const found = leases.find((lease) => hasKey(lease, leaseKey(reserved)) && lease.revision === reserved.revision)
   if (found === undefined) {
-    const remedy = 'the daemon tries again'
+    const remedy = 'The daemon tries again.'
     throw new FlanneletteError('lease-conflict', `${what} was changed meanwhile`, { remedy, retryable: true })
   }
   if (fitsNetwork(network, found)) return found
-  const remedy = 'undo the change of the network config, or remove this host and invite it again'
+  const remedy = 'Undo the change of the network config, or remove this host and invite it again.'
   throw new FlanneletteError('config-invalid', `${what} does not fit the network config`, { remedy })
 }
 
@@ -224,6 +225,9 @@ function outOfSubnets(range: FamilyRange, leases: readonly Lease[], blockedCount
   const unreadable = blockedCount === 0 ? '' : `, ${blockedCount} more that cannot be read`
   const message = `out of subnets: all /${subnetLength} of ${bounds} are taken (${leases.length} leases${unreadable}, ${soonest})`
   const network = familyOf(subnetMin) === 'ipv4' ? 'Network' : 'IPv6Network'
-  const remedy = withNetworkSet(`remove leases of dead nodes, or enlarge ${network}`, `${network}=CIDR`)
+  const remedy = withNetworkSet(
+    `Remove the leases of dead nodes, or enlarge ${network}.`,
+    sh`${network}=${placeholder('CIDR')}`,
+  )
   return new FlanneletteError('out-of-subnets', message, { remedy, retryable: true })
 }

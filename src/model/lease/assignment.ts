@@ -38,7 +38,7 @@ export function assignedSubnets(config: NetworkConfig, { nodeName, subnets }: Om
     const subnet = subnets.find(({ address }) => familyOf(address) === family)
     if (subnet === undefined) {
       const version = family === 'ipv4' ? 'IPv4' : 'IPv6'
-      const remedy = `add ${formatPrefix(network)} to --cluster-cidr of kube-controller-manager and create the Node again, or set Enable${version} to false`
+      const remedy = `Add ${formatPrefix(network)} to --cluster-cidr of kube-controller-manager, and recreate the Node. Or set Enable${version} to false.`
       throw new FlanneletteError('config-invalid', `the Node ${nodeName} has no ${version} podCIDR`, { remedy })
     }
     refuseSubnetOutside(config, subnet, nodeName)
@@ -56,7 +56,7 @@ export function refuseSubnetOutside(config: NetworkConfig, subnet: Prefix, nodeN
   const key = family === 'ipv4' ? 'Network' : 'IPv6Network'
   const message = `the podCIDR ${formatPrefix(subnet)} of the Node ${nodeName} lies outside ${key} ${formatPrefix(network)}`
   throw new FlanneletteError('config-invalid', message, {
-    remedy: `set ${key} to --cluster-cidr of kube-controller-manager`,
+    remedy: `Set ${key} in the network config to the --cluster-cidr of kube-controller-manager.`,
   })
 }
 

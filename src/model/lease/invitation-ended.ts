@@ -1,12 +1,16 @@
 // The refusal of a store that no longer knows the login of an invited host.
 import { FlanneletteError } from '../../base/errors.ts'
+import { sh, step, steps } from '../../base/remedy.ts'
 
 export class InvitationEndedError extends FlanneletteError {
   /** The name with which the host was invited. */
   readonly hostName: string
 
   constructor(hostName: string, cause: unknown) {
-    const remedy = 'run flannelette leave, or join with a new invitation'
+    const remedy = steps(
+      'To stay in the network, join again with a new invitation.',
+      step('Or take this host out of the network.', sh`flannelette leave`),
+    )
     super('store-refused', `etcd no longer accepts the invitation of ${hostName}`, { remedy, cause })
     this.name = 'InvitationEndedError'
     this.hostName = hostName

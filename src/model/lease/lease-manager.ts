@@ -463,7 +463,7 @@ export class LeaseManager {
     }
     this.#apply({ type: 'renewal-due', atMs: now })
     const remedy =
-      'the daemon writes it within 30 s; check for a second daemon with the name or the address of this node'
+      'The daemon writes the lease again within 30 s. Check whether a second daemon uses the name or address of this node.'
     this.#unpublished = new FlanneletteError('lease-conflict', 'another program has changed it again', { remedy })
   }
 

@@ -6,6 +6,7 @@ import type { Prefix, UnderlayAddress } from '../../../dataplane/index.ts'
 import type { Clock } from '../../base/clock.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import type { Log } from '../../base/log.ts'
+import type { Remedy } from '../../base/remedy.ts'
 import type { RestoredConfig } from '../../config/encryption.ts'
 import type { NetworkConfig } from '../../config/network-config.ts'
 import type { Assignment } from './assignment.ts'
@@ -185,7 +186,7 @@ export function withDeadline<T>(
   call: Promise<T>,
   storeName: string,
   limitMs = STORE_DEADLINE_MS,
-  remedy = 'check that it is running',
+  remedy: Remedy = 'Check that the store is running.',
 ): Promise<T> {
   return new Promise((resolve, reject) => {
     const timer = clock.after(limitMs, () => {

@@ -204,12 +204,12 @@ function isEarlierLease(seen: Lease, own: Lease, isReturning: boolean): boolean 
 function ownerChanged(own: Lease, seen: Lease): FlanneletteError {
   const owner = `${holderOf(seen)} (revision ${seen.revision})`
   const message = `own lease ${nameOf(own)} was lost (owner changed): it belongs to ${owner} now`
-  return new FlanneletteError('lease-conflict', message, { remedy: 'start again to get another subnet' })
+  return new FlanneletteError('lease-conflict', message, { remedy: 'Start the daemon again to get a new subnet.' })
 }
 
 function duplicate(own: Lease, seen: Lease): FlanneletteError {
   const address = identityInWords(own.attributes)
   const message = `another host, or a second daemon here, uses our public address ${address}: it wrote lease ${nameOf(own)} (revision ${seen.revision})`
-  const remedy = 'give each host its own address with --iface or --public-ip'
+  const remedy = 'Give each host its own address with --iface or --public-ip.'
   return new FlanneletteError('lease-conflict', message, { remedy })
 }

@@ -2,8 +2,7 @@
 // docs/containers.md#names-across-hosts has its rules.
 
 import { containsAddress, parseIpAddress, parseIpPrefix } from '../../../dataplane/index.ts'
-import type { Remedy } from '../../base/remedy.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { FIRST_HOST, placeholder, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { namedFew, sanitize } from '../../base/text.ts'
 import type { DaemonStatus } from '../status/daemon-status.ts'
 import { backendOf } from '../status/status-backend.ts'
@@ -103,8 +102,15 @@ function planDomains(nodes: readonly NamedNode[], { domains, refused }: NamePlan
     const nodesText = namedFew(rivals.map(({ address }) => address))
     const outcome = entitled.length === 1 ? `only to the invited one, ${entitled[0]!.address}` : 'to none of them'
     refused.push({
-      message: `the nodes ${nodesText} have the same name, so on other hosts ${domain} leads ${outcome}`,
-      remedy: 'rename one host and restart flannelette there, or remove one that is gone with flannelette remove-node',
+      message: `the nodes ${nodesText} have the same name, so on other hosts ${domain} resolves ${outcome}`,
+      remedy: steps(
+        'Rename one of the hosts, and restart flannelette on it.',
+        step(
+          'Or, if one of them is gone for good, remove it.',
+          sh`flannelette remove-node ${placeholder('ADDRESS')}`,
+          FIRST_HOST,
+        ),
+      ),
     })
   }
 }
@@ -120,16 +126,22 @@ function refusalOfContainer(
     const lender = members.find((member) => member.id === sharesNetworkOf || member.name === sharesNetworkOf)
     if (lender === undefined) return null
     const message = `${subject} has no name, because it shares the network of another container`
-    return { message, remedy: `use a name of ${sanitize(lender.name)}` }
+    return { message, remedy: `Use a name of ${sanitize(lender.name)}.` }
   }
   if (addresses.length > 0 && !addresses.some(isOwnAddress)) {
     const message = `${subject} has no name, because its address ${sanitize(addresses[0]!)} is not in a subnet of this node`
-    return { message, remedy: 'create the network again; flannelette doctor has the commands' }
+    return {
+      message,
+      remedy: step('Recreate the container network. Ask doctor for the commands.', sh`flannelette doctor`),
+    }
   }
   const unusable = (service === null ? [name] : [name, service, project!]).find((part) => dnsLabel(part) === null)
   if (unusable === undefined) return null
-  const message = `${subject} lacks its name with "${sanitize(unusable)}", because that is not one DNS label`
-  return { message, remedy: 'rename it: begin with a letter or digit, and use at most 63 of those, - and _' }
+  const message = `${subject} is missing a name, because "${sanitize(unusable)}" is not a DNS label`
+  return {
+    message,
+    remedy: 'Rename it. Use up to 63 letters, digits, hyphens or underscores, and begin with a letter or digit.',
+  }
 }
 
 type Groups = ReadonlyMap<string, readonly Container[]>
@@ -162,26 +174,29 @@ function chooseHolders({ label, host, named, replicas, owner }: Claims): {
   refusal?: Refusal
 } {
   const name = `${label}.${host}.internal`
-  const useLongName = `use SERVICE.PROJECT.${host}.internal`
+  const longName = `SERVICE.PROJECT.${host}.internal`
   const listed = (containers: readonly Container[]) =>
     namedFew([...new Set(containers.map((each) => sanitize(each.name)))])
   const isOwnerPresent = owner !== undefined && projectsOf(replicas).includes(owner)
   const takesFromOwner = isOwnerPresent && projectsOf(named).some((project) => project !== owner)
   const services = new Set(replicas.map(({ project, service }) => JSON.stringify([project, service])))
   if (named.length > 1 || takesFromOwner || (named.length === 0 && services.size > 1)) {
-    const message = `${name} is not served, because it fits the containers ${listed([...named, ...replicas])}`
-    return { holders: [], refusal: { message, remedy: `${useLongName}, or give them different names` } }
+    const message = `${name} is not served, because it matches the containers ${listed([...named, ...replicas])}`
+    return { holders: [], refusal: { message, remedy: `Use ${longName}, or give the containers different names.` } }
   }
   if (named.length === 1) {
     const displaced = replicas.filter((replica) => replica !== named[0])
     if (displaced.length === 0) return { holders: named }
-    const message = `${name} is the name of a container, and does not lead to the service of ${listed(displaced)}`
-    return { holders: named, refusal: { message, remedy: `for the service, ${useLongName}` } }
+    const message = `${name} is the name of a container, so it does not resolve to the service of ${listed(displaced)}`
+    return { holders: named, refusal: { message, remedy: `To reach the service, use ${longName}.` } }
   }
   if (owner === undefined || isOwnerPresent) return { holders: replicas }
-  const message = `${name} is not served, because it has belonged to ${sanitize(owner)}`
-  const release = shellCommand('rm', `${OWNERS_DIRECTORY}/${label}`)
-  return { holders: [], refusal: { message, remedy: `if no client uses it in that sense, run: ${release}` } }
+  const message = `${name} is not served, because it used to belong to ${sanitize(owner)}`
+  const release = sh`rm ${`${OWNERS_DIRECTORY}/${label}`}`
+  return {
+    holders: [],
+    refusal: { message, remedy: step('If no client still expects the previous owner, release the name.', release) },
+  }
 }
 
 function longNameOf({ service, project }: Container): string | null {

@@ -72,7 +72,7 @@ function checked(variables: Variables, name: string, isValid: (value: string) =>
   if (value !== undefined && isValid(value)) return value
   const problem = value === undefined ? `contains no ${name}` : `has an unreadable ${name}: "${sanitize(value)}"`
   throw new FlanneletteError('config-missing', `the subnet file ${problem}`, {
-    remedy: 'let the daemon write it again',
+    remedy: 'Start the daemon, so that it writes the file again.',
   })
 }
 

@@ -108,7 +108,10 @@ export class StateDirectory {
       makeDirectory(this.path)
     } catch (error) {
       const message = `state directory ${this.path} cannot be created: ${(error as Error).message}`
-      throw new FlanneletteError('usage', message, { remedy: 'choose another with --state-dir', cause: error })
+      throw new FlanneletteError('usage', message, {
+        remedy: 'Choose a different directory with --state-dir.',
+        cause: error,
+      })
     }
   }
 
@@ -139,7 +142,9 @@ export class StateDirectory {
     const fd = await openLockedWithDirectory(`${this.path}/lock`, CLAIM_TIMEOUT_MS)
     if (fd !== null) return fd
     const message = `another daemon runs with state directory ${this.path}`
-    throw new FlanneletteError('device-busy', message, { remedy: 'stop it first, or choose another with --state-dir' })
+    throw new FlanneletteError('device-busy', message, {
+      remedy: 'Stop the other daemon first, or choose a different directory with --state-dir.',
+    })
   }
 
   /** The MAC of the tunnel device over that family; call `readLease` first, whose store it belongs to. */
@@ -292,7 +297,10 @@ export function warnIfNewer(path: string, text: () => string, log: Log): boolean
   const { Version } = orNull(() => parseJsonObject(text())) ?? {}
   if (typeof Version !== 'number' || Version <= STATE_VERSION) return false
   const problem = `${path} has version ${Version}, and this flannelette reads up to ${STATE_VERSION}`
-  log.warn('state-newer', `${problem}: the file is neither used nor replaced; upgrade again, or delete it and restart`)
+  log.warn(
+    'state-newer',
+    `${problem}: the file is neither used nor replaced. Upgrade flannelette again, or delete the file and restart the daemon.`,
+  )
   return true
 }
 

@@ -71,7 +71,7 @@ export function isCurrentSubnetText(text: string, file: SubnetFile, options = cu
 
 /** Returns the error for a file that a flag names and that cannot be written. */
 export function unwritable(path: string, flag: string, why: string, cause?: unknown): FlanneletteError {
-  const remedy = `choose another with ${flag}`
+  const remedy = `Choose a different path with ${flag}.`
   return new FlanneletteError('usage', `${path} cannot be written: ${why}`, { remedy, cause })
 }
 

@@ -3,5 +3,5 @@
 /** Returns the sentence for a store's name; `null` for a store that machines share. */
 export function localStoreNote(storeName: string): string | null {
   if (!storeName.startsWith('file:')) return null
-  return 'a directory serves one machine; for several, use --etcd-endpoints or --kube-subnet-mgr'
+  return 'a file store works on one machine only; for several machines, use --etcd-endpoints or --kube-subnet-mgr'
 }

@@ -43,5 +43,8 @@ export function nodeNamed<T extends NamedNode>(word: string, nodes: readonly T[]
   const addresses = [...new Set(found.map(({ publicIp }) => publicIp))]
   if (addresses.length <= 1) return found[0]
   const listed = addresses.slice(0, MAX_LISTED).join(', ') + (addresses.length > MAX_LISTED ? ', …' : '')
-  throw usageError(`${addresses.length} nodes have the name "${sanitize(word)}"`, `give the address of one: ${listed}`)
+  throw usageError(
+    `${addresses.length} nodes have the name "${sanitize(word)}"`,
+    `Use the node's address instead: ${listed}.`,
+  )
 }

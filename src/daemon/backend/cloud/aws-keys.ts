@@ -46,15 +46,23 @@ export function chooseKeySource(options: CloudClientOptions, metadata: Ec2Metada
   if (keys !== null) {
     return {
       holder: 'the owner of AWS_ACCESS_KEY_ID',
-      remedy: 'restart the daemon with valid keys',
+      remedy: 'If the clock is right, restart the daemon with valid keys.',
       issue: async () => ({ value: keys, lifetimeMs: Number.POSITIVE_INFINITY }),
     }
   }
   const url = containerEndpoint(options.environment)
   if (url !== null) {
-    return { holder: "the container's role", remedy: 'the role', issue: () => keysOfContainer(url, options) }
+    return {
+      holder: "the container's role",
+      remedy: 'If the clock is right, check the role.',
+      issue: () => keysOfContainer(url, options),
+    }
   }
-  return { holder: "the instance's role", remedy: 'the role', issue: () => keysOfInstance(metadata, options.clock) }
+  return {
+    holder: "the instance's role",
+    remedy: 'If the clock is right, check the role.',
+    issue: () => keysOfInstance(metadata, options.clock),
+  }
 }
 
 function keysInEnvironment(environment: NodeJS.ProcessEnv): AwsKeys | null {
@@ -64,7 +72,7 @@ function keysInEnvironment(environment: NodeJS.ProcessEnv): AwsKeys | null {
   if (accessKeyId === null || secretAccessKey === null) {
     throw usageError(
       'only one of the variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY is set',
-      "set both, or neither to use the instance's role",
+      "Set both variables, or unset both to use the instance's role.",
     )
   }
   return { accessKeyId, secretAccessKey, sessionToken: variableOf(environment, 'AWS_SESSION_TOKEN') ?? '' }
@@ -76,14 +84,17 @@ function containerEndpoint(environment: NodeJS.ProcessEnv): URL | null {
   if (path !== null) {
     // Any other first character would continue the name of the host.
     if (path.startsWith('/')) return new URL(`http://${ECS_AGENT}${path}`)
-    throw usageError(`the variable ${RELATIVE_URI} holds no path`, 'start it with a slash, or unset it')
+    throw usageError(
+      `the variable ${RELATIVE_URI} holds no path`,
+      'Begin the value with a slash, or unset the variable.',
+    )
   }
   const text = variableOf(environment, FULL_URI)
   if (text === null) return null
   if (URL.canParse(text) && mayGetToken(new URL(text))) return new URL(text)
   throw usageError(
     `the variable ${FULL_URI} names no allowed endpoint`,
-    `use https, or http with 127.0.0.0/8, ${PLAIN_HOSTS.join(', ')}; leave user and password out`,
+    `Use an https URL without user or password. Plain http is allowed only for 127.0.0.0/8, ${PLAIN_HOSTS.join(', ')}.`,
   )
 }
 
@@ -103,7 +114,7 @@ async function keysOfContainer(url: URL, options: CloudClientOptions): Promise<I
   const issued = status === 200 ? readKeyDocument(body, options.clock) : null
   if (issued !== null) return issued
   // The body is left out, because it may quote the token.
-  const remedy = `check the role of the pod's service account or of the task, and ${TOKEN_FILE} or ${TOKEN}`
+  const remedy = `Check the role of the pod's service account or of the task. Also check ${TOKEN_FILE} or ${TOKEN}.`
   throw unusableCredentials(`${service.name} gives no keys (HTTP status ${status})`, remedy)
 }
 
@@ -113,7 +124,7 @@ function authorizationToken(environment: NodeJS.ProcessEnv): string | null {
   const token = path === null ? variableOf(environment, TOKEN) : readTokenFile(path)
   if (token === null || /^[\x20-\x7e]*$/.test(token)) return token
   const cause = `the token of ${path === null ? TOKEN : TOKEN_FILE} is not one line of ASCII`
-  throw unusableCredentials(cause, 'give the token alone')
+  throw unusableCredentials(cause, 'Remove everything but the token.')
 }
 
 function readTokenFile(path: string): string {
@@ -121,7 +132,7 @@ function readTokenFile(path: string): string {
     return readTextFile(path, 'secret').trim()
   } catch (error) {
     const cause = `the file of ${TOKEN_FILE} cannot be read: ${sanitize(fileProblem(error), 300)}`
-    throw unusableCredentials(cause, 'mount the file into the container, or correct the variable')
+    throw unusableCredentials(cause, 'Mount the file into the container, or correct the variable.')
   }
 }
 
@@ -131,7 +142,7 @@ async function keysOfInstance(metadata: Ec2Metadata, clock: Clock): Promise<Issu
   if (issued !== null) return issued
   throw unusableCredentials(
     document === null ? 'the instance has no IAM role' : "the instance's role has no keys",
-    'attach an instance profile to the instance, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY',
+    'Attach an instance profile to the instance, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.',
   )
 }
 

@@ -7,6 +7,7 @@ import { delay, type Timer } from '../../../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
 import { memoizeLast } from '../../../base/memoize.ts'
 import { type CheckResult, Reconciler } from '../../../base/reconciler.ts'
+import { sh, step } from '../../../base/remedy.ts'
 import type { CloudBackend } from '../../../config/backend-config.ts'
 import type { Lease } from '../../../model/lease/lease.ts'
 import { ConditionLog } from '../../../model/status/condition-log.ts'
@@ -235,7 +236,7 @@ export class CloudRoutes implements Backend {
       await Promise.all(removals.map(({ run }) => run()))
       if (removals.length > 0) log.info('cloud-route-removed', `removed ${route}`)
     } catch (error) {
-      const remedy = 'then run: flannelette cleanup'
+      const remedy = step('Fix that error, then remove the route.', sh`flannelette cleanup`)
       throw new FlanneletteError('cloud-failed', `cannot remove ${route}: ${inOneLine(error)}`, { remedy })
     }
   }

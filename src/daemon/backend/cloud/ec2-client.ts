@@ -5,7 +5,7 @@ import aws4 from 'aws4'
 import { formatPrefix, type Ipv4Prefix, parsePrefix } from '../../../../dataplane/index.ts'
 import { isJsonObject, type JsonObject } from '../../../base/json-object.ts'
 import { orNull } from '../../../base/or-null.ts'
-import { prefixed } from '../../../base/remedy.ts'
+import { steps } from '../../../base/remedy.ts'
 import { sanitize } from '../../../base/text.ts'
 import { condition } from '../../../model/status/conditions.ts'
 import { type AwsKeys, chooseKeySource, type KeySource } from './aws-keys.ts'
@@ -207,7 +207,7 @@ export class Ec2Client implements CloudClient {
     if (UNAUTHENTICATED.includes(code)) {
       // The cloud's own words are left out: they may quote the signed request.
       const cause = `EC2 answers ${code} to the keys of ${holder}`
-      return unusableCredentials(cause, prefixed("check this host's clock, and ", this.#keySource.remedy))
+      return unusableCredentials(cause, steps("Check this host's clock.", this.#keySource.remedy))
     }
     const cause = quoteCloud(`${code}: ${textAt(error, 'Message')}`, secrets)
     if (code === 'RouteLimitExceeded') {

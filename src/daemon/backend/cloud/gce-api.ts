@@ -121,11 +121,11 @@ export class GceApi {
     if (status === 401) {
       return unusableCredentials(
         'the API refuses the access token',
-        "check that the instance's service account is enabled",
+        "Check that the instance's service account is enabled.",
       )
     }
     if (kind === 'insufficientpermissions') {
-      return unusableCredentials('the access token lacks a scope', 'give the instance the access scope compute-rw')
+      return unusableCredentials('the access token lacks a scope', 'Give the instance the access scope compute-rw.')
     }
     // A call may need several permissions, and only the explanation names the missing one.
     const named = /'(compute\.[\w.]{1,80})' permission/.exec(text)?.[1]
@@ -142,7 +142,10 @@ export class GceApi {
   async #issueToken(): Promise<IssuedCredentials<string>> {
     const response = await this.#readMetadata('instance/service-accounts/default/token')
     if (response === null) {
-      throw unusableCredentials('the instance has no service account', 'attach one, with the access scope compute-rw')
+      throw unusableCredentials(
+        'the instance has no service account',
+        'Attach a service account with the access scope compute-rw.',
+      )
     }
     const document = parseJsonObject(response)
     const value = textAt(document, 'access_token')

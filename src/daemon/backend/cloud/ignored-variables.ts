@@ -13,7 +13,7 @@ interface UnsupportedFeature {
 }
 
 const OTHER_AWS_KEYS =
-  'use EKS Pod Identity, the role of the task or of the instance, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY'
+  'Use EKS Pod Identity, the role of the task or of the instance, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.'
 
 const UNSUPPORTED: Readonly<Record<CloudBackend['type'], readonly UnsupportedFeature[]>> = {
   'aws-vpc': [
@@ -30,15 +30,19 @@ const UNSUPPORTED: Readonly<Record<CloudBackend['type'], readonly UnsupportedFea
     {
       variables: ['AWS_USE_FIPS_ENDPOINT', 'AWS_USE_DUALSTACK_ENDPOINT'],
       feature: 'variants of endpoints',
-      remedy: 'name the endpoint in AWS_ENDPOINT_URL_EC2',
+      remedy: "Set AWS_ENDPOINT_URL_EC2 to the endpoint's URL.",
     },
-    { variables: ['AWS_CA_BUNDLE'], feature: 'bundles of CAs', remedy: 'name the file in NODE_EXTRA_CA_CERTS' },
+    {
+      variables: ['AWS_CA_BUNDLE'],
+      feature: 'CA bundles',
+      remedy: 'Set NODE_EXTRA_CA_CERTS to the path of the bundle.',
+    },
   ],
   gce: [
     {
       variables: ['GOOGLE_APPLICATION_CREDENTIALS'],
       feature: 'credential files',
-      remedy: "grant the permissions to the instance's service account",
+      remedy: "Grant the permissions to the instance's service account.",
     },
   ],
 }

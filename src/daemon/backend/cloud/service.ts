@@ -22,15 +22,15 @@ export const METADATA_ADDRESS = '169.254.169.254'
 const KINDS = {
   api: {
     timeoutMs: 20_000,
-    remedy: 'check the route to it, its name and the firewall; the daemon uses no proxy',
+    remedy: 'Check DNS, the route to the API and the firewall. The daemon does not use a proxy.',
   },
   metadata: {
     timeoutMs: 3000,
-    remedy: 'check that this host is an instance of that cloud, with its metadata service enabled',
+    remedy: 'Check that this host is an instance of that cloud, with its metadata service enabled.',
   },
   container: {
     timeoutMs: 3000,
-    remedy: 'check that the agent of EKS Pod Identity or of ECS runs on this host',
+    remedy: 'Check that the EKS Pod Identity agent or the ECS agent is running on this host.',
   },
 } as const
 
@@ -113,7 +113,7 @@ export class CloudService {
 
   /** The error for a response in which the service reports a fault of its own: the path to it works. */
   fault(cause: string): CloudError {
-    return this.failure(cause, "the daemon tries again by itself; if this lasts, read the cloud's status page")
+    return this.failure(cause, "The daemon tries again by itself. If this continues, check the cloud's status page.")
   }
 
   /** The error for an HTTP status that comes without an explanation. */
@@ -168,7 +168,7 @@ export function endpointIn(environment: NodeJS.ProcessEnv, name: string, scheme 
   const text = `${scheme}${value}`.replace(/\/?$/, '/')
   if (/^https?:\/\/[^/?#@]*[^/?#@:]\/[^?#]*$/.test(text) && URL.canParse(text)) return new URL(text)
   const form = scheme === '' ? 'http://HOST[:PORT] or https://HOST[:PORT]' : 'HOST[:PORT]'
-  throw usageError(`the variable ${name} names no endpoint`, `write it as ${form}, or unset it`)
+  throw usageError(`the variable ${name} names no endpoint`, `Use the form ${form}, or unset the variable.`)
 }
 
 /** Returns a cloud's explanation of an error as a clause, without the credentials of the call, which it may quote. */

@@ -110,13 +110,13 @@ export class ExtensionBackend implements Backend {
     const { output, failure, isTruncated } = await this.#execute(name, variables, '\n')
     if (failure === null && isTruncated && name === 'preStartup') {
       throw new FlanneletteError('host-command', `Backend.${COMMAND_KEYS[name]} wrote more than 64 KiB`, {
-        remedy: 'its output is part of the lease, and useless when truncated: reduce the output',
+        remedy: 'Make the command print less. Its output becomes part of the lease, so it cannot be truncated.',
       })
     }
     if (failure === null) return output
     const printed = output === '' ? '' : `: ${clipped(output)}`
     throw new FlanneletteError('host-command', `Backend.${COMMAND_KEYS[name]} failed (${failure})${printed}`, {
-      remedy: 'correct the command in the network config; it is run without a shell unless Backend.Shell is true',
+      remedy: 'Correct the command in the network config. It runs without a shell unless Backend.Shell is true.',
     })
   }
 

@@ -5,8 +5,7 @@ import { once } from 'node:events'
 import { formatAddress, formatMac } from '../../../../dataplane/index.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
 import { IP_FAMILIES } from '../../../base/ip-family.ts'
-import { step } from '../../../base/remedy.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
+import { sh, step, steps } from '../../../base/remedy.ts'
 import { ENCAPSULATIONS, type Encapsulation } from '../../../config/encapsulations.ts'
 import { overheadBytes } from '../../../config/mtu.ts'
 import type { InNamespace } from '../../../host/command.ts'
@@ -61,7 +60,7 @@ export function requireKernelTunnel({ encapsulation }: VtepPlan): TunnelLink {
   const link = LINKS[encapsulation]
   if (link !== null) return link
   throw new FlanneletteError('config-invalid', `the kernel has no tunnel for the ${encapsulation} backend`, {
-    remedy: 'use --dataplane userspace, or the vxlan backend',
+    remedy: 'Use --dataplane userspace, or switch to the vxlan backend.',
   })
 }
 
@@ -159,7 +158,7 @@ export async function tryPortInBothFamilies(port: number): Promise<void> {
 
 function portBusy(local: Pick<VtepPlan, 'port'>, cause: unknown): FlanneletteError {
   return new FlanneletteError('port-busy', `UDP port ${local.port} is in use by another program`, {
-    remedy: `find it with: ${shellCommand('ss', '-lunp', `sport = :${local.port}`)}`,
+    remedy: step('Find the program that holds the port.', sh`ss -lunp ${`sport = :${local.port}`}`),
     cause,
   })
 }
@@ -246,12 +245,15 @@ export function explainDeviceFailure(error: unknown, local: VtepPlan): unknown {
   if (/Address already in use/.test(error.message)) return portBusy(local, error)
   const linkKind = ENCAPSULATIONS[local.encapsulation].linkKind ?? local.encapsulation
   if (/VXLAN device with the specified VNI already exists|File exists/.test(error.message)) {
-    const remedy = `find it with: ${shellCommand('ip', '-d', 'link', 'show', 'type', linkKind)}`
+    const remedy = step('Find the other device.', sh`ip -d link show type ${linkKind}`)
     return new FlanneletteError('device-foreign', requireKernelTunnel(local).duplicate(local), { remedy, cause: error })
   }
   if (/Unknown device type|Operation not supported/i.test(error.message)) {
     return new FlanneletteError('host-command', `this kernel has no ${linkKind} device`, {
-      remedy: `load it with \`${shellCommand('modprobe', linkKind)}\`, or use --dataplane userspace, which needs none`,
+      remedy: steps(
+        step('Load the kernel module.', sh`modprobe ${linkKind}`),
+        'Or use --dataplane userspace, which does not need the module.',
+      ),
       cause: error,
     })
   }

@@ -8,9 +8,9 @@ import { formatPrefix, type OperatorSettings } from '../../../../dataplane/index
 import { errno, readDeviceMtu, type TunFailure } from '../../../../dataplane/linux.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
 import type { Log } from '../../../base/log.ts'
-import { step } from '../../../base/remedy.ts'
+import { sh, step, steps } from '../../../base/remedy.ts'
 import type { SharedDescriptors } from '../../../base/shared-descriptors.ts'
-import { linkOperand, shellCommand } from '../../../base/shell-command.ts'
+import { linkOperand } from '../../../base/shell-command.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import { deviceColumns } from '../../../host/interface.ts'
 import { batch, type LinkInfo, readLink, showJson } from '../../../host/ip.ts'
@@ -114,13 +114,16 @@ function tunError(name: string, failure: TunFailure): FlanneletteError {
   if (failure.step === 'open' && (failure.errno === errno.EACCES || failure.errno === errno.EPERM)) {
     return new FlanneletteError('not-permitted', `/dev/net/tun may not be opened (errno ${failure.errno})`, {
       remedy:
-        'run as root, and give a container the device: --device /dev/net/tun --cap-add NET_ADMIN; a pod may need privileged: true',
+        'Run as root. Start a container with --device /dev/net/tun --cap-add NET_ADMIN. A pod may need privileged: true.',
     })
   }
   if (failure.step === 'open') {
     return new FlanneletteError('tun-unavailable', `/dev/net/tun cannot be opened (errno ${failure.errno})`, {
-      remedy:
-        'load the module with "modprobe tun", or make the node with "mkdir -p /dev/net && mknod /dev/net/tun c 10 200"; a kernel without CONFIG_TUN can use the backend host-gw',
+      remedy: steps(
+        step('Load the kernel module.', sh`modprobe tun`),
+        step('If the device file is missing, create it.', sh`mkdir -p /dev/net && mknod /dev/net/tun c 10 200`),
+        'If the kernel was built without CONFIG_TUN, use the host-gw backend.',
+      ),
     })
   }
   if (failure.errno === errno.EBUSY) return deviceBusy(name)
@@ -129,7 +132,7 @@ function tunError(name: string, failure: TunFailure): FlanneletteError {
     'tun-unavailable',
     `${name} cannot be created (${failure.step}, errno ${failure.errno})`,
     {
-      remedy: `remove a left-over device with "${shellCommand('ip', 'link', 'delete', ...linkOperand(name))}"`,
+      remedy: step('If a device with this name is left over, delete it.', sh`ip link delete ${linkOperand(name)}`),
     },
   )
 }
@@ -138,7 +141,7 @@ function tunError(name: string, failure: TunFailure): FlanneletteError {
 export function refuseGroupPolicy({ groupPolicy }: Pick<VtepPlan, 'groupPolicy'>): void {
   if (groupPolicy !== true) return
   throw new FlanneletteError('config-invalid', 'Backend.GBP is true, and only the kernel sees the marks of packets', {
-    remedy: 'use --dataplane kernel on every node, or set GBP to false on all',
+    remedy: 'Use --dataplane kernel on every node, or set Backend.GBP to false for all nodes.',
   })
 }
 
@@ -169,9 +172,13 @@ export async function findOwnVtep(
     return ifname !== deviceName && taken === port && (local6 !== undefined) === overIpv6
   })
   if (other === undefined) return true
-  throw new FlanneletteError('port-busy', `UDP port ${port} is also that of the kernel vxlan device ${other.ifname}`, {
-    remedy: 'use --dataplane kernel, which can share it, or another Port',
-  })
+  throw new FlanneletteError(
+    'port-busy',
+    `UDP port ${port} is already used by the kernel vxlan device ${other.ifname}`,
+    {
+      remedy: 'Use --dataplane kernel, which can share the port, or choose a different Backend.Port.',
+    },
+  )
 }
 
 /**

@@ -29,8 +29,8 @@ import {
 import { FlanneletteError } from '../../../base/errors.ts'
 import type { Log } from '../../../base/log.ts'
 import { mainProgram } from '../../../base/own-program.ts'
+import { sh, step, steps } from '../../../base/remedy.ts'
 import type { SharedDescriptors } from '../../../base/shared-descriptors.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
 import { withPort } from '../../../base/text.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import type { PortRange } from '../../../host/packet.ts'
@@ -192,7 +192,7 @@ export function offerSockets(deviceName: string, current: () => OpenSockets | nu
 export function smallBufferRemedy(grantedBytes: number): string | null {
   if (grantedBytes === 0 || grantedBytes >= LEAST_RECEIVE_BUFFER) return null
   const lost = 'bursts overflow it, and are dropped as rx-queue-full'
-  return `the receive buffer has ${grantedBytes} of ${LEAST_RECEIVE_BUFFER} bytes: ${lost}; raise the sysctl net.core.rmem_max of the host to ${LEAST_RECEIVE_BUFFER}, then restart the daemon`
+  return `the receive buffer has ${grantedBytes} of ${LEAST_RECEIVE_BUFFER} bytes: ${lost}. Raise the sysctl net.core.rmem_max on the host to ${LEAST_RECEIVE_BUFFER}, then restart the daemon.`
 }
 
 /** Opens a pair for each worker where DF is set. If that fails, closes `receiving`: senders would get no ICMP errors. */
@@ -242,7 +242,7 @@ async function refuseWithoutRawSocket(): Promise<void> {
     })
   }
   throw new FlanneletteError('not-permitted', `a raw socket cannot be opened: ${failure.why}`, {
-    remedy: 'run as root or with CAP_NET_RAW, or use another --driver',
+    remedy: 'Run as root or with CAP_NET_RAW, or use a different --driver.',
   })
 }
 
@@ -250,17 +250,24 @@ function socketError(underlayAddress: UnderlayAddress, port: number, failure: nu
   const where = `UDP ${withPort(formatAddress(underlayAddress), port)}`
   if (failure === errno.EADDRINUSE) {
     return new FlanneletteError('port-busy', `${where} is in use by another program or by a kernel vxlan device`, {
-      remedy: `find it with "${shellCommand('ss', '-lunp', 'sport', '=', port)}" and "ip -d link show type vxlan", then stop or delete it`,
+      remedy: steps(
+        step('Find the program that holds the port, and stop it.', sh`ss -lunp sport = ${port}`),
+        step(
+          'If no program is shown, find the vxlan device with this port, and delete it.',
+          sh`ip -d link show type vxlan`,
+        ),
+      ),
     })
   }
   if (failure === errno.EADDRNOTAVAIL) {
     const message = `${where} cannot be bound: the address is in a VRF, or no longer on this host`
     return new FlanneletteError('interface-unsuitable', message, {
-      remedy: 'use --dataplane kernel for an interface in a VRF, or choose another one with --iface',
+      remedy:
+        'If the interface is in a VRF, use --dataplane kernel. Otherwise, choose a different interface with --iface.',
     })
   }
   return new FlanneletteError('not-permitted', `${where} cannot be opened (errno ${failure})`, {
-    remedy: 'run as root or with CAP_NET_ADMIN',
+    remedy: 'Run as root or with CAP_NET_ADMIN.',
   })
 }
 
@@ -274,7 +281,7 @@ async function openRawSockets(
 ): Promise<IpipSockets> {
   if (driver !== 'offload' && driver !== 'plain') {
     throw new FlanneletteError('driver-unavailable', `--driver ${driver} sends UDP, and the backend ipip does not`, {
-      remedy: 'leave --driver out, or use --driver plain',
+      remedy: 'Remove --driver, or use --driver plain.',
     })
   }
   const opened = await openUnderlayIpip(Number(underlayAddress), workers)
@@ -282,13 +289,20 @@ async function openRawSockets(
   const what = `a raw socket for ipip on ${formatAddress(underlayAddress)}`
   if (opened.errno === errno.EADDRNOTAVAIL) {
     const message = `${what} cannot be bound: the address is in a VRF, or no longer on this host`
-    throw new FlanneletteError('interface-unsuitable', message, { remedy: 'choose another interface with --iface' })
+    throw new FlanneletteError('interface-unsuitable', message, {
+      remedy: 'Choose a different interface with --iface.',
+    })
   }
   const message = `${what} cannot be opened (errno ${opened.errno})`
   const useKernel = 'load the module ipip and use --dataplane kernel'
   if (opened.errno === errno.EPERM || opened.errno === errno.EACCES) {
-    throw new FlanneletteError('not-permitted', message, { remedy: `run as root or with CAP_NET_RAW, or ${useKernel}` })
+    throw new FlanneletteError('not-permitted', message, {
+      remedy: `Run as root or with CAP_NET_RAW, or ${useKernel}.`,
+    })
   }
-  const remedy = opened.errno === errno.EMFILE ? 'raise the limit of open files' : useKernel
+  const remedy =
+    opened.errno === errno.EMFILE
+      ? 'Raise the limit on open files.'
+      : steps(step('Load the kernel module.', sh`modprobe ipip`), 'Then use --dataplane kernel.')
   throw new FlanneletteError('driver-unavailable', message, { remedy })
 }

@@ -1,7 +1,7 @@
 // A WireGuard device as the backend sees it, whether the kernel or a program implements it. Keys are in base64.
 import { formatPrefix, parseIpPrefix } from '../../../../dataplane/index.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
-import { step } from '../../../base/remedy.ts'
+import { sh, step, steps } from '../../../base/remedy.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
 import { evaluateOverlayDevice } from '../../../host/overlay-link.ts'
 
@@ -74,7 +74,10 @@ export interface WireguardDevice {
 export class UnsuitableProgramError extends FlanneletteError {
   constructor(program: string) {
     super('driver-unavailable', `${program} cannot serve as WireGuard: its socket does not report the private key`, {
-      remedy: "leave --wireguard-program out to use wireguard-go, or load the kernel's module: modprobe wireguard",
+      remedy: steps(
+        'Remove --wireguard-program to use wireguard-go.',
+        step("Or load the kernel's WireGuard module.", sh`modprobe wireguard`),
+      ),
     })
   }
 }

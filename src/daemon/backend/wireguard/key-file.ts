@@ -2,10 +2,11 @@
 import { createPrivateKey, createPublicKey, randomBytes } from 'node:crypto'
 import { statSync } from 'node:fs'
 import { writeFileAtomically, writingProblem } from '../../../base/atomic-file.ts'
-import { usageError } from '../../../base/errors.ts'
+import { usageError, withRemedy } from '../../../base/errors.ts'
 import type { Log } from '../../../base/log.ts'
 import { fileProblem, readRegularFile } from '../../../base/own-file.ts'
-import { pathOperand, shellCommand } from '../../../base/shell-command.ts'
+import { sh, step, steps } from '../../../base/remedy.ts'
+import { pathOperand } from '../../../base/shell-command.ts'
 import { parseWireguardKey, ZERO_KEY } from '../../../config/backends/wireguard.ts'
 
 /** Both in base64. */
@@ -80,18 +81,24 @@ function readKey(path: string, log: Log): string | null {
   }
   const key = parseWireguardKey(text.trim())
   if (key === null || key === ZERO_KEY) {
-    const remedy = 'write the output of `wg genkey` to it, or name a file that does not exist yet'
+    const remedy = steps(
+      step('If the file holds nothing that you need, overwrite it with a new key.', sh`wg genkey > ${path}`),
+      'Or set --wireguard-key-file to a file that does not exist yet, and the daemon creates the key.',
+    )
     throw usageError(`the WireGuard key file ${path} does not hold a key of 32 bytes in base64`, remedy)
   }
   if ((statSync(path).mode & 0o044) !== 0) {
     log.warn(
       'wireguard-key-exposed',
-      `other users can read the WireGuard key; run: ${shellCommand('chmod', '400', pathOperand(path))}`,
+      withRemedy(
+        'other users can read the WireGuard key',
+        step('Restrict access to the file.', sh`chmod 400 ${pathOperand(path)}`),
+      ),
     )
   }
   return key
 }
 
 function unusable(path: string, why: string) {
-  return usageError(`the WireGuard key file ${path} ${why}`, 'choose another with --wireguard-key-file')
+  return usageError(`the WireGuard key file ${path} ${why}`, 'Choose a different path with --wireguard-key-file.')
 }

@@ -6,6 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { FlanneletteError, usageError } from '../../../base/errors.ts'
 import { MAX_SOCKET_PATH_BYTES } from '../../../base/local-socket.ts'
 import { orNull } from '../../../base/or-null.ts'
+import { sh, step, steps } from '../../../base/remedy.ts'
 import { programSocket } from '../../../config/wireguard-options.ts'
 import { installRemedy, isInstalled, MissingProgramError } from '../../../host/command.ts'
 import { batch, type LinkInfo, readLink } from '../../../host/ip.ts'
@@ -39,16 +40,19 @@ export class ProgramDevice implements WireguardDevice {
   requireTools(): void {
     const { program } = this.#options
     if (!isInstalled(program)) {
-      const remedy = installRemedy(program) ?? 'install it, or correct --wireguard-program'
+      const remedy = installRemedy(program) ?? 'Install the program, or correct --wireguard-program.'
       throw new MissingProgramError(program, 'is missing', remedy)
     }
     if (Buffer.byteLength(this.#socket) > MAX_SOCKET_PATH_BYTES) {
       const message = `the socket ${this.#socket} has more than ${MAX_SOCKET_PATH_BYTES} bytes in its path`
-      throw usageError(message, 'choose a shorter --wireguard-socket-dir')
+      throw usageError(message, 'Choose a shorter --wireguard-socket-dir.')
     }
     if (existsSync('/dev/net/tun')) return
     throw new FlanneletteError('tun-unavailable', `${program} needs /dev/net/tun, which is missing`, {
-      remedy: 'load the module with "modprobe tun", and give a container the device',
+      remedy: steps(
+        step('Load the kernel module.', sh`modprobe tun`),
+        'If the daemon runs in a container, pass /dev/net/tun into the container.',
+      ),
     })
   }
 
@@ -82,7 +86,7 @@ export class ProgramDevice implements WireguardDevice {
     while ((await this.#probe(END_LIMIT_MS)) !== 'gone') {
       if (performance.now() >= deadline) {
         throw new FlanneletteError('device-busy', `${this.#socket} belongs to a program that this daemon cannot use`, {
-          remedy: 'stop that program; if it serves another network namespace, set --wireguard-socket-dir',
+          remedy: 'Stop that program. If it serves a different network namespace, set --wireguard-socket-dir instead.',
         })
       }
       await pause(END_POLL_MS)

@@ -28,9 +28,9 @@ export async function startProgram(device: string, options: ProgramOptions): Pro
   const failure = await runToExit(commandOf(device, options))
   if (failure === null) return
   const { program } = options
-  const needs = `it needs /dev/net/tun and a writable ${WIREGUARD_SOCKET_DIRECTORY}, and must go into the background`
+  const needs = `Check that /dev/net/tun exists and that ${WIREGUARD_SOCKET_DIRECTORY} is writable. The program must also go into the background by itself.`
   throw new FlanneletteError('host-command', `\`${shellCommand(program, device)}\` failed: ${failure}`, {
-    remedy: program === 'wireguard-go' ? needs : `${needs}; --wireguard-program must name a build of wireguard-go`,
+    remedy: program === 'wireguard-go' ? needs : `${needs} Set --wireguard-program to a build of wireguard-go.`,
   })
 }
 

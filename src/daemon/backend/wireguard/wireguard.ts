@@ -1,6 +1,7 @@
 // The backend `wireguard`: one key, and one device or one for each family. WireGuard itself is the kernel's, or that of a
 // userspace program; flannelette implements no cryptography. Loaded only for this backend.
 import { FlanneletteError } from '../../../base/errors.ts'
+import { sh, step, steps } from '../../../base/remedy.ts'
 import type { BackendConfig, WireguardConfig } from '../../../config/backend-config.ts'
 import type { DataplaneKind } from '../../../config/options.ts'
 import type { WireguardOptions } from '../../../config/wireguard-options.ts'
@@ -73,7 +74,10 @@ async function choose(present: Implementation | null, host: WireguardHost): Prom
   if (asked === 'kernel') {
     if (hasKernel) return { implementation: 'kernel', why: null }
     throw new FlanneletteError('driver-unavailable', 'this kernel has no WireGuard', {
-      remedy: `load it with "modprobe wireguard", or leave --dataplane out to use ${program}`,
+      remedy: steps(
+        step('Load the kernel module.', sh`modprobe wireguard`),
+        `Or remove --dataplane to use ${program}.`,
+      ),
     })
   }
   if (!hasKernel) return { implementation: 'program', why: 'this kernel has no WireGuard' }

@@ -15,6 +15,7 @@
 import type { Prefix } from '../../../../dataplane/index.ts'
 import { delay } from '../../../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
+import { step } from '../../../base/remedy.ts'
 import { nameOperand } from '../../../base/shell-command.ts'
 import { type EtcdOptions, etcdctlCommand, keyUnder } from '../../../config/etcd-options.ts'
 import { type Invitee, parseInvitedUser } from '../../../config/invited-user.ts'
@@ -121,7 +122,7 @@ export class EtcdStore implements LeaseStore {
     this.name = storeName(endpoints, prefix)
     this.#members = members
     this.locations = [...endpoints, ...(members?.read().former ?? [])].map((endpoint) => storeName([endpoint], prefix))
-    this.client = etcdctlCommand(etcd)
+    this.client = etcdctlCommand(etcd).line
     this.#etcd = etcd
     this.#configKey = { from: inBytes(keyUnder(prefix, 'config')), to: null }
     this.#calls = calls
@@ -218,7 +219,7 @@ export class EtcdStore implements LeaseStore {
       reportTakenSubnets(request, this.#leasesIn(answer.pairs))
     }
     const message = `other nodes took the chosen subnet ${RACE_RETRIES} times in a row`
-    throw new FlanneletteError('lease-conflict', message, { remedy: 'the daemon tries again', retryable: true })
+    throw new FlanneletteError('lease-conflict', message, { remedy: 'The daemon tries again.', retryable: true })
   }
 
   async renew(lease: Lease): Promise<Lease> {
@@ -377,8 +378,11 @@ export class EtcdStore implements LeaseStore {
     if (written.lease !== null) return written.lease
     const rival = this.#rivalIn(written.answer.pairs, lease)
     if (rival !== null) throw new LeaseConflictError(lease, rival)
-    const message = `the own lease ${key} cannot be restored: its key contains something else`
-    const remedy = `delete that key: ${etcdctlCommand(this.#etcd, 'del', ...nameOperand(key))}`
+    const message = `this node's lease ${key} cannot be restored: its key contains something else`
+    const remedy = step(
+      'Delete the key, so that the daemon can write its lease.',
+      etcdctlCommand(this.#etcd, 'del', ...nameOperand(key)),
+    )
     throw new FlanneletteError('store-unreadable', message, { remedy, retryable: true })
   }
 

@@ -2,7 +2,7 @@
 // could get a subnet whose key this host may overwrite.
 import { formatPrefix, samePrefix } from '../../../../dataplane/index.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
+import { FIRST_HOST, sh, step } from '../../../base/remedy.ts'
 import type { Invitee } from '../../../config/invited-user.ts'
 import { makeLease } from '../../../model/lease/flannel-json.ts'
 import { type Lease, leaseKey } from '../../../model/lease/lease.ts'
@@ -13,7 +13,7 @@ export function findReservation({ name, subnet }: Invitee, leases: readonly Leas
   const found = leases.find(({ tunnels }) => samePrefix(tunnels[0].subnet, subnet))
   if (found !== undefined) return found
   const message = `the store has no reservation of ${formatPrefix(subnet)} for this host`
-  const remedy = `write it again on the first host: ${shellCommand('flannelette', 'invite', name)}`
+  const remedy = step('Invite this host again to restore the reservation.', sh`flannelette invite ${name}`, FIRST_HOST)
   throw new FlanneletteError('lease-conflict', message, { remedy, retryable: true })
 }
 

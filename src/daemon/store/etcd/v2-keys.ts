@@ -101,13 +101,14 @@ function keysIn(node: Readonly<Record<string, unknown>>): V2Key[] {
 function refusal(endpoint: string, status: number, message: string | null, { username }: EtcdOptions): EtcdFailure {
   if (status === 401 || status === 403) {
     const why = `the API v2 denies access ${username === null ? 'without a user' : `to user "${username}"`}`
-    const remedy = 'give --etcd-username and --etcd-password of a user that may read the prefix; v2 has separate users'
+    const remedy =
+      'Set --etcd-username and --etcd-password to a user that may read the prefix. The v2 API has its own users.'
     return { kind: 'refused', tryNext: false, endpoint, why, remedy }
   }
   if (status === 404 && message === null) {
-    const remedy = 'start etcd 3.4 or 3.5 with --enable-v2; later versions do not have that API'
+    const remedy = 'Start etcd 3.4 or 3.5 with --enable-v2. Later versions do not have the v2 API.'
     return { kind: 'refused', tryNext: true, endpoint, why: 'it does not serve the API v2', remedy }
   }
   const why = `the API v2 answers with status ${status}${message === null ? '' : `, ${sanitize(message)}`}`
-  return { kind: 'unreachable', tryNext: true, endpoint, why, remedy: 'check --etcd-endpoints, and the log of etcd' }
+  return { kind: 'unreachable', tryNext: true, endpoint, why, remedy: "Check --etcd-endpoints and etcd's log." }
 }

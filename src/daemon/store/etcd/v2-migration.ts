@@ -1,7 +1,7 @@
 // Copies a network from etcd's v2 key space to that of v3, where keys and values are the same. A key is written only if
 // it is empty, and a lease only if no lease of v3 has its subnet or its node.
 import type { Clock } from '../../../base/clock.ts'
-import { FlanneletteError } from '../../../base/errors.ts'
+import { FlanneletteError, withRemedy } from '../../../base/errors.ts'
 import { checkNetworkConfig } from '../../../config/check-network-config.ts'
 import { type EtcdOptions, keyUnder } from '../../../config/etcd-options.ts'
 import { collide } from '../../../model/lease/diff.ts'
@@ -55,8 +55,8 @@ export async function planMigration({ etcd: { prefix }, readV2, v3, clock }: Mig
   const configKey = keyUnder(prefix, 'config')
   const config = (await readV2('config')).find(({ name }) => name === 'config')
   if (config === undefined) {
-    const message = `there is no network config at ${configKey}, by etcd's API v2`
-    throw new FlanneletteError('config-missing', message, { remedy: 'give the --etcd-prefix that flanneld has' })
+    const message = `there is no network config at ${configKey} in etcd's v2 API`
+    throw new FlanneletteError('config-missing', message, { remedy: 'Use the same --etcd-prefix as flanneld.' })
   }
   const subnets = await readV2('subnets')
   const readAtMs = clock.bootMs()
@@ -81,7 +81,7 @@ export async function planMigration({ etcd: { prefix }, readV2, v3, clock }: Mig
 function objectionTo(config: string): string {
   const error = checkNetworkConfig(config).findings.find(({ severity }) => severity === 'error')
   if (error === undefined) return ''
-  return `no node of flannelette starts with it: ${[error.message, error.remedy].filter(Boolean).join('; ')}`
+  return `no node of flannelette starts with it: ${withRemedy(error.message, error.remedy)}`
 }
 
 function planLease(key: string, { value, ttlSeconds }: V2Key, keys: LeaseKeys, table: LeaseTable): KeyCopy {

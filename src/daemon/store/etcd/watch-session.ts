@@ -160,6 +160,6 @@ export class WatchSession {
 }
 
 export function watchError(why: string): FlanneletteError {
-  const remedy = 'check that etcd and the network to it work'
+  const remedy = 'Check that etcd is running and reachable.'
   return new FlanneletteError('store-unreadable', `etcd: ${why}`, { remedy, retryable: true })
 }

@@ -20,9 +20,7 @@ import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
 import { holdFileLock, LockError } from '../../../base/file-lock.ts'
 import { InputTooLargeError } from '../../../base/input-limits.ts'
 import { ForeignFileError, readOwnFile } from '../../../base/own-file.ts'
-import type { Remedy } from '../../../base/remedy.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
-import { shellWord } from '../../../base/text.ts'
+import { type Remedy, sh, step } from '../../../base/remedy.ts'
 import { readNetworkConfigFile } from '../../../config/config-file.ts'
 import { Allocations, type LeaseChange } from '../../../model/lease/allocations.ts'
 import { leaseFor } from '../../../model/lease/diff.ts'
@@ -48,7 +46,8 @@ const LOCK_TIMEOUT_MS = 5000
 const POLL_MS = 1000
 /** Interval of reads otherwise, milliseconds: they find a mount over the store, and expiries during a suspend. */
 const IDLE_POLL_MS = 30_000
-const CREATE_STORE = 'make the directory with a file "config" in it, or correct --store'
+const CREATE_STORE =
+  'Create the directory and put the network config into a file named "config" in it, or correct --store.'
 
 export class FileStore implements LeaseStore {
   readonly name: string
@@ -101,7 +100,7 @@ export class FileStore implements LeaseStore {
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw this.#asStoreError(error)
       const example = `{"Network": "10.244.0.0/16", "Backend": {"Type": "vxlan"}}`
-      const remedy = `write one, for example: ${shellCommand('echo', example)} > ${shellWord(path)}`
+      const remedy = step('Write a network config, for example with this command.', sh`echo ${example} > ${path}`)
       throw new FlanneletteError('config-missing', `there is no network config at ${path}`, { remedy, retryable: true })
     }
   }
@@ -203,7 +202,7 @@ export class FileStore implements LeaseStore {
       makeDirectory(`${this.#directory}/subnets`)
       release = await holdFileLock(`${this.#directory}/lock`, LOCK_TIMEOUT_MS)
       if (release === null) {
-        const remedy = `find that process with lslocks: it holds ${this.#directory}/lock`
+        const remedy = step(`Find the process that holds ${this.#directory}/lock.`, sh`lslocks`)
         throw this.#unreadable(`another process held its lock for ${LOCK_TIMEOUT_MS / 1000} s`, remedy)
       }
       const { allocations } = this.#read()

@@ -18,7 +18,8 @@ import {
 import { usageError } from '../../../base/errors.ts'
 import { refusePastLimit } from '../../../base/input-limits.ts'
 import { familyOf, IP_FAMILIES, type IpFamily } from '../../../base/ip-family.ts'
-import { nameOperand, shellCommand } from '../../../base/shell-command.ts'
+import { sh, step } from '../../../base/remedy.ts'
+import { nameOperand } from '../../../base/shell-command.ts'
 import { sanitize } from '../../../base/text.ts'
 import { backendNamed } from '../../../config/backend-rows.ts'
 import { parseJson, toPlain } from '../../../config/json-document.ts'
@@ -143,7 +144,7 @@ export class Annotations {
       const { name } = node.metadata
       throw usageError(
         `Node ${name}: ${(error as Error).message}`,
-        `correct or remove it: ${shellCommand('kubectl', 'edit', 'node', ...nameOperand(name))}`,
+        step('Correct or remove the annotation.', sh`kubectl edit node ${nameOperand(name)}`),
       )
     }
   }

@@ -49,7 +49,8 @@ const UNAUTHORIZED = 401
 
 /** Silence after which TCP probes the server, milliseconds. Node gives up after ten probes, one second apart. */
 const KEEPALIVE_MS = 10_000
-const PROXY_REMEDY = 'check HTTPS_PROXY or proxy-url of the kubeconfig, or add the server to NO_PROXY'
+const PROXY_REMEDY =
+  'Check HTTPS_PROXY, or proxy-url in the kubeconfig. To bypass the proxy, add the server to NO_PROXY.'
 
 type Options = RequestOptions & { readonly signal: AbortSignal }
 
@@ -144,14 +145,15 @@ function loadAccess({ kubeconfigFile, apiUrl, serviceAccount }: KubernetesOption
   const server = withScheme(apiUrl ?? cluster.server).replace(/\/+$/, '')
   if (/^https?:\/\//.test(server) && URL.canParse(server)) return { cluster: { ...cluster, server }, user }
   if (found === null) {
-    const remedy = 'give --kubeconfig-file, or run the daemon in a pod with a service account'
-    throw usageError('found no API server of Kubernetes', remedy)
+    const remedy = 'Set --kubeconfig-file, or run the daemon in a pod with a service account.'
+    throw usageError('found no Kubernetes API server', remedy)
   }
   if (typeof found === 'string') {
-    const remedy = 'give a file for which kubectl config current-context prints a name, or --kube-api-url'
+    const remedy = 'Use a kubeconfig that sets current-context, or set --kube-api-url.'
     throw usageError(`--kubeconfig-file ${kubeconfigFile} ${found}, and so has no server`, remedy)
   }
-  const remedy = 'give its cluster one as https://192.0.2.10:6443, or give --kube-api-url'
+  const remedy =
+    "Set the server of the context's cluster to a URL such as https://192.0.2.10:6443, or set --kube-api-url."
   throw usageError(`the current context of ${kubeconfigFile} has no server with a valid URL`, remedy)
 }
 

@@ -66,7 +66,7 @@ export class CredentialPlugin {
     const output = await this.#run(this.#execInfo(caText)).catch((error: NodeJS.ErrnoException) => {
       if (error instanceof AccessError) throw error
       if (error.code !== 'ENOENT') throw this.#failure(`cannot be started: ${error.code}`)
-      throw this.#failure('is missing', sanitize(installHint.trim(), 300) || `install ${sanitize(command, 200)}`)
+      throw this.#failure('is missing', sanitize(installHint.trim(), 300) || `Install ${sanitize(command, 200)}.`)
     })
     this.#issued = this.#decode(output)
     return this.#issued
@@ -145,7 +145,7 @@ export class CredentialPlugin {
     return { ...issued, expiresAtMs: Number.isNaN(expiresAtMs) ? Number.POSITIVE_INFINITY : expiresAtMs }
   }
 
-  #failure(why: string, remedy = 'try the kubeconfig with kubectl, as the user of the daemon and without a terminal') {
+  #failure(why: string, remedy = "Test the kubeconfig with kubectl, as the daemon's user and without a terminal.") {
     return new AccessError(`the credential plugin ${sanitize(this.#exec.command, 200)} ${why}`, remedy)
   }
 }

@@ -37,12 +37,13 @@ export class Credentials {
     const trust = this.#trust(caText)
     if (caText !== null && trust.ca?.length === 0) {
       const source = cluster.ca !== null && 'path' in cluster.ca ? cluster.ca.path : 'certificate-authority-data'
-      throw new AccessError(`${source} holds no certificate`, "give the cluster's CA in PEM format")
+      throw new AccessError(`${source} holds no certificate`, "Provide the cluster's CA certificate in PEM format.")
     }
     const issued = await this.#plugin?.get(caText)
     const cert = issued?.certificate ?? readPem(user.certificate)
     const key = issued?.key ?? readPem(user.key)
-    if (cert !== null && key === null) throw new AccessError('the client certificate has no key', 'set client-key')
+    if (cert !== null && key === null)
+      throw new AccessError('the client certificate has no key', 'Set client-key in the kubeconfig.')
     return {
       authorization: issued?.token ? `Bearer ${issued.token}` : await this.#authorization(),
       tls: {
@@ -74,7 +75,7 @@ export class Credentials {
       const token = readCredentialFile(path, 'secret').trim()
       if (!/^[ -~]+$/.test(token)) {
         const why = `the token file ${path} ${token === '' ? 'is empty' : 'is not one line of ASCII'}`
-        throw new AccessError(why, 'write only the token into it')
+        throw new AccessError(why, 'Put only the token into the file.')
       }
       this.#token = token
     } catch (error) {
@@ -96,6 +97,6 @@ function readCredentialFile(path: string, kind: InputKind): string {
     const why = isMissing
       ? `a file of the credentials is missing: ${path}`
       : `${path} cannot be read: ${fileProblem(error)}`
-    throw new AccessError(why, 'check the files that the kubeconfig names')
+    throw new AccessError(why, 'Check the file paths in the kubeconfig.')
   }
 }

@@ -4,7 +4,7 @@
 // The daemon must also keep running so that `status` and `doctor` can show the error.
 
 import { FlanneletteError } from '../../../base/errors.ts'
-import type { Remedy } from '../../../base/remedy.ts'
+import { type Remedy, sh, step } from '../../../base/remedy.ts'
 import { sanitize } from '../../../base/text.ts'
 
 export interface ApiAction {
@@ -41,16 +41,17 @@ export class ApiStatusError extends FlanneletteError {
     const isRefused = status >= 400 && status < 500 && ![408, 409, 410, 429].includes(status)
     const failed = status === TOO_MANY_REQUESTS ? 'is too busy' : 'failed'
     const what = `${isRefused ? 'refuses' : failed} to ${verb} ${resource}`
-    const remedies: Readonly<Record<number, string>> = {
-      401: 'check the token or the client certificate, and the clocks of the control plane',
-      403: `grant the verb ${verb} on ${resource} in the ClusterRole of the daemon`,
-      429: 'the daemon waits as long as the server asks; if this lasts, check its load and its FlowSchemas',
+    const remedies: Readonly<Record<number, Remedy>> = {
+      401: 'Check the token or the client certificate, and the clocks of the control plane.',
+      403: `Grant the verb ${verb} on ${resource} in the ClusterRole of the daemon.`,
+      429: "The daemon waits as long as the server asks. If this continues, check the API server's load and FlowSchemas.",
     }
     super(
       isRefused ? 'store-refused' : 'store-unreadable',
       `the API server ${server} ${what} (${status}: ${sanitize(response, 240)})`,
       {
-        remedy: remedies[status] ?? 'check the API server: kubectl get --raw /readyz?verbose',
+        remedy:
+          remedies[status] ?? step('Check the health of the API server.', sh`kubectl get --raw '/readyz?verbose'`),
         retryable: true,
       },
     )
@@ -64,8 +65,8 @@ export function hasStatus(error: unknown, status: number): boolean {
 }
 
 export const REACH_SERVER =
-  'check that it runs; a pod reaches the address of its Service through kube-proxy, or else by --kube-api-url'
-const CHECK_CLOCK = "check this host's clock, then the server's certificate"
+  'Check that the API server is running. A pod needs kube-proxy to reach the Service address. Without kube-proxy, set --kube-api-url.'
+const CHECK_CLOCK = "Check this host's clock, then the server's certificate."
 
 /** Reason and remedy by the `code` of Node's error. */
 const CAUSES: Readonly<Record<string, readonly [why: string, remedy?: Remedy]>> = {
@@ -74,10 +75,10 @@ const CAUSES: Readonly<Record<string, readonly [why: string, remedy?: Remedy]>> 
   ETIMEDOUT: ['no answer in time'],
   EHOSTUNREACH: ['no route to it'],
   ENETUNREACH: ['no route to it'],
-  ENOTFOUND: ['its name cannot be resolved', 'check the name and the name service'],
-  EAI_AGAIN: ['its name cannot be resolved', 'check the name and the name service'],
-  EPROTO: ['it does not speak TLS', 'check the scheme and the port of its URL'],
-  ERR_INVALID_CHAR: ['a token or a name contains a control character', 'correct the user of the kubeconfig'],
+  ENOTFOUND: ['its name cannot be resolved', "Check the server's hostname, and that DNS works."],
+  EAI_AGAIN: ['its name cannot be resolved', "Check the server's hostname, and that DNS works."],
+  EPROTO: ['it does not speak TLS', "Check the scheme and port in the server's URL."],
+  ERR_INVALID_CHAR: ['a token or a name contains a control character', 'Correct the user entry in the kubeconfig.'],
   CERT_NOT_YET_VALID: ['its certificate is not valid yet', CHECK_CLOCK],
   CERT_HAS_EXPIRED: ['its certificate has expired', CHECK_CLOCK],
 }
@@ -88,7 +89,7 @@ export function connectionError(server: string, cause: unknown): FlanneletteErro
   const { code = '', message } = cause as NodeJS.ErrnoException
   const isTls = /CERT|UNABLE_TO_VERIFY/.test(code)
   const other = isTls
-    ? 'give the CA of its certificate in the kubeconfig, and a name that is in the certificate'
+    ? "Put the CA that signed the server's certificate into the kubeconfig. The server's URL must use a name that is in the certificate."
     : REACH_SERVER
   const [why, remedy = other] = ownCause(cause) ?? CAUSES[code] ?? [sanitize(message, 200)]
   const text = `the API server ${server} cannot be reached (${why})`
@@ -100,6 +101,6 @@ function ownCause(cause: unknown): readonly [why: string, remedy: Remedy] | null
   if (cause instanceof AccessError) return [cause.message, cause.remedy]
   const { code = '', message } = cause as NodeJS.ErrnoException
   if (!code.startsWith('ERR_OSSL_')) return null
-  const remedy = 'give a certificate and its key in PEM format, without a passphrase'
+  const remedy = 'Provide a certificate and its key in PEM format, without a passphrase.'
   return [`the client certificate cannot be used: ${sanitize(message, 200)}`, remedy]
 }

@@ -51,7 +51,7 @@ export interface KubeContext {
 }
 
 const EXEC_EXTENSION = 'client.authentication.k8s.io/exec'
-const KUBECTL_REMEDY = 'give a file that kubectl accepts'
+const KUBECTL_REMEDY = 'Use a kubeconfig that works with kubectl.'
 
 export function emptyContext(): KubeContext {
   const nothing = new Section(null, '', '')

@@ -7,6 +7,7 @@ import { formatPrefix } from '../../../../dataplane/index.ts'
 import { delay } from '../../../base/clock.ts'
 import { FlanneletteError, usageError } from '../../../base/errors.ts'
 import { familyOf } from '../../../base/ip-family.ts'
+import { sh, step, steps } from '../../../base/remedy.ts'
 import { DEFAULT_ANNOTATION_PREFIX } from '../../../config/flag-table.ts'
 import type { KubernetesOptions } from '../../../config/kubernetes-options.ts'
 import { type Assignment, assignedSubnets, unusedPodCidrs } from '../../../model/lease/assignment.ts'
@@ -67,7 +68,7 @@ export class KubernetesStore implements LeaseStore {
   constructor(kubernetes: KubernetesOptions, connection: ApiConnection, options: StoreOptions) {
     const { node, annotationPrefix: prefix } = kubernetes
     if (node === null)
-      throw usageError('the name of this Node is not known', 'set NODE_NAME, or POD_NAME and POD_NAMESPACE')
+      throw usageError('the name of this Node is not known', 'Set NODE_NAME, or POD_NAME and POD_NAMESPACE.')
     this.name = `kubernetes:${connection.server}${prefix === `${DEFAULT_ANNOTATION_PREFIX}/` ? '' : ` (prefix "${prefix}")`}`
     this.locations = [this.name]
     this.#api = new NodeApi(connection, options.clock)
@@ -141,7 +142,7 @@ export class KubernetesStore implements LeaseStore {
       if (subnets !== null && hasKey(lease, subnets)) return { subnets, attributes: lease.attributes }
       const message = `own lease ${subnetsInWords(lease)} was lost: the Node ${node.metadata.name} has the podCIDR ${assigned.map(formatPrefix).join(' and ')} now`
       throw new FlanneletteError('lease-conflict', message, {
-        remedy: 'start again, and recreate the pods of this node',
+        remedy: 'Start the daemon again, and recreate the pods on this node.',
       })
     })
   }
@@ -227,11 +228,14 @@ export class KubernetesStore implements LeaseStore {
       node === null
         ? [
             'does not exist',
-            'compare NODE_NAME with kubectl get nodes; a kubelet registers its Node again when it is restarted',
+            steps(
+              step('Check that NODE_NAME is the name of a Node.', sh`kubectl get nodes`),
+              'If the Node was deleted, restart the kubelet to register it again.',
+            ),
           ]
         : [
             'has no podCIDR',
-            'start kube-controller-manager with --allocate-node-cidrs=true and a --cluster-cidr that has a free subnet',
+            'Start kube-controller-manager with --allocate-node-cidrs=true and a --cluster-cidr that has a free subnet.',
           ]
     throw new FlanneletteError('subnet-unassigned', `the Node ${name} ${problem}`, { remedy, retryable: true })
   }

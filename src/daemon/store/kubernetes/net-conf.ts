@@ -43,7 +43,7 @@ export class NetConfFile {
       if (cause instanceof InputTooLargeError) {
         throw new FlanneletteError('config-invalid', cause.message, { remedy: cause.remedy, cause })
       }
-      const remedy = 'mount the ConfigMap with net-conf.json there, or give --net-config-path'
+      const remedy = 'Mount the ConfigMap with net-conf.json at that path, or set --net-config-path.'
       const message = `there is no network config at ${this.#path}: ${(cause as NodeJS.ErrnoException).code ?? fileProblem(cause)}`
       throw new FlanneletteError('config-missing', message, { remedy, retryable: true, cause })
     }

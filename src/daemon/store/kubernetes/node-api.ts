@@ -291,7 +291,7 @@ function statusError(server: string, action: ApiAction, status: number, body: st
     if (status === 400 && /HTTP request .*to (an )?HTTPS/.test(body)) {
       return new AccessError(
         'it expects TLS',
-        'begin its URL with https://: host:port means plain HTTP, as with kubectl',
+        "Begin the server's URL with https://. As with kubectl, a bare host:port means plain HTTP.",
       )
     }
     return new Error(`HTTP status ${status} without a Status of the Kubernetes API`)

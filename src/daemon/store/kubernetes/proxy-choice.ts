@@ -29,7 +29,7 @@ export function portOfUrl({ port, protocol }: URL): string {
 function parseProxy(text: string, source: string): URL {
   const url = withScheme(text.trim())
   if (/^(https?|socks\w*):/.test(url) && URL.canParse(url)) return new URL(url)
-  throw usageError(`${source} is not the URL of a proxy`, 'give one that begins with http://, https:// or socks5://')
+  throw usageError(`${source} is not the URL of a proxy`, 'Use a URL that begins with http://, https:// or socks5://.')
 }
 
 /** An entry is `*`, a range, or an address or a domain with an optional port. `.domain` covers only the names below it. */

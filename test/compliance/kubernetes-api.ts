@@ -206,7 +206,7 @@ function accessRules(server: Server): void {
       code: 'store-refused',
       retryable: true,
       message: expect.stringMatching(`refuses to ${verb} ${resource} \\(403: .*User "daemon"`),
-      remedy: expect.stringContaining(`grant the verb ${verb} on ${resource} `),
+      remedy: expect.stringContaining(`the verb ${verb} on ${resource} `),
     })
   })
 
@@ -240,7 +240,7 @@ function accessRules(server: Server): void {
     const path = server().kubeconfig()
     writeFileSync(path, readFileSync(path, 'utf8').replace('ca.pem', 'other.pem'))
     await expect(openStore(path).readAssignment!()).rejects.toMatchObject({
-      remedy: expect.stringContaining('give the CA'),
+      remedy: expect.stringContaining('the CA that signed'),
     })
   })
 }

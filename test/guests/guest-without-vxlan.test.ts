@@ -170,7 +170,7 @@ describe('without vxlan and without a userspace daemon', () => {
     expect(JSON.parse(stderr.trim().split('\n').at(-1)!)).toMatchObject({
       level: 'fatal',
       msg: 'this kernel has no vxlan device',
-      remedy: 'load it with `modprobe vxlan`, or use --dataplane userspace, which needs none',
+      steps: [{ command: 'modprobe vxlan' }, { text: expect.stringContaining('--dataplane userspace') }],
     })
     expect(exitCode).toBe(1)
     expect(await mustRunIn(guest, ['ls', '/run/other/subnets'])).toBe('')

@@ -89,7 +89,9 @@ function compareConfigs(stored: string, whyFailed: string, options: ConfigCheckO
   const why = validationError(stored, options) || whyFailed
   const isFollowed = why === '' && rollout?.mayApply(stored) === true
   const remedy =
-    why === '' ? howToApply(changed, isFollowed) : `Correct the config, because this node cannot start with it: ${why}`
+    why === ''
+      ? howToApply(changed, isFollowed)
+      : `Correct the config, because this node cannot start with it: ${why.replace(/\.$/, '')}.`
   return { conditions: [condition('config-changed', SUBJECT, { changes, remedy })], isFollowed }
 }
 

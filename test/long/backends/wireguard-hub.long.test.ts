@@ -92,7 +92,7 @@ async function expectAdviceWithoutHub(homes: Homes): Promise<void> {
   for (const line of ['ping anna', 'status', 'doctor --peers']) expect(await homes.say('bert', line)).toMatch(advice)
   expect(await homes.say('bert', 'ping anna')).toContain('192.168.1.10 is also an address of this host')
   expect(await homes.say('bert', 'nodes')).not.toContain('host only')
-  expect.soft(await homes.say('cleo', 'doctor')).toMatch(/next: a private address[^>]*Backend\.Hub=vps/)
+  expect.soft(await homes.say('cleo', 'doctor')).toMatch(/next: The peer's private address[^>]*Backend\.Hub=vps/)
   expect(await homes.failing()).toHaveLength(10)
 }
 

@@ -78,7 +78,7 @@ const badStore = (prepare: (host: Host) => void, says: RegExp): Failure => ({
   prepare,
   exitCode: 1,
   says,
-  remedy: /make the directory|--store/,
+  remedy: /--store/,
 })
 
 const FAILURES: Readonly<Record<string, Failure>> = {
@@ -87,7 +87,7 @@ const FAILURES: Readonly<Record<string, Failure>> = {
   'several workers for a driver that has one': badFlags(
     ['--driver', 'dgram', '--workers', '2'],
     /--driver dgram supports one worker, not 2/,
-    /leave --workers out/,
+    /Remove --workers/,
   ),
   'an unknown kind of store': badFlags(['--store', 'floppy:a'], /floppy:a/, /file:DIRECTORY/),
   'a state directory in a place where none can be made': badFlags(
@@ -173,7 +173,7 @@ const FAILURES: Readonly<Record<string, Failure>> = {
     flags: ['--public-ip', '10.244.7.7'],
     exitCode: 1,
     says: /--public-ip 10\.244\.7\.7 lies inside the pod network 10\.244\.0\.0\/16/,
-    remedy: /leave --public-ip out/,
+    remedy: /remove --public-ip/i,
   },
 
   'a store that does not exist': badStore(
@@ -261,7 +261,7 @@ describe.each(['userspace', 'kernel'])(
     test('in the same network with another VNI and port, by the pid of the first', () =>
       expectSecondRefused(
         kind,
-        /10\.244\.0\.0\/16 is that of another daemon of this host \(pid \d+, .*; a host needs one daemon/,
+        /10\.244\.0\.0\/16 is used by another daemon on this host \(pid \d+, .*only one daemon/,
         { ...CONFIG, Backend: { Type: 'vxlan', VNI: 2, Port: 9472 } },
       ))
   },

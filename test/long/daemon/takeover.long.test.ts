@@ -116,7 +116,7 @@ test('on etcd a takeover writes nothing, refuses another store, and works during
   const ping = new SteadyPing(kernelPeer.namespace, one.overlayAddress)
   const { revision } = etcd
   expect(await refusalOf(successor('--etcd-prefix=/other'))).toContain("does not hold the running daemon's lease")
-  expect(await refusalOf(successor('--etcd-endpoints=http://127.0.0.1:1'))).toContain('correct the flags of the store')
+  expect(await refusalOf(successor('--etcd-endpoints=http://127.0.0.1:1'))).toContain('Correct the store flags')
   const second = await replace(one, successor())
   expect(etcd.revision).toBe(revision)
   await etcd.end('SIGTERM')

@@ -33,5 +33,5 @@ test('a daemon without CAP_NET_RAW refuses --peer-keepalive', async () => {
   const argv = daemonArguments(host, ['--peer-keepalive=25'])
   const daemon = new RunningDaemon(host, ['setpriv', '--bounding-set=-net_raw', '--inh-caps=-net_raw', ...argv])
   expect(await daemon.exited()).toBe(5)
-  expect(daemon.messages.join()).toContain('grant CAP_NET_RAW')
+  expect(daemon.messages.join()).toContain('CAP_NET_RAW')
 })

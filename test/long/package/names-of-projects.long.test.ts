@@ -106,7 +106,7 @@ async function expectNameToBeReleased(hosts: NamedProjects): Promise<void> {
   await hosts.expectNames(ONLY_BLOG, 'before the release')
   await hosts.onBoth(async (host) => {
     const [{ message, remedy }] = await findingsOf(host, 'refused-names')
-    expect(message).toMatch(/^db.host\d.internal .* has belonged to shop$/)
+    expect(message).toMatch(/^db.host\d.internal .* used to belong to shop$/)
     expect(await host.run('journalctl -u flannelette-names')).toContain(remedy)
     await host.run(remedy.split('run: ')[1]!)
   })

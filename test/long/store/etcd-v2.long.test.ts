@@ -1,6 +1,7 @@
 // A network in the v2 key space of a real etcd: a node says so, and `migrate etcd-v2` copies it.
 import { expect, test } from 'vitest'
 import { attempt, run } from '../../../src/host/command.ts'
+import { commandsOfSteps } from '../../support/commands/remedy-steps.ts'
 import { makeCertificates } from '../../support/etcd/certificates.ts'
 import { CONFIG, PREFIX, startOnEtcd, Underlay } from '../../support/etcd/etcd-network.ts'
 import { CLIENT_PORT, EtcdServer, freePort } from '../../support/etcd/etcd-server.ts'
@@ -37,9 +38,9 @@ test('a node names the v2 key space, and starts with its old subnet after the co
 
   const daemon = startOnEtcd(host, [etcd])
   const waiting = () => daemon.status?.conditions?.find(({ code }) => code === 'store-waiting')
-  await expect.poll(() => waiting()?.message, { timeout: 30_000 }).toContain('only by its API v2')
+  await expect.poll(() => waiting()?.message, { timeout: 30_000 }).toContain('only in its v2 API')
   const command = `migrate etcd-v2 --etcd-endpoints ${etcd.url} --etcd-prefix ${PREFIX}`
-  expect(waiting()?.remedy).toContain(`flannelette ${command}`)
+  expect(commandsOfSteps(waiting())).toEqual([`flannelette ${command}`])
   const inHost = (line: string) => attempt(flannelette(...line.split(' ')), { namespace, timeoutMs: 60_000 })
   for (const flags of [`--state-dir ${host.stateDirectory}`, `--preflight --etcd-endpoints ${etcd.url}`]) {
     const { stdout, exitCode } = await inHost(`doctor --json ${flags}`)

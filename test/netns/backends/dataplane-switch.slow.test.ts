@@ -72,7 +72,7 @@ test('a daemon does not take the device of a running one, even if it cannot see 
   const command = daemonArguments(secondDaemonOn(host), ['--dataplane', 'kernel'])
   const isolated = ['unshare', '--mount', 'sh', '-c', 'mount -t tmpfs tmpfs /run/flannelette && exec "$@"', 'isolated']
   for (const [argv, message] of [
-    [command, 'flannel.1 is the device of another daemon of this host'],
+    [command, 'flannel.1 is used by another daemon on this host'],
     [[...isolated, ...command], 'flannel.1 is held by another process'],
   ] as const) {
     const second = new RunningDaemon(host, argv)

@@ -1,6 +1,7 @@
 // The daemon, the preflight and `config check --host` give one answer on a changed config, on the real kernel.
 import { expect, test } from 'vitest'
 import { attempt, run } from '../../../src/host/command.ts'
+import { runSteps } from '../../support/commands/remedy-steps.ts'
 import {
   CONFIG,
   flannelette,
@@ -70,7 +71,7 @@ test('nftables behind a FORWARD policy of DROP is refused, also at a restart, un
   await sh('iptables -S FORWARD | grep FLANNEL-FWD')
 
   await second.end('SIGTERM')
-  await sh(answers.configCheck.remedy.split(': ')[1])
+  await runSteps(answers.configCheck, sh)
   startDaemon(host)
   await expect.poll(() => statusOfHost(host).state, PATIENTLY).toBe('ready')
   await sh('! iptables -S FORWARD | grep FLANNEL-FWD')

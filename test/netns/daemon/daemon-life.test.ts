@@ -128,7 +128,7 @@ test('a second daemon with the same state directory or device is refused, and th
   const second = startDaemon(rival)
   expect(await second.exited()).toBe(1)
   expect(second.messages).toEqual([
-    expect.stringMatching(/flannel\.1 is the device of another daemon of this host \(pid \d+, .*Backend\.VNI/),
+    expect.stringMatching(/flannel\.1 is used by another daemon on this host \(pid \d+, .*Backend\.VNI/),
   ])
   expect(networkStateOf(first)).toEqual(before)
   expect(existsSync(rival.subnetFile)).toBe(false)

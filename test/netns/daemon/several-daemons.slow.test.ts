@@ -110,7 +110,7 @@ test('a second daemon is refused a port that the kernel would let it share, and 
   const config = { ...RED, Backend: { Type: 'vxlan', VNI: 5 } }
   const other = startDaemon(nodeOfNetwork(first, 'red', config), ['--workers', '2'])
   expect(await other.exited()).toBe(1)
-  expect(other.messages.join()).toMatch(/UDP 192\.0\.2\.1:8472 is the port of another daemon of this host \(pid \d+/)
+  expect(other.messages.join()).toMatch(/UDP 192\.0\.2\.1:8472 is used by another daemon on this host \(pid \d+/)
   expect(one.status?.state).toBe('ready')
 })
 

@@ -58,7 +58,7 @@ test('the device of a running daemon is not taken, whatever the number of worker
   for (const workers of ['1', '2', '3']) {
     const second = startDaemon(secondDaemonOn(first, workers), ['--workers', workers, '--iface', '192.0.2.77'])
     expect(await second.exited()).toBe(1)
-    expect(second.messages.join()).toMatch(/device-busy|held by another process|is the device of another daemon/)
+    expect(second.messages.join()).toMatch(/device-busy|held by another process|is used by another daemon/)
   }
   expect(daemon.status?.state).toBe('ready')
 })

@@ -120,6 +120,6 @@ test('a public address that is not the interface’s ends the start with the rea
   const before = networkStateOf(host)
   const daemon = startDaemon(host, ['--public-ip', '203.0.113.9'])
   expect(await daemon.exited()).toBe(1)
-  expect(daemon.messages.join()).toMatch(/public address 203\.0\.113\.9 is not that of eth0 \(192\.0\.2\.1\)/)
+  expect(daemon.messages.join()).toMatch(/public address 203\.0\.113\.9 is not an address of eth0 \(192\.0\.2\.1\)/)
   expect(networkStateOf(host)).toEqual(before)
 })

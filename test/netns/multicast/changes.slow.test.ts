@@ -268,7 +268,7 @@ test('with host-gw it says why it cannot run', async () => {
   downAtEnd('routed')
   const routed = await Lab.up({ name: 'routed', hosts: 1, pods: 1, backend: 'host-gw' })
   const { exitCode, stderr } = await routed.exec('host1', flannelette('multicast'), { timeoutMs: WAIT.timeout })
-  expect(stderr).toContain('use the backend vxlan, udp or wireguard; vxlan with DirectRouting')
+  expect(stderr).toContain('vxlan, udp or wireguard backend')
   expect(exitCode).toBe(2)
   const asked = await routed.exec('host1', flannelette('why', '10.244.1.2', GROUP), { timeoutMs: WAIT.timeout })
   expect(asked.stdout).toContain('the backend host-gw cannot carry multicast')

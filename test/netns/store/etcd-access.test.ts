@@ -163,7 +163,7 @@ describe('users', () => {
       { username: 'flannel', password: `not-${SECRET}` },
       /authentication failed for user "flannel".*--etcd-password/,
     ],
-    ['no user', {}, /requires a user name.*give --etcd-username/],
+    ['no user', {}, /requires a user name.*--etcd-username/],
     [
       'no permissions',
       { username: 'reader', password: SECRET },

@@ -5,6 +5,7 @@ import { checkNetworkConfig } from '../../../src/config/check-network-config.ts'
 import { decodeBackend } from '../../../src/config/decode-backend.ts'
 import { NETWORK_KEYS, parseNetworkConfig } from '../../../src/config/network-config.ts'
 import { resultOrError } from '../../support/commands/operator-input.ts'
+import { remedyMatching } from '../../support/commands/remedy-steps.ts'
 import { cpuMsOf } from '../../support/host/this-process.ts'
 import { rounds } from '../../support/seed.ts'
 
@@ -140,7 +141,7 @@ describe('every mistake is found, with its place', () => {
 describe('EnableIPv4 and EnableIPv6', () => {
   const Network = '10.244.0.0/16'
   const IPv6Network = 'fd00::/48'
-  const must = 'EnableIPv6 must be true where EnableIPv4 is false'
+  const must = 'EnableIPv6 must be true when EnableIPv4 is false'
   const missing = 'IPv6Network is missing'
   const udp = '"udp" carries IPv4 only'
 
@@ -169,12 +170,14 @@ describe('EnableIPv4 and EnableIPv6', () => {
   })
 
   test.each([
-    ['', 'set EnableIPv6 to true and add an IPv6Network, or leave EnableIPv4 out and add a Network'],
-    [',"IPv6Network":"fd00::/48"', 'set EnableIPv6 to true, or leave EnableIPv4 out and add a Network'],
-    [',"Network":"10.244.0.0/16"', 'leave EnableIPv4 out, or set EnableIPv6 to true and add an IPv6Network'],
-    [',"Network":"10.0.0.0/9","IPv6Network":"fd00::/48"', 'set EnableIPv6 to true, or leave EnableIPv4 out'],
+    ['', /EnableIPv6 to true .* IPv6Network, or remove EnableIPv4 .* a Network/],
+    [',"IPv6Network":"fd00::/48"', /EnableIPv6 to true, or remove EnableIPv4 .* a Network/],
+    [',"Network":"10.244.0.0/16"', /Remove EnableIPv4, or .*EnableIPv6 to true .* IPv6Network/],
+    [',"Network":"10.0.0.0/9","IPv6Network":"fd00::/48"', /EnableIPv6 to true, or remove EnableIPv4\.$/],
   ])('with both off and "%s", the remedy names every missing key', (more, remedy) => {
-    expect(() => parseNetworkConfig(`{"EnableIPv4":false${more}}`)).toThrow(expect.objectContaining({ remedy }))
+    expect(() => parseNetworkConfig(`{"EnableIPv4":false${more}}`)).toThrow(
+      expect.objectContaining({ remedy: remedyMatching(remedy) }),
+    )
   })
 })
 

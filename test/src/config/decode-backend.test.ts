@@ -86,7 +86,7 @@ test('host-gw has a type in its leases, and neither device nor port', () => {
 })
 
 test.each([
-  ['ipsec', /use "wireguard"/],
+  ['ipsec', /"wireguard"/],
   ['tencent-vpc', /use "alloc"/],
   ['ali-vpc', /use "alloc"/],
 ])('%s is refused as unsupported, with an alternative', (Type, alternative) => {

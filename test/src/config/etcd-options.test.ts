@@ -1,5 +1,6 @@
 // The flags that say where etcd is.
 import { describe, expect, test } from 'vitest'
+import { remedyText } from '../../../src/base/remedy.ts'
 import { cleanPrefix, etcdctlCommand, etcdOptions, parseEndpoints } from '../../../src/config/etcd-options.ts'
 import { DEFAULT_ETCD_ENDPOINTS } from '../../../src/config/flag-table.ts'
 import { flagValues, refusalOf } from '../../support/commands/operator-input.ts'
@@ -20,41 +21,42 @@ describe('endpoints', () => {
     expect(parseEndpoints(text)).toEqual(endpoints)
   })
 
-  const FORM = 'give http://HOST:PORT or https://HOST:PORT'
-  test.each<[string, string]>([
-    ['foo', 'has no port; write for example http://foo:2379'],
-    ['http://foo', 'has no port; write for example http://foo:2379'],
-    ['https://foo/', 'has no port; write for example https://foo:2379'],
-    ['http://foo:', 'has no port; write for example http://foo:2379'],
-    ['10.0.0.1', 'has no port; write for example http://10.0.0.1:2379'],
-    ['[fd00::1]', 'has no port; write for example http://[fd00::1]:2379'],
-    ['http://a:99999', 'has no port from 1 to 65535; write for example http://a:2379'],
-    ['http://a:0', 'has no port from 1 to 65535; write for example http://a:2379'],
-    ['a:etcd', 'has no port from 1 to 65535; write for example http://a:2379'],
-    ['fd00::1', 'is not an endpoint; put an IPv6 address in brackets: http://[ADDRESS]:PORT'],
-    ['https://fd00::1:2379', 'is not an endpoint; put an IPv6 address in brackets: https://[ADDRESS]:PORT'],
-    ['http://a:1/v3', `has more than host and port; ${FORM}, http://a:1; --etcd-prefix sets the key prefix`],
-    ['http://a:1?x=1', `has more than host and port; ${FORM}, http://a:1; --etcd-prefix sets the key prefix`],
-    ['http//a:1', `has more than host and port; ${FORM}; --etcd-prefix sets the key prefix`],
-    ['http://a:1 http://b:1', 'contains a blank; separate endpoints by commas'],
-    ['ftp://a:1', `is not an endpoint; ${FORM}`],
-    ['unix:///run/etcd', `is not an endpoint; ${FORM}`],
-    ['http://', `contains no host; ${FORM}`],
-    [':2379', `contains no host; ${FORM}`],
-    ['http://010.0.0.1:2379', `contains no host; ${FORM}`],
-    ['http://10.1:2379', `contains no host; ${FORM}`],
-    ['http://[10.0.0.1]:2379', `contains no host; ${FORM}`],
-    ['http://a<b:1', `contains no host; ${FORM}`],
-  ])('%s is refused with what to write, also among good ones', (text, sentence) => {
+  const FORM = 'http://HOST:PORT or https://HOST:PORT'
+  test.each<[string, string, string]>([
+    ['foo', 'has no port', 'http://foo:2379'],
+    ['http://foo', 'has no port', 'http://foo:2379'],
+    ['https://foo/', 'has no port', 'https://foo:2379'],
+    ['http://foo:', 'has no port', 'http://foo:2379'],
+    ['10.0.0.1', 'has no port', 'http://10.0.0.1:2379'],
+    ['[fd00::1]', 'has no port', 'http://[fd00::1]:2379'],
+    ['http://a:99999', 'has no port from 1 to 65535', 'http://a:2379'],
+    ['http://a:0', 'has no port from 1 to 65535', 'http://a:2379'],
+    ['a:etcd', 'has no port from 1 to 65535', 'http://a:2379'],
+    ['fd00::1', 'is not an endpoint', 'http://[ADDRESS]:PORT'],
+    ['https://fd00::1:2379', 'is not an endpoint', 'https://[ADDRESS]:PORT'],
+    ['http://a:1/v3', 'has more than host and port', 'http://a:1. To set the key prefix, use --etcd-prefix'],
+    ['http://a:1?x=1', 'has more than host and port', 'http://a:1. To set the key prefix, use --etcd-prefix'],
+    ['http//a:1', 'has more than host and port', FORM],
+    ['http://a:1 http://b:1', 'contains a space', 'commas'],
+    ['ftp://a:1', 'is not an endpoint', FORM],
+    ['unix:///run/etcd', 'is not an endpoint', FORM],
+    ['http://', 'contains no host', FORM],
+    [':2379', 'contains no host', FORM],
+    ['http://010.0.0.1:2379', 'contains no host', FORM],
+    ['http://10.1:2379', 'contains no host', FORM],
+    ['http://[10.0.0.1]:2379', 'contains no host', FORM],
+    ['http://a<b:1', 'contains no host', FORM],
+  ])('%s is refused with what to write, also among good ones', (text, fault, advice) => {
     for (const list of [text, `http://good:1,${text}`, `${text}, http://good:1`]) {
-      const { oneLine } = refusalOf(() => parseEndpoints(list, 'FLANNELD_ETCD_ENDPOINTS'))
-      expect(oneLine).toBe(`FLANNELD_ETCD_ENDPOINTS: ${text} ${sentence}`)
+      const { message, remedy } = refusalOf(() => parseEndpoints(list, 'FLANNELD_ETCD_ENDPOINTS'))
+      expect(message).toBe(`FLANNELD_ETCD_ENDPOINTS: ${text} ${fault}`)
+      expect(remedyText(remedy)).toContain(advice)
     }
   })
 
   test.each(['', ' , '])('%j contains no server', (text) => {
     expect(refusalOf(() => parseEndpoints(text)).oneLine).toMatch(
-      /^--etcd-endpoints contains no server; give one or more/,
+      /^--etcd-endpoints contains no server.* for example http:/,
     )
   })
 
@@ -63,7 +65,7 @@ describe('endpoints', () => {
     (text) => {
       const { oneLine } = refusalOf(() => parseEndpoints(text))
       expect(oneLine).not.toContain('planted')
-      expect(oneLine).toMatch(/…@a:1 contains a user; give --etcd-username and --etcd-password/)
+      expect(oneLine).toMatch(/…@a:1 contains a user.* --etcd-username and --etcd-password/)
     },
   )
 })
@@ -95,5 +97,5 @@ test.each([
 
 test('the etcdctl of remedies has endpoints, TLS files and user, and no password', () => {
   const flags = { 'etcd-endpoints': '[::1]:2379', 'etcd-cafile': '/ca', 'etcd-username': 'u', 'etcd-password': 'p' }
-  expect(etcdctlCommand(optionsOf(flags))).toBe("etcdctl --endpoints 'https://[::1]:2379' --cacert /ca --user u")
+  expect(etcdctlCommand(optionsOf(flags)).line).toBe("etcdctl --endpoints 'https://[::1]:2379' --cacert /ca --user u")
 })

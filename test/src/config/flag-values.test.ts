@@ -10,6 +10,7 @@ import {
 } from '../../../src/config/flag-values.ts'
 import { runOptions } from '../../../src/config/options.ts'
 import { flagValues, refusalOf } from '../../support/commands/operator-input.ts'
+import { remedyMatching } from '../../support/commands/remedy-steps.ts'
 
 const settingOf = (values: FlagValues, name: string) => values.settings.find(({ flag }) => flag.name === name)!
 
@@ -168,7 +169,7 @@ describe('flags as Go writes them', () => {
 
   test('a boolean value as a separate word is refused, since Go would end all flags there', () => {
     expect(() => fromGoFlags(['--ip-masq', 'false'])).toThrow(
-      expect.objectContaining({ remedy: 'write --ip-masq=false' }),
+      expect.objectContaining({ remedy: remedyMatching('--ip-masq=false') }),
     )
   })
 })

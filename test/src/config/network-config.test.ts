@@ -161,7 +161,7 @@ describe('impossible networks are refused', () => {
 
   test('an unknown backend is answered with those that a node runs', () => {
     const error = refusal({ Network: '10.0.0.0/16', Backend: { Type: 'gre' } })
-    expect(error.remedy).toBe(`use one of ${KNOWN_BACKENDS.filter((type) => type in BACKEND_DECODERS).join(', ')}`)
+    expect(error.remedy).toContain(`one of ${KNOWN_BACKENDS.filter((type) => type in BACKEND_DECODERS).join(', ')}`)
   })
 
   test('whatever is accepted leaves at least three subnets on their boundaries inside the network', () => {

@@ -98,7 +98,7 @@ test.each(DRIVERS)('real-time priority, polling and --workers auto need offload 
 
 test('a real-time worker cannot poll, and not every number takes auto', () => {
   expect(() => optionsOf({ 'worker-priority': 'realtime', 'busy-poll': '1' })).toThrow(/--busy-poll contradicts/)
-  expect(refusalOf(() => optionsOf({ workers: 'all' })).remedy).toBe('give a number from 1 to 16, or auto')
+  expect(refusalOf(() => optionsOf({ workers: 'all' })).remedy).toContain('from 1 to 16, or auto')
   expect(() => optionsOf({ 'healthz-port': 'auto' })).toThrow(/is not a whole number/)
 })
 

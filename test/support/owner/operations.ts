@@ -252,7 +252,7 @@ async function joinRestoredStore(host: OwnedHost, first: OwnedHost): Promise<voi
 async function joinOrConfirm(host: OwnedHost, join: string): Promise<void> {
   const printed = await host.tryToBoot(join)
   if (printed.includes('running in the foreground')) return
-  expect(printed).toContain('repeat flannelette join with --same-host')
+  expect(printed).toContain('join command again with --same-host')
   await host.boot(`${join} --same-host`)
 }
 

@@ -212,7 +212,7 @@ export function outageScenarios(server: Server): void {
     const host = await network.host(1)
     const daemon = network.start(host)
     await daemon.logged('lease-unavailable')
-    expect((await commandOn(host, 'doctor')).output).toContain('grant the verb patch on nodes/status')
+    expect((await commandOn(host, 'doctor')).output).toContain('the verb patch on nodes/status')
     await server().setRules(shippedRules())
     await stateOf(daemon, 'ready', RECONNECT_MS)
   })

@@ -60,7 +60,7 @@ export const CLOUD_CONDITIONS = {
         ),
         step(
           'Set canIpForward to true in instance.yaml, and apply the file.',
-          sh`gcloud compute instances update-from-file ${name} --source instance.yaml`,
+          sh`gcloud compute instances update-from-file ${name} --source instance.yaml --most-disruptive-allowed-action REFRESH`,
         ),
         'Create new instances with --can-ip-forward.',
       ),

@@ -55,14 +55,14 @@ test.each([
   ['a && b', '"&&"'],
   ['a | b', '"|"'],
   ['a > b', '"<" or ">"'],
-  ['a $(b)', 'a command inside the command'],
-  ['export A=b', 'a word of the shell'],
+  ['a $(b)', 'a command substitution'],
+  ['export A=b', 'a shell keyword'],
   ['A=b c', 'an assignment'],
 ])('a check of the config says that %j would be plain characters (%s)', (command, what) => {
   const [finding, ...more] = checkNetworkConfig(config({ SubnetAddCommand: command })).findings
   expect(more).toEqual([])
   expect(finding).toMatchObject({ severity: 'warning', field: 'Backend.SubnetAddCommand', line: 1 })
-  expect(finding?.message).toContain(`holds ${what}`)
+  expect(finding?.message).toContain(`contains ${what}`)
   expect(finding?.message).toContain('set Backend.Shell to true')
 })
 

@@ -13,7 +13,11 @@ async function changedTo(config: string | null) {
 const withKeys = (keys: object) => JSON.stringify({ ...JSON.parse(CONFIG), ...keys })
 
 test.each([
-  ['Backend.VNI: not set → 2', withKeys({ Backend: { Type: 'vxlan', VNI: 2 } }), /every node to use it$/],
+  [
+    'Backend.VNI: not set → 2',
+    withKeys({ Backend: { Type: 'vxlan', VNI: 2 } }),
+    /every node to apply the new config\.$/,
+  ],
   ['Network: "10.244.0.0/16" → "10.9.0.0/16"', withKeys({ Network: '10.9.0.0/16' }), /recreate the pods/],
   [
     'Backend.Type: "vxlan" → "ipsec", Backend.PSK: not set → ‹masked›',

@@ -8,6 +8,7 @@ import { EtcdStore } from '../../../../src/daemon/store/etcd/etcd-store.ts'
 import { FileStore } from '../../../../src/daemon/store/file/file-store.ts'
 import { makeLease, parseSubnetKey } from '../../../../src/model/lease/flannel-json.ts'
 import { type LeaseStore, RESPONSE_TIMEOUT_MS } from '../../../../src/model/lease/lease-store.ts'
+import { remedyWithCommands } from '../../../support/commands/remedy-steps.ts'
 import { etcdOptionsFor } from '../../../support/etcd/etcd-harness.ts'
 import { StubEtcd } from '../../../support/etcd/stub-etcd.ts'
 import { CONFIG, ETH0, type Host, makeHost } from '../../../support/host/agent-host.ts'
@@ -375,7 +376,10 @@ describe('an invited host', () => {
     const original = await network.boot(host, 1, invited)
     const copy = network.clone(host)
     const before = await network.keys('subnets')
-    const refusal = { code: 'lease-conflict', remedy: expect.stringContaining('flannelette invite NAME') }
+    const refusal = {
+      code: 'lease-conflict',
+      remedy: remedyWithCommands('flannelette leave', 'flannelette invite NAME'),
+    }
     await expect(network.boot(copy, 50, invited)).rejects.toMatchObject(refusal)
     await original.stop()
     await expect(network.boot(copy, 50, invited)).rejects.toMatchObject(refusal)

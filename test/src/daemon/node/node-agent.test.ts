@@ -273,7 +273,7 @@ describe('a running node', () => {
     host.shared.config = '{"Network":"10.99.0.0/16","Backend":{"Type":"vxlan"}}'
     await host.clock.advance(900_000)
     expect(host.log.messages('config-changed')).toEqual([
-      expect.stringContaining('"10.99.0.0/16"); restart the daemon'),
+      expect.stringContaining('"10.99.0.0/16"). Restart the daemon'),
     ])
     host.shared.setOutage('switched off')
     await host.clock.advance(900_000)

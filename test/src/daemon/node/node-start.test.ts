@@ -40,7 +40,7 @@ describe('a start', () => {
   test.each([
     ['an invalid network', '{"Network":"10.0.0.0/29"}', /Network/],
     ['text that is not JSON', '{\n"Network"', /line 2/],
-    ['an unsupported backend', '{"Network":"10.0.0.0/16","Backend":{"Type":"ipsec"}}', /"ipsec".*use "wireguard"/],
+    ['an unsupported backend', '{"Network":"10.0.0.0/16","Backend":{"Type":"ipsec"}}', /"ipsec".*"wireguard"/],
     ['IPv6 without a network', '{"Network":"10.0.0.0/16","EnableIPv6":true}', /IPv6Network/],
     [
       'IPv6 alone over plain UDP',

@@ -34,7 +34,7 @@ function refusal(json: object, addresses: UnderlayInterface['addresses'], ...pub
 
 test.each(['vxlan', 'udp'])('--public-ip inside the pod network of %s is refused with a remedy', (Type) => {
   expect(refusal({ ...IPV4, Backend: { Type } }, [OUTSIDE], INSIDE)).toMatch(
-    /^network-overlap 1 --public-ip 10\.244\.7\.7 lies inside the pod network 10\.244\.0\.0\/16: .*leave --public-ip out/,
+    /^network-overlap 1 --public-ip 10\.244\.7\.7 lies inside the pod network 10\.244\.0\.0\/16: .*remove --public-ip/,
   )
 })
 
@@ -44,13 +44,13 @@ test('--public-ipv6 inside the pod network is refused', () => {
 })
 
 test('an interface address inside the pod network is refused, also if --public-ip repeats it', () => {
-  const message = "10.244.0.0/16 covers this host's own address 10.244.7.7; choose another Network"
+  const message = "10.244.0.0/16 covers this host's own address 10.244.7.7. Set Network"
   expect(refusal({ ...IPV4, ...HOST_GW }, [INSIDE])).toContain(message)
   expect(refusal(IPV4, [INSIDE], INSIDE)).toContain(message)
 })
 
 test('an IPv6 interface address inside the pod network is refused, beside IPv4 and alone', () => {
-  const message = "covers this host's own address fd00:10:244:7::7; choose another IPv6Network"
+  const message = "covers this host's own address fd00:10:244:7::7. Set IPv6Network"
   expect(refusal({ ...DUAL, ...HOST_GW }, [OUTSIDE, INSIDE_IPV6])).toContain(message)
   expect(refusal(IPV6, [INSIDE_IPV6])).toContain(message)
 })
@@ -94,7 +94,7 @@ describe('a node', () => {
     const { host } = await running({ publicAddresses: [OUTSIDE] })
     const logged = 'the network config in the store has changed'
     expect(await changedTo(host, '{"Network":"192.0.0.0/16","Backend":{"Type":"vxlan"}}')).toMatch(
-      `${logged} (Network: "10.244.0.0/16" → "192.0.0.0/16"); this node cannot start with it: the pod network 192.0.0.0/16 covers this host's own`,
+      `${logged} (Network: "10.244.0.0/16" → "192.0.0.0/16"). Correct the config, because this node cannot start with it: the pod network 192.0.0.0/16 covers this host's own`,
     )
     expect(await changedTo(host, '{"Network":"203.0.113.0/24","SubnetLen":28,"Backend":{"Type":"vxlan"}}')).toMatch(
       'cannot start with it: --public-ip 203.0.113.5 lies inside the pod network 203.0.113.0/24',
@@ -111,7 +111,7 @@ describe('a node', () => {
     node.readdress('203.0.113.5')
     await node.clock.advance(30_000)
     expect(OLD_TEXT).toMatch(/^192\.0\./)
-    expect(await changedTo(node, '{"Network":"192.0.0.0/16","Backend":{"Type":"vxlan"}}')).toMatch(/restart the daemon/)
+    expect(await changedTo(node, '{"Network":"192.0.0.0/16","Backend":{"Type":"vxlan"}}')).toMatch(/Restart the daemon/)
     expect(await changedTo(node, '{"Network":"203.0.0.0/16","Backend":{"Type":"vxlan"}}')).toMatch(
       /cannot start with it/,
     )

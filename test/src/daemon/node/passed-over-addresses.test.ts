@@ -23,8 +23,8 @@ function warningsOf({ local, published, internal, flagged, byFlag, dual }: Given
 
 test.each<[Given, RegExp]>([
   [{ internal: ['198.51.100.1'] }, /192.0.2.1, not to the InternalIP 198.51.100.1 .* node-public-ip=198.51.100.1$/],
-  [{ local: ['192.0.2.9'], flagged: ['192.0.2.1'] }, /node-public-ip 192.0.2.9 has no effect: --public-ip precedes/],
-  [{ published: ['203.0.113.1'], flagged: ['192.0.2.1'] }, /public-ip-overwrite precedes --public-ip$/],
+  [{ local: ['192.0.2.9'], flagged: ['192.0.2.1'] }, /node-public-ip 192.0.2.9 has no effect: --public-ip overrides/],
+  [{ published: ['203.0.113.1'], flagged: ['192.0.2.1'] }, /public-ip-overwrite overrides --public-ip$/],
   [{ local: ['fd00::1'] }, /node-public-ipv6 fd00::1 has no effect/],
   [{ published: ['fd00::1'] }, /public-ipv6-overwrite fd00::1 has no effect/],
   [{ dual: true }, /podCIDR fd00:1::\/64 has no effect/],

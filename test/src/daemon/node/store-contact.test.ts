@@ -7,7 +7,7 @@ import { makeHost, remote, started, stopped } from '../../../support/host/agent-
 
 test.each([
   ['store-refused', 'store-refused', 'not accessible: why', 'do this'],
-  ['store-unreadable', 'store-unreachable', 'unreachable: why', 'do this; the daemon reconnects by itself'],
+  ['store-unreadable', 'store-unreachable', 'unreachable: why', 'do this. The daemon reconnects by itself.'],
 ] as const)(
   'the error %s is the condition %s, with the remedy of the error',
   async (errorCode, code, words, remedy) => {

@@ -65,9 +65,9 @@ test("the kernel's dataplane does not wait for the daemon", async () => {
 })
 
 test.each([
-  ['systemd', '/system.slice/flannelette.service', 'remove CPUQuota= from flannelette.service'],
-  ['systemd', '/system.slice', 'raise CPUQuota= of system.slice'],
-  ['kubernetes', '/', 'remove resources.limits.cpu'],
+  ['systemd', '/system.slice/flannelette.service', 'Remove CPUQuota= from flannelette.service'],
+  ['systemd', '/system.slice', 'Raise CPUQuota= of system.slice'],
+  ['kubernetes', '/', 'resources.limits.cpu'],
   ['other', '/system.slice/ssh.service', '--cpus'],
 ] as const)('the remedy suits a daemon of %s in %s', async (startedBy, cgroup, remedy) => {
   const [found] = await limitedDaemon(startedBy, cgroup).run(40, 40)

@@ -48,8 +48,8 @@ test.each([
 })
 
 test.each([
-  ['another network', withKeys({ Network: '10.9.0.0/16' }), /restart the daemon .* recreate the pods/],
-  ['another size of subnets', withKeys({ SubnetLen: 25 }), /restart the daemon .* recreate the pods/],
+  ['another network', withKeys({ Network: '10.9.0.0/16' }), /Restart the daemon .* recreate the pods/],
+  ['another size of subnets', withKeys({ SubnetLen: 25 }), /Restart the daemon .* recreate the pods/],
   ['a config that is not valid', withKeys({ Backend: { Type: 'vxlan', VNI: 0 } }), /cannot start/],
 ])('a node keeps running, and says what to do: %s', async (_, config, remedy) => {
   const node = await following()

@@ -18,6 +18,7 @@ import {
   staleRecords,
   sweepRegistry,
 } from '../../../../src/model/instances/registry.ts'
+import { remedyMatching } from '../../../support/commands/remedy-steps.ts'
 import { RecordingLog } from '../../../support/host/recording-log.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 
@@ -80,15 +81,15 @@ test.each([
   await expect(register('b', { [name]: '/run/../run/shared' })).rejects.toMatchObject({
     code: 'device-busy',
     message: expect.stringContaining(
-      `/run/shared is written by another daemon of this host (pid ${process.pid}, --state-dir /state/a)`,
+      `/run/shared is written by another daemon on this host (pid ${process.pid}, --state-dir /state/a)`,
     ),
     remedy: expect.stringContaining(flag),
   })
 })
 
 test.each([
-  ['a device', { devices: ['flannel.1'] }, 'device-busy', /^flannel\.1 is the device of .*\/state\/a/],
-  ['a port', { tunnel: VXLAN.tunnel }, 'port-busy', /^UDP 192\.0\.2\.1:8472 is the port of/],
+  ['a device', { devices: ['flannel.1'] }, 'device-busy', /^flannel\.1 is used by .*\/state\/a/],
+  ['a port', { tunnel: VXLAN.tunnel }, 'port-busy', /^UDP 192\.0\.2\.1:8472 is used by/],
   ['a network', { networks: ['10.244.128.0/17'] }, 'network-overlap', /10\.244\.128\.0\/17 overlaps 10\.244\.0\.0\/16/],
   ['an IPv6 network', { networks: ['fd00:1::/56'] }, 'network-overlap', /fd00:1::\/56 overlaps fd00:1::\/48/],
 ])('two daemons cannot have %s in common', async (_, resources, code, words) => {
@@ -275,7 +276,7 @@ describe('a command', () => {
     await register('b')
     await expect(selectDaemon('/state/none', directory)).rejects.toMatchObject({
       code: 'usage',
-      remedy: 'select one with --state-dir /state/a, or --state-dir /state/b',
+      remedy: remedyMatching('--state-dir /state/a, or --state-dir /state/b'),
     })
   })
 })

@@ -40,19 +40,19 @@ const ROWS: Record<string, Row> = {
     containers: [{ ...SHOP, isStopped: true }, BLOG],
     owners: { db: 'shop' },
     served: { 'blog-db-1': '2', 'db.blog': '2' },
-    refused: [/^db.one.internal is not served, because it fits the containers shop-db-1, blog-db-1; use SERVICE/],
+    refused: [/^db.one.internal is not served, because it matches the containers shop-db-1, blog-db-1; Use SERVICE/],
   },
   'two projects that start together': {
     containers: [SHOP, BLOG],
     served: { 'shop-db-1': '1', 'db.shop': '1', 'blog-db-1': '2', 'db.blog': '2' },
-    refused: [/fits the containers/],
+    refused: [/matches the containers/],
     ownersAfter: { db: 'several projects' },
   },
   'a short name of a project that is gone': {
     containers: [BLOG],
     owners: { db: 'shop' },
     served: { 'blog-db-1': '1', 'db.blog': '1' },
-    refused: [/has belonged to shop; .* run: rm \/var\/lib\/flannelette-names\/owners\/db$/],
+    refused: [/belong to shop; .*`rm \/var\/lib\/flannelette-names\/owners\/db`/],
   },
   'a plain container with the short name of a project that is gone': {
     containers: [{ name: 'db' }],
@@ -63,7 +63,7 @@ const ROWS: Record<string, Row> = {
     containers: [SHOP, { name: 'db' }],
     owners: { db: 'shop' },
     served: { 'shop-db-1': '1', 'db.shop': '1', db: '2' },
-    refused: [/is the name of a container, and does not lead to the service of shop-db-1/],
+    refused: [/is the name of a container, .* the service of shop-db-1/],
   },
   'a stopped container keeps its name from a service': {
     containers: [SHOP, { name: 'db', isStopped: true }],
@@ -114,7 +114,7 @@ const ROWS: Record<string, Row> = {
   'names that differ in case': {
     containers: [{ name: 'DB' }, { name: 'db' }],
     served: {},
-    refused: [/fits the containers DB, db/],
+    refused: [/matches the containers DB, db/],
   },
   'names that are not one DNS label': {
     containers: [
@@ -123,7 +123,7 @@ const ROWS: Record<string, Row> = {
       { ...replicaOf('a', 'x\n192.0.2.66 other'), name: 'odd' },
     ],
     served: { odd: '3' },
-    refused: [/"db.shop", because that is not one DNS label/, /not one DNS label/, /^[ -~]+$/],
+    refused: [/"db.shop" is not a DNS label/, /not a DNS label/, /^[ -~]+$/],
   },
   'a project that is not one DNS label': {
     containers: [{ ...replicaOf('a b', 'db'), name: 'odd' }],
@@ -151,7 +151,7 @@ const ROWS: Record<string, Row> = {
       { name: 'plain', networkMode: 'host' },
     ],
     served: { vpn: '1' },
-    refused: [/^the container app has no name, .*; use a name of vpn$/],
+    refused: [/^the container app has no name, .*; Use a name of vpn\.$/],
   },
 }
 

@@ -91,7 +91,7 @@ describe('a start', () => {
     async (flag, _, files) => {
       const host = makeHost()
       const { agent, backend } = host.boot(files)
-      const failure = { code: 'usage', exitCode: 2, oneLine: expect.stringContaining(`choose another with ${flag}`) }
+      const failure = { code: 'usage', exitCode: 2, oneLine: expect.stringContaining(`different path with ${flag}`) }
       await expect(agent.start()).rejects.toMatchObject(failure)
       expect([host.shared.leases(), backend.local, host.env()]).toEqual([[], null, null])
       host.shared.setOutage('away')

@@ -11,6 +11,7 @@ import {
   writeSubnetFile,
 } from '../../../../src/model/state/subnet-file.ts'
 import { formatSubnetFile, type SubnetFile } from '../../../../src/model/state/subnet-file-text.ts'
+import { remedyMatching } from '../../../support/commands/remedy-steps.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 
 const NETWORK = parsePrefix('10.244.0.0/16')!
@@ -106,7 +107,7 @@ describe('writing', () => {
 test('the error for an unwritable path names --subnet-file', () => {
   const directory = temporaryDirectory()
   expect(() => writeSubnetFile(directory, FILE)).toThrow(
-    expect.objectContaining({ code: 'usage', remedy: 'choose another with --subnet-file' }),
+    expect.objectContaining({ code: 'usage', remedy: remedyMatching('--subnet-file') }),
   )
 })
 

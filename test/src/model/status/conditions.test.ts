@@ -3,6 +3,7 @@
 import { expect, test } from 'vitest'
 import { withRemedy } from '../../../../src/base/errors.ts'
 import { remedyText } from '../../../../src/base/remedy.ts'
+import { withRemedies, withSteps } from '../../../../src/base/remedy-json.ts'
 import {
   aboutOf,
   CONDITION_CODES,
@@ -30,7 +31,7 @@ test('a code is kebab-case', () => {
 
 test('a condition is plain data that JSON keeps', () => {
   for (const one of CONDITION_EXAMPLES) {
-    const again = JSON.parse(JSON.stringify(one)) as Condition
+    const again = withRemedies(JSON.parse(JSON.stringify(withSteps(one)))) as Condition
     expect(again).toEqual(one)
     expect([messageOf(again), remedyOf(again)]).toEqual([messageOf(one), remedyOf(one)])
   }

@@ -12,6 +12,7 @@ import {
   pendingSentences,
   reasonStatus,
 } from '../../../../src/model/status/peer-paths.ts'
+import { remedyWithCommands } from '../../../support/commands/remedy-steps.ts'
 import { dualLease, peerLease } from '../../../support/host/peer-lease.ts'
 
 const GONE = condition('device-lost', 'flannel.1', {})
@@ -51,7 +52,7 @@ test('the reason of a path has its text, its code and its remedy', () => {
   expect(reasonStatus(condition('route-conflict', '10.244.2.0/24', { route }))).toEqual({
     why: `a conflicting route takes its packets: ${route}`,
     code: 'route-conflict',
-    remedy: `if no program needs it: ip route delete ${route}`,
+    remedy: remedyWithCommands(`ip route delete ${route}`),
   })
   expect(reasonStatus(null)).toEqual({ why: '', code: null, remedy: null })
 })

@@ -39,7 +39,7 @@ test.each([
 test('conflicting leases are removed by remove-node only on such a node', () => {
   const conflict = [condition('own-lease-conflict', '10.244.1.0/24', { rival: '192.0.2.3' })]
   expect(commandsOfSteps(conditionStatuses(conflict, 'joined').conditions[0])).toContain('flannelette remove-node NAME')
-  expect(conditionStatuses(conflict).conditions[0]?.remedy).toContain('delete the lease')
+  expect(conditionStatuses(conflict).conditions[0]?.remedy).toContain('delete it from the store')
 })
 
 test.each([

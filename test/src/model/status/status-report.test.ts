@@ -3,6 +3,7 @@ import { expect, test } from 'vitest'
 import type { ConditionCode } from '../../../../src/model/status/conditions.ts'
 import type { DaemonStatus } from '../../../../src/model/status/daemon-status.ts'
 import { exitCodeOf, reportOf } from '../../../../src/model/status/status-report.ts'
+import { remedyMatching } from '../../../support/commands/remedy-steps.ts'
 import { HEALTHY, SILENT_PEER, TROUBLED } from '../../../support/docs/status-example.ts'
 
 /** Removes the fields that later versions added. */
@@ -35,8 +36,8 @@ test('the texts of health and paths of an earlier version are shown unchanged', 
     'device: the device is gone',
     'the store is away',
     '10.244.2.0/24 (192.0.2.2) is pending: it is gone',
-    'leases conflict: a and b; delete the lease that no running node holds (in Kubernetes: its Node)',
-    'sending to 192.0.2.3 (10.244.3.0/24), but it does not answer; flannelette ping 192.0.2.3',
+    remedyMatching(/^leases conflict: a and b\. .*delete it from the store/),
+    remedyMatching(/^sending to 192\.0\.2\.3 \(10\.244\.3\.0\/24\), .*`flannelette ping 192\.0\.2\.3`/),
   ])
   expect([report.ready, exitCodeOf(report)]).toEqual([false, 1])
 })
@@ -58,7 +59,7 @@ test('an unknown condition of a later version is shown with its message and reme
 test('conditions of the node are shown with their remedies, before notices', () => {
   const { warnings } = reportOf({ isLive: true, status: TROUBLED })
   expect(warnings[0]).toMatch(
-    /^the store is unreachable, .*: store file:\/store cannot be used: gone; start the store or/,
+    /^the store is unreachable, .*: store file:\/store cannot be used: gone\. Start the store/,
   )
   expect(warnings.at(-1)).toMatch(/^udp-gso is not used/)
 })

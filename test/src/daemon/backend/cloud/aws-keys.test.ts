@@ -8,6 +8,7 @@ import { Ec2Client } from '../../../../../src/daemon/backend/cloud/ec2-client.ts
 import { Ec2Metadata } from '../../../../../src/daemon/backend/cloud/ec2-metadata.ts'
 import { ignoredVariables } from '../../../../../src/daemon/backend/cloud/ignored-variables.ts'
 import { isReady } from '../../../../../src/model/status/node-state.ts'
+import { remedyMatching } from '../../../../support/commands/remedy-steps.ts'
 import { ec2Refusal, MemoryVpc } from '../../../../support/host/memory-vpc.ts'
 import { temporaryDirectory } from '../../../../support/host/temporary-directory.ts'
 import { VirtualClock } from '../../../../support/host/virtual-clock.ts'
@@ -108,7 +109,7 @@ test("a missing permission is asked for the container's role", async () => {
   const { client, vpc } = inMemory({ [FULL_URI]: 'https://agent.test/keys' })
   vpc.refusals.set('DescribeInstances', ec2Refusal('UnauthorizedOperation', 'no', 403))
   await expect(client.read('192.0.2.1')).rejects.toMatchObject({
-    remedy: "grant ec2:DescribeInstances to the container's role",
+    remedy: remedyMatching("ec2:DescribeInstances to the container's role"),
   })
 })
 

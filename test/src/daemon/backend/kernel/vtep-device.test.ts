@@ -10,6 +10,7 @@ import {
 } from '../../../../../src/daemon/backend/kernel/vtep-device.ts'
 import type { LocalVtep } from '../../../../../src/daemon/backend/node.ts'
 import type { LinkInfo } from '../../../../../src/host/ip.ts'
+import { remedyMatching } from '../../../../support/commands/remedy-steps.ts'
 import { IPV4_NETWORK, IPV6_NETWORK, localVtep } from '../../../../support/host/local-vtep.ts'
 
 const LOCAL = localVtep({ networks: [IPV4_NETWORK] })
@@ -162,7 +163,7 @@ test.each([
   ['Unknown device type.', 'host-command', '--dataplane userspace'],
 ])('the kernel’s error "%s" becomes %s, with a remedy', (cause, code, remedy) => {
   const error = explainDeviceFailure(new FlanneletteError('host-command', `failed: ${cause}`), LOCAL)
-  expect(error).toMatchObject({ code, remedy: expect.stringContaining(remedy) })
+  expect(error).toMatchObject({ code, remedy: remedyMatching(remedy) })
 })
 
 test('any other error is unchanged', () => {

@@ -77,7 +77,7 @@ test('the conditions name the route, and count the others', () => {
   const subnet = '10.244.2.0/24'
   const text = '10.244.2.128/25 dev eth0 proto static'
   const messageFor = (...more: RouteInfo[]) => messageOf(partialConflicts(SUBNETS, found(first, ...more)).get(subnet)!)
-  const taken = `a conflicting route takes a part of its packets: ${text}`
+  const taken = `a conflicting route takes some of its packets: ${text}`
   expect(messageFor()).toBe(taken)
   expect(messageFor(route('10.244.2.7'))).toBe(`${taken}, and 1 other`)
   expect(messageFor(route('10.244.2.7'), route('10.244.2.8'))).toBe(`${taken}, and 2 others`)

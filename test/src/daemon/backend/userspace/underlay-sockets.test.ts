@@ -4,7 +4,7 @@ import { smallBufferRemedy } from '../../../../../src/daemon/backend/userspace/u
 
 test('a receive buffer of the default size is a warning, with the sysctl that limits it', () => {
   expect(smallBufferRemedy(425_984)).toMatch(
-    /425984 of 4194304 bytes.*rx-queue-full; raise the sysctl net\.core\.rmem_max of the host to 4194304/,
+    /425984 of 4194304 bytes.*rx-queue-full.*net\.core\.rmem_max .* to 4194304/,
   )
 })
 

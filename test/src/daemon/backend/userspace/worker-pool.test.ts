@@ -33,7 +33,7 @@ test.each([
   ['systemd', 'filter', 'RestrictRealtime=no and LimitRTPRIO=1'],
   ['systemd', 'permission', 'RestrictRealtime=no and LimitRTPRIO=1'],
   ['systemd', 'budget', 'cpu.rt_runtime_us'],
-  ['kubernetes', 'permission', 'add SYS_NICE'],
+  ['kubernetes', 'permission', 'SYS_NICE to securityContext'],
   ['kubernetes', 'filter', 'seccomp profile'],
   ['other', 'permission', 'RLIMIT_RTPRIO of 1'],
 ] as const)('the remedy suits a daemon of %s and the obstacle %s', (startedBy, obstacle, remedy) => {

@@ -49,7 +49,7 @@ test('the file of `wg genkey` is used and left alone, with a warning if other us
   file.save()
   expect([file.keys, readFileSync(path, 'utf8')]).toEqual([keyPairOf(Buffer.alloc(32, 5)), `${keyOf(5)}\n`])
   expect(log.messages('wireguard-key-exposed')).toEqual([expect.stringContaining(`chmod 400 ${path}`)])
-  execSync(/chmod .*/.exec(log.messages('wireguard-key-exposed')[0]!)![0])
+  execSync(`chmod 400 ${path}`)
   expect(new KeyFile(path, log).keys).toEqual(file.keys)
   expect(log.messages('wireguard-key-exposed')).toHaveLength(1)
 })

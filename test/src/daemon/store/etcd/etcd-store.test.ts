@@ -5,6 +5,7 @@ import { FlanneletteError } from '../../../../../src/base/errors.ts'
 import { cleanPrefix } from '../../../../../src/config/etcd-options.ts'
 import { parseNetworkConfig } from '../../../../../src/config/network-config.ts'
 import { type LeaseAttributes, nameOf } from '../../../../../src/model/lease/lease.ts'
+import { remedyMatching } from '../../../../support/commands/remedy-steps.ts'
 import { A, request } from '../../../../support/etcd/store-harness.ts'
 import { stubStore } from '../../../../support/etcd/stub-etcd.ts'
 import { ipv6TextOf, prefixes } from '../../../../support/host/peer-lease.ts'
@@ -191,8 +192,8 @@ describe('the config', () => {
   test('that is missing is named with its key, the API and an example', async () => {
     await expect(makeStore().store.readNetworkConfig()).rejects.toMatchObject({
       code: 'config-missing',
-      message: expect.stringMatching(/\/coreos\.com\/network\/config, .*API v3$/),
-      remedy: expect.stringContaining(
+      message: expect.stringMatching(/\/coreos\.com\/network\/config .*v3 API$/),
+      remedy: remedyMatching(
         "ETCDCTL_API=3 etcdctl --endpoints http://192.0.2.10:2379 put /coreos.com/network/config '{",
       ),
     })
@@ -203,10 +204,8 @@ describe('the config', () => {
     etcd.hasConfigInV2 = true
     await expect(store.readNetworkConfig()).rejects.toMatchObject({
       code: 'config-missing',
-      message: expect.stringContaining('only by its API v2'),
-      remedy: expect.stringContaining(
-        `migrate etcd-v2 --etcd-endpoints http://192.0.2.10:2379 --etcd-prefix ${PREFIX}`,
-      ),
+      message: expect.stringContaining('only in its v2 API'),
+      remedy: remedyMatching(`migrate etcd-v2 --etcd-endpoints http://192.0.2.10:2379 --etcd-prefix ${PREFIX}`),
     })
   })
 
@@ -243,7 +242,7 @@ test('a missing config names one that differs by the leading slash, and a comman
   const { etcd, store } = stubStore({ prefix: 'net' })
   etcd.put('/net/config', '{}')
   await expect(store.readNetworkConfig()).rejects.toMatchObject({
-    message: expect.stringContaining('give --etcd-prefix /net'),
-    remedy: expect.stringContaining('etcdctl --endpoints http://192.0.2.10:2379 put net/config'),
+    message: expect.stringContaining('set --etcd-prefix /net'),
+    remedy: remedyMatching('etcdctl --endpoints http://192.0.2.10:2379 put net/config'),
   })
 })

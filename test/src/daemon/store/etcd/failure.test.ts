@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { etcdOptions } from '../../../../../src/config/etcd-options.ts'
 import { failureOf, storeError } from '../../../../../src/daemon/store/etcd/failure.ts'
 import { flagValues } from '../../../../support/commands/operator-input.ts'
-import { commandsOfSteps } from '../../../../support/commands/remedy-steps.ts'
+import { commandsOfSteps, remedyMatching } from '../../../../support/commands/remedy-steps.ts'
 
 const optionsOf = (flags: Readonly<Record<string, string>>) => etcdOptions(flagValues(flags))
 
@@ -16,10 +16,10 @@ test('a handshake that fails is reported by its reason alone, the same in every 
     failureOf(new Error(words(thread)), 'https://a:1', OPTIONS),
   )
   expect(failures[0]).toEqual(failures[1])
-  expect(storeError(failures, null).oneLine).toBe(
-    'etcd refuses access (https://a:1: no TLS connection: sslv3 alert bad certificate); ' +
-      'give a client certificate that etcd trusts with --etcd-certfile and --etcd-keyfile',
-  )
+  expect(storeError(failures, null)).toMatchObject({
+    message: 'etcd refuses access (https://a:1: no TLS connection: sslv3 alert bad certificate)',
+    remedy: remedyMatching('--etcd-certfile and --etcd-keyfile'),
+  })
 })
 
 test('a certificate that is not trusted is named as the reason', () => {

@@ -7,6 +7,7 @@ import { condition, remedyOf } from '../../../../../src/model/status/conditions.
 import { setKeys, undoLastChange } from '../../../../../src/setup/network/change.ts'
 import { parseAssignments } from '../../../../../src/setup/network/edit-config.ts'
 import { StoredConfig } from '../../../../../src/setup/store/network/stored-config.ts'
+import { commandsOfSteps } from '../../../../support/commands/remedy-steps.ts'
 import { etcdOptionsFor } from '../../../../support/etcd/etcd-harness.ts'
 import { stubStore } from '../../../../support/etcd/stub-etcd.ts'
 import { CONFIG } from '../../../../support/host/agent-host.ts'
@@ -64,7 +65,8 @@ test('a node stays encrypted after a restore, at every start, until the command 
   expect(await start()).toMatchObject({ Type: 'wireguard' })
   expect(store.restoredConfig).toEqual({ loss: 'encryption', backend: 'vxlan' })
   const remedy = remedyOf(condition('config-restored', 'network config', store.restoredConfig!))
-  await set(remedy!.split(' ').at(-1)!)
+  expect(commandsOfSteps(remedy)).toContain('flannelette network set Backend.Type=vxlan')
+  await set('Backend.Type=vxlan')
   expect(await start(store)).toEqual({ Type: 'vxlan' })
   expect(store.restoredConfig).toBeUndefined()
 })

@@ -74,7 +74,7 @@ test('a subnet that a node takes after the plan stays with that node', async () 
 test('a config that no node would start with is copied, and each step says why', async () => {
   const value = '{"Network":"10.244.0.0/16","Backend":{"Type":"ipsec"}}'
   const { options, stored } = migration([], [{ name: 'config', value, ttlSeconds: null }])
-  const why = expect.stringMatching(/^no node of flannelette starts with it: Backend.Type "ipsec" .*; use "wireguard"/)
+  const why = expect.stringMatching(/^no node of flannelette starts with it: Backend.Type "ipsec" .*"wireguard"/)
   const plan = await planMigration(options)
   expect(plan.copies).toMatchObject([{ state: 'copy', why }])
   expect(await runMigration(plan, options)).toMatchObject([{ state: 'copied', why }])

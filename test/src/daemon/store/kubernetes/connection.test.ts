@@ -40,9 +40,9 @@ test.each([
 })
 
 test.each<[Record<string, string>, RegExp]>([
-  [{ 'kube-annotation-prefix': 'org' }, /not a prefix of annotations/],
-  [{ 'kube-annotation-prefix': 'Org.com' }, /not a prefix of annotations/],
-  [{ 'kube-annotation-prefix': 'org.com/a/b' }, /not a prefix of annotations/],
+  [{ 'kube-annotation-prefix': 'org' }, /not a valid annotation prefix/],
+  [{ 'kube-annotation-prefix': 'Org.com' }, /not a valid annotation prefix/],
+  [{ 'kube-annotation-prefix': 'org.com/a/b' }, /not a valid annotation prefix/],
   [{ 'kube-api-url': 'ftp://192.0.2.1:6443' }, /^--kube-api-url is not the URL of a server$/],
   [{ 'kube-api-url': 'https://user:secret@server' }, /^--kube-api-url is not the URL of a server$/],
   [{ 'kubeconfig-file': '/nowhere' }, /\/nowhere cannot be read/],

@@ -247,7 +247,7 @@ test('config check prints mistakes as compilers do, and ends with 2', async () =
   const bad = await runMain('config', 'check', file)
   expect(bad.code).toBe(2)
   expect(bad.out.split('\n')).toEqual([
-    `${file}:1:13: error: Network 10.244.0.0/29 is too small for four subnets; use a /28 or larger`,
+    `${file}:1:13: error: Network 10.244.0.0/29 is too small for four subnets. Use a /28 or larger.`,
     `${file}:2:2: warning: Backnd is an unknown key: did you mean Backend?`,
     '',
   ])
@@ -261,7 +261,7 @@ test('config check prints mistakes as compilers do, and ends with 2', async () =
 test.each([
   ['run --ifcae eth0', /--ifcae.*--iface/],
   ['rnu', /rnu.*run/],
-  ['run --ip-masq false', /write --ip-masq=false/],
+  ['run --ip-masq false', /--ip-masq=false/],
   ['run eth0', /too many arguments/],
   ['run --kube-subnet-mgr --store etcd', /contradicts --store/],
   ['run --store etcd:x --state-dir /nowhere', /etcd:x.*file:/],
@@ -271,7 +271,7 @@ test.each([
   ['run --store file:/x --workers 0', /1 to 16/],
   ['run --store file:/x --source-ports 1.5', /1 to 256/],
   ['run --store file:/x --subnet-lease-renew-margin 0', /1 to 1439/],
-  ['run --host-name 192.0.2.1', /is not the name of a host; give at most 253 characters/],
+  ['run --host-name 192.0.2.1', /is not the name of a host.* at most 253 characters/],
   ['ping host9', /"host9" does not belong to any node.*public address/],
   ['ping 192.0.2.2 --timeout 30x', /--timeout.*must be a duration/],
   ['ping 192.0.2.2 --timeout 25h', /at most 24h/],
@@ -313,7 +313,7 @@ test('a store that does not exist is one line with the remedy, exit code 1', asy
   const directory = temporaryDirectory()
   const { code, err } = await runMain('run', '--store', `file:${directory}/none`, '--state-dir', `${directory}/state`)
   expect(code).toBe(1)
-  expect(err).toMatch(new RegExp(`^flannelette: .*${directory}/none.*--store\\n$`))
+  expect(err).toMatch(new RegExp(`^flannelette: .*${directory}/none.*--store\\.\\n$`))
 })
 
 test('without arguments the help is short and goes to stderr', async () => {

@@ -125,7 +125,7 @@ const FAILURES: Readonly<Record<string, Failure>> = {
     prepare: runsIp('link add flannel.1 type bridge'),
     flags: KERNEL,
     exitCode: 1,
-    says: /flannel\.1 is a bridge device that is not ours \(kind bridge, wanted vxlan\);/,
+    says: /flannel\.1 is a bridge device that is not ours \(kind bridge, wanted vxlan\)/,
     remedy: /`ip link delete dev flannel\.1`/,
   },
 

@@ -50,8 +50,8 @@ describe('the line', () => {
 
 test.each([
   ['an unknown flag', ['--ifcae', 'eth0'], 'usage', /^unknown option '--ifcae'.*`flannelette run --help`\.$/],
-  ['a bad value', ['--workers', '99'], 'usage', /^--workers 99 is out of range; give .* from 1 to 16, or auto$/],
-  ['a detached boolean', ['--ip-masq', 'false'], 'usage', /^--ip-masq takes its value.*; write --ip-masq=false$/],
+  ['a bad value', ['--workers', '99'], 'usage', /^--workers 99 is out of range; .* from 1 to 16, or auto\.$/],
+  ['a detached boolean', ['--ip-masq', 'false'], 'usage', /^--ip-masq takes its value.*; .* --ip-masq=false\.$/],
 ])('%s is one JSON line', async (_, words, code, sentence) => {
   const written: string[] = []
   const output = { out: () => {}, err: (text: string) => void written.push(text), form: 'json' as const }

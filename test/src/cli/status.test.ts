@@ -77,7 +77,7 @@ test.each([
 
 test('a node without peers on a directory says that a directory serves one machine', () => {
   const on = (name: string) => textOf({ peers: [], store: { name, reachable: true, why: '' } })
-  expect(on('file:/run/store')).toContain('\nno peers: a directory serves one machine; for several, use')
+  expect(on('file:/run/store')).toContain('\nno peers: a file store works on one machine only')
   expect(on('etcd:http://a:1/x')).toContain('\nno peers\n')
 })
 
@@ -137,7 +137,7 @@ describe('one screen', () => {
     const route = '10.244.2.0/24 dev eth1 proto static'
     const hidden = textOf({ peers: [by('tunnel', condition('direct-route-conflict', subnet, { route }))] })
     expect(hidden).toContain(
-      `warning: 10.244.2.0/24 (192.0.2.2): a conflicting route prevents direct routing: ${route}; if`,
+      `warning: 10.244.2.0/24 (192.0.2.2): a conflicting route prevents direct routing: ${route}`,
     )
     const partial = (others: number) => condition('route-conflict-partial', subnet, { route: PART, others })
     const halved = textOf({ peers: [by('tunnel', partial(0))] })
@@ -152,7 +152,7 @@ describe('one screen', () => {
       'warning: 10.244.2.0/24 (192.0.2.2) is pending: 192.0.2.2 is not on the link of eth0 (no route)',
     )
     expect(textOf({ peers: [by('none', condition('route-conflict', subnet, { route }))] })).toContain(
-      `is pending: a conflicting route takes its packets: ${route}; if no program needs it: ip route delete ${route}\n`,
+      `is pending: a conflicting route takes its packets: ${route}\n`,
     )
     expect(lost).toContain('ready · routes of the kernel, no tunnel · pid 4242\n')
     expect(lost).toMatch(/\ndevice +none, MTU 1500\n/)
@@ -175,7 +175,7 @@ describe('one screen', () => {
     expect(text).toMatch(
       /SUBNET +PATH .*\n192\.0\.2\.2 +10\.244\.2\.0\/24 +pending .*\n192\.0\.2\.4 +10\.244\.4\.0\/24 +- /,
     )
-    expect(text).toContain(`warning: 10.244.2.0/24 (192.0.2.2) is pending: ${messageOf(reason)}; fix the cause`)
+    expect(text).toContain(`warning: 10.244.2.0/24 (192.0.2.2) is pending: ${messageOf(reason)}. Fix the cause`)
   })
 
   test('shows only the drop counters that exist', () => {
@@ -199,9 +199,8 @@ describe('one screen', () => {
   test('puts a peer that does not answer first, and names the command that tells why', () => {
     const text = textOf({ peers: [...HEALTHY.peers, SILENT_PEER] })
     expect(text).toMatch(/PEER.*\n192\.0\.2\.3 .*✗ sending, no answer +2s ago +never +43 +0\n192\.0\.2\.2 /)
-    expect(text).toContain(
-      'warning: sending to 192.0.2.3 (10.244.3.0/24), but it does not answer; flannelette ping 192.0.2.3\n',
-    )
+    expect(text).toContain('warning: sending to 192.0.2.3 (10.244.3.0/24), but it does not answer\n')
+    expect(text).toContain('  flannelette ping 192.0.2.3\n')
     expect(text).toMatch(
       /^! This host is ready, but 192\.0\.2\.3 does not answer\.\nnext: flannelette ping 192\.0\.2\.3\n/,
     )
@@ -375,7 +374,7 @@ describe('the command', () => {
     })
     const without = await run(temporaryDirectory(), '--wait', '--timeout', '1ms')
     expect(without).toMatchObject({ code: 3, out: '' })
-    expect(without.err).toMatch(/^not ready within 0\.001 s: no daemon answers at .*api\.sock; start it/)
+    expect(without.err).toMatch(/^not ready within 0\.001 s: no daemon answers at .*api\.sock\. Start the daemon/)
   })
 
   test('does not count pending peers for --for peers=N', async () => {

@@ -102,7 +102,9 @@ describe('a node', () => {
     expect(await changedTo(host, '{"Network":"10.244.0.0/30"}')).toMatch(
       /cannot start with it: network config: Network/,
     )
-    expect(await changedTo(host, '{"Network":')).toMatch(/\(the whole text\); this node cannot start with it: .*line 1/)
+    expect(await changedTo(host, '{"Network":')).toMatch(
+      /\(the whole text\).* this node cannot start with it: .*line 1/,
+    )
     expect(await changedTo(host, CONFIG.replace('244', '99'))).toMatch(/; restart the daemon of every node to use it/)
   })
 

@@ -28,5 +28,5 @@ test.each([
 test('the log says that a directory serves one machine', async () => {
   const host = makeHost()
   await started(host, { store: { ...host.shared.open(), name: 'file:/run/store' } })
-  expect(host.log.messages('store-connected')).toEqual([expect.stringContaining('a directory serves one machine')])
+  expect(host.log.messages('store-connected')).toEqual([expect.stringContaining('one machine only')])
 })

@@ -10,6 +10,7 @@ import {
 import type { RouteInfo } from '../../../../../src/host/ip.ts'
 import { condition, messageOf, remedyOf } from '../../../../../src/model/status/conditions.ts'
 import { NO_PATHS } from '../../../../../src/model/status/peer-paths.ts'
+import { commandsOfSteps } from '../../../../support/commands/remedy-steps.ts'
 
 const SUBNETS: readonly PeerSubnet[] = [
   { subnet: '10.244.2.0/24', peerAddress: '192.0.2.2' },
@@ -83,7 +84,7 @@ test('the conditions name the route, and count the others', () => {
   expect(messageFor(route('10.244.2.7'), route('10.244.2.8'))).toBe(`${taken}, and 2 others`)
   const whole = wholeConflicts([{ subnet: first.dst, peerAddress: null }], found(first)).get(first.dst)!
   expect(messageOf(whole)).toBe(`a conflicting route takes its packets: ${text}`)
-  expect(remedyOf(whole)).toBe(`if no program needs it: ip route delete ${text}`)
+  expect(commandsOfSteps(remedyOf(whole))).toEqual([`ip route delete ${text}`])
 })
 
 test('a tunnel lists its paths only while a subnet has a reason', () => {

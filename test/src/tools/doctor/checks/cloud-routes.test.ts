@@ -8,6 +8,7 @@ import { checkCloudRoutes } from '../../../../../src/tools/why/node-scope.ts'
 import { PacketPath } from '../../../../../src/tools/why/path.ts'
 import type { Departure } from '../../../../../src/tools/why/stack.ts'
 import { findingsOf, peer, status, withStatus } from '../../../../support/commands/doctor-facts.ts'
+import { remedyMatching } from '../../../../support/commands/remedy-steps.ts'
 
 const MISSING = condition('cloud-route-missing', '10.244.1.0/24', { tables: ['rtb-1'] })
 const DENIED = condition('cloud-permission-missing', 'ec2:CreateRoute', { holder: 'the role' })
@@ -22,7 +23,7 @@ test('doctor has a finding with a remedy for each condition of the cloud', () =>
   expect(findingsOf('cloud-routes', nodeWith())).toMatchObject([{ severity: 'ok' }])
   expect(findingsOf('cloud-routes', nodeWith(MISSING, DENIED, RESERVED))).toMatchObject([
     { severity: 'error', message: 'the cloud does not route 10.244.1.0/24 to this node in rtb-1' },
-    { severity: 'warning', remedy: 'grant ec2:CreateRoute to the role' },
+    { severity: 'warning', remedy: remedyMatching('ec2:CreateRoute to the role') },
     { severity: 'note' },
   ])
 })

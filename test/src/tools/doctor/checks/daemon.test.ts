@@ -196,10 +196,10 @@ testCheck('duplicate-identity', [
 ])
 
 test.each([
-  [new MissingProgramError('ip'), /Debian: iproute2.*\/proc\/\d+\/environ/],
-  [couldNotRun('EACCES'), /check that the daemon may run `ip`/],
-  [couldNotRun('EMFILE'), /raise LimitNOFILE=/],
-  [Object.assign(new Error('EMFILE: too many open files'), { code: 'EMFILE' }), /raise LimitNOFILE=/],
+  [new MissingProgramError('ip'), /iproute2.*\/proc\/\d+\/environ/],
+  [couldNotRun('EACCES'), /command -v ip/],
+  [couldNotRun('EMFILE'), /LimitNOFILE=/],
+  [Object.assign(new Error('EMFILE: too many open files'), { code: 'EMFILE' }), /LimitNOFILE=/],
   [new Error('`ip -json route show` failed: Dump terminated'), /nsenter -t \d+ -n ip -json route show/],
 ])('a daemon that cannot read its host gets a remedy: %s', (cause, remedy) => {
   const [finding] = findingsOf('host-view', unreadable(cause))
@@ -243,7 +243,7 @@ test('each reason of drops leads to its row in the docs, those with a cause outs
 test('the remedy for a lease with the own WireGuard key deletes no lease: it may be that of the original', () => {
   const leftOut = [{ subnet: '10.244.5.0/24', publicIp: '192.0.2.5', reason: 'own-key', detail: 'it has our key' }]
   const finding = findingsOf('peers', healthy(withStatus({ leftOut }))).find(({ message }) => /own-key/.test(message))
-  expect(finding?.remedy).toBe('remove the key file on the node that was set up later, and restart its daemon')
+  expect(finding?.remedy).toContain('delete the WireGuard key file')
 })
 
 test('a node that has gone back is told how to end that, and does not blame the peers that have changed', () => {
@@ -258,7 +258,7 @@ test('a node that has gone back is told how to end that, and does not blame the 
     detail: 'wireguard',
   }
   const facts = withStatus({ state: 'degraded', ...conditions, leftOut: [changed] })
-  expect(remedyText(findingsOf('daemon', facts)[0]?.remedy)).toMatch(/^undo the change .*flannelette network undo/)
+  expect(remedyText(findingsOf('daemon', facts)[0]?.remedy)).toMatch(/^Fix the cause.*flannelette network undo/)
   expect(remedyText(findingsOf('peers', facts)[0]?.remedy)).toMatch(/does not use the store's current network config/)
 })
 

@@ -75,7 +75,7 @@ testCheck('lease', [
       conditionStatuses([condition('lease-unpublished', '10.244.1.0/24', { cause: 'no Node', remedy: 'create it' })]),
     ),
     'error',
-    /peers do not find .* no Node/,
+    /peers cannot find .* no Node/,
   ],
 ])
 

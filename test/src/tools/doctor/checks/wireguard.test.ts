@@ -175,10 +175,10 @@ test('a lease with the private address of this node is first of all that of a ho
   }
   const server = wireguardPeer(2, {}, { hostName: 'vps' })
   expect(adviceOf([server], '192.168.1.50')).toEqual({
-    doctor: expect.stringMatching(/^if that is a host in another home.*Hub=vps.*Only if .*--same-host/i),
+    doctor: expect.stringMatching(/^If that peer is on a different private network.*Hub=vps.*Only if .*--same-host/i),
     status: [SET_HUB],
   })
-  expect(adviceOf([], '192.168.1.50').doctor).toMatch(/^if that is a host in another home.*Hub=NODE/)
+  expect(adviceOf([], '192.168.1.50').doctor).toMatch(/^If that peer is on a different private network.*Hub=NODE/)
   expect(adviceOf([server], '192.0.2.1').doctor).not.toContain('Hub')
   expect(adviceOf([server], '192.168.1.50', 'own-key').status).toEqual([])
 })
@@ -220,7 +220,7 @@ test.each<[Facts['wireguardModule'] & string, Flags, RegExp]>([
 })
 
 test.each([
-  ['2026-01-01T13:00:00.000Z', 'never-answered', /^warning: the clock is behind/],
+  ['2026-01-01T13:00:00.000Z', 'never-answered', /^warning: the clock is earlier/],
   ['2026-01-01T11:00:00.000Z', 'never-answered', /^warning: .* does not answer/],
   ['no time', 'never-answered', /^warning: .* does not answer/],
   ['2026-01-01T13:00:00.000Z', 'active', /^ok: /],

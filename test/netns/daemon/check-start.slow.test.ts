@@ -86,6 +86,6 @@ test('a FORWARD policy of DROP that is set after the start degrades a node with 
   await sh(`ip link add cni0 up type bridge; ip address add ${gateway} dev cni0; iptables -P FORWARD DROP`)
   const findDrop = () => statusOfHost(host).conditions?.find(({ code }) => code === 'forward-policy-drop')
   await expect.poll(findDrop, PATIENTLY).toMatchObject({ severity: 'degraded' })
-  await sh(findDrop()!.remedy!)
+  await runSteps(findDrop(), sh)
   await expect.poll(() => statusOfHost(host).state, { timeout: 150_000 }).toBe('ready')
 })

@@ -141,8 +141,9 @@ describe('one screen', () => {
     )
     const partial = (others: number) => condition('route-conflict-partial', subnet, { route: PART, others })
     const halved = textOf({ peers: [by('tunnel', partial(0))] })
-    const part = `a conflicting route takes a part of its packets: ${PART}`
-    expect(halved).toContain(`warning: 10.244.2.0/24 (192.0.2.2): ${part}; if no program needs it: ip route delete`)
+    const part = `a conflicting route takes some of its packets: ${PART}`
+    expect(halved).toContain(`warning: 10.244.2.0/24 (192.0.2.2): ${part}\n`)
+    expect(halved).toContain(`ip route delete ${PART}\n`)
     const cut = textOf({ peers: [by('tunnel', partial(7))] })
     expect(cut).toContain(`${part}, and 7 others; if`)
     const node = { ...HEALTHY.node!, device: '', vni: 0, port: 0, mtu: 1500 }

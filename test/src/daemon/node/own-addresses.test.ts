@@ -105,7 +105,7 @@ describe('a node', () => {
     expect(await changedTo(host, '{"Network":')).toMatch(
       /\(the whole text\).* this node cannot start with it: .*line 1/,
     )
-    expect(await changedTo(host, CONFIG.replace('244', '99'))).toMatch(/; restart the daemon of every node to use it/)
+    expect(await changedTo(host, CONFIG.replace('244', '99'))).toMatch(/Restart the daemon on every node/)
   })
 
   test('judges it by the address that the node has moved to', async () => {

@@ -23,7 +23,7 @@ import {
   withoutLink,
   withStatus,
 } from '../../../../support/commands/doctor-facts.ts'
-import { remedyMatching } from '../../../../support/commands/remedy-steps.ts'
+import { commandsOfSteps, remedyMatching } from '../../../../support/commands/remedy-steps.ts'
 
 const route = (added: RouteInfo) => routesOf('ipv4', [...ROUTES, added])
 const NO_ROUTE = routesOf(
@@ -144,7 +144,7 @@ test('of many routes that take parts of a subnet one is named, the others are co
   expect(found?.message).toBe(
     '10.244.2.0/24 (192.0.2.2): a conflicting route takes some of its packets: 10.244.2.128/25 dev br-1, and 300 others',
   )
-  expect(remedyText(found?.remedy)).toMatch(/ip route delete 10\.244\.2\.128\/25 dev br-1;/)
+  expect(commandsOfSteps(found)).toContain('ip route delete 10.244.2.128/25 dev br-1')
   expect(remedyText(found?.remedy)).toMatch(/; list them: ip route show root 10\.244\.2\.0\/24$/)
 })
 

@@ -145,7 +145,7 @@ describe('one screen', () => {
     expect(halved).toContain(`warning: 10.244.2.0/24 (192.0.2.2): ${part}\n`)
     expect(halved).toContain(`ip route delete ${PART}\n`)
     const cut = textOf({ peers: [by('tunnel', partial(7))] })
-    expect(cut).toContain(`${part}, and 7 others; if`)
+    expect(cut).toContain(`${part}, and 7 others\n`)
     const node = { ...HEALTHY.node!, device: '', vni: 0, port: 0, mtu: 1500 }
     const missing = condition('neighbour-missing', subnet, { gateway: '192.0.2.2', device: 'eth0', cause: 'no route' })
     const lost = textOf({ dataplane: 'routes', driver: 'none', node, peers: [by('none', missing)] })

@@ -145,7 +145,7 @@ test('of many routes that take parts of a subnet one is named, the others are co
     '10.244.2.0/24 (192.0.2.2): a conflicting route takes some of its packets: 10.244.2.128/25 dev br-1, and 300 others',
   )
   expect(commandsOfSteps(found)).toContain('ip route delete 10.244.2.128/25 dev br-1')
-  expect(remedyText(found?.remedy)).toMatch(/; list them: ip route show root 10\.244\.2\.0\/24$/)
+  expect(commandsOfSteps(found)).toContain('ip route show root 10.244.2.0/24')
 })
 
 test('the remedy for strict rp_filter names the device as sysctl accepts it', () => {

@@ -57,7 +57,7 @@ describe.each(AWKWARD_DEVICES)('the device %s is one word', (dev) => {
     for (const code of codes) {
       const [subject] = CONDITIONS[code].example
       const remedy = remedyOf({ code, subject, data: { route, others: 0 } } as Condition)
-      expect(callsFrom('ip route', remedy)).toEqual([
+      expect(commandsOfSteps(remedy).flatMap(callsOf)).toEqual([
         ['ip', 'route', 'delete', '10.244.2.0/24', 'dev', dev, 'proto', 'static'],
       ])
     }
@@ -90,7 +90,7 @@ test.each(AWKWARD_NAMES)('the name %j of a file, a lab or a cloud interface is o
     stepText({ kind: 'file', path: name }),
     commandsOf({ by: 'other', logFile: name }).log,
     commandsOf({ by: 'lab', lab: name, host: name }).log,
-    remedyOf(condition('cloud-source-check-on', name, {})),
+    ...commandsOfSteps(remedyOf(condition('cloud-source-check-on', name, {}))),
   ]
   expect(callsOf(lines.join('\n'))).toEqual([
     ['rm', '-f', name],

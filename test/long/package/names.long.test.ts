@@ -60,7 +60,7 @@ async function followAdvice(host: CleanMachine, first: CleanMachine): Promise<vo
     const token = (await first.run(getToken!)).split(' ').at(-1)!
     const { exitCode, stderr } = await host.attempt(`COLUMNS=900 ${join!.replace('TOKEN', token)}`)
     for (const step of printedSteps(stderr)) {
-      if (step.host === FIRST_HOST) await runWithRules(first, step.command!)
+      if (step.host === FIRST_HOST && !step.command!.includes('ADDRESS')) await runWithRules(first, step.command!)
     }
     if (exitCode === 0) return
     // By chance the new first host may have the subnet of this node.

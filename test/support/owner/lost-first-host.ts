@@ -59,7 +59,8 @@ async function joinNewStore(host: OwnedHost, network: OwnedNetwork): Promise<voi
     const source = host.invitation === null ? 'token' : `invite ${host.invitation.name} --subnet ${host.subnet}`
     const printed = await host.tryToBoot(`${joinLineIn(await first.command(source))} --same-host`)
     for (const step of printedSteps(printed)) {
-      if (step.host === FIRST_HOST) await typeOnFirstHost(step.command!, first)
+      // A step that needs an address is optional, such as adding a member again.
+      if (step.host === FIRST_HOST && !step.command!.includes('ADDRESS')) await typeOnFirstHost(step.command!, first)
     }
     if (printed.includes('running in the foreground')) return
     expect(refusals, 'the advice leads on').not.toContain(printed)

@@ -129,7 +129,7 @@ test('join names what is wrong, a replaced token leaves the nodes alone, and no 
   const ofOtherStore = formatToken({ pin: '1'.repeat(64), seed: '2'.repeat(32), secret: '3'.repeat(32) })
   expect(await refusalOf({ address, token: ofOtherStore })).toMatch(/does not have the CA that the token pins/)
   expect(await off(DAY_MS)).toMatch(/^clock-offset: the clock of this host is 1d ahead of the clock of 127/)
-  expect(await off(-DAY_MS)).toMatch(/^clock-offset: the clock of this host is 1d behind that of 127/)
+  expect(await off(-DAY_MS)).toMatch(/^clock-offset: the clock of this host is 1d behind the clock of 127/)
   expect(await off(-600_000)).toBe('joined')
   expect(await refusalOf({ address: `127.0.0.1:${await freePort()}`, token })).toMatch(/: the port is closed\. /)
   expect(await refusalOf({ address: `127.0.0.2:${plan.port}`, token })).toMatch(/not valid for 127.0.0.2.*127.0.0.1/)

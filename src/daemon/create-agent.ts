@@ -165,6 +165,7 @@ function backendHost(
         onStall,
         onChange,
         replacesFlannel,
+        mayProbe: options.probesSilentPeers || options.peerKeepaliveSeconds > 0,
       })
     },
     isDataplaneSet: options.isDataplaneSet,

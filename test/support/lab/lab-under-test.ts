@@ -22,7 +22,7 @@ const COMMAND_LIMIT_MS = 60_000
 
 /**
  * A daemon pings a peer that has left packets unanswered for 5 s, also those of an earlier test. This flag is for a lab in which
- * packets stay unanswered, and a test expects exact counts, captures or traces.
+ * packets stay unanswered, and a test expects exact counts, captures or traces. It also turns off the probes of batches.
  */
 export const NO_KEEPALIVES = '--peer-keepalive=0'
 

@@ -1,6 +1,5 @@
 // Watches what becomes of the workers' batches: the path may lose them (lost-batches.ts), and the kernel may refuse them
 // (refused-batches.ts). It samples the counters while packets move, and has no timer on an idle node.
-import type { OperatorSettings } from '../../../../dataplane/index.ts'
 import type { Timer } from '../../../base/clock.ts'
 import { memoizeLast } from '../../../base/memoize.ts'
 import { probeBatches } from '../../../host/batch-probe.ts'
@@ -19,7 +18,8 @@ const SAMPLE_MS_PER_PEER = 0.1
 const SILENT_SAMPLES = 10
 
 export interface BatchSupervisorOptions extends Pick<RouteTools, 'clock' | 'log'> {
-  readonly settings: Pick<OperatorSettings, 'udpGso'>
+  /** False if peers get no probes, so that only refusals are watched. */
+  readonly mayProbe: boolean
   readonly workers: WorkerPool
   readonly node: () => LocalVtep
   readonly peerCount: () => number
@@ -93,7 +93,7 @@ export class BatchSupervisor {
   }
 
   #sample(): void {
-    const { settings, workers } = this.#options
+    const { mayProbe, workers } = this.#options
     const sums = workers.counters.sums()
     const packets = (sums['outbound.packets.read'] ?? 0) + (sums['inbound.packets.read'] ?? 0)
     this.#silentSamples = packets === this.#packets ? this.#silentSamples + 1 : 0
@@ -104,7 +104,7 @@ export class BatchSupervisor {
     if (batchedPackets === this.#batchedPackets) return
     this.#batchedPackets = batchedPackets
     this.#refused.sample()
-    if (settings.udpGso === 'auto') this.#lost.sample(workers.counters.traffic())
+    if (mayProbe) this.#lost.sample(workers.counters.traffic())
   }
 
   #counts(): BatchCounts {

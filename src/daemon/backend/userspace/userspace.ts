@@ -43,6 +43,8 @@ import { nodeSettings, WorkerPool } from './worker-pool.ts'
 export interface UserspaceOptions {
   /** True if the VTEP that flanneld has left is replaced. Default: it is refused. */
   readonly replacesFlannel?: boolean
+  /** False if the operator has turned off all probes of peers, with `--peer-keepalive 0`. Default: true. */
+  readonly mayProbe?: boolean
   readonly settings: OperatorSettings & TablePolicy & QueueMemory
   readonly tools: RouteTools
   /** Queues and sockets of a predecessor, and for a successor. Default: there is neither. */
@@ -164,7 +166,7 @@ export class UserspaceBackend implements TunnelBackend {
     const { sockets } = this.#phase
     const batches = new BatchSupervisor({
       ...this.#options.tools,
-      settings: this.#settings,
+      mayProbe: this.#settings.udpGso === 'auto' && this.#options.mayProbe !== false,
       workers: this.#workers,
       node: () => started.node,
       peerCount: () => this.#peers.length,

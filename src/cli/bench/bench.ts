@@ -47,7 +47,7 @@ export function benchCommand(output: Writers, exit: (code: number) => void): Cli
 function runCommand(output: Writers, exit: (code: number) => void): CliCommand {
   const between = new Option(
     '--between <host:port,...>',
-    'measure from this host to `bench serve`, without labs; the address on the underlay first',
+    'measure from this host to a running `bench serve` instead of in labs; give its underlay address first',
   )
   return new CliCommand('run')
     .description('build a lab for each contestant, measure them in turn, and write JSON, Markdown and a chart')
@@ -91,7 +91,7 @@ function runCommand(output: Writers, exit: (code: number) => void): CliCommand {
         .argParser(parseTunnelServer)
         .conflicts([...LAB_FLAGS, 'between', 'match', 'load', 'seconds']),
     )
-    .option('--secret <secret>', 'the secret that the server of --to has printed')
+    .option('--secret <secret>', 'the secret that the server printed; needed with --to')
     .option('--rounds <count>', 'rounds after the warm-up', wholeNumber, 5)
     .addOption(
       new Option('-t, --time <duration>', 'length of a round, in whole seconds; 1s in the short set')

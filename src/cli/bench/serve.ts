@@ -32,7 +32,7 @@ export function benchServeCommand(output: Writers): CliCommand {
     )
     .option(
       '--tunnels',
-      "build the kernel's tunnel and ours to a client with the secret, and print its command; needs root",
+      "accept a client that has the secret, build a kernel and a userspace tunnel to it, and print the client's command; needs root",
     )
     .note(
       'The load uses TCP ports 5301-5306 and UDP ports 5301-5364, and the tunnels UDP ports 5299-5300. Without --tunnels it serves any client of `bench --between`, like iperf3: use that in a trusted network.',

@@ -13,8 +13,8 @@ interface RouteFlags extends LabFlags {
 }
 
 export function labRouteCommand(): CliCommand {
-  const set = tableCommand('set', 'add a route to the cloud, in place of others to its destination')
-    .argument('<target>', 'a host; gateway; or deleted, an instance that no longer exists')
+  const set = tableCommand('set', 'add a cloud route, replacing any route to the same destination')
+    .argument('<target>', 'a host name, "gateway", or "deleted" for an instance that no longer exists')
     .example('flannelette lab route set 10.244.2.0/24 gateway', 'give the subnet of host2 a foreign route')
     .example('flannelette lab route set 10.244.9.0/24 deleted', 'leave the route of a node that is gone')
     .action((destination: string, target: string, flags: RouteFlags) =>
@@ -22,7 +22,7 @@ export function labRouteCommand(): CliCommand {
     )
   const remove = tableCommand('delete', 'delete the routes of the cloud to a destination')
     .example('flannelette lab route delete 10.244.2.0/24', 'let the daemon of host2 restore its route')
-    .example('flannelette lab route delete 10.244.2.0/24 --table rtb-00000002', 'do so in one table')
+    .example('flannelette lab route delete 10.244.2.0/24 --table rtb-00000002', 'delete the route from one table only')
     .action((destination: string, flags: RouteFlags) =>
       change(flags, (vpc) => withoutRoute(vpc, { destination, table: flags.table })),
     )

@@ -56,7 +56,7 @@ function listCommand(): CliCommand {
 
 function startCommand(): CliCommand {
   return new CliCommand('start')
-    .description('bring up a lab with a hidden fault, in place of an earlier exercise')
+    .description('bring up a lab with a hidden fault, replacing any earlier exercise')
     .argument('<exercise>', 'number or name')
     .option('--name <name>', 'name of the lab', LAB_DEFAULTS.name)
     .option('--seed <text>', 'decides the addresses and the faulty host (default: random)')
@@ -107,11 +107,11 @@ function runningCommand(name: string, about: string, example: string): CliComman
   return labSubcommand(name, about)
     .outputForms()
     .example(labLine(LAB_DEFAULTS.name, 'exercise', name), example)
-    .example(labLine('ada', 'exercise', name), 'do so in one of several labs')
+    .example(labLine('ada', 'exercise', name), 'do the same in the lab named ada')
 }
 
 function hintCommand(): CliCommand {
-  const command = runningCommand('hint', 'print one more of three hints', 'get the next hint')
+  const command = runningCommand('hint', 'print the next of three hints', 'get the next hint')
   return command.action(async (flags: LabFlags) => {
     const before = requireExercise(flags.name)
     const all = EXERCISES[before.name].hints

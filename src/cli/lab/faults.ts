@@ -28,7 +28,7 @@ function rowCommand(kind: string, row: FaultRow): CliCommand {
     command.example(shellCommand('flannelette', 'lab', 'fault', kind, ...words.split(' ').filter(Boolean)), about)
   }
   if (row.examples.length === 1)
-    command.example(`${command.examples[0]?.line} --name demo`, 'do so in one of several labs')
+    command.example(`${command.examples[0]?.line} --name demo`, 'do the same in the lab named demo')
   return command.action(async () => {
     const flags = command.opts<LabFlags>()
     const fault = row.parse(command.args)

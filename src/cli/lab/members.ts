@@ -62,7 +62,7 @@ export function restartCommand(): CliCommand {
   return labSubcommand('restart', "stop a host's daemon and start it again, as a service manager would")
     .outputForms()
     .example('flannelette lab restart host2', 'let a daemon read its network config again')
-    .example('flannelette lab restart host2 --name demo', 'do so in one of several labs')
+    .example('flannelette lab restart host2 --name demo', 'do the same in the lab named demo')
     .argument('<host>', 'host1, host2, …')
     .action(async (host: string, flags: LabFlags) => {
       const lab = Lab.enter(flags.name)

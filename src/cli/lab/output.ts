@@ -215,7 +215,7 @@ function lessonHint({ options, hosts }: LabReport): string {
   if (!options.etcd || !hasVteps || hosts.some(({ dataplane }) => dataplane !== 'userspace')) return ''
   return `
 All hosts forward in userspace, so flannel.1 has no ARP and FDB entries.
-To see them, take this lab down and start that of the lesson "flannel by hand":
+To see them, take this lab down and start the lab of the lesson "flannel by hand":
   flannelette lab up --etcd --kernel host1 --daemon-arg=--ip-masq
 `
 }

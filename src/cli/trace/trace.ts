@@ -82,7 +82,7 @@ function traceOptions(): Option[] {
       .conflicts(NOT_LIVE),
     new Option(
       '--connections',
-      'show a verdict for each connection in place of packets; works on any node that has libpcap or tcpdump',
+      'show a verdict for each connection instead of packets; works on any node that has libpcap or tcpdump',
     ).conflicts(ONLY_FOR_PACKETS),
     new Option('--for-page').hideHelp(),
     new Option('-v, --verbose', 'show every segment; -vv adds the bytes, -vvv the meaning of each field').argParser(

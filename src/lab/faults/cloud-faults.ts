@@ -46,7 +46,7 @@ export const CLOUD_FAULTS: FaultRows<CloudFaultKind | 'source-check'> = {
   throttle: {
     ...OF_CLOUD,
     usage: '<percent>',
-    about: "refuse a share of the calls to the cloud's API as too frequent",
+    about: "throttle a percentage of the calls to the cloud's API",
     symptom: 'Daemons repeat their calls later, so a repair takes longer.',
     examples: [
       ['30', 'imitate a busy account'],
@@ -58,8 +58,8 @@ export const CLOUD_FAULTS: FaultRows<CloudFaultKind | 'source-check'> = {
   denied: {
     layer: 'cloud',
     usage: '<permission...>',
-    about: 'take permissions of the cloud from all instances',
-    symptom: 'A daemon that needs one of them names it in its status.',
+    about: 'revoke cloud permissions from all instances',
+    symptom: 'A daemon that needs a revoked permission names that permission in its status.',
     examples: [
       ['ec2:CreateRoute', 'forbid new routes in AWS'],
       ['compute.routes.list', 'hide the routes in GCE'],
@@ -78,7 +78,7 @@ export const CLOUD_FAULTS: FaultRows<CloudFaultKind | 'source-check'> = {
   },
   quota: {
     ...ofWholeCloud('quota'),
-    about: "let the cloud's route tables accept no further route",
+    about: "make the cloud's route tables refuse new routes",
     symptom: 'A node whose route is deleted cannot restore it, and is not ready.',
     examples: [['', 'imitate full tables']],
     describe: () => 'route quota reached',

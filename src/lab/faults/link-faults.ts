@@ -19,7 +19,7 @@ const IP_PACKETS = 'meta protocol { ip, ip6 }'
 export const LINK_FAULTS: FaultRows<'loss' | 'duplicate' | 'delay' | 'jitter' | 'reorder' | 'rate' | 'mtu' | 'cut'> = {
   loss: {
     usage: '<percent>',
-    about: 'drop a share of the packets between hosts',
+    about: 'drop a percentage of the packets between hosts',
     symptom: 'Pings are lost in both directions and TCP retransmits. No host counts a drop.',
     examples: [
       ['10', 'drop enough for ping to show it'],
@@ -32,7 +32,7 @@ export const LINK_FAULTS: FaultRows<'loss' | 'duplicate' | 'delay' | 'jitter' | 
   },
   duplicate: {
     usage: '<percent>',
-    about: 'deliver a share of the packets between hosts twice',
+    about: 'deliver a percentage of the packets between hosts twice',
     symptom: 'ping prints DUP!.',
     examples: [
       ['1', 'duplicate one packet in a hundred'],
@@ -77,7 +77,8 @@ export const LINK_FAULTS: FaultRows<'loss' | 'duplicate' | 'delay' | 'jitter' | 
   },
   reorder: {
     usage: '<percent>',
-    about: 'let a share of the packets between hosts overtake the rest, which is delayed by 10 ms or by fault delay',
+    about:
+      'reorder a percentage of the packets between hosts; the rest are delayed by 10 ms, or by the delay fault if it is set',
     symptom: 'Packets that follow each other closely arrive out of order, as ping -i 0.002 shows.',
     examples: [
       ['25', 'let every fourth packet overtake'],
@@ -107,7 +108,7 @@ export const LINK_FAULTS: FaultRows<'loss' | 'duplicate' | 'delay' | 'jitter' | 
   },
   mtu: {
     usage: '<bytes> [host]',
-    about: 'drop larger IP packets on all links, or on that of one host, without an ICMP error',
+    about: 'drop IP packets above a size without an ICMP error, on all links or on the link of one host',
     symptom: 'Small pings pass, large ones are lost, and TCP hangs after its handshake.',
     examples: [
       ['1400', 'give the underlay a smaller MTU than the hosts'],

@@ -47,7 +47,8 @@ export const STORE_FAULTS: FaultRows<'vni' | 'mac' | 'lease-expired' | 'lease-du
   },
   mac: {
     ...onOneHost('mac', 'store'),
-    about: "put a wrong VTEP MAC into a host's lease, and take its store away so that the lease stays wrong",
+    about:
+      "put a wrong VTEP MAC into a host's lease, and disconnect the host from the store so that the lease stays wrong",
     symptom: 'Peers send to the wrong MAC. A userspace host drops as inner-destination-mac, a kernel host silently.',
     examples: [['host2', 'give the peers a stale MAC']],
     describe: ({ host }) => `${host}: wrong VTEP MAC in its lease`,
@@ -61,7 +62,7 @@ export const STORE_FAULTS: FaultRows<'vni' | 'mac' | 'lease-expired' | 'lease-du
   },
   'lease-expired': {
     ...onOneHost('lease-expired', 'store'),
-    about: "take a host's store away, and let its lease expire there",
+    about: 'disconnect a host from the store, and let its lease expire',
     symptom: 'Peers remove the host. Userspace peers drop as no-route and unknown-peer.',
     examples: [['host2', 'imitate a day without renewal']],
     describe: ({ host }) => `${host}: lease expired`,

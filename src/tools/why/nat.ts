@@ -90,7 +90,8 @@ function recordTargets(path: PacketPath, position: Position, target: NatTarget, 
   const endpoints = targets.map(({ address, port }) => withPort(address, port))
   const others = endpoints.filter((endpoint) => endpoint !== followed)
   const text = `${withPort(packet.destination, packet.destinationPort)} becomes ${followed} by ${describeRule(target.rule)}`
-  const choice = others.length === 0 ? '' : `; chance or session affinity may choose ${listEndpoints(others)} instead`
+  const choice =
+    others.length === 0 ? '' : `; random choice or session affinity may pick ${listEndpoints(others)} instead`
   const record = path.at(stack.name, 'nat')
   const isUnusual =
     isInPodNetwork(stack, packet.destination) ||
@@ -106,7 +107,7 @@ function recordTargets(path: PacketPath, position: Position, target: NatTarget, 
   }
   path.endpoints = endpoints
   if (endpoints.length > MAX_FOLLOWED && path.endpointIndex === MAX_FOLLOWED - 1) {
-    record.warn(`further endpoints were not followed: ${listEndpoints(endpoints.slice(MAX_FOLLOWED))}`, { remedy })
+    record.warn(`additional endpoints were not followed: ${listEndpoints(endpoints.slice(MAX_FOLLOWED))}`, { remedy })
   }
 }
 

@@ -126,7 +126,7 @@ function otherPortsFault(ruleset: HostRuleset, packet: Request): HostFault | nul
     step('Look up the ports of the Service.', LIST_SERVICES),
     `Then repeat this command with ${flags.join(' or ')}${another}.`,
   )
-  return { cause: `rules translate ${packet.destination}, as for a Service, but not for this packet`, remedy }
+  return { cause: `${packet.destination} looks like a Service, but none of its NAT rules matches this packet`, remedy }
 }
 
 /** Finds a rule, such as ACCEPT or NOTRACK, without which the packet would be translated. */

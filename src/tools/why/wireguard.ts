@@ -112,7 +112,7 @@ function workingDevice(path: PacketPath, { name, view }: Stack, device: string):
       .at(name, 'device')
       .cannotFollow(`the peers of ${device} are not read`, { remedy: step('List the WireGuard peers.', sh`wg show`) })
   if (!view?.alive || own === null) {
-    const notes = ['a WireGuard device forwards without the daemon; wg show lists its peers']
+    const notes = [step('A WireGuard device keeps forwarding without the daemon. List its peers.', sh`wg show`)]
     const text = 'the daemon does not run, so the peers of the device are not known'
     return path
       .at(name, 'daemon')

@@ -4,7 +4,7 @@
 import { existsSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
-import { type Remedy, remedyText } from '../../../src/base/remedy.ts'
+import { type Remedy, remedyText, stepsOf } from '../../../src/base/remedy.ts'
 import { withRemedies } from '../../../src/base/remedy-json.ts'
 import type { ConnectionReport } from '../../../src/tools/connections/connection-report.ts'
 import { isProblem } from '../../../src/tools/connections/verdict.ts'

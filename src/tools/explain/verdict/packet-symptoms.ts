@@ -68,7 +68,7 @@ function checksumSymptoms(pairs: readonly WrongChecksums[], mayBeEdited: boolean
             source.host,
           ),
     ]
-    if (mayBeEdited) hints.push('This holds only if the addresses in the text are the real ones.')
+    if (mayBeEdited) hints.push('This verdict is valid only if the addresses in the pasted text were not edited.')
     const text = `bad ${first.wrongChecksum} checksum in ${pluralize(count, 'packet')} from ${source.host} to ${destination.host}`
     return [{ kind: 'bad-checksum', certain: hasLosses || !mayBeEdited, text, hints, packet: first.number }]
   })

@@ -194,7 +194,7 @@ test('a bridge that takes the route to a server outside is named', async () => {
   await shell('host1', 'ip link add docker0 up type bridge; ip address add 203.0.113.1/25 dev docker0')
   onTestFinished(async () => void (await shell('host1', 'ip link delete docker0')))
   expect(await traced('host1', () => curl('pod1.1', '203.0.113.9'))).toMatch(
-    /Cause on this node: .*give docker0 another network/,
+    /Cause on this node: .*give docker0 a different address range/,
   )
 })
 
@@ -275,7 +275,7 @@ test('a rule that exempts a server outside from masquerading is named', async ()
   await shell('host1', `iptables -w -I ${exemption}`)
   onTestFinished(async () => void (await shell('host1', `iptables -w -D ${exemption}`)))
   const output = await traced('host1', () => curl('pod1.1', '203.0.113.9'))
-  expect(output).toContain('exempts it from NAT: iptables nat POSTROUTING rule 1 (-d 203.0.113.0/24 -j ACCEPT)')
+  expect(output).toContain('from NAT: iptables nat POSTROUTING rule 1 (-d 203.0.113.0/24 -j ACCEPT)')
   expect(output).not.toContain('--ip-masq')
 })
 

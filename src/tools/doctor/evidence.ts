@@ -16,7 +16,8 @@ export function weighEvidence({ prediction, ...finding }: Finding, facts: Facts)
   const isRefuted = prediction?.flows.some((flow) =>
     passedPackets(flow, facts).some((packet) => prediction.appliesTo(packet, flow)),
   )
-  if (isRefuted) return note(`a probe has passed, although by the tables of this host ${finding.message}`)
+  if (isRefuted)
+    return note(`a probe got through, although this host's rules and routes predict that ${finding.message}`)
   // A rule that accepts the packets would stand in front of the operator's policy, which a mere doubt does not justify.
   if (prediction?.test !== undefined && !prediction.flows.some((flow) => hasFailedProbe(flow, facts))) {
     return { ...finding, remedy: prediction.test }

@@ -101,7 +101,7 @@ test.for([
   expect(await machine.attempt('systemctl is-active flannelette')).toMatchObject({ stdout: 'inactive\n' })
   const preflight = await machine.attempt('flannelette doctor --preflight')
   expect(preflight.exitCode).toBe(1)
-  for (const words of ['a start with no flags', 'ip_forward is 0', '2 errors, 0 warnings']) {
+  for (const words of ['would fail to start with no flags', 'ip_forward is 0', '2 errors, 0 warnings']) {
     expect(preflight.stdout).toContain(words)
   }
   expect(await machine.run(step('Configure', 1))).toContain('nothing wrong found')

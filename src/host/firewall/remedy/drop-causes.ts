@@ -285,7 +285,7 @@ function causeOf(flow: NeededPacket, { kind, rule }: Stopping, owner: Owner | un
   const isOfAnyPods = flow.kind === 'pods' && flow.packet.source === undefined
   const what = describePacket(flow.packet) + (isOfAnyPods ? ' between pods' : '')
   if (kind === 'unknown')
-    return `it is not known whether the firewall accepts ${what}: cannot decide ${describeRule(rule)}`
+    return `it is not known whether the firewall accepts ${what}: cannot evaluate ${describeRule(rule)}`
   return `${what} is ${kind} by ${describeRule(rule)}${owner === undefined ? '' : `, a rule of ${owner.name}`}`
 }
 

@@ -36,7 +36,7 @@ export function findMasquerading(flows: readonly NeededPacket[], ruleset: HostRu
         'Capture such packets, and check their source address.',
         sh`tcpdump -ni ${flow.packet.outputDevice ?? 'any'}`,
       )
-      return { cause: `it is not known whether ${what} keeps its source: cannot decide ${rule}`, remedy, flows }
+      return { cause: `it is not known whether ${what} keeps its source: cannot evaluate ${rule}`, remedy, flows }
     }
     const owner = ownerOf(translation.rule)
     const whose = owner === undefined ? '' : `, a rule of ${owner.name}`

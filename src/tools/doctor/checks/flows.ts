@@ -187,7 +187,10 @@ function discardedByRule(flows: readonly Flow[], facts: Facts, ruleset: HostRule
 
 function explainOutsideAddress(finding: Finding): Finding {
   if (finding.severity === 'unseen' || finding.remedy === null) return finding
-  return { ...finding, message: `${finding.message}; the destination stands for the internet, and nothing was sent` }
+  return {
+    ...finding,
+    message: `${finding.message}; the destination is only an example of an internet address, and no packet was sent`,
+  }
 }
 
 /** The chains of kube-proxy and portmap masquerade only the packets that those programs send there. */
@@ -209,7 +212,7 @@ function unmasqueraded({ packet }: Flow, ruleset: HostRuleset, { view }: Facts):
   )
   if (verdict.source.kind === 'unknown') {
     const rule = describeRule(verdict.source.rule)
-    return [warning(`it is not known whether ${what} is masqueraded: cannot decide ${rule}`, remedy)]
+    return [warning(`it is not known whether ${what} is masqueraded: cannot evaluate ${rule}`, remedy)]
   }
   if (!hasMasqueradeRule(packet, ruleset)) {
     const message = `the masquerade rule of --ip-masq is missing, so ${what} keeps its source`

@@ -51,7 +51,8 @@ function store({ view }: Facts): Finding[] {
   const { store, lease: own, conditions = [] } = view.status
   const ofStore = conditions.filter(({ about }) => about === 'store')
   if (store.reachable) return [ok(`the store ${responseInWords(store)}`), ...ofStore.map(conditionWarning)]
-  const then = own === null ? 'the start waits for it' : 'forwarding continues with the last leases'
+  const then =
+    own === null ? 'the daemon cannot start until the store is back' : 'forwarding continues with the last leases'
   const message = `the store is ${outageInWords(view.status)}; ${then}`
   const remedy =
     ofStore[0]?.remedy ?? 'Start the store, or restore the connection to it. The daemon reconnects by itself.'
@@ -92,7 +93,7 @@ function evaluatePublicIp(facts: Facts, { node, dataplane, setupRole }: DaemonSt
   const terms = storeTermsOf(lease)
   if (node === null || publicIp === node.underlayAddress || facts.unread.links) return []
   if (linkWithAddress(facts, publicIp) === undefined) {
-    const message = `peers send to ${publicIp}, which is not an address of this host (the socket has ${node.underlayAddress})`
+    const message = `peers send to ${publicIp}, which is not an address of this host (the daemon listens on ${node.underlayAddress})`
     const correction =
       setupRole === undefined
         ? `Otherwise, ${terms.unsetPublicIp}.`
@@ -104,7 +105,7 @@ function evaluatePublicIp(facts: Facts, { node, dataplane, setupRole }: DaemonSt
   }
   // The kernel's VTEP receives on all addresses.
   if (dataplane !== 'userspace') return []
-  const message = `peers send to ${publicIp}, an address of this host, but the socket has ${node.underlayAddress}`
+  const message = `peers send to ${publicIp}, an address of this host, but the daemon listens on ${node.underlayAddress}`
   if (setupRole !== undefined)
     return [error(message, step('Move the node to that address.', repeatedSetup(setupRole, '--iface', publicIp)))]
   return [error(message, `Select that address with ${terms.selectAddress(publicIp)}, and restart the daemon.`)]

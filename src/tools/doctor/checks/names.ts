@@ -65,7 +65,7 @@ function deadServerFinding({ address, questions, hasDnsmasq, hasUnit }: ServiceF
   const own = questions.filter(({ server }) => server === address)
   const clients = own.flatMap((question) => question.clients)
   const effect =
-    clients.length > 0 ? `${namedClients(clients)} cannot resolve any name` : 'no name of this host resolves'
+    clients.length > 0 ? `${namedClients(clients)} cannot resolve any name` : 'no container name on this host resolves'
   const message = `the name server ${address} does not respond, so ${effect}`
   // The kernel refuses a query to a port that no program has.
   if (own.some(({ clients, result }) => clients.length === 0 && result === 'silent')) {
@@ -117,7 +117,7 @@ export function refusedNames({ names }: Pick<Facts, 'names'>): Finding[] {
 
 export function namesCopy({ names }: Pick<Facts, 'names'>): Finding[] {
   if (!names || names.copies.length === 0) return []
-  const message = `a copy hides flannelette-names of the package, and gets none of its fixes: ${names.copies.join(', ')}`
+  const message = `a local copy overrides the packaged flannelette-names, and gets none of its fixes: ${names.copies.join(', ')}`
   const removal = step('Unless you have edited the copy, remove it.', sh`rm ${names.copies}`)
   const usePackage = names.isEnabled
     ? step("Then switch to the package's unit.", sh`systemctl reenable flannelette-names && ${RESTART}`)

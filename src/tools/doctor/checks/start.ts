@@ -32,7 +32,7 @@ export function nextStart({ start, view }: Facts): Finding[] {
   }
   const { origin, obstacles, underlay } = start
   const found = obstacles.map(({ message, remedy }) =>
-    error(`a start with ${origin} would not succeed: ${message}`, steps(remedy, OTHER_FLAGS)),
+    error(`the daemon would fail to start with ${origin}: ${message}`, steps(remedy, OTHER_FLAGS)),
   )
   for (const doubt of underlay?.warnings ?? [])
     found.push(
@@ -44,7 +44,7 @@ export function nextStart({ start, view }: Facts): Finding[] {
         ),
       ),
     )
-  return found.length > 0 ? found : [ok(`a start with ${origin} finds its store and a usable network config`)]
+  return found.length > 0 ? found : [ok(`with ${origin}, the daemon would find its store and a usable network config`)]
 }
 
 const MAX_SHOWN = 5
@@ -56,13 +56,13 @@ export function optionsFile({ optionsFile: file, view }: Facts): Finding[] {
   // While the running daemon cannot use its store either, a failed start says nothing about the flags.
   const isStoreAway = view.alive && view.status?.store.reachable === false
   const failedStarts = (isStoreAway ? [] : obstacles).map(({ message, remedy }): Finding => {
-    const failure = `a start with the flags of ${path} would not succeed: ${message}`
-    if (!view.alive) return error(failure, remedy)
+    const failure = `would fail to start with the flags in ${path}: ${message}`
+    if (!view.alive) return error(`the daemon ${failure}`, remedy)
     const caution = steps(
       'Do not restart the daemon or reboot until you have fixed this.',
       step('Then apply the new flags.', sh`systemctl reload flannelette`),
     )
-    return warning(`the daemon runs with earlier flags, and ${failure}`, steps(remedy, caution))
+    return warning(`the daemon still runs with earlier flags, and ${failure}`, steps(remedy, caution))
   })
   const lines = problems
     .slice(0, MAX_SHOWN)

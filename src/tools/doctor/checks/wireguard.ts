@@ -76,7 +76,7 @@ function offloads(facts: Facts): Finding[] {
   return [note(message, remedy)]
 }
 
-/** What a start would use. Only a start can try the kernel: doctor reads its list of modules. */
+/** What the daemon would use. Only a start can try the kernel: doctor reads its list of modules. */
 function nextImplementation({ start, wireguardModule = 'unknown', tunProblem, root }: Facts): Finding[] {
   if (start?.wireguard === undefined) return []
   const { dataplane, program: name, hasProgram, hasWg } = start.wireguard
@@ -95,16 +95,16 @@ function nextImplementation({ start, wireguardModule = 'unknown', tunProblem, ro
         'Or choose another program with --wireguard-program.',
       )
   const mayUseKernel = dataplane !== 'userspace' && kernelLacks === null
-  if (mayUseKernel && wireguardModule !== 'unknown') return [ok("a start would use the kernel's WireGuard")]
+  if (mayUseKernel && wireguardModule !== 'unknown') return [ok("the daemon would use the kernel's WireGuard")]
   if (dataplane !== 'kernel' && programLacks === null) {
-    return [ok(`a start would use ${name}${mayUseKernel ? ', unless the kernel has WireGuard' : ''}`)]
+    return [ok(`the daemon would use ${name}${mayUseKernel ? ', unless the kernel has WireGuard' : ''}`)]
   }
   if (!root) return [unreadable('programs of WireGuard: this user cannot try them', DOCTOR_AS_ROOT)]
   const usesProgram = dataplane !== 'kernel'
   const unknown = 'it is not known whether the kernel has WireGuard'
   if (mayUseKernel) return [usesProgram ? warning(`${unknown}, and ${programLacks}`, forProgram) : note(unknown)]
   const causes = [dataplane !== 'userspace' && kernelLacks, usesProgram && programLacks].filter(Boolean)
-  const message = `a start would not get a WireGuard device: ${causes.join(', and ')}`
+  const message = `the daemon could not create a WireGuard device: ${causes.join(', and ')}`
   return [error(message, usesProgram ? forProgram : forKernel)]
 }
 

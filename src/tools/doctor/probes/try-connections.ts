@@ -102,7 +102,7 @@ async function tryOne(
     if (remotePod !== undefined && isSent) tried = { ...tried, reachesPod: await probeRemotePod(planned, remotePod) }
     const verdict = await probedVerdict(node, tried)
     if (verdict?.result === 'works' || !hasEnded(planned)) return { tried, verdict }
-    return { tried, verdict: notChecked('the pod has ended') }
+    return { tried, verdict: notChecked('the pod has exited') }
   } catch (error) {
     const isRefused = ['EPERM', 'EACCES'].includes((error as NodeJS.ErrnoException).code ?? '')
     return { tried: unsent, verdict: notChecked(isRefused ? NEEDS_ROOT : inOneLine(error)) }

@@ -167,7 +167,7 @@ testCheck('pods-outside', [
     'UDP dropped',
     { ...IP_MASQ, ...iptables('-A FORWARD -p udp -j DROP') },
     'warning',
-    /port 53 is dropped.* stands for the internet/,
+    /port 53 is dropped.* an internet address/,
   ],
 ])
 

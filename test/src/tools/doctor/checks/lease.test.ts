@@ -34,7 +34,12 @@ const DOWN = { name: 'etcd', reachable: false, why: 'refused' }
 
 testCheck('store', [
   ['unreachable', withStatus({ store: DOWN }), 'warning', /refused/],
-  ['unreachable at the start', withStatus({ lease: null, store: DOWN }), 'warning', /refused; the start waits for it/],
+  [
+    'unreachable at the start',
+    withStatus({ lease: null, store: DOWN }),
+    'warning',
+    /refused; the daemon cannot start until/,
+  ],
 ])
 
 test('a start that waits for the store is one error, with the remedy', () => {
@@ -67,7 +72,7 @@ testCheck('lease', [
     'with another address of this host',
     withNode({ underlayAddress: '198.51.100.1' }),
     'error',
-    /but the socket has 198/,
+    /but the daemon listens on 198/,
   ],
   [
     'that the store lacks',
@@ -145,12 +150,17 @@ testCheck('options-file', [
     'warning',
     `line 3 of ${OPTIONS_FILE}`,
   ],
-  ['flags that wait for the next restart', MISTYPED, 'warning', /runs with earlier flags.*would not succeed: unknown/],
+  [
+    'flags that wait for the next restart',
+    MISTYPED,
+    'warning',
+    /runs with earlier flags.*would fail to start .*: unknown/,
+  ],
   [
     'flags are not blamed while the store is away',
     withStatus({ store: { name: 'etcd', reachable: false, why: 'no route' } }, MISTYPED),
     'ok',
     'reads every line',
   ],
-  ['flags that keep the daemon down', withoutDaemon(MISTYPED), 'error', /^a start .* would not succeed: unknown/],
+  ['flags that keep the daemon down', withoutDaemon(MISTYPED), 'error', /^the daemon would fail to start .*: unknown/],
 ])

@@ -195,9 +195,9 @@ type Flags = Partial<NonNullable<StartFacts['wireguard']>>
 
 test.each<[Facts['wireguardModule'] & string, Flags, RegExp]>([
   ['loadable', { hasProgram: false }, /^ok: .* the kernel's WireGuard$/],
-  ['loadable', { hasWg: false }, /^ok: a start would use wireguard-go$/],
+  ['loadable', { hasWg: false }, /^ok: the daemon would use wireguard-go$/],
   ['loadable', { hasProgram: false, dataplane: 'userspace' }, /^error: .*: the program wireguard-go is missing$/],
-  ['absent', {}, /^ok: a start would use wireguard-go$/],
+  ['absent', {}, /^ok: the daemon would use wireguard-go$/],
   ['absent', { hasProgram: false }, /^error: .* no wireguard module, and the program wireguard-go is missing$/],
   ['absent', { dataplane: 'kernel' }, /^error: .* no wireguard module$/],
   ['unknown', {}, /^ok: .* unless the kernel has WireGuard$/],

@@ -2,7 +2,6 @@
 import { orNull } from '../base/or-null.ts'
 import { readRegularFile } from '../base/own-file.ts'
 import { type Remedy, sh, step, steps } from '../base/remedy.ts'
-import { shellCommand } from '../base/shell-command.ts'
 
 interface PackageManager {
   readonly install: readonly string[]
@@ -47,14 +46,6 @@ export function installStep(
   const words = installWords(debianPackages, osRelease)
   if (words !== null) return step(text, sh`${words}`)
   return steps(text, `Use the package manager of this host (on Debian: ${debianPackages.join(', ')}).`)
-}
-
-/** On a distribution that is not known, returns a phrase with Debian's names. */
-export function installCommand(debianPackages: readonly string[], osRelease: string = readOsRelease()): string {
-  const words = installWords(debianPackages, osRelease)
-  return words === null
-    ? `use the package manager of this host (on Debian: ${debianPackages.join(', ')})`
-    : shellCommand(...words)
 }
 
 function installWords(debianPackages: readonly string[], osRelease: string): string[] | null {

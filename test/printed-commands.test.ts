@@ -46,9 +46,6 @@ describe('the rule, which house-rules.test.ts applies to the sources', () => {
   })
 })
 
-/** Returns the calls of the command that starts with `program` and ends the text. */
-const callsFrom = (program: string, text: string | null | undefined) => callsOf(text!.slice(text!.indexOf(program)))
-
 describe.each(AWKWARD_DEVICES)('the device %s is one word', (dev) => {
   test('in the remedy of every conflicting route', () => {
     const route = describeRoute({ dst: '10.244.2.0/24', dev, protocol: 'static' })

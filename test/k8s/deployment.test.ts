@@ -120,7 +120,7 @@ test('the pods of the DaemonSet install the plugin and become ready; pods of two
     flannelette('cleanup', '--dry-run', '--state-dir', `${first!.root}/var/lib/flannelette`),
     first!.host,
   )
-  expect(cleanup.stderr).toMatch(/a daemon runs on this host; stop it first\n/)
+  expect(cleanup.stderr).toMatch(/a daemon runs on this host\. Stop the daemon first/)
 
   await server().stop()
   await first!.daemon.end('SIGKILL')

@@ -1,8 +1,9 @@
 // A node keeps the network config of its start: device, routes and pods depend on it. When the store holds another config
 // later, or none, a condition says what has changed and what it takes to use it. The rollout may then apply it.
-import { FlanneletteError, inOneLine } from '../../base/errors.ts'
+import { FlanneletteError } from '../../base/errors.ts'
 import { memoizeLast } from '../../base/memoize.ts'
 import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
+import { prefixed, type Remedy, steps } from '../../base/remedy.ts'
 import { type ConfigChange, changeInWords, configChanges, hasKeys } from '../../config/config-changes.ts'
 import { withDeadline } from '../../model/lease/lease-store.ts'
 import { ConditionLog } from '../../model/status/condition-log.ts'
@@ -86,22 +87,22 @@ function compareConfigs(stored: string, whyFailed: string, options: ConfigCheckO
   const shown = changed.slice(0, MAX_CHANGES).map(changeInWords)
   if (changed.length > MAX_CHANGES) shown.push(`${changed.length - MAX_CHANGES} more`)
   const changes = hasKeys(stored) ? shown.join(', ') : 'the whole text'
-  const why = validationError(stored, options) || whyFailed
+  const why = validationError(stored, options) || whyFailed.replace(/[^.]$/, '$&.')
   const isFollowed = why === '' && rollout?.mayApply(stored) === true
   const remedy =
     why === ''
       ? howToApply(changed, isFollowed)
-      : `Correct the config, because this node cannot start with it: ${why.replace(/\.$/, '')}.`
+      : prefixed('Correct the config, because this node cannot start with it: ', why)
   return { conditions: [condition('config-changed', SUBJECT, { changes, remedy })], isFollowed }
 }
 
 /** Returns an empty text for a valid config. The rollout asks `checkStart` whether that works on this host. */
-function validationError(stored: string, { validate }: ConfigCheckOptions): string {
+function validationError(stored: string, { validate }: ConfigCheckOptions): Remedy {
   try {
     validate(decodeStartConfig(stored))
     return ''
   } catch (error) {
-    if (error instanceof FlanneletteError) return inOneLine(error)
+    if (error instanceof FlanneletteError) return steps(error.message, error.remedy)
     throw error
   }
 }

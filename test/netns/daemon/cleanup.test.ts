@@ -51,7 +51,7 @@ test('without the permission to read rules and devices cleanup makes no statemen
   const result = await attempt(['setpriv', '--reuid', '65534', '--clear-groups', ...command])
   expect(result).toMatchObject({
     exitCode: 5,
-    stderr: expect.stringMatching(/CAP_NET_ADMIN is missing; run it as root/),
+    stderr: expect.stringMatching(/CAP_NET_ADMIN is missing.* as root/),
   })
 })
 

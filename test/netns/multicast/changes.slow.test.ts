@@ -79,7 +79,7 @@ test('why does not take a relay that hangs for one that is not started', async (
   const relay = await startRelay(lab(), 'host1')
   process.kill(relay.pid, 'SIGSTOP')
   const { stderr } = await lab().exec('host1', flannelette('why', 'pod1.1', GROUP), { timeoutMs: WAIT.timeout })
-  expect(stderr).toMatch(/the multicast relay gives no report: .*; restart it/)
+  expect(stderr).toMatch(/the multicast relay gives no report: .*Restart the relay/)
 })
 
 test('a join for one source is carried, but not the group of all hosts, nor a packet of the host', async () => {

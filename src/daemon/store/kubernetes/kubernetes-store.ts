@@ -126,8 +126,9 @@ export class KubernetesStore implements LeaseStore {
       return { subnets, attributes }
     })
     if (replaced.length > 0) {
-      const remedy = 'the daemon owns them; to choose an address, set node-public-ip or public-ip-overwrite'
-      this.#notice(`replaced annotations of the Node ${lease.nodeName} (${replaced.join(', ')}): ${remedy}`)
+      const remedy =
+        'The daemon manages these annotations. To choose an address, set node-public-ip or public-ip-overwrite.'
+      this.#notice(`replaced annotations of the Node ${lease.nodeName} (${replaced.join(', ')}). ${remedy}`)
     }
     return lease
   }

@@ -64,8 +64,9 @@ export class NetConfFile {
     const ignored = members.filter(({ key }) => RANGE_KEY.test(key))
     if (ignored.length === 0) return text
     const keys = ignored.map(({ key }) => key).join(', ')
-    const remedy = 'kube-controller-manager assigns the podCIDRs; its --node-cidr-mask-size sets their length'
-    this.#log.warn('config-notice', `ignored ${keys} in ${this.#path}: ${remedy}`)
+    const remedy =
+      'To change the size of the podCIDRs, set --node-cidr-mask-size of kube-controller-manager, which assigns them.'
+    this.#log.warn('config-notice', `ignored ${keys} in ${this.#path}. ${remedy}`)
     return jsonc.applyEdits(
       text,
       ignored.map(({ key, value: { offset, length } }) => ({ offset, length, content: zeroOf(key) })),

@@ -79,7 +79,7 @@ export const STORE_CONDITIONS = {
         'Then run the printed join command on this host.',
       ),
   }),
-  'config-changed': kind({
+  'config-changed': kind<{ readonly changes: string; readonly remedy: Remedy }>({
     severity: 'notice',
     about: 'store',
     example: [

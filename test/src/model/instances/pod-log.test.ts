@@ -1,6 +1,7 @@
 // The last error of flannel's pod, from log files as container runtimes write them.
 import { mkdirSync, utimesSync, writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
+import { remedyText } from '../../../../src/base/remedy.ts'
 import { hasControls } from '../../../../src/base/text.ts'
 import { failureLine } from '../../../../src/cli/failure-line.ts'
 import { type PodCrash, readPodCrash } from '../../../../src/model/instances/pod-log.ts'
@@ -69,5 +70,5 @@ test('log text is masked, escaped and cut, and never becomes a remedy', () => {
   expect(hasControls(message)).toBe(false)
   expect(message).not.toContain('hunter2')
   expect(message.length).toBeLessThan(500)
-  expect(remedy).not.toContain('run this command')
+  expect(remedyText(remedy)).not.toContain('run this command')
 })

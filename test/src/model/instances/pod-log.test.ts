@@ -34,7 +34,7 @@ test.each([
 ])('the finding quotes "%s", and has its remedy', (text, remedy) => {
   const finding = crashFinding(crashOf([failed(text)])!)
   expect(finding.message).toContain(`kube-flannel/kube-flannel-ds-x; its last error is "${text}"`)
-  expect(finding.remedy).toContain(remedy)
+  expect(remedyText(finding.remedy)).toContain(remedy)
 })
 
 test.each([

@@ -53,8 +53,9 @@ async function startSite(engine: 'docker' | 'podman', context: TestContext): Pro
 async function followAdvice(host: CleanMachine, first: CleanMachine): Promise<void> {
   const status = () => host.run('COLUMNS=900 flannelette status 2>&1 || true')
   await expect.poll(status, HOST_POLL).toContain('runs another store')
+  const { storeHealth } = JSON.parse(await host.run('flannelette status -o json || true'))
   const [getToken, join] = commandsOfSteps(
-    JSON.parse(await host.run('flannelette status -o json || true')).storeHealth.problems[0],
+    storeHealth.problems.find(({ message }: { message: string }) => message.includes('runs another store')),
   )
   for (const mayBeRefused of [true, false]) {
     const token = (await first.run(getToken!)).split(' ').at(-1)!

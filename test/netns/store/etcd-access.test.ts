@@ -93,7 +93,7 @@ describe('TLS', () => {
 
   test('plain HTTP to a TLS server is reported', async () => {
     const { code, oneLine } = await attempt(server.url.replace('https', 'http'))
-    expect([code, oneLine]).toEqual(['store-unreadable', expect.stringContaining('if it speaks TLS, give https://')])
+    expect([code, oneLine]).toEqual(['store-unreadable', expect.stringContaining('If it uses TLS, write https://')])
   })
 
   test('TLS to a server without TLS is reported', async () => {
@@ -101,7 +101,7 @@ describe('TLS', () => {
     const { code, oneLine } = await attempt(plain.url.replace('http', 'https'), { caFile: certificates.server.ca })
     expect([code, oneLine]).toEqual([
       'store-unreadable',
-      expect.stringContaining('if it does not speak TLS, give http://'),
+      expect.stringContaining('If it does not use TLS, write http://'),
     ])
   })
 })

@@ -24,7 +24,7 @@ test.each([
   {
     container: 'with the device and the capabilities',
     start: withMounts(READ_ONLY_PROC_SYS, READ_ONLY_SYS),
-    causes: 'here: /proc/sys is read-only;',
+    causes: 'here: /proc/sys is read-only\n',
   },
 ])('the demo in a container $container prints one remedy, and builds nothing', async ({ start, causes }) => {
   const { exitCode, stderr } = await attempt(

@@ -40,6 +40,6 @@ test.each<[string, (path: string) => void]>([
 ])('%s in the place of the directory of labs is not used', async (_, create) => {
   const { tmp, tries, leftovers } = labUser()
   create(`${tmp}/flannelette-${NOBODY}`)
-  expect((await tries('lab up')).stderr).toMatch(/is not a directory that only you can use; set TMPDIR/)
+  expect((await tries('lab up')).stderr).toMatch(/is not a directory that only you can use\. Set TMPDIR/)
   expect(await leftovers()).toEqual([`flannelette-${NOBODY}`])
 })

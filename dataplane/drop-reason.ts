@@ -55,9 +55,13 @@ export const DROP_REASONS = {
   'bad-version': { where: 'both', about: 'the IP version field is wrong' },
   'standing-queue': { where: 'both', about: 'TCP without ECN kept a queue filled; the drop slows the sender down' },
   'backlog-full': { where: 'both', about: 'a flow other than TCP kept sending more than the worker can forward' },
+  'card-full': { where: 'outbound', about: 'pods kept sending more than the network card can carry' },
 } as const satisfies Record<string, { where: 'outbound' | 'inbound' | 'both'; about: string }>
 
 /** A key of {@link DROP_REASONS}. */
 export type DropReason = keyof typeof DROP_REASONS
 
 export const DROP_REASON_NAMES = Object.keys(DROP_REASONS) as readonly DropReason[]
+
+/** The reasons for which the scheduler drops a valid packet. */
+export type CongestionReason = 'standing-queue' | 'backlog-full' | 'card-full'

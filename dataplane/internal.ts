@@ -7,6 +7,7 @@ import type { EchoSocket } from './io/linux/echo-socket.ts'
 import type { PcapCaptureOptions } from './io/linux/pcap-capture.ts'
 import type { TapSet } from './io/linux/tap-set.ts'
 
+export { MAX_SEND_QUEUE_BYTES } from './driver/send-queues.ts'
 export type { ProbeResponse, ProbeTarget } from './io/linux/connection-probe.ts'
 export type { BlastResult } from './io/linux/load/blast.ts'
 export type { RequestsResult } from './io/linux/load/requests.ts'
@@ -14,6 +15,7 @@ export type { UnixStream } from './io/linux/unix-stream.ts'
 export { isCarriedGroup } from './multicast/filter.ts'
 export { MAX_BRIDGES, RELAY_OVERHEAD_BYTES } from './multicast/forwarder.ts'
 export type { MulticastRelay } from './multicast/relay.ts'
+export { BACKLOGS } from './settings.ts'
 export { MAX_GROUPS, RELAY_PORT } from './wire/relay-message.ts'
 export type { BatchProbeSockets, BatchProbeTarget, DatagramSender, EchoSocket }
 

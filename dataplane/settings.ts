@@ -127,7 +127,7 @@ export interface DataplaneSettings extends OperatorSettings, EngineSettings {
   /** The source ports that the raw driver writes into its headers. */
   readonly rawPorts: RawPorts
   /**
-   * Bytes that may wait in each direction of a worker with the driver `offload`, while other flows overtake them. With 0,
+   * Bytes that may wait in each backlog of a worker with the driver `offload`, while other flows overtake them. With 0,
    * packets move in the order of their arrival. Default: {@link DEFAULT_BACKLOG_BYTES}.
    */
   readonly backlogBytes?: number
@@ -156,3 +156,5 @@ export const DEFAULT_DATAPLANE_SETTINGS: Omit<DataplaneSettings, 'mac' | 'underl
 
 /** Holds what a TCP stream has in flight, which Linux limits to 4 MiB by default (tcp_wmem), twice over. */
 export const DEFAULT_BACKLOG_BYTES = 8 * 1024 * 1024
+/** A worker has a backlog for each direction, and one for the packets that wait for the network card. */
+export const BACKLOGS = 3

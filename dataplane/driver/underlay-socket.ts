@@ -1,6 +1,7 @@
 // The underlay side of the engine: a UDP socket that moves batches, or a socket in memory.
 import type { ReceiveSlots } from './receive-slots.ts'
 import type { SendBatch } from './send-batch.ts'
+import type { SendQueues } from './send-queues.ts'
 import type { TunnelGsoDevice } from './tunnel-gso.ts'
 
 /** The result of a message whose send was still pending when the call returned. */
@@ -33,6 +34,8 @@ export interface UnderlaySocket {
   readonly paths?: UnderlayPaths
   /** Present if super-packets may leave whole, from the address and the source ports of this socket. */
   readonly tunnelGso?: TunnelGsoDevice | undefined
+  /** Present if the socket can tell how much of its sends waits in the kernel. */
+  readonly queues?: SendQueues | undefined
   /**
    * Receives datagrams (or GRO batches, see ReceiveSlots.segmentSize) without waiting, into `slots.room` slots from
    * `slots.first` on. Returns how many, 0 when the socket is empty, or -errno.

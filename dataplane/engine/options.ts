@@ -13,6 +13,17 @@ import type { Backlog } from './scheduler/backlog.ts'
 import type { TrafficMeter } from './scheduler/traffic-meter.ts'
 import type { PeerAddresses } from './source-check/peer-addresses.ts'
 
+/** What the engine must do with a packet: forward it, give its sender a congestion signal, or drop it for lack of room. */
+export type CardVerdict = 'pass' | 'signal' | 'overflow'
+
+/** What an engine shares with a device that holds packets back for a slow card. */
+export interface CardHolding {
+  /** For the packet of the last read. */
+  readonly verdict: CardVerdict
+  /** Set by the engine. */
+  table: ForwardingTable | null
+}
+
 export interface EngineOptions {
   /** At least ENGINE_MEMORY_BYTES (engine.ts) of it must be free. */
   readonly memory: PacketMemory
@@ -22,6 +33,8 @@ export interface EngineOptions {
   readonly receiver?: Receiver
   /** The backlogs of such a scheduler. The engine marks or drops packets of the flows that fill them. */
   readonly backlogs?: Readonly<Record<Direction, Backlog>>
+  /** Set if `device` holds packets back for a slow card. */
+  readonly cardBacklog?: CardHolding | undefined
   readonly encapsulation: Encapsulation
   readonly counters: Counters
   readonly settings: EngineSettings

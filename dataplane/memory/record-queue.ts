@@ -7,32 +7,62 @@ export const CHUNK_BYTES = 260 * 1024
 /** Each record follows a word with its length. */
 const LENGTH_BYTES = 4
 
-export class RecordQueue {
-  /** Records in the queue. */
-  count = 0
+/** The memory of one or several queues. */
+export class ChunkPool {
   /** Chunks that hold no record. */
   freeChunks: number
-  readonly #words: Uint32Array
+  readonly words: Uint32Array
+  /** For each chunk in use: the chunk that follows it, and the offset behind its last record. */
+  readonly next: Int32Array
+  readonly end: Int32Array
   readonly #chunksAt: number
   /** A stack of the free chunks. */
   readonly #free: Int32Array
-  /** For each chunk in use: the chunk that follows it, and the offset behind its last record. */
-  readonly #next: Int32Array
-  readonly #end: Int32Array
-  #firstChunk = 0
-  #lastChunk = 0
-  /** Offset of the length of the oldest record. */
-  #head = 0
 
   /** Reserves at most `maxBytes`. */
   constructor(memory: PacketMemory, maxBytes: number) {
     const chunks = Math.floor(maxBytes / CHUNK_BYTES)
     this.freeChunks = chunks
-    this.#words = memory.words
+    this.words = memory.words
+    this.next = new Int32Array(chunks)
+    this.end = new Int32Array(chunks)
     this.#chunksAt = memory.reserve(chunks * CHUNK_BYTES)
     this.#free = Int32Array.from({ length: chunks }, (_, chunk) => chunk)
-    this.#next = new Int32Array(chunks)
-    this.#end = new Int32Array(chunks)
+  }
+
+  /** The chunk that {@link take} would return. */
+  get nextFree(): number {
+    return this.#free[this.freeChunks - 1]!
+  }
+
+  take(): number {
+    const chunk = this.nextFree
+    this.freeChunks -= 1
+    this.end[chunk] = this.startOf(chunk)
+    return chunk
+  }
+
+  giveBack(chunk: number): void {
+    this.#free[this.freeChunks] = chunk
+    this.freeChunks += 1
+  }
+
+  startOf(chunk: number): number {
+    return this.#chunksAt + chunk * CHUNK_BYTES
+  }
+}
+
+export class RecordQueue {
+  /** Records in the queue. */
+  count = 0
+  readonly #pool: ChunkPool
+  #firstChunk = 0
+  #lastChunk = 0
+  /** Offset of the length of the oldest record. */
+  #head = 0
+
+  constructor(pool: ChunkPool) {
+    this.#pool = pool
   }
 
   /** Offset of the oldest record, a multiple of four. */
@@ -41,56 +71,56 @@ export class RecordQueue {
   }
 
   get firstLength(): number {
-    return this.#words[this.#head >> 2]! | 0
+    return this.#pool.words[this.#head >> 2]! | 0
+  }
+
+  hasRoom(length: number): boolean {
+    return this.#pool.freeChunks > 0 || this.#fits(storedBytes(length))
   }
 
   /** The offset that {@link push} would return. */
   nextAt(length: number): number {
-    if (this.#fits(storedBytes(length))) return this.#end[this.#lastChunk]! + LENGTH_BYTES
-    return this.#startOf(this.#free[this.freeChunks - 1]!) + LENGTH_BYTES
+    const pool = this.#pool
+    if (this.#fits(storedBytes(length))) return pool.end[this.#lastChunk]! + LENGTH_BYTES
+    return pool.startOf(pool.nextFree) + LENGTH_BYTES
   }
 
-  /** Appends a record, and returns its offset for the caller to fill. It may need one of the {@link freeChunks}. */
+  /** Appends a record for which the queue {@link hasRoom}, and returns its offset for the caller to fill. */
   push(length: number): number {
+    const { words, end } = this.#pool
     const bytes = storedBytes(length)
     if (!this.#fits(bytes)) this.#addChunk()
-    const at = this.#end[this.#lastChunk]!
-    this.#words[at >> 2] = length
-    this.#end[this.#lastChunk] = at + bytes
+    const at = end[this.#lastChunk]!
+    words[at >> 2] = length
+    end[this.#lastChunk] = at + bytes
     this.count += 1
     return at + LENGTH_BYTES
   }
 
   /** Removes the oldest record. */
   shift(): void {
+    const pool = this.#pool
     this.#head += storedBytes(this.firstLength)
     this.count -= 1
-    if (this.#head < this.#end[this.#firstChunk]!) return
-    this.#free[this.freeChunks] = this.#firstChunk
-    this.freeChunks += 1
-    this.#beginAt(this.#next[this.#firstChunk]!)
+    if (this.#head < pool.end[this.#firstChunk]!) return
+    pool.giveBack(this.#firstChunk)
+    this.#beginAt(pool.next[this.#firstChunk]!)
   }
 
   #fits(bytes: number): boolean {
-    return this.count > 0 && this.#end[this.#lastChunk]! + bytes <= this.#startOf(this.#lastChunk + 1)
+    return this.count > 0 && this.#pool.end[this.#lastChunk]! + bytes <= this.#pool.startOf(this.#lastChunk + 1)
   }
 
   #addChunk(): void {
-    this.freeChunks -= 1
-    const chunk = this.#free[this.freeChunks]!
-    this.#end[chunk] = this.#startOf(chunk)
+    const chunk = this.#pool.take()
     if (this.count === 0) this.#beginAt(chunk)
-    else this.#next[this.#lastChunk] = chunk
+    else this.#pool.next[this.#lastChunk] = chunk
     this.#lastChunk = chunk
   }
 
   #beginAt(chunk: number): void {
     this.#firstChunk = chunk
-    this.#head = this.#startOf(chunk)
-  }
-
-  #startOf(chunk: number): number {
-    return this.#chunksAt + chunk * CHUNK_BYTES
+    this.#head = this.#pool.startOf(chunk)
   }
 }
 

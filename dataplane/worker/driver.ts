@@ -83,6 +83,7 @@ export function openDriver(options: DriverOptions): OpenDriver {
     addresses,
     tunnelGso,
     errors,
+    followsQueues: !isPlain,
     ...oneByOne,
   })
   return { ...polled, socket, receiveFrom: (fd) => socket.receiveFrom(fd), discardErrors: (fd) => errors.discard(fd) }

@@ -43,8 +43,9 @@ export class ModeratingPacer implements Pacer {
     const isBehind = timeoutMs === 0 || turnBytes > 2 * BATCH_BYTES
     if (isBehind || this.#rate < MIN_RATE || this.#rate > MAX_RATE) return waits.wait(timeoutMs)
     const maxPauseMs = MAX_PAUSE_MS * Math.sqrt(Math.min((nowMs - lastLossMs) / RECOVERY_MS, 1))
-    const isSkipped = this.#withoutPauses.nextWait()
-    if (!isSkipped) this.#scheduler.sleep(Math.round(1000 * Math.min(BATCH_BYTES / this.#rate, maxPauseMs)))
-    return waits.wait(timeoutMs)
+    if (this.#withoutPauses.nextWait()) return waits.wait(timeoutMs)
+    this.#scheduler.sleep(Math.round(1000 * Math.min(BATCH_BYTES / this.#rate, maxPauseMs)))
+    // The pause replaces a wait that is no longer than a pause, such as the one for a slow card.
+    return waits.wait(timeoutMs > MAX_PAUSE_MS ? timeoutMs : 0)
   }
 }

@@ -8,6 +8,7 @@ import { encapsulationOf } from '../encap/choose.ts'
 import { Counters } from '../engine/accounting/counters.ts'
 import { ENGINE_MEMORY_BYTES, Engine } from '../engine/engine.ts'
 import { ScheduledReceiver } from '../engine/inbound/scheduled-receiver.ts'
+import { CardBacklog } from '../engine/outbound/card-backlog.ts'
 import { JoiningDevice } from '../engine/outbound/joining-device.ts'
 import { ScheduledDevice } from '../engine/outbound/scheduled-device.ts'
 import { Backlog } from '../engine/scheduler/backlog.ts'
@@ -17,7 +18,7 @@ import { Ipv6PeerAddresses } from '../engine/source-check/peer-addresses.ts'
 import * as libc from '../io/linux/libc.ts'
 import { POLLERR, PollSet } from '../io/linux/poll-set.ts'
 import { PacketMemory } from '../memory/packet-memory.ts'
-import { type DataplaneSettings, DEFAULT_BACKLOG_BYTES } from '../settings.ts'
+import { BACKLOGS, type DataplaneSettings, DEFAULT_BACKLOG_BYTES } from '../settings.ts'
 import { heartbeatCell } from '../trace/record-ring.ts'
 import { joinSinks, RingSink } from '../trace/ring-sink.ts'
 import { type DriverEvents, type OpenDriver, openDriver } from './driver.ts'
@@ -32,6 +33,8 @@ import type { Traffic } from './waiting.ts'
 const SLEEP_MS = 1000
 /** Longest sleep of an idle worker, milliseconds. It is below STALL_MS, so that a stall can be told from a sleep. */
 const IDLE_SLEEP_MS = 3000
+/** The sleep while packets wait for the card, milliseconds. */
+const CARD_SLEEP_MS = 1
 /** Interval of heartbeats while a trace runs, milliseconds. They let its reader tell an idle worker from a stalled one. */
 const HEARTBEAT_MS = 50
 /** How long a failed socket is not polled, milliseconds. */
@@ -50,7 +53,7 @@ interface PacketLoopChannel extends DriverEvents {
 
 /** Packet memory that a loop reserves. The kernel backs only the part that is used. */
 export function loopMemoryBytes(settings: DataplaneSettings): number {
-  return ENGINE_MEMORY_BYTES + 2 * backlogBytesOf(settings)
+  return ENGINE_MEMORY_BYTES + BACKLOGS * backlogBytesOf(settings)
 }
 
 function backlogBytesOf({ driver, backlogBytes = DEFAULT_BACKLOG_BYTES }: DataplaneSettings): number {
@@ -115,9 +118,13 @@ export class PacketLoop {
     const counters = new Counters(setup.counters)
     this.#idleness = new IdleDetector(counters)
     const meter = new TrafficMeter(memory.view)
+    const joining = new JoiningDevice(memory, device, counters)
+    const cardOptions = { memory, device: joining, counters, meter, maxBytes: backlogBytesOf(settings) }
+    const cardBacklog = driver.socket.queues && new CardBacklog({ ...cardOptions, queues: driver.socket.queues })
     this.#engine = new Engine({
       memory,
-      device: new JoiningDevice(memory, device, counters),
+      device: cardBacklog ?? joining,
+      cardBacklog,
       socket: driver.socket,
       receiver,
       backlogs: { outbound: device.backlog, inbound: receiver.backlog },
@@ -135,6 +142,7 @@ export class PacketLoop {
       meter,
       device,
       receiver,
+      cardBacklog,
       onDeviceFailed: (errno) => this.#loseTun(errno),
       onSocketFailed: (errno) => this.#restSockets(errno),
     })
@@ -148,6 +156,7 @@ export class PacketLoop {
   /** Longest wait before the next {@link turn}, milliseconds. */
   get sleepMs(): number {
     if (this.#turns.hasBacklog) return 0
+    if (this.#turns.waitsForCard) return CARD_SLEEP_MS
     const isIdle = this.#idleness.isIdle && this.#sinks.size === 0
     return isIdle && !this.#stalls.isPaused && this.#socketRestsUntilMs === 0 ? IDLE_SLEEP_MS : this.#sleepMs
   }
@@ -162,7 +171,7 @@ export class PacketLoop {
     this.#checkForStall()
     // Also after a whole sleep: a command waits no longer than that, even if its wake-up is lost.
     const isWoken = this.waits.ready(this.#tunFds.length + this.#socketFds.length) !== 0
-    const hasSleptOut = ready === 0 && this.sleepMs > 0
+    const hasSleptOut = ready === 0 && this.sleepMs > CARD_SLEEP_MS
     let running = true
     if (isWoken || hasSleptOut) running = this.#runCommands()
     if (this.#nextMtu !== null && !this.#stalls.isPaused) this.#takeMtu(this.#nextMtu)

@@ -2,6 +2,7 @@
 
 import type { Engine } from '../engine/engine.ts'
 import type { ScheduledReceiver } from '../engine/inbound/scheduled-receiver.ts'
+import type { CardBacklog } from '../engine/outbound/card-backlog.ts'
 import type { ScheduledDevice } from '../engine/outbound/scheduled-device.ts'
 import { QUANTUM_BYTES, SUPER_PACKET_BYTES } from '../engine/scheduler/backlog.ts'
 import { INTERACTIVE_MS, type TrafficMeter } from '../engine/scheduler/traffic-meter.ts'
@@ -15,6 +16,8 @@ interface TurnsOptions {
   readonly meter: TrafficMeter
   readonly device: ScheduledDevice
   readonly receiver: ScheduledReceiver
+  /** Absent where the socket cannot tell what waits below it. */
+  readonly cardBacklog?: CardBacklog | undefined
   onDeviceFailed(errno: number): void
   onSocketFailed(errno: number): void
 }
@@ -24,6 +27,7 @@ export class Turns {
   readonly device: ScheduledDevice
   readonly receiver: ScheduledReceiver
   readonly #engine: Engine
+  readonly #card: CardBacklog | null
   readonly #options: TurnsOptions
   #outboundDataMs = Number.NEGATIVE_INFINITY
   #inboundDataMs = Number.NEGATIVE_INFINITY
@@ -33,12 +37,18 @@ export class Turns {
     this.device = options.device
     this.receiver = options.receiver
     this.#engine = options.engine
+    this.#card = options.cardBacklog ?? null
     this.#options = options
   }
 
-  /** True while packets wait in this worker, which then must not sleep. */
+  /** True while this worker has packets that it can move at once, so that it must not sleep. */
   get hasBacklog(): boolean {
-    return !this.device.backlog.isEmpty || !this.receiver.backlog.isEmpty
+    return !this.device.backlog.isEmpty || !this.receiver.backlog.isEmpty || this.#card?.mayRelease === true
+  }
+
+  /** True while packets wait for the card. It wakes no worker when it has room, so the worker must sleep only briefly. */
+  get waitsForCard(): boolean {
+    return this.#card !== null && !this.#card.isEmpty
   }
 
   /** True while data crosses in both directions. */
@@ -53,8 +63,9 @@ export class Turns {
   /** Returns the number of packets and super-packets that have moved. */
   outbound(): number {
     const { queues, backlog } = this.device
-    if (queues.isEmpty && backlog.isEmpty) return 0
+    if (queues.isEmpty && backlog.isEmpty && !this.waitsForCard) return 0
     backlog.beginTurn(this.#quantumBytes())
+    this.#card?.beginTurn()
     // The last segments of a super-packet share the send of the next one, if that already waits.
     const reads = this.#engine.outbound(ALL_PACKETS, true)
     if (this.#engine.hasMovedData('outbound')) this.#outboundDataMs = this.meter.nowMs
@@ -85,15 +96,18 @@ export class Turns {
   drain(): void {
     this.device.queues.setAll(false)
     this.receiver.queues.setAll(false)
-    while (this.hasBacklog) {
+    this.#card?.setDraining(true)
+    while (this.hasBacklog || this.waitsForCard) {
       this.outbound()
       this.inbound()
     }
+    this.#card?.setDraining(false)
   }
 
   /** Moves the packets of the device until it is empty, or `maxPackets` have moved. */
   emptyDevice(maxPackets: number): void {
     this.device.queues.setAll(true)
+    this.#card?.setDraining(true)
     for (let left = maxPackets; left > 0 && !this.device.queues.isEmpty; ) left -= this.outbound()
     this.drain()
   }

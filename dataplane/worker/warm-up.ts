@@ -16,14 +16,14 @@ import { localPort, openSenders, openUdpSockets } from '../io/linux/udp-open.ts'
 import { sampleBursts } from '../io/memory/sample-bursts.ts'
 import type { PacketMemory } from '../memory/packet-memory.ts'
 import { CHUNK_BYTES } from '../memory/record-queue.ts'
-import type { DataplaneSettings } from '../settings.ts'
+import { BACKLOGS, type DataplaneSettings } from '../settings.ts'
 import type { WorkerSetup } from './messages.ts'
 import { PacketLoop } from './packet-loop.ts'
 
 /** Small, because the warm-up touches all of its memory. */
 const BACKLOG_BYTES = 2 * CHUNK_BYTES
 /** Packet memory that {@link warmUp} needs, bytes. */
-export const WARM_UP_MEMORY_BYTES = 2 * (ENGINE_MEMORY_BYTES + 2 * BACKLOG_BYTES)
+export const WARM_UP_MEMORY_BYTES = 2 * (ENGINE_MEMORY_BYTES + BACKLOGS * BACKLOG_BYTES)
 /** Less than the time that a worker has to stop, milliseconds. */
 const WARM_UP_MS = 1000
 /** Holds the largest burst. */

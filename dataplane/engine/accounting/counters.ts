@@ -65,6 +65,8 @@ const NAMES = [
   // packets or super-packets from a standing queue that got an ECN mark in place of a drop
   'outbound.congestion-marks',
   'inbound.congestion-marks',
+  // packets that have waited in the worker, because the network card was the bottleneck
+  'outbound.held-for-card',
   // probes of ping, doctor and keepalives that ended here: counted neither as read nor as dropped
   'outbound.probes',
   'inbound.probes',

@@ -82,6 +82,12 @@ function isUdpToPort(view: DataView, packet: InnerPacket, port: number): boolean
   return header + udp.HEADER_LEN <= at + packet.length && udp.getDestinationPort(view, header) === port
 }
 
+/** Returns the entry of the table that covers the packet's destination, or NO_ENTRY. */
+export function entryOf(view: DataView, packet: InnerPacket, table: ForwardingTable): number {
+  const destination = destinationOf(packet)
+  return packet.version === 4 ? table.lookup(view.getInt32(destination)) : table.lookupIpv6(view, destination)
+}
+
 /** Offset of the destination address. */
 export function destinationOf(packet: InnerPacket): number {
   return packet.addressesAt + packet.addressBytes / 2

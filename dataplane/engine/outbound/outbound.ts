@@ -13,7 +13,7 @@
 import type { PacketDevice } from '../../driver/packet-device.ts'
 import type { SendBatch } from '../../driver/send-batch.ts'
 import type { UnderlaySocket } from '../../driver/underlay-socket.ts'
-import type { DropReason } from '../../drop-reason.ts'
+import type { CongestionReason, DropReason } from '../../drop-reason.ts'
 import type { Encapsulation } from '../../encap/encapsulation.ts'
 import { choiceOf } from '../../encap/flow-hash.ts'
 import { type ForwardingTable, NO_ENTRY } from '../../forwarding/forwarding-table.ts'
@@ -31,10 +31,10 @@ import { InnerPacket } from '../inner/inner-packet.ts'
 import { OwnSubnets } from '../inner/own-subnets.ts'
 import { isProbe } from '../inner/probe.ts'
 import { decrementTtl } from '../inner/ttl.ts'
-import type { DirectionOptions } from '../options.ts'
+import type { CardHolding, CardVerdict, DirectionOptions } from '../options.ts'
 import { CongestionSignal } from '../scheduler/congestion-signal.ts'
 import type { TrafficMeter } from '../scheduler/traffic-meter.ts'
-import { checkOutbound, destinationOf, gsoSizeOf, isTunnelDatagram } from './check.ts'
+import { checkOutbound, entryOf, gsoSizeOf, isTunnelDatagram } from './check.ts'
 import { FlowCache } from './flow-cache.ts'
 import { OutboundFrames, READ_BYTES } from './frames.ts'
 import { PathLimits } from './path-limits.ts'
@@ -59,6 +59,7 @@ export class Outbound {
   readonly requests: RequestCounter | null
   readonly congestion: CongestionSignal
   readonly #device: PacketDevice
+  readonly #card: CardHolding | null
   readonly #socket: UnderlaySocket
   readonly #encapsulation: Encapsulation
   readonly #memory: PacketMemory
@@ -99,6 +100,7 @@ export class Outbound {
   constructor(options: DirectionOptions) {
     const { memory, socket, encapsulation, settings, activity } = options
     this.#device = options.device
+    this.#card = options.cardBacklog ?? null
     this.#socket = socket
     this.#encapsulation = encapsulation
     this.#activity = activity
@@ -128,6 +130,7 @@ export class Outbound {
   replaceTable(table: ForwardingTable): void {
     this.#table = table
     this.#frames.table = table
+    if (this.#card !== null) this.#card.table = table
     this.#limits.replaceTable(table)
     this.#lastFlow.clear()
   }
@@ -174,7 +177,7 @@ export class Outbound {
       this.movedPackets += 1
       const at = (this.#device.borrowedAt || readAt) + virtioNet.HEADER_LEN
       const length = read - virtioNet.HEADER_LEN
-      if (!this.#lastFlow.matches(this.#view, at, length)) this.#forward(at, length)
+      if (this.#cardVerdict() !== 'pass' || !this.#lastFlow.matches(this.#view, at, length)) this.#forward(at, length)
       else if (this.#id === 0) this.#repeat(at)
       else this.#repeatTraced(at, length)
     }
@@ -217,8 +220,7 @@ export class Outbound {
     const view = this.#view
     const packet = this.#packet
     const table = this.#table
-    const destination = destinationOf(packet)
-    let entry = packet.version === 4 ? table.lookup(view.getInt32(destination)) : table.lookupIpv6(view, destination)
+    let entry = entryOf(view, packet, table)
     if (entry >= table.leased && isTunnelDatagram(view, packet, table, entry, this.#encapsulation)) entry = NO_ENTRY
     this.#entry = entry
     if (this.#id !== 0) this.#sink?.step(lookupStep(this.#id, view, packet, table, entry))
@@ -242,8 +244,15 @@ export class Outbound {
     return isAlive ? true : this.#refuse('ttl-expired')
   }
 
+  #cardVerdict(): CardVerdict {
+    return this.#card === null ? 'pass' : this.#card.verdict
+  }
+
   #admit(): boolean {
-    const reason = this.congestion.markOrDrop(this.#packet)
+    const verdict = this.#cardVerdict()
+    let reason: CongestionReason | null = 'card-full'
+    if (verdict === 'pass') reason = this.congestion.markOrDrop(this.#packet)
+    else if (verdict === 'signal') reason = this.congestion.signal(this.#packet)
     if (reason === null) return true
     this.#drops.congested(reason, this.#packet.at, this.#length, this.#drop(reason), this.#size, this.#limit)
     return false

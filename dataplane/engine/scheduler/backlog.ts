@@ -4,7 +4,7 @@
 // A worker empties its backlog before it stops, changes its MTU, or hands over to a successor.
 
 import type { PacketMemory } from '../../memory/packet-memory.ts'
-import { RecordQueue } from '../../memory/record-queue.ts'
+import { ChunkPool, RecordQueue } from '../../memory/record-queue.ts'
 import { FlowHasher } from '../inner/flow-hasher.ts'
 import { InnerPacket } from '../inner/inner-packet.ts'
 
@@ -36,6 +36,7 @@ export class Backlog {
   #quantumBytes = QUANTUM_BYTES
   #crowdedTurns = 0
   readonly #view: DataView
+  readonly #pool: ChunkPool
   readonly #records: RecordQueue
   readonly #packet = new InnerPacket()
   /** For each flow: its waiting bytes, the last turn in which it has moved bytes at once, and how many. */
@@ -55,9 +56,10 @@ export class Backlog {
   /** With a `maxBytes` of 0, all packets move in the order of their arrival. */
   constructor(memory: PacketMemory, maxBytes: number) {
     this.#view = memory.view
-    this.#records = new RecordQueue(memory, maxBytes)
+    this.#pool = new ChunkPool(memory, maxBytes)
+    this.#records = new RecordQueue(this.#pool)
     this.#hasher = new FlowHasher(memory.view)
-    this.#chunks = this.#records.freeChunks
+    this.#chunks = this.#pool.freeChunks
   }
 
   get isEmpty(): boolean {
@@ -78,7 +80,7 @@ export class Backlog {
   }
 
   #usedChunks(): number {
-    return this.#chunks - this.#records.freeChunks
+    return this.#chunks - this.#pool.freeChunks
   }
 
   waitingBytesOf(flow: number): number {
@@ -102,7 +104,7 @@ export class Backlog {
   get readsLeft(): number {
     if (this.#readBytes >= TURN_BYTES || this.#releasedBytes > 0) return 0
     const left = TURN_READS - this.#reads
-    return this.#chunks > 0 ? Math.min(left, this.#records.freeChunks) : left
+    return this.#chunks > 0 ? Math.min(left, this.#pool.freeChunks) : left
   }
 
   /** False while no packet can have to wait, so that a worker that keeps up does not look at flows. */

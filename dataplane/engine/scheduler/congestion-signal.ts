@@ -1,4 +1,5 @@
 // Tells the sender of a packet from a standing queue to slow down: by a congestion mark (RFC 3168), or else by a drop.
+import type { CongestionReason } from '../../drop-reason.ts'
 import type { PacketMemory } from '../../memory/packet-memory.ts'
 import type { Direction } from '../../step.ts'
 import * as ipv4 from '../../wire/ipv4.ts'
@@ -29,26 +30,37 @@ export class CongestionSignal {
     return this.due > 0 || this.#heavyFlows?.backlog.isCrowded === true
   }
 
-  /**
-   * Gives a signal that is due, if `packet` can carry it. Returns the reason if the packet is to be dropped. Of the packets
-   * without ECN only TCP gets a signal: other senders may neither slow down nor send again.
-   */
-  markOrDrop(packet: InnerPacket): 'standing-queue' | 'backlog-full' | null {
+  /** Gives a signal that is due, if `packet` can carry it. Returns the reason if the packet is to be dropped. */
+  markOrDrop(packet: InnerPacket): CongestionReason | null {
     if (!this.isActive) return null
-    const hasEcn = (packet.tos & ECN_MASK) !== 0
-    // Small packets build no queue, and the loss of one may cost a timeout.
-    const isLarge = packet.length >= LARGE_PACKET_BYTES && packet.headerBytes > 0
-    const canCarrySignal = isLarge && (hasEcn || packet.protocol === ipv4.PROTOCOL_TCP)
     if (this.due > 0) {
-      if (!canCarrySignal) return null
+      if (!canCarrySignal(packet)) return null
       this.due -= 1
     } else {
-      const verdict = this.#heavyFlows?.evaluate(packet, canCarrySignal)
+      const verdict = this.#heavyFlows?.evaluate(packet, canCarrySignal(packet))
       if (verdict !== 'signal') return verdict === 'shed' ? 'backlog-full' : null
     }
-    if (!hasEcn) return 'standing-queue'
+    return this.signal(packet)
+  }
+
+  /** Marks the packet, or returns the reason for dropping it. */
+  signal(packet: InnerPacket): CongestionReason | null {
+    if (!hasEcn(packet)) return 'standing-queue'
     setEcn(this.#memory, packet, CE)
     this.#counters.add(this.#markedCell, 1)
     return null
   }
+}
+
+/**
+ * Of the packets without ECN only TCP gets a signal: other senders may neither slow down nor send again. Small packets build no
+ * queue, and the loss of one may cost a timeout.
+ */
+export function canCarrySignal(packet: InnerPacket): boolean {
+  const isLarge = packet.length >= LARGE_PACKET_BYTES && packet.headerBytes > 0
+  return isLarge && (hasEcn(packet) || packet.protocol === ipv4.PROTOCOL_TCP)
+}
+
+function hasEcn(packet: InnerPacket): boolean {
+  return (packet.tos & ECN_MASK) !== 0
 }

@@ -41,6 +41,7 @@ const calls = {
   close: declare('int close(int)'),
   ioctlPointer: declare('int ioctl(int, unsigned long, void *)'),
   ioctlValue: declare('int ioctl(int, unsigned long, unsigned long)'),
+  ioctlAddress: declare('int ioctl(int, unsigned long, uintptr_t)'),
   read: declare('long read(int, uintptr_t, size_t)'),
   write: declare('long write(int, void *, size_t)'),
   writev: declare('long writev(int, uintptr_t, int)'),
@@ -89,6 +90,11 @@ export function ioctlPointer(fd: number, request: number, argument: Uint8Array):
 /** ioctl(2) whose argument is a plain value. */
 export function ioctlValue(fd: number, request: number, value: number): number {
   return orErrno(calls.ioctlValue(fd, request, value))
+}
+
+/** ioctl(2) on the hot path, whose argument lies at `address`. */
+export function ioctlAddress(fd: number, request: number, address: number): number {
+  return orErrno(calls.ioctlAddress(fd, request, address))
 }
 
 export function read(fd: number, address: number, count: number): number {

@@ -3,6 +3,7 @@
 import { EAGAIN, ECONNREFUSED, EINTR, EINVAL, EIO, EMSGSIZE, mayBeIcmpError } from '../../driver/errno.ts'
 import { type ReceiveSlots, SLOT_BYTES } from '../../driver/receive-slots.ts'
 import type { SendBatch } from '../../driver/send-batch.ts'
+import { SendQueues } from '../../driver/send-queues.ts'
 import type { SocketAddresses } from '../../driver/socket-addresses.ts'
 import type { TunnelGsoDevice } from '../../driver/tunnel-gso.ts'
 import type { UnderlayPaths, UnderlaySocket } from '../../driver/underlay-socket.ts'
@@ -18,6 +19,7 @@ import { MSG_DONTWAIT, MSG_TRUNC } from './socket-constants.ts'
 import { localPort, type PathFds } from './udp-open.ts'
 
 const MSG_CTRUNC = 0x8
+const SIOCOUTQ = 0x5411
 
 /** How long a send may wait for room, milliseconds. */
 const SEND_WAIT_MS = 10
@@ -39,6 +41,8 @@ interface UdpSocketOptions {
   readonly tunnelGso?: ((sourcePorts: readonly number[]) => TunnelGsoDevice) | undefined
   /** Makes sends fail whose datagram the queue of the interface drops; without it they count as sent. */
   readonly errors?: SendErrors
+  /** Provides {@link UdpSocket.queues}. */
+  readonly followsQueues?: boolean
   /** For IPv6 sockets. */
   readonly addresses?: SocketAddresses | null
 }
@@ -49,12 +53,12 @@ export class UdpSocket implements UnderlaySocket {
   readonly senders: number
   readonly paths?: UnderlayPaths
   readonly tunnelGso: TunnelGsoDevice | undefined
+  readonly queues: SendQueues | undefined
   /** The socket that receives. */
   #fd: number
-  readonly #senderFds: readonly number[]
+  /** One for each source port, and where outer DF is set, one more that sends without DF. */
+  readonly #sendingFds: readonly number[]
   #mayWaitFromMs = 0
-  /** -1 where outer DF is clear. */
-  readonly #fragmentingFd: number
   readonly #order = new SenderOrder(MESSAGES)
   readonly #memory: PacketMemory
   readonly #addresses: SocketAddresses | null
@@ -70,6 +74,8 @@ export class UdpSocket implements UnderlaySocket {
   readonly #singles: SingleSends
   readonly #errors: SendErrors | null
   #hasSent = false
+  /** The queues, while they watch the sends of the present batch. */
+  #watching: SendQueues | null = null
   /** Local ports by descriptor, read when a trace first needs them. */
   readonly #ports: number[] = []
 
@@ -79,16 +85,17 @@ export class UdpSocket implements UnderlaySocket {
     this.#fd = options.fd
     this.#errors = options.errors ?? null
     // Without sending sockets, everything leaves from the service port.
-    this.#senderFds = options.senderFds?.length ? options.senderFds : [options.fd]
-    this.senders = this.#senderFds.length
-    this.tunnelGso = options.tunnelGso?.(this.#senderFds.map(localPort))
+    const senderFds = options.senderFds?.length ? options.senderFds : [options.fd]
+    this.senders = senderFds.length
+    this.tunnelGso = options.tunnelGso?.(senderFds.map(localPort))
     this.#memory = memory
     this.#writable = new PollSet(memory, [options.fd], POLLOUT)
     this.#addresses = options.addresses ?? null
     this.#sendHeaders = new MessageHeaders(memory, MESSAGES, this.#addresses)
     this.#singles = new SingleSends(memory, this.#addresses)
     const { pathFds = null } = options
-    this.#fragmentingFd = pathFds?.fragmentingFd ?? -1
+    this.#sendingFds = pathFds === null ? senderFds : [...senderFds, pathFds.fragmentingFd]
+    this.queues = options.followsQueues ? sendQueuesOf(memory, this.#sendingFds) : undefined
     if (pathFds === null) return
     const probe = new PathProbe(pathFds.probeFd, this.#addresses)
     this.paths = {
@@ -144,13 +151,23 @@ export class UdpSocket implements UnderlaySocket {
     if (!this.#hasSent) this.#beginSending()
     const headers = this.#sendHeaders
     const order = this.#order.of(batch)
+    let bytes = 0
     for (let place = 0; place < batch.count; place++) {
       const message = order[place]!
+      bytes += batch.bytes[message]!
       headers.setDestination(place, batch.peer[message]!, batch.port[message]!)
       headers.setIovecs(place, batch.iovecAt(message), batch.iovecCount[message]!)
       headers.setSendControl(place, batch.segmentSize(message), batch.tos[message]!)
     }
-    for (let place = 0; place < batch.count; ) place = this.#sendNext(batch, order, place)
+    this.#watching = this.queues?.watches(bytes) ? this.queues : null
+    for (let place = 0; place < batch.count; ) {
+      const first = order[place]!
+      const socket = this.#socketFor(batch, first)
+      const peer = batch.peer[first]! | 0
+      this.#watching?.beforeSend(socket, peer)
+      place = this.#sendNext(batch, order, place)
+      this.#watching?.afterSend(socket, peer)
+    }
   }
 
   sourcePortOf(batch: SendBatch, message: number): number {
@@ -174,7 +191,7 @@ export class UdpSocket implements UnderlaySocket {
   /** Not before the first send: until then the sockets may belong to a predecessor that does not expect the option. */
   #beginSending(): void {
     this.#hasSent = true
-    for (const fd of [...this.#senderFds, this.#fragmentingFd]) if (fd >= 0) this.#errors?.report(fd)
+    for (const fd of this.#sendingFds) this.#errors?.report(fd)
   }
 
   /**
@@ -194,24 +211,36 @@ export class UdpSocket implements UnderlaySocket {
     return place + 1
   }
 
-  #fdFor(batch: SendBatch, message: number): number {
+  /** Returns the index of the message's socket in `#sendingFds`. */
+  #socketFor(batch: SendBatch, message: number): number {
     const sender = batch.sender[message]!
-    if (sender === this.paths?.fragmentingSender) return this.#fragmentingFd
-    return this.#senderFds[sender % this.senders]!
+    return sender === this.paths?.fragmentingSender ? sender : sender % this.senders
+  }
+
+  #fdFor(batch: SendBatch, message: number): number {
+    return this.#sendingFds[this.#socketFor(batch, message)]!
   }
 
   #leavesInFrames(batch: SendBatch, message: number): boolean {
     if (batch.packets[message] === 1) return false
+    if (this.#watching?.isOverfull) return true
     const peer = batch.peer[message]! | 0
     return this.isUnbatched(peer) || (this.#refusedPeers.size > 0 && this.#refusedPeers.has(peer))
   }
 
-  /** The place before which one call ends: at the next port, or at the next message that leaves frame by frame. */
+  /**
+   * The place before which one call ends: at the next port, at the next message that leaves frame by frame, or at the next peer
+   * while the queues are watched.
+   */
   #endOfSends(batch: SendBatch, order: Uint8Array, from: number): number {
     const limit = Math.min(batch.count, from + this.#messagesPerCall)
-    const sender = batch.sender[order[from]!]!
+    const first = order[from]!
     let end = from + 1
-    while (end < limit && batch.sender[order[end]!] === sender && !this.#leavesInFrames(batch, order[end]!)) end++
+    for (; end < limit; end++) {
+      const message = order[end]!
+      if (batch.sender[message] !== batch.sender[first] || this.#leavesInFrames(batch, message)) break
+      if (this.#watching !== null && batch.peer[message] !== batch.peer[first]) break
+    }
     return end
   }
 
@@ -296,4 +325,12 @@ export class UdpSocket implements UnderlaySocket {
     // The error of an earlier datagram, reported once: this message has not been sent yet.
     return errno === ECONNREFUSED && retries === 0
   }
+}
+
+function sendQueuesOf(memory: PacketMemory, fds: readonly number[]): SendQueues {
+  const at = memory.reserve(Int32Array.BYTES_PER_ELEMENT)
+  const address = memory.addressAt(at)
+  const read = (socket: number): number =>
+    libc.ioctlAddress(fds[socket]!, SIOCOUTQ, address) < 0 ? 0 : memory.words[at >> 2]! | 0
+  return new SendQueues(fds.length, read)
 }

@@ -4,6 +4,7 @@
 
 import type { Remedy } from '../../base/remedy.ts'
 import { BATCH_CONDITIONS } from './conditions/batches.ts'
+import { CARD_CONDITIONS } from './conditions/card.ts'
 import { CLOUD_CONDITIONS } from './conditions/cloud.ts'
 import { CPU_CONDITIONS } from './conditions/cpu.ts'
 import { DEVICE_CONDITIONS } from './conditions/device.ts'
@@ -27,6 +28,7 @@ export const CONDITIONS = {
   ...DEVICE_CONDITIONS,
   ...HOST_CONDITIONS,
   ...CPU_CONDITIONS,
+  ...CARD_CONDITIONS,
   ...ROUTE_CONDITIONS,
   ...CLOUD_CONDITIONS,
   ...POD_CONDITIONS,

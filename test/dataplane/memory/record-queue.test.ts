@@ -2,42 +2,47 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { PacketMemory } from '../../../dataplane/memory/packet-memory.ts'
-import { CHUNK_BYTES, RecordQueue } from '../../../dataplane/memory/record-queue.ts'
+import { CHUNK_BYTES, ChunkPool, RecordQueue } from '../../../dataplane/memory/record-queue.ts'
 
 const CHUNKS = 4
 const memory = new PacketMemory((CHUNKS + 1) * CHUNK_BYTES)
 
-function emptyQueue() {
+function emptyPool() {
   memory.reset()
-  return new RecordQueue(memory, CHUNKS * CHUNK_BYTES)
+  return new ChunkPool(memory, CHUNKS * CHUNK_BYTES)
 }
 
-test('records leave whole and in order, and give all chunks back', () => {
-  const step = fc.oneof(fc.constant('shift'), fc.nat(100), fc.integer({ min: 60_000, max: 65_560 }))
+test('the records of two queues in one pool leave whole and in order, and give all chunks back', () => {
+  const step = fc.tuple(
+    fc.nat(1),
+    fc.oneof(fc.constant('shift'), fc.nat(100), fc.integer({ min: 60_000, max: 65_560 })),
+  )
   fc.assert(
     fc.property(fc.array(step, { minLength: 100, maxLength: 300 }), (steps) => {
-      const queue = emptyQueue()
-      const expected = []
-      const shift = () => {
+      const pool = emptyPool()
+      const queues = [0, 1].map(() => ({ queue: new RecordQueue(pool), expected: [] }))
+      const shift = ({ queue, expected }) => {
         const record = memory.bytes.subarray(queue.firstAt, queue.firstAt + queue.firstLength)
         expect(expected.shift().equals(record)).toBe(true)
         queue.shift()
       }
-      for (const [index, length] of steps.entries()) {
-        if (length !== 'shift' && queue.freeChunks > 0) {
+      for (const [index, [which, length]] of steps.entries()) {
+        const { queue, expected } = queues[which]
+        if (length !== 'shift' && queue.hasRoom(length)) {
           expected.push(Buffer.alloc(length, index))
           memory.bytes.set(expected.at(-1), queue.push(length))
-        } else if (expected.length > 0) shift()
+        } else if (expected.length > 0) shift(queues[which])
       }
-      while (expected.length > 0) shift()
-      expect(queue).toMatchObject({ count: 0, freeChunks: CHUNKS })
+      for (const pair of queues) while (pair.expected.length > 0) shift(pair)
+      expect(queues.map(({ queue }) => queue.count)).toEqual([0, 0])
+      expect(pool.freeChunks).toBe(CHUNKS)
     }),
     { numRuns: 30 },
   )
 })
 
 test('a short queue stays within two chunks, however many records pass it', () => {
-  const queue = emptyQueue()
+  const queue = new RecordQueue(emptyPool())
   const offsets = [queue.push(60_000)]
   for (let record = 0; record < 100; record++) {
     offsets.push(queue.push(60_000))

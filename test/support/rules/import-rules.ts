@@ -38,7 +38,7 @@ const DATAPLANE_MAY: Readonly<Record<string, readonly string[]>> = {
   ],
   'linux.ts': ['driver', 'forwarding', 'io', 'settings.ts', 'internal.ts'],
   multicast: ['driver', 'io', 'memory', 'wire'],
-  'internal.ts': ['encap', 'io', 'multicast', 'wire'],
+  'internal.ts': ['driver', 'encap', 'io', 'multicast', 'settings.ts', 'wire'],
   'headers.ts': ['wire'],
   'settings.ts': ['forwarding', 'wire'],
   'step.ts': ['forwarding', 'drop-reason.ts'],

@@ -26,8 +26,8 @@ type Provocation = (pair: Tapped) => void
 
 /** Lost in the kernel's queues before they were read: counted by the kernel, never by the engine. */
 type LostInKernel = 'tun-queue-full' | 'rx-queue-full'
-/** Needs the turns of a worker: test/dataplane/worker/turns.test.ts. */
-type OfBacklog = 'backlog-full'
+/** Needs the turns of a worker: test/dataplane/worker/turns.test.ts, and card-backlog.test.ts for a slow card. */
+type OfBacklog = 'backlog-full' | 'card-full'
 
 const read =
   (packet: Uint8Array): Provocation =>

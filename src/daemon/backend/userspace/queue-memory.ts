@@ -1,9 +1,10 @@
 // The memory that waiting packets of a userspace dataplane may hold under a flood, and the sizes that follow from it. The
 // kernel limits a queue of the TUN by packets, so each packet counts as the largest that a flood can put there.
 import { DEFAULT_BACKLOG_BYTES } from '../../../../dataplane/index.ts'
+import { BACKLOGS, MAX_SEND_QUEUE_BYTES } from '../../../../dataplane/internal.ts'
 
 export interface QueueMemory {
-  /** Bytes for the queues of one device, its receiving sockets and the backlogs of its workers. Default: no limit. */
+  /** Bytes for the queues of one device, its sockets and the backlogs of its workers. Default: no limit. */
   readonly queueMemoryBytes?: number
 }
 
@@ -46,7 +47,12 @@ export function maxReceiveBytes({ queueMemoryBytes = Number.POSITIVE_INFINITY }:
   return Math.floor((queueMemoryBytes * SHARE_OF_SOCKETS) / sockets)
 }
 
-/** The backlog of each direction of so many `workers`, bytes. */
+/**
+ * Each backlog of so many `workers`, bytes. A worker's share also covers what it leaves waiting for the network card. On the
+ * smallest hosts that queue would take all of the share, so it counts for no more than a backlog.
+ */
 export function maxBacklogBytes({ queueMemoryBytes = Number.POSITIVE_INFINITY }: QueueMemory, workers: number): number {
-  return Math.min(Math.floor((queueMemoryBytes * SHARE_OF_BACKLOGS) / (2 * workers)), DEFAULT_BACKLOG_BYTES)
+  const bytesOfWorker = (queueMemoryBytes * SHARE_OF_BACKLOGS) / workers
+  const sendQueueBytes = Math.min(MAX_SEND_QUEUE_BYTES, bytesOfWorker / (BACKLOGS + 1))
+  return Math.min(Math.floor((bytesOfWorker - sendQueueBytes) / BACKLOGS), DEFAULT_BACKLOG_BYTES)
 }

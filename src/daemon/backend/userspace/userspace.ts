@@ -328,6 +328,7 @@ export class UserspaceBackend implements TunnelBackend {
       ...(this.#table.table?.conditions ?? []),
       this.#workers.priority.refusal,
       started?.batches.condition ?? null,
+      started === null ? null : this.#workers.cardLimit(started.node),
     ].filter((found) => found !== null)
     return {
       dataplane: 'userspace',

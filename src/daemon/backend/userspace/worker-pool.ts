@@ -18,6 +18,7 @@ import type { BackendReport } from '../backend.ts'
 import { type LocalVtep, networkFor } from '../node.ts'
 import type { RouteTools } from '../routes/peer-routes.ts'
 import type { PlannedTable } from '../routes/table-additions.ts'
+import { CardWatch } from './card-watch.ts'
 import type { DeviceQueues } from './device-queues.ts'
 import { findFeatures } from './driver-features.ts'
 import { maxBacklogBytes, type QueueMemory } from './queue-memory.ts'
@@ -65,6 +66,7 @@ export class WorkerPool {
   readonly priority: WorkerPriority
   readonly #options: WorkerPoolOptions
   readonly #rejections: RecentRejections
+  readonly #card = new CardWatch()
   #group: WorkerGroup | null = null
   #generation = 0
   /** The last repeated death of a worker, and the boot time until which it counts. */
@@ -134,6 +136,11 @@ export class WorkerPool {
     await this.#group?.stop()
     this.counters.close()
     this.#group = null
+  }
+
+  /** Returns the notice that holds while the network card limits the rate. */
+  cardLimit({ underlayInterface }: LocalVtep): Condition | null {
+    return this.#card.check(this.counters.counters(), this.#options.clock.bootMs(), underlayInterface)
   }
 
   report(): WorkersReport {

@@ -65,6 +65,7 @@ export const engine: TranslatedTexts['engine'] = {
       'too-many-extensions': 'IPv6 扩展头部的数量超出正常范围',
       'bad-version': 'IP 版本字段错误',
       'backlog-full': '非 TCP 流持续发送的数据超过了工作线程的转发能力',
+      'card-full': 'Pod 持续发送的数据超过了网卡的承载能力',
       'standing-queue': '不支持 ECN 的 TCP 流使队列持续积压；丢包使发送方减速',
     },
     bytes: (count) => `${count} 字节`,

@@ -1,6 +1,7 @@
 // The sizes of the queues and backlogs, by the memory of the host.
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import { BACKLOGS, MAX_SEND_QUEUE_BYTES } from '../../../../../dataplane/internal.ts'
 import { type DeviceQueues, queuePacketsOf } from '../../../../../src/daemon/backend/userspace/device-queues.ts'
 import {
   affordsUdpSuperPackets,
@@ -24,9 +25,9 @@ function sizes(memoryMiB: number, devices = 1, workers = 1, queues = workers) {
 }
 
 test.for([
-  [128, 2082, 1.4],
-  [256, 4000, 2.9],
-  [512, 4000, 5.8],
+  [128, 2082, 0.7],
+  [256, 4000, 1.5],
+  [512, 4000, 3.4],
   [2048, 4000, 8],
   [4096, 2775, 8],
   [8192, 4000, 8],
@@ -49,8 +50,10 @@ test('full queues of all devices hold less than a tenth of the memory', () => {
     fc.property(hosts, ([memoryMiB, devices, workers, areInherited]) => {
       const queues = areInherited ? 16 : workers
       const { packets, packetBytes, receiveBytes, backlogBytes } = sizes(memoryMiB, devices, workers, queues)
-      const heldBytes = queues * (packets * packetBytes + receiveBytes) + 2 * workers * backlogBytes
-      expect(devices * heldBytes).toBeLessThan((memoryMiB * MIB) / 10)
+      const heldBytes = queues * (packets * packetBytes + receiveBytes) + workers * BACKLOGS * backlogBytes
+      // Below 128 MiB for each worker, the workers' own memory is the larger problem.
+      const sendQueueBytes = memoryMiB >= 128 * devices * workers ? workers * MAX_SEND_QUEUE_BYTES : 0
+      expect(devices * (heldBytes + sendQueueBytes)).toBeLessThan((memoryMiB * MIB) / 10)
     }),
   )
 })

@@ -240,6 +240,10 @@ const DROP_REMEDIES: Readonly<Partial<Record<DropReason, Remedy>>> = {
     'Pods send faster than the link can carry, or packets are waiting for hosts that are down.',
     'If the daemon runs in a user namespace, raise the sysctl net.core.wmem_max on the host to at least 4194304, and restart the daemon.',
   ),
+  'card-full': steps(
+    'Pods send UDP faster than the network card can carry. Lower their rate.',
+    step('If the card should be faster, look for a rate limit in its qdisc.', sh`tc -s qdisc`),
+  ),
   'tx-nobufs': steps(
     step('The underlay interface is too slow for the pods, or drops frames. Check its queue.', sh`tc -s qdisc`),
     step('Check its drop counters.', sh`ip -s link`),

@@ -2,6 +2,7 @@
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { commandsOfSteps } from '../../support/commands/remedy-steps.ts'
 import { NamespaceSocket } from '../../support/host/namespace-socket.ts'
 import { ip } from '../../support/host/own-namespace.ts'
 import {
@@ -39,6 +40,12 @@ const NO_TUN = 'mount -t tmpfs tmpfs /dev/net && exec "$@"'
 const inMountNamespace = (script: string) => ['unshare', '--mount', 'sh', '-c', script, 'sh']
 
 const runsIp = (args: string) => (host: Host) => void ip('-n', host.namespace, ...args.split(' '))
+
+/** Returns the commands in the remedy of the daemon's fatal log record. */
+function commandsOfFailure({ output }: RunningDaemon): string[] {
+  const record = output.split('\n').find((line) => line.startsWith('{"level":"fatal"'))
+  return commandsOfSteps(record && JSON.parse(record))
+}
 
 const badFlags = (flags: readonly string[], says: RegExp, remedy: RegExp): Failure => ({
   flags,
@@ -167,7 +174,7 @@ const FAILURES: Readonly<Record<string, Failure>> = {
     prepare: (host) => writeConfig(host.store, { Network: '192.0.2.0/24', Backend: { Type: 'vxlan' } }),
     exitCode: 1,
     says: /192\.0\.2\.0\/24 covers this host's own address 192\.0\.2\.1/,
-    remedy: /Set Network in the network config/,
+    remedy: /Set Network to a range/,
   },
   'a public address inside the pod network': {
     flags: ['--public-ip', '10.244.7.7'],
@@ -214,7 +221,7 @@ test.each(Object.entries(FAILURES))('%s: one line with the remedy, and the host 
   expect(daemon.warnings).toEqual([])
   expect(networkStateOf(host)).toEqual(before)
   expect(leasesIn(host.store)).toEqual([])
-  const deletion = /ip link delete dev [\w.]+/.exec(daemon.messages[0]!)?.[0]
+  const deletion = commandsOfFailure(daemon).find((command) => command.startsWith('ip link delete '))
   if (deletion === undefined) return
   runsIp(deletion.replace('ip ', ''))(host)
   await readyDaemon(host, 0, [...flags])
@@ -228,7 +235,7 @@ test('the printed command creates /dev/net/tun where its directory is missing to
   }
   const failed = startAfter('true')
   expect(await failed.exited()).toBe(1)
-  await startAfter(/"([^"]*mknod [^"]+)"/.exec(failed.messages[0]!)![1]!).ready(0)
+  await startAfter(commandsOfFailure(failed).find((command) => command.includes('mknod'))!).ready(0)
 })
 
 test('a start against a missing store makes no state directory', async () => {

@@ -19,6 +19,7 @@ test.for(NAMES)('the daemon carries traffic intact: %s', async (name, context) =
   const skipIfRefereeFails = (fault: string | null | undefined) => {
     if (fault) context.skip(`${REFEREE.name} does not work on this set-up: ${fault}`)
   }
+  const earlierEvents = host.loggedEvents.length
   await enterSetUp(host, setUp)
 
   if (setUp.disturb !== undefined) {
@@ -38,5 +39,8 @@ test.for(NAMES)('the daemon carries traffic intact: %s', async (name, context) =
   skipIfRefereeFails(await trafficFault(REFEREE))
   for (const path of DAEMON_PATHS) expect(await trafficFault(path), path.name).toBeNull()
   // A daemon that sends no batches would pass without exercising the offloads of the card.
-  if (!setUp.mayRefuseBatches) expect((await host.status()).features['udp-gso']).toMatchObject({ on: true })
+  const { features } = await host.status()
+  if (!setUp.mayRefuseBatches) expect(features['udp-gso']).toMatchObject({ on: true })
+  // None of these cards is faulty, and ordinary loss must not be blamed on batches.
+  expect(host.loggedEvents.slice(earlierEvents)).not.toContain('batches-lost')
 })

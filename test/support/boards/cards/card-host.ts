@@ -161,6 +161,11 @@ export class CardHost {
     return texts.flatMap((text) => text.split('\n').slice(-12)).join('\n')
   }
 
+  /** The events that the guest's daemon has logged so far. */
+  get loggedEvents(): string[] {
+    return this.#daemon!.output.stderr.match(/(?<="event":")[\w-]+(?=")/g) ?? []
+  }
+
   /** Runs a script in the guest, and returns its output. @throws Error if one of its commands fails */
   shell(script: string): Promise<string> {
     return mustRunIn(this.#guest!, ['bash', '-ec', script])

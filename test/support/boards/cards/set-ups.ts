@@ -178,6 +178,8 @@ export const SET_UPS: Readonly<Record<string, SetUp>> = {
   'usb-replugged': { device: 'usb', mayRefuseBatches: true, disturb: replugUsb },
   wifi: { ...wifi(), mayRefuseBatches: true },
   ipsec: { ...ipsec(), mayRefuseBatches: true },
+  // The daemon must resume batches after the refusals above.
+  'back-to-virtio': { device: 'virtio' },
 }
 
 /** Builds the set-up for the rest of the test, and waits until the daemon uses it. */

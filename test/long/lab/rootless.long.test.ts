@@ -135,7 +135,7 @@ test('a closed TUN device is named, and host-gw works without it', async () => {
   const { says, tries, leftovers } = labUser({ tunMode: '600' })
   expect(await tries('lab up')).toMatchObject({
     exitCode: 5,
-    stderr: expect.stringMatching(/\/dev\/net\/tun has mode 0600; .* chmod 0666 \/dev\/net\/tun\n$/),
+    stderr: expect.stringMatching(/\/dev\/net\/tun has mode 0600\n.* chmod 0666 \/dev\/net\/tun\n$/s),
   })
   expect(await leftovers()).toEqual([])
   await says('lab up --backend host-gw --hosts 2 --pods 1')

@@ -1,6 +1,7 @@
 // Two projects with a service `db` run on each of two hosts, with Debian's docker-compose and podman-compose. No name ever leads
 // to the other project.
 import { expect, test } from 'vitest'
+import { runSteps } from '../../support/commands/remedy-steps.ts'
 import type { CleanMachine } from '../../support/package/clean-machine.ts'
 import { findingsOf, NamedProjects } from '../../support/package/named-projects.ts'
 import { packInto } from '../../support/package/release.ts'
@@ -105,10 +106,11 @@ async function expectNameToBeReleased(hosts: NamedProjects): Promise<void> {
   await hosts.compose('blog', 'up -d')
   await hosts.expectNames(ONLY_BLOG, 'before the release')
   await hosts.onBoth(async (host) => {
-    const [{ message, remedy }] = await findingsOf(host, 'refused-names')
+    const [refusal] = await findingsOf(host, 'refused-names')
+    const { message, remedy } = refusal!
     expect(message).toMatch(/^db.host\d.internal .* used to belong to shop$/)
     expect(await host.run('journalctl -u flannelette-names')).toContain(remedy)
-    await host.run(remedy.split('run: ')[1]!)
+    await runSteps(refusal, (line) => host.run(line))
   })
   await hosts.expectNames({ db: 'blog' }, 'after the release')
 }

@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { attempt, isInstalled } from '../../../src/host/command.ts'
+import { runSteps } from '../../support/commands/remedy-steps.ts'
 import { execIn } from '../../support/host/own-namespace.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { answered } from '../../support/lab/answered.ts'
@@ -56,8 +57,8 @@ test('an underlay interface whose name is not UTF-8 is refused with the command 
   withOddName(a, 'ip link set eth0 down; ip link set eth0 name "$odd" up')
   const daemon = startDaemon(a, ['--iface', a.address])
   expect(await daemon.exited()).not.toBe(0)
-  const [, rename] = /not UTF-8.*: (ip link set dev if\d+ name) NAME/.exec(daemon.messages.join('\n')) ?? []
-  execIn(a.namespace, 'sh', '-c', `${rename} eth0`)
+  const failure = JSON.parse(daemon.output.split('\n').find((line) => /"fatal".*not UTF-8/.test(line))!)
+  await runSteps(failure, (line) => execIn(a.namespace, 'sh', '-c', line), { fill: { NAME: 'eth0' } })
   await startDaemon(a).ready(0)
 })
 

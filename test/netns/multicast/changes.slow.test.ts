@@ -226,11 +226,11 @@ test('the line that it prints for a closed firewall opens it, and a stateful fir
   await on('host2', 'iptables -A INPUT -p udp --dport 8472 -j ACCEPT; iptables -P INPUT DROP')
   onTestFinished(async () => void (await on('host2', 'iptables -P INPUT ACCEPT; iptables -F INPUT')))
   const [, closed] = await startRelays(lab())
-  await expect.poll(() => closed!.text, WAIT).toContain('run: iptables')
+  await expect.poll(() => closed!.text, WAIT).toContain('`iptables')
   await expect.poll(async () => (await reportOf(lab(), 'host1')).peers[0]!.relay, WAIT).toBe('one-way')
   await expectReceivers(lab(), 'host1', GROUP, HOST2)
   expect((await why()).sentence).toMatch(/gets nothing from host1/)
-  const line = /run: (iptables .*ACCEPT)/.exec(closed!.text)![1]!
+  const line = /`(iptables .*ACCEPT)`/.exec(closed!.text)![1]!
   expect(await why('10.244.1.2', GROUP, 'host2')).toMatchObject({ exitCode: 1, nextSteps: [{ command: line }] })
   await on('host2', line)
   await expectCrossing(listener, 'opened')
@@ -242,7 +242,7 @@ test('the line that it prints for a closed firewall opens it, and a stateful fir
   await expectCrossing(listener, 'tracked')
   expect(stateful.text).not.toContain('run: ')
   await on('host2', 'iptables -D INPUT 2')
-  await expect.poll(() => stateful.text, WAIT).toContain('run: iptables')
+  await expect.poll(() => stateful.text, WAIT).toContain('`iptables')
 })
 
 test('a tunnel that is blocked in one direction is reported at once, and the remedy of why opens it', async () => {

@@ -188,11 +188,12 @@ export class CardBacklog implements PacketDevice, CardHolding {
     const packet = this.#packet
     const peer = this.#peerOf(at + virtioNet.HEADER_LEN, bytes - virtioNet.HEADER_LEN)
     if (peer === null) return false
+    // The hasher must see each first fragment, also one that passes, to know the flow of the others.
+    const flow = this.#hasher.hashOf(packet) & (FLOWS - 1)
     if (peer.isEmpty && bytes <= peer.bulkRoom) {
       peer.countBulk(bytes)
       return false
     }
-    const flow = this.#hasher.hashOf(packet) & (FLOWS - 1)
     if (this.#tryToOvertake(peer, flow, bytes)) return false
     const isDatagram = packet.protocol !== PROTOCOL_TCP
     const fits = peer.records.hasRoom(PREFIX_BYTES + bytes)

@@ -3,26 +3,9 @@
 import { leadOf, type Remedy } from './remedy.ts'
 import { paint, shownLine, type Terminal, widthOf } from './terminal.ts'
 
-/** How commands begin that stand inside a sentence. It only decides where a line may break. */
-const COMMAND_STARTS = [
-  '(?:ip6?tables[\\w-]*|sysctl|tcpdump|ethtool|journalctl|nsenter|ip|nft|tar) -',
-  '(?:bridge|cat|df|findmnt|kubectl|rm|ss|tc|tracepath|tshark) -',
-  'ip (?:link|address|neigh|route|rule|netns) ',
-  "kubectl (?:describe|edit) |aws ec2 |chmod \\d|tail [./'$]|rm /",
-  "nft '?(?:add|insert|delete|list|monitor) ",
-  '(?:etcdctl|systemctl|modprobe|apt-get|apk|dnf|printf|(?:docker|podman) network) ',
-  "firewall-cmd '?-",
-  'ufw (?:route|prepend|allow) ',
-  'flannelette (?:run|status|ping|trace|doctor|why|history|explain|cleanup|config|network|lab|multicast)\\b',
-]
 /** The escaped quote stands between the two quoted parts of a word such as `'it'\''s'`. */
 const QUOTED = `\\\\'|'[^']*'|"[^"]*"`
-
-/** A command up to the end of its clause, or a word; both with the blanks before them. */
-const COMMAND_OR_WORD = new RegExp(
-  ` *(?:(\\(?(?:${COMMAND_STARTS.join('|')}))(?:${QUOTED}|.)*?(?:[;,:)](?= )|(?= \\()|$)|[^ ]+)`,
-  'g',
-)
+const WORD = / *[^ ]+/g
 const SHELL_WORD = new RegExp(` *(?:${QUOTED}|[^ ])+`, 'g')
 
 /** Returns the parts of a word that may stand on different lines: the items of a list with commas. */
@@ -43,7 +26,7 @@ function fill(parts: readonly string[], width: number): string[] {
   const lines: string[] = []
   let line = ''
   for (const part of parts) {
-    if (line !== '' && (widthOf(line + part) > width || line.endsWith(' \\'))) {
+    if (line !== '' && widthOf(line + part) > width) {
       lines.push(line)
       line = part.trimStart()
     } else line += part
@@ -58,14 +41,14 @@ export function shellLines(command: string, width: number): string[] {
   return lines.map((line, index) => (index === lines.length - 1 ? line : `${line} \\`))
 }
 
-/** Returns lines of at most `width` columns. A longer word is not split; a command is split only if no line holds it. */
+/** Returns lines of at most `width` columns. A longer word is split only behind its commas. */
 export function wrapLines(text: string, width: number): string[] {
   if (widthOf(text) <= width) return [text]
-  const parts = [...text.matchAll(COMMAND_OR_WORD)].flatMap(([part, commandStart]) => {
-    if (widthOf(part.trimStart()) <= width) return [part]
-    return commandStart === undefined ? itemsOf(part) : shellLines(part, width)
-  })
-  return fill(parts, width)
+  const words = text.match(WORD) ?? []
+  return fill(
+    words.flatMap((word) => (widthOf(word.trimStart()) <= width ? [word] : itemsOf(word))),
+    width,
+  )
 }
 
 /** Sets a command apart from the sentences around it. */

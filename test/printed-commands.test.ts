@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from 'vitest'
 import { shellCommand } from '../src/base/shell-command.ts'
-import { wrapLines } from '../src/base/wrap.ts'
+import { shellLines } from '../src/base/wrap.ts'
 import { stepText } from '../src/daemon/node/cleanup.ts'
 import { acceptDevicesCommand } from '../src/host/firewall/remedy/accept-rules.ts'
 import { describeRoute } from '../src/host/routes/route-entry.ts'
@@ -103,7 +103,7 @@ test.each(['tcpdump -ni', 'df -h', 'kubectl describe node', 'chmod 400', 'tail']
   (start) => {
     const words = [...start.split(' '), "it's a name; with, blanks", '$(x) y']
     for (let width = 12; width < 60; width += 6) {
-      expect(callsOf(wrapLines(shellCommand(...words), width).join('\n'))).toEqual([words])
+      expect(callsOf(shellLines(shellCommand(...words), width).join('\n'))).toEqual([words])
     }
   },
 )

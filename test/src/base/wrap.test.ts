@@ -1,7 +1,7 @@
 // Wrapped text stays valid for copying.
 import { execFileSync } from 'node:child_process'
 import { expect, test } from 'vitest'
-import { paragraph, wrapLines } from '../../../src/base/wrap.ts'
+import { paragraph, shellLines, wrapLines } from '../../../src/base/wrap.ts'
 
 test('further lines are indented by the label as the terminal shows it', () => {
   expect(paragraph('one two three', { colour: false, unicode: false, columns: 10 }, '→ ')).toBe(
@@ -19,20 +19,13 @@ test('a long word stays whole, and a long list is split after a comma', () => {
   ])
 })
 
-test('a command in a sentence stays on one line', () => {
-  expect(wrapLines('delete the spare one: ip link delete cni1; then wait', 30)).toEqual([
-    'delete the spare one:',
-    'ip link delete cni1; then wait',
-  ])
-})
-
 test.for([
   "iptables -I INPUT -p udp --dport 8472 -m comment --comment 'pods, by VXLAN' -j ACCEPT",
   "firewall-cmd '--first=a b c d' '--second=e f g'",
 ])('a shell reads the lines of "%s" as the same command', (command) => {
   const argumentsOf = (text: string) => execFileSync('sh', ['-c', `printf '<%s>' ${text}`], { encoding: 'utf8' })
   for (const width of [20, 45, 70]) {
-    const lines = wrapLines(command, width)
+    const lines = shellLines(command, width)
     expect(lines.filter(({ length }) => length > width)).toEqual([])
     expect(argumentsOf(lines.join('\n    '))).toBe(argumentsOf(command))
   }

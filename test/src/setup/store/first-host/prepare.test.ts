@@ -3,6 +3,7 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { readStoreRecord, storePaths } from '../../../../../src/setup/store/etcd/layout.ts'
 import { findEtcd, prepareStore } from '../../../../../src/setup/store/first-host/prepare.ts'
+import { remedyWithCommands } from '../../../../support/commands/remedy-steps.ts'
 import { temporaryDirectory } from '../../../../support/host/temporary-directory.ts'
 
 test('one command installs all that is missing', () => {
@@ -10,10 +11,11 @@ test('one command installs all that is missing', () => {
   onTestFinished(() => void Object.assign(process.env, { PATH }))
   const directory = temporaryDirectory()
   process.env.PATH = directory
-  const ending = (text: string) => expect.objectContaining({ remedy: expect.stringMatching(new RegExp(`${text}$`)) })
-  expect(findEtcd).toThrow(ending('apt-get install etcd-server openssl'))
+  const installing = (packages: string) =>
+    expect.objectContaining({ remedy: remedyWithCommands(`apt-get install ${packages}`) })
+  expect(findEtcd).toThrow(installing('etcd-server openssl'))
   writeFileSync(`${directory}/openssl`, '')
-  expect(findEtcd).toThrow(ending('apt-get install etcd-server'))
+  expect(findEtcd).toThrow(installing('etcd-server'))
   writeFileSync(`${directory}/etcd`, '')
   expect(findEtcd()).toBe(`${directory}/etcd`)
 })

@@ -7,6 +7,8 @@ import { FlanneletteError, withRemedy } from '../base/errors.ts'
 import { orNull } from '../base/or-null.ts'
 import { closing, openOwnFile, readOwnFile } from '../base/own-file.ts'
 import { mainProgram } from '../base/own-program.ts'
+import { onHost, type Remedy } from '../base/remedy.ts'
+import { withRemedies } from '../base/remedy-json.ts'
 import { withoutFlagVariables } from '../config/flag-values.ts'
 import { inNamespace } from '../host/command.ts'
 import { identify, isAlive, networkNamespaceOf, type ProcessIdentity } from '../host/process.ts'
@@ -131,8 +133,10 @@ export async function waitReady(lab: string, host: LabHost, peers: number | null
   if (await awaitStatus(lab, host, READY_LIMIT_MS, isReady, signal)) return
   const runs = host.daemon !== null && isAlive(host.daemon)
   const what = runs ? `is not ready after ${READY_LIMIT_MS / 1000} s` : 'exited during startup'
-  const why = lastLine(hostFiles(lab, host.name).log) || 'it wrote no log'
-  throw new FlanneletteError('lab-state', `the daemon of ${host.name} ${what}: ${why}`)
+  const { msg, remedy = '' } = lastEntry(hostFiles(lab, host.name).log)
+  throw new FlanneletteError('lab-state', `the daemon of ${host.name} ${what}: ${msg || 'it wrote no log'}`, {
+    remedy: onHost(host.name, remedy),
+  })
 }
 
 /** True while a fault has taken the directory of leases from a host. */
@@ -149,12 +153,16 @@ function hasStartedWell({ state, conditions = [] }: Pick<DaemonStatus, 'state' |
 
 /** The last line of a daemon's log, as a sentence; empty without a log. */
 export function lastLine(path: string): string {
+  const { msg, remedy } = lastEntry(path)
+  return withRemedy(msg, remedy)
+}
+
+function lastEntry(path: string): { readonly msg: string; readonly remedy?: Remedy } {
   try {
     const line = readOwnFile(path).trimEnd().split('\n').at(-1) ?? ''
-    if (!line.startsWith('{')) return line.replace(/^flannelette: /, '') // the prefix of this program's messages
-    const { msg, remedy } = JSON.parse(line) as { readonly msg: string; readonly remedy?: string }
-    return withRemedy(msg, remedy)
+    if (!line.startsWith('{')) return { msg: line.replace(/^flannelette: /, '') } // the prefix of this program's messages
+    return withRemedies(JSON.parse(line))
   } catch {
-    return ''
+    return { msg: '' }
   }
 }

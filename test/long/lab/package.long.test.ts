@@ -173,7 +173,7 @@ test('the raw driver reports its missing package, which could not be built here'
   try {
     const { status, stderr } = flannelette('lab', 'up', '--name', 'rawless', '--hosts', '2', '--driver', 'raw')
     expect(status).toBe(1)
-    expect(stderr).toMatch(/--driver raw needs the npm package raw-socket.*npm rebuild --prefix \S+ raw-socket/)
+    expect(stderr).toMatch(/--driver raw needs the npm package raw-socket.*npm rebuild --prefix \S+ raw-socket/s)
   } finally {
     flannelette('lab', 'down', '--name', 'rawless')
   }

@@ -1,9 +1,11 @@
 // The raw driver on the Nodes for which the nan that raw-socket asks for does not compile, and with an npm that builds only
 // the packages that a project allows.
+
 import { copyFileSync } from 'node:fs'
-import { beforeEach, describe, expect, onTestFinished, test } from 'vitest'
+import { beforeEach, describe, onTestFinished, test } from 'vitest'
 import { isInstalled } from '../../../src/host/command.ts'
 import { tearDown } from '../../../src/lab/lifecycle.ts'
+import { printedSteps, runSteps } from '../../support/commands/remedy-steps.ts'
 import { NEWEST_NPM, npmUser } from '../../support/package/npm-user.ts'
 import { ROOT } from '../../support/rules/source-tree.ts'
 
@@ -26,9 +28,8 @@ describe.for([{ node: 24 }, NEWEST_NPM])('with %j', (toolchain) => {
     await succeeds(`npm pack --ignore-scripts '${ROOT}'; npm install --global ./flannelette-*.tgz`)
     const labUp = 'flannelette lab up --name rawremedy --hosts 2 --pods 1 --driver raw'
     const { stderr } = await tries(labUp)
-    const remedy = /npm install .* npm rebuild --prefix \S+ raw-socket --ignore-scripts=false/
-    expect(stderr).toMatch(remedy)
-    await succeeds(`export npm_config_ignore_scripts=true; ${remedy.exec(stderr)![0]}`)
+    const host1 = (line: string) => succeeds(`export npm_config_ignore_scripts=true; ${line}`)
+    await runSteps(printedSteps(stderr), succeeds, { hosts: { host1 } })
     await succeeds(`${labUp}; flannelette lab exec --name rawremedy pod1.1 -- ping -c 1 -w 30 10.244.2.2`)
   })
 })

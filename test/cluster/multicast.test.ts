@@ -35,7 +35,7 @@ async function expectMulticast(namespace: string): Promise<RelayReport> {
   const selection = [`--namespace=${namespace}`, '--selector=app=flannelette-multicast']
   const { items } = await cluster().get<{ items: Pod[] }>(['pods', ...selection])
   expect(items.map(({ status }) => status.containerStatuses?.[0]?.restartCount)).toEqual([0, 0, 0])
-  expect(await cluster().kubectl(['logs', ...selection])).not.toMatch(/multicast-failed|run: /)
+  expect(await cluster().kubectl(['logs', ...selection])).not.toMatch(/multicast-(failed|firewall)/)
   return JSON.parse(await kubectl('exec', RELAYS, '--', 'flannelette', 'multicast', 'list', '--json'))
 }
 

@@ -132,9 +132,9 @@ test.for(['iptables', 'nftables'])(
       expect([verdict, endpoints?.others.length]).toEqual(['yes', 1])
       expect(JSON.stringify(endpoints)).toContain(chosen)
 
-      expect(JSON.stringify(await why(lab, 'pod1.1', service('remote')))).toContain('ask with --tcp PORT;')
+      expect(JSON.stringify(await why(lab, 'pod1.1', service('remote')))).toContain('with --tcp PORT.')
       const toOtherPort = await why(lab, 'pod1.1', service('remote'), '--tcp', '81')
-      expect(JSON.stringify(toOtherPort)).toContain('ask with --tcp PORT and another port;')
+      expect(JSON.stringify(toOtherPort)).toContain('with --tcp PORT and another port')
 
       const hairpin = (state: string) =>
         outputOn(

@@ -89,7 +89,7 @@ test.for(['vxlan', 'udp'])('real programs work between Podman, Docker and flanne
   await expectReport(withPodman, { peers: peers.map((peer) => ({ ...peer, name: expect.any(String) })) })
   for (const host of hosts) {
     expect(await property(host, 'NRestarts')).toBe('0')
-    expect(await host.run(`journalctl -u ${UNIT}`)).not.toMatch(/multicast-failed|run: /)
+    expect(await host.run(`journalctl -u ${UNIT}`)).not.toMatch(/multicast-(failed|firewall)/)
   }
   for (const host of [withPodman, withDocker]) expect(await complaintsOfDoctor(host)).toEqual([])
 })
@@ -111,7 +111,7 @@ test.for([12, 13] as const)(
     // An upgrade restarts the relay, which then reads the firewall from within its sandbox.
     const iptables = debian === 12 ? 'iptables-legacy' : 'iptables'
     await host.run(`${iptables} -A OUTPUT -p udp --dport 8473 -j DROP; dpkg --install flannelette.deb`)
-    await expect.poll(() => host.run(`journalctl -u ${UNIT}`), HOST_POLL).toContain(`run: ${iptables} `)
+    await expect.poll(() => host.run(`journalctl -u ${UNIT}`), HOST_POLL).toContain(`\`${iptables} `)
     await host.reboot(() => lan.connect(1))
     await expectReport(host, { waiting: null })
     expect(await property(host, 'NRestarts')).toBe('0')

@@ -35,7 +35,7 @@ const MOCKED = filesWith(/\b(vi\.(mock|doMock|resetModules)|fakeKernel)\(/)
 /** Files that replace timers or measure memory, and one whose syntax trees would stay in a shared heap. */
 const ISOLATED = [...filesWith(/\b(vi\.useFakeTimers|memoryUsage)\(/), 'test/house-rules.test.ts']
 
-const SETUP = 'test/support/equal-bytes.ts'
+const SETUP = ['test/support/equal-bytes.ts', 'test/support/commands/refuse-steps-as-text.ts']
 
 /** A top-level bash whose input is a socket, as Node's pipes are, takes itself for a remote shell and reads ~/.bashrc. */
 const ENV = { SHLVL: '2' }
@@ -49,7 +49,7 @@ const IN_MEMORY = isInSandbox() && existsSync('/dev/shm') ? { TMPDIR: '/dev/shm'
 const UNIT = {
   maxWorkers: Math.min(availableParallelism(), 8),
   execArgv: ['--max-semi-space-size=64', '--no-turbo-inlining'],
-  setupFiles: [SETUP, 'test/support/seed-properties.ts'],
+  setupFiles: [...SETUP, 'test/support/seed-properties.ts'],
   importsBuild: true,
   env: { ...ENV, ...IN_MEMORY },
   group: 'unit',
@@ -135,7 +135,7 @@ const DEFAULTS = {
   hookTimeout: 300_000,
   // What a test polls for comes within milliseconds; a busy machine may take seconds.
   expect: { poll: { timeout: 30_000 } },
-  setupFiles: [SETUP],
+  setupFiles: SETUP,
 }
 
 /** The longest files of their projects, the longest first. One that started late would run on alone at the end. */

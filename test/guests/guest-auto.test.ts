@@ -1,5 +1,7 @@
 // `--dataplane auto` on a kernel without vxlan, and on the same kernel after the module was loaded.
+
 import { expect, test } from 'vitest'
+import { runSteps } from '../support/commands/remedy-steps.ts'
 import { KERNEL_TREE } from '../support/guests/guest.ts'
 import { guestHost, OUTSIDE_OVERLAY, STATE, startDaemonIn, statusIn } from '../support/guests/guest-without-vxlan.ts'
 import { bootedHost, doctorIn, filesInGuest } from '../support/guests/guest-without-vxlan-tests.ts'
@@ -31,13 +33,8 @@ async function loadModuleAsAdvised(guest: LinkedGuest): Promise<void> {
   await mustRunIn(guest, ['sh', '-c', `mkdir /run/other && echo '${config}' >/run/other/config`])
   const files = ['--store=file:/run/other', '--state-dir=/run/other-state', '--subnet-file=/run/other.env']
   const { stderr } = await runIn(guest, flannelette('run', '--iface=eth0', '--dataplane=kernel', ...files))
-  await mustRunIn(guest, [
-    'env',
-    `MODPROBE_OPTIONS=-d ${KERNEL_TREE}`,
-    'sh',
-    '-c',
-    /`(modprobe .*?)`/.exec(stderr)![1]!,
-  ])
+  const failure = JSON.parse(stderr.trim().split('\n').at(-1)!)
+  await runSteps(failure, (line) => mustRunIn(guest, ['env', `MODPROBE_OPTIONS=-d ${KERNEL_TREE}`, 'sh', '-c', line]))
 }
 
 test('without the module the userspace dataplane is chosen, and log, status and doctor give the reason', async (context) => {

@@ -25,9 +25,9 @@ test.for([{ Type: 'vxlan', Port: 4789 }, { Type: 'host-gw' }])(
     const ping = () => expectPing(node.pod, '10.244.2.2')
     await ping()
 
-    const { exitCode, output } = await node.run('trace icmp')
+    const { exitCode, stderr } = await node.run('trace icmp')
     expect(exitCode).toBe(4)
-    await expectRemedyShowsPing(output, node.host.namespace, ping, node.commandLine())
+    await expectRemedyShowsPing(stderr, node.host.namespace, ping, node.commandLine())
   },
 )
 

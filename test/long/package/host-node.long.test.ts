@@ -113,7 +113,8 @@ test('a removal of nodejs loses nothing, and the printed command starts the node
     host.run('cat /run/flannel/subnet.env; md5sum /etc/default/flannelette /etc/flannelette/*.{pem,key}')
   const before = await identity()
 
-  const [remedy] = /apt-get install .*/.exec(await host.run('apt-get remove -y nodejs'))!
+  const remedy = 'apt-get install ./flannelette_*.deb'
+  expect(await host.run('apt-get remove -y nodejs')).toContain(remedy)
   await host.reboot(() => lan.connect(1))
   const states = await host.run(`systemctl is-active flannelette-etcd ${KEEPER_SERVICE}`)
   expect(states).toBe('active\ninactive')

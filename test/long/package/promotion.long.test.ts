@@ -1,5 +1,7 @@
 // Three hosts behind ufw lose the first for good, without a backup. The application of docs/containers.md runs on the others.
+
 import { expect, test } from 'vitest'
+import { commandsOfSteps, printedSteps } from '../../support/commands/remedy-steps.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import type { CleanMachine } from '../../support/package/clean-machine.ts'
 import { type ComposeHostPlan, ComposeSite, runWithRules } from '../../support/package/compose-site.ts'
@@ -10,7 +12,7 @@ import { HOST_POLL, JOIN_LINE } from '../../support/package/web-container.ts'
 /** The site runs its containers on the hosts 1 and 2, so host 3 is the first host. */
 const HOSTS = ([12, 13, 12, 13] as const).map((debian): ComposeHostPlan => ({ debian, firewall: 'ufw' }))
 const FIRST = 3
-const PROMOTE = /flannelette init --same-host/
+const PROMOTE = 'flannelette init --same-host'
 
 const CASES = [
   { name: 'the shared token', flags: '', cuts: [] },
@@ -23,16 +25,19 @@ const containerOf = (host: CleanMachine) =>
   host.run(`docker inspect -f '{{.State.Pid}} {{.State.StartedAt}}' $(docker ps -q)`)
 const subnetFileOf = (host: CleanMachine) => host.run('cat /run/flannel/subnet.env')
 
+const commandsIn = (printed: string) => commandsOfSteps(printedSteps(printed))
+
 /** Resolves with the command for a new host, by what `init` has printed. */
 async function joinLine(printed: string, first: CleanMachine, number: number): Promise<string> {
-  const [invite] = /flannelette invite NAME$/m.exec(printed) ?? []
-  return JOIN_LINE.exec(invite ? await first.run(invite.replace('NAME', `host${number}`)) : printed)![0]
+  if (!commandsIn(printed).includes('flannelette invite NAME')) return JOIN_LINE.exec(printed)![0]
+  return JOIN_LINE.exec(await first.run(`flannelette invite host${number}`))![0]
 }
 
 /** The same for host 2, which is a node already. */
 async function rejoinLine(printed: string, first: CleanMachine): Promise<string> {
-  const [invite] = /flannelette invite NAME .*# 192.0.2.2$/m.exec(printed) ?? []
-  if (invite === undefined) return /flannelette join .* --same-host/.exec(printed)![0]
+  const invite = commandsIn(printed).find((line) => line.endsWith('# 192.0.2.2'))
+  if (invite === undefined)
+    return commandsIn(printed).find((line) => JOIN_LINE.test(line) && line.endsWith('--same-host'))!
   return `${await first.run(invite.replace('NAME', 'host2'))} --same-host`
 }
 
@@ -58,18 +63,18 @@ test.for(CASES)(
 
     site.lan.disconnect(FIRST)
     await lost.cutPower()
-    const status = () => successor.run('COLUMNS=900 flannelette status 2>&1 || true')
-    await expect.poll(status, HOST_POLL).toMatch(PROMOTE)
-    const [promote] = PROMOTE.exec(await status())!
+    const advice = async () => commandsIn(await successor.run('flannelette status 2>&1 || true'))
+    await expect.poll(advice, HOST_POLL).toContain(PROMOTE)
     for (const line of cuts) {
-      await successor.run(`exec 3< <(exec ${promote} 2>&1); grep -q '${line}' <&3; kill -KILL $!`)
+      await successor.run(`exec 3< <(exec ${PROMOTE} 2>&1); grep -q '${line}' <&3; kill -KILL $!`)
       await site.cyclePower(1)
       await site.expectNextVisit(`after a power cut at "${line}"`)
     }
-    const printed = await runWithRules(successor, promote)
+    const printed = await runWithRules(successor, PROMOTE)
     expect(JOIN_LINE.test(printed), 'the network has a shared token').toBe(JOIN_LINE.test(ofInit))
     await site.expectNextVisit('before the other node has joined')
-    await successor.run(`${/flannelette remove-node \S+/.exec(printed)![0].replace('ADDRESS', '192.0.2.3')} --yes`)
+    expect(commandsIn(printed)).toContain('flannelette remove-node ADDRESS')
+    await successor.run('flannelette remove-node 192.0.2.3 --yes')
     await runWithRules(other, await rejoinLine(printed, successor))
     await site.expectNextVisit('after the repair')
     expect(await readState()).toEqual(before)

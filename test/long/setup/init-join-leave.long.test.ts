@@ -1,6 +1,8 @@
 // `init`, `join` and `leave` on hosts without systemd: stops, refusals, failures, and an etcd of the operator.
+
 import { expect, test } from 'vitest'
 import { isInstalled } from '../../../src/host/command.ts'
+import { printedSteps, runSteps } from '../../support/commands/remedy-steps.ts'
 import { EtcdServer } from '../../support/etcd/etcd-server.ts'
 import {
   expectPing,
@@ -105,7 +107,7 @@ test('init --etcd-endpoints starts a network in an existing etcd, and enters it 
   const before = await first.state()
   await expectRefusal(first, 'init --etcd-endpoints http://192.0.2.2:2399', /192\.0\.2\.2:2399/)
   const init = await first.startNode('init --etcd-endpoints http://192.0.2.2:2379 --backend udp')
-  await second.startNode(/^ +flannelette (init .*)$/m.exec(init.output.stdout)![1]!)
+  await runSteps(printedSteps(init.output.stdout), (line) => second.startNode(line.replace('flannelette ', '')))
   await expectPing(first, second)
   expect(await first.command('leave --yes')).toMatchObject({ exitCode: 0 })
   await init.ended

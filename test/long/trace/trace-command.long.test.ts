@@ -1,5 +1,6 @@
 // `flannelette trace` in a real lab: faults, sources, exit codes, NAT and load.
 // test/long/dataplane/each-driver.long.test.ts has the other kinds of tunnel.
+
 import { readFileSync, writeFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest'
@@ -10,6 +11,7 @@ import { run } from '../../../src/host/command.ts'
 import { hostFiles } from '../../../src/lab/lab-state.ts'
 import { askStatus, readStatusFile } from '../../../src/model/instances/status-source.ts'
 import { API_SOCKET } from '../../../src/model/state/file-names.ts'
+import { printedSteps, runSteps } from '../../support/commands/remedy-steps.ts'
 import { NamespaceSocket } from '../../support/host/namespace-socket.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
@@ -100,10 +102,10 @@ describe('in a dual-stack lab with a kernel host', () => {
     expect(await run(flannelette('explain', file), { timeoutMs: 60_000 })).toMatch(
       /Verdict: no response.*reach the kernel of host2/s,
     )
-    const marked = await run(['sh', '-c', /^ {2}(tshark .*tcp\.analysis\.flags)$/m.exec(stderr)![1]!], {
-      timeoutMs: 60_000,
+    const [marked] = await runSteps(printedSteps(stderr), (line) => run(['sh', '-c', line], { timeoutMs: 60_000 }), {
+      only: ({ text }) => text.includes('retransmissions'),
     })
-    expect(marked.trim().split('\n')).toEqual([expect.stringContaining('Retransmission')])
+    expect(String(marked).trim().split('\n')).toEqual([expect.stringContaining('Retransmission')])
   })
 
   test('a diagram that is full before the verdict of --until is a failure', async () => {

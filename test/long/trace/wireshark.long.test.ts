@@ -1,8 +1,10 @@
 // Captures of real labs, as Wireshark's programs and tcpdump read them: files, pipes, the profile and extcap.
+
 import { chmodSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { attempt, type CommandResult, inNamespace } from '../../../src/host/command.ts'
+import { commandsOfSteps, printedSteps } from '../../support/commands/remedy-steps.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { labUnderTest } from '../../support/lab/lab-under-test.ts'
@@ -145,7 +147,8 @@ describe('with the udp backend', () => {
     const { stderr } = await traceResult(`--lab sharkudp --max-delay 30s -c 2 -w ${file} icmp`, () =>
       lab().ping('pod1.1', 'pod2.1'),
     )
-    for (const command of [/tshark .*/.exec(stderr)![0], `tshark -C flannelette -r ${file}`]) {
+    const [decode] = commandsOfSteps(printedSteps(stderr))
+    for (const command of [decode!, `tshark -C flannelette -r ${file}`]) {
       expect(toolLines([...command.split(' '), '-Y', 'udp && icmp'], userWithProfile())).toHaveLength(4)
     }
   })

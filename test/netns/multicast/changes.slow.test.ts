@@ -5,7 +5,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
 import { run } from '../../../src/host/command.ts'
 import { Lab } from '../../../src/lab/lab.ts'
-import { runSteps } from '../../support/commands/remedy-steps.ts'
+import { commandsOfSteps, runSteps } from '../../support/commands/remedy-steps.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { downAtEnd, ipOn, killDaemon, labUnderTest, outputOn } from '../../support/lab/lab-under-test.ts'
@@ -230,9 +230,10 @@ test('the line that it prints for a closed firewall opens it, and a stateful fir
   await expect.poll(async () => (await reportOf(lab(), 'host1')).peers[0]!.relay, WAIT).toBe('one-way')
   await expectReceivers(lab(), 'host1', GROUP, HOST2)
   expect((await why()).sentence).toMatch(/gets nothing from host1/)
-  const line = /`(iptables .*ACCEPT)`/.exec(closed!.text)![1]!
-  expect(await why('10.244.1.2', GROUP, 'host2')).toMatchObject({ exitCode: 1, nextSteps: [{ command: line }] })
-  await on('host2', line)
+  const { exitCode, nextSteps } = await why('10.244.1.2', GROUP, 'host2')
+  expect(exitCode).toBe(1)
+  expect(closed!.text).toContain(commandsOfSteps(nextSteps)[0])
+  await runSteps(nextSteps, (line) => on('host2', line))
   await expectCrossing(listener, 'opened')
 
   await closed!.stop()
@@ -240,7 +241,7 @@ test('the line that it prints for a closed firewall opens it, and a stateful fir
   await on('host2', 'iptables -A INPUT -m conntrack --ctstate ESTABLISHED -j ACCEPT')
   const stateful = await startRelay(lab(), 'host2')
   await expectCrossing(listener, 'tracked')
-  expect(stateful.text).not.toContain('run: ')
+  expect(stateful.text).not.toContain('multicast-firewall')
   await on('host2', 'iptables -D INPUT 2')
   await expect.poll(() => stateful.text, WAIT).toContain('`iptables')
 })

@@ -6,7 +6,7 @@ import { withEscapedStrings } from '../../../src/base/text.ts'
 import { paragraph } from '../../../src/base/wrap.ts'
 import { failureLine } from '../../../src/cli/failure-line.ts'
 import { AWKWARD_NAMES, callsOf } from '../../support/commands/printed-command.ts'
-import { commandsOfSteps, runSteps } from '../../support/commands/remedy-steps.ts'
+import { commandsOfSteps, printedSteps, runSteps } from '../../support/commands/remedy-steps.ts'
 
 const PLAIN = { colour: false, unicode: true }
 const OPEN = step(
@@ -97,4 +97,18 @@ test('runSteps runs each command on its host, and nothing if one cannot run', as
   await expect(runSteps('Wait.', shell('here'))).rejects.toThrow('no command')
   await runSteps({ steps: stepsOf(REMEDY) }, shell('here'), { hosts, fill: { NAME: 'a b' } })
   expect(ran).toEqual([`here: ${OPEN.list[0]!.command}`, "first: flannelette remove-node 'a b'"])
+})
+
+test('printedSteps reads the steps of a remedy, and commands that are set apart by an empty line', () => {
+  const printed = `${paragraph(REMEDY, PLAIN, 'next: ')}Invite the nodes:\n\n  invite a\n  invite b\n\nDone.\n`
+  expect(printedSteps(printed)).toMatchObject([
+    { command: OPEN.list[0]!.command },
+    { command: 'flannelette remove-node NAME', host: FIRST_HOST },
+    { command: 'invite a' },
+    { command: 'invite b' },
+  ])
+})
+
+test('a test cannot search steps as if they were text', () => {
+  expect(() => expect(REMEDY).not.toContain('iptables')).toThrow('remedyText')
 })

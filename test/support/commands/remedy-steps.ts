@@ -44,16 +44,20 @@ export function remedyWithCommands(...commands: readonly string[]): unknown {
   )
 }
 
-/** A sentence with its host, and below it the command, which is indented further. */
-const PRINTED_STEP = /^(.*?)(?: \(on ([^()]+)\))?:\n {2,}(\S.*)$/gm
+/**
+ * A sentence with its host, and below it the command, which is indented further. `init` leaves an empty line before the
+ * commands for other hosts, and may print several.
+ */
+const PRINTED_STEP = /^(.*?)(?: \(on ([^()\n]+)\))?:(\n {2,}\S.*|\n(?:\n {2}\S.*)+)$/gm
 
-/** Reads back the steps that `paragraph` has printed to a pipe. That output does not mark placeholders. */
+/** Reads back the steps that a command has printed to a pipe. That output does not mark placeholders. */
 export function printedSteps(output: string): Step[] {
-  return [...output.matchAll(PRINTED_STEP)].map(([, text = '', host, command = '']) => ({
-    text: text.trim(),
-    command,
-    ...(host && { host }),
-  }))
+  return [...output.matchAll(PRINTED_STEP)].flatMap(([, text = '', host, lines = '']) =>
+    lines
+      .trim()
+      .split('\n')
+      .map((line) => ({ text: text.trim(), command: line.trim(), ...(host && { host }) })),
+  )
 }
 
 /** Runs a line in a shell of one host. It must throw or reject if the line fails. */

@@ -20,6 +20,7 @@ export interface CommandResult {
   /** The first paragraph, without its sign. */
   readonly verdict: string
   readonly stdout: string
+  readonly stderr: string
   /** Both streams in one line. */
   readonly output: string
 }
@@ -106,7 +107,7 @@ export class FlanneldHost {
     expect.soft(this.#state(), `the host after ${line}`).toEqual(before)
     const verdict = stdout.split(/\n(?! )/)[0]!.replace(/^\S+/, '')
     const inOneLine = (text: string): string => text.replace(/\s+/g, ' ').trim()
-    return { exitCode, stdout, verdict: inOneLine(verdict), output: inOneLine(stdout + stderr) }
+    return { exitCode, stdout, stderr, verdict: inOneLine(verdict), output: inOneLine(stdout + stderr) }
   }
 
   async expectHealthy(): Promise<void> {

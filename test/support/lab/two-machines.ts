@@ -1,9 +1,12 @@
 // Runs `bench` between two machines as the manual says, and reads what a run must leave unchanged.
+
 import { Ajv2020 } from 'ajv/dist/2020.js'
 import { expect, onTestFinished } from 'vitest'
 import { MEASURES } from '../../../src/lab/bench/measures.ts'
 import type { BenchResult } from '../../../src/lab/bench/result.ts'
 import { SHORT_MEASURES } from '../../../src/lab/bench/schedule.ts'
+import { callsOf } from '../commands/printed-command.ts'
+import { commandsOfSteps, printedSteps, runSteps } from '../commands/remedy-steps.ts'
 import { mustRunIn, type Place, type RunningProgram, startInNamespace } from '../guests/place.ts'
 import { execIn, ip, ownNamespace } from '../host/own-namespace.ts'
 import { textOf } from '../rules/source-tree.ts'
@@ -67,8 +70,8 @@ export function startBench(machine: Place, ...words: string[]): BenchProcess {
 export async function startBenchServer(machine: Place, ...words: string[]) {
   const server = startBench(machine, 'serve', '--tunnels', ...words)
   await server.printed(/Waiting for clients/)
-  const line = /^ {2}flannelette bench (.*)/m.exec(server.output.stdout)![1]!
-  return { ...server, flags: line.replaceAll("'", '').split(' ') }
+  const [line] = commandsOfSteps(printedSteps(server.output.stdout))
+  return { ...server, flags: callsOf(line!)[0]!.slice(2) }
 }
 
 export async function savedResult(machine: Place, path: string): Promise<BenchResult> {
@@ -122,8 +125,9 @@ export async function routedMachines(pathMtuBytes: number) {
   return { first, second, router }
 }
 
+/** Runs the printed steps that open ports. A server also prints the command for its client. */
 export async function typePrintedRules(machine: Place, output: string): Promise<void> {
-  const commands = [...output.matchAll(/[Oo]pen (?:TCP|UDP) ports? .*:\n +(.*)/g)].map(([, command]) => command!)
-  expect(commands, output).not.toEqual([])
-  await mustRunIn(machine, ['sh', '-ec', commands.join('\n')])
+  await runSteps(printedSteps(output), (line) => mustRunIn(machine, ['sh', '-ec', line]), {
+    only: ({ command }) => !command!.startsWith('flannelette '),
+  })
 }

@@ -1,9 +1,11 @@
 // What happens over the years to three hosts behind firewalls that run the application of docs/containers.md.
+
 import { expect } from 'vitest'
+import { commandsOfSteps, printedSteps } from '../commands/remedy-steps.ts'
 import { TaskPage } from '../docs/task-page.ts'
 import type { CleanMachine } from './clean-machine.ts'
-import { type ComposeSite, runWithRules, typeRules } from './compose-site.ts'
-import { PRINTED_COMMANDS } from './managed-hosts.ts'
+import { type ComposeSite, runWithRules } from './compose-site.ts'
+import { managerSteps, typeRules } from './managed-hosts.ts'
 import { HOST_POLL, JOIN_LINE } from './web-container.ts'
 
 const page = new TaskPage('docs/running-a-network.md')
@@ -27,7 +29,7 @@ async function joinLineOf(first: CleanMachine): Promise<string> {
 /** The command must fail and print rules, and succeed after them. Resolves with the refusal. */
 async function runAfterRefusal(host: CleanMachine, command: string, repetition = command): Promise<string> {
   const { exitCode, stderr } = await host.attempt(command)
-  expect(stderr).toMatch(new RegExp(PRINTED_COMMANDS.source))
+  expect(managerSteps(stderr), stderr).not.toEqual([])
   expect(exitCode).not.toBe(0)
   await typeRules(host, stderr)
   await host.run(repetition)
@@ -53,9 +55,7 @@ async function expectNoVoteUnreached(first: CleanMachine, third: CleanMachine): 
 
 async function expectAllPeers(host: CleanMachine): Promise<void> {
   await host.run(AWAIT_HEALTH)
-  await expect
-    .poll(() => host.run('flannelette doctor --peers'), HOST_POLL)
-    .not.toMatch(new RegExp(PRINTED_COMMANDS.source))
+  await expect.poll(async () => managerSteps(await host.run('flannelette doctor --peers')), HOST_POLL).toEqual([])
 }
 
 /** The first two hosts need no rule for the new peer. */
@@ -80,7 +80,9 @@ async function moveHosts(site: ComposeSite): Promise<void> {
   await site.reboot(3, '192.0.2.30')
   await site.host(3).run('flannelette status --wait --for peers=2 --timeout 2m')
   const refusal = await runAfterRefusal(site.host(3), AWAIT_HEALTH.replace('2m', '20s'), AWAIT_HEALTH)
-  expect(refusal.match(PRINTED_COMMANDS)).toContain('ufw allow in on eth0 from 192.0.2.0/24 to any port 2480 proto tcp')
+  expect(commandsOfSteps(printedSteps(refusal))).toContain(
+    'ufw allow in on eth0 from 192.0.2.0/24 to any port 2480 proto tcp',
+  )
   await expectAllPeers(site.host(3))
 }
 

@@ -6,7 +6,7 @@ import { codeBlocks } from '../docs/code-blocks.ts'
 import { textOf } from '../rules/source-tree.ts'
 import type { CleanMachine } from './clean-machine.ts'
 import { MANAGER_ROOTS, Switch, startDocker } from './container-host.ts'
-import { MANAGERS, PRINTED_COMMANDS } from './managed-hosts.ts'
+import { MANAGERS, typeRules } from './managed-hosts.ts'
 import { containersStep, HOST_POLL } from './web-container.ts'
 
 const SECTION = 'An application with Compose'
@@ -35,11 +35,6 @@ export const INSTALLATIONS = {
 export interface ComposeHostPlan {
   readonly debian: keyof typeof MANAGER_ROOTS
   readonly firewall?: 'ufw' | 'firewalld'
-}
-
-/** Runs each firewall command in the output of flannelette. */
-export async function typeRules(host: CleanMachine, printed: string): Promise<void> {
-  for (const line of new Set(printed.match(PRINTED_COMMANDS))) await host.run(line)
 }
 
 /** Runs a command, and the rules that it prints. Resolves with its output. */

@@ -1,6 +1,9 @@
 // Two hosts on which a real manager of the firewall or the network runs with its defaults. An operator types the commands
 // that flannelette prints, once. Containers must then work, also after a reload of the manager and after a reboot.
+
 import { expect, type TestContext } from 'vitest'
+import type { Step } from '../../../src/base/remedy.ts'
+import { printedSteps, runSteps } from '../commands/remedy-steps.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import type { CleanMachine } from './clean-machine.ts'
 import { GATEWAY, MANAGER_ROOTS, Switch, startDocker } from './container-host.ts'
@@ -38,9 +41,18 @@ type Manager = keyof typeof MANAGERS
 export const ENGINES = ['docker', 'podman', 'attach'] as const
 type Engine = (typeof ENGINES)[number]
 
-/** From the first command of a line to its end. Without a terminal, flannelette does not wrap lines. */
-export const PRINTED_COMMANDS =
-  /(?:firewall-cmd '?--|ufw (?:allow|route|prepend) |ip6?tables -|nft '?(?:add|insert) |printf |systemctl (?:reload NetworkManager|restart systemd-networkd|reset-failed 'docker))[^`\n]*/g
+const CHANGES_MANAGER = /allow these packets|from masquerading|out of the zone|restart Docker|NetworkManager|networkd/i
+
+/** Returns the printed steps that change the firewall or the network manager. The tests need none of the other steps. */
+export function managerSteps(printed: string): Step[] {
+  return printedSteps(printed).filter(({ text }) => CHANGES_MANAGER.test(text))
+}
+
+/** Runs the {@link managerSteps}, if there are any. A command that is printed twice runs once. */
+export async function typeRules(host: CleanMachine, printed: string): Promise<void> {
+  const byCommand = new Map(managerSteps(printed).map((step) => [step.command, step]))
+  if (byCommand.size > 0) await runSteps([...byCommand.values()], (line) => host.run(line))
+}
 
 /** Serves /etc/hostname, as the containers do. */
 const SERVE = 'busybox httpd -f -h /'
@@ -59,13 +71,11 @@ class ManagedHost {
     this.#engine = engine
   }
 
-  /** Runs a command of flannelette, and then each command that it prints. Resolves with its output. */
+  /** Runs a command of flannelette, and then the rules that it prints. Resolves with its output. */
   async follow(command: string): Promise<string> {
     const printed = await this.machine.run(`exec 2>&1; ${command}`)
     expect.soft(printed).not.toContain('cni0')
-    for (const line of printed.match(PRINTED_COMMANDS) ?? []) {
-      expect.soft(await this.machine.attempt(line), line).toMatchObject({ exitCode: 0 })
-    }
+    await typeRules(this.machine, printed)
     return printed
   }
 
@@ -85,7 +95,7 @@ class ManagedHost {
   async resumeWeb(): Promise<void> {
     if (this.#engine === 'attach') {
       await this.machine.run('flannelette status --wait')
-      expect(await this.#attach()).not.toMatch(PRINTED_COMMANDS)
+      expect(managerSteps(await this.#attach())).toEqual([])
       return
     }
     const web = new WebContainer(this.machine, this.#engine)
@@ -203,7 +213,7 @@ export async function tryManager(
     if (name === 'NetworkManager') await host.letNetworkManagerClaimVeth()
     const printed = await host.follow('flannelette doctor || true')
     // Only doctor reports a network manager. For a firewall, a command of doctor would be a second round.
-    expect.soft(printed.match(PRINTED_COMMANDS) ?? [], printed).toHaveLength(manager.isFirewall ? 0 : 2)
+    expect.soft(managerSteps(printed), printed).toHaveLength(manager.isFirewall ? 0 : 2)
   })
   await onBoth((host, peer) => expectTraffic(host, peer, engine, 'after the remedies'))
 

@@ -1,9 +1,11 @@
 // Types a command that captures where the kernel forwards, and ends it as Ctrl-C does.
+
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { expect, onTestFinished } from 'vitest'
 import { shellCommand } from '../../../src/base/shell-command.ts'
 import { inNamespace } from '../../../src/host/command.ts'
+import { printedSteps, runSteps } from '../commands/remedy-steps.ts'
 import { flannelette } from '../lab/daemon-under-test.ts'
 
 const WAIT = { timeout: 30_000, interval: 50 }
@@ -15,14 +17,14 @@ export async function expectRemedyShowsPing(
   ping: () => unknown,
   commandLine = flannelette(),
 ): Promise<void> {
-  const [command] = /flannelette trace --connections.*/.exec(refusal) ?? []
-  expect(command, refusal).toBeDefined()
-  const { output } = await typeCapture(command!, namespace, ping, {
-    start: 'tracing the',
-    result: ': ok',
-    commandLine,
+  await runSteps(printedSteps(refusal), async (command) => {
+    const { output } = await typeCapture(command, namespace, ping, {
+      start: 'tracing the',
+      result: ': ok',
+      commandLine,
+    })
+    expect(output).toMatch(/CONNECTION.* ping [^\n]* ok/s)
   })
-  expect(output).toMatch(/CONNECTION.* ping [^\n]* ok/s)
 }
 
 /** Calls `send` when the command has printed `start`, and ends the command when it has printed `result`. */

@@ -1,8 +1,10 @@
 // Settings of the kernel that stop the packets of pods, as conditions.
+
 import { expect, test } from 'vitest'
 import type { LocalNode } from '../../../../../src/daemon/backend/node.ts'
 import { ForwardingCheck } from '../../../../../src/daemon/node/pods/forwarding-check.ts'
 import { condition, remedyOf } from '../../../../../src/model/status/conditions.ts'
+import { commandsOfSteps } from '../../../../support/commands/remedy-steps.ts'
 import { IPV4_NETWORK, IPV6_NETWORK, localNodeWith } from '../../../../support/host/local-vtep.ts'
 
 const NODE = localNodeWith({ networks: [IPV4_NETWORK, IPV6_NETWORK] })
@@ -46,7 +48,6 @@ test('a setting that cannot be read is not taken as on', () => {
 })
 
 test('the log suggests no bare command for IPv6, which would end the routes of router advertisements', () => {
-  expect(
-    remedyOf(condition('forwarding-off', 'net.ipv6.conf.all.forwarding', { family: 'IPv6', cause: 'it is 0' })),
-  ).not.toContain('sysctl')
+  const off = condition('forwarding-off', 'net.ipv6.conf.all.forwarding', { family: 'IPv6', cause: 'it is 0' })
+  expect(commandsOfSteps(remedyOf(off))).toEqual(['flannelette doctor'])
 })

@@ -65,9 +65,9 @@ async function writeDockerOptions({ f, d, i, c, m, k }: Flags): Promise<void> {
   if (isSameFile(f, d)) {
     // The CNI plugin needs the daemon's lines. The options of an earlier run are replaced.
     const ownLines = withoutOptions(subnetFile).trimEnd()
-    write(d, `${ownLines}\n${dockerOptions(ownLines, process.env, wanted)}`)
+    write(d, `${ownLines}\n${dockerOptions(ownLines, process.env, wanted, f)}`)
   } else {
-    write(d, dockerOptions(subnetFile, process.env, wanted))
+    write(d, dockerOptions(subnetFile, process.env, wanted, f))
   }
   await refuseRouteElsewhere(routeToSubnet(subnetFile))
 }

@@ -33,7 +33,7 @@ export async function planCloudCleanup(stateDirectory: string, environment: Node
     const causes = [error.message, ...ignoredVariables(backend.type, environment).map(messageOf)]
     const message = `cannot look for the route of ${formatPrefix(subnet)} in the cloud: ${causes.join('; ')}`
     const remedy =
-      "Run cleanup with the daemon's cloud environment variables. Otherwise, peers remove the route when the lease expires."
+      'Run `cleanup` again, with the same cloud environment variables (credentials, endpoints) as the daemon. Otherwise, peers remove the route when the lease expires.'
     const failure = new FlanneletteError('cloud-failed', withRemedy(message, error.remedy), { remedy })
     return { removals: [], failure }
   }

@@ -90,7 +90,9 @@ export async function claimAfterOutage(moved: Lease, persisted: PersistedLease, 
     : `${identityInWords(stored.attributes)} has taken it`
   if (why !== null) {
     const message = `the lease ${subnetsInWords(moved)} does not belong to this host: ${why}`
-    throw new FlanneletteError('lease-conflict', message, { remedy: 'Start the daemon again to get a new subnet.' })
+    throw new FlanneletteError('lease-conflict', message, {
+      remedy: 'Start the daemon again to get a new subnet, then recreate the pods on this node.',
+    })
   }
   log.info('lease-moved', `taking the lease ${subnetsInWords(stored)} along from ${identityInWords(stored.attributes)}`)
   const { revision, expiresAtMs } = stored
@@ -179,7 +181,8 @@ async function refuseSharedAddress(stored: Lease, plan: StartPlan, options: Agen
   giveUpSubnet(plan.persisted, options)
   const address = identityInWords(stored.attributes)
   const message = `another host runs with the public address ${address} and the lease ${subnetsInWords(stored)}`
-  const remedy = 'This host is a copy of that host. Give it a different address, and correct or remove --public-ip.'
+  const remedy =
+    'This host is a copy of that host. Give this host a different address, and correct or remove --public-ip.'
   throw new FlanneletteError('lease-conflict', message, { remedy })
 }
 

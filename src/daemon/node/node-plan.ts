@@ -75,7 +75,7 @@ function planTunnel(
   if (mtu.overlayBytes < least) {
     const message = `the MTU of the underlay is too small: ${mtu.how}, at least ${least} are needed`
     throw new FlanneletteError('interface-unsuitable', message, {
-      remedy: 'Choose a different interface with --iface.',
+      remedy: 'Choose an interface with a larger MTU with --iface.',
     })
   }
   // Without devices all MTUs are the same.

@@ -56,7 +56,7 @@ function refuseInside(networks: PodNetworks, address: UnderlayAddress, flag: str
   if (flag === null) {
     const key = family === 'ipv4' ? 'Network' : 'IPv6Network'
     throw new FlanneletteError('network-overlap', `the pod network ${network} covers this host's own address ${own}`, {
-      remedy: `Set ${key} to a range that this host does not use, or choose a different interface with --iface.`,
+      remedy: `Set ${key} in the network config to a range that this host does not use, or choose a different interface with --iface.`,
     })
   }
   const why = 'peers would send the tunnel into itself'

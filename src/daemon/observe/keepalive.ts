@@ -74,6 +74,6 @@ async function open(family: IpFamily): Promise<EchoSocket | null> {
       remedy: 'Grant the daemon CAP_NET_RAW, or remove --peer-keepalive.',
     })
   }
-  const remedy = 'Check the limits on open files and memory, or remove --peer-keepalive.'
+  const remedy = "Check the daemon's limits on open files and memory, or remove --peer-keepalive."
   throw new FlanneletteError('host-command', message, { remedy })
 }

@@ -153,7 +153,9 @@ function refuseUnsuitable(offer: Offer, own: Successor): void {
   const { protocol = 1, version, flags } = offer
   refuseOtherUnit(offer, own)
   if (protocol !== PROTOCOL) {
-    throw new RestartNeededError(`the running version ${version} has protocol ${protocol}, and this one ${PROTOCOL}`)
+    throw new RestartNeededError(
+      `the running version ${version} uses takeover protocol ${protocol}, but this version uses ${PROTOCOL}`,
+    )
   }
   refuseChanges(flags, own.flags)
 }

@@ -267,7 +267,7 @@ function refuseSharedResource({ devices, networks, tunnel }: NetworkResources, o
     const what = `the pod network ${text} ${isSameNetwork ? 'is used by' : `overlaps ${formatPrefix(hit)} of`}`
     const remedy = isSameNetwork
       ? 'Stop one of the two daemons. A host needs only one daemon for each network.'
-      : 'Give each network its own range.'
+      : 'Set Network or IPv6Network in one of the two network configs to a range that does not overlap.'
     throw busy('network-overlap', what, other, remedy)
   }
 }

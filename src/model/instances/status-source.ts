@@ -48,7 +48,7 @@ export async function findStatus(location: StatusLocation): Promise<StatusFound>
     if (last !== null) return { isLive: false, status: last }
     const message = `no daemon answers at ${socket}`
     const remedy =
-      'Start the daemon with the init, join or run command. If it is already running with a different state directory, pass --state-dir.'
+      'Start the daemon with one of the commands `init` (new network), `join` (existing network) or `run`. If the daemon is already running with a different state directory, pass --state-dir.'
     throw new FlanneletteError('daemon-unreachable', message, { remedy, retryable: true, cause: error })
   }
 }

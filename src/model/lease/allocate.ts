@@ -226,7 +226,7 @@ function outOfSubnets(range: FamilyRange, leases: readonly Lease[], blockedCount
   const message = `out of subnets: all /${subnetLength} of ${bounds} are taken (${leases.length} leases${unreadable}, ${soonest})`
   const network = familyOf(subnetMin) === 'ipv4' ? 'Network' : 'IPv6Network'
   const remedy = withNetworkSet(
-    `Remove the leases of dead nodes, or enlarge ${network}.`,
+    `Remove the leases of dead nodes with the command \`remove-node\`, or enlarge ${network} in the network config.`,
     sh`${network}=${placeholder('CIDR')}`,
   )
   return new FlanneletteError('out-of-subnets', message, { remedy, retryable: true })

@@ -120,7 +120,8 @@ export class LeaseConflictError extends FlanneletteError {
   constructor(lease: Lease, rival: Lease) {
     const ours = `${nameOf(lease)} (ours: ${identityInWords(lease.attributes)}, revision ${lease.revision})`
     const theirs = `${nameOf(rival)} of ${identityInWords(rival.attributes)}, revision ${rival.revision}`
-    const remedy = 'Give each node its own address with --iface or --public-ip.'
+    const remedy =
+      'Another node has written over the lease of this node. Give each node its own address with --iface or --public-ip.'
     super('lease-conflict', `lease ${ours} is now ${theirs}`, { remedy })
     this.rival = rival
   }

@@ -463,8 +463,12 @@ export class LeaseManager {
     }
     this.#apply({ type: 'renewal-due', atMs: now })
     const remedy =
-      'The daemon writes the lease again within 30 s. Check whether a second daemon uses the name or address of this node.'
-    this.#unpublished = new FlanneletteError('lease-conflict', 'another program has changed it again', { remedy })
+      'Look for a second flannelette or flanneld that uses the name or address of this node, and stop it. This daemon writes the lease again within 30 s.'
+    this.#unpublished = new FlanneletteError(
+      'lease-conflict',
+      'another program keeps overwriting the lease of this node',
+      { remedy },
+    )
   }
 
   #confirm(lease: Lease): void {

@@ -186,7 +186,7 @@ export function withDeadline<T>(
   call: Promise<T>,
   storeName: string,
   limitMs = STORE_DEADLINE_MS,
-  remedy: Remedy = 'Check that the store is running.',
+  remedy: Remedy = 'Check that the store is running, and that this host can reach it.',
 ): Promise<T> {
   return new Promise((resolve, reject) => {
     const timer = clock.after(limitMs, () => {

@@ -204,7 +204,9 @@ function isEarlierLease(seen: Lease, own: Lease, isReturning: boolean): boolean 
 function ownerChanged(own: Lease, seen: Lease): FlanneletteError {
   const owner = `${holderOf(seen)} (revision ${seen.revision})`
   const message = `own lease ${nameOf(own)} was lost (owner changed): it belongs to ${owner} now`
-  return new FlanneletteError('lease-conflict', message, { remedy: 'Start the daemon again to get a new subnet.' })
+  return new FlanneletteError('lease-conflict', message, {
+    remedy: 'Start the daemon again to get a new subnet, then recreate the pods on this node.',
+  })
 }
 
 function duplicate(own: Lease, seen: Lease): FlanneletteError {

@@ -2,6 +2,7 @@
 // checks and quotes the values: a shell or systemd reads the result as root.
 import { formatPrefix, parsePrefix } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
+import { sh, step, steps } from '../../base/remedy.ts'
 import { sanitize } from '../../base/text.ts'
 import { parseDotenv } from './subnet-file.ts'
 
@@ -29,13 +30,14 @@ export function dockerOptions(
   subnetFile: string,
   environment: Readonly<Record<string, string | undefined>>,
   wanted: DockerOptionsWanted,
+  path = 'subnet.env',
 ): string {
   const variables = new Map(
     Object.entries(environment).filter((entry): entry is [string, string] => entry[1] !== undefined),
   )
   for (const [name, value] of parseDotenv(subnetFile)) variables.set(name, value)
   const before = variables.get(wanted.key) ?? ''
-  for (const [name, value] of ownOptions(variables, wanted)) variables.set(name, value)
+  for (const [name, value] of ownOptions(variables, wanted, path)) variables.set(name, value)
   const options = [...variables]
     .filter(([name]) => /^\w*DOCKER_OPT_\w*$/.test(name))
     .sort(([one], [other]) => (one < other ? -1 : 1))
@@ -52,27 +54,33 @@ function assignment(name: string, value: string): string {
   return `${name}="${value.replace(/["$`\\]/g, '\\$&')}"\n`
 }
 
-function ownOptions(variables: Variables, { ipMasq }: DockerOptionsWanted): [string, string][] {
+function ownOptions(variables: Variables, { ipMasq }: DockerOptionsWanted, path: string): [string, string][] {
   const options: [string, string][] = []
   const isIpv6Only =
     variables.has('FLANNEL_IPV6_SUBNET') && !variables.has('FLANNEL_NETWORK') && !variables.has('FLANNEL_SUBNET')
-  if (!isIpv6Only) options.push(['DOCKER_OPT_BIP', `--bip=${checked(variables, 'FLANNEL_SUBNET', isPrefix)}`])
-  options.push(['DOCKER_OPT_MTU', `--mtu=${checked(variables, 'FLANNEL_MTU', isMtu)}`])
+  if (!isIpv6Only) options.push(['DOCKER_OPT_BIP', `--bip=${checked(variables, 'FLANNEL_SUBNET', isPrefix, path)}`])
+  options.push(['DOCKER_OPT_MTU', `--mtu=${checked(variables, 'FLANNEL_MTU', isMtu, path)}`])
   // Either the container engine masquerades or flannel does.
   if (ipMasq)
     options.push([
       'DOCKER_OPT_IPMASQ',
-      `--ip-masq=${checked(variables, 'FLANNEL_IPMASQ', isBoolean).toLowerCase() === 'false'}`,
+      `--ip-masq=${checked(variables, 'FLANNEL_IPMASQ', isBoolean, path).toLowerCase() === 'false'}`,
     ])
   return options
 }
 
-function checked(variables: Variables, name: string, isValid: (value: string) => boolean): string {
+function checked(variables: Variables, name: string, isValid: (value: string) => boolean, path: string): string {
   const value = variables.get(name)
   if (value !== undefined && isValid(value)) return value
   const problem = value === undefined ? `contains no ${name}` : `has an unreadable ${name}: "${sanitize(value)}"`
-  throw new FlanneletteError('config-missing', `the subnet file ${problem}`, {
-    remedy: 'Start the daemon, so that it writes the file again.',
+  throw new FlanneletteError('config-missing', `the subnet file ${path} ${problem}`, {
+    remedy: steps(
+      step(
+        'A running daemon writes this file. Check that the daemon is running, and start it if it is not.',
+        sh`flannelette status`,
+      ),
+      'If the daemon writes a different file, pass that path with -f.',
+    ),
   })
 }
 

@@ -107,7 +107,9 @@ export class StateDirectory {
     try {
       makeDirectory(this.path)
     } catch (error) {
-      const message = `state directory ${this.path} cannot be created: ${(error as Error).message}`
+      const { code, path, message: systemMessage } = error as NodeJS.ErrnoException
+      const why = code === 'EEXIST' ? `${path} is not a directory` : systemMessage
+      const message = `state directory ${this.path} cannot be created: ${why}`
       throw new FlanneletteError('usage', message, {
         remedy: 'Choose a different directory with --state-dir.',
         cause: error,

@@ -177,7 +177,7 @@ describe('hosts with a tunnel of each family', () => {
     expect(errors.map(({ message }) => message).sort()).toEqual([
       expect.stringContaining(`port ${PORT} is dropped by ip6tables filter INPUT rule 1`),
       expect.stringMatching(
-        /^fd00:10:244:3::\/64 \(192\.168\.56\.13\) is pending: a conflicting route takes its packets/,
+        /^fd00:10:244:3::\/64 \(192\.168\.56\.13\) is pending: a conflicting route diverts traffic for the peer/,
       ),
       expect.stringMatching(
         /^fd00:10:244:3::\/64 of the pod network leads to eth0, .* 192\.168\.56\.13 are unreachable/,

@@ -174,7 +174,7 @@ const FAILURES: Readonly<Record<string, Failure>> = {
     prepare: (host) => writeConfig(host.store, { Network: '192.0.2.0/24', Backend: { Type: 'vxlan' } }),
     exitCode: 1,
     says: /192\.0\.2\.0\/24 covers this host's own address 192\.0\.2\.1/,
-    remedy: /Set Network to a range/,
+    remedy: /Set Network in the network config to a range/,
   },
   'a public address inside the pod network': {
     flags: ['--public-ip', '10.244.7.7'],

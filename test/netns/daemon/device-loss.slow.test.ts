@@ -73,7 +73,7 @@ test('a conflicting route to a part of a peer’s subnet is left alone and repor
   onHost1('route', 'add', '10.244.2.128/25', 'dev', 'eth0', 'proto', 'static')
   const conflicting = () => onHost1('route', 'show', '10.244.2.128/25')
   const before = conflicting()
-  const why = 'a conflicting route takes some of its packets: 10.244.2.128/25 dev eth0 proto static'
+  const why = 'a conflicting route diverts some traffic for the peer: 10.244.2.128/25 dev eth0 proto static'
   const path = { subnet: '10.244.2.0/24', way: 'tunnel', why, code: 'route-conflict-partial' }
   await eventually(() => expect(paths()).toMatchObject([[path]]))
   expect(conditions()).toEqual([['route-conflict-partial', 'notice', '10.244.2.0/24']])

@@ -141,7 +141,7 @@ describe('one screen', () => {
     )
     const partial = (others: number) => condition('route-conflict-partial', subnet, { route: PART, others })
     const halved = textOf({ peers: [by('tunnel', partial(0))] })
-    const part = `a conflicting route takes some of its packets: ${PART}`
+    const part = `a conflicting route diverts some traffic for the peer: ${PART}`
     expect(halved).toContain(`warning: 10.244.2.0/24 (192.0.2.2): ${part}\n`)
     expect(halved).toContain(`ip route delete ${PART}\n`)
     const cut = textOf({ peers: [by('tunnel', partial(7))] })
@@ -153,7 +153,7 @@ describe('one screen', () => {
       'warning: 10.244.2.0/24 (192.0.2.2) is pending: 192.0.2.2 is not on the link of eth0 (no route)',
     )
     expect(textOf({ peers: [by('none', condition('route-conflict', subnet, { route }))] })).toContain(
-      `is pending: a conflicting route takes its packets: ${route}\n`,
+      `is pending: a conflicting route diverts traffic for the peer: ${route}\n`,
     )
     expect(lost).toContain('ready · routes of the kernel, no tunnel · pid 4242\n')
     expect(lost).toMatch(/\ndevice +none, MTU 1500\n/)
@@ -176,7 +176,7 @@ describe('one screen', () => {
     expect(text).toMatch(
       /SUBNET +PATH .*\n192\.0\.2\.2 +10\.244\.2\.0\/24 +pending .*\n192\.0\.2\.4 +10\.244\.4\.0\/24 +- /,
     )
-    expect(text).toContain(`warning: 10.244.2.0/24 (192.0.2.2) is pending: ${messageOf(reason)}. Fix the cause`)
+    expect(text).toContain(`warning: 10.244.2.0/24 (192.0.2.2) is pending: ${messageOf(reason)}. Find out why`)
   })
 
   test('shows only the drop counters that exist', () => {

@@ -177,7 +177,9 @@ function testConflictingPeerRoute(now: () => Cluster): void {
         const { pendingPeers, peers } = statusOf(lab, 'host1')
         const lost = peers.flatMap((one) => one.ways ?? []).filter(({ way }) => way === 'none')
         expect([pendingPeers, lost.map(({ subnet }) => subnet)]).toEqual([1, [peer.subnet]])
-        expect(lost[0]!.why).toContain(`a conflicting route takes its packets: ${peer.subnet} dev eth0 proto static`)
+        expect(lost[0]!.why).toContain(
+          `a conflicting route diverts traffic for the peer: ${peer.subnet} dev eth0 proto static`,
+        )
       }, LIMIT_MS)
     })
     expect(kernel.ipOfFamily('route', 'show', peer.subnet)).toBe(conflicting)

@@ -85,7 +85,7 @@ function containerEndpoint(environment: NodeJS.ProcessEnv): URL | null {
     // Any other first character would continue the name of the host.
     if (path.startsWith('/')) return new URL(`http://${ECS_AGENT}${path}`)
     throw usageError(
-      `the variable ${RELATIVE_URI} holds no path`,
+      `the variable ${RELATIVE_URI} is not a path`,
       'Begin the value with a slash, or unset the variable.',
     )
   }
@@ -93,7 +93,7 @@ function containerEndpoint(environment: NodeJS.ProcessEnv): URL | null {
   if (text === null) return null
   if (URL.canParse(text) && mayGetToken(new URL(text))) return new URL(text)
   throw usageError(
-    `the variable ${FULL_URI} names no allowed endpoint`,
+    `the variable ${FULL_URI} is not an allowed URL`,
     `Use an https URL without user or password. Plain http is allowed only for 127.0.0.0/8, ${PLAIN_HOSTS.join(', ')}.`,
   )
 }

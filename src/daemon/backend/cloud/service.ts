@@ -168,7 +168,7 @@ export function endpointIn(environment: NodeJS.ProcessEnv, name: string, scheme 
   const text = `${scheme}${value}`.replace(/\/?$/, '/')
   if (/^https?:\/\/[^/?#@]*[^/?#@:]\/[^?#]*$/.test(text) && URL.canParse(text)) return new URL(text)
   const form = scheme === '' ? 'http://HOST[:PORT] or https://HOST[:PORT]' : 'HOST[:PORT]'
-  throw usageError(`the variable ${name} names no endpoint`, `Use the form ${form}, or unset the variable.`)
+  throw usageError(`the variable ${name} is not a valid endpoint`, `Use the form ${form}, or unset the variable.`)
 }
 
 /** Returns a cloud's explanation of an error as a clause, without the credentials of the call, which it may quote. */

@@ -158,7 +158,10 @@ export async function tryPortInBothFamilies(port: number): Promise<void> {
 
 function portBusy(local: Pick<VtepPlan, 'port'>, cause: unknown): FlanneletteError {
   return new FlanneletteError('port-busy', `UDP port ${local.port} is in use by another program`, {
-    remedy: step('Find the program that holds the port.', sh`ss -lunp ${`sport = :${local.port}`}`),
+    remedy: steps(
+      step('Find the program that holds the port.', sh`ss -lunp ${`sport = :${local.port}`}`),
+      'Stop that program, or choose a different port in the network config.',
+    ),
     cause,
   })
 }
@@ -245,7 +248,10 @@ export function explainDeviceFailure(error: unknown, local: VtepPlan): unknown {
   if (/Address already in use/.test(error.message)) return portBusy(local, error)
   const linkKind = ENCAPSULATIONS[local.encapsulation].linkKind ?? local.encapsulation
   if (/VXLAN device with the specified VNI already exists|File exists/.test(error.message)) {
-    const remedy = step('Find the other device.', sh`ip -d link show type ${linkKind}`)
+    const remedy = steps(
+      step('Find the other device.', sh`ip -d link show type ${linkKind}`),
+      'If no program needs that device, delete it.',
+    )
     return new FlanneletteError('device-foreign', requireKernelTunnel(local).duplicate(local), { remedy, cause: error })
   }
   if (/Unknown device type|Operation not supported/i.test(error.message)) {

@@ -114,7 +114,7 @@ function tunError(name: string, failure: TunFailure): FlanneletteError {
   if (failure.step === 'open' && (failure.errno === errno.EACCES || failure.errno === errno.EPERM)) {
     return new FlanneletteError('not-permitted', `/dev/net/tun may not be opened (errno ${failure.errno})`, {
       remedy:
-        'Run as root. Start a container with --device /dev/net/tun --cap-add NET_ADMIN. A pod may need privileged: true.',
+        'Run the daemon as root. Start a container with --device /dev/net/tun --cap-add NET_ADMIN. A pod may need privileged: true.',
     })
   }
   if (failure.step === 'open') {

@@ -242,7 +242,7 @@ async function refuseWithoutRawSocket(): Promise<void> {
     })
   }
   throw new FlanneletteError('not-permitted', `a raw socket cannot be opened: ${failure.why}`, {
-    remedy: 'Run as root or with CAP_NET_RAW, or use a different --driver.',
+    remedy: 'Run the daemon as root or with CAP_NET_RAW, or use a different --driver.',
   })
 }
 
@@ -267,7 +267,7 @@ function socketError(underlayAddress: UnderlayAddress, port: number, failure: nu
     })
   }
   return new FlanneletteError('not-permitted', `${where} cannot be opened (errno ${failure})`, {
-    remedy: 'Run as root or with CAP_NET_ADMIN.',
+    remedy: 'Run the daemon as root or with CAP_NET_ADMIN.',
   })
 }
 
@@ -297,7 +297,7 @@ async function openRawSockets(
   const useKernel = 'load the module ipip and use --dataplane kernel'
   if (opened.errno === errno.EPERM || opened.errno === errno.EACCES) {
     throw new FlanneletteError('not-permitted', message, {
-      remedy: `Run as root or with CAP_NET_RAW, or ${useKernel}.`,
+      remedy: `Run the daemon as root or with CAP_NET_RAW, or ${useKernel}.`,
     })
   }
   const remedy =

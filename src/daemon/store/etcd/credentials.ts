@@ -48,8 +48,11 @@ function parseKey(pem: string, path: string): KeyObject {
     // Without a passphrase OpenSSL may ask for one on the terminal.
     return createPrivateKey({ key: pem, passphrase: '' })
   } catch (cause) {
-    const message = `--etcd-keyfile ${path} contains no private key without a passphrase`
-    throw new FlanneletteError('usage', message, { remedy: 'Set --etcd-keyfile to an unencrypted private key.', cause })
+    const message = `--etcd-keyfile ${path} contains no unencrypted private key`
+    throw new FlanneletteError('usage', message, {
+      remedy: 'Set --etcd-keyfile to a private key in PEM format that has no passphrase.',
+      cause,
+    })
   }
 }
 

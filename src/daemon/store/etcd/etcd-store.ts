@@ -219,7 +219,10 @@ export class EtcdStore implements LeaseStore {
       reportTakenSubnets(request, this.#leasesIn(answer.pairs))
     }
     const message = `other nodes took the chosen subnet ${RACE_RETRIES} times in a row`
-    throw new FlanneletteError('lease-conflict', message, { remedy: 'The daemon tries again.', retryable: true })
+    throw new FlanneletteError('lease-conflict', message, {
+      remedy: 'The daemon tries again by itself. This can happen when many nodes start at once.',
+      retryable: true,
+    })
   }
 
   async renew(lease: Lease): Promise<Lease> {
@@ -378,7 +381,7 @@ export class EtcdStore implements LeaseStore {
     if (written.lease !== null) return written.lease
     const rival = this.#rivalIn(written.answer.pairs, lease)
     if (rival !== null) throw new LeaseConflictError(lease, rival)
-    const message = `this node's lease ${key} cannot be restored: its key contains something else`
+    const message = `this node's lease ${key} cannot be restored: its key in etcd contains something else`
     const remedy = step(
       'Delete the key, so that the daemon can write its lease.',
       etcdctlCommand(this.#etcd, 'del', ...nameOperand(key)),

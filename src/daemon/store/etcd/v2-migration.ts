@@ -56,7 +56,9 @@ export async function planMigration({ etcd: { prefix }, readV2, v3, clock }: Mig
   const config = (await readV2('config')).find(({ name }) => name === 'config')
   if (config === undefined) {
     const message = `there is no network config at ${configKey} in etcd's v2 API`
-    throw new FlanneletteError('config-missing', message, { remedy: 'Use the same --etcd-prefix as flanneld.' })
+    throw new FlanneletteError('config-missing', message, {
+      remedy: 'Set --etcd-prefix to the prefix that your flanneld uses.',
+    })
   }
   const subnets = await readV2('subnets')
   const readAtMs = clock.bootMs()

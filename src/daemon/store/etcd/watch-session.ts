@@ -130,7 +130,7 @@ export class WatchSession {
   #check(): void {
     const silentMs = this.#clock.bootMs() - this.#receivedAtMs
     if (!this.#created) {
-      this.#fail(watchError(`no watch within ${OPEN_LIMIT_MS / 1000} s`))
+      this.#fail(watchError(`the watch of the leases did not start within ${OPEN_LIMIT_MS / 1000} s`))
     } else if (silentMs >= SILENCE_LIMIT_MS) {
       this.#fail(watchError(`the watch received no message for ${Math.round(silentMs / 1000)} s`))
     } else if (!this.#confirmed && this.#unanswered < CONFIRM_REQUESTS) {

@@ -173,7 +173,9 @@ export class Annotations {
     if (!text) return null
     const address = parse(text)
     if (address !== null) return address
-    throw new Error(`the annotation ${this.#prefix}${name} is not an address of its family: "${sanitize(text, 50)}"`)
+    throw new Error(
+      `the annotation ${this.#prefix}${name} is not an address of the right IP version: "${sanitize(text, 50)}"`,
+    )
   }
 
   #json(node: NodeObject, name: string): unknown {

@@ -68,7 +68,10 @@ export class KubernetesStore implements LeaseStore {
   constructor(kubernetes: KubernetesOptions, connection: ApiConnection, options: StoreOptions) {
     const { node, annotationPrefix: prefix } = kubernetes
     if (node === null)
-      throw usageError('the name of this Node is not known', 'Set NODE_NAME, or POD_NAME and POD_NAMESPACE.')
+      throw usageError(
+        'the name of this Node is not known',
+        'Set the environment variable NODE_NAME, or both POD_NAME and POD_NAMESPACE.',
+      )
     this.name = `kubernetes:${connection.server}${prefix === `${DEFAULT_ANNOTATION_PREFIX}/` ? '' : ` (prefix "${prefix}")`}`
     this.locations = [this.name]
     this.#api = new NodeApi(connection, options.clock)

@@ -35,7 +35,11 @@ export const CLOUD_CONDITIONS = {
       tables.length === 0
         ? `the cloud is not known to route ${subnet} to this node`
         : `the cloud does not route ${subnet} to this node in ${tables.join(', ')}`,
-    remedy: () => 'The daemon tries again by itself. The other warnings of this node show what is blocking it.',
+    remedy: () =>
+      step(
+        'The daemon keeps trying to add the route. If this continues, look for the cause in the other warnings about the cloud.',
+        sh`flannelette status`,
+      ),
   }),
   'cloud-source-check-on': logged<NoData>({
     severity: 'not-ready',
@@ -110,23 +114,23 @@ export const CLOUD_CONDITIONS = {
     severity: 'degraded',
     example: ['ec2:CreateRoute', { cause: 'InvalidParameterValue: the destination lies inside the VPC' }],
     message: ({ cause }, call) => `the cloud refuses ${call} (${cause})`,
-    remedy: () => 'Fix the error that the cloud reports. The daemon tries again by itself.',
+    remedy: () => 'Fix the error that the cloud reports. The daemon then tries again by itself.',
     ended: (call) => `${call} is no longer refused`,
   }),
   'cloud-address-unknown': logged<{ readonly instance: string }>({
     severity: 'degraded',
     example: ['192.0.2.1', { instance: 'i-0a1b2c3d' }],
     message: ({ instance }, address) => `no network interface of the instance ${instance} has the address ${address}`,
-    remedy: () => "Set --iface to the interface that has the instance's private address.",
+    remedy: () => "Set --iface to the interface that has the instance's private address, and restart the daemon.",
     ended: (address) => `${address} is no longer unknown to the cloud`,
   }),
   'cloud-route-foreign': logged<{ readonly subnet: string; readonly target: string }>({
     severity: 'degraded',
     example: [`${SUBNET} in ${TABLE}`, { subnet: SUBNET, target: 'pcx-0a1b2c3d' }],
     message: ({ subnet, target }, route) =>
-      `another program's route ${route} conflicts with this node's ${subnet}: it leads to ${target}`,
+      `the cloud route ${route}, which another program created with the target ${target}, conflicts with this node's subnet ${subnet}`,
     remedy: () =>
-      'Delete the route if nothing needs it. If another network uses these addresses, choose a different Network in the network config.',
+      "If nothing needs that route, delete it in the cloud provider's console. If another network uses these addresses, set Network in the network config to a different range.",
     ended: (route) => `the route ${route} no longer conflicts`,
   }),
   'cloud-table-unknown': logged<NoData>({
@@ -145,7 +149,8 @@ export const CLOUD_CONDITIONS = {
     failsAllCalls: true,
     example: ['the EC2 API at https://ec2.eu-west-1.amazonaws.com', {}],
     message: (_, service) => `${service} throttles calls: the daemon tries again later`,
-    remedy: () => 'If this continues, raise --cloud-resync on all nodes.',
+    remedy: () =>
+      'If this continues, raise --cloud-resync (the seconds between checks of the routes) on all nodes, and restart their daemons.',
     ended: (service) => `${service} no longer throttles`,
   }),
   'cloud-variable-ignored': logged<{ readonly feature: string; readonly remedy: Remedy }>({
@@ -159,7 +164,7 @@ export const CLOUD_CONDITIONS = {
     severity: 'notice',
     example: ['10.244.0.0/16', { range: '10.128.0.0/9' }],
     message: ({ range }, network) =>
-      `the pod network ${network} overlaps ${range}, which a network in auto mode reserves for the subnets of new regions`,
+      `the pod network ${network} overlaps ${range}, which a VPC network in auto mode reserves for the subnets of new regions`,
     remedy: ({ range }) => `For new clusters, choose a Network outside ${range}, or use a VPC network in custom mode.`,
     ended: (network) => `${network} is no longer reserved`,
   }),
@@ -167,7 +172,7 @@ export const CLOUD_CONDITIONS = {
     severity: 'notice',
     about: 'peer',
     example: ['10.244.2.0/24', { table: TABLE, publicIp: '192.0.2.2' }],
-    message: ({ table }) => `${table} had no working route to it at the last check`,
+    message: ({ table }) => `the cloud route table ${table} had no working route to the peer at the last check`,
     remedy: ({ publicIp }) =>
       step('Each node writes its own cloud route, so check that node.', sh`flannelette status`, publicIp),
   }),

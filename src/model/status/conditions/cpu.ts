@@ -26,7 +26,7 @@ export function cpuLimitRemedy(cgroup: string, startedBy: Launch['by'] | undefin
   }
   const name = basename(cgroup)
   if (startedBy === 'systemd' && name.endsWith('.service')) {
-    return `Remove CPUQuota= from ${name} and its drop-ins.`
+    return `Remove CPUQuota= from ${name} and its drop-ins. Then reload systemd and restart the unit.`
   }
   // A slice limits other services too, so its limit may have to stay.
   if (name.endsWith('.slice')) return `Raise CPUQuota= of ${name}, or move the daemon to a different slice with Slice=.`

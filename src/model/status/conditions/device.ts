@@ -65,15 +65,19 @@ export const DEVICE_CONDITIONS = {
     severity: 'notice',
     about: 'device',
     example: ['fd00:10:244::/48', {}],
-    message: (_, network) => `packets to other nodes in ${network} are not tunnelled: "udp" carries IPv4 only`,
-    remedy: () =>
-      withNetworkSet('Route this network outside the overlay, or set Backend.Type to "vxlan".', 'Backend.Type=vxlan'),
+    message: (_, network) =>
+      `packets to other nodes in ${network} are not tunnelled: the backend "udp" carries IPv4 only`,
+    remedy: (_, network) =>
+      withNetworkSet(
+        `To tunnel IPv6 too, set Backend.Type to "vxlan". Otherwise, add your own routes for ${network}.`,
+        'Backend.Type=vxlan',
+      ),
   }),
   'engine-stopped': kind<NoData>({
     severity: 'not-ready',
     about: 'device',
     example: ['flannel.1', {}],
-    message: () => 'the engine is stopped: it could not be restarted on another underlay address',
+    message: () => "packet forwarding has stopped: the daemon could not restart it on the host's new address",
     remedy: () => 'The daemon tries again by itself. Its log shows the cause.',
     log: (_, device, message) => ({
       level: 'error',
@@ -115,7 +119,7 @@ export const DEVICE_CONDITIONS = {
     isOfHostSetup: true,
     example: ['wg0', { prefix: '10.8.0.0/24' }],
     message: ({ prefix }, name) =>
-      `${name} has no route to ${prefix}, so a guard route blocks these packets to keep them off the default route`,
+      `${name} has no route to ${prefix}, so the daemon blocks packets to ${prefix} to keep them off the default route`,
     remedy: ({ prefix }, name) =>
       `Bring ${name} and its routes back, or add a route to ${prefix} over an interface that you trust.`,
     log: (_data, name, message) => ({
@@ -128,7 +132,7 @@ export const DEVICE_CONDITIONS = {
     about: 'underlay',
     example: [UNDERLAY.address, { flag: '--public-ip' }],
     message: ({ flag }, address) => `${address} is pinned by ${flag}: the daemon does not switch to another address`,
-    remedy: ({ flag }) => `Restart the daemon with the new address in ${flag}.`,
+    remedy: ({ flag }) => `If the host's address has changed, set ${flag} to the new address and restart the daemon.`,
     setupRemedy: (role) =>
       steps(
         step('Set the new address.', repeatedSetup(role, '--public-ip', placeholder('ADDRESS'))),
@@ -143,8 +147,11 @@ export const DEVICE_CONDITIONS = {
     message: ({ vrf }, name) => `packets from peers do not arrive: ${name} was moved to the VRF ${vrf}`,
     remedy: (_, name) =>
       steps(
-        `Move ${name} back.`,
-        step('Or, to use the VRF, stop the daemon and remove its devices.', sh`flannelette cleanup`),
+        `Move ${name} back to where it was when the daemon started.`,
+        step(
+          'Or, to use the VRF, stop the daemon, and then remove its devices with this command.',
+          sh`flannelette cleanup`,
+        ),
         'Then start the daemon with --dataplane kernel.',
       ),
     log: (_data, _subject, message) => ({ begins: ['underlay-vrf-changed', message], ends: null }),

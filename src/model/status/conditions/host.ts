@@ -26,7 +26,7 @@ const UNREADABLE = {
 function unreadableRemedy({ failure, program, pid }: HostUnreadable): Remedy {
   if (failure === 'program-missing') {
     return steps(
-      `Install ${program}. On Debian, it is in the package iproute2.`,
+      `Install the program \`${program}\`. On Debian, it is in the package iproute2.`,
       step(
         "If it is already installed, add its directory to the daemon's PATH. Show the current PATH.",
         sh`tr '\\0' '\\n' < ${`/proc/${pid}/environ`} | grep ^PATH=`,
@@ -41,13 +41,13 @@ function unreadableRemedy({ failure, program, pid }: HostUnreadable): Remedy {
   }
   if (failure === 'not-permitted') {
     return steps(
-      step('Check that the daemon may run the program ip.', sh`ls -l "$(command -v ip)"`),
+      step('Check that the daemon may run the program `ip`.', sh`ls -l "$(command -v ip)"`),
       'Then check whether the systemd unit, AppArmor or SELinux blocks it.',
     )
   }
   return steps(
-    step("Run ip in the daemon's network namespace to see the error.", sh`nsenter -t ${pid} -n ip -json route show`),
-    'The daemon tries again by itself.',
+    step("Run `ip` in the daemon's network namespace to see the error.", sh`nsenter -t ${pid} -n ip -json route show`),
+    'Fix that error. The daemon then tries again by itself.',
   )
 }
 
@@ -58,7 +58,7 @@ export const HOST_CONDITIONS = {
     summary: 'it cannot read its host',
     example: ["the kernel's routes", { what: 'routes', pid: 4242, ...NO_IP }],
     message: ({ cause }) =>
-      `device and routes cannot be read, and changes by other processes are not repaired: ${cause}`,
+      `the daemon cannot read its device and routes, so it cannot repair changes by other processes: ${cause}`,
     remedy: unreadableRemedy,
     log: ({ what, cause }, subject) => ({
       begins: [UNREADABLE[what][0], `cannot read ${subject}: ${cause}`],
@@ -100,7 +100,8 @@ export const HOST_CONDITIONS = {
         remedy: step('Accept pod traffic.', sh`iptables -A FORWARD -i cni0 -o flannel.1 -j ACCEPT`),
       },
     ],
-    message: ({ cause }) => `with EnableNFTables, iptables cuts pods off: ${cause}`,
+    message: ({ cause }) =>
+      `iptables drops pod traffic, and the daemon writes only nftables rules (EnableNFTables): ${cause}`,
     remedy: ({ remedy }) => remedy,
     log: ({ remedy }, _chain, message) => ({
       begins: ['forward-policy-drop', withRemedy(message, remedy)],
@@ -121,8 +122,12 @@ export const HOST_CONDITIONS = {
   'blackhole-route-missing': kind<Failed>({
     severity: 'degraded',
     about: 'host',
-    example: ['10.244.1.0/24', { cause: 'Operation not permitted', remedy: 'Run as root or with CAP_NET_ADMIN.' }],
-    message: ({ cause }) => `the blackhole route is missing: ${cause}`,
+    example: [
+      '10.244.1.0/24',
+      { cause: 'Operation not permitted', remedy: 'Run flannelette as root, or with CAP_NET_ADMIN.' },
+    ],
+    message: ({ cause }, subnets) =>
+      `cannot add the blackhole route that drops packets to unused addresses of ${subnets}: ${cause}`,
     remedy: ({ remedy }) => remedy,
     log: ({ remedy }, subnets, message) => ({
       level: 'error',

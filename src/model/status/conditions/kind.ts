@@ -1,7 +1,7 @@
 // The form of a row in the table of conditions, and what several rows share.
 
 import type { LogLevel } from '../../../base/log-line.ts'
-import { type Remedy, sh, step } from '../../../base/remedy.ts'
+import { placeholder, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import type { SetupRole } from '../setup-role.ts'
 
 /**
@@ -96,4 +96,11 @@ export const deleteUnneededRoute = ({ route }: Route) =>
   step('If no program needs the conflicting route, delete it.', sh`ip route delete ${route.split(' ')}`)
 
 export const deleteLease = () =>
-  'Find out which lease belongs to no running node, and delete it from the store. In Kubernetes, delete its Node.'
+  steps(
+    step('Find out which lease belongs to no running node.', sh`flannelette nodes`),
+    step(
+      "If the store is etcd, delete that lease by its node's name, address or subnet.",
+      sh`flannelette remove-node ${placeholder('NAME')}`,
+    ),
+    'In Kubernetes, delete the Node that has the lease.',
+  )

@@ -6,7 +6,8 @@ import { withNetworkSet } from '../../../config/network-set-remedy.ts'
 import { REMOVE_NODE } from '../setup-remedies.ts'
 import { type ConditionLines, deleteLease, deleteUnneededRoute, kind, type NoData, type Route } from './kind.ts'
 
-const retried = () => 'The daemon tries again by itself, and logs the result.'
+const retried = () =>
+  'The daemon tries again by itself, and logs the result. If this continues, fix that error on this host.'
 
 const SUBNET = '10.244.2.0/24'
 
@@ -66,7 +67,11 @@ export const PEER_CONDITIONS = {
     foundBy: 'peer-routes',
     example: ['peers', { count: 3 }],
     message: ({ count }) => `${pluralize(count, 'peer')} ${count === 1 ? 'is' : 'are'} pending`,
-    remedy: () => step('List the pending peers and the reason for each.', sh`flannelette status`),
+    remedy: () =>
+      step(
+        'This node cannot send to a pending peer. List the pending peers and the reason for each.',
+        sh`flannelette status`,
+      ),
   }),
   'peers-not-programmed': kind({
     severity: 'degraded',
@@ -84,7 +89,7 @@ export const PEER_CONDITIONS = {
     severity: 'degraded',
     about: 'peer',
     example: [SUBNET, { route: ROUTE }],
-    message: ({ route }) => `a conflicting route takes its packets: ${route}`,
+    message: ({ route }) => `a conflicting route diverts traffic for the peer: ${route}`,
     remedy: deleteUnneededRoute,
     log: conflictingRoute,
   }),
@@ -95,7 +100,7 @@ export const PEER_CONDITIONS = {
     example: [SUBNET, { route: '10.244.2.128/25 dev eth1 proto static', others: 2 }],
     message: ({ route, others }) => {
       const more = others === 0 ? '' : `, and ${pluralize(others, 'other')}`
-      return `a conflicting route takes some of its packets: ${route}${more}`
+      return `a conflicting route diverts some traffic for the peer: ${route}${more}`
     },
     remedy: ({ route, others }, subnet) => {
       const family = subnet.includes(':') ? ['-6'] : []
@@ -120,7 +125,7 @@ export const PEER_CONDITIONS = {
     about: 'peer',
     warnsOfPath: true,
     example: [SUBNET, { cause: 'No buffer space available' }],
-    message: ({ cause }) => `cannot add a direct route: ${cause}`,
+    message: ({ cause }) => `cannot add a direct route to the peer: ${cause}`,
     remedy: retried,
     log: ({ cause }, subnet) => ({
       begins: ['direct-route-refused', `cannot reach ${subnet} directly: ${cause}`],
@@ -152,7 +157,7 @@ export const PEER_CONDITIONS = {
     severity: 'degraded',
     about: 'peer',
     example: [SUBNET, { cause: 'No buffer space available' }],
-    message: ({ cause }) => `the kernel refused its route or entry: ${cause}`,
+    message: ({ cause }) => `the kernel refused the route or forwarding entry for the peer: ${cause}`,
     remedy: retried,
     log: pendingPeer,
   }),
@@ -160,23 +165,26 @@ export const PEER_CONDITIONS = {
     severity: 'degraded',
     about: 'peer',
     example: [SUBNET, { cause: 'the program `ip` is missing' }],
-    message: ({ cause }) => `cannot program the peer while routes are unreadable: ${cause}`,
-    remedy: retried,
+    message: ({ cause }) =>
+      `cannot add the route to the peer, because the daemon cannot read the kernel's routes: ${cause}`,
+    remedy: () =>
+      'Fix that error on this host. If the program `ip` is missing, install the package iproute2. The daemon then tries again by itself.',
     log: pendingPeer,
   }),
   'mac-duplicate': kind({
     severity: 'notice',
     about: 'peer',
     example: [SUBNET, { mac: '0a:00:00:00:00:03', holder: '192.0.2.3' }],
-    message: ({ mac, holder }) => `its VTEP MAC ${mac} is also used by ${holder}`,
-    remedy: () => 'Give each node its own state directory. The MAC is stored there, so a cloned disk duplicates it.',
+    message: ({ mac, holder }) => `the MAC ${mac} of the peer's VXLAN device is also used by the node ${holder}`,
+    remedy: () =>
+      'Give each node its own state directory (--state-dir), and restart its daemon. The MAC is stored there in the file "mac", so a cloned disk duplicates the MAC.',
     log: pendingPeer,
   }),
   'gateway-duplicate': kind({
     severity: 'notice',
     about: 'peer',
     example: [SUBNET, { gateway: '10.244.2.0', holder: '10.244.2.0/23' }],
-    message: ({ gateway, holder }) => `its gateway address ${gateway} is also used by ${holder}`,
+    message: ({ gateway, holder }) => `the peer's gateway address ${gateway} is also used by the lease ${holder}`,
     remedy: deleteLease,
     setupRemedy: () => REMOVE_NODE,
     log: pendingPeer,
@@ -193,7 +201,8 @@ export const PEER_CONDITIONS = {
     example: [SUBNET, { command: 'SubnetAddCommand', failures: 3, cause: 'exit code 2' }],
     message: ({ command, failures, cause }) =>
       `${command} failed${failures === 1 ? '' : ` ${failures} times`}: ${cause}`,
-    remedy: ({ command }) => `Fix the cause on this host, or correct Backend.${command} in the network config.`,
+    remedy: ({ command }) =>
+      `Find out why the command fails on this host, or correct Backend.${command} in the network config.`,
   }),
   'peer-unroutable': kind<NoData>({
     severity: 'normal',

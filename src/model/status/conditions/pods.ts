@@ -18,7 +18,7 @@ function forwardingRemedy({ family }: { readonly family: string }, setting: stri
     )
   return steps(
     step('Turn forwarding on.', sh`sysctl -w ${`${setting}=1`}`),
-    'To keep the setting after a reboot, follow the advice of doctor.',
+    `To keep the setting after a reboot, add "${setting}=1" to a .conf file in /etc/sysctl.d, and make sure that no other file sets it to 0.`,
   )
 }
 
@@ -81,7 +81,7 @@ export const POD_CONDITIONS = {
     about: 'host',
     example: ['the bridge of the pods', { cause: '`ip -json -details address show` failed: exit code 139' }],
     message: ({ cause }, what) => `cannot check ${what}: ${cause}`,
-    remedy: () => 'Fix that error. The daemon tries again by itself.',
+    remedy: () => 'Fix that error on this host. The daemon then tries again by itself.',
     log: (_data, what, message) => ({
       begins: ['check-failed', message],
       ends: ['check-recovered', `${what} can be checked again`],

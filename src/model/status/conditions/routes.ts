@@ -5,7 +5,7 @@ import { type ConditionLines, kind, type NoData } from './kind.ts'
 
 const ROUTE = '198.51.100.0/24 via 10.244.2.0 dev flannel.1'
 
-const KERNEL = 'run this node with --dataplane kernel'
+const KERNEL = 'restart the daemon with --dataplane kernel'
 
 const ONE_GATEWAY = `Route all of these destinations through the same peer, or ${KERNEL}.`
 
@@ -18,7 +18,7 @@ interface Unfollowed {
 function unfollowedCause({ flaw, gateway }: Unfollowed): string {
   if (flaw === 'no-gateway') return 'it has no gateway, and a TUN has no neighbour entries'
   if (flaw === 'unknown-gateway')
-    return `its gateway ${gateway} is not the VTEP address of a peer, so the kernel's VTEP would not follow it either`
+    return `its gateway ${gateway} is not the tunnel address of any peer, so a kernel tunnel device would not follow the route either`
   return 'the userspace dataplane carries no link-local, multicast or reserved destinations'
 }
 
@@ -43,7 +43,7 @@ export const ROUTE_CONDITIONS = {
       { destination: '198.51.100.0/24', followed: ROUTE },
     ],
     message: ({ destination, followed }, route) =>
-      `the route "${route}" is not followed: a TUN does not learn which route the kernel has chosen by source or mark, so all packets to ${destination} follow "${followed}"`,
+      `the route "${route}" is not followed: the daemon cannot see which route the kernel has chosen by source or mark, so all packets to ${destination} follow "${followed}"`,
     remedy: () => ONE_GATEWAY,
     log: (_, route, message) => lines('route-ambiguous', route, withRemedy(message, ONE_GATEWAY)),
   }),
@@ -60,7 +60,7 @@ export const ROUTE_CONDITIONS = {
     about: 'route',
     example: ['198.51.100.0/24 nexthop via 10.244.2.0 dev flannel.1 nexthop via 10.244.3.0 dev flannel.1', {}],
     message: (_, route) =>
-      `all packets of the route "${route}" go to the first of its gateways that is a peer: a TUN does not learn the kernel's choice`,
+      `all packets of the route "${route}" go to the first of its gateways that is a peer: the daemon cannot see which gateway the kernel has chosen`,
     remedy: () => `To spread the load, ${KERNEL}.`,
     log: (_, route, message) => lines('route-single-path', route, message),
   }),
@@ -69,8 +69,8 @@ export const ROUTE_CONDITIONS = {
     about: 'route',
     example: [ROUTE, { id: 5 }],
     message: ({ id }, route) =>
-      `the route "${route}" uses the nexthop object ${id}: the kernel deletes both when the daemon stops and the TUN loses its carrier`,
-    remedy: () => `Put the gateway into the route itself, or ${KERNEL}.`,
+      `the route "${route}" uses the nexthop object ${id}: the kernel deletes the route and the object when the daemon stops, because the TUN device loses its carrier`,
+    remedy: () => `Add the route with "via GATEWAY" instead of "nhid", or ${KERNEL}.`,
     log: (_, route, message) => lines('route-nexthop-object', route, message),
   }),
 }

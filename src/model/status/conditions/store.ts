@@ -32,7 +32,7 @@ function restoredConfigRemedy({ loss, backend }: RestoredConfig): Remedy {
 const AFTER_GOING_BACK = steps(
   step('Check the list of nodes.', sh`flannelette nodes`, FIRST_HOST),
   step('Check the network config.', sh`flannelette network show`, FIRST_HOST),
-  'Repeat every remove-node, token --replace and token --disable that the store has forgotten.',
+  'If a change that you made with `remove-node`, `token --replace` or `token --disable` is lost, make it again.',
   step('Then clear this notice.', sh`systemctl reload flannelette`),
 )
 
@@ -142,7 +142,14 @@ export const STORE_CONDITIONS = {
     isDerived: true,
     example: ['10.244.1.0/24', {}],
     message: () => 'the lease is not confirmed by the store',
-    remedy: () => 'Check that this node can reach the store and write to it. The daemon tries again every 30 s.',
+    remedy: () =>
+      steps(
+        step(
+          'Check that this node can reach the store (etcd or the Kubernetes API) and write to it.',
+          sh`flannelette doctor`,
+        ),
+        'The daemon tries again every 30 s.',
+      ),
     log: (_, subnet) => ({
       begins: ['lease-unconfirmed', `the lease ${subnet} is not confirmed by the store, forwarding continues`],
       ends: ['lease-confirmed', `the store confirmed the lease ${subnet}`],
@@ -168,7 +175,7 @@ export const STORE_CONDITIONS = {
     foundBy: 'lease',
     example: ['10.244.1.0/24', {}],
     message: (_, subnet) => `the lease ${subnet} has expired`,
-    remedy: () => 'Restore the connection to the store, then restart the daemon.',
+    remedy: () => 'Restore the connection to the store (etcd or the Kubernetes API), then restart the daemon.',
   }),
   'lease-lost': kind<NoData>({
     severity: 'not-ready',
@@ -182,7 +189,7 @@ export const STORE_CONDITIONS = {
     severity: 'degraded',
     about: 'lease',
     example: ['10.244.1.0/24', { rival: '192.0.2.3' }],
-    message: ({ rival }, subnet) => `${rival} claims addresses of ${subnet}, the subnet of this node`,
+    message: ({ rival }, subnet) => `the node ${rival} claims addresses of ${subnet}, the subnet of this node`,
     remedy: deleteLease,
     setupRemedy: () => REMOVE_NODE,
   }),

@@ -12,7 +12,7 @@ const SUBNET = '10.244.2.0/24'
 
 /** Deleting a lease is no cure: its node writes it again, or is cut off. */
 export const SHARED_KEY_REMEDY =
-  'On the node that was set up later, delete the WireGuard key file and restart the daemon.'
+  'On the node that was set up later, delete the WireGuard key file and restart the daemon. The file is named wgkey, unless --wireguard-key-file or WIREGUARD_KEY_FILE sets another name.'
 
 export const WIREGUARD_CONDITIONS = {
   'wireguard-failed': kind<Failed>({
@@ -21,7 +21,7 @@ export const WIREGUARD_CONDITIONS = {
     foundBy: 'wireguard-program',
     example: ['flannel-wg', { cause: 'UDP port 51820 is in use by another program', remedy: null }],
     message: ({ cause }, device) => `the WireGuard device ${device} does not work: ${cause}`,
-    remedy: ({ remedy }) => remedy ?? 'The daemon tries again by itself.',
+    remedy: ({ remedy }) => remedy ?? 'Fix that error on this host. The daemon then tries again by itself.',
     log: (_, device, message) => ({
       level: 'error',
       begins: ['wireguard-failed', message],
@@ -34,7 +34,10 @@ export const WIREGUARD_CONDITIONS = {
     example: ['flannel-wg', { program: 'wireguard-go', times: 2 }],
     message: ({ program, times }, device) => `restarted ${program} for ${device} ${pluralize(times, 'time')}`,
     remedy: () =>
-      'One restart is normal after the previous pod has exited, or after you have killed the program. Otherwise, check the kernel log for out-of-memory kills.',
+      steps(
+        'One restart is normal after the previous pod has exited, or after you have killed the program.',
+        step('Otherwise, check the kernel log for out-of-memory kills.', sh`dmesg | grep -i 'out of memory'`),
+      ),
   }),
   'clock-behind': kind({
     severity: 'notice',
@@ -72,7 +75,7 @@ export const WIREGUARD_CONDITIONS = {
     severity: 'notice',
     about: 'peer',
     example: [SUBNET, { holder: '192.0.2.3', subnet: '10.244.3.0/24' }],
-    message: ({ holder, subnet }) => `it has the same WireGuard key as ${holder} (${subnet})`,
+    message: ({ holder, subnet }) => `the peer has the same WireGuard key as ${holder} (${subnet})`,
     remedy: () => SHARED_KEY_REMEDY,
     log: pendingPeer,
   }),
@@ -81,7 +84,8 @@ export const WIREGUARD_CONDITIONS = {
     about: 'peer',
     example: [SUBNET, { cause: 'its lease has no public IPv6 address' }],
     message: ({ cause }) => `${cause}, and no handshake from the peer has arrived`,
-    remedy: () => 'Give that node an address that this node can reach, with --iface, --public-ip or --public-ipv6.',
+    remedy: () =>
+      "Give that node an address that this node can reach: restart the peer's daemon with --iface, --public-ip or --public-ipv6.",
     setupRemedy: () => setPeerPublicIp('Give that node an address that this node can reach.'),
     log: pendingPeer,
   }),

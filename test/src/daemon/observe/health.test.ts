@@ -78,7 +78,7 @@ test('an unreadable host is a note and degraded; the node stays live and ready',
   node.backend.reported.conditions = [hostUnreadable('routes', "the kernel's routes", new Error('spawn ip EACCES'))]
   expect(health.check()).toMatchObject({ live: true, ready: true })
   expect(health.check().notes).toEqual([
-    'device and routes cannot be read, and changes by other processes are not repaired: spawn ip EACCES',
+    'the daemon cannot read its device and routes, so it cannot repair changes by other processes: spawn ip EACCES',
   ])
   expect(node.agent.state).toBe('degraded')
   node.backend.reported.conditions = []

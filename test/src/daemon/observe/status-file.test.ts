@@ -95,7 +95,7 @@ test('a pending subnet has no path and the reason, and its peer is counted', asy
       {
         subnet: '10.244.3.0/24',
         way: 'none',
-        why: 'the kernel refused its route or entry: No buffer space available',
+        why: 'the kernel refused the route or forwarding entry for the peer: No buffer space available',
         code: 'peer-refused-by-kernel',
         remedy: expect.stringContaining('tries again by itself'),
         steps: [{ text: expect.any(String) }],

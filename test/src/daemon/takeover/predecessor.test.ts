@@ -49,7 +49,7 @@ test('the protocol decides whether a successor is accepted, not its version or a
   await offered({ version: '7.0.0', protocol: PROTOCOL, flags: { '--later': 'on' } })
   const refusal = await offered({ version: '7.0.0', protocol: PROTOCOL + 1 }).catch((error: Error) => error)
   expect(refusal).toBeInstanceOf(RestartNeededError)
-  expect(String(refusal)).toContain(`version 7.0.0 has protocol ${PROTOCOL + 1}`)
+  expect(String(refusal)).toContain(`version 7.0.0 uses takeover protocol ${PROTOCOL + 1}`)
 })
 
 test('a successor that was given up on fails, also when its start has succeeded', async () => {

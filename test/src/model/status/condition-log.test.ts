@@ -42,7 +42,7 @@ test('another reason for a pending subnet is logged, and does not end the condit
   lines()
   conditions.replace([condition('peer-not-programmed', '10.244.2.0/24', { cause: 'no `ip`' })])
   expect(lines()).toEqual([
-    expect.stringMatching(/^warn peer-pending: cannot send to 10\.244\.2\.0\/24: cannot program/),
+    expect.stringMatching(/^warn peer-pending: cannot send to 10\.244\.2\.0\/24: cannot add the route/),
   ])
   conditions.replace([condition('route-conflict', '10.244.2.0/24', { route: 'a' })])
   expect(lines()).toEqual(['warn foreign-route: found a conflicting route to 10.244.2.0/24: a'])

@@ -50,7 +50,7 @@ test('of many subnets that are pending for one reason the number is given', () =
 test('the reason of a path has its text, its code and its remedy', () => {
   const route = '10.244.2.0/24 dev eth1 proto static'
   expect(reasonStatus(condition('route-conflict', '10.244.2.0/24', { route }))).toEqual({
-    why: `a conflicting route takes its packets: ${route}`,
+    why: `a conflicting route diverts traffic for the peer: ${route}`,
     code: 'route-conflict',
     remedy: remedyWithCommands(`ip route delete ${route}`),
   })

@@ -1,6 +1,6 @@
 // On a node of `init` or `join`, remedies name the commands of such a network, and no flag or line of etcdctl that harms.
 import { expect, test } from 'vitest'
-import { remedyText } from '../../../../src/base/remedy.ts'
+import { FIRST_HOST, remedyText, stepsOf } from '../../../../src/base/remedy.ts'
 import type { EtcdOptions } from '../../../../src/config/etcd-options.ts'
 import { failureOf } from '../../../../src/daemon/store/etcd/failure.ts'
 import { conditionStatuses } from '../../../../src/model/status/condition-status.ts'
@@ -36,10 +36,12 @@ test.each([
   expect(commandsOfSteps(failureOf(new Error(text), ENDPOINT, ETCD))).not.toContain(command)
 })
 
-test('conflicting leases are removed by remove-node only on such a node', () => {
+test('conflicting leases are removed on the first host only if init or join has made the node', () => {
   const conflict = [condition('own-lease-conflict', '10.244.1.0/24', { rival: '192.0.2.3' })]
-  expect(commandsOfSteps(conditionStatuses(conflict, 'joined').conditions[0])).toContain('flannelette remove-node NAME')
-  expect(conditionStatuses(conflict).conditions[0]?.remedy).toContain('delete it from the store')
+  const removal = { command: 'flannelette remove-node NAME', hasPlaceholder: true, text: expect.any(String) }
+  const stepsIn = (role?: 'joined') => stepsOf(conditionStatuses(conflict, role).conditions[0]?.remedy)
+  expect(stepsIn('joined')).toContainEqual({ ...removal, host: FIRST_HOST })
+  expect(stepsIn()).toContainEqual(removal)
 })
 
 test.each([

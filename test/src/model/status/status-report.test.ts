@@ -36,7 +36,7 @@ test('the texts of health and paths of an earlier version are shown unchanged', 
     'device: the device is gone',
     'the store is away',
     '10.244.2.0/24 (192.0.2.2) is pending: it is gone',
-    remedyMatching(/^leases conflict: a and b\. .*delete it from the store/),
+    remedyMatching(/^leases conflict: a and b\. .*delete that lease/),
     remedyMatching(/^sending to 192\.0\.2\.3 \(10\.244\.3\.0\/24\), .*`flannelette ping 192\.0\.2\.3`/),
   ])
   expect([report.ready, exitCodeOf(report)]).toEqual([false, 1])

@@ -83,8 +83,8 @@ describe('EC2', () => {
   })
 
   test.each([
-    [{ AWS_ENDPOINT_URL_EC2: 'ec2.test' }, 'AWS_ENDPOINT_URL_EC2 names no endpoint'],
-    [{ AWS_ENDPOINT_URL: 'https://user:made-up@ec2.test' }, 'AWS_ENDPOINT_URL names no endpoint'],
+    [{ AWS_ENDPOINT_URL_EC2: 'ec2.test' }, 'AWS_ENDPOINT_URL_EC2 is not a valid endpoint'],
+    [{ AWS_ENDPOINT_URL: 'https://user:made-up@ec2.test' }, 'AWS_ENDPOINT_URL is not a valid endpoint'],
     [{ AWS_SECRET_ACCESS_KEY: 'made-up' }, 'only one of the variables'],
   ])('refuses %j without repeating it', (environment, message) => {
     const open = () => onInstance(environment)

@@ -78,12 +78,12 @@ test('the conditions name the route, and count the others', () => {
   const subnet = '10.244.2.0/24'
   const text = '10.244.2.128/25 dev eth0 proto static'
   const messageFor = (...more: RouteInfo[]) => messageOf(partialConflicts(SUBNETS, found(first, ...more)).get(subnet)!)
-  const taken = `a conflicting route takes some of its packets: ${text}`
+  const taken = `a conflicting route diverts some traffic for the peer: ${text}`
   expect(messageFor()).toBe(taken)
   expect(messageFor(route('10.244.2.7'))).toBe(`${taken}, and 1 other`)
   expect(messageFor(route('10.244.2.7'), route('10.244.2.8'))).toBe(`${taken}, and 2 others`)
   const whole = wholeConflicts([{ subnet: first.dst, peerAddress: null }], found(first)).get(first.dst)!
-  expect(messageOf(whole)).toBe(`a conflicting route takes its packets: ${text}`)
+  expect(messageOf(whole)).toBe(`a conflicting route diverts traffic for the peer: ${text}`)
   expect(commandsOfSteps(remedyOf(whole))).toEqual([`ip route delete ${text}`])
 })
 

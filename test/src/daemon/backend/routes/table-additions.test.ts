@@ -219,7 +219,12 @@ test.each<[string, string, TableRoute[], RegExp, PolicyRule[]?]>([
     [{ dst: RANGE, dev: 'flannel.1' }],
     /has no gateway.*first address of a peer's subnet/,
   ],
-  ['route-not-followed', 'no-route', [via(RANGE, 2, { gateway: '10.244.2.2' })], /10.244.2.2 is not the VTEP address/],
+  [
+    'route-not-followed',
+    'no-route',
+    [via(RANGE, 2, { gateway: '10.244.2.2' })],
+    /10.244.2.2 is not the tunnel address/,
+  ],
   ['route-not-followed', 'no-route', [via('169.254.7.0/24', 2)], /no link-local.*--dataplane kernel/],
   [
     'route-single-path',
@@ -227,7 +232,7 @@ test.each<[string, string, TableRoute[], RegExp, PolicyRule[]?]>([
     [{ dst: RANGE, nexthops: [via(RANGE, 9), via(RANGE, 3), via(RANGE, 2)] }],
     /first of its gateways/,
   ],
-  ['route-nexthop-object', '192.0.2.2', [via(RANGE, 2, { nhid: 5 })], /nexthop object 5.*gateway into the route/],
+  ['route-nexthop-object', '192.0.2.2', [via(RANGE, 2, { nhid: 5 })], /nexthop object 5.*via GATEWAY/],
 ])('%s names the route and the cure; packets: %s', (code, result, routes, text, rules) => {
   const { conditions, to } = nodeWith(routes, rules)
   expect([conditions.map((one) => one.code), to(SERVER)]).toEqual([[code], result])

@@ -45,7 +45,7 @@ test.each([
   ['a CA that is broken', 'broken', 'cert', 'key', /^--etcd-cafile .*broken\.pem contains no certificate/],
   ['a CA that is text', 'text', 'cert', 'key', /^--etcd-cafile .*text\.pem contains no PEM/],
   ['a certificate that is broken', 'ca', 'broken', 'key', /^--etcd-certfile .*broken\.pem contains no certificate/],
-  ['a certificate as key', 'ca', 'cert', 'cert', /^--etcd-keyfile .*contains no private key without a passphrase/],
+  ['a certificate as key', 'ca', 'cert', 'cert', /^--etcd-keyfile .*contains no unencrypted private key/],
   ['a certificate that is a key', 'ca', 'key', 'key', /^--etcd-certfile .*contains no certificate/],
   ['a file that is missing', 'ca', 'cert', 'missing', /^--etcd-keyfile \/nope cannot be read: ENOENT/],
 ])('%s is wrong usage', (_, ca, cert, key, words) => {
@@ -80,7 +80,7 @@ test('a key with a passphrase is named', () => {
   const { ca, cert, key } = files().client
   const format = { type: 'pkcs8', format: 'pem', cipher: 'aes-128-cbc', passphrase: 'secret' } as const
   writeFileSync(key, createPrivateKey(textOf(key)).export(format))
-  expect(() => read(ca, cert, key)).toThrow(/contains no private key without a passphrase/)
+  expect(() => read(ca, cert, key)).toThrow(/contains no unencrypted private key/)
 })
 
 test('a file without an end is refused at the limit', () => {

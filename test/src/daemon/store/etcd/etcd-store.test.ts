@@ -184,7 +184,7 @@ describe('renew', () => {
     const lease = await acquire('10.3.6.0/24')
     etcd.delete(KEY)
     etcd.put(`${PREFIX}/subnets/10.3.6.0-24&fd00:1::-64`, 'rubbish')
-    await expect(store.renew(lease)).rejects.toThrow('its key contains something else')
+    await expect(store.renew(lease)).rejects.toThrow('contains something else')
   })
 })
 

@@ -151,7 +151,9 @@ describe('a silent stream', () => {
     put('10.244.2.0/24')
     await clock.advance(120_000)
     expect(subnets()).toEqual(['10.244.1.0/24', '10.244.2.0/24'])
-    expect(news.slice(length)).toMatchObject([{ outage: { message: 'etcd: no watch within 5 s' } }])
+    expect(news.slice(length)).toMatchObject([
+      { outage: { message: 'etcd: the watch of the leases did not start within 5 s' } },
+    ])
     etcd.mute = false
     await clock.advance(OPEN_LIMIT_MS + MAX_FLAP_BACKOFF_MS)
     expect(news.slice(length + 1)).toEqual([expect.not.objectContaining({ outage: expect.anything() })])
@@ -171,7 +173,7 @@ describe('a silent stream', () => {
     await clock.advance(OPEN_LIMIT_MS)
     expect(news.at(-1)).toMatchObject({
       type: 'disconnected',
-      error: { message: expect.stringContaining('no watch within 5 s') },
+      error: { message: expect.stringContaining('did not start within 5 s') },
     })
   })
 

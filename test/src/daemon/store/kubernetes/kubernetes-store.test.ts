@@ -279,7 +279,7 @@ describe('peers', () => {
 
   test.each([
     [{ 'public-ip': null }, /public-ip is missing/],
-    [{ 'public-ip': '\u001b[2J' }, /public-ip is not an address of its family: "\\x1b/],
+    [{ 'public-ip': '\u001b[2J' }, /public-ip is not an address of the right IP version: "\\x1b/],
     [{ 'backend-data': '{' }, /backend-data is not JSON/],
     [{ 'backend-data': `${'['.repeat(30_000)}${']'.repeat(30_000)}` }, /backend-data is not JSON/],
     [{ 'backend-data': `"${'x'.repeat(100_000)}"` }, /backend-data has more than 64 KiB/],
@@ -316,7 +316,7 @@ describe('the own Node', () => {
     }
     expect([cluster.patches.length, manager.report().unpublished?.message]).toEqual([
       2,
-      'another program has changed it again',
+      'another program keeps overwriting the lease of this node',
     ])
     await cluster.clock.advance(30_000)
     expect([cluster.annotationsOf('node1'), manager.report().unpublished, losses]).toEqual([

@@ -107,7 +107,7 @@ testCheck('host-view', [
     'a reason',
     unreadable(new Error('`ip -json route show` failed: x')),
     'warning',
-    /pid 4711\): device and routes cannot be read.*: `ip -json.* failed: x$/,
+    /pid 4711\): the daemon cannot read its device and routes.*: `ip -json.* failed: x$/,
   ],
 ])
 

@@ -117,7 +117,7 @@ testCheck('peer-routes', [
     'a conflicting route takes a part',
     withPath('tunnel', condition('route-conflict-partial', SUBNET, { route: '10.244.2.128/25 dev br-1', others: 0 })),
     'warning',
-    '10.244.2.0/24 (192.0.2.2): a conflicting route takes some of its packets',
+    '10.244.2.0/24 (192.0.2.2): a conflicting route diverts some traffic for the peer',
   ],
   [
     'an extension’s command that fails',
@@ -142,7 +142,7 @@ test('of many routes that take parts of a subnet one is named, the others are co
   const reason = condition('route-conflict-partial', SUBNET, { route: '10.244.2.128/25 dev br-1', others: 300 })
   const [found] = findingsOf('peer-routes', withPath('tunnel', reason))
   expect(found?.message).toBe(
-    '10.244.2.0/24 (192.0.2.2): a conflicting route takes some of its packets: 10.244.2.128/25 dev br-1, and 300 others',
+    '10.244.2.0/24 (192.0.2.2): a conflicting route diverts some traffic for the peer: 10.244.2.128/25 dev br-1, and 300 others',
   )
   expect(commandsOfSteps(found)).toContain('ip route delete 10.244.2.128/25 dev br-1')
   expect(commandsOfSteps(found)).toContain('ip route show root 10.244.2.0/24')

@@ -112,10 +112,10 @@ describe('without a tunnel', () => {
   })
 
   test.each([
-    ['conflicts', CONFLICT, /a conflicting route takes its packets/, /ip route delete 10\.244\.2\.0\/24/],
+    ['conflicts', CONFLICT, /a conflicting route diverts traffic for the peer/, /ip route delete 10\.244\.2\.0\/24/],
     ['has no neighbour', noNeighbour(SUBNET, HOST), /not on the link/, /ip route get 192\.0\.2\.2/],
     ['cannot start', UNDERLAY_GONE, /is pending: eth0 is down or has lost its address/, /ip address show/],
-    ['is refused', refused(SUBNET, 'No buffer space'), /route or entry: No buffer space/, /tries again by itself/],
+    ['is refused', refused(SUBNET, 'No buffer space'), /for the peer: No buffer space/, /tries again by itself/],
   ])('a route that %s is reported with its remedy, and not probed', async (_what, reason, text, next) => {
     const { steps, verdicts } = await ping({ way: 'none', reason })
     expect(verdicts.slice(2)).toEqual(['route bad', 'sizes skipped', 'pod-side skipped'])
@@ -219,7 +219,9 @@ describe('IPv6 beside IPv4, both without a tunnel', () => {
     const situation = { ipv6Host: null, ipv6Reason: refused(IPV6.subnet, 'no more memory') }
     const { verdicts, steps } = await ping({ ...situation, ipv6Way: 'none' }, DUAL)
     expect(verdicts).toEqual([...IPV4_GOOD, 'route-ipv6 bad'])
-    expect(steps.at(-1)?.text).toBe('fd00:0:0:2::/64 is pending: the kernel refused its route or entry: no more memory')
+    expect(steps.at(-1)?.text).toBe(
+      'fd00:0:0:2::/64 is pending: the kernel refused the route or forwarding entry for the peer: no more memory',
+    )
     expect((await ping({ ...situation, ipv6Way: 'direct' }, DUAL)).verdicts).toEqual(IPV4_GOOD)
   })
 

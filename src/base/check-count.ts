@@ -5,5 +5,5 @@ import { usageError } from './errors.ts'
 export function checkCount(option: string, value: number, min: number, max: number): void {
   if (Number.isInteger(value) && value >= min && value <= max) return
   const problem = Number.isInteger(value) ? 'is out of range' : 'is not a whole number'
-  throw usageError(`${option} ${value} ${problem}`, `Use ${min} to ${max}.`)
+  throw usageError(`${option} ${value} ${problem}`, `Use a number from ${min} to ${max}.`)
 }

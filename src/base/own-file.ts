@@ -12,6 +12,7 @@ import {
   type Stats,
   writeFileSync,
 } from 'node:fs'
+import { getSystemErrorMap } from 'node:util'
 import { FlanneletteError } from './errors.ts'
 import { type InputKind, InputTooLargeError } from './input-limits.ts'
 import { orNull } from './or-null.ts'
@@ -41,14 +42,20 @@ export class ForeignFileError extends FlanneletteError {
   readonly why: string
 
   constructor(path: string, found: FileKind, own: FileKind) {
-    super('file-foreign', `${path} is a ${found}, not a ${own}`, { remedy: 'Remove it if no program needs it.' })
+    const remedy = `Remove the ${found} if no program needs it.`
+    super('file-foreign', `${path} is a ${found}, not a ${own}`, { remedy })
     this.why = `it is a ${found}, not a ${own}`
   }
 }
 
 /** Returns why an operation on a file failed, for a message that has the path already. */
 export function fileProblem(error: unknown): string {
-  return error instanceof ForeignFileError || error instanceof InputTooLargeError ? error.why : (error as Error).message
+  if (error instanceof ForeignFileError || error instanceof InputTooLargeError) return error.why
+  const { errno = 0, message, path, syscall } = error as NodeJS.ErrnoException
+  const [code, description] = getSystemErrorMap().get(errno) ?? []
+  if (code === undefined) return message
+  // The directory may be a parent of the path in the caller's message.
+  return `${syscall === 'mkdir' ? `cannot create the directory ${path}: ` : ''}${description} (${code})`
 }
 
 export function isForeignFile(path: string, own: FileKind = 'regular file'): boolean {

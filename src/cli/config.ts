@@ -2,6 +2,7 @@
 
 import { EXIT, FlanneletteError, usageError } from '../base/errors.ts'
 import { orNull } from '../base/or-null.ts'
+import { fileProblem } from '../base/own-file.ts'
 import { steps } from '../base/remedy.ts'
 import { table } from '../base/table.ts'
 import { type Terminal, terminalOf } from '../base/terminal.ts'
@@ -120,7 +121,7 @@ function readBytes(file: string): Buffer {
     return file === '-' ? readDescriptor(0, 'standard input', 'networkConfig') : readFileBytes(file, 'networkConfig')
   } catch (cause) {
     if (cause instanceof FlanneletteError) throw cause
-    throw new FlanneletteError('usage', `${file} cannot be read: ${(cause as Error).message}`, { cause })
+    throw new FlanneletteError('usage', `${file} cannot be read: ${fileProblem(cause)}`, { cause })
   }
 }
 

@@ -57,7 +57,7 @@ export function dockerOptsCommand(): CliCommand {
 
 async function writeDockerOptions({ f, d, i, c, m, k }: Flags): Promise<void> {
   if (!/^[A-Za-z_]\w*$/.test(k)) {
-    throw usageError(`-k ${k} is not a variable name`, 'Give a name such as DOCKER_OPTS.')
+    throw usageError(`-k "${k}" is not a valid name for a shell variable`, 'Give a name such as DOCKER_OPTS.')
   }
   const subnetFile = read(f)
   const both = i === undefined && c === undefined
@@ -117,7 +117,11 @@ async function refuseRouteElsewhere(subnet: string | null): Promise<void> {
   const routes = await showJson<RouteInfo>('ip', ['-4', 'route', 'show'])
   const route = routes.find(({ dst, gateway }) => dst === subnet && gateway !== undefined)
   if (route === undefined) return
-  throw new FlanneletteError('network-overlap', `there is already a route to ${subnet} via ${route.gateway}`, {
-    remedy: step('Remove that route.', sh`ip route delete ${subnet} via ${route.gateway!}`),
+  const message = `there is already a route to ${subnet} via ${route.gateway}, but that subnet belongs to this node`
+  throw new FlanneletteError('network-overlap', message, {
+    remedy: step(
+      'Remove the route, so that this node can reach its own containers.',
+      sh`ip route delete ${subnet} via ${route.gateway!}`,
+    ),
   })
 }

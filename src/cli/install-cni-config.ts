@@ -54,7 +54,7 @@ async function choose(source: string, path: string, { binDir, stateDir }: Flags)
   if ('list' in wanted) return { list: wanted.list, problem: null }
   const problem = `${source} is not a usable CNI config: ${wanted.problem}`
   if ('list' in installed && !(await isLocked(join(stateDir, 'lock')))) return { list: installed.list, problem }
-  throw usageError(problem, 'Correct the config.')
+  throw usageError(problem, `Correct ${source}, then run the command again.`)
 }
 
 function read(path: string): Checked {

@@ -12,7 +12,8 @@ import { readDaemonRows } from '../web/server/daemon-rows.ts'
 export async function daemonTableText(status: DaemonStatus, location: StatusLocation): Promise<string> {
   if (status.dataplane !== 'userspace' && status.wireguard === undefined) {
     const remedy = step("List the kernel's entries instead.", sh`ip route; ip neigh; bridge fdb`)
-    throw usageError(`the daemon holds no forwarding table (dataplane ${status.dataplane})`, remedy)
+    const message = `the daemon holds no forwarding table, because it does not forward packets itself (dataplane ${status.dataplane})`
+    throw usageError(message, remedy)
   }
   const apiSocket = location.apiSocket ?? apiSocketOf(status.pid, location.stateDirectory)
   const { routes, neighbours, fdb } = await readDaemonRows(status, apiSocket)

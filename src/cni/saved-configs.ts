@@ -5,7 +5,7 @@ import { dirname, normalize } from 'node:path'
 import { isDirectory, makeDirectory } from '../base/directories.ts'
 import { type JsonObject, parseJsonObject } from '../base/json-object.ts'
 import { orNull } from '../base/or-null.ts'
-import { openOwnFile, readOwnFile, removeOwnFile } from '../base/own-file.ts'
+import { fileProblem, openOwnFile, readOwnFile, removeOwnFile } from '../base/own-file.ts'
 import { formatDelegateConfig } from './delegate-config.ts'
 import { type Attachment, CNI_CODE, CniError } from './protocol.ts'
 
@@ -34,7 +34,7 @@ export class SavedConfigs {
     } catch (error) {
       throw new CniError(
         CNI_CODE.ioFailure,
-        `cannot write ${path}: ${(error as Error).message}`,
+        `cannot write ${path}: ${fileProblem(error)}`,
         'Check the disk, or set "dataDir".',
       )
     }

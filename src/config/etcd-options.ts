@@ -41,7 +41,7 @@ export function etcdOptions(values: FlagValues): EtcdOptions {
   if ((keyFile === null) !== (certFile === null)) {
     const present = keyFile === null ? 'etcd-certfile' : 'etcd-keyfile'
     const missing = keyFile === null ? 'etcd-keyfile' : 'etcd-certfile'
-    throw usageError(`${values.source(present)} without --${missing}`, 'Set both flags, or neither.')
+    throw usageError(`${values.source(present)} is set without --${missing}`, 'Set both flags, or neither.')
   }
   return {
     endpoints,
@@ -64,8 +64,8 @@ export function parseEndpoints(text: string, source = '--etcd-endpoints', scheme
     // The text before the @ is not printed: it may be a password, with commas in it.
     const shown = text.slice(text.lastIndexOf('@') + 1)
     throw usageError(
-      `${source}: …@${shown} contains a user`,
-      'Remove the user from the URL, and set --etcd-username and --etcd-password instead.',
+      `${source}: …@${shown} contains a user name`,
+      'Remove the user name and password from the URL, and set --etcd-username and --etcd-password instead.',
     )
   }
   const endpoints = text

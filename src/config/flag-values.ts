@@ -125,7 +125,7 @@ function check(flag: Flag, { text, asWritten }: GivenValue): void {
     throw usageError(`${asWritten} is neither true nor false`, `Use true or false${acceptsAuto ? ', or auto' : ''}.`)
   }
   if (choices !== undefined && !choices.includes(text)) {
-    throw usageError(`${asWritten} is not a choice`, `Choose one of ${choices.join(', ')}.`)
+    throw usageError(`${asWritten} is not a valid choice`, `Choose one of ${choices.join(', ')}.`)
   }
   if (range === undefined) return
   const [least, most] = range

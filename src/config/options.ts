@@ -215,7 +215,7 @@ function operatorSettings(values: FlagValues): UserspaceSettings {
   if (realtime && busyPollUs > 0) {
     const both = `${values.source('busy-poll')} contradicts ${values.last('worker-priority')?.asWritten}`
     throw usageError(
-      `${both}: a real-time worker that polls keeps its CPU from the pods`,
+      `${both}: a real-time worker that polls would leave the pods no time on its CPU`,
       'Remove one of the two flags.',
     )
   }
@@ -311,7 +311,10 @@ function hostIpv6({ text }: GivenValue): bigint | null {
 }
 
 function refuseHost({ asWritten }: GivenValue, family = ''): never {
-  throw usageError(`${asWritten} is not the ${family}address of a host`, 'Use a unicast address, or remove the flag.')
+  throw usageError(
+    `${asWritten} is not the ${family}address of a host`,
+    `Use a unicast ${family}address, or remove the flag.`,
+  )
 }
 
 /**
@@ -324,7 +327,7 @@ function parsePattern({ text, asWritten }: GivenValue): RegExp {
     return new RegExp(pattern!, flags)
   } catch (cause) {
     const why = (cause as Error).message.replace(/^Invalid regular expression: /, '')
-    throw new FlanneletteError('usage', `${asWritten} is not a pattern: ${why}`, {
+    throw new FlanneletteError('usage', `${asWritten} is not a valid regular expression: ${why}`, {
       remedy: 'Correct the regular expression.',
       cause,
     })
@@ -369,12 +372,12 @@ function refuseWorkersOf(driver: WorkerDriver, workers: number): void {
  */
 function refuseOuterDf(dataplane: DataplaneKind, driver: WorkerDriver): void {
   if (dataplane !== 'userspace') {
-    const message = `--outer-df set cannot be used with --dataplane ${dataplane}: the kernel would not inform pods`
+    const message = `--outer-df set cannot be used with --dataplane ${dataplane}: the kernel would not tell pods that a packet is too large`
     throw usageError(message, 'Remove --outer-df, or use --dataplane userspace.')
   }
   if (driver === 'offload' || driver === 'plain') return
   throw usageError(
-    `--driver ${driver} cannot set DF on tunnel packets`,
+    `--driver ${driver} cannot set the Don't Fragment (DF) bit on tunnel packets`,
     'Remove --outer-df, or use --driver offload or plain.',
   )
 }

@@ -198,7 +198,7 @@ function checkOptions(options: LabOptions): void {
   }
   if (family !== 'ipv4' && ipv6) {
     throw usageError(
-      `--family ${family} has tunnels over IPv6, and --ipv6 carries IPv6 over IPv4`,
+      `--family ${family} runs the tunnels over IPv6, but --ipv6 carries the pods' IPv6 in tunnels over IPv4`,
       'Use only one of the two flags.',
     )
   }
@@ -212,20 +212,23 @@ function checkOptions(options: LabOptions): void {
     throw usageError(`--kernel and --auto both name ${both}`, `List ${both} in only one of the two flags.`)
   if (!udpChecksum && kernel.length + auto.length === 0) {
     throw usageError(
-      '--udp-checksum off applies only to hosts with the kernel dataplane',
+      "--udp-checksum off applies only to hosts that use the kernel's VXLAN device",
       'List a host in --kernel or --auto, or leave out --udp-checksum.',
     )
   }
   checkRoutes(options)
   if (direct && hosts !== 2)
-    throw usageError('--direct joins exactly two hosts', 'Add --hosts 2, or leave out --direct.')
+    throw usageError(
+      `--direct joins exactly two hosts, but this lab would have ${hosts}`,
+      'Add --hosts 2, or leave out --direct.',
+    )
 }
 
 function checkBackend(options: LabOptions): void {
   const { backend, family } = options
   if (options.routed.length > 0 && LAB_BACKEND_ROWS[backend].carrier === 'routes') {
     throw usageError(
-      `--backend ${backend} needs all hosts on one link, because the router of --routed has no route to pods`,
+      `--backend ${backend} needs all hosts on one link, but --routed puts hosts behind a router that has no route to pods`,
       'Use --backend vxlan --direct-routing, which tunnels only the traffic that crosses the router.',
     )
   }
@@ -248,7 +251,10 @@ function checkRoutes({ direct, routed, family }: LabOptions): void {
   if (routed.length === 0) return
   if (direct) throw usageError('--direct cannot be combined with --routed', 'Use only one of the two flags.')
   if (family === 'ipv4') return
-  throw usageError(`the router of --routed carries IPv4 only, not --family ${family}`, 'Use only one of the two flags.')
+  throw usageError(
+    `--routed cannot be combined with --family ${family}, because the lab's router carries IPv4 only`,
+    'Use only one of the two flags.',
+  )
 }
 
 function checkHosts(option: string, names: readonly string[], hosts: number): void {

@@ -48,7 +48,10 @@ export function namespaceRefusal(stderr: string, read: ReadProc = systemFileText
   if (read('/proc/self/uid_map') === '') {
     return userRefusal('this kernel has no user namespaces', 'Boot a kernel with CONFIG_USER_NS.')
   }
-  return userRefusal(said, 'Allow user namespaces. A chroot or a security module may forbid them.')
+  return userRefusal(
+    said,
+    'Allow user namespaces. A chroot or a security module, such as SELinux or AppArmor, may forbid them.',
+  )
 }
 
 /** @throws FlanneletteError `usage` if TMPDIR makes the path of a socket of the lab's daemons too long */

@@ -255,7 +255,7 @@ test('config check prints mistakes as compilers do, and ends with 2', async () =
   const good = await runMain('config', 'check', file, '-o', 'json')
   expect([good.code, JSON.parse(good.out)]).toMatchObject([0, { version: 1, file, valid: true, findings: [] }])
   expect((await runMain('config', 'check', file)).out).toMatch(/^capacity +255 nodes, 253 pods each$/m)
-  expect((await runMain('config', 'check', `${file}.none`)).err).toMatch(/^flannelette: .*cannot be read: ENOENT/)
+  expect((await runMain('config', 'check', `${file}.none`)).err).toMatch(/^flannelette: .*cannot be read: no such file/)
 })
 
 test.each([

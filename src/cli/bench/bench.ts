@@ -2,6 +2,7 @@
 import { Option } from 'commander'
 import { usageError } from '../../base/errors.ts'
 import { InputTooLargeError } from '../../base/input-limits.ts'
+import { fileProblem } from '../../base/own-file.ts'
 import { readTextFile } from '../../base/text-input.ts'
 import { JsonProblem, parsePlainJson } from '../../config/json-document.ts'
 import { CONTESTANTS } from '../../lab/bench/contestants.ts'
@@ -148,7 +149,7 @@ function benchCompareCommand(output: Writers): CliCommand {
 }
 
 function readResult(path: string): BenchResult {
-  const remedy = 'Give a JSON result file that the bench command has saved.'
+  const remedy = 'Give a JSON file that `flannelette bench --save` has written.'
   try {
     const result = parsePlainJson(readTextFile(path, 'benchResult')) as BenchResult
     resultSections(result) // fails if a part is missing
@@ -157,7 +158,7 @@ function readResult(path: string): BenchResult {
     if (error instanceof InputTooLargeError) throw error
     if (error instanceof JsonProblem) throw usageError(`${path} is not JSON: ${error.message}`, remedy)
     const { code } = error as NodeJS.ErrnoException
-    if (code !== undefined) throw usageError(`cannot read ${path}: ${code}`, remedy)
+    if (code !== undefined) throw usageError(`cannot read ${path}: ${fileProblem(error)}`, remedy)
   }
-  throw usageError(`${path} is not a result of version 1`, remedy)
+  throw usageError(`${path} is not a result of a benchmark in format version 1`, remedy)
 }

@@ -44,7 +44,7 @@ export function benchServeCommand(output: Writers): CliCommand {
       if (flags.tunnels) return serveTunnels(at ?? { port: CONTROL_PORT }, output)
       if (at === undefined) {
         throw usageError(
-          'bench serve needs an address or --tunnels',
+          '`flannelette bench serve` needs an address or --tunnels',
           step('See the examples in the help.', sh`flannelette bench serve --help`),
         )
       }

@@ -9,6 +9,7 @@ import type { Layer } from '../../../dataplane/index.ts'
 import { checkCount } from '../../base/check-count.ts'
 import { EXIT, usageError } from '../../base/errors.ts'
 import { limitOldSpaceGrowth } from '../../base/heap-limits.ts'
+import { fileProblem } from '../../base/own-file.ts'
 import { remedyText, steps } from '../../base/remedy.ts'
 import { markColumn, terminalOf } from '../../base/terminal.ts'
 import { pluralize, sanitize } from '../../base/text.ts'
@@ -225,7 +226,7 @@ function inputOf(words: readonly string[], notify: (text: string) => void): Inpu
   if (!isFile) return { name: 'the command line', chunks: [Buffer.from(words.join(' '))] }
   if (words.length > 1)
     throw usageError(
-      'explain reads one file',
+      `\`flannelette explain\` reads one file, but got ${words.length} arguments`,
       'If the other arguments are a filter, pass it with --inner. To read several files, first merge them with mergecap.',
     )
   if (path !== '-') return { name: path, chunks: chunksOfFile(path) }
@@ -253,9 +254,6 @@ async function* chunksOfFile(path: string): AsyncGenerator<Uint8Array> {
   try {
     yield* createReadStream(path, { highWaterMark: CHUNK_BYTES })
   } catch (error) {
-    throw usageError(
-      `cannot read ${sanitize(path)}: ${(error as Error).message}`,
-      'Check the path and its permissions.',
-    )
+    throw usageError(`cannot read ${sanitize(path)}: ${fileProblem(error)}`, 'Check the path and its permissions.')
   }
 }

@@ -9,6 +9,7 @@ import type { Writable } from 'node:stream'
 import { finished } from 'node:stream/promises'
 import { makeDirectory } from '../../base/directories.ts'
 import { FlanneletteError } from '../../base/errors.ts'
+import { fileProblem } from '../../base/own-file.ts'
 import { withOwnProgram } from '../../base/own-program.ts'
 import { type Remedy, sh, step } from '../../base/remedy.ts'
 import { shellCommand } from '../../base/shell-command.ts'
@@ -104,6 +105,6 @@ function writeFile(path: string, text: string, mode: number): string {
 }
 
 export function captureWriteError(path: string, cause: unknown, remedy: Remedy): FlanneletteError {
-  const message = `cannot write ${path}: ${(cause as Error).message}`
+  const message = `cannot write ${path}: ${fileProblem(cause)}`
   return new FlanneletteError('capture-unwritable', message, { remedy, cause })
 }

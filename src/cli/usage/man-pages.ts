@@ -4,6 +4,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { makeDirectory } from '../../base/directories.ts'
 import { usageError } from '../../base/errors.ts'
+import { fileProblem } from '../../base/own-file.ts'
 import { packageVersion } from '../../base/version.ts'
 import { shellLines } from '../../base/wrap.ts'
 import { CliCommand } from './command.ts'
@@ -26,7 +27,7 @@ export function manPagesCommand(): CliCommand {
         for (const command of self.parent!.tree)
           writeFileSync(join(directory, `${nameOf(command)}.1`), manPage(command, date))
       } catch (error) {
-        throw usageError(`${directory} cannot be written: ${(error as Error).message}`, 'Choose another directory.')
+        throw usageError(`${directory} cannot be written: ${fileProblem(error)}`, 'Choose another directory.')
       }
     })
 }

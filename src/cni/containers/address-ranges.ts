@@ -24,8 +24,10 @@ const MIN_HOST_BITS = 4
 export function needsFixedRange(subnets: readonly string[], stateDirectory: string, isRequested: boolean): boolean {
   if (hasRoomForFixedRange(subnets)) return isRequested || existsSync(recordFile(stateDirectory))
   if (!isRequested) return false
-  throw new FlanneletteError('config-invalid', `${subnets.join(', ')} is too small for a range of fixed addresses`, {
-    remedy: 'Omit --fixed-range and give every container a fixed address, or give each node at least a /27.',
+  const message = `this node's subnet (${subnets.join(', ')}) is too small for a range of fixed addresses`
+  throw new FlanneletteError('config-invalid', message, {
+    remedy:
+      'Omit --fixed-range and give every container a fixed address, or give each node at least a /27 (SubnetLen in the network config).',
   })
 }
 

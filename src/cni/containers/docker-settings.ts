@@ -52,7 +52,7 @@ function familyOptions(families: readonly IpFamily[], majorVersion: number): str
   if (!families.includes('ipv6')) return []
   if (families.includes('ipv4')) return ['--ipv6']
   if (majorVersion >= FIRST_VERSION_WITHOUT_IPV4) return ['--ipv6', '--ipv4=false']
-  const message = `this node has only an IPv6 subnet, and each network of Docker ${majorVersion} needs IPv4`
+  const message = `this node has only an IPv6 subnet, but Docker ${majorVersion} cannot create a network without IPv4`
   const remedy = `Use Docker ${FIRST_VERSION_WITHOUT_IPV4} or later, or Podman.`
   throw new FlanneletteError('config-invalid', message, { remedy })
 }

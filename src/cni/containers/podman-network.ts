@@ -95,7 +95,7 @@ async function checkRules(rules: string): Promise<void> {
   const failure = programFailure(argv, result)
   if (!(failure instanceof KernelRefusal)) throw failure
   const options = [...KERNEL_FEATURES.nftables.options, 'CONFIG_NFT_NAT'].join(', ')
-  const message = `podman-network needs nf_tables with NAT, which this kernel lacks (${failure.message})`
+  const message = `\`flannelette podman-network\` needs nf_tables with NAT, which this kernel lacks (${failure.message})`
   const remedy = steps(
     step('Use Docker, whose network does not need nf_tables.', sh`flannelette docker-network`),
     `Or boot a kernel with ${options}.`,

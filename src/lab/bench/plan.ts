@@ -83,7 +83,7 @@ export function selectMeasures(wanted: WantedMeasures, hasLabs: boolean, warn: W
   const unfit = wanted.find((name) => !fitsPath(name))
   if (unfit !== undefined)
     throw usageError(
-      `${unfit} is measured in labs only`,
+      `the measure "${unfit}" runs only in a lab on one machine`,
       `Remove ${unfit} from --measure when you measure between two machines.`,
     )
   const { runnable, error } = checkPrograms(wanted)
@@ -109,7 +109,11 @@ export function planBench(selection: BenchSelection, warn: Warn = () => {}): Ben
   const isStandard = isStandardSet(selection)
   const selected = selectMeasures(isStandard ? 'all' : (measure ?? ['tcp']), true, warn)
   const twice = Object.keys(build).find((name) => Object.hasOwn(variant ?? {}, name))
-  if (twice !== undefined) throw usageError(`--variant and --build both name ${twice}`, 'Give them different names.')
+  if (twice !== undefined)
+    throw usageError(
+      `--variant and --build both use the name "${twice}"`,
+      'Give the variant and the build different names.',
+    )
   const added: Record<string, Contestant> = { ...variant, ...build }
   for (const overlay of peer) added[overlay.name] = { about: overlay.name, backend: 'host-gw', overlay }
   const known: Record<string, Contestant> = { ...CONTESTANTS, 'two-workers': TWO_WORKERS, ...added }
@@ -135,7 +139,10 @@ export function planBench(selection: BenchSelection, warn: Warn = () => {}): Ben
       .filter(({ measures }) => measures.length > 0)
   const plan = new Map(settings.map((setting) => [settingName(setting), entriesOf(setting)]))
   if ([...plan.values()].flat().length > 0) return plan
-  throw usageError('the backends udp and ipip and the peers are measured over IPv4 only', 'Leave out --family.')
+  throw usageError(
+    'the backends "udp" and "ipip", and the overlays chosen with --peer, are measured over IPv4 only',
+    'Leave out --family.',
+  )
 }
 
 /** Over IPv6 there are no peers and fewer backends, and `rtt` replaces sockperf, which lacks IPv6 in Debian. */

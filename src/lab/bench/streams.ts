@@ -2,6 +2,7 @@
 
 import { setTimeout as pause } from 'node:timers/promises'
 import { FlanneletteError } from '../../base/errors.ts'
+import { sh, step, steps } from '../../base/remedy.ts'
 import { parseReport, summarize } from '../iperf.ts'
 import { LOAD_PORTS, type ResponderKind, withServer } from '../responders.ts'
 import type { RoundFigures } from './result.ts'
@@ -25,9 +26,12 @@ export function streams(path: TestPath, seconds: number, clients: Clients) {
     const output = await runClient(path, seconds, [...argv, ...pathFlags(path), ...words])
     const summary = summarize(parseReport(output) ?? {}, false)
     if (summary.bytes > 0) return summary
-    throw new FlanneletteError('host-command', `the TCP stream to ${path.address} connected, but carried no data`, {
-      remedy: 'Check whether the path drops large packets or fragments.',
-    })
+    const message = `the benchmark's TCP stream (iperf3) to ${path.address} connected, but carried no data`
+    const remedy = steps(
+      'The path may drop large packets or fragments. Check that no firewall on the path blocks ICMP or IP fragments.',
+      path.namespace === undefined && step('Find the MTU of the path.', sh`tracepath -n ${path.address}`),
+    )
+    throw new FlanneletteError('host-command', message, { remedy })
   }
   return responding(path, servers, async () => {
     const { outcome, ...cost } = await withCost(path, () => Promise.all(clients.map(transfer)))

@@ -28,10 +28,7 @@ export function withManualRoute(vpc: Vpc, selection: RouteSelection, target: str
   const { destination, tables, others } = select(vpc, selection)
   const targets = [...vpc.instances.map(({ host }) => host), GATEWAY_TARGET, DELETED_TARGET]
   if (!targets.includes(target)) {
-    throw usageError(
-      `a route cannot lead to "${target}"`,
-      `Give the name of a host, "${GATEWAY_TARGET}" or "${DELETED_TARGET}" as the target.`,
-    )
+    throw usageError(`"${target}" is not a valid target for a route`, `Choose one of these: ${targets.join(', ')}.`)
   }
   const full = tables.find((table) => others.filter((route) => route.table === table).length >= MAX_VPC_ROUTES)
   if (full !== undefined)
@@ -55,7 +52,10 @@ function select(vpc: Vpc, { destination: text, table }: RouteSelection) {
   if (prefix === null)
     throw usageError(`"${text}" is not an IPv4 subnet`, 'Use CIDR notation, for example 10.244.2.0/24.')
   if (isInsideVpc(prefix)) {
-    throw usageError(`${text} lies in the cloud's own network ${VPC_RANGE}`, 'Give a pod subnet instead.')
+    throw usageError(
+      `${text} lies in the cloud's own network ${VPC_RANGE}`,
+      'Give a pod subnet instead, for example 10.244.2.0/24.',
+    )
   }
   const all = vpcTables(vpc)
   if (table !== undefined && !all.includes(table)) {

@@ -100,7 +100,7 @@ function requireCloud({ kind }: Fault, { options }: FaultTarget): CloudType {
   const { cloud } = LAB_BACKEND_ROWS[options.backend]
   if (cloud !== null) return cloud
   throw usageError(
-    `${kind} needs a cloud, and this lab has none`,
+    `the fault "${kind}" needs a cloud, and this lab has none`,
     'Start a lab with --backend aws-vpc or --backend gce.',
   )
 }

@@ -46,7 +46,7 @@ export const HOST_FAULTS: FaultRows<'firewall' | 'rp-filter' | 'spoof' | 'crash'
       const hasTunnels = LAB_BACKEND_ROWS[backend].tunnelMatch !== null && !directRouting
       if (hasTunnels && family !== 'ipv6' && neighboursOf(lab, host).length > 0) return
       const remedy = 'Start a lab that uses none of --backend, --direct-routing, --routed and --family ipv6.'
-      throw usageError(`rp-filter needs an IPv4 tunnel between ${host} and a host on its link`, remedy)
+      throw usageError(`the fault "rp-filter" needs an IPv4 tunnel between ${host} and a host on its link`, remedy)
     },
     inject: ({ host }, lab) => filterReversePath(lab, host),
     heal: ({ host }, lab) => restoreReversePath(lab, host),

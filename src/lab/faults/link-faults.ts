@@ -88,7 +88,10 @@ export const LINK_FAULTS: FaultRows<'loss' | 'duplicate' | 'delay' | 'jitter' | 
     parse: ([text = '']) => {
       const percent = parsePercent(text)
       if (percent < 100) return { kind: 'reorder', percent }
-      throw usageError('with 100 % no packet is left to overtake', 'Use a smaller percentage, such as 25.')
+      throw usageError(
+        'the fault "reorder" needs less than 100 %, because some packets must stay behind for the others to overtake',
+        'Use a smaller percentage, such as 25.',
+      )
     },
     describe: ({ percent }) => `${percent} % reordering`,
     shape: ({ percent }) => ({ reorderPercent: percent }),
@@ -168,7 +171,10 @@ function chance(percent: number): string {
 export function parsePercent(text: string, ofWhat = 'packets'): number {
   const percent = Number(/^(\d+(?:\.\d+)?)%?$/.exec(text)?.[1])
   if (percent > 0 && percent * PARTS_PER_PERCENT < 1) {
-    throw usageError(`${text} is too small a percentage for nft`, `Use ${1 / PARTS_PER_PERCENT} % or more.`)
+    throw usageError(
+      `${text} is too small a percentage for the lab's nftables rules`,
+      `Use ${1 / PARTS_PER_PERCENT} % or more.`,
+    )
   }
   if (percent > 0 && percent <= 100) return percent
   throw usageError(

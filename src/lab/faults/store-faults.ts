@@ -115,7 +115,7 @@ function requireVxlan({ kind }: Fault, { options }: FaultTarget): void {
   const hasTunnels = !options.directRouting || options.routed.length > 0
   if (hasTunnels && LAB_BACKEND_ROWS[options.backend].nextHop === 'vtep-mac') return
   throw usageError(
-    `${kind} needs VXLAN tunnels, and this lab uses none`,
+    `the fault "${kind}" needs VXLAN tunnels, and this lab uses none`,
     'Start a lab that uses neither --backend nor --direct-routing.',
   )
 }
@@ -123,7 +123,7 @@ function requireVxlan({ kind }: Fault, { options }: FaultTarget): void {
 function refuseInCloud({ kind }: Fault, { options }: FaultTarget): void {
   if (LAB_BACKEND_ROWS[options.backend].cloud === null) return
   throw usageError(
-    `${kind} needs hosts that forward by leases, and in this lab the cloud's routes decide`,
+    `the fault "${kind}" changes leases, but in this lab the cloud's routes decide where packets go`,
     step("Change the cloud's routes instead. The help shows how.", sh`flannelette lab route --help`),
   )
 }

@@ -46,15 +46,18 @@ export function checkFault(lab: FaultTarget, fault: Fault, active: readonly Faul
   for (const name of hosts) lab.host(name)
   if (lab.options.etcd && affectsStore(fault)) {
     throw usageError(
-      `${fault.kind} changes the directory of leases, and this lab has etcd`,
+      `the fault "${fault.kind}" changes lease files, but this lab has etcd instead`,
       'Change the keys with etcdctl on a host of the lab, or start a lab without --etcd.',
     )
   }
   rowOf(fault).check?.(fault, lab)
   const rival = active.filter(affectsStore).find((other) => hosts.length === 0 || isOnHost(other, hosts[0]!))
   if (!affectsStore(fault) || rival === undefined) return
-  const remedy = step('Remove that fault first.', sh`flannelette lab heal ${rival.kind}`)
-  throw usageError(`${fault.kind} cannot be combined with "${describeFault(rival)}"`, remedy)
+  const remedy = step('Remove the active fault first.', sh`flannelette lab heal ${rival.kind}`)
+  throw usageError(
+    `the fault "${fault.kind}" cannot be combined with the active fault "${describeFault(rival)}"`,
+    remedy,
+  )
 }
 
 function isOnHost(fault: Fault, host: string): boolean {

@@ -19,7 +19,7 @@ export interface RunningTunnel {
 /** The example reads leases from files, and speaks VXLAN over IPv4 with flannel's defaults. @throws FlanneletteError */
 export function checkTunnelLab({ backend, backendKeys, directRouting, etcd, family }: LabOptions): void {
   const refuse = (flag: string): never => {
-    throw usageError(`the tunnel cannot run in a lab with ${flag}`, 'Start a lab without that flag.')
+    throw usageError(`the example tunnel cannot run in a lab with ${flag}`, `Start a lab without ${flag}.`)
   }
   if (LAB_BACKEND_ROWS[backend].nextHop !== 'vtep-mac') refuse(`--backend ${backend}`)
   if (backendKeys !== undefined) refuse('--backend-keys')

@@ -66,7 +66,7 @@ export class NodeOptions {
     throw setupError(
       message,
       steps(
-        'To set up a new node, remove the options of that store from the file.',
+        `To set up a new node, remove ${this.#operator.source(name)} and the store's other options from the file.`,
         step('To keep using that store, start the service instead.', sh`systemctl start flannelette`),
       ),
     )

@@ -147,10 +147,10 @@ function requireOneHub(hub: string, nodes: readonly LeaseStatus[]): void {
   if (candidates.length === 1) return
   if (candidates.length === 0) {
     const remedy = steps('Give the name or the address of a node that has already joined.', LIST_NODES)
-    throw usageError(`no node has the name or the public address ${hub}`, remedy)
+    throw usageError(`no node has the name or the public address "${hub}"`, remedy)
   }
   throw usageError(
-    `the hub ${hub} may be any of ${namedFew(candidates)}`,
+    `the hub "${hub}" is ambiguous: it may be any of ${namedFew(candidates)}`,
     'Give a name or an address that only one node has.',
   )
 }

@@ -34,10 +34,16 @@ export function parseAssignments(words: readonly string[]): KeyAssignment[] {
     const [, backend, name, text = ''] = ASSIGNMENT.exec(word.trim()) ?? []
     if (backend === undefined && name?.toLowerCase() === 'backend') {
       const type = backendNamed(text.toLowerCase())?.type ?? 'NAME'
-      throw usageError('Backend is an object, whose keys are set one by one', `Write Backend.Type=${type}.`)
+      throw usageError(
+        '"Backend" is a group of keys, and cannot be set as a whole',
+        `To choose the backend, write Backend.Type=${type}.`,
+      )
     }
     if (name !== undefined) return { isOfBackend: backend !== undefined, name, text }
-    throw usageError(`argument ${index + 1} is not KEY=VALUE`, 'Write it without spaces, for example Backend.MTU=1400.')
+    throw usageError(
+      `argument ${index + 1} is not KEY=VALUE`,
+      'Write each setting without spaces, for example Backend.MTU=1400.',
+    )
   })
   const keys = assignments.map((assignment) => keyOf(assignment).toLowerCase())
   const repeated = assignments.find((_, index) => keys.indexOf(keys[index]!) !== index)
@@ -84,7 +90,7 @@ function editBackend(config: Fields, assignments: readonly KeyAssignment[]): voi
   }
   if (type !== typeOf(backend)) changeType(backend, type, keys, read(config, 'EnableIPv6') === true)
   for (const assignment of assignments) {
-    if (!isType(assignment)) assign(backend, assignment, keys, `the backend ${type}`)
+    if (!isType(assignment)) assign(backend, assignment, keys, `the backend "${type}"`)
   }
   write(config, 'Backend', backend)
 }

@@ -109,7 +109,7 @@ export function refuseClosedStorePorts(facts: PortFacts, memberPort: number): vo
   if (closed[0] === undefined) return
   const remedies = steps(...closed.map(({ remedy }) => remedy))
   throw setupError(
-    `other hosts would not reach the member: ${closed[0].cause}`,
+    `other hosts would not reach the etcd member on this host: ${closed[0].cause}`,
     steps(remedies, `Then repeat this command. To skip this check instead, add --ignore-check ${STORE_PORTS_CHECK}.`),
   )
 }
@@ -125,10 +125,14 @@ export function requireConnectedMember(memberPort: number, sockets = readTcpSock
     return state === ESTABLISHED && Number.parseInt(local.split(':')[1] ?? '', 16) === peerPort
   })
   if (isConnected) return
-  throw new FlanneletteError('setup-failed', `no other member has connected to TCP port ${peerPort} of this host`, {
-    remedy: `Open the ports ${clientPort} and ${peerPort} in the firewalls between the hosts.`,
-    retryable: true,
-  })
+  throw new FlanneletteError(
+    'setup-failed',
+    `no other etcd member has connected to TCP port ${peerPort} of this host`,
+    {
+      remedy: `Open the TCP ports ${clientPort} and ${peerPort} in the firewalls between the hosts.`,
+      retryable: true,
+    },
+  )
 }
 
 function readTcpSockets(): string {

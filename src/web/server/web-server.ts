@@ -211,7 +211,7 @@ export class WebServer {
     const addresses = about === '' ? [] : about.split(',').map((word) => addressIn(word) ?? '')
     if (addresses.length <= MAX_ADDRESSES && !addresses.includes('')) return this.#reader.network(addresses)
     throw usageError(
-      `"about" is not a list of at most ${MAX_ADDRESSES} addresses`,
+      `the parameter "about" is not a list of at most ${MAX_ADDRESSES} addresses`,
       'Separate the IP addresses with commas.',
     )
   }

@@ -71,7 +71,7 @@ function actionShapes(state: ClusterState): Readonly<Record<Action['kind'], Shap
 }
 
 function demand(what: string, value: unknown, check: Check): void {
-  if (!check.accepts(value)) throw usageError(`${what} must be ${check.expected}`, 'correct the value')
+  if (!check.accepts(value)) throw usageError(`${what} must be ${check.expected}`, 'Correct the value in the scenario.')
 }
 
 /** Returns a shallow copy without the fields that are `undefined`. */
@@ -81,7 +81,8 @@ function checked<T>(what: string, value: unknown, [required, optional]: Shape): 
   const checks = new Map(Object.entries({ ...required, ...optional }))
   for (const key of new Set([...Object.keys(required), ...fields.keys()])) {
     const check = checks.get(key)
-    if (check === undefined) throw usageError(`${what} has the unknown field "${sanitize(key)}"`, 'remove it')
+    if (check === undefined)
+      throw usageError(`${what} has the unknown field "${sanitize(key)}"`, 'Remove the field from the scenario.')
     demand(`"${key}" of ${what}`, fields.get(key), check)
   }
   return Object.fromEntries(fields) as T
@@ -116,8 +117,8 @@ function parseSetup(value: Setup): Setup {
   const { hasDirectRouting, forwarders } = BACKENDS[setup.encapsulation]
   if ((setup.directRouting && !hasDirectRouting) || (setup.kernel?.length && !forwarders.includes('kernel'))) {
     throw usageError(
-      `${setup.encapsulation} has neither kernel hosts nor DirectRouting`,
-      'choose vxlan, or leave them out',
+      `the backend "${setup.encapsulation}" supports neither "kernel" nor "directRouting"`,
+      'Choose the backend "vxlan", or remove both fields from the setup of the scenario.',
     )
   }
   return structuredClone(setup)

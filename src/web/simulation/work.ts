@@ -22,8 +22,8 @@ export function addWork(work: number, action: Action): number {
   const sum = work + workOf(action)
   if (sum <= MAX_WORK) return sum
   throw usageError(
-    `a scenario holds at most ${MAX_WORK} small exchanges, or fewer large ones`,
-    'step back, or start a new cluster',
+    `the simulation is full: it holds at most ${MAX_WORK} small exchanges of packets, or fewer large ones`,
+    'Undo some actions with the Back button, or start a new cluster.',
   )
 }
 

@@ -61,7 +61,7 @@ test.each([
 test.each(['', 'two words', '1ST', 'A=B'])('refuses %j as the name of a variable, and writes nothing', async (name) => {
   const { code, err, text } = await dockerOpts('-k', name)
   expect([code, text]).toEqual([2, ''])
-  expect(err).toMatch(/^flannelette: -k .*is not a variable name.* DOCKER_OPTS\.\n$/)
+  expect(err).toMatch(/^flannelette: -k .*is not a valid name.* DOCKER_OPTS\.\n$/)
 })
 
 test('fails after writing when a route leads to the subnet through another node', async () => {

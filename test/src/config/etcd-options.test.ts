@@ -82,8 +82,8 @@ test.each([
 test('key and certificate come together or not at all; empty flags count as absent', () => {
   expect(optionsOf({ 'etcd-keyfile': '', 'etcd-username': '' })).toMatchObject({ keyFile: null, username: null })
   expect(optionsOf({ 'etcd-keyfile': 'k', 'etcd-certfile': 'c' })).toMatchObject({ keyFile: 'k', certFile: 'c' })
-  expect(() => optionsOf({ 'etcd-keyfile': 'k' })).toThrow(/--etcd-keyfile without --etcd-certfile/)
-  expect(() => optionsOf({ 'etcd-certfile': 'c' })).toThrow(/--etcd-certfile without --etcd-keyfile/)
+  expect(() => optionsOf({ 'etcd-keyfile': 'k' })).toThrow(/--etcd-keyfile is set without --etcd-certfile/)
+  expect(() => optionsOf({ 'etcd-certfile': 'c' })).toThrow(/--etcd-certfile is set without --etcd-keyfile/)
 })
 
 test.each([

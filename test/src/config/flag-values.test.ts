@@ -79,7 +79,7 @@ describe('the error about a wrong value names its source', () => {
     ['a fraction', { FLANNELETTE_WORKERS: '1.5' }, /^FLANNELETTE_WORKERS=1\.5 is not a whole number$/],
     ['a number too large', { FLANNELETTE_WORKERS: '17' }, /^FLANNELETTE_WORKERS=17 is out of range$/],
     ['a boolean', { FLANNELD_IP_MASQ: 'yes' }, /^FLANNELD_IP_MASQ=yes is neither true nor false$/],
-    ['a choice', { FLANNELETTE_DRIVER: 'xdp' }, /^FLANNELETTE_DRIVER=xdp is not a choice$/],
+    ['a choice', { FLANNELETTE_DRIVER: 'xdp' }, /^FLANNELETTE_DRIVER=xdp is not a valid choice$/],
   ])('%s', (_, environment, message) => {
     expect(refusalOf(() => flagValues({}, environment)).message).toMatch(message)
   })

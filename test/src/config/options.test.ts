@@ -57,14 +57,14 @@ describe('a pattern for interfaces', () => {
   })
 
   test('that is invalid is refused at once', () => {
-    expect(() => optionsOf({ 'iface-regex': 'eth[' })).toThrow(/--iface-regex eth\[ is not a pattern/)
+    expect(() => optionsOf({ 'iface-regex': 'eth[' })).toThrow(/--iface-regex eth\[ is not a valid regular expression/)
   })
 })
 
 test.each([
   [{ FLANNELD_ETCD_ENDPOINTS: 'htps://a:1' }, /^FLANNELD_ETCD_ENDPOINTS: htps:\/\/a:1 is not an endpoint/],
   [{ FLANNELD_ETCD_ENDPOINTS: ' , ' }, /^FLANNELD_ETCD_ENDPOINTS contains no server/],
-  [{ FLANNELETTE_ETCD_KEYFILE: 'a.key' }, /^FLANNELETTE_ETCD_KEYFILE without --etcd-certfile/],
+  [{ FLANNELETTE_ETCD_KEYFILE: 'a.key' }, /^FLANNELETTE_ETCD_KEYFILE is set without --etcd-certfile/],
 ])('an error about etcd names the variable that it came from: %j', (environment, words) => {
   expect(refusalOf(() => runOptions(flagValues({}, environment))).message).toMatch(words)
 })

@@ -48,7 +48,7 @@ async function expectNoVoteUnreached(first: CleanMachine, third: CleanMachine): 
   await first.run(`iptables -I ${rule}; ${page.commands(MEMBERS, 1).replace('192.0.2.11', '192.0.2.3')}`)
   await typeRules(third, (await third.attempt(page.commands(MEMBERS, 3))).stderr)
   const { exitCode, stderr } = await third.attempt(`${page.commands(MEMBERS, 3)} --timeout 20s`)
-  expect(stderr).toContain('no other member has connected to TCP port 2480')
+  expect(stderr).toContain('no other etcd member has connected to TCP port 2480')
   expect(exitCode).not.toBe(0)
   await first.run(`iptables -D ${rule}; rm -r member`)
 }

@@ -131,7 +131,7 @@ function readTokenFile(path: string): string {
   try {
     return readTextFile(path, 'secret').trim()
   } catch (error) {
-    const cause = `the file of ${TOKEN_FILE} cannot be read: ${sanitize(fileProblem(error), 300)}`
+    const cause = `the file of ${TOKEN_FILE} cannot be read: ${sanitize(`${path}: ${fileProblem(error)}`, 300)}`
     throw unusableCredentials(cause, 'Mount the file into the container, or correct the variable.')
   }
 }

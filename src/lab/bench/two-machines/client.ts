@@ -81,7 +81,7 @@ export class TunnelClient {
     if (typeof error === 'string' && error !== 'unknown request') {
       throw new FlanneletteError('host-command', `${host}: ${sanitize(error, MAX_REMOTE_CHARACTERS)}`)
     }
-    throw new FlanneletteError('host-command', `the program at ${withPort(host, port)} builds no tunnels`, {
+    throw new FlanneletteError('host-command', `the benchmark server at ${withPort(host, port)} builds no tunnels`, {
       remedy: step(
         `Start the server with --tunnels, using flannelette ${packageVersion()}.`,
         sh`flannelette bench serve --tunnels`,

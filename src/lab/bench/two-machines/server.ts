@@ -75,7 +75,7 @@ export class TunnelServer {
     sendValue(channel, challenge)
     const { proof, roundSeconds } = parseJsonObject(await channel.receive()) ?? {}
     if (!isProofOfSecret(proof, this.#options.secret, challenge)) {
-      throw refusal('the secret is wrong', `${USE_PRINTED_LINE} The secret changes at each start.`)
+      throw refusal('the secret is wrong (--secret)', `${USE_PRINTED_LINE} The secret changes at each start.`)
     }
     checkCount('--time', Number(roundSeconds), 1, MAX_ROUND_SECONDS)
     channel.startHeartbeat(silenceLimitMs(Number(roundSeconds)))
@@ -84,7 +84,10 @@ export class TunnelServer {
   async #run(channel: ControlChannel, client: string, run: ServedRun): Promise<void> {
     const { report } = this.#options
     if (this.#client !== null) {
-      throw refusal(`the server is busy with ${this.#client}`, 'Try again when that run has finished.')
+      throw refusal(
+        `the server is busy with a benchmark for ${this.#client}`,
+        'Try again when that benchmark has finished.',
+      )
     }
     this.#client = client
     report(`${client}: admitted; the results appear there`)

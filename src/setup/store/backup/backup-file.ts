@@ -48,7 +48,7 @@ export async function readBackup(given: string, { onSnapshot = () => {}, signal 
     const { code } = cause as NodeJS.ErrnoException
     if (code?.startsWith('Z_')) throw damagedBackupError(name)
     const problem = code === 'EISDIR' ? 'it is a directory' : fileProblem(cause)
-    throw usageError(`cannot read ${name}: ${problem}`, 'Give a file that the backup command has written.')
+    throw usageError(`cannot read ${name}: ${problem}`, 'Give a file that `flannelette backup` has written.')
   }
 }
 
@@ -64,15 +64,24 @@ export async function backupTarget(given: string, ca: string): Promise<BackupTar
   if (isStandardOutput(given)) return standardOutput()
   if (given === '') throw usageError('the path of the backup is empty', `Give a file, such as ${DEFAULT_NAME}.`)
   const name = given.endsWith('/') || isDirectory(given) ? resolve(given, DEFAULT_NAME) : resolve(given)
-  if (!isDirectory(dirname(name))) throw usageError(`${dirname(name)} is not a directory`, 'Give another path.')
+  if (!isDirectory(dirname(name)))
+    throw usageError(`${dirname(name)} is not a directory`, 'Give a path in a directory that exists.')
   if (kindAt(name) === null) return regularFile(name, name)
   const found = orNull(() => statSync(name))
-  if (found === null) throw usageError(`the symbolic link ${name} leads to no file`, 'Give the path of its target.')
+  if (found === null)
+    throw usageError(
+      `the symbolic link ${name} points to a file that does not exist`,
+      "Give the path of the link's target instead.",
+    )
   if (found.isFIFO() || found.isCharacterDevice()) {
     return { name, write: (content) => pipeline(content, createWriteStream(name, { mode: SECRET_MODE })) }
   }
   const isReplaceable = found.isFile() && (found.size === 0 || (await isBackupOf(ca, name)))
-  if (!isReplaceable) throw usageError(`${name} exists, and is not a backup of this network`, 'Give another path.')
+  if (!isReplaceable)
+    throw usageError(
+      `${name} exists, and is not a backup of this network`,
+      'The file was not overwritten. Give another path for the backup.',
+    )
   return regularFile(name, realpathSync(name))
 }
 

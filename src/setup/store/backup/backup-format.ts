@@ -91,7 +91,7 @@ function parseFields(text: string, name: string): Backup {
   const fields = parseJsonObject(text) ?? {}
   const { format, version, record, ca, caKey, etcdVersion, members, networkConfig, createdAt, invitations } = fields
   if (format === FORMAT && typeof version === 'number' && version > VERSION) {
-    const message = `${name} has version ${version}, and this flannelette reads version ${VERSION}`
+    const message = `${name} has format version ${version}, but this flannelette reads version ${VERSION}`
     throw usageError(message, 'Install the version of flannelette that wrote the backup.')
   }
   const hasSecrets = typeof record === 'string' && typeof ca === 'string' && typeof caKey === 'string'
@@ -114,7 +114,7 @@ function parseFields(text: string, name: string): Backup {
 
 export function damagedBackupError(name: string): FlanneletteError {
   const remedy = steps(
-    'Give a file that the backup command has written.',
+    'Give a file that `flannelette backup` has written.',
     step(
       'If the file is a tar archive of the store, unpack it in /var/lib and run init without --restore.',
       sh`flannelette init`,

@@ -96,9 +96,9 @@ export function parseStoreRecord(text: string, path: string): StoreRecord {
   const { version, address, port, clientSeed, rootPassword, joinPassword, isTokenDisabled } =
     parseJsonObject(text) ?? {}
   if (typeof version === 'number' && version > RECORD_VERSION) {
-    const message = `${path} has version ${version}, and this flannelette reads version ${RECORD_VERSION}`
+    const message = `${path} has format version ${version}, but this flannelette reads version ${RECORD_VERSION}`
     throw new FlanneletteError('store-unreadable', message, {
-      remedy: 'Install the newer version of flannelette again.',
+      remedy: 'A newer version of flannelette wrote the file. Install that version again.',
     })
   }
   const hasPasswords = typeof rootPassword === 'string' && typeof joinPassword === 'string'

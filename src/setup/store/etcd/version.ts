@@ -14,7 +14,7 @@ export async function readEtcdVersion(etcd: string): Promise<string> {
   const version = /^etcd Version: (\d+\.\d+\S*)/m.exec(output)?.[1]
   if (version !== undefined && minorsAhead(version, OLDEST) >= 0) return version
   const message = `${etcd} has version ${sanitize(version ?? 'unknown')}, and the store needs ${OLDEST} or later`
-  throw new FlanneletteError('host-command', message, { remedy: 'Install a newer etcd.' })
+  throw new FlanneletteError('host-command', message, { remedy: `Install etcd ${OLDEST} or later.` })
 }
 
 /** @param members the versions of the store's members @throws FlanneletteError `setup-failed` */
@@ -24,7 +24,7 @@ export function refuseOtherVersion(own: string, members: readonly string[]): voi
   const ahead = minorsAhead(own, oldest)
   if (ahead === 0 || ahead === 1) return
   const [major, minor] = numbersIn(oldest)
-  const message = `this host has etcd ${sanitize(own)}, which cannot run a store of etcd ${sanitize(oldest)}`
+  const message = `this host has etcd ${sanitize(own)}, which is not compatible with the store's etcd ${sanitize(oldest)}`
   const remedy = `Install etcd ${major}.${minor} or ${major}.${minor + 1} on this host, or use another host.`
   throw new FlanneletteError('setup-failed', message, { remedy })
 }

@@ -3,7 +3,7 @@
 import { existsSync, lstatSync, mkdirSync, readdirSync, rmSync } from 'node:fs'
 import type { Etcd3, IMember } from 'etcd3'
 import { usageError } from '../../../base/errors.ts'
-import { kindAt } from '../../../base/own-file.ts'
+import { fileProblem, kindAt } from '../../../base/own-file.ts'
 import { type Command, placeholder, sh, step, steps } from '../../../base/remedy.ts'
 import { identityInWords } from '../../../model/lease/lease.ts'
 import { hostIn } from '../../../model/state/store-members.ts'
@@ -80,7 +80,7 @@ function createTarget(target: string): void {
   try {
     mkdirSync(target, { mode: 0o711 })
   } catch (error) {
-    throw usageError(`cannot create the directory: ${(error as Error).message}`, 'Give a path that does not exist yet.')
+    throw usageError(fileProblem(error), 'Give a path that does not exist yet.')
   }
 }
 

@@ -111,7 +111,8 @@ function refuseIncomplete(directory: string, hasRecord: boolean): void {
         step('To make such a member the first host, restore a backup.', RESTORE_BACKUP),
         `Otherwise restore ${directory} from a backup, or move it away.`,
       )
-  throw new FlanneletteError('store-unreadable', `${present} exists without ${absent}`, { remedy })
+  const message = `the store's files on this host are incomplete: ${present} exists without ${absent}`
+  throw new FlanneletteError('store-unreadable', message, { remedy })
 }
 
 function etcdctlVariables(directory: string, { port, rootPassword }: StoreRecord): string {

@@ -88,7 +88,10 @@ export function readToken(
   }
   const text = (tokenFile === undefined ? (token ?? environment.FLANNELETTE_TOKEN ?? '') : fileText(tokenFile)).trim()
   if (text === '') {
-    throw usageError(tokenFile === undefined ? 'no token is given' : 'the file of --token-file is empty', GIVE_TOKEN)
+    throw usageError(
+      tokenFile === undefined ? 'no token is given' : 'the file given with --token-file is empty',
+      GIVE_TOKEN,
+    )
   }
   return formatToken(parseToken(text))
 }

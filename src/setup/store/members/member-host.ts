@@ -67,10 +67,10 @@ export async function detectClone(directory: string, check: CloneCheck = {}): Pr
   const why = isHolderRunning ? 'which still runs' : 'which is another machine'
   const confirm = repeatedSetup(hasStore(directory) ? 'first' : 'joined', '--same-host')
   return setupError(
-    `the member of the store on this host is a copy of the member on ${listedAddress}, ${why}`,
+    `the etcd member on this host is a copy of the member on ${listedAddress}, ${why}`,
     steps(
-      step('Delete the copy.', sh`flannelette leave --member-only`),
-      step(`If ${listedAddress} is switched off for good, take its place instead.`, confirm),
+      step('Delete the copy from this host.', sh`flannelette leave --member-only`),
+      step(`If ${listedAddress} is switched off for good, let this host take its place instead.`, confirm),
     ),
   )
 }

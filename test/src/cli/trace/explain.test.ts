@@ -165,7 +165,7 @@ test('a document says that it reached its limit', async () => {
 })
 
 test.each([
-  ['cannot read missing.pcap: ENOENT', () => ['missing.pcap']],
+  ['cannot read missing.pcap: no such file or directory (ENOENT)', () => ['missing.pcap']],
   ['EISDIR', () => [temporaryDirectory()]],
   ['zcat FILE | flannelette explain', () => [fileOf(gzipSync(CAPTURE))]],
   ['zstdcat FILE', () => [fileOf(patched(PING, 0, '28b52ffd'))]],

@@ -45,5 +45,5 @@ test('the order in which Docker lists the subnets is no change', () => {
 
 test('a node without IPv4 needs Docker 28', () => {
   expect(creationOptions(share(IPV6), 28)).toEqual(expect.arrayContaining(['--ipv6', '--ipv4=false']))
-  expect(() => creationOptions(share(IPV6), 27)).toThrow('each network of Docker 27 needs IPv4')
+  expect(() => creationOptions(share(IPV6), 27)).toThrow('Docker 27 cannot create a network without IPv4')
 })

@@ -47,7 +47,7 @@ test('the longest prefix wins, then the lowest priority', () => {
 test.each([
   [() => withManualRoute(AWS, { destination: 'host2' }, 'host2'), 'CIDR'],
   [() => withManualRoute(AWS, { destination: '192.168.57.0/24' }, 'host2'), 'pod subnet'],
-  [() => withManualRoute(AWS, { destination }, 'host4'), '"gateway" or "deleted"'],
+  [() => withManualRoute(AWS, { destination }, 'host4'), 'gateway, deleted'],
   [() => withManualRoute(AWS, { destination, table: 'main' }, 'host2'), 'rtb-00000001, rtb-00000002'],
   [() => withoutRoute(AWS, { destination }), 'flannelette lab status'],
 ])('an impossible change by hand is refused with a remedy (%#)', (change, remedy) => {

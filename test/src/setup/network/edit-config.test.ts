@@ -54,10 +54,10 @@ test('values that the config has already leave its text alone', () => {
 test.each([
   [['MTU=1400'], /Did you mean Backend\.MTU/],
   [['SubnetLem=25'], /Did you mean SubnetLen/],
-  [['Backend.ListenPort=1'], /vxlan has no key ListenPort/],
+  [['Backend.ListenPort=1'], /"vxlan" has no key ListenPort/],
   [['Backend.Type=ipsec'], /one of vxlan, /],
   [['Backend.Type='], /not a known backend/],
-  [['Backend={}'], /Backend is an object/],
+  [['Backend={}'], /"Backend" is a group of keys/],
   [['Backend.MTU=1', 'backend.mtu=2'], /given twice/],
   [['Backend.PSK=', PSK], /^argument 2 is not KEY=VALUE\.[^q]*$/],
 ])('%j is refused', (words, oneLine) => {

@@ -21,7 +21,7 @@ it.each<[string, unknown]>([
   ['"encapsulation" of the setup must be one of vxlan', withSetup({ exercise: 'vni', encapsulation: 'udp' })],
   ['"kernel" of the setup must be a list of different hosts', withSetup({ kernel: ['host1', 'host1'] })],
   ['"routed" of the setup must be a list of different hosts from host1 to host3', withSetup({ routed: ['host4'] })],
-  ['host-gw has neither kernel hosts nor DirectRouting', withSetup({ encapsulation: 'host-gw', directRouting: true })],
+  ['"host-gw" supports neither', withSetup({ encapsulation: 'host-gw', directRouting: true })],
   ['unknown field "routed"', withSetup({ exercise: 'vni', routed: ['host1'] })],
   ['action 2 must be an object', withActions(PING, null)],
   ['"kind" of action 1', withActions({ kind: 'toString' })],

@@ -67,7 +67,7 @@ test('a wrong secret, an old proof, another version and `--between` are refused,
 test('a second client is refused until the first has ended', async () => {
   const { join, tunnels } = await startServer()
   const first = await join()
-  await expect(join()).rejects.toThrow('the server is busy with 127.0.0.1')
+  await expect(join()).rejects.toThrow('the server is busy with a benchmark for 127.0.0.1')
   await expect(join()).rejects.toThrow('the server is busy')
   await first.ask(BUILD)
   expect(tunnels.removeAll).not.toHaveBeenCalled()

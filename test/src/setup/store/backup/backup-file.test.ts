@@ -78,7 +78,7 @@ test('a backup that fails leaves the last one, and replaces no other file', asyn
   symlinkSync('nothing', `${folder}/dangling`)
   await expect(backupTarget(folder, 'another CA')).rejects.toThrow('is not a backup of this network')
   await expect(write(`${folder}/notes`)).rejects.toThrow('is not a backup of this network')
-  await expect(write(`${folder}/dangling`)).rejects.toThrow('leads to no file')
+  await expect(write(`${folder}/dangling`)).rejects.toThrow('points to a file that does not exist')
   await expect(write(`${folder}/missing/`)).rejects.toThrow('is not a directory')
   await expect(readBackup(folder)).rejects.toThrow('it is a directory')
 })
@@ -87,7 +87,7 @@ test.each([
   ['is empty', Buffer.alloc(0), 'is damaged'],
   ['lacks its checksum', PACKED.subarray(0, -8), 'is damaged'],
   ['ends within the snapshot', gzipSync(TEXT.subarray(0, -4)), 'is damaged'],
-  ['is of a later version', gzipSync(TEXT.toString().replace('"version":1', '"version":2')), 'has version 2'],
+  ['is of a later version', gzipSync(TEXT.toString().replace('"version":1', '"version":2')), 'has format version 2'],
   ['is another large archive', gzipSync(Buffer.alloc(5_000_000)), 'more than 4 MiB'],
 ])('a file that %s is refused', async (_, content, message) => {
   const file = `${temporaryDirectory()}/backup`

@@ -18,7 +18,7 @@ test.each([
   ['3.6.9', ['3.5.16', '3.4.23']],
   ['4.5.0', ['3.5.16']],
 ])('etcd %s is refused beside %j', (own, members) => {
-  expect(() => refuseOtherVersion(own, members)).toThrow(`this host has etcd ${own}, which cannot run a store of`)
+  expect(() => refuseOtherVersion(own, members)).toThrow(`this host has etcd ${own}, which is not compatible`)
 })
 
 test('an etcd without learners is refused', async () => {

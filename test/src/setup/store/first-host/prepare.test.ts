@@ -28,7 +28,7 @@ test('the data of a further member are not replaced', async () => {
 })
 
 test.each([
-  ['{"version": 2}', /has version 2, and this flannelette reads version 1/],
+  ['{"version": 2}', /has format version 2, but this flannelette reads version 1/],
   ['{"version": 1, "rootPassword": "hidden"', /store.json is damaged$/],
 ])('the record %s is refused', (text, message) => {
   const directory = temporaryDirectory()

@@ -126,7 +126,7 @@ export function commandFailure(argv: readonly string[], result: CommandResult, n
   return new FlanneletteError(
     notPermitted ? 'not-permitted' : 'host-command',
     failureInWords(argv, cause, namespace),
-    notPermitted ? { remedy: 'Run the command as root, or with CAP_NET_ADMIN.' } : {},
+    notPermitted ? { remedy: 'Run flannelette as root, or with CAP_NET_ADMIN.' } : {},
   )
 }
 

@@ -164,6 +164,6 @@ export function requireNetworkAdmin(deviceName: string): void {
 /** Returns the `not-permitted` error for an EPERM of the kernel. */
 export function networkAdminMissing(deviceName: string): FlanneletteError {
   return new FlanneletteError('not-permitted', `${deviceName} cannot be created: CAP_NET_ADMIN is missing`, {
-    remedy: 'Run the command as root, or give the process CAP_NET_ADMIN.',
+    remedy: 'Run flannelette as root, or give the process CAP_NET_ADMIN.',
   })
 }

@@ -65,10 +65,11 @@ export function describeUse({ folder, subnet, reserved, pods }: SubnetUse): stri
 
 /** The remedy never removes the whole folder of a node with pods: their addresses would be given out twice. */
 export function remedyForUse({ folder, reserved, pods }: SubnetUse): Remedy {
-  if (pods !== null && reserved <= pods) return 'Run fewer pods on this node, or give the nodes larger subnets.'
+  if (pods !== null && reserved <= pods)
+    return 'Run fewer pods on this node, or give the nodes larger subnets (a smaller SubnetLen in the network config, or a larger podCIDR in Kubernetes).'
   return steps(
     step('List the IDs of the pods that exist.', sh`crictl pods -q --no-trunc`),
-    `In ${shellWord(folder)}, each file that is named after an address begins with the ID of its pod.`,
+    `In ${shellWord(folder)}, each file is named after a reserved address, and its first line is the ID of the pod.`,
     'Remove only the files whose pod is gone.',
   )
 }

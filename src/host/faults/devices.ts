@@ -46,7 +46,14 @@ export function underlayFault(
   const lost = addresses.find((address) => linkWithAddress(holders, address) === undefined)
   if (lost === undefined) return null
   const cause = `${device} no longer has the address ${lost} that peers send to`
-  return { device, cause, remedy: steps(`Add ${lost} to ${device} again, or restart the daemon.`, chooseAnother) }
+  return {
+    device,
+    cause,
+    remedy: steps(
+      `Add ${lost} to ${device} again. If ${device} has a new address, restart the daemon so that it publishes that address.`,
+      chooseAnother,
+    ),
+  }
 }
 
 /** For the overlay device of a running daemon. Its carrier depends on the dataplane, and is not checked. */

@@ -113,12 +113,18 @@ export function misroutingRemedy({ rule, entry }: RouteDecision, query: RouteQue
   if (rule !== null) {
     const exception = ['to', podNetwork ?? destination, 'lookup', 'main', 'priority', Math.max(0, rule.priority - 1)]
     return step(
-      'Delete that policy rule, or add an exception in front of it.',
+      'Delete that policy rule, or add an exception in front of it. This command adds the exception.',
       sh`${ipFor(destination)} rule add ${exception}`,
     )
   }
   const removal = entry && routeRemoval(entry, podNetwork ?? destination)
-  return removal ?? step('Correct the route. Then check which route the kernel picks.', routeGetCommand(query))
+  return (
+    removal ??
+    step(
+      'Correct the route in the routing table of this host. Then check which route the kernel picks.',
+      routeGetCommand(query),
+    )
+  )
 }
 
 /** Returns `null` unless another program has added the route, and it leads to a single address or a part of `range`. */

@@ -44,7 +44,7 @@ export interface LastUnderlay {
 export class DetachedError extends FlanneletteError {
   constructor({ address, attachment }: LastUnderlay, other: string) {
     const own = `${attachment?.interface ?? 'the interface'} with this node's address ${formatAddress(address)}`
-    const remedy = `Bring that interface up. To move the node to the other network instead, add --iface ${shellWord(other)} to the run, init or join command.`
+    const remedy = `Bring ${attachment?.interface ?? 'that interface'} up with that address. To move the node to the network of ${other} instead, add --iface ${shellWord(other)} to the run, init or join command.`
     super('interface-unsuitable', `${own} is not usable, and ${other} is in another network`, { remedy })
   }
 }

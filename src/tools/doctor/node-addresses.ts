@@ -42,7 +42,7 @@ export function ownAddressFinding(silent: readonly NodeLease[], facts: AddressFa
   const { own, program } = facts
   const used = linkWithAddress(facts, own.publicIp)
   if (own.hasAddressOverwrite && used === undefined && !publishesNodeAddress(own)) {
-    const message = `this node publishes ${own.publicIp} because of its annotation ${overwriteName(own)}, and neither it nor its Node has that address`
+    const message = `this node publishes ${own.publicIp} because of its annotation ${overwriteName(own)}, but neither this host nor its Kubernetes Node has that address`
     return warning(
       message,
       prefixed('Unless a NAT forwards that address to this node, ', overwriteRemedy(own, program)),
@@ -117,7 +117,7 @@ function interfaceRemedy(node: NodeLease, address: string, ifname: string, progr
   const command = annotate(node, familyOf(address) === 'ipv6' ? 'node-public-ipv6' : 'node-public-ip', address)
   return steps(
     step(`Choose the interface that has ${address}.`, command),
-    `Then restart flannel on ${node.nodeName}.`,
+    `Then restart flannel on ${node.nodeName}. If flannel runs in a pod, delete that pod.`,
     `Instead of the annotation, you can start flannel with ${shellCommand('--iface', ifname)}.`,
   )
 }
@@ -139,7 +139,7 @@ function overwriteName({ publicIp }: NodeLease): string {
 function natRemedy(node: NodeLease, address: string | Command): Remedy {
   return steps(
     step('Publish the address that peers can reach.', annotate(node, overwriteName(node), address)),
-    `Then restart flannel on ${node.nodeName}.`,
+    `Then restart flannel on ${node.nodeName}. If flannel runs in a pod, delete that pod.`,
     "The NAT must forward the tunnel's port to that node.",
   )
 }

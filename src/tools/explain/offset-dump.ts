@@ -92,6 +92,6 @@ function joinRows(rows: readonly Row[], maxRepeatedBytes: number): Uint8Array {
   const { line, offset } = rows[furthest + 1] ?? rows[furthest]!
   throw usageError(
     `line ${line}: offset ${offset} does not follow the bytes before it`,
-    'Copy the hex dump again, with all its lines.',
+    'A line of the hex dump may be missing. Copy the hex dump again, with all its lines.',
   )
 }

@@ -31,7 +31,7 @@ function processFinding({ settings, store, crash }: Evidence, node: FlanneldNode
   if (crash && (pid === null || node === null)) return { check, ...crashFinding(crash) }
   if (node === null) {
     const message = `${launch.program} ${pid === null ? 'does not run, and' : 'runs, but'} has written no subnet to ${subnetFile}`
-    const needs = `To start, ${launch.program} needs its store, a network config and the module br_netfilter. On Kubernetes, it also needs a podCIDR inside Network.`
+    const needs = `To start, ${launch.program} needs its store (etcd or the Kubernetes API), a network config and the module br_netfilter. On Kubernetes, it also needs a podCIDR inside Network.`
     return { check, ...error(message, steps(needs, launchStep('Read its log to see what is missing.', 'log', launch))) }
   }
   if (pid !== null) return { check, ...ok(`${launch.program} (pid ${pid}) runs the backend ${node.backend.type}`) }
@@ -138,6 +138,7 @@ function configFindings({ settings, store }: Evidence, node: FlanneldNode): Flan
   if (changed === undefined) return []
   const [name, used, wanted] = changed
   const message = `this node uses the ${name} ${used}, but the network config has ${wanted}`
-  const remedy = 'Restart flanneld on all nodes, because it reads the config only at startup. Or undo the change.'
+  const remedy =
+    'Restart flanneld on all nodes, because it reads the config only at startup. Or undo the change to the network config.'
   return [{ check: 'daemon', ...warning(message, remedy) }]
 }

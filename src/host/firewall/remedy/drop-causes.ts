@@ -299,7 +299,7 @@ function sourcePortClause({ sourcePorts, packet }: NeededPacket, ruleset: HostRu
 }
 
 const AWAIT_BRIDGE =
-  'The rule to add depends on the bridge of the pods, which does not exist yet. The commands docker-network, podman-network and attach print the rule, and so does doctor after the first pod has started.'
+  'The rule to add depends on the bridge of the pods, which does not exist yet. Start the first pod, and then run doctor again to get the rule. The flannelette commands `docker-network`, `podman-network` and `attach` also print it.'
 
 const AWAIT_PEER = steps(
   'The tunnel has no authentication, and this host is not in a private network, so open the tunnel only to peers.',

@@ -2,7 +2,7 @@
 
 import type { DropReason } from '../../../../dataplane/index.ts'
 import { FIRST_HOST, placeholder, type Remedy, remedyText, sh, step, steps } from '../../../base/remedy.ts'
-import { pathOperand } from '../../../base/shell-command.ts'
+import { linkOperand, pathOperand } from '../../../base/shell-command.ts'
 import { pluralize } from '../../../base/text.ts'
 import { tunnelTransport } from '../../../host/tunnel-transport.ts'
 import type { ConditionStatus } from '../../../model/status/condition-status.ts'
@@ -148,9 +148,15 @@ function apiSocket({ view, apiSocket: path, apiAnswers }: Facts): Finding[] {
   if (!apiAnswers.readable) return [unreadable(`the daemon's local socket: ${apiAnswers.why}`)]
   if (apiAnswers.value) return [ok('the daemon answers on its local socket')]
   const message = `the daemon does not answer on ${path}`
-  return [
-    error(message, 'If the daemon is still starting, wait. Otherwise, save its log for a bug report, and restart it.'),
-  ]
+  const remedy = steps(
+    launchStep(
+      'If the daemon is still starting, wait. Otherwise, save its log for a bug report.',
+      'log',
+      view.status?.launch,
+    ),
+    launchStep('Then restart the daemon.', 'restart', view.status?.launch),
+  )
+  return [error(message, remedy)]
 }
 
 function stateDirectory({ view, stateProblem }: Facts): Finding[] {
@@ -209,8 +215,8 @@ function checksums({ view: { alive, status }, laterCounters }: Facts): Finding[]
   const message = `${pluralize(now, 'packet')} arrived with a wrong TCP or UDP checksum, which pods discard`
   const device = status?.node?.device ?? placeholder('DEVICE')
   const remedy = steps(
-    step('Find the node that sends these packets.', sh`flannelette trace`),
-    step('Turn off its checksum offload.', sh`ethtool -K ${device} tx-checksum-ip-generic off`, 'that node'),
+    step('Watch the traffic to find the node that sends these packets.', sh`flannelette trace`),
+    step("Turn off the sender's checksum offload.", sh`ethtool -K ${device} tx-checksum-ip-generic off`, 'that node'),
   )
   return [now > before ? warning(message, remedy) : note(`${message}; none just now`, remedy)]
 }
@@ -223,6 +229,9 @@ const DROP_CAUSES: Readonly<Partial<Record<DropReason, readonly string[]>>> = {
   'too-big': ['mtu'],
   'tx-too-big': ['mtu', 'large-packets', 'peer-matrix'],
 }
+
+const SEE_OFFENDERS =
+  'To see who sends these packets, read the findings of the check "offenders" in the output of doctor.'
 
 /** Remedies for dropped packets, for the reasons whose cause lies outside the daemon. */
 const DROP_REMEDIES: Readonly<Partial<Record<DropReason, Remedy>>> = {
@@ -268,8 +277,8 @@ const DROP_REMEDIES: Readonly<Partial<Record<DropReason, Remedy>>> = {
     "Peers use the wrong MAC for this node, because a cloned node or an edit has changed this node's lease. Restart the daemon.",
   'inner-destination-foreign':
     'Peers send packets for a subnet that this node does not hold. Look for an old lease, or for two nodes with the same public address.',
-  'unknown-peer': 'The check "offenders" lists the senders.',
-  'inner-source-spoofed': 'The check "offenders" lists the senders.',
+  'unknown-peer': SEE_OFFENDERS,
+  'inner-source-spoofed': SEE_OFFENDERS,
   'bad-checksum': "The path or an offload damages packets. Turn off tx-udp-segmentation on the sender's interface.",
 }
 
@@ -423,9 +432,9 @@ function duplicateIdentity(facts: Facts): Finding[] {
   if (status === null) return []
   const all = [...(status.lease === null ? [] : [status.lease]), ...status.peers]
   const sameMac = duplicates(all.map(({ vtepMac, subnet }) => [vtepMac, subnet])).map(([mac, subnets]) => {
-    const message = `the VTEP MAC ${mac} is in the leases of ${subnets.join(' and ')}: only one of them can be reached`
+    const message = `the VTEP MAC ${mac} is in the leases of ${subnets.join(' and ')}: only one of these nodes can be reached`
     const remedy =
-      'One node is a clone of the other. On one of them, stop the daemon, delete "mac" and "lease.json" in its --state-dir, and start the daemon again.'
+      'One node is a clone of the other. On one of the two nodes, stop the daemon, delete the files "mac" and "lease.json" in its --state-dir (by default /var/lib/flannelette), and start the daemon again.'
     return error(message, remedy)
   })
   // WireGuard knows its peers by their keys, so several may be behind one address.
@@ -434,11 +443,11 @@ function duplicateIdentity(facts: Facts): Finding[] {
       ? []
       : all.map(({ publicIp, subnet }) => [publicIp, subnet] as const)
   const ifMoved =
-    'If this address belonged to a host that is switched off, start that host. Its lease then gets its new address.'
+    'If this address belonged to a host that is switched off, start that host, so that it writes its new address into its lease.'
   const sameAddress = duplicates(addresses).map(([address, subnets]) => {
     const remedy =
       status.setupRole === undefined
-        ? `Otherwise, delete the lease that ${address} does not use. If two nodes are behind the same address, give each its own --public-ip.`
+        ? `Otherwise, delete the lease that ${address} does not use from the store (etcd or Kubernetes). FLANNEL_SUBNET in /run/flannel/subnet.env on that host names the lease in use. If two nodes are behind the same address, give each its own --public-ip.`
         : SHARED_ADDRESS_REMEDY
     const message = `the public address ${address} has the leases ${subnets.join(' and ')}`
     return error(message, steps(ifMoved, remedy))
@@ -456,8 +465,11 @@ function macTaken({ view, links }: Facts): Finding[] {
   if (node === null || node.mac === NO_MAC) return []
   const same = links.filter(({ address, ifname }) => address === node.mac && ifname !== node.device)
   return same.map(({ ifname }) => {
-    const remedy = `Give ${ifname} a different MAC, or delete it.`
-    return error(`the interface ${ifname} has the VTEP's MAC ${node.mac}`, remedy)
+    const remedy = step(
+      `Give ${ifname} a different MAC, or delete ${ifname} if nothing needs it. This command changes the MAC.`,
+      sh`ip link set ${linkOperand(ifname)} address ${placeholder('MAC')}`,
+    )
+    return error(`the interface ${ifname} has the same MAC as the overlay device ${node.device}: ${node.mac}`, remedy)
   })
 }
 

@@ -180,7 +180,13 @@ function discardedByRule(flows: readonly Flow[], facts: Facts, ruleset: HostRule
     const message = `${describePacket(packet)} is discarded by rule "${name}"`
     return [
       `${packet.family} ${name}`,
-      warning(message, step('Unless that is intended, find the rule in this list and delete it.', listing)),
+      warning(
+        message,
+        step(
+          'Unless that is intended, find the routing policy rule in this list, and delete it by its priority.',
+          listing,
+        ),
+      ),
     ]
   })
 }
@@ -207,7 +213,10 @@ function unmasqueraded({ packet }: Flow, ruleset: HostRuleset, { view }: Facts):
   if (verdict.kind !== 'accepted' || verdict.source.kind === 'translated') return []
   const what = describePacket(packet)
   const remedy = steps(
-    step('Find the rule that exempts the packet from NAT.', sh`${`${FAMILY_TOOLS[packet.family].filterProgram}-save`}`),
+    step(
+      'Find the rule that exempts the packet from NAT, and remove it unless it is intended.',
+      sh`${`${FAMILY_TOOLS[packet.family].filterProgram}-save`}`,
+    ),
     step('Also search the nftables rules.', sh`nft list ruleset`),
   )
   if (verdict.source.kind === 'unknown') {

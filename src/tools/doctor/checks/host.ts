@@ -95,7 +95,7 @@ function routerAdvertisements(facts: Facts): Finding[] {
   const finding = tunnelFamilies(facts).includes('ipv6') ? error : warning
   return ignoring.map(({ name, what, seconds }) => {
     const end = seconds === undefined ? 'is not renewed' : `expires in ${formatSpan(seconds * 1000)}`
-    const message = `${name} ignores router advertisements because it forwards: its ${what} ${end}`
+    const message = `${name} ignores router advertisements because IPv6 forwarding is on: its ${what} ${end}`
     return finding(message, sysctlRemedy(facts, acceptAdvertisements(name)))
   })
 }

@@ -52,7 +52,7 @@ function otherDevices({ view, links, unread }: Facts): Finding[] {
   const rivals = links.filter((link) => receivesIpip(link, node.underlayAddress, peers))
   if (rivals.length === 0) return [ok('no device of the kernel takes the packets of peers as well')]
   return rivals.map(({ ifname }) => {
-    const message = `the kernel's device ${ifname} takes the packets of peers too: pods may get them twice, and without the source check`
+    const message = `the kernel's device ${ifname} takes the packets of peers too: pods may get each packet twice, and the second copy bypasses the daemon's check of the sender`
     const takeDown = step(
       `Or, if no program needs ${ifname}, take it down.`,
       sh`ip link set ${linkOperand(ifname)} down`,

@@ -10,7 +10,7 @@ import { optionOf } from '../../../model/instances/daemon-arguments.ts'
 import { parseDotenv, parseSubnetFile } from '../../../model/state/subnet-file.ts'
 import { messageOf } from '../../../model/status/conditions.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
-import { launchStep } from '../../../model/status/launch.ts'
+import { type Launch, launchStep } from '../../../model/status/launch.ts'
 import type { LeaseStatus } from '../../../model/status/lease-status.ts'
 import { repeatedSetup } from '../../../model/status/setup-remedies.ts'
 import { outageInWords, responseInWords } from '../../../model/status/status-line.ts'
@@ -55,7 +55,8 @@ function store({ view }: Facts): Finding[] {
     own === null ? 'the daemon cannot start until the store is back' : 'forwarding continues with the last leases'
   const message = `the store is ${outageInWords(view.status)}; ${then}`
   const remedy =
-    ofStore[0]?.remedy ?? 'Start the store, or restore the connection to it. The daemon reconnects by itself.'
+    ofStore[0]?.remedy ??
+    'Check that the store (etcd or the Kubernetes API server) is running, and that this host can reach it. The daemon reconnects by itself.'
   return [{ ...warning(message, remedy), ...effectOfWaiting(view.status) }]
 }
 
@@ -79,13 +80,15 @@ function lease(facts: Facts): Finding[] {
   for (const { network, subnet } of carriedNetworks(facts)) {
     if (subnet === undefined || containsPrefix(network, subnet)) continue
     const message = `the lease ${formatPrefix(subnet)} lies outside the network ${formatPrefix(network)}`
-    found.push(error(message, 'The network config has changed. Restart the daemon.'))
+    found.push(
+      error(message, launchStep('The network config has changed. Restart the daemon.', 'restart', status.launch)),
+    )
   }
   found.push(...evaluatePublicIp(facts, status, own))
   found.push(...conditionsWith(facts, 'lease-unpublished').map(conditionError))
   const untunnelled = status.conditions?.find(({ code }) => code === 'network-untunnelled')
   if (untunnelled !== undefined) found.push(conditionWarning(untunnelled))
-  return [...found, evaluateExpiry(own, facts.now)]
+  return [...found, evaluateExpiry(own, facts.now, status.launch)]
 }
 
 function evaluatePublicIp(facts: Facts, { node, dataplane, setupRole }: DaemonStatus, lease: LeaseStatus): Finding[] {
@@ -114,12 +117,15 @@ function evaluatePublicIp(facts: Facts, { node, dataplane, setupRole }: DaemonSt
 /** Remaining lifetime below which an overdue renewal is a warning, milliseconds. */
 const LATE_MS = 30 * 60_000
 
-function evaluateExpiry(lease: NonNullable<DaemonStatus['lease']>, now: number): Finding {
+function evaluateExpiry(lease: NonNullable<DaemonStatus['lease']>, now: number, launch?: Launch): Finding {
   const { subnet, expiresAt, renewsAt, state } = lease
   if (storeTermsOf(lease).assignsSubnets) return ok(`lease ${subnet}, the podCIDR of the Node ${holderName(lease)}`)
   if (expiresAt === null) return ok(`lease ${subnet}, never expires`)
   const left = Date.parse(expiresAt) - now
-  const remedy = 'Restore the connection to the store, and then restart the daemon.'
+  const remedy = steps(
+    launchStep('Read the log to see why the daemon cannot renew the lease in the store (etcd).', 'log', launch),
+    launchStep('Restore the connection to the store, and then restart the daemon.', 'restart', launch),
+  )
   if (left <= 0) {
     const message = `the lease ${subnet} expired ${formatSpan(-left)} ago: peers remove this node`
     // A store that has replaced this node's keeps the lease, and needs a join.
@@ -131,7 +137,8 @@ function evaluateExpiry(lease: NonNullable<DaemonStatus['lease']>, now: number):
   return warning(`the lease ${subnet} expires in ${formatSpan(left)} and was not renewed`, remedy)
 }
 
-const RESTORED = 'A running daemon restores the file at its next resync, or at once if you send it SIGHUP.'
+const RESTORED =
+  'A running daemon restores the file at its next check, every 5 seconds by default (--iptables-resync). SIGHUP starts the check at once, but ends a daemon that runs in a terminal.'
 
 /** Pods cannot be created without the file; the usual reasons are distinguished. */
 function missingSubnetFile({ view, daemonArguments, subnetFilePath: path }: Facts): Finding {
@@ -145,8 +152,9 @@ function missingSubnetFile({ view, daemonArguments, subnetFilePath: path }: Fact
   }
   if (!view.alive) {
     const message = `${path} is missing, and no daemon runs that would write it: pods cannot be created`
+    const start = 'Start the daemon, which must write the file again after each boot.'
     return {
-      ...warning(message, 'Start the daemon. It must write the file again after each boot.'),
+      ...warning(message, view.status ? launchStep(start, 'start', view.status.launch) : start),
       causes: ['daemon'],
     }
   }
@@ -154,7 +162,11 @@ function missingSubnetFile({ view, daemonArguments, subnetFilePath: path }: Fact
   if (status?.lease == null) {
     const why = status?.store.why || (status?.store.reachable === true ? 'no lease yet' : 'the store does not answer')
     const message = `${path} is missing: the daemon has no lease (${why})`
-    const remedy = 'The daemon writes the file as soon as it has a lease. See the other findings.'
+    const remedy = launchStep(
+      'The daemon writes the file as soon as it has a lease. Read the log to see what the daemon is waiting for.',
+      'log',
+      status?.launch,
+    )
     return { ...error(message, remedy), ...effectOfWaiting(status) }
   }
   const message = `${path} is missing although this node has the lease ${status.lease.subnet}`
@@ -188,7 +200,7 @@ function subnetFile(facts: Facts): Finding[] {
   for (const { name, has, wanted } of new Set([...named, ...ipv6])) {
     const prefix = parseIpPrefix(wanted ?? '')
     if (prefix === null || has.some((one) => samePrefix(one, prefix))) continue
-    const message = `${path} says ${name} ${lineOf(name) || 'nothing'}, but the daemon has ${wanted}: new pods get addresses of another node`
+    const message = `${path} ${lineOf(name) ? `says ${name} ${lineOf(name)}` : `has no ${name}`}, but the daemon has ${wanted}: new pods get addresses of another node`
     found.push(error(message, `${RESTORED} Then restart the pods that were created in the meantime.`))
   }
   const mtu = Number(lineOf('FLANNEL_MTU'))

@@ -26,7 +26,8 @@ export function nameServers({ names, engine }: Pick<Facts, 'names' | 'engine'>):
   if (!service) return []
   const { address, questions, missing } = service
   if (address === null) {
-    const remedy = 'Use a backend with a tunnel. The closest to host-gw is vxlan with DirectRouting.'
+    const remedy =
+      'In the network config, set Backend.Type to a backend with a tunnel, and restart all daemons. The closest to "host-gw" is "vxlan" with Backend.DirectRouting set to true.'
     return [error('names of containers need a tunnel device, and the backend of this network has none', remedy)]
   }
   const failed = questions.filter(hasFailed)
@@ -47,11 +48,11 @@ function missingNamesFinding({ address, missing, hasUnit }: ServiceFacts, found:
   if (found?.isRecorded === false) {
     const setUp = sh`flannelette ${`${found.engine.program}-network`}`
     return error(
-      `${message}, because it asks ${found.engine.name} only after ${setUp.line} has run`,
+      `${message}, because it asks ${found.engine.name} only after \`${setUp.line}\` has run`,
       step(`Connect ${found.engine.name} to this node.`, setUp),
     )
   }
-  if (!hasUnit) return error(message, 'Read the output of the names command, and then start that command again.')
+  if (!hasUnit) return error(message, 'Read the output of the running `names` command, and then restart that command.')
   return error(
     message,
     steps(
@@ -88,7 +89,7 @@ function clientFinding({ server, clients }: Question, address: string): Finding 
   if (server === address) return error(`${message}, although it responds to this host`, ADMIT)
   return error(
     `${message}; this node's name server is ${address}`,
-    `Set dns: [${address}] for these containers, and create them again.`,
+    `Set dns: [${address}] for these containers in the Compose file, or run them with --dns ${address}. Then create the containers again.`,
   )
 }
 
@@ -138,7 +139,7 @@ export function sharedAliases({ engine }: Pick<Facts, 'engine'>): Finding[] {
   return shared.slice(0, MAX_SHOWN_ALIASES).map(([alias, projects]) => {
     const owners = [...projects].map((project) => (project === null ? 'a container without one' : project)).sort()
     const list = sanitize(owners.join(', '), MAX_NAMES_CHARACTERS)
-    const message = `on the network flannelette, the name ${sanitize(alias)} resolves to containers of several Compose projects: ${list}`
+    const message = `on the network "flannelette", the name ${sanitize(alias)} resolves to containers of several Compose projects: ${list}`
     const remedy = `Use SERVICE.PROJECT.HOST.internal in the clients (see ${PAGE}), or give the services different names.`
     return shownNote(message, remedy)
   })

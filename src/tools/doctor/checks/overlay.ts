@@ -93,14 +93,17 @@ function evaluateDevice(name: string, links: readonly LinkInfo[], { alive, statu
     const remedy = alive
       ? 'The daemon restarts the program within seconds.'
       : launchStep('Start the daemon.', 'start', status.launch)
-    return error(`the program of ${name} has exited: packets of pods are lost`, remedy)
+    return error(`the WireGuard program of ${name} has exited: packets of pods are lost`, remedy)
   }
   return ok(`${name} is up`)
 }
 
 /** The device may carry the packets of running pods. */
 const KEEP_FLANNELD = steps(
-  step('If this node runs flanneld, check it as such.', sh`flannelette doctor --flanneld`),
+  step(
+    'If this node runs flanneld, the device is probably in use. Run the checks for flanneld instead.',
+    sh`flannelette doctor --flanneld`,
+  ),
   step('If you want to replace flanneld, check that flannelette can start.', sh`flannelette doctor --preflight`),
 )
 
@@ -116,7 +119,7 @@ function kernelVtep(facts: Facts): Finding[] {
   if (found.length === 0) return [ok('no VTEP of another program conflicts with ours')]
   return found.map(({ ifname, linkinfo }) => {
     const { id, port: itsPort } = linkinfo?.info_data ?? {}
-    const message = `${ifname} is a kernel VTEP (VNI ${id}, port ${itsPort}) that uses our port or our name`
+    const message = `${ifname} is a kernel VTEP (VNI ${id}, port ${itsPort}) that uses the UDP port or the device name that flannelette needs`
     if (!view.alive && !facts.isPreflight) return warning(message, KEEP_FLANNELD)
     const remedy = step(
       `Stop flanneld if it is still running, and then delete ${ifname}.`,
@@ -152,7 +155,10 @@ function evaluateNetworkRoute(carried: CarriedNetwork, facts: Facts): Finding[] 
     const message = `the route of ${text} into ${deviceName} is missing`
     const remedy = steps(
       'The daemon restores the route within seconds.',
-      step('To find the program that deletes it, watch the routes.', sh`ip monitor route`),
+      step(
+        'If the route disappears again, watch the routes to find out when another program deletes it.',
+        sh`ip monitor route`,
+      ),
     )
     found.push(error(message, remedy))
   }
@@ -259,7 +265,7 @@ function rpFilter(facts: Facts): Finding[] {
         message,
         steps(
           step('Switch rp_filter to loose mode.', sh`sysctl -w ${`${setting}=2`}`),
-          'Also see the finding of the check network-route.',
+          `Loose mode does not restore the route of ${node.network} into ${node.device}. For that, see the finding "network-route".`,
         ),
       ),
     ]

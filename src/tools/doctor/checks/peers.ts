@@ -173,7 +173,7 @@ function evaluateTunnel(
   const name = `${publicIp} (${row.subnet})`
   if (row.refused) {
     const protocol = local.backend.protocol === 'udp' ? 'UDP' : local.backend.title
-    const remedy = step('Check that the daemon runs.', sh`flannelette doctor`, publicIp)
+    const remedy = step("Check that the peer's daemon is running.", sh`flannelette doctor`, publicIp)
     const finding = error(`${name} refuses ${protocol}: no program listens there`, remedy)
     return ['refused', { ...finding, causes: ['peer-address'] }]
   }

@@ -11,7 +11,7 @@ import {
   samePrefix,
 } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
-import { prefixed, sh, step, steps } from '../../../base/remedy.ts'
+import { placeholder, prefixed, sh, step, steps } from '../../../base/remedy.ts'
 import { linkOperand } from '../../../base/shell-command.ts'
 import { sanitize } from '../../../base/text.ts'
 import { isFlannelPlugin } from '../../../host/cni-config.ts'
@@ -148,7 +148,10 @@ function subnetTwice(facts: Facts): Finding[] {
     const underlay = facts.view.status?.node?.underlayInterface
     const areBridges = covering.every(({ ifname }) => ifname !== underlay && isBridge(linkNamed(facts, ifname)!))
     const remedy = areBridges
-      ? step('List the ports of the bridges, and delete the bridge that has no pods.', sh`bridge link show`)
+      ? steps(
+          step('Find out which of these bridges has no pods (no veth ports).', sh`bridge link show`),
+          step('Delete the bridge without pods.', sh`ip link delete ${placeholder('BRIDGE')}`),
+        )
       : `Choose a different ${FAMILY_TOOLS[familyOf(subnet.address)].networkKey} in the network config, or give the interface without pods an address outside the pod network.`
     return [error(`two interfaces cover this node's subnet ${formatPrefix(subnet)}: ${what}`, remedy)]
   })
@@ -167,7 +170,12 @@ function cniOrder({ cniConfigs }: Facts): Finding[] {
   if (usesFlannel(first)) return [ok(`CNI configs: ${listed}`)]
   if (!cniConfigs.some(usesFlannel)) return [note(`no CNI config uses the flannel plugin: ${listed}`)]
   const message = `the first CNI config is not flannel's: ${listed}; pods get addresses of another plugin`
-  return [error(message, `Remove ${first.file}, or rename flannel's config so that it sorts first.`)]
+  return [
+    error(
+      message,
+      `The runtime uses the first file in the CNI config directory (usually /etc/cni/net.d). Remove ${first.file}, or rename flannel's config so that it sorts first. Then recreate the pods.`,
+    ),
+  ]
 }
 
 /** A warning, not an error: a runtime may search further directories, and CRI-O needs no `loopback`. */
@@ -178,7 +186,7 @@ function missingCniPlugins({ cniPlugins }: Facts): Finding[] {
   const names = sanitize(cniPlugins.missing.join(', '))
   const message = `CNI plugins are missing in ${place}: ${names}; pods cannot start, unless the runtime has its own`
   const source = "Debian's package containernetworking-plugins has the reference plugins in /usr/lib/cni"
-  return [warning(message, `Copy the plugins into the plugin directory of this node. ${source}.`)]
+  return [warning(message, `Copy the missing plugins into the plugin directory named above. ${source}.`)]
 }
 
 function engineOptions(facts: Facts): Finding[] {
@@ -208,7 +216,10 @@ function engineBridge({ links }: Facts, subnet: Prefix): Finding[] {
   const wrong = addressesOf(bridges, subnet).filter(({ prefix }) => !samePrefix(prefix, subnet))
   return wrong.map(({ text }) => {
     const message = `docker0 has ${text}, but the subnet of this node is ${formatPrefix(subnet)}`
-    return warning(message, 'Restart the container engine, which still runs with its old options.')
+    return warning(
+      message,
+      'Docker still runs with its old options. Restart the container engine to apply the new ones.',
+    )
   })
 }
 
@@ -296,7 +307,7 @@ export function engineNetwork({ engine: found, view }: Pick<Facts, 'engine' | 'v
   const lease = view.status?.lease
   if (!found || !lease) return []
   const { engine, network, isRecorded } = found
-  const subject = `the ${engine.name} network ${ENGINE_NETWORK}`
+  const subject = `the ${engine.name} network "${ENGINE_NETWORK}"`
   const setUp = sh`flannelette ${`${engine.program}-network`}`
   if (network === null) {
     const message = `${subject} is missing, perhaps after a prune, so no container can join it`
@@ -313,7 +324,7 @@ export function engineNetwork({ engine: found, view }: Pick<Facts, 'engine' | 'v
     step("Create the network with this node's subnet.", setUp),
     'Then create the containers again.',
   )
-  const maker = network.hasOwnLabel ? subject : `${subject} was not created by ${setUp.line}; it`
+  const maker = network.hasOwnLabel ? subject : `${subject} was not created by \`${setUp.line}\`; the network`
   if (network.subnets.length > 0 && network.subnets.every(isOutside)) {
     const subnets = sanitize(network.subnets.join(', '))
     const message = `${maker} has ${subnets}, which is not in this node's subnet, so other hosts cannot reach its containers`

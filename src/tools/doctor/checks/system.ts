@@ -53,14 +53,14 @@ export const SYSTEM_CHECKS: readonly Check[] = [
 
 function nodeVersion({ nodeVersion: version }: Facts): Finding[] {
   if (isKernelAtLeast(version, [20, 19, 0])) return [ok(`Node ${version}`)]
-  return [error(`Node ${version} is older than 20.19`, 'Install Node 20.19 or newer.')]
+  return [error(`Node.js ${version} is older than 20.19`, 'Install Node.js 20.19 or newer.')]
 }
 
 function koffi({ koffiProblem }: Facts): Finding[] {
   if (koffiProblem === '') return [ok('the koffi library loads')]
   if (koffiProblem === null) return [unreadable('the koffi library did not load in time: the host may be too busy')]
   const remedy =
-    "Install the package or tarball that matches this host's processor and C library (glibc or musl). If you use npm, install again with --include=optional."
+    "Install the flannelette package or tarball that matches this host's processor and C library (glibc or musl). If you use npm, install again with --include=optional."
   return [error(`the koffi library, which makes the system calls, does not load: ${koffiProblem}`, remedy)]
 }
 
@@ -96,7 +96,7 @@ function tunDevice(facts: Facts): Finding[] {
     return [
       error(
         '/dev/net/tun may not be opened',
-        `${TUN_IN_CONTAINER} Under systemd, allow the device with DeviceAllow= in the unit.`,
+        `${TUN_IN_CONTAINER} Under systemd, allow the device with "DeviceAllow=/dev/net/tun rw" in the daemon's unit.`,
       ),
     ]
   }
@@ -109,7 +109,7 @@ function tunDevice(facts: Facts): Finding[] {
 function vxlanModule({ vxlan, view, kernelRelease }: Facts): Finding[] {
   const kind = view.status?.dataplane ?? null
   if (isSupported(vxlan)) return [ok(`the kernel can make VXLAN devices (${vxlan})`)]
-  const forKernel = prefixed('To use the kernel dataplane, ', featureRemedy('vxlan'))
+  const forKernel = prefixed("To use the kernel's VXLAN instead, ", featureRemedy('vxlan'))
   if (kind === 'userspace') {
     const has = vxlan === 'absent' ? 'has no' : 'may have no'
     return [note(`the kernel ${has} vxlan; the userspace dataplane does not need it`, forKernel)]
@@ -146,7 +146,7 @@ export function capability(name: string, reading: Reading<boolean>, effect: stri
   const whose = view.alive ? 'the daemon' : 'this process'
   if (reading.value) return ok(`${whose} has CAP_${name}`)
   if (!view.alive && !root) return unreadable('capabilities of a daemon: none runs, and doctor is not root')
-  const remedy = `Grant the capability. In a systemd unit, set AmbientCapabilities=CAP_${name}. For a container, pass --cap-add ${name}.`
+  const remedy = `Grant the capability. In a systemd unit, set AmbientCapabilities=CAP_${name}. For a container, pass --cap-add ${name}. Then restart the daemon.`
   return error(`${whose} has no CAP_${name}: ${effect}`, remedy)
 }
 
@@ -164,7 +164,7 @@ function fileLimit({ openFileLimit }: Facts): Finding[] {
   return [
     warning(
       `only ${value} open files are allowed`,
-      'Raise the limit, for example with LimitNOFILE=65536 in the systemd unit.',
+      `The daemon needs at least ${LEAST_OPEN_FILES}. Raise the limit, for example with LimitNOFILE=65536 in its systemd unit, and restart the daemon.`,
     ),
   ]
 }
@@ -179,7 +179,7 @@ function udpSegments(facts: Facts): Finding[] {
   const isOn = view.status?.features['udp-gso']?.on === true
   if (damaged && isOn) {
     const remedy = 'Start the daemon with --udp-gso auto or off, or upgrade to kernel 7.1.5 or newer.'
-    return [error(`kernel ${kernelRelease} damages segmented UDP sends, and they are switched on`, remedy)]
+    return [error(`kernel ${kernelRelease} damages segmented UDP sends (UDP GSO), and the daemon uses them`, remedy)]
   }
   if (view.status?.dataplane === 'kernel') return []
   const lost = lostBatches(facts)
@@ -199,7 +199,7 @@ function udpMerging({ kernelRelease, view }: Facts): Finding[] {
     return [ok(`merged UDP is safe on kernel ${kernelRelease}${off}`)]
   }
   if (feature?.on === true) {
-    const message = `kernel ${kernelRelease} loses merged UDP of pods that run tunnels, and merging is on`
+    const message = `kernel ${kernelRelease} loses merged UDP packets (GRO) for pods that run their own tunnels, and the daemon merges UDP packets`
     return [warning(message, 'Start the daemon with --tun-offload off, or upgrade to kernel 6.8.5 or newer.')]
   }
   return [note(`UDP is not merged on receive: kernel ${kernelRelease} (before 6.8.5) would lose it in pods' tunnels`)]

@@ -12,6 +12,7 @@ import type { LinkInfo } from '../../../host/ip.ts'
 import { linkNamed } from '../../../host/links.ts'
 import { installStep } from '../../../host/packages.ts'
 import { chooseUnderlay } from '../../../host/underlay/choice.ts'
+import { launchStep } from '../../../model/status/launch.ts'
 import { addressAndName } from '../../../model/status/node-names.ts'
 import { backendOf } from '../../../model/status/status-backend.ts'
 import { nodeUnderlayFault, underlayAddressesOf } from '../../node/family.ts'
@@ -87,7 +88,10 @@ function likelyUnderlay(links: readonly LinkInfo[], routes: Facts['routes']['ipv
     const { name, addresses, how } = chooseUnderlay(facts, { ifaces: [], ifaceRegexes: [] }, request)
     return ok(`the underlay would be ${name} (${formatAddress(addresses[0])}, by ${how})`)
   } catch (problem) {
-    return warning((problem as Error).message, 'Choose the interface with --iface.')
+    return warning(
+      (problem as Error).message,
+      'Start the daemon with --iface NAME, where NAME is the interface that reaches the other nodes.',
+    )
   }
 }
 
@@ -115,7 +119,7 @@ function mtu(facts: Facts): Finding[] {
   const sum = `underlay ${underlay} − overhead ${overhead}`
   if (underlay !== undefined && node.mtu + overhead > underlay) {
     const message = `overlay MTU ${node.mtu} is more than ${sum} = ${underlay - overhead}: large packets are fragmented or lost`
-    const remedy = `Set Backend.MTU to ${underlay} or remove it, and then restart the daemons.`
+    const remedy = `Backend.MTU is the MTU of the underlay, before the overhead is subtracted. Set Backend.MTU to ${underlay} or remove it (an empty value removes the key), and then restart the daemons.`
     found.push(error(message, configRemedy({ runsFlanneld: view.flanneld !== undefined }, remedy, 'Backend.MTU=')))
   } else if (underlay !== undefined && node.mtu + overhead < underlay) {
     found.push(note(`overlay MTU ${node.mtu} is less than ${sum} = ${underlay - overhead}`))
@@ -134,7 +138,7 @@ function mtu(facts: Facts): Finding[] {
     const message = `${ifname} has MTU ${has}, but the overlay has ${node.mtu}: packets of pods are refused or fragmented`
     const setMtu = steps(
       step(`Lower the MTU of ${ifname}.`, sh`ip link set ${linkOperand(ifname)} mtu ${node.mtu}`),
-      'New pods get their MTU from FLANNEL_MTU in subnet.env.',
+      `New pods get their MTU from FLANNEL_MTU in ${facts.subnetFilePath}. Existing pods keep theirs until you recreate them.`,
     )
     found.push(warning(message, engineNetworkRemedy(ifname) ?? setMtu))
   }
@@ -153,9 +157,14 @@ function podsWithLargerMtu({ podPorts }: Facts, bridge: string, overlayMtu: numb
     ({ port, podLink }) => port.master === bridge && Math.min(port.mtu, podLink?.mtu ?? port.mtu) > overlayMtu,
   )
   if (pods.length === 0) return []
-  const names = namedFew(pods.map(({ name, port }) => `${name ?? port.ifname} (${port.mtu})`))
+  const names = namedFew(pods.map(({ name, port }) => `${name ?? `the pod behind ${port.ifname}`} (${port.mtu})`))
   const message = `pods on ${bridge} have a larger MTU than the overlay's ${overlayMtu}, so their large packets are refused or lost: ${names}`
-  return [warning(message, engineNetworkRemedy(bridge) ?? 'Delete these pods or containers, and create them again.')]
+  const remedy = steps(
+    'Delete these pods or containers, and create them again.',
+    pods.some(({ name }) => name === undefined) &&
+      `If you cannot tell which pod is behind a veth, recreate all pods on ${bridge}.`,
+  )
+  return [warning(message, engineNetworkRemedy(bridge) ?? remedy)]
 }
 
 function offloads(facts: Facts): Finding[] {
@@ -211,23 +220,29 @@ function portOwner(facts: Facts): Finding[] {
   const isOurs = ({ holders }: PortSocket) => holders.some(({ pid }) => pid === daemon)
   const others = sockets.filter((one) => one.holders.length > 0 && !isOurs(one))
   if (others.length > 0) {
-    const message = `UDP port ${port} is also held by ${others.map(holdersOf).join(', ')}: packets go to one of them`
-    const remedy = 'Stop the other program, or choose a different Backend.Port.'
+    const message = `UDP port ${port} is also held by ${others.map(holdersOf).join(', ')}: the daemon may not get the tunnel's packets`
+    const remedy = 'Stop the other program. Or choose a different Backend.Port, and restart the daemon on all nodes.'
     return [error(message, withNetworkSet(remedy, sh`Backend.Port=${placeholder('PORT')}`))]
   }
   if (sockets.some(isOurs)) return [ok(`UDP port ${port} is the daemon's`)]
   if (sockets.length === 0) {
     if (view.status?.state === 'starting') return [ok(`UDP port ${port} is free`)]
-    return [
-      error(
-        `no process listens on UDP port ${port}`,
-        "Save the daemon's log for a bug report, and restart the daemon.",
+    const remedy = steps(
+      launchStep(
+        "The daemon should listen on that port. Save the daemon's log for a bug report.",
+        'log',
+        view.status?.launch,
       ),
-    ]
+      launchStep('Then restart the daemon.', 'restart', view.status?.launch),
+    )
+    return [error(`no process listens on UDP port ${port}`, remedy)]
   }
   if (view.status?.dataplane === 'kernel') return [ok(`UDP port ${port} is held by the kernel's VTEP`)]
   if (!root) return [unreadable(`processes that hold UDP port ${port}: only root can read them`)]
-  const remedy = step('Find the VXLAN device with that port, and delete it if no program needs it.', LIST_VXLAN_DEVICES)
+  const remedy = steps(
+    step('Find the VXLAN device with that port.', LIST_VXLAN_DEVICES),
+    step('If no program needs that device, delete it.', sh`ip link delete ${placeholder('DEVICE')}`),
+  )
   return [error(`UDP port ${port} is held by the kernel, not by the daemon`, remedy)]
 }
 

@@ -9,6 +9,7 @@ import { isAttached } from '../../../host/overlay-link.ts'
 import { installStep } from '../../../host/packages.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
 import { hubNameOf, missingHubAdvice, silentThroughHubRemedy } from '../../../model/status/hub.ts'
+import { type Launch, launchStep } from '../../../model/status/launch.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
 import type { WireguardDeviceStatus } from '../../../model/status/wireguard-status.ts'
 import {
@@ -86,7 +87,10 @@ function nextImplementation({ start, wireguardModule = 'unknown', tunProblem, ro
   const programLacks = hasProgram ? tunLacks : `the program ${name} is missing`
   const forKernel =
     wireguardModule === 'absent'
-      ? steps('Remove the --dataplane flag.', prefixed('Or, to use the kernel, ', featureRemedy('wireguard')))
+      ? steps(
+          'Remove the --dataplane flag, so that the daemon can use wireguard-go.',
+          prefixed('Or, to use the kernel, ', featureRemedy('wireguard')),
+        )
       : installStep('Install wg.', ['wireguard-tools'])
   const forProgram = hasProgram
     ? TUN_REMEDY
@@ -113,7 +117,8 @@ function ports(facts: Facts): Finding[] {
   if (!udpPorts.readable) return [unreadable(`UDP ports: ${udpPorts.why}`)]
   const devices = view.alive && facts.start === undefined ? (view.status?.wireguard?.devices ?? []) : null
   const socketsOn = (port: number) => udpPorts.value.filter((socket) => socket.port === port)
-  if (devices !== null) return devices.map((device) => evaluateOwnPort(device, socketsOn(device.port)))
+  if (devices !== null)
+    return devices.map((device) => evaluateOwnPort(device, socketsOn(device.port), view.status?.launch))
   // The devices of an earlier daemon stay, and a start takes them over.
   const hasDevice = facts.links.some(({ ifname }) => ifname.startsWith('flannel-wg'))
   return tunnelPorts(facts).map((port) => {
@@ -125,9 +130,16 @@ function ports(facts: Facts): Finding[] {
   })
 }
 
-function evaluateOwnPort({ device, port, pid }: WireguardDeviceStatus, sockets: readonly PortSocket[]): Finding {
+function evaluateOwnPort(
+  { device, port, pid }: WireguardDeviceStatus,
+  sockets: readonly PortSocket[],
+  launch?: Launch,
+): Finding {
   if (sockets.length === 0) {
-    const finding = error(`${device} does not listen on UDP port ${port}`, "Read the daemon's log to see why.")
+    const finding = error(
+      `${device} does not listen on UDP port ${port}`,
+      launchStep("Read the daemon's log to see why.", 'log', launch),
+    )
     return { ...finding, causes: ['wireguard-program', 'overlay-device'] }
   }
   const foreign = sockets.find(({ holders }) => holders.length > 0 && holders.every((holder) => holder.pid !== pid))
@@ -141,7 +153,7 @@ function otherPort(port: number): Remedy {
     step('Find the program that holds the port.', sh`ss -lunp sport = ${`:${port}`}`),
     step('If no program is listed, look for a WireGuard device with that port.', sh`wg show`),
     withNetworkSet(
-      'Or choose a different Backend.ListenPort or ListenPortV6.',
+      'Stop that program, or choose a different Backend.ListenPort (for IPv6, ListenPortV6).',
       sh`Backend.ListenPort=${placeholder('PORT')}`,
     ),
   )

@@ -209,7 +209,11 @@ export function storeStep(target: Target, view: NodeView, now: number): StepVerd
     return outcome(
       'bad',
       `${what} expired ${formatSpan(-left)} ago`,
-      `Check that the daemon on ${lease.publicIp} runs.`,
+      step(
+        "The peer's daemon has not renewed its lease. Check that it is running.",
+        sh`flannelette doctor`,
+        lease.publicIp,
+      ),
     )
   }
   let until = 'never expires'

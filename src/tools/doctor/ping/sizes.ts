@@ -168,6 +168,7 @@ export function holeRemedy(tunnel: TunnelDevice, local: PathOrigin, largest: num
   return steps(
     find,
     canLower && prefixed('If you cannot fix that, ', lowerMtuRemedy(local, passes)),
+    canLower && `That value is the underlay's MTU, and gives pods an MTU of ${largest}.`,
     icmpRemedy(tunnel, local),
   )
 }

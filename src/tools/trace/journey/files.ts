@@ -146,7 +146,7 @@ function whyNotJson(text: string): string {
 async function openRegular(path: string) {
   if (path === '-')
     throw usageError(
-      'cannot read a trace from standard input, because it is read twice',
+      'cannot read a trace from standard input, because the trace must be read twice',
       'Save the trace to a file, and give the name of that file.',
     )
   try {

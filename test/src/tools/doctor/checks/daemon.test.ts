@@ -185,7 +185,7 @@ testCheck('duplicate-identity', [
     'our MAC on another device',
     links(link('eth1', { address: '0a:00:00:00:00:01' })),
     'error',
-    /eth1 has the VTEP's MAC/,
+    /eth1 has the same MAC as the overlay device flannel.1/,
   ],
   [
     'a tunnel without MACs',

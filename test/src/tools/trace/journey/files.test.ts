@@ -92,5 +92,5 @@ test('an indented trace is refused with the command that undoes it', async () =>
 })
 
 test('standard input is refused with the reason', async () => {
-  await expect(readJourneys(['-'], 1000, () => {})).rejects.toThrow('is read twice')
+  await expect(readJourneys(['-'], 1000, () => {})).rejects.toThrow('read twice')
 })

@@ -21,7 +21,7 @@ const SEVERITIES: Readonly<Record<ConditionSeverity, readonly [title: string, te
     'Packets of pods do not go where they should: `/readyz` answers 503, and the state is `degraded` once the start is over.',
   ],
   degraded: ['Degraded', 'Packets are forwarded, but the node needs attention: its state is `degraded`.'],
-  notice: ['Notices', 'Worth knowing. They change neither the state nor an exit code.'],
+  notice: ['Notices', 'Worth knowing. They do not change the state or the exit code of `status`.'],
   normal: [
     'Reasons of paths',
     'Why packets to a peer take their path, in `ways` of `status -o json`. Nothing is wrong, and `conditions` does not list them.',

@@ -1,6 +1,6 @@
 // The condition of paths that lose batches (UDP_SEGMENT sends), and the texts that `doctor` and `ping` share with it.
 import { withRemedy } from '../../../base/errors.ts'
-import { type Remedy, sh, step, steps } from '../../../base/remedy.ts'
+import { placeholder, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { kind } from './kind.ts'
 
 export function lostBatchesMessage(peers: string): string {
@@ -10,7 +10,7 @@ export function lostBatchesMessage(peers: string): string {
 export function lostBatchesRemedy({ underlayInterface }: { readonly underlayInterface: string }): Remedy {
   return steps(
     step('Turn off UDP segmentation offload.', sh`ethtool -K ${underlayInterface} tx-udp-segmentation off`),
-    'If it is already off, look for a firewall rule or a tc filter on this host that drops long packets.',
+    'If the offload is already off, look for a firewall rule or a tc filter that drops long packets, on this host and on the peer.',
   )
 }
 
@@ -21,7 +21,14 @@ export const BATCH_CONDITIONS = {
     foundBy: 'udp-segments',
     example: ['flannel.1', { peers: '192.0.2.2', underlayInterface: 'eth0' }],
     message: ({ peers }) => `${lostBatchesMessage(peers)}, so the daemon sends them one by one, which is slower`,
-    remedy: lostBatchesRemedy,
+    remedy: (data) =>
+      steps(
+        lostBatchesRemedy(data),
+        step(
+          'After a fix, this warning stays until the next large transfer. Test the path now.',
+          sh`flannelette ping ${placeholder('NODE')}`,
+        ),
+      ),
     log: (data, device, message) => ({
       begins: ['batches-lost', withRemedy(message, lostBatchesRemedy(data))],
       ends: ['batches-resumed', `resumed batches to all peers of ${device}`],

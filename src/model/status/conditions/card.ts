@@ -7,6 +7,6 @@ export const CARD_CONDITIONS = {
     about: 'underlay',
     example: ['eth0', { megabitsPerSecond: 93 }],
     message: ({ megabitsPerSecond }, card) =>
-      `the network card ${card} or its qdisc limits the rate: the tunnel sends about ${megabitsPerSecond} Mbit/s, and bulk transfers wait so that requests can go first`,
+      `the network card ${card} or its qdisc limits the rate: the tunnel sends about ${megabitsPerSecond} Mbit/s, and bulk transfers wait so that requests can go first; this is normal on a busy link`,
   }),
 }

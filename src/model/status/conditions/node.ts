@@ -33,7 +33,7 @@ export const NODE_CONDITIONS = {
     message: ({ fault }, path) => `${path} ${fault}`,
     remedy: ({ cause }) =>
       cause === null
-        ? 'The daemon writes the file again by itself, by default within 5 s (--iptables-resync). To have it written now, send the daemon SIGHUP.'
+        ? 'The daemon writes the file again by itself, by default within 5 s (--iptables-resync).'
         : `The daemon restores the file once you have fixed this error: ${cause}.`,
   }),
   'change-failed': kind({

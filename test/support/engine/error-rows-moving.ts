@@ -156,6 +156,14 @@ const SEND_ROWS: readonly ErrorRow[] = [
     expect(send(3, 1, -error, -error, -error, 1).dropped('tx-queue-full')).toBe(2)
     expect(scripted.made).toEqual(['sendmmsg', 'poll', 'sendmmsg', 'sendmmsg', 'sendmmsg'])
   }),
+  ...rowsOf('ioctlAddress', 'SIOCOUTQ', { EINVAL }, 'counts as an empty queue, so nothing is held back', (error) => {
+    const { queues } = new UdpSocket(memory, { fd: 7, maxSegments: 63, followsQueues: true })
+    scripted.give('ioctlAddress', -error, -error)
+    queues.beforeSend(0, 1)
+    queues.afterSend(0, 1)
+    expect(scripted.made).toEqual(['ioctlAddress', 'ioctlAddress'])
+    expect([queues.of(1), queues.isOverfull]).toEqual([null, false])
+  }),
   ...rowsOf('sendmmsg', 'a full queue', { ENOBUFS }, 'tx-nobufs for that message, and the next is offered', (error) => {
     const { passed, dropped } = send(2, 1, -error, 1)
     expect([passed, dropped('tx-nobufs')]).toEqual([1, 1])

@@ -74,6 +74,7 @@ const given =
 export const libcModule = {
   open: given('open'),
   close: given('close'),
+  ioctlAddress: given('ioctlAddress'),
   ioctlPointer: given('ioctlPointer'),
   ioctlValue: given('ioctlValue'),
   socket: given('socket'),

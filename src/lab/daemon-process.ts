@@ -7,7 +7,7 @@ import { FlanneletteError, withRemedy } from '../base/errors.ts'
 import { orNull } from '../base/or-null.ts'
 import { closing, openOwnFile, readOwnFile } from '../base/own-file.ts'
 import { mainProgram } from '../base/own-program.ts'
-import { onHost, type Remedy } from '../base/remedy.ts'
+import type { Remedy } from '../base/remedy.ts'
 import { withRemedies } from '../base/remedy-json.ts'
 import { withoutFlagVariables } from '../config/flag-values.ts'
 import { inNamespace } from '../host/command.ts'
@@ -135,7 +135,7 @@ export async function waitReady(lab: string, host: LabHost, peers: number | null
   const what = runs ? `is not ready after ${READY_LIMIT_MS / 1000} s` : 'exited during startup'
   const { msg, remedy = '' } = lastEntry(hostFiles(lab, host.name).log)
   throw new FlanneletteError('lab-state', `the daemon of ${host.name} ${what}: ${msg || 'it wrote no log'}`, {
-    remedy: onHost(host.name, remedy),
+    remedy,
   })
 }
 

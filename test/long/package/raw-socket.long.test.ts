@@ -28,8 +28,7 @@ describe.for([{ node: 24 }, NEWEST_NPM])('with %j', (toolchain) => {
     await succeeds(`npm pack --ignore-scripts '${ROOT}'; npm install --global ./flannelette-*.tgz`)
     const labUp = 'flannelette lab up --name rawremedy --hosts 2 --pods 1 --driver raw'
     const { stderr } = await tries(labUp)
-    const host1 = (line: string) => succeeds(`export npm_config_ignore_scripts=true; ${line}`)
-    await runSteps(printedSteps(stderr), succeeds, { hosts: { host1 } })
+    await runSteps(printedSteps(stderr), (line) => succeeds(`export npm_config_ignore_scripts=true; ${line}`))
     await succeeds(`${labUp}; flannelette lab exec --name rawremedy pod1.1 -- ping -c 1 -w 30 10.244.2.2`)
   })
 })

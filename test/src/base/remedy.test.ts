@@ -100,7 +100,7 @@ test('runSteps runs each command on its host, and nothing if one cannot run', as
 })
 
 test('printedSteps reads the steps of a remedy, and commands that are set apart by an empty line', () => {
-  const printed = `${paragraph(REMEDY, PLAIN, 'next: ')}Invite the nodes:\n\n  invite a\n  invite b\n\nDone.\n`
+  const printed = `A heading:\n${paragraph(REMEDY, PLAIN, '  ')}Invite the nodes:\n\n  invite a\n  invite b\n\nDone.\n`
   expect(printedSteps(printed)).toMatchObject([
     { command: OPEN.list[0]!.command },
     { command: 'flannelette remove-node NAME', host: FIRST_HOST },

@@ -46,9 +46,9 @@ export function remedyWithCommands(...commands: readonly string[]): unknown {
 
 /**
  * A sentence with its host, and below it the command, which is indented further. `init` leaves an empty line before the
- * commands for other hosts, and may print several.
+ * commands for other hosts, and may print several. An indented line that ends with a colon is a sentence below a heading.
  */
-const PRINTED_STEP = /^(.*?)(?: \(on ([^()\n]+)\))?:(\n {2,}\S.*|\n(?:\n {2}\S.*)+)$/gm
+const PRINTED_STEP = /^(.*?)(?: \(on ([^()\n]+)\))?:(\n {2,}\S.*|\n(?:\n {2}\S.*)+)(?<!:)$/gm
 
 /** Reads back the steps that a command has printed to a pipe. That output does not mark placeholders. */
 export function printedSteps(output: string): Step[] {

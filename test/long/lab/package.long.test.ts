@@ -165,7 +165,7 @@ test('a start that fails prints one line with the remedy', () => {
     `--state-dir=${directory}/state`,
   )
   expect([status, stdout]).toEqual([1, ''])
-  expect(stderr).toMatch(/^\{"level":"fatal"[^\n]*--store"[^\n]*none does not exist"\}\n$/)
+  expect(stderr).toMatch(/^\{"level":"fatal"[^\n]*--store[^\n]*none does not exist"\}\n$/)
 })
 
 test('the raw driver reports its missing package, which could not be built here', () => {

@@ -15,7 +15,7 @@ test('a healthy node has no finding, and without --flanneld scripts still learn 
     ['doctor -o json', 1, '"healthy": false'],
     [WHY, 4, 'Not here'],
     ['ping 192.0.2.2 -c 1', 1, 'answers through the tunnel'],
-    ['status', 4, 'this node runs flanneld'],
+    ['status', 4, 'This node runs flanneld'],
   ] as const) {
     const result = await node.run(line)
     expect.soft(result, line).toMatchObject({ exitCode, output: expect.stringContaining(words) })

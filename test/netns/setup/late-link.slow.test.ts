@@ -75,7 +75,7 @@ test('neither tunnel nor store leaves a link that is late or gone, until the ope
   node = await host.startNode('join --iface eth0')
   await expect.poll(() => host.sh(`cat ${STORE}/interface`), WAIT).toContain('vpn0')
   await host.sh(VPN_DOWN)
-  await untilKeeperSays('bring vpn0 up')
+  await untilKeeperSays('Bring vpn0 up')
   await expectTunnelAt('192.0.2.2')
 })
 

@@ -8,7 +8,7 @@ import { Lab } from '../../../src/lab/lab.ts'
 import type { ClusterSnapshot, HostTables } from '../../../src/web/cluster.ts'
 import type { RecentJourneys } from '../../../src/web/source.ts'
 import { flannelette, readyDaemon, startDaemon } from '../../support/lab/daemon-under-test.ts'
-import { downAtEnd } from '../../support/lab/lab-under-test.ts'
+import { downAtEnd, NO_KEEPALIVES } from '../../support/lab/lab-under-test.ts'
 import { replace } from '../../support/scenarios/takeover.ts'
 import { browserUnderTest, expectAccessible, showView } from '../../support/web/browser.ts'
 import { nodeWithPage, WEB_FLAG } from '../../support/web/node-page.ts'
@@ -82,7 +82,8 @@ test('a daemon shows its node to the holder of its URL, which survives a takeove
   expect((await fetch(new URL('/cluster', url))).status).toBe(403)
   const cluster = await watch<ClusterSnapshot>(`${url}cluster`)
   await expect.poll(() => cluster.values.at(-1)?.hosts.map(({ state }) => state), SOON).toEqual(['ready', 'unknown'])
-  const next = await replace(daemon, startDaemon(host, ['--take-over', WEB_FLAG]))
+  // The flood of pings below leaves in batches, and the daemon's probes for lost batches would add replies.
+  const next = await replace(daemon, startDaemon(host, ['--take-over', WEB_FLAG, NO_KEEPALIVES]))
   await cluster.ended
   await next.ready(1)
 
@@ -107,8 +108,8 @@ test('a daemon shows its node to the holder of its URL, which survives a takeove
   await expect.poll(replies, SOON).toBe(301)
   await ping('-fqc5000', '-l20')
   await expect.poll(replies, SOON).toBe(5301)
-  // On a slow machine the flood stays within the budget.
-  await expect.poll(() => problems.join().includes('the list has gaps') || packets() === 10_602, SOON).toBe(true)
+  // On a slow machine the flood stays within the budget. The peer's probes may add to it.
+  await expect.poll(() => problems.join().includes('the list has gaps') || packets() >= 10_602, SOON).toBe(true)
 
   expect((await next.end('SIGTERM')).exitCode).toBe(0)
   expect(existsSync(urlFile)).toBe(false)

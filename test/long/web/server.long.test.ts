@@ -76,7 +76,7 @@ test('a filter that waits for a silent name server does not stall other viewers'
 })
 
 test('a daemon shows its node to the holder of its URL, which survives a takeover but no restart', async () => {
-  const { host, daemon, peer, url, urlFile } = await nodeWithPage()
+  const { host, daemon, peer, url, urlFile } = await nodeWithPage([], [], [NO_KEEPALIVES])
   expect(statSync(urlFile).mode & 0o777).toBe(0o600)
   expect(daemon.output).not.toContain(new URL(url).pathname)
   expect((await fetch(new URL('/cluster', url))).status).toBe(403)
@@ -108,8 +108,8 @@ test('a daemon shows its node to the holder of its URL, which survives a takeove
   await expect.poll(replies, SOON).toBe(301)
   await ping('-fqc5000', '-l20')
   await expect.poll(replies, SOON).toBe(5301)
-  // On a slow machine the flood stays within the budget. The peer's probes may add to it.
-  await expect.poll(() => problems.join().includes('the list has gaps') || packets() >= 10_602, SOON).toBe(true)
+  // On a slow machine the flood stays within the budget.
+  await expect.poll(() => problems.join().includes('the list has gaps') || packets() === 10_602, SOON).toBe(true)
 
   expect((await next.end('SIGTERM')).exitCode).toBe(0)
   expect(existsSync(urlFile)).toBe(false)

@@ -31,10 +31,14 @@ export async function pageOfFlanneld(node: FlanneldHost, ...flags: string[]): Pr
 }
 
 /** Starts the daemon through the wrapper, and one peer. Call inside a test. */
-export async function nodeWithPage(wrapper: readonly string[] = [], flags: readonly string[] = []) {
+export async function nodeWithPage(
+  wrapper: readonly string[] = [],
+  flags: readonly string[] = [],
+  peerFlags: readonly string[] = [],
+) {
   const [host, other] = twoHosts()
   linkTo(host)
-  const peer = startDaemon(other)
+  const peer = startDaemon(other, peerFlags)
   const daemon = new RunningDaemon(host, [...wrapper, ...daemonArguments(host, [WEB_FLAG, ...flags])])
   await daemon.ready(1)
   await peer.ready(1)

@@ -2,9 +2,11 @@
 // packet that is longer than a frame. host2 has the kernel's VXLAN where the backend allows it.
 import { describe, expect, onTestFinished, test } from 'vitest'
 import type { IpFamily } from '../../../src/base/ip-family.ts'
+import { shellCommand } from '../../../src/base/shell-command.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
 import { runSteps } from '../../support/commands/remedy-steps.ts'
 import { askDoctor, askPing } from '../../support/lab/ask-in-host.ts'
+import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { eventsOf, eventually, labUnderTest, outputOn, statusOf } from '../../support/lab/lab-under-test.ts'
 import { expectTransfer, startTransfer } from '../../support/lab/transfer.ts'
 
@@ -72,7 +74,11 @@ describe('VXLAN over both families, with two workers', () => {
     expect(statusOf(lab(), 'host1').state).toBe('ready')
     expect(eventsOf(lab(), 'host1')).toContain('batches-lost')
 
-    await runSteps(lostBatchesOf(lab())[0], (line) => outputOn(lab(), 'host1', 'sh', '-c', line))
+    const [condition] = lostBatchesOf(lab())
+    const onHost1 = (line) =>
+      outputOn(lab(), 'host1', 'sh', '-c', line.replace(/^flannelette/, shellCommand(...flannelette())))
+    const [, pingOutput] = await runSteps(condition, onHost1, { fill: { NODE: '192.168.56.13' } })
+    expect(pingOutput).not.toContain('are lost')
     await eventually(async () => {
       await Promise.all(['pod2.1', 'pod3.1'].map((pod) => transferTo(lab(), pod)))
       expect(lostBatchesOf(lab()).map(({ subject }) => subject)).toEqual(['flannel-v6.1'])

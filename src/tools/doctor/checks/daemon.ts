@@ -1,21 +1,19 @@
-// Checks of the daemon by its status: running, drops, unused peers.
+// Checks of the daemon by its status: running, silent peers, unused peers.
 
-import type { DropReason } from '../../../../dataplane/index.ts'
 import { FIRST_HOST, placeholder, type Remedy, remedyText, sh, step, steps } from '../../../base/remedy.ts'
-import { linkOperand, pathOperand } from '../../../base/shell-command.ts'
+import { pathOperand } from '../../../base/shell-command.ts'
 import { pluralize } from '../../../base/text.ts'
 import { tunnelTransport } from '../../../host/tunnel-transport.ts'
 import type { ConditionStatus } from '../../../model/status/condition-status.ts'
 import { SHARED_KEY_REMEDY } from '../../../model/status/conditions/wireguard.ts'
 import { type Condition, condition, messageOf, remedyOf, traitsOf } from '../../../model/status/conditions.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
-import { type DropCount, dropCounts } from '../../../model/status/drop-counts.ts'
 import { missingHubAdvice } from '../../../model/status/hub.ts'
 import { launchStep } from '../../../model/status/launch.ts'
 import { localStoreNote } from '../../../model/status/local-store.ts'
 import { vniNotice } from '../../../model/status/notices.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
-import { REMOVE_NODE, repeatedSetup, setPeerPublicIp } from '../../../model/status/setup-remedies.ts'
+import { REMOVE_NODE, repeatedSetup } from '../../../model/status/setup-remedies.ts'
 import type { SetupRole } from '../../../model/status/setup-role.ts'
 import { sourceRemedy } from '../../../model/status/source-remedy.ts'
 import { backendOf } from '../../../model/status/status-backend.ts'
@@ -26,6 +24,8 @@ import type { PeerView } from '../../node/node-view.ts'
 import { crashFinding } from '../../node/pod-crash.ts'
 import { hasAnsweredProbe } from '../evidence.ts'
 import { type Check, conditionsWith, type Facts, hasEngine, knownBackend, PATH_CHECKS, tunnelPort } from '../facts.ts'
+import { checksums, drops } from './drops.ts'
+import { duplicateIdentity } from './identity.ts'
 import { silentTunnel } from './peers.ts'
 
 export const DAEMON_CHECKS: readonly Check[] = [
@@ -174,122 +174,6 @@ function stateDirectory({ view, stateProblem }: Facts): Finding[] {
   return [error(message, remedy)]
 }
 
-function listDrops(counts: readonly DropCount[]): string {
-  const counted = counts.filter(({ packets }) => packets > 0)
-  return counted.map(({ reason, packets }) => `${packets} ${reason}`).join(', ')
-}
-
-function drops({ view, laterCounters }: Facts): Finding[] {
-  if (!view.alive) return []
-  const before = dropCounts(view.status?.counters ?? {})
-  if (before.length === 0) return [unreadable('dropped packets: the daemon does not count them now')]
-  // Every host sends some multicast, and transfers beside requests are slowed down by drops: they indicate no fault.
-  const isRelevant = ({ reason }: DropCount) => reason !== 'link-local-or-multicast' && reason !== 'standing-queue'
-  const latest = laterCounters === null ? before : dropCounts(laterCounters)
-  const now = latest.filter(isRelevant)
-  const known = new Map(before.map(({ direction, reason, packets }) => [`${direction} ${reason}`, packets]))
-  const grown = now.flatMap(({ direction, reason, packets }): Finding[] => {
-    const more = packets - (known.get(`${direction} ${reason}`) ?? 0)
-    const message = `packets are being dropped: ${direction} ${reason}, ${more} in the last second, ${packets} in all`
-    return more > 0
-      ? [{ ...warning(message, dropRemedy(reason)), causes: DROP_CAUSES[reason as DropReason] ?? [] }]
-      : []
-  })
-  if (grown.length > 0) return grown
-  const total = now.reduce((sum, { packets }) => sum + packets, 0)
-  if (total === 0) {
-    const normal = listDrops(latest)
-    return [ok(normal === '' ? 'no packets were dropped' : `only normal drops, which are no fault (${normal})`)]
-  }
-  const earlier = `${total} packets were dropped earlier (${listDrops(now)})`
-  if (laterCounters === null) return [unreadable(`${earlier}, the counters could not be read again`)]
-  return [note(`${earlier}, none just now`)]
-}
-
-/** The engine delivers a packet with a wrong TCP or UDP checksum, so no drop counter has it. */
-function checksums({ view: { alive, status }, laterCounters }: Facts): Finding[] {
-  const counter = 'inbound.checksum.bad'
-  const before = status?.counters[counter] ?? 0
-  const now = laterCounters?.[counter] ?? before
-  if (!alive || now === 0) return []
-  const message = `${pluralize(now, 'packet')} arrived with a wrong TCP or UDP checksum, which pods discard`
-  const device = status?.node?.device ?? placeholder('DEVICE')
-  const remedy = steps(
-    step('Watch the traffic to find the node that sends these packets.', sh`flannelette trace`),
-    step("Turn off the sender's checksum offload.", sh`ethtool -K ${device} tx-checksum-ip-generic off`, 'that node'),
-  )
-  return [now > before ? warning(message, remedy) : note(`${message}; none just now`, remedy)]
-}
-
-/** The checks whose errors explain dropped packets. */
-const DROP_CAUSES: Readonly<Partial<Record<DropReason, readonly string[]>>> = {
-  'tx-unreachable': PATH_CHECKS,
-  'tx-error': PATH_CHECKS,
-  'no-route': ['bridge-address'],
-  'too-big': ['mtu'],
-  'tx-too-big': ['mtu', 'large-packets', 'peer-matrix'],
-}
-
-const SEE_OFFENDERS =
-  'To see who sends these packets, read the findings of the check "offenders" in the output of doctor.'
-
-/** Remedies for dropped packets, for the reasons whose cause lies outside the daemon. */
-const DROP_REMEDIES: Readonly<Partial<Record<DropReason, Remedy>>> = {
-  'no-route': step(
-    'Pods send to a subnet that no node holds. List the existing subnets.',
-    sh`flannelette status -o wide`,
-  ),
-  'too-big': step(
-    "Pods have a larger MTU than the overlay. Compare a pod's MTU with FLANNEL_MTU in subnet.env.",
-    sh`ip link show`,
-    'the pod',
-  ),
-  'tx-unreachable': step('The underlay has no route to a peer. Find that peer.', sh`flannelette doctor --peers`),
-  'tx-queue-full': steps(
-    'Pods send faster than the link can carry, or packets are waiting for hosts that are down.',
-    'If the daemon runs in a user namespace, raise the sysctl net.core.wmem_max on the host to at least 4194304, and restart the daemon.',
-  ),
-  'card-full': steps(
-    'Pods send UDP faster than the network card can carry. Lower their rate.',
-    step('If the card should be faster, look for a rate limit in its qdisc.', sh`tc -s qdisc`),
-  ),
-  'tx-nobufs': steps(
-    step('The underlay interface is too slow for the pods, or drops frames. Check its queue.', sh`tc -s qdisc`),
-    step('Check its drop counters.', sh`ip -s link`),
-  ),
-  'tx-too-big': steps(
-    step(
-      'The path to a peer carries smaller packets than the underlay MTU. Find that peer.',
-      sh`flannelette doctor --peers`,
-    ),
-    step('Measure the largest size that passes.', sh`flannelette ping ${placeholder('NODE')}`),
-  ),
-  'tun-queue-full':
-    'Pods send more than this host can forward. See docs/troubleshooting/dataplane.md#low-throughput for tuning.',
-  'rx-queue-full':
-    'This host receives more than it can forward. See docs/troubleshooting/dataplane.md#low-throughput for tuning.',
-  'vni-unknown': 'Another overlay uses this port. Compare Backend.VNI and Backend.Port on all nodes.',
-  'vxlan-no-vni': step(
-    'Datagrams that are not VXLAN arrive at the tunnel port. Find their sender.',
-    sh`tcpdump -ni any udp port ${placeholder('PORT')}`,
-  ),
-  'inner-destination-mac':
-    "Peers use the wrong MAC for this node, because a cloned node or an edit has changed this node's lease. Restart the daemon.",
-  'inner-destination-foreign':
-    'Peers send packets for a subnet that this node does not hold. Look for an old lease, or for two nodes with the same public address.',
-  'unknown-peer': SEE_OFFENDERS,
-  'inner-source-spoofed': SEE_OFFENDERS,
-  'bad-checksum': "The path or an offload damages packets. Turn off tx-udp-segmentation on the sender's interface.",
-}
-
-/** @param reason as in the counters */
-export function dropRemedy(reason: string): Remedy {
-  return steps(
-    DROP_REMEDIES[reason as DropReason],
-    `See docs/troubleshooting/dataplane.md#${reason} for an explanation.`,
-  )
-}
-
 /** Fewer packets sent without a response indicate no fault. */
 const ENOUGH_SENT = 100
 /** Time after the last response until a peer that is sent to counts as silent, milliseconds. */
@@ -415,69 +299,4 @@ function rejectedSources({ view }: Facts): Finding[] {
     const message = `${pluralize(packets, 'packet')} from ${outerSource} (inner source ${innerSource}) ${packets === 1 ? 'was' : 'were'} rejected: ${reason}, last ${lastSeen}`
     return warning(message, sourceRemedy({ outerSource, innerSource, reason }, peers, setupRole))
   })
-}
-
-const SHARED_ADDRESS_REMEDY = steps(
-  step('If the host has a new disk, take its old subnet back.', sh`flannelette join --same-host`, 'that host'),
-  step(
-    'Or free the subnet that the host does not use.',
-    sh`flannelette remove-node ${placeholder('SUBNET')}`,
-    FIRST_HOST,
-  ),
-  setPeerPublicIp('If two nodes are behind the same NAT, give one of them a different public address.'),
-)
-
-function duplicateIdentity(facts: Facts): Finding[] {
-  const { status } = facts.view
-  if (status === null) return []
-  const all = [...(status.lease === null ? [] : [status.lease]), ...status.peers]
-  const sameMac = duplicates(all.map(({ vtepMac, subnet }) => [vtepMac, subnet])).map(([mac, subnets]) => {
-    const message = `the VTEP MAC ${mac} is in the leases of ${subnets.join(' and ')}: only one of these nodes can be reached`
-    const remedy =
-      'One node is a clone of the other. On one of the two nodes, stop the daemon, delete the files "mac" and "lease.json" in its --state-dir (by default /var/lib/flannelette), and start the daemon again.'
-    return error(message, remedy)
-  })
-  // WireGuard knows its peers by their keys, so several may be behind one address.
-  const addresses =
-    status.wireguard || backendOf(status).nextHop === 'key'
-      ? []
-      : all.map(({ publicIp, subnet }) => [publicIp, subnet] as const)
-  const ifMoved =
-    'If this address belonged to a host that is switched off, start that host, so that it writes its new address into its lease.'
-  const sameAddress = duplicates(addresses).map(([address, subnets]) => {
-    const remedy =
-      status.setupRole === undefined
-        ? `Otherwise, delete the lease that ${address} does not use from the store (etcd or Kubernetes). FLANNEL_SUBNET in /run/flannel/subnet.env on that host names the lease in use. If two nodes are behind the same address, give each its own --public-ip.`
-        : SHARED_ADDRESS_REMEDY
-    const message = `the public address ${address} has the leases ${subnets.join(' and ')}`
-    return error(message, steps(ifMoved, remedy))
-  })
-  const found = [...sameMac, ...sameAddress, ...macTaken(facts)]
-  return found.length > 0 || status.wireguard ? found : [ok('VTEP MACs and public addresses are unique')]
-}
-
-/** The plain UDP backend has no MAC; leases then contain this placeholder. */
-const NO_MAC = '00:00:00:00:00:00'
-
-/** Devices of this host that have the VTEP's MAC. */
-function macTaken({ view, links }: Facts): Finding[] {
-  const node = view.status?.node ?? null
-  if (node === null || node.mac === NO_MAC) return []
-  const same = links.filter(({ address, ifname }) => address === node.mac && ifname !== node.device)
-  return same.map(({ ifname }) => {
-    const remedy = step(
-      `Give ${ifname} a different MAC, or delete ${ifname} if nothing needs it. This command changes the MAC.`,
-      sh`ip link set ${linkOperand(ifname)} address ${placeholder('MAC')}`,
-    )
-    return error(`the interface ${ifname} has the same MAC as the overlay device ${node.device}: ${node.mac}`, remedy)
-  })
-}
-
-/** Returns keys that occur more than once, with their values. */
-function duplicates(pairs: readonly (readonly [string | null, string])[]): [string, string[]][] {
-  const byKey = new Map<string, string[]>()
-  for (const [key, value] of pairs) {
-    if (key !== null && key !== NO_MAC) byKey.set(key, [...(byKey.get(key) ?? []), value])
-  }
-  return [...byKey].filter(([, values]) => new Set(values).size > 1)
 }

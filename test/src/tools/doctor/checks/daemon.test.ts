@@ -9,7 +9,7 @@ import { MissingProgramError } from '../../../../../src/host/command.ts'
 import { conditionStatuses } from '../../../../../src/model/status/condition-status.ts'
 import { type Condition, condition } from '../../../../../src/model/status/conditions.ts'
 import type { DaemonStatus } from '../../../../../src/model/status/daemon-status.ts'
-import { dropRemedy } from '../../../../../src/tools/doctor/checks/daemon.ts'
+import { dropRemedy } from '../../../../../src/tools/doctor/checks/drops.ts'
 import type { Facts } from '../../../../../src/tools/doctor/facts.ts'
 import {
   findingsOf,

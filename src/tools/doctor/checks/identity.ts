@@ -1,0 +1,73 @@
+// The check for nodes that share a MAC or a public address, as cloned hosts do.
+
+import { FIRST_HOST, placeholder, sh, step, steps } from '../../../base/remedy.ts'
+import { linkOperand } from '../../../base/shell-command.ts'
+import { setPeerPublicIp } from '../../../model/status/setup-remedies.ts'
+import { backendOf } from '../../../model/status/status-backend.ts'
+import { error, type Finding, ok } from '../../node/finding.ts'
+import type { Facts } from '../facts.ts'
+
+const SHARED_ADDRESS_REMEDY = steps(
+  step('If the host has a new disk, take its old subnet back.', sh`flannelette join --same-host`, 'that host'),
+  step(
+    'Or free the subnet that the host does not use.',
+    sh`flannelette remove-node ${placeholder('SUBNET')}`,
+    FIRST_HOST,
+  ),
+  setPeerPublicIp('If two nodes are behind the same NAT, give one of them a different public address.'),
+)
+
+export function duplicateIdentity(facts: Facts): Finding[] {
+  const { status } = facts.view
+  if (status === null) return []
+  const all = [...(status.lease === null ? [] : [status.lease]), ...status.peers]
+  const sameMac = duplicates(all.map(({ vtepMac, subnet }) => [vtepMac, subnet])).map(([mac, subnets]) => {
+    const message = `the VTEP MAC ${mac} is in the leases of ${subnets.join(' and ')}: only one of these nodes can be reached`
+    const remedy =
+      'One node is a clone of the other. On one of the two nodes, stop the daemon, delete the files "mac" and "lease.json" in its --state-dir (by default /var/lib/flannelette), and start the daemon again.'
+    return error(message, remedy)
+  })
+  // WireGuard knows its peers by their keys, so several may be behind one address.
+  const addresses =
+    status.wireguard || backendOf(status).nextHop === 'key'
+      ? []
+      : all.map(({ publicIp, subnet }) => [publicIp, subnet] as const)
+  const ifMoved =
+    'If this address belonged to a host that is switched off, start that host, so that it writes its new address into its lease.'
+  const sameAddress = duplicates(addresses).map(([address, subnets]) => {
+    const remedy =
+      status.setupRole === undefined
+        ? `Otherwise, delete the lease that ${address} does not use from the store (etcd or Kubernetes). FLANNEL_SUBNET in /run/flannel/subnet.env on that host names the lease in use. If two nodes are behind the same address, give each its own --public-ip.`
+        : SHARED_ADDRESS_REMEDY
+    const message = `the public address ${address} has the leases ${subnets.join(' and ')}`
+    return error(message, steps(ifMoved, remedy))
+  })
+  const found = [...sameMac, ...sameAddress, ...macTaken(facts)]
+  return found.length > 0 || status.wireguard ? found : [ok('VTEP MACs and public addresses are unique')]
+}
+
+/** The plain UDP backend has no MAC; leases then contain this placeholder. */
+const NO_MAC = '00:00:00:00:00:00'
+
+/** Devices of this host that have the VTEP's MAC. */
+function macTaken({ view, links }: Facts): Finding[] {
+  const node = view.status?.node ?? null
+  if (node === null || node.mac === NO_MAC) return []
+  const same = links.filter(({ address, ifname }) => address === node.mac && ifname !== node.device)
+  return same.map(({ ifname }) => {
+    const remedy = step(
+      `Give ${ifname} a different MAC, or delete ${ifname} if nothing needs it. This command changes the MAC.`,
+      sh`ip link set ${linkOperand(ifname)} address ${placeholder('MAC')}`,
+    )
+    return error(`the interface ${ifname} has the same MAC as the overlay device ${node.device}: ${node.mac}`, remedy)
+  })
+}
+
+/** Returns keys that occur more than once, with their values. */
+function duplicates(pairs: readonly (readonly [string | null, string])[]): [string, string[]][] {
+  const byKey = new Map<string, string[]>()
+  for (const [key, value] of pairs) {
+    if (key !== null && key !== NO_MAC) byKey.set(key, [...(byKey.get(key) ?? []), value])
+  }
+  return [...byKey].filter(([, values]) => new Set(values).size > 1)
+}

@@ -34,10 +34,23 @@ function fill(parts: readonly string[], width: number): string[] {
   return [...lines, line]
 }
 
+/** Joins each option to the value behind it, if both fit on one line. */
+function withValues(words: readonly string[], width: number): string[] {
+  const isOption = (word: string) => word.trimStart().startsWith('-')
+  const parts: string[] = []
+  for (const [index, word] of words.entries()) {
+    const before = words[index - 1] ?? ''
+    const isValue = isOption(before) && !isOption(word) && widthOf(before + word) <= width
+    parts.push(isValue ? parts.pop() + word : word)
+  }
+  return parts
+}
+
 /** Returns a command as lines of at most `width` columns, continued with backslashes. */
 export function shellLines(command: string, width: number): string[] {
   if (widthOf(command) <= width) return [command]
-  const lines = fill(command.match(SHELL_WORD) ?? [], width - 2)
+  const room = width - ' \\'.length
+  const lines = fill(withValues(command.match(SHELL_WORD) ?? [], room), room)
   return lines.map((line, index) => (index === lines.length - 1 ? line : `${line} \\`))
 }
 

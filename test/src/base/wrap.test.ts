@@ -30,3 +30,10 @@ test.for([
     expect(argumentsOf(lines.join('\n    '))).toBe(argumentsOf(command))
   }
 })
+
+test('an option stays on one line with its value', () => {
+  expect(shellLines('flannelette lab heal host1 --name demo', 36)).toEqual([
+    'flannelette lab heal host1 \\',
+    '--name demo',
+  ])
+})

@@ -81,7 +81,8 @@ test(
     const lines = CONDITION_CODES.flatMap((code) => {
       const [subject, data] = CONDITIONS[code].example
       const roles = [undefined, 'first', 'joined', 'external'] as const
-      return roles.flatMap((role) => commandsOfSteps(remedyOf({ code, subject, data } as Condition, role)))
+      const launch = { by: 'systemd', unit: 'flannelette' } as const
+      return roles.flatMap((role) => commandsOfSteps(remedyOf({ code, subject, data } as Condition, role, launch)))
     })
     expect(lines).not.toEqual([])
     for (const line of new Set(lines)) expect.soft(await syntaxProblems(line), line).toEqual([])

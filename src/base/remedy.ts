@@ -74,7 +74,7 @@ export class Steps {
 export type Remedy = string | Steps
 
 /** The `host` of a step for the host that runs the store of `init`, whose name other nodes may not know. */
-export const FIRST_HOST = 'the first host'
+export const FIRST_HOST = 'the first host, where init ran'
 
 /** Returns a remedy of one sentence and its command. `host` is given if the command must run on another host. */
 export function step(text: string, { line, hasPlaceholder }: Command, host?: string): Steps {
@@ -98,13 +98,15 @@ export function stepsOf(remedy: Remedy | null | undefined): readonly Step[] {
 /** Puts words in front of the first sentence, which loses its capital letter after a comma: `If that node is up, `. */
 export function prefixed(words: string, remedy: Remedy): Remedy {
   const [first = { text: '' }, ...rest] = stepsOf(remedy)
-  const text = words.endsWith(', ') ? first.text.replace(/^[A-Z](?=[a-z ])/, (one) => one.toLowerCase()) : first.text
+  const text = words.endsWith(', ')
+    ? first.text.replace(/^[A-Z](?=[a-z ])/, (letter) => letter.toLowerCase())
+    : first.text
   return remedyFrom([{ ...first, text: words + text }, ...rest])
 }
 
 /** Moves the commands that name no host to `host`: for the advice of another node. */
 export function onHost(host: string, remedy: Remedy): Remedy {
-  return remedyFrom(stepsOf(remedy).map((one) => (one.command === undefined ? one : { host, ...one })))
+  return remedyFrom(stepsOf(remedy).map((step) => (step.command === undefined ? step : { host, ...step })))
 }
 
 /** Returns the remedy as one line of text, for a log or for a comparison. */
@@ -120,8 +122,8 @@ export function leadOf({ text, command, host }: Step): string {
 
 /** A full sentence follows a full stop, and a clause follows a semicolon. */
 function inOneText(list: readonly Step[]): string {
-  return list.reduce((before, one) => {
-    const text = one.command === undefined ? one.text : `${leadOf(one)} \`${one.command}\`.`
+  return list.reduce((before, step) => {
+    const text = step.command === undefined ? step.text : `${leadOf(step)} \`${step.command}\`.`
     if (before === '') return text
     if (/[.?]$/.test(before)) return `${before} ${text}`
     return `${before}${/^[A-Z].*\.$/s.test(text) ? '.' : ';'} ${text}`

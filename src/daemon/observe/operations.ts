@@ -233,6 +233,7 @@ export class Operations {
   #status(report = this.#health.report()): DaemonStatus {
     this.#lastStatus = {
       ...statusOf(report, {
+        launch: this.#launch,
         clock: this.#options.clock,
         watch: this.#watch,
         health: this.#health,

@@ -17,6 +17,7 @@ import { describeConflict } from '../../model/lease/peer-selection.ts'
 import { STATUS_FILE } from '../../model/state/file-names.ts'
 import { conditionStatuses } from '../../model/status/condition-status.ts'
 import type { DaemonStatus, DataplaneName, PeerStatus } from '../../model/status/daemon-status.ts'
+import type { Launch } from '../../model/status/launch.ts'
 import { isoOrNull, leaseStatus, nameField } from '../../model/status/lease-status.ts'
 import { stateOf } from '../../model/status/node-state.ts'
 import { clockNotices, noticesOf } from '../../model/status/notices.ts'
@@ -60,13 +61,14 @@ export interface StatusTools {
   readonly watch?: PeerWatch
   readonly health?: HealthWatch
   readonly setupRole?: SetupRole | null
+  readonly launch?: Launch
   /** The time of the previous daemon's last status, ISO 8601. */
   readonly lastRun?: string | null
 }
 
 export function statusOf(
   report: NodeReport,
-  { clock, watch = new PeerWatch(), health, setupRole, lastRun = null }: StatusTools,
+  { clock, watch = new PeerWatch(), health, setupRole, launch, lastRun = null }: StatusTools,
 ): DaemonStatus {
   const { backend, node, peers, store, conditions } = report
   const counters = node === null ? {} : backend.counters()
@@ -119,7 +121,7 @@ export function statusOf(
     counters,
   }
   const all = [...conditions, ...peerConditions(backend.paths), ...clockNotices(status, lastRun), ...noticesOf(status)]
-  return { ...status, ...(setupRole && { setupRole }), ...conditionStatuses(all, setupRole ?? undefined) }
+  return { ...status, ...(setupRole && { setupRole }), ...conditionStatuses(all, setupRole ?? undefined, launch) }
 }
 
 function ownLeaseStatus(

@@ -11,6 +11,7 @@ import {
   remedyOf,
   severityOf,
 } from './conditions.ts'
+import type { Launch } from './launch.ts'
 import type { SetupRole } from './setup-role.ts'
 
 /** A daemon of a later version may use codes that this program does not know. */
@@ -33,6 +34,7 @@ const RANK: Readonly<Record<ConditionSeverity, number>> = { 'not-ready': 3, degr
 export function conditionStatuses(
   all: readonly Condition[],
   role?: SetupRole,
+  launch?: Launch,
 ): {
   readonly conditions: readonly ConditionStatus[]
   readonly moreConditions: number
@@ -49,7 +51,7 @@ export function conditionStatuses(
       about: aboutOf(one),
       subject,
       message: messageOf(one),
-      remedy: remedyOf(one, role),
+      remedy: remedyOf(one, role, launch),
       data: { ...data },
     }
   })

@@ -16,6 +16,7 @@ import { POD_CONDITIONS } from './conditions/pods.ts'
 import { ROUTE_CONDITIONS } from './conditions/routes.ts'
 import { STORE_CONDITIONS } from './conditions/store.ts'
 import { WIREGUARD_CONDITIONS } from './conditions/wireguard.ts'
+import type { Launch } from './launch.ts'
 import type { SetupRole } from './setup-role.ts'
 
 export type { HostUnreadable } from './conditions/host.ts'
@@ -63,11 +64,14 @@ export function messageOf({ code, subject, data }: Condition): string {
   return (CONDITIONS[code] as Kind<unknown>).message(data, subject)
 }
 
-/** @param role given if `init` or `join` has made the node */
-export function remedyOf({ code, subject, data }: Condition, role?: SetupRole): Remedy | null {
+/**
+ * @param role given if `init` or `join` has made the node
+ * @param launch adds the commands that restart the daemon and show its log
+ */
+export function remedyOf({ code, subject, data }: Condition, role?: SetupRole, launch?: Launch): Remedy | null {
   const { remedy, setupRemedy } = CONDITIONS[code] as Kind<unknown>
   if (role !== undefined && setupRemedy !== undefined) return setupRemedy(role)
-  return remedy?.(data, subject) ?? null
+  return remedy?.(data, subject, launch) ?? null
 }
 
 export function logLinesOf(one: Condition): ConditionLines | null {

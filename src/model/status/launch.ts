@@ -2,6 +2,7 @@
 
 import { Command, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { nameOperand, pathOperand, shellCommand } from '../../base/shell-command.ts'
+import { DEFAULT_ENVIRONMENT_FILE } from '../../config/flag-table.ts'
 
 /** A lab sets this variable to `LAB/HOST` for each of its daemons. */
 export const LAB_HOST_VARIABLE = 'FLANNEL_LAB_HOST'
@@ -94,4 +95,19 @@ export function launchStep(sentence: string, action: keyof LaunchCommands, launc
     return steps(step(sentence, sh`journalctl -u flanneld`), 'If flanneld runs in a pod, read the log with kubectl.')
   }
   return launch.program === 'k3s' || launch.logFile !== null ? known : `${sentence} The log goes to standard error.`
+}
+
+/** As {@link launchStep}, for a caller that may not know how the daemon was started. The sentence then stands alone. */
+export function daemonStep(sentence: string, action: keyof LaunchCommands, launch: Launch | undefined): Remedy {
+  return launch === undefined ? sentence : launchStep(sentence, action, launch)
+}
+
+/** Returns the steps that follow advice to change a flag of the daemon: where the flags are set, and how to apply them. */
+export function changeFlagSteps(launch: Launch | undefined): Remedy {
+  if (launch?.by === 'kubernetes') return "The daemon's flags are the args in its DaemonSet."
+  if (launch?.by !== 'systemd' || launch.program !== undefined) return 'Then restart the daemon.'
+  return steps(
+    launch.unit === 'flannelette' && `The daemon's flags are in FLANNELETTE_OPTS in ${DEFAULT_ENVIRONMENT_FILE}.`,
+    launchStep('Then restart the daemon.', 'restart', launch),
+  )
 }

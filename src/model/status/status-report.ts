@@ -80,7 +80,7 @@ function warningsOf(status: DaemonStatus): Remedy[] {
       return pendingSentences(group).map((sentence) => steps(sentence, group.remedy))
     }),
     ...status.peers.flatMap(pathWarnings),
-    ...derived.map((one) => steps(messageOf(one), remedyOf(one, status.setupRole))),
+    ...derived.map((notice) => steps(messageOf(notice), remedyOf(notice, status.setupRole, status.launch))),
   ]
 }
 

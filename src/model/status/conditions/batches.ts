@@ -25,7 +25,7 @@ export const BATCH_CONDITIONS = {
       steps(
         lostBatchesRemedy(data),
         step(
-          'After a fix, this warning stays until the next large transfer. Test the path now.',
+          'After a fix, this message stays until the next large transfer. Test the path now.',
           sh`flannelette ping ${placeholder('NODE')}`,
         ),
       ),

@@ -3,6 +3,7 @@
 import { withRemedy } from '../../../base/errors.ts'
 import { placeholder, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { withNetworkSet } from '../../../config/network-set-remedy.ts'
+import { changeFlagSteps } from '../launch.ts'
 import { type Caused, type Failed, type Kind, kind, type NoData } from './kind.ts'
 
 const SUBNET = '10.244.1.0/24'
@@ -36,10 +37,7 @@ export const CLOUD_CONDITIONS = {
         ? `the cloud is not known to route ${subnet} to this node`
         : `the cloud does not route ${subnet} to this node in ${tables.join(', ')}`,
     remedy: () =>
-      step(
-        'The daemon keeps trying to add the route. If this continues, look for the cause in the other warnings about the cloud.',
-        sh`flannelette status`,
-      ),
+      'The daemon keeps trying to add the route. If the cloud refuses, a separate warning gives the reason and the remedy.',
   }),
   'cloud-source-check-on': logged<NoData>({
     severity: 'not-ready',
@@ -121,7 +119,8 @@ export const CLOUD_CONDITIONS = {
     severity: 'degraded',
     example: ['192.0.2.1', { instance: 'i-0a1b2c3d' }],
     message: ({ instance }, address) => `no network interface of the instance ${instance} has the address ${address}`,
-    remedy: () => "Set --iface to the interface that has the instance's private address, and restart the daemon.",
+    remedy: (_data, _address, launch) =>
+      steps("Set --iface to the interface that has the instance's private address.", changeFlagSteps(launch)),
     ended: (address) => `${address} is no longer unknown to the cloud`,
   }),
   'cloud-route-foreign': logged<{ readonly subnet: string; readonly target: string }>({
@@ -139,7 +138,7 @@ export const CLOUD_CONDITIONS = {
     message: (_, table) => `the VPC of this node has no route table ${table}`,
     remedy: () =>
       withNetworkSet(
-        'Correct Backend.RouteTableID in the network config, and restart the daemon.',
+        'Correct Backend.RouteTableID in the network config.',
         sh`Backend.RouteTableID=${placeholder('ID')}`,
       ),
     ended: (table) => `found the route table ${table}`,
@@ -149,8 +148,11 @@ export const CLOUD_CONDITIONS = {
     failsAllCalls: true,
     example: ['the EC2 API at https://ec2.eu-west-1.amazonaws.com', {}],
     message: (_, service) => `${service} throttles calls: the daemon tries again later`,
-    remedy: () =>
-      'If this continues, raise --cloud-resync (the seconds between checks of the routes) on all nodes, and restart their daemons.',
+    remedy: (_data, _service, launch) =>
+      steps(
+        'If this continues, raise --cloud-resync (the seconds between checks of the routes) on every node.',
+        changeFlagSteps(launch),
+      ),
     ended: (service) => `${service} no longer throttles`,
   }),
   'cloud-variable-ignored': logged<{ readonly feature: string; readonly remedy: Remedy }>({

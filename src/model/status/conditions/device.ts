@@ -4,6 +4,7 @@ import { placeholder, sh, step, steps } from '../../../base/remedy.ts'
 import { withNetworkSet } from '../../../config/network-set-remedy.ts'
 import { goneOverlayFault } from '../../../host/faults/devices.ts'
 import type { HostFault } from '../../../host/faults/fault.ts'
+import { changeFlagSteps, daemonStep } from '../launch.ts'
 import { repeatedSetup } from '../setup-remedies.ts'
 import { type ConditionLines, deleteUnneededRoute, kind, type NoData } from './kind.ts'
 
@@ -50,8 +51,12 @@ export const DEVICE_CONDITIONS = {
     foundBy: 'overlay-device',
     example: ['flannel.1', {}],
     message: (_, device) => `the overlay device ${device} is gone, down, or lacks its address or route`,
-    remedy: () =>
-      "The daemon repairs the device within seconds. If it does not, look for the cause in the daemon's log.",
+    remedy: (_data, _device, launch) =>
+      daemonStep(
+        "The daemon repairs the device within seconds. If it does not, look for the cause in the daemon's log.",
+        'log',
+        launch,
+      ),
   }),
   'network-route-conflict': kind({
     severity: 'not-ready',
@@ -78,7 +83,8 @@ export const DEVICE_CONDITIONS = {
     about: 'device',
     example: ['flannel.1', {}],
     message: () => "packet forwarding has stopped: the daemon could not restart it on the host's new address",
-    remedy: () => 'The daemon tries again by itself. Its log shows the cause.',
+    remedy: (_data, _device, launch) =>
+      daemonStep("The daemon tries again by itself. Look for the cause in the daemon's log.", 'log', launch),
     log: (_, device, message) => ({
       level: 'error',
       begins: ['engine-stopped', message],
@@ -89,9 +95,13 @@ export const DEVICE_CONDITIONS = {
     severity: 'not-ready',
     about: 'device',
     example: ['flannel.1', { cause: 'poll failed (errno 12)' }],
-    message: ({ cause }, device) => `a worker of ${device} dies repeatedly: ${cause}`,
-    remedy: () =>
-      'The daemon restarts the worker. If the worker keeps dying, save the log and restart the daemon with --driver plain.',
+    message: ({ cause }, device) => `a thread that forwards the packets of ${device} dies repeatedly: ${cause}`,
+    remedy: (_data, _device, launch) =>
+      steps(
+        daemonStep("The daemon restarts the thread. Save the daemon's log for a bug report.", 'log', launch),
+        'If the thread keeps dying, give the daemon the flag "--driver plain".',
+        changeFlagSteps(launch),
+      ),
   }),
   'underlay-gone': kind({
     severity: 'not-ready',
@@ -132,7 +142,8 @@ export const DEVICE_CONDITIONS = {
     about: 'underlay',
     example: [UNDERLAY.address, { flag: '--public-ip' }],
     message: ({ flag }, address) => `${address} is pinned by ${flag}: the daemon does not switch to another address`,
-    remedy: ({ flag }) => `If the host's address has changed, set ${flag} to the new address and restart the daemon.`,
+    remedy: ({ flag }, _address, launch) =>
+      steps(`If the host's address has changed, set ${flag} to the new address.`, changeFlagSteps(launch)),
     setupRemedy: (role) =>
       steps(
         step('Set the new address.', repeatedSetup(role, '--public-ip', placeholder('ADDRESS'))),

@@ -4,6 +4,7 @@ import { withRemedy } from '../../../base/errors.ts'
 import { type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import type { HostFailure } from '../../../host/command.ts'
 import { featureRemedy, type KernelFeatureName, lackInWords } from '../../../host/kernel-features.ts'
+import { daemonStep } from '../launch.ts'
 import { type Failed, kind } from './kind.ts'
 
 /** `pid` is that of the daemon. */
@@ -113,7 +114,8 @@ export const HOST_CONDITIONS = {
     about: 'host',
     example: ['nftables', { feature: 'nftables', programs: ['iptables-legacy'] }],
     message: ({ feature, programs }) => `${lackInWords(feature)}; the rules are written with ${programs.join(' and ')}`,
-    remedy: ({ feature }) => steps(featureRemedy(feature), 'Then restart the daemon.'),
+    remedy: ({ feature }, _name, launch) =>
+      steps(featureRemedy(feature), daemonStep('Then restart the daemon.', 'restart', launch)),
     log: ({ feature }, _name, message) => ({
       begins: ['kernel-feature-missing', withRemedy(message, featureRemedy(feature))],
       ends: null,

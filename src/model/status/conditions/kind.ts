@@ -2,6 +2,7 @@
 
 import type { LogLevel } from '../../../base/log-line.ts'
 import { placeholder, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
+import type { Launch } from '../launch.ts'
 import type { SetupRole } from '../setup-role.ts'
 
 /**
@@ -67,8 +68,8 @@ export interface Kind<Data> extends Traits {
   readonly example: readonly [subject: string, data: Data]
   /** One clause. */
   readonly message: (data: Data, subject: string) => string
-  /** What to do or to type; absent where the message says it, or nothing is to be done. */
-  readonly remedy?: (data: Data, subject: string) => Remedy | null
+  /** What to do or to type; absent where the message says it, or nothing is to be done. A log line has no `launch`. */
+  readonly remedy?: (data: Data, subject: string, launch?: Launch) => Remedy | null
   /** Replaces `remedy` on a node that `init` or `join` has made. */
   readonly setupRemedy?: (role: SetupRole) => Remedy
   /** Absent if the code that raises the condition logs it, or if it follows from other conditions. */

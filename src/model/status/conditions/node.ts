@@ -2,6 +2,7 @@
 
 import { sh, step, steps } from '../../../base/remedy.ts'
 import { pluralize } from '../../../base/text.ts'
+import { daemonStep } from '../launch.ts'
 import { kind } from './kind.ts'
 
 export const NODE_CONDITIONS = {
@@ -11,9 +12,12 @@ export const NODE_CONDITIONS = {
     isDerived: true,
     failsLiveness: true,
     example: ['event loop', { lagMs: 6000 }],
-    message: ({ lagMs }) => `the main thread stalled for ${lagMs} ms in the last 10 s`,
-    remedy: () =>
-      'Check the host for high CPU load and swapping. If the host is idle, save the log and restart the daemon.',
+    message: ({ lagMs }) => `the daemon's main thread stalled for ${lagMs} ms in the last 10 s`,
+    remedy: (_data, _subject, launch) =>
+      steps(
+        step('Check the host for high CPU load and swapping.', sh`vmstat 1 5`),
+        daemonStep('If the host is idle, restart the daemon.', 'restart', launch),
+      ),
     log: () => ({
       begins: ['event-loop-late', 'the main thread is delayed by seconds'],
       ends: ['event-loop-in-time', 'the main thread is on time again'],
@@ -40,10 +44,13 @@ export const NODE_CONDITIONS = {
     severity: 'degraded',
     about: 'node',
     example: ['node', { cause: 'UDP 192.0.2.1:4789 is in use by another program or by a kernel vxlan device' }],
-    message: ({ cause }) => `a change has failed, and the node uses the settings that last worked: ${cause}`,
-    remedy: () =>
+    message: ({ cause }) =>
+      `a change of the network config or the flags has failed, and the node uses the settings that last worked: ${cause}`,
+    remedy: (_data, _subject, launch) =>
       steps(
-        'Fix the cause and restart the daemon. During a Kubernetes rollout, delete the new pod instead.',
+        launch?.by === 'kubernetes'
+          ? 'Fix the cause, and then delete the new flannelette pod of this node, so that the rollout tries again.'
+          : daemonStep('Fix the cause, and then restart the daemon.', 'restart', launch),
         step(
           'Or undo the change. If the store is etcd, this command restores the previous network config.',
           sh`flannelette network undo`,
@@ -54,8 +61,8 @@ export const NODE_CONDITIONS = {
     severity: 'notice',
     about: 'driver',
     example: ['workers', { times: 3 }],
-    message: ({ times }) => `worker threads died and were restarted ${pluralize(times, 'time')}`,
-    remedy: () => "Look for the cause in the daemon's log.",
+    message: ({ times }) => `the threads that forward packets died and were restarted ${pluralize(times, 'time')}`,
+    remedy: (_data, _subject, launch) => daemonStep("Look for the cause in the daemon's log.", 'log', launch),
   }),
   'feature-unused': kind({
     severity: 'notice',

@@ -1,13 +1,18 @@
 // Conditions of routes that other programs have added into the TUN. The subject is the route, in the syntax of `ip route`.
+
 import { withRemedy } from '../../../base/errors.ts'
 import { type Remedy, sh, step, steps } from '../../../base/remedy.ts'
+import { changeFlagSteps, type Launch } from '../launch.ts'
 import { type ConditionLines, kind, type NoData } from './kind.ts'
 
 const ROUTE = '198.51.100.0/24 via 10.244.2.0 dev flannel.1'
 
-const KERNEL = 'restart the daemon with --dataplane kernel'
+/** `lead` ends where the advice to use the kernel's dataplane begins. */
+function useKernel(lead: string, launch?: Launch): Remedy {
+  return steps(`${lead} give the daemon the flag "--dataplane kernel".`, changeFlagSteps(launch))
+}
 
-const ONE_GATEWAY = `Route all of these destinations through the same peer, or ${KERNEL}.`
+const ONE_GATEWAY = 'Route all of these destinations through the same peer. Or'
 
 interface Unfollowed {
   readonly destination: string
@@ -22,11 +27,11 @@ function unfollowedCause({ flaw, gateway }: Unfollowed): string {
   return 'the userspace dataplane carries no link-local, multicast or reserved destinations'
 }
 
-function unfollowedRemedy({ flaw }: Unfollowed): Remedy {
-  if (flaw === 'not-unicast') return `To use this route, ${KERNEL}.`
+function unfollowedRemedy({ flaw }: Unfollowed, launch?: Launch): Remedy {
+  if (flaw === 'not-unicast') return useKernel('To use this route,', launch)
   return steps(
     "Set the route's gateway to the first address of a peer's subnet. With ipip, use the peer's public address.",
-    step('List the peers and their subnets.', sh`flannelette status`),
+    step('List the nodes and their subnets.', sh`flannelette nodes`),
   )
 }
 
@@ -44,15 +49,15 @@ export const ROUTE_CONDITIONS = {
     ],
     message: ({ destination, followed }, route) =>
       `the route "${route}" is not followed: the daemon cannot see which route the kernel has chosen by source or mark, so all packets to ${destination} follow "${followed}"`,
-    remedy: () => ONE_GATEWAY,
-    log: (_, route, message) => lines('route-ambiguous', route, withRemedy(message, ONE_GATEWAY)),
+    remedy: (_data, _route, launch) => useKernel(ONE_GATEWAY, launch),
+    log: (_, route, message) => lines('route-ambiguous', route, withRemedy(message, useKernel(ONE_GATEWAY))),
   }),
   'route-not-followed': kind<Unfollowed>({
     severity: 'notice',
     about: 'route',
     example: [ROUTE, { destination: '198.51.100.0/24', flaw: 'unknown-gateway', gateway: '10.244.2.0' }],
     message: (data, route) => `the route "${route}" is not followed: ${unfollowedCause(data)}`,
-    remedy: unfollowedRemedy,
+    remedy: (data, _route, launch) => unfollowedRemedy(data, launch),
     log: (data, route, message) => lines('route-not-followed', route, withRemedy(message, unfollowedRemedy(data))),
   }),
   'route-single-path': kind<NoData>({
@@ -61,7 +66,7 @@ export const ROUTE_CONDITIONS = {
     example: ['198.51.100.0/24 nexthop via 10.244.2.0 dev flannel.1 nexthop via 10.244.3.0 dev flannel.1', {}],
     message: (_, route) =>
       `all packets of the route "${route}" go to the first of its gateways that is a peer: the daemon cannot see which gateway the kernel has chosen`,
-    remedy: () => `To spread the load, ${KERNEL}.`,
+    remedy: (_data, _route, launch) => useKernel('To spread the load,', launch),
     log: (_, route, message) => lines('route-single-path', route, message),
   }),
   'route-nexthop-object': kind({
@@ -70,7 +75,7 @@ export const ROUTE_CONDITIONS = {
     example: [ROUTE, { id: 5 }],
     message: ({ id }, route) =>
       `the route "${route}" uses the nexthop object ${id}: the kernel deletes the route and the object when the daemon stops, because the TUN device loses its carrier`,
-    remedy: () => `Add the route with "via GATEWAY" instead of "nhid", or ${KERNEL}.`,
+    remedy: (_data, _route, launch) => useKernel('Add the route with "via GATEWAY" instead of "nhid". Or', launch),
     log: (_, route, message) => lines('route-nexthop-object', route, message),
   }),
 }

@@ -3,6 +3,7 @@
 import { withRemedy } from '../../../base/errors.ts'
 import { FIRST_HOST, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import type { RestoredConfig } from '../../../config/encryption.ts'
+import { daemonStep } from '../launch.ts'
 import { inviteAgain, REMOVE_NODE } from '../setup-remedies.ts'
 import { type ConditionLines, deleteLease, type Failed, kind, type NoData } from './kind.ts'
 
@@ -175,7 +176,11 @@ export const STORE_CONDITIONS = {
     foundBy: 'lease',
     example: ['10.244.1.0/24', {}],
     message: (_, subnet) => `the lease ${subnet} has expired`,
-    remedy: () => 'Restore the connection to the store (etcd or the Kubernetes API), then restart the daemon.',
+    remedy: (_data, _subnet, launch) =>
+      steps(
+        step('Find out why this node cannot reach the store (etcd or the Kubernetes API).', sh`flannelette doctor`),
+        daemonStep('When the store is reachable again, restart the daemon.', 'restart', launch),
+      ),
   }),
   'lease-lost': kind<NoData>({
     severity: 'not-ready',
@@ -183,7 +188,11 @@ export const STORE_CONDITIONS = {
     failsLiveness: true,
     example: ['10.244.1.0/24', {}],
     message: (_, subnet) => `the lease ${subnet} belongs to another node`,
-    remedy: () => 'Restart the daemon to get a new subnet, then recreate the pods on this node.',
+    remedy: (_data, _subnet, launch) =>
+      steps(
+        daemonStep('Restart the daemon to get a new subnet.', 'restart', launch),
+        'Then recreate the pods or containers on this node, because their addresses are in the lost subnet.',
+      ),
   }),
   'own-lease-conflict': kind({
     severity: 'degraded',

@@ -13,6 +13,7 @@ import {
   remedyOf,
   severityOf,
 } from '../../../../src/model/status/conditions.ts'
+import { commandsOfSteps } from '../../../support/commands/remedy-steps.ts'
 import { CONDITION_EXAMPLES } from '../../../support/docs/conditions-page.ts'
 
 test.each(CONDITION_EXAMPLES)('$code has a message and a remedy without questions or missing values', (one) => {
@@ -52,4 +53,14 @@ test('a message and its remedy are one line', () => {
     'it is gone; make it',
     'it is gone',
   ])
+})
+
+test.each([
+  [{ by: 'systemd', unit: 'flanneld' }, ['systemctl restart flanneld']],
+  [{ by: 'kubernetes', namespace: 'kube-flannel', pod: 'node-x' }, ['kubectl -n kube-flannel delete pod node-x']],
+  [{ by: 'other', logFile: null }, []],
+  [undefined, []],
+])('a remedy restarts the daemon in the way in which it was started: %j', (launch, commands) => {
+  const remedy = remedyOf(condition('lease-lost', '10.244.1.0/24', {}), undefined, launch)
+  expect(commandsOfSteps(remedy)).toEqual(commands)
 })

@@ -26,6 +26,7 @@ import { isStoreAway, silentHosts } from '../tools/doctor/diagnosis.ts'
 import type { Facts } from '../tools/doctor/facts.ts'
 import { gatherFacts } from '../tools/doctor/gather.ts'
 import { tryConnections } from '../tools/doctor/probes/try-connections.ts'
+import { readEngine } from '../tools/doctor/read-engine.ts'
 import { readContainerFacts } from '../tools/doctor/read-names.ts'
 import { askNodeView, notSetUp } from '../tools/node/node-view.ts'
 import { readDaemonFlags } from './daemon-flags.ts'
@@ -167,6 +168,7 @@ async function doctor(flags: Flags, given: GivenFlags): Promise<number> {
   const { flanneld } = view
   const cniDirectory = flanneld && flags.cniDir === DEFAULT_CNI_DIRECTORY ? flanneld.cniDirectory : flags.cniDir
   const memberPort = readSetupRole(stateDirectory) === null ? null : readMemberPort()
+  const engineReading = labHost === null && !preflight && !flanneld ? readEngine(view) : null
   const hostFacts = await gatherFacts({
     view,
     stateDirectory,
@@ -188,7 +190,7 @@ async function doctor(flags: Flags, given: GivenFlags): Promise<number> {
     storeHealth: asksMembers ? await readStoreHealth(stateDirectory) : null,
     movedStoreAddress: readMovedStoreAddress(stateDirectory),
     sandboxDropIn: labHost === null && !flanneld ? readSandboxDropIn() : null,
-    ...(labHost === null && asksMembers ? await readContainerFacts(view, flags.peers) : {}),
+    ...(engineReading !== null && asksMembers ? await readContainerFacts(view, engineReading, flags.peers) : {}),
   }
   const report: DoctorReport = {
     at: new Date(facts.now).toISOString(),

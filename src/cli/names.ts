@@ -15,7 +15,7 @@ export function namesCommand(): CliCommand {
     .note('It runs dnsmasq on the first address of the subnet. Give that to containers as their name server.')
     .exitCodes({
       ok: 'stopped, or restarted',
-      failed: 'dnsmasq is missing or has exited, or the subnet has changed',
+      failed: 'another program has port 53, dnsmasq is missing or has exited, or the subnet has changed',
       usage: 'the node has no tunnel or no name',
       unreachable: 'no daemon has run',
       notPermitted: 'not run as root',

@@ -88,8 +88,12 @@ export async function nonWakingCommand(engine: ContainerEngine, ...args: string[
 }
 
 /** As {@link runEngine}, but never starts a stopped Docker. @throws FlanneletteError `host-command`, DormantEngineError */
-export async function askEngine(engine: ContainerEngine, ...args: string[]): Promise<string> {
-  return run(await nonWakingCommand(engine, ...args), ENGINE_LIMIT).catch(async (error: unknown) => {
+export async function askEngine(
+  engine: ContainerEngine,
+  args: readonly string[],
+  signal?: AbortSignal,
+): Promise<string> {
+  return run(await nonWakingCommand(engine, ...args), { ...ENGINE_LIMIT, signal }).catch(async (error: unknown) => {
     await nonWakingCommand(engine) // throws the better reason if Docker has stopped meanwhile
     throw error
   })

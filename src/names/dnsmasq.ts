@@ -3,13 +3,17 @@ import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { holdsAlready, writeFileAtomically } from '../base/atomic-file.ts'
 import { orNull } from '../base/or-null.ts'
 import { run } from '../host/command.ts'
-import { hasEnded } from '../host/process.ts'
-import { DNSMASQ_PID_FILE, NAMES_RUN_DIRECTORY } from '../model/names/name-files.ts'
+import { endProcesses, hasEnded, identify } from '../host/process.ts'
+import { isOwnDnsmasq } from '../model/names/dns-listeners.ts'
+import { DNSMASQ_PID_FILE, NAMES_RUN_DIRECTORY, PROBE_NAME } from '../model/names/name-files.ts'
 import type { NamePlan, ServedName } from '../model/names/name-plan.ts'
 
 /** Each line is `ADDRESS NAME # PID`. */
 const HOSTS_FILE = `${NAMES_RUN_DIRECTORY}/hosts`
 const SERVERS_FILE = `${NAMES_RUN_DIRECTORY}/servers`
+/** As many as the resolver of Docker allows. */
+const MAX_PENDING_QUERIES = 1024
+const STOP_LIMIT_MS = 2000
 
 export class Dnsmasq {
   /** The names of the last run bridge a restart of the service, until the engine responds. */
@@ -22,13 +26,20 @@ export class Dnsmasq {
 
   /** Resolves when dnsmasq listens. One that has outlived a killed service goes on. @throws FlanneletteError `host-command` */
   async start(address: string): Promise<void> {
-    // --bind-dynamic follows the address to a new device.
-    const listening = [`--pid-file=${DNSMASQ_PID_FILE}`, `--listen-address=${address}`, '--bind-dynamic']
+    // --bind-dynamic would refuse TCP that arrives on a bridge. A bound socket also outlasts the device that has its address.
+    const listening = [`--pid-file=${DNSMASQ_PID_FILE}`, `--listen-address=${address}`, '--bind-interfaces']
     const names = ['--no-hosts', `--addn-hosts=${HOSTS_FILE}`, `--servers-file=${SERVERS_FILE}`]
-    const argv = ['dnsmasq', '--conf-file=/dev/null', ...listening, ...names, '--domain-needed', '--no-negcache']
+    // A cache would hide a change of the host's servers.
+    const others = ['--no-resolv', '--cache-size=0', `--dns-forward-max=${MAX_PENDING_QUERIES}`]
+    const argv = ['dnsmasq', '--conf-file=/dev/null', ...listening, ...names, ...others, `--local=/${PROBE_NAME}/`]
     const readPid = () => Number(readFileSync(DNSMASQ_PID_FILE, 'utf8'))
-    const isRunning = orNull(() => readFileSync(`/proc/${readPid()}/cmdline`, 'utf8')) === `${argv.join('\0')}\0`
-    if (!isRunning) await run(argv)
+    const commandLine = orNull(() => readFileSync(`/proc/${readPid()}/cmdline`, 'utf8')) ?? ''
+    const isRunning = commandLine === `${argv.join('\0')}\0`
+    if (!isRunning) {
+      const outdated = isOwnDnsmasq({ commandLine: commandLine.split('\0') }) ? identify(readPid()) : null
+      if (outdated !== null) await endProcesses([outdated], STOP_LIMIT_MS)
+      await run(argv)
+    }
     this.#pid = readPid()
     if (isRunning) this.#signal('SIGHUP')
   }
@@ -52,11 +63,15 @@ export class Dnsmasq {
     this.served = served
   }
 
-  forward(domains: NamePlan['domains']): void {
-    this.#replace(
-      SERVERS_FILE,
-      [...domains].map(([domain, server]) => `server=/${domain}/${server ?? ''}\n`),
+  /**
+   * Peers get their queries from `ownAddress`. A direct route would give them this host's address in the LAN, which the
+   * firewall of a peer does not know as part of the pod network.
+   */
+  forward(domains: NamePlan['domains'], ownAddress: string, upstream: string): void {
+    const lines = [...domains].map(([domain, server]) =>
+      server === null ? `server=/${domain}/\n` : `server=/${domain}/${server}@${ownAddress}\n`,
     )
+    this.#replace(SERVERS_FILE, [...lines, `server=${upstream}\n`])
   }
 
   #replace(path: string, lines: string[]): void {

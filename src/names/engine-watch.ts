@@ -22,6 +22,8 @@ import { changeProbe } from './change-probe.ts'
 /** Podman says `died` and `remove` where Docker says `die` and `destroy`. */
 const EVENTS = ['create', 'start', 'die', 'died', 'destroy', 'remove', 'rename', 'connect', 'disconnect']
 const CHECKS = { restMs: 200, retryMs: 500, intervalMs: 10_000, idleMs: SAFETY_CHECK_MS }
+/** The events of Podman pass through the journal, which may discard them. So its containers are also read this often. */
+const PODMAN_CHECK_MS = 20_000
 /** dockerd creates these when it starts. */
 const DOCKER_FILES = ['/run/docker.pid', '/run/docker.sock']
 /** Pause before the events are asked for again. Where Podman keeps no events, this is how often the containers are read. */
@@ -73,9 +75,10 @@ export class EngineWatch {
         )
       }
       if (this.#events?.engine !== engine) await this.#openEvents(engine)
-      this.#listener.onContainers(await readContainers(engine))
+      const { containers } = await readContainers(engine)
+      this.#listener.onContainers(containers)
       this.#problem = ''
-      return 'in-sync'
+      return engine === PODMAN ? { retryInMs: PODMAN_CHECK_MS } : 'in-sync'
     } catch (error) {
       const problem = inOneLine(error)
       if (problem !== this.#problem) this.#log.warn('names-waiting', `waiting for the container engine: ${problem}`)

@@ -7,9 +7,9 @@ import { isIPv6 } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
 import { run } from '../host/command.ts'
 import { NAMES_UNIT, readNamedNodes } from '../model/names/name-files.ts'
+import { DNS_PORT } from './dns-transport.ts'
 
 const RESTART = ['systemctl', 'try-restart', NAMES_UNIT]
-const DNS_PORT = 53
 /** Each needs a socket of its own. A client repeats a further query after its timeout. */
 const MAX_HELD_QUERIES = 500
 /** Time in which the old dnsmasq finishes the queries that it has forwarded. */

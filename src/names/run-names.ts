@@ -1,7 +1,8 @@
 // The process `flannelette names`: follows the node, the engine and the owners of names, and gives dnsmasq what results.
 
 import { once } from 'node:events'
-import { rmSync } from 'node:fs'
+import { rmSync, statSync, writeFileSync } from 'node:fs'
+import { setTimeout as pause } from 'node:timers/promises'
 import { writeFileAtomically } from '../base/atomic-file.ts'
 import { systemClock } from '../base/clock.ts'
 import { makeDirectory } from '../base/directories.ts'
@@ -10,7 +11,9 @@ import { holdFileLock } from '../base/file-lock.ts'
 import type { Log } from '../base/log.ts'
 import { type CheckResult, Reconciler, SAFETY_CHECK_MS } from '../base/reconciler.ts'
 import { sh, step } from '../base/remedy.ts'
+import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
 import { run } from '../host/command.ts'
+import { DOCKER, hasNetwork } from '../host/container-engine.ts'
 import { findStatus } from '../model/instances/status-source.ts'
 import type { Container } from '../model/names/containers.ts'
 import {
@@ -21,12 +24,16 @@ import {
   readOwners,
 } from '../model/names/name-files.ts'
 import { type NameServerPlace, nameServerOf, planNames } from '../model/names/name-plan.ts'
+import { findServerDevice } from '../model/names/server-device.ts'
 import { STATUS_FILE } from '../model/state/file-names.ts'
 import type { DaemonStatus } from '../model/status/daemon-status.ts'
 import { changeProbe } from './change-probe.ts'
 import { Dnsmasq } from './dnsmasq.ts'
 import { EngineWatch } from './engine-watch.ts'
+import { readHostServers } from './host-servers.ts'
 import { nodesSignature, refreshNodes } from './node-list.ts'
+import { awaitEndOfBoot, claimPort, isFirstStartInBoot } from './port-claim.ts'
+import { startUpstreamRelay, type UpstreamRelay } from './upstream-relay.ts'
 
 const NODE_CHECKS = { restMs: 2000, retryMs: 5000, intervalMs: SAFETY_CHECK_MS }
 /**
@@ -34,34 +41,69 @@ const NODE_CHECKS = { restMs: 2000, retryMs: 5000, intervalMs: SAFETY_CHECK_MS }
  * has more to do.
  */
 const SWEEP = { minMs: 250, msPerName: 4 }
+/** Exists after a start that has failed. */
+const FAILED_START_FILE = `${NAMES_RUN_DIRECTORY}/failed-start`
+/** systemd restarts the unit after a second, which suits a killed service. Failing starts are this far apart. */
+const FAILED_START_PAUSE_MS = 10_000
 
 /** Resolves when the signal aborts. @throws FlanneletteError `usage`, `port-busy`, `daemon-unreachable`, `host-command` */
 export async function runNames(stateDirectory: string, log: Log, signal: AbortSignal): Promise<void> {
   // Other programs must not report to systemd in the name of this unit.
   const { NOTIFY_SOCKET } = process.env
   delete process.env.NOTIFY_SOCKET
+  const reportReady = async (): Promise<void> => {
+    if (NOTIFY_SOCKET) await run(['env', `NOTIFY_SOCKET=${NOTIFY_SOCKET}`, 'systemd-notify', '--ready'])
+  }
   for (const directory of [NAMES_RUN_DIRECTORY, OWNERS_DIRECTORY]) makeDirectory(directory)
   if ((await holdFileLock(`${NAMES_RUN_DIRECTORY}/lock`, 0)) === null) {
     const remedy = step('To test the running name server, use doctor.', sh`flannelette doctor`)
     throw new FlanneletteError('port-busy', 'flannelette names already runs on this host', { remedy })
   }
+  if (NOTIFY_SOCKET) await pauseAfterFailedStart(signal)
+  if (await isFirstStartInBoot()) {
+    await reportReady() // the boot waits for this unit
+    await awaitEndOfBoot(signal)
+  }
+  if (signal.aborted) return
+  const service = await startService(stateDirectory, log).catch((error: unknown) => {
+    writeFileSync(FAILED_START_FILE, '')
+    throw error
+  })
+  rmSync(FAILED_START_FILE, { force: true })
+  await reportReady()
+  await service.follow(signal)
+}
+
+async function pauseAfterFailedStart(signal: AbortSignal): Promise<void> {
+  const failedAtMs = statSync(FAILED_START_FILE, { throwIfNoEntry: false })?.mtimeMs ?? 0
+  const leftMs = FAILED_START_PAUSE_MS - Math.abs(Date.now() - failedAtMs)
+  if (leftMs > 0) await pause(leftMs, null, { signal }).catch(() => {}) // a stop ends the pause
+}
+
+async function startService(stateDirectory: string, log: Log): Promise<NameService> {
   const { status } = await findStatus({ stateDirectory })
   const place = nameServerOf(status)
-  if (place === null) {
-    const message = 'this node has no tunnel device with an address for the name server'
+  if (place === null || (await findServerDevice(place.address)) === null) {
     throw usageError(
-      message,
+      'this node has no tunnel device with an address for the name server',
       step('Check that the daemon has a subnet, and a backend with a tunnel.', sh`flannelette status`),
     )
   }
-  const service = new NameService(stateDirectory, place, log)
-  await service.start(status)
-  if (NOTIFY_SOCKET) await run(['env', `NOTIFY_SOCKET=${NOTIFY_SOCKET}`, 'systemd-notify', '--ready'])
-  await service.follow(signal)
+  const usesDocker = () => [DEFAULT_STATE_DIRECTORY, stateDirectory].some((each) => hasNetwork(DOCKER, each))
+  const relay = await startUpstreamRelay(() => readHostServers(place.address, usesDocker()))
+  const service = new NameService(stateDirectory, place, relay, log)
+  try {
+    await service.start(status)
+  } catch (error) {
+    relay.close()
+    throw error
+  }
+  return service
 }
 
 class NameService {
   readonly #stateDirectory: string
+  readonly #relay: UpstreamRelay
   readonly #log: Log
   readonly #dnsmasq = new Dnsmasq()
   readonly #failure = new AbortController()
@@ -72,9 +114,10 @@ class NameService {
   #containers: readonly Container[] | null = null
   #refusals = new Set<string>()
 
-  constructor(stateDirectory: string, place: NameServerPlace, log: Log) {
+  constructor(stateDirectory: string, place: NameServerPlace, relay: UpstreamRelay, log: Log) {
     this.#stateDirectory = stateDirectory
     this.#place = place
+    this.#relay = relay
     this.#log = log
   }
 
@@ -91,7 +134,7 @@ class NameService {
       )
     }
     this.#publish()
-    await this.#dnsmasq.start(address)
+    await claimPort(address, () => this.#dnsmasq.start(address))
     this.#log.info('names-started', `serving the names below ${host}.internal at ${address}`)
   }
 
@@ -112,6 +155,7 @@ class NameService {
     engine.stop()
     for (const loop of [nodes, sweeps]) void loop.stop()
     this.#dnsmasq.stop()
+    this.#relay.close()
     if (!signal.aborted) this.#failure.signal.throwIfAborted()
   }
 
@@ -167,7 +211,7 @@ class NameService {
       owners,
       subnets: this.#place.subnets,
     })
-    this.#dnsmasq.forward(plan.domains)
+    this.#dnsmasq.forward(plan.domains, this.#place.address, this.#relay.server)
     if (this.#containers === null) {
       this.#dnsmasq.serve()
       return

@@ -1,5 +1,6 @@
 // Reads the containers of an engine, and reduces each to what decides its names.
-import { attempt } from '../../host/command.ts'
+import { orNull } from '../../base/or-null.ts'
+import { attempt, firstLine } from '../../host/command.ts'
 import {
   askEngine,
   type ContainerEngine,
@@ -48,26 +49,49 @@ export interface InspectedContainer {
   readonly NetworkSettings: { readonly Networks?: Readonly<Record<string, Endpoint>> | null }
 }
 
+/** A container that the engine lists but cannot describe, as when a power cut has destroyed its layer. */
+export interface DamagedContainer {
+  readonly id: string
+  /** The message of the engine. */
+  readonly problem: string
+}
+
+export interface ContainerListing {
+  readonly containers: Container[]
+  readonly damaged: DamagedContainer[]
+}
+
 /**
  * Includes stopped containers: while a database is down, its name must not lead to another one.
  * @throws FlanneletteError `host-command`, as DormantEngineError in place of starting Docker
  */
-export async function readContainers(engine: ContainerEngine): Promise<Container[]> {
-  const ids = (await askEngine(engine, 'ps', '--all', '--quiet')).split('\n').filter(Boolean)
-  const all: Container[] = []
-  for (let start = 0; start < ids.length; start += BATCH) {
-    const inspected = await inspect(engine, ids.slice(start, start + BATCH))
-    all.push(...inspected.flatMap((container) => containerOf(container) ?? []))
-  }
-  return all
-}
+export async function readContainers(engine: ContainerEngine, signal?: AbortSignal): Promise<ContainerListing> {
+  const listing: ContainerListing = { containers: [], damaged: [] }
+  const listIds = async () => (await askEngine(engine, ['ps', '--all', '--quiet'], signal)).split('\n').filter(Boolean)
 
-async function inspect(engine: ContainerEngine, ids: readonly string[]): Promise<InspectedContainer[]> {
-  const argv = await nonWakingCommand(engine, 'container', 'inspect', ...ids)
-  const { exitCode, stdout } = await attempt(argv, ENGINE_LIMIT)
-  // inspect also fails if a container has just been removed, and then prints the others. This call fails if the engine is gone.
-  if (exitCode !== 0) await askEngine(engine, 'ps', '--quiet')
-  return JSON.parse(stdout)
+  /** Podman prints nothing if one of the containers is damaged, so halving the list finds that one. */
+  async function inspect(ids: readonly string[]): Promise<void> {
+    if (ids.length === 0) return
+    const argv = await nonWakingCommand(engine, 'container', 'inspect', ...ids)
+    const { exitCode, stdout, stderr } = await attempt(argv, { ...ENGINE_LIMIT, signal })
+    const printed: InspectedContainer[] = exitCode === 0 ? JSON.parse(stdout) : (orNull(() => JSON.parse(stdout)) ?? [])
+    listing.containers.push(...printed.flatMap((container) => containerOf(container) ?? []))
+    if (exitCode === 0) return
+    // inspect also fails if a container has just been removed. This call fails if the engine is gone.
+    const present = await listIds()
+    const unread = ids.filter((id) => present.includes(id) && !printed.some(({ Id }) => Id.startsWith(id)))
+    if (ids.length === 1) {
+      listing.damaged.push(...unread.map((id) => ({ id, problem: firstLine(stderr) })))
+      return
+    }
+    const half = Math.ceil(unread.length / 2)
+    await inspect(unread.slice(0, half))
+    await inspect(unread.slice(half))
+  }
+
+  const ids = await listIds()
+  for (let start = 0; start < ids.length; start += BATCH) await inspect(ids.slice(start, start + BATCH))
+  return listing
 }
 
 /** Returns `null` for a container that has nothing to do with the network flannelette. */
@@ -76,7 +100,7 @@ export function containerOf(inspected: InspectedContainer): Container | null {
   const endpoint = NetworkSettings.Networks?.[ENGINE_NETWORK]
   const sharedId = /^container:(.+)/.exec(HostConfig?.NetworkMode ?? '')?.[1]
   if (endpoint === undefined && sharedId === undefined) return null
-  const label = (key: string) => Config.Labels?.[`com.docker.compose.${key}`] ?? null
+  const label = (key: string) => Config.Labels?.[`com.docker.compose.${key}`] || null
   // An image that Compose has built passes the labels of project and service on to each container, but not the number.
   const project = label('container-number') === null ? null : label('project')
   // podman-compose marks a container of its command run only by the name.

@@ -5,7 +5,6 @@ import { containsAddress, parseIpAddress, parseIpPrefix } from '../../../datapla
 import { FIRST_HOST, placeholder, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { namedFew, sanitize } from '../../base/text.ts'
 import type { DaemonStatus } from '../status/daemon-status.ts'
-import { backendOf } from '../status/status-backend.ts'
 import type { Container } from './containers.ts'
 import { type NamedNode, OWNERS_DIRECTORY } from './name-files.ts'
 
@@ -49,9 +48,9 @@ export interface NameServerPlace {
   readonly subnets: readonly string[]
 }
 
-/** Returns `null` for a node without a subnet or a tunnel. Only a tunnel device has the first address of the subnet. */
+/** Returns `null` for a node without a subnet. Only a node with a tunnel has the address on a device. */
 export function nameServerOf(status: DaemonStatus): NameServerPlace | null {
-  if (status.lease === null || backendOf(status).carrier !== 'tunnel') return null
+  if (status.lease === null) return null
   const { subnet, ipv6Subnet } = status.lease
   return { address: subnet.split('/')[0]!, subnets: [subnet, ipv6Subnet ?? subnet] }
 }

@@ -24,7 +24,8 @@ import type { NodeView } from '../node/node-view.ts'
 import type { PeerSurvey } from './ping/peer-survey.ts'
 import type { ConnectionRow } from './probes/connection-row.ts'
 import type { CniPlugins, ReservationFolder } from './read-cni.ts'
-import type { EngineFacts, NameFacts } from './read-names.ts'
+import type { EngineFacts, EngineFailure } from './read-engine.ts'
+import type { NameFacts } from './read-names.ts'
 
 /** A value of the host, or the reason for which it could not be read. */
 export type Reading<T> =
@@ -122,6 +123,7 @@ export interface Facts extends PartlyReadHost {
   readonly names?: NameFacts | null
   /** Absent or `null` without an engine that can be asked. */
   readonly engine?: EngineFacts | null
+  readonly engineFailure?: EngineFailure | null
   /** The TCP ports of the store's member on this host; absent without one. */
   readonly storePorts?: readonly [client: number, peer: number]
   /** The environment file of the unit; absent or `null` if there is none that doctor may read. */

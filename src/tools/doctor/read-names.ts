@@ -1,4 +1,4 @@
-// Reads the network and the containers of Docker or Podman, and asks the name servers what those containers would ask.
+// Asks the name servers what the containers of this host would ask, and finds other programs on their port.
 import { existsSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -6,38 +6,52 @@ import { containsAddress, parseIpAddress, parseIpPrefix } from '../../../datapla
 import { inOneLine } from '../../base/errors.ts'
 import { orNull } from '../../base/or-null.ts'
 import { kindAt, readRegularFile } from '../../base/own-file.ts'
+import type { Remedy } from '../../base/remedy.ts'
 import { isInstalled, run } from '../../host/command.ts'
-import {
-  askEngine,
-  type ContainerEngine,
-  DOCKER,
-  ENGINE_NETWORK,
-  inspectEngineNetwork,
-  OWN_LABEL,
-  PODMAN,
-  recordedEngine,
-} from '../../host/container-engine.ts'
+import { hasNetwork, PODMAN } from '../../host/container-engine.ts'
 import { inPodNamespace } from '../../host/pod-namespaces.ts'
-import { addSnapToPath } from '../../host/search-path.ts'
-import { type Container, readContainers } from '../../model/names/containers.ts'
-import { DNSMASQ_PID_FILE, NAMES_UNIT, readNamedNodes, readOwners } from '../../model/names/name-files.ts'
-import { nameServerOf, planNames, type Refusal, type ServedName } from '../../model/names/name-plan.ts'
+import type { Container } from '../../model/names/containers.ts'
+import {
+  type DnsListener,
+  isOnAllAddresses,
+  isOwnDnsmasq,
+  portHolderOf,
+  readDnsListeners,
+} from '../../model/names/dns-listeners.ts'
+import {
+  DNSMASQ_PID_FILE,
+  NAMES_UNIT,
+  PROBE_NAME,
+  type RecordedHolder,
+  readNamedNodes,
+  readOwners,
+  readRecordedHolder,
+} from '../../model/names/name-files.ts'
+import {
+  type NameServerPlace,
+  nameServerOf,
+  planNames,
+  type Refusal,
+  type ServedName,
+} from '../../model/names/name-plan.ts'
+import { freePortRemedy, portNeedsOf } from '../../model/names/port-conflict.ts'
+import { findServerDevice } from '../../model/names/server-device.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { nameOfNode } from '../../model/status/node-names.ts'
+import { backendOf } from '../../model/status/status-backend.ts'
 import type { NodeView } from '../node/node-view.ts'
+import { type EngineReading, readEngine } from './read-engine.ts'
 
-/** dnsmasq responds to a name without a dot itself, so the result does not depend on the name servers behind it. */
-const PLAIN_NAME = 'flannelette'
-
-type DnsQuery = readonly [server: string, name: string, family: 4 | 6]
+type DnsQuery = readonly [server: string, name: string, family: 4 | 6, source?: string]
 /** The addresses of a response, none for an unknown name; `refused`: no program has the port; `silent`: no usable response. */
 type DnsResult = readonly string[] | 'refused' | 'silent'
 
 /** A thread cannot change its namespace below Node's resolver, so another process asks. */
 const ASK = `
-const ask = ([server, name, family]) => {
+const ask = ([server, name, family, source]) => {
   const resolver = new dns.promises.Resolver({ timeout: 1000, tries: 2 })
   resolver.setServers([server])
+  if (source) resolver.setLocalAddress(source)
   const results = { ENOTFOUND: [], ENODATA: [], ECONNREFUSED: 'refused' }
   return resolver['resolve' + family](name).catch(({ code }) => results[code] ?? 'silent')
 }
@@ -67,6 +81,8 @@ export interface Question {
   readonly result: DnsResult
   /** True if the packets of the container go to a resolver on the host, and not to the server. */
   readonly isRelayedByHost?: boolean
+  /** Present if the server is that of a peer. */
+  readonly peer?: string | undefined
 }
 
 export interface NameFacts {
@@ -75,13 +91,26 @@ export interface NameFacts {
   readonly isEnabled: boolean
   /** `null` on a host that uses no names, or whose daemon does not run. */
   readonly service: ServiceFacts | null
+  /** Present if another program has port 53 where the name server or Podman's resolver needs it. */
+  readonly conflict?: PortConflict | undefined
   /** Present if the queries could not be sent. */
   readonly problem?: string
+}
+
+export interface PortConflict {
+  readonly holder: DnsListener
+  readonly cure: Remedy
+  readonly blocksPodman: boolean
 }
 
 export interface ServiceFacts {
   /** That of this node's name server; `null` without a tunnel. */
   readonly address: string | null
+  /** False if only containers ask for names, and the operator has not turned the service on. */
+  readonly isExpected: boolean
+  readonly isListening: boolean
+  /** The program to which the service leaves the port. */
+  readonly recordedHolder: RecordedHolder | null
   readonly hasDnsmasq: boolean
   readonly hasUnit: boolean
   readonly questions: readonly Question[]
@@ -92,71 +121,120 @@ export interface ServiceFacts {
   readonly peers: readonly { readonly name: string; readonly subnet: string; readonly result: DnsResult }[]
 }
 
-interface ContainerFacts {
-  readonly engine: EngineFacts | null
+interface ContainerFacts extends EngineReading {
   readonly names: NameFacts
 }
 
-export async function readContainerFacts(view: NodeView, asksPeers: boolean): Promise<ContainerFacts> {
+/** The reading of the engine may have begun earlier, because an engine that hangs takes longer than all other checks. */
+export async function readContainerFacts(
+  view: NodeView,
+  engineReading: Promise<EngineReading>,
+  asksPeers: boolean,
+): Promise<ContainerFacts> {
   const isPackaged = PACKAGED_UNITS.some((path) => existsSync(path))
   // A link is no copy: it masks the unit, or leads to the packaged file.
   const copies = isPackaged ? COPIES.filter((path) => kindAt(path) === 'regular file') : []
   const isEnabled = kindAt(`/etc/systemd/system/multi-user.target.wants/${UNIT}`) !== null
-  const read = async (): Promise<ContainerFacts> => {
-    const engine = await readEngine(view)
+  const read = async (reading: EngineReading): Promise<ContainerFacts> => {
+    const unit = { copies, isEnabled, service: null }
+    const place = view.alive ? nameServerOf(view.status!) : null
+    if (place === null) return { ...reading, names: unit }
     try {
-      const service = view.alive
-        ? await testService(view.status!, engine?.containers ?? [], isEnabled, asksPeers)
-        : null
-      return { engine, names: { copies, isEnabled, service } }
+      const host = await readServerHost(view, place, isEnabled)
+      const service = await testService(view.status!, host, reading.engine?.containers ?? [], asksPeers)
+      return { ...reading, names: { ...unit, service, conflict: findConflict(view.status!, host, reading) } }
     } catch (error) {
-      return { engine, names: { copies, isEnabled, service: null, problem: inOneLine(error) } }
+      return { ...reading, names: { ...unit, problem: inOneLine(error) } }
     }
   }
-  const first = await read()
+  const first = await read(await engineReading)
   if (!first.names.service?.missing.length) return first
   await pause(SETTLE_MS)
-  return read()
+  return read(await readEngine(view))
+}
+
+interface ServerHost extends NameServerPlace {
+  readonly isExpected: boolean
+  readonly usesPodman: boolean
+  /** The device that has the address. */
+  readonly device: string | null
+  /** `null` if they cannot be seen, or do not matter. */
+  readonly listeners: readonly DnsListener[] | null
+}
+
+async function readServerHost(view: NodeView, place: NameServerPlace, isEnabled: boolean): Promise<ServerHost> {
+  // Without systemd, only the record shows that the operator has tried to start the service.
+  const hasBeenTried = !existsSync('/run/systemd/system') && readRecordedHolder() !== null
+  const isExpected = isEnabled || existsSync(DNSMASQ_PID_FILE) || hasBeenTried
+  const usesPodman = hasNetwork(PODMAN, view.stateDirectory)
+  const readsListeners = (isExpected || usesPodman) && isInstalled('ss')
+  const [device, listeners] = await Promise.all([
+    findServerDevice(place.address),
+    readsListeners ? readDnsListeners() : null,
+  ])
+  return { ...place, isExpected, usesPodman, device, listeners }
+}
+
+function findConflict(
+  status: DaemonStatus,
+  { address, device, listeners, usesPodman }: ServerHost,
+  { engine }: EngineReading,
+): PortConflict | undefined {
+  const holder = portHolderOf(listeners ?? [], address)
+  if (holder === null || status.node === null) return undefined
+  const cure = freePortRemedy(holder, portNeedsOf(status.node, device, usesPodman))
+  return { holder, cure, blocksPodman: engine?.network?.hasHostResolver === true && isOnAllAddresses(holder) }
 }
 
 async function testService(
   status: DaemonStatus,
+  { address, subnets, isExpected, device, listeners }: ServerHost,
   containers: readonly Container[],
-  isEnabled: boolean,
   asksPeers: boolean,
 ): Promise<ServiceFacts | null> {
   const clientsByServer = findClients(status, containers)
-  const isExpected = isEnabled || existsSync(DNSMASQ_PID_FILE)
-  if (status.lease === null || (!isExpected && clientsByServer.size === 0)) return null
-  const place = nameServerOf(status)
-  const hasUnit = existsSync('/run/systemd/system') && [COPIES[0]!, ...PACKAGED_UNITS].some((path) => existsSync(path))
-  const host = { address: place?.address ?? null, hasDnsmasq: isInstalled('dnsmasq'), hasUnit }
-  if (place === null) return { ...host, questions: [], missing: [], refused: [], peers: [] }
+  const isNeeded = isExpected || clientsByServer.has(address)
+  if (!isNeeded && clientsByServer.size === 0) return null
+  const lacksTunnel = device === null && backendOf(status).carrier !== 'tunnel'
+  const host = {
+    address: lacksTunnel ? null : address,
+    isExpected,
+    isListening: listeners?.some(isOwnDnsmasq) ?? false,
+    recordedHolder: readRecordedHolder(),
+    hasDnsmasq: isInstalled('dnsmasq'),
+    hasUnit: existsSync('/run/systemd/system') && [COPIES[0]!, ...PACKAGED_UNITS].some((path) => existsSync(path)),
+  }
+  if (lacksTunnel) return { ...host, questions: [], missing: [], refused: [], peers: [] }
 
-  const { served, refused, domains } = planNames({
-    containers,
-    nodes: readNamedNodes(),
-    owners: readOwners(),
-    subnets: place.subnets,
-  })
-  const ownDomain = [...domains].find(([, server]) => server === null)?.[0]
+  // A service that is turned off may have left its list of nodes behind.
+  const nodes = isExpected ? readNamedNodes() : []
+  const { served, refused, domains } = planNames({ containers, nodes, owners: readOwners(), subnets })
+  const domainOf = (server: string) => [...domains].find(([, each]) => (each ?? address) === server)?.[0]
   const sample = served.slice(0, MAX_QUERIES)
   const named = asksPeers ? status.peers.filter(nameOfNode).slice(0, MAX_QUERIES) : []
+  // The name server asks peers from its own address, and their firewalls may allow no other.
+  const askPeer = ({ subnet }: { subnet: string }): DnsQuery => [subnet.split('/')[0]!, PROBE_NAME, 4, address]
+  const askClients = async ([server, clients]: [string, Container[]]): Promise<Question> => {
+    const peer = status.peers.find(({ subnet }) => subnet.startsWith(`${server}/`))
+    return {
+      ...(await askAsClient(server, clients, domainOf(server))),
+      peer: peer && (nameOfNode(peer) ?? peer.publicIp),
+    }
+  }
   const [[own, ...addresses], ofPeers, ofClients] = await Promise.all([
     askNameServers([
-      [place.address, PLAIN_NAME, 4],
-      ...sample.map(({ name, address }): DnsQuery => [place.address, name, address.includes(':') ? 6 : 4]),
+      [address, PROBE_NAME, 4],
+      ...sample.map((each): DnsQuery => [address, each.name, each.address.includes(':') ? 6 : 4]),
     ]),
-    named.length === 0 ? [] : askNameServers(named.map(({ subnet }) => [subnet.split('/')[0]!, PLAIN_NAME, 4])),
-    Promise.all([...clientsByServer].map(([server, clients]) => askAsClient(server, clients, ownDomain))),
+    named.length === 0 ? [] : askNameServers(named.map(askPeer)),
+    Promise.all([...clientsByServer].map(askClients)),
   ])
-  const lacks = (result: DnsResult, address: string) =>
-    typeof result !== 'string' && !result.some((found) => parseIpAddress(found) === parseIpAddress(address))
-  const isNeeded = isExpected || clientsByServer.has(place.address)
+  const lacks = (result: DnsResult, wanted: string) =>
+    typeof result !== 'string' && !result.some((found) => parseIpAddress(found) === parseIpAddress(wanted))
   return {
     ...host,
-    questions: [...(isNeeded ? [{ server: place.address, clients: [], result: own! }] : []), ...ofClients],
-    missing: sample.filter(({ address }, index) => lacks(addresses[index]!, address)),
+    questions: [...(isNeeded ? [{ server: address, clients: [], result: own! }] : []), ...ofClients],
+    missing: sample.filter((each, index) => lacks(addresses[index]!, each.address)),
     refused,
     peers: named.map((peer, index) => ({ name: nameOfNode(peer)!, subnet: peer.subnet, result: ofPeers[index]! })),
   }
@@ -179,7 +257,7 @@ function findClients({ node, lease }: DaemonStatus, containers: readonly Contain
 
 /**
  * Asks as a program in the first container would: the resolver of its engine usually stands between it and the server. Such a
- * resolver passes on only a name with a dot, so without a domain of this host the server is asked directly.
+ * resolver passes on only a name with a dot, so without the domain of the server, the server is asked directly.
  */
 async function askAsClient(
   server: string,
@@ -187,69 +265,13 @@ async function askAsClient(
   domain: string | undefined,
 ): Promise<Question> {
   const [{ pid, resolverFile }] = clients as [Container]
-  const direct: DnsQuery = [server, PLAIN_NAME, 4]
+  const direct: DnsQuery = [server, PROBE_NAME, 4]
   const resolver = /^nameserver\s+(\S+)/m.exec(orNull(() => readRegularFile(resolverFile)) ?? '')?.[1] ?? server
   const query: DnsQuery =
-    domain === undefined || isIP(resolver) === 0 ? direct : [resolver, `${PLAIN_NAME}.${domain}`, 4]
+    domain === undefined || isIP(resolver) === 0 ? direct : [resolver, `${PROBE_NAME}.${domain}`, 4]
   // The container may have exited, and the sandbox of the daemon's page may not enter it.
   const [result] = await askNameServers([query], pid).catch(() => askNameServers([direct]))
   // Podman's resolver is a process of the host. That of Docker has an address of loopback, and asks from the container.
   const isRelayedByHost = query[0] !== server && !query[0].startsWith('127.')
   return { server, clients: clients.map(({ name }) => name), result: result!, isRelayedByHost }
-}
-
-const DOCKER_SOCKET = '/run/docker.sock'
-/** With netavark, and with CNI. */
-const PODMAN_NETWORK_FILES = [
-  `/etc/containers/networks/${ENGINE_NETWORK}.json`,
-  `/etc/cni/net.d/${ENGINE_NETWORK}.conflist`,
-]
-
-export interface EngineFacts {
-  readonly engine: Pick<ContainerEngine, 'name' | 'program'>
-  /** True if `docker-network` or `podman-network` has set the network up. */
-  readonly isRecorded: boolean
-  /** `null` if the engine has none of that name. */
-  readonly network: { readonly hasOwnLabel: boolean; readonly subnets: readonly string[] } | null
-  readonly containers: readonly Container[]
-}
-
-/** The fields that are read of `network inspect`: those of Docker, and those of Podman. */
-interface InspectedNetwork {
-  readonly Labels?: Readonly<Record<string, string>> | null
-  readonly IPAM?: { readonly Config?: readonly { readonly Subnet: string }[] | null }
-  readonly labels?: Readonly<Record<string, string>>
-  readonly subnets?: readonly { readonly subnet: string }[]
-}
-
-/** Resolves with `null` unless an engine responds. The pod network does not depend on it, so that is no finding. */
-async function readEngine({ stateDirectory, status }: NodeView): Promise<EngineFacts | null> {
-  // Another user would ask its own Podman.
-  if (process.geteuid?.() !== 0) return null
-  addSnapToPath()
-  const recorded = recordedEngine(stateDirectory)
-  const engine = recorded ?? (status?.setupRole === undefined ? null : unrecordedEngine())
-  if (engine === null) return null
-  try {
-    const network = await readNetwork(engine)
-    const containers = network === null ? [] : await readContainers(engine)
-    return { engine, isRecorded: recorded !== null, network, containers }
-  } catch {
-    return null
-  }
-}
-
-/** After `leave` and `join`, Compose advises to create the network by hand. A call of Podman would create its directories. */
-function unrecordedEngine(): ContainerEngine | null {
-  if (PODMAN_NETWORK_FILES.some((path) => existsSync(path))) return PODMAN
-  return existsSync(DOCKER_SOCKET) ? DOCKER : null
-}
-
-async function readNetwork(engine: ContainerEngine): Promise<EngineFacts['network']> {
-  const network = await inspectEngineNetwork<InspectedNetwork>(engine, askEngine)
-  if (network === null) return null
-  return {
-    hasOwnLabel: (network.Labels ?? network.labels)?.[OWN_LABEL] !== undefined,
-    subnets: network.IPAM?.Config?.map(({ Subnet }) => Subnet) ?? network.subnets?.map(({ subnet }) => subnet) ?? [],
-  }
 }

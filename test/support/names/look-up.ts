@@ -1,10 +1,7 @@
 // Asks a real name server, from the network namespace of a host.
 import { run } from '../../../src/host/command.ts'
 
-/**
- * A script that takes a host's name servers away. dnsmasq repeats a pending query to the server that it has asked first, so a
- * test that keeps asking a silent one would not see a domain appear.
- */
+/** A script that takes a host's name servers away, which tests cannot reach. */
 export const NO_UPSTREAM = 'rm -f /etc/resolv.conf; touch /etc/resolv.conf'
 
 const LOOK_UP = `

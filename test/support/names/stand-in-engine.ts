@@ -9,12 +9,17 @@ import { type ContainerPlan, inspected } from './inspected.ts'
 const CLIENT = `#!/bin/bash
 cd "\${0%/*}"
 [ "$1" != --host ] || shift 2
+echo "$*" >>calls
+[ ! -e hangs ] || exec sleep 600
 [ -e daemon ] || { echo 'Cannot connect to the Docker daemon' >&2; exit 1; }
 case $1.$2 in
   version.*) echo '{"Version":"26.1.5"}' ;;
-  ps.*) [[ $* == *--format* ]] || ls containers ;;
+  ps.--all) [[ $* == *--format* ]] || ls containers ;;
+  ps.*) cd containers; grep -sL '"Pid":0' * || true ;;
   events.*) exec tail --lines=+1 --follow --sleep-interval=0.2 --pid="$(<daemon)" events ;;
-  container.inspect) cd containers; echo "[$(cat "\${@:3}" | paste -s -d ,)]" ;;
+  container.inspect)
+    for id in "\${@:3}"; do [ ! -e damaged-$id ] || { echo 'Error: layer not known' >&2; exit 125; }; done
+    cd containers; echo "[$(cat "\${@:3}" | paste -s -d ,)]" ;;
   network.ls) [ ! -e network ] || echo flannelette ;;
   network.inspect) cat network ;;
   network.rm) rm network ;;
@@ -39,6 +44,8 @@ export class StandInEngine {
   readonly containers = new Set<StandInContainer>()
   /** Holds the clients. */
   readonly directory: string
+  /** False as for a Podman whose journal discards its events. */
+  hasEvents = true
   #daemon: ChildProcess | null = null
   #serial = 0
 
@@ -63,6 +70,22 @@ export class StandInEngine {
   get subnet(): string | null {
     const path = `${this.directory}/network`
     return existsSync(path) ? JSON.parse(readFileSync(path, 'utf8'))[0].IPAM.Config[0].Subnet : null
+  }
+
+  /** The arguments of each call of a client so far. */
+  get calls(): string[] {
+    const path = `${this.directory}/calls`
+    return existsSync(path) ? readFileSync(path, 'utf8').trimEnd().split('\n') : []
+  }
+
+  /** From now on no call ends. */
+  hang(): void {
+    writeFileSync(`${this.directory}/hangs`, '')
+  }
+
+  /** As with Podman, `inspect` then prints nothing if its arguments include the container. */
+  damage({ id }: StandInContainer): void {
+    writeFileSync(`${this.directory}/damaged-${id}`, '')
   }
 
   startDaemon(): void {
@@ -121,7 +144,7 @@ export class StandInEngine {
   }
 
   #announce({ id }: StandInContainer): void {
-    if (this.isRunning) appendFileSync(`${this.directory}/events`, `container ${id}\n`)
+    if (this.isRunning && this.hasEvents) appendFileSync(`${this.directory}/events`, `container ${id}\n`)
   }
 }
 

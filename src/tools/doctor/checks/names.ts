@@ -1,12 +1,13 @@
 // The checks of container names. A setup that may be intended gets a note, because a warning would fail `--strict`.
 
-import { prefixed, sh, step, steps } from '../../../base/remedy.ts'
+import { type Command, prefixed, sh, step, steps } from '../../../base/remedy.ts'
 import { namedFew, pluralize, sanitize } from '../../../base/text.ts'
 import { installRemedy } from '../../../host/command.ts'
-import { error, type Finding, ok, shownNote, unreadable } from '../../node/finding.ts'
+import { describeHolder, describeRecordedHolder, takePortRemedy } from '../../../model/names/port-conflict.ts'
+import { error, type Finding, ok, shownNote, unreadable, warning } from '../../node/finding.ts'
 import { answersBy } from '../evidence.ts'
 import type { Facts } from '../facts.ts'
-import type { Question, ServiceFacts } from '../read-names.ts'
+import type { NameFacts, Question, ServiceFacts } from '../read-names.ts'
 
 const MAX_SHOWN_ALIASES = 5
 const MAX_NAMES_CHARACTERS = 200
@@ -23,24 +24,55 @@ const hasFailed = ({ result }: Pick<Question, 'result'>): boolean => typeof resu
 export function nameServers({ names, engine }: Pick<Facts, 'names' | 'engine'>): Finding[] {
   if (names?.problem !== undefined) return [unreadable(`the name servers could not be asked: ${names.problem}`)]
   const service = names?.service
-  if (!service) return []
+  const portFinding = names && findPortFault(names)
+  if (!service) return portFinding ? [portFinding] : []
   const { address, questions, missing } = service
   if (address === null) {
     const remedy =
       'In the network config, set Backend.Type to a backend with a tunnel, and restart all daemons. The closest to "host-gw" is "vxlan" with Backend.DirectRouting set to true.'
     return [error('names of containers need a tunnel device, and the backend of this network has none', remedy)]
   }
+  if (portFinding?.severity === 'error') return [portFinding]
   const failed = questions.filter(hasFailed)
   const isDown = failed.some(({ clients }) => clients.length === 0)
   const findings = failed
     .filter(({ clients, server }) => clients.length > 0 && !(isDown && server === address))
-    .map((question) => clientFinding(question, address))
+    .map((question) => clientFinding(question, service))
   if (isDown) findings.unshift(deadServerFinding(service, names.isEnabled))
   // A copy of an earlier script has other rules, and a finding of its own.
   else if (missing.length > 0 && names.copies.length === 0) {
     findings.push(missingNamesFinding(service, engine))
   }
+  if (portFinding) findings.push(portFinding)
   return findings.length > 0 ? findings : [ok('the name server of the containers responds')]
+}
+
+/** The other program responds at the address of the name server, so a response alone proves nothing. */
+function findPortFault({ conflict, service, isEnabled }: NameFacts): Finding | null {
+  const reload = conflict?.blocksPodman && step("Start Podman's resolver.", sh`podman network reload --all`)
+  if (service?.isExpected && (!service.isListening || service.missing.length > 0)) {
+    const start = startCommand(service, isEnabled)
+    const effect = 'no container name resolves through this host'
+    if (conflict !== undefined) {
+      const remedy = steps(conflict.cure, takePortRemedy(conflict.holder.program, start), reload)
+      return error(`${describeHolder(conflict.holder)}, so ${effect}`, remedy)
+    }
+    const { recordedHolder } = service
+    if (recordedHolder !== null) {
+      return error(
+        `${effect}: ${describeRecordedHolder(recordedHolder)}`,
+        takePortRemedy(recordedHolder.program, start),
+      )
+    }
+  }
+  if (!conflict?.blocksPodman) return null
+  const effect = "Podman's resolver cannot start, and at a boot it may take the port first"
+  return warning(`${describeHolder(conflict.holder)}, so ${effect}`, steps(conflict.cure, reload))
+}
+
+function startCommand({ hasUnit }: ServiceFacts, isEnabled: boolean): Command {
+  if (!hasUnit) return sh`flannelette names`
+  return isEnabled ? RESTART : ENABLE
 }
 
 function missingNamesFinding({ address, missing, hasUnit }: ServiceFacts, found: Facts['engine']): Finding {
@@ -62,7 +94,8 @@ function missingNamesFinding({ address, missing, hasUnit }: ServiceFacts, found:
   )
 }
 
-function deadServerFinding({ address, questions, hasDnsmasq, hasUnit }: ServiceFacts, isEnabled: boolean): Finding {
+function deadServerFinding(service: ServiceFacts, isEnabled: boolean): Finding {
+  const { address, questions, hasDnsmasq, hasUnit } = service
   const own = questions.filter(({ server }) => server === address)
   const clients = own.flatMap((question) => question.clients)
   const effect =
@@ -78,18 +111,26 @@ function deadServerFinding({ address, questions, hasDnsmasq, hasUnit }: ServiceF
       steps(prefixed('If this host has a firewall, ', ADMIT), prefixed('Otherwise, dnsmasq hangs. ', restart)),
     )
   }
-  const startUnit = isEnabled ? RESTART : ENABLE
-  const start = step('Start the name server.', hasUnit ? startUnit : sh`flannelette names`)
+  const start = step('Start the name server.', startCommand(service, isEnabled))
   if (!hasDnsmasq) return error(`${message}; dnsmasq is missing`, steps(installRemedy('dnsmasq'), start))
   return error(message, steps(hasUnit && isEnabled && step('Read the log to see why it stopped.', SHOW_LOG), start))
 }
 
-function clientFinding({ server, clients }: Question, address: string): Finding {
+function clientFinding({ server, clients, peer }: Question, service: ServiceFacts): Finding {
+  const { address, isExpected } = service
   const message = `the name server ${sanitize(server)} does not respond to ${namedClients(clients)}`
   if (server === address) return error(`${message}, although it responds to this host`, ADMIT)
+  if (peer !== undefined && !isExpected) {
+    const check = step('Find out why that name server does not respond.', sh`flannelette doctor`, peer)
+    return error(`${message}; that server belongs to ${sanitize(peer)}`, check)
+  }
+  const start = isExpected ? null : step('Start the name server of this node.', startCommand(service, false))
   return error(
     `${message}; this node's name server is ${address}`,
-    `Set dns: [${address}] for these containers in the Compose file, or run them with --dns ${address}. Then create the containers again.`,
+    steps(
+      start,
+      `Set dns: [${address}] for these containers in the Compose file, or run them with --dns ${address}. Then create the containers again.`,
+    ),
   )
 }
 

@@ -43,6 +43,7 @@ import {
 import { leaseSubnets } from '../../node/path.ts'
 import { type Check, type CniConfig, type Facts, overlayNames, ownSubnets, podBridges } from '../facts.ts'
 import { connectionFindings } from './connections.ts'
+import { unreadEngine } from './container-engine.ts'
 import { podsDns, podsMasqueraded, podsOutside } from './flows.ts'
 import { nameServers, namesCopy, peerNameServers, refusedNames, sharedAliases } from './names.ts'
 
@@ -59,6 +60,7 @@ export const POD_CHECKS: readonly Check[] = [
   { id: 'pods-masqueraded', evaluate: podsMasqueraded },
   { id: 'pods-outside', evaluate: podsOutside },
   { id: 'pods-dns', evaluate: podsDns },
+  { id: 'container-engine', evaluate: unreadEngine },
   { id: 'engine-network', evaluate: engineNetwork },
   { id: 'name-server', evaluate: nameServers, causes: ['daemon', 'overlay-device', 'engine-network', 'pods-dns'] },
   { id: 'peer-name-servers', evaluate: peerNameServers },

@@ -16,7 +16,7 @@ import { type ContainerPlan, inspected, replicaOf } from '../../../../support/na
 
 const UNIT = '/etc/systemd/system/flannelette-names.service'
 const OWN = '10.244.1.0'
-const ENGINE = { engine: DOCKER, isRecorded: true, network: null, containers: [] }
+const ENGINE = { engine: DOCKER, isRecorded: true, network: null, containers: [], damaged: [] }
 
 const asked = (result: ServiceFacts['questions'][0]['result'], clients: string[] = [], server = OWN) => ({
   server,
@@ -27,6 +27,9 @@ const asked = (result: ServiceFacts['questions'][0]['result'], clients: string[]
 function factsWith(service: Partial<ServiceFacts>, names: Partial<NameFacts> = {}, isRecorded = true): Facts {
   const healthy = {
     address: OWN,
+    isExpected: true,
+    isListening: true,
+    recordedHolder: null,
     hasDnsmasq: true,
     hasUnit: true,
     questions: [asked([])],
@@ -41,6 +44,8 @@ function factsWith(service: Partial<ServiceFacts>, names: Partial<NameFacts> = {
 }
 
 const DEAD = { questions: [asked('refused'), asked('refused', ['web'])] }
+const HOLDER = { address: '0.0.0.0', program: 'unbound', pid: 7, commandLine: [], unit: 'unbound.service' }
+const CONFLICT = { holder: HOLDER, cure: 'Move it.', blocksPodman: false }
 const MISSING = { missing: [{ name: 'db.one.internal', address: '10.244.1.130', pid: 1 }] }
 
 test.each<[string, Facts, RegExp]>([
@@ -72,6 +77,27 @@ test.each<[string, Facts, RegExp]>([
   ['lacks a name, and knows no engine', factsWith(MISSING, {}, false), /^error .*`flannelette docker-network`/],
   ['is a copy with other rules', factsWith(MISSING, { copies: [UNIT] }), /^ok /],
   ['cannot be asked', factsWith({}, { service: null, problem: 'too slow' }), /^unseen .*: too slow/],
+  [
+    'has lost its port to a program that responds in its place',
+    factsWith({ isListening: false }, { conflict: CONFLICT }),
+    /^error unbound \(unbound.service\) has port 53 .*; Move it.*`rm -f \S+ && systemctl restart flannelette-names`/,
+  ],
+  ['shares its port without harm', factsWith({}, { conflict: CONFLICT }), /^ok /],
+  [
+    'leaves its port to a program that does not run now',
+    factsWith({ ...DEAD, isListening: false, recordedHolder: { ...HOLDER, isOnAllAddresses: true } }),
+    /^error .* leaves port 53 to unbound.*`rm -f /,
+  ],
+  [
+    "is off, while another program has the port of Podman's resolver",
+    factsWith({}, { service: null, conflict: { ...CONFLICT, blocksPodman: true } }),
+    /^warning unbound .*; Move it.*`podman network reload --all`/,
+  ],
+  [
+    'is off, while that of a peer is silent',
+    factsWith({ isExpected: false, questions: [{ ...asked('silent', ['web'], '10.244.2.0'), peer: 'two' }] }),
+    /^error .*\(on two\): `flannelette doctor`/,
+  ],
   ['has no tunnel', factsWith({ address: null }), /^error .* need a tunnel/],
 ])('a name server that %s', (_name, facts, pattern) => {
   const lines = nameServers(facts).map(({ severity, message, remedy }) => `${severity} ${message}; ${remedy}`)

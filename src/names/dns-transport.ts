@@ -1,0 +1,57 @@
+// Sends one DNS message to one server, over UDP or TCP, and frames messages for TCP (RFC 1035 §4.2).
+import { createSocket } from 'node:dgram'
+import { connect, isIPv6, type Socket } from 'node:net'
+
+export const DNS_PORT = 53
+export const DNS_HEADER_BYTES = 12
+const LENGTH_BYTES = 2
+
+/** Resolves with the response; `null` if the kernel reports that none will come, or when the signal aborts. */
+export type Exchange = (query: Buffer, server: string, signal: AbortSignal) => Promise<Buffer | null>
+
+function isResponseTo(query: Buffer, message: Buffer): boolean {
+  return message.length >= DNS_HEADER_BYTES && message.readUInt16BE() === query.readUInt16BE()
+}
+
+/** Each query has its own socket, and so a random port. A connected socket also learns of a closed port. */
+export const exchangeOverUdp: Exchange = (query, server, signal) =>
+  new Promise((resolve) => {
+    const socket = createSocket({ type: isIPv6(server) ? 'udp6' : 'udp4', signal })
+    socket.on('message', (message) => {
+      if (isResponseTo(query, message)) resolve(message)
+    })
+    socket.on('error', () => resolve(null))
+    socket.on('close', () => resolve(null))
+    socket.on('connect', () => socket.send(query, (error) => error && resolve(null)))
+    socket.connect(DNS_PORT, server)
+  })
+
+export const exchangeOverTcp: Exchange = (query, server, signal) =>
+  new Promise((resolve) => {
+    const socket = connect({ port: DNS_PORT, host: server, signal })
+    onFramedMessages(socket, (message) => {
+      if (isResponseTo(query, message)) resolve(message)
+    })
+    socket.on('error', () => resolve(null))
+    socket.on('close', () => resolve(null))
+    socket.write(withLengthPrefix(query))
+  })
+
+export function withLengthPrefix(message: Buffer): Buffer {
+  const length = Buffer.alloc(LENGTH_BYTES)
+  length.writeUInt16BE(message.length)
+  return Buffer.concat([length, message])
+}
+
+export function onFramedMessages(socket: Socket, onMessage: (message: Buffer) => void): void {
+  let pending = Buffer.alloc(0)
+  socket.on('data', (chunk: Buffer) => {
+    pending = Buffer.concat([pending, chunk])
+    while (pending.length >= LENGTH_BYTES) {
+      const end = LENGTH_BYTES + pending.readUInt16BE()
+      if (pending.length < end) return
+      onMessage(pending.subarray(LENGTH_BYTES, end))
+      pending = pending.subarray(end)
+    }
+  })
+}

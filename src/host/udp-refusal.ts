@@ -18,7 +18,8 @@ export async function askUdpPort(
 ): Promise<UdpResponse> {
   const socket = createSocket(address.includes(':') ? 'udp6' : 'udp4')
   try {
-    socket.bind(0, localAddress, () => socket.connect(port, address))
+    await once(socket.bind(0, localAddress), 'listening')
+    socket.connect(port, address)
     await once(socket, 'connect')
     socket.send(new Uint8Array(0))
     // The kernel reports an unreachable port as an error of the connected socket (udp(7)).

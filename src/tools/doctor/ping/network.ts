@@ -49,9 +49,10 @@ export interface Probes {
 /** Sends a series of echo requests with fixed number and time limit; the other options are given per call. */
 export type Ask = (address: string, more?: Partial<EchoOptions>) => Promise<EchoResult>
 
-export type PeerHost = Pick<Path, 'publicIp' | 'port' | 'isBehindNat'> & {
-  readonly local?: Pick<PathOrigin, 'backend'> | null
-}
+export type PeerHost = Pick<Path, 'publicIp' | 'port' | 'isBehindNat'> &
+  Partial<Pick<Path, 'kind' | 'beside'>> & {
+    readonly local?: Pick<PathOrigin, 'backend'> | null
+  }
 
 export interface UnderlayResponse {
   readonly echoes: EchoResult
@@ -62,11 +63,14 @@ export interface UnderlayResponse {
 
 /** Probes the peer's host itself, and at the same time if the UDP port or the protocol of its tunnel is refused. */
 export async function askUnderlay(
-  { publicIp, port, isBehindNat, local }: PeerHost,
+  { publicIp, port, isBehindNat, kind, beside, local }: PeerHost,
   ask: Ask,
   probes: Pick<Probes, 'askTunnel'>,
 ): Promise<UnderlayResponse> {
-  const transport = local?.backend.carrier === 'tunnel' ? tunnelTransport(local.backend, port) : null
+  // The direct route of IPv6 beside IPv4 has no port to probe.
+  const isSecondRoute = kind === 'route' && beside != null
+  const hasTunnel = local?.backend.carrier === 'tunnel' && !isSecondRoute
+  const transport = hasTunnel ? tunnelTransport(local.backend, port) : null
   const [echoes, udp] = await Promise.all([
     ask(publicIp),
     transport === null || isBehindNat ? ('silent' as const) : probes.askTunnel(publicIp, transport),

@@ -1,4 +1,5 @@
 // `flannelette run` as a process: the only place that names concrete stores, and that handles signals.
+import { existsSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
 import { ChangeSignal, signalling } from '../base/change-signal.ts'
@@ -70,7 +71,15 @@ async function runNode(ofProcess: ProcessContext, servePage: ServePage): Promise
   const state = new StateDirectory(options.stateDirectory, log, store.locations)
   const instance = new OwnInstance(options, log)
   const checkChange = (rawConfig: string) => checkStart(rawConfig, { options, openStore, isChange: true })
-  const rollout = new Rollout({ state, clock, log, checkStart: options.appliesConfig ? checkChange : undefined })
+  // subnet.env is in /run, which a reboot empties.
+  const isAfterBoot = !existsSync(options.subnetFile)
+  const rollout = new Rollout({
+    state,
+    clock,
+    log,
+    isAfterBoot,
+    checkStart: options.appliesConfig ? checkChange : undefined,
+  })
   const own = { version: packageVersion(), flags: fixedFlags(options), service: takeServiceVariables(process.env) }
   const beforeEnd = (rawConfig: string) => {
     if (supervisor === null) return

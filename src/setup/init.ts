@@ -17,13 +17,19 @@ import { SETUP_DIRECTORY, setupError } from './changes/record.ts'
 import { explainLostQuorum } from './health/read-health.ts'
 import { type HostSuccession, reportSuccession, succeedPredecessor } from './hosts/same-host.ts'
 import { firstNodeInvitation, sharedTokenOf } from './hosts/shared-login.ts'
-import { selectNodeUnderlay } from './member/member-address.ts'
 import { startStoreServices } from './member/store-services.ts'
 import { hasIpv6Underlay, keysOverIpv4, newConfigText } from './network/edit-config.ts'
+import { withFreePorts } from './network/free-tunnel-ports.ts'
 import { type HostSetup, type ReadyNode, type SetupRequest, setUpHost } from './node/host-setup.ts'
 import { choosePodNetwork, readUsedPrefixes } from './node/pod-network.ts'
 import { refuseBusyPorts } from './node/preflight.ts'
-import { preferNetworkOf, preferOnlyInterface, readInterfaces, readIpv6Addresses } from './node/underlay.ts'
+import {
+  preferNetworkOf,
+  preferOnlyInterface,
+  readInterfaces,
+  readIpv6Addresses,
+  selectNodeUnderlay,
+} from './node/underlay.ts'
 import { STORE_SERVICE } from './services/service.ts'
 import { isHiddenFromUnit } from './services/units.ts'
 import { putConfigIfAbsent } from './store/etcd/client.ts'
@@ -198,7 +204,8 @@ async function newConfig({ options }: HostSetup, request: InitRequest, isNew: bo
   if (!hasIpv6Hosts && keysOverIpv4(backend) !== null) {
     report.note('the interface has no IPv6 address, so the tunnel over IPv4 carries both families')
   }
-  return newConfigText({ network: chosen, backend, ipv6Network, hasIpv6Hosts })
+  const text = newConfigText({ network: chosen, backend, ipv6Network, hasIpv6Hosts })
+  return isNew ? withFreePorts(text, report) : text
 }
 
 export function refuseOtherConfig(

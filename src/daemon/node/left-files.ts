@@ -1,6 +1,7 @@
 // The list of the files that a node leaves on its host, each with the evidence that it is ours. `cleanup`, and through it
 // `leave`, the package and the uninstall DaemonSet, remove these files and no others. host/stale-entries.ts finds what a
 // node leaves in the kernel, and cloud-cleanup.ts what it leaves in a cloud.
+
 import { dirname, join, resolve } from 'node:path'
 import { formatAddress, samePrefix } from '../../../dataplane/index.ts'
 import { temporaryFilesIn } from '../../base/atomic-file.ts'
@@ -13,6 +14,7 @@ import { keyFileOf, programSocket } from '../../config/wireguard-options.ts'
 import type { StaleEntries } from '../../host/stale-entries.ts'
 import type { Lease } from '../../model/lease/lease.ts'
 import { publicKeyOf } from '../../model/lease/wireguard-lease.ts'
+import { BUSY_PORT_FILE } from '../../model/state/busy-port.ts'
 import { CHANGE_FILE } from '../../model/state/change-record.ts'
 import {
   API_SOCKET,
@@ -75,6 +77,7 @@ const PERSISTED_FILES = [
   SEEN_CONFIG_FILE,
   SEEN_LEASES_FILE,
   CHANGE_FILE,
+  BUSY_PORT_FILE,
   JOURNAL_FILE,
 ]
 

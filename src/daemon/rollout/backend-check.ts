@@ -8,9 +8,9 @@ import { FlanneletteError } from '../../base/errors.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
 import { BACKENDS } from '../../config/backend-rows.ts'
 import { type LinkInfo, showJson } from '../../host/ip.ts'
-import { tryPort, tryPortInBothFamilies } from '../backend/kernel/vtep-device.ts'
 import { mapTunnels, type NodePlan, vtepsOf } from '../backend/node.ts'
 import { type BackendHost, kernelBlocker, openBackend } from '../backend/open-backend.ts'
+import { tryPort, tryPortInBothFamilies } from '../backend/tunnel-port.ts'
 import { PROBE_DEVICE } from '../backend/userspace/overlay-device.ts'
 
 export interface BackendCheck {
@@ -32,6 +32,10 @@ export async function checkBackend({ config, node, running, host }: BackendCheck
   const backend = await openBackend(config, host)
   const { dataplane } = backend.report()
   const plan = await withSpares(node, running)
+  // Under the real names of the devices, which select the key of the remedy. The preparation skips a device that exists.
+  if (config.wireguard !== undefined) {
+    for (const tunnel of vtepsOf(node)) if (!portsOf(running).includes(tunnel.port)) await tryPortInBothFamilies(tunnel)
+  }
   try {
     await backend.prepare(plan)
   } catch (error) {
@@ -41,14 +45,15 @@ export async function checkBackend({ config, node, running, host }: BackendCheck
     await backend.stop('keep')
   }
   if (dataplane === 'kernel') await checkKernelDevice(plan, host)
-  if (config.wireguard === undefined) return
-  // The preparation leaves the port out if the device exists.
-  for (const { port } of vtepsOf(plan)) await tryPortInBothFamilies(port)
+}
+
+function portsOf({ port, ipv6Port }: BackendConfig): number[] {
+  return [port, ipv6Port ?? 0].filter(Boolean)
 }
 
 async function withSpares(node: NodePlan, running: BackendConfig): Promise<NodePlan> {
   const heldDevices = [running.deviceName, running.ipv6DeviceName].filter(Boolean)
-  const heldPorts = [running.port, running.ipv6Port].filter(Boolean)
+  const heldPorts = portsOf(running)
   const sparePort = await findFreePort()
   const tunnels = mapTunnels(node.tunnels, (tunnel, index) => {
     const { deviceName, port = node.port } = tunnel

@@ -1,14 +1,18 @@
 // Runs the state machine of rollout-state.ts: turns calls of the daemon into events, and carries out the effects.
+
 import type { Clock } from '../../base/clock.ts'
 import { inOneLine, withRemedy } from '../../base/errors.ts'
 import type { Log } from '../../base/log.ts'
 import { sanitize } from '../../base/text.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
+import type { BusyPort } from '../../config/tunnel-port.ts'
 import { keepsSubnets } from '../../model/lease/stranded.ts'
 import { CHANGE_FILE, readChange, removeChange, writeChange } from '../../model/state/change-record.ts'
 import { fromWritten, type PersistedLease, type StateDirectory } from '../../model/state/state-directory.ts'
 import { hasUnprovenClaim } from '../../model/state/supervisor-claims.ts'
 import { type Condition, condition, messageOf, remedyOf } from '../../model/status/conditions.ts'
+import { TunnelPortError } from '../backend/tunnel-port.ts'
+import { ContestedPort } from './contested-port.ts'
 import {
   type FailedConfig,
   isRolledBack,
@@ -28,15 +32,19 @@ interface RolloutOptions {
   readonly log: Log
   /** For `--apply-config`: rejects with the blocker of a start. Default: a changed config waits for the next start. */
   readonly checkStart?: ((rawConfig: string) => Promise<unknown>) | undefined
+  /** True for the first start after a reboot. Default: false. */
+  readonly isAfterBoot?: boolean
 }
 
 export class Rollout {
   readonly #options: RolloutOptions
+  readonly #port: ContestedPort
   #current: RolloutState = { state: 'stable' }
   #onRestartDue = () => {}
 
   constructor(options: RolloutOptions) {
     this.#options = options
+    this.#port = new ContestedPort(options.state.path, options.clock, options.log)
   }
 
   get current(): RolloutState {
@@ -55,7 +63,9 @@ export class Rollout {
 
   get conditions(): readonly Condition[] {
     const reason = reasonOf(this.#current)
-    return reason === null ? [] : [changeFailed(reason)]
+    if (reason === null) return []
+    const { busy } = this.#port
+    return [changeFailed(reason), ...(busy === null ? [] : [condition('tunnel-port-busy', String(busy.port), busy)])]
   }
 
   /** What a successor needs to continue from this state. */
@@ -79,6 +89,9 @@ export class Rollout {
 
   /** Rolls back if an earlier process has left a record. Call it with the state directory locked. */
   resume(): void {
+    const { checkStart, isAfterBoot = false } = this.#options
+    // A node that does not apply changes by itself would never try the port again.
+    this.#port.resume(isAfterBoot && checkStart !== undefined)
     const record = this.#tryOnRecord(readChange)
     if (record !== null) this.dispatch({ type: 'record-found', record, persisted: this.#options.state.readLease() })
   }
@@ -91,6 +104,7 @@ export class Rollout {
 
   /** Returns the raw config to start with, given that of the store. Begins a trial if that is a new one. */
   choose(stored: string, persisted: PersistedLease | null): string {
+    if (persisted !== null && !persisted.isLost && this.#port.blockerOf(stored) !== null) return persisted.config
     this.dispatch({ type: 'config-read', config: stored, persisted })
     return this.hasOldConfig && persisted !== null ? persisted.config : stored
   }
@@ -98,6 +112,7 @@ export class Rollout {
   /** Reports a failed start. The process starts the node again unless the state is then `ended`. */
   fail(error: unknown, isUsageError = false): void {
     const persisted = this.isOnTrial ? this.#options.state.readLease() : null
+    if (this.isOnTrial) this.#port.record(busyPortOf(error))
     this.dispatch({ type: 'start-failed', reason: reasonFor(error), isUsageError, persisted })
   }
 
@@ -119,6 +134,7 @@ export class Rollout {
   /** Called whenever the store holds the running config. */
   onStoreAgrees(): void {
     const hasFailedPod = reasonOf(this.#current) !== null && this.#tryOnRecord(hasUnprovenClaim) === true
+    this.#port.record(null)
     this.dispatch({ type: 'store-agrees', hasFailedPod })
   }
 
@@ -163,13 +179,19 @@ export class Rollout {
     const { state, checkStart } = this.#options
     const checking = this.#current
     let result: RolloutEvent = { type: 'check-passed' }
+    let busy: BusyPort | null = null
     try {
+      const blocker = this.#port.blockerOf(config)
+      if (blocker !== null) throw new TunnelPortError(blocker)
       await checkStart?.(config)
     } catch (error) {
+      busy = busyPortOf(error)
       result = { type: 'check-failed', reason: reasonFor(error), running: state.readLease()?.config ?? config }
     }
     // After an undo, the check of another config may have begun.
-    if (this.#current === checking) this.dispatch(result)
+    if (this.#current !== checking) return
+    this.#port.record(busy)
+    this.dispatch(result)
   }
 
   /** A full disk or a damaged record must not stop a start: it only costs the rollback after a crash. */
@@ -182,6 +204,10 @@ export class Rollout {
       return null
     }
   }
+}
+
+function busyPortOf(error: unknown): BusyPort | null {
+  return error instanceof TunnelPortError ? error.busy : null
 }
 
 function reasonFor(error: unknown): string {

@@ -4,7 +4,6 @@
 
 import { isIP } from 'node:net'
 import { formatAddress } from '../../../dataplane/index.ts'
-import { silentLog } from '../../base/log.ts'
 import { readOwnFileIfPresent, removeOwnFile } from '../../base/own-file.ts'
 import type { RunOptions } from '../../config/options.ts'
 import { type MemberSituation, MOVE_DELAY_MS, memberAction } from '../../host/underlay/address-cases.ts'
@@ -12,8 +11,8 @@ import type { LastUnderlay } from '../../host/underlay/attachment.ts'
 import type { UnderlayInterface } from '../../host/underlay/choice.ts'
 import { interfaceWith } from '../../host/underlay/own-address.ts'
 import { selectUnderlay } from '../../host/underlay/select.ts'
-import { lastUnderlay, StateDirectory } from '../../model/state/state-directory.ts'
 import { setupError } from '../changes/record.ts'
+import { readLastUnderlay, selectNodeUnderlay } from '../node/underlay.ts'
 import { writePrivateFile } from '../store/etcd/layout.ts'
 
 type Family = 'ipv4' | 'ipv6'
@@ -102,22 +101,6 @@ export class MemberAddress {
     })
     return formatAddress(underlay.addresses[0])
   }
-}
-
-/** Selects what this host's node would select at a start. @throws as `selectUnderlay` */
-export function selectNodeUnderlay(options: RunOptions, families: Family): Promise<UnderlayInterface> {
-  const last = readLastUnderlay(options)
-  return selectUnderlay(options, {
-    families,
-    podPrefixes: [],
-    previous: last === undefined ? [] : [last.address],
-    last,
-  })
-}
-
-function readLastUnderlay({ stateDirectory }: RunOptions): LastUnderlay | undefined {
-  const persisted = new StateDirectory(stateDirectory, silentLog).readLease()
-  return persisted === null ? undefined : lastUnderlay(persisted)
 }
 
 /** Returns `undefined` while the node has yet to start, to follow a new address, or to fail back. */

@@ -11,6 +11,7 @@ import { type ConfigChange, configChanges } from '../../config/config-changes.ts
 import { decodeBackend } from '../../config/decode-backend.ts'
 import { isEncrypted } from '../../config/encryption.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
+import { TunnelPortError } from '../../daemon/backend/tunnel-port.ts'
 import { fitsNetwork, type NetworkRanges } from '../../model/lease/allocate.ts'
 import { holderOf, type Lease, nameOf } from '../../model/lease/lease.ts'
 import { keepsSubnets, strandedSubnets } from '../../model/lease/stranded.ts'
@@ -191,7 +192,9 @@ async function tryOnHost(rawConfig: string, kind: 'set' | 'undo', { checkStart, 
       }
     }
     const message = `this host cannot use the new config: ${cause.message}`
-    throw new FlanneletteError(cause.code, message, { remedy: cause.remedy, cause })
+    const isPortBusy = cause instanceof TunnelPortError
+    const remedy = steps(cause.remedy, isPortBusy && 'Nothing was changed, so also give your other settings again.')
+    throw new FlanneletteError(cause.code, message, { remedy, cause })
   }
 }
 

@@ -39,7 +39,7 @@ import type { NodeAccess } from '../store/etcd/client.ts'
 import { DEFAULT_STORE_PORT, readMemberPort } from '../store/etcd/layout.ts'
 import { readOwnLease } from '../store/network/node-list.ts'
 import { checkHost, refuseOtherNode } from './preflight.ts'
-import { refuseUnusedInterface } from './underlay.ts'
+import { nameInterfaceBehindNat, refuseUnusedInterface } from './underlay.ts'
 
 export const CA_FILE = NODE_TLS_FILES.ca
 
@@ -123,6 +123,7 @@ export class HostSetup {
       // A unit may start at the next boot although this command runs in the foreground.
       if (!this.isRepeated) await refuseOtherNode(this.options.run, new Systemd())
       else await refuseUnusedInterface(this.request.flags.iface, this.options)
+      await this.#acceptAddressOfNat()
       const result = await steps()
       signal.throwIfAborted()
       this.record.commit()
@@ -133,6 +134,14 @@ export class HostSetup {
       await this.#undo(cause)
       throw cause
     }
+  }
+
+  /** Only a new `--public-ip` counts: an earlier one that no interface has may be an address that the host has lost. */
+  async #acceptAddressOfNat(): Promise<void> {
+    const { flags, report } = this.request
+    const address = flags['public-ip']
+    const name = address === undefined ? null : await nameInterfaceBehindNat(this.options)
+    if (name !== null) report.note(`${address} is not an address of this host, so NAT must forward it to ${name}`)
   }
 
   async #undo(cause: unknown): Promise<void> {

@@ -11,6 +11,7 @@ import type { KernelProbe } from '../../host/kernel-probe.ts'
 import { bridgesIn, isBridge } from '../../host/pod-bridge.ts'
 import type { ProgramFault } from '../../host/program-faults.ts'
 import type { PartlyReadHost } from '../../host/snapshot.ts'
+import type { PortSocket } from '../../host/udp-ports.ts'
 import type { PodCrash } from '../../model/instances/pod-log.ts'
 import { parseSubnetFile } from '../../model/state/subnet-file.ts'
 import type { ConditionStatus } from '../../model/status/condition-status.ts'
@@ -31,13 +32,6 @@ import type { NameFacts } from './read-names.ts'
 export type Reading<T> =
   | { readonly readable: true; readonly value: T }
   | { readonly readable: false; readonly why: string }
-
-/** A UDP socket and the processes that hold it, including programs that inherited it and have not closed it yet. */
-export interface PortSocket {
-  readonly port: number
-  /** Empty for a socket of the kernel, or when doctor may not read the processes. */
-  readonly holders: readonly { readonly pid: number; readonly program: string }[]
-}
 
 export interface ManagedDevice {
   readonly device: string

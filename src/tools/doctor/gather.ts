@@ -20,6 +20,7 @@ import { type KernelProbe, tryKernel } from '../../host/kernel-probe.ts'
 import { mayConfigureNetwork, mayOpenRawSockets, sharesNetwork } from '../../host/process.ts'
 import { readProgramFaults } from '../../host/program-faults.ts'
 import { HOST_PARTS, type PartlyReadHost, tryReadHost, unreadableHost } from '../../host/snapshot.ts'
+import { readUdpSockets } from '../../host/udp-ports.ts'
 import { apiSocketOf, optionOf, wordsOf } from '../../model/instances/daemon-arguments.ts'
 import { readPodCrash } from '../../model/instances/pod-log.ts'
 import { inUseBy, listInstances } from '../../model/instances/registry.ts'
@@ -29,7 +30,7 @@ import type { StartFacts } from '../../model/status/start-facts.ts'
 import { askNodeView, type NodeView, socketAnswers } from '../node/node-view.ts'
 import { pathOriginOf, pathsTo } from '../node/path.ts'
 import { silentPeers } from './evidence.ts'
-import type { CniConfig, Facts, ManagedDevice, ModuleSupport, PortSocket, Reading } from './facts.ts'
+import type { CniConfig, Facts, ManagedDevice, ModuleSupport, Reading } from './facts.ts'
 import { pingNodeAddresses } from './node-addresses.ts'
 import { FLOW_PARTS, routeHostFlows } from './node-flows.ts'
 import { networkProbes, readPathOrigin } from './ping/network.ts'
@@ -297,7 +298,7 @@ async function readNetwork(view: NodeView, host: PartlyReadHost, isElsewhere: bo
   const whyNoFlows = host.unread.links ?? host.unread.rules
   return awaitAll({
     offloads: underlay === undefined ? noUnderlay : readOffloads(underlay),
-    udpPorts: readHere(async () => parsePorts(await run(['ss', '-Hulnp'], { timeoutMs: PROGRAM_MS }))),
+    udpPorts: readHere(readUdpSockets),
     hostFlows:
       whyNoFlows === undefined ? attemptRead(() => routeHostFlows(view, host, paths)) : unread<HostFlows>(whyNoFlows),
     managed: readHere(readManaged),
@@ -326,18 +327,6 @@ async function askManager(runtimePath: string, argv: readonly string[]): Promise
     if (error instanceof MissingProgramError || !existsSync(runtimePath)) return ''
     throw error
   }
-}
-
-/** `ss -Hulnp`: one line per socket, with `users:(("node",pid=123,fd=20))` if doctor may read it. */
-export function parsePorts(text: string): PortSocket[] {
-  return text.split('\n').flatMap((line) => {
-    const [, port] = /^\S+\s+\d+\s+\d+\s+\S+:(\d+)\s/.exec(line) ?? []
-    if (port === undefined) return []
-    const users = line.matchAll(/\("([^"]*)",pid=(\d+),/g)
-    const byPid = new Map([...users].map(([, program = '', pid]) => [Number(pid), program]))
-    const holders = [...byPid].map(([pid, program]) => ({ pid, program }))
-    return [{ port: Number(port), holders }]
-  })
 }
 
 /** `nmcli -t -f DEVICE,STATE device` and `networkctl list --no-legend`: the devices that they manage. */

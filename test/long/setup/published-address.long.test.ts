@@ -44,6 +44,22 @@ test('its address behind 1:1 NAT', async () => {
   await expectPing(second, first)
 })
 
+test('the address of its NAT from the start, on hosts with a default route', async () => {
+  const [first, second] = await twoPrivateHosts()
+  for (const [index, host] of [first, second].entries()) {
+    await host.sh(`ip route add default via 192.0.2.${2 - index}
+      iptables -t nat -A PREROUTING -d 203.0.113.${index + 1} -j DNAT --to 192.0.2.${index + 1}
+      iptables -t nat -A POSTROUTING -o eth0 -j SNAT --to 203.0.113.${index + 1}`)
+  }
+  const init = await first.startNode('init --public-ip 203.0.113.1')
+  await second.startNode(`${joinLineIn(init.output.stdout)} --public-ip 203.0.113.2`)
+  await expectPing(second, first)
+
+  await init.interrupt()
+  await first.startNode('init')
+  await expectPing(first, second)
+})
+
 test('the address from which it has moved', async () => {
   const [first, second] = await twoPrivateHosts()
   const init = await first.startNode('init')

@@ -1,7 +1,5 @@
 // The kernel's VXLAN or ipip device: creates it, keeps a compatible one, and refuses a device of another program. The plan is
 // computed by pure functions; ensureKernelDevice runs it.
-import { createSocket } from 'node:dgram'
-import { once } from 'node:events'
 import { formatAddress, formatMac } from '../../../../dataplane/index.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
 import { IP_FAMILIES } from '../../../base/ip-family.ts'
@@ -26,6 +24,7 @@ import { lostRoutesClause } from '../../../host/routes/host-routing.ts'
 import { DEVICE_ALIAS } from '../../../host/routes/route-entry.ts'
 import { kernelHasIpv6 } from '../../../host/sysctl.ts'
 import { isOverIpv6, type LocalVtep, networkFor, type VtepPlan } from '../node.ts'
+import { tryPort } from '../tunnel-port.ts'
 import type { LinkProperty, TunnelLink } from './tunnel-link.ts'
 import { VXLAN_LINK } from './vxlan-device.ts'
 
@@ -137,23 +136,6 @@ export async function probeKernelDevice(local: VtepPlan, udpChecksum: boolean, w
   if (ENCAPSULATIONS[local.encapsulation].protocol !== 'udp') return
   const sharing = await showJson<LinkInfo>('ip', ['link', 'show', 'type', 'vxlan'], where)
   if (where.namespace === undefined && sharing.length === 0) await tryPort(local)
-}
-
-/** @throws FlanneletteError `port-busy` */
-export async function tryPort(local: Pick<VtepPlan, 'port' | 'underlayAddress'>): Promise<void> {
-  const socket = isOverIpv6(local) ? createSocket({ type: 'udp6', ipv6Only: true }) : createSocket('udp4')
-  try {
-    await once(socket.bind({ port: local.port, exclusive: true }), 'listening')
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'EADDRINUSE') throw portBusy(local, error)
-  } finally {
-    socket.close()
-  }
-}
-
-/** A WireGuard device listens in both. @throws FlanneletteError `port-busy` */
-export async function tryPortInBothFamilies(port: number): Promise<void> {
-  for (const underlayAddress of [0, 0n]) await tryPort({ port, underlayAddress })
 }
 
 function portBusy(local: Pick<VtepPlan, 'port'>, cause: unknown): FlanneletteError {

@@ -36,6 +36,7 @@ import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import type { PortRange } from '../../../host/packet.ts'
 import { localPortRange } from '../../../host/sysctl.ts'
 import type { VtepPlan } from '../node.ts'
+import { describeBusyPort } from '../tunnel-port.ts'
 import { maxReceiveBytes, type QueueMemory } from './queue-memory.ts'
 import { rawSocketRemedy } from './raw-socket-remedy.ts'
 
@@ -94,7 +95,7 @@ export async function openSockets(local: VtepPlan, settings: SocketSettings, log
   }
   if (settings.driver === 'raw') await refuseWithoutRawSocket()
   const opened = await openUnderlaySockets(underlayAddress, local.port, settings.workers, settings.outerDf)
-  if ('step' in opened) throw socketError(underlayAddress, local.port, opened.errno)
+  if ('step' in opened) throw await socketError(local, opened.errno)
   const receiving = await fitBuffers(opened, settings, log)
   const paths = await openPaths(local, settings, receiving)
   const sendingFds = await openSendingSockets(underlayAddress, wantedSenders(settings), settings.outerDf)
@@ -197,16 +198,16 @@ export function smallBufferRemedy(grantedBytes: number): string | null {
 
 /** Opens a pair for each worker where DF is set. If that fails, closes `receiving`: senders would get no ICMP errors. */
 async function openPaths(
-  { underlayAddress, port }: VtepPlan,
+  local: VtepPlan,
   { outerDf, workers }: OperatorSettings,
   receiving: readonly OpenUdpSocket[],
 ): Promise<PathFds[]> {
   const paths: PathFds[] = []
   while (outerDf === 'set' && paths.length < workers) {
-    const opened = await openUnderlayPaths(underlayAddress)
+    const opened = await openUnderlayPaths(local.underlayAddress)
     if ('step' in opened) {
       await closeSockets({ receiving, sendingFds: [], paths })
-      throw socketError(underlayAddress, port, opened.errno)
+      throw await socketError(local, opened.errno)
     }
     paths.push(opened)
   }
@@ -246,19 +247,9 @@ async function refuseWithoutRawSocket(): Promise<void> {
   })
 }
 
-function socketError(underlayAddress: UnderlayAddress, port: number, failure: number): FlanneletteError {
-  const where = `UDP ${withPort(formatAddress(underlayAddress), port)}`
-  if (failure === errno.EADDRINUSE) {
-    return new FlanneletteError('port-busy', `${where} is in use by another program or by a kernel vxlan device`, {
-      remedy: steps(
-        step('Find the program that holds the port, and stop it.', sh`ss -lunp sport = ${port}`),
-        step(
-          'If no program is shown, find the vxlan device with this port, and delete it.',
-          sh`ip -d link show type vxlan`,
-        ),
-      ),
-    })
-  }
+async function socketError(local: VtepPlan, failure: number): Promise<FlanneletteError> {
+  if (failure === errno.EADDRINUSE) return describeBusyPort(local)
+  const where = `UDP ${withPort(formatAddress(local.underlayAddress), local.port)}`
   if (failure === errno.EADDRNOTAVAIL) {
     const message = `${where} cannot be bound: the address is in a VRF, or no longer on this host`
     return new FlanneletteError('interface-unsuitable', message, {

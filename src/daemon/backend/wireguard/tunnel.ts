@@ -15,13 +15,13 @@ import { type Condition, condition } from '../../../model/status/conditions.ts'
 import type { PeerPaths } from '../../../model/status/peer-paths.ts'
 import type { BackendReport, PeerSession, TunnelBackend } from '../backend.ts'
 import { hostUnreadable, underlayGone } from '../host-conditions.ts'
-import { tryPortInBothFamilies } from '../kernel/vtep-device.ts'
 import type { LocalVtep, VtepPlan } from '../node.ts'
 import { ReconciledBackend } from '../reconciled-backend.ts'
 import { emptyReport, mergeReports } from '../report.ts'
 import { ConflictingRouteWatch } from '../routes/conflicting-route-watch.ts'
 import { allCarried } from '../routes/peer-route-plan.ts'
 import type { RouteTools } from '../routes/peer-routes.ts'
+import { tryPortInBothFamilies } from '../tunnel-port.ts'
 import { configureDevice, isConfigured } from '../userspace/overlay-device.ts'
 import { type DeviceState, implementationOf, UnsuitableProgramError, type WireguardDevice } from './device.ts'
 import { findHub, type Hub, type HubCandidates, stopRedirects } from './hub.ts'
@@ -83,7 +83,7 @@ export class WireguardTunnel extends ReconciledBackend<LocalVtep, Running> imple
     const { name, device } = this.#options
     device.requireTools()
     await refuseNetworkOverlap(plan)
-    if ((await readLink(name)) === null) await tryPortInBothFamilies(plan.port)
+    if ((await readLink(name)) === null) await tryPortInBothFamilies(plan)
   }
 
   async start(node: LocalVtep): Promise<void> {
@@ -235,11 +235,12 @@ export class WireguardTunnel extends ReconciledBackend<LocalVtep, Running> imple
   }
 
   /** Resolves with the peers that are left: sessions under another key are void. */
-  async #setKeyAndPort({ port }: LocalVtep, state: DeviceState): Promise<DeviceState['peers']> {
+  async #setKeyAndPort(node: LocalVtep, state: DeviceState): Promise<DeviceState['peers']> {
+    const { port } = node
     const { device, program } = this.#options
     const privateKey = this.#options.privateKey()
     if (state.port !== port) {
-      await tryPortInBothFamilies(port)
+      await tryPortInBothFamilies(node)
       await device.apply({ port, removed: [], changed: [] })
     }
     if (state.privateKey === privateKey) return state.peers

@@ -2,6 +2,7 @@
 
 import { sh, step, steps } from '../../../base/remedy.ts'
 import { pluralize } from '../../../base/text.ts'
+import { type BusyPort, busyPortInWords, busyPortRemedy } from '../../../config/tunnel-port.ts'
 import { daemonStep } from '../launch.ts'
 import { kind } from './kind.ts'
 
@@ -43,7 +44,7 @@ export const NODE_CONDITIONS = {
   'change-failed': kind({
     severity: 'degraded',
     about: 'node',
-    example: ['node', { cause: 'UDP 192.0.2.1:4789 is in use by another program or by a kernel vxlan device' }],
+    example: ['node', { cause: 'UDP port 4789 is in use by another program' }],
     message: ({ cause }) =>
       `a change of the network config or the flags has failed, and the node uses the settings that last worked: ${cause}`,
     remedy: (_data, _subject, launch) =>
@@ -56,6 +57,20 @@ export const NODE_CONDITIONS = {
           sh`flannelette network undo`,
         ),
       ),
+  }),
+  'tunnel-port-busy': kind<BusyPort>({
+    severity: 'notice',
+    about: 'node',
+    example: [
+      '51820',
+      {
+        port: 51820,
+        holder: 'the WireGuard device wg0',
+        assignments: ['Backend.Type=wireguard', 'Backend.ListenPort=51822'],
+      },
+    ],
+    message: (busy) => `this node cannot apply the network config: ${busyPortInWords(busy)}`,
+    remedy: busyPortRemedy,
   }),
   'workers-restarted': kind({
     severity: 'notice',

@@ -77,7 +77,7 @@ function daemon({ view, podCrash }: Facts): Finding[] {
     ...ownRemedies(status),
     launchStep("If the other findings do not explain this, read the daemon's log.", 'log', launch),
   )
-  const causes = checksThatExplain(status)
+  const causes = ['wanted-port', ...checksThatExplain(status)]
   if (isForwarding(status)) return [{ ...warning(`the daemon is degraded${why}`, remedy), causes }]
   return [{ ...error(`the daemon is ${stateInWords(status)}${why}`, remedy), causes }]
 }
@@ -246,6 +246,16 @@ function leftOutRemedy(peer: DaemonStatus['leftOut'][number], status: DaemonStat
   if (reason === 'incompatible-backend' && conditions.some(({ code }) => code === 'config-changed')) {
     return "This node does not use the store's current network config yet. Fix that finding first."
   }
+  if (reason === 'incompatible-backend' && setupRole !== undefined) {
+    return steps(
+      step(
+        'Find out why that node does not use the current network config.',
+        sh`flannelette doctor`,
+        peer.hostName ?? publicIp,
+      ),
+      step('If that node is gone for good, remove it.', sh`flannelette remove-node ${placeholder('NAME')}`, FIRST_HOST),
+    )
+  }
   const advice = missingHubAdvice(peer, status)
   if (reason === 'own-address' && setupRole !== undefined) {
     const usual = ownAddressRemedy(subnet, setupRole)
@@ -262,12 +272,20 @@ function leftOutRemedy(peer: DaemonStatus['leftOut'][number], status: DaemonStat
     : steps(`${correction}. On that host, doctor names the cause.`, REMOVE_NODE)
 }
 
-function peers({ view }: Facts): Finding[] {
+function peers({ view, survey }: Facts): Finding[] {
   const { status } = view
   if (status === null || !view.alive) return []
-  const leftOut = status.leftOut.map((peer) => {
+  const leftOut = status.leftOut.map((peer): Finding => {
     const message = `peer ${holderName(peer)} (${peer.subnet}) is not used: ${peer.reason}: ${peer.detail}`
-    return warning(message, leftOutRemedy(peer, status))
+    const finding = warning(message, leftOutRemedy(peer, status))
+    if (peer.reason !== 'incompatible-backend') return finding
+    // No packet reaches such a peer, which `--peers` must report although it cannot probe the peer.
+    return {
+      ...finding,
+      severity: survey?.isBrief === false ? 'error' : 'warning',
+      causes: ['wanted-port'],
+      isEffect: true,
+    }
   })
   const conflicts = status.conflicts.map((example) =>
     warningOf(condition('leases-conflict', '', { count: 1, example }), status.setupRole),

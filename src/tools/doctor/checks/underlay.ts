@@ -7,10 +7,12 @@ import { linkOperand } from '../../../base/shell-command.ts'
 import { namedFew } from '../../../base/text.ts'
 import { overheadBytes } from '../../../config/mtu.ts'
 import { configRemedy, withNetworkSet } from '../../../config/network-set-remedy.ts'
+import { busyPortInWords } from '../../../config/tunnel-port.ts'
 import { engineNetworkRemedy } from '../../../host/engine-bridges.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
 import { linkNamed } from '../../../host/links.ts'
 import { installStep } from '../../../host/packages.ts'
+import { holderOfSocket, type PortSocket } from '../../../host/udp-ports.ts'
 import { chooseUnderlay } from '../../../host/underlay/choice.ts'
 import { launchStep } from '../../../model/status/launch.ts'
 import { addressAndName } from '../../../model/status/node-names.ts'
@@ -18,6 +20,7 @@ import { backendOf } from '../../../model/status/status-backend.ts'
 import { nodeUnderlayFault, underlayAddressesOf } from '../../node/family.ts'
 import {
   asShownNote,
+  conditionError,
   error,
   type Finding,
   faultFinding,
@@ -34,13 +37,13 @@ import { askPeerRemedy } from '../../node/path.ts'
 import { probedPodSides, probedTunnels } from '../evidence.ts'
 import {
   type Check,
+  conditionsWith,
   type Facts,
   hasTunnel,
   hasUdpEngine,
   knownBackend,
   overlayNames,
   PATH_CHECKS,
-  type PortSocket,
   podBridges,
   tunnelPort,
 } from '../facts.ts'
@@ -61,6 +64,7 @@ export const UNDERLAY_CHECKS: readonly Check[] = [
   { id: 'source-filter', causes: PATH_CHECKS, evaluate: sourceFilter },
   { id: 'offloads', appliesTo: hasTunnel, evaluate: offloads },
   { id: 'port-owner', preflight: true, appliesTo: hasUdpEngine, evaluate: portOwner },
+  { id: 'wanted-port', evaluate: wantedPort },
   { id: 'firewall-port', preflight: true, appliesTo: hasTunnel, evaluate: firewallPort },
 ]
 
@@ -188,8 +192,20 @@ function offloads(facts: Facts): Finding[] {
   return found.length === 0 && lostBatches(facts).length === 0 ? [ok(`offloads of ${name} are right`)] : found
 }
 
-export function holdersOf({ holders }: PortSocket): string {
-  return holders.map(({ program, pid }) => `${program} (pid ${pid})`).join(', ') || 'the kernel or another user'
+export function holdersOf(socket: PortSocket): string {
+  return holderOfSocket(socket) ?? 'the kernel or another user'
+}
+
+/** Reports a change of the network config that waits for a port. The daemon's sandbox may hide who has the port. */
+function wantedPort(facts: Facts): Finding[] {
+  const sockets = facts.udpPorts.readable ? facts.udpPorts.value : []
+  return conditionsWith(facts, 'tunnel-port-busy').map((condition) => {
+    const socket = sockets.find(({ port }) => String(port) === condition.subject)
+    const holder = socket === undefined ? null : holderOfSocket(socket)
+    if (socket === undefined || holder === null) return conditionError(condition)
+    const message = `this node cannot apply the network config: ${busyPortInWords({ port: socket.port, holder })}`
+    return { ...conditionError(condition), message }
+  })
 }
 
 function isOverlayVtep({ ifname, linkinfo }: LinkInfo, facts: Facts): boolean {

@@ -1,12 +1,14 @@
 // Checks of the backend `wireguard`: what carries its devices, who holds their ports, and the handshakes with peers.
 
-import { placeholder, prefixed, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
+import { prefixed, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { pluralize } from '../../../base/text.ts'
 import type { BackendRow } from '../../../config/backend-rows.ts'
-import { withNetworkSet } from '../../../config/network-set-remedy.ts'
+import { WIREGUARD_DEVICES } from '../../../config/backends/wireguard.ts'
+import { busyPortRemedy, portAssignments } from '../../../config/tunnel-port.ts'
 import { featureRemedy } from '../../../host/kernel-features.ts'
 import { isAttached } from '../../../host/overlay-link.ts'
 import { installStep } from '../../../host/packages.ts'
+import { holderOfSocket, type PortSocket, portsAfter } from '../../../host/udp-ports.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
 import { hubNameOf, missingHubAdvice, silentThroughHubRemedy } from '../../../model/status/hub.ts'
 import { type Launch, launchStep } from '../../../model/status/launch.ts'
@@ -33,7 +35,7 @@ import {
   natEndpointOf,
   silenceCauses,
 } from '../../node/wireguard-session.ts'
-import { type Check, conditionsWith, type Facts, PATH_CHECKS, type PortSocket, tunnelPorts } from '../facts.ts'
+import { type Check, conditionsWith, type Facts, PATH_CHECKS, tunnelPorts } from '../facts.ts'
 import { TUN_REMEDY } from './system.ts'
 import { holdersOf } from './underlay.ts'
 
@@ -117,24 +119,30 @@ function ports(facts: Facts): Finding[] {
   if (!udpPorts.readable) return [unreadable(`UDP ports: ${udpPorts.why}`)]
   const devices = view.alive && facts.start === undefined ? (view.status?.wireguard?.devices ?? []) : null
   const socketsOn = (port: number) => udpPorts.value.filter((socket) => socket.port === port)
-  if (devices !== null)
-    return devices.map((device) => evaluateOwnPort(device, socketsOn(device.port), view.status?.launch))
+  if (devices !== null) return devices.map((device) => evaluateOwnPort(device, udpPorts.value, view.status?.launch))
   // The devices of an earlier daemon stay, and a start takes them over.
   const hasDevice = facts.links.some(({ ifname }) => ifname.startsWith('flannel-wg'))
-  return tunnelPorts(facts).map((port) => {
+  return tunnelPorts(facts).map((port, index) => {
     const [socket] = socketsOn(port)
     if (socket === undefined) return ok(`UDP port ${port} is free`)
     const held = `UDP port ${port} is held by ${holdersOf(socket)}`
-    if (hasDevice) return note(`${held}, probably for the WireGuard device that a start takes over`)
-    return error(`${held}: a daemon cannot start`, otherPort(port))
+    const isOurs = socket.device?.startsWith('flannel-wg') ?? hasDevice
+    if (isOurs) return note(`${held}, probably for the WireGuard device that a start takes over`)
+    const isOfIpv6 =
+      index > 0 ||
+      view.status?.node?.device === WIREGUARD_DEVICES.ipv6 ||
+      facts.start?.network?.families.includes('ipv4') === false
+    const device = isOfIpv6 ? WIREGUARD_DEVICES.ipv6 : WIREGUARD_DEVICES.ipv4
+    return error(`${held}: a daemon cannot start`, otherPort(device, socket, udpPorts.value))
   })
 }
 
 function evaluateOwnPort(
   { device, port, pid }: WireguardDeviceStatus,
-  sockets: readonly PortSocket[],
+  all: readonly PortSocket[],
   launch?: Launch,
 ): Finding {
+  const sockets = all.filter((socket) => socket.port === port)
   if (sockets.length === 0) {
     const finding = error(
       `${device} does not listen on UDP port ${port}`,
@@ -145,18 +153,14 @@ function evaluateOwnPort(
   const foreign = sockets.find(({ holders }) => holders.length > 0 && holders.every((holder) => holder.pid !== pid))
   // Without a pid the daemon cannot tell its program from another one.
   if (foreign === undefined || pid === null) return ok(`UDP port ${port} is open for ${device}`)
-  return error(`UDP port ${port} of ${device} is held by ${holdersOf(foreign)}`, otherPort(port))
+  return error(`UDP port ${port} of ${device} is held by ${holdersOf(foreign)}`, otherPort(device, foreign, all))
 }
 
-function otherPort(port: number): Remedy {
-  return steps(
-    step('Find the program that holds the port.', sh`ss -lunp sport = ${`:${port}`}`),
-    step('If no program is listed, look for a WireGuard device with that port.', sh`wg show`),
-    withNetworkSet(
-      'Stop that program, or choose a different Backend.ListenPort (for IPv6, ListenPortV6).',
-      sh`Backend.ListenPort=${placeholder('PORT')}`,
-    ),
-  )
+function otherPort(device: string, busy: PortSocket, all: readonly PortSocket[]): Remedy {
+  const candidates = portsAfter(busy.port)
+  const free = candidates.find((candidate) => !all.some(({ port }) => port === candidate)) ?? candidates[0]!
+  const assignments = portAssignments('wireguard', device, free)
+  return busyPortRemedy({ port: busy.port, holder: holderOfSocket(busy), assignments })
 }
 
 function handshakes(facts: Facts): Finding[] {

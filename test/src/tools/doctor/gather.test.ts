@@ -1,6 +1,8 @@
 // What programs of the host print, as doctor reads it.
+
 import { expect, test } from 'vitest'
-import { gatherFacts, parseManaged, parsePorts } from '../../../../src/tools/doctor/gather.ts'
+import { parsePorts } from '../../../../src/host/udp-ports.ts'
+import { gatherFacts, parseManaged } from '../../../../src/tools/doctor/gather.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 
 test('ss: who holds which UDP port, also the kernel', () => {

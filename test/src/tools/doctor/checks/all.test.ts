@@ -33,6 +33,7 @@ test('finds nothing on a healthy host, and looks at everything', () => {
     'store-ports',
     'packet-loss',
     'source-filter',
+    'wanted-port',
     'cloud-routes',
     ...ofTunnels,
     'docker-zone',

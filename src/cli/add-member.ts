@@ -8,7 +8,7 @@ import { terminalOf } from '../base/terminal.ts'
 import { shellWord } from '../base/text.ts'
 import { paragraph } from '../base/wrap.ts'
 import { WHAT_A_BACKUP_ADDS } from '../model/status/setup-remedies.ts'
-import { readStoreRecord, STORE_DIRECTORY } from '../setup/store/etcd/layout.ts'
+import { httpsUrl, readStoreRecord, STORE_DIRECTORY } from '../setup/store/etcd/layout.ts'
 import { printedProgress } from './setup/progress.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText, type Writers } from './usage/result.ts'
@@ -50,6 +50,6 @@ async function closedPortWarnings(address: string, directory: string): Promise<s
   const { unitStartOf } = await import('./start-flags.ts')
   const memberPort = readStoreRecord(directory).port
   const facts = await readPortFacts(new NodeOptions(unitStartOf).run.stateDirectory)
-  const closed = closedStorePorts({ ...facts, members: [address] }, memberPort)
+  const closed = closedStorePorts({ ...facts, storeUrls: [httpsUrl(address, memberPort)] }, memberPort)
   return closed.map((port) => paragraph(closedPortText(port), terminalOf(process.stderr)))
 }

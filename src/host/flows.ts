@@ -9,7 +9,7 @@ import {
   parseIpPrefix,
   prefixBehind,
 } from '../../dataplane/index.ts'
-import type { IpFamily } from '../base/ip-family.ts'
+import { familyOf, type IpFamily } from '../base/ip-family.ts'
 import { ENCAPSULATIONS } from '../config/encapsulations.ts'
 import { DEFAULT_BRIDGE, offsetAddress, podAddress } from '../config/subnet-addresses.ts'
 import type { HostRuleset } from './firewall/verdict/ruleset.ts'
@@ -31,6 +31,8 @@ export interface Flow extends NeededPacket {
   readonly expected?: Hop | undefined
   /** True if every interface that the ordinary tables choose is as right as the one in `packet` and `expected`. */
   readonly usesAnyUplink?: boolean
+  /** True if only a host that may join later needs the flow. */
+  readonly isForLater?: boolean
   /** Set by `routeFlows` of `why`. */
   readonly routing?: PacketRoute
 }
@@ -101,9 +103,13 @@ export function networkOfAddress(address: string | undefined, links: readonly Li
 }
 
 /** Returns connections to a port of the store. Hosts open them from the addresses from which they send through the tunnel. */
-export function storeFlows(ofTunnel: readonly Flow[], destinationPort: number): Flow[] {
-  const arriving = ofTunnel.filter(({ packet }) => packet.direction === 'input')
-  return arriving.map((flow) => ({
+export function storeFlows(
+  ofTunnel: readonly Flow[],
+  destinationPort: number,
+  direction: 'input' | 'output' = 'input',
+): Flow[] {
+  const inDirection = ofTunnel.filter(({ packet }) => packet.direction === direction)
+  return inDirection.map((flow) => ({
     ...flow,
     kind: 'store',
     sourcePorts: undefined,
@@ -151,6 +157,12 @@ export function podFlows(
   // The host reaches pods too, and the kernel can route this packet before the bridge exists.
   const ofHost = { ...sent, direction: 'output', source: undefined, inputDevice: undefined } as const
   return [...flows, { ...flow, packet: ofHost, expected: hop }]
+}
+
+/** Returns the packets that a hub forwards from the pods of one peer to those of another, on one device. */
+export function relayedFlows(network: Prefix, device: string, from: Prefix, to: Prefix): Flow[] {
+  const sent = fromPod({ family: familyOf(network.address), subnet: from, bridge: device }, podAddress(to, 1), device)
+  return variantsOf(sent).map((packet) => ({ kind: 'pods', isRelayed: true, network: formatPrefix(network), packet }))
 }
 
 type BridgeSettings = Pick<HostSnapshot, 'links' | 'settings'>
@@ -233,6 +245,31 @@ export function dnsFlows(pods: LocalPods): Flow[] {
   }))
 }
 
+/** Returns the queries that this node's name server gets from another address, or sends to it, over UDP and TCP. */
+export function nameFlows(
+  network: Prefix,
+  server: string,
+  other: { readonly address: string; readonly device: string; readonly peer?: string },
+  direction: 'input' | 'output',
+): Flow[] {
+  return (['udp', 'tcp'] as const).map((protocol) => {
+    const arriving: DescribedPacket = {
+      family: familyOf(server),
+      direction: 'input',
+      protocol,
+      state: 'new',
+      source: other.address,
+      destination: server,
+      sourcePort: CLIENT_PORT,
+      destinationPort: DNS_PORT,
+      inputDevice: other.device,
+      hasReversePath: true,
+    }
+    const packet = direction === 'input' ? arriving : reversed(arriving)
+    return { kind: 'names', peer: other.peer, network: formatPrefix(network), packet }
+  })
+}
+
 function scopeOf({ network, bridge }: LocalPods): Pick<Flow, 'network' | 'isBridgeAssumed'> {
   return { network: network && formatPrefix(network), isBridgeAssumed: bridge === undefined }
 }
@@ -313,6 +350,13 @@ export function arrivalOf({ packet, usesAnyUplink }: Flow, reverse: RouteDecisio
   const followsRoute = packet.inputDevice === 'lo' || (usesAnyUplink && reverse?.rule === null)
   const inputDevice = followsRoute ? devices[0] : packet.inputDevice
   return { ...packet, inputDevice, hasReversePath: devices.includes(inputDevice ?? '') }
+}
+
+/** Returns the first two subnets of the network that are not this node's. They stand for peers that have yet to join. */
+export function otherSubnets(network: Prefix, own: Prefix): Prefix[] {
+  const first = { ...network, length: own.length }
+  const candidates = [first, prefixBehind(first), prefixBehind(prefixBehind(first))]
+  return candidates.filter(({ address }) => address !== own.address).slice(0, 2)
 }
 
 /** Returns a subnet of the network that is not this node's. */

@@ -53,6 +53,7 @@ export interface NeededPacket {
   /**
    * `outside`: from a pod to an address outside the pod network. `neighbours`: between a pod and its bridge.
    * `store`: from another host to a server of this one, such as etcd. `dns`: from a pod to the name server on its bridge.
+   * `names`: between the name server of this node and a container or the name server of a peer.
    * `local`: between two pods of this node. `service`: between a pod and an endpoint of a Service. `published`: between
    * another machine and a pod, through a port of this host. `multicast`: between two relays, or from a pod to a group.
    */
@@ -63,6 +64,7 @@ export interface NeededPacket {
     | 'neighbours'
     | 'store'
     | 'dns'
+    | 'names'
     | 'local'
     | 'service'
     | 'published'
@@ -77,6 +79,10 @@ export interface NeededPacket {
   readonly underlayNetwork?: string | undefined
   /** True for a tunnel that accepts only packets with the key of a peer. */
   readonly isAuthenticated?: boolean
+  /** For `tunnel` and `store`: true if the remedy must admit every address, as on a hub. */
+  readonly admitsAll?: boolean
+  /** For `pods`: true if a hub forwards the packet from one peer to another. */
+  readonly isRelayed?: boolean
   /** For `store`: the remedy opens the ports from that of the packet to this one. Default: only the first. */
   readonly lastPort?: number | undefined
   /** For a tunnel with ports: all that its sender uses. The packet has one of them. */

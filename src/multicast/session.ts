@@ -6,7 +6,7 @@ import { errno } from '../../dataplane/linux.ts'
 import { FlanneletteError, withRemedy } from '../base/errors.ts'
 import type { Log } from '../base/log.ts'
 import { sh, step } from '../base/remedy.ts'
-import { findDropCauses, openingLine } from '../host/firewall/remedy/drop-causes.ts'
+import { findDropCauses } from '../host/firewall/remedy/drop-causes.ts'
 import { filtersBridged } from '../host/flows.ts'
 import { groupFlow, relayFlows } from '../host/multicast-flows.ts'
 import { bridgedPods } from '../host/pod-bridge.ts'
@@ -105,7 +105,7 @@ export class RelaySession {
     const flows = [...relayFlows(network, subnet, tunnel.ifname, peers[0]?.subnet), ...bridged]
     for (const found of findDropCauses(flows, ruleset)) {
       if (found.kind !== 'fault') continue
-      this.#log.warn('multicast-firewall', withRemedy(found.cause, openingLine([found]) || found.remedy))
+      this.#log.warn('multicast-firewall', withRemedy(found.cause, found.opening ?? found.remedy))
     }
   }
 }

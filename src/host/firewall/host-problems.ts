@@ -7,7 +7,7 @@ import type { IpFamily } from '../../base/ip-family.ts'
 import { type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { AFFECTS_ALL_BRIDGES } from '../kernel-features.ts'
 import type { NeededPacket } from '../packet.ts'
-import { findDropCauses, openingLine } from './remedy/drop-causes.ts'
+import { findDropCauses } from './remedy/drop-causes.ts'
 import { NETFILTER_NAMES } from './rules.ts'
 import type { HostRuleset } from './verdict/ruleset.ts'
 
@@ -37,5 +37,5 @@ export function bridgeNetfilterProblem(
 export function droppingRules(flows: readonly NeededPacket[], ruleset: HostRuleset): string[] {
   return findDropCauses(flows, ruleset)
     .filter(({ kind }) => kind === 'fault')
-    .map((fault) => withRemedy(fault.cause, openingLine([fault]) || fault.remedy))
+    .map((fault) => withRemedy(fault.cause, fault.opening ?? fault.remedy))
 }

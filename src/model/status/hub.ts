@@ -25,6 +25,14 @@ export function hubCandidates<T extends LeaseStatus>(word: string, nodes: readon
   return [...nodes.filter((node) => hasPublicAddress(node, word)), ...nodesNamed(word, nodes)]
 }
 
+/** Returns whether the node of this status is the hub. */
+export function isHub(status: DaemonStatus | null | undefined, peers: readonly LeaseStatus[]): boolean {
+  const word = status?.wireguard?.hub
+  if (word === undefined || status?.lease == null) return false
+  const candidates = hubCandidates(word, [status.lease, ...peers])
+  return candidates.length === 1 && candidates[0] === status.lease
+}
+
 /** Returns the name of the hub if packets to the peer pass it, in any address family. */
 export function hubNameOf({ sessions }: Pick<Peer, 'sessions'>): string | undefined {
   return sessions?.find(({ through }) => through !== undefined)?.through?.name

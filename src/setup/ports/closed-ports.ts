@@ -1,19 +1,18 @@
 // The ports of a running node and of its member of the store that the firewall of this host closes to other hosts.
 
 import { readFileSync } from 'node:fs'
-import { isIP } from 'node:net'
 import { FlanneletteError } from '../../base/errors.ts'
-import { familyOf } from '../../base/ip-family.ts'
 import { orNull } from '../../base/or-null.ts'
 import { type Remedy, steps } from '../../base/remedy.ts'
 import { echo } from '../../host/echo.ts'
-import { findDropCauses, openingLine } from '../../host/firewall/remedy/drop-causes.ts'
+import { findDropCauses } from '../../host/firewall/remedy/drop-causes.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
 import type { HostRuleset } from '../../host/firewall/verdict/ruleset.ts'
-import { type Flow, storeFlows } from '../../host/flows.ts'
+import type { Flow } from '../../host/flows.ts'
 import { type LinkInfo, showJson } from '../../host/ip.ts'
-import { hostIn, KnownMembers } from '../../model/state/store-members.ts'
-import { checkedPaths, tunnelFlowsOf } from '../../tools/doctor/node-flows.ts'
+import { KnownMembers } from '../../model/state/store-members.ts'
+import { neededFlows } from '../../tools/doctor/needed-flows.ts'
+import { checkedPaths } from '../../tools/doctor/node-flows.ts'
 import { askNodeView, type NodeView } from '../../tools/node/node-view.ts'
 import { setupError } from '../changes/record.ts'
 import { storePorts } from '../store/etcd/layout.ts'
@@ -24,8 +23,8 @@ export interface PortFacts {
   readonly view: NodeView
   readonly links: readonly LinkInfo[]
   readonly ruleset: HostRuleset
-  /** The addresses or names of the members of the store. */
-  readonly members: readonly string[]
+  /** The URLs for clients of the members of the store. */
+  readonly storeUrls: readonly string[]
 }
 
 export interface ClosedPort {
@@ -43,7 +42,7 @@ export async function readPortFacts(stateDirectory: string): Promise<PortFacts> 
     // Without the links a remedy names single peers.
     showJson<LinkInfo>('ip', ['address', 'show']).catch(() => []),
   ])
-  return { view, ruleset, links, members: new KnownMembers(stateDirectory).read().members.map(hostIn) }
+  return { view, ruleset, links, storeUrls: new KnownMembers(stateDirectory).read().members }
 }
 
 /** @param memberPort the port for clients; `null` on a host without a member */
@@ -51,25 +50,19 @@ export function closedPortsOf(facts: PortFacts, memberPort: number | null): Clos
   return [...closedTunnelPorts(facts), ...(memberPort === null ? [] : closedStorePorts(facts, memberPort))]
 }
 
-function closedTunnelPorts({ view, links, ruleset }: PortFacts): ClosedPort[] {
-  const tunnels = checkedPaths(view).filter(({ kind }) => kind === 'tunnel')
-  const flows = tunnels.flatMap(({ publicIp }) => tunnelFlowsOf(view, publicIp, links))
-  return closedTo(flows, ruleset)
+/** The checks before the start have evaluated the flows that stand for any peer. */
+function isOfPeer({ peer, isForLater }: Flow): boolean {
+  return peer !== undefined && !isForLater
+}
+
+function closedTunnelPorts(facts: PortFacts): ClosedPort[] {
+  return closedTo(neededFlows(facts).tunnel.filter(isOfPeer), facts.ruleset)
 }
 
 /** All nodes need the port for clients, and only members need the other. */
-export function closedStorePorts({ view, links, ruleset, members }: PortFacts, memberPort: number): ClosedPort[] {
-  const own = view.status?.node?.underlayAddress
-  if (own === undefined) return []
-  const isOtherHost = (host: string) =>
-    isIP(host) !== 0 && familyOf(host) === familyOf(own) && host !== own && host !== view.status?.lease?.publicIp
-  const closed = (port: number, hosts: readonly string[]) => {
-    const flows = hosts.filter(isOtherHost).flatMap((host) => tunnelFlowsOf(view, host, links))
-    return closedTo(storeFlows(flows, port), ruleset)
-  }
-  const [clientPort, peerPort] = storePorts(memberPort)
-  const nodes = checkedPaths(view).map(({ publicIp }) => publicIp)
-  return [...closed(clientPort, [...nodes, ...members]), ...closed(peerPort, members)]
+export function closedStorePorts(facts: PortFacts, memberPort: number): ClosedPort[] {
+  const { storeClients, storeMembers } = neededFlows({ ...facts, storePorts: storePorts(memberPort) })
+  return [storeClients, storeMembers].flatMap((flows) => closedTo(flows.filter(isOfPeer), facts.ruleset))
 }
 
 /** Leaves out rules whose effect is not known. */
@@ -77,7 +70,7 @@ export function closedTo(flows: readonly Flow[], ruleset: HostRuleset): ClosedPo
   const faults = findDropCauses(flows, ruleset).filter(({ kind }) => kind === 'fault')
   return faults.map((fault) => ({
     cause: fault.cause,
-    remedy: openingLine([fault]) || fault.remedy,
+    remedy: fault.opening ?? fault.remedy,
     peers: fault.flows.flatMap(({ peer }) => peer ?? []),
   }))
 }

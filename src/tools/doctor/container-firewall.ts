@@ -1,16 +1,13 @@
 // The part of doctor that `attach`, `podman-network` and `docker-network` run: only then is the bridge of their containers known.
 import { remedyText } from '../../base/remedy.ts'
 import { readMisplacedBridges, zoneConflict } from '../../host/firewall/remedy/docker-zone.ts'
-import { dnsFlows, localFlows, outsideFlow } from '../../host/flows.ts'
 import { readHost } from '../../host/snapshot.ts'
 import { carriedNetworks } from '../node/family.ts'
 import { error, type Finding } from '../node/finding.ts'
 import { askNodeView } from '../node/node-view.ts'
 import { firewallFindings } from './flow-findings.ts'
-import { checkedPaths, defaultDeviceIn, flowsAlong, flowsOfAnyPeer, localPods } from './node-flows.ts'
-
-/** A few peers show whether the node has direct routes beside its tunnel. */
-const MAX_PATHS = 8
+import { neededFlows } from './needed-flows.ts'
+import { flowsOfAnyPeer } from './node-flows.ts'
 
 /**
  * Resolves with one error for each remedy that the containers need; with none if the daemon does not run.
@@ -19,17 +16,12 @@ const MAX_PATHS = 8
  */
 export async function findContainerDropCauses(stateDirectory: string, ipMasq: boolean): Promise<Finding[]> {
   const view = await askNodeView(stateDirectory)
-  const node = view.status?.node
-  if (!view.alive || node == null) return []
+  if (!view.alive || view.status?.node == null) return []
   const host = { view, ...(await readHost(['ruleset', 'links', 'routes', 'settings', 'configuredBridges'])) }
-  const { ruleset, links, routes } = host
-  const bridges = localPods(host)
-  const toPeers = flowsAlong(checkedPaths(view).slice(0, MAX_PATHS), host).filter(({ kind }) => kind === 'pods')
-  const flows = [...flowsOfAnyPeer(host), ...toPeers, ...localFlows(bridges, host)]
-  for (const pods of bridges) {
-    flows.push(...dnsFlows(pods))
-    if (ipMasq) flows.push(outsideFlow(pods, defaultDeviceIn(routes[pods.family]) ?? node.underlayInterface))
-  }
+  const { ruleset, links } = host
+  const { pods, relayed, neighbours, engineDns, outside } = neededFlows({ ...host, ipMasq })
+  // The next peer may need the tunnel, even if all present ones have direct routes.
+  const flows = [...flowsOfAnyPeer(host), ...pods, ...relayed, ...neighbours, ...engineDns, ...outside]
   // The remedies cover the whole pod network, so the findings count no peers.
   const forAnyPeer = flows.map((flow) => ({ ...flow, peer: undefined }))
   const errors = firewallFindings(forAnyPeer, ruleset).filter(({ severity }) => severity === 'error')

@@ -120,6 +120,8 @@ export interface Facts extends PartlyReadHost {
   readonly engineFailure?: EngineFailure | null
   /** The TCP ports of the store's member on this host; absent without one. */
   readonly storePorts?: readonly [client: number, peer: number]
+  /** The URLs for clients of the members of the store of `init`, as this node knows them. */
+  readonly storeUrls?: readonly string[] | undefined
   /** The environment file of the unit; absent or `null` if there is none that doctor may read. */
   readonly optionsFile?: {
     readonly path: string

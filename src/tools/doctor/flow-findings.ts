@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { placeholder, prefixed, sh, step, steps } from '../../base/remedy.ts'
 import { pluralize } from '../../base/text.ts'
-import { type FirewallCause, openingLine } from '../../host/firewall/remedy/drop-causes.ts'
+import type { FirewallCause } from '../../host/firewall/remedy/drop-causes.ts'
 import { describeRule, type HostRuleset, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
 import { type Flow, reversed } from '../../host/flows.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
@@ -23,17 +23,16 @@ export function firewallFindings(flows: readonly Flow[], ruleset: HostRuleset): 
 }
 
 function findingOf(dropCause: FirewallCause, ruleset: HostRuleset): Finding {
-  const { kind, cause, remedy, rule, isRedirection, flows } = dropCause
-  const command = openingLine([dropCause]) || null
+  const { kind, cause, remedy, rule, isRedirection, flows, opening } = dropCause
   const [flow] = flows
   if (kind === 'fault') {
     const ofRule = rule && { rule: describeRule(rule), ...(isRedirection && { isRedirection }) }
     const appliesTo = (packet: DescribedPacket) => isStoppedBy(rule, 'dropped', ruleset, packet)
-    return { ...error(cause, command ?? remedy), ...ofRule, prediction: { flows, appliesTo } }
+    return { ...error(cause, opening ?? remedy), ...ofRule, prediction: { flows, appliesTo } }
   }
   if (kind === 'intended') return note(cause, remedy)
   if (kind === 'unread') return unreadable(`firewall: ${cause}`)
-  const client = flow!.kind === 'store' ? 'another host' : 'a pod'
+  const client = flow!.kind === 'store' || flow!.isRelayed ? 'another host' : 'a pod'
   const node = flow!.peer ?? placeholder('NODE')
   const test =
     flow!.kind === 'tunnel'
@@ -41,7 +40,7 @@ function findingOf(dropCause: FirewallCause, ruleset: HostRuleset): Finding {
       : `Test a connection from ${client}.`
   const appliesTo = (packet: DescribedPacket) => isStoppedBy(rule, 'unknown', ruleset, packet)
   return {
-    ...warning(cause, steps(test, prefixed('If the test fails, ', command ?? remedy))),
+    ...warning(cause, steps(test, prefixed('If the test fails, ', opening ?? remedy))),
     prediction: { flows, appliesTo, test },
   }
 }

@@ -24,6 +24,7 @@ import { readUdpSockets } from '../../host/udp-ports.ts'
 import { apiSocketOf, optionOf, wordsOf } from '../../model/instances/daemon-arguments.ts'
 import { readPodCrash } from '../../model/instances/pod-log.ts'
 import { inUseBy, listInstances } from '../../model/instances/registry.ts'
+import { knownMembers } from '../../model/state/store-members.ts'
 import { readSubnetText } from '../../model/state/subnet-file.ts'
 import { droppedPackets } from '../../model/status/drop-counts.ts'
 import type { StartFacts } from '../../model/status/start-facts.ts'
@@ -140,6 +141,7 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
     misplacedBridges: await readFor('docker-zone', 'zones of firewalld', readMisplacedBridges),
     reservations: await attemptRead(() => readReservations(options.cniDirectory)),
     ...(options.storePorts && { storePorts: options.storePorts }),
+    storeUrls: knownMembers(options.stateDirectory)?.read().members,
     optionsFile: await readUnitOptions(options, view, pid),
     connections: await connections,
     failures,

@@ -10,6 +10,7 @@ import { type Flow, flowsBetween, networkOfAddress } from '../../host/flows.ts'
 import { type DescribedPacket, describePacket } from '../../host/packet.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { tunnelTransport, usesTransport } from '../../host/tunnel-transport.ts'
+import { isHub } from '../../model/status/hub.ts'
 import { hasPublicAddress } from '../../model/status/lease-status.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
 import { firewallDropCauses } from './passage.ts'
@@ -98,13 +99,13 @@ function firewallRemedy(stack: Stack, packet: DescribedPacket, rule: RuleName): 
     const remedy = `If this packet should pass, allow it in ${owner ? `the settings of ${owner.name}` : 'the firewall'}.`
     return { notes: whose ? [whose] : [], remedy: owner?.purpose?.remedy ?? remedy }
   }
-  const commands = dropCauses.flatMap(({ command }) => command ?? [])
+  const openings = dropCauses.flatMap(({ opening }) => opening ?? [])
   // The step itself names the rule that drops the packet.
-  const isNamed = dropCauses.length === 1 && commands.length === 1 && ownerOf(rule) === undefined
+  const isNamed = dropCauses.length === 1 && openings.length === 1 && ownerOf(rule) === undefined
   const repetition = `${describePacket(packet)} is dropped by ${describeRule(rule)}, which `
-  const notes = (isNamed ? [] : dropCauses).map(({ cause, command, remedy }) => {
+  const notes = (isNamed ? [] : dropCauses).map(({ cause, opening, remedy }) => {
     const note = cause.replace(repetition, 'that rule ')
-    return command === null && commands.length > 0 ? steps(note, remedy) : note
+    return opening === null && openings.length > 0 ? steps(note, remedy) : note
   })
   return { notes, remedy: openingLine(dropCauses) || steps(...dropCauses.map(({ remedy }) => remedy)) }
 }
@@ -119,7 +120,9 @@ function overlayFlows({ view, links }: Stack, packet: DescribedPacket): Flow[] {
     const isPeer = peer !== undefined && view!.peers.some((lease) => hasPublicAddress(lease, peer))
     const underlayNetwork = networkOfAddress(packet.direction === 'input' ? packet.destination : packet.source, links)
     const isAuthenticated = backendOf(view!.status!).nextHop === 'key'
-    return isToPort && isPeer ? [{ kind: 'tunnel', peer, packet, underlayNetwork, isAuthenticated }] : []
+    const admitsAll = isHub(view!.status, view!.peers)
+    const flow = { kind: 'tunnel', peer, packet, underlayNetwork, isAuthenticated, admitsAll } as const
+    return isToPort && (isPeer || admitsAll) ? [flow] : []
   }
   const network = packet.family === 'ipv4' ? node.network : (node.ipv6Network ?? node.network)
   return covers(network, packet.source) && covers(network, packet.destination) ? flowsBetween(packet, network) : []

@@ -18,6 +18,7 @@ import { sharesNetwork } from '../../host/process.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { HOST_PARTS, type HostSnapshot, readHost } from '../../host/snapshot.ts'
 import { askRelay } from '../../model/api/relay-report.ts'
+import { isHub } from '../../model/status/hub.ts'
 import { nodeNamed } from '../../model/status/node-names.ts'
 import { askNodeView, type NodeView, notSetUp } from '../node/node-view.ts'
 import { explainGroup } from './group.ts'
@@ -177,7 +178,10 @@ export async function askNode(
   const stack = started ?? (await readNode(view, name))
   const ends = [packet.source, packet.destination]
   // This node may be the gateway between the pod of a peer and an address outside the pod network.
-  const mayForward = ends.some((end) => peerHolding(stack, end)) && ends.some((end) => !isInPodNetwork(stack, end))
+  const isGateway = ends.some((end) => peerHolding(stack, end)) && ends.some((end) => !isInPodNetwork(stack, end))
+  const [sender, receiver] = ends.map((end) => peerHolding(stack, end))
+  const isRelayed = isHub(view.status, view.peers) && sender !== undefined && sender !== receiver
+  const mayForward = isGateway || isRelayed
   // Each node translates the address of a Service for the packets that reach it first: those of its pods, and from outside.
   const [target] = destinationTargets(stack.ruleset, { ...packet, direction: 'forward' }, 'possible')
   const isService = target !== undefined && ownerOf(target.rule)?.name === 'kube-proxy'

@@ -5,6 +5,7 @@ import { expect, test } from 'vitest'
 import { findDropCauses } from '../../../src/host/firewall/remedy/drop-causes.ts'
 import { readRuleset } from '../../../src/host/firewall/verdict/read-ruleset.ts'
 import { flowsBetween } from '../../../src/host/flows.ts'
+import { commandsOfSteps } from '../../support/commands/remedy-steps.ts'
 import { ADDRESSES, FirewallHost, packetOn, type RuleFile } from '../../support/firewall/firewall-host.ts'
 import { compareRemedies } from '../../support/firewall/remedy-twin.ts'
 import { routerRules } from '../../support/firewall/typical-rules.ts'
@@ -28,7 +29,7 @@ async function commandsUnder(files: readonly RuleFile[]): Promise<string[][]> {
   await (await FirewallHost.enter()).load(files)
   const tunnel = { kind: 'tunnel', packet: packetOn('from a peer', 'ipv4') } as const
   const flows = [tunnel, ...flowsBetween(packetOn('from a pod', 'ipv4'), '10.244.0.0/16')]
-  return findDropCauses(flows, await readRuleset()).map(({ command }) => command?.split('; ') ?? [])
+  return findDropCauses(flows, await readRuleset()).map(({ opening }) => commandsOfSteps(opening))
 }
 
 test('the table of firewalld gets a rich rule for the peer, and a zone with a policy for pods', async () => {

@@ -7,5 +7,10 @@ import { savedRules } from './described-host.ts'
 export function portFacts(...accepted: string[]): PortFacts {
   const facts = healthy()
   const ruleset = savedRules('ipv4', ':INPUT DROP', ...accepted.map((match) => `-A INPUT ${match} -j ACCEPT`))
-  return { view: facts.view, links: facts.links, ruleset, members: ['192.0.2.1', '192.0.2.2', 'db1'] }
+  return {
+    view: facts.view,
+    links: facts.links,
+    ruleset,
+    storeUrls: ['192.0.2.1', '192.0.2.2', 'db1'].map((host) => `https://${host}:2479`),
+  }
 }

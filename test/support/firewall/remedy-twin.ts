@@ -115,7 +115,7 @@ class Twin {
       .filter(({ severity }) => severity !== 'note')
       .flatMap((finding) => {
         const opening = commandsOfSteps(finding).filter((line) => !line.startsWith('flannelette '))
-        expect(opening, finding.message).toHaveLength(1)
+        expect(opening, finding.message).not.toEqual([])
         return opening
       })
     const message = [

@@ -41,17 +41,22 @@ type Manager = keyof typeof MANAGERS
 export const ENGINES = ['docker', 'podman', 'attach'] as const
 type Engine = (typeof ENGINES)[number]
 
-const CHANGES_MANAGER = /allow these packets|from masquerading|out of the zone|restart Docker|NetworkManager|networkd/i
+const CHANGES_MANAGER = /(restart|starts of) Docker|NetworkManager|networkd/
+const CHANGES_FIREWALL =
+  /^(ufw|firewall-cmd|ip6?tables|nft '?(add|insert)|podman network reload) |\/etc\/(nftables\.conf|iptables\/rules\.v[46])$/
 
 /** Returns the printed steps that change the firewall or the network manager. The tests need none of the other steps. */
 export function managerSteps(printed: string): Step[] {
-  return printedSteps(printed).filter(({ text }) => CHANGES_MANAGER.test(text))
+  return printedSteps(printed).filter(
+    ({ text, command = '' }) =>
+      CHANGES_FIREWALL.test(command) || (CHANGES_MANAGER.test(text) && !command.startsWith('flannelette')),
+  )
 }
 
-/** Runs the {@link managerSteps}, if there are any. A command that is printed twice runs once. */
+/** Runs the {@link managerSteps}, if there are any. */
 export async function typeRules(host: CleanMachine, printed: string): Promise<void> {
-  const byCommand = new Map(managerSteps(printed).map((step) => [step.command, step]))
-  if (byCommand.size > 0) await runSteps([...byCommand.values()], (line) => host.run(line))
+  const chosen = managerSteps(printed)
+  if (chosen.length > 0) await runSteps(chosen, (line) => host.run(line))
 }
 
 /** Serves /etc/hostname, as the containers do. */

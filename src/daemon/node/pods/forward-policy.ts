@@ -6,7 +6,7 @@ import type { Clock } from '../../../base/clock.ts'
 import { SAFETY_CHECK_MS } from '../../../base/reconciler.ts'
 import { steps } from '../../../base/remedy.ts'
 import { readConfiguredBridges } from '../../../host/configured-bridges.ts'
-import { findDropCauses, openingLine } from '../../../host/firewall/remedy/drop-causes.ts'
+import { findDropCauses } from '../../../host/firewall/remedy/drop-causes.ts'
 import { readRuleset } from '../../../host/firewall/verdict/read-ruleset.ts'
 import { type Flow, podFlows, podsOfBridges } from '../../../host/flows.ts'
 import { type LinkInfo, showJson } from '../../../host/ip.ts'
@@ -52,7 +52,7 @@ export class ForwardPolicyCheck {
     const dropped = flows.filter((flow) => !flow.isBridgeAssumed && findDroppingPolicy([flow], ruleset) !== undefined)
     const faults = findDropCauses(dropped, ruleset).filter(({ kind }) => kind === 'fault')
     if (faults[0] === undefined) return []
-    const remedy = steps(openingLine(faults), ...faults.map((fault) => fault.command === null && fault.remedy))
+    const remedy = steps(...faults.map((fault) => fault.opening ?? fault.remedy))
     return [condition('forward-policy-drop', 'FORWARD', { cause: faults[0].cause, remedy })]
   }
 }

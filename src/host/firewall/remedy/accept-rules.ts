@@ -1,23 +1,29 @@
 // Commands of iptables and nft that accept passages in a base chain. Other chains may be shared by several hooks and
 // zones, so that a rule in them would open more.
 
+import { Command, type Remedy, step, steps } from '../../../base/remedy.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { shellWord } from '../../../base/text.ts'
 import { type TunnelTransport, tunnelTransport } from '../../tunnel-transport.ts'
 import { NETFILTER_NAMES } from '../rules.ts'
 import { NEIGHBOUR_TYPES } from '../verdict/fields.ts'
-import type { BaseChain, ChainName } from '../verdict/ruleset.ts'
-import { type Passage, portRangeText } from './passage.ts'
-
-/** The place before the rule with this index. */
-export type RulePosition = Pick<BaseChain, 'name' | 'hook' | 'type' | 'rules'> & { readonly index: number }
+import type { ChainName } from '../verdict/ruleset.ts'
+import { allowingText, type Passage, portRangeText } from './passage.ts'
+import { type RulePosition, savingStep } from './saved-rules.ts'
 
 const BEFORE_ROUTING = ['ingress', 'prerouting']
 /** iptables refuses `-i` in POSTROUTING, but not in a chain that is called from there. */
 const CALLED_CHAIN = 'POD-TRAFFIC'
 
-/** Returns `null` if no rule at this position can tell the passages from other packets. */
-export function acceptCommands(passages: readonly Passage[], position: RulePosition): string[] | null {
+/**
+ * Returns a step for each rule, and one that saves them; `null` if no rule at this position can tell the passages from other packets.
+ * @param textOf returns the sentence for a passage
+ */
+export function acceptSteps(
+  passages: readonly Passage[],
+  position: RulePosition,
+  textOf = allowingText,
+): Remedy | null {
   const { name, hook } = position
   // These chains see the ports of a bridge, and not every kernel can match its name. They also filter ARP, which is no passage.
   if (hook.startsWith('bridge-')) return null
@@ -26,9 +32,27 @@ export function acceptCommands(passages: readonly Passage[], position: RulePosit
     outputDevice: BEFORE_ROUTING.includes(hook) ? undefined : passage.outputDevice,
   }))
   if (!visible.every((passage) => isDistinct(passage, hook) && hasLiteralDevices(passage))) return null
-  if (name.program !== 'nft') return [...new Set(visible.flatMap((passage) => iptablesCommands(passage, position)))]
-  if (!isNftLiteral(name)) return null
-  return [...new Set(visible.map((passage) => nftCommand(passage, position)))]
+  const isNft = name.program === 'nft'
+  if (isNft && !isNftLiteral(name)) return null
+  const rulesOf = (passage: Passage, at: RulePosition) => (isNft ? [nftRule(passage, at)] : iptablesRules(passage, at))
+  const isCalled = !isNft && visible.some((passage) => needsCalledChain(passage, hook))
+  const texts = new Map(
+    visible.flatMap((passage) => rulesOf(passage, position).map((rule) => [commandFor(name, rule), textOf(passage)])),
+  )
+  const savedRules = (at: RulePosition) =>
+    isCalled ? null : [...new Set(visible.flatMap((passage) => rulesOf(passage, at).map((rule) => rule.join(' '))))]
+  return steps(...[...texts].map(([line, text]) => step(text, new Command(line))), savingStep(position, savedRules))
+}
+
+/** nft joins its arguments, so a rule with special characters is given as one. */
+function commandFor({ program, table }: ChainName, rule: readonly string[]): string {
+  if (program !== 'nft') return shellCommand(program, ...(table === 'filter' ? [] : ['-t', table]), ...rule)
+  const words = rule.join(' ').split(' ')
+  return shellCommand('nft', ...(words.every((word) => shellWord(word) === word) ? words : [rule.join(' ')]))
+}
+
+function needsCalledChain({ inputDevice }: Passage, hook: string): boolean {
+  return hook === 'postrouting' && inputDevice !== undefined
 }
 
 /** Returns the command that accepts all packets from devices with this prefix; `null` if nft cannot name the chain. */
@@ -66,14 +90,15 @@ function protocolMatch({ kind, protocol, ...ports }: Passage): Pick<TunnelTransp
   }
 }
 
-function iptablesCommands(passage: Passage, position: RulePosition): string[] {
+/** Returns the arguments of each call of iptables, without the table. */
+function iptablesRules(passage: Passage, position: RulePosition): string[][] {
   if (passage.kind !== 'neighbours') return iptablesRule(passage, position, [])
   return Object.values(NEIGHBOUR_TYPES).flatMap((type) =>
     iptablesRule(passage, position, ['-p', 'ipv6-icmp', '--icmpv6-type', String(type)]),
   )
 }
 
-function iptablesRule(passage: Passage, { name, hook, rules, index }: RulePosition, matches: string[]): string[] {
+function iptablesRule(passage: Passage, { name, hook, rules, index }: RulePosition, matches: string[]): string[][] {
   const { inputDevice, outputDevice, sources, destinations, isReply } = passage
   const option = (flag: string, value = '') => (value === '' ? [] : [flag, value])
   const accept = [
@@ -87,15 +112,17 @@ function iptablesRule(passage: Passage, { name, hook, rules, index }: RulePositi
     ...matches,
     ...['-j', 'ACCEPT'],
   ]
-  const command = (...words: string[]) =>
-    shellCommand(name.program, ...(name.table === 'filter' ? [] : ['-t', name.table]), ...words)
   const place =
     index === rules.length ? ['-A', name.chain] : ['-I', name.chain, ...(index === 0 ? [] : [String(index + 1)])]
-  if (hook !== 'postrouting' || inputDevice === undefined) return [command(...place, ...accept)]
-  return [command('-N', CALLED_CHAIN), command('-A', CALLED_CHAIN, ...accept), command(...place, '-j', CALLED_CHAIN)]
+  if (!needsCalledChain(passage, hook)) return [[...place, ...accept]]
+  return [
+    ['-N', CALLED_CHAIN],
+    ['-A', CALLED_CHAIN, ...accept],
+    [...place, '-j', CALLED_CHAIN],
+  ]
 }
 
-function nftCommand(passage: Passage, { name, rules, index }: RulePosition): string {
+function nftRule(passage: Passage, { name, rules, index }: RulePosition): string[] {
   const { family, inputDevice, outputDevice, sources, destinations, isReply } = passage
   const match = protocolMatch(passage)
   const device = (key: string, value?: string) => (value === undefined ? [] : [`${key} ${nftString(value)}`])
@@ -103,7 +130,7 @@ function nftCommand(passage: Passage, { name, rules, index }: RulePosition): str
     all.length === 0
       ? []
       : [`${NETFILTER_NAMES[family]} ${field} ${all.length === 1 ? all[0] : `{ ${all.join(', ')} }`}`]
-  const words = [
+  return [
     index === rules.length ? 'add' : 'insert',
     `rule ${name.table} ${name.chain}`,
     ...(index === 0 || index === rules.length ? [] : [`handle ${rules[index]!.name.position}`]),
@@ -117,9 +144,6 @@ function nftCommand(passage: Passage, { name, rules, index }: RulePosition): str
     ...(passage.isTranslated ? ['ct status dnat'] : []),
     'accept',
   ]
-  const command = words.join(' ')
-  const isPlain = command.split(' ').every((word) => shellWord(word) === word)
-  return shellCommand('nft', ...(isPlain ? command.split(' ') : [command]))
 }
 
 /** Leaves out the quotes where the name cannot be a keyword: a log in JSON would escape them, and spoil the command. */

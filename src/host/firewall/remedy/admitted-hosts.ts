@@ -23,13 +23,15 @@ export function needsKnownPeer(flow: NeededPacket): boolean {
 
 /** Returns addresses and prefixes; none stands for all hosts. */
 export function admittedHosts(flows: readonly NeededPacket[]): string[] {
+  if (flows.some(({ admitsAll }) => admitsAll)) return []
   const networks = new Set<string>()
   const addresses = new Set<string>()
   for (const flow of flows) {
     const network = privateNetwork(flow)
     const address = remoteAddress(flow)
     if (network !== undefined) networks.add(network)
-    else if (flow.kind === 'tunnel' && flow.isAuthenticated) return []
+    // The nodes of an authenticated tunnel may be anywhere, and the first of them must reach the store too.
+    else if (flow.isAuthenticated && (flow.kind === 'tunnel' || address === undefined)) return []
     else if (address !== undefined) addresses.add(address)
     else if (flow.underlayNetwork !== undefined) networks.add(flow.underlayNetwork)
   }

@@ -3,14 +3,17 @@
 
 import { existsSync } from 'node:fs'
 import { formatPrefix, type Prefix } from '../../../../dataplane/index.ts'
-import { Command, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
+import { type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { attempt, isInstalled } from '../../command.ts'
 import { isDockerBridge } from '../../engine-bridges.ts'
 import type { LinkInfo } from '../../ip.ts'
-import { POD_ZONE, podZoneCommands } from './firewalld.ts'
+import { POD_ZONE, podZoneSteps } from './firewalld.ts'
 
 /** Without its default bridge Docker exits, and after three such failures systemd refuses to start it. */
-const RESTART_DOCKER = step('Then restart Docker.', sh`systemctl reset-failed 'docker.*'; systemctl restart docker`)
+const RESTART_DOCKER = steps(
+  step('Clear the failed starts of Docker.', sh`systemctl reset-failed 'docker.*'`),
+  step('Then restart Docker.', sh`systemctl restart docker`),
+)
 
 /** Resolves with none while firewalld is stopped, because Docker then uses no zone. */
 export async function readMisplacedBridges(): Promise<string[]> {
@@ -28,10 +31,7 @@ export function zoneConflict(
   if (bridges.length === 0) return null
   const message = `firewalld's zone ${POD_ZONE} has ${bridges.join(' and ')}, so Docker cannot load that network when it starts (ZONE_CONFLICT)`
   const networks = carried.map(({ network }) => formatPrefix(network))
-  const leaveZone = step(
-    `Take ${bridges.join(' and ')} out of the zone, and reload firewalld.`,
-    new Command(podZoneCommands(bridges, networks).join('; ')),
-  )
+  const leaveZone = podZoneSteps(bridges, networks)
   // A running container proves that Docker has loaded the network.
   const isLoaded = bridges.every((bridge) => links.some(({ master }) => master === bridge))
   if (isLoaded) return { message, remedy: leaveZone }

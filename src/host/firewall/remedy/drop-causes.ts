@@ -3,7 +3,7 @@
 
 import { formatAddress, lastAddress, parseIpPrefix } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
-import { Command, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
+import { type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { describePacket, type NeededPacket } from '../../packet.ts'
 import { tunnelTransport } from '../../tunnel-transport.ts'
 import {
@@ -17,7 +17,7 @@ import {
 import { innerSamplePorts } from '../verdict/sample-ports.ts'
 import { evaluatePacket, type FirewallVerdict, type RuleAction } from '../verdict/verdict.ts'
 import { needsKnownPeer } from './admitted-hosts.ts'
-import { isManager, openingCommands, settingOf } from './managers.ts'
+import { isManager, openingFor, settingOf } from './managers.ts'
 import { guardedContainer, type Owner, ownerOf } from './owners.ts'
 import { passageKey, passagesOf, withoutOwnAddress } from './passage.ts'
 import { dropsOnlyUnusual, similarPackets } from './selective-rules.ts'
@@ -33,9 +33,9 @@ export interface FirewallCause {
   readonly rule?: RuleName
   /** Present if that rule redirects the first of the flows. */
   readonly isRedirection?: true
-  /** A line for a shell that lets these flows pass, and nothing else; `null` if there is none. */
-  readonly command: string | null
-  /** What to do without a command; empty if the cause says it. */
+  /** The steps that let these flows pass, and nothing else; `null` if there are none. */
+  readonly opening: Remedy | null
+  /** What to do without such steps; empty if the cause says it. */
   readonly remedy: Remedy
   readonly flows: readonly NeededPacket[]
 }
@@ -173,7 +173,7 @@ class Search {
       !isToOnePort(flow) &&
       rule.position !== null &&
       guardedContainer(rule) === null &&
-      similarPackets(flow.packet).every((packet) => !mayStop(rule, ruleset, packet, skipped))
+      similarPackets(flow).every((packet) => !mayStop(rule, ruleset, packet, skipped))
     const explanation = explanationOf(flow, verdict, stop!, owner, isSelective)
     if (explanation === null && chain !== undefined)
       return this.#open(flow, { chain, owner, verdict, rule, index: place!.index })
@@ -189,7 +189,7 @@ class Search {
 
   #explain(key: string, flow: NeededPacket, explanation: Explanation): void {
     const fullKey = `${explanation.kind} ${key}`
-    const dropCause = this.#explained.get(fullKey) ?? { ...explanation, command: null, flows: [] }
+    const dropCause = this.#explained.get(fullKey) ?? { ...explanation, opening: null, flows: [] }
     if (!dropCause.flows.includes(flow)) dropCause.flows.push(flow)
     this.#explained.set(fullKey, dropCause)
   }
@@ -228,18 +228,9 @@ function mayStop(
   return true
 }
 
-/**
- * Returns one step that runs the commands of these causes; empty if none has a command. The operator may have closed most
- * ports on purpose, so the sentence warns of a rule that opens them all.
- */
+/** Returns the steps that open the flows of these causes; empty if none has any. */
 export function openingLine(causes: readonly FirewallCause[]): Remedy {
-  const opened = causes.filter(({ command }) => command !== null)
-  if (opened.length === 0) return ''
-  const isForPods = opened.some(({ flows }) => flows.some(({ kind }) => kind === 'pods' || kind === 'local'))
-  const text = isForPods
-    ? 'Allow these packets, which opens all ports between pods.'
-    : 'Allow these packets in the firewall.'
-  return step(text, new Command(opened.map(({ command }) => command).join('; ')))
+  return steps(...causes.map(({ opening }) => opening))
 }
 
 type Explanation = Pick<FirewallCause, 'kind' | 'cause' | 'remedy' | 'rule' | 'isRedirection'>
@@ -284,9 +275,10 @@ function kindOf({ kind }: Stopping): 'fault' | 'doubt' {
 function causeOf(flow: NeededPacket, { kind, rule }: Stopping, owner: Owner | undefined): string {
   const isOfAnyPods = flow.kind === 'pods' && flow.packet.source === undefined
   const what = describePacket(flow.packet) + (isOfAnyPods ? ' between pods' : '')
+  const role = flow.isRelayed ? 'this host is the hub, and must forward between its peers: ' : ''
   if (kind === 'unknown')
-    return `it is not known whether the firewall accepts ${what}: cannot evaluate ${describeRule(rule)}`
-  return `${what} is ${kind} by ${describeRule(rule)}${owner === undefined ? '' : `, a rule of ${owner.name}`}`
+    return `${role}it is not known whether the firewall accepts ${what}: cannot evaluate ${describeRule(rule)}`
+  return `${role}${what} is ${kind} by ${describeRule(rule)}${owner === undefined ? '' : `, a rule of ${owner.name}`}`
 }
 
 /** Names the sender's ports if the drop depends on them. */
@@ -312,7 +304,7 @@ function remedyOf(owner: Owner | undefined, flow: NeededPacket): Remedy {
   if (needsKnownPeer(flow)) return AWAIT_PEER
   const packets = {
     tunnel: `${tunnelTransport(packet, packet.destinationPort).name} between the nodes`,
-    store: `TCP port ${packet.destinationPort} from the other hosts`,
+    store: `TCP port ${packet.destinationPort} ${packet.direction === 'output' ? 'to' : 'from'} the other hosts`,
     pods: `packets within ${network} between ${packet.inputDevice} and ${packet.outputDevice}`,
     local: `packets within ${network} from ${packet.inputDevice} to ${packet.outputDevice}`,
     service: `connections from ${network} to the endpoints of Services`,
@@ -323,6 +315,7 @@ function remedyOf(owner: Owner | undefined, flow: NeededPacket): Remedy {
         : `UDP port ${packet.destinationPort} within ${network}`,
     neighbours: `the ICMPv6 types 135 and 136 on ${packet.inputDevice ?? packet.outputDevice}`,
     dns: `UDP and TCP port ${packet.destinationPort} from ${packet.inputDevice} to ${packet.destination}`,
+    names: `UDP and TCP port ${packet.destinationPort} within ${network} on ${packet.inputDevice ?? packet.outputDevice}`,
     outside: `connections from ${network} on ${packet.inputDevice} to ${packet.outputDevice}`,
   }[kind]
   return isManager(owner)
@@ -345,9 +338,9 @@ function dropCauseOf(
     ...redirectionIn(verdict),
     flows,
   }
-  if (known.length === 0) return { ...dropCause, command: null }
+  if (known.length === 0) return { ...dropCause, opening: null }
   const hasPodmanRules = ruleset.chains.some(({ rules }) =>
-    rules.some(({ name }) => name.jumpTarget?.startsWith('NETAVARK')),
+    rules.some(({ name }) => name.jumpTarget?.startsWith('NETAVARK') || name.table === 'inet netavark'),
   )
   const blockage = {
     passages: passagesOf(known).map((passage) => withoutOwnAddress(passage, chain.hook)),
@@ -360,6 +353,6 @@ function dropCauseOf(
   return {
     ...dropCause,
     cause: dropCause.cause + (setting === null ? '' : `; ${setting}`),
-    command: openingCommands(owner, blockage)?.join('; ') ?? null,
+    opening: openingFor(owner, blockage) || null,
   }
 }

@@ -1,10 +1,11 @@
 // Remedies in the commands of firewalld. Policies need its version 0.9.
 import { ipv4 } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
+import { Command, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { isDockerBridge, isPodmanBridge } from '../../engine-bridges.ts'
 import type { RuleName } from '../verdict/ruleset.ts'
-import { type Passage, portRangeText } from './passage.ts'
+import { allowingText, type Passage, portRangeText } from './passage.ts'
 
 /** Holds the overlay devices and the bridges of pods. The zone `trusted` would open all services of this host to pods. */
 export const POD_ZONE = 'flannel'
@@ -13,46 +14,75 @@ const OVERLAY_DEVICES = 'flannel+'
 /** Without this option, firewalld 1 may print a hint before a list. */
 const DEFAULT_ZONE = '--zone="$(firewall-cmd --get-default-zone)"'
 
-/** Returns `null` if firewalld cannot tell the passages from other packets. The commands can be repeated. */
-export function firewalldCommands(
-  passages: readonly Passage[],
-  rule: RuleName,
-  hasPodmanRules = false,
-): string[] | null {
+const CREATE_ZONE = step(`Create the zone ${POD_ZONE} in firewalld.`, create(`--new-zone=${POD_ZONE}`))
+const RELOAD = step('Reload firewalld.', sh`firewall-cmd --reload`)
+
+/** Returns `null` if firewalld cannot tell the passages from other packets. The steps can be repeated, and run in any order with those of other passages. */
+export function firewalldSteps(passages: readonly Passage[], rule: RuleName, hasPodmanRules = false): Remedy | null {
   if (passages.some(({ direction }) => direction === 'output')) return null
-  if (passages.every(({ kind, direction }) => direction === 'input' && kind !== 'dns'))
-    return portCommands(passages, rule)
   const requests = passages.filter(({ isReply }) => !isReply)
-  if (requests.some(({ sources }) => sources.length === 0)) return null
-  const bridges = [...new Set(requests.flatMap(bridgesOf))].sort()
-  const [creation, ...settings] = podZoneCommands(bridges, sourcesOf(requests), sourcesOf(requests.filter(isRouted)))
-  const commands = [creation!, ...copyDefaultZone(), ...settings]
-  // The reload of firewalld 1 also removes the rules of published ports, and only Docker restores its own.
-  if (hasPodmanRules || bridges.some(isPodmanBridge)) commands.push('podman network reload --all')
-  return commands
+  const ofNames = requests.filter(({ kind }) => kind === 'names')
+  const ofPods = requests.filter(({ kind, direction }) => kind === 'dns' || direction === 'forward')
+  const ofPorts = requests.filter((passage) => !ofNames.includes(passage) && !ofPods.includes(passage))
+  if (ofPods.some(({ sources }) => sources.length === 0)) return null
+  const ports = ofPorts.length === 0 ? '' : portSteps(ofPorts, rule)
+  if (ofNames.length + ofPods.length === 0) return ports || null
+  const bridges = [...new Set(ofPods.flatMap(bridgesOf))].sort()
+  const zone = zoneSettings(bridges, sourcesOf(ofPods), sourcesOf(ofPods.filter(isRouted)))
+  return steps(
+    ports,
+    ofPods.length > 0 && steps(CREATE_ZONE, copyDefaultZone(), zone),
+    namesPolicy(ofNames),
+    RELOAD,
+    // The reload of firewalld 1 also removes the rules of published ports, and only Docker restores its own.
+    (hasPodmanRules || bridges.some(isPodmanBridge)) &&
+      step("Restore Podman's rules after the reload of firewalld.", sh`podman network reload --all`),
+  )
+}
+
+/** A query arrives on the tunnel, a bridge or the underlay. A policy applies whichever zones these have, now or later. */
+function namesPolicy(passages: readonly Passage[]): Remedy {
+  const rules = passages.flatMap(({ sources, destinations: [server] }) =>
+    richRules(sources, (network) => `source address=${network} destination address=${server} service name=dns`),
+  )
+  return policySteps(
+    'flannel-names',
+    ['ANY', 'HOST'],
+    [...new Set(rules)],
+    "DNS queries from the pod network to this node's name server",
+  )
 }
 
 /** The devices leave the default zone, whose open ports pods may use, such as those of the kubelet and the API server. */
-function copyDefaultZone(): string[] {
-  return ['service', 'port', 'source-port', 'protocol', 'rich-rule'].map((setting) => {
+function copyDefaultZone(): Remedy {
+  const copies = ['service', 'port', 'source-port', 'protocol', 'rich-rule'].map((setting) => {
     // A rich rule takes a whole line. An empty list is an empty line.
-    const split = setting === 'rich-rule' ? "grep . | xargs -rn1 -d '\\n'" : 'xargs -rn1'
-    const list = ['firewall-cmd', DEFAULT_ZONE, shellCommand(`--list-${setting}s`)].join(' ')
-    return [list, '|', split, permanent(`--zone=${POD_ZONE}`, `--add-${setting}`)].join(' ')
+    const split = setting === 'rich-rule' ? sh`grep . | xargs -rn1 -d '\\n'` : sh`xargs -rn1`
+    const list = sh`firewall-cmd ${new Command(DEFAULT_ZONE)} ${`--list-${setting}s`}`
+    return step(
+      `Copy the ${setting.replace('-', ' ')}s of the default zone to the zone ${POD_ZONE}.`,
+      sh`${list} | ${split} ${permanent(`--zone=${POD_ZONE}`, `--add-${setting}`)}`,
+    )
   })
+  return steps(...copies)
 }
 
-function portCommands(passages: readonly Passage[], rule: RuleName): string[] {
-  const rules = passages.flatMap(({ family, sources, protocol, ...ports }) => {
+function portSteps(passages: readonly Passage[], rule: RuleName): Remedy {
+  const zone = zoneOption(rule).map((option) => new Command(option))
+  const all = passages.map((passage) => {
+    const { family, sources, protocol } = passage
     const match =
       protocol === 'ipip'
         ? `protocol value=${ipv4.PROTOCOL_IPIP}`
-        : `port port=${portRangeText(ports, '-')} protocol=${protocol}`
+        : `port port=${portRangeText(passage, '-')} protocol=${protocol}`
     const origins = sources.length === 0 ? [''] : sources.map((source) => ` source address=${source}`)
-    return origins.map((origin) => `--add-rich-rule=rule priority=-1 family=${family}${origin} ${match} accept`)
+    const rules = origins.map((origin) => `--add-rich-rule=rule priority=-1 family=${family}${origin} ${match} accept`)
+    return steps(
+      step(allowingText(passage), sh`firewall-cmd ${zone} ${rules}`),
+      step('Then make that rule permanent.', sh`firewall-cmd --permanent ${zone} ${rules}`),
+    )
   })
-  const options = [...zoneOption(rule), shellCommand(...rules)]
-  return ['firewall-cmd', permanent()].map((start) => [start, ...options].join(' '))
+  return steps(...all)
 }
 
 /**
@@ -69,16 +99,21 @@ function zoneOption({ program, chain, matches: [match] = [] }: RuleName): string
   return [`--zone="$(${shellCommand('firewall-cmd', query)})"`]
 }
 
+/** Returns the steps that create or repair the zone for pods, without the copy of the default zone. */
+export function podZoneSteps(bridges: readonly string[], networks: readonly string[]): Remedy {
+  return steps(CREATE_ZONE, zoneSettings(bridges, networks, []), RELOAD)
+}
+
 /**
- * Allows all that pods need, whichever passage is closed. The first command creates the zone. The reload ends the
- * exception that Podman has made for its running containers.
+ * Allows all that pods need, whichever passage is closed: the reload ends the exception that Podman has made for its running
+ * containers.
  * @param routedNetworks those of the pod networks that have direct routes
  */
-export function podZoneCommands(
+function zoneSettings(
   bridges: readonly string[],
   networks: readonly string[],
-  routedNetworks: readonly string[] = [],
-): string[] {
+  routedNetworks: readonly string[],
+): Remedy {
   const hasPodman = bridges.some(isPodmanBridge)
   // Docker puts its bridges into its own zone, and does not start if another zone has one (ZONE_CONFLICT).
   const members = [OVERLAY_DEVICES, ...bridges.filter((bridge) => !isDockerBridge(bridge))]
@@ -88,21 +123,37 @@ export function podZoneCommands(
   const toNameServer = richRules(networks, (network) => `destination address=${network} service name=dns`)
   // Direct routes arrive on the underlay interface, which must stay in its zone.
   const routed = richRules(routedNetworks, (network) => `source address=${network} destination address=${network}`)
-  return [
-    create(`--new-zone=${POD_ZONE}`),
-    ...misplaced.map((bridge) => permanent(`--zone=${POD_ZONE}`, `--remove-interface=${bridge}`)),
-    permanent(`--zone=${POD_ZONE}`, ...members.map((device) => `--add-interface=${device}`)),
-    ...(hasPodman ? [permanent(`--zone=${POD_ZONE}`, ...toNameServer)] : []),
-    ...policyCommands('flannel-pods', POD_ZONE, fromPods),
-    ...policyCommands('flannel-routes', 'ANY', routed),
-    'firewall-cmd --reload',
-  ]
+  const inZone = (...words: string[]) => permanent(`--zone=${POD_ZONE}`, ...words)
+  return steps(
+    ...misplaced.map((bridge) =>
+      step(`Take ${bridge} out of the zone ${POD_ZONE}.`, inZone(`--remove-interface=${bridge}`)),
+    ),
+    step(
+      `Put ${members.join(' and ')} into the zone ${POD_ZONE}.`,
+      inZone(...members.map((device) => `--add-interface=${device}`)),
+    ),
+    hasPodman && step("Allow the DNS queries of Podman's containers.", inZone(...toNameServer)),
+    policySteps('flannel-pods', [POD_ZONE, 'ANY'], fromPods, 'forwarded packets of pods, on all ports'),
+    policySteps('flannel-routes', ['ANY', 'ANY'], routed, 'all ports between pods on direct routes'),
+  )
 }
 
-function policyCommands(name: string, ingressZone: string, rules: readonly string[]): string[] {
-  if (rules.length === 0) return []
-  const settings = [[`--add-ingress-zone=${ingressZone}`], ['--add-egress-zone=ANY'], rules]
-  return [create(`--new-policy=${name}`), ...settings.map((words) => permanent(`--policy=${name}`, ...words))]
+/** @param packets what the rules accept, in words */
+function policySteps(
+  name: string,
+  [from, to]: readonly [string, string],
+  rules: readonly string[],
+  packets: string,
+): Remedy {
+  if (rules.length === 0) return ''
+  const inPolicy = (...words: readonly string[]) => permanent(`--policy=${name}`, ...words)
+  const inWords = (zone: string) => ({ ANY: 'any zone', HOST: 'this host' })[zone] ?? `the zone ${zone}`
+  return steps(
+    step(`Create the policy ${name} in firewalld.`, create(`--new-policy=${name}`)),
+    step(`Apply that policy to packets from ${inWords(from)}.`, inPolicy(`--add-ingress-zone=${from}`)),
+    step(`Apply that policy to packets for ${inWords(to)}.`, inPolicy(`--add-egress-zone=${to}`)),
+    step(`Allow ${packets}.`, inPolicy(...rules)),
+  )
 }
 
 /** Returns the options that accept `match` for the pod network of each family. */
@@ -130,10 +181,10 @@ function isOverlay(device: string): boolean {
 }
 
 /** The creation fails if the zone or policy exists. The next command reports any other cause. */
-function create(option: string): string {
-  return `${permanent('--quiet', option)} || true`
+function create(option: string): Command {
+  return sh`${permanent('--quiet', option)} || true`
 }
 
-function permanent(...words: readonly string[]): string {
-  return shellCommand('firewall-cmd', '--permanent', ...words)
+function permanent(...words: readonly string[]): Command {
+  return sh`firewall-cmd --permanent ${words}`
 }

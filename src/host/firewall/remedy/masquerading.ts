@@ -1,14 +1,14 @@
 // Finds the rules that change the source of packets between pods, each with its remedy. No remedy deletes a rule, which
 // other traffic may need.
 
-import { Command, type Remedy, sh, step } from '../../../base/remedy.ts'
+import { type Remedy, sh, step } from '../../../base/remedy.ts'
 import { describePacket, type NeededPacket } from '../../packet.ts'
 import { describeRule, type HostRuleset } from '../verdict/ruleset.ts'
 import { evaluatePacket, type RuleAction } from '../verdict/verdict.ts'
-import { acceptCommands } from './accept-rules.ts'
+import { acceptSteps } from './accept-rules.ts'
 import { isManager } from './managers.ts'
 import { ownerOf } from './owners.ts'
-import { passagesOf } from './passage.ts'
+import { type Passage, passagesOf } from './passage.ts'
 
 export interface Masquerading {
   /** What happens to the first of the flows, as a clause. */
@@ -55,6 +55,6 @@ function exemption(flows: readonly NeededPacket[], { rule, place }: RuleAction, 
   const chain = chains.find(({ name }) => name === place?.chain)
   // The packets pass already, and kernels before 5.5 do not show their input device after routing.
   const passages = passagesOf(flows).map((passage) => ({ ...passage, inputDevice: undefined }))
-  const commands = chain && acceptCommands(passages, { ...chain, index: place!.index })
-  return commands ? step(`${advice}.`, new Command(commands.join('; '))) : `${advice}.`
+  const textOf = ({ outputDevice }: Passage) => `${advice} on ${outputDevice}.`
+  return (chain && acceptSteps(passages, { ...chain, index: place!.index }, textOf)) ?? `${advice}.`
 }

@@ -1,5 +1,6 @@
 // The packets that a remedy lets through: those of the stopped flows, bound to their devices, and no others.
 import type { IpFamily } from '../../../base/ip-family.ts'
+import { namedFew } from '../../../base/text.ts'
 import type { NeededPacket } from '../../packet.ts'
 import { covers } from '../../routes/policy-rules.ts'
 import { MULTICAST } from '../rules.ts'
@@ -32,12 +33,36 @@ export function portRangeText({ port, lastPort }: Pick<Passage, 'port' | 'lastPo
   return lastPort === undefined ? String(port) : `${port}${separator}${lastPort}`
 }
 
+/** Returns the sentence of the step that opens the passage. The operator may have closed most ports between pods on purpose. */
+export function allowingText(passage: Passage): string {
+  const { kind, direction, inputDevice, outputDevice, protocol } = passage
+  const route = `from ${inputDevice ?? 'any device'} to ${outputDevice ?? 'any device'}`
+  if (kind === 'neighbours') return `Allow IPv6 neighbour discovery on ${inputDevice ?? outputDevice}.`
+  const family = passage.family === 'ipv6' ? ', for IPv6' : ''
+  if (kind === 'pods' || kind === 'local') return `Allow all ports between pods, ${route}${family}.`
+  if (passage.isReply) return `Allow the replies ${route}${family}.`
+  if (passage.isTranslated) return `Allow the connections to published ports, ${route}${family}.`
+  if (protocol === undefined)
+    return `Allow ${kind === 'multicast' ? 'multicast' : 'connections'} of pods ${route}${family}.`
+  const ports = passage.lastPort === undefined ? 'port' : 'ports'
+  const what =
+    protocol === 'ipip' ? 'IP protocol 4' : `${protocol.toUpperCase()} ${ports} ${portRangeText(passage, '-')}`
+  if (direction === 'forward') return `Allow ${what} ${route}${family}.`
+  const isSent = direction === 'output'
+  const hosts =
+    namedFew(isSent ? passage.destinations : passage.sources, 3) ||
+    `any ${passage.family === 'ipv6' ? 'IPv6 ' : ''}address`
+  const device = isSent ? outputDevice : inputDevice
+  return `Allow ${what} ${isSent ? 'to' : 'from'} ${hosts}${device === undefined ? '' : ` on ${device}`}.`
+}
+
 /** Returns a text that is equal for flows that take the same passage. */
 export function passageKey({ kind, packet }: NeededPacket): string {
   const { family, direction, inputDevice, outputDevice, protocol } = packet
   const devices = [direction !== 'output' && inputDevice, direction !== 'input' && outputDevice]
-  const isForOnePort = kind === 'dns' || kind === 'service'
-  return [kind, family, direction, ...devices, isForOnePort && `${protocol} ${packet.state}`].join(' ')
+  const isForOnePort = kind === 'dns' || kind === 'names' || kind === 'service'
+  const port = kind === 'store' && packet.destinationPort
+  return [kind, family, direction, ...devices, port, isForOnePort && `${protocol} ${packet.state}`].join(' ')
 }
 
 export function passagesOf(flows: readonly NeededPacket[]): Passage[] {
@@ -75,9 +100,11 @@ export function passagesOf(flows: readonly NeededPacket[]): Passage[] {
       const destinations = [...new Set(endpoints.map((address) => pods.find((all) => covers(all, address)) ?? address))]
       return [{ ...path, sources: pods, destinations, protocol: packet.protocol, port: packet.destinationPort }]
     }
-    if (kind === 'dns') {
-      const { destination, protocol, destinationPort: port } = packet
-      return [{ ...path, sources: pods, destinations: [destination!], protocol, port }]
+    if (kind === 'dns' || kind === 'names') {
+      const { source, destination, protocol, destinationPort: port } = packet
+      const isSent = direction === 'output'
+      const ends = isSent ? { sources: [source!], destinations: pods } : { sources: pods, destinations: [destination!] }
+      return [{ ...path, ...ends, protocol, port }]
     }
     const back = { ...path, inputDevice: outputDevice, outputDevice: inputDevice }
     return [

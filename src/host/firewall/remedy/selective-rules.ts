@@ -1,6 +1,6 @@
 // Rules that spare the ordinary traffic of a node: they single out one pod or port, or packets that are unusual.
 import { formatAddress, parseIpAddress } from '../../../../dataplane/index.ts'
-import type { DescribedPacket } from '../../packet.ts'
+import type { DescribedPacket, NeededPacket } from '../../packet.ts'
 import type { RuleMatch } from '../verdict/rule-terms.ts'
 import type { RuleName } from '../verdict/ruleset.ts'
 
@@ -42,14 +42,18 @@ export function dropsOnlyUnusual(rule: RuleName, undecided: RuleName): boolean {
   )
 }
 
-/** Returns packets of the same kind between neighbouring pods, on other ports. */
-export function similarPackets(packet: DescribedPacket): DescribedPacket[] {
+/** Returns packets of the same kind between neighbouring pods, on other ports. A query keeps its port and its end on this host. */
+export function similarPackets({ kind, packet }: NeededPacket): DescribedPacket[] {
+  const { direction, source, destination, destinationPort } = packet
+  const ownEnd = direction === 'output' ? { source } : { destination }
+  const kept = kind === 'dns' || kind === 'names' ? { ...ownEnd, destinationPort } : {}
   return [0b0111, 0b1100].map((bits) => ({
     ...packet,
     source: neighbourOf(packet.source, bits),
     destination: neighbourOf(packet.destination, bits),
     sourcePort: packet.sourcePort && packet.sourcePort ^ (bits << 4),
     destinationPort: packet.destinationPort && packet.destinationPort ^ (bits << 4),
+    ...kept,
   }))
 }
 

@@ -6,10 +6,11 @@ import { inOneLine } from '../../../base/errors.ts'
 import { IP_FAMILIES, type IpFamily } from '../../../base/ip-family.ts'
 import { attempt, type InNamespace, isInstalled, run } from '../../command.ts'
 import { type LinkInfo, showJson } from '../../ip.ts'
-import { isNetworkAdmin } from '../../process.ts'
+import { isNetworkAdmin, sharesNetwork } from '../../process.ts'
 import { Iptables, type IptablesVersion } from '../iptables.ts'
 import { lacksNfTables, programFailure, runProgram } from '../program-failure.ts'
 import { NETFILTER_NAMES } from '../rules.ts'
+import { savedFileOf } from '../saved-chains.ts'
 import { iptablesChains, parseIptablesSave, type SavedChain } from './iptables-save.ts'
 import { nftChains } from './nft-listing.ts'
 import type { BaseChain, HostRuleset } from './ruleset.ts'
@@ -31,7 +32,12 @@ export async function readRuleset(where: InNamespace = {}): Promise<HostRuleset>
     ]),
     ...IP_FAMILIES.map((family) => readLegacy(family, where).catch((error) => failed(error, [family]))),
   ])
-  const chains = lists.flat()
+  // The units of a host load their files into the namespace of process 1.
+  const isOfHost = where.namespace === undefined && sharesNetwork(1)
+  const chains = lists.flat().map((chain) => {
+    const savedIn = isOfHost ? savedFileOf(chain.name) : undefined
+    return savedIn === undefined ? chain : { ...chain, savedIn }
+  })
   const filtersBridges = chains.some(({ hook }) => hook.startsWith('bridge-'))
   const bridges = filtersBridges
     ? await showJson<LinkInfo>('ip', ['link', 'show', 'type', 'bridge'], where).catch(failed)

@@ -35,6 +35,8 @@ export interface BaseChain {
   readonly priority: number
   readonly policy: 'accept' | 'drop'
   readonly rules: readonly ParsedRule[]
+  /** The file from which the host loads the chain at boot; absent if that is not known. */
+  readonly savedIn?: string | undefined
 }
 
 /** A rule or a policy, as an operator finds it. A policy has no terms. */

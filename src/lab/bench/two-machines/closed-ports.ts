@@ -1,7 +1,7 @@
 // The ports of a run that the firewall of this machine closes to the other one, with the rules that open them.
 
 import { familyOf } from '../../../base/ip-family.ts'
-import { Command, type Remedy, step, steps } from '../../../base/remedy.ts'
+import { type Remedy, remedyFrom, steps, stepsOf } from '../../../base/remedy.ts'
 import { findDropCauses } from '../../../host/firewall/remedy/drop-causes.ts'
 import type { HostRuleset } from '../../../host/firewall/verdict/ruleset.ts'
 import { CLIENT_PORT, fromPorts } from '../../../host/flows.ts'
@@ -41,15 +41,18 @@ export function benchPortsText(controlPort: number): string {
 
 /** Returns a remedy for each range of closed ports. Rules whose effect is not known close none. */
 export function closedBenchPorts(ports: Ports, arrival: Arrival, ruleset: HostRuleset): Remedy[] {
+  // The ports are needed for one run only, so no step saves a rule.
+  const unsaved = { ...ruleset, chains: ruleset.chains.map((chain) => ({ ...chain, savedIn: undefined })) }
+  const commandsIn = (opening: Remedy) => remedyFrom(stepsOf(opening).filter(({ command }) => command !== undefined))
   return (['tcp', 'udp'] as const).flatMap((protocol) => {
     const faultsOf = (first: number, last: number) =>
-      findDropCauses(flowsOf(arrival, protocol, first, last), ruleset).filter(({ kind }) => kind === 'fault')
+      findDropCauses(flowsOf(arrival, protocol, first, last), unsaved).filter(({ kind }) => kind === 'fault')
     const closed = ports[protocol].filter((port) => faultsOf(port, port).length > 0)
     return rangesOf(closed).map(([first, last]) => {
       const name = first === last ? `port ${first}` : `ports ${first}-${last}`
       const open = `Open ${protocol.toUpperCase()} ${name}`
-      const remedies = faultsOf(first, last).map(({ command, cause }) =>
-        command === null ? `${open} by changing this firewall rule: ${cause}.` : step(`${open}.`, new Command(command)),
+      const remedies = faultsOf(first, last).map(({ opening, cause }) =>
+        opening === null ? `${open} by changing this firewall rule: ${cause}.` : commandsIn(opening),
       )
       return steps(...remedies)
     })

@@ -2,8 +2,8 @@
 // other files list them, each in its group.
 
 import { familyOf } from '../../../base/ip-family.ts'
+import { memoizeByObject } from '../../../base/memoize.ts'
 import { placeholder, sh, step, steps } from '../../../base/remedy.ts'
-import { isEngineBridge } from '../../../host/engine-bridges.ts'
 import { peerPodAddressFault } from '../../../host/faults/devices.ts'
 import { podsWithin } from '../../../host/faults/pod-links.ts'
 import { missingLocalRouteFault, missingRuleFault } from '../../../host/faults/routes.ts'
@@ -12,17 +12,11 @@ import { reachableRules, ruleMatches } from '../../../host/firewall/verdict/reac
 import { type BaseChain, describeRule, type HostRuleset } from '../../../host/firewall/verdict/ruleset.ts'
 import { firewallVerdict } from '../../../host/firewall/verdict/verdict.ts'
 import {
-  dnsFlows,
   type Flow,
   fromPorts,
-  localFlows,
   MAX_CHECKED_PEERS,
-  neighbourFlows,
   networkOfAddress,
-  outsideDnsFlow,
-  outsideFlow,
   podFlows,
-  storeFlows,
   tunnelFlows,
 } from '../../../host/flows.ts'
 import { routeQueryOf } from '../../../host/kernel-queries.ts'
@@ -33,36 +27,61 @@ import { usualSourcePorts } from '../../../host/source-ports.ts'
 import { tunnelTransport } from '../../../host/tunnel-transport.ts'
 import { launchStep } from '../../../model/status/launch.ts'
 import { FAMILY_TOOLS } from '../../node/family.ts'
-import { atMostWarning, error, type Finding, faultFinding, note, ok, unreadable, warning } from '../../node/finding.ts'
+import {
+  atMostWarning,
+  error,
+  type Finding,
+  faultFinding,
+  note,
+  ok,
+  shownNote,
+  unreadable,
+  warning,
+} from '../../node/finding.ts'
 import { blockOf } from '../../why/passage.ts'
 import { answersBy } from '../evidence.ts'
-import { type Facts, knownBackend, overlayNames, tunnelPort, tunnelPorts } from '../facts.ts'
+import { type Facts, knownBackend, overlayNames, tunnelPorts } from '../facts.ts'
 import { firewallFindings, onePerCause, routeFindings } from '../flow-findings.ts'
-import { defaultDeviceIn, flowsOfAnyPeer, localPods, tunnelFlowsOf } from '../node-flows.ts'
+import { type NeededFlows, neededFlows } from '../needed-flows.ts'
+import { defaultDeviceIn } from '../node-flows.ts'
 
 export function firewallPort(facts: Facts): Finding[] {
   const [first, ...more] = tunnelPorts(facts)
   const packets = [tunnelTransport(knownBackend(facts), first).shortName, ...more].join(' and ')
   return evaluateFirewall(facts, `the firewall accepts ${packets} from and to peers`, (ruleset) => {
-    return tunnelFirewallFindings(flowsOfTunnel(facts), ruleset, facts)
+    const found = tunnelFirewallFindings(flowsOf(facts).tunnel, ruleset, facts)
+    return found.length > 0 ? found : newcomerFindings('tunnel', ruleset, facts)
   })
 }
 
 export function storePortsOpen(facts: Facts): Finding[] {
-  if (facts.storePorts === undefined) return []
-  const [clientPort, peerPort] = facts.storePorts
-  const findingsAt = (destinationPort: number, ruleset: HostRuleset, effect: string): Finding[] => {
-    const flows = storeFlows(flowsOfTunnel(facts), destinationPort)
-    return firewallFindings(flows, ruleset).map((found) => ({ ...found, message: `${effect}: ${found.message}` }))
-  }
+  const { storeClients, storeMembers, toStore } = flowsOf(facts)
+  if (facts.storePorts === undefined && toStore.length === 0) return []
+  const ports = facts.storePorts === undefined ? 'connections to' : `TCP ${facts.storePorts.join(' and ')} for`
   // A store of one member works without the second port, so the running first host only gets a note of it.
-  const isAloneLikely = facts.view.status?.setupRole === 'first'
-  return evaluateFirewall(facts, `the firewall accepts TCP ${clientPort} and ${peerPort} for the store`, (ruleset) => [
-    ...findingsAt(clientPort, ruleset, 'other hosts need the store'),
-    ...findingsAt(peerPort, ruleset, 'additional members of the store need this port').map((found) =>
-      isAloneLikely ? note(found.message, found.remedy) : found,
-    ),
-  ])
+  const isAlone = facts.view.status?.setupRole === 'first' && storeMembers.every(({ isForLater }) => isForLater)
+  return evaluateFirewall(facts, `the firewall accepts ${ports} the store`, (ruleset) => {
+    const ofClients = findingsFor('other hosts need the store', storeClients, ruleset)
+    const ofMembers = findingsFor('additional members of the store need this port', storeMembers, ruleset)
+    return [
+      ...(ofClients.length > 0 ? ofClients : newcomerFindings('store', ruleset, facts)),
+      ...ofMembers.map((found) => (isAlone ? note(found.message, found.remedy) : found)),
+      ...findingsFor('this host needs the store', toStore, ruleset),
+    ]
+  })
+}
+
+/** @param need what the flows are for, as a clause */
+function findingsFor(need: string, flows: readonly Flow[], ruleset: HostRuleset): Finding[] {
+  return firewallFindings(flows, ruleset).map((found) => ({ ...found, message: `${need}: ${found.message}` }))
+}
+
+/** A hub that has peers may admit only their addresses on purpose. */
+function newcomerFindings(kind: Flow['kind'], ruleset: HostRuleset, facts: Facts): Finding[] {
+  const flows = flowsOf(facts).newcomers.filter((flow) => flow.kind === kind)
+  const need = 'this host is the hub, and a new host may come from any address'
+  const errors = findingsFor(need, flows, ruleset).filter(({ severity }) => severity === 'error')
+  return errors.map(({ message, remedy }) => shownNote(message, remedy))
 }
 
 /**
@@ -82,48 +101,37 @@ function withRulesToCome(ruleset: HostRuleset, { view, start, installed, kernel 
 }
 
 export function forwardPolicy(facts: Facts): Finding[] {
-  const flows = flowsOfPods(facts)
+  const flows = forwardedFlows(facts)
   if (flows.length === 0 && facts.hostFlows.readable)
     return [note('the firewall is checked for pods once they have a bridge')]
   return evaluateFirewall(facts, 'the firewall forwards TCP, UDP and ICMP between pods', (present) => {
     const ruleset = withRulesToCome(present, facts)
-    const local = localFlows(localPods(facts), facts)
-    return [...firewallFindings([...flows, ...local], ruleset), ...neighbourFindings(facts, ruleset)]
+    return [...firewallFindings(flows, ruleset), ...neighbourFindings(facts, ruleset)]
   })
 }
 
 /** Common rules for these messages read the hop limit, which leaves a doubt on a healthy host. */
 function neighbourFindings(facts: Facts, ruleset: HostRuleset): Finding[] {
   if (ruleset.unread.length > 0) return []
-  const flows = localPods(facts).flatMap(neighbourFlows)
-  return firewallFindings(flows, ruleset).map((one) => (one.severity === 'warning' ? note(one.message) : one))
+  const found = firewallFindings(flowsOf(facts).neighbours, ruleset)
+  return found.map((one) => (one.severity === 'warning' ? note(one.message) : one))
 }
 
 export function podsDns(facts: Facts): Finding[] {
-  const { address, questions = [] } = facts.names?.service ?? {}
-  const failed = questions.find(
-    (question) => question.server === address && question.clients.length > 0 && typeof question.result === 'string',
-  )
-  const server = failed?.isRelayedByHost ? undefined : failed?.server
-  const flows = localPods(facts).flatMap((pods) => {
-    const asksServer = server !== undefined && familyOf(server) === pods.family && isEngineBridge(pods.bridge ?? '')
-    return [...dnsFlows(pods), ...(asksServer ? dnsFlows({ ...pods, nameServer: server }) : [])]
-  })
+  const { engineDns, localQueries, peerQueries } = flowsOf(facts)
+  // One search for all of them, so that one remedy has all rules.
+  const flows = [...engineDns, ...localQueries, ...peerQueries]
   if (flows.length === 0) return []
-  return evaluateFirewall(facts, 'the firewall accepts DNS queries from containers to this host', (ruleset) =>
-    firewallFindings(flows, ruleset).map((found) => ({
-      ...found,
-      message: `containers need DNS: ${found.message}`,
-      // A rule that looks intended is the cause all the same.
-      ...(failed && { isAlwaysShown: true }),
-    })),
+  const clients = peerQueries.length === 0 ? 'containers' : 'containers and other hosts'
+  return evaluateFirewall(facts, `the firewall accepts DNS queries from ${clients} to this host`, (ruleset) =>
+    findingsFor(`${clients} need DNS`, flows, ruleset),
   )
 }
 
 export function podsMasqueraded(facts: Facts): Finding[] {
   if (facts.view.status?.node == null) return []
   return evaluateFirewall(facts, 'no rule changes the source of packets between pods', (ruleset) => {
-    const flows = flowsOfPods(facts)
+    const flows = forwardedFlows(facts).filter(({ kind }) => kind === 'pods')
     const found = findMasquerading(flows, ruleset).flatMap(({ cause, remedy, flows }) =>
       onePerCause(flows, () => ['', warning(cause, remedy)]),
     )
@@ -137,20 +145,17 @@ export function podsMasqueraded(facts: Facts): Finding[] {
 
 /** Only with `--ip-masq`: otherwise the operator decides how pods reach other networks. */
 export function podsOutside(facts: Facts): Finding[] {
-  const { subnetFile, view } = facts
-  const node = view.status?.node
-  if (node == null || !subnetFile.readable || !/^FLANNEL_IPMASQ=true$/m.test(subnetFile.value ?? '')) return []
-  const flows = localPods(facts).map((pods) =>
-    outsideFlow(pods, defaultDeviceIn(facts.routes[pods.family]) ?? node.underlayInterface),
-  )
+  const { view } = facts
+  const flows = flowsOf(facts).outside
   if (flows.length === 0) return []
   const lacksRules = view.status?.conditions?.some(({ code }) => code === 'masquerade-missing') ?? false
   const fine = 'packets of pods to other networks are forwarded and masqueraded'
   const found = evaluateFirewall(facts, fine, (ruleset) => {
     // The operator may have closed the outside on purpose.
-    const withDns = [...flows, ...flows.map(outsideDnsFlow)]
-    const dropCauses = [...outsideFindings(withDns, ruleset), ...discardedByRule(withDns, facts, ruleset)]
-    const exempted = flows.flatMap((flow) => unmasqueraded(flow, ruleset, facts))
+    const dropCauses = [...outsideFindings(flows, ruleset), ...discardedByRule(flows, facts, ruleset)]
+    const exempted = flows
+      .filter(({ packet }) => packet.protocol === 'tcp')
+      .flatMap((flow) => unmasqueraded(flow, ruleset, facts))
     if (!lacksRules || exempted.length === 0) return [...dropCauses, ...exempted]
     return [...dropCauses, note('masquerading is checked once the daemon can write its rules: see daemon')]
   })
@@ -287,40 +292,39 @@ function evaluateFirewall(
   return view.alive ? found : found.map(atMostWarning)
 }
 
-function flowsOfPeers({ hostFlows }: Facts, kind: Flow['kind']): Flow[] {
-  return hostFlows.readable ? hostFlows.value.flows.filter((flow) => flow.kind === kind) : []
+const flowsOf = memoizeByObject((facts: Facts): NeededFlows => {
+  const { hostFlows, subnetFile, names, start } = facts
+  const { address, questions = [] } = names?.service ?? {}
+  return neededFlows({
+    ...facts,
+    ofPeers: hostFlows.readable ? hostFlows.value.flows : [],
+    ofNextStart: flowsOfNextStart(facts),
+    startsBehindNat: start?.underlay != null && !start.underlay.addresses.includes(start.underlay.publicIp),
+    // doctor asks this node's name server if it is enabled or a container uses it.
+    nameServer: questions.find(({ server }) => server === address)?.server,
+    ipMasq: subnetFile.readable && /^FLANNEL_IPMASQ=true$/m.test(subnetFile.value ?? ''),
+  })
+})
+
+function forwardedFlows(facts: Facts): Flow[] {
+  const { relayed, pods } = flowsOf(facts)
+  return [...relayed, ...pods]
 }
 
-/** Without peers, those of any peer on the link of the underlay. */
-function flowsOfTunnel(facts: Facts): Flow[] {
-  const ofPeers = flowsOfPeers(facts, 'tunnel')
-  if (ofPeers.length > 0) return ofPeers
-  return flowsOfAnyTunnel(facts).map((flow) => ({
-    ...flow,
-    underlayNetwork: networkOfAddress(flow.packet.source ?? flow.packet.destination, facts.links),
-  }))
-}
-
-/** Before a daemon has run, with the choices of its start, else with flannel's defaults. */
-function flowsOfAnyTunnel(facts: Facts): Flow[] {
-  if (facts.view.status?.node != null) return tunnelFlowsOf(facts.view)
+/** Returns the flows of any peer with the choices of the next start, else with flannel's defaults. */
+function flowsOfNextStart(facts: Facts): Flow[] {
   const chosen = facts.start?.underlay
   const underlayInterface = chosen?.interface ?? defaultDeviceIn(facts.routes.ipv4)
-  const addresses = linkNamed(facts, underlayInterface)?.addr_info
-  const local = chosen?.addresses[0] ?? addresses?.find(({ family }) => family === 'inet')?.local
-  const isUserspace = facts.start?.forwarder !== 'kernel'
-  const sender = { encapsulation: knownBackend(facts).encapsulation, port: tunnelPort(facts), isUserspace }
-  const family = local === undefined ? 'ipv4' : familyOf(local)
-  return tunnelFlows({ family, local, peer: undefined, underlayInterface, sender })
-}
-
-/** Without peers, those of any peer; before a daemon has run, with flannel's defaults. */
-function flowsOfPods(facts: Facts): Flow[] {
-  const ofPeers = flowsOfPeers(facts, 'pods').filter(({ packet }) => packet.direction === 'forward')
-  if (ofPeers.length > 0) return ofPeers
-  const node = facts.view.status?.node
-  if (node == null) return podFlows({ family: 'ipv4' }, { device: overlayNames(facts)[0], gateway: null })
-  return flowsOfAnyPeer(facts)
+  const usual = linkNamed(facts, underlayInterface)?.addr_info?.find(({ family }) => family === 'inet')?.local
+  const ports = tunnelPorts(facts)
+  const { encapsulation } = knownBackend(facts)
+  const ofTunnels = (chosen?.addresses ?? [usual]).flatMap((local, index) => {
+    const sender = { encapsulation, port: ports[index] ?? ports[0], isUserspace: facts.start?.forwarder !== 'kernel' }
+    const family = local === undefined ? 'ipv4' : familyOf(local)
+    const underlayNetwork = networkOfAddress(local, facts.links)
+    return tunnelFlows({ family, local, peer: undefined, underlayInterface, underlayNetwork, sender })
+  })
+  return [...ofTunnels, ...podFlows({ family: 'ipv4' }, { device: overlayNames(facts)[0], gateway: null })]
 }
 
 /** The source ports of a peer are an assumption (host/source-ports.ts). This corrects it by whether the peer responds. */

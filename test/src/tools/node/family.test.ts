@@ -109,6 +109,6 @@ test('a fault of IPv6 is reported for IPv6 only', () => {
   const rules = ['-i cni0 -o flannel-v6.1', '-i flannel-v6.1 -o cni0'].map(
     (devices) => `ip6tables -A FORWARD ${devices} -s fd00:10:244::/48 -d fd00:10:244::/48 -j ACCEPT`,
   )
-  expect(remedies).toEqual([remedyWithCommands(rules.join('; '))])
-  expect(remedies).toEqual([remedyMatching('opens all ports between pods')])
+  expect(remedies).toEqual([remedyWithCommands(...rules)])
+  expect(remedies).toEqual([remedyMatching('all ports between pods')])
 })

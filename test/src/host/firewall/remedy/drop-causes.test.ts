@@ -6,7 +6,7 @@ import { findDropCauses } from '../../../../../src/host/firewall/remedy/drop-cau
 import { dropsOnlyUnusual } from '../../../../../src/host/firewall/remedy/selective-rules.ts'
 import { reachableRules } from '../../../../../src/host/firewall/verdict/reachable-rules.ts'
 import { podFlows, tunnelFlows } from '../../../../../src/host/flows.ts'
-import { remedyMatching } from '../../../../support/commands/remedy-steps.ts'
+import { commandsOfSteps, remedyMatching, remedyWithCommands } from '../../../../support/commands/remedy-steps.ts'
 import { savedRules } from '../../../../support/firewall/described-host.ts'
 
 const NETWORK = '-s 10.244.0.0/16 -d 10.244.0.0/16'
@@ -37,7 +37,7 @@ const called = (hook: string, chain: string, rule: string) => [
 test('the port is opened in the base chain, for the peers on the underlay, after earlier rules', () => {
   const ruleset = rules('-A INPUT -s 203.0.113.0/24 -j DROP', ...called('INPUT', 'shared', '-j REJECT'))
   expect(findDropCauses(tunnel('192.0.2.2', '192.0.2.3'), ruleset)).toMatchObject([
-    { command: 'iptables -I INPUT 2 -i eth0 -s 192.0.2.2,192.0.2.3 -p udp --dport 8472 -j ACCEPT' },
+    { opening: remedyWithCommands('iptables -I INPUT 2 -i eth0 -s 192.0.2.2,192.0.2.3 -p udp --dport 8472 -j ACCEPT') },
   ])
 })
 
@@ -45,7 +45,7 @@ test.each(['bridge-prerouting', 'bridge-input'])('a rule in %s gets advice, and 
   const ruleset = rules('-A FORWARD -j DROP')
   const chains = ruleset.chains.map((chain) => ({ ...chain, hook }))
   expect(findDropCauses(pods(), { ...ruleset, chains, bridges: ['cni0'] })).toMatchObject([
-    { kind: 'fault', command: null, remedy: remedyMatching('Change that rule') },
+    { kind: 'fault', opening: null, remedy: remedyMatching('Change that rule') },
   ])
 })
 
@@ -58,22 +58,24 @@ test('IP in IP is opened by its protocol number; ufw has no command for that', (
   } as const
   const flows = tunnelFlows({ ...ends, peer: '192.0.2.2' })
   expect(findDropCauses(flows, rules(':INPUT DROP'))).toMatchObject([
-    { command: 'iptables -A INPUT -i eth0 -s 192.0.2.2 -p 4 -j ACCEPT' },
+    { opening: remedyWithCommands('iptables -A INPUT -i eth0 -s 192.0.2.2 -p 4 -j ACCEPT') },
   ])
   expect(
     findDropCauses(flows, rules(...readFileSync('test/golden/firewall/ufw.v4', 'utf8').split('\n'))),
-  ).toMatchObject([{ command: null, remedy: remedyMatching(/IP protocol 4 .* settings of ufw/) }])
+  ).toMatchObject([{ opening: null, remedy: remedyMatching(/IP protocol 4 .* settings of ufw/) }])
 })
 
 test('many peers are covered by a few prefixes', () => {
   const peers = Array.from({ length: 200 }, (_, index) => `198.51.100.${index}`)
   const [obstacle] = findDropCauses(tunnel(...peers, '203.0.113.9'), rules(':INPUT DROP'))
-  expect(obstacle!.command).toMatch(/ -s (198\.51\.100\.\d+\/28,){13}203\.0\.113\.0\/28 -p /)
+  expect(commandsOfSteps(obstacle!.opening)[0]).toMatch(/ -s (198\.51\.100\.\d+\/28,){13}203\.0\.113\.0\/28 -p /)
 })
 
 test('scattered peers are listed, because a few prefixes would cover much of the internet', () => {
   const peers = Array.from({ length: 20 }, (_, index) => `${index + 20}.0.0.1`)
-  expect(findDropCauses(tunnel(...peers), rules(':INPUT DROP'))[0]!.command).toContain(` -s ${peers.join()} `)
+  expect(commandsOfSteps(findDropCauses(tunnel(...peers), rules(':INPUT DROP'))[0]!.opening)[0]).toContain(
+    ` -s ${peers.join()} `,
+  )
 })
 
 test.each([
@@ -98,13 +100,16 @@ test.each([
     underlayInterface: 'eth0',
     underlayNetwork,
   })
-  const { command, remedy } = findDropCauses(flows, savedRules(family, ':INPUT DROP'))[0]!
-  if (source !== null) expect(command).toContain(`-A INPUT -i eth0 ${source}-p udp --dport 7 -j ACCEPT`)
-  else expect({ command, remedy }).toEqual({ command: null, remedy: remedyMatching('only to peers') })
+  const { opening, remedy } = findDropCauses(flows, savedRules(family, ':INPUT DROP'))[0]!
+  if (source !== null)
+    expect(commandsOfSteps(opening)[0]).toContain(`-A INPUT -i eth0 ${source}-p udp --dport 7 -j ACCEPT`)
+  else expect({ opening, remedy }).toEqual({ opening: null, remedy: remedyMatching('only to peers') })
 })
 
 test('a rule before routing keeps its destination, because forwarded packets pass it too', () => {
-  expect(findDropCauses(tunnel('192.0.2.2'), rules('*raw', ':PREROUTING DROP'))[0]!.command).toContain(' -d 192.0.2.1 ')
+  expect(
+    commandsOfSteps(findDropCauses(tunnel('192.0.2.2'), rules('*raw', ':PREROUTING DROP'))[0]!.opening)[0],
+  ).toContain(' -d 192.0.2.1 ')
 })
 
 test('both drops of Docker 28 are found in one run, whichever address the container has', () => {
@@ -117,12 +122,12 @@ test('both drops of Docker 28 are found in one run, whichever address the contai
     {
       kind: 'fault',
       cause: expect.stringMatching(/a rule of Docker; .*DOCKER-USER/),
-      command: `iptables -I DOCKER-USER -i flannel.1 -o docker0 ${NETWORK} -j ACCEPT`,
+      opening: remedyWithCommands(`iptables -I DOCKER-USER -i flannel.1 -o docker0 ${NETWORK} -j ACCEPT`),
     },
     {
       kind: 'fault',
       cause: expect.stringMatching(/a rule of Docker; .*trusted_host_interfaces=flannel\.1$/),
-      command: `iptables -t raw -I PREROUTING -i flannel.1 ${NETWORK} -j ACCEPT`,
+      opening: remedyWithCommands(`iptables -t raw -I PREROUTING -i flannel.1 ${NETWORK} -j ACCEPT`),
     },
   ])
 })
@@ -130,9 +135,12 @@ test('both drops of Docker 28 are found in one run, whichever address the contai
 test('ufw gets its own commands, bound to devices and addresses', () => {
   const ruleset = rules(...readFileSync('test/golden/firewall/ufw.v4', 'utf8').split('\n'))
   const between = 'from 10.244.0.0/16 to 10.244.0.0/16'
-  expect(findDropCauses([...tunnel('192.0.2.2'), ...pods()], ruleset).map(({ command }) => command)).toEqual([
+  expect(
+    findDropCauses([...tunnel('192.0.2.2'), ...pods()], ruleset).flatMap(({ opening }) => commandsOfSteps(opening)),
+  ).toEqual([
     'ufw allow in on eth0 from 192.0.2.2 to any port 8472 proto udp',
-    `ufw route allow in on cni0 out on flannel.1 ${between}; ufw route allow in on flannel.1 out on cni0 ${between}`,
+    `ufw route allow in on cni0 out on flannel.1 ${between}`,
+    `ufw route allow in on flannel.1 out on cni0 ${between}`,
   ])
 })
 
@@ -150,10 +158,10 @@ test.each([
   ['own', '-p tcp -m connlimit --connlimit-above 100 -j REJECT', 'floods'],
 ])('%s %s is no fault of the node, gets no accept, and hides no later fault', (chain, rule, meaning) => {
   const lines = called('FORWARD', chain, rule)
-  const intended = { kind: 'intended', cause: expect.stringContaining(meaning), command: null }
+  const intended = { kind: 'intended', cause: expect.stringContaining(meaning), opening: null }
   expect(findDropCauses(pods(), rules(...lines))).toMatchObject([intended])
   expect(findDropCauses(pods(), rules(...lines, '-A FORWARD -j REJECT'))).toMatchObject([
-    { kind: 'fault', command: expect.stringMatching(/^iptables -I FORWARD 2 -i /) },
+    { kind: 'fault', opening: remedyMatching(/`iptables -I FORWARD 2 -i /) },
     intended,
   ])
 })
@@ -165,7 +173,7 @@ test.each([
   ['a device whose name is a wildcard', pods('br+'), [':FORWARD DROP'], 'Change that rule'],
 ])('%s is a fault without an accept', (_, flows, lines, remedy) => {
   expect(findDropCauses(flows, rules(...lines))).toMatchObject([
-    { kind: 'fault', command: null, remedy: remedyMatching(remedy) },
+    { kind: 'fault', opening: null, remedy: remedyMatching(remedy) },
   ])
 })
 
@@ -183,5 +191,7 @@ test('a drop of fragments by iptables-nft hits only unusual packets', () => {
 })
 
 test('the name of a device stays one word', () => {
-  expect(findDropCauses(pods('a;b'), rules(':FORWARD DROP'))[0]!.command).toContain("-i 'a;b' -o flannel.1")
+  expect(commandsOfSteps(findDropCauses(pods('a;b'), rules(':FORWARD DROP'))[0]!.opening)[0]).toContain(
+    "-i 'a;b' -o flannel.1",
+  )
 })

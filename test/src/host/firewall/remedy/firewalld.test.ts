@@ -1,15 +1,16 @@
 // The devices that the remedies put into a zone. test/long/package/managers/ runs the commands.
 import { expect, test } from 'vitest'
 import { parsePrefix } from '../../../../../dataplane/index.ts'
-import { firewalldCommands } from '../../../../../src/host/firewall/remedy/firewalld.ts'
+import { firewalldSteps } from '../../../../../src/host/firewall/remedy/firewalld.ts'
 import { passagesOf } from '../../../../../src/host/firewall/remedy/passage.ts'
 import { outsideFlow, podFlows } from '../../../../../src/host/flows.ts'
+import { commandsOfSteps } from '../../../../support/commands/remedy-steps.ts'
 
 function remedyFor(bridge: string, device: string): string {
   const pods = { family: 'ipv4', network: parsePrefix('10.244.0.0/16')!, bridge } as const
   const flows = [...podFlows(pods, { device, gateway: null }), outsideFlow(pods, 'eth0')]
   const rule = { program: 'nft', table: 'inet firewalld', chain: 'filter_FWD_public', position: 1, text: 'reject' }
-  return firewalldCommands(passagesOf(flows), rule)!.join('\n')
+  return commandsOfSteps(firewalldSteps(passagesOf(flows), rule)).join('\n')
 }
 
 test.each([

@@ -26,6 +26,6 @@ test.each([
 ])('a firewall that admits UDP from the ports %s closes the tunnel on port %d', (ports, closed) => {
   const ruleset = savedRules('ipv4', ':INPUT DROP [0:0]', `-A INPUT -p udp -m udp --sport ${ports} -j ACCEPT`)
   expect(closedBenchPorts(CLIENT_PORTS, ARRIVAL, ruleset).map(remedyText)).toEqual([
-    expect.stringContaining(`Open UDP port ${closed}:`),
+    expect.stringContaining(` -p udp --dport ${closed} -j ACCEPT`),
   ])
 })

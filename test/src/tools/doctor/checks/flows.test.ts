@@ -308,7 +308,7 @@ test.each([
   const configuredBridges = [{ name: 'podman1', subnet: '10.244.1.128/25', nameServer: '10.244.1.129' }]
   const hostFlows = readable({ ruleset: savedRules('ipv4', ...rules), flows: [] })
   expect(findingsOf('pods-dns', { ...healthy(), links: [], configuredBridges, hostFlows })).toMatchObject([
-    { severity: 'error', remedy: remedyWithCommands(`${command}; ${command.replace('udp', 'tcp')}`) },
+    { severity: 'error', remedy: remedyWithCommands(command, command.replace('udp', 'tcp')) },
   ])
 })
 

@@ -199,7 +199,7 @@ test('the remedy for an API server on this host opens only its port, and only to
 describe('a published port', () => {
   test('is opened only for translated connections', async () => {
     const [row] = await checkPublishedPorts(nodeWith('-A FORWARD -j REJECT', ...NAT))
-    expect(commandsOfSteps(row?.fault)[0]?.split('; ')).toEqual([
+    expect(commandsOfSteps(row?.fault)).toEqual([
       'iptables -I FORWARD -i eth0 -o cni0 -d 10.244.0.0/16 -m conntrack --ctstate DNAT -j ACCEPT',
       'iptables -I FORWARD -i cni0 -o eth0 -s 10.244.0.0/16 -m conntrack --ctstate DNAT -j ACCEPT',
     ])

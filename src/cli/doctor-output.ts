@@ -1,7 +1,7 @@
 // Renders doctor's report: as text, short if there are no problems, or as data.
 
 import { diagnosisText } from '../base/diagnosis.ts'
-import { placeholder, type Remedy, sh, step, steps } from '../base/remedy.ts'
+import { placeholder, type Remedy, remedyText, sh, step, steps, stepsOf } from '../base/remedy.ts'
 import { table } from '../base/table.ts'
 import { mark, markColumn, paint, type Terminal } from '../base/terminal.ts'
 import { escapeControls, namedFew, pluralize } from '../base/text.ts'
@@ -61,7 +61,8 @@ export function doctorText(report: DoctorReport, terminal: Terminal, verbose: bo
   const shown = [...problems, ...report.findings.filter(({ isAlwaysShown }) => isAlwaysShown)]
   const findings = verbose ? inOrder(report.findings) : shown.filter((finding) => finding !== diagnosis.lead)
   const lines = findings.map((finding, index) => {
-    const text = findingText(finding, terminal, verbose)
+    const earlier = [...(verbose || diagnosis.lead === null ? [] : [diagnosis.lead]), ...findings.slice(0, index)]
+    const text = findingText(withoutRepeatedSteps(finding, earlier), terminal, verbose)
     if (findings[index - 1]?.group === finding.group) return text
     return `${index === 0 ? '' : '\n'}${paint('bold', finding.group, terminal)}\n${text}`
   })
@@ -69,6 +70,18 @@ export function doctorText(report: DoctorReport, terminal: Terminal, verbose: bo
   const closing = problems.length === 0 ? '' : paragraph(closingLine(report), terminal)
   const connections = connectionsText(report.connections ?? [], terminal)
   return [opening, connections, lines.join(''), peersText(report, terminal), closing].filter(Boolean).join('\n')
+}
+
+/** A shorter remedy is easier to read again than to look up. */
+const MAX_REPEATED_STEPS = 4
+
+/** One list of steps may cure several findings, as that for firewalld's zone does. */
+function withoutRepeatedSteps(finding: ReportedFinding, earlier: readonly ReportedFinding[]): ReportedFinding {
+  const isShownAbove = earlier.some(
+    ({ remedy, explainedBy }) => explainedBy === undefined && remedyText(remedy) === remedyText(finding.remedy),
+  )
+  const isLong = stepsOf(finding.remedy).length > MAX_REPEATED_STEPS
+  return isLong && isShownAbove ? { ...finding, remedy: 'The steps above also cure this.' } : finding
 }
 
 function diagnosisOf(report: DoctorReport): DoctorDiagnosis {

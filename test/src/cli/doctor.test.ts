@@ -1,5 +1,6 @@
 // What doctor and ping print, and what their command lines refuse.
 import { describe, expect, test } from 'vitest'
+import { sh, step, steps } from '../../../src/base/remedy.ts'
 import { type DoctorReport, doctorData, doctorText, summaryOf } from '../../../src/cli/doctor-output.ts'
 import { nodePingText, pingStepText } from '../../../src/cli/ping-node.ts'
 import { resultText } from '../../../src/cli/usage/result.ts'
@@ -24,6 +25,18 @@ const BAD = finding('host', 'ip-forward', error('ip_forward is 0 − off', 'sysc
 describe("doctor's report", () => {
   test('is one line when all is well', () => {
     expect(doctorText(report([GOOD, NOTE]), TERMINAL, false)).toBe('✓ This host: nothing wrong found in 2 checks.\n')
+  })
+
+  test('prints a long list of steps once, if it cures several findings', () => {
+    const remedy = steps(...[1, 2, 3, 4, 5].map((number) => step('Change the zone.', sh`firewall-cmd ${number}`)))
+    const findings = ['pods-dns', 'pods-outside'].map((check) =>
+      finding('pods', check, error(`${check} fails`, remedy)),
+    )
+    for (const verbose of [false, true]) {
+      const text = doctorText(report([BAD, ...findings]), TERMINAL, verbose)
+      expect(text.match(/firewall-cmd 5/g)).toHaveLength(1)
+      expect(text).toMatch(/pods-outside fails\n.*steps above/)
+    }
   })
 
   test('says once what could not be checked, and does not call the host well', () => {

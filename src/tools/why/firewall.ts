@@ -2,7 +2,7 @@
 // and any other packet no command.
 
 import { sh, step, steps } from '../../base/remedy.ts'
-import { openingLine } from '../../host/firewall/remedy/drop-causes.ts'
+import { openingSteps } from '../../host/firewall/remedy/drop-causes.ts'
 import { ownerOf } from '../../host/firewall/remedy/owners.ts'
 import { always, describeRule, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
 import { type FirewallVerdict, firewallVerdict, type NewSource } from '../../host/firewall/verdict/verdict.ts'
@@ -107,7 +107,7 @@ function firewallRemedy(stack: Stack, packet: DescribedPacket, rule: RuleName): 
     const note = cause.replace(repetition, 'that rule ')
     return opening === null && openings.length > 0 ? steps(note, remedy) : note
   })
-  return { notes, remedy: openingLine(dropCauses) || steps(...dropCauses.map(({ remedy }) => remedy)) }
+  return { notes, remedy: openingSteps(dropCauses) || steps(...dropCauses.map(({ remedy }) => remedy)) }
 }
 
 /** Returns the flows to which the packet belongs, beginning with its own; empty if the overlay does not need it. */

@@ -6,7 +6,6 @@ import { usageError } from '../../base/errors.ts'
 import { step } from '../../base/remedy.ts'
 import { namedFew } from '../../base/text.ts'
 import * as faults from '../../host/faults/multicast.ts'
-import { openingLine } from '../../host/firewall/remedy/drop-causes.ts'
 import { bridgeVerdict } from '../../host/firewall/verdict/verdict.ts'
 import { type Flow, filtersBridged, POD_PORT } from '../../host/flows.ts'
 import type { LinkInfo } from '../../host/ip.ts'
@@ -192,6 +191,6 @@ function passFlows(path: PacketPath, stack: Stack, flows: readonly Flow[]): void
     const { kind, cause, remedy } = dropCause
     const record = path.at(stack.name, 'firewall', 'firewall')
     const report = kind === 'doubt' || kind === 'unread' ? record.mayDrop : record.drop
-    report(cause, { remedy: openingLine([dropCause]) || remedy })
+    report(cause, { remedy: dropCause.opening ?? remedy })
   }
 }

@@ -159,7 +159,6 @@ test("doctor, why and the log give the same commands for Docker's drops, which a
   const remote = other.overlayAddress.replace(/\d+$/, '2')
   const why = await attempt(flannelette('why', remote, container, '--state-dir', host.stateDirectory, '--json'), host)
   for (const finding of errors) {
-    // `why` and the log may join several commands into one line.
     for (const command of commandsOfSteps(finding)) {
       expect(why.stdout).toContain(command)
       await expect.poll(() => restarted.output).toContain(command)

@@ -229,7 +229,7 @@ function mayStop(
 }
 
 /** Returns the steps that open the flows of these causes; empty if none has any. */
-export function openingLine(causes: readonly FirewallCause[]): Remedy {
+export function openingSteps(causes: readonly FirewallCause[]): Remedy {
   return steps(...causes.map(({ opening }) => opening))
 }
 

@@ -28,7 +28,12 @@ export function firewalldSteps(passages: readonly Passage[], rule: RuleName, has
   const ports = ofPorts.length === 0 ? '' : portSteps(ofPorts, rule)
   if (ofNames.length + ofPods.length === 0) return ports || null
   const bridges = [...new Set(ofPods.flatMap(bridgesOf))].sort()
-  const zone = zoneSettings(bridges, sourcesOf(ofPods), sourcesOf(ofPods.filter(isRouted)))
+  const isOnlyForHub = ofPods.every(
+    ({ inputDevice = '', outputDevice = '' }) => isOverlay(inputDevice) && isOverlay(outputDevice),
+  )
+  const zone = isOnlyForHub
+    ? hubSettings(sourcesOf(ofPods))
+    : zoneSettings(bridges, sourcesOf(ofPods), sourcesOf(ofPods.filter(isRouted)))
   return steps(
     ports,
     ofPods.length > 0 && steps(CREATE_ZONE, copyDefaultZone(), zone),
@@ -122,20 +127,34 @@ function zoneSettings(
   const fromPods = richRules(networks, (network) => `source address=${network}`)
   const toNameServer = richRules(networks, (network) => `destination address=${network} service name=dns`)
   // Direct routes arrive on the underlay interface, which must stay in its zone.
-  const routed = richRules(routedNetworks, (network) => `source address=${network} destination address=${network}`)
-  const inZone = (...words: string[]) => permanent(`--zone=${POD_ZONE}`, ...words)
+  const routed = richRules(routedNetworks, within)
   return steps(
     ...misplaced.map((bridge) =>
       step(`Take ${bridge} out of the zone ${POD_ZONE}.`, inZone(`--remove-interface=${bridge}`)),
     ),
-    step(
-      `Put ${members.join(' and ')} into the zone ${POD_ZONE}.`,
-      inZone(...members.map((device) => `--add-interface=${device}`)),
-    ),
+    addToZone(members),
     hasPodman && step("Allow the DNS queries of Podman's containers.", inZone(...toNameServer)),
     policySteps('flannel-pods', [POD_ZONE, 'ANY'], fromPods, 'forwarded packets of pods, on all ports'),
     policySteps('flannel-routes', ['ANY', 'ANY'], routed, 'all ports between pods on direct routes'),
   )
+}
+
+/** A hub forwards between its peers, which must not reach other networks through it. */
+function hubSettings(networks: readonly string[]): Remedy {
+  const rules = richRules(networks, within)
+  return steps(
+    addToZone([OVERLAY_DEVICES]),
+    policySteps('flannel-pods', [POD_ZONE, 'ANY'], rules, 'all ports between pods'),
+  )
+}
+
+function addToZone(devices: readonly string[]): Remedy {
+  const options = devices.map((device) => `--add-interface=${device}`)
+  return step(`Put ${devices.join(' and ')} into the zone ${POD_ZONE}.`, inZone(...options))
+}
+
+function within(network: string): string {
+  return `source address=${network} destination address=${network}`
 }
 
 /** @param packets what the rules accept, in words */
@@ -183,6 +202,10 @@ function isOverlay(device: string): boolean {
 /** The creation fails if the zone or policy exists. The next command reports any other cause. */
 function create(option: string): Command {
   return sh`${permanent('--quiet', option)} || true`
+}
+
+function inZone(...words: readonly string[]): Command {
+  return permanent(`--zone=${POD_ZONE}`, ...words)
 }
 
 function permanent(...words: readonly string[]): Command {

@@ -10,10 +10,10 @@ import { isNetworkAdmin, sharesNetwork } from '../../process.ts'
 import { Iptables, type IptablesVersion } from '../iptables.ts'
 import { lacksNfTables, programFailure, runProgram } from '../program-failure.ts'
 import { NETFILTER_NAMES } from '../rules.ts'
-import { savedFileOf } from '../saved-chains.ts'
 import { iptablesChains, parseIptablesSave, type SavedChain } from './iptables-save.ts'
 import { nftChains } from './nft-listing.ts'
 import type { BaseChain, HostRuleset } from './ruleset.ts'
+import { savedFileOf } from './saved-chains.ts'
 
 const LIST_AS_JSON = ['nft', '--json', 'list', 'ruleset']
 

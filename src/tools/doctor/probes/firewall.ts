@@ -3,7 +3,7 @@
 import { formatPrefix } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
 import type { Remedy } from '../../../base/remedy.ts'
-import { openingLine } from '../../../host/firewall/remedy/drop-causes.ts'
+import { openingSteps } from '../../../host/firewall/remedy/drop-causes.ts'
 import { ownerOf } from '../../../host/firewall/remedy/owners.ts'
 import { reachableRules, ruleMatches } from '../../../host/firewall/verdict/reachable-rules.ts'
 import { describeRule, type RuleName } from '../../../host/firewall/verdict/ruleset.ts'
@@ -136,7 +136,7 @@ export function openingCommand(
     .flatMap((request) => [request, expectedReply(request)])
     .map((packet) => ({ kind, network: carried && formatPrefix(carried.network), packet }))
   const faults = firewallDropCauses(flows, node.ruleset).filter((dropCause) => dropCause.kind === 'fault')
-  return openingLine(faults) || null
+  return openingSteps(faults) || null
 }
 
 export function ruleRemedy(rule: RuleName): Remedy {

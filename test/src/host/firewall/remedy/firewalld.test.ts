@@ -3,14 +3,15 @@ import { expect, test } from 'vitest'
 import { parsePrefix } from '../../../../../dataplane/index.ts'
 import { firewalldSteps } from '../../../../../src/host/firewall/remedy/firewalld.ts'
 import { passagesOf } from '../../../../../src/host/firewall/remedy/passage.ts'
-import { outsideFlow, podFlows } from '../../../../../src/host/flows.ts'
+import { outsideFlow, podFlows, relayedFlows } from '../../../../../src/host/flows.ts'
 import { commandsOfSteps } from '../../../../support/commands/remedy-steps.ts'
+
+const RULE = { program: 'nft', table: 'inet firewalld', chain: 'filter_FWD_public', position: 1, text: 'reject' }
 
 function remedyFor(bridge: string, device: string): string {
   const pods = { family: 'ipv4', network: parsePrefix('10.244.0.0/16')!, bridge } as const
   const flows = [...podFlows(pods, { device, gateway: null }), outsideFlow(pods, 'eth0')]
-  const rule = { program: 'nft', table: 'inet firewalld', chain: 'filter_FWD_public', position: 1, text: 'reject' }
-  return commandsOfSteps(firewalldSteps(passagesOf(flows), rule)).join('\n')
+  return commandsOfSteps(firewalldSteps(passagesOf(flows), RULE)).join('\n')
 }
 
 test.each([
@@ -30,4 +31,12 @@ test('only direct routes get a policy for packets from any zone', () => {
 
 test("Docker's bridge is taken out of the zone", () => {
   expect(remedyFor('docker-flannel', 'flannel.1')).toContain('--remove-interface=docker-flannel')
+})
+
+test('a hub forwards only within the pod network', () => {
+  const [network, from, to] = ['10.244.0.0/16', '10.244.2.0/24', '10.244.3.0/24'].map((text) => parsePrefix(text)!)
+  const commands = commandsOfSteps(firewalldSteps(passagesOf(relayedFlows(network!, 'flannel-wg', from!, to!)), RULE))
+  expect(commands.filter((command) => command.endsWith(" accept'"))).toEqual([
+    expect.stringContaining('source address=10.244.0.0/16 destination address=10.244.0.0/16 accept'),
+  ])
 })

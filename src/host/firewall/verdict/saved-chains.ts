@@ -1,10 +1,10 @@
 // The files from which this host loads its firewall at boot. A rule that a remedy adds to a chain must also go into its file.
 import { existsSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
-import { orNull } from '../../base/or-null.ts'
-import { readRegularFile } from '../../base/own-file.ts'
-import { namesIn } from '../reservations.ts'
-import type { ChainName } from './verdict/ruleset.ts'
+import { orNull } from '../../../base/or-null.ts'
+import { readRegularFile } from '../../../base/own-file.ts'
+import { namesIn } from '../../reservations.ts'
+import type { ChainName } from './ruleset.ts'
 
 /** By program: the file, and the unit that loads it. Those of iptables belong to Debian's iptables-persistent. */
 const SAVED_RULES: Readonly<Record<string, { readonly file: string; readonly unit: string }>> = {

@@ -1,0 +1,47 @@
+// A remedy may add a rule only to a file that loads its chain at boot.
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { expect, test } from 'vitest'
+import { savedFileOf } from '../../../../../src/host/firewall/verdict/saved-chains.ts'
+import { temporaryDirectory } from '../../../../support/host/temporary-directory.ts'
+
+const INPUT = { program: 'nft', table: 'inet filter', chain: 'input' }
+const DEFINITION = 'table inet filter {\n\tchain input {\n\t}\n}'
+const NFTABLES_UNIT = { 'systemd/system/sysinit.target.wants/nftables.service': '' }
+
+function rootWith(files: Record<string, string>): string {
+  const root = temporaryDirectory()
+  for (const [name, text] of Object.entries(files)) {
+    const path = join(root, 'etc', name)
+    mkdirSync(dirname(path), { recursive: true })
+    writeFileSync(path, text)
+  }
+  return root
+}
+
+test.each([
+  ['defines the chain', DEFINITION, true],
+  ['includes its file', 'include "/etc/nftables.d/*.nft"', true],
+  ['includes other files', 'include "/etc/nftables.d/*.conf"', false],
+  ['has it in a comment', DEFINITION.replace(/^/gm, '# '), false],
+  ['has it in another family', DEFINITION.replace('inet ', ''), false],
+  ['has it in another table', `table inet filter {}\n${DEFINITION.replace('filter', 'other')}`, false],
+])('a file of nft that %s', (_, text, isSaved) => {
+  const root = rootWith({ ...NFTABLES_UNIT, 'nftables.conf': text, 'nftables.d/own.nft': DEFINITION })
+  expect(savedFileOf(INPUT, root)).toBe(isSaved ? '/etc/nftables.conf' : undefined)
+})
+
+test("Debian's file counts only if its unit is enabled", () => {
+  expect(savedFileOf(INPUT, rootWith({ 'nftables.conf': DEFINITION }))).toBeUndefined()
+})
+
+test('a file of iptables has the chains that it declares, in their tables', () => {
+  const root = rootWith({
+    'systemd/system/multi-user.target.wants/netfilter-persistent.service': '',
+    'iptables/rules.v4': '*nat\n:OUTPUT ACCEPT [0:0]\nCOMMIT\n*filter\n:INPUT DROP [0:0]\nCOMMIT\n',
+  })
+  const fileOf = (program: string, chain: string) => savedFileOf({ program, table: 'filter', chain }, root)
+  expect(fileOf('iptables', 'INPUT')).toBe('/etc/iptables/rules.v4')
+  expect(fileOf('iptables', 'OUTPUT')).toBeUndefined()
+  expect(fileOf('ip6tables', 'INPUT')).toBeUndefined()
+})

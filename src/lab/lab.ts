@@ -50,7 +50,7 @@ import { machineRefusal, readLabMachine } from './machine-blockers.ts'
 import { hasFirstLayout, migrateLab, usesSharedStore } from './migration.ts'
 import { setCompletePackets } from './network.ts'
 import { type Endpoint, type PingOptions, type PingResult, ping, pingAll } from './ping.ts'
-import { checkLabName, LAB_DEFAULTS, type LabOptions, planLab } from './plan.ts'
+import { checkLabName, LAB_DEFAULTS, type LabOptions, labFlag, planLab } from './plan.ts'
 import { followLease } from './pod-addresses.ts'
 import { checkTunnelLab, type RunningTunnel, spawnTunnel } from './tunnel/process.ts'
 import type { TunnelProgram } from './tunnel/program.ts'
@@ -325,7 +325,10 @@ export class Lab {
   #refuseInExercise(): void {
     if (this.#state.exercise === undefined) return
     throw new FlanneletteError('lab-state', 'faults cannot be added or healed during an exercise', {
-      remedy: steps('Repair the lab by hand.', step('Or read the solution.', sh`flannelette lab exercise solve`)),
+      remedy: steps(
+        'Repair the lab by hand.',
+        step('Or read the solution.', sh`flannelette lab exercise solve ${labFlag(this.name)}`),
+      ),
     })
   }
 
@@ -405,7 +408,7 @@ export class Lab {
     const { daemon } = this.host(name)
     if (daemon === null || !signal(daemon, 'SIGKILL')) {
       throw new FlanneletteError('lab-state', `the daemon of ${name} does not run`, {
-        remedy: step('Start the daemon again.', sh`flannelette lab heal ${name}`),
+        remedy: step('Start the daemon again.', sh`flannelette lab heal ${name} ${labFlag(this.name)}`),
       })
     }
     await waitGone([daemon], 2_000)

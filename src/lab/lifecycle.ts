@@ -251,6 +251,7 @@ export function listLabs(): LabSummary[] {
 export function impliedLab(
   labs: readonly Pick<LabSummary, 'name' | 'state'>[] = listLabs(),
   namespace = currentNamespace(),
+  flag: '--name' | '--lab' = '--name',
 ): string {
   const own = labs.find(({ name }) => belongsToLab(namespace ?? '', name))
   if (own !== undefined) return own.name
@@ -258,7 +259,7 @@ export function impliedLab(
   const names = (live.length > 0 ? live : labs).map(({ name }) => name)
   if (names.length === 0 || names.includes(LAB_DEFAULTS.name)) return LAB_DEFAULTS.name
   if (names.length === 1) return names[0]!
-  throw usageError(`there are several labs: ${names.join(', ')}`, 'Choose a lab with --name.')
+  throw usageError(`there are several labs: ${names.join(', ')}`, `Choose a lab with ${flag}.`)
 }
 
 /** Returns why the parts under a name belong to no running lab; `null` if there are none, or the lab starts or runs. */

@@ -83,6 +83,11 @@ export const LAB_DEFAULTS: LabOptions = {
   daemonArguments: [],
 }
 
+/** Returns the words that choose a lab in a printed command. The lab with the default name needs none, even beside other labs. */
+export function labFlag(name: string, flag: '--name' | '--lab' = '--name'): string[] {
+  return name === LAB_DEFAULTS.name ? [] : [flag, name]
+}
+
 export interface HostPlan {
   /** `host1`; also the name of its port on the switch. */
   readonly name: string

@@ -7,8 +7,8 @@ import { selectDaemon } from '../model/instances/registry.ts'
 import type { StatusLocation } from '../model/instances/status-source.ts'
 import { connectionsRemedy, daemonAt, type FoundDaemon } from '../tools/trace/journey/live.ts'
 import type { AddressNames } from '../tools/trace/packet-trace.ts'
-import { currentLabHost, currentNamespace, hostFiles, type LabState, labNames, requireLabState } from './lab-state.ts'
-import { impliedLab } from './lifecycle.ts'
+import { currentLabHost, currentNamespace, hostFiles, type LabState, requireLabState } from './lab-state.ts'
+import { impliedLab, listLabs } from './lifecycle.ts'
 
 /** How the packets of a lab are followed. `snapBytes` holds a whole frame of its links. */
 export const LAB_TRACING = { snapBytes: 1536, maxDelayMs: 1000 } as const
@@ -43,17 +43,19 @@ export async function daemonsToTrace({ lab, stateDir, apiSocket }: DaemonFlags, 
     return { ...(await daemonsAt([{ stateDirectory }], filter)), skipped: notice === '' ? [] : [notice] }
   } catch (error) {
     if ((error as FlanneletteError).code !== 'daemon-unreachable') throw error
-    const name = onlyLab()
+    const name = labToTrace()
     if (name === undefined) throw refusalBesideFlanneld(filter) ?? error
     return labDaemons(name, null, filter)
   }
 }
 
-/** Returns the lab of this machine, if it has one. @throws FlanneletteError `usage` if it has several */
-export function onlyLab(): string | undefined {
-  const labs = labNames()
-  if (labs.length > 1) throw usageError(`there are several labs: ${labs.join(', ')}`, 'Choose a lab with --lab.')
-  return labs[0]
+/**
+ * Returns the lab that a trace without `--lab` reads, which is the lab that `flannelette lab` chooses; `undefined` without any lab.
+ * @throws FlanneletteError `usage` if no lab is implied among several
+ */
+export function labToTrace(): string | undefined {
+  const labs = listLabs()
+  return labs.length === 0 ? undefined : impliedLab(labs, currentNamespace(), '--lab')
 }
 
 /** Keeps the error code by which scripts learn that our daemon is absent. Returns `null` unless this node runs flanneld. */

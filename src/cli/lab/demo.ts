@@ -14,7 +14,7 @@ import { installStep } from '../../host/packages.ts'
 import type { LabReport } from '../../lab/lab.ts'
 import { Lab } from '../../lab/lab.ts'
 import { labFiles } from '../../lab/lab-state.ts'
-import { LAB_DEFAULTS } from '../../lab/plan.ts'
+import { labFlag } from '../../lab/plan.ts'
 import { labDaemons } from '../../lab/traced-daemons.ts'
 import { summarizePacket } from '../../tools/capture/packet-summary.ts'
 import type { Journey } from '../../tools/trace/journey/journey.ts'
@@ -252,9 +252,8 @@ function pathText(journey: Journey, names: AddressNames, terminal: Terminal): st
 
 /** Three commands for a second terminal, each with what it shows. */
 function thingsToTry({ name }: LabReport, alias = aliasLine()): string {
-  const lab = name === LAB_DEFAULTS.name ? [] : ['--name', name]
   const line = (purpose: string, ...words: string[]) =>
-    `  ${shellCommand('flannelette', ...words, ...lab).padEnd(48)} # ${purpose}\n`
+    `  ${shellCommand('flannelette', ...words, ...labFlag(name)).padEnd(48)} # ${purpose}\n`
   return (
     alias +
     line('break the network', 'lab', 'fault', 'firewall', 'host3') +

@@ -12,7 +12,7 @@ import { checkTraffic, parseExercise, requireExercise, startLabExercise } from '
 import { failedPackets, type LabTrace, whileTracing } from '../../lab/exercises/failed-packets.ts'
 import { Lab } from '../../lab/lab.ts'
 import { type ExerciseState, hostFiles, labFiles } from '../../lab/lab-state.ts'
-import { LAB_DEFAULTS } from '../../lab/plan.ts'
+import { LAB_DEFAULTS, labFlag } from '../../lab/plan.ts'
 import type { Journey } from '../../tools/trace/journey/journey.ts'
 import { packetLine } from '../../tools/trace/journey/json-lines.ts'
 import { journeyTitle, markedVerdict } from '../../tools/trace/view/journey-text.ts'
@@ -193,7 +193,7 @@ function causeText(name: ExerciseName): string {
 }
 
 function labLine(lab: string, ...words: string[]): string {
-  return shellCommand('flannelette', 'lab', ...words, ...(lab === LAB_DEFAULTS.name ? [] : ['--name', lab]))
+  return shellCommand('flannelette', 'lab', ...words, ...labFlag(lab))
 }
 
 function wrapped(text: string, label = ''): string {

@@ -18,7 +18,7 @@ import type { HostReport, LabReport } from '../../lab/lab.ts'
 import type { Fault } from '../../lab/lab-state.ts'
 import type { LabSummary } from '../../lab/lifecycle.ts'
 import type { PingResult } from '../../lab/ping.ts'
-import { LAB_DEFAULTS } from '../../lab/plan.ts'
+import { labFlag } from '../../lab/plan.ts'
 import { dropCounts, droppedPackets } from '../../model/status/drop-counts.ts'
 
 const NUMERIC = { numeric: true }
@@ -195,7 +195,7 @@ export function iperfText(result: IperfResult, terminal: Terminal): string {
 export function suggestions(report: LabReport, alias = aliasLine()): string {
   const [first] = report.pods
   const last = report.pods.at(-1)
-  const name = report.name === LAB_DEFAULTS.name ? [] : ['--name', report.name]
+  const name = labFlag(report.name)
   const line = (words: readonly string[], ...program: string[]) =>
     `  ${shellCommand('flannelette', 'lab', ...words, ...name, ...program)}`
   const lines = [line(['status']), line(['ping', 'all'])]

@@ -16,7 +16,7 @@ import {
   refuseWhyIfOff,
   requireLabState,
 } from '../../lab/lab-state.ts'
-import { type DaemonFlags, memberNames, onlyLab } from '../../lab/traced-daemons.ts'
+import { type DaemonFlags, labToTrace, memberNames } from '../../lab/traced-daemons.ts'
 import { runningFlannel } from '../../model/instances/flanneld-process.ts'
 import { selectDaemon } from '../../model/instances/registry.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
@@ -46,7 +46,7 @@ export async function networkToTrace({ lab, stateDir }: DaemonFlags): Promise<Tr
   const directory = stateDir ?? (await selectDaemon()).stateDirectory
   const view = await askNodeView(directory)
   if (!view.alive && stateDir === undefined) {
-    const name = onlyLab()
+    const name = labToTrace()
     if (name !== undefined) return labNetwork(name, null)
     if (runningFlannel() !== undefined) return flanneldNetwork()
   }

@@ -11,6 +11,7 @@ import { type Lease, type LeaseKey, leaseKey } from '../../model/lease/lease.ts'
 import { formatLeaseFile, parseLeaseFile } from '../../model/lease/lease-file.ts'
 import { LAB_BACKEND_ROWS } from '../backends.ts'
 import { type Fault, hostFiles, type LabHost, labFiles, linkStore } from '../lab-state.ts'
+import { labFlag } from '../plan.ts'
 import type { FaultRows, FaultTarget } from './fault.ts'
 import { onOneHost } from './fault.ts'
 
@@ -174,7 +175,7 @@ function readLease(lab: FaultTarget, host: string): Lease {
   try {
     return parseLeaseFile(key, readFileSync(leasePath(lab, key), 'utf8')).lease
   } catch (cause) {
-    const remedy = step(`Start the daemon of ${host}.`, sh`flannelette lab heal ${host}`)
+    const remedy = step(`Start the daemon of ${host}.`, sh`flannelette lab heal ${host} ${labFlag(lab.name)}`)
     throw new FlanneletteError('lab-state', `${host} has no readable lease in the store`, { remedy, cause })
   }
 }

@@ -7,6 +7,7 @@ import { sh, step } from '../../base/remedy.ts'
 import { awaitStatus } from '../daemon-process.ts'
 import { type Fault, hostFiles } from '../lab-state.ts'
 import { setSegmentation } from '../network.ts'
+import { labFlag } from '../plan.ts'
 import { CLOUD_FAULTS } from './cloud-faults.ts'
 import { type FaultKind, type FaultRow, type FaultRows, type FaultTarget, faultName, hostsOf } from './fault.ts'
 import { HOST_FAULTS } from './host-faults.ts'
@@ -53,7 +54,7 @@ export function checkFault(lab: FaultTarget, fault: Fault, active: readonly Faul
   rowOf(fault).check?.(fault, lab)
   const rival = active.filter(affectsStore).find((other) => hosts.length === 0 || isOnHost(other, hosts[0]!))
   if (!affectsStore(fault) || rival === undefined) return
-  const remedy = step('Remove the active fault first.', sh`flannelette lab heal ${rival.kind}`)
+  const remedy = step('Remove the active fault first.', sh`flannelette lab heal ${rival.kind} ${labFlag(lab.name)}`)
   throw usageError(
     `the fault "${fault.kind}" cannot be combined with the active fault "${describeFault(rival)}"`,
     remedy,

@@ -14,6 +14,7 @@ import { type ImaginedPacket, IP_HEADER_BYTES } from '../../tools/why/packet.ts'
 import type { PacketPath } from '../../tools/why/path.ts'
 import { checkPodPort, VLAN_TAG_BYTES } from '../../tools/why/pods.ts'
 import type { Stack } from '../../tools/why/stack.ts'
+import { labFlag } from '../plan.ts'
 import type { Crossing } from './segment.ts'
 
 const SAME_MTU = 'Give all devices on the link the same MTU.'
@@ -66,7 +67,10 @@ export function crossBridge(path: PacketPath, owner: Stack, crossing: Crossing, 
   const listing = (name: ChainName) => {
     const rules = isNftLiteral(name) ? ['table', ...name.table.split(' ')] : ['ruleset']
     return {
-      remedy: step('Read the rules.', sh`flannelette lab exec ${owner.name} -- nft list ${rules}`),
+      remedy: step(
+        'Read the rules.',
+        sh`flannelette lab exec ${owner.name} ${labFlag(crossing.labName)} -- nft list ${rules}`,
+      ),
     }
   }
   const chain = owner.ruleset.chains.find(({ devices }) => devices?.some((device) => names.includes(device)))?.name

@@ -11,6 +11,7 @@ import { restoreBridged } from '../../tools/why/nat.ts'
 import type { PacketPath } from '../../tools/why/path.ts'
 import { deviceIn, neighbourRow } from '../../tools/why/rows.ts'
 import type { Departure, Position } from '../../tools/why/stack.ts'
+import { labFlag } from '../plan.ts'
 import { checkArp } from './arp.ts'
 import { checkLearned, checkPort, crossBridge, fitToPort } from './bridge.ts'
 import { checkFaults, checkVpc, isCut } from './faults.ts'
@@ -32,12 +33,12 @@ export async function crossLink(path: PacketPath, read: ReadLab, departure: Depa
   }
   if (row === undefined) await checkArp(path, read, segment, departure, receiver)
   const mac = row?.mac ?? receiver?.link.address
-  if (mac === undefined) return withoutNeighbour(path, departure)
+  if (mac === undefined) return withoutNeighbour(path, departure, read.lab.name)
 
   const waiting = path.hopList.copy()
   send(path.hopList, stack.pathNode, device, { nextHop, mac, row })
   const entry = row && neighbourEntry(stack, link.ifname, nextHop)
-  const crossing = { departure, segment, receiver, mac, entry }
+  const crossing = { labName: read.lab.name, departure, segment, receiver, mac, entry }
   if (isMisaddressed) checkEntry(path, crossing, owner)
   const arrival = await carry(path, read, crossing)
   if (entry !== undefined) return arrival
@@ -53,9 +54,12 @@ export async function crossLink(path: PacketPath, read: ReadLab, departure: Depa
   return arrival
 }
 
-function withoutNeighbour(path: PacketPath, { stack, link, nextHop }: Departure): null {
+function withoutNeighbour(path: PacketPath, { stack, link, nextHop }: Departure, labName: string): null {
   const notes = (stack.view?.status?.conflicts ?? []).map((conflict) => `leases conflict: ${conflict}`)
-  const remedy = step('Compare the address with the addresses of the lab.', sh`flannelette lab status`)
+  const remedy = step(
+    'Compare the address with the addresses of the lab.',
+    sh`flannelette lab status ${labFlag(labName)}`,
+  )
   const text = `no neighbour on ${link.ifname} has the address ${nextHop}`
   return path.at(stack.name, 'neighbour', 'no-neighbour').drop(text, { notes, remedy })
 }
@@ -91,7 +95,7 @@ async function carry(path: PacketPath, read: ReadLab, crossing: Crossing): Promi
   if (port !== undefined) checkPort(path, bridgeOwner!, port, departure.packet)
   if (segment.underlay !== null) crossUnderlay(hopList, segment.underlay, nextHop)
   else if (port !== undefined) passPort(hopList, stack.pathNode, port.ifname, 'out')
-  if (receiver === undefined) return withoutNeighbour(path, departure)
+  if (receiver === undefined) return withoutNeighbour(path, departure, read.lab.name)
   if (bridgeOwner !== null) checkLearned(path, bridgeOwner, crossing, receiver.stack)
   const isBridged = bridgeOwner !== null && bridgeOwner !== stack && bridgeOwner !== receiver.stack
   const packet = isBridged ? fitToPort(path, bridgeOwner, receiver.stack, departure.packet) : departure.packet

@@ -29,6 +29,7 @@ export interface LinkEnd {
 }
 
 export interface Crossing {
+  readonly labName: string
   readonly departure: Departure
   readonly segment: Segment
   /** `undefined` if no member has the MAC or the address of the next hop. */

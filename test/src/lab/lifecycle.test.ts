@@ -16,5 +16,7 @@ test.each([
 })
 
 test('is not guessed among several', () => {
-  expect(() => impliedLab([up('a'), up('b')], null)).toThrow('there are several labs: a, b')
+  const labs = [up('a'), up('b')]
+  expect(() => impliedLab(labs, null)).toThrow('there are several labs: a, b')
+  expect(() => impliedLab(labs, null, '--lab')).toThrow(expect.objectContaining({ remedy: 'Choose a lab with --lab.' }))
 })

@@ -30,6 +30,11 @@ const RUNS: Record<string, { language: 'en' | 'zh'; width: number; height: numbe
 
 const { stops, values } = planTour()
 
+/** What a reader who knows IP and Ethernet must be told before the picture shows it. */
+const TERMS = 'veth cni0 flannel.1 VXLAN VTEP ARP FDB VNI MTU DF MF TUN etcd flanneld flannelette'
+  .split(' ')
+  .map((term) => new RegExp(`\\b${term}\\b`, 'i'))
+
 const VISIBLE_CONTROLS = `[...document.querySelectorAll('a, button, input, select, summary')]
   .filter((control) => control.checkVisibility())`
 const OVERFLOWING_VALUES = `[...document.querySelectorAll('.picture-value')].filter((value) => {
@@ -86,6 +91,12 @@ describe.each(Object.entries(BROWSERS))('%s', (browser, launch) => {
   test.for(RUNS[browser]!)('the tour leads into an exercise: $language, $width px', async ({ language, ...size }) => {
     const { tour } = LANGUAGES[language].texts
     const name = (page: string) => `${language}-${size.width}-tour-${page}`
+    let told = ''
+    const expectTermsExplained = async (text: string) => {
+      told += text
+      const shown = await textsIn('.guide-picture, .tour-outcome, .tour-commands')
+      expect(TERMS.filter((term) => term.test(shown) && !term.test(told))).toEqual([])
+    }
     await open(`lang=${language}`, size)
     await expectText('#guide-title').not.toBe('')
     expect(await tab.evaluate(`${VISIBLE_CONTROLS}.length`)).toBeLessThanOrEqual(8)
@@ -93,11 +104,14 @@ describe.each(Object.entries(BROWSERS))('%s', (browser, launch) => {
       const words: { title: string; text: string; result?: string } = tour.stops(values)[stop]
       await expectText('#guide-title').toBe(words.title)
       await expectNumbersInPicture(words.text)
+      await expectTermsExplained(words.text)
       if (stops[stop].change !== undefined) {
         await click('.guide-next')
         await expectText('.tour-result').toBe(words.result!.replaceAll('`', ''))
         await expectNumbersInPicture(words.result!)
+        await expectTermsExplained(words.result!)
       }
+      await expectText('.tour-commands code').not.toBe('')
       expect(await tab.evaluate(OVERFLOWING_VALUES), stop).toEqual([])
       await inspect(name(`${index + 1}-${stop}`), index === 0 ? undefined : '#view')
       await click('.guide-next')

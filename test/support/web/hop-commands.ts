@@ -15,7 +15,7 @@ import { linesOn } from '../lab/lab-under-test.ts'
 const HEX_LINE = /\n\s+0x\w{4}:(.*)/g
 
 /** Returns the words that run a printed line with this build, and with output as prompt as on a terminal. */
-function inShell(command: string): string[] {
+export function inShell(command: string): string[] {
   const line = command.replace(/^flannelette\b/, shellCommand(...flannelette())).replace(/^tcpdump\b/, 'tcpdump -l')
   return ['sh', '-c', `exec ${line}`]
 }
@@ -57,7 +57,8 @@ export async function expectTrueCommands(lab: Lab, { network, ways }: Trip, ping
   }
 }
 
-function startIn(lab: Lab, member: string, command: string) {
+/** Starts a command that runs until `end`, such as tcpdump. */
+export function startIn(lab: Lab, member: string, command: string) {
   const [program, ...words] = inNamespace(lab.namespace(member), inShell(command))
   const child = spawn(program!, words)
   const closed = once(child, 'close')

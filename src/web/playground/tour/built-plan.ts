@@ -14,6 +14,8 @@ import type { TourHop } from './tour-hops.ts'
 export interface TourScene {
   readonly attempt: PingAttempt
   readonly touch: TourHop['touch']
+  /** The tables and fields that a later hop explains. */
+  readonly unexplained: readonly string[]
   readonly texts: Texts
   onChange(change: Partial<Build>): void
 }
@@ -54,19 +56,18 @@ function builtPart(box: Box, host: NetworkHost, scene: TourScene): Box[] {
 }
 
 function builtVtep(box: Box, host: NetworkHost, scene: TourScene): Box {
-  const { attempt, touch, texts, onChange } = scene
-  const { filled, macChanges } = attempt.build
+  const { attempt, touch, unexplained, texts, onChange } = scene
+  const { macChanges } = attempt.build
   const { picture } = texts.tour
   if (touch === 'length' || !isToPod(attempt.build)) return { id: box.id, kind: box.kind, title: box.title }
-  // The FDB enters the picture when the ARP table lets a packet get that far.
-  const shown: TourTable[] = filled.includes('route') && !filled.includes('arp') ? ['arp'] : ['arp', 'fdb']
+  const shown = (['arp', 'fdb'] as const).filter((name) => !unexplained.includes(name))
   const tables = shown.map((name) => {
     const table = box.tables!.find(({ id }) => id === boxId(host.name, name))!
     const rows = builtRows(table.rows![0]!, name, host, scene)
     return { ...table, rows, note: rows.length === 0 ? picture.empty : '' }
   })
   const { vni, port } = deviceWithRole(host, 'tunnel')!.tunnel!
-  const details = filled.includes('fdb') ? texts.picture.settings([`VNI ${vni}`, texts.picture.port(port)]) : ''
+  const details = unexplained.includes('vni') ? '' : texts.picture.settings([`VNI ${vni}`, texts.picture.port(port)])
   const button = { label: picture.newMac, run: () => onChange({ macChanges: macChanges + 1 }) }
   return { ...box, tables, details, ...(touch === 'store' && host === attempt.hosts[1] && { button }) }
 }
@@ -96,15 +97,21 @@ export function builtUnderlay({ attempt: { trip, build, hosts }, texts }: TourSc
   }
 }
 
-/** Leaves out the payload, the TTL, the source port and the MACs of a link. */
-export function plainFaces(headers: readonly HopHeader[], texts: Texts, flags?: IpFlags): EnvelopeFace[] {
+/** Leaves out the payload, the TTL, the source port, the MACs of a link, and the fields that are `unexplained`. */
+export function plainFaces(
+  headers: readonly HopHeader[],
+  texts: Texts,
+  flags?: IpFlags,
+  unexplained: readonly string[] = [],
+): EnvelopeFace[] {
   const { packet } = texts.tour
+  const omitted = ['ttl', 'sourcePort', ...unexplained]
   const titles: Partial<Record<HopHeader['layer'], string>> = { icmp: 'ping', ethernet: packet.innerEthernet }
   return headers
     .filter(({ layer }) => layer !== 'data')
     .map((header) => {
       if (header.part === 'link') return { header, title: packet.linkEthernet, fields: [] }
-      const fields = envelopeFields(header, flags).filter(({ name }) => name !== 'ttl' && name !== 'sourcePort')
+      const fields = envelopeFields(header, flags).filter(({ name }) => !omitted.includes(name))
       return { header, title: titles[header.layer] ?? envelopeTitle(header, texts), fields }
     })
 }

@@ -1,11 +1,13 @@
 // A ping as the tour shows it: the boxes of the picture that it passes, and the headers that it has in each.
-import type { HopHeader, PathHop } from '../../../tools/why/hops/hop.ts'
+import type { HopHeader, HopPlace, PathHop } from '../../../tools/why/hops/hop.ts'
 import { boxIdAt } from '../../page/picture/box.ts'
 import type { PacketLeg, Trip } from '../../path/trip.ts'
 
 export interface Moment {
   readonly leg: PacketLeg['leg']
   readonly stop: PathHop
+  /** Where the picture shows the packet. */
+  readonly place: HopPlace
   readonly box: string
   /** Without the Ethernet header that lasts for one link. */
   readonly headers: readonly HopHeader[]
@@ -21,12 +23,15 @@ export interface PingPath {
   readonly isAnswered: boolean
 }
 
-export function followPing({ ways, network }: Trip): PingPath {
+/** A packet in a table that is `unexplained` is shown in the tunnel device, which holds that table. */
+export function followPing({ ways, network }: Trip, unexplained: readonly string[] = []): PingPath {
   const isDrawn = ({ place, decision }: PathHop) => {
     if (decision.kind === 'arp-link' || decision.kind === 'vxlan-out') return false
     return place !== 'underlay' || network.router === null
   }
-  const moments = ways.flatMap(({ leg, stops }) => stops.filter(isDrawn).map((stop) => momentAt(leg, stop)))
+  const moments = ways.flatMap(({ leg, stops }) =>
+    stops.filter(isDrawn).map((stop) => momentAt(leg, stop, unexplained)),
+  )
   const isAnswered = ways.every(({ end }) => end === 'delivered')
   const last = moments.length - 1
   if (!isAnswered) return { moments, end: last, rest: last, isAnswered }
@@ -38,6 +43,13 @@ export function isBetweenHosts({ stop: { place } }: Pick<Moment, 'stop'>): boole
   return place === 'underlay' || place === 'router'
 }
 
-function momentAt(leg: PacketLeg['leg'], stop: PathHop): Moment {
-  return { leg, stop, box: boxIdAt(stop), headers: stop.headers.filter(({ part }) => part !== 'link') }
+function momentAt(leg: PacketLeg['leg'], stop: PathHop, unexplained: readonly string[]): Moment {
+  const place = unexplained.includes(stop.place) ? 'tunnel' : stop.place
+  return {
+    leg,
+    stop,
+    place,
+    box: boxIdAt({ ...stop, place }),
+    headers: stop.headers.filter(({ part }) => part !== 'link'),
+  }
 }

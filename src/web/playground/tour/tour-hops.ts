@@ -14,6 +14,7 @@ export const HOP_NAMES = [
   'route',
   'router',
   'tunnel',
+  'vtep',
   'arp',
   'fdb',
   'fields',
@@ -44,6 +45,15 @@ export function hopInLink(value: string | null): HopName {
   return HOP_NAMES.find((name) => name === value) ?? NUMBERED_HOPS[Number(value) - 1] ?? 'pods'
 }
 
+/** The terms that a ping meets before the tour explains them, each with the hop that does. */
+const EXPLAINED_AT = { arp: 'arp', fdb: 'fdb', vni: 'fields' } as const
+
+/** Returns the tables and fields that the picture of a hop leaves out, because a later hop explains them. */
+export function unexplainedAt(name: HopName): string[] {
+  const later = HOP_NAMES.slice(HOP_NAMES.indexOf(name) + 1)
+  return Object.entries(EXPLAINED_AT).flatMap(([term, hop]) => (later.includes(hop) ? term : []))
+}
+
 interface TourPlan {
   readonly stops: Readonly<Record<HopName, TourHop>>
   readonly values: TourValues
@@ -57,7 +67,8 @@ export const planTour = memoizeLast((): TourPlan => {
   const bridged = changed(NOTHING_BUILT, { hasBridges: true })
   const routed = changed(bridged, { filled: ['route'] })
   const apart = changed(routed, { hasRouter: true })
-  const tunnelled = changed(apart, { tunnel: 'kernel' })
+  const withDevices = changed(apart, { tunnel: 'kernel', filled: [] })
+  const tunnelled = changed(withDevices, { filled: ['route'] })
   const withArp = changed(tunnelled, { filled: ['route', 'arp'] })
   const whole = changed(withArp, { filled: TABLES })
   const finished = tryPing(whole)
@@ -67,7 +78,8 @@ export const planTour = memoizeLast((): TourPlan => {
     bridge: { start: NOTHING_BUILT, change: bridged },
     route: { start: bridged, change: routed },
     router: { start: routed, change: apart },
-    tunnel: { start: apart, change: tunnelled },
+    tunnel: { start: apart, change: withDevices },
+    vtep: { start: withDevices, change: tunnelled },
     arp: { start: tunnelled, change: withArp },
     fdb: { start: withArp, change: whole },
     fields: { start: whole, touch: 'fields' },

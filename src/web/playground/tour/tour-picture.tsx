@@ -41,10 +41,11 @@ interface PictureProps {
   /** True lets the packet of a new path travel; otherwise the picture shows its result at once. */
   readonly plays: boolean
   readonly touch: TourHop['touch']
+  readonly unexplained: TourScene['unexplained']
   onChange(change: Partial<Build>): void
 }
 
-export function TourPicture({ attempt, path, plays, touch, onChange }: PictureProps) {
+export function TourPicture({ attempt, path, plays, touch, unexplained, onChange }: PictureProps) {
   const texts = useTexts()
   const { tour } = texts
   const { build, hosts } = attempt
@@ -62,7 +63,7 @@ export function TourPicture({ attempt, path, plays, touch, onChange }: PicturePr
   useLayoutEffect(() => {
     document.querySelector('.picture-box[data-origin=true]')?.scrollIntoView({ block: 'nearest' })
   }, [field])
-  const scene: TourScene = { attempt, touch, texts, onChange }
+  const scene: TourScene = { attempt, touch, unexplained, texts, onChange }
   const hostPictures = hosts.map((host) => (
     <HostPicture
       key={host.name}
@@ -80,7 +81,7 @@ export function TourPicture({ attempt, path, plays, touch, onChange }: PicturePr
           {moment && (
             <PacketLane caption={caption(moment, tour)}>
               <Envelopes
-                faces={plainFaces(moment.headers, texts, flags)}
+                faces={plainFaces(moment.headers, texts, flags, unexplained)}
                 chosen={field}
                 onChoose={touch === 'fields' ? (name) => setField(name as FieldName) : undefined}
               />
@@ -134,8 +135,8 @@ function useTravel(path: PingPath | null, plays: boolean) {
   return { index, isTravelling, moveTo }
 }
 
-function caption({ leg, stop }: Moment, { packet }: Texts['tour']): string {
-  const place = packet.places[stop.place]
+function caption({ leg, stop, place: shownAt }: Moment, { packet }: Texts['tour']): string {
+  const place = packet.places[shownAt]
   return packet.caption(
     packet.legs[leg],
     isBetweenHosts({ stop }) ? place : `${stop.host} · ${stop.place === 'pod' ? stop.pod : place}`,

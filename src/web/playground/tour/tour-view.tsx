@@ -9,8 +9,9 @@ import { Mapping, Value, ValueHues } from '../../page/picture/value.tsx'
 import { type Build, changed, NOTHING_BUILT, tryPing } from './build.ts'
 import { huesIn, plainFaces } from './built-plan.ts'
 import { Guide } from './guide.tsx'
+import { commandsAt, type HopCommand } from './hop-commands.ts'
 import { followPing, type PingPath } from './moments.ts'
-import { HOP_NAMES, type HopName, hopInLink, planTour } from './tour-hops.ts'
+import { HOP_NAMES, type HopName, hopInLink, planTour, unexplainedAt } from './tour-hops.ts'
 import { TourPicture } from './tour-picture.tsx'
 import './tour.css'
 
@@ -36,7 +37,11 @@ export function TourView({ onExercise }: { onExercise(): void }) {
   const isDone = progress?.isDone ?? false
   const attempt = useMemo(() => tryPing(build), [build])
   const isOpening = name === 'pods' && !isDone
-  const path = useMemo(() => (isOpening ? null : followPing(attempt.trip)), [attempt, isOpening])
+  const unexplained = useMemo(() => unexplainedAt(name), [name])
+  const path = useMemo(
+    () => (isOpening ? null : followPing(attempt.trip, unexplained)),
+    [attempt, isOpening, unexplained],
+  )
   const apply = (edit: Partial<Build>, plays = false) => {
     const next = changed(build, edit)
     save({ name, build: next, plays, isDone: plays || isDone || (isReached?.(next) ?? false) })
@@ -63,6 +68,7 @@ export function TourView({ onExercise }: { onExercise(): void }) {
           path={path}
           plays={progress?.plays ?? false}
           touch={touch}
+          unexplained={unexplained}
           onChange={apply}
         />
       )}
@@ -88,6 +94,7 @@ export function TourView({ onExercise }: { onExercise(): void }) {
         )}
         {path !== null && name !== 'summary' && <Outcome path={path} sentBytes={attempt.sentBytes} />}
       </div>
+      <Commands commands={commandsAt(name, build)} />
       {name === 'summary' && <Button text={tour.summary.print} class="tour-print" onClick={() => print()} />}
     </Guide>
   )
@@ -103,6 +110,20 @@ function Outcome({ path: { isAnswered, moments, end }, sentBytes }: { path: Ping
   return (
     <p class="tour-outcome bad">
       ✗ {outcome.lost[leg]} {isTooLong ? outcome.tooLong : causes[stop.place]}
+    </p>
+  )
+}
+
+function Commands({ commands }: { commands: readonly HopCommand[] }) {
+  const { tour } = useTexts()
+  return (
+    <p class="tour-commands text-row">
+      <span class="dim">{tour.commands}</span>
+      {commands.map(({ member, line }) => (
+        <span key={`${member} ${line}`} class="map-terminal" lang="en">
+          <span class="map-prompt">{member}#</span> <code>{line}</code>
+        </span>
+      ))}
     </p>
   )
 }

@@ -52,7 +52,14 @@ export const tour = {
       title: 'A tunnel',
       text: 'The router does deliver packets from host to host. So let host1 put the ping inside a packet for host2, like a letter in an envelope. That is a tunnel. Linux has one called VXLAN.',
       action: 'Add the tunnel',
-      result: `Each host now has one end of the tunnel, or VTEP: the device \`flannel.1\`. The new route leads into it, and its next hop \`${values.nextHop}\` stands for the other end. But VXLAN carries Ethernet frames, and a frame needs a MAC address.`,
+      result:
+        'Each host now has one end of the tunnel: the device `flannel.1`. But no route leads into that device yet, so the ping still goes to the router.',
+    },
+    vtep: {
+      title: 'Into the tunnel',
+      text: 'A route names its next hop: the neighbour that gets the packet. In the tunnel, the neighbour of host1 is `flannel.1` on host2. Such a device is called a tunnel endpoint, or VTEP.',
+      action: 'Route into the tunnel',
+      result: `The new route leads into the tunnel. Its next hop, \`${values.nextHop}\`, is the address of the VTEP on host2. But VXLAN carries Ethernet frames, and a frame needs a MAC address.`,
     },
     arp: {
       title: 'Which MAC?',
@@ -77,9 +84,9 @@ export const tour = {
     },
     mtu: {
       title: 'Envelopes take room',
-      text: `The largest IP packet that a link carries is its MTU: here ${values.linkMtuBytes} bytes. The envelopes take ${values.overheadBytes} of them. Drag the slider: how long a ping fits into one packet?`,
+      text: `The largest IP packet that a link carries is its MTU: here ${values.linkMtuBytes} bytes. The envelopes take ${values.overheadBytes} of them. A packet that does not fit is split into fragments, unless it has the flag DF, “don’t fragment”. Drag the slider: how long a ping fits into one packet?`,
       action: 'Send one byte too many',
-      result: `Only ${values.linkMtuBytes} − ${values.overheadBytes} = ${values.podMtuBytes} bytes are left, so flannel gives the pods that MTU. The pod splits a longer ping into fragments, and marks all but the last with MF, “more fragments”. The flag DF, “don’t fragment”, forbids that, and TCP sets it. So if a link carries less than flannel assumes, small packets pass and large ones vanish.`,
+      result: `Only ${values.linkMtuBytes} − ${values.overheadBytes} = ${values.podMtuBytes} bytes are left, so flannel gives the pods that MTU. The pod splits a longer ping, and marks all fragments but the last with MF, “more fragments”. TCP sets DF. So if a link carries less than flannel assumes, small packets pass and large ones vanish.`,
     },
     lease: {
       title: 'flanneld writes the rows',
@@ -114,6 +121,7 @@ export const tour = {
       action: 'Start the first exercise',
     },
   }),
+  commands: 'To see this on real hosts:',
   outcome: {
     answered: 'The ping is answered.',
     fragmented: (lengths: readonly number[]) =>

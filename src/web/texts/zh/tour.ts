@@ -36,7 +36,13 @@ export const tour: TranslatedTexts['tour'] = {
       title: '一条隧道',
       text: '宿主机之间的包，路由器是会转发的。那就让 host1 把 ping 包装进一个发往 host2 的包里，就像把信装进信封。这就是隧道。Linux 自带一种隧道，叫 VXLAN。',
       action: '添加隧道',
-      result: `每台宿主机都有了隧道的一端（VTEP）：\`flannel.1\` 设备。新路由通向它，下一跳 \`${values.nextHop}\` 代表隧道的另一端。但 VXLAN 传送的是以太网帧，而帧需要 MAC 地址。`,
+      result: '每台宿主机都有了隧道的一端：`flannel.1` 设备。但还没有路由通向这个设备，所以 ping 包仍然发给了路由器。',
+    },
+    vtep: {
+      title: '进入隧道',
+      text: '路由要指明下一跳，也就是把包交给哪个邻居。在隧道里，host1 的邻居是 host2 上的 `flannel.1`。这样的设备叫隧道端点（VTEP）。',
+      action: '添加通往隧道的路由',
+      result: `新路由通向隧道，下一跳 \`${values.nextHop}\` 是 host2 上 VTEP 的地址。但 VXLAN 传送的是以太网帧，而帧需要 MAC 地址。`,
     },
     arp: {
       title: '发给哪个 MAC？',
@@ -61,9 +67,9 @@ export const tour: TranslatedTexts['tour'] = {
     },
     mtu: {
       title: '信封也占地方',
-      text: `一条链路能传送的最大 IP 包长度叫 MTU，这里共 ${values.linkMtuBytes} 字节，其中信封占 ${values.overheadBytes} 字节。拖动滑块：一个包最多能装下多长的 ping？`,
+      text: `一条链路能传送的最大 IP 包长度叫 MTU，这里共 ${values.linkMtuBytes} 字节，其中信封占 ${values.overheadBytes} 字节。装不下的包会被拆成分片，除非它带有 DF（禁止分片）标志。拖动滑块：一个包最多能装下多长的 ping？`,
       action: '多发一个字节',
-      result: `只剩 ${values.linkMtuBytes} − ${values.overheadBytes} = ${values.podMtuBytes} 字节，所以 flannel 把 Pod 的 MTU 设为这个值。更长的 ping 包会被 Pod 拆成分片，除最后一片外都带 MF（还有分片）标志。DF（禁止分片）标志不允许这样做，而 TCP 会设置它。所以如果某条链路的 MTU 比 flannel 以为的小，小包能通，大包就会丢。`,
+      result: `只剩 ${values.linkMtuBytes} − ${values.overheadBytes} = ${values.podMtuBytes} 字节，所以 flannel 把 Pod 的 MTU 设为这个值。更长的 ping 包会被 Pod 拆成分片，除最后一片外都带 MF（还有分片）标志。TCP 会设置 DF。所以如果某条链路的 MTU 比 flannel 以为的小，小包能通，大包就会丢。`,
     },
     lease: {
       title: 'flanneld 来写表项',
@@ -98,6 +104,7 @@ export const tour: TranslatedTexts['tour'] = {
       action: '开始第一道练习',
     },
   }),
+  commands: '在真实的宿主机上查看：',
   outcome: {
     answered: 'ping 通了。',
     fragmented: (lengths) => `ping 通了。它被拆成 ${lengths.join(' 字节和 ')} 字节的分片。`,

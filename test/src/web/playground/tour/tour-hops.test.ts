@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { type Build, changed, tryPing } from '../../../../../src/web/playground/tour/build.ts'
 import { followPing } from '../../../../../src/web/playground/tour/moments.ts'
-import { type HopName, hopInLink, planTour } from '../../../../../src/web/playground/tour/tour-hops.ts'
+import { type HopName, hopInLink, planTour, unexplainedAt } from '../../../../../src/web/playground/tour/tour-hops.ts'
 
 const { stops, values } = planTour()
 
@@ -25,7 +25,8 @@ it.each<[HopName, string, string]>([
   ['bridge', 'request lost at pod1.1 pod', 'request lost at host1 route'],
   ['route', 'request lost at host1 route', 'answered'],
   ['router', 'answered', 'request lost at router'],
-  ['tunnel', 'request lost at router', 'request lost at host1 arp'],
+  ['tunnel', 'request lost at router', 'request lost at router'],
+  ['vtep', 'request lost at router', 'request lost at host1 arp'],
   ['arp', 'request lost at host1 arp', 'request lost at host1 fdb'],
   ['fdb', 'request lost at host1 fdb', 'answered'],
   ['mtu', 'answered', 'answered'],
@@ -40,7 +41,7 @@ it.each<[HopName, string, string]>([
 
 it('gives the packet one envelope with the ARP row, and the others with the FDB row', () => {
   const layers = (name: HopName) => restingHeaders(afterButton(name)).map(({ layer }) => layer)
-  const ping = layers('tunnel')
+  const ping = layers('vtep')
   expect(ping.slice(0, 2)).toEqual(['ipv4', 'icmp'])
   expect(layers('arp')).toEqual(['ethernet', ...ping])
   expect(layers('fdb')).toEqual(['ipv4', 'udp', 'vxlan', 'ethernet', ...ping])
@@ -89,7 +90,22 @@ it('makes the same envelopes in userspace, but for the source port', () => {
   expect(withoutSourcePort(afterButton('userspace'))).toEqual(withoutSourcePort(stops.userspace.start))
 })
 
-it('opens a stop by its name, or by the number that its subject had in release 0.3', () => {
-  expect(['etcd', '1', '4', '5', '8'].map(hopInLink)).toEqual(['etcd', 'tunnel', 'mtu', 'router', 'summary'])
+it.each<HopName>(['vtep', 'arp'])(
+  'marks the tunnel device at the stop %s, because the next stop explains the table',
+  (name) => {
+    const { moments, end } = followPing(tryPing(afterButton(name)).trip, unexplainedAt(name))
+    expect(moments[end]).toMatchObject({ box: 'host1 tunnel', place: 'tunnel' })
+  },
+)
+
+it('opens each stop that the links of releases 0.4 to 0.10 name', () => {
+  const released = 'pods bridge route router tunnel arp fdb fields rows mtu lease etcd outside userspace summary'.split(
+    ' ',
+  )
+  expect(released.map(hopInLink)).toEqual(released)
+})
+
+it('opens a stop by the number that its subject had in release 0.3', () => {
+  expect([...'12345678'].map(hopInLink).join(' ')).toBe('tunnel arp fdb mtu router lease etcd summary')
   for (const value of [null, '0', '9', '1.5', '1e99', 'constructor']) expect(hopInLink(value)).toBe('pods')
 })

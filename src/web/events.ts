@@ -1,10 +1,18 @@
 // The server-sent events from server/ to live/. Their data is JSON, extended by the bigints and bytes that journeys hold.
+import { FlanneletteError, inOneLine } from '../base/errors.ts'
+import { type Remedy, steps } from '../base/remedy.ts'
 import { withRemedies, withSteps } from '../base/remedy-json.ts'
 
 /** A `problem` holds until the next value; one that comes with a value is about that value. */
 export interface PageEvent<T> {
   readonly value?: T
-  readonly problem?: string
+  /** In JSON it is one line of text. If it has a command, `problemSteps` stands beside it. */
+  readonly problem?: Remedy
+}
+
+/** Returns the event for an error: its message, followed by the steps of its remedy. */
+export function problemEvent(error: unknown): PageEvent<never> {
+  return { problem: error instanceof FlanneletteError ? steps(error.message, error.remedy) : inOneLine(error) }
 }
 
 export function encodeEvent(event: PageEvent<unknown>): string {

@@ -1,5 +1,6 @@
 // The interface between the views of the page and what they show. live/ implements it over HTTP, playground/ over a simulation.
 
+import type { Remedy } from '../base/remedy.ts'
 import type { Overview } from '../tools/connections/overview-data.ts'
 import type { Journey } from '../tools/trace/journey/journey.ts'
 import type { WhyResult } from '../tools/why/walk.ts'
@@ -46,8 +47,18 @@ export interface ViewProps {
 
 export interface Watcher<T> {
   onValue(value: T): void
-  /** A sentence for the user, which holds until the next value. */
-  onProblem(text: string): void
+  /** What failed and what to do about it. The problem holds until the next value. */
+  onProblem(problem: Remedy): void
+}
+
+/** The server could not answer a question. */
+export class ServerProblem extends Error {
+  readonly problem: Remedy
+
+  constructor(problem: Remedy) {
+    super(String(problem))
+    this.problem = problem
+  }
 }
 
 export interface NodeOverview extends Overview {

@@ -13,6 +13,7 @@ import {
   NO_JOURNEYS,
   type NodeOverview,
   type RecentJourneys,
+  ServerProblem,
   type Watcher,
   withJourneys,
 } from '../source.ts'
@@ -94,7 +95,7 @@ function askNetwork(about: readonly string[]): Promise<Network> {
 async function ask<T>(path: string, query: Record<string, string>): Promise<T> {
   const response = await get(`${path}?${new URLSearchParams(query)}`)
   for await (const [event] of decodeEvents<T>(response.body!)) {
-    if (event?.value === undefined) throw new Error(event?.problem)
+    if (event?.value === undefined) throw new ServerProblem(event?.problem ?? '')
     return event.value
   }
   throw new Error('the answer of the server is incomplete; try again')

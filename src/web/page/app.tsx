@@ -3,16 +3,18 @@ import './page.css'
 import './views.css'
 import type { ComponentChildren } from 'preact'
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
+import type { Remedy } from '../../base/remedy.ts'
 import { type ClusterSnapshot, tunnelHolderOf } from '../cluster.ts'
 import type { ClusterSource, ViewProps } from '../source.ts'
 import { type Sample, withSample } from '../traffic-rates.ts'
-import { Button, KeyHint, Problem } from './elements.tsx'
+import { Button, KeyHint } from './elements.tsx'
 import { IsExercise, setHash, useHash, useKeys } from './hooks.ts'
 import { JourneyView } from './journey/journey-view.tsx'
 import { LanguageSwitch, useTexts } from './language.tsx'
 import { MapView } from './map/map-view.tsx'
 import { LatestOverview, useNodeOverview } from './node-overview.ts'
 import { OverviewTable } from './overview/overview-table.tsx'
+import { Problem } from './problem.tsx'
 import { TablesView } from './tables.tsx'
 import { TopologyView } from './topology.tsx'
 import { TrafficView } from './traffic.tsx'
@@ -124,7 +126,7 @@ function hasContent(view: ViewName, cluster: ClusterSnapshot | undefined): boole
 
 /** Collects samples in every view, so that the charts have a past when they are opened. */
 function useCluster(source: ClusterSource) {
-  const [state, setState] = useState<{ cluster?: ClusterSnapshot; samples: readonly Sample[]; problem?: string }>({
+  const [state, setState] = useState<{ cluster?: ClusterSnapshot; samples: readonly Sample[]; problem?: Remedy }>({
     samples: [],
   })
   useEffect(

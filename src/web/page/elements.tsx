@@ -1,15 +1,6 @@
 // Small elements that several views use.
 import type { ComponentChildren, ComponentProps, RenderableProps } from 'preact'
 import { useId, useState } from 'preact/hooks'
-import { Reported } from './language.tsx'
-
-export function Problem({ text }: { text: string | undefined }) {
-  return text ? (
-    <p class="problem" role="alert">
-      <Reported text={text} />
-    </p>
-  ) : null
-}
 
 export function Card({ title, about, children }: RenderableProps<{ title: string; about?: ComponentChildren }>) {
   return (

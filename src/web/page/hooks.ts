@@ -1,7 +1,9 @@
 // State that the views share with the browser: the URL hash, single keys, and answers that arrive later.
 import { createContext } from 'preact'
 import { useContext, useEffect, useLayoutEffect, useState } from 'preact/hooks'
+import type { Remedy } from '../../base/remedy.ts'
 import type { ClusterSnapshot } from '../cluster.ts'
+import { ServerProblem } from '../source.ts'
 
 /** A link may hold anything. Further keys are ignored, and so is a longer value in the views. */
 const MAX_HASH_KEYS = 32
@@ -99,19 +101,19 @@ export function useKeys(actions: Readonly<Record<string, () => void>>): void {
  * revision loads, but is never returned for another question.
  */
 export function useResponse<T>(ask: () => Promise<T>, question: string, revision: unknown) {
-  const [last, setLast] = useState<{ question: string; revision: unknown; value?: T; problem?: string }>()
+  const [last, setLast] = useState<{ question: string; revision: unknown; value?: T; problem?: Remedy }>()
   const isLoading = last?.question !== question || last.revision !== revision
   const [call] = useState({ isPending: false })
   useEffect(() => {
     if (!isLoading || call.isPending) return
     call.isPending = true
-    const settle = (outcome: { value: T } | { problem: string }) => {
+    const settle = (outcome: { value: T } | { problem: Remedy }) => {
       call.isPending = false
       setLast({ question, revision, ...outcome })
     }
     ask().then(
       (value) => settle({ value }),
-      (error: Error) => settle({ problem: error.message }),
+      (error: Error) => settle({ problem: error instanceof ServerProblem ? error.problem : error.message }),
     )
   })
   const result = last?.question === question ? last : undefined

@@ -1,5 +1,5 @@
 // The language of the page: `lang` in the URL hash, or else the browser's.
-import { type ComponentChildren, createContext } from 'preact'
+import { type ComponentChildren, type ComponentType, createContext } from 'preact'
 import { useContext, useLayoutEffect } from 'preact/hooks'
 import { chooseLanguage, LANGUAGES, type Language, type Texts } from '../texts/languages.ts'
 import { setHash, useHash } from './hooks.ts'
@@ -35,9 +35,10 @@ export function LanguageSwitch() {
   )
 }
 
-/** Shows a text of the table, with what stands between backticks as code. */
-export function Prose({ text }: { text: string }) {
-  return <>{text.split('`').map((part, index) => (index % 2 === 0 ? part : <code key={index}>{part}</code>))}</>
+/** Shows a text of the table, with what stands between backticks as code. `Part` shows the text of each part. */
+export function Prose({ text, Part }: { text: string; Part?: ComponentType<{ text: string }> }) {
+  const parts = text.split('`').map((part, index) => (Part ? <Part key={index} text={part} /> : part))
+  return <>{parts.map((part, index) => (index % 2 === 0 ? part : <code key={index}>{part}</code>))}</>
 }
 
 /** Runs of Chinese characters and full-width punctuation. */

@@ -1,6 +1,7 @@
 // The connections of a node, as its server reports them, and the packet that the views show for a failure.
 import { createContext } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
+import type { Remedy } from '../../base/remedy.ts'
 import type { OverviewRow } from '../../tools/connections/overview-data.ts'
 import { isProblem } from '../../tools/connections/verdict.ts'
 import type { ClusterSnapshot, WhyQuestion } from '../cluster.ts'
@@ -11,7 +12,7 @@ export const PING_BYTES = 84
 
 interface OverviewState {
   readonly overview?: NodeOverview
-  readonly problem?: string
+  readonly problem?: Remedy
 }
 
 export const LatestOverview = createContext<OverviewState>({})

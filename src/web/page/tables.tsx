@@ -5,10 +5,11 @@ import type { History } from '../../model/api/history.ts'
 import { type ClusterSnapshot, type HostTables, type LeaseRow, tunnelHolderOf } from '../cluster.ts'
 import type { ViewProps } from '../source.ts'
 import { wordFor } from '../texts/translation.ts'
-import { Card, Choice, optionsOf, Problem, Table } from './elements.tsx'
+import { Card, Choice, optionsOf, Table } from './elements.tsx'
 import { revisionOf, setHash, useHash, useResponse } from './hooks.ts'
 import { Reported, useTexts } from './language.tsx'
 import { DAEMON_TABLE_COMMAND } from './map/terminal.ts'
+import { Problem } from './problem.tsx'
 
 /** A kernel's tables can change without any change in the snapshot. */
 const REFRESH_MS = 5000

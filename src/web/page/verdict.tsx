@@ -2,6 +2,7 @@
 import { prefixed, type Remedy } from '../../base/remedy.ts'
 import { Button } from './elements.tsx'
 import { LatestOverview, worstProblem } from './node-overview.ts'
+import { ProblemText } from './problem.tsx'
 import './verdict.css'
 import { type ComponentChildren, createContext } from 'preact'
 import { useContext, useState } from 'preact/hooks'
@@ -48,7 +49,7 @@ export function WithVerdict({ source, cluster, children }: VerdictProps) {
         <section class="verdict" data-sign={sign} data-aside={isAside} aria-label={texts.label} aria-busy={isLoading}>
           <h2 aria-live="polite">{value || problem ? `${VERDICT_SIGNS[sign]} ${title}` : texts.checking}</h2>
           <div class="verdict-body" hidden={isAside && value?.others.length === 0}>
-            {value ? <Report verdict={value} /> : <Reported text={problem ?? ''} />}
+            {value ? <Report verdict={value} /> : <ProblemText text={problem ?? ''} />}
           </div>
           {(value || problem) && (
             <p class="verdict-again line row">

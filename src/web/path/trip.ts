@@ -77,6 +77,10 @@ export function tripOfJourney(network: Network, journey: Journey, followed: Foll
   return { network, ways: [legOf(network, leg, followed, journey)] }
 }
 
+export function bytesOfPart(headers: readonly HopHeader[], wanted: HopHeader['part']): number {
+  return headers.reduce((sum, { part, bytes }) => sum + (part === wanted ? bytes : 0), 0)
+}
+
 /** What a backend costs, for the comparison of backends: read off the path of a packet, so it agrees with the picture. */
 interface Figures {
   /** Of the request, as it leaves the sending host. */
@@ -97,7 +101,7 @@ export function figuresOf({ network, ways: [request] }: Trip): Figures | null {
   const isInProgram = stops.map(({ space }) => space === 'userspace')
   return {
     headers,
-    overheadBytes: headers.reduce((sum, { part, bytes }) => sum + (part === 'tunnel' ? bytes : 0), 0),
+    overheadBytes: bytesOfPart(headers, 'tunnel'),
     mtuBytes: pod.devices[0]!.mtuBytes,
     crossings: isInProgram.filter((isIn, index) => index > 0 && isIn !== isInProgram[index - 1]).length,
   }

@@ -2,9 +2,10 @@
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { EXERCISES } from '../../lab/exercise-catalog.ts'
-import { Button, Problem } from '../page/elements.tsx'
+import { Button } from '../page/elements.tsx'
 import { setHash, useHash } from '../page/hooks.ts'
 import { useTexts } from '../page/language.tsx'
+import { Problem } from '../page/problem.tsx'
 import { revealView, ViewLinks } from '../page/view-links.tsx'
 import { actionText } from '../simulation/action-text.ts'
 import {

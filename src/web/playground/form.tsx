@@ -2,8 +2,9 @@
 
 import type { ComponentChildren } from 'preact'
 import { useId, useState } from 'preact/hooks'
-import { Button, Problem } from '../page/elements.tsx'
+import { Button } from '../page/elements.tsx'
 import { useTexts } from '../page/language.tsx'
+import { Problem } from '../page/problem.tsx'
 
 type Value = string | number | boolean
 

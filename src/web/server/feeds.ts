@@ -1,8 +1,7 @@
 // The event streams of the page. All viewers of a stream share one producer, which runs only while there is a viewer.
 import type { ServerResponse } from 'node:http'
 import { setTimeout as pause } from 'node:timers/promises'
-import { inOneLine } from '../../base/errors.ts'
-import { encodeEvent, type PageEvent } from '../events.ts'
+import { encodeEvent, type PageEvent, problemEvent } from '../events.ts'
 import type { RecentJourneys } from '../source.ts'
 import type { ClusterReader } from './cluster-reader.ts'
 
@@ -47,7 +46,7 @@ export class Feed {
       if (this.#stop.signal.aborted) this.#stop = new AbortController()
       const { signal } = this.#stop
       await produce(this, signal).catch((error) => {
-        if (!signal.aborted) this.setState({ problem: inOneLine(error) })
+        if (!signal.aborted) this.setState(problemEvent(error))
       })
       await pause(PAUSE_MS, undefined, { ref: false })
     }
@@ -88,7 +87,7 @@ export function overviews(reader: ClusterReader): Producer {
     try {
       for await (const value of reader.connections!(signal)) if (!signal.aborted) feed.setState({ value })
     } catch (error) {
-      feed.setState({ problem: inOneLine(error) })
+      feed.setState(problemEvent(error))
       await pause(CAPTURE_RETRY_MS, undefined, { signal })
     }
   }

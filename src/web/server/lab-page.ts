@@ -24,6 +24,7 @@ import { type Trip, tripOfJourney } from '../path/trip.ts'
 import type { ClusterReader } from './cluster-reader.ts'
 import { hostOfLease, hostOfStatus, leaseRow, readTables } from './host-rows.ts'
 import { readLabNetwork } from './lab-network.ts'
+import { playgroundDocument } from './playground-page.ts'
 import { WebServer } from './web-server.ts'
 
 const STATUS_LIMIT_MS = 2000
@@ -56,7 +57,7 @@ export async function serveLabPage(
       return cloud === undefined ? tables : { ...tables, origin: 'cloud', routes: cloudRoutesOf(cloud, hostName) }
     },
   }
-  return new WebServer(reader).listen(address, '--listen')
+  return new WebServer(reader, { playground: playgroundDocument() }).listen(address, '--listen')
 }
 
 /** The hosts are still those that the packet has met, also where a slow machine has taken seconds to get here. */

@@ -10,6 +10,7 @@
 //   GET /TOKEN/way?recording                            one event: the stops of a recorded packet
 //   GET /TOKEN/verdict                                  one event: the verdict of doctor, which sends probes; only on a node
 //   GET /TOKEN/demo-trip                                one event: the ping that the demo has followed; only there
+//   GET /TOKEN/playground                               the playground with its tour; only in a lab
 //   GET /TOKEN/refusals                                 JSON: refused requests by reason
 //
 // A cookie cannot replace the token, because the browser would also send it to servers of other users on the same host.
@@ -21,7 +22,7 @@ import { type IncomingMessage, type Server, type ServerResponse, STATUS_CODES } 
 import type { AddressInfo } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { setTimeout as pause } from 'node:timers/promises'
-import { FlanneletteError, inOneLine, usageError } from '../../base/errors.ts'
+import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { sh, step } from '../../base/remedy.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import type { ListenAddress } from '../../config/options.ts'
@@ -36,7 +37,7 @@ import {
 } from '../../daemon/observe/http-server.ts'
 import { packetData } from '../../tools/why/packet.ts'
 import { addressIn, type PacketOptions } from '../../tools/why/question.ts'
-import { encodeEvent } from '../events.ts'
+import { encodeEvent, problemEvent } from '../events.ts'
 import { DEFAULT_QUESTION_PORTS, parseQuestionPort } from '../question-port.ts'
 import { oneAtATime } from './ask-doctor.ts'
 import type { ClusterReader } from './cluster-reader.ts'
@@ -80,6 +81,11 @@ const SECURITY_HEADERS = {
   'x-content-type-options': 'nosniff',
   'cache-control': 'no-store',
 }
+/** The document has its own policy, which allows its inline code by hash and forbids all requests. */
+const PLAYGROUND_HEADERS = {
+  'content-type': 'text/html; charset=utf-8',
+  'content-security-policy': "base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
+}
 const EVENTS = { 'content-type': 'text/event-stream', connection: 'close' }
 const FILE_TYPES = { 'index.html': 'text/html', 'app.js': 'text/javascript', 'app.css': 'text/css' }
 
@@ -90,6 +96,8 @@ interface WebOptions {
   readonly allowedHosts?: readonly string[]
   /** Longest time in which a request must be received, milliseconds. */
   readonly requestMs?: number
+  /** The playground as one HTML document. */
+  readonly playground?: string
 }
 
 export class WebServer {
@@ -98,6 +106,7 @@ export class WebServer {
   readonly #allowedHosts: readonly string[]
   readonly #server: Server
   readonly #files = readPageFiles()
+  readonly #playground: string | undefined
   /** The key of journeys is their filter. */
   readonly #feeds = new Map<string | symbol, Feed>()
   readonly #questions = new SerialQueue()
@@ -108,10 +117,11 @@ export class WebServer {
   #waitingVerdicts = 0
 
   /** @throws FlanneletteError `usage` if the page is not built */
-  constructor(reader: ClusterReader, { token, allowedHosts = [], requestMs = 5000 }: WebOptions = {}) {
+  constructor(reader: ClusterReader, { token, allowedHosts = [], requestMs = 5000, playground }: WebOptions = {}) {
     this.#reader = reader
     this.#token = Buffer.from(token ?? randomBytes(16).toString('hex'))
     this.#allowedHosts = allowedHosts
+    this.#playground = playground
     const limits = { ...HTTP_LIMITS, requestMs: 0 }
     this.#server = createHttpServer((url, response) => this.#result(url, response), limits)
     limitRequestTime(this.#server, requestMs, (socket) => this.#refuseConnection(socket, 'slow-request'))
@@ -182,6 +192,10 @@ export class WebServer {
     if (path === 'way') return this.#ask(async () => this.#reader.way(parseRecording(text('recording'))), response)
     if (path === 'verdict' && this.#reader.verdict) return this.#verdict(response)
     if (path === 'demo-trip' && this.#reader.demoTrip) return this.#ask(async () => this.#reader.demoTrip, response)
+    if (path === 'playground' && this.#playground !== undefined) {
+      response.writeHead(200, PLAYGROUND_HEADERS).end(this.#playground)
+      return null
+    }
     const file =
       path === 'refusals' ? { type: 'application/json', body: JSON.stringify(this.#refusals) } : this.#files.get(path)
     if (file === undefined) return 'path'
@@ -264,10 +278,7 @@ export class WebServer {
 }
 
 async function respond(result: Promise<unknown>, response: ServerResponse): Promise<void> {
-  const event = await result.then(
-    (value) => ({ value }),
-    (error) => ({ problem: inOneLine(error) }),
-  )
+  const event = await result.then((value) => ({ value }), problemEvent)
   response.setTimeout(HTTP_LIMITS.silenceMs).writeHead(200, EVENTS).end(encodeEvent(event))
 }
 

@@ -91,7 +91,7 @@ test('a daemon shows its node to the holder of its URL, which survives a takeove
   const question = `from=${next.overlayAddress}&to=${peer.overlayAddress}&protocol=icmp&sizeBytes=84`
   expect(await answerOf(`${url}why?${question}`)).toMatchObject({ verdict: 'not-here' })
   const named = await watch(`${url}journeys?filter=host example.org`)
-  await expect.poll(() => named.problems[0], SOON).toContain('cannot use this filter')
+  await expect.poll(() => named.problems.join(), SOON).toContain('cannot use this filter')
   const { values, problems } = await watch<RecentJourneys>(`${url}journeys?filter=icmp`)
   const ping = (...flags: string[]) => attempt(['ping', ...flags, peer.overlayAddress], { namespace: host.namespace })
   await expect.poll(() => values, SOON).toHaveLength(1)

@@ -2,6 +2,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { expect, onTestFinished } from 'vitest'
+import type { Remedy } from '../../../src/base/remedy.ts'
 import { decodeEvents } from '../../../src/web/events.ts'
 import { flannelette } from '../lab/daemon-under-test.ts'
 
@@ -13,7 +14,7 @@ export async function watch<T>(url: string) {
   const response = await fetch(url, { signal: stop.signal })
   expect(response.status).toBe(200)
   const values: T[] = []
-  const problems: string[] = []
+  const problems: Remedy[] = []
   const collect = async () => {
     for await (const events of decodeEvents<T>(response.body!)) {
       for (const { value, problem } of events) {
@@ -25,11 +26,11 @@ export async function watch<T>(url: string) {
   return { values, problems, close, ended: collect().catch(() => {}) }
 }
 
-/** Resolves with the answer to a question, or with its problem. */
+/** Resolves with the answer to a question, or with the text of its problem. */
 export async function answerOf(url: string): Promise<unknown> {
   const { values, problems, ended } = await watch(url)
   await ended
-  return values[0] ?? problems[0]
+  return values[0] ?? problems[0]?.toString()
 }
 
 export function servingCommand(...words: string[]) {

@@ -1,5 +1,6 @@
 // The packets that engines have recorded, and the names of their addresses.
 import { useEffect, useState } from 'preact/hooks'
+import type { Remedy } from '../../../base/remedy.ts'
 import type { AddressNames } from '../../../tools/trace/packet-trace.ts'
 import { type ClusterSnapshot, tunnelHolderOf } from '../../cluster.ts'
 import { type ClusterSource, NO_JOURNEYS, type RecentJourneys, type ViewProps } from '../../source.ts'
@@ -7,7 +8,7 @@ import { useResponse } from '../hooks.ts'
 
 /** Only an engine records packets, so a cluster without one is not asked. */
 export function useJourneys(source: ClusterSource, { hosts }: ClusterSnapshot, filter: string, isWanted = true) {
-  const [state, setState] = useState({ recent: NO_JOURNEYS, problem: '' })
+  const [state, setState] = useState<{ recent: RecentJourneys; problem: Remedy }>({ recent: NO_JOURNEYS, problem: '' })
   const hasEngine = hosts.some((host) => tunnelHolderOf(host) === 'engine')
   useEffect(() => {
     setState({ recent: NO_JOURNEYS, problem: '' })

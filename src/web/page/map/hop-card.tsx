@@ -5,6 +5,7 @@ import { type Detail, type HopDecision, PATH_DROP_CAUSES, type PathHop } from '.
 import type { Network } from '../../path/network.ts'
 import type { PacketLeg } from '../../path/trip.ts'
 import { Button } from '../elements.tsx'
+import { Explained } from '../glossary/glossary.tsx'
 import { IsExercise, useIsWhyOff } from '../hooks.ts'
 import { Prose, Reported, useLanguage, useTexts } from '../language.tsx'
 import { envelopeTitle } from '../picture/header-fields.ts'
@@ -44,7 +45,7 @@ export function HopCard({ network, way, index }: { network: Network; way: Packet
           </h3>
           <Changes stop={stop} before={way.stops[index - 1]} />
           <p class="map-origin dim" data-evidence={stop.evidence}>
-            {map.evidence[stop.evidence]}
+            {stop.evidence === 'derived' && way.journey !== null ? map.derivedOfRecorded : map.evidence[stop.evidence]}
           </p>
           <p class="map-sentence">{hidesCause ? <strong>{map.droppedHere}</strong> : <Sentence stop={stop} />}</p>
           {end === 'out-of-sight' && stop.evidence !== 'unknown' && <p class="map-beyond">{map.outOfSight}</p>}
@@ -82,7 +83,7 @@ export function Sentence({ stop: { decision, space } }: { stop: PathHop }) {
   if (decision.kind === 'unknown') return <Ending text={map.unknown} cause={decision} />
   if (decision.kind !== 'drop') {
     const sentenceOf = map.decisions[decision.kind] as (values: HopDecision) => string
-    return <Prose text={sentenceOf(decision)} />
+    return <Prose text={sentenceOf(decision)} Part={Explained} />
   }
   const reason = isWhyOff && isOnPath(decision) ? 'other' : decision.reason
   // The kernel drops for some of the same causes as the engine, but does not count them by name.
@@ -97,7 +98,7 @@ function Ending({ text, cause: { detail, translations } }: { text: string; cause
   return (
     <>
       <strong>
-        <Prose text={text} />
+        <Prose text={text} Part={Explained} />
       </strong>{' '}
       {detail !== '' && !isWhyOff && (
         <small class="map-detail-text dim">

@@ -1,10 +1,12 @@
 // The picture of the map: the hosts of a plan, their leases, and a packet at one of its hops.
 
 import { useContext, useMemo } from 'preact/hooks'
+import type { HopHeader } from '../../../tools/why/hops/hop.ts'
 import type { ClusterSnapshot } from '../../cluster.ts'
 import type { BrokenPart, NodePart } from '../../node-verdict.ts'
 import type { Network, NetworkHost } from '../../path/network.ts'
-import type { PacketLeg } from '../../path/trip.ts'
+import { bytesOfPart, type PacketLeg } from '../../path/trip.ts'
+import { Explained } from '../glossary/glossary.tsx'
 import { useHidesVni } from '../hooks.ts'
 import { useTexts } from '../language.tsx'
 import { type Box, boxesIn, boxId } from '../picture/box.ts'
@@ -94,17 +96,21 @@ function Packet({ network, way: { leg, stops, flags }, index }: { network: Netwo
     const owner = shown.header.part === 'link' ? owners.get(`${field.value}`) : undefined
     return { ...field, owner, isChanged: hasNewMacs(shown) }
   }
+  const sizeOf = ({ part, bytes }: HopHeader) => (part === 'link' ? map.notCounted(`${bytes} B`) : `${bytes} B`)
   const faces = compareHeaders(headers, stops[index - 1]?.headers).present.map(
     (shown): EnvelopeFace => ({
       header: shown.header,
       title: envelopeTitle(shown.header, texts),
-      note: `${shown.header.bytes} B`,
+      note: sizeOf(shown.header),
       fields: envelopeFields(shown.header, flags).map((field) => annotate(field, shown)),
     }),
   )
-  const totalBytes = headers.reduce((sum, { bytes }) => sum + bytes, 0)
+  // Like the terminal and the MTU, the size leaves out the Ethernet header of a link.
+  const packetBytes = bytesOfPart(headers, 'packet')
+  const addedBytes = bytesOfPart(headers, 'tunnel')
+  const size = addedBytes === 0 ? texts.engine.trace.bytes(packetBytes) : map.wrappedSize(packetBytes, addedBytes)
   return (
-    <PacketLane caption={terms.labelled(map.legs[leg], texts.engine.trace.bytes(totalBytes))}>
+    <PacketLane caption={terms.labelled(map.legs[leg], size)}>
       <Envelopes faces={faces} />
     </PacketLane>
   )
@@ -163,7 +169,9 @@ export function LeaseList({ plan, cluster }: { plan: MapPlan; cluster: ClusterSn
   }
   return (
     <section class="picture-store" aria-label={picture.leases}>
-      <b>{picture.leases}</b>
+      <b>
+        <Explained text={picture.leases} />
+      </b>
       <PartBoxes boxes={hosts.map(boxOf)} />
     </section>
   )

@@ -5,14 +5,16 @@ import type { Journey } from '../../../tools/trace/journey/journey.ts'
 import type { ClusterSnapshot } from '../../cluster.ts'
 import type { PacketLeg, Trip } from '../../path/trip.ts'
 import type { ViewProps } from '../../source.ts'
-import { Button, Card, Problem } from '../elements.tsx'
+import { Button, Card } from '../elements.tsx'
+import { WithGlossary } from '../glossary/glossary.tsx'
 import { revisionOf, useHash, useResponse } from '../hooks.ts'
 import { ConnectionRows } from '../journey/connection-rows.tsx'
 import { useConnections } from '../journey/connections.ts'
 import { journeyKey, PacketList } from '../journey/packet-list.tsx'
 import { PingCommand } from '../journey/ping-command.tsx'
 import { namesOf, useJourneys } from '../journey/recent.ts'
-import { useTexts } from '../language.tsx'
+import { useLanguage, useTexts } from '../language.tsx'
+import { Problem } from '../problem.tsx'
 import { hasQuestion, QuestionFields, useQuestion } from '../question.tsx'
 import { Rechecks } from '../verdict.tsx'
 import { END_SIGNS, useHopTitle } from './hop-card.tsx'
@@ -23,13 +25,30 @@ export function MapView({ source, cluster }: ViewProps) {
   const { map } = useTexts()
   // The packet with which the view opens waits for Play; those that the user then sends start by themselves.
   const [first] = useState(lastTrip)
-  if (lastTrip === undefined) return <LiveMap source={source} cluster={cluster} />
+  if (lastTrip === undefined) {
+    return (
+      <WithGlossary>
+        {cluster.kind === 'lab' && <ForNewcomers />}
+        <LiveMap source={source} cluster={cluster} />
+      </WithGlossary>
+    )
+  }
   if (lastTrip === null) return <MapAtRest source={source} cluster={cluster} note={map.nothingSent} />
   return (
     <>
       {previewTrip && <p class="map-note">{map.preview}</p>}
       <TripMap trip={previewTrip ?? lastTrip} cluster={cluster} autoplay={!previewTrip && lastTrip !== first} />
     </>
+  )
+}
+
+/** The server of a lab also serves the playground. */
+function ForNewcomers() {
+  const { question, tour, hint } = useTexts().glossary.newcomer
+  return (
+    <p class="map-newcomer">
+      {question} <a href={`playground#view=tour&lang=${useLanguage()}`}>{tour}</a> <span class="dim">{hint}</span>
+    </p>
   )
 }
 

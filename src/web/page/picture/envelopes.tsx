@@ -1,5 +1,6 @@
 // A packet as nested envelopes: each header encloses what follows it.
 import './envelopes.css'
+import { Explained } from '../glossary/glossary.tsx'
 import { useTexts } from '../language.tsx'
 import type { EnvelopeFace, EnvelopeField } from './header-fields.ts'
 import { Value } from './value.tsx'
@@ -17,7 +18,10 @@ export function Envelopes({ faces: [face, ...inner], ...choice }: FieldChoice & 
     <div class="envelope" data-part={header.part} data-layer={header.layer}>
       <div class="envelope-face split-row">
         <span class="envelope-title">
-          <b>{title}</b> {note && <small class="dim">{note}</small>}
+          <b>
+            <Explained text={title} />
+          </b>{' '}
+          {note && <small class="dim">{note}</small>}
         </span>
         {fields.map((field) => (
           <Field key={field.name} field={field} {...choice} />
@@ -37,7 +41,7 @@ function Field({ field: { name, value, owner, isChanged }, chosen, onChoose }: F
   return (
     <Tag class="envelope-field split-row" data-field={name} {...asButton}>
       <span>
-        {picture.fields[name]}
+        <Explained text={picture.fields[name]} />
         {owner && ` ${owner}`}
       </span>{' '}
       {isChanged ? <mark>{text}</mark> : text}

@@ -5,6 +5,7 @@ import { useContext, useRef } from 'preact/hooks'
 import type { PathEnd } from '../../../tools/why/hops/hop.ts'
 import type { NodePart } from '../../node-verdict.ts'
 import { Button } from '../elements.tsx'
+import { Explained } from '../glossary/glossary.tsx'
 import { useTexts } from '../language.tsx'
 import type { Box, BoxRow, EditTarget } from './box.ts'
 import { isSameRow } from './table-rows.ts'
@@ -75,14 +76,22 @@ export function PartBox({ box, children }: { box: Box; children?: ComponentChild
             <Pencil />
           </button>
         ) : (
-          title
+          <Title box={box} />
         )}
       </b>
       {values.map((value) => (
         <Value key={value} text={value} />
       ))}
-      {note && <span class="dim">{note}</span>}
-      {details && <span class="picture-details dim">{details}</span>}
+      {note && (
+        <span class="dim">
+          <Explained text={note} />
+        </span>
+      )}
+      {details && (
+        <span class="picture-details dim">
+          <Explained text={details} />
+        </span>
+      )}
       <BrokenMark id={id} />
       {button && <Button text={button.label} onClick={button.run} />}
       {rows.map((row, index) => (
@@ -92,6 +101,11 @@ export function PartBox({ box, children }: { box: Box; children?: ComponentChild
       {children}
     </div>
   )
+}
+
+/** The names of pods and hosts come from the cluster, and are not terms. */
+function Title({ box: { kind, title } }: { box: Box }) {
+  return kind === 'pod' || kind === 'lease' ? title : <Explained text={title} />
 }
 
 export function PartBoxes({ boxes }: { boxes: readonly Box[] }) {

@@ -1,6 +1,7 @@
 // The English table of texts, assembled from one file for each area. Backticks mark code: see `Prose`.
 
 export { engine } from './engine.ts'
+export { glossary } from './glossary.ts'
 export { leases } from './leases.ts'
 export { map, picture } from './map.ts'
 export { exercises, playground } from './playground.ts'

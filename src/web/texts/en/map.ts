@@ -135,7 +135,13 @@ export const map = {
     derived: 'Derived from the hosts as they are now, not observed.',
     unknown: 'Not known: neither observed nor derived.',
   },
+  /** For a real packet, at a stop outside the engine. */
+  derivedOfRecorded: 'Derived from the tables of the hosts.',
   newMacs: 'new MACs',
+  /** The size of the pod’s IP packet, and of what the tunnel adds. */
+  wrappedSize: (packetBytes: number, addedBytes: number) =>
+    `${packetBytes} + ${addedBytes} = ${packetBytes + addedBytes} bytes`,
+  notCounted: (size: string) => `${size}, not counted`,
   inside: {
     title: 'Steps and bytes in the engine',
     nearest: 'This stop has no step of the engine; the nearest one is shown.',

@@ -1,6 +1,7 @@
 // The table of texts in Simplified Chinese. A language model translated it; docs/zh.md lists its terms.
 
 export { engine } from './engine.ts'
+export { glossary } from './glossary.ts'
 export { leases } from './leases.ts'
 export { map, picture } from './map.ts'
 export { exercises, playground } from './playground.ts'

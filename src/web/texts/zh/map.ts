@@ -111,7 +111,10 @@ export const map: TranslatedTexts['map'] = {
     derived: '根据宿主机当前的状态推导，并非实际观测。',
     unknown: '未知：既没有观测到，也无法推导。',
   },
+  derivedOfRecorded: '根据宿主机的表项推导。',
   newMacs: '新的 MAC 地址',
+  wrappedSize: (packetBytes, addedBytes) => `${packetBytes} + ${addedBytes} = ${packetBytes + addedBytes} 字节`,
+  notCounted: (size) => `${size}，不计入`,
   inside: {
     title: '转发引擎内的处理步骤和字节内容',
     nearest: '这一站没有转发引擎的步骤，下面显示最近的一步。',

@@ -6,6 +6,7 @@ import { connect } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { usageError } from '../../../../src/base/errors.ts'
+import { sh, step, steps } from '../../../../src/base/remedy.ts'
 import type { Journey } from '../../../../src/tools/trace/journey/journey.ts'
 import { recordingOf } from '../../../../src/tools/why/hops/recording.ts'
 import type { ClusterReader } from '../../../../src/web/server/cluster-reader.ts'
@@ -126,6 +127,25 @@ test('a request that does not end is refused, also after a good one; a stream an
   expect([slow, spare]).toEqual([expect.stringMatching(/408.*in time/s), ''])
   expect(await refusals()).toEqual({ 'slow-request': 2 })
   await expect.poll(() => values.length).toBeGreaterThan(values.length)
+})
+
+test('a problem is one line of text, with its steps beside it', async () => {
+  const { reader, url } = await serve()
+  const error = usageError('there is no lab', step('Start a lab.', sh`flannelette lab up`))
+  reader.tables.mockRejectedValue(error)
+  reader.snapshot.mockRejectedValue(error)
+  reader.connections.mockImplementation(() => {
+    throw error
+  })
+  const event = await (await fetch(`${url}tables`)).text()
+  expect(JSON.parse(event.slice('data: '.length))).toEqual({
+    problem: 'there is no lab. Start a lab: `flannelette lab up`.',
+    problemSteps: [{ text: 'there is no lab' }, { text: 'Start a lab.', command: 'flannelette lab up' }],
+  })
+  for (const path of ['cluster', 'connections']) {
+    const { problems } = await watch(url + path)
+    await expect.poll(() => problems[0]).toEqual(steps(error.message, error.remedy))
+  }
 })
 
 test('no timer fires in a server without clients', async () => {

@@ -22,7 +22,8 @@ export class ConfigError extends FlanneletteError {
   }
 }
 
-const REMEDY = 'Correct the network config.'
+const REMEDY =
+  'Correct the JSON of the network config. It is in the file that you gave, in net-conf.json on Kubernetes, or in the store.'
 
 /** Runs a decoder and converts its JsonProblem to a ConfigError. `within`: the object that the decoder reads. */
 export function asConfigError<T>(decode: () => T, within = ''): T {

@@ -62,7 +62,7 @@ export function forwardingFault(host: RoutingHost, family: IpFamily, { setting, 
 
 export function forwardingCause({ setting, device }: ClosedSetting): string {
   if (device === null) return `${setting} is 0: packets of pods are not forwarded`
-  return `${setting} is 0: ${device} does not forward although ip_forward is 1`
+  return `${setting} is 0: the interface ${device} does not forward although ip_forward is 1`
 }
 
 /** Returns the interfaces whose route or address the kernel took from advertisements. A network manager sets accept_ra to 0. */

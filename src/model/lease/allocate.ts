@@ -15,7 +15,7 @@ import {
 } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
-import { placeholder, sh } from '../../base/remedy.ts'
+import { placeholder, sh, step, steps } from '../../base/remedy.ts'
 import type { NetworkConfig } from '../../config/network-config.ts'
 import { withNetworkSet } from '../../config/network-set-remedy.ts'
 import type { SubnetRange } from '../../config/subnet-range.ts'
@@ -226,7 +226,10 @@ function outOfSubnets(range: FamilyRange, leases: readonly Lease[], blockedCount
   const message = `out of subnets: all /${subnetLength} of ${bounds} are taken (${leases.length} leases${unreadable}, ${soonest})`
   const network = familyOf(subnetMin) === 'ipv4' ? 'Network' : 'IPv6Network'
   const remedy = withNetworkSet(
-    `Remove the leases of dead nodes with the command \`remove-node\`, or enlarge ${network} in the network config.`,
+    steps(
+      step('Free the subnet of each node that is gone for good.', sh`flannelette remove-node ${placeholder('NAME')}`),
+      `Or enlarge ${network} in the network config.`,
+    ),
     sh`${network}=${placeholder('CIDR')}`,
   )
   return new FlanneletteError('out-of-subnets', message, { remedy, retryable: true })

@@ -1,6 +1,8 @@
 // Reads the TLS files of a connection to etcd: key, certificate and CA.
+
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { FlanneletteError, usageError } from '../../../base/errors.ts'
+import { fileProblem } from '../../../base/own-file.ts'
 import { readTextFile } from '../../../base/text-input.ts'
 import type { EtcdOptions } from '../../../config/etcd-options.ts'
 import { WRITE_TLS_FILES } from '../../../model/status/setup-remedies.ts'
@@ -62,7 +64,8 @@ function readPem(path: string, flag: string): string {
     text = readTextFile(path, 'certificate')
   } catch (error) {
     if (error instanceof FlanneletteError) throw error
-    throw new FlanneletteError('usage', `${flag} ${path} cannot be read: ${(error as Error).message}`, { cause: error })
+    const message = `${flag} ${path} cannot be read: ${fileProblem(error)}`
+    throw new FlanneletteError('usage', message, { remedy: 'Check the path and its permissions.', cause: error })
   }
   if (!text.includes('-----BEGIN ')) throw usageError(`${flag} ${path} contains no PEM`, 'Use a file in PEM format.')
   // OpenSSL refuses the indentation of a block that was copied from YAML, and the byte order mark of an appended file.

@@ -44,7 +44,7 @@ export class NetConfFile {
         throw new FlanneletteError('config-invalid', cause.message, { remedy: cause.remedy, cause })
       }
       const remedy = 'Mount the ConfigMap with net-conf.json at that path, or set --net-config-path.'
-      const message = `there is no network config at ${this.#path}: ${(cause as NodeJS.ErrnoException).code ?? fileProblem(cause)}`
+      const message = `there is no network config at ${this.#path}: ${fileProblem(cause)}`
       throw new FlanneletteError('config-missing', message, { remedy, retryable: true, cause })
     }
   }

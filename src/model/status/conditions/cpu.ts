@@ -66,7 +66,8 @@ export const CPU_CONDITIONS = {
     severity: 'notice',
     about: 'driver',
     example: ['workers', { obstacle: 'filter', error: 'EPERM', startedBy: 'systemd' }],
-    message: ({ obstacle, error }) => `the workers run at normal priority: ${REALTIME_CAUSES[obstacle]} (${error})`,
+    message: ({ obstacle, error }) =>
+      `the threads that forward packets run at normal priority: ${REALTIME_CAUSES[obstacle]} (${error})`,
     remedy: realtimeRemedy,
     log: (data, _, message) => ({
       begins: ['realtime-refused', withRemedy(message, realtimeRemedy(data))],

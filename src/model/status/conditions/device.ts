@@ -172,6 +172,7 @@ export const DEVICE_CONDITIONS = {
     about: 'underlay',
     example: ['eth0', { cause: 'UDP 192.0.2.77:8472 is in use' }],
     message: ({ cause }) => `cannot apply a change of the underlay: ${cause}`,
+    remedy: () => step("The host's interface or address has changed. Check the node.", sh`flannelette doctor`),
     log: (_data, _subject, message) => ({
       begins: ['underlay-unfollowed', message],
       ends: ['underlay-followed', 'changes of the underlay are applied again'],

@@ -97,5 +97,7 @@ export const NODE_CONDITIONS = {
     example: ['192.0.2.66', { innerSource: '10.244.9.9', reason: 'unknown-peer' }],
     message: ({ innerSource, reason }, outerSource) =>
       `rejected packets from ${outerSource} with inner source ${innerSource} (${reason})`,
+    remedy: () =>
+      step('Find out whether the sender is a node with a wrong address, or a stranger.', sh`flannelette doctor`),
   }),
 }

@@ -11,6 +11,9 @@ const retried = () =>
 
 const SUBNET = '10.244.2.0/24'
 
+export const CLONED_NODE_REMEDY =
+  'One node is a clone of the other. On one of the two nodes, stop the daemon, delete the files "mac" and "lease.json" in its --state-dir (by default /var/lib/flannelette), and start the daemon again.'
+
 const ROUTE = '10.244.2.0/24 dev eth1 proto static'
 
 export const pendingPeer = (_: unknown, subnet: string, message: string): ConditionLines => ({
@@ -53,13 +56,13 @@ export const PEER_CONDITIONS = {
     severity: 'not-ready',
     about: 'peers',
     example: ['table', {}],
-    message: () => 'the forwarding table is not programmed yet',
+    message: () => 'the daemon has not set up forwarding to its peers yet',
   }),
   'peers-incomplete': kind({
     severity: 'not-ready',
     about: 'peers',
     example: ['peers', { known: 5, pending: 2 }],
-    message: ({ known, pending }) => `${pending} of ${known} peers are not programmed yet`,
+    message: ({ known, pending }) => `the daemon is still setting up forwarding to ${pending} of ${known} peers`,
   }),
   'peers-pending': kind({
     severity: 'degraded',
@@ -176,8 +179,7 @@ export const PEER_CONDITIONS = {
     about: 'peer',
     example: [SUBNET, { mac: '0a:00:00:00:00:03', holder: '192.0.2.3' }],
     message: ({ mac, holder }) => `the MAC ${mac} of the peer's VXLAN device is also used by the node ${holder}`,
-    remedy: () =>
-      'Give each node its own state directory (--state-dir), and restart its daemon. The MAC is stored there in the file "mac", so a cloned disk duplicates the MAC.',
+    remedy: () => CLONED_NODE_REMEDY,
     log: pendingPeer,
   }),
   'gateway-duplicate': kind({
@@ -193,7 +195,7 @@ export const PEER_CONDITIONS = {
     severity: 'degraded',
     about: 'peer',
     example: [SUBNET, { command: 'SubnetAddCommand' }],
-    message: ({ command }) => `${command} is still running`,
+    message: ({ command }) => `the command in Backend.${command} is still running, and the daemon waits for it`,
   }),
   'extension-command-failed': kind({
     severity: 'degraded',
@@ -255,6 +257,7 @@ export const PEER_CONDITIONS = {
     about: 'peer',
     example: [SUBNET, { publicIp: '192.0.2.2', reason: 'incompatible-backend', detail: 'incompatible: host-gw' }],
     message: ({ publicIp, detail }, subnet) => `no forwarding to ${subnet} (${publicIp}): ${detail}`,
-    remedy: ({ advice }) => advice ?? null,
+    remedy: ({ advice }) =>
+      advice ?? step('Find out what to correct on this node or on the peer.', sh`flannelette doctor`),
   }),
 }

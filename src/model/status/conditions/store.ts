@@ -222,5 +222,6 @@ export const STORE_CONDITIONS = {
       count === 1
         ? `the lease ${key} in the store cannot be read: ${cause}`
         : `${count} leases in the store cannot be read, such as ${key}: ${cause}`,
+    remedy: () => step('Get the commands that inspect and repair the lease.', sh`flannelette doctor`),
   }),
 }

@@ -8,6 +8,7 @@
 import { createHash, randomBytes, X509Certificate } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { FlanneletteError, usageError } from '../../../base/errors.ts'
+import { fileProblem } from '../../../base/own-file.ts'
 import { FIRST_HOST, placeholder, sh, step, steps } from '../../../base/remedy.ts'
 import { readStandardInput, readTextFile } from '../../../base/text-input.ts'
 import type { Environment } from '../../../config/flag-values.ts'
@@ -104,7 +105,8 @@ function fileText(path: string): string {
     return path === '-' ? readStandardInput('secret') : readTextFile(path, 'secret')
   } catch (cause) {
     if (cause instanceof FlanneletteError) throw cause
-    throw new FlanneletteError('usage', `--token-file cannot be read: ${(cause as Error).message}`, { cause })
+    const message = `--token-file cannot be read: ${fileProblem(cause)}`
+    throw new FlanneletteError('usage', message, { remedy: 'Check the path and its permissions.', cause })
   }
 }
 

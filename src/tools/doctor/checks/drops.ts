@@ -64,7 +64,7 @@ const DROP_CAUSES: Readonly<Partial<Record<DropReason, readonly string[]>>> = {
 }
 
 const SEE_OFFENDERS =
-  'To see who sends these packets, read the findings of the check "offenders" in the output of doctor.'
+  'The source of these packets does not match any lease. A separate finding of doctor names their senders.'
 
 /** Remedies for dropped packets, for the reasons whose cause lies outside the daemon. */
 const DROP_REMEDIES: Readonly<Partial<Record<DropReason, Remedy>>> = {

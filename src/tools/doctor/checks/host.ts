@@ -118,7 +118,7 @@ export function managedDevice(facts: Facts): Finding[] {
   const owned = matching(REMEDY_PREFIXES).flatMap(({ device, isOwned }) => (isOwned === true ? device : []))
   return [...new Set(taken.map(({ by }) => by))].map((manager) => {
     const devices = taken.filter(({ by }) => by === manager).map(({ device }) => device)
-    const message = `${manager} manages ${namedFew(devices, MAX_NAMED_DEVICES)}: it may remove addresses and routes`
+    const message = `${manager} manages ${devices.length === 1 ? 'the interface' : 'the interfaces'} ${namedFew(devices, MAX_NAMED_DEVICES)}: it may remove addresses and routes`
     const remedy =
       manager === 'NetworkManager' ? networkManagerRemedy(facts, patterns, owned) : networkdRemedy(patterns)
     return warning(message, remedy)

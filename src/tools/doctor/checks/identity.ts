@@ -2,6 +2,7 @@
 
 import { FIRST_HOST, placeholder, sh, step, steps } from '../../../base/remedy.ts'
 import { linkOperand } from '../../../base/shell-command.ts'
+import { CLONED_NODE_REMEDY } from '../../../model/status/conditions/peers.ts'
 import { setPeerPublicIp } from '../../../model/status/setup-remedies.ts'
 import { backendOf } from '../../../model/status/status-backend.ts'
 import { error, type Finding, ok } from '../../node/finding.ts'
@@ -22,10 +23,8 @@ export function duplicateIdentity(facts: Facts): Finding[] {
   if (status === null) return []
   const all = [...(status.lease === null ? [] : [status.lease]), ...status.peers]
   const sameMac = duplicates(all.map(({ vtepMac, subnet }) => [vtepMac, subnet])).map(([mac, subnets]) => {
-    const message = `the VTEP MAC ${mac} is in the leases of ${subnets.join(' and ')}: only one of these nodes can be reached`
-    const remedy =
-      'One node is a clone of the other. On one of the two nodes, stop the daemon, delete the files "mac" and "lease.json" in its --state-dir (by default /var/lib/flannelette), and start the daemon again.'
-    return error(message, remedy)
+    const message = `the tunnel device's MAC ${mac} is in the leases of ${subnets.join(' and ')}: only one of these nodes can be reached`
+    return error(message, CLONED_NODE_REMEDY)
   })
   // WireGuard knows its peers by their keys, so several may be behind one address.
   const addresses =

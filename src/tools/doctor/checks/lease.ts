@@ -10,7 +10,7 @@ import { optionOf } from '../../../model/instances/daemon-arguments.ts'
 import { parseDotenv, parseSubnetFile } from '../../../model/state/subnet-file.ts'
 import { messageOf } from '../../../model/status/conditions.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
-import { type Launch, launchStep } from '../../../model/status/launch.ts'
+import { daemonStep, type Launch, launchStep } from '../../../model/status/launch.ts'
 import type { LeaseStatus } from '../../../model/status/lease-status.ts'
 import { repeatedSetup } from '../../../model/status/setup-remedies.ts'
 import { outageInWords, responseInWords } from '../../../model/status/status-line.ts'
@@ -111,7 +111,8 @@ function evaluatePublicIp(facts: Facts, { node, dataplane, setupRole }: DaemonSt
   const message = `peers send to ${publicIp}, an address of this host, but the daemon listens on ${node.underlayAddress}`
   if (setupRole !== undefined)
     return [error(message, step('Move the node to that address.', repeatedSetup(setupRole, '--iface', publicIp)))]
-  return [error(message, `Select that address with ${terms.selectAddress(publicIp)}, and restart the daemon.`)]
+  const select = `Select that address with ${terms.selectAddress(publicIp)}.`
+  return [error(message, steps(select, daemonStep('Then restart the daemon.', 'restart', facts.view.status?.launch)))]
 }
 
 /** Remaining lifetime below which an overdue renewal is a warning, milliseconds. */
@@ -138,7 +139,7 @@ function evaluateExpiry(lease: NonNullable<DaemonStatus['lease']>, now: number, 
 }
 
 const RESTORED =
-  'A running daemon restores the file at its next check, every 5 seconds by default (--iptables-resync). SIGHUP starts the check at once, but ends a daemon that runs in a terminal.'
+  'Wait until the daemon restores the file. It checks the file every 5 seconds by default (--iptables-resync).'
 
 /** Pods cannot be created without the file; the usual reasons are distinguished. */
 function missingSubnetFile({ view, daemonArguments, subnetFilePath: path }: Facts): Finding {

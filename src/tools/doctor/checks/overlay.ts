@@ -116,10 +116,10 @@ function kernelVtep(facts: Facts): Finding[] {
   const found = links.filter((link) => {
     return isConflictingVtep(link, names, port) && !(isKernel && names.includes(link.ifname))
   })
-  if (found.length === 0) return [ok('no VTEP of another program conflicts with ours')]
+  if (found.length === 0) return [ok('no VXLAN device of another program conflicts with ours')]
   return found.map(({ ifname, linkinfo }) => {
     const { id, port: itsPort } = linkinfo?.info_data ?? {}
-    const message = `${ifname} is a kernel VTEP (VNI ${id}, port ${itsPort}) that uses the UDP port or the device name that flannelette needs`
+    const message = `${ifname} is a kernel VXLAN device (VNI ${id}, port ${itsPort}) that uses the UDP port or the device name that flannelette needs`
     if (!view.alive && !facts.isPreflight) return warning(message, KEEP_FLANNELD)
     const remedy = step(
       `Stop flanneld if it is still running, and then delete ${ifname}.`,

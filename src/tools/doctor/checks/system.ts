@@ -7,6 +7,7 @@ import { featureRemedy, KERNEL_FEATURES, type KernelFeatureName, lackInWords } f
 import type { KernelProbe } from '../../../host/kernel-probe.ts'
 import { installStep } from '../../../host/packages.ts'
 import { cpuLimitRemedy, describeCpuLimit } from '../../../model/status/conditions/cpu.ts'
+import { changeFlagSteps, daemonStep } from '../../../model/status/launch.ts'
 import { backendOf } from '../../../model/status/status-backend.ts'
 import {
   conditionWarning,
@@ -135,7 +136,7 @@ function dataplane({ view, vxlan }: Facts): Finding[] {
   const { linkKind } = backendOf(view.status)
   if (kind === 'userspace' && node !== null && linkKind === 'vxlan' && isSupported(vxlan)) {
     const message = `userspace dataplane (${why}); meanwhile the kernel can make VXLAN devices`
-    return [note(message, 'Restart the daemon to use the kernel dataplane.')]
+    return [note(message, daemonStep('Restart the daemon to use the kernel dataplane.', 'restart', view.status.launch))]
   }
   return [ok(`${kind} dataplane (${why})`)]
 }
@@ -163,7 +164,7 @@ function fileLimit({ openFileLimit }: Facts): Finding[] {
   if (!(value < LEAST_OPEN_FILES)) return [ok(`${value} open files allowed`)]
   return [
     warning(
-      `only ${value} open files are allowed`,
+      `the daemon may open only ${value} files`,
       `The daemon needs at least ${LEAST_OPEN_FILES}. Raise the limit, for example with LimitNOFILE=65536 in its systemd unit, and restart the daemon.`,
     ),
   ]
@@ -178,7 +179,10 @@ function udpSegments(facts: Facts): Finding[] {
   const damaged = isKernelAtLeast(kernelRelease, DAMAGED_FROM) && !isKernelAtLeast(kernelRelease, CORRECT_FROM)
   const isOn = view.status?.features['udp-gso']?.on === true
   if (damaged && isOn) {
-    const remedy = 'Start the daemon with --udp-gso auto or off, or upgrade to kernel 7.1.5 or newer.'
+    const remedy = steps(
+      'Upgrade to kernel 7.1.5 or newer. Until then, give the daemon the flag "--udp-gso auto".',
+      changeFlagSteps(view.status?.launch),
+    )
     return [error(`kernel ${kernelRelease} damages segmented UDP sends (UDP GSO), and the daemon uses them`, remedy)]
   }
   if (view.status?.dataplane === 'kernel') return []
@@ -200,7 +204,11 @@ function udpMerging({ kernelRelease, view }: Facts): Finding[] {
   }
   if (feature?.on === true) {
     const message = `kernel ${kernelRelease} loses merged UDP packets (GRO) for pods that run their own tunnels, and the daemon merges UDP packets`
-    return [warning(message, 'Start the daemon with --tun-offload off, or upgrade to kernel 6.8.5 or newer.')]
+    const remedy = steps(
+      'Upgrade to kernel 6.8.5 or newer. Until then, give the daemon the flag "--tun-offload off".',
+      changeFlagSteps(view.status?.launch),
+    )
+    return [warning(message, remedy)]
   }
   return [note(`UDP is not merged on receive: kernel ${kernelRelease} (before 6.8.5) would lose it in pods' tunnels`)]
 }

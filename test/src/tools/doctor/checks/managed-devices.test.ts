@@ -10,7 +10,12 @@ import { commandsOfSteps } from '../../../../support/commands/remedy-steps.ts'
 const managed = (device: string, by: ManagedDevice['by']) => ({ managed: readable([{ device, by }]) })
 
 testCheck('managed-device', [
-  ['NetworkManager', managed('flannel.1', 'NetworkManager'), 'warning', 'NetworkManager manages flannel.1'],
+  [
+    'NetworkManager',
+    managed('flannel.1', 'NetworkManager'),
+    'warning',
+    'NetworkManager manages the interface flannel.1',
+  ],
   ['the underlay interface', managed('eth0', 'systemd-networkd'), 'ok', /no network manager/],
 ])
 

@@ -59,7 +59,7 @@ test('the remedy for a device without a process is the command that starts the d
 })
 
 testCheck('kernel-vtep', [
-  ['beside ours', links(vtep('flannel.2')), 'error', 'flannel.2 is a kernel VTEP'],
+  ['beside ours', links(vtep('flannel.2')), 'error', 'flannel.2 is a kernel VXLAN device'],
   ['under our name', neverRun(links(vtep('flannel.1', 4789))), 'warning', 'flannel.1 is a kernel'],
   [
     'of IPv6, our own',

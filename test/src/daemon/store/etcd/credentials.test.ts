@@ -47,7 +47,7 @@ test.each([
   ['a certificate that is broken', 'ca', 'broken', 'key', /^--etcd-certfile .*broken\.pem contains no certificate/],
   ['a certificate as key', 'ca', 'cert', 'cert', /^--etcd-keyfile .*contains no unencrypted private key/],
   ['a certificate that is a key', 'ca', 'key', 'key', /^--etcd-certfile .*contains no certificate/],
-  ['a file that is missing', 'ca', 'cert', 'missing', /^--etcd-keyfile \/nope cannot be read: ENOENT/],
+  ['a file that is missing', 'ca', 'cert', 'missing', /^--etcd-keyfile \/nope cannot be read: no such file/],
 ])('%s is wrong usage', (_, ca, cert, key, words) => {
   const { client, unknown, broken, text } = files()
   const paths: Record<string, string> = { ...client, 'foreign key': unknown.key, broken, text, missing: '/nope' }

@@ -74,7 +74,7 @@ test.each([
   [{ token: `${TOKEN} ${INVITATION}` }, /^several different tokens are given\. /],
   [{ tokenFile: '/dev/null' }, /is empty/],
   [{ tokenFile: '/dev/zero' }, /more than 64 KiB/],
-  [{ tokenFile: '/nonexistent' }, /cannot be read: ENOENT/],
+  [{ tokenFile: '/nonexistent' }, /cannot be read: no such file/],
   [{ tokenFile: TOKEN }, /^--token-file is given a token, not a path.* --token /],
 ])('a wrong source is refused: %#', (flags, message) => {
   expect(refusal(() => readToken(flags, {}))).toMatch(message)

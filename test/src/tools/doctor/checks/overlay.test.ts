@@ -68,10 +68,10 @@ testCheck('kernel-vtep', [
       links(vtep('flannel-v6.1')),
     ),
     'ok',
-    /no VTEP/,
+    /no VXLAN device/,
   ],
-  ['on another port', links(vtep('vxlan9', 4789)), 'ok', /no VTEP/],
-  ['our own', withStatus({ dataplane: 'kernel' }, links(vtep('flannel.1'))), 'ok', /no VTEP/],
+  ['on another port', links(vtep('vxlan9', 4789)), 'ok', /no VXLAN device/],
+  ['our own', withStatus({ dataplane: 'kernel' }, links(vtep('flannel.1'))), 'ok', /no VXLAN device/],
 ])
 
 testCheck('network-route', [

@@ -88,7 +88,12 @@ describe('a bridge of pods with another name', () => {
   testCheck('rp-filter', [['listed', { ...own, ...sysctl('net/ipv4/conf/pods/rp_filter', '2') }, 'ok', 'pods=2']])
   testCheck('forward-policy', [['dropped', { ...own, ...iptables('-A FORWARD -i pods -j DROP') }, 'error', '-i pods']])
   testCheck('managed-device', [
-    ['managed', { ...own, managed: readable([{ device: 'pods', by: 'NetworkManager' }]) }, 'warning', 'manages pods'],
+    [
+      'managed',
+      { ...own, managed: readable([{ device: 'pods', by: 'NetworkManager' }]) },
+      'warning',
+      'manages the interface pods',
+    ],
   ])
 })
 

@@ -180,7 +180,7 @@ test('a lease with the private address of this node is first of all that of a ho
   })
   expect(adviceOf([], '192.168.1.50').doctor).toMatch(/^If that peer is on a different private network.*Hub=NODE/)
   expect(adviceOf([server], '192.0.2.1').doctor).not.toContain('Hub')
-  expect(adviceOf([server], '192.168.1.50', 'own-key').status).toEqual([])
+  expect(adviceOf([server], '192.168.1.50', 'own-key').status).toEqual(['flannelette doctor'])
 })
 
 test('until the daemon turns to the hub, ping asks for patience with a peer that has the address of this node', async () => {

@@ -7,6 +7,7 @@ import { constants } from 'node:os'
 import { FlanneletteError } from '../base/errors.ts'
 import { memoizeLast } from '../base/memoize.ts'
 import type { Remedy } from '../base/remedy.ts'
+import { sh, step } from '../base/remedy.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { installStep } from './packages.ts'
 import { PROGRAMS } from './programs.ts'
@@ -143,8 +144,14 @@ export class TimeLimitError extends FlanneletteError {
 }
 
 function startFailure(program: string, argv: readonly string[], cause: Error): FlanneletteError {
-  if ((cause as NodeJS.ErrnoException).code === 'ENOENT') return new MissingProgramError(program)
-  return new FlanneletteError('host-command', `\`${shellCommand(...argv)}\` could not run: ${cause.message}`, { cause })
+  const { code } = cause as NodeJS.ErrnoException
+  if (code === 'ENOENT') return new MissingProgramError(program)
+  const remedy =
+    code === 'EACCES'
+      ? step(`Check that this user may execute the program ${program}.`, sh`ls -l "$(command -v ${program})"`)
+      : 'Check that this host is not out of memory, processes or file descriptors.'
+  const message = `\`${shellCommand(...argv)}\` could not run: ${cause.message}`
+  return new FlanneletteError('host-command', message, { remedy, cause })
 }
 
 /** A program is not in PATH. */

@@ -27,7 +27,7 @@ export function needsFixedRange(subnets: readonly string[], stateDirectory: stri
   const message = `this node's subnet (${subnets.join(', ')}) is too small for a range of fixed addresses`
   throw new FlanneletteError('config-invalid', message, {
     remedy:
-      'Omit --fixed-range and give every container a fixed address, or give each node at least a /27 (SubnetLen in the network config).',
+      'Omit --fixed-range, and set the address of every container yourself. Or give each node at least a /27 (SubnetLen in the network config).',
   })
 }
 

@@ -1,5 +1,7 @@
 // What a run may change on a path that lies in a lab: the congestion control of TCP, and the rate of the link.
+
 import { FlanneletteError } from '../../base/errors.ts'
+import { sh, step } from '../../base/remedy.ts'
 import { attempt, commandFailure, run } from '../../host/command.ts'
 import { type RouteInfo, showJson } from '../../host/ip.ts'
 import type { Endpoint } from '../ping.ts'
@@ -84,5 +86,7 @@ async function addRootQdisc(namespace: string, [kind, ...options]: LimitedLink['
   if (result.exitCode === 0) return
   if (!UNKNOWN_QDISC.test(result.stderr)) throw commandFailure(argv, result, namespace)
   const option = `CONFIG_NET_SCH_${kind.toUpperCase()}`
-  throw new FlanneletteError('host-command', `cannot limit the link: this kernel has no ${kind} qdisc (${option})`)
+  throw new FlanneletteError('host-command', `cannot limit the link: this kernel has no ${kind} qdisc (${option})`, {
+    remedy: step('Load the kernel module, or choose other measures with --measure.', sh`modprobe ${`sch_${kind}`}`),
+  })
 }

@@ -1,8 +1,10 @@
 // The allocations of a store that allocates subnets itself: all leases at one instant, and the changes by acquire,
 // renew and release. Holds no lock and writes nothing: the store uses it under its own lock and then makes `changes`
 // permanent.
+
 import type { Prefix } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
+import { sh, step } from '../../base/remedy.ts'
 import { chooseSubnets, reportTakenSubnets, type SubnetRequest } from './allocate.ts'
 import { collide, inAddressOrder } from './diff.ts'
 import { formatSubnetKey, makeLease } from './flannel-json.ts'
@@ -118,11 +120,13 @@ export class LeaseConflictError extends FlanneletteError {
   readonly rival: Lease
 
   constructor(lease: Lease, rival: Lease) {
-    const ours = `${nameOf(lease)} (ours: ${identityInWords(lease.attributes)}, revision ${lease.revision})`
-    const theirs = `${nameOf(rival)} of ${identityInWords(rival.attributes)}, revision ${rival.revision}`
-    const remedy =
-      'Another node has written over the lease of this node. Give each node its own address with --iface or --public-ip.'
-    super('lease-conflict', `lease ${ours} is now ${theirs}`, { remedy })
+    const ours = `${nameOf(lease)} of this node (${identityInWords(lease.attributes)}, revision ${lease.revision})`
+    const theirs = `${nameOf(rival)} of ${identityInWords(rival.attributes)} (revision ${rival.revision})`
+    const remedy = step(
+      'Check which node holds the subnet, and that no two nodes share an address.',
+      sh`flannelette nodes`,
+    )
+    super('lease-conflict', `the lease ${ours} conflicts with the lease ${theirs}`, { remedy })
     this.rival = rival
   }
 }

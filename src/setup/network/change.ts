@@ -166,7 +166,7 @@ function decodeNew(rawConfig: string): DecodedConfig {
   const errors = checkNetworkConfig(rawConfig).findings.filter(({ severity }) => severity === 'error')
   if (errors.length === 0) return decode(rawConfig)
   const message = `no node would start with the new config: ${errors.map((error) => error.message).join('; ')}`
-  throw usageError(message, errors.find(({ remedy }) => remedy !== '')?.remedy ?? '')
+  throw usageError(message, errors.find(({ remedy }) => remedy !== '')?.remedy ?? 'Correct these values.')
 }
 
 /** Returns the warnings of `config check` that the old config did not have. */

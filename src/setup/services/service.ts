@@ -47,7 +47,7 @@ const CAUSES: ReadonlyMap<string, EndCause> = new Map([
   [
     'watchdog',
     {
-      why: 'it did not answer for seconds, so the watchdog of systemd killed it',
+      why: 'it stopped responding, so the watchdog of systemd killed it',
       remedy: steps(
         step('Check this host for high load and swapping.', sh`uptime; free -m`),
         'Then repeat this command.',

@@ -33,7 +33,7 @@ export function readPasted(text: string): { readonly form: string; readonly pack
   }
   throw usageError(
     text.trim() === '' ? 'the input is empty' : `found no packet in "${sanitize(text.trim(), 40)}"`,
-    'Give a capture file, the output of tcpdump, a hex dump, hex digits or base64.',
+    'Give a capture file, a hex dump, hex digits or base64. From tcpdump, give whole lines as it prints them with -n, or with -nXX.',
   )
 }
 

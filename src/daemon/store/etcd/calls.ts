@@ -117,6 +117,7 @@ export interface EtcdCalls {
 export class CompactedError extends FlanneletteError {
   constructor(revision: number) {
     super('store-unreadable', `etcd has compacted its history up to revision ${revision || 'unknown'}`, {
+      remedy: 'No action is needed: the daemon reads all leases again.',
       retryable: true,
     })
     this.name = 'CompactedError'

@@ -160,6 +160,6 @@ export class WatchSession {
 }
 
 export function watchError(why: string): FlanneletteError {
-  const remedy = 'Check that etcd is running and reachable.'
+  const remedy = 'The daemon reconnects by itself. If this continues, check that etcd is running and reachable.'
   return new FlanneletteError('store-unreadable', `etcd: ${why}`, { remedy, retryable: true })
 }

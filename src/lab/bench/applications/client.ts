@@ -38,5 +38,7 @@ export async function measureClient(path: TestPath, client: () => Promise<Client
 
 export function checkFigures<T extends Record<string, number>>(program: string, figures: T): T {
   if (Object.values(figures).every((value) => value > 0)) return figures
-  throw new FlanneletteError('host-command', `${program} reported no rate or no latency`)
+  throw new FlanneletteError('host-command', `${program} reported no rate or no latency`, {
+    remedy: 'Repeat the benchmark with a longer --time, on an idle machine.',
+  })
 }

@@ -69,7 +69,10 @@ export function prepareNginx(
 /** Parses the output of `wrk --latency`. @throws FlanneletteError `host-command` unless all requests succeeded */
 export function parseWrk(output: string): ClientReport {
   const errors = /(Socket errors|Non-2xx or 3xx responses):.*/.exec(output)
-  if (errors !== null) throw new FlanneletteError('host-command', `requests of wrk failed: ${errors[0]}`)
+  if (errors !== null) {
+    const remedy = 'Repeat the benchmark on an idle machine.'
+    throw new FlanneletteError('host-command', `requests of wrk failed: ${errors[0]}`, { remedy })
+  }
   const latency = (percent: number) => {
     const [, value, unit = ''] = new RegExp(`^ +${percent}% +([\\d.]+)(\\w+)`, 'm').exec(output) ?? []
     return Number(value) * (MICROSECONDS[unit] ?? Number.NaN)

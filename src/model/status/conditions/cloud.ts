@@ -150,7 +150,7 @@ export const CLOUD_CONDITIONS = {
     message: (_, service) => `${service} throttles calls: the daemon tries again later`,
     remedy: (_data, _service, launch) =>
       steps(
-        'If this continues, raise --cloud-resync (the seconds between checks of the routes) on every node.',
+        'If this continues, double --cloud-resync (the seconds between checks of the routes) on every node.',
         changeFlagSteps(launch),
       ),
     ended: (service) => `${service} no longer throttles`,

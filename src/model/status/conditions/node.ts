@@ -90,6 +90,7 @@ export const NODE_CONDITIONS = {
     about: 'driver',
     example: ['source ports', { count: 4 }],
     message: ({ count }) => `cannot open ${pluralize(count, 'source port')}: flows spread less over the underlay`,
+    remedy: () => 'Packets are still forwarded. If the daemon is at its limit of open files, raise that limit.',
   }),
   'source-refused': kind({
     severity: 'notice',

@@ -7,7 +7,7 @@ import { REMOVE_NODE } from '../setup-remedies.ts'
 import { type ConditionLines, deleteLease, deleteUnneededRoute, kind, type NoData, type Route } from './kind.ts'
 
 const retried = () =>
-  'The daemon tries again by itself, and logs the result. If this continues, fix that error on this host.'
+  step("The daemon tries again by itself. If this continues, look for the cause in the kernel's log.", sh`dmesg | tail`)
 
 const SUBNET = '10.244.2.0/24'
 
@@ -70,17 +70,14 @@ export const PEER_CONDITIONS = {
     foundBy: 'peer-routes',
     example: ['peers', { count: 3 }],
     message: ({ count }) => `${pluralize(count, 'peer')} ${count === 1 ? 'is' : 'are'} pending`,
-    remedy: () =>
-      step(
-        'This node cannot send to a pending peer. List the pending peers and the reason for each.',
-        sh`flannelette status`,
-      ),
+    remedy: () => 'This node cannot send to a pending peer. Follow the separate advice for each of these peers.',
   }),
   'peers-not-programmed': kind({
     severity: 'degraded',
     about: 'peers',
     example: ['peers', { cause: 'no buffer space' }],
     message: ({ cause }) => `cannot program peers, trying again: ${cause}`,
+    remedy: retried,
     log: (_data, _subject, message) => ({
       level: 'error',
       begins: ['peers-not-replaced', message],

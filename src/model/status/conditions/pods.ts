@@ -81,7 +81,7 @@ export const POD_CONDITIONS = {
     about: 'host',
     example: ['the bridge of the pods', { cause: '`ip -json -details address show` failed: exit code 139' }],
     message: ({ cause }, what) => `cannot check ${what}: ${cause}`,
-    remedy: () => 'Fix that error on this host. The daemon then tries again by itself.',
+    remedy: () => step('The daemon tries again by itself. If this continues, check the host.', sh`flannelette doctor`),
     log: (_data, what, message) => ({
       begins: ['check-failed', message],
       ends: ['check-recovered', `${what} can be checked again`],

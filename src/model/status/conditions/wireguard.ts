@@ -21,7 +21,8 @@ export const WIREGUARD_CONDITIONS = {
     foundBy: 'wireguard-program',
     example: ['flannel-wg', { cause: 'UDP port 51820 is in use by another program', remedy: null }],
     message: ({ cause }, device) => `the WireGuard device ${device} does not work: ${cause}`,
-    remedy: ({ remedy }) => remedy ?? 'Fix that error on this host. The daemon then tries again by itself.',
+    remedy: ({ remedy }) =>
+      remedy ?? step('The daemon tries again by itself. If this continues, check the host.', sh`flannelette doctor`),
     log: (_, device, message) => ({
       level: 'error',
       begins: ['wireguard-failed', message],
@@ -35,7 +36,7 @@ export const WIREGUARD_CONDITIONS = {
     message: ({ program, times }, device) => `restarted ${program} for ${device} ${pluralize(times, 'time')}`,
     remedy: () =>
       steps(
-        'One restart is normal after the previous pod has exited, or after you have killed the program.',
+        'One restart is normal after the previous flannelette pod has exited, or after you have killed the program.',
         step('Otherwise, check the kernel log for out-of-memory kills.', sh`dmesg | grep -i 'out of memory'`),
       ),
   }),

@@ -79,7 +79,8 @@ function daemon({ view, podCrash }: Facts): Finding[] {
   )
   const causes = ['wanted-port', ...checksThatExplain(status)]
   if (isForwarding(status)) return [{ ...warning(`the daemon is degraded${why}`, remedy), causes }]
-  return [{ ...error(`the daemon is ${stateInWords(status)}${why}`, remedy), causes }]
+  const state = status.state === 'lost' ? 'has lost its lease' : `is ${stateInWords(status)}`
+  return [{ ...error(`the daemon ${state}${why}`, remedy), causes }]
 }
 
 /** Empty if only the daemon knows one of its faults: its finding must then be read. */

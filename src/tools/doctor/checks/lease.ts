@@ -219,7 +219,7 @@ function unreadableLeases({ view }: Facts): Finding[] {
   const { unreadableLeases: summary } = status
   const found = unreadableCondition(summary)
   if (found === null) return [ok('all leases in the store can be read')]
-  const message = `${messageOf(found)}; its node is unreachable, unless its lease was read before`
+  const message = `${messageOf(found)}; this node cannot reach the pods behind that lease, unless it still has an earlier copy`
   return [warning(message, inspectionRemedy(status, summary.examples[0]!.key))]
 }
 

@@ -347,7 +347,7 @@ export function parseListenAddress(value: GivenValue): ListenAddress {
   const host = (bracketed ?? plain ?? '') || '127.0.0.1'
   const port = Number(portText)
   if (port > 0 && port < 65_536 && isIP(host) !== 0) return { host, port }
-  const remedy = 'Use ADDRESS:PORT, or :PORT to listen on loopback.'
+  const remedy = 'Use ADDRESS:PORT, or :PORT to listen on loopback. The port is a number from 1 to 65535.'
   throw usageError(`${value.asWritten} is not an address to listen on`, remedy)
 }
 

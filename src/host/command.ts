@@ -7,7 +7,6 @@ import { constants } from 'node:os'
 import { FlanneletteError } from '../base/errors.ts'
 import { memoizeLast } from '../base/memoize.ts'
 import type { Remedy } from '../base/remedy.ts'
-import { sh, step } from '../base/remedy.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { installStep } from './packages.ts'
 import { PROGRAMS } from './programs.ts'
@@ -148,7 +147,7 @@ function startFailure(program: string, argv: readonly string[], cause: Error): F
   if (code === 'ENOENT') return new MissingProgramError(program)
   const remedy =
     code === 'EACCES'
-      ? step(`Check that this user may execute the program ${program}.`, sh`ls -l "$(command -v ${program})"`)
+      ? `Check that this user may execute the program ${program}, and may enter each directory in PATH.`
       : 'Check that this host is not out of memory, processes or file descriptors.'
   const message = `\`${shellCommand(...argv)}\` could not run: ${cause.message}`
   return new FlanneletteError('host-command', message, { remedy, cause })

@@ -42,7 +42,7 @@ export function findMasquerading(flows: readonly NeededPacket[], ruleset: HostRu
     const whose = owner === undefined ? '' : `, a rule of ${owner.name}`
     const cause = to?.isStateless
       ? `${what} gets the source ${to.address} from ${rule}${whose}`
-      : `${what} is masqueraded by ${rule}${whose}: pods receive the host's address`
+      : `${what} is masqueraded by ${rule}${whose}: pods see the host's address as the sender`
     return { cause, remedy: owner?.withoutMasquerading ?? exemption(flows, translation, ruleset), flows }
   })
 }

@@ -88,7 +88,9 @@ export class ControlChannel {
   }
 
   #lose(what: string): void {
-    this.#end(new FlanneletteError('host-command', `${this.#peer} ${what}`))
+    const remedy =
+      'The benchmark has stopped. Read the output on the other machine, and then start the benchmark again.'
+    this.#end(new FlanneletteError('host-command', `${this.#peer} ${what}`, { remedy }))
   }
 
   #end(reason: unknown): void {

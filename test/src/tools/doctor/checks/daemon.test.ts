@@ -98,7 +98,7 @@ testCheck('daemon', [
     /is degraded: eth0 is down or has lost its address 192\.0\.2\.1; the store is unreachable$/,
   ],
   ['that cannot read', unreadable(new Error('x')), 'warning', /is degraded: it cannot read its host$/],
-  ['lost', withStatus({ state: 'lost' }), 'error', /is lost/],
+  ['lost', withStatus({ state: 'lost' }), 'error', /has lost its lease/],
 ])
 
 testCheck('host-view', [

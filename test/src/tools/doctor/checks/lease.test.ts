@@ -86,7 +86,7 @@ testCheck('lease', [
 
 testCheck('unreadable-leases', [
   ['none', unreadable(), 'ok', /all leases in the store can be read/],
-  ['one', unreadable('/net/subnets/10.244.2.0-24'), 'warning', /10\.244\.2\.0-24 .* no lease; its node/],
+  ['one', unreadable('/net/subnets/10.244.2.0-24'), 'warning', /10\.244\.2\.0-24 .* no lease; this node cannot reach/],
   ['some', unreadable('/net/subnets/a', '/net/subnets/b'), 'warning', /^2 leases .* such as .*\/a:/],
 ])
 

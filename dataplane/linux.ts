@@ -87,15 +87,16 @@ export async function readDeviceMtu(name: string): Promise<number> {
   return deviceMtu(name)
 }
 
-/** Opens `count` UDP sockets on `address`:`port`, at least one for each worker. */
+/** Opens `count` UDP sockets on `address`:`port`, at least one for each worker. With `isAbsent`, the host need not have the address yet. */
 export async function openUnderlaySockets(
   address: UnderlayAddress,
   port: number,
   count: number,
   outerDf: OuterDf,
+  isAbsent = false,
 ): Promise<OpenUdpSocket[] | UdpFailure> {
   const { openUdpSockets } = await import('./io/linux/udp-open.ts')
-  return openUdpSockets(address, port, release(), count, outerDf)
+  return openUdpSockets(address, port, release(), count, outerDf, isAbsent)
 }
 
 /** Opens the raw sockets of IP in IP on an IPv4 address, for `workers` workers; see io/linux/ipip-open.ts. */
@@ -126,15 +127,20 @@ export async function adoptUnderlaySockets(fds: readonly number[]): Promise<Open
 }
 
 /** Opens the sockets for paths to peers, where outer DF is set; see io/linux/udp-open.ts. */
-export async function openUnderlayPaths(address: UnderlayAddress): Promise<PathFds | UdpFailure> {
+export async function openUnderlayPaths(address: UnderlayAddress, isAbsent = false): Promise<PathFds | UdpFailure> {
   const { openPathSockets } = await import('./io/linux/udp-open.ts')
-  return openPathSockets(address)
+  return openPathSockets(address, isAbsent)
 }
 
 /** Opens sockets that only send; see io/linux/udp-open.ts. */
-export async function openSendingSockets(address: UnderlayAddress, count: number, outerDf: OuterDf): Promise<number[]> {
+export async function openSendingSockets(
+  address: UnderlayAddress,
+  count: number,
+  outerDf: OuterDf,
+  isAbsent = false,
+): Promise<number[]> {
   const { openSenders } = await import('./io/linux/udp-open.ts')
-  return openSenders(address, count, outerDf)
+  return openSenders(address, count, outerDf, isAbsent)
 }
 
 /** Resolves with the port to which each socket is bound. */

@@ -174,8 +174,9 @@ function backendHost(
     routes,
     knownNodes,
     wireguard: () => {
-      const { wireguard, subnetFile } = options
-      return { ...wireguard, keyFile: keyFileOf(subnetFile, wireguard.keyFile, process.env.WIREGUARD_KEY_FILE) }
+      const { wireguard, subnetFile, stateDirectory } = options
+      const keyFile = keyFileOf(subnetFile, wireguard.keyFile, process.env.WIREGUARD_KEY_FILE)
+      return { ...wireguard, keyFile, stateDirectory }
     },
     cloud: () => {
       const resyncMs = options.cloudResyncSeconds * 1000

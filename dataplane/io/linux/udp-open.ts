@@ -31,6 +31,8 @@ const PMTUDISC_OMIT = 5
 const IPV4_OPTIONS = { level: SOL_IP, mtuDiscover: 10, receiveTos: 13 }
 const IPV6_OPTIONS = { level: SOL_IPV6, mtuDiscover: 23, receiveTos: 66 }
 const IPV6_V6ONLY = 26
+/** It applies to IPv6 sockets too. */
+const IP_FREEBIND = 15
 
 /** The kernel doubles it for its accounting, in which a 1450-byte datagram costs more than 2 KiB. */
 const BUFFER_BYTES = 16 * 1024 * 1024
@@ -64,11 +66,16 @@ export interface OpenUdpSocket {
 }
 
 /** Opens `count` sockets on `address` that only send, from the ports of sender-ports.ts. Returns fewer when no more can be opened. */
-export function openSenders(address: number | bigint, count: number, outerDf: OuterDf = 'clear'): number[] {
+export function openSenders(
+  address: number | bigint,
+  count: number,
+  outerDf: OuterDf = 'clear',
+  isAbsent = false,
+): number[] {
   const fds: number[] = []
   for (const port of senderPorts()) {
     if (fds.length >= count) break
-    const fd = bindUdp(address, port, false)
+    const fd = bindUdp(address, port, false, isAbsent)
     if (typeof fd !== 'number') {
       if (fd.errno === EADDRINUSE) continue
       break
@@ -104,8 +111,8 @@ export interface PathFds {
 }
 
 /** Opens both sockets, or none. */
-export function openPathSockets(address: number | bigint): PathFds | UdpFailure {
-  const [fragmentingFd, probeFd] = openSenders(address, 2)
+export function openPathSockets(address: number | bigint, isAbsent = false): PathFds | UdpFailure {
+  const [fragmentingFd, probeFd] = openSenders(address, 2, 'clear', isAbsent)
   if (fragmentingFd !== undefined && probeFd !== undefined) return { fragmentingFd, probeFd }
   if (fragmentingFd !== undefined) libc.close(fragmentingFd)
   return { step: 'bind', errno: EADDRNOTAVAIL }
@@ -177,14 +184,15 @@ export function openUdpSockets(
   kernelRelease: string,
   count: number,
   outerDf: OuterDf = 'clear',
+  isAbsent = false,
 ): OpenUdpSocket[] | UdpFailure {
-  const alone = bindUdp(address, port, false)
+  const alone = bindUdp(address, port, false, isAbsent)
   if (typeof alone !== 'number') return alone
   if (count === 1) return [prepareReceives(alone, kernelRelease, optionsOf(address), outerDf)]
   libc.close(alone)
   const fds: number[] = []
   while (fds.length < count) {
-    const fd = bindUdp(address, port, true)
+    const fd = bindUdp(address, port, true, isAbsent)
     if (typeof fd !== 'number') {
       for (const opened of fds) libc.close(opened)
       return fd
@@ -215,13 +223,14 @@ export function receiveOnFirstSockets(fd: number, count: number | null): number 
   return libc.attachFilter(fd, program, SO_ATTACH_REUSEPORT_CBPF)
 }
 
-/** Returns the descriptor of a bound socket; `shared` sets SO_REUSEPORT. */
-function bindUdp(address: number | bigint, port: number, shared: boolean): number | UdpFailure {
+/** Returns the descriptor of a bound socket; `shared` sets SO_REUSEPORT, and `isAbsent` allows an address that the host lacks. */
+function bindUdp(address: number | bigint, port: number, shared: boolean, isAbsent = false): number | UdpFailure {
   const fd = libc.socket(familyOf(address), SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0)
   if (fd < 0) return { step: 'socket', errno: -fd }
   // A kernel VTEP of the other family may have the same port.
   if (typeof address === 'bigint') libc.setsockopt(fd, SOL_IPV6, IPV6_V6ONLY, 1)
   if (shared) libc.setsockopt(fd, SOL_SOCKET, SO_REUSEPORT, 1)
+  if (isAbsent) libc.setsockopt(fd, SOL_IP, IP_FREEBIND, 1)
   const bound = libc.bind(fd, socketAddress(address, port))
   if (bound >= 0) return fd
   libc.close(fd)

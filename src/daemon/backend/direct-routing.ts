@@ -106,7 +106,7 @@ export class DirectRouting implements TunnelBackend {
 
   /** Direct paths do not depend on the tunnel, but on the underlay address. */
   #pathsBeside({ conditions }: BackendReport): PeerPaths {
-    const gone = conditions.find(({ code }) => code === 'underlay-gone')
+    const gone = conditions.find(({ code }) => code === 'underlay-gone' || code === 'underlay-family-missing')
     if (gone === undefined || this.#running === null || this.#running.loop === null) return this.#paths
     return this.#allPending(this.#peers ?? [], this.#running.node, gone)
   }

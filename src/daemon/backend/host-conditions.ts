@@ -6,7 +6,7 @@ import { carriesAddress } from '../../host/interface.ts'
 import { type Condition, condition, type HostUnreadable } from '../../model/status/conditions.ts'
 import type { VtepPlan } from './node.ts'
 
-type Underlay = Pick<VtepPlan, 'underlayInterface' | 'underlayAddress'>
+type Underlay = Pick<VtepPlan, 'underlayInterface' | 'underlayAddress' | 'otherAddress'>
 
 /** Memoized by node: all of its peers are pending for the same condition object. */
 const gone = memoizeByObject(({ underlayInterface, underlayAddress }: Underlay): Condition => {
@@ -14,9 +14,16 @@ const gone = memoizeByObject(({ underlayInterface, underlayAddress }: Underlay):
   return condition('underlay-gone', address, { interface: underlayInterface, address })
 })
 
+const ipv6Missing = memoizeByObject(({ underlayInterface, underlayAddress }: Underlay): Condition => {
+  const address = formatAddress(underlayAddress)
+  return condition('underlay-family-missing', address, { interface: underlayInterface, address })
+})
+
 /** The condition that no working interface has the underlay address, `null` while one has it. */
 export function underlayGone(node: Underlay): Condition | null {
-  return carriesAddress(node.underlayAddress) ? null : gone(node)
+  if (carriesAddress(node.underlayAddress)) return null
+  const hasIpv4 = typeof node.otherAddress === 'number' && carriesAddress(node.otherAddress)
+  return hasIpv4 ? ipv6Missing(node) : gone(node)
 }
 
 /** The condition that a backend cannot read its device, routes or entries. `subject`: which of them, as a noun. */

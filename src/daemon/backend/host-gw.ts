@@ -16,6 +16,8 @@ interface Running {
   readonly routes: PeerRoutes
   /** Has all networks of the node. */
   node: LocalVtep
+  /** The IPv6 part of a node with both families. */
+  second: LocalVtep | undefined
 }
 
 export class HostGateway extends ReconciledBackend<LocalNode, Running> implements Backend {
@@ -36,11 +38,15 @@ export class HostGateway extends ReconciledBackend<LocalNode, Running> implement
   async start(node: LocalNode): Promise<void> {
     const { table, log, clock, watch } = this.#tools
     const routes = new PeerRoutes({ table, log, networks: localNetworks(node).map(({ network }) => network) })
-    this.startChecks({ routes, node: withAllNetworks(node) }, { ...ROUTE_CHECKS, clock, watch })
+    this.startChecks(
+      { routes, node: withAllNetworks(node), second: vtepsOf(node)[1] },
+      { ...ROUTE_CHECKS, clock, watch },
+    )
   }
 
   protected async move(running: Running, node: LocalNode): Promise<void> {
     running.node = withAllNetworks(node)
+    running.second = vtepsOf(node)[1]
   }
 
   protected async remove(): Promise<void> {
@@ -49,12 +55,15 @@ export class HostGateway extends ReconciledBackend<LocalNode, Running> implement
 
   report(): BackendReport {
     if (this.running === null) return emptyReport('routes')
-    const { routes, node } = this.running
-    const gone = underlayGone(node)
+    const { routes, node, second } = this.running
+    const ofNode = underlayGone(node)
+    const gone = ofNode ?? (second === undefined ? null : underlayGone(second))
+    const affected = ofNode === null && second !== undefined ? second : node
+    const pending = gone === null || this.peers === null ? null : this.#allPending(this.peers, affected, gone)
     return {
       ...emptyReport('routes'),
       conditions: [gone, routes.unreadable].filter((fault) => fault !== null),
-      paths: gone === null || this.peers === null ? routes.paths : this.#allPending(this.peers, node, gone),
+      paths: pending === null ? routes.paths : new Map([...routes.paths, ...pending]),
       counters: () => ({ 'routes.restored': routes.restored }),
     }
   }

@@ -74,8 +74,13 @@ interface FamilyNetwork<Family extends IpFamily, P extends Prefix> {
 }
 
 /** One tunnel with the properties that all tunnels of the node share. */
-export type VtepPlan = Omit<NodePlan, 'tunnels'> & PlannedTunnel
-export type LocalVtep = Omit<LocalNode, 'tunnels'> & LocalTunnel
+export type VtepPlan = Omit<NodePlan, 'tunnels'> & PlannedTunnel & OtherTunnel
+export type LocalVtep = Omit<LocalNode, 'tunnels'> & LocalTunnel & OtherTunnel
+
+interface OtherTunnel {
+  /** The underlay address of the node's tunnel over the other family; absent on a node with one tunnel. */
+  readonly otherAddress?: UnderlayAddress
+}
 
 export function mapTunnels<From, To>(
   tunnels: readonly [From, ...From[]],
@@ -86,7 +91,15 @@ export function mapTunnels<From, To>(
 
 /** Each tunnel of a plan or a node, with the shared properties. */
 export function vtepsOf<Node extends NodePlan>({ tunnels, ...shared }: Node) {
-  return tunnels.map((tunnel: Node['tunnels'][number]) => ({ ...shared, ...tunnel, port: tunnel.port ?? shared.port }))
+  return tunnels.map((tunnel: Node['tunnels'][number]) => {
+    const other = tunnels.find((candidate) => candidate !== tunnel)
+    return {
+      ...shared,
+      ...tunnel,
+      port: tunnel.port ?? shared.port,
+      ...(other && { otherAddress: other.underlayAddress }),
+    }
+  })
 }
 
 /** All networks in which pods of the node have addresses, with their subnets. */

@@ -19,6 +19,7 @@ import { CHANGE_FILE } from '../../model/state/change-record.ts'
 import {
   API_SOCKET,
   CLOUD_ROUTE_FILE,
+  endpointsFile,
   LEASE_CHANGES_FILE,
   SEEN_CONFIG_FILE,
   SEEN_LEASES_FILE,
@@ -78,6 +79,7 @@ const PERSISTED_FILES = [
   SEEN_LEASES_FILE,
   CHANGE_FILE,
   BUSY_PORT_FILE,
+  ...Object.values(WIREGUARD_DEVICES).map(endpointsFile),
   JOURNAL_FILE,
 ]
 

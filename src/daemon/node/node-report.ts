@@ -8,6 +8,7 @@ import { type Lease, leaseKey, nameOf } from '../../model/lease/lease.ts'
 import type { LeaseReport } from '../../model/lease/lease-manager.ts'
 import type { LeaseConflict, LeftOutPeer } from '../../model/lease/peer-selection.ts'
 import { TableHistory } from '../../model/lease/table-history.ts'
+import type { ConditionCode } from '../../model/status/conditions.ts'
 import { type Condition, condition } from '../../model/status/conditions.ts'
 import type { NodeStage } from '../../model/status/node-state.ts'
 import type { BackendReport, LeaseStanding } from '../backend/backend.ts'
@@ -94,6 +95,8 @@ export function networkConditions(node: LocalNode | null): readonly Condition[] 
   return (node?.untunnelled ?? []).map(({ network }) => condition('network-untunnelled', formatPrefix(network), {}))
 }
 
+const LOST_ADDRESS_CODES: readonly ConditionCode[] = ['underlay-gone', 'underlay-missing', 'underlay-family-missing']
+
 /** Lists a missing underlay address once: the backend's condition replaces that of the underlay. */
 export function dataplaneConditions(
   node: LocalNode | null,
@@ -102,7 +105,8 @@ export function dataplaneConditions(
   fault: HostFault | null,
 ): readonly Condition[] {
   if (node === null) return [condition('dataplane-not-started', 'dataplane', {})]
-  const gone = new Set(conditions.flatMap(({ code, subject }) => (code === 'underlay-gone' ? [subject] : [])))
-  const others = ofUnderlay.filter(({ code, subject }) => code !== 'underlay-missing' || !gone.has(subject))
+  const isOfAddress = ({ code }: Condition) => LOST_ADDRESS_CODES.includes(code)
+  const gone = new Set(conditions.filter(isOfAddress).map(({ subject }) => subject))
+  const others = ofUnderlay.filter((found) => !isOfAddress(found) || !gone.has(found.subject))
   return withUnderlayFault([...conditions, ...others], fault)
 }

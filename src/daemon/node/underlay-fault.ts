@@ -16,7 +16,12 @@ export function faultOfUnderlay(
 ): HostFault | null {
   const present = links.filter((link) => link !== null)
   const chooseAnother = chooseAnotherInterface(role)
-  return underlayFault(present, { device: name, addresses: addresses.map(formatAddress), chooseAnother })
+  return underlayFault(present, {
+    device: name,
+    addresses: addresses.map(formatAddress),
+    chooseAnother,
+    awaitsFamily: addresses.length > 1,
+  })
 }
 
 export function withUnderlayFault(conditions: readonly Condition[], fault: HostFault | null): readonly Condition[] {

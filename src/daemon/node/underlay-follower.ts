@@ -133,7 +133,8 @@ export class UnderlayFollower {
     }
     if (this.#isHalfMoved && !this.#isStopped) await this.#options.move(to)
     this.#isHalfMoved = false
-    this.#missing = []
+    // The selection keeps a missing IPv6 address until the interface has another one.
+    this.#missing = this.#conditionsOf(missing)
     this.#fixed = null
     this.#next = null
     await this.#compareMtu(to.mtuBytes)
@@ -179,10 +180,7 @@ export class UnderlayFollower {
   /** Moves to the selected underlay, if there is one, and reports the missing addresses until then. Resolves with the milliseconds until the next check. */
   async #leave(missing: readonly UnderlayAddress[], to: UnderlayInterface | null): Promise<number> {
     const { clock, fixed } = this.#options
-    const { name } = this.#current
-    this.#missing = missing.map(formatAddress).map((address) => {
-      return condition('underlay-missing', address, { interface: name, address })
-    })
+    this.#missing = this.#conditionsOf(missing)
     const lost = fixed.find((address) => missing.includes(address) && !to?.addresses.includes(address))
     this.#fixed =
       lost === undefined ? null : condition('underlay-fixed', formatAddress(lost), { flag: publicAddressFlag(lost) })
@@ -196,6 +194,12 @@ export class UnderlayFollower {
     if (leftMs > 0) return leftMs
     await this.#move(to)
     return CHECK_MS
+  }
+
+  #conditionsOf(missing: readonly UnderlayAddress[]): Condition[] {
+    const { name, addresses } = this.#current
+    const code = missing.includes(addresses[0]) ? 'underlay-missing' : 'underlay-family-missing'
+    return missing.map(formatAddress).map((address) => condition(code, address, { interface: name, address }))
   }
 
   /** The underlay that is selected now; `null` if no interface is usable. */

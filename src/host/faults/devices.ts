@@ -1,4 +1,6 @@
 // Faults of the interfaces that carry the packets between nodes, and of their addresses.
+
+import { FAMILY_NAMES, familyOf } from '../../base/ip-family.ts'
 import { type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import type { LinkInfo } from '../ip.ts'
 import { linkNamed, linkWithAddress } from '../links.ts'
@@ -24,11 +26,13 @@ interface Underlay {
   readonly addresses: readonly string[]
   /** How the operator chooses another interface. */
   readonly chooseAnother: Remedy
+  /** True for a flannelette daemon with an address of each family, which runs on while one of them is missing. */
+  readonly awaitsFamily?: boolean
 }
 
 export function underlayFault(
   links: readonly LinkInfo[],
-  { device, addresses, chooseAnother }: Underlay,
+  { device, addresses, chooseAnother, awaitsFamily = false }: Underlay,
 ): HostFault | null {
   const subject = `the underlay interface ${device}`
   const link = linkNamed({ links }, device)
@@ -46,6 +50,7 @@ export function underlayFault(
   const lost = addresses.find((address) => linkWithAddress(holders, address) === undefined)
   if (lost === undefined) return null
   const cause = `${device} no longer has the address ${lost} that peers send to`
+  if (awaitsFamily) return { device, cause, remedy: awaitAddressRemedy(device, lost) }
   return {
     device,
     cause,
@@ -54,6 +59,17 @@ export function underlayFault(
       chooseAnother,
     ),
   }
+}
+
+export function awaitAddressRemedy(device: string, address: string): Remedy {
+  const family = FAMILY_NAMES[familyOf(address)]
+  return steps(
+    step(
+      `Find out why ${device} gets no ${family} address, for example from its router.`,
+      sh`ip address show dev ${device}`,
+    ),
+    `The daemon needs no restart: it uses ${family} again as soon as ${device} has an address, even a new one.`,
+  )
 }
 
 /** For the overlay device of a running daemon. Its carrier depends on the dataplane, and is not checked. */

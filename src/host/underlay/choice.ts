@@ -9,6 +9,7 @@ import {
   type UnderlayAddress,
 } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
+import { orNull } from '../../base/or-null.ts'
 import type { UnderlayFamilies } from '../../config/backend-config.ts'
 import type { UnderlayOptions } from '../../config/options.ts'
 import type { AddressInfo, LinkInfo } from '../ip.ts'
@@ -80,6 +81,8 @@ export interface UnderlayRequest {
   readonly last?: LastUnderlay | undefined
   /** Addresses of this host that the operator has put on the Kubernetes Node. Default: none. */
   readonly annotated?: readonly UnderlayAddress[]
+  /** True while an address is about to become usable, so that no family may be left out. Default: false. */
+  readonly needsAllFamilies?: boolean
   /** A running node follows its address even to an interface that no flag names. Default: the node starts. */
   readonly isRunning?: boolean
 }
@@ -104,8 +107,42 @@ export function chooseUnderlay(
   try {
     return new Choice(facts, options, request).made()
   } catch (error) {
-    if (request.sufficient === undefined || !(error instanceof FlanneletteError)) throw error
-    return new Choice(facts, options, { ...request, families: request.sufficient }).made()
+    if (request.needsAllFamilies || !(error instanceof FlanneletteError)) throw error
+    if (request.sufficient !== undefined)
+      return new Choice(facts, options, { ...request, families: request.sufficient }).made()
+    const partial = request.families === 'dual' ? withMissingFamily(facts, options, request) : null
+    if (partial === null) throw error
+    return partial
+  }
+}
+
+/**
+ * Returns the underlay of a node that has run with both families, and has only one now. The node keeps its previous address of
+ * the other family, as a running node does, and that tunnel works again when the host gets an address. Returns `null` for a new
+ * node, and after a change of the flags.
+ */
+function withMissingFamily(
+  facts: UnderlayFacts,
+  options: UnderlayOptions,
+  request: UnderlayRequest,
+): UnderlayInterface | null {
+  const { last, previous, isRunning } = request
+  const previousIpv6 = previous.find((address) => typeof address === 'bigint')
+  if (typeof last?.address !== 'number' || previousIpv6 === undefined) return null
+  const chooseFor = (families: UnderlayFamilies) => {
+    const underlay = orNull(() => new Choice(facts, options, { ...request, families }).made())
+    const hasSameFlags = last.attachment === undefined || underlay?.attachment?.flags === last.attachment.flags
+    return hasSameFlags ? underlay : null
+  }
+  const overIpv4 = chooseFor('ipv4')
+  if (overIpv4 !== null) return { ...overIpv4, addresses: [overIpv4.addresses[0], previousIpv6] }
+  // The IPv4 address identifies the node, so only its own IPv6 address shows that this host is not a copy.
+  const overIpv6 = isRunning ? null : chooseFor('ipv6')
+  if (overIpv6?.addresses[0] !== previousIpv6) return null
+  return {
+    ...overIpv6,
+    addresses: [last.address, previousIpv6],
+    ...(last.attachment && { attachment: last.attachment }),
   }
 }
 

@@ -37,7 +37,7 @@ export async function selectUnderlay(
     try {
       const hostAddresses = facts.links.flatMap(usableAddresses).map(addressOf)
       // One family is sufficient only when no address of the other is about to become usable.
-      const asked = awaited.length === 0 ? request : { ...request, sufficient: undefined }
+      const asked = awaited.length === 0 ? request : { ...request, needsAllFamilies: true }
       return { ...requireUsableName(chooseUnderlay(facts, options, asked), facts), hostAddresses }
     } catch (error) {
       if (awaited.length === 0) throw error

@@ -15,3 +15,8 @@ export const SEEN_CONFIG_FILE = 'seen-config.json'
 export const SEEN_LEASES_FILE = 'seen-leases.json'
 /** Holds how the leases differ from a large leases.json. Only version 0.8.0 writes it. */
 export const LEASE_CHANGES_FILE = 'lease-changes.json'
+
+/** Holds where the peers of a WireGuard device were last heard from. */
+export function endpointsFile(device: string): string {
+  return `endpoints-${device}.json`
+}

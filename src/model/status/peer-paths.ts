@@ -42,7 +42,10 @@ export function countPending(peers: readonly Lease[], paths: PeerPaths): number 
 
 /** Counts the pending peers whose reason lies with this node, and not in a conflict between leases of other nodes. */
 export function countPendingHere(peers: readonly Lease[], paths: PeerPaths): number {
-  return countPending(peers, new Map([...paths].filter(([, { reason }]) => reason !== null && needsAttention(reason))))
+  // A node without its IPv6 address is ready for pods, which use IPv4 meanwhile.
+  const counts = (reason: Condition | null) =>
+    reason !== null && needsAttention(reason) && reason.code !== 'underlay-family-missing'
+  return countPending(peers, new Map([...paths].filter(([, { reason }]) => counts(reason))))
 }
 
 /** Conditions of single subnets; reasons that are conditions of the whole node are left out. */

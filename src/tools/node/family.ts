@@ -77,5 +77,6 @@ export function nodeUnderlayFault(
     (address) => family === undefined || familyOf(address) === family,
   )
   const chooseAnother = chooseAnotherInterface(setupRole)
-  return underlayFault(links, { device: node.underlayInterface, addresses, chooseAnother })
+  const awaitsFamily = node.ipv6Device != null && status.launch?.program === undefined
+  return underlayFault(links, { device: node.underlayInterface, addresses, chooseAnother, awaitsFamily })
 }

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest'
 import { attempt } from '../../../src/host/command.ts'
 import { hubNameOf } from '../../../src/model/status/hub.ts'
 import { type Advice, commandsOfSteps, runSteps } from '../../support/commands/remedy-steps.ts'
-import { execIn } from '../../support/host/own-namespace.ts'
+import { execIn, ip } from '../../support/host/own-namespace.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { untilAnswered } from '../../support/lab/answered.ts'
 import { CONFIG, flannelette, startDaemon, writeConfig } from '../../support/lab/daemon-under-test.ts'
@@ -14,7 +14,7 @@ import { wireguardFlags } from '../../support/lab/wireguard-hosts.ts'
 
 const WAIT = { timeout: 60_000, interval: 200 }
 
-test('two homes reach each other through the hub, with the full MTU and their true addresses', async () => {
+test('two homes reach each other through the hub, with the full MTU and their true addresses, also after its reboot', async () => {
   const namespaces = makeHomes()
   const store = temporaryDirectory()
   const files = temporaryDirectory()
@@ -54,6 +54,12 @@ test('two homes reach each other through the hub, with the full MTU and their tr
   expect(execIn(namespaces.vps, 'ping', '-c1', '-w10', '-I', vps.overlayAddress, UPSTREAM)).toContain('1 received')
 
   await expectCureOfClosedHub(namespaces, `${files}/vps`, [anna.overlayAddress, cleo.overlayAddress])
+
+  // The boards send only keepalives, so they would not renew their sessions for two minutes.
+  await vps.end('SIGKILL')
+  ip('-n', namespaces.vps, 'link', 'delete', 'flannel-wg')
+  await start('vps').ready(2)
+  await untilAnswered(namespaces.vps, anna.overlayAddress, 30_000)
 })
 
 /** The hub has no pod, and its firewall forwards nothing. */

@@ -33,6 +33,7 @@ import { sh, step, steps } from '../../../base/remedy.ts'
 import type { SharedDescriptors } from '../../../base/shared-descriptors.ts'
 import { withPort } from '../../../base/text.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
+import { carriesAddress } from '../../../host/interface.ts'
 import type { PortRange } from '../../../host/packet.ts'
 import { localPortRange } from '../../../host/sysctl.ts'
 import type { VtepPlan } from '../node.ts'
@@ -94,11 +95,22 @@ export async function openSockets(local: VtepPlan, settings: SocketSettings, log
     return withPorts({ receiving, sendingFds: [], paths, idleFds: [idleFd] }, local, settings)
   }
   if (settings.driver === 'raw') await refuseWithoutRawSocket()
-  const opened = await openUnderlaySockets(underlayAddress, local.port, settings.workers, settings.outerDf)
+  const opened = await openUnderlaySockets(
+    underlayAddress,
+    local.port,
+    settings.workers,
+    settings.outerDf,
+    isAwaited(local),
+  )
   if ('step' in opened) throw await socketError(local, opened.errno)
   const receiving = await fitBuffers(opened, settings, log)
   const paths = await openPaths(local, settings, receiving)
-  const sendingFds = await openSendingSockets(underlayAddress, wantedSenders(settings), settings.outerDf)
+  const sendingFds = await openSendingSockets(
+    underlayAddress,
+    wantedSenders(settings),
+    settings.outerDf,
+    isAwaited(local),
+  )
   if (sendingFds.length < wantedSenders(settings)) {
     const got = `${sendingFds.length} of ${settings.sourcePorts} source ports could be opened`
     log.warn('source-ports-reduced', `${got}: flows spread less over links and cores of the underlay`)
@@ -107,10 +119,15 @@ export async function openSockets(local: VtepPlan, settings: SocketSettings, log
   return withPorts({ receiving, sendingFds, moreSendingFds, paths }, local, settings)
 }
 
+/** A node with two tunnels starts while the address of one is missing. The sockets of that tunnel work once it is back. */
+function isAwaited({ underlayAddress, otherAddress }: VtepPlan): boolean {
+  return otherAddress !== undefined && !carriesAddress(underlayAddress)
+}
+
 /** Opens the sockets that a pool of `open` ports still lacks. */
 async function completePool(local: VtepPlan, settings: OperatorSettings, open: number): Promise<number[]> {
   if (!settings.adaptiveSourcePorts || open === 0) return []
-  return openSendingSockets(local.underlayAddress, POOL_PORTS - open, settings.outerDf)
+  return openSendingSockets(local.underlayAddress, POOL_PORTS - open, settings.outerDf, isAwaited(local))
 }
 
 /** One socket for each source port. */
@@ -204,7 +221,7 @@ async function openPaths(
 ): Promise<PathFds[]> {
   const paths: PathFds[] = []
   while (outerDf === 'set' && paths.length < workers) {
-    const opened = await openUnderlayPaths(local.underlayAddress)
+    const opened = await openUnderlayPaths(local.underlayAddress, isAwaited(local))
     if ('step' in opened) {
       await closeSockets({ receiving, sendingFds: [], paths })
       throw await socketError(local, opened.errno)

@@ -9,6 +9,7 @@ import { isSilent } from '../../../model/status/peer-watch.ts'
 import type { PeerSession } from '../backend.ts'
 import type { DeviceChange, DevicePeer, DeviceState, PeerSettings } from './device.ts'
 import { choosePath, type HubPeer, type PathChoice } from './hub.ts'
+import type { KnownEndpoint, KnownEndpoints } from './known-endpoints.ts'
 import { type ReadTime, SessionHistory } from './session-history.ts'
 import type { UniquePeers, WantedPeer } from './wanted-peers.ts'
 
@@ -18,6 +19,9 @@ import type { UniquePeers, WantedPeer } from './wanted-peers.ts'
  * for a silent peer, whose state would otherwise not change before a pod sends to it.
  */
 const HANDSHAKE_KEEPALIVE_SECONDS = 25
+
+/** Time for which a new device tries the endpoint from before a reboot, ahead of that of the lease; milliseconds. */
+const REMEMBERED_TRIAL_MS = 30_000
 
 interface KnownPeer {
   /** What the device was last brought to. */
@@ -38,8 +42,11 @@ export class PeerTable {
   #known: ReadonlyMap<string, KnownPeer> = new Map()
   #bySubnet: ReadonlyMap<string, KnownPeer> = new Map()
   #pending: readonly Condition[] = []
+  #endpoints: KnownEndpoints
 
-  constructor(device: string, config: WireguardConfig) {
+  /** @param endpoints those that an earlier daemon has learnt */
+  constructor(device: string, config: WireguardConfig, endpoints: KnownEndpoints = new Map()) {
+    this.#endpoints = endpoints
     this.#device = device
     this.#config = config
   }
@@ -47,6 +54,11 @@ export class PeerTable {
   /** The reason for each subnet that gets no packets. */
   get pending(): readonly Condition[] {
     return this.#pending
+  }
+
+  /** Where the peers behind NAT were last heard from. */
+  get endpoints(): KnownEndpoints {
+    return this.#endpoints
   }
 
   /** `contactsAll`: every peer is sent a message, not only the new and the moved ones. */
@@ -91,6 +103,22 @@ export class PeerTable {
     this.#known = known
     this.#bySubnet = new Map([...known.values()].map((peer) => [peer.wanted.subnets[0], peer]))
     this.#pending = pending
+    this.#endpoints = this.#endpointsOf(known)
+  }
+
+  #endpointsOf(known: ReadonlyMap<string, KnownPeer>): KnownEndpoints {
+    const endpoints = new Map<string, KnownEndpoint>()
+    for (const [publicKey, { wanted, history, heardFrom }] of known) {
+      const source = heardFrom ?? (history.peer.handshakeWallMs > 0 ? null : this.#rememberedEndpoint(wanted))
+      if (source !== null) endpoints.set(publicKey, { leased: wanted.endpoint, heardFrom: source })
+    }
+    return endpoints
+  }
+
+  /** Returns `null` if the peer's lease has got another address since. */
+  #rememberedEndpoint({ publicKey, endpoint }: WantedPeer): string | null {
+    const remembered = this.#endpoints.get(publicKey)
+    return remembered?.leased === endpoint ? remembered.heardFrom : null
   }
 
   /** Returns `null` unless the subnet is the first one that this device has for a peer. */
@@ -149,13 +177,16 @@ export class PeerTable {
   }
 
   /** Returns `null` if the device keeps the endpoint that it has. */
-  #newEndpoint({ publicKey, endpoint }: WantedPeer, peer: DevicePeer | undefined): string | null {
+  #newEndpoint(wanted: WantedPeer, peer: DevicePeer | undefined): string | null {
+    const { publicKey, endpoint } = wanted
+    const remembered = this.#rememberedEndpoint(wanted)
     const known = this.#known.get(publicKey)
     if (endpoint !== null && endpoint === peer?.endpoint) return null
-    if (known === undefined) return (peer?.handshakeWallMs ?? 0) > 0 ? null : endpoint
+    if (known === undefined) return (peer?.handshakeWallMs ?? 0) > 0 ? null : (remembered ?? endpoint)
     if (known.wanted.endpoint !== endpoint) return endpoint
     const { history } = known
     if (peer === undefined) return history.peer.endpoint ?? endpoint
+    if (peer.endpoint === remembered && peer.handshakeWallMs === 0 && history.ageMs < REMEMBERED_TRIAL_MS) return null
     const isLost = isSilent(history) && !history.hasSession && peer.handshakeWallMs === history.peer.handshakeWallMs
     return isLost ? endpoint : null
   }

@@ -36,6 +36,8 @@ export class SessionHistory {
   #unanswered: { readonly sinceMs: number; readonly lastMs: number } | null = null
   /** When the peer's last initiation arrived. */
   #initiationMs = NEVER
+  /** The first read since which the device has had keepalives to send, and no session. */
+  #expiredMs: number | null = null
 
   constructor(peer: DevicePeer, now: ReadTime) {
     this.peer = peer
@@ -48,12 +50,20 @@ export class SessionHistory {
     return this.peer.handshakeWallMs > 0 && this.#readMs - this.#handshakeMs < SESSION_MS
   }
 
+  /** Time from the first read to the last one. */
+  get ageMs(): number {
+    return this.#readMs - this.#addedMs
+  }
+
   /** As of the last read. */
   get state(): PeerState {
     const nowMs = this.#readMs
     if (this.#handshakeMs === NEVER) return nowMs - this.#addedMs >= FIRST_HANDSHAKE_MS ? 'never-answered' : 'sending'
     const { sinceMs = 0, lastMs = 0 } = this.#unanswered ?? {}
     if (lastMs - sinceMs >= UNANSWERED_MS) return 'no-answer'
+    // A device counts no message that a firewall of this host refuses. But its next keepalive would have renewed the session.
+    const renewalMs = 1000 * this.peer.keepaliveSeconds + FIRST_HANDSHAKE_MS
+    if (this.#expiredMs !== null && nowMs - this.#expiredMs >= renewalMs) return 'no-answer'
     if (nowMs - this.#answeredMs < RECENT_MS + 1000 * this.peer.keepaliveSeconds) return 'active'
     if (nowMs - this.#receivedMs < RECENT_MS) return 'receiving'
     return this.#unanswered === null ? 'idle' : 'sending'
@@ -72,6 +82,7 @@ export class SessionHistory {
       this.#unanswered = { sinceMs: this.#unanswered?.sinceMs ?? nowMs, lastMs: nowMs }
     }
     if (peer.handshakeWallMs > 0 && peer.handshakeWallMs !== before.handshakeWallMs) this.#countHandshake(peer, now)
+    this.#expiredMs = interval === 0 || this.hasSession ? null : (this.#expiredMs ?? nowMs)
     const received = growth(before.receivedBytes, peer.receivedBytes)
     if (received === 0) return
     this.#receivedMs = nowMs

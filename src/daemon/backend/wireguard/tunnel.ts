@@ -25,6 +25,7 @@ import { tryPortInBothFamilies } from '../tunnel-port.ts'
 import { configureDevice, isConfigured } from '../userspace/overlay-device.ts'
 import { type DeviceState, implementationOf, UnsuitableProgramError, type WireguardDevice } from './device.ts'
 import { findHub, type Hub, type HubCandidates, stopRedirects } from './hub.ts'
+import { EndpointsFile } from './known-endpoints.ts'
 import { PeerTable } from './peer-table.ts'
 import { deleteDevice } from './program-process.ts'
 import { wantedPeers, withUniqueKeys } from './wanted-peers.ts'
@@ -46,6 +47,8 @@ export interface WireguardTunnelOptions {
   /** The name of the program, for messages. */
   readonly program: string
   readonly tools: RouteTools
+  /** Default: the endpoints of peers do not outlast a reboot. */
+  readonly stateDirectory?: string | undefined
 }
 
 interface Running {
@@ -55,6 +58,7 @@ interface Running {
 export class WireguardTunnel extends ReconciledBackend<LocalVtep, Running> implements TunnelBackend {
   readonly #options: WireguardTunnelOptions
   readonly #table: PeerTable
+  readonly #endpointsFile: EndpointsFile | null
   readonly #routeWatch: ConflictingRouteWatch
   readonly #conditionLog: ConditionLog
   readonly #wanted = memoizeLast(wantedPeers)
@@ -74,7 +78,9 @@ export class WireguardTunnel extends ReconciledBackend<LocalVtep, Running> imple
   constructor(options: WireguardTunnelOptions) {
     super()
     this.#options = options
-    this.#table = new PeerTable(options.name, options.config)
+    const { name, config, stateDirectory, tools } = options
+    this.#endpointsFile = stateDirectory === undefined ? null : new EndpointsFile(stateDirectory, name, tools.log)
+    this.#table = new PeerTable(name, config, this.#endpointsFile?.read())
     this.#routeWatch = new ConflictingRouteWatch(options.tools)
     this.#conditionLog = new ConditionLog(options.tools.log)
   }
@@ -264,6 +270,7 @@ export class WireguardTunnel extends ReconciledBackend<LocalVtep, Running> imple
     this.#contactsAll = false
     const peers = hasChanged ? (await device.read()).peers : present
     this.#table.record(wanted, peers, { bootMs: tools.clock.bootMs(), wallMs: tools.clock.wallMs() }, hubPeer)
+    this.#endpointsFile?.write(this.#table.endpoints)
     return hasChanged
   }
 }

@@ -22,7 +22,7 @@ import { ProgramDevice } from './program-device.ts'
 import { WireguardTunnel } from './tunnel.ts'
 
 export interface WireguardHost {
-  readonly options: WireguardOptions & { readonly keyFile: string }
+  readonly options: WireguardOptions & { readonly keyFile: string; readonly stateDirectory?: string }
   /** `userspace` stands for the program. */
   readonly dataplane: DataplaneKind
   readonly tools: RouteTools
@@ -108,7 +108,14 @@ class WireguardBackend extends PerTunnel {
   ) {
     const { tools, options, isTakeover, knownNodes } = host
     const privateKey = () => this.#prepared.keys.privateKey
-    const shared = { config, tools, program: options.program, privateKey, knownNodes }
+    const shared = {
+      config,
+      tools,
+      program: options.program,
+      stateDirectory: options.stateDirectory,
+      privateKey,
+      knownNodes,
+    }
     const tunnels = mapTunnels(devices, ({ name, device }) => new WireguardTunnel({ ...shared, name, device }))
     // Without its key, DirectRouting removes the routes of an earlier backend, which would bypass the encryption.
     const routed = mapTunnels(tunnels, (tunnel) => new DirectRouting(tunnel, tools))

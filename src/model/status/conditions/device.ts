@@ -2,7 +2,7 @@
 
 import { placeholder, sh, step, steps } from '../../../base/remedy.ts'
 import { withNetworkSet } from '../../../config/network-set-remedy.ts'
-import { goneOverlayFault } from '../../../host/faults/devices.ts'
+import { awaitAddressRemedy, goneOverlayFault } from '../../../host/faults/devices.ts'
 import type { HostFault } from '../../../host/faults/fault.ts'
 import { changeFlagSteps, daemonStep } from '../launch.ts'
 import { repeatedSetup } from '../setup-remedies.ts'
@@ -121,6 +121,18 @@ export const DEVICE_CONDITIONS = {
     example: [UNDERLAY.address, UNDERLAY],
     message: (underlay) => `peers cannot send to this node: ${underlayCause(underlay)}`,
     remedy: underlayRemedy,
+    log: lostAddress,
+  }),
+  'underlay-family-missing': kind({
+    severity: 'degraded',
+    about: 'underlay',
+    isDerived: true,
+    isOfHostSetup: true,
+    foundBy: 'underlay-interface',
+    example: ['2001:db8::1', { interface: 'eth0', address: '2001:db8::1' }],
+    message: ({ interface: name, address }) =>
+      `${name} lacks its IPv6 address ${address}, so pods reach other nodes only by IPv4`,
+    remedy: ({ interface: name, address }) => awaitAddressRemedy(name, address),
     log: lostAddress,
   }),
   'underlay-unrouted': kind({

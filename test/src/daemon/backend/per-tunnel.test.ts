@@ -21,6 +21,11 @@ const DUAL = localNodeWith(OVER_IPV4, OVER_IPV6)
 const IPV4 = localVtep(OVER_IPV4)
 const IPV6 = localVtep(OVER_IPV6)
 
+const BOTH = [
+  { ...IPV4, otherAddress: IPV6.underlayAddress },
+  { ...IPV6, otherAddress: IPV4.underlayAddress },
+]
+
 async function running() {
   const first = new FakeTunnel()
   const second = new FakeTunnel()
@@ -31,10 +36,10 @@ async function running() {
   return { whole, parts, first, second }
 }
 
-test('each has its family, device and address, and nothing of the other', async () => {
+test('each has its family, device and address, and of the other only the address', async () => {
   const { parts } = await running()
-  expect(parts.map(({ local }) => local)).toEqual([IPV4, IPV6])
-  expect(parts.map(({ plan }) => plan)).toEqual([IPV4, IPV6])
+  expect(parts.map(({ local }) => local)).toEqual(BOTH)
+  expect(parts.map(({ plan }) => plan)).toEqual(BOTH)
 })
 
 test.each([OVER_IPV4, OVER_IPV6])('$deviceName can be the only tunnel', async (tunnel) => {
@@ -67,7 +72,10 @@ describe('a change of the underlay', () => {
     const { whole, first, second } = await running()
     const moved = localNodeWith(OVER_IPV4, { ...OVER_IPV6, underlayAddress: ip6('2001:db8::9') })
     await whole.update(moved)
-    expect([first.local, second.local?.underlayAddress]).toEqual([IPV4, ip6('2001:db8::9')])
+    expect([first.local, second.local?.underlayAddress]).toEqual([
+      { ...IPV4, otherAddress: ip6('2001:db8::9') },
+      ip6('2001:db8::9'),
+    ])
   })
 
   test('of the interface moves both', async () => {

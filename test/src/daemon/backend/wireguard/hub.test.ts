@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest'
 import type { DevicePeer } from '../../../../../src/daemon/backend/wireguard/device.ts'
 import { choosePath, findHub, type HubPeer } from '../../../../../src/daemon/backend/wireguard/hub.ts'
+import type { KnownEndpoints } from '../../../../../src/daemon/backend/wireguard/known-endpoints.ts'
 import { PeerTable } from '../../../../../src/daemon/backend/wireguard/peer-table.ts'
 import { wantedPeers, withUniqueKeys } from '../../../../../src/daemon/backend/wireguard/wanted-peers.ts'
 import { holdingKey } from '../../../../../src/model/lease/holder.ts'
@@ -77,8 +78,8 @@ test('in Kubernetes the hub is a Node', () => {
 })
 
 /** A table with a device in memory, which takes a subnet from one entry when another gets it. */
-function tableOn(device: Device) {
-  const table = new PeerTable('flannel-wg', { mode: 'separate', presharedKey: null, keepaliveSeconds: 25 })
+function tableOn(device: Device, endpoints?: KnownEndpoints) {
+  const table = new PeerTable('flannel-wg', { mode: 'separate', presharedKey: null, keepaliveSeconds: 25 }, endpoints)
   const edit = (key: string, more: Partial<DevicePeer>) =>
     device.set(key, { ...(device.get(key) ?? devicePeer(0)), ...more })
   const check = (second: number, { hub = HUB as HubPeer | null, leases = LEASES } = {}) => {
@@ -150,4 +151,20 @@ test('a silent hub is a fault while peers depend on it', () => {
     check(second)
   }
   expect(table.hubFault(HUB)).toMatchObject({ code: 'hub-silent', subject: 'vps', data: { count: 1 } })
+})
+
+test('after a reboot a peer is first tried where it was heard from, unless its lease has another address', () => {
+  const before = tableOn(new Map())
+  before.check(1)
+  for (const host of [3, 4]) before.edit(keyOf(host), { handshakeWallMs: 1500, endpoint: `198.51.100.${host}:4000` })
+  before.check(2)
+
+  const device: Device = new Map()
+  const { check } = tableOn(device, before.table.endpoints)
+  const leases = [LEASES[0]!, LEASES[1]!, wireguardLease(4, { publicIp: wireguardLease(9).attributes.publicIp })]
+  const endpoints = () => [3, 4].map((host) => device.get(keyOf(host))?.endpoint)
+  for (const second of [1, 15, 20]) check(second, { leases })
+  expect(endpoints()).toEqual(['198.51.100.3:4000', '192.0.2.9:51820'])
+  for (const second of [35, 40]) check(second, { leases })
+  expect(endpoints()).toEqual(['192.0.2.3:51820', '192.0.2.9:51820'])
 })

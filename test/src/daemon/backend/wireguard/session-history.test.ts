@@ -50,6 +50,15 @@ test('a peer that stops answering is silent until its next handshake', () => {
   expect(statesOf(45, traffic)).toEqual(['active', 'no-answer', 'active'])
 })
 
+test('a peer is silent once its session has expired, although this host has refused every message to it', () => {
+  expect(statesOf(220, () => ({}), 0, 25)).toEqual(['active', 'idle', 'no-answer'])
+})
+
+test('a session that the next keepalive renews is no fault', () => {
+  const traffic = (second: number) => (second === 204 ? { sent: 180, received: 92, handshake: true } : {})
+  expect(statesOf(240, traffic, 0, 25)).toEqual(['active', 'idle', 'active'])
+})
+
 test('the initiations of a peer that receives nothing are not answers', () => {
   expect(statesOf(60, (second) => ({ sent: 128, received: initiations(second) }))).toEqual(['active', 'no-answer'])
 })

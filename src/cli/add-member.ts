@@ -30,7 +30,7 @@ export function addMemberCommand(output: Writers, directory = STORE_DIRECTORY): 
       const { refuseReplacedHost } = await import('../setup/store/members/member-host.ts')
       await refuseReplacedHost(directory)
       const target = resolve(given)
-      for (const warning of await closedPortWarnings(address, directory)) output.err(warning)
+      for (const warning of await checkPathTo(address, directory)) output.err(warning)
       const id = await addMember({ directory, home: STORE_DIRECTORY, address, target })
       printedProgress(output.err).note(steps('Earlier backups lack this member.', WHAT_A_BACKUP_ADDS))
       const lines = [
@@ -43,13 +43,15 @@ export function addMemberCommand(output: Writers, directory = STORE_DIRECTORY): 
     })
 }
 
-/** A store of one member has not needed its second port. */
-async function closedPortWarnings(address: string, directory: string): Promise<string[]> {
+/** Refuses a host behind NAT, and resolves with warnings: a store of one member has not needed its second port. */
+async function checkPathTo(address: string, directory: string): Promise<string[]> {
   const { closedPortText, closedStorePorts, readPortFacts } = await import('../setup/ports/closed-ports.ts')
   const { NodeOptions } = await import('../setup/changes/node-options.ts')
   const { unitStartOf } = await import('./start-flags.ts')
   const memberPort = readStoreRecord(directory).port
   const facts = await readPortFacts(new NodeOptions(unitStartOf).run.stateDirectory)
+  const { refuseMemberBehindNat } = await import('../setup/member/member-behind-nat.ts')
+  refuseMemberBehindNat(address, facts.view.status)
   const closed = closedStorePorts({ ...facts, storeUrls: [httpsUrl(address, memberPort)] }, memberPort)
   return closed.map((port) => paragraph(closedPortText(port), terminalOf(process.stderr)))
 }

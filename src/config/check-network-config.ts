@@ -225,6 +225,14 @@ function keysOf(backend: JsonNode): FieldKinds | null {
 }
 
 function unknownKey(field: string, key: string, known: readonly string[]): string {
+  const hasKey = ({ keys }: { keys: FieldKinds }) =>
+    Object.keys(keys).some((name) => name.toLowerCase() === key.toLowerCase())
+  const owners = field.startsWith('Backend.')
+    ? Object.entries(BACKEND_DECODERS).filter(([, decoder]) => hasKey(decoder))
+    : []
+  if (owners.length > 0) {
+    return `${sanitize(field)} has no effect with this backend: it needs Backend.Type ${owners.map(([type]) => `"${type}"`).join(' or ')}`
+  }
   const close = nearest(key, known)
   return `${sanitize(field)} is an unknown key${close === null ? '' : `: did you mean ${close}?`}`
 }

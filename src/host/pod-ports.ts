@@ -44,9 +44,10 @@ export async function readPodPorts(links: readonly LinkInfo[], where: InNamespac
   })
 }
 
-/** A network manager may have given an address to the port of a bridge. */
+/** A network manager may have given an address to the port of a bridge. ConnMan and dhcpcd give a link-local one global scope. */
 function isRouted(link: LinkInfo): boolean {
-  return link.linkinfo?.info_slave_kind !== 'bridge' && globalAddresses(link).length > 0
+  const addresses = globalAddresses(link).filter(({ local }) => !covers('169.254.0.0/16', local))
+  return link.linkinfo?.info_slave_kind !== 'bridge' && addresses.length > 0
 }
 
 function nameOf({ ifname }: LinkInfo, netns: string | undefined, names: PodNames): string | undefined {

@@ -1,6 +1,7 @@
 // `flannelette init`: makes this host the first node of a network, with an etcd on this host or one of the operator.
 
 import { existsSync } from 'node:fs'
+import { hostname } from 'node:os'
 import { resolve } from 'node:path'
 import { formatAddress, formatPrefix } from '../../dataplane/index.ts'
 import { FlanneletteError } from '../base/errors.ts'
@@ -15,6 +16,7 @@ import { SECRET_MODE } from './changes/files.ts'
 import type { NodeFlags } from './changes/node-options.ts'
 import { SETUP_DIRECTORY, setupError } from './changes/record.ts'
 import { explainLostQuorum } from './health/read-health.ts'
+import { replacedHubWarning } from './hosts/lost-hub.ts'
 import { type HostSuccession, reportSuccession, succeedPredecessor } from './hosts/same-host.ts'
 import { firstNodeInvitation, sharedTokenOf } from './hosts/shared-login.ts'
 import { startStoreServices } from './member/store-services.ts'
@@ -37,7 +39,7 @@ import { DEFAULT_STORE_PORT, hasStore, readStoreRecord, STORE_DIRECTORY, storePo
 import { findEtcd, prepareStore, type StorePlan } from './store/first-host/prepare.ts'
 import { provisionStore, rootOptions } from './store/first-host/provision.ts'
 import { recordMemberHost, refuseReplacedHost } from './store/members/member-host.ts'
-import { type ListedNode, readAwaitedNodes } from './store/network/node-list.ts'
+import { type ListedNode, listAdmittedNodes, readAwaitedNodes } from './store/network/node-list.ts'
 
 /** What is not given is chosen for a new network, and taken as it is from an existing one. */
 export interface InitRequest extends SetupRequest {
@@ -63,7 +65,8 @@ export function initWithOwnStore(request: InitRequest): Promise<FirstNode> {
     const isNew = !hasStore(STORE_DIRECTORY)
     if (!isNew) await refuseReplacedHost(STORE_DIRECTORY, request.isSameHost || request.isAfterRestore)
     const port = isNew ? newStorePort(setup, request) : keptStorePort(request)
-    await prepareFirstHost(setup, port, isNew ? null : readStoreRecord(STORE_DIRECTORY).address)
+    const formerAddress = isNew ? null : readStoreRecord(STORE_DIRECTORY).address
+    await prepareFirstHost(setup, port, formerAddress)
     const addresses = await storeAddresses(setup, request, isNew)
     const wanted = await newConfig(setup, request, isNew)
     if (isNew) await setup.check(wanted, false)
@@ -96,10 +99,26 @@ export function initWithOwnStore(request: InitRequest): Promise<FirstNode> {
     if (!isNew) await setup.check(store.networkConfig)
     const node = await setup.startNode()
     reportSuccession(succession, node, setup)
-    if (isNew) request.report.note(WHAT_A_BACKUP_ADDS)
+    if (formerAddress === null) request.report.note(WHAT_A_BACKUP_ADDS)
+    else await warnOfReplacedHub(setup, node, store.networkConfig, formerAddress)
     const awaited = request.isSameHost ? await readAwaitedNodes(rootOptions(STORE_DIRECTORY)) : []
     return { ...node, join: { address: store.address, token, port }, awaited }
   })
+}
+
+export async function warnOfReplacedHub(
+  setup: HostSetup,
+  { status: { lease, wireguard } }: ReadyNode,
+  rawConfig: string,
+  formerAddress: string,
+): Promise<void> {
+  if (lease === null || wireguard?.hub === undefined) return
+  // The daemon reports a store that cannot be read.
+  const nodes = await listAdmittedNodes(rootOptions(STORE_DIRECTORY)).catch(() => null)
+  const name = setup.options.run.hostName ?? hostname()
+  const own = { subnet: lease.subnet, name, address: lease.publicIp, formerAddress }
+  const warning = nodes && replacedHubWarning(rawConfig, own, nodes)
+  if (warning !== null) setup.request.report.warn(warning)
 }
 
 /**

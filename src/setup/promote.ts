@@ -24,7 +24,14 @@ import { SetupRecord, setupError } from './changes/record.ts'
 import { type StoreProbe, surveyStores } from './health/store-survey.ts'
 import { askAddresses } from './hosts/responses.ts'
 import { firstNodeInvitation, sharedTokenOf } from './hosts/shared-login.ts'
-import { type FirstNode, type InitRequest, refuseOtherConfig, startStore, storeAddresses } from './init.ts'
+import {
+  type FirstNode,
+  type InitRequest,
+  refuseOtherConfig,
+  startStore,
+  storeAddresses,
+  warnOfReplacedHub,
+} from './init.ts'
 import { readRememberedNetwork, restartWithStore, retireMember } from './new-store/change-store.ts'
 import type { RememberedNetwork } from './new-store/plan.ts'
 import { type HostSetup, setUpHost } from './node/host-setup.ts'
@@ -70,6 +77,7 @@ async function promote(setup: HostSetup, request: InitRequest, agrees: Agrees): 
   const etcd = findEtcd()
   await confirmIfCutOff(remembered.peers, request, agrees)
   await keepInterface(options)
+  const formerAddress = hostIn(options.run.etcd.endpoints[0]!)
   const addresses = await storeAddresses(setup, request, true)
   const port = request.storePort ?? Number(new URL(options.run.etcd.endpoints[0]!).port)
 
@@ -84,6 +92,7 @@ async function promote(setup: HostSetup, request: InitRequest, agrees: Agrees): 
   const node = await restartWithStore(setup, store.access, config, 'first')
   report.changed('made this host the first host of the network')
   report.note(WHAT_A_BACKUP_ADDS)
+  await warnOfReplacedHub(setup, node, remembered.config, formerAddress)
   return {
     ...node,
     join: { address: store.address, token, port },

@@ -2,6 +2,7 @@
 import { formatPrefix, parseIpPrefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { type Command, type Remedy, sh, step, steps } from '../../base/remedy.ts'
+import { shellCommand } from '../../base/shell-command.ts'
 import type { LinkInfo, RouteInfo } from '../ip.ts'
 import { globalAddresses } from '../links.ts'
 import { describePacket } from '../packet.ts'
@@ -94,8 +95,21 @@ export function misroutingFault(routing: PacketRoute, expected: Hop | null, podN
   const instead = routing.hops.length === 0 || expected === null ? '' : `, not to ${describeHop(expected)}`
   return {
     cause: `${describePacket(routing.query.packet)} ${describeDecision(routing)}${instead}`,
-    remedy: misroutingRemedy(routing, routing.query, podNetwork),
+    remedy: otherInterfaceRemedy(routing, expected, podNetwork) ?? misroutingRemedy(routing, routing.query, podNetwork),
   }
+}
+
+/** A peer on the link of another interface needs no route: the node has chosen the wrong interface, as Vagrant's guests do. */
+function otherInterfaceRemedy(
+  { rule, entry, hops, query }: PacketRoute,
+  expected: Hop | null,
+  podNetwork?: string,
+): Remedy | null {
+  const [hop] = hops
+  const isToPeerHost = podNetwork === undefined && expected !== null && query.packet.direction === 'output'
+  if (!isToPeerHost || hop === undefined || rule !== null || entry === undefined || !isConnected(entry)) return null
+  const flag = shellCommand('--iface', hop.device)
+  return `If the other nodes are on the link of ${hop.device}, give ${flag} to init or join, or to the daemon. Otherwise, move ${hop.device} to another address range.`
 }
 
 /** Returns the command that asks the kernel for the route. It leaves out ports that only stand for any ports. */

@@ -3,11 +3,13 @@
 import { containsAddress, parseIpAddress, parseIpPrefix } from '../../../dataplane/index.ts'
 import { placeholder, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { nameOperand } from '../../base/shell-command.ts'
+import { DEFAULT_KEEPALIVE_SECONDS } from '../../config/backends/wireguard.ts'
 import { withNetworkSet } from '../../config/network-set-remedy.ts'
 import type { DaemonStatus, PeerStatus } from './daemon-status.ts'
 import { hasPublicAddress, type LeaseStatus } from './lease-status.ts'
-import { nodesNamed, uniqueNames } from './node-names.ts'
+import { type NodeNaming, nameOfNode, nodesNamed, uniqueNames } from './node-names.ts'
 import { isSilent } from './peer-watch.ts'
+import type { SessionStatus } from './wireguard-status.ts'
 
 type Peer = Pick<LeaseStatus, 'publicIp'> & Partial<Pick<PeerStatus, 'sessions' | 'state'>> & { reason?: string }
 
@@ -72,6 +74,77 @@ export function missingHubAdvice(peer: Peer, status: DaemonStatus | null): Remed
 /** A peer with the address of this node has no direct path, and the daemon takes up to 20 s to turn to the hub. */
 export function awaitsHub({ publicIp }: Pick<Peer, 'publicIp'>, status: DaemonStatus | null): boolean {
   return status?.wireguard?.hub !== undefined && publicIp === status.lease?.publicIp
+}
+
+/** Returns whether the peer's messages come from a NAT, or pass the hub, so that the private address in its lease leads nowhere. */
+export function isBehindOtherNat(peer: Peer): boolean {
+  const isTranslated = ({ heardFrom, through }: SessionStatus) =>
+    through !== undefined || (heardFrom !== undefined && !heardFrom.startsWith(`${peer.publicIp}:`))
+  return isHidden(peer.publicIp) && (peer.sessions ?? []).some(isTranslated)
+}
+
+/** Returns the steps for a `Backend.Hub` that fits no node or several. They name a new hub if only one node has a public address. */
+export function unknownHubRemedy(status: DaemonStatus): Remedy | undefined {
+  const fault = status.conditions?.find(({ code }) => code === 'hub-unknown')
+  if (fault === undefined) return undefined
+  const nodes = [...(status.lease === null ? [] : [status.lease]), ...status.peers]
+  const answering = [
+    ...(status.lease === null ? [] : [status.lease]),
+    ...status.peers.filter((peer) => !isSilent(peer)),
+  ]
+  const [server, ...others] = answering.filter(({ publicIp }) => !isHidden(publicIp))
+  if (server === undefined || others.length > 0) return fault.remedy ?? ''
+  const name = uniqueNames(nodes)(server)
+  return withNetworkSet(
+    `If the hub is only switched off, start it. If it was renamed, replaced or removed, make ${name} the hub, which has a public address. A hub can read the traffic that it forwards.`,
+    `Backend.Hub=${name}`,
+  )
+}
+
+/** A session ends 180 s after its handshake, and both ends then need up to a keepalive and a handshake to notice. */
+const SWITCH_TO_HUB = steps(
+  'The direct path to that peer does not work. Both nodes turn to the hub by themselves: within 20 seconds after a start, and within 4 minutes after the path was lost.',
+  step('Then check that the peer is listed with the hub.', sh`flannelette nodes`),
+)
+
+/**
+ * Returns cause and remedy for a silent WireGuard peer on the direct path, if NAT or the hub explains the silence. No probe of
+ * its private address could tell more. Otherwise `undefined`.
+ */
+export function silentPeerAdvice(peer: Peer & NodeNaming, status: DaemonStatus | null): Remedy | undefined {
+  if (status?.wireguard === undefined || status.lease === null || hubNameOf(peer) !== undefined) return undefined
+  const { hub, keepaliveSeconds } = status.wireguard
+  if (!isHidden(peer.publicIp) && hub === undefined) return undefined
+  const checkPeer = step(
+    'If the peer stays silent, check that it is switched on and online, and look for a fault on it.',
+    sh`flannelette doctor`,
+    nameOfNode(peer) ?? 'the peer',
+  )
+  const isInHome = isHidden(status.lease.publicIp)
+  if (hub === undefined) {
+    const advice = missingHubAdvice(peer, status)
+    if (advice !== undefined) return advice
+  } else if (isInHome || hubCandidates(hub, [status.lease]).length === 0) {
+    const ofUnknownHub = unknownHubRemedy(status)
+    if (ofUnknownHub !== undefined && isInHome && isHidden(peer.publicIp)) {
+      return steps(`This node has no direct path to that peer, and does not find the hub ${hub}.`, ofUnknownHub)
+    }
+    const [hubNode] = hubCandidates(hub, status.peers)
+    const mayUseHub = hubNode !== undefined && hubNode.publicIp !== peer.publicIp && !isSilent(hubNode)
+    if (ofUnknownHub === undefined && (mayUseHub || awaitsHub(peer, status))) return steps(SWITCH_TO_HUB, checkPeer)
+  }
+  const isBehindNat = isBehindOtherNat(peer) || (isHidden(peer.publicIp) && !isInHome && !hasHandshake(peer))
+  if (!isBehindNat) return undefined
+  return steps(
+    `The peer seems to be behind NAT, so this host cannot reach its private address ${peer.publicIp}, and the peer must send first.`,
+    keepaliveSeconds > 0
+      ? 'A running peer does that by itself, within 3 minutes after a change of its address.'
+      : withNetworkSet(
+          'Let idle peers send keepalives.',
+          `Backend.PersistentKeepaliveInterval=${DEFAULT_KEEPALIVE_SECONDS}`,
+        ),
+    checkPeer,
+  )
 }
 
 function hasHandshake({ sessions = [] }: Peer): boolean {

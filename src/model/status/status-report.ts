@@ -123,6 +123,7 @@ function nextArguments(status: DaemonStatus): string[] {
   const ping = (peer: DaemonStatus['peers'][number]) => ['ping', holderName(peer)]
   // A node that its store refuses learns of no change, which is why a peer may be silent.
   if (status.conditions?.some(({ code }) => code === 'store-refused')) return ['doctor']
+  if (status.conditions?.some(({ code }) => code === 'hub-unknown')) return ['doctor']
   const silent = peers.filter(isSilent)
   // The hub may be the reason for the silence of the peers behind it, which may have the address of another node.
   const direct = silent.find((peer) => hubNameOf(peer) === undefined)

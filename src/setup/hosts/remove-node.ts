@@ -43,6 +43,7 @@ import {
   withLeaseStore,
 } from '../store/network/node-list.ts'
 import { readKnownHosts } from './known-hosts.ts'
+import { hubRemovalWarning } from './lost-hub.ts'
 import { endOpenWatches } from './store-restart.ts'
 
 export interface RemovalRequest {
@@ -72,6 +73,10 @@ export async function removeOtherNode(request: RemovalRequest): Promise<Removal>
   if (node === null) return { outcome: await removeWithoutLease(request, nodes), node }
   refuseRemoval(node, network)
   const member = await findMember(node, nodes, network)
+  // A store without a config has no hub, and its leases can still be removed.
+  const rawConfig = await withStore(network.options, (store) => store.readNetworkConfig()).catch(() => '')
+  const hubWarning = hubRemovalWarning(rawConfig, node, nodes)
+  if (hubWarning !== null) report.warn(hubWarning)
   if (!(await agrees(question(node, member !== null)))) return { outcome: 'declined', node }
   if (member !== null) await endMember(member, request)
   const { directory } = network

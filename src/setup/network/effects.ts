@@ -75,6 +75,8 @@ function hostEffects(before: BackendConfig, after: BackendConfig): string[] {
   const isNewType = before.type !== type
   const newPorts = [after.port, after.ipv6Port].filter((port) => port && ![before.port, before.ipv6Port].includes(port))
   if (newPorts.length > 0) effects.push(`Firewalls on and between the hosts must pass UDP ${newPorts.join(' and ')}.`)
+  if (newPorts.length > 0 && after.wireguard !== undefined)
+    effects.push('A router with NAT in front of a host needs no change.')
   if (isNewType && protocol === 'ipip') effects.push('Firewalls on and between the hosts must pass IP protocol 4.')
   if (isNewType && after.wireguard !== undefined) {
     effects.push(

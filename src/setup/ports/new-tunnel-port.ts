@@ -6,6 +6,7 @@ import type { BackendConfig } from '../../config/backend-config.ts'
 import { BACKENDS } from '../../config/backend-rows.ts'
 import { type Flow, tunnelFlows } from '../../host/flows.ts'
 import { askUdpPort } from '../../host/udp-refusal.ts'
+import { isHidden } from '../../model/status/hub.ts'
 import { checkedPaths, tunnelFlowsOf } from '../../tools/doctor/node-flows.ts'
 import { peerAt, senderOf } from '../../tools/node/node-view.ts'
 import { closedTo, type PortFacts } from './closed-ports.ts'
@@ -29,7 +30,22 @@ export async function checkNewTunnelPort(
   const closed = closedTo(flows, facts.ruleset).map(({ cause, remedy }) =>
     steps(`The firewall of this host will cut its containers off: ${cause}`, remedy),
   )
-  return { warnings: [...closed, ...(await probePeers(flows, ask))], isClosedHere: closed.length > 0 }
+  return {
+    warnings: [...closed, ...(await probePeers(needingOpenPort(flows, facts, backend), ask))],
+    isClosedHere: closed.length > 0,
+  }
+}
+
+/** A WireGuard peer behind NAT needs no open port, because it sends first. */
+function needingOpenPort(flows: readonly Flow[], { view }: PortFacts, { wireguard }: BackendConfig): readonly Flow[] {
+  const own = view.status?.lease?.publicIp
+  if (wireguard === undefined || own === undefined) return flows
+  const translated = checkedPaths(view).filter(
+    ({ isBehindNat, natEndpoint, hub }) => hub === undefined && (isBehindNat || natEndpoint !== undefined),
+  )
+  const isBehindNat = (peer = '') =>
+    translated.some(({ publicIp }) => publicIp === peer) || (isHidden(peer) && !isHidden(own))
+  return flows.filter(({ peer }) => !isBehindNat(peer))
 }
 
 async function probePeers(flows: readonly Flow[], ask: typeof askUdpPort): Promise<string[]> {

@@ -229,6 +229,7 @@ export const PATH_CHECKS: readonly string[] = [
   'port-owner',
   'wireguard-program',
   'wireguard-ports',
+  'wireguard-hub',
   'firewall-port',
   'overlay-device',
   'kernel-vtep',

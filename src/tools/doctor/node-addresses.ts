@@ -7,15 +7,18 @@ import { PRIVATE_RANGES } from '../../base/private-ranges.ts'
 import { type Command, placeholder, prefixed, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { nameOperand, shellCommand } from '../../base/shell-command.ts'
 import { echo } from '../../host/echo.ts'
+import { isDockerBridge, isPodmanBridge } from '../../host/engine-bridges.ts'
 import { duplicateAddressFault } from '../../host/faults/devices.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
+import type { LinkInfo } from '../../host/ip.ts'
 import { linkAround, linkWithAddress } from '../../host/links.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import type { HostSnapshot } from '../../host/snapshot.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import type { Launch } from '../../model/status/launch.ts'
 import { hasPublicAddress, type LeaseStatus } from '../../model/status/lease-status.ts'
-import { PUBLISH_STORE_ADDRESS } from '../../model/status/setup-remedies.ts'
+import { PUBLISH_STORE_ADDRESS, repeatedSetup } from '../../model/status/setup-remedies.ts'
+import type { SetupRole } from '../../model/status/setup-role.ts'
 import { error, type Finding, warning } from '../node/finding.ts'
 
 type NodeLease = Pick<LeaseStatus, 'publicIp' | 'nodeName' | 'nodeAddresses' | 'hasAddressOverwrite'>
@@ -23,6 +26,7 @@ type NodeLease = Pick<LeaseStatus, 'publicIp' | 'nodeName' | 'nodeAddresses' | '
 export interface AddressFacts extends Pick<HostSnapshot, 'links'> {
   readonly own: NodeLease
   readonly program: Launch['program']
+  readonly setupRole?: SetupRole | undefined
   /** The result of {@link pingNodeAddresses}. */
   readonly answering: readonly string[]
 }
@@ -50,6 +54,18 @@ export function ownAddressFinding(silent: readonly NodeLease[], facts: AddressFa
   }
   // An operator has chosen an address that no interface has, and peers on the same link show that the interface is right.
   if (used === undefined || silent.some(({ publicIp }) => linkAround({ links: [used] }, publicIp))) return null
+  const toPeers = silent.map(({ publicIp }) => linkAround(facts, publicIp)).find((link) => link !== undefined)
+  if (own.nodeName === undefined && toPeers !== undefined && isUnderlayCandidate(toPeers)) {
+    const message = `this node publishes ${own.publicIp} of ${used.ifname}, but its peers are on the link of ${toPeers.ifname}`
+    const remedy =
+      facts.setupRole === undefined
+        ? `Start ${program ?? 'the daemon'} with ${shellCommand('--iface', toPeers.ifname)}.`
+        : step(
+            `Move this node to ${toPeers.ifname}. It keeps its subnet.`,
+            repeatedSetup(facts.setupRole, '--iface', toPeers.ifname),
+          )
+    return error(message, remedy)
+  }
   for (const address of unpublished(own)) {
     const link = linkWithAddress(facts, address)
     if (link === undefined && isPrivate(own.publicIp) && !silent.some(({ publicIp }) => isPrivate(publicIp))) {
@@ -64,6 +80,11 @@ export function ownAddressFinding(silent: readonly NodeLease[], facts: AddressFa
     }
   }
   return null
+}
+
+/** The range of a container engine's bridge may overlap the network of the peers by accident. */
+function isUnderlayCandidate({ ifname }: LinkInfo): boolean {
+  return !isDockerBridge(ifname) && !isPodmanBridge(ifname)
 }
 
 /** Explains why the tunnel to one peer is silent. */

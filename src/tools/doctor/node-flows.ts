@@ -17,6 +17,7 @@ import { kernelQueries } from '../../host/kernel-queries.ts'
 import type { Hop } from '../../host/routes/route-lookup.ts'
 import type { HostSnapshot } from '../../host/snapshot.ts'
 import { isLoopback } from '../../host/underlay/topology.ts'
+import { awaitsHub } from '../../model/status/hub.ts'
 import { carriedNetworks, underlayAddressesOf } from '../node/family.ts'
 import { type NodeView, peerAt, senderOf } from '../node/node-view.ts'
 import { type Path, pathOriginOf, pathsTo } from '../node/path.ts'
@@ -81,6 +82,8 @@ export function tunnelFlowsOf(view: NodeView, peer?: string, links: readonly Lin
   const { port, underlayInterface, underlayAddress, ipv6Device } = status.node
   const peerMac = peer === undefined ? undefined : peerAt(view.peers, peer)?.vtepMac
   const addresses = underlayAddressesOf(status)
+  // A WireGuard peer in another home may have the private address of this host, and no packet comes from that address.
+  if (peer !== undefined && awaitsHub({ publicIp: peer }, status)) return []
   const usesAnyUplink = addresses.some((address) => {
     const holders = links.filter(({ addr_info }) => addr_info?.some(({ local }) => local === address))
     return holders.length > 0 && holders.every(isLoopback)

@@ -1,9 +1,11 @@
 // Finds the node for a word on the command line: by public address, by subnet, by any address in the subnet, or by the
 // name of a node or of a lab's host.
 import { containsAddress, formatPrefix, parseIpAddress, parseIpPrefix, samePrefix } from '../../../dataplane/index.ts'
+import { usageError } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
+import { namedFew } from '../../base/text.ts'
 import { hasPublicAddress, type LeaseStatus } from '../../model/status/lease-status.ts'
-import { addressAndName, nodeNamed } from '../../model/status/node-names.ts'
+import { addressAndName, type NodeNaming, nameOfNode, nodeNamed } from '../../model/status/node-names.ts'
 import type { NodeView, PeerView } from './node-view.ts'
 import { leaseSubnets, type Subnets } from './path.ts'
 import { endpointOf } from './wireguard-session.ts'
@@ -19,10 +21,12 @@ export type Target =
   /** `publicIp`: `null` for an address of a pod or a subnet. `nearest`: the leases before and after it, as text. */
   | { readonly kind: 'unknown'; readonly publicIp: string | null; readonly nearest: string }
 
-/** @returns `null` when the word is neither a name nor an address nor a subnet @throws FlanneletteError `usage` for an ambiguous name */
+/** @returns `null` when the word is neither a name nor an address nor a subnet @throws FlanneletteError `usage` for an ambiguous name or address */
 export function findTarget(word: string, view: NodeView, names: NodeNames = new Map()): Target | null {
   const { lease: own = null, leftOut = [], node } = view.status ?? {}
-  const named = nodeNamed(word, [...(own === null ? [] : [own]), ...view.peers, ...leftOut])
+  const nodes = [...(own === null ? [] : [own]), ...view.peers, ...leftOut]
+  refuseSharedAddress(word, nodes)
+  const named = nodeNamed(word, nodes)
   const text = named?.subnet ?? names.get(word) ?? word
   const address = parseIpAddress(text)
   const subnet = parseIpPrefix(text)
@@ -50,6 +54,17 @@ export function findTarget(word: string, view: NodeView, names: NodeNames = new 
   const around = nearestSubnets(view.peers, address)
   const nearest = around.map((found) => `${formatPrefix(found.subnet)} of ${addressAndName(found.peer)}`).join(', ')
   return { kind: 'unknown', publicIp: null, nearest }
+}
+
+/** Hosts behind different NATs may have the same private address. Several leases of one host have the same name. */
+function refuseSharedAddress(word: string, nodes: readonly NodeNaming[]): void {
+  const holders = nodes.filter(({ publicIp }) => publicIp === word)
+  const names = [...new Set(holders.flatMap((node) => nameOfNode(node) ?? []))]
+  if (names.length < 2) return
+  throw usageError(
+    `${names.length} nodes have the address ${word}`,
+    `Give the node's name instead: ${namedFew(names)}.`,
+  )
 }
 
 /** Returns the subnet of a peer before an address that no peer holds, and the one after it. */

@@ -6,7 +6,7 @@ import { familyOf } from '../../base/ip-family.ts'
 import { remedyText, sh, step } from '../../base/remedy.ts'
 import { linkNamed } from '../../host/links.ts'
 import { describeDecision } from '../../host/routes/route-lookup.ts'
-import { missingHubAdvice, silentThroughHubRemedy } from '../../model/status/hub.ts'
+import { silentPeerAdvice, silentThroughHubRemedy } from '../../model/status/hub.ts'
 import { launchStep } from '../../model/status/launch.ts'
 import { addressAndName, nameOfNode } from '../../model/status/node-names.ts'
 import { isSilent } from '../../model/status/peer-watch.ts'
@@ -156,7 +156,7 @@ async function findPeer(path: PacketPath, { stack, link }: Departure, address: s
   } else if (isSilent(peer)) {
     const notes = silenceCauses(endpoint.port, natEndpointOf(peer, session)).map(remedyText)
     const ping = step('Test the path to the peer.', sh`flannelette ping ${peer.publicIp}`)
-    const details = { notes, remedy: missingHubAdvice(peer, stack.view!.status) ?? ping }
+    const details = { notes, remedy: silentPeerAdvice(peer, stack.view!.status) ?? ping }
     path.at(stack.name, 'handshake').mayDrop(`the peer does not answer: ${handshakeInWords(session)}`, details)
   }
   // WireGuard's socket has no address: the route to the endpoint chooses the source.

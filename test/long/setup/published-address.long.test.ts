@@ -29,6 +29,20 @@ test.for([
   await expectPing(second, first)
 })
 
+test('doctor on that first host chooses the interface that leads to its peers', async () => {
+  const [first, second] = await twoPrivateHosts()
+  for (const host of [first, second]) await addUplink(host)
+  const init = await first.startNode('init')
+  await second.startNode(joinLineIn(init.output.stdout).replace('10.0.2.15', '192.0.2.1'))
+  const { stdout } = await first.command('doctor --peers')
+  expect(stdout).toMatch(/^next: .*flannelette init --iface eth0/ms)
+  expect(stdout).not.toMatch(/Correct the route|ip route delete/)
+
+  await init.interrupt()
+  await first.startNode('init --iface eth0')
+  await expectPing(first, second)
+})
+
 test('its address behind 1:1 NAT', async () => {
   const [first, second] = await twoPrivateHosts()
   await first.sh(`iptables -t nat -A PREROUTING -d 203.0.113.1 -j DNAT --to 192.0.2.1

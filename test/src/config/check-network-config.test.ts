@@ -245,3 +245,10 @@ test('a config is good here exactly when a node would start with it', () => {
 test.each(['null', '[]', '7', '"text"', 'true', '', '{}'])('%j as the whole config is one error', (text) => {
   expect(checkNetworkConfig(text).findings).toMatchObject([{ severity: 'error' }])
 })
+
+test('a key of another backend is named with that backend', () => {
+  const { findings } = checkNetworkConfig('{"Network":"10.244.0.0/16","Backend":{"Type":"vxlan","Hub":"vps"}}')
+  expect(findings).toMatchObject([
+    { field: 'Backend.Hub', message: expect.stringContaining('Backend.Type "wireguard"') },
+  ])
+})

@@ -70,7 +70,14 @@ export const WIREGUARD_CONDITIONS = {
     about: 'peers',
     example: ['vps', { count: 2 }],
     message: ({ count }, hub) => `the hub ${hub} does not answer, which cuts off ${pluralize(count, 'other peer')}`,
-    remedy: (_, hub) => step('Test the path to the hub.', sh`flannelette ping ${nameOperand(hub)}`),
+    remedy: (_, hub) =>
+      withNetworkSet(
+        steps(
+          step('Test the path to the hub.', sh`flannelette ping ${nameOperand(hub)}`),
+          'If the hub is gone for good, make another node with a public address the hub.',
+        ),
+        sh`Backend.Hub=${placeholder('NODE')}`,
+      ),
   }),
   'wireguard-key-duplicate': kind({
     severity: 'notice',

@@ -13,6 +13,7 @@ import { FIRST_HOST, placeholder, prefixed, type Remedy, sh, step, steps } from 
 import { sanitize } from '../../../base/text.ts'
 import { tlsTrust } from '../../../daemon/store/tls-trust.ts'
 import { carriesAddress } from '../../../host/interface.ts'
+import { isHidden } from '../../../model/status/hub.ts'
 import { PUBLISH_STORE_ADDRESS } from '../../../model/status/setup-remedies.ts'
 import { PRINT_JOIN_COMMAND } from '../../changes/common-steps.ts'
 import { refuseInterrupted } from '../etcd/client.ts'
@@ -121,6 +122,12 @@ function contactError(server: string, { host, port }: Target, code: string, caus
     new FlanneletteError('store-unreadable', `cannot reach the store at ${server}: ${why}`, { remedy, cause })
   const noContact = steps(
     `Check that no firewall blocks TCP port ${port}.`,
+    !isHidden(host) &&
+      step(
+        'If this host is behind the same router as the first host, that router may not forward its public address from the inside. In that case, join with the LAN address of the first host, which this command lists.',
+        sh`ip -4 -brief address`,
+        FIRST_HOST,
+      ),
     step(
       'If the first host has moved, look up its new address and join with that address.',
       sh`flannelette token`,

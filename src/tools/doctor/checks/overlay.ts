@@ -299,7 +299,13 @@ function peerAddresses(facts: Facts): Finding[] {
   // No packet goes to the address of a peer behind the hub.
   const silent = silentPeers(facts).filter((peer) => hubNameOf(peer) === undefined && !awaitsHub(peer, status))
   const answering = facts.respondingNodeAddresses ?? []
-  const compared = status.lease && { links: facts.links, own: status.lease, program: status.launch?.program, answering }
+  const compared = status.lease && {
+    links: facts.links,
+    own: status.lease,
+    program: status.launch?.program,
+    setupRole: status.setupRole,
+    answering,
+  }
   const isCutOff = silent.length > 0 && !hasAnsweredProbe(facts)
   const ofThisNode = compared && isCutOff ? ownAddressFinding(silent, compared) : null
   const own: Finding[] = ofThisNode === null ? [] : [{ ...ofThisNode, place: 'nic' }]

@@ -4,7 +4,7 @@
 import { placeholder, prefixed, type Remedy, remedyText, sh, step, steps } from '../../../base/remedy.ts'
 import { withNetworkSet } from '../../../config/network-set-remedy.ts'
 import { type TunnelTransport, tunnelTransport } from '../../../host/tunnel-transport.ts'
-import { missingHubAdvice, silentThroughHubRemedy } from '../../../model/status/hub.ts'
+import { silentPeerAdvice, silentThroughHubRemedy } from '../../../model/status/hub.ts'
 import { addressAndName } from '../../../model/status/node-names.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
 import {
@@ -42,8 +42,12 @@ function rowFindings({ survey, view }: Facts): RowFinding[] {
   const found = survey === null ? [] : survey.reports.flatMap((report) => evaluatePeer(report, survey.local))
   return found.map((one) => {
     const peer = one.finding.isSilence ? view.peers.find(({ subnet }) => subnet === one.row.subnet) : undefined
-    const remedy = peer && missingHubAdvice(peer, view.status)
-    return remedy === undefined ? one : { ...one, key: `${one.key} behind NAT`, finding: { ...one.finding, remedy } }
+    const remedy = peer && silentPeerAdvice(peer, view.status)
+    if (remedy === undefined) return one
+    // Whatever answers at a private address need not be the peer.
+    const message = `${addressAndName(peer!)}, with ${one.row.subnet}, does not answer through the tunnel`
+    const { guesses: _guesses, ...finding } = one.finding
+    return { ...one, key: `${finding.severity} ${remedyText(remedy)}`, finding: { ...finding, message, remedy } }
   })
 }
 

@@ -1,6 +1,6 @@
 // Checks of the backend `wireguard`: what carries its devices, who holds their ports, and the handshakes with peers.
 
-import { prefixed, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
+import { prefixed, type Remedy, remedyText, sh, step, steps } from '../../../base/remedy.ts'
 import { pluralize } from '../../../base/text.ts'
 import type { BackendRow } from '../../../config/backend-rows.ts'
 import { WIREGUARD_DEVICES } from '../../../config/backends/wireguard.ts'
@@ -10,7 +10,13 @@ import { isAttached } from '../../../host/overlay-link.ts'
 import { installStep } from '../../../host/packages.ts'
 import { holderOfSocket, type PortSocket, portsAfter } from '../../../host/udp-ports.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
-import { hubNameOf, missingHubAdvice, silentThroughHubRemedy } from '../../../model/status/hub.ts'
+import {
+  hubNameOf,
+  isBehindOtherNat,
+  silentPeerAdvice,
+  silentThroughHubRemedy,
+  unknownHubRemedy,
+} from '../../../model/status/hub.ts'
 import { type Launch, launchStep } from '../../../model/status/launch.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
 import type { WireguardDeviceStatus } from '../../../model/status/wireguard-status.ts'
@@ -35,6 +41,7 @@ import {
   natEndpointOf,
   silenceCauses,
 } from '../../node/wireguard-session.ts'
+import { silentPeers } from '../evidence.ts'
 import { type Check, conditionsWith, type Facts, PATH_CHECKS, tunnelPorts } from '../facts.ts'
 import { TUN_REMEDY } from './system.ts'
 import { holdersOf } from './underlay.ts'
@@ -45,6 +52,7 @@ export const WIREGUARD_CHECKS: readonly Check[] = [
   { id: 'wireguard-program', preflight: true, appliesTo, evaluate: program },
   { id: 'wireguard-offloads', appliesTo, evaluate: offloads },
   { id: 'wireguard-ports', preflight: true, appliesTo, evaluate: ports },
+  { id: 'wireguard-hub', appliesTo, evaluate: hub },
   { id: 'wireguard-handshakes', appliesTo, causes: [...PATH_CHECKS, 'peer-matrix'], evaluate: handshakes },
 ]
 
@@ -163,6 +171,22 @@ function otherPort(device: string, busy: PortSocket, all: readonly PortSocket[])
   return busyPortRemedy({ port: busy.port, holder: holderOfSocket(busy), assignments })
 }
 
+/** Reports a fault of the hub as an error if it cuts nodes off, so that it explains their silence. */
+function hub(facts: Facts): Finding[] {
+  const { status, peers } = facts.view
+  if (status === null) return []
+  const hasSilentPeer = peers.some(isSilent) || silentPeers(facts).length > 0
+  // A server reaches the nodes behind NAT without a hub, but they do not reach each other.
+  const isNeeded = hasSilentPeer || peers.filter(isBehindOtherNat).length > 1
+  const unknown = (isNeeded ? conditionsWith(facts, 'hub-unknown') : []).map(({ message }) =>
+    error(`${message}, and nodes behind different NATs are cut off from each other`, unknownHubRemedy(status) ?? ''),
+  )
+  // Without `--peers`, a fault of another host is only a warning.
+  const silent = facts.survey?.isBrief === false ? conditionsWith(facts, 'hub-silent') : []
+  const causes = PATH_CHECKS.filter((check) => check !== 'wireguard-hub')
+  return [...unknown, ...silent.map((fault) => ({ ...conditionError(fault), causes }))]
+}
+
 function handshakes(facts: Facts): Finding[] {
   const { status, peers, alive } = facts.view
   if (status?.wireguard === undefined || !alive || peers.length === 0) return []
@@ -194,8 +218,9 @@ function evaluateSessions(peer: PeerView, status: DaemonStatus): PeerFinding[] {
   }
   if (isSilent(peer)) {
     const message = `${name} does not answer at ${session.endpoint}: ${handshakeInWords(session)}`
-    const advice = missingHubAdvice(peer, status)
-    if (advice !== undefined) return [{ key: 'without a hub', peer: peer.publicIp, finding: warning(message, advice) }]
+    const advice = silentPeerAdvice(peer, status)
+    if (advice !== undefined)
+      return [{ key: remedyText(advice), peer: peer.publicIp, finding: warning(message, advice) }]
     const finding = warning(
       message,
       step("Check the peer's firewall and WireGuard device.", sh`flannelette doctor`, peer.publicIp),

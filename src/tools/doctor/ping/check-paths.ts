@@ -9,7 +9,7 @@ import { formatSpan } from '../../../base/text.ts'
 import { readHost } from '../../../host/snapshot.ts'
 import { messageOf, remedyOf } from '../../../model/status/conditions.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
-import { awaitsHub, missingHubAdvice } from '../../../model/status/hub.ts'
+import { awaitsHub, missingHubAdvice, silentPeerAdvice } from '../../../model/status/hub.ts'
 import { launchStep } from '../../../model/status/launch.ts'
 import { addressAndName } from '../../../model/status/node-names.ts'
 import { vniNotice } from '../../../model/status/notices.ts'
@@ -130,18 +130,15 @@ export async function* takeSteps(run: PingRun, { status }: NodeView): AsyncGener
   }
 }
 
-const AWAIT_HUB = steps(
-  'That peer is reachable only through the hub. Try again in 20 seconds.',
-  step('Or check the state of the hub.', sh`flannelette status`),
-)
-
 /** The underlay of a path through a hub ends at the hub. Without a hub, a silent peer may need one. */
 function withHub(found: StepVerdict, kind: StepKind, path: Path, status: NodeView['status']): StepVerdict {
   if (path.hub !== undefined)
     return kind === 'underlay' ? { ...found, text: `hub ${path.hub.name}, ${found.text}` } : found
   const peer = status?.peers.find(({ subnet }) => subnet === path.subnet)
-  if (found.verdict === 'bad' && awaitsHub(path, status)) return { ...found, next: AWAIT_HUB }
-  const advice = found.verdict === 'bad' && !found.obstacle && peer && missingHubAdvice(peer, status)
+  // A host that answers is not hidden by NAT, unless it is this host.
+  const isAnswered = found.averageMs !== null && kind === 'underlay' && !awaitsHub(path, status)
+  if (isAnswered) return found
+  const advice = found.verdict === 'bad' && !found.obstacle && peer && silentPeerAdvice(peer, status)
   return advice ? { ...found, next: advice } : found
 }
 

@@ -23,7 +23,7 @@ test.each([
   [{ Type: 'aws-vpc', RouteTableID: [] }, {}, 'error Backend.RouteTableID must name a route table'],
   [{ Type: 'aws-vpc', RouteTableID: ['rtb-1', 5] }, {}, 'error Backend.RouteTableID must be a string or a list'],
   [{ Type: 'aws-vpc', RouteTableID: 'vpc-1' }, {}, 'error Backend.RouteTableID must hold IDs such as'],
-  [{ Type: 'gce', RouteTableID: 'rtb-1' }, {}, 'warning Backend.RouteTableID is an unknown key'],
+  [{ Type: 'gce', RouteTableID: 'rtb-1' }, {}, 'warning Backend.RouteTableID has no effect with this backend'],
   [{ Type: 'gce' }, IPV6, 'warning EnableIPv6 gives pods IPv6 addresses, but no routes'],
   [{ Type: 'gce' }, { ...IPV6, EnableIPv4: false }, 'error EnableIPv6 without IPv4 needs another Backend'],
 ])('%j with %j: %s', (backend, more, finding) => {

@@ -19,7 +19,13 @@ test('finds nothing on a healthy host, and looks at everything', () => {
   const findings = examine(healthy())
   expect(findings.filter(({ severity }) => severity !== 'ok')).toEqual([])
   const silent = IDS.filter((id) => !findings.some(({ check }) => check === id))
-  const ofWireguard = ['wireguard-program', 'wireguard-offloads', 'wireguard-ports', 'wireguard-handshakes']
+  const ofWireguard = [
+    'wireguard-program',
+    'wireguard-offloads',
+    'wireguard-ports',
+    'wireguard-hub',
+    'wireguard-handshakes',
+  ]
   const ofTunnels = [...ofWireguard, 'ipip-module', 'raw-sockets', 'ipip-devices']
   // The others run only with --preflight, --ip-masq or --peers, or on a host with a unit, a store or containers.
   // `checksums` and `packet-loss` speak only of damage.

@@ -187,8 +187,8 @@ test('until the daemon turns to the hub, ping asks for patience with a peer that
   const twin = wireguardPeer(3, NEVER, { publicIp: '192.168.1.3', state: 'never-answered' })
   const { view } = board([wireguardPeer(2), twin], 'vps', '192.168.1.3')
   const steps = await stepsTo('10.244.3.0/24', view, pathOriginOf(view.status, null), { answers: [] })
-  expect(remedyText(stepOf(steps, 'underlay').next)).toMatch(/only through the hub/)
-  expect(remedyText(stepOf(steps, 'vtep').next)).toMatch(/only through the hub/)
+  expect(remedyText(stepOf(steps, 'underlay').next)).toMatch(/turn to the hub/)
+  expect(remedyText(stepOf(steps, 'vtep').next)).toMatch(/turn to the hub/)
 })
 
 type Flags = Partial<NonNullable<StartFacts['wireguard']>>

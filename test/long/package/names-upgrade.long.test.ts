@@ -1,13 +1,13 @@
 // Hosts that have copied flannelette-names, as the manual of 0.8.0 says, upgrade their .deb and then switch to the packaged service.
-// Hosts of 0.9.0 upgrade under a stream of lookups, and roll back.
+// Hosts of 0.9.0 and 0.10.0 upgrade under a stream of lookups, and roll back.
 import { copyFileSync, readFileSync } from 'node:fs'
 import { expect, type TestContext, test } from 'vitest'
 import { runSteps } from '../../support/commands/remedy-steps.ts'
-import { RELEASE_0_8_0, RELEASE_0_9_0, requireBuild } from '../../support/compat/releases.ts'
+import { RELEASE_0_8_0, RELEASE_0_9_0, RELEASE_0_10_0, requireBuild } from '../../support/compat/releases.ts'
 import { codeBlocks } from '../../support/docs/code-blocks.ts'
 import { findingsOf, NamedProjects } from '../../support/package/named-projects.ts'
 import { packDeb } from '../../support/package/release.ts'
-import { HOST_POLL } from '../../support/package/web-container.ts'
+import { BUSYBOX_IMAGE, HOST_POLL } from '../../support/package/web-container.ts'
 import { ROOT } from '../../support/rules/source-tree.ts'
 
 const OWNERS = '/var/lib/flannelette-names/owners'
@@ -19,10 +19,10 @@ echo "nameserver $(cat /etc/name-server)" >/etc/client.conf
 systemd-run --unit client -p BindReadOnlyPaths=/etc/client.conf:/etc/resolv.conf -p StandardOutput=file:/var/tmp/lookups sh -c '
   while sleep 0.02; do for host in host1 host2; do getent ahostsv4 db.shop.$host.internal >/dev/null && echo ok || echo failed; done; done'`
 
-async function startRelease(release: string, engine: 'docker' | 'podman', context: TestContext) {
+async function startRelease(release: string, engine: 'docker' | 'podman', context: TestContext, firewall?: 'ufw') {
   const blocks = codeBlocks(readFileSync(`${release}/docs/containers.md`, 'utf8'), 'sh')
   const recipe = blocks.find((block) => block.includes('flannelette-names'))!
-  const hosts = new NamedProjects(engine, context)
+  const hosts = new NamedProjects(engine, context, firewall)
   copyFileSync(await packDeb(release), `${hosts.shared}/flannelette_released.deb`)
   copyFileSync(await packDeb(ROOT), `${hosts.shared}/new.deb`)
   await hosts.start('.deb', recipe)
@@ -56,6 +56,39 @@ test.for(['docker', 'podman'] as const)(
     await hosts.compose('blog', 'down')
     await hosts.compose('shop', 'up -d')
     await hosts.expectNames({ db: 'shop', 'db.shop': 'shop', 'db.blog': null }, 'after the rollback')
+  },
+)
+
+/** A container's own resolver asks for a name of each host, and for one outside. */
+const lookUpInContainer = (engine: string): string => `
+${engine} run -d --name client --network flannelette --dns $(cat /etc/name-server) --stop-signal KILL ${BUSYBOX_IMAGE} sh -c '
+  while busybox sleep 0.05; do for name in db.shop.host1.internal db.shop.host2.internal outside.test; do
+    busybox nslookup -type=a $name | busybox grep -q ^Name && echo ok || echo failed $name; done; done'`
+
+test.for(['docker', 'podman'] as const)(
+  'with %s behind ufw, no lookup fails in an upgrade from 0.10.0, nor in a rollback',
+  LIMIT,
+  async (engine, context) => {
+    const { hosts } = await startRelease(requireBuild(RELEASE_0_10_0, context), engine, context, 'ufw')
+    hosts.site.lan.serveOutside()
+    await hosts.expectNames({ 'db.shop': 'shop' }, 'before the upgrade')
+    const rules = await hosts.onBoth((host) => host.run('ufw status'))
+    await hosts.onBoth((host) => host.run(`${lookUpInContainer(engine)}\n${LOOK_UP_ALL_THE_TIME}`))
+    for (const [file, hasRelay] of [
+      ['new.deb', true],
+      ['flannelette_released.deb', false],
+    ] as const) {
+      for (const number of [1, 2]) {
+        const host = hosts.site.host(number)
+        await host.run(`dpkg --install ${file}`)
+        expect((await host.run('cat /run/flannelette-names/servers')).includes('server=127.0.0.1#')).toBe(hasRelay)
+        await hosts.expectNames({ 'db.shop': 'shop' }, `with ${file} on host ${number}`)
+      }
+      await hosts.onBoth(async (host) => {
+        expect(await host.run(`(cat /var/tmp/lookups; ${engine} logs client) | sort -u`), file).toBe('ok')
+      })
+    }
+    expect(await hosts.onBoth((host) => host.run('ufw status'))).toEqual(rules)
   },
 )
 

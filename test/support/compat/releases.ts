@@ -23,7 +23,7 @@ export const RELEASE_0_6_0: Release = { version: '0.6.0', commit: 'e701a530' }
 export const RELEASE_0_7_0: Release = { version: '0.7.0', commit: '005a4b46' }
 export const RELEASE_0_8_0: Release = { version: '0.8.0', commit: '8c1426e6' }
 export const RELEASE_0_9_0: Release = { version: '0.9.0', commit: '195756f6' }
-const RELEASE_0_10_0: Release = { version: '0.10.0', commit: '250d1b84' }
+export const RELEASE_0_10_0: Release = { version: '0.10.0', commit: '250d1b84' }
 /** Oldest first. */
 export const RELEASES: readonly Release[] = [
   RELEASE_0_1_0,

@@ -1,4 +1,4 @@
-// Sends one DNS message to one server, over UDP or TCP, and frames messages for TCP (RFC 1035 §4.2).
+// Sends one DNS message to one server, over UDP or TCP (RFC 1035 §4.2). A pending query does not delay the exit of the process.
 import { createSocket } from 'node:dgram'
 import { connect, isIPv6, type Socket } from 'node:net'
 
@@ -16,7 +16,7 @@ function isResponseTo(query: Buffer, message: Buffer): boolean {
 /** Each query has its own socket, and so a random port. A connected socket also learns of a closed port. */
 export const exchangeOverUdp: Exchange = (query, server, signal) =>
   new Promise((resolve) => {
-    const socket = createSocket({ type: isIPv6(server) ? 'udp6' : 'udp4', signal })
+    const socket = createSocket({ type: isIPv6(server) ? 'udp6' : 'udp4', signal }).unref()
     socket.on('message', (message) => {
       if (isResponseTo(query, message)) resolve(message)
     })
@@ -28,7 +28,7 @@ export const exchangeOverUdp: Exchange = (query, server, signal) =>
 
 export const exchangeOverTcp: Exchange = (query, server, signal) =>
   new Promise((resolve) => {
-    const socket = connect({ port: DNS_PORT, host: server, signal })
+    const socket = connect({ port: DNS_PORT, host: server, signal }).unref()
     onFramedMessages(socket, (message) => {
       if (isResponseTo(query, message)) resolve(message)
     })

@@ -29,14 +29,27 @@ const DOCKER_FILES = ['/run/docker.pid', '/run/docker.sock']
 /** Pause before the events are asked for again. Where Podman keeps no events, this is how often the containers are read. */
 const REOPEN_MS = 1000
 
+/** The commands that create the network record it in the usual directory, unless they are given the daemon's. */
+const recordDirectories = (stateDirectory: string): string[] => [DEFAULT_STATE_DIRECTORY, stateDirectory]
+
+export function findEngine(stateDirectory: string): ContainerEngine | null {
+  return (
+    recordDirectories(stateDirectory)
+      .map(recordedEngine)
+      .find((found) => found !== null) ?? null
+  )
+}
+
 export interface EngineListener {
+  /** Is called when an engine has appeared or restarted, perhaps with another version. */
+  readonly onEngine: (engine: ContainerEngine) => Promise<void>
   /** Is called before the containers are read, which may take seconds. */
   readonly onEvent: () => void
   readonly onContainers: (containers: readonly Container[]) => void
 }
 
 export class EngineWatch {
-  readonly #stateDirectories: readonly string[]
+  readonly #stateDirectory: string
   readonly #listener: EngineListener
   readonly #log: Log
   readonly #checks: Reconciler
@@ -44,11 +57,10 @@ export class EngineWatch {
   #problem = ''
 
   constructor(stateDirectory: string, listener: EngineListener, log: Log) {
-    // The commands that create the network record it in the usual directory, unless they are given the daemon's.
-    this.#stateDirectories = [DEFAULT_STATE_DIRECTORY, stateDirectory]
+    this.#stateDirectory = stateDirectory
     this.#listener = listener
     this.#log = log
-    const records = this.#stateDirectories.flatMap((directory) =>
+    const records = recordDirectories(stateDirectory).flatMap((directory) =>
       [DOCKER, PODMAN].map((engine) => engine.recordFile(directory)),
     )
     const probe = changeProbe([...DOCKER_FILES, ...records])
@@ -64,8 +76,8 @@ export class EngineWatch {
 
   async #check(): Promise<CheckResult> {
     try {
-      const engine = this.#stateDirectories.map(recordedEngine).find((found) => found !== null)
-      if (engine === undefined) {
+      const engine = findEngine(this.#stateDirectory)
+      if (engine === null) {
         throw usageError(
           'neither Podman nor Docker has the network flannelette',
           steps(
@@ -74,7 +86,10 @@ export class EngineWatch {
           ),
         )
       }
-      if (this.#events?.engine !== engine) await this.#openEvents(engine)
+      if (this.#events?.engine !== engine) {
+        await this.#openEvents(engine)
+        await this.#listener.onEngine(engine)
+      }
       const { containers } = await readContainers(engine)
       this.#listener.onContainers(containers)
       this.#problem = ''

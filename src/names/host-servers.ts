@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { parseJsonObject } from '../base/json-object.ts'
 import { orNull } from '../base/or-null.ts'
+import type { EngineResolver } from './engine-resolver.ts'
 
 /** Docker gives a server 4 s and Podman 5 s. Within that time the third server must get its turn. */
 const FAILOVER_MS = 3000
@@ -12,11 +13,13 @@ export interface HostServers {
   readonly addresses: readonly string[]
   /** Time after which a silent server no longer delays the next one. */
   readonly patienceMs: number
+  readonly doubtsUnknownNames?: boolean
 }
 
-export function readHostServers(ownAddress: string, usesDocker: boolean): HostServers {
+export function readHostServers(ownAddress: string, { isDocker, doubtsUnknownNames }: EngineResolver): HostServers {
   const read = (path: string) => orNull(() => readFileSync(path, 'utf8')) ?? ''
-  return hostServersOf(read('/etc/resolv.conf'), usesDocker ? read('/etc/docker/daemon.json') : '', ownAddress)
+  const dockerConfig = isDocker ? read('/etc/docker/daemon.json') : ''
+  return { ...hostServersOf(read('/etc/resolv.conf'), dockerConfig, ownAddress), doubtsUnknownNames }
 }
 
 /** A host may use this node's name server itself, which must not get its own queries back. */

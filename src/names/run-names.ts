@@ -11,9 +11,8 @@ import { holdFileLock } from '../base/file-lock.ts'
 import type { Log } from '../base/log.ts'
 import { type CheckResult, Reconciler, SAFETY_CHECK_MS } from '../base/reconciler.ts'
 import { sh, step } from '../base/remedy.ts'
-import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
 import { run } from '../host/command.ts'
-import { DOCKER, hasNetwork } from '../host/container-engine.ts'
+import type { ContainerEngine } from '../host/container-engine.ts'
 import { findStatus } from '../model/instances/status-source.ts'
 import type { Container } from '../model/names/containers.ts'
 import {
@@ -29,11 +28,12 @@ import { STATUS_FILE } from '../model/state/file-names.ts'
 import type { DaemonStatus } from '../model/status/daemon-status.ts'
 import { changeProbe } from './change-probe.ts'
 import { Dnsmasq } from './dnsmasq.ts'
-import { EngineWatch } from './engine-watch.ts'
+import { bareNamesOf, type EngineResolver, readEngineResolver } from './engine-resolver.ts'
+import { EngineWatch, findEngine } from './engine-watch.ts'
 import { readHostServers } from './host-servers.ts'
 import { nodesSignature, refreshNodes } from './node-list.ts'
 import { awaitEndOfBoot, claimPort, isFirstStartInBoot } from './port-claim.ts'
-import { startUpstreamRelay, type UpstreamRelay } from './upstream-relay.ts'
+import { UpstreamRelay } from './upstream-relay.ts'
 
 const NODE_CHECKS = { restMs: 2000, retryMs: 5000, intervalMs: SAFETY_CHECK_MS }
 /**
@@ -89,35 +89,29 @@ async function startService(stateDirectory: string, log: Log): Promise<NameServi
       step('Check that the daemon has a subnet, and a backend with a tunnel.', sh`flannelette status`),
     )
   }
-  const usesDocker = () => [DEFAULT_STATE_DIRECTORY, stateDirectory].some((each) => hasNetwork(DOCKER, each))
-  const relay = await startUpstreamRelay(() => readHostServers(place.address, usesDocker()))
-  const service = new NameService(stateDirectory, place, relay, log)
-  try {
-    await service.start(status)
-  } catch (error) {
-    relay.close()
-    throw error
-  }
+  const service = new NameService(stateDirectory, place, await readEngineResolver(findEngine(stateDirectory)), log)
+  await service.start(status)
   return service
 }
 
 class NameService {
   readonly #stateDirectory: string
-  readonly #relay: UpstreamRelay
   readonly #log: Log
   readonly #dnsmasq = new Dnsmasq()
+  readonly #relay = new UpstreamRelay(() => readHostServers(this.#place.address, this.#resolver))
   readonly #failure = new AbortController()
   #place: NameServerPlace
+  #resolver: EngineResolver
   #nodes: readonly NamedNode[] = readNamedNodes()
   #listed = { signature: '', atMs: 0 }
   /** `null` until the engine has responded. */
   #containers: readonly Container[] | null = null
   #refusals = new Set<string>()
 
-  constructor(stateDirectory: string, place: NameServerPlace, relay: UpstreamRelay, log: Log) {
+  constructor(stateDirectory: string, place: NameServerPlace, resolver: EngineResolver, log: Log) {
     this.#stateDirectory = stateDirectory
     this.#place = place
-    this.#relay = relay
+    this.#resolver = resolver
     this.#log = log
   }
 
@@ -133,6 +127,7 @@ class NameService {
         'Give this host a host name that is a single DNS label.',
       )
     }
+    await this.#relay.listen()
     this.#publish()
     await claimPort(address, () => this.#dnsmasq.start(address))
     this.#log.info('names-started', `serving the names below ${host}.internal at ${address}`)
@@ -148,14 +143,17 @@ class NameService {
       this.#containers = containers
       this.#publish()
     }
-    const engine = new EngineWatch(this.#stateDirectory, { onEvent: () => sweeps.kick(), onContainers }, this.#log)
+    const onEngine = async (found: ContainerEngine): Promise<void> => {
+      this.#resolver = await readEngineResolver(found)
+    }
+    const listener = { onEngine, onEvent: () => sweeps.kick(), onContainers }
+    const engine = new EngineWatch(this.#stateDirectory, listener, this.#log)
     nodes.kick()
     const end = AbortSignal.any([signal, this.#failure.signal])
     if (!end.aborted) await once(end, 'abort')
     engine.stop()
     for (const loop of [nodes, sweeps]) void loop.stop()
     this.#dnsmasq.stop()
-    this.#relay.close()
     if (!signal.aborted) this.#failure.signal.throwIfAborted()
   }
 
@@ -217,7 +215,7 @@ class NameService {
       return
     }
     this.#storeOwners(owners, plan.owners)
-    this.#dnsmasq.serve(plan.served)
+    this.#dnsmasq.serve([...plan.served, ...(this.#resolver.isBypassed ? bareNamesOf(this.#containers) : [])])
     const refusals = new Set(plan.refused.map(({ message, remedy }) => withRemedy(message, remedy)))
     for (const refusal of refusals) if (!this.#refusals.has(refusal)) this.#log.warn('name-refused', refusal)
     this.#refusals = refusals

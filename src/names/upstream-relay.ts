@@ -24,57 +24,64 @@ const QUERY_LIMIT_MS = 10_000
 // RFC 1035 §4.1.1.
 const FLAGS_OFFSET = 2
 const RECURSIVE_RESPONSE = 0x8080
+const AUTHORITATIVE = 0x0400
 const CODE_MASK = 0x000f
 const SERVER_FAILURE = 2
+const NO_SUCH_NAME = 3
 const NOT_IMPLEMENTED = 4
 const REFUSED = 5
 
-export interface UpstreamRelay {
-  /** In the notation of dnsmasq. */
-  readonly server: string
-  close(): void
-}
+/** Its listeners end with the process, and do not keep that alive. */
+export class UpstreamRelay {
+  /** In the notation of dnsmasq; known after `listen`. */
+  server = ''
+  readonly #readServers: () => HostServers
 
-/** @throws Error if the port that the kernel has chosen for TCP is in use for UDP; the next start gets another one */
-export async function startUpstreamRelay(readServers: () => HostServers): Promise<UpstreamRelay> {
-  const closing = new AbortController()
-  const relay = async (query: Buffer, exchange: Exchange, respond: (response: Buffer) => void): Promise<void> => {
-    if (query.length < DNS_HEADER_BYTES) return
-    const response = await askInOrder(query, readServers(), exchange)
-    if (!closing.signal.aborted) respond(response)
+  constructor(readServers: () => HostServers) {
+    this.#readServers = readServers
   }
-  const serveConnection = (client: Socket): void => {
+
+  /** @throws Error if the port that the kernel has chosen for TCP is in use for UDP; the next start gets another one */
+  async listen(): Promise<void> {
+    const tcp = createServer((client) => this.#serveConnection(client)).unref()
+    await once(tcp.listen(0, LOOPBACK), 'listening')
+    const { port } = tcp.address() as AddressInfo
+    const udp = createSocket('udp4', (query, client) => {
+      void this.#relay(query, exchangeOverUdp, (response) => udp.send(response, client.port, client.address))
+    })
+    await once(udp.unref().bind(port, LOOPBACK), 'listening')
+    for (const listener of [tcp, udp]) listener.on('error', () => {}) // one query is lost, and its client repeats it
+    this.server = `${LOOPBACK}#${port}`
+  }
+
+  #serveConnection(client: Socket): void {
     client.unref()
     client.on('error', () => {}) // dnsmasq has given up
     onFramedMessages(client, (query) => {
-      void relay(query, exchangeOverTcp, (response) => client.write(withLengthPrefix(response)))
+      void this.#relay(query, exchangeOverTcp, (response) => client.write(withLengthPrefix(response)))
     })
   }
-  const tcp = createServer(serveConnection).listen({ port: 0, host: LOOPBACK, signal: closing.signal })
-  await once(tcp, 'listening')
-  const { port } = tcp.address() as AddressInfo
-  const udp = createSocket({ type: 'udp4', signal: closing.signal }, (query, client) => {
-    void relay(query, exchangeOverUdp, (response) => udp.send(response, client.port, client.address))
-  })
-  try {
-    await once(udp.bind(port, LOOPBACK), 'listening')
-  } catch (error) {
-    closing.abort()
-    throw error
+
+  async #relay(query: Buffer, exchange: Exchange, respond: (response: Buffer) => void): Promise<void> {
+    if (query.length >= DNS_HEADER_BYTES) respond(await askInOrder(query, this.#readServers(), exchange))
   }
-  for (const listener of [tcp, udp]) listener.on('error', () => {}) // one query is lost, and its client repeats it
-  return { server: `${LOOPBACK}#${port}`, close: () => closing.abort() }
 }
 
 /** Resolves with the first usable response. A server that has lost its turn by silence may still give it. */
-export function askInOrder(query: Buffer, { addresses, patienceMs }: HostServers, exchange: Exchange): Promise<Buffer> {
+export function askInOrder(
+  query: Buffer,
+  { addresses, patienceMs, doubtsUnknownNames }: HostServers,
+  exchange: Exchange,
+): Promise<Buffer> {
   return new Promise((resolve) => {
     const exchanges: AbortController[] = []
     let failure = failureResponse(query)
     let failures = 0
+    /** A response of "no such name", which counts if no later server knows better. */
+    let doubted: Buffer | null = null
     let turn: NodeJS.Timeout | undefined
     let isFinished = false
-    const limit = setTimeout(() => finish(failure), QUERY_LIMIT_MS)
+    const limit = setTimeout(() => finish(doubted ?? failure), QUERY_LIMIT_MS).unref()
 
     function finish(response: Buffer): void {
       isFinished = true
@@ -86,17 +93,21 @@ export function askInOrder(query: Buffer, { addresses, patienceMs }: HostServers
 
     async function askNext(): Promise<void> {
       const address = addresses[exchanges.length]
-      if (address === undefined) return
+      if (address === undefined) {
+        if (doubted !== null) finish(doubted)
+        return
+      }
       const own = new AbortController()
       exchanges.push(own)
       clearTimeout(turn)
-      turn = setTimeout(askNext, patienceMs)
+      turn = setTimeout(askNext, patienceMs).unref()
       const response = await exchange(query, address, own.signal)
       if (isFinished) return
-      if (response !== null && !isFailure(response)) return finish(response)
+      if (response !== null && doubtsUnknownNames && isDoubtful(response)) doubted = response
+      else if (response !== null && !isFailure(response)) return finish(response)
       failure = response ?? failure
       failures++
-      if (failures === addresses.length) finish(failure)
+      if (failures === addresses.length) finish(doubted ?? failure)
       else if (exchanges.at(-1) === own) await askNext()
     }
 
@@ -107,6 +118,10 @@ export function askInOrder(query: Buffer, { addresses, patienceMs }: HostServers
 /** glibc asks the next server after these codes. */
 function isFailure(response: Buffer): boolean {
   return [SERVER_FAILURE, NOT_IMPLEMENTED, REFUSED].includes(response.readUInt16BE(FLAGS_OFFSET) & CODE_MASK)
+}
+
+function isDoubtful(response: Buffer): boolean {
+  return (response.readUInt16BE(FLAGS_OFFSET) & (AUTHORITATIVE | CODE_MASK)) === NO_SUCH_NAME
 }
 
 function failureResponse(query: Buffer): Buffer {

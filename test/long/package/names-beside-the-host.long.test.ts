@@ -34,9 +34,12 @@ async function expectSameResponses(host: CleanMachine, engine: Engine, servers: 
   await host.run(`echo '${resolvConfOf(servers)}' >/etc/resolv.conf
     ${engine} run ${runOptions('plain')} ${WITH_GLIBC} ${BUSYBOX_IMAGE} httpd -f
     ${engine} run ${runOptions('named')} ${WITH_GLIBC} --dns $(cat /etc/name-server) ${BUSYBOX_IMAGE} httpd -f`)
-  const ask = (name: string) => host.run(askScript(QUESTIONS, `${engine} exec ${name} /usr/bin/getent`))
+  // The resolver of Podman 4 passes on no name without a dot, so there a container with our server finds more.
+  const questions = [...QUESTIONS.filter((name) => engine === 'docker' || name !== 'printer'), 'plain']
+  const ask = (name: string) => host.run(askScript(questions, `${engine} exec ${name} /usr/bin/getent`))
   const without = await ask('plain')
-  expect(await ask('named'), servers.join(', ')).toBe(without)
+  expect(without).toMatch(/^plain 10\./m)
+  await expect.poll(() => ask('named'), { ...HOST_POLL, message: servers.join(', ') }).toBe(without)
   await host.run(`${engine} rm --force plain named`)
   return without
 }

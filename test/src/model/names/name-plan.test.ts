@@ -196,3 +196,9 @@ test('a host without a name serves nothing, and keeps its owners', () => {
   const plan = planOf({ containers: [SHOP], owners: { web: 'blog' } }, [])
   expect(plan).toMatchObject({ served: [], owners: new Map([['web', 'blog']]) })
 })
+
+test('an empty project label names no project, so no owner is stored that would read as missing', () => {
+  const containers = [containerOf(inspected({ ...replicaOf('', 'db'), name: 'one', address: '10.244.1.2' }, 1))!]
+  const nodes = [{ name: 'host', address: '10.244.1.0', isThisHost: true }]
+  expect(planNames({ containers, nodes, owners: new Map(), subnets: ['10.244.1.0/24'] }).owners.size).toBe(0)
+})

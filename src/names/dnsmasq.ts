@@ -1,8 +1,9 @@
 // Runs the dnsmasq that responds to the queries, and writes the two files from which it takes the names.
 import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { holdsAlready, writeFileAtomically } from '../base/atomic-file.ts'
+import { FlanneletteError } from '../base/errors.ts'
 import { orNull } from '../base/or-null.ts'
-import { run } from '../host/command.ts'
+import { attempt, commandFailure } from '../host/command.ts'
 import { endProcesses, hasEnded, identify } from '../host/process.ts'
 import { isOwnDnsmasq } from '../model/names/dns-listeners.ts'
 import { DNSMASQ_PID_FILE, NAMES_RUN_DIRECTORY, PROBE_NAME } from '../model/names/name-files.ts'
@@ -24,7 +25,7 @@ export class Dnsmasq {
     return this.#pid !== null && hasEnded(this.#pid)
   }
 
-  /** Resolves when dnsmasq listens. One that has outlived a killed service goes on. @throws FlanneletteError `host-command` */
+  /** Resolves when dnsmasq listens. One that has outlived a killed service goes on. @throws FlanneletteError `port-busy`, `host-command` */
   async start(address: string): Promise<void> {
     // --bind-dynamic would refuse TCP that arrives on a bridge. A bound socket also outlasts the device that has its address.
     const listening = [`--pid-file=${DNSMASQ_PID_FILE}`, `--listen-address=${address}`, '--bind-interfaces']
@@ -38,7 +39,7 @@ export class Dnsmasq {
     if (!isRunning) {
       const outdated = isOwnDnsmasq({ commandLine: commandLine.split('\0') }) ? identify(readPid()) : null
       if (outdated !== null) await endProcesses([outdated], STOP_LIMIT_MS)
-      await run(argv)
+      await launch(argv)
     }
     this.#pid = readPid()
     if (isRunning) this.#signal('SIGHUP')
@@ -84,6 +85,13 @@ export class Dnsmasq {
   #signal(signal: NodeJS.Signals): void {
     if (this.#pid !== null && !this.hasExited) process.kill(this.#pid, signal)
   }
+}
+
+async function launch(argv: readonly string[]): Promise<void> {
+  const result = await attempt(argv)
+  if (result.exitCode === 0) return
+  const failure = commandFailure(argv, result)
+  throw result.stderr.includes(' in use') ? new FlanneletteError('port-busy', failure.message) : failure
 }
 
 function readHostsFile(): ServedName[] {

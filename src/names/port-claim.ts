@@ -29,7 +29,8 @@ export async function claimPort(address: string, listen: () => Promise<void>): P
     await listen()
   } catch (error) {
     // The kernel decides what a conflict is: some servers can share the port.
-    if (/in use/.test((error as Error).message)) refuseHolder(portHolderOf(await readDnsListeners(), address), null)
+    const isBusy = error instanceof FlanneletteError && error.code === 'port-busy'
+    if (isBusy) refuseHolder(portHolderOf(await readDnsListeners(), address), null)
     throw error
   }
 }

@@ -249,7 +249,7 @@ export function dnsFlows(pods: LocalPods): Flow[] {
 export function nameFlows(
   network: Prefix,
   server: string,
-  other: { readonly address: string; readonly device: string; readonly peer?: string },
+  other: { readonly address: string; readonly device: string },
   direction: 'input' | 'output',
 ): Flow[] {
   return (['udp', 'tcp'] as const).map((protocol) => {
@@ -266,7 +266,7 @@ export function nameFlows(
       hasReversePath: true,
     }
     const packet = direction === 'input' ? arriving : reversed(arriving)
-    return { kind: 'names', peer: other.peer, network: formatPrefix(network), packet }
+    return { kind: 'names', network: formatPrefix(network), packet }
   })
 }
 

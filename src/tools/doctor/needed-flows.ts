@@ -209,10 +209,9 @@ function neededForNames(host: Host, paths: readonly Path[]) {
 
   const present = paths
     .filter((path) => path.family === family)
-    .map(({ kind, subnet: text, local, publicIp }) => ({
+    .map(({ kind, subnet: text, local }) => ({
       address: text.split('/')[0]!,
       device: kind === 'route' ? local.underlayInterface : device,
-      peer: publicIp,
     }))
   const future = otherSubnets(network, subnet).map(({ address }) => ({ address: formatAddress(address), device }))
   const peerQueries = (present.length > 0 ? present : future).flatMap((other) => [

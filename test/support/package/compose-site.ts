@@ -19,7 +19,7 @@ cp --parents --dereference /usr/bin/redis-server $(ldd /usr/bin/redis-server | g
 tar -c -C /tmp/redis . | ${engine} import --change 'ENV PATH=/usr/bin' --change 'WORKDIR /data' - docker.io/library/redis`
 
 /** Each installation has its own machine ID. */
-const NEW_MACHINE = `
+export const NEW_MACHINE = `
 systemd-id128 new >/etc/machine-id
 systemctl restart systemd-journald`
 

@@ -110,6 +110,11 @@ export class Switch {
     })
   }
 
+  /** Hosts on these ports reach all other ports, but not each other. A new namespace on a port ends that. */
+  isolate(...numbers: number[]): void {
+    for (const number of numbers) this.#ip(`link set port${number} type bridge_slave isolated on`)
+  }
+
   disconnect(number: number): void {
     if (this.#ports.delete(`port${number}`)) this.#ip(`link delete port${number}`)
   }

@@ -7,8 +7,25 @@ import { printedSteps, runSteps } from '../commands/remedy-steps.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import type { CleanMachine } from './clean-machine.ts'
 import { GATEWAY, MANAGER_ROOTS, Switch, startDocker } from './container-host.ts'
+import { nameServerOf } from './names-recipe.ts'
 import { packageObstacle, packInto } from './release.ts'
 import { BUSYBOX_IMAGE, HOST_POLL, JOIN_LINE, WebContainer } from './web-container.ts'
+
+/** A usual firewall of a server. Its last rule and the missing line feed are obstacles for a rule that is added to the file. */
+const NFTABLES_CONF = `flush ruleset
+table inet filter {
+  chain input {
+    type filter hook input priority filter; policy drop;
+    ct state invalid drop
+    ct state established,related accept
+    iif lo accept
+    meta l4proto { icmp, ipv6-icmp } accept
+    counter drop
+  }
+  chain forward {
+    type filter hook forward priority filter; policy drop;
+  }
+}`
 
 export const MANAGERS = {
   // The underlay gets a zone like the default one, so that a rule in the wrong zone has no effect.
@@ -19,6 +36,11 @@ export const MANAGERS = {
     isFirewall: true,
   },
   ufw: { start: () => 'ufw --force enable', reload: 'ufw reload', isFirewall: true },
+  nftables: {
+    start: () => `printf %s '${NFTABLES_CONF}' >/etc/nftables.conf; systemctl enable --now nftables`,
+    reload: 'systemctl reload nftables',
+    isFirewall: true,
+  },
   NetworkManager: {
     start: (address: string) => `
       systemctl enable --now NetworkManager
@@ -62,7 +84,7 @@ export async function typeRules(host: CleanMachine, printed: string): Promise<vo
 /** Serves /etc/hostname, as the containers do. */
 const SERVE = 'busybox httpd -f -h /'
 
-class ManagedHost {
+export class ManagedHost {
   readonly machine: CleanMachine
   readonly port: number
   readonly address: string
@@ -133,6 +155,11 @@ class ManagedHost {
     return this.fetch(server, enter)
   }
 
+  /** Resolves with the output of the script in the container of an engine, or with its error. */
+  runInContainer(script: string): Promise<string> {
+    return this.machine.run(`${this.#engine} exec web sh -c '${script}' 2>&1 || true`)
+  }
+
   /** Resolves with the name of the server, or with the error. */
   fetch(server: string, enter = ''): Promise<string> {
     return this.machine.run(`${enter} busybox timeout 3 busybox wget -qO- http://${server}/etc/hostname 2>&1 || true`)
@@ -150,8 +177,22 @@ export async function expectTraffic(host: ManagedHost, peer: ManagedHost, engine
   await response('published port', () => peer.fetch(`${host.address}:8080`)).toBe(`host${host.port}`)
 }
 
+/** The container of the host finds that of the peer by its name, and reaches it. The name servers also accept TCP. */
+export async function expectNamedPeer(host: ManagedHost, peer: ManagedHost, when: string): Promise<void> {
+  const poll = { ...HOST_POLL, message: `host${host.port} ${when}` }
+  await expect.poll(() => host.fetchInContainer(peer.webAddress), poll).toBe(`host${peer.port}`)
+  const [own, other] = await Promise.all([host, peer].map(({ machine }) => nameServerOf(machine)))
+  const lookUp = `busybox nslookup -type=a web.host${peer.port}.internal ${own}`
+  await expect.poll(() => host.runInContainer(lookUp), poll).toContain(`Address: ${peer.webAddress}`)
+  expect(await host.runInContainer(`busybox timeout 20 busybox nc ${own} 53 </dev/null && echo connected`)).toBe(
+    'connected',
+  )
+  const connect = `require('net').connect({ host: '${other}', port: 53, localAddress: '${own}' }, () => process.exit(0))`
+  await host.machine.run(`timeout 20 /usr/lib/flannelette/node -e "${connect}"`)
+}
+
 /** The remedies must not open another service of the host, to the LAN or to the overlay. */
-async function expectClosedService(host: ManagedHost, peer: ManagedHost): Promise<void> {
+export async function expectClosedService(host: ManagedHost, peer: ManagedHost): Promise<void> {
   const gateway = host.webAddress.replace(/\d+$/, (last) => (Number(last) < 128 ? '1' : '129'))
   await host.machine.run(`systemd-run ${SERVE} -p 9000`)
   await expect.poll(() => host.fetch(`${gateway}:9000`), HOST_POLL).toBe(`host${host.port}`)
@@ -161,6 +202,8 @@ async function expectClosedService(host: ManagedHost, peer: ManagedHost): Promis
 
 interface ManagedNetwork {
   readonly lan: Switch
+  /** The directory in which the commands of both hosts run. */
+  readonly shared: string
   readonly first: ManagedHost
   readonly onBoth: (step: (host: ManagedHost, peer: ManagedHost) => Promise<unknown>) => Promise<unknown>
 }
@@ -201,7 +244,7 @@ export async function startManagedHosts(
 
   await second.follow(JOIN_LINE.exec(await first.follow(`flannelette init --backend ${backend}`))![0])
   await onBoth((host) => host.startWeb())
-  return { lan, first, onBoth }
+  return { lan, shared: release, first, onBoth }
 }
 
 export async function tryManager(

@@ -20,10 +20,15 @@ export async function packNameServers(shared: string): Promise<void> {
   }
 }
 
-export async function installNames(host: CleanMachine, recipe = containersStep(SECTION, 0)): Promise<void> {
+/** Leaves the firewall as it is. */
+export async function enableNames(host: CleanMachine, recipe = containersStep(SECTION, 0)): Promise<void> {
   const unwanted = / jq$/m.test(recipe) ? '' : '--exclude usr/bin/jq'
   await host.run(`. /etc/os-release; tar -xf names-$VERSION_ID.tar --skip-old-files ${unwanted} -C /`)
   await host.run(recipe.replace(/^apt-get .*/m, ''))
+}
+
+export async function installNames(host: CleanMachine, recipe?: string): Promise<void> {
+  await enableNames(host, recipe)
   await host.run(containersStep(SECTION, 1))
 }
 

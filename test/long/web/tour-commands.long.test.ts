@@ -8,6 +8,8 @@ import { labUnderTest, statusOf } from '../../support/lab/lab-under-test.ts'
 import { inShell, startIn } from '../../support/web/hop-commands.ts'
 
 const { stops, values } = planTour()
+/** A host of a lab has a route to the other link through this address, where the picture has a default route. */
+const LAB_ROUTER = '192.168.56.1'
 const POLL = { timeout: 60_000, interval: 500 }
 
 /** The values of the picture that a lab has too. Its MACs and the addresses of its hosts differ from the simulation's. */
@@ -36,7 +38,7 @@ const EXPECTED: Record<HopName, readonly [LabKind, ...Printed[]]> = {
   pods: ['one wire', () => ['inet 10.244.1.2/24']],
   bridge: ['one wire', () => ['pod1.1', 'master cni0']],
   route: ['one wire', ({ receiver }) => ['10.244.1.0/24 dev cni0', `${values.subnet} via ${receiver} dev eth0`]],
-  router: ['kernel', () => [`default via ${values.router}`], () => ['192.168.56.0/24 dev', '192.168.57.0/24 dev']],
+  router: ['kernel', () => [`via ${LAB_ROUTER} dev eth0`], () => ['192.168.56.0/24 dev', '192.168.57.0/24 dev']],
   tunnel: ['kernel', ({ ownMac }) => ['flannel.1', `link/ether ${ownMac}`]],
   vtep: ['kernel', route],
   arp: ['kernel', arp],

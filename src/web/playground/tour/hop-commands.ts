@@ -16,7 +16,7 @@ function on(member: HopCommand['member'], ...words: (string | number)[]): HopCom
 }
 
 /** Each command also works before the button of its hop is pressed, and then prints what the picture has by then. */
-export function commandsAt(name: HopName, { store, tunnel }: Build): readonly HopCommand[] {
+export function commandsAt(name: HopName, { hasRouter, store, tunnel }: Build): readonly HopCommand[] {
   const { port } = planTour().values
   const routes = on('host1', 'ip', 'route')
   const arp = on('host1', 'ip', 'neigh', 'show', 'dev', 'flannel.1')
@@ -28,7 +28,7 @@ export function commandsAt(name: HopName, { store, tunnel }: Build): readonly Ho
     pods: [on('pod1.1', 'ip', 'address')],
     bridge: [on('host1', 'bridge', 'link')],
     route: [routes],
-    router: [routes, on('router', 'ip', 'route')],
+    router: hasRouter ? [routes, on('router', 'ip', 'route')] : [routes],
     tunnel: [on('host1', 'ip', 'link', 'show', 'type', 'vxlan')],
     vtep: [routes],
     arp: [arp],

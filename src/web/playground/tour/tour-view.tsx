@@ -117,14 +117,16 @@ function Outcome({ path: { isAnswered, moments, end }, sentBytes }: { path: Ping
 function Commands({ commands }: { commands: readonly HopCommand[] }) {
   const { tour } = useTexts()
   return (
-    <p class="tour-commands text-row">
+    <div class="tour-commands text-row">
       <span class="dim">{tour.commands}</span>
-      {commands.map(({ member, line }) => (
-        <span key={`${member} ${line}`} class="map-terminal" lang="en">
-          <span class="map-prompt">{member}#</span> <code>{line}</code>
-        </span>
-      ))}
-    </p>
+      <ul class="map-terminal" lang="en">
+        {commands.map(({ member, line }) => (
+          <li key={`${member} ${line}`}>
+            <span class="map-prompt">{member}#</span> <code>{line}</code>
+          </li>
+        ))}
+      </ul>
+    </div>
   )
 }
 

@@ -75,6 +75,7 @@ async function egressDevice(path: Path, { probes }: PingRun): Promise<string> {
 /** Returns the verdict on the response of a host on the underlay, if nothing else is known. */
 export function hostResult({ publicIp, port }: PeerHost, { echoes, udp, transport }: UnderlayResponse): StepVerdict {
   const text = `ICMP ${publicIp}: `
+  const showNeighbour = sh`ip neigh show to ${publicIp}`
   if (transport !== null && udp === 'refused') {
     const refused = `${text}${transport.name} is refused: no program listens there`
     const isUdp = transport.packet.protocol === 'udp'
@@ -83,7 +84,7 @@ export function hostResult({ publicIp, port }: PeerHost, { echoes, udp, transpor
       isUdp && step('List the programs that listen on the port.', sh`ss -lunp sport = ${`:${port}`}`, publicIp),
       step(
         "If the daemon runs, another machine may have the same address. Compare the peer's MAC with this host's neighbour entry.",
-        sh`ip neigh show to ${publicIp}`,
+        showNeighbour,
       ),
     )
     return { ...outcome('bad', refused, next), averageMs: echoes.averageMs }
@@ -93,8 +94,7 @@ export function hostResult({ publicIp, port }: PeerHost, { echoes, udp, transpor
   // The peer does not answer ARP (over IPv6 neighbour solicitation), on this link or at the last router.
   const isNeighbourSilent = /Host Unreachable|Address unreachable/.test(echoes.refusal)
   const next = steps(
-    isNeighbourSilent &&
-      step(`Check that ${publicIp} is up and has a neighbour entry here.`, sh`ip neigh show to ${publicIp}`),
+    isNeighbourSilent && step(`Check that ${publicIp} is up and has a neighbour entry here.`, showNeighbour),
     step(`Check the route to ${publicIp}.`, sh`ip route get ${publicIp}`),
   )
   return outcome('bad', text + echoes.refusal, next)

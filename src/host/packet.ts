@@ -19,6 +19,8 @@ export interface DescribedPacket {
   readonly neighbour?: 'solicit' | 'advert' | undefined
   /** `new`: the first packet of a connection. `established`: the first reply. */
   readonly state: 'new' | 'established'
+  /** True for a later packet of that direction, in a connection that conntrack knows. NAT treats it like the first. */
+  readonly isOpen?: boolean | undefined
   /** Source address, text form. */
   readonly source?: string | undefined
   /** Destination address, text form. */

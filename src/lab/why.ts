@@ -1,5 +1,6 @@
 // `why` for a whole lab: pods, hosts, and the bridges between them are read from their namespaces.
 
+import { usageError } from '../base/errors.ts'
 import { familyOf } from '../base/ip-family.ts'
 import { withOwnProgram } from '../base/own-program.ts'
 import { run } from '../host/command.ts'
@@ -17,7 +18,7 @@ import type { PathNode } from '../tools/why/hops/hop-list.ts'
 import type { Recording } from '../tools/why/hops/recording.ts'
 import type { ImaginedPacket } from '../tools/why/packet.ts'
 import type { PacketPath } from '../tools/why/path.ts'
-import { addressIn, groupPacketOf, type PacketOptions, packetOf, seenEndpointOf } from '../tools/why/question.ts'
+import { addressIn, groupPacketOf, observedIn, type PacketOptions, packetOf } from '../tools/why/question.ts'
 import { followRecording } from '../tools/why/recorded.ts'
 import { type Departure, type Position, type Stack, stackOf } from '../tools/why/stack.ts'
 import { explainPath, type Scope, type WhyResult } from '../tools/why/walk.ts'
@@ -33,13 +34,17 @@ const LAB_TABLES = ['netdev fault-', `netdev ${SOURCE_CHECK_TABLE}`]
 /** `from` and `to` are members or addresses. @throws FlanneletteError */
 export async function askLab(lab: Lab, from: string, to: string, flags: PacketOptions): Promise<WhyResult> {
   refuseWhyIfOff(lab.name)
+  if (flags.iif !== undefined) {
+    const remedy = 'Leave out --iif, or run the command on a host of the lab, with addresses in place of names.'
+    throw usageError('--iif applies only to a single node, because a lab is followed from the sender', remedy)
+  }
   if (isGroup(to)) return askGroup(lab, from, to, flags)
   const family = flags[6] || [from, to].some((word) => familyOf(word) === 'ipv6') ? 'ipv6' : 'ipv4'
   const sender = lab.endpoint(addressIn(from) ?? from, family)
   const packet = packetOf(sender.address, addressIn(to) ?? lab.endpoint(to, family).address, flags)
   const scope = new LabScope(lab)
   const stack = await scope.stack(sender.name)
-  if (addressIn(from) !== null) return explainPath(scope, packet, seenEndpointOf(packet, flags))
+  if (addressIn(from) !== null) return explainPath(scope, packet, observedIn(flags, packet))
   // A host has several addresses, of which its route selects one.
   const route = await stack.kernel.routeDetails({ packet: { ...packet, source: undefined, direction: 'output' } })
   return explainPath(scope, { ...packet, source: route?.prefsrc ?? packet.source })

@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { expect, onTestFinished, test } from 'vitest'
-import { steps, stepsOf } from '../../src/base/remedy.ts'
+import { stepsOf } from '../../src/base/remedy.ts'
 import { withRemedies } from '../../src/base/remedy-json.ts'
 import { inNamespace } from '../../src/host/command.ts'
 import { Lab } from '../../src/lab/lab.ts'
@@ -159,9 +159,11 @@ async function checkStaleEntries(lab: Lab): Promise<void> {
   await outputOn(lab, 'pod2.2', 'ip', 'link', 'set', 'eth0', 'down')
 
   const failures = await failuresFor(lab, PROTOCOLS, async () => expect(await askBoth()).toEqual(['failed', 'failed']))
-  for (const { why } of failures) {
-    expect(why![0]).toMatch(`Cause on host1: a stale conntrack entry still sends ${service}`)
-    await runSteps(steps(...why!), (line) => outputOn(lab, 'host1', 'sh', '-c', line))
+  for (const { why, protocol } of failures) {
+    // An open TCP connection may outlive its endpoint in good health, and host1 cannot see that the pod is down.
+    const label = protocol === 'tcp' ? 'Possible cause' : 'Cause'
+    expect(why![0]).toMatch(`${label} on host1: a stale conntrack entry still sends ${service}`)
+    await runSteps(why![1]!, (line) => outputOn(lab, 'host1', 'sh', '-c', line))
   }
   expect(await clients[1]!.ask()).toBe('ok')
   for (const { end } of clients) end()

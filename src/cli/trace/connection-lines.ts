@@ -11,6 +11,7 @@ import { RecentMap } from '../../tools/connections/recent-map.ts'
 import {
   type AssessedConnection,
   type ConnectionOutcome,
+  isListed,
   isWait,
   jsonVerdict,
   worstFirst,
@@ -95,7 +96,7 @@ export class ConnectionLines {
   }
 
   #present(): AssessedConnection[] {
-    return this.overview.table.verdicts().filter(({ protocol }) => protocol !== 'arp')
+    return this.overview.table.verdicts().filter(isListed)
   }
 
   #isNew(connection: AssessedConnection): boolean {
@@ -120,7 +121,7 @@ export class ConnectionLines {
   }
 
   #onFinal(connection: AssessedConnection): void {
-    const isNew = connection.protocol !== 'arp' && this.#isNew(connection)
+    const isNew = isListed(connection) && this.#isNew(connection)
     this.#printed.delete(connection.id)
     if (!isNew || this.#printedKinds?.has(this.#kindOf(connection))) return
     // Healthy connections leave room for the others.

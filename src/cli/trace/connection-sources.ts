@@ -7,6 +7,7 @@ import { LiveCapture } from '../../tools/live-capture/live-capture.ts'
 import { compileExpression } from '../../tools/trace/filter/trace-filter.ts'
 import { withAddresses } from '../../tools/trace/journey/selection.ts'
 import type { AddressNames } from '../../tools/trace/packet-trace.ts'
+import { feedInboundDrops } from './inbound-drops.ts'
 import { JourneyConnections } from './journey-connections.ts'
 import { informOfLostRecords, openInput, type TraceFlags } from './trace-input.ts'
 import type { TracedNetwork } from './traced-network.ts'
@@ -54,7 +55,11 @@ export async function openConnectionSource(options: SourceOptions): Promise<Conn
   } catch (failure) {
     return fallBackToDaemons(options, failure)
   }
-  const ended = capture.follow(signal).catch(async (failure: unknown) => {
+  const captureEnd = new AbortController()
+  // With all nodes captured, the sender's copy shows the packet, and `why` finds the drop.
+  if (nodes.length === 1) await feedInboundDrops(capture, nodes[0]!.name, filter, flags, captureEnd.signal)
+  const following = capture.follow(signal).finally(() => captureEnd.abort())
+  const ended = following.catch(async (failure: unknown) => {
     const failedMs = table.context.timeMs ?? 0
     const source = await fallBackToDaemons(options, failure)
     table.context.addGap(failedMs, Date.now())

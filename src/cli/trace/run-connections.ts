@@ -19,6 +19,7 @@ import { findClosedTunnel } from './tunnel-entry.ts'
 
 const UPDATE_MS = 500
 const UNSEEN_FAILURE = steps(
+  'Traffic to a loopback address, such as localhost or 127.0.0.53, is not captured. In a pod, such traffic never leaves the pod.',
   step(
     'If a client on this node fails but is not listed, check its path.',
     sh`flannelette why ${placeholder('CLIENT')} ${placeholder('SERVER')} --tcp ${placeholder('PORT')}`,

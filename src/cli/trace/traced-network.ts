@@ -117,9 +117,7 @@ function nodeNetwork(view: NodeView, askView: () => Promise<NodeView>): TracedNe
       const holder = [...(lease === null ? [] : [lease]), ...view.peers].find((node) =>
         isWithin(distinct(node.subnet, node.ipv6Subnet, node.publicIp, node.publicIpv6), address),
       )
-      if (holder !== undefined) return nameOfNode(holder) ?? holder.publicIp
-      // A node may have joined since the trace began.
-      return isWithin(podNetworks, address) ? `the node of ${address}` : undefined
+      return holder && (nameOfNode(holder) ?? holder.publicIp)
     },
     readNames: async () => new Map([...nodeNames(view), ...(isHere ? await podNames() : [])]),
     why: async (from, to, flags) => askNode(await askView(), from, to, flags),

@@ -37,6 +37,10 @@ export function whyCommand({ out, err }: Writers, exit: (code: number) => void):
     .addOption(new Option('--udp <port>', 'a UDP datagram to this port').argParser(wholeNumber).conflicts('tcp'))
     .option('--size <bytes>', 'size of the IP packet including its headers, for both request and reply', wholeNumber)
     .option('--may-fragment', 'allow fragmentation: DF is clear')
+    .option(
+      '--iif <interface>',
+      'interface on which the packet arrives at this node (default: the one towards its source)',
+    )
     .option('-6', 'use the IPv6 addresses of nodes and pods that are given by name')
     .addOption(new Option('--name <lab>', 'name of the lab; needed only if several are up').conflicts('stateDir'))
     .option('--state-dir <path>', `state directory of the daemon (default: ${DEFAULT_STATE_DIRECTORY})`)

@@ -2,9 +2,9 @@
 
 import { formatPrefix, overlaps, type Prefix, parseIpPrefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
-import { prefixed, sh, step } from '../../base/remedy.ts'
+import { prefixed, sh, step, steps } from '../../base/remedy.ts'
 import { namedFew } from '../../base/text.ts'
-import { bridgeCidr, DEFAULT_BRIDGE } from '../../config/subnet-addresses.ts'
+import { DEFAULT_BRIDGE } from '../../config/subnet-addresses.ts'
 import { engineNetworkRemedy, isEngineBridge } from '../engine-bridges.ts'
 import type { AddressInfo, LinkInfo } from '../ip.ts'
 import { globalAddresses, linkNamed, linkWithAddress } from '../links.ts'
@@ -160,23 +160,18 @@ function narrowPrefixFault(bridge: LinkInfo, pod: AddressedPod): HostFault | nul
   }
 }
 
-/** The routes inside the pod are not read, so its gateway may be another address than the first one. */
-export function usualGatewayFault(host: HostSnapshot, pod: AddressedPod, device: string): HostFault | null {
-  const gateway = bridgeCidr(prefixOf(pod))
-  if (linkWithAddress(host, gateway.split('/')[0]!) !== undefined) return null
-  // If the pod's prefix is too short, its gateway is still the first address of the bridge's network.
-  const hasNarrowerGateway = globalAddresses(linkNamed(host, device)).some(({ local, prefixlen }) => {
-    const cidr = `${local}/${prefixlen}`
-    const isFirst = bridgeCidr(parseIpPrefix(cidr)!) === cidr
-    return isFirst && prefixlen > pod.address.prefixlen && covers(cidr, pod.address.local)
-  })
-  if (hasNarrowerGateway) return null
+/** Returns the fault if the gateway lies on the pod's link, and neither the host nor another pod has that address. */
+export function missingGatewayFault(host: HostSnapshot, pod: AddressedPod, gateway: string): HostFault | null {
+  const { master: device } = pod.port
+  const isPresent = linkWithAddress(host, gateway) !== undefined || podsWithin(host, gateway).length > 0
+  if (device === undefined || isPresent || !covers(formatPrefix(prefixOf(pod)), gateway)) return null
+  const cidr = `${gateway}/${pod.address.prefixlen}`
   return {
     device,
-    cause: `${device} does not have ${gateway}, the usual gateway of its pods`,
-    remedy: step(
-      `If the pods use that gateway, add the address to ${device}.`,
-      sh`ip address add ${gateway} dev ${device}`,
+    cause: `${device} does not have ${cidr}, the gateway of its pod ${pod.address.local}`,
+    remedy: steps(
+      step(`If that gateway is right, add the address to ${device}.`, sh`ip address add ${cidr} dev ${device}`),
+      'Otherwise, correct the default route inside the pod.',
     ),
   }
 }

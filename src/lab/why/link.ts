@@ -10,6 +10,7 @@ import { withFieldsOf } from '../../tools/why/hops/headers.ts'
 import { restoreBridged } from '../../tools/why/nat.ts'
 import type { PacketPath } from '../../tools/why/path.ts'
 import { deviceIn, neighbourRow } from '../../tools/why/rows.ts'
+import { enterPort } from '../../tools/why/sighting.ts'
 import type { Departure, Position } from '../../tools/why/stack.ts'
 import { labFlag } from '../plan.ts'
 import { checkArp } from './arp.ts'
@@ -92,6 +93,7 @@ async function carry(path: PacketPath, read: ReadLab, crossing: Crossing): Promi
   const { hopList } = path
   const bridgeOwner = segment.bridgeOwner === null ? null : await read.stack(segment.bridgeOwner)
   const port = bridgeOwner === null || bridgeOwner === stack ? undefined : linkNamed(bridgeOwner, stack.name)
+  if (port !== undefined) enterPort(path, bridgeOwner!, port.ifname)
   if (port !== undefined) checkPort(path, bridgeOwner!, port, departure.packet)
   if (segment.underlay !== null) crossUnderlay(hopList, segment.underlay, nextHop)
   else if (port !== undefined) passPort(hopList, stack.pathNode, port.ifname, 'out')

@@ -32,6 +32,11 @@ export function isWithin(prefixes: readonly string[], address: string): boolean 
   return prefixes.some((prefix) => covers(prefix, address))
 }
 
+/** Returns false for a group, for the usual broadcast address, and for an address that is not routed. */
+export function isUnicast(address: string): boolean {
+  return isRoutedUnicast(address) && !address.endsWith('.255')
+}
+
 /** What a node does with an arriving packet. */
 interface Handling {
   /** It asks for a NodePort, a published port or the address of a load balancer. */
@@ -57,7 +62,7 @@ function handlingOn(host: ReadHost, { source, destination, message }: Observatio
   const verdict = firewallVerdict(host.ruleset, packet)
   // kube-proxy rejects the packets for a Service without endpoints.
   const isEmptyService = verdict.kind === 'dropped' && ownerOf(verdict.rule)?.name === 'kube-proxy'
-  const isForNode = (address: string) => isOwn(address) || address.endsWith('.255') || !isRoutedUnicast(address)
+  const isForNode = (address: string) => isOwn(address) || !isUnicast(address)
   const isUnknown = host.links.length === 0 || host.ipsecPolicies.length > 0
   return {
     isPublished: isEmptyService || !targets.every(isOwn),

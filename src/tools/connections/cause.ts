@@ -1,15 +1,15 @@
-// Looks for the cause of a failure at the place where its packets were last seen.
-import { prefixed, type Remedy } from '../../base/remedy.ts'
+// Looks for the cause of a failure: the first drop on the path of `why` after the point where the capture last saw the packet.
+import { DROP_REASONS, type DropReason } from '../../../dataplane/index.ts'
+import { prefixed, type Remedy, sh, step } from '../../base/remedy.ts'
 import { withPort } from '../../base/text.ts'
 import { addressTwiceFault } from '../../host/faults/pod-addresses.ts'
 import { podName } from '../why/inside-pod.ts'
 import type { Decision } from '../why/path.ts'
-import { type PacketOptions, THIS_NODE } from '../why/question.ts'
+import type { PacketOptions } from '../why/question.ts'
 import { causeOfFailure } from '../why/verdict.ts'
 import type { WhyResult } from '../why/walk.ts'
 import type { ReadableNode } from './capture-scope.ts'
-import { translationCause } from './conntrack-cause.ts'
-import { isSameEnd } from './observation.ts'
+import { lostEntryCause, readTracking, staleEntryCause } from './conntrack-cause.ts'
 import type { FailurePlace } from './place.ts'
 import { readPod } from './pod-cause.ts'
 import { type AssessedConnection, type Cause, isFailure, isProblem } from './verdict.ts'
@@ -17,8 +17,6 @@ import { questionFor } from './why-question.ts'
 
 export type AskWhy = (from: string, to: string, flags: PacketOptions) => Promise<WhyResult>
 
-/** The steps of `why` that find a packet leaving with a wrong address, or by a wrong route. */
-const MISDIRECTING_STEPS = ['service', 'nat', 'lease', 'leave']
 const COUNTER_REMEDY = 'Check whether that rule is meant to match these packets, and whether its packet counter rises.'
 
 /** @param firstNode the node on which the packets of the client arrive first @throws FlanneletteError */
@@ -27,97 +25,102 @@ export async function findCause(
   connection: AssessedConnection,
   place: FailurePlace,
   firstNode: ReadableNode,
-): Promise<Cause | null> {
-  const { client, clientPort, server } = connection
-  const { from, to, endpoint = withPort(server.host, server.port), ...flags } = questionFor(connection)
-  const ask = () => why(from, to, { ...flags, endpoint, sourcePort: Number(client.port ?? clientPort ?? 0) })
+): Promise<{ cause: Cause | null; exit?: WhyResult['exit'] }> {
+  const { packet, link, node } = place
+  if (packet.dropReason !== undefined) return { cause: daemonCause(packet.dropReason, node.name) }
+  const tracking = await readTracking(connection, firstNode)
+  const { from, to, ...question } = questionFor(connection, link?.mtu)
+  const { host, port } = tracking.endpoint ?? connection.server
+  const sourcePort = Number(connection.client.port ?? connection.clientPort ?? 0)
+  const device = link?.ifname ?? packet.device!
+  const sighting = {
+    leg: place.isResponse ? 'reply' : 'request',
+    node: node.name,
+    device,
+    direction: packet.direction!,
+  } as const
+  const flags = { ...question, endpoint: withPort(host, port), sourcePort, isOpen: tracking.isOpen, sighting }
   // Ctrl-C also kills the programs of a question that is under way.
-  const result = await ask().catch(ask)
-  const cause =
-    (await translationCause(connection, result.natTargets ?? [], firstNode)) ??
-    (place.kind === 'pod' ? await causeInPod(result, connection, place) : causeOnPath(result, connection, place))
+  const result = await why(from, to, flags).catch(() => why(from, to, flags))
+  const { exit, natTargets = [] } = result
+  const obstacle = firstObstacle(result, connection, place)
+  const where = `on ${obstacle?.where === 'link' ? 'the link' : obstacle?.where}`
+  const onPath = obstacle && causeFrom(obstacle, connection, where)
+  const found = onPath ?? (place.kind === 'pod' ? await causeInPod(connection, place, tracking.isOpen) : null)
+  // A stale entry only sends the packets to a wrong endpoint. It does not explain why they are dropped on the way there.
+  const vanishes = place.kind === 'node' && place.role === 'lost' && host !== connection.server.host
+  const isDroppedOnWay = !found?.lacksServer && (found?.isCertain || vanishes)
+  const stale = isDroppedOnWay ? null : staleEntryCause(connection, tracking, natTargets, found)
   // Datagrams that need no response look like those that get none.
-  return isProblem(connection) || cause?.isCertain ? cause : null
+  const shown = isProblem(connection) || found?.isCertain ? found : null
+  return { cause: lostEntryCause(connection, tracking, natTargets) ?? stale ?? shown, exit }
 }
 
-function isResponse({ source }: FailurePlace['packet'], { server, endpoint }: AssessedConnection): boolean {
-  return isSameEnd(source, server) || isSameEnd(source, endpoint ?? server)
+/** The daemon has reported the drop itself, so no prediction is needed. */
+function daemonCause(reason: string, node: string): Cause {
+  const about = DROP_REASONS[reason as DropReason]?.about
+  const remedy = step(
+    'Show who has sent the packets, and which value is wrong.',
+    sh`flannelette trace --last-drops`,
+    node,
+  )
+  return { isCertain: true, where: `on ${node}`, text: about ? `${reason}: ${about}` : reason, remedy }
 }
 
-/** Returns whether `why` has followed a packet like the lost one. It knows only the first of each direction. */
-function isFirstPacket({ data }: AssessedConnection): boolean {
-  return data?.isEstablished !== true
+/** A drop beyond the next capture point has not lost this packet, but would lose the next one that gets so far. */
+function firstObstacle({ legs }: WhyResult, connection: AssessedConnection, place: FailurePlace): Decision | null {
+  // The packets of an origin have arrived, so nothing on their way has dropped them.
+  if (place.role === 'origin' && place.kind !== 'node') return null
+  const all = legs.flatMap(({ decisions }) => decisions).filter((decision) => isCredible(decision, connection))
+  const next = all.filter(({ isNext }) => isNext)
+  // The capture shows that the frame has reached its pod, which ignores it if it is for another MAC.
+  if (place.kind === 'pod') return next.find(({ cause }) => cause === 'wrong-mac') ?? null
+  const later = all.find(({ result, cause }) => result === 'stopped' && cause !== 'refused') ?? null
+  if (place.kind === 'node') return likeliest(next) ?? later
+  // Much is out of sight beyond the node, so a step that is only unusual says little.
+  const strong = next.filter(({ result, isAstray }) => result === 'stopped' || isAstray)
+  return likeliest(strong) ?? later ?? next.find(({ result, isSymptom }) => result === 'unknown' && !isSymptom) ?? null
 }
 
-function causeOnPath(result: WhyResult, connection: AssessedConnection, place: FailurePlace): Cause | null {
-  const found = firstObstacle(result, connection, place, (decision) => mayExplain(decision, connection, place))
-  if (found === null) return null
-  const isCertain = found.isOnLeg && (place.kind === 'node' || isFirstPacket(connection))
-  return causeFrom(found.decision, connection, `on ${found.decision.where}`, isCertain)
+function likeliest(decisions: readonly Decision[]): Decision | null {
+  return causeOfFailure({ legs: [{ decisions }] })
 }
 
-/** Returns false if the capture shows that the packets have passed this step, or have not reached it. */
-function mayExplain(decision: Decision, { endpoint }: AssessedConnection, place: FailurePlace): boolean {
-  const { where, step, result, undecidedRuleFor, isSymptom, isSuspect } = decision
-  if (place.kind === 'node') return [THIS_NODE, 'link', place.node.name].includes(where)
-  if (place.role === 'origin' || step === 'deliver') return false
-  // The capture does not show the outer packets of the tunnel.
-  if (place.kind === 'peer' && place.role === 'lost') {
-    if (result === 'stopped' || (place.isTraced && undecidedRuleFor !== 'forward')) return true
-  }
-  // `why` finds a translation unusual that may well be meant. The title of the row shows it.
-  return MISDIRECTING_STEPS.includes(step) && !isSymptom && !(isSuspect && endpoint !== null)
-}
-
-/** On the path of the other direction, only a certain drop counts. */
-function firstObstacle(
-  { legs }: WhyResult,
-  connection: AssessedConnection,
-  { packet, role }: FailurePlace,
-  isAdmitted: (decision: Decision) => boolean,
-): { decision: Decision; isOnLeg: boolean } | null {
-  const lostLeg = isResponse(packet, connection) ? 'reply' : 'request'
-  const own: Decision[] = []
-  const others: Decision[] = []
-  for (const { name, decisions } of legs) {
-    for (const decision of decisions.filter(isAdmitted)) {
-      if (role === 'origin' || (decision.affects ?? name) === lostLeg) own.push(decision)
-      else if (decision.result === 'stopped') others.push(decision)
-    }
-  }
-  // A step that is only unusual does not explain the loss of some packets.
-  const suspects = isFailure(connection) ? own : own.filter(({ result }) => result !== 'passed')
-  const decision = causeOfFailure({ legs: [{ decisions: suspects }] }) ?? others[0]
-  return decision === undefined ? null : { decision, isOnLeg: own.includes(decision) }
+/** An unusual step does not explain the loss of only some packets. A connected UDP socket is not listed as a listener. */
+function isCredible({ result, step, cause }: Decision, connection: AssessedConnection): boolean {
+  // `why` has followed a ping, with which ARP shares only these steps.
+  if (connection.protocol === 'arp') return step === 'bridge' || step === 'neighbour'
+  if (cause === 'refused' && connection.protocol === 'udp') return connection.outcome === 'refused'
+  return result !== 'passed' || isFailure(connection)
 }
 
 async function causeInPod(
-  onNode: WhyResult,
   connection: AssessedConnection,
   place: FailurePlace & { kind: 'pod' },
+  isOpen: boolean,
 ): Promise<Cause | null> {
-  const { packet, node, pod, host } = place
+  const { packet, node, pod, host, role } = place
+  // A pod that reads or responds slowly gets its packets.
+  if (role === 'origin' && !isFailure(connection)) return null
   const shared = addressTwiceFault(host, packet.destination.host)
   if (shared !== null) return { isCertain: true, where: `on ${node.name}`, text: shared.cause, remedy: shared.remedy }
-  // A pod ignores a frame for another MAC.
-  const wrongMac = firstObstacle(onNode, connection, place, ({ cause }) => cause === 'wrong-mac')
-  if (wrongMac?.isOnLeg) return causeFrom(wrongMac.decision, connection, `on ${wrongMac.decision.where}`, true)
-  const where = `in ${podName(pod)}`
-  const reading = await readPod(place, isResponse(packet, connection))
+  const reading = await readPod(place, isOpen)
   if (reading === null) return null
+  const where = `in ${podName(pod)}`
   if ('cause' in reading) return { isCertain: true, where, text: reading.cause, remedy: reading.remedy }
-  const isOfPod = ({ result, step, undecidedRuleFor }: Decision) =>
-    result === 'stopped' || undecidedRuleFor !== undefined || step === 'neighbour'
-  const found = firstObstacle(reading, connection, place, isOfPod)
-  if (found === null) return null
-  // The capture shows that the pod has not responded, so a drop in either direction explains it.
-  const needsResponse = isProblem(connection)
-  return causeFrom(found.decision, connection, where, isFirstPacket(connection) && (found.isOnLeg || needsResponse))
+  // The pod has not responded, so a drop in either direction explains that, unless the packets need no response.
+  const legs = isProblem(connection) ? reading.legs : reading.legs.slice(0, 1)
+  const ofPod = legs
+    .flatMap(({ decisions }) => decisions)
+    .filter(({ result, step, undecidedRuleFor }) => result === 'stopped' || undecidedRuleFor || step === 'neighbour')
+  const found = likeliest(ofPod.filter((decision) => isCredible(decision, connection)))
+  return found && causeFrom({ ...found, isNext: true }, connection, where)
 }
 
-function causeFrom(decision: Decision, { protocol }: AssessedConnection, where: string, isShown: boolean): Cause {
-  const { result, step, text, notes, remedy, undecidedRuleFor } = decision
-  const cause = { isCertain: isShown && result === 'stopped', where, text, notes }
+function causeFrom(decision: Decision, { protocol }: AssessedConnection, where: string): Cause {
+  const { result, step, text, notes, remedy, undecidedRuleFor, isNext } = decision
+  const lacksServer = decision.isSymptom ?? ['no-neighbour', 'no-route', 'refused'].includes(decision.cause ?? '')
+  const cause = { isCertain: isNext === true && result === 'stopped', lacksServer, where, text, notes }
   // `why` advises a trace for a rule that it cannot decide.
   if (undecidedRuleFor !== undefined) return { ...cause, remedy: COUNTER_REMEDY }
   // The datagrams may be responses from a new port, as in TFTP, so the closed port may be that of a client.

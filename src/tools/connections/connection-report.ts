@@ -1,24 +1,31 @@
 // What the nodes add to the verdict of a connection: names, the place where its packets end, and a cause or the next step.
+//
+// This is the top of the folder, in which packets become a verdict in five stages:
+//
+// 1. Observe. A frame, a line of tcpdump or the record of a daemon becomes an `Observation` (observe-*.ts). A capture on all
+//    devices yields several copies of one packet, which show how far the packet gets, and what NAT does to it.
+// 2. Sort. `ConnectionTable` gives each copy to its connection. A `TcpConnection`, a `UdpFlow` or a `RequestSeries` keeps a few
+//    counts and sample packets. Only these two stages run for each packet.
+// 3. Assess. Rules turn that state into an outcome (tcp-verdict.ts, `assess`), and name the last copy of a packet that failed.
+//    Up to here nothing reads a host, so these stages also work for a file, and in a browser.
+// 4. Explain. The device of that copy is the place (place.ts). `why` follows the same packet, with its real interface,
+//    translation and size. No step before the place can be the cause, and the first drop after it is (cause.ts,
+//    why/sighting.ts). `why` reads neither conntrack nor the inside of a pod, so conntrack-cause.ts and pod-cause.ts do.
+//    Without a drop, the report gives the facts and the next command. A prediction never makes a failure of packets that arrived.
+// 5. Show. overview.ts puts similar connections into one row, and the *-text.ts and *-data.ts files format the rows.
 
 import { inOneLine } from '../../base/errors.ts'
 import { type Remedy, sh, step } from '../../base/remedy.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import type { AddressNames } from '../trace/packet-trace.ts'
-import { isWithin } from './capture-scope.ts'
+import { isUnicast, isWithin } from './capture-scope.ts'
 import { type AskWhy, causeLines, findCause } from './cause.ts'
-import {
-  connectionData,
-  connectionText,
-  connectionTitle,
-  evidenceSentence,
-  lossPlace,
-  similarityKey,
-} from './connection-text.ts'
+import { connectionData, connectionText, evidenceSentence, lossPlace, similarityKey } from './connection-text.ts'
 import { type ConnectionOverview, type GroupedConnections, MAX_GROUPS, withWorstReplaced } from './overview.ts'
 import { MAX_OVERVIEW_ROWS, type Overview, overviewOf } from './overview-data.ts'
-import { findPlace, type KnownNodes, nextStep, placedPacket, placeSentence } from './place.ts'
+import { findPlace, type KnownNodes, nextStep, onwardFrom, placedPacket, placeSentence } from './place.ts'
 import { RecentMap } from './recent-map.ts'
-import { type AssessedConnection, isFailure, isProblem, isWait, OUTCOME_WORDS, pending } from './verdict.ts'
+import { type AssessedConnection, isFailure, isProblem, isWait, pending } from './verdict.ts'
 import { LONG_WAIT_MS } from './wait-verdict.ts'
 import { whyCommandFor } from './why-question.ts'
 
@@ -32,8 +39,6 @@ interface Finding {
   /** The number of the packet that was asked about. */
   readonly packet: number
   readonly place: string | null
-  /** The address of the pod at that place. */
-  readonly pod?: string | undefined
   readonly cause: readonly Remedy[]
   readonly isCertain?: boolean
   /** Empty if the cause is certain. */
@@ -49,8 +54,6 @@ export class ConnectionReport {
   readonly #network: ReadableNetwork | null
   readonly #names: Map<string, string>
   readonly #findings = new RecentMap<string, Finding>(MAX_GROUPS)
-  /** The latest failure of each client. */
-  readonly #failures = new RecentMap<string, AssessedConnection>(MAX_GROUPS)
   readonly #askedInPeriod = new Set<string>()
   readonly #namelessPods = new Set<string>()
   #periodEndMs = 0
@@ -65,7 +68,6 @@ export class ConnectionReport {
   /** Reads from the nodes what the text and the data of these connections need. Never rejects. */
   async prepare(connections: readonly AssessedConnection[]): Promise<void> {
     if (this.#network === null) return
-    for (const connection of connections.filter(isFailure)) this.#failures.set(connection.client.host, connection)
     await this.#readNames(this.#network, connections)
     await this.#examine(this.#network, connections)
   }
@@ -177,11 +179,7 @@ export class ConnectionReport {
 
   #adviceFor(connection: AssessedConnection): Remedy[] {
     const finding = this.#findings.get(keyOf(connection))
-    if (finding === undefined) return this.#pathTest(connection)
-    const own = finding.cause.length === 0 ? this.#failures.get(finding.pod ?? '') : undefined
-    if (own === undefined || own.id === connection.id) return [...finding.cause, ...finding.next]
-    const title = connectionTitle({ ...own, client: { ...own.client, port: null } }, this.#names)
-    return [`The pod's own requests fail, so look at that row first: ${title}: ${OUTCOME_WORDS[own.outcome]}`]
+    return finding === undefined ? this.#pathTest(connection) : [...finding.cause, ...finding.next]
   }
 
   /** The retransmissions of a connection that works do not show where its packets are lost. */
@@ -199,27 +197,32 @@ async function findingFor(connection: AssessedConnection, network: ReadableNetwo
   const unplaced = { packet: placedPacket(connection)!.number, place: null, cause: [], next: [] }
   const place = await findPlace(connection, network)
   if (place === null) return unplaced
-  const finding = { ...unplaced, place: placeSentence(place, connection), next: [nextStep(place, connection)] }
   const firstNode = network.nodes.find(({ subnets }) => isWithin(subnets, connection.client.host)) ?? place.node
-  try {
-    const cause = await findCause(network.why, connection, place, firstNode)
-    if (cause !== null) {
-      const isExplained = cause.isCertain || place.kind === 'node'
-      return { ...finding, cause: causeLines(cause), isCertain: cause.isCertain, next: isExplained ? [] : finding.next }
-    }
-    const pod = place.kind === 'pod' ? place.packet.destination.host : undefined
-    return isProblem(connection) ? { ...finding, pod } : unplaced
-  } catch (error) {
-    // Within a node or a pod, the next step presumes that its rules were read.
-    const next = place.kind === 'peer' || place.kind === 'outside' ? finding.next : []
-    const unread = `Rules and routes were not read: ${inOneLine(error)}`
-    return isProblem(connection) ? { ...finding, next: [unread, ...next] } : unplaced
+  const unread: string[] = []
+  const { cause, exit } = await findCause(network.why, connection, place, firstNode).catch((error) => {
+    unread.push(`Rules and routes were not read: ${inOneLine(error)}`)
+    return { cause: null, exit: undefined }
+  })
+  if (cause === null && !isProblem(connection)) return unplaced
+  const onward = onwardFrom(place, exit, network)
+  // Within a node or a pod, the next step presumes that its rules were read, and that they show no drop.
+  const isSettled = unread.length > 0 ? place.kind !== 'exit' : cause !== null && place.kind === 'node'
+  return {
+    ...unplaced,
+    place: placeSentence(place, onward, connection.client.host, cause),
+    cause: cause === null ? [] : causeLines(cause),
+    isCertain: cause?.isCertain ?? false,
+    next:
+      isSettled || cause?.isCertain || !isProblem(connection)
+        ? unread
+        : [...unread, nextStep(place, onward, connection)],
   }
 }
 
-/** Datagrams without a response are asked about too, because a certain drop shows that they do not arrive. */
+/** Unicast datagrams without a response are asked about too, because a certain drop shows that they do not arrive. */
 function mayHaveCause(connection: AssessedConnection): boolean {
-  return placedPacket(connection) !== undefined && (isProblem(connection) || connection.protocol === 'udp')
+  const isDatagram = connection.protocol === 'udp' && isUnicast(connection.server.host)
+  return placedPacket(connection) !== undefined && (isProblem(connection) || isDatagram)
 }
 
 /** Similar connections to one endpoint share a finding if their packets end at the same place. */

@@ -15,6 +15,7 @@ export interface TcpMessage {
   readonly sequence: number | null
   readonly acknowledgment: number | null
   readonly payloadBytes: number
+  readonly headerBytes?: number
   /** The receive buffer of the sender is full. */
   readonly hasZeroWindow: boolean
 }

@@ -156,12 +156,14 @@ function messageOf(layout: FrameLayout, packet: IpLayout, ends: PacketEnds): Pac
 /** `end` is that of the IP packet. */
 export function tcpMessageAt(view: DataView, at: number, end: number): TcpMessage {
   const flags = tcp.getFlags(view, at)
+  const headerBytes = tcp.getHeaderBytes(view, at)
   return {
     kind: 'tcp',
     flags: tcpFlagNames(flags),
     sequence: tcp.getSequence(view, at),
     acknowledgment: (flags & tcp.FLAG_ACK) === 0 ? null : tcp.getAcknowledgment(view, at),
-    payloadBytes: end - at - tcp.getHeaderBytes(view, at),
+    payloadBytes: end - at - headerBytes,
+    headerBytes,
     hasZeroWindow: tcp.getWindow(view, at) === 0,
   }
 }

@@ -1,7 +1,7 @@
 // Sums up the connections of one client to one service. Memory is bounded, and healthy traffic never displaces a problem.
 import { ConnectionTable } from './connection-table.ts'
 import { RecentMap } from './recent-map.ts'
-import { type AssessedConnection, isFailure, isProblem, isWait, OUTCOMES, shownWaitMs } from './verdict.ts'
+import { type AssessedConnection, isFailure, isListed, isProblem, isWait, OUTCOMES, shownWaitMs } from './verdict.ts'
 
 /** So many groups with a problem are kept, and as many others. */
 export const MAX_GROUPS = 1000
@@ -54,7 +54,7 @@ export class ConnectionOverview {
 
   /** Counts a connection that is not in the table. */
   addFinal(connection: AssessedConnection): void {
-    if (connection.protocol === 'arp') return
+    if (!isListed(connection)) return
     this.#connections++
     if (isFailure(connection)) this.#failures++
     const key = groupKey(connection)
@@ -69,7 +69,7 @@ export class ConnectionOverview {
   /** Returns the final and the present connections together. */
   snapshot(present: readonly AssessedConnection[] = this.table.verdicts()): GroupedConnections {
     const groups = new Map([...this.#problems, ...this.#others].map(([key, group]) => [key, { ...group }]))
-    const counted = present.filter(({ protocol }) => protocol !== 'arp')
+    const counted = present.filter(isListed)
     for (const connection of counted) {
       const key = groupKey(connection)
       const group = groups.get(key) ?? emptyGroup(key, connection)

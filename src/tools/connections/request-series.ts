@@ -248,16 +248,18 @@ export class RequestSeries {
   }
 
   #assessSilence(example: RequestExchange, text: string, hasWaited: boolean): ConnectionVerdict {
-    const { first, last, farthest } = example.request
+    const { first, last, farthest, count } = example.request
     const silence: ConnectionVerdict = {
       outcome: 'no-response',
       fault: 'unanswered',
       text,
       evidence: first,
-      lastSeen: farthest,
+      // A bridge floods an ARP request to all its ports, so only the first copy has a meaning.
+      lastSeen: this.#kind === 'arp' ? first : farthest,
     }
-    // A third host of the link sees the requests, but not the replies.
-    if (this.#kind === 'arp') return { outcome: 'not-known', fault: 'unanswered', text, evidence: first }
+    // A third host of the link sees the requests, but only the node of a pod also sees the replies. An announcement gets none.
+    const isOfPod = first.isAtSender && first.source.host !== first.destination.host && count >= MIN_SERIES
+    if (this.#kind === 'arp' && !isOfPod) return { outcome: 'not-known', fault: 'unanswered', text, evidence: first }
     if ([example, ...this.#exchanges].some((exchange) => this.#isProvenLost(exchange))) return silence
     const blindness = this.#context.blindnessTo(last)
     if (blindness !== null) return pending(blindness)

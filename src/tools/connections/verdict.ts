@@ -126,6 +126,8 @@ export interface AssessedConnection extends ConnectionVerdict, ConnectionFigures
 export interface Cause {
   /** The node has shown something that would be different if the cause were false. */
   readonly isCertain: boolean
+  /** No node, pod or socket has the destination. */
+  readonly lacksServer?: boolean
   /** `on host1`, `in the pod web`. */
   readonly where: string
   readonly text: string
@@ -173,6 +175,11 @@ export function shownWaitMs({ longestWaitMs, silenceMs }: AssessedConnection): n
 
 export function isFailure({ outcome }: ConnectionVerdict): boolean {
   return OUTCOME_SIGNS[outcome] === 'bad'
+}
+
+/** ARP gets a row only if it fails, because the pod then sends none of the packets for which it needs the MAC. */
+export function isListed(connection: AssessedConnection): boolean {
+  return connection.protocol !== 'arp' || isFailure(connection)
 }
 
 export function worstFirst(a: AssessedConnection, b: AssessedConnection): number {

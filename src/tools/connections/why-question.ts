@@ -1,13 +1,13 @@
 // The question for `why` that follows the packets of a connection.
+import { familyOf } from '../../base/ip-family.ts'
 import { type Command, sh } from '../../base/remedy.ts'
 import { withPort } from '../../base/text.ts'
+import { IP_HEADER_BYTES } from '../why/packet.ts'
 import type { AssessedConnection } from './verdict.ts'
 
-const IP_HEADER_BYTES = { ipv4: 20, ipv6: 40 }
-/** With the timestamps that Linux sends. */
+/** With the timestamps that Linux sends; for tcpdump's text, which does not give the length. */
 const TCP_HEADER_BYTES = 32
-/** More data in one packet is a super-packet, whose segments have an unknown size. */
-const MAX_SEGMENT_BYTES = 9000
+const JUMBO_MTU_BYTES = 9000
 
 interface WhyFlags {
   readonly tcp?: number
@@ -22,17 +22,19 @@ interface Question extends WhyFlags {
   readonly endpoint?: string
 }
 
-export function questionFor(connection: AssessedConnection): Question {
+/** @param mtuBytes of the device on which the packet was last seen */
+export function questionFor(connection: AssessedConnection, mtuBytes?: number): Question {
   const { client, server, endpoint } = connection
-  const question = { from: client.host, to: server.host, ...whyFlagsFor(connection) }
+  const question = { from: client.host, to: server.host, ...whyFlagsFor(connection, mtuBytes) }
   return endpoint === null ? question : { ...question, endpoint: withPort(endpoint.host, endpoint.port) }
 }
 
-function whyFlagsFor(connection: AssessedConnection): WhyFlags {
+function whyFlagsFor(connection: AssessedConnection, mtuBytes = JUMBO_MTU_BYTES): WhyFlags {
   const { protocol, server, outcome } = connection
   const size = outcome === 'stalled-on-large-packets' ? lostPacketBytes(connection) : null
-  const port = protocol === 'echo' ? {} : { [protocol === 'tcp' ? 'tcp' : 'udp']: Number(server.port) }
-  return size === null ? port : { ...port, size }
+  const port = server.port === null ? {} : { [protocol === 'tcp' ? 'tcp' : 'udp']: Number(server.port) }
+  // A larger one is a super-packet, whose segments on the wire have an unknown size.
+  return size === null || size > mtuBytes ? port : { ...port, size }
 }
 
 /** Asks about the endpoint: other nodes do not translate the address of a Service for this client. */
@@ -43,8 +45,8 @@ export function whyCommandFor(connection: AssessedConnection, from = connection.
 }
 
 function lostPacketBytes({ farthest, lastSeen = farthest, evidence, server }: AssessedConnection): number | null {
-  const ipBytes = IP_HEADER_BYTES[server.host.includes(':') ? 'ipv6' : 'ipv4']
+  const ipBytes = IP_HEADER_BYTES[familyOf(server.host)]
   if (evidence?.message.kind === 'echo') return ipBytes + (evidence.message.bytes ?? 0)
-  if (lastSeen?.message.kind !== 'tcp' || lastSeen.message.payloadBytes > MAX_SEGMENT_BYTES) return null
-  return ipBytes + TCP_HEADER_BYTES + lastSeen.message.payloadBytes
+  if (lastSeen?.message.kind !== 'tcp') return null
+  return ipBytes + (lastSeen.message.headerBytes ?? TCP_HEADER_BYTES) + lastSeen.message.payloadBytes
 }

@@ -5,7 +5,7 @@ import { pluralize } from '../../base/text.ts'
 import { inNamespace } from '../../host/command.ts'
 import type { ReadableNode } from '../connections/capture-scope.ts'
 import type { ConnectionTable } from '../connections/connection-table.ts'
-import { type CaptureScope, filterScope } from '../connections/observation.ts'
+import { type CaptureRun, type CaptureScope, filterScope, type Observation } from '../connections/observation.ts'
 import { NodeCapture, type NodeCaptureOptions } from './node-capture.ts'
 import { type OpenTap, openLibpcapTap } from './packet-tap.ts'
 import { openTcpdumpAsItsUser, openTcpdumpAsRoot } from './tcpdump-tap.ts'
@@ -37,6 +37,7 @@ const TURN_MS = 25
 const PACKETS_PER_CLOCK_READING = 128
 const IDLE_MS = 50
 const MAX_LAG_MS = 2000
+const MAX_WAITING_DROPS = 10_000
 /** After the signal, the packets in the buffers are read for at most this time. */
 const LAST_PACKETS_MS = 5000
 
@@ -44,7 +45,10 @@ export class LiveCapture {
   readonly #table: ConnectionTable
   readonly #nodes: readonly NodeCapture[]
   readonly #warn: (sentence: string) => void
+  /** The packets that a daemon has dropped before any device has seen them. */
+  readonly #drops: Observation[] = []
   #startMs = 0
+  readonly run: CaptureRun
 
   constructor(table: ConnectionTable, options: LiveCaptureOptions, taps = TAPS) {
     const { nodes, podNetworks, filter, tunnels, scope, hidesOwnProbes, warn } = options
@@ -52,11 +56,12 @@ export class LiveCapture {
     // Before and behind NAT, a packet of a pod has none of its addresses.
     const all = `${pods} or not (${[...tunnels, LOOPBACK].join(' or ')})`
     const selected = filter.trim() === '' ? all : `(${all}) and (${filter})`
+    this.run = { number: 1, filter: filterScope(filter), scope }
     const common = {
       filter: `(${selected}) or ${ICMP_ERRORS}`,
       snapBytes: SNAP_BYTES,
       bufferBytes: Math.max(MIN_NODE_BUFFER_BYTES, Math.ceil(BUFFER_BYTES / nodes.length)),
-      run: { number: 1, filter: filterScope(filter), scope },
+      run: this.run,
       hidesOwnProbes,
       taps,
       onGap: (sinceMs: number, untilMs: number) => table.context.addGap(sinceMs, untilMs),
@@ -90,6 +95,16 @@ export class LiveCapture {
     if (missed > 0) this.#warn(`${pluralize(missed, 'packet')} not captured, because the trace was too slow`)
   }
 
+  /** Takes a packet that a daemon has dropped. It enters the table after the captured packets of its time. */
+  addDrop(packet: Observation): void {
+    if (this.#drops.length < MAX_WAITING_DROPS) this.#drops.push(packet)
+  }
+
+  #passDrops(untilMs: number): void {
+    const count = this.#drops.findLastIndex(({ timeMs }) => timeMs! <= untilMs) + 1
+    for (const drop of this.#drops.splice(0, count)) this.#table.add({ ...drop, number: this.#table.lastNumber + 1 })
+  }
+
   async #readUntil(stopMs: number): Promise<void> {
     const limitMs = performance.now() + LAST_PACKETS_MS
     do await this.#turn()
@@ -107,6 +122,7 @@ export class LiveCapture {
     let hasMore = true
     while (hasMore && performance.now() < endMs) hasMore = this.#pass(PACKETS_PER_CLOCK_READING)
     const readMs = this.#earliest().timeMs
+    this.#passDrops(readMs)
     this.#table.context.advance(readMs)
     this.#table.context.isLagging = Date.now() - readMs > MAX_LAG_MS
     await (hasMore ? immediate() : pause(IDLE_MS))

@@ -4,9 +4,11 @@ import type { Diagnosis } from '../../base/diagnosis.ts'
 import { prefixed, sh, step, steps } from '../../base/remedy.ts'
 import { sanitize } from '../../base/text.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
+import type { AddressInfo } from '../../host/ip.ts'
 import { globalAddresses, linkNamed, neighbourEntry } from '../../host/links.ts'
 import type { PodPort } from '../../host/pod-ports.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
+import { describeDecision } from '../../host/routes/route-lookup.ts'
 import { EMPTY_HOST, type HostSnapshot, readHost } from '../../host/snapshot.ts'
 import { nodeScope } from './node-scope.ts'
 import type { ImaginedPacket } from './packet.ts'
@@ -27,37 +29,53 @@ export async function readPodStack({ netns, podLink }: PodPort, hostName: string
   return stackOf({ name: 'pod', pathNode, view: null }, { ...EMPTY_HOST, ...host }, where)
 }
 
-/** Returns the fault of a pod whose prefix is so short that it has asked its bridge for the MAC of a remote address. */
-export async function shortPrefixFault(
+/**
+ * Returns the fault of a pod whose routes do not bring a packet to its node.
+ * @param mayUseOtherLink a client may choose among several networks, but a server must respond by the link of the request
+ */
+export async function podRouteFault(
   host: Pick<HostSnapshot, 'links'>,
   pod: PodPort,
   inside: Stack,
   sent: ImaginedPacket,
+  mayUseOtherLink: boolean,
 ): Promise<HostFault | null> {
   const { source, destination } = sent
   const device = pod.podLink!.ifname
-  const isIn = (address: string, { local, prefixlen }: PodPort['addresses'][number]) =>
-    covers(`${local}/${prefixlen}`, address)
-  const own = pod.addresses.find((address) => address.local === source && isIn(destination, address))
   const onBridge = globalAddresses(linkNamed(host, pod.port.master))
-  const gateway = onBridge.find((address) => isIn(source, address))
-  if (own === undefined || gateway === undefined || onBridge.some((address) => isIn(destination, address))) return null
-  // A node with proxy ARP answers for remote addresses.
-  const entry = neighbourEntry(inside, device, destination)
-  if (entry === undefined || entry.lladdr !== undefined) return null
-  const [hop] = (await inside.kernel.route({ packet: { ...sent, direction: 'output' } })).hops
-  if (hop?.device !== device || hop.gateway !== null) return null
-  const route = ['ip', 'route', 'replace', destination, 'via', gateway.local, 'dev', device]
+  const gateway = onBridge.find((address) => isOnLinkOf(address, source))
+  const isNeighbour = onBridge.some((address) => isOnLinkOf(address, destination))
+  const decision = await inside.kernel.route({ packet: { ...sent, direction: 'output' } })
+  const [hop] = decision.hops
+  const via = isNeighbour || gateway === undefined ? [] : ['via', gateway.local, 'onlink']
+  const addRoute = step(
+    `Or, to fix only the traffic to ${destination}, add a route to the pod.`,
+    sh`nsenter ${`--net=${pod.netns}`} ip route replace ${destination} ${via} dev ${device}`,
+  )
+  const remedy = steps('Correct the routes inside the pod.', decision.rule === null && addRoute)
+  const route = `${destination} ${describeDecision(decision)}`
+  if (hop?.device !== device) {
+    return mayUseOtherLink ? null : { cause: `the response does not return to the node by ${device}: ${route}`, remedy }
+  }
+  // An unusual next hop may be meant, as with proxy ARP or a router on the bridge. So only one without a MAC is a fault.
+  const nextHop = hop.gateway ?? destination
+  const entry = neighbourEntry(inside, device, nextHop)
+  const isUsual = nextHop === gateway?.local || (isNeighbour && hop.gateway === null)
+  if (isUsual || gateway === undefined || entry === undefined || entry.lladdr !== undefined) return null
+  const own = pod.addresses.find((address) => address.local === source && isOnLinkOf(address, destination))
+  if (own === undefined || hop.gateway !== null)
+    return { cause: `${route}, and it finds no MAC for ${nextHop}`, remedy }
   return {
     cause: `its address ${source}/${own.prefixlen} covers ${destination}, so it skips its gateway, and finds no MAC for that address`,
     remedy: steps(
       `Give the pod's address the prefix length /${gateway.prefixlen}, which ${pod.port.master} has.`,
-      step(
-        `Or, to fix only the traffic to ${destination}, add a route to the pod.`,
-        sh`nsenter ${`--net=${pod.netns}`} ${route}`,
-      ),
+      addRoute,
     ),
   }
+}
+
+function isOnLinkOf({ local, prefixlen }: AddressInfo, address: string): boolean {
+  return covers(`${local}/${prefixlen}`, address)
 }
 
 /** Resolves with `null` unless a pod of this node sends the packet, and drops it or its reply itself, or has a rule that may. */
@@ -73,7 +91,7 @@ export async function diagnoseSender(node: Stack, packet: ImaginedPacket): Promi
   const fault =
     verdict === 'no'
       ? { cause: obstacle!.text, remedy: obstacle!.remedy }
-      : await shortPrefixFault(node, pod, stack, packet)
+      : await podRouteFault(node, pod, stack, packet, true)
   if (fault === null) return null
   const sentence = `Not on this host itself, but in ${podName(pod)}: ${fault.cause}.`
   return { sign: '!', sentence, next: fault.remedy ? prefixed('In that pod, ', fault.remedy) : null }

@@ -28,12 +28,14 @@ import { podWith } from './pods.ts'
 import { checkDetour, checkFlanneld, checkPeerPath, checkPodRoute, routingFault, takesWholeNetwork } from './routing.ts'
 import { deviceIn, routeRow } from './rows.ts'
 import { checkOtherPorts, checkUntranslated } from './services.ts'
+import { enterStack } from './sighting.ts'
 import type { Departure, Position, Stack } from './stack.ts'
 
 /** Returns a position for a packet that the stack accepts for itself, `null` if the path has ended. */
 export async function passKernel(path: PacketPath, arrival: Position): Promise<Departure | Position | null> {
   const { stack, inputDevice } = arrival
   const { hopList } = path
+  if (inputDevice !== undefined && !arrival.packet.isOuter) enterStack(path, stack, inputDevice)
   enterKernel(hopList, stack.pathNode)
   const routing = await lookUp(path, arrival)
   const { translated, query, hops, isLocal, verdict, routed } = routing
@@ -60,7 +62,7 @@ export async function passKernel(path: PacketPath, arrival: Position): Promise<D
   }
   if (!isLocal) await checkPeerPath(path, stack, packet.destination)
   checkFlanneld(path, stack, packet.destination, ['device', 'route'])
-  path.at(stack.name, 'route', 'unroutable').fault('drop', routing.entry && portRouteFault(stack, routing.entry))
+  path.astrayAt(stack.name, 'route', 'unroutable').fault('drop', routing.entry && portRouteFault(stack, routing.entry))
   const hop = checkRoute(path, stack, routing)
   if (hop === null) return null
   checkDetour(path, stack, packet.destination, routing)
@@ -75,7 +77,10 @@ export async function passKernel(path: PacketPath, arrival: Position): Promise<D
   const isStateless = Boolean(translated.isStateless || change?.to?.isStateless)
   recordVerdict(path, stack, routed, change === null ? verdict : withSourceKept(verdict))
   if (isLocal) {
-    if (direction === 'output') passFirewall(path, stack, { ...packet, direction: 'input', inputDevice: 'lo' })
+    if (direction === 'output') {
+      enterStack(path, stack, 'lo')
+      passFirewall(path, stack, { ...packet, direction: 'input', inputDevice: 'lo' })
+    }
     const restored = restoreSource(path, stack, translated)
     const toSocket = { stack, packet: restored, link, nextHop: packet.destination }
     const received = await changeSource(path, toSocket, change?.to ? change : null)
@@ -135,7 +140,7 @@ function setFirstTtl(
   const ttl = hopLimit || settingValue(stack, setting) || FIRST_TTL
   if (ttl === 1 && !hopLimit && peerHolding(stack, packet.destination) !== undefined) {
     const text = `${setting} is 1, so the peer does not forward the packet to its pods`
-    path.at(stack.name, 'route').suspect(text, { remedy: sysctlRemedy(stack, `${setting}=${FIRST_TTL}`) })
+    path.astrayAt(stack.name, 'route').suspect(text, { remedy: sysctlRemedy(stack, `${setting}=${FIRST_TTL}`) })
   }
   path.hopList.headers = withTtlChanged(path.hopList.headers, ttl - FIRST_TTL)
   return FIRST_TTL - ttl
@@ -191,7 +196,7 @@ function checkLease(path: PacketPath, stack: Stack, address: string, link: LinkI
   // Another program may route a part of the pod network that has no lease.
   const isRouted = isInPodNetwork(stack, decision.entry?.dst.split('/')[0] ?? '')
   if (missing === undefined || takesWholeNetwork(link) || isRouted) return
-  path.at(stack.name, 'lease').warn(`no lease covers ${address}`, missing)
+  path.astrayAt(stack.name, 'lease').warn(`no lease covers ${address}`, missing)
 }
 
 /** Returns the route from this stack to the source of a packet. */

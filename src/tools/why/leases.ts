@@ -1,7 +1,7 @@
 // What a node's leases say about an address: its peer, or the nearest subnets and what happened to its own.
 
 import { formatPrefix } from '../../../dataplane/index.ts'
-import { sh, step } from '../../base/remedy.ts'
+import { sh, step, steps } from '../../base/remedy.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
 import { podBridgeFaults, podsWithin } from '../../host/faults/pod-links.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
@@ -64,10 +64,9 @@ export function missingLease(stack: Stack, address: string): Pick<Decision, 'not
     ...(status.store.reachable ? [] : [`the table may be out of date: ${status.store.why}`]),
   ]
   const command = stack.view?.flanneld ? sh`flannelette doctor` : sh`flannelette status`
-  const remedy = step(
-    `No node has a usable lease for ${address}. Check the node that should have it.`,
-    command,
-    'that node',
+  const remedy = steps(
+    `No node has a usable lease for ${address}, so first check that the address is right.`,
+    step('If a node should have that address, check the node.', command, 'that node'),
   )
   return { notes, remedy }
 }

@@ -132,7 +132,7 @@ export async function changeSource(
       const remedy = isInPodNetwork(stack, packet.destination)
         ? SPARE_PODS
         : `Unless your network routes ${source} to this host, change that rule to masquerade instead.`
-      record.suspect(`${text}, and the host does not have that address`, { remedy })
+      path.astrayAt(stack.name, 'nat').suspect(`${text}, and the host does not have that address`, { remedy })
     }
   }
   if (missingLease(stack, source) !== undefined) {

@@ -38,6 +38,7 @@ import { checkIsolation, checkPodAddress, checkPodExists, checkPodGateway, passP
 import { checkFlanneld, checkPeerPath, checkPodRoute, routingFault } from './routing.ts'
 import { deviceIn, neighbourRow } from './rows.ts'
 import { isPodOrNode } from './services.ts'
+import { enterPort, leaveStack } from './sighting.ts'
 import { type Departure, isDeparture, type Position, type Stack } from './stack.ts'
 import { isOverlayDevice, sentByPeer, withExit } from './tunnel.ts'
 import type { Scope } from './walk.ts'
@@ -54,7 +55,7 @@ export function nodeScope(stack: Stack): Scope {
   }
 }
 
-/** A packet is taken to arrive on the device that leads to its source. */
+/** Unless its device is given, a packet is taken to arrive on the device that leads to its source. */
 async function arrive(
   path: PacketPath,
   stack: Stack,
@@ -63,9 +64,13 @@ async function arrive(
 ): Promise<Position | null> {
   const { source } = packet
   for (const end of [source, packet.destination]) checkPodAddress(path, stack, end)
-  if (linkWithAddress(stack, source) !== undefined) return { stack, packet }
+  const given = isOuter ? undefined : givenLink(stack, path.inputDevice)
+  if (given === undefined && linkWithAddress(stack, source) !== undefined) return { stack, packet }
   const { hopList } = path
   enterKernel(hopList, stack.pathNode)
+  if (given !== undefined && !(await needsOuterPacket(path, stack, packet, given))) {
+    return receiveFrom(path, { stack, packet, link: given, nextHop: source }, '')
+  }
   // The frame of a known pod arrives on its bridge, wherever the routes of the node lead its address.
   const bridge = linkNamed(stack, podWith(stack, source)?.port.master)
   const hasGateway = bridgeFaultFor(stack, source) === undefined
@@ -101,17 +106,32 @@ async function arrive(
   return path.at(stack.name, 'route').drop(`no interface has the underlay address ${sent.outer.destination}`)
 }
 
+/** The kernel routes what arrives on a port as a packet of its bridge or bond. The packets on `lo` are the node's own. */
+function givenLink(stack: Stack, device: string | undefined): LinkInfo | undefined {
+  const link = linkNamed(stack, device)
+  if (link?.flags.includes('LOOPBACK')) return undefined
+  return link?.linkinfo?.info_slave_kind === 'vrf' ? link : (linkNamed(stack, link?.master) ?? link)
+}
+
+/** Returns whether the packet has yet to come out of the tunnel from the peer that has its source. */
+async function needsOuterPacket(path: PacketPath, stack: Stack, packet: ImaginedPacket, link: LinkInfo) {
+  if (path.isBeforeSighting || !isOverlayDevice(stack, link)) return false
+  const behind = vtepOfSender(stack, packet) ?? packet.source
+  return (await routeBack(stack, { ...packet, source: behind })).hops[0]?.device === link.ifname
+}
+
 /** Lets a device receive a frame whose sender cannot be read. `from.nextHop` leads back to that sender. */
-function receiveFrom(path: PacketPath, from: Departure): Position | null {
+async function receiveFrom(path: PacketPath, from: Departure, label = 'assumed: '): Promise<Position | null> {
   const { stack, packet, link } = from
   const { hopList } = path
   const sender = aboutPeer('from', peerAt(stack, packet.source))
-  const text = `assumed: the packet from ${packet.source} arrives on ${link.ifname}${sender.note}`
+  const text = `${label}the packet from ${packet.source} arrives on ${link.ifname}${sender.note}`
   path.at(stack.name, 'arrive').outOfSight(text, sender.details)
+  enterPort(path, stack, link.ifname)
   passPodPort(path, stack, packet, 'source')
   checkDevice(path, stack, link)
   const device = deviceIn(stack, link)
-  checkPodGateway(path, stack, packet.source)
+  await checkPodGateway(path, stack, packet)
   const isFromPod = device.role === 'bridge'
   const isToPod =
     device.addresses.some((own) => covers(own, packet.destination)) &&
@@ -164,7 +184,7 @@ function checkMasqueraded(path: PacketPath, { stack, packet }: Departure): void 
           `If ${destination} has no such route, start the daemon with --ip-masq.`,
           step('If --ip-masq is already set, check this node.', sh`flannelette doctor`),
         )
-  path.at(stack.name, 'nat').suspect(text, { remedy })
+  path.astrayAt(stack.name, 'nat').suspect(text, { remedy })
 }
 
 async function leave(path: PacketPath, departure: Departure): Promise<null> {
@@ -185,7 +205,7 @@ async function leave(path: PacketPath, departure: Departure): Promise<null> {
   } else if (holder !== undefined && !hasPublicAddress(holder, nextHop)) {
     const text = `${destination} belongs to ${addressAndName(holder)}, but leaves for ${nextHop} without a tunnel`
     const { cause, remedy } = routingFault(stack, destination, departure.route!)
-    record.mayDrop(`${text}: ${cause}`, { remedy })
+    path.astrayAt(stack.name, 'leave').mayDrop(`${text}: ${cause}`, { remedy })
   }
   checkMasqueraded(path, departure)
   const peer = peerAt(stack, destination)
@@ -234,7 +254,10 @@ function switchBetweenPods(path: PacketPath, { stack, packet, link }: Departure)
     recordVerdict(path, stack, bridged, verdict)
   }
   restoreBridged(path, stack, link, packet)
+  const toPod = { stack, packet, link, nextHop: packet.destination }
+  leaveStack(path, toPod, false)
   passPodPort(path, stack, packet, 'destination')
+  checkPodExists(path, toPod)
   return path.at(stack.name, 'leave').outOfSight(`${link.ifname} switches the frame to ${packet.destination}`)
 }
 

@@ -4,7 +4,7 @@ import { FAMILY_NAMES } from '../../base/ip-family.ts'
 import type { DescribedPacket, PortRange } from '../../host/packet.ts'
 
 export interface ImaginedPacket
-  extends Pick<DescribedPacket, 'family' | 'protocol' | 'state' | 'sourcePort' | 'destinationPort'> {
+  extends Pick<DescribedPacket, 'family' | 'protocol' | 'state' | 'isOpen' | 'sourcePort' | 'destinationPort'> {
   /** In the text form of `ip`. */
   readonly source: string
   readonly destination: string

@@ -19,6 +19,22 @@ export interface RequestTranslation {
   readonly isStateless: boolean
 }
 
+/** The last point at which a capture has seen a request or its reply. */
+export interface LastSighting {
+  readonly leg: 'request' | 'reply'
+  /** The name of a lab's host; ignored on a single node. */
+  readonly node: string
+  readonly device: string
+  readonly direction: 'in' | 'out'
+}
+
+/** Where a packet went that was last seen to leave a node. */
+export interface SeenExit {
+  readonly nextHop: string
+  /** The peer that has the destination; absent if the route does not lead to that peer. */
+  readonly peer: { readonly publicIp: string; readonly name: string | undefined } | undefined
+}
+
 export interface Decision {
   /** A host, a pod, or the `link` between two of them. */
   readonly where: string
@@ -44,6 +60,10 @@ export interface Decision {
   readonly dropsTunnel?: true
   /** Set on a doubt that shows a loss, but not its cause. */
   readonly isSymptom?: true
+  /** Set if the step lies between the last sighting of a real packet and the next capture point. */
+  readonly isNext?: true
+  /** Set on such a step if it has sent the packet on with a wrong address, or by a wrong route. */
+  readonly isAstray?: true
   readonly notes?: readonly Remedy[]
   readonly remedy?: Remedy
 }
@@ -65,8 +85,14 @@ const CAUSES_BY_SOURCE: readonly DropCause[] = [
 
 /** By default the hops are not read. The path of a reply gets the `translations` of its request. */
 type PathOptions = Partial<
-  Pick<PacketPath, 'hopList' | 'translations' | 'endpointIndex' | 'seenEndpoint' | 'isReal' | 'goal'>
->
+  Pick<
+    PacketPath,
+    'hopList' | 'translations' | 'endpointIndex' | 'seenEndpoint' | 'isReal' | 'goal' | 'inputDevice' | 'sighting'
+  >
+> & {
+  /** True for a request whose reply was seen, so that nothing has dropped the request. */
+  readonly hasArrived?: boolean
+}
 
 /** Ignores decisions after its end, so that a caller may make several checks before it tests `hasEnded`. */
 export class PacketPath {
@@ -101,6 +127,15 @@ export class PacketPath {
   sourceRemedy: Remedy | null = null
   /** True if the packet may have left the path that is followed. A drop on that path is then not certain. */
   #mayBeElsewhere = false
+  /** The device on which the packet arrives at a single node. By default, it is the one that leads to the source. */
+  readonly inputDevice: string | undefined
+  /** Where a capture has last seen this packet; sighting.ts explains its effect. */
+  readonly sighting: LastSighting | undefined
+  exit: SeenExit | undefined
+  /** The position of the path, relative to the sighting and the next capture point. */
+  #stretch: 'before' | 'next' | 'beyond'
+  /** The steps before the sighting that have sent the packet astray. */
+  readonly #astray: Decision[] = []
 
   constructor(options: PathOptions = {}) {
     this.hopList = options.hopList ?? new HopList([])
@@ -109,18 +144,54 @@ export class PacketPath {
     this.seenEndpoint = options.seenEndpoint
     this.isReal = options.isReal ?? false
     this.goal = options.goal
+    this.inputDevice = options.inputDevice
+    this.sighting = options.sighting
+    this.#stretch = options.sighting !== undefined || options.hasArrived ? 'before' : 'beyond'
+  }
+
+  get isBeforeSighting(): boolean {
+    return this.#stretch === 'before'
+  }
+
+  /** `exit` is given for a packet that was seen to leave. */
+  passSighting(exit?: SeenExit): void {
+    if (!this.isBeforeSighting) return
+    this.#stretch = 'next'
+    this.exit = exit
+    if (exit !== undefined) this.decisions.push(...this.#astray)
+  }
+
+  passNextPoint(): void {
+    if (this.#stretch === 'next') this.#stretch = 'beyond'
+  }
+
+  /** As {@link at}, for a step that does not drop the packet itself, but sends it where it is lost. */
+  astrayAt(where: string, step: string, dropCause?: DropCause) {
+    return this.at(where, step, dropCause, true)
+  }
+
+  /** Returns false if a sighting shows that the step has let the packet pass. */
+  #record(decision: Decision, isAstray: boolean): boolean {
+    const marked = { ...decision, isNext: true, ...(isAstray && { isAstray }) } as const
+    if (this.isBeforeSighting) {
+      if (isAstray) this.#astray.push(marked)
+      return false
+    }
+    const isOnlyAstray = isAstray && decision.result !== 'stopped' && this.exit === undefined
+    this.decisions.push(this.#stretch === 'next' && !isOnlyAstray ? marked : decision)
+    return true
   }
 
   /**
    * Returns the recorders for one step at one place. All return `null`; `drop` and `cannotFollow` end the path.
    * @param dropCause the cause, if `drop` drops the packet at the present location of the hop list
    */
-  at(where: string, step: string, dropCause: DropCause = 'other') {
+  at(where: string, step: string, dropCause: DropCause = 'other', isAstray = false) {
     const recorder = (result: Decision['result'], effect?: (text: string) => void) => {
       return (text: string, details?: Details) => {
         if (this.hasEnded) return null
-        this.decisions.push({ where, step, result, text, ...details })
-        effect?.(text)
+        const applies = this.#record({ where, step, result, text, ...details }, isAstray)
+        if (applies) effect?.(text)
         return null
       }
     }
@@ -166,7 +237,7 @@ export class PacketPath {
   /** As `doubt`, and no later drop is certain. */
   divert(detail: string): void {
     this.doubt(detail)
-    this.#mayBeElsewhere = true
+    if (!this.isBeforeSighting) this.#mayBeElsewhere = true
   }
 
   reachGoal(): null {

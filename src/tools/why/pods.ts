@@ -4,16 +4,18 @@ import { linkOperand } from '../../base/shell-command.ts'
 import { duplicateAddressFault, peerPodAddressFault } from '../../host/faults/devices.ts'
 import { missingOwnMacFault, wrongPortFault } from '../../host/faults/neighbours.ts'
 import { absentPodFault, addressTwiceFault } from '../../host/faults/pod-addresses.ts'
-import { type AddressedPod, podsWithin, usualGatewayFault } from '../../host/faults/pod-links.ts'
+import { type AddressedPod, missingGatewayFault, podsWithin } from '../../host/faults/pod-links.ts'
 import { portFault } from '../../host/faults/ports.ts'
 import { ownerOf } from '../../host/firewall/remedy/owners.ts'
 import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
-import { linkNamed, linkWithAddress } from '../../host/links.ts'
+import type { LinkInfo } from '../../host/ip.ts'
+import { globalAddresses, linkNamed, linkWithAddress } from '../../host/links.ts'
 import { isBridge } from '../../host/pod-bridge.ts'
+import { covers } from '../../host/routes/policy-rules.ts'
 import { lossyHooks } from './devices.ts'
 import { passFirewall } from './firewall.ts'
 import { bridgeFaultFor, isInOwnSubnet, peerHolding } from './leases.ts'
-import type { ImaginedPacket } from './packet.ts'
+import { addressValue, type ImaginedPacket } from './packet.ts'
 import type { PacketPath } from './path.ts'
 import type { Departure, Stack } from './stack.ts'
 
@@ -97,12 +99,14 @@ export function checkIsolation(path: PacketPath, stack: Stack, { source, destina
 }
 
 /** Checks that the frames of a pod to its gateway reach this host. */
-export function checkPodGateway(path: PacketPath, stack: Stack, address: string): void {
-  const pod = podWith(stack, address)
+export async function checkPodGateway(path: PacketPath, stack: Stack, packet: ImaginedPacket): Promise<void> {
+  const pod = podWith(stack, packet.source)
   const bridge = linkNamed(stack, pod?.port.master)
   if (pod === undefined || bridge === undefined) return
   const record = path.at(stack.name, 'bridge')
-  record.fault('suspect', usualGatewayFault(stack, pod, bridge.ifname))
+  for (const gateway of await stack.gatewaysOf(pod)) {
+    record.fault(gateway === packet.destination ? 'drop' : 'suspect', missingGatewayFault(stack, pod, gateway))
+  }
   record.fault('suspect', missingOwnMacFault(stack, bridge))
 }
 
@@ -116,9 +120,19 @@ export function checkPodAddress(path: PacketPath, stack: Stack, address: string)
   else if (peerHolding(stack, address) !== undefined) record.fault('warn', peerPodAddressFault(address, holder))
 }
 
+function isBroadcastOn(link: LinkInfo, address: string): boolean {
+  return globalAddresses(link).some(({ family, local, prefixlen }) => {
+    const size = 2 ** (32 - prefixlen)
+    return (
+      family === 'inet' && covers(`${local}/${prefixlen}`, address) && Number(addressValue(address)) % size === size - 1
+    )
+  })
+}
+
 /** Checks that a pod has the address to which a request goes. */
 export function checkPodExists(path: PacketPath, { stack, link, packet, nextHop }: Departure): void {
-  const fault = packet.state === 'new' && isBridge(link) ? absentPodFault(stack, nextHop) : null
+  const isForPod = packet.state === 'new' && isBridge(link) && !isBroadcastOn(link, nextHop)
+  const fault = isForPod ? absentPodFault(stack, nextHop) : null
   if (fault === null) return
   const rule = path.destinationRule
   let { remedy } = fault

@@ -10,7 +10,7 @@ import { ownerOf } from '../../host/firewall/remedy/owners.ts'
 import { destinationTargets } from '../../host/firewall/verdict/destination-nat.ts'
 import { POD_PORT } from '../../host/flows.ts'
 import { kernelQueries } from '../../host/kernel-queries.ts'
-import { linkWithAddress } from '../../host/links.ts'
+import { linkNamed, linkWithAddress } from '../../host/links.ts'
 import { isGroup } from '../../host/multicast-flows.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
 import type { PodPort } from '../../host/pod-ports.ts'
@@ -29,12 +29,12 @@ import { passKernel } from './kernel.ts'
 import { isInOwnSubnet, isInPodNetwork, peerHolding } from './leases.ts'
 import { nodeScope } from './node-scope.ts'
 import { headerBytesOf, type ImaginedPacket } from './packet.ts'
-import { PacketPath } from './path.ts'
+import { type LastSighting, PacketPath } from './path.ts'
 import { followRecording } from './recorded.ts'
 import { isRoutedUnicast } from './rows.ts'
-import { isDeparture, type Stack, stackOf } from './stack.ts'
+import { isDeparture, readGateways, type Stack, stackOf } from './stack.ts'
 import { isOverlayDevice } from './tunnel.ts'
-import { explainPath, replyAlong, type SeenEndpoint, type WhyResult } from './walk.ts'
+import { explainPath, type Observed, replyAlong, type SeenEndpoint, type WhyResult } from './walk.ts'
 
 /** The flags of `why` that describe the packet. Default: a ping. */
 export interface PacketOptions {
@@ -43,10 +43,16 @@ export interface PacketOptions {
   readonly udp?: number
   readonly size?: number
   readonly mayFragment?: boolean
+  /** The interface on which the request arrives at a single node. */
+  readonly iif?: string
   /** No flag: `ADDRESS:PORT`, or for a ping the address, to which a trace has seen the packet go. */
   readonly endpoint?: string
   /** No flag: the port from which a trace has seen the packet come. */
   readonly sourcePort?: number | undefined
+  /** No flag: the packet belongs to a connection that is already open. */
+  readonly isOpen?: boolean
+  /** No flag: where a trace has last seen the packet. */
+  readonly sighting?: LastSighting
 }
 
 /** Returns the address as `ip` prints it; `null` for other text. */
@@ -77,7 +83,8 @@ export function packetOf(source: string, destination: string, flags: PacketOptio
   const { size: sizeBytes = protocol === 'tcp' ? least : least + PING_PAYLOAD_BYTES, mayFragment = false } = flags
   checkCount('--size', sizeBytes, least, 65535)
   const ports = destinationPort === undefined ? {} : { sourcePort: flags.sourcePort || SOURCE_PORT, destinationPort }
-  return { family, protocol, state: 'new', source, destination, ...ports, sizeBytes, mayFragment }
+  const open = flags.isOpen && { isOpen: true }
+  return { family, protocol, state: 'new', ...open, source, destination, ...ports, sizeBytes, mayFragment }
 }
 
 /** Returns the datagram to a multicast group, whose port is a sample unless it is given. @throws FlanneletteError `usage` */
@@ -86,7 +93,8 @@ export function groupPacketOf(source: string, group: string, flags: PacketOption
   return { ...packetOf(source, source, { ...flags, udp: flags.udp ?? POD_PORT }), destination: group }
 }
 
-function requireCarried(group: string, { tcp }: PacketOptions): void {
+function requireCarried(group: string, { tcp, iif }: PacketOptions): void {
+  if (iif !== undefined) throw usageError('--iif does not apply to a multicast group', 'Leave out --iif.')
   if (familyOf(group) === 'ipv4' && tcp === undefined) return
   throw usageError(
     'multicast between hosts is carried only for UDP over IPv4',
@@ -95,7 +103,11 @@ function requireCarried(group: string, { tcp }: PacketOptions): void {
 }
 
 /** @throws FlanneletteError `usage` */
-export function seenEndpointOf(packet: ImaginedPacket, { endpoint }: PacketOptions): SeenEndpoint | undefined {
+export function observedIn(flags: PacketOptions, packet: ImaginedPacket): Observed {
+  return { endpoint: seenEndpointOf(packet, flags), inputDevice: flags.iif, sighting: flags.sighting }
+}
+
+function seenEndpointOf(packet: ImaginedPacket, { endpoint }: PacketOptions): SeenEndpoint | undefined {
   if (endpoint === undefined) return undefined
   const hasPort = packet.destinationPort !== undefined
   const [, host = '', port] = hasPort ? (/^\[?([^\]]*)\]?:(\d+)$/.exec(endpoint) ?? []) : ['', endpoint]
@@ -146,7 +158,8 @@ export function nodeStack(view: NodeView, host: HostSnapshot, name = THIS_NODE):
 /** Returns this node without the tables of its daemon. */
 export function kernelStack(view: NodeView, host: HostSnapshot): Stack & { readonly view: NodeView } {
   const pathNode = { kind: 'host', name: THIS_NODE, host: THIS_NODE } as const
-  return { ...host, name: THIS_NODE, pathNode, view, kernel: kernelQueries(host.rules), engines: [], history: null }
+  const readers = { kernel: kernelQueries(host.rules), gatewaysOf: readGateways }
+  return { ...host, ...readers, name: THIS_NODE, pathNode, view, engines: [], history: null }
 }
 
 /** Follows a probe through one node. A refusal is a reply too, so the probe needs no socket that listens. */
@@ -186,16 +199,25 @@ export async function askNode(
   const [target] = destinationTargets(stack.ruleset, { ...packet, direction: 'forward' }, 'possible')
   const isService = target !== undefined && ownerOf(target.rule)?.name === 'kube-proxy'
   const isOnPath = isService ? peerHolding(stack, packet.source) === undefined : mayForward
-  if (!isOnPath && !ends.some((end) => isInOwnSubnet(stack, end) || linkWithAddress(stack, end))) {
+  if (flags.iif !== undefined) requireInterface(stack, flags.iif)
+  const isKnownToArrive = flags.iif !== undefined || flags.sighting !== undefined
+  if (!isKnownToArrive && !isOnPath && !ends.some((end) => isInOwnSubnet(stack, end) || linkWithAddress(stack, end))) {
     const remedy = `Run this command on the node that has one of the two addresses. This node's subnet is ${view.status?.lease?.subnet}.`
     throw usageError(`neither ${from} nor ${to} belongs to this node`, remedy)
   }
-  const result = await explainPath(nodeScope(stack), packet, seenEndpointOf(packet, flags))
+  const result = await explainPath(nodeScope(stack), packet, observedIn(flags, packet))
   // A packet that a trace has seen has left its pod.
   if (result.verdict !== 'not-here' || flags.endpoint !== undefined) return result
   // The verdict is about the node, and stands also if the pod cannot be read.
   const diagnosis = await diagnoseSender(stack, packet).catch(() => null)
   return diagnosis === null ? result : { ...result, diagnosis }
+}
+
+/** @throws FlanneletteError `usage` */
+function requireInterface(stack: Stack, device: string): void {
+  if (linkNamed(stack, device) !== undefined) return
+  const remedy = step('Give --iif the name of an interface. List them.', sh`ip -brief link`)
+  throw usageError(`this node has no interface "${sanitize(device)}"`, remedy)
 }
 
 /** Follows a packet that the engine of this node has recorded under that name. @throws FlanneletteError */
@@ -275,7 +297,8 @@ export async function firewallPassages(stack: Stack, request: ImaginedPacket): P
 }
 
 async function passNode(outward: PacketPath, stack: Stack, request: ImaginedPacket): Promise<FirewallPassage> {
-  const scope = nodeScope(stack)
+  // The gateway of a pod has no effect on the firewall, and reading it takes a program for each connection.
+  const scope = nodeScope({ ...stack, gatewaysOf: async () => [] })
   const arrival = await scope.start(outward, request)
   const next = arrival && (await passKernel(outward, arrival))
   const back = new PacketPath({ translations: outward.translations })

@@ -75,7 +75,7 @@ export function checkPodRoute(path: PacketPath, stack: Stack, address: string, d
   const isOverlay = takesWholeNetwork(linkNamed(stack, hop?.device)) && hop?.gateway === null
   const isDirect = hop?.gateway === null && !isOverlay
   if (isDirect && (bridge === undefined || hop.device === bridge)) return
-  const record = path.at(stack.name, 'route', 'unroutable')
+  const record = path.astrayAt(stack.name, 'route', 'unroutable')
   record.fault('drop', bridgeFaultFor(stack, address))
   if (bridge === undefined && isOverlay) {
     const remedy = 'Start a pod on this node. The CNI plugin creates the bridge when the first pod starts.'
@@ -97,7 +97,7 @@ export async function checkPeerPath(path: PacketPath, stack: Stack, address: str
   if (fault === null) return
   // The packet may get further than this hop before it is lost.
   path.doubt(fault.cause)
-  path.at(stack.name, 'device', 'link-down').fault('drop', fault)
+  path.astrayAt(stack.name, 'device', 'link-down').fault('drop', fault)
 }
 
 async function peerPathFault(stack: Stack, address: string): Promise<HostFault | null> {
@@ -156,5 +156,5 @@ export function checkFlanneld(path: PacketPath, stack: Stack, address: string, p
     ({ blocks }) => places?.includes(blocks!.at) ?? true,
   )
   if (found === undefined || isInOwnSubnet(stack, address)) return
-  path.at(stack.name, FLANNELD_STEP, CAUSES[found.blocks!.at]).drop(found.message, { remedy: found.remedy ?? '' })
+  path.astrayAt(stack.name, FLANNELD_STEP, CAUSES[found.blocks!.at]).drop(found.message, { remedy: found.remedy ?? '' })
 }

@@ -2,20 +2,23 @@
 // A node does not know the range of Services, so the address and the rules have to show it.
 
 import { formatAddress, prefixAround } from '../../../dataplane/index.ts'
+import { familyOf } from '../../base/ip-family.ts'
 import { PRIVATE_RANGES } from '../../base/private-ranges.ts'
 import { prefixed, sh, step, steps } from '../../base/remedy.ts'
-import { withPort } from '../../base/text.ts'
+import { namedFew, withPort } from '../../base/text.ts'
 import { offsetAddress } from '../../config/subnet-addresses.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
+import { ownerOf } from '../../host/firewall/remedy/owners.ts'
 import { destinationTargets } from '../../host/firewall/verdict/destination-nat.ts'
 import { describeRule, type HostRuleset, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
 import { evaluatePacket } from '../../host/firewall/verdict/verdict.ts'
+import { globalAddresses } from '../../host/links.ts'
 import { isConnected } from '../../host/routes/network-overlap.ts'
 import { covers, type RouteQuery } from '../../host/routes/policy-rules.ts'
 import type { RouteDecision } from '../../host/routes/route-lookup.ts'
 import { isInCluster } from '../node/node-view.ts'
 import { isInPodNetwork, peerWithAddress } from './leases.ts'
-import { addressValue } from './packet.ts'
+import { addressValue, type ImaginedPacket } from './packet.ts'
 import type { PacketPath } from './path.ts'
 import type { Stack } from './stack.ts'
 
@@ -32,13 +35,15 @@ const ANY_ADDRESS = { ipv4: '203.0.113.255', ipv6: '2001:db8:ffff::ffff' } as co
 const LIST_SERVICES = sh`kubectl get services --all-namespaces`
 /** Most rules that are left out to find the cause. Each attempt evaluates the whole firewall. */
 const MAX_TRIED_RULES = 32
+/** Most addresses of a node that are tried in place of the destination. */
+const MAX_TRIED_ADDRESSES = 16
 
 /** For the first packet of a connection to another host, which has kept its destination. */
 export function checkUntranslated(path: PacketPath, stack: Stack, packet: Request, route: RouteDecision): void {
   const { destination } = packet
   const { ruleset, view } = stack
   if (isPodOrNode(stack, destination)) return
-  const record = path.at(stack.name, SERVICE_STEP, 'unroutable')
+  const record = path.astrayAt(stack.name, SERVICE_STEP, 'unroutable')
   const isUnroutable = route.route === null && route.rule === null
   const early = { ...ruleset, chains: chainsBeforeRouting(ruleset, packet) }
   const { verdict } = evaluatePacket(early, packet)
@@ -50,7 +55,7 @@ export function checkUntranslated(path: PacketPath, stack: Stack, packet: Reques
     return
   }
   const otherPorts = otherPortsFault(ruleset, packet)
-  path.at(stack.name, 'nat').fault('warn', otherPorts)
+  path.astrayAt(stack.name, 'nat').fault('warn', otherPorts)
   const isNeighbour = route.entry !== undefined && isConnected(route.entry)
   if (otherPorts !== null || view === null || isNeighbour || ruleset.unread.length > 0) return
   const isUsual = USUAL_RANGES.some((range) => covers(range, destination))
@@ -69,6 +74,29 @@ export function checkUntranslated(path: PacketPath, stack: Stack, packet: Reques
 export function checkOtherPorts(path: PacketPath, stack: Stack, packet: Request): void {
   if (isPodOrNode(stack, packet.destination)) return
   path.at(stack.name, 'nat').fault('warn', otherPortsFault(stack.ruleset, packet))
+}
+
+/** For a port of the host on which no socket listens. In nftables mode, kube-proxy serves a NodePort only on the primary address. */
+export function otherAddressFault({ links, ruleset }: Stack, packet: ImaginedPacket): HostFault | null {
+  const { family, protocol, destination, destinationPort } = packet
+  const targetsAt = (address: string) =>
+    destinationTargets(ruleset, { ...packet, direction: 'input', destination: address })
+  // A packet that has such a target has arrived without passing its rule.
+  if (targetsAt(destination).length > 0) return null
+  const served = links
+    .flatMap((link) => globalAddresses(link).map(({ local }) => local))
+    .filter((address) => familyOf(address) === family)
+    .slice(0, MAX_TRIED_ADDRESSES)
+    .filter((address) => targetsAt(address).length > 0)
+  if (served.length === 0) return null
+  const isOfProxy = ownerOf(targetsAt(served[0]!)[0]!.rule)?.name === 'kube-proxy'
+  return {
+    cause: `the NAT rules serve ${protocol.toUpperCase()} port ${destinationPort} only on ${namedFew(served)}, not on ${destination}`,
+    remedy: steps(
+      `Connect to ${withPort(served[0]!, destinationPort)} instead.`,
+      isOfProxy && `Or add ${destination} to the ranges of kube-proxy's --nodeport-addresses.`,
+    ),
+  }
 }
 
 export function isPodOrNode(stack: Stack, address: string): boolean {

@@ -2,8 +2,10 @@
 // nothing else of a host.
 
 import type { InNamespace } from '../../host/command.ts'
-import type { LinkInfo } from '../../host/ip.ts'
+import type { AddressedPod } from '../../host/faults/pod-links.ts'
+import type { LinkInfo, RouteInfo } from '../../host/ip.ts'
 import { type KernelQueries, kernelQueries } from '../../host/kernel-queries.ts'
+import { listInEach } from '../../host/pod-namespaces.ts'
 import type { RouteDecision } from '../../host/routes/route-lookup.ts'
 import type { HostSnapshot } from '../../host/snapshot.ts'
 import { askEngines, askHistory } from '../../model/api/daemon-tables.ts'
@@ -24,6 +26,8 @@ export interface Stack extends HostSnapshot {
   /** Set if the other stacks of the path can be read too. */
   readonly isInLab?: boolean
   readonly kernel: KernelQueries
+  /** Reads the gateways of a pod's default routes, in the family of its address. Never rejects. */
+  gatewaysOf(pod: AddressedPod): Promise<string[]>
   /** `null` for a pod or a router. */
   readonly view: NodeView | null
   readonly engines: readonly EngineState[]
@@ -46,7 +50,13 @@ export async function stackOf(
     socket === null ? [] : askEngines(socket),
     socket === null ? null : askHistory(socket),
   ])
-  return { ...host, ...member, kernel: kernelQueries(host.rules, where), engines, history }
+  return { ...host, ...member, kernel: kernelQueries(host.rules, where), gatewaysOf: readGateways, engines, history }
+}
+
+export async function readGateways({ netns, address }: AddressedPod): Promise<string[]> {
+  if (netns === undefined) return []
+  const [routes] = await listInEach<RouteInfo>([netns], `-family ${address.family} route show default`)
+  return routes!.flatMap(({ gateway }) => gateway ?? [])
 }
 
 /** A packet in a stack, before it is routed. */

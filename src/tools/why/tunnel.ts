@@ -16,7 +16,7 @@ import type { LinkInfo } from '../../host/ip.ts'
 import { likelySender, sourcePortsOf } from '../../host/source-ports.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
 import { gatewayTo } from '../../model/lease/peer-vtep.ts'
-import { commandsOf } from '../../model/status/launch.ts'
+import { launchStep } from '../../model/status/launch.ts'
 import { hasPublicAddress } from '../../model/status/lease-status.ts'
 import { peerAt, senderOf } from '../node/node-view.ts'
 import { type EngineResult, simulate } from '../trace/simulate.ts'
@@ -271,7 +271,8 @@ function receive(
 
 function withoutEngine(path: PacketPath, { name, view }: Stack): null {
   const record = path.at(name, 'daemon', 'no-daemon')
-  const { start, restart } = commandsOf(view?.status?.launch)
+  const start = launchStep('Start the daemon.', 'start', view?.status?.launch)
+  const restart = launchStep('Restart the daemon.', 'restart', view?.status?.launch)
   const notes = ["the kernel's VTEP would forward without a daemon"]
   if (view?.flanneld) return record.cannotFollow('flanneld forwards the packet itself, by a table that cannot be read')
   if (!view?.alive) return record.drop('the daemon does not run', { notes, remedy: start })
@@ -319,7 +320,7 @@ function kernelEntries(path: PacketPath, departure: Departure, own: EngineState)
     return { underlayAddress: addressValue(nextHop), mac: 0, port: 0, vni: 0 }
   }
   const remedy = stack.view?.flanneld
-    ? commandsOf(stack.view.status?.launch).restart
+    ? launchStep('Restart flanneld, which then adds the entry again.', 'restart', stack.view.status?.launch)
     : step('A running daemon restores this entry by itself, so check the daemon.', sh`flannelette status`)
   const details = { remedy, device: link.ifname }
   const row = neighbourRow(departure)
@@ -334,7 +335,7 @@ function kernelEntries(path: PacketPath, departure: Departure, own: EngineState)
   const peer = peerHolding(stack, nextHop)
   const leasedMac = familyOf(nextHop) === 'ipv4' ? peer?.vtepMac : null
   const mismatch = `the neighbour entry of ${link.ifname} for ${nextHop} has ${mac}, the lease ${leasedMac}`
-  if (leasedMac && leasedMac !== mac) neighbour.suspect(mismatch, details)
+  if (leasedMac && leasedMac !== mac) path.astrayAt(stack.name, 'neighbour').suspect(mismatch, details)
   else neighbour.pass(`${nextHop} has the VTEP MAC ${mac}`)
   enterVtep(hopList, end, row)
   const entries = stack.fdb.filter(({ ifname }) => ifname === link.ifname)
@@ -347,8 +348,9 @@ function kernelEntries(path: PacketPath, departure: Departure, own: EngineState)
   const target = `${dst}, port ${port}, VNI ${vni}`
   const isAsLeased =
     peer === undefined || (hasPublicAddress(peer, dst) && port === own.port && vni === (peer.vni ?? own.settings.vni))
+  const difference = `the FDB entry of ${link.ifname} sends ${mac} to ${target}, which differs from the lease`
   if (isAsLeased) fdb.pass(`${mac} is behind ${target}`)
-  else fdb.suspect(`the FDB entry of ${link.ifname} sends ${mac} to ${target}, which differs from the lease`, details)
+  else path.astrayAt(stack.name, 'fdb').suspect(difference, details)
   const match = { holder: 'kernel', device: link.ifname, mac: entry.mac, destination: dst } as const
   wrapByFdb(hopList, { ...end, tunnel: { ...end.tunnel, port, vni } }, match, path.goal?.peer?.port)
   const copies = entries.filter((other) => other.mac === entry.mac)

@@ -14,8 +14,10 @@ import { HopList } from './hops/hop-list.ts'
 import { passKernel } from './kernel.ts'
 import { peerHolding } from './leases.ts'
 import { headerBytesOf, type ImaginedPacket, replyTo } from './packet.ts'
-import { PacketPath } from './path.ts'
+import { type LastSighting, PacketPath, type SeenExit } from './path.ts'
 import { checkPodPort } from './pods.ts'
+import { otherAddressFault } from './services.ts'
+import { leaveStack } from './sighting.ts'
 import { type Departure, type InTunnel, isDeparture, type Position, type Stack } from './stack.ts'
 import { enterTunnel, isOverlayDevice, withExit } from './tunnel.ts'
 import { combineEndpoints, type EndpointChoice, MAX_FOLLOWED, verdictOf, type WhyVerdict } from './verdict.ts'
@@ -38,6 +40,8 @@ export interface WhyResult extends WhyVerdict {
   readonly endpoints?: EndpointChoice
   /** Present if a real packet was seen: the destinations that the rules of the sender's node can give it now. */
   readonly natTargets?: readonly string[]
+  /** Present if a real packet was last seen to leave a node, by the device that the routes choose now. */
+  readonly exit?: SeenExit
   /** Present for a packet to a multicast group, which has no reply, and if the sender's pod drops the packet. */
   readonly diagnosis?: Diagnosis
 }
@@ -45,50 +49,92 @@ export interface WhyResult extends WhyVerdict {
 /** Where a real packet went. That is the destination of the request if no translation was seen. */
 export type SeenEndpoint = Pick<ImaginedPacket, 'destination' | 'destinationPort'>
 
+/** What is known about a real packet. */
+export interface Observed {
+  readonly endpoint?: SeenEndpoint | undefined
+  /** The device on which the request arrives at a single node. */
+  readonly inputDevice?: string | undefined
+  readonly sighting?: LastSighting | undefined
+}
+
 export interface WhyLeg extends Followed, Pick<PacketPath, 'decisions' | 'frame'> {
   readonly name: 'request' | 'reply'
   readonly packet: ImaginedPacket
 }
 
 /** Sends no packet. @throws FlanneletteError `host-command`, `not-permitted`, `daemon-unreachable` */
-export async function explainPath(scope: Scope, request: ImaginedPacket, seen?: SeenEndpoint): Promise<WhyResult> {
-  if (seen !== undefined) return explainSeenPath(scope, request, seen)
-  const towards = (endpointIndex: number) =>
-    new PacketPath({ hopList: new HopList(imaginedHeaders(request)), endpointIndex })
+export async function explainPath(scope: Scope, request: ImaginedPacket, observed: Observed = {}): Promise<WhyResult> {
+  if (observed.endpoint !== undefined) return explainSeenPath(scope, request, observed.endpoint, observed)
+  const towards = (endpointIndex: number) => requestPath(request, observed, { endpointIndex })
   const first = towards(0)
-  const answer = await followRoundTrip(first, scope, request)
+  const answer = await followRoundTrip(first, scope, request, observed)
   const { endpoints } = first
   if (endpoints.length === 0) return answer
   const answers = [answer]
   for (let index = 1; index < Math.min(endpoints.length, MAX_FOLLOWED); index++) {
-    answers.push(await followRoundTrip(towards(index), scope, request))
+    answers.push(await followRoundTrip(towards(index), scope, request, observed))
   }
   return combineEndpoints(endpoints, answers)
 }
 
 /** Follows the translation that was seen, also if the rules no longer choose it. */
-async function explainSeenPath(scope: Scope, request: ImaginedPacket, seen: SeenEndpoint): Promise<WhyResult> {
+async function explainSeenPath(
+  scope: Scope,
+  request: ImaginedPacket,
+  seen: SeenEndpoint,
+  observed: Observed,
+): Promise<WhyResult> {
   const seenEndpoint = withPort(seen.destination, seen.destinationPort)
-  const path = new PacketPath({ hopList: new HopList(imaginedHeaders(request)), seenEndpoint })
-  const answer = await followRoundTrip(path, scope, request)
+  const path = requestPath(request, observed, { seenEndpoint })
+  const answer = await followRoundTrip(path, scope, request, observed)
   const natTargets = path.natTargets ?? []
   // A Service that has lost all its endpoints rejects the request.
   const isRejected = natTargets.length === 0 && answer.verdict === 'no' && answer.obstacle?.step === 'firewall'
-  if (path.hasChosenSeenEndpoint || isRejected) return { ...answer, natTargets }
+  if (path.hasChosenSeenEndpoint || (isRejected && !request.isOpen)) return { ...answer, natTargets }
   const isUntranslated = seenEndpoint === withPort(request.destination, request.destinationPort)
   if (isUntranslated && path.endpoints.length === 0) return { ...answer, natTargets }
-  return { ...(await explainPath(scope, { ...request, ...seen })), natTargets }
+  return { ...(await explainPath(scope, { ...request, ...seen }, { ...observed, endpoint: undefined })), natTargets }
 }
 
-async function followRoundTrip(outward: PacketPath, scope: Scope, request: ImaginedPacket): Promise<WhyResult> {
+/** Returns what a sighting says about the path of one leg. */
+function sightedOn(leg: LastSighting['leg'], { sighting }: Observed) {
+  if (sighting?.leg !== leg) return {}
+  return sighting.direction === 'in' ? { sighting, inputDevice: sighting.device } : { sighting }
+}
+
+function requestPath(
+  request: ImaginedPacket,
+  observed: Observed,
+  choice: { readonly endpointIndex: number } | { readonly seenEndpoint: string },
+): PacketPath {
+  return new PacketPath({
+    hopList: new HopList(imaginedHeaders(request)),
+    inputDevice: observed.inputDevice,
+    hasArrived: observed.sighting?.leg === 'reply',
+    ...sightedOn('request', observed),
+    ...choice,
+  })
+}
+
+async function followRoundTrip(
+  outward: PacketPath,
+  scope: Scope,
+  request: ImaginedPacket,
+  observed: Observed,
+): Promise<WhyResult> {
   const legs = [await followLeg(outward, scope, 'request', request)]
+  let { exit } = outward
   if (!outward.hasEnded) {
-    const reply = replyAlong(outward, request)
-    const back = new PacketPath({ hopList: new HopList(imaginedHeaders(reply)), translations: outward.translations })
+    let reply = replyAlong(outward, request)
+    // The size of a real segment or datagram says nothing about that of its reply.
+    if (outward.sighting && reply.protocol !== 'icmp') reply = { ...reply, sizeBytes: headerBytesOf(reply) }
+    const hopList = new HopList(imaginedHeaders(reply))
+    const back = new PacketPath({ hopList, translations: outward.translations, ...sightedOn('reply', observed) })
     back.sourceRemedy = outward.sourceRemedy
     legs.push(await followLeg(back, scope, 'reply', reply, request))
+    exit ??= back.exit
   }
-  return { ...verdictOf(legs), legs }
+  return { ...verdictOf(legs), legs, ...(exit && { exit }) }
 }
 
 /** Returns the reply to a request as the end of its path has received it. */
@@ -150,7 +196,9 @@ export async function follow(
   if (flags.includes('UP') && !hasCarrier(departure.link)) checkPodPort(path, stack, departure.nextHop)
   checkDevice(path, stack, departure.link)
   if (path.hasEnded) return null
-  if (!isOverlayDevice(stack, departure.link)) return follow(path, scope, await scope.cross(path, departure), visited)
+  const isTunnel = isOverlayDevice(stack, departure.link)
+  leaveStack(path, departure, isTunnel)
+  if (!isTunnel) return follow(path, scope, await scope.cross(path, departure), visited)
   const sent = findsPeerByKey(departure) ? await encrypt(path, departure) : withExit(enterTunnel(path, departure))
   return followTunnel(path, scope, stack, sent, visited)
 }
@@ -164,6 +212,8 @@ export async function followTunnel(
   visits?: Visits,
 ): Promise<Position | null> {
   if (sent === null) return null
+  // A capture would have seen the packet on the overlay device.
+  if (path.exit === undefined) path.passNextPoint()
   const outer = { stack, packet: sent.outer, boundDevice: sent.boundDevice }
   if (sent.needsHandshake && (await isExchangeDropped(scope, outer))) {
     path.doubt('without a session, the packet waits for a handshake, which does not get through')
@@ -206,7 +256,8 @@ export async function checkReceiver(path: PacketPath, { stack, packet }: Positio
     return record.pass(text)
   }
   // A real packet may belong to a connected socket.
-  if (packet.state === 'established' || (path.isReal && protocol !== 'icmp')) return accept('the reply arrives')
+  const isConnected = (path.isReal && protocol !== 'icmp') || (packet.isOpen && protocol === 'tcp')
+  if (packet.state === 'established' || isConnected) return accept('the reply arrives')
   const holder = linkWithAddress(stack, destination)
   if (holder?.ifname === 'kube-ipvs0') {
     const remedy = steps(
@@ -229,6 +280,7 @@ export async function checkReceiver(path: PacketPath, { stack, packet }: Positio
   if (holder !== undefined && peerHolding(stack, destination) !== undefined) {
     return path.at(stack.name, 'address', 'refused').fault('drop', peerPodAddressFault(destination, holder))
   }
+  path.at(stack.name, 'address', 'refused').fault('drop', otherAddressFault(stack, packet))
   const ofAddress = bound.length === 0 ? '' : ` of ${destination}`
   return record.drop(`no socket listens on ${protocol.toUpperCase()} port ${port}${ofAddress}`, {
     notes: bound.map((local) => `a socket listens on ${local} only`),

@@ -3,7 +3,7 @@
 
 import { wireguard } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
-import { remedyText, sh, step } from '../../base/remedy.ts'
+import { sh, step } from '../../base/remedy.ts'
 import { linkNamed } from '../../host/links.ts'
 import { describeDecision } from '../../host/routes/route-lookup.ts'
 import { silentPeerAdvice, silentThroughHubRemedy } from '../../model/status/hub.ts'
@@ -154,7 +154,7 @@ async function findPeer(path: PacketPath, { stack, link }: Departure, address: s
     const remedy = silentThroughHubRemedy(through.name)
     path.at(stack.name, 'handshake').mayDrop(`the peer does not answer through ${through.name}`, { remedy })
   } else if (isSilent(peer)) {
-    const notes = silenceCauses(endpoint.port, natEndpointOf(peer, session)).map(remedyText)
+    const notes = silenceCauses(endpoint.port, natEndpointOf(peer, session))
     const ping = step('Test the path to the peer.', sh`flannelette ping ${peer.publicIp}`)
     const details = { notes, remedy: silentPeerAdvice(peer, stack.view!.status) ?? ping }
     path.at(stack.name, 'handshake').mayDrop(`the peer does not answer: ${handshakeInWords(session)}`, details)

@@ -52,7 +52,7 @@ async function traceClients(scenes: readonly Scene[]) {
 }
 
 function truePlace(one: AdviceCase, fault: Fault, node: string): RegExp {
-  if (nodeOf(fault, one) !== node) return /leave host1 by flannel\.1 for host2/
+  if (nodeOf(fault, one) !== node) return /enter flannel\.1 on host1, the tunnel to host2(, with the source \S+)?\.$/
   if (fault.stage !== 'server' || fault.kind === 'gone') return new RegExp(`reach the (kernel|bridge) of ${node}`)
   if (one.route !== 'outside') return new RegExp(`handed to the pod advice-${one.seed}b? on ${node}`)
   return /leave host1 by eth0 for the next hop 192\.168\.56\.1, with the source 192\.168\.56\.11:\d+/
@@ -80,7 +80,10 @@ async function followAdvice(scene: Scene, fault: Fault, lines: Record<string, Li
   const mayBeSilent = one.program === 'udp' || (one.program === 'dns' && one.route === 'published')
   for (const node of new Set(['host1', nodeOf(fault, one)])) {
     const ofClient = lines[node]!.filter(({ server }) => node !== 'host1' || server.address === one.asked.address)
-    const line = ofClient.find(({ server }) => node !== 'host1' || server.port === one.asked.port)
+    // A client sends only ARP requests to a pod of its own bridge that is gone.
+    const line =
+      ofClient.find(({ server }) => node !== 'host1' || server.port === one.asked.port) ??
+      ofClient.find(({ protocol }) => protocol === 'arp')
     expect(line, `a row on ${node}`).toBeDefined()
     const { place, why } = line!
     const advice = why?.join('\n') ?? ''

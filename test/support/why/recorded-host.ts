@@ -3,8 +3,10 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { isDeepStrictEqual } from 'node:util'
 import { expect } from 'vitest'
+import { parseIpPrefix } from '../../../dataplane/index.ts'
 import { type Remedy, remedyText } from '../../../src/base/remedy.ts'
 import { parseNetworkConfig } from '../../../src/config/network-config.ts'
+import { bridgeCidr } from '../../../src/config/subnet-addresses.ts'
 import { nftChains } from '../../../src/host/firewall/verdict/nft-listing.ts'
 import { type KernelQueries, kernelQueries } from '../../../src/host/kernel-queries.ts'
 import { queryWords } from '../../../src/host/routes/route-lookup.ts'
@@ -91,7 +93,11 @@ export async function recordedStack(tables: Tables, live?: KernelQueries): Promi
     routeDetails: (query) => respond(`details ${queryWords(query).join(' ')}`, (real) => real.routeDetails(query)),
     listeners: async () => [],
   }
-  return { ...(await nodeStack(viewOf(host), host)), kernel }
+  // No damage changes the routes inside a pod, whose gateway is the first address of its prefix.
+  const gatewaysOf: Stack['gatewaysOf'] = async ({ address }) => [
+    bridgeCidr(parseIpPrefix(`${address.local}/${address.prefixlen}`)!).split('/')[0]!,
+  ]
+  return { ...(await nodeStack(viewOf(host), host)), kernel, gatewaysOf }
 }
 
 function viewOf(host: HostSnapshot) {

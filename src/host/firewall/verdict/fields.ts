@@ -71,6 +71,7 @@ export interface PacketFields {
 export function fieldsOf(packet: DescribedPacket): PacketFields {
   const { family, direction, protocol, sourcePort, neighbour, original, restored } = packet
   const isNew = packet.state === 'new'
+  const firstFlags = isNew ? TCP_FLAGS.syn : TCP_FLAGS.syn | TCP_FLAGS.ack
   const echoType = ECHO_TYPES[family][isNew ? 'echo-request' : 'echo-reply']
   return {
     family: NETFILTER_FAMILIES[family],
@@ -80,7 +81,7 @@ export function fieldsOf(packet: DescribedPacket): PacketFields {
     ...destinationFields(original ?? { ...packet, isLocal: direction === 'input' }),
     sourceType: ADDRESS_TYPES[direction === 'output' ? 'local' : 'unicast'],
     sourcePort: sourcePort === undefined ? undefined : BigInt(sourcePort),
-    tcpFlags: isNew ? TCP_FLAGS.syn : TCP_FLAGS.syn | TCP_FLAGS.ack,
+    tcpFlags: packet.isOpen ? TCP_FLAGS.ack : firstFlags,
     icmpType: neighbour === undefined ? echoType : NEIGHBOUR_TYPES[`nd-neighbor-${neighbour}`],
     inputDevice: direction === 'output' ? '' : packet.inputDevice,
     outputDevice: direction === 'output' ? packet.outputDevice : '',
@@ -89,7 +90,7 @@ export function fieldsOf(packet: DescribedPacket): PacketFields {
     ctState: neighbour === undefined ? CT_STATES.invalid : CT_STATES.untracked,
     // A reply is translated in the opposite direction of its request.
     ctStatus: isNew ? 0n : (original ? CT_STATUS.snat : 0n) | (restored ? CT_STATUS.dnat : 0n),
-    ctMark: isNew ? 0n : undefined,
+    ctMark: isNew && !packet.isOpen ? 0n : undefined,
   }
 }
 

@@ -82,7 +82,7 @@ const NO_RULES: ReadonlySet<RuleName> = new Set()
  * tracking, and with an unknown mark: both depend on br_netfilter.
  */
 export function bridgeVerdict(ruleset: HostRuleset, packet: DescribedPacket): FirewallVerdict {
-  const branches = [CT_STATES.invalid, CT_STATES[packet.state]].flatMap((ctState) =>
+  const branches = [CT_STATES.invalid, CT_STATES[packet.isOpen ? 'established' : packet.state]].flatMap((ctState) =>
     runHooks(BRIDGING, ruleset, packet, { ...fieldsOf(packet), ctState, mark: undefined }),
   )
   return verdictOf(branches, ruleset, packet)
@@ -223,15 +223,17 @@ const CONNTRACK_PRIORITY = -200
 
 function stagesOf(hook: string, chains: readonly BaseChain[], packet: DescribedPacket): Stage[] {
   const { state } = packet
-  const stages = chains.filter(({ type }) => type !== 'nat').map(chainStage)
+  const ctState = CT_STATES[packet.isOpen ? 'established' : state]
+  const stageOf = (chain: BaseChain) => chainStage(chain, state === 'new' ? ctState : CT_STATES.new)
+  const stages = chains.filter(({ type }) => type !== 'nat').map(stageOf)
   // The priority of a nat chain orders it only among nat chains (nf_nat_register_fn).
-  const nat = chains.filter(({ type }) => type === 'nat').map(chainStage)
+  const nat = chains.filter(({ type }) => type === 'nat').map(stageOf)
   if (nat.length > 0)
     stages.push({ name: nat[0]!.name, priority: natPriority(hook), run: (branch) => runStages(nat, branch) })
   if (state === 'established') stages.push(...replyStages(hook, packet))
   if (!translatesDestination(hook)) return stages
   const track = (branch: Branch) => [
-    branch.fields.ctState === CT_STATES.untracked ? branch : changed(branch, { ctState: CT_STATES[state] }),
+    branch.fields.ctState === CT_STATES.untracked ? branch : changed(branch, { ctState }),
   ]
   return [...stages, { name: null, priority: CONNTRACK_PRIORITY, run: track }]
 }
@@ -253,12 +255,12 @@ function replyStages(hook: string, packet: DescribedPacket): Stage[] {
   return stage((branch) => changed(branch, { source, sourcePort, sourceType: undefined }))
 }
 
-/** Only the first packet of a connection passes nat chains, until one of them translates it. */
-function chainStage(chain: BaseChain): Stage {
+/** Only the first packet of a connection passes nat chains, until one of them translates it. It has `firstState`. */
+function chainStage(chain: BaseChain, firstState: bigint): Stage {
   const { name, priority, type } = chain
   const done = translatesDestination(chain.hook) ? CT_STATUS.dnat : CT_STATUS.snat
   const passes = ({ fields }: Branch) =>
-    type !== 'nat' || (fields.ctState === CT_STATES.new && (fields.ctStatus & done) === 0n)
+    type !== 'nat' || (fields.ctState === firstState && (fields.ctStatus & done) === 0n)
   return { name, priority, run: (branch) => (passes(branch) ? runChain(chain, branch) : [branch]) }
 }
 

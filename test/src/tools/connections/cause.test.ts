@@ -8,6 +8,8 @@ import { client, type Packet, server, tcp } from '../../../support/trace/observa
 const HOST1 = { name: 'host1', subnets: ['10.244.1.0/24'], namespace: undefined }
 const UNDECIDED = { step: 'firewall', result: 'unknown', text: 'cannot decide', undecidedRuleFor: 'forward' }
 const DROP = { step: 'firewall', result: 'stopped', text: 'a rule drops it', remedy: 'change it' }
+/** Between the last sighting and the next capture point. */
+const next = (decision: object) => ({ ...decision, isNext: true })
 const SYNS = [client(0, tcp('SYN', 100)), client(1000, tcp('SYN', 100))]
 const DATAGRAMS = [0, 1000].map((ms) => client(ms, { kind: 'datagram', digest: ms }))
 
@@ -38,10 +40,10 @@ async function rowOf(...scene: Parameters<typeof traced>) {
 }
 
 test.each([
-  ['a drop where the packets end', 'in', [[DROP]], /^Cause on this node: a rule drops it\n→ change it$/],
-  ['an undecided rule there', 'in', [[UNDECIDED]], /^Possible cause on this node: cannot decide/],
+  ['a drop where the packets end', 'in', [[next(DROP)]], /^Cause on this node: a rule drops it\n→ change it$/],
+  ['an undecided rule there', 'in', [[next(UNDECIDED)]], /^Possible cause on this node: cannot decide/],
   [
-    'an undecided rule that they have passed',
+    'an undecided rule beyond the next capture point',
     'out',
     [[UNDECIDED]],
     /^[^\n]*\(on host2\): `flannelette trace --connections`/,
@@ -57,12 +59,13 @@ test('a filter that may hide the packets behind NAT does not make the node a sus
 })
 
 test.each([
-  ['due', [[DROP]], 'no-response', /^Cause/],
-  ['hidden', [[DROP]], 'no-response', /^Cause/],
-  ['hidden', [[UNDECIDED], [DROP]], 'not-known', /^$/],
+  ['due', [[next(DROP)]], 'no-response', /^Cause/],
+  ['hidden', [[next(DROP)]], 'no-response', /^Cause/],
+  ['hidden', [[next(UNDECIDED)], [DROP]], 'not-known', /^$/],
+  ['none', [[next({ ...DROP, step: 'deliver', cause: 'refused' })]], 'not-known', /^$/],
   ['none', [[], []], 'not-known', /^$/],
-])('datagrams that enter a node, and whose next sighting is %s', async (next, legs, outcome, advice) => {
-  expect(await rowOf(DATAGRAMS, 'in', legs, next)).toEqual({ outcome, advice: expect.stringMatching(advice) })
+])('datagrams that enter a node, and whose next sighting is %s', async (sighting, legs, outcome, advice) => {
+  expect(await rowOf(DATAGRAMS, 'in', legs, sighting)).toEqual({ outcome, advice: expect.stringMatching(advice) })
 })
 
 test('a reset from another node leads to the trace there, and not to the underlay', async () => {
@@ -74,9 +77,15 @@ test('a reset from another node leads to the trace there, and not to the underla
 })
 
 test('a live overview does not wait for the cause, and keeps it', async () => {
-  const { report, overview, why } = traced(SYNS, 'in', [[DROP]])
+  const { report, overview, why } = traced(SYNS, 'in', [[next(DROP)]])
   expect(report.liveOverview(overview).rows).toMatchObject([{ outcome: 'no-response', cause: [] }])
   const { rows } = await report.finalOverview(overview)
   expect(rows[0]!.cause).toEqual(['Cause on this node: a rule drops it', '→ change it'])
   expect(why).toHaveBeenCalledOnce()
+  expect(why.mock.calls[0]![2].sighting).toEqual({
+    leg: 'request',
+    node: 'host1',
+    device: 'flannel.1',
+    direction: 'in',
+  })
 })

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { parseConntrack } from '../../../../src/host/conntrack.ts'
-import { translationCause } from '../../../../src/tools/connections/conntrack-cause.ts'
+import { readTracking, staleEntryCause } from '../../../../src/tools/connections/conntrack-cause.ts'
 import type { PacketEnd, PacketMessage } from '../../../../src/tools/connections/observation.ts'
 import { questionFor } from '../../../../src/tools/connections/why-question.ts'
 import { commandsOfSteps } from '../../../support/commands/remedy-steps.ts'
@@ -139,9 +139,11 @@ const [LOST_SYN] = tableOf([...request(0, tcp('SYN', 100), DEAD), ...request(100
 
 test('an entry is stale only if the rules no longer choose its endpoint', async () => {
   const list = listing(entry(CLIENT.port, DEAD.host, CLIENT.port))
-  expect(await translationCause(LOST_SYN!, ['10.244.2.9:53', '10.244.2.2:53'], NODE, list)).toBeNull()
+  const causeBy = async (read: typeof list, targets: string[]) =>
+    staleEntryCause(LOST_SYN!, await readTracking(LOST_SYN!, NODE, read), targets, null)
+  expect(await causeBy(list, ['10.244.2.9:53', '10.244.2.2:53'])).toBeNull()
   for (const read of [list, () => Promise.reject(new Error('conntrack is not installed'))]) {
-    expect(commandsOfSteps(await translationCause(LOST_SYN!, ['10.244.2.2:53'], NODE, read))).toEqual([
+    expect(commandsOfSteps(await causeBy(read, ['10.244.2.2:53']))).toEqual([
       'conntrack -D -p tcp -d 10.96.0.10 --dport 53 --reply-src 10.244.2.9 --reply-port-src 53',
     ])
   }

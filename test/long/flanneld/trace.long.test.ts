@@ -43,3 +43,20 @@ test('--connections takes the name of a pod, and finds the rule for which its cu
   })
   expect(output).toMatch(/shop\/web2:\d+ .* 10\.244\.2\.2:80: no response.*Cause on this node: .*FORWARD rule 1/s)
 })
+
+test('--connections names the real next hop when the route to a peer is lost', async () => {
+  const { node } = await imitatedNode()
+  node.shell('ip route delete 10.244.2.0/24; ip route add default via 192.0.2.254')
+  node.shell('ip neighbour add 192.0.2.254 lladdr 02:00:00:00:00:99 dev eth0')
+  const command = shellCommand(...node.commandLine('trace', '--connections'))
+  const curl = () => attempt(['curl', '--noproxy', '*', '-m3', '10.244.2.2'], node.pod)
+  const { output } = await typeCapture(command, node.host.namespace, curl, {
+    start: 'tracing the',
+    result: 'no response',
+  })
+  const text = output.replace(/\s+/g, ' ')
+  expect(text).toMatch(
+    /by eth0 for the next hop 192\.0\.2\.254\. Cause on this node: the route to 10\.244\.2\.0\/24 .*is missing/,
+  )
+  expect(text).not.toContain('other node')
+})

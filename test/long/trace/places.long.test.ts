@@ -1,39 +1,22 @@
 // Single situations in which the place of a failure is easy to mistake. advice.long.test.ts draws the usual ones.
 import { setTimeout as pause } from 'node:timers/promises'
 import { beforeAll, expect, onTestFinished, test } from 'vitest'
-import { startServerProgram } from '../../../src/lab/responders.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { labUnderTest, NO_KEEPALIVES, outputOn } from '../../support/lab/lab-under-test.ts'
 import { connectOutside } from '../../support/trace/advice-cases.ts'
+import { CaseScene, forward, python, translate } from '../../support/trace/case-scene.ts'
 import { startTrace } from '../../support/trace/running-trace.ts'
 
 const lab = labUnderTest({ name: 'places', hosts: 2, pods: 2, daemonArguments: ['--ip-masq', NO_KEEPALIVES] })
 beforeAll(() => connectOutside(lab()))
 
-const PRELUDE = `import os, socket, struct, time
-def udp(port=0): s = socket.socket(type=socket.SOCK_DGRAM); s.bind(('', port)); return s
-def query(name): return os.urandom(2) + bytes.fromhex('01000001000000000000') + b'\\1' + name + bytes([0, 0, 1, 0, 1])
-def respond(s, q, to): s.sendto(q[:2] + b'\\x81' + q[3:], to)
-`
-const python = (script: string) => ['/usr/bin/python3', '-uc', PRELUDE + script]
 const curl = (member: string, target: string) => lab().exec(member, ['curl', '-s', '--noproxy', '*', '-m3', target])
 const shell = (member: string, script: string) => outputOn(lab(), member, 'sh', '-ec', script)
 const datagrams = (address: string, port: number) =>
   python(`s = udp()\nfor n in range(3): s.sendto(os.urandom(48), ('${address}', ${port})); time.sleep(0.3)`)
 
-async function serve(member: string, script: string): Promise<void> {
-  const program = { argv: () => python(script), ready: 'ready', endSignal: 'SIGKILL' } as const
-  const end = await startServerProgram(program, { ...lab().member(member), address: '' })
-  onTestFinished(async () => void (await end()))
-}
-
-async function withRules(member: string, rules: string): Promise<void> {
-  await outputOn(lab(), member, 'nft', `table ip case { ${rules}; }`)
-  onTestFinished(async () => void (await shell(member, 'nft delete table ip case')))
-}
-
-const forward = (rule: string) => `chain f { type filter hook forward priority -5; ${rule}; }`
-const translate = (rule: string) => `chain n { type nat hook prerouting priority -110; ${rule}; }`
+const serve = (member: string, script: string) => new CaseScene(lab()).start(member, script)
+const withRules = (member: string, chains: string) => new CaseScene(lab()).rules(member, chains)
 
 /** Returns what the trace prints at its end, and its warnings, in one line. */
 async function traced(node: string, act: () => Promise<unknown>, filter = ''): Promise<string> {
@@ -94,7 +77,8 @@ while True:
   await withRules('host2', forward('ip daddr 203.0.113.53 drop'))
   const lookups = "s = udp()\nfor name in [b'a', b'b'] * 3: s.sendto(query(name), ('10.244.2.2', 53)); time.sleep(0.3)"
   const output = await traced('host2', () => lab().exec('pod1.1', python(lookups)))
-  expect(output).toMatch(/:53: no response .*handed to the pod pod2\.1.*own requests fail.*203\.0\.113\.53:53/)
+  expect(output).toMatch(/:53: no response .*handed to the pod pod2\.1.*Check the program/)
+  expect(output).toMatch(/pod2\.1 → 203\.0\.113\.53:53: no response[^✗]*Cause on this node: .*ip case/)
   expect(output).not.toMatch(/loss|flannelette ping/)
 })
 
@@ -214,7 +198,7 @@ test('a pod whose prefix covers the other nodes is named, as a server and as a c
   const why = () => lab().exec('host2', flannelette('why', '10.244.2.2', '10.244.1.2'))
   const answer = (await why()).stdout.replace(/\s+/g, ' ')
   expect(answer).toContain(cause)
-  expect(answer).not.toContain('usual gateway')
+  expect(answer).not.toContain('gateway of its pod')
 
   await shell('host2', /nsenter .*? dev eth0/.exec(output)![0])
   expect((await connect()).exitCode).toBe(0)
@@ -279,12 +263,14 @@ test('a rule that exempts a server outside from masquerading is named', async ()
   expect(output).not.toContain('--ip-masq')
 })
 
-test('datagrams that a stale conntrack entry misdirects are a failure', async () => {
+test('datagrams that a stale conntrack entry misdirects get that cause, but are no failure while they arrive', async () => {
   const send = () =>
     lab().exec('switch', python("s = udp(40053)\nfor n in range(3): s.sendto(bytes(48), ('192.168.56.11', 5300))"))
   await serve('pod1.2', "s = udp(5300); print('ready'); time.sleep(600)")
   await withRules('host1', translate('udp dport 5300 dnat to 10.244.1.3'))
   await send()
   await shell('host1', "nft 'flush chain ip case n; add rule ip case n udp dport 5300 dnat to 10.244.1.2'")
-  expect(await traced('host1', send)).toMatch(/✗ UDP \S+ → host1:5300 \S+ no response.*a stale conntrack entry/)
+  const output = await traced('host1', send)
+  expect(output).toMatch(/\? UDP \S+ → host1:5300 .*a stale conntrack entry.*conntrack -D/)
+  expect(output).not.toContain('✗')
 })

@@ -1,7 +1,8 @@
-// A ping between two pods, traced on both hosts. test/long/trace/ has the faults, the other sources and the other forms.
+// A ping and a connection between two pods, traced on both hosts. test/long/trace/ has the faults, the other sources and the other forms.
 // @module-tag daemon
 import { expect, test } from 'vitest'
 import { labUnderTest, statusOf } from '../../support/lab/lab-under-test.ts'
+import { CaseScene, python } from '../../support/trace/case-scene.ts'
 import { packetLines, startTrace } from '../../support/trace/running-trace.ts'
 
 const lab = labUnderTest({ name: 'traced', hosts: 2, pods: 1 })
@@ -43,4 +44,19 @@ test('two readers get every numbered step of a ping, in order and with the value
   expect(stdout).toContain(`packet ${packets[0]!.id} `)
   const times = packets.flatMap(({ traces }) => traces.flatMap(({ steps }) => steps.map(({ timeNs }) => timeNs)))
   expect(times).toEqual(times.toSorted())
+})
+
+test('a full listen backlog is found in the pod that has the destination', {
+  tags: ['capture', 'python3'],
+}, async () => {
+  const scene = new CaseScene(lab())
+  const fill = "s = socket.create_server(('', 80), backlog=0); c = socket.create_connection(('10.244.2.2', 80))"
+  await scene.start('pod2.1', `${fill}; print('ready'); time.sleep(600)`)
+  const host2 = {
+    outcome: 'no-response',
+    place: /are handed to the pod pod2\.1 on host2/,
+    advice: /^Cause in the pod pod2\.1: the listen backlog of port 80 is full/,
+  } as const
+  const connect = python("socket.create_connection(('10.244.2.2', 80), 1.5)")
+  await scene.expectTraces(80, { host2 }, async () => expect(await scene.succeeds('pod1.1', connect)).toBe(false))
 })

@@ -28,7 +28,7 @@ import { podWith } from './pods.ts'
 import { checkDetour, checkFlanneld, checkPeerPath, checkPodRoute, routingFault, takesWholeNetwork } from './routing.ts'
 import { deviceIn, routeRow } from './rows.ts'
 import { checkOtherPorts, checkUntranslated } from './services.ts'
-import { enterStack } from './sighting.ts'
+import { enterStack, leaveStack } from './sighting.ts'
 import type { Departure, Position, Stack } from './stack.ts'
 
 /** Returns a position for a packet that the stack accepts for itself, `null` if the path has ended. */
@@ -73,6 +73,10 @@ export async function passKernel(path: PacketPath, arrival: Position): Promise<D
   if (routing.entry?.via !== undefined) path.divert(`the route "${routing.route}" has a gateway of the other family`)
   checkIpsec(path, stack, packet, direction)
   if (!isLocal) checkLease(path, stack, packet.destination, link, routing)
+  // br_netfilter may send a translated frame through the bridge's own device first, and show it to the firewall afterwards.
+  if (link.ifname === inputDevice && nat.original !== undefined && link.linkinfo?.info_kind === 'bridge') {
+    leaveStack(path, { stack, packet, link, nextHop: packet.destination }, false)
+  }
   const change = packet.isOuter ? null : sourceChangeIn(verdict)
   const isStateless = Boolean(translated.isStateless || change?.to?.isStateless)
   recordVerdict(path, stack, routed, change === null ? verdict : withSourceKept(verdict))

@@ -383,6 +383,21 @@ while s.recv(99_999): pass`
     },
   },
   {
+    name: 'a rule drops the packets for a Service whose endpoint is on the same bridge',
+    port: 80,
+    async arrange(scene) {
+      await scene.rules(
+        'host1',
+        `${translate('ip daddr 10.96.0.8 dnat to 10.244.1.3')}; ${forward('tcp dport 80 drop')}`,
+      )
+      // Without a confirmed neighbour, the frame passes cni0 before it meets the rule.
+      await scene.shell('host1', 'ip neighbour flush to 10.244.1.3')
+      return () => scene.curl('pod1.1', '10.96.0.8')
+    },
+    works: false,
+    traces: { host1: lost(/reach the (kernel|bridge) of host1/, /^Cause on this node: .*dropped by nft ip case f/) },
+  },
+  {
     name: 'a rule against new connections does not explain the loss of an open one',
     port: 80,
     async arrange(scene) {

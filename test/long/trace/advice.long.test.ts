@@ -101,7 +101,8 @@ async function followAdvice(scene: Scene, fault: Fault, lines: Record<string, Li
       expect(advice).not.toMatch(one.faults.length > 1 ? /^Cause/ : /^(Possible c|C)ause/)
     } else if (fault.stage === 'server' && one.route === 'outside') {
       const check = fault.kind === 'small-mtu' ? 'check the MTU of the links on the way to' : '^Check'
-      expect(advice).toMatch(new RegExp(`${check} ${one.address}`))
+      // A second fault may be named in front of the step.
+      expect(advice).toMatch(new RegExp(`${check} ${one.address}`, one.faults.length > 1 ? 'm' : ''))
       await scene.repairServer()
     } else if (mayBeSilent && !advice.includes('→')) {
       expect(advice).toMatch(/^Cause in the pod .*no socket listens/)

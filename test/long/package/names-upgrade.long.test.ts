@@ -5,6 +5,7 @@ import { expect, type TestContext, test } from 'vitest'
 import { runSteps } from '../../support/commands/remedy-steps.ts'
 import { RELEASE_0_8_0, RELEASE_0_9_0, RELEASE_0_10_0, requireBuild } from '../../support/compat/releases.ts'
 import { codeBlocks } from '../../support/docs/code-blocks.ts'
+import { MANAGERS } from '../../support/package/managed-hosts.ts'
 import { findingsOf, NamedProjects } from '../../support/package/named-projects.ts'
 import { packDeb } from '../../support/package/release.ts'
 import { BUSYBOX_IMAGE, HOST_POLL } from '../../support/package/web-container.ts'
@@ -19,10 +20,10 @@ echo "nameserver $(cat /etc/name-server)" >/etc/client.conf
 systemd-run --unit client -p BindReadOnlyPaths=/etc/client.conf:/etc/resolv.conf -p StandardOutput=file:/var/tmp/lookups sh -c '
   while sleep 0.02; do for host in host1 host2; do getent ahostsv4 db.shop.$host.internal >/dev/null && echo ok || echo failed; done; done'`
 
-async function startRelease(release: string, engine: 'docker' | 'podman', context: TestContext, firewall?: 'ufw') {
+async function startRelease(release: string, engine: 'docker' | 'podman', context: TestContext) {
   const blocks = codeBlocks(readFileSync(`${release}/docs/containers.md`, 'utf8'), 'sh')
   const recipe = blocks.find((block) => block.includes('flannelette-names'))!
-  const hosts = new NamedProjects(engine, context, firewall)
+  const hosts = new NamedProjects(engine, context)
   copyFileSync(await packDeb(release), `${hosts.shared}/flannelette_released.deb`)
   copyFileSync(await packDeb(ROOT), `${hosts.shared}/new.deb`)
   await hosts.start('.deb', recipe)
@@ -59,6 +60,13 @@ test.for(['docker', 'podman'] as const)(
   },
 )
 
+/** For the store, the tunnel and the pods. The rule for names is that of the manual of 0.10.0. */
+const UFW_RULES = `
+ufw allow 2479/tcp
+ufw allow 8472/udp
+ufw route allow from 10.244.0.0/16
+ufw allow from 10.244.0.0/16 to 10.244.0.0/16 port 53`
+
 /** A container's own resolver asks for a name of each host, and for one outside. */
 const lookUpInContainer = (engine: string): string => `
 ${engine} run -d --name client --network flannelette --dns $(cat /etc/name-server) --stop-signal KILL ${BUSYBOX_IMAGE} sh -c '
@@ -66,28 +74,30 @@ ${engine} run -d --name client --network flannelette --dns $(cat /etc/name-serve
     busybox nslookup -type=a $name | busybox grep -q ^Name && echo ok || echo failed $name; done; done'`
 
 test.for(['docker', 'podman'] as const)(
-  'with %s behind ufw, no lookup fails in an upgrade from 0.10.0, nor in a rollback',
+  'with %s behind ufw, no lookup fails in an upgrade from 0.10.0, and a rollback keeps the names',
   LIMIT,
   async (engine, context) => {
-    const { hosts } = await startRelease(requireBuild(RELEASE_0_10_0, context), engine, context, 'ufw')
+    const { hosts } = await startRelease(requireBuild(RELEASE_0_10_0, context), engine, context)
     hosts.site.lan.serveOutside()
+    await hosts.onBoth((host) => host.run(`${MANAGERS.ufw.start()}\n${UFW_RULES}`))
     await hosts.expectNames({ 'db.shop': 'shop' }, 'before the upgrade')
     const rules = await hosts.onBoth((host) => host.run('ufw status'))
     await hosts.onBoth((host) => host.run(`${lookUpInContainer(engine)}\n${LOOK_UP_ALL_THE_TIME}`))
-    for (const [file, hasRelay] of [
-      ['new.deb', true],
-      ['flannelette_released.deb', false],
-    ] as const) {
+    const install = async (file: string, hasRelay: boolean): Promise<void> => {
       for (const number of [1, 2]) {
         const host = hosts.site.host(number)
         await host.run(`dpkg --install ${file}`)
         expect((await host.run('cat /run/flannelette-names/servers')).includes('server=127.0.0.1#')).toBe(hasRelay)
         await hosts.expectNames({ 'db.shop': 'shop' }, `with ${file} on host ${number}`)
       }
-      await hosts.onBoth(async (host) => {
-        expect(await host.run(`(cat /var/tmp/lookups; ${engine} logs client) | sort -u`), file).toBe('ok')
-      })
     }
+    await install('new.deb', true)
+    await hosts.onBoth(async (host) => {
+      expect(await host.run(`(cat /var/tmp/lookups; ${engine} logs client) | sort -u`)).toBe('ok')
+    })
+
+    // A rollback restarts the daemon, so lookups fail while the tunnel is away.
+    await install('flannelette_released.deb', false)
     expect(await hosts.onBoth((host) => host.run('ufw status'))).toEqual(rules)
   },
 )

@@ -5,7 +5,7 @@ import { expect, type TestContext } from 'vitest'
 import { linesOf } from '../host/own-namespace.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import type { CleanMachine } from './clean-machine.ts'
-import { ComposeSite, INSTALLATIONS, runWithRules } from './compose-site.ts'
+import { ComposeSite, INSTALLATIONS } from './compose-site.ts'
 import { MANAGER_ROOTS } from './container-host.ts'
 import { installNames, NAME_SERVER_ROOTS, nameServerOf, packNameServers } from './names-recipe.ts'
 import { packageObstacle } from './release.ts'
@@ -51,18 +51,11 @@ export class NamedProjects {
   readonly shared = temporaryDirectory()
   readonly #engine: 'docker' | 'podman'
 
-  constructor(engine: 'docker' | 'podman', context: TestContext, firewall?: 'ufw') {
+  constructor(engine: 'docker' | 'podman', context: TestContext) {
     const obstacle = packageObstacle(...Object.values(MANAGER_ROOTS), ...Object.values(NAME_SERVER_ROOTS))
     if (obstacle !== null) context.skip(obstacle)
     this.#engine = engine
-    this.site = new ComposeSite(
-      engine,
-      [
-        { debian: 12, firewall },
-        { debian: 13, firewall },
-      ],
-      this.shared,
-    )
+    this.site = new ComposeSite(engine, [{ debian: 12 }, { debian: 13 }], this.shared)
     writeFileSync(`${this.shared}/ask`, ASK, { mode: 0o755 })
     writeFileSync(`${this.shared}/watch`, WATCH, { mode: 0o755 })
   }
@@ -76,7 +69,7 @@ export class NamedProjects {
     await packNameServers(this.shared)
     const install = (number: number) => this.site.install(number, INSTALLATIONS[kind])
     const [first, second] = await Promise.all([install(1), install(2)])
-    await runWithRules(second, JOIN_LINE.exec(await runWithRules(first, 'flannelette init'))![0])
+    await second.run(JOIN_LINE.exec(await first.run('flannelette init 2>&1'))![0])
     await this.onBoth(async (host, number) => {
       await this.site.createNetwork(number)
       expect((await host.attempt('systemctl is-enabled flannelette-names')).stdout.trim()).not.toBe('enabled')

@@ -23,7 +23,7 @@ export function readHostServers(ownAddress: string, { isDocker, doubtsUnknownNam
 }
 
 /** A host may use this node's name server itself, which must not get its own queries back. */
-export function hostServersOf(resolvConf: string, dockerConfig: string, ownAddress: string): HostServers {
+function hostServersOf(resolvConf: string, dockerConfig: string, ownAddress: string): HostServers {
   const isUsable = (address: unknown) => typeof address === 'string' && isIP(address) !== 0 && address !== ownAddress
   const dns = parseJsonObject(dockerConfig)?.dns
   const ofDocker: string[] = Array.isArray(dns) && dns.every(isUsable) ? dns : []

@@ -97,7 +97,7 @@ export interface NameFacts {
   readonly problem?: string
 }
 
-export interface PortConflict {
+interface PortConflict {
   readonly holder: DnsListener
   readonly cure: Remedy
   readonly blocksPodman: boolean

@@ -17,6 +17,8 @@ export interface Container {
   readonly name: string
   /** Its first process; 0 while it is stopped. */
   readonly pid: number
+  /** True if it is stopped because the engine could not start it. */
+  readonly hasFailedToStart: boolean
   /** `null` unless Compose has started it. */
   readonly project: string | null
   /** `null` unless it is a replica of a service; a container of `compose run` is not. */
@@ -43,7 +45,7 @@ export interface InspectedContainer {
   readonly Id: string
   readonly Name: string
   readonly ResolvConfPath?: string
-  readonly State: { readonly Pid: number }
+  readonly State: { readonly Pid: number; readonly Error?: string }
   readonly Config: { readonly Labels: Readonly<Record<string, string>> | null }
   readonly HostConfig?: { readonly NetworkMode?: string; readonly Dns?: readonly string[] | null }
   readonly NetworkSettings: { readonly Networks?: Readonly<Record<string, Endpoint>> | null }
@@ -109,6 +111,7 @@ export function containerOf(inspected: InspectedContainer): Container | null {
     id: Id,
     name: Name.replace(/^\//, ''),
     pid: State.Pid,
+    hasFailedToStart: State.Pid === 0 && Boolean(State.Error),
     project,
     service: project === null || isOneOff ? null : label('service'),
     addresses: [endpoint?.IPAddress ?? '', endpoint?.GlobalIPv6Address ?? ''].filter(Boolean),

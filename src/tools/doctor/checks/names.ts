@@ -1,6 +1,6 @@
 // The checks of container names. A setup that may be intended gets a note, because a warning would fail `--strict`.
 
-import { type Command, prefixed, sh, step, steps } from '../../../base/remedy.ts'
+import { type Command, prefixed, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { namedFew, pluralize, sanitize } from '../../../base/text.ts'
 import { installRemedy } from '../../../host/command.ts'
 import { describeHolder, describeRecordedHolder, takePortRemedy } from '../../../model/names/port-conflict.ts'
@@ -24,7 +24,7 @@ const hasFailed = ({ result }: Pick<Question, 'result'>): boolean => typeof resu
 export function nameServers({ names, engine }: Pick<Facts, 'names' | 'engine'>): Finding[] {
   if (names?.problem !== undefined) return [unreadable(`the name servers could not be asked: ${names.problem}`)]
   const service = names?.service
-  const portFinding = names && findPortFault(names)
+  const portFinding = names && findPortFault(names, engine)
   if (!service) return portFinding ? [portFinding] : []
   const { address, questions, missing } = service
   if (address === null) {
@@ -43,13 +43,17 @@ export function nameServers({ names, engine }: Pick<Facts, 'names' | 'engine'>):
   else if (missing.length > 0 && names.copies.length === 0) {
     findings.push(missingNamesFinding(service, engine))
   }
-  if (portFinding) findings.push(portFinding)
-  return findings.length > 0 ? findings : [ok('the name server of the containers responds')]
+  // A firewall may explain a failed query, but never a busy port.
+  const all = [
+    ...findings.map((finding) => ({ ...finding, causes: ['pods-dns'] })),
+    ...(portFinding ? [portFinding] : []),
+  ]
+  return all.length > 0 ? all : [ok('the name server of the containers responds')]
 }
 
 /** The other program responds at the address of the name server, so a response alone proves nothing. */
-function findPortFault({ conflict, service, isEnabled }: NameFacts): Finding | null {
-  const reload = conflict?.blocksPodman && step("Start Podman's resolver.", sh`podman network reload --all`)
+function findPortFault({ conflict, service, isEnabled }: NameFacts, engine: Facts['engine']): Finding | null {
+  const reload = conflict?.blocksPodman && resumePodman(engine)
   if (service?.isExpected && (!service.isListening || service.missing.length > 0)) {
     const start = startCommand(service, isEnabled)
     const effect = 'no container name resolves through this host'
@@ -68,6 +72,15 @@ function findPortFault({ conflict, service, isEnabled }: NameFacts): Finding | n
   if (!conflict?.blocksPodman) return null
   const effect = "Podman's resolver cannot start, and at a boot it may take the port first"
   return warning(`${describeHolder(conflict.holder)}, so ${effect}`, steps(conflict.cure, reload))
+}
+
+/** Podman 4 runs a container without its resolver. Podman 5 fails to start the container. */
+function resumePodman(engine: Facts['engine']): Remedy {
+  const failed = (engine?.containers ?? []).filter(({ hasFailedToStart }) => hasFailedToStart).map(({ name }) => name)
+  return steps(
+    step("Start Podman's resolver.", sh`podman network reload --all`),
+    failed.length > 0 && step('Start the containers that Podman could not start.', sh`podman start ${failed}`),
+  )
 }
 
 function startCommand({ hasUnit }: ServiceFacts, isEnabled: boolean): Command {

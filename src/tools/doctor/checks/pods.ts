@@ -62,7 +62,7 @@ export const POD_CHECKS: readonly Check[] = [
   { id: 'pods-dns', evaluate: podsDns },
   { id: 'container-engine', evaluate: unreadEngine },
   { id: 'engine-network', evaluate: engineNetwork },
-  { id: 'name-server', evaluate: nameServers, causes: ['daemon', 'overlay-device', 'engine-network', 'pods-dns'] },
+  { id: 'name-server', evaluate: nameServers, causes: ['daemon', 'overlay-device', 'engine-network'] },
   { id: 'peer-name-servers', evaluate: peerNameServers },
   { id: 'refused-names', evaluate: refusedNames },
   { id: 'names-copy', evaluate: namesCopy },

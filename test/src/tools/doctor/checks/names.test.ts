@@ -1,7 +1,7 @@
 // What doctor says about name servers, copies of flannelette-names, and names that Compose projects share.
 import { expect, test } from 'vitest'
 import { DOCKER } from '../../../../../src/host/container-engine.ts'
-import { containerOf } from '../../../../../src/model/names/containers.ts'
+import { containerOf, type InspectedContainer } from '../../../../../src/model/names/containers.ts'
 import {
   nameServers,
   namesCopy,
@@ -9,9 +9,10 @@ import {
   refusedNames,
   sharedAliases,
 } from '../../../../../src/tools/doctor/checks/names.ts'
+import { POD_CHECKS } from '../../../../../src/tools/doctor/checks/pods.ts'
 import type { Facts } from '../../../../../src/tools/doctor/facts.ts'
 import type { NameFacts, ServiceFacts } from '../../../../../src/tools/doctor/read-names.ts'
-import { remedyWithCommands } from '../../../../support/commands/remedy-steps.ts'
+import { commandsOfSteps, remedyWithCommands } from '../../../../support/commands/remedy-steps.ts'
 import { type ContainerPlan, inspected, replicaOf } from '../../../../support/names/inspected.ts'
 
 const UNIT = '/etc/systemd/system/flannelette-names.service'
@@ -102,6 +103,26 @@ test.each<[string, Facts, RegExp]>([
 ])('a name server that %s', (_name, facts, pattern) => {
   const lines = nameServers(facts).map(({ severity, message, remedy }) => `${severity} ${message}; ${remedy}`)
   expect(lines).toEqual([expect.stringMatching(pattern)])
+})
+
+test('a closed firewall may hide the remedy for a failed query, but not that for a busy port', () => {
+  const { causes: ofCheck = [] } = POD_CHECKS.find(({ id }) => id === 'name-server')!
+  const causesOf = (facts: Facts) => [...ofCheck, ...(nameServers(facts)[0]!.causes ?? [])]
+  expect(causesOf(factsWith({ questions: [asked([]), asked('silent', ['web'])] }))).toContain('pods-dns')
+  expect(causesOf(factsWith({ isListening: false }, { conflict: CONFLICT }))).not.toContain('pods-dns')
+})
+
+test('the remedy for a busy port starts the containers that Podman could not start, and no others', () => {
+  const inState = (name: string, State: InspectedContainer['State']) =>
+    containerOf({ ...inspected({ name }, State.Pid), State })!
+  const containers = [
+    inState('web', { Pid: 0, Error: 'aardvark-dns failed to start' }),
+    inState('stopped', { Pid: 0, Error: '' }),
+    inState('running', { Pid: 7, Error: 'aardvark-dns failed to start' }),
+  ]
+  const { names } = factsWith({ isListening: false }, { conflict: { ...CONFLICT, blocksPodman: true } })
+  const [finding] = nameServers({ names, engine: { ...ENGINE, containers } })
+  expect(commandsOfSteps(finding).at(-1)).toBe('podman start web')
 })
 
 test('a host that uses no names gets no finding', () => {

@@ -141,10 +141,13 @@ const DEFAULTS = {
 /** The longest files of their projects, the longest first. One that started late would run on alone at the end. */
 const LONGEST = [
   'arm64.slow',
+  'pairs/podman.long',
+  'pairs/docker.long',
   'map-referee.long',
   'network-life.long',
   'soak.long',
   'scale',
+  'pairs/debian-12.long',
   'install.long',
   'two-hosts.long',
   'firewalld.long',

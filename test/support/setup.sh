@@ -11,7 +11,7 @@
 #   compat     builds of the released commits, and what k8s has
 #   cluster    a container runtime and images, and what compat has
 #   package    clean Debian roots
-#   ci         two roots of Debian 12, and what uml and compat have
+#   ci         two roots and a few packages of Debian 12, and what uml and compat have
 #   pictures   a browser with fonts
 #   all        everything, with the large packages that only long tests need
 #
@@ -42,6 +42,7 @@ CACHE=/var/cache/flannelette-test
 # What docs/containers.md installs, and the program of its image.
 CONTAINER_HOST_PACKAGES='docker.io podman crun netavark aardvark-dns iptables nftables etcd-server openssl containernetworking-plugins busybox-static'
 MANAGER_PACKAGES='firewalld ufw network-manager docker-compose podman-compose redis-server'
+SERVICE_PACKAGES='dnsmasq wireguard-tools wireguard-go'
 KUBERNETES='kubernetes-server=1.34.3 kubernetes-node=1.34.3 kubernetes-client=1.34.3 kubernetes-helm'
 NODE_VERSIONS='20 22 24 26'
 # The oldest and the newest that docs/install.md names.
@@ -125,6 +126,12 @@ make_manager_root() { # suite, further packages
 unpack_name_servers() {
   make_root bookworm-names bookworm --variant=extract --include='dnsmasq-base jq'
   make_root trixie-names trixie --variant=extract --include='dnsmasq-base jq'
+}
+
+# test/support/pairs/site-host.ts installs these packages on hosts that reach no mirror.
+download_services() { # suite
+  make_root "$1-services" "$1" --variant=extract --include="$SERVICE_PACKAGES" \
+    --extract-hook='cp "$1"/var/cache/apt/archives/*.deb "$1"'
 }
 
 unpack_guest_kernel() { # options of the script…
@@ -257,6 +264,8 @@ case $MODE in boards | all) [ "$(uname -m)" != "$GUEST_MACHINE" ] || make_amd64_
 [ "$MODE" != boards ] || make_arm64_board
 [ "$MODE" != boards ] || unpack_guest_kernel --with-cards
 case $MODE in package | all) unpack_name_servers ;; esac
+case $MODE in package | ci | all) download_services bookworm ;; esac
+case $MODE in package | all) download_services trixie ;; esac
 case $MODE in package | all) cache_dependencies ;; esac
 case $MODE in package | all) for version in $NPM_VERSIONS; do install_npm "$version"; done ;; esac
 case $MODE in package | all) make_root trixie-node trixie --include='nodejs npm' ;; esac

@@ -13,7 +13,7 @@ const SECTION = 'An application with Compose'
 const EXAMPLE_ADDRESS = '10.244.1.192'
 
 /** The hosts reach no registry, so Debian's redis gets the name of the official image. */
-const importRedis = (engine: string): string => `
+export const importRedis = (engine: string): string => `
 mkdir -p /tmp/redis/data
 cp --parents --dereference /usr/bin/redis-server $(ldd /usr/bin/redis-server | grep -o '/\\S*') /tmp/redis
 tar -c -C /tmp/redis . | ${engine} import --change 'ENV PATH=/usr/bin' --change 'WORKDIR /data' - docker.io/library/redis`
@@ -42,6 +42,17 @@ export async function runWithRules(host: CleanMachine, command: string): Promise
   const printed = await host.run(`exec 2>&1; ${command}`)
   await typeRules(host, printed)
   return printed
+}
+
+/** Returns the commands of the manual that start redis on host 1, or the web front on host 2. */
+export function composeUp(number: number, engine: string, debian: number, flags = ''): string {
+  const up = containersStep(SECTION, number - 1).replace(' -d ', ` -d ${flags} `)
+  return engine === 'podman' && debian === 12 ? containersStep(SECTION, 3) + up : up.replace('docker', engine)
+}
+
+/** Returns the Compose file of the manual, with this address for redis. */
+export function composeFile(fixedAddress: string, edit = (text: string) => text): string {
+  return edit(codeBlocks(textOf('docs/containers.md'), 'yaml')[0]!).replaceAll(EXAMPLE_ADDRESS, fixedAddress)
 }
 
 /** Hosts are numbered by their port on the switch. Host 1 runs redis, and host 2 the web front. */
@@ -96,15 +107,12 @@ export class ComposeSite {
     return /^(\S+) to \S+ are kept/m.exec(printed)![1]!
   }
 
-  writeComposeFile(fixedAddress: string, edit = (text: string) => text): void {
-    const file = edit(codeBlocks(textOf('docs/containers.md'), 'yaml')[0]!)
-    writeFileSync(join(this.#shared, 'compose.yaml'), file.replaceAll(EXAMPLE_ADDRESS, fixedAddress))
+  writeComposeFile(fixedAddress: string, edit?: (text: string) => string): void {
+    writeFileSync(join(this.#shared, 'compose.yaml'), composeFile(fixedAddress, edit))
   }
 
   async startService(number: number, flags = ''): Promise<void> {
-    const up = containersStep(SECTION, number - 1).replace(' -d ', ` -d ${flags} `)
-    const usesSocket = this.#engine === 'podman' && this.#plans[number - 1]!.debian === 12
-    await this.host(number).run(usesSocket ? containersStep(SECTION, 3) + up : up.replace('docker', this.#engine))
+    await this.host(number).run(composeUp(number, this.#engine, this.#plans[number - 1]!.debian, flags))
   }
 
   async expectNextVisit(when: string): Promise<void> {

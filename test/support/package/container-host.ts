@@ -20,6 +20,7 @@ export const MANAGER_ROOTS = {
 } as const
 
 export const GATEWAY = '192.0.2.254'
+export const OUTSIDE_SERVER = [process.execPath, join(import.meta.dirname, 'outside-server.mjs')]
 
 /**
  * What Podman needs inside another container, and BusyBox under the name that it has in a registry. Podman 4 chooses its
@@ -68,6 +69,30 @@ export async function startDocker(host: CleanMachine): Promise<void> {
   await host.run(START_DOCKER)
 }
 
+/** Boots a host to its default target. Commands run in `shared`. */
+export async function bootContainerHost(
+  name: string,
+  namespace: string,
+  root: string,
+  shared: string,
+): Promise<CleanMachine> {
+  const machine = await CleanMachine.boot(namespace, shared, { root, target: 'default.target' })
+  // The engines would replace a name server on loopback with a public one.
+  await machine.run(`echo nameserver ${GATEWAY} >/etc/resolv.conf`)
+  await machine.run(`echo ${name} >/etc/hostname; hostname ${name}\n${PREPARE}`)
+  return machine
+}
+
+/** Runs a program in a namespace until the test ends. */
+export function serveIn(namespace: string, ...program: string[]): void {
+  const server = spawn('ip', ['netns', 'exec', namespace, ...program], { stdio: ['ignore', 'ignore', 'inherit'] })
+  const ended = once(server, 'exit')
+  onTestFinished(async () => {
+    server.kill()
+    await ended
+  })
+}
+
 export class Switch {
   readonly #namespace = ownNamespace()
   readonly #ports = new Set<string>()
@@ -99,15 +124,7 @@ export class Switch {
 
   /** Makes the gateway a name server, and the web server outside.test. It has no route to the pods. */
   serveOutside(): void {
-    const program = [process.execPath, join(import.meta.dirname, 'outside-server.mjs'), GATEWAY]
-    const server = spawn('ip', ['netns', 'exec', this.#namespace, ...program], {
-      stdio: ['ignore', 'ignore', 'inherit'],
-    })
-    const ended = once(server, 'exit')
-    onTestFinished(async () => {
-      server.kill()
-      await ended
-    })
+    serveIn(this.#namespace, ...OUTSIDE_SERVER, GATEWAY)
   }
 
   /** Hosts on these ports reach all other ports, but not each other. A new namespace on a port ends that. */
@@ -121,11 +138,7 @@ export class Switch {
 
   /** Boots a host to its default target. Commands run in `shared`. */
   async boot(number: number, root: string, shared: string, address?: string): Promise<CleanMachine> {
-    const machine = await CleanMachine.boot(this.connect(number, address), shared, { root, target: 'default.target' })
-    // The engines would replace a name server on loopback with a public one.
-    await machine.run(`echo nameserver ${GATEWAY} >/etc/resolv.conf`)
-    await machine.run(`echo host${number} >/etc/hostname; hostname host${number}\n${PREPARE}`)
-    return machine
+    return bootContainerHost(`host${number}`, this.connect(number, address), root, shared)
   }
 
   #ip(words: string): void {

@@ -1,0 +1,5 @@
+// The other networks of the test of all pairs that have Podman.
+import { NETWORKS } from '../../../support/pairs/choices.ts'
+import { testNetworks } from '../../../support/pairs/try-network.ts'
+
+testNetworks(NETWORKS.filter(({ isInCi, engine }) => !isInCi && engine === 'podman'))

@@ -1,0 +1,204 @@
+// One network of the test of all pairs, set up as the manual says. host1 runs the database, and host2 the web server.
+import { copyFileSync, cpSync, writeFileSync } from 'node:fs'
+import { basename, join } from 'node:path'
+import { expect } from 'vitest'
+import { TaskPage } from '../docs/task-page.ts'
+import { temporaryDirectory } from '../host/temporary-directory.ts'
+import { composeFile, composeUp, importRedis } from '../package/compose-site.ts'
+import { GATEWAY, startDocker } from '../package/container-host.ts'
+import { nameServerOf, withNames } from '../package/names-recipe.ts'
+import { packDeb } from '../package/release.ts'
+import { containersStep, JOIN_LINE } from '../package/web-container.ts'
+import { ROOT } from '../rules/source-tree.ts'
+import { type Resident, residentOf } from './already-there.ts'
+import type { NetworkPlan } from './choices.ts'
+import { Internet, type Outlet } from './internet.ts'
+import { Owner } from './owner.ts'
+import { SERVICE_PACKAGES, SiteHost } from './site-host.ts'
+
+const DATABASE = 'redis.mnt.host1.internal'
+const NAMES = 'Names across hosts'
+const IPV6_NETWORK = 'fd00:10:244::/48'
+const STORE_PORT = 2479
+const WIREGUARD_PORTS = { ipv4: 51820, ipv6: 51821 }
+/** No rule of the owner opens it. */
+const CLOSED_PORT = 9000
+
+/** Returns the outlet of each host by its name, the first host first. */
+function outletsOf({ backend, alreadyThere }: NetworkPlan, internet: Internet): Record<string, Outlet> {
+  const isBehindNat = alreadyThere === '1:1 NAT'
+  if (backend === 'hub') {
+    const vps = isBehindNat ? internet.addCloudServer() : internet.addServer()
+    return { vps, host1: internet.addHome()[0], host2: internet.addHome()[0] }
+  }
+  const [host1, host2] = isBehindNat ? [internet.addCloudServer(), internet.addServer()] : internet.addHome()
+  return { host1, host2 }
+}
+
+async function shareFiles({ debian }: NetworkPlan): Promise<string> {
+  const shared = temporaryDirectory()
+  const deb = await packDeb(ROOT)
+  copyFileSync(deb, join(shared, basename(deb)))
+  for (const version of new Set(debian)) {
+    const folder = SERVICE_PACKAGES[version]
+    const filter = (path: string) => path === folder || /\/(dnsmasq|runit-helper|wireguard)[^/]*\.deb$/.test(path)
+    cpSync(folder, join(shared, String(version)), { recursive: true, filter })
+  }
+  return shared
+}
+
+/** `apt-get` needs a mirror. */
+const withoutApt = (commands: string): string => commands.replace(/^apt-get .*\n?/gm, '')
+
+export class PairedNetwork {
+  /** The first host first. */
+  readonly hosts: readonly SiteHost[]
+  readonly owner: Owner
+  readonly #plan: NetworkPlan
+  readonly #shared: string
+  readonly #resident: Resident | null
+  /** The hosts of the database and of the web server. They have the resident. */
+  readonly #workers: readonly [SiteHost, SiteHost]
+  readonly #started = new Set<SiteHost>()
+
+  private constructor(plan: NetworkPlan, shared: string, hosts: SiteHost[], resident: Resident | null) {
+    this.hosts = hosts
+    this.owner = new Owner(hosts)
+    this.#plan = plan
+    this.#shared = shared
+    this.#resident = resident
+    this.#workers = [hosts.at(-2)!, hosts.at(-1)!]
+  }
+
+  /** Resolves with the hosts as they were before flannelette. */
+  static async boot(plan: NetworkPlan): Promise<PairedNetwork> {
+    const shared = await shareFiles(plan)
+    const internet = new Internet(plan.families !== 'IPv4')
+    const resident = await residentOf(plan.alreadyThere, internet)
+    const boots = Object.entries(outletsOf(plan, internet)).map(async ([name, outlet]) => {
+      const debian = plan.debian[name === 'host1' ? 0 : 1]
+      const host = await SiteHost.boot({ name, debian, firewall: plan.firewall, outlet }, shared)
+      if (name === 'vps') return host
+      await resident?.install(host)
+      if (plan.engine === 'docker') await startDocker(host.machine)
+      if (name === 'host1') await host.machine.run(importRedis(plan.engine))
+      return host
+    })
+    return new PairedNetwork(plan, shared, await Promise.all(boots), resident)
+  }
+
+  get #hasIpv6(): boolean {
+    return this.#plan.families !== 'IPv4'
+  }
+
+  get #usesWireguard(): boolean {
+    return this.#plan.backend === 'wireguard' || this.#plan.backend === 'hub'
+  }
+
+  async onAll<Result>(action: (host: SiteHost) => Promise<Result>): Promise<Result[]> {
+    return Promise.all(this.hosts.map(action))
+  }
+
+  async setUp(): Promise<void> {
+    const wireguard = this.#usesWireguard ? ['wireguard-tools', 'wireguard-go'] : []
+    await this.onAll((host) => host.install('flannelette', 'dnsmasq-base', ...wireguard))
+    const joinLine = await this.#createNetwork()
+    for (const host of this.hosts.slice(1)) await this.owner.type(host, joinLine)
+    const { engine } = this.#plan
+    const [ranges] = await Promise.all(
+      this.#workers.map((host) => this.owner.type(host, `flannelette ${engine}-network --fixed-range`)),
+    )
+    await this.onAll((host) => this.#enableNames(host))
+    await this.#writeComposeFile(ranges!)
+  }
+
+  /** Resolves with the command for the other hosts. */
+  async #createNetwork(): Promise<string> {
+    const { backend, alreadyThere } = this.#plan
+    const first = this.hosts[0]!
+    const isBehindNat = alreadyThere === '1:1 NAT'
+    if (backend === 'hub') {
+      // The manual tells the owner to open these ports.
+      await first.openPort('tcp', STORE_PORT)
+      await first.openPort('udp', WIREGUARD_PORTS.ipv4)
+      if (this.#hasIpv6) await first.openPort('udp', WIREGUARD_PORTS.ipv6)
+    }
+
+    const commands = {
+      vxlan: 'flannelette init',
+      DirectRouting: 'flannelette init\nflannelette network set Backend.DirectRouting=true',
+      wireguard: 'flannelette init --backend wireguard',
+      hub: withoutApt(new TaskPage('docs/running-a-network.md').commands('Hosts behind NAT', 2)),
+    }
+    const [init, ...changes] = commands[backend].split('\n')
+    const flags = [
+      ...(this.#hasIpv6 ? ['--ipv6-network', IPV6_NETWORK] : []),
+      ...(isBehindNat ? ['--public-ip', first.outlet.publicAddress] : []),
+    ]
+    const printed = await this.owner.type(first, [init, ...flags].join(' '))
+    for (const change of changes) await this.owner.type(first, change)
+    return JOIN_LINE.exec(printed)![0]
+  }
+
+  /** If the service does not start, doctor has to say why. */
+  async #enableNames(host: SiteHost): Promise<void> {
+    await this.owner.attempt(host, withoutApt(containersStep(NAMES, 0)))
+    if (this.#plan.firewall === 'ufw') await this.owner.type(host, containersStep(NAMES, 1))
+  }
+
+  /** @param ranges the output of the command that has created the engine's network on host1 */
+  async #writeComposeFile(ranges: string): Promise<void> {
+    const [ipv4, ipv6] = [...ranges.matchAll(/^(\S+) to \S+ are kept/gm)].map(([, address]) => address)
+    const nameServer = await nameServerOf(this.#workers[1].machine)
+    const file = composeFile(ipv4!, (text) => withNames(text, nameServer))
+    const withIpv6 = file.replace(/^( +)ipv4_address.*/m, `$&\n$1ipv6_address: "${ipv6}"`)
+    writeFileSync(join(this.#shared, 'compose.yaml'), this.#hasIpv6 ? withIpv6 : file)
+  }
+
+  /** Starts the containers that have not started yet. If one fails, doctor has to say why. */
+  async startApplication(): Promise<void> {
+    const starts = this.#workers.map(async (host, index) => {
+      if (this.#started.has(host)) return
+      const { exitCode } = await this.owner.attempt(
+        host,
+        withoutApt(composeUp(index + 1, this.#plan.engine, host.debian)),
+      )
+      if (exitCode === 0) this.#started.add(host)
+    })
+    await Promise.all(starts)
+  }
+
+  /** A visitor on the LAN gets a count from the database, and the web server resolves all other names as its host does. */
+  async expectApplication(): Promise<void> {
+    const [, web] = this.#workers
+    expect(await web.askFromLan('wget', '-qO-', `http://${web.outlet.address}:8080/`)).toMatch(/^visit \d+/)
+    const { engine } = this.#plan
+    const inContainer = (script: string) =>
+      web.machine.run(`${engine} exec $(${engine} ps --quiet) busybox timeout 20 sh -ec '${script}' 2>&1 || true`)
+    const lookUp = (type: string, name: string) =>
+      `busybox nslookup -type=${type} ${name} | busybox sed -n "/^Name/,$ s/^Address: //p"`
+    for (const type of this.#hasIpv6 ? ['a', 'aaaa'] : ['a']) {
+      const response = await inContainer(`printf "PING\\nQUIT\\n" | busybox nc $(${lookUp(type, DATABASE)}) 6379`)
+      expect(response, `the database at the address of its record ${type.toUpperCase()}`).toContain('NOAUTH')
+    }
+    const { name, address } = this.#resident?.privateName ?? { name: 'outside.test', address: GATEWAY }
+    // A forwarder may try all its servers once, and only then settle on the wrong one.
+    const addresses = await inContainer(Array(3).fill(lookUp('a', name)).join('\n'))
+    expect(addresses.split('\n'), `${name} in the web server`).toEqual([address, address, address])
+  }
+
+  async expectResidents(): Promise<void> {
+    for (const host of this.#workers) await this.#resident?.expectWorking(host)
+  }
+
+  /** No step may have switched the firewall off, or opened the host to its link. */
+  async expectFirewalls(): Promise<void> {
+    await this.onAll(async (host) => {
+      const url = `http://${host.outlet.address}:${CLOSED_PORT}/etc/hostname`
+      await host.machine.run(`systemd-run busybox httpd -f -h / -p ${CLOSED_PORT}`)
+      await expect.poll(() => host.machine.run(`busybox wget -qO- ${url}`), { interval: 500 }).toBe(host.name)
+      const isOpen = (await host.askFromLan('wget', '-qO-', url)).trim() === host.name
+      expect(isOpen, `port ${CLOSED_PORT} of ${host.name} is open`).toBe(this.#plan.firewall === 'no firewall')
+    })
+  }
+}

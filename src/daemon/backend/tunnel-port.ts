@@ -1,6 +1,7 @@
 // Tries the UDP port of a tunnel. If another program has the port, the error names that program and a free port.
 import { FlanneletteError } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
+import { sh, step, steps } from '../../base/remedy.ts'
 import { type BusyPort, busyPortInWords, busyPortRemedy, portAssignments } from '../../config/tunnel-port.ts'
 import { type LinkInfo, showJson } from '../../host/ip.ts'
 import {
@@ -40,9 +41,26 @@ export async function describeBusyPort({ backend, deviceName, port }: PortOfTunn
   return new TunnelPortError({ port, holder, assignments })
 }
 
-async function findHolder(port: number): Promise<string | null> {
+/** The device that flanneld leaves behind belongs to this network, whose port must stay. Resolves with `null` for any other holder. */
+export async function flanneldDeviceError({ deviceName, port }: PortOfTunnel): Promise<FlanneletteError | null> {
+  const vtep = await findVtep(port).catch(() => undefined)
+  if (vtep?.ifname !== deviceName) return null
+  const holder = `the kernel vxlan device ${deviceName}`
+  return new FlanneletteError('port-busy', busyPortInWords({ port, holder }), {
+    remedy: steps(
+      step('If flanneld has made that device, stop flanneld and delete the device.', sh`ip link delete ${deviceName}`),
+      'Or use --dataplane kernel, which takes the device over.',
+    ),
+  })
+}
+
+async function findVtep(port: number): Promise<LinkInfo | undefined> {
   const vteps = await showJson<LinkInfo>('ip', ['link', 'show', 'up', 'type', 'vxlan'])
-  const vtep = vteps.find(({ linkinfo }) => linkinfo?.info_data?.port === port)
+  return vteps.find(({ linkinfo }) => linkinfo?.info_data?.port === port)
+}
+
+async function findHolder(port: number): Promise<string | null> {
+  const vtep = await findVtep(port)
   if (vtep !== undefined) return `the kernel vxlan device ${vtep.ifname}`
   const socket = (await readUdpSockets()).find((candidate) => candidate.port === port)
   return socket === undefined ? null : holderOfSocket(socket)

@@ -108,6 +108,8 @@ function otherInterfaceRemedy(
   const [hop] = hops
   const isToPeerHost = podNetwork === undefined && expected !== null && query.packet.direction === 'output'
   if (!isToPeerHost || hop === undefined || rule !== null || entry === undefined || !isConnected(entry)) return null
+  // The peer has an address of this host.
+  if (entry.type === 'local') return null
   const flag = shellCommand('--iface', hop.device)
   return `If the other nodes are on the link of ${hop.device}, give ${flag} to init or join, or to the daemon. Otherwise, move ${hop.device} to another address range.`
 }

@@ -27,6 +27,8 @@ export interface AddressFacts extends Pick<HostSnapshot, 'links'> {
   readonly own: NodeLease
   readonly program: Launch['program']
   readonly setupRole?: SetupRole | undefined
+  /** The interface of the IPv4 default route. */
+  readonly defaultDevice?: string | undefined
   /** The result of {@link pingNodeAddresses}. */
   readonly answering: readonly string[]
 }
@@ -54,8 +56,11 @@ export function ownAddressFinding(silent: readonly NodeLease[], facts: AddressFa
   }
   // An operator has chosen an address that no interface has, and peers on the same link show that the interface is right.
   if (used === undefined || silent.some(({ publicIp }) => linkAround({ links: [used] }, publicIp))) return null
-  const toPeers = silent.map(({ publicIp }) => linkAround(facts, publicIp)).find((link) => link !== undefined)
-  if (own.nodeName === undefined && toPeers !== undefined && isUnderlayCandidate(toPeers)) {
+  const others = silent.filter(({ publicIp }) => linkWithAddress(facts, publicIp) === undefined)
+  const toPeers = others.map(({ publicIp }) => linkAround(facts, publicIp)).find((link) => link !== undefined)
+  // A node that has left the interface of its default route has chosen well: then the peer publishes the wrong address.
+  const usesDefault = used.ifname === facts.defaultDevice
+  if (own.nodeName === undefined && usesDefault && toPeers !== undefined && isUnderlayCandidate(toPeers)) {
     const message = `this node publishes ${own.publicIp} of ${used.ifname}, but its peers are on the link of ${toPeers.ifname}`
     const remedy =
       facts.setupRole === undefined

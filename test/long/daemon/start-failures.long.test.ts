@@ -72,8 +72,8 @@ const otherDevice = (args: string, says: RegExp): Failure => ({
 const portInUse = (prepare: (host: Host) => void): Failure => ({
   prepare,
   exitCode: 1,
-  says: /UDP 192\.0\.2\.1:8472 is in use/,
-  remedy: /ss -lunp/,
+  says: /UDP port 8472 is in use by (.* \(pid \d+\)|the kernel vxlan device other)/,
+  remedy: /network set Backend\.Type=vxlan Backend\.Port=8474/,
 })
 const notPermitted = (says: RegExp): Failure => ({
   wrapper: WITHOUT_NET_ADMIN,
@@ -121,6 +121,13 @@ const FAILURES: Readonly<Record<string, Failure>> = {
   'a port in use by a vxlan device of the kernel': portInUse(
     runsIp('link add other up type vxlan id 7 dstport 8472 local 192.0.2.1'),
   ),
+
+  'the device that flanneld has left': {
+    prepare: runsIp('link add flannel.1 up type vxlan id 1 dstport 8472 local 192.0.2.1'),
+    exitCode: 1,
+    says: /flannel\.1/,
+    remedy: /ip link delete (dev )?flannel\.1/,
+  },
 
   'a vxlan device under its name': otherDevice(
     'link add flannel.1 type vxlan id 1 dstport 4790 local 192.0.2.1',

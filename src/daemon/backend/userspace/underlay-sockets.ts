@@ -37,7 +37,7 @@ import { carriesAddress } from '../../../host/interface.ts'
 import type { PortRange } from '../../../host/packet.ts'
 import { localPortRange } from '../../../host/sysctl.ts'
 import type { VtepPlan } from '../node.ts'
-import { describeBusyPort } from '../tunnel-port.ts'
+import { describeBusyPort, flanneldDeviceError } from '../tunnel-port.ts'
 import { maxReceiveBytes, type QueueMemory } from './queue-memory.ts'
 import { rawSocketRemedy } from './raw-socket-remedy.ts'
 
@@ -265,7 +265,7 @@ async function refuseWithoutRawSocket(): Promise<void> {
 }
 
 async function socketError(local: VtepPlan, failure: number): Promise<FlanneletteError> {
-  if (failure === errno.EADDRINUSE) return describeBusyPort(local)
+  if (failure === errno.EADDRINUSE) return (await flanneldDeviceError(local)) ?? describeBusyPort(local)
   const where = `UDP ${withPort(formatAddress(local.underlayAddress), local.port)}`
   if (failure === errno.EADDRNOTAVAIL) {
     const message = `${where} cannot be bound: the address is in a VRF, or no longer on this host`

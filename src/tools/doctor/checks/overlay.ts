@@ -46,6 +46,7 @@ import { leaseSubnets } from '../../node/path.ts'
 import { hasAnsweredProbe, silentPeers } from '../evidence.ts'
 import { type Check, type Facts, hasTunnel, hasUdpEngine, overlayNames, podBridges, tunnelPort } from '../facts.ts'
 import { firstHostDoubt, ownAddressFinding, peerAddressFinding, sharedAddressFault } from '../node-addresses.ts'
+import { defaultDeviceIn } from '../node-flows.ts'
 import { RETRY_REMEDY } from '../ping/steps.ts'
 import { routeLookup } from './flows.ts'
 
@@ -304,6 +305,7 @@ function peerAddresses(facts: Facts): Finding[] {
     own: status.lease,
     program: status.launch?.program,
     setupRole: status.setupRole,
+    defaultDevice: defaultDeviceIn(facts.routes.ipv4),
     answering,
   }
   const isCutOff = silent.length > 0 && !hasAnsweredProbe(facts)

@@ -47,6 +47,7 @@ test('finds nothing on a healthy host, and looks at everything', () => {
     'address-twice',
     'pods-outside',
     'pods-dns',
+    'container-engine',
     'engine-network',
     'name-server',
     'peer-name-servers',

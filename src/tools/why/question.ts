@@ -64,7 +64,7 @@ export function addressIn(word: string): string | null {
 /** The first port of the kernel's default ip_local_port_range. */
 const SOURCE_PORT = 32768
 const PING_PAYLOAD_BYTES = 56
-export const THIS_NODE = 'this node'
+const THIS_NODE = 'this node'
 /** @throws FlanneletteError `usage` for a packet that cannot be sent */
 export function packetOf(source: string, destination: string, flags: PacketOptions): ImaginedPacket {
   const family = familyOf(source)

@@ -15,7 +15,7 @@ import { identify, isAlive, type ProcessIdentity } from '../host/process.ts'
 import { isRoot, namespacesDirectory, userDirectory } from '../host/user-namespace.ts'
 import { STATUS_FILE } from '../model/state/file-names.ts'
 import type { ExerciseName } from './exercise-catalog.ts'
-import { type HostPlan, type LabOptions, labFlag, type PodPlan } from './plan.ts'
+import type { HostPlan, LabOptions, PodPlan } from './plan.ts'
 
 /** Holds one directory for each lab. A user without a lab sees those of root. */
 export function labsDirectory(): string {
@@ -225,17 +225,6 @@ export function requireLabState(name: string): LabState {
         )
   const what = state === null ? `there is no lab "${name}"` : `the lab "${name}" is not up`
   throw new FlanneletteError('lab-state', what, { remedy })
-}
-
-/** @throws FlanneletteError `lab-state` if the lab runs an exercise that was started with `--no-why` */
-export function refuseWhyIfOff(lab: string): void {
-  if (readLabState(lab)?.exercise?.isWhyOff !== true) return
-  throw new FlanneletteError('lab-state', 'the why command is turned off in this exercise', {
-    remedy: steps(
-      step('Send test traffic to see what fails.', sh`flannelette lab exercise check ${labFlag(lab)}`),
-      step('Or watch real packets.', sh`flannelette trace ${labFlag(lab, '--lab')}`),
-    ),
-  })
 }
 
 /** The lab's host on which a process runs. */

@@ -8,14 +8,8 @@ import { sharesNetwork } from '../../host/process.ts'
 import { readHost } from '../../host/snapshot.ts'
 import { tunnelTransport } from '../../host/tunnel-transport.ts'
 import { namespacesDirectory } from '../../host/user-namespace.ts'
-import {
-  currentLabHost,
-  currentNamespace,
-  hostFiles,
-  type LabState,
-  refuseWhyIfOff,
-  requireLabState,
-} from '../../lab/lab-state.ts'
+import { refuseWhyIfOff } from '../../lab/exercises/why-off.ts'
+import { currentLabHost, currentNamespace, hostFiles, type LabState, requireLabState } from '../../lab/lab-state.ts'
 import { type DaemonFlags, labToTrace, memberNames } from '../../lab/traced-daemons.ts'
 import { runningFlannel } from '../../model/instances/flanneld-process.ts'
 import { selectDaemon } from '../../model/instances/registry.ts'

@@ -1,10 +1,12 @@
 // `flannelette why FROM TO`: would a packet and its reply arrive, and if not, what stops them?
+
 import { Option } from 'commander'
 import { EXIT, FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { escapeControls } from '../../base/text.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../../config/flag-table.ts'
-import { currentLabHost, labNames, refuseWhyIfOff } from '../../lab/lab-state.ts'
+import { refuseWhyIfOff } from '../../lab/exercises/why-off.ts'
+import { currentLabHost, labNames } from '../../lab/lab-state.ts'
 import { askNodeView } from '../../tools/node/node-view.ts'
 import { writePage } from '../../tools/trace/html/html.ts'
 import { addressIn, askNode, type PacketOptions } from '../../tools/why/question.ts'

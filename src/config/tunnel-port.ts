@@ -13,7 +13,7 @@ export interface BusyPort {
 }
 
 /** Returns the key below `Backend` that sets the port of a device. */
-export function portKeyOf(type: BackendType, deviceName: string): string {
+function portKeyOf(type: BackendType, deviceName: string): string {
   if (BACKENDS[type].nextHop !== 'key') return 'Port'
   return deviceName === WIREGUARD_DEVICES.ipv6 ? 'ListenPortV6' : 'ListenPort'
 }

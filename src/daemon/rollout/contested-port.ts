@@ -11,7 +11,7 @@ import type { BusyPort } from '../../config/tunnel-port.ts'
 import { BUSY_PORT_FILE, readBusyPort, writeBusyPort } from '../../model/state/busy-port.ts'
 
 /** Time that the other program gets after a reboot, milliseconds. systemd waits up to 2 minutes for the network alone. */
-export const BOOT_GRACE_MS = 180_000
+const BOOT_GRACE_MS = 180_000
 
 export class ContestedPort {
   readonly #stateDirectory: string

@@ -98,7 +98,7 @@ test('a pending subnet has no path and the reason, and its peer is counted', asy
         why: 'the kernel refused the route or forwarding entry for the peer: No buffer space available',
         code: 'peer-refused-by-kernel',
         remedy: expect.stringContaining('tries again by itself'),
-        steps: [{ text: expect.any(String) }],
+        steps: [{ text: expect.any(String), command: 'dmesg | tail' }],
       },
     ],
   ])

@@ -13,7 +13,7 @@ import { PcapngWriter } from '../../src/tools/trace/wireshark/pcapng-writer.ts'
 import { type EncapsulationName, entriesFor, MTU, NODE_A, NODE_B, PORTS, VNI } from '../support/engine/engine-pair.ts'
 import { ip } from '../support/engine/packets.ts'
 import { tappedPair } from '../support/engine/underlay-tap.ts'
-import { PROVOKED_DROPS } from '../support/trace/provoked-drops.ts'
+import { LOST_IN_KERNEL, OF_BACKLOG, PROVOKED_DROPS } from '../support/trace/provoked-drops.ts'
 import { readPackets } from '../support/trace/single-packets.ts'
 import { expectValidLine, NAMES, PIPE, tracedPair } from '../support/trace/traced-pair.ts'
 
@@ -25,6 +25,11 @@ function stateOfA(encapsulation: EncapsulationName): EngineState {
   const settings = { ...DEFAULT_ENGINE_SETTINGS, ...own, encapsulation, vni: VNI, mtuBytes: MTU }
   return { settings, port: PORTS[encapsulation], entries: entriesFor(NODE_B, encapsulation), generation: 1 }
 }
+
+it('every drop reason has a packet that provokes it, unless it needs a queue', () => {
+  const covered = [...PROVOKED_DROPS.map(({ reason }) => reason), ...LOST_IN_KERNEL, ...OF_BACKLOG]
+  expect(new Set(covered)).toEqual(new Set(Object.keys(DROP_REASONS)))
+})
 
 describe.each(PROVOKED_DROPS)('$reason, $direction', ({ reason, direction, provoke, encapsulation }) => {
   const { about, where } = DROP_REASONS[reason]

@@ -1,5 +1,5 @@
-// A packet for every reason for which the engine can drop one. A reason that is added without such a packet does not
-// compile.
+// A packet for every reason for which the engine can drop one. test/dataplane/drop-reason.test.ts fails if a reason
+// has none.
 import * as errno from '../../../dataplane/driver/errno.ts'
 import type { DropReason } from '../../../dataplane/drop-reason.ts'
 import type { Direction } from '../../../dataplane/step.ts'
@@ -25,9 +25,9 @@ type Tapped = ReturnType<typeof tappedPair>
 type Provocation = (pair: Tapped) => void
 
 /** Lost in the kernel's queues before they were read: counted by the kernel, never by the engine. */
-type LostInKernel = 'tun-queue-full' | 'rx-queue-full'
+export const LOST_IN_KERNEL = ['tun-queue-full', 'rx-queue-full']
 /** Needs the turns of a worker: test/dataplane/worker/turns.test.ts, and card-backlog.test.ts for a slow card. */
-type OfBacklog = 'backlog-full' | 'card-full'
+export const OF_BACKLOG = ['backlog-full', 'card-full']
 
 const read =
   (packet: Uint8Array): Provocation =>
@@ -86,7 +86,7 @@ const congested =
 
 const longHeaders = { ...IPV6, extensions: extensions(8), payload: countingBytes(300), checksum: 'partial' } as const
 
-const PROVOKED: Record<Exclude<DropReason, LostInKernel | OfBacklog>, Provoked> = {
+const PROVOKED: Partial<Record<DropReason, Provoked>> = {
   'vnet-inconsistent': outbound(read(fromTun(tcpPacket({ payload: countingBytes(9) }), { gsoType: 4, gsoSize: 3 }))),
   'no-route': outbound(read(fromTun(icmpEcho({ destination: '10.244.9.9' })))),
   'headers-too-long': outbound(read(superFromTun(tcpPacket(longHeaders), 1000))),

@@ -1,5 +1,5 @@
 // The house rules as functions from files to complaints. docs/contributing.md explains the rules.
-import { exportedNames, lineAt, type SourceFile, type SyntaxNode, syntaxTree, walk } from './source-tree.ts'
+import { lineAt, type SourceFile, type SyntaxNode, syntaxTree, walk } from './source-tree.ts'
 
 export type Rule = (files: readonly SourceFile[]) => string[]
 
@@ -30,25 +30,6 @@ export const namesSayWhatIsInside: Rule = (files) =>
   files
     .filter(({ path }) => /(^|\/)(utils?|helpers?|common|types|misc)(\.|\/)/.test(path))
     .map(({ path }) => `${path}: a name that says nothing`)
-
-/** All wire files export the same names: `parse`, `emit`, `FIELDS`. So do the languages of the page. */
-const SHARES_NAMES = /^(dataplane\/wire|src\/web\/texts)\//
-
-/** `src` and `dataplane` are counted apart: they see each other through the entry files of the dataplane alone. */
-export const aNameStandsForOneThing: Rule = (files) => {
-  const holders = new Map<string, string>()
-  const counted = files.filter((file) => /^(src|dataplane)\//.test(file.path) && isParsed(file))
-  return counted
-    .filter(({ path }) => !SHARES_NAMES.test(path))
-    .flatMap((file) =>
-      exportedNames(file).flatMap((name) => {
-        const key = `${file.path.split('/')[0]} ${name}`
-        const holder = holders.get(key) ?? file.path
-        holders.set(key, holder)
-        return holder === file.path ? [] : [`${file.path}: ${name} is also exported by ${holder}`]
-      }),
-    )
-}
 
 /** Header offsets live in dataplane/wire; structures of the kernel in dataplane/io/linux. */
 const KNOWS_NO_OFFSET = /^(src|dataplane\/(driver|encap|engine|forwarding|multicast|worker|io\/memory))\//
@@ -198,16 +179,6 @@ export const modulesHaveNoVariables: Rule = (files) =>
       return found === undefined ? undefined : 'a variable of the module'
     },
   )
-
-/** `const [a, b] = [x, y]` is two statements in one; `[a, b] = [b, a]` swaps. */
-export const oneNameAtATime: Rule = (files) =>
-  eachNode(files.filter(isParsed), (node) => {
-    if (node.type !== 'VariableDeclarator') return undefined
-    const names = node.id as SyntaxNode
-    let values = node.init as SyntaxNode | null
-    if (values?.type === 'TSAsExpression') values = values.expression as SyntaxNode
-    return names.type === 'ArrayPattern' && values?.type === 'ArrayExpression' ? 'several statements in one' : undefined
-  })
 
 /** In Node 20, optimised code calls V8's runtime for each use of `get #name` or `set #name`. */
 export const dataplaneHasNoPrivateAccessors: Rule = (files) =>

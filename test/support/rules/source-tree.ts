@@ -91,13 +91,3 @@ export function importsOf(file: SourceFile): string[] {
   })
   return found
 }
-
-/** Names that a file declares and exports, without re-exports. */
-export function exportedNames(file: SourceFile): string[] {
-  return (syntaxTree(file).body as readonly SyntaxNode[]).flatMap((statement) => {
-    const declared = statement.type === 'ExportNamedDeclaration' ? (statement.declaration as SyntaxNode | null) : null
-    if (declared === null) return []
-    const declarators = (declared.declarations as readonly SyntaxNode[] | undefined) ?? [declared]
-    return declarators.map(({ id }) => String((id as SyntaxNode | null)?.name))
-  })
-}

@@ -28,9 +28,16 @@ export interface Verdict {
   readonly problems: readonly Finding[]
 }
 
-function appliesHere({ text, command }: Step): boolean {
-  if (command === undefined || DIAGNOSTIC.test(command)) return false
-  return !CONDITION.test(text) || TRUE_CONDITION.test(text)
+function isRuledOut({ text }: Step): boolean {
+  return CONDITION.test(text) && !TRUE_CONDITION.test(text)
+}
+
+/** A step that speaks of "this command" carries out the sentence before it, and shares its condition. */
+function appliesHere(step: Step, index: number, steps: readonly Step[]): boolean {
+  if (step.command === undefined || DIAGNOSTIC.test(step.command) || isRuledOut(step)) return false
+  const previous = steps[index - 1]
+  const continuesPrevious = previous !== undefined && previous.command === undefined && /this command/.test(step.text)
+  return !(continuesPrevious && isRuledOut(previous))
 }
 
 /** Printed text shows a placeholder only by its capitals. */

@@ -25,6 +25,7 @@ export const TIERS = {
       'test/long/package/install.long.test.ts',
       'test/long/package/paths.long.test.ts',
       'test/long/package/managers/docker-zone.long.test.ts',
+      'test/long/package/pairs/debian-12.long.test.ts',
     ],
   },
   // `npm run test:all`.

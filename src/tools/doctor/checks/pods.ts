@@ -11,7 +11,7 @@ import {
   samePrefix,
 } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
-import { placeholder, prefixed, sh, step, steps } from '../../../base/remedy.ts'
+import { prefixed, sh, step, steps } from '../../../base/remedy.ts'
 import { linkOperand } from '../../../base/shell-command.ts'
 import { sanitize } from '../../../base/text.ts'
 import { isFlannelPlugin } from '../../../host/cni-config.ts'
@@ -152,7 +152,7 @@ function subnetTwice(facts: Facts): Finding[] {
     const remedy = areBridges
       ? steps(
           step('Find out which of these bridges has no pods (no veth ports).', sh`bridge link show`),
-          step('Delete the bridge without pods.', sh`ip link delete ${placeholder('BRIDGE')}`),
+          'Then delete the bridge without pods, or give it addresses outside the pod network.',
         )
       : `Choose a different ${FAMILY_TOOLS[familyOf(subnet.address)].networkKey} in the network config, or give the interface without pods an address outside the pod network.`
     return [error(`two interfaces cover this node's subnet ${formatPrefix(subnet)}: ${what}`, remedy)]

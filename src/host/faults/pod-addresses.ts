@@ -63,10 +63,12 @@ function isBridgeAround(link: LinkInfo, address: string): boolean {
 }
 
 /** `lastMac` has last answered for the address. */
-function mayHave(pod: PodPort | undefined, address: string, lastMac: string | undefined): boolean {
+export function mayHave(pod: PodPort | undefined, address: string, lastMac?: string): boolean {
   const link = pod?.podLink
   // A pod with a virtual machine passes its frames on to a bridge inside.
   if (link === undefined || link.master !== undefined) return true
   // A pod also answers for the addresses of its other interfaces, and by proxy ARP.
-  return link.address === lastMac || linkWithAddress({ links: [link] }, address) !== undefined
+  return (
+    (lastMac !== undefined && link.address === lastMac) || linkWithAddress({ links: [link] }, address) !== undefined
+  )
 }

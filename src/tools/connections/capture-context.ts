@@ -158,7 +158,6 @@ export class CaptureContext {
 
   /** Returns the ICMP error that a packet of so many bytes, or the tunnel packet around it, may have caused. */
   errorAbout({ first, last }: Pick<Transmissions, 'first' | 'last'>, bytes: number): CountedError | undefined {
-    if (!this.#hasErrors) return undefined
     return [...layersOf(last), first]
       .flatMap(({ source, destination }) => this.#errorsAbout(source, destination))
       .find(({ error, packet }) => packet.number > first.number && (error !== 'too-big' || bytes >= LARGE_BYTES))
@@ -166,7 +165,6 @@ export class CaptureContext {
 
   /** Returns the error about a packet of this flow, in either direction, that was too big. */
   tooBigError({ first, last }: Transmissions): CountedError | undefined {
-    if (!this.#hasErrors) return undefined
     return [first, last]
       .flatMap(({ source, destination }) => [
         ...this.#errorsAbout(source, destination),
@@ -175,20 +173,15 @@ export class CaptureContext {
       .find(({ error, packet }) => error === 'too-big' && packet.number > first.number)
   }
 
-  get #hasErrors(): boolean {
-    return this.#errors.size + this.#vagueErrors.size > 0
-  }
-
   #errorsAbout(source: PacketEnd, destination: PacketEnd): CountedError[] {
+    if (this.#errors.size + this.#vagueErrors.size === 0) return []
     const exact = this.#errors.get(endsKey(source, destination))
-    const errors = exact === undefined ? [] : [exact]
-    if (this.#vagueErrors.size === 0) return errors
     const targets = [destination, { host: destination.host, port: null }, ANY_END]
     const keys = [
       ...targets.map((target) => endsKey({ host: source.host, port: null }, target)),
       endsKey(source, ANY_END),
     ]
-    return [...errors, ...keys.flatMap((key) => this.#vagueErrors.get(key) ?? [])]
+    return [exact, ...keys.map((key) => this.#vagueErrors.get(key))].filter((error) => error !== undefined)
   }
 }
 
@@ -217,5 +210,6 @@ export function describeIcmpError({ error, packet, target, mtu }: ObservedIcmpEr
 export function assessIcmpError(error: ObservedIcmpError, loss: string, sent: Transmissions): ConnectionVerdict {
   const fault = error.error === 'too-big' ? 'large-packets-lost' : 'rejected'
   const text = `${loss}: ${describeIcmpError(error)}`
+  if (error.endsTraceroute) return { outcome: 'in-order', text: `a traceroute has reached ${error.packet.source.host}` }
   return { outcome: ERRORS[error.error][0], fault, text, evidence: sent.first, farthest: sent.farthest }
 }

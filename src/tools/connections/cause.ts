@@ -6,7 +6,7 @@ import { addressTwiceFault } from '../../host/faults/pod-addresses.ts'
 import { podName } from '../why/inside-pod.ts'
 import type { Decision } from '../why/path.ts'
 import type { PacketOptions } from '../why/question.ts'
-import { causeOfFailure } from '../why/verdict.ts'
+import { likeliest } from '../why/verdict.ts'
 import type { WhyResult } from '../why/walk.ts'
 import type { ReadableNode } from './capture-scope.ts'
 import { lostEntryCause, readTracking, staleEntryCause } from './conntrack-cause.ts'
@@ -80,10 +80,6 @@ function firstObstacle({ legs }: WhyResult, connection: AssessedConnection, plac
   // Much is out of sight beyond the node, so a step that is only unusual says little.
   const strong = next.filter(({ result, isAstray }) => result === 'stopped' || isAstray)
   return likeliest(strong) ?? later ?? next.find(({ result, isSymptom }) => result === 'unknown' && !isSymptom) ?? null
-}
-
-function likeliest(decisions: readonly Decision[]): Decision | null {
-  return causeOfFailure({ legs: [{ decisions }] })
 }
 
 /** An unusual step does not explain the loss of only some packets. A connected UDP socket is not listed as a listener. */

@@ -182,13 +182,16 @@ export class ConnectionReport {
     return finding === undefined ? this.#pathTest(connection) : [...finding.cause, ...finding.next]
   }
 
-  /** The retransmissions of a connection that works do not show where its packets are lost. */
+  /** The retransmissions of a connection that works show only whether its packets are lost before the receiver's node. */
   #pathTest(connection: AssessedConnection): Remedy[] {
-    const { outcome, client, server, endpoint } = connection
+    const { outcome, client, server, endpoint, reachedNode } = connection
     if (outcome !== 'slowed-by-loss' || placedPacket(connection) !== undefined) return []
     const [from, to] = [client, endpoint ?? server].map(({ host }) => this.#network?.nodeWith(host))
     if (from === undefined || to === undefined || from === to) return []
-    return [step('Test the path between the nodes.', sh`flannelette ping ${to}`, from)]
+    if (reachedNode !== from && reachedNode !== to)
+      return [step('Test the path between the nodes.', sh`flannelette ping ${to}`, from)]
+    const fact = `Most of the lost packets had reached ${reachedNode}, so they are dropped on that node or in its pod.`
+    return [fact, step("Look for a queue that drops packets, such as on the pod's veth.", sh`tc -s qdisc`, reachedNode)]
   }
 }
 

@@ -273,10 +273,10 @@ export class ConnectionTable {
     const latestKey = `${message.kind} ${mark}`
     let known = this.#requests.get(key)
     const latest = this.#latestRequests.get(latestKey)
-    if (latest !== undefined && mark !== '' && isLeavingCopy(latest.exchange.request.first, packet)) known ??= latest
+    if (latest !== undefined && mark !== '' && mayLeaveAs(latest.exchange, packet)) known ??= latest
     if (known !== undefined && !isRetired(known.entry) && !isForOtherHost(known.exchange.request.first, packet)) {
       known.exchange.addRequest(packet)
-      noteEndpoint(known.entry, destination)
+      if (packet.device === null || known.exchange.endpoint !== null) noteEndpoint(known.entry, destination)
     } else {
       if (packet.run.scope?.includes(packet) === false) return null
       known?.entry.state.forget(known.exchange)
@@ -369,10 +369,19 @@ function isNewAttempt({ request, isAnswered }: RequestExchange, packet: Observat
   return message.kind === 'dns' && !isAnswered && isSoon && source.host === packet.source.host
 }
 
-/** Returns whether `packet` can be `first` with another source: a node masquerades a packet as it leaves. */
+/** Equal bytes do not prove a copy: the probes of all daemons are equal. A request leaves a node once, and before its response. */
+function mayLeaveAs({ request, response }: RequestExchange, packet: Observation): boolean {
+  return response === null && request.last.direction === 'in' && isLeavingCopy(request.first, packet)
+}
+
+/**
+ * Returns whether `packet` can be `first` with another source: a node masquerades a packet as it leaves. A packet from the
+ * receiver of `first` is that receiver's own.
+ */
 function isLeavingCopy(first: Observation, packet: Observation): boolean {
   const isSoon = (elapsedMs(first, packet) ?? 0) < MIN_RETRANSMISSION_GAP_MS
-  return isSoon && first.direction === 'in' && packet.direction === 'out'
+  const isOfReceiver = isSameEnd(first.destination, packet.source)
+  return isSoon && !isOfReceiver && first.direction === 'in' && packet.direction === 'out'
 }
 
 /** Returns whether the client uses the ID of a request again for another server, as some ping programs and resolvers do. */

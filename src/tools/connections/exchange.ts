@@ -60,12 +60,9 @@ export class RequestExchange {
   addResponse(packet: Observation): void {
     this.response = this.response?.add(packet, this.request) ?? new Transmissions(packet)
     if (this.hasReturned || !this.#isBack(packet)) return
-    if (this.#isUntranslated(packet)) {
-      this.untranslatedResponse = packet
-      return
-    }
+    this.untranslatedResponse = this.#isUntranslated(packet) ? packet : null
+    if (this.untranslatedResponse !== null) return
     this.hasReturned = true
-    this.untranslatedResponse = null
     this.roundTripMs = elapsedMs(this.request.counted, packet)
     this.waitMs = elapsedMs(this.firstAttempt, packet)
   }

@@ -41,6 +41,8 @@ export interface IcmpErrorMessage {
   readonly mtu: number | null
   /** The ends of that packet, and of the packet in it if it is a tunnel packet. Absent in tcpdump's text. */
   readonly quoted?: readonly PacketEnds[]
+  /** The destination itself reports a closed port for a packet with a low TTL, which is how a traceroute ends. */
+  readonly endsTraceroute?: boolean
 }
 
 export type PacketMessage =

@@ -9,6 +9,7 @@ import {
   fixedHeaderBytes,
   hasPorts,
   hasTcpValues,
+  hopLimit,
   type IpLayout,
   sourceHost,
 } from '../capture/values/layout.ts'
@@ -49,6 +50,8 @@ const ICMPV6_ERRORS: readonly IcmpErrorRow[] = [
   [icmpv6.TYPE_TIME_EXCEEDED, 0, 'time-exceeded'],
 ]
 
+/** The default limit of traceroute, tracepath and mtr. Other packets start with a TTL of 64 or more. */
+const MAX_PROBE_TTL = 30
 const DNS_PORT = 53
 /** A DNS message begins with 16 bits of ID and 16 bits of flags (RFC 1035 §4.1.1). */
 const DNS_ID_AND_FLAGS_BYTES = 4
@@ -210,11 +213,8 @@ function icmpMessage(layout: FrameLayout, packet: IpLayout): PacketMessage {
   const [, , error] = row
   const mtu = version === 4 ? icmpv4.getMtu(view, at) : icmpv6.getMtu(view, at)
   const quoted = layout.quoted.map((quote) => endsOf(view, quote))
-  return {
-    kind: 'icmp-error',
-    error,
-    target: quoted[0]?.destination ?? null,
-    mtu: error === 'too-big' && mtu > 0 ? mtu : null,
-    quoted,
-  }
+  const target = quoted[0]?.destination ?? null
+  const isClosedPort = error === 'port-unreachable' && target?.host === sourceHost(view, packet)
+  const endsTraceroute = isClosedPort && hopLimit(view, layout.quoted[0]!) <= MAX_PROBE_TTL
+  return { kind: 'icmp-error', error, target, mtu: error === 'too-big' && mtu > 0 ? mtu : null, quoted, endsTraceroute }
 }

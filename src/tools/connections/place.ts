@@ -2,6 +2,7 @@
 
 import { type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { sanitize, withPort } from '../../base/text.ts'
+import { mayHave } from '../../host/faults/pod-addresses.ts'
 import type { LinkInfo } from '../../host/ip.ts'
 import { linkWithAddress } from '../../host/links.ts'
 import { isBridge } from '../../host/pod-bridge.ts'
@@ -80,12 +81,6 @@ export async function findPlace(connection: AssessedConnection, known: KnownNode
 function turnedRound(packet: Observation): Observation {
   const { source, destination, direction } = packet
   return { ...packet, source: destination, destination: source, direction: direction === 'in' ? 'out' : 'in' }
-}
-
-/** A pod with a virtual machine passes its frames on to a bridge inside. */
-function mayHave({ podLink }: PodPort, address: string): boolean {
-  if (podLink === undefined || podLink.master !== undefined) return true
-  return linkWithAddress({ links: [podLink] }, address) !== undefined
 }
 
 /** Without an `exit` from `why`, only the owner of the destination is known. */

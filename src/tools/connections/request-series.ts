@@ -228,8 +228,9 @@ export class RequestSeries {
     if (latest.untranslatedResponse !== null && !latest.isAnswered)
       return untranslatedResponse(latest.request.first, latest.untranslatedResponse)
     const error = this.#context.errorAbout(request, bytes)
-    if (error !== undefined && !example.isAnswered) {
-      const rejection = assessIcmpError(error, text, request)
+    // An error about the hosts of an ARP request quotes another packet.
+    if (error !== undefined && !example.isAnswered && this.#kind !== 'arp') {
+      const rejection = assessIcmpError(error, `ICMP error for ${share} ${fromTo(request.ends)}`, request)
       const isException = 2 * lost < sent && totals.unansweredInRow < MIN_SERIES && error.error !== 'too-big'
       return isException && isFailure(rejection) ? { ...rejection, outcome: 'slowed-by-loss' } : rejection
     }

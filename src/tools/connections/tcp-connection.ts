@@ -195,10 +195,11 @@ class Keepalive {
     const isVisible = this.#isCertain ? context.blindnessTo(first) === null : first.run.filter === 'both-ways'
     if (!isVisible || (!this.#isCertain && count === 1) || context.hasGap(first, last, RESPONSE_WAIT_MS)) return null
     if ((elapsedMs(first, reset ?? context) ?? 0) < RESPONSE_WAIT_MS) return null
-    const text = `no response to ${pluralize(count, 'TCP keepalive')} ${fromTo(request.ends)}`
+    const keepalives = `${pluralize(count, 'TCP keepalive')} ${fromTo(request.ends)}`
+    const text = `no response to ${keepalives}`
     if (count < MIN_UNANSWERED && reset === null) return notKnown(text)
     const error = context.errorAbout(request, 0)
-    if (error !== undefined) return assessIcmpError(error, text, request)
+    if (error !== undefined) return assessIcmpError(error, `ICMP error for ${keepalives}`, request)
     return { outcome: 'no-response', fault: 'retransmitted', text, evidence: first, lastSeen }
   }
 }

@@ -25,6 +25,10 @@ export class TcpFlow {
   retransmittedBytes = 0
   retransmissions = 0
   firstRetransmission: Observation | null = null
+  /** The first node that the data enters from elsewhere, and the sequence number that is due there. */
+  arrival: { readonly node: string | undefined; next: number } | null = null
+  /** Retransmitted bytes that lacked an acknowledgment, less those that were missing on that node. */
+  lostAfterArrivalBytes = 0
   /** The one segment whose acknowledgment is awaited: the oldest that was retransmitted, or else a sample. */
   awaited: DataSegment | null = null
   /** The acknowledged segment that needed the most transmissions, if any needed several. */
@@ -81,6 +85,13 @@ export class TcpFlow {
     return this.#next !== next
   }
 
+  #arrive({ node }: Observation, sequence: number, bytes: number): void {
+    this.arrival ??= { node, next: sequence }
+    const ahead = distance(sequence, this.arrival.next)
+    if (ahead > 0) this.lostAfterArrivalBytes -= ahead
+    if (ahead + bytes > 0) this.arrival.next = (sequence + bytes) >>> 0
+  }
+
   #noteWindow(packet: Observation, hasZeroWindow: boolean): void {
     if (hasZeroWindow) this.zeroWindow ??= packet
     else if (this.zeroWindow !== null) {
@@ -117,6 +128,7 @@ export class TcpFlow {
   }
 
   #addSegment(packet: Observation, sequence: number, bytes: number): void {
+    if (packet.direction === 'in' && !packet.isAtSender) this.#arrive(packet, sequence, bytes)
     // A keepalive repeats at most one byte, which is acknowledged already.
     if (bytes === 1 && (this.#acknowledged === null || this.isAcknowledged(sequence))) return
     const next = this.#next ?? sequence
@@ -162,6 +174,7 @@ export class TcpFlow {
   #addRetransmission(packet: Observation, sequence: number, bytes: number): void {
     this.retransmissions++
     this.retransmittedBytes += bytes
+    if (!this.isAcknowledged(sequence)) this.lostAfterArrivalBytes += bytes
     this.firstRetransmission ??= packet
     if (this.hole?.sequence === sequence) this.hole = null
     const { awaited } = this

@@ -183,10 +183,9 @@ function frequentLoss(flow: TcpFlow, connection: TcpConnection, context: Capture
   const isFew = retransmissions <= DISCOVERY.retransmissions && retransmittedBytes <= DISCOVERY.bytes
   if (error?.error === 'too-big' && isFew) return null
   const share = `${percentText(retransmittedBytes, sentBytes)} of ${formatBytes(sentBytes)}`
-  return slowedByLoss(
-    `${share} ${fromTo(evidence)} are retransmissions, in ${pluralize(retransmissions, 'packet')}`,
-    evidence,
-  )
+  const text = `${share} ${fromTo(evidence)} are retransmissions, in ${pluralize(retransmissions, 'packet')}`
+  const reachedNode = 2 * flow.lostAfterArrivalBytes > retransmittedBytes ? flow.arrival?.node : undefined
+  return { ...slowedByLoss(text, evidence), reachedNode }
 }
 
 function delayedSegment({ slowest }: TcpFlow): ConnectionVerdict | null {

@@ -14,28 +14,22 @@ export class TimeOrder {
 
   add(packet: Observation, isSelected = true): void {
     this.#held.push({ packet, timeMs: packet.timeMs ?? 0, isSelected })
-    if (this.#held.length < MAX_HELD_PACKETS) return
-    this.#sort()
-    this.#pass(MAX_HELD_PACKETS / 2)
+    if (this.#held.length >= MAX_HELD_PACKETS) this.#pass(MAX_HELD_PACKETS / 2)
   }
 
   /** Passes on the packets up to a time until which all nodes have reported. */
   advance(untilMs: number): void {
-    this.#sort()
-    this.#pass(this.#held.findLastIndex(({ timeMs }) => timeMs <= untilMs) + 1)
+    this.#pass(this.#held.filter(({ timeMs }) => timeMs <= untilMs).length)
     this.table.context.advance(untilMs)
   }
 
   end(): void {
-    this.#sort()
     this.#pass(this.#held.length)
   }
 
-  #sort(): void {
-    this.#held.sort((a, b) => a.timeMs - b.timeMs)
-  }
-
+  /** Passes on the oldest packets. */
   #pass(count: number): void {
+    this.#held.sort((a, b) => a.timeMs - b.timeMs)
     for (const { packet, isSelected } of this.#held.splice(0, count)) {
       this.table.add({ ...packet, number: this.table.lastNumber + 1 }, isSelected)
     }

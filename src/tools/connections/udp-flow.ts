@@ -64,7 +64,7 @@ export class UdpFlow {
     if (untranslated !== null && this.#context.errorAbout(response!, 0) !== undefined)
       return untranslatedResponse(request.first, untranslated)
     const text = `no response to datagrams ${fromTo(request.ends)}`
-    if (error !== undefined) return assessIcmpError(error, text, request)
+    if (error !== undefined) return assessIcmpError(error, `ICMP error for datagrams ${fromTo(request.ends)}`, request)
     const lastSeen = (response ?? request).last
     if (lastSeen.dropReason !== undefined) return { outcome: 'no-response', text, lastSeen }
     const doubt = response === null ? `${text}, which may need none` : 'a response is sent, but is not seen to arrive'

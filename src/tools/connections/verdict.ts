@@ -13,7 +13,7 @@ export const OUTCOME_WORDS = {
   'slowed-by-loss': 'slowed by loss',
   'slowed-by-window': "slowed by the receiver's window",
   waiting: 'waiting',
-  'slow-response': 'waiting',
+  'slow-response': 'waited',
   silent: 'waiting',
   'not-known': 'not known',
   'in-order': 'ok',
@@ -79,6 +79,8 @@ export interface ConnectionVerdict {
   readonly farthest?: Observation
   /** The first copy of a packet from the end at which the fault lies, such as its reset. */
   readonly origin?: Observation | undefined
+  /** The node at which most of the retransmitted data had arrived before it was lost. */
+  readonly reachedNode?: string | undefined
   /** The port from which a lost DNS request was sent. */
   readonly clientPort?: string | null
   /** For how long the server has sent no data, where the packets do not show that a request waits for it. */

@@ -5,6 +5,7 @@ import { usageError } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { sh, step, steps } from '../../base/remedy.ts'
 import { withNetworkSet } from '../../config/network-set-remedy.ts'
+import { DEFAULT_BRIDGE } from '../../config/subnet-addresses.ts'
 import {
   arpIgnoredFault,
   arpOffFault,
@@ -18,7 +19,8 @@ import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
 import { bridgeVerdict, firewallVerdict } from '../../host/firewall/verdict/verdict.ts'
 import { filtersBridged } from '../../host/flows.ts'
 import type { LinkInfo } from '../../host/ip.ts'
-import { linkNamed, linkWithAddress, neighbourEntry } from '../../host/links.ts'
+import { linkAround, linkNamed, linkWithAddress, neighbourEntry } from '../../host/links.ts'
+import { isBridge } from '../../host/pod-bridge.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { hasPublicAddress } from '../../model/status/lease-status.ts'
 import { addressAndName, nameOfNode } from '../../model/status/node-names.ts'
@@ -195,17 +197,24 @@ async function leave(path: PacketPath, departure: Departure): Promise<null> {
   passPodPort(path, stack, { ...packet, destination: nextHop }, 'destination')
   checkPodExists(path, departure)
   checkNextHop(path, departure)
+  const holder = peerHolding(stack, destination)
+  const isOnUnderlay = link.ifname === stack.view?.status?.node?.underlayInterface
+  const isInCloud = isOnUnderlay && stack.view?.status?.dataplane === 'cloud'
+  const isMisrouted = !isInCloud && holder !== undefined && !hasPublicAddress(holder, nextHop)
+  if (!isMisrouted) checkNextHopAnswers(path, departure)
   const row = neighbourRow(departure)
   send(path.hopList, stack.pathNode, deviceIn(stack, link), { nextHop, mac: row?.mac ?? null, row })
-  const isOnUnderlay = link.ifname === stack.view?.status?.node?.underlayInterface
   if (isOnUnderlay) crossUnderlay(path.hopList, '', nextHop)
-  const holder = peerHolding(stack, destination)
-  if (isOnUnderlay && stack.view?.status?.dataplane === 'cloud') {
+  if (isInCloud) {
     checkCloudRoutes(path, departure, holder)
-  } else if (holder !== undefined && !hasPublicAddress(holder, nextHop)) {
-    const text = `${destination} belongs to ${addressAndName(holder)}, but leaves for ${nextHop} without a tunnel`
+  } else if (isMisrouted) {
+    const text = `${destination} belongs to ${addressAndName(holder)}, but leaves ${nextHop === destination ? `by ${link.ifname}` : `for ${nextHop}`} without a tunnel`
     const { cause, remedy } = routingFault(stack, destination, departure.route!)
-    path.astrayAt(stack.name, 'leave').mayDrop(`${text}: ${cause}`, { remedy })
+    // If the next hop does not answer, the wrong route loses the packet before it leaves the node.
+    const route = isNextHopSilent(departure) ? record : path.astrayAt(stack.name, 'leave')
+    const overlaps = isBridge(link) && link.ifname !== DEFAULT_BRIDGE && linkAround(stack, destination) === link
+    const otherRange = `Give ${link.ifname} an address range outside the pod network, or delete ${link.ifname} if it is not used.`
+    route.mayDrop(`${text}: ${cause}`, { remedy: overlaps ? otherRange : remedy })
   }
   checkMasqueraded(path, departure)
   const peer = peerAt(stack, destination)
@@ -300,13 +309,33 @@ function checkNextHop(path: PacketPath, { stack, packet, link, nextHop }: Depart
   const isStatic = staticMacOf(stack, device, nextHop) !== undefined
   if (podMac === undefined) record.fault('suspect', staticNeighbourFault(stack, device, nextHop))
   else record.fault(isStatic ? 'drop' : 'mayDrop', wrongNeighbourFault(stack, device, nextHop, podMac))
-  if (neighbourEntry(stack, device, nextHop)?.state?.some((state) => ['FAILED', 'INCOMPLETE'].includes(state))) {
-    const text = `${nextHop} did not answer the last ${packet.family === 'ipv4' ? 'ARP request' : 'solicitation'}`
-    record.mayDrop(`${text} on ${device}`, {
-      remedy: `Check that a pod or host has the address ${nextHop} and is up.`,
-      isSymptom: true,
-    })
+}
+
+function isNextHopSilent({ stack, link, nextHop }: Departure): boolean {
+  const states = neighbourEntry(stack, link.ifname, nextHop)?.state ?? []
+  return states.includes('FAILED') || states.includes('INCOMPLETE')
+}
+
+/** A client whose request was captured exists, so its silence puts the route to it in doubt. */
+function checkNextHopAnswers(path: PacketPath, departure: Departure): void {
+  if (!isNextHopSilent(departure)) return
+  const { stack, packet, link, nextHop, route } = departure
+  const request = packet.family === 'ipv4' ? 'ARP request' : 'solicitation'
+  const silence = `did not answer the last ${request} on ${link.ifname}`
+  const record = path.at(stack.name, 'neighbour')
+  const isSeenClient = path.sighting?.leg === 'reply' && nextHop === packet.destination
+  if (!isSeenClient || route === undefined || isInOwnSubnet(stack, nextHop)) {
+    const remedy = `Check that a pod or host has the address ${nextHop} and is up.`
+    record.mayDrop(`${nextHop} ${silence}`, { remedy, isSymptom: true })
+    return
   }
+  record.mayDrop(`${nextHop} has sent the request, but ${silence}: ${routingFault(stack, nextHop, route).cause}`, {
+    remedy: steps(
+      `If ${nextHop} belongs to another network, correct that route, or give ${link.ifname} a different address range.`,
+      `If ${nextHop} belongs on ${link.ifname}, check that it gets and answers ${request}s.`,
+    ),
+    isSymptom: true,
+  })
 }
 
 /** The verdict of a firewall is known for IP packets only, so this names the first rule that drops any ARP. */

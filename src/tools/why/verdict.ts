@@ -21,7 +21,10 @@ export function verdictOf(legs: readonly { readonly decisions: readonly Decision
 
 /** Returns the likeliest cause for a path on which a real connection got no response, not even a refusal. */
 export function causeOfFailure({ legs }: { readonly legs: Parameters<typeof verdictOf>[0] }): Decision | null {
-  const decisions = legs.flatMap((leg) => leg.decisions)
+  return likeliest(legs.flatMap((leg) => leg.decisions))
+}
+
+export function likeliest(decisions: readonly Decision[]): Decision | null {
   return (
     decisions.find(({ result }) => result === 'stopped') ??
     decisions.find(({ result, isSymptom }) => result === 'unknown' && !isSymptom) ??

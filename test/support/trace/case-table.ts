@@ -245,6 +245,17 @@ async function addSecondInterface(scene: CaseScene): Promise<void> {
   await scene.shell('switch', 'ip link set second up; ip address add 172.31.0.1/24 dev second')
 }
 
+async function addBridge(scene: CaseScene, host: string, address: string): Promise<void> {
+  const script = `ip link add docker0 up type bridge; ip address add ${address} dev docker0`
+  await scene.change(host, script, 'ip link delete docker0')
+}
+
+const QUEUE_ON_HOST1: Expected = {
+  outcome: 'slowed-by-loss',
+  place: null,
+  advice: /^Most of the lost packets had reached host1.*\n.*\(on host1\): `tc -s qdisc`\.$/,
+}
+
 export const SCENE_CASES: readonly SceneCase[] = [
   {
     name: 'no lease covers the address',
@@ -464,6 +475,61 @@ while s.recv(99_999): pass`
     },
     works: false,
     traces: { host1: lost(/host1/, /^Cause on this node: the route to 10\.244\.1\.0\/24 on cni0 is missing/) },
+  },
+  {
+    name: "a leftover bridge on the server's node has the subnet of the client's node",
+    port: 80,
+    async arrange(scene) {
+      await scene.serveWeb('pod2.1')
+      await addBridge(scene, 'host2', '10.244.1.1/24')
+      return () => scene.curl('pod1.1', '10.244.2.2')
+    },
+    works: false,
+    traces: {
+      host2: lost(IN_KERNEL('host2'), /^Possible cause .*belongs to .*host1.* by docker0.*\n→ Give docker0 an address/),
+    },
+  },
+  {
+    name: 'a leftover bridge has the network of a client outside',
+    port: 30_080,
+    async arrange(scene) {
+      await scene.serveWeb('pod1.2')
+      await scene.rules('host1', translate('tcp dport 30080 dnat to 10.244.1.3:80'))
+      await scene.change('switch', 'ip address add 172.17.0.9/32 dev lo', 'ip address delete 172.17.0.9/32 dev lo')
+      await addBridge(scene, 'host1', '172.17.0.1/16')
+      return () =>
+        scene.succeeds('switch', python("socket.create_connection(('192.168.56.11', 30080), 4, ('172.17.0.9', 0))"))
+    },
+    works: false,
+    traces: { host1: lost(/host1/, /^Possible cause .*172\.17\.0\.9 has sent the request.*give docker0 a different/s) },
+  },
+  {
+    name: "a short queue on the client's veth drops a download",
+    port: 8080,
+    async arrange(scene) {
+      await scene.serveWeb('pod2.1', 8080, 300_000)
+      const limit = 'tc qdisc add dev pod1.1 root tbf rate 1mbit burst 4k limit 6k'
+      await scene.change('host1', limit, 'tc qdisc delete dev pod1.1 root')
+      return () => scene.curl('pod1.1', '10.244.2.2:8080', 50)
+    },
+    works: true,
+    traces: { host1: QUEUE_ON_HOST1, lab: QUEUE_ON_HOST1 },
+  },
+  {
+    name: 'a traceroute reaches a pod of another node',
+    port: 33_437,
+    arrange: async (scene) => () =>
+      scene.succeeds(
+        'pod1.1',
+        python(`for ttl in 1, 2, 3:
+  s = udp(); s.setsockopt(socket.IPPROTO_IP, socket.IP_TTL, ttl); s.connect(('10.244.2.2', 33434 + ttl)); s.send(bytes(18))
+  time.sleep(0.2)
+s.settimeout(9)
+try: s.recv(9)
+except ConnectionRefusedError: pass`),
+      ),
+    works: true,
+    traces: { ...HEALTHY, host2: 'no problem' },
   },
   {
     name: 'the underlay loses only the replies',

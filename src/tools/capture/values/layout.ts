@@ -83,6 +83,11 @@ export function destinationHost(view: DataView, { version, at }: IpLayout): stri
   return version === 4 ? ipv4Text(view, at + ipv4.DESTINATION_OFFSET) : ipv6Text(view, at + ipv6.DESTINATION_OFFSET)
 }
 
+/** The TTL of IPv4. */
+export function hopLimit(view: DataView, { version, at }: IpLayout): number {
+  return version === 4 ? ipv4.getTtl(view, at) : ipv6.getHopLimit(view, at)
+}
+
 function ipv4Text(view: DataView, at: number): string {
   const address = view.getInt32(at)
   return ADDRESS_TEXTS.get(address) ?? cached(address, formatIpv4(address))

@@ -31,7 +31,7 @@ export const journey: TranslatedTexts['journey'] = {
     unanswered: '请求未获响应',
     'too-big': '数据报过大',
     waiting: '等待中',
-    'slow-response': '等待中',
+    'slow-response': '曾等待',
     silent: '等待中',
     'not-known': '未知',
     'in-order': '正常',

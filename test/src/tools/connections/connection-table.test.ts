@@ -181,3 +181,25 @@ test.each([
   expect(verdict!.outcome).toBe('slowed-by-loss')
   expect(possibleCauses(verdict!)).toContain(words)
 })
+
+test.each([
+  ['datagrams', { kind: 'datagram' }],
+  ['1 ping', echo(1)],
+  ['1 TCP SYN', tcp('SYN', 100)],
+] as const)('an ICMP error about %s is not called "no response"', (subject, message) => {
+  const packet = client(0, message)
+  const [verdict] = tableOf([packet, errorAbout(1, 'prohibited', packet)]).verdicts()
+  expect(verdict).toMatchObject({ outcome: 'refused', text: expect.stringMatching(`^ICMP error for ${subject} from`) })
+})
+
+test.each([
+  ['before', [0, 4, 1, 2, 3], undefined],
+  ['after', [0, 1, 2, 3, 4, 1, 2, 3], 'host1'],
+])("retransmissions show that data is lost %s the receiver's node", (_, segments, reachedNode) => {
+  const arriving = segments.flatMap((n, index) => [
+    at(server(10 + 5 * index, tcp('ACK', 1000 + 1000 * n, 101, 1000)), 'host1', 'in'),
+    client(12 + 5 * index, tcp('ACK', 101, 2000)),
+  ])
+  const [verdict] = tableOf([...handshake(), ...arriving, client(90, tcp('ACK', 101, 6000))]).verdicts()
+  expect(verdict).toMatchObject({ outcome: 'slowed-by-loss', reachedNode })
+})

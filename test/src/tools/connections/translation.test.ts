@@ -148,3 +148,24 @@ test('an entry is stale only if the rules no longer choose its endpoint', async 
     ])
   }
 })
+
+const [OWN, PEER, THIRD] = ['10.244.1.0', '10.244.2.0', '10.244.3.0'].map((host) => ({ host, port: null }))
+const probe = (id: number, isResponse = false) => ({ kind: 'echo', id: `${id} 1`, isResponse, digest: 7 }) as const
+
+test.each([
+  ['after its response', [seen(0.01, probe(1, true), 'out tunnel', OWN, PEER)], OWN],
+  ['from its receiver', [], OWN],
+  ['after it has left', [seen(0.01, probe(1), 'out veth', PEER, OWN)], { host: '192.0.2.1', port: null }],
+])('a ping with the same bytes is no translation of an arriving one %s', (_, between, source) => {
+  const packets = [
+    seen(0, probe(1), 'in tunnel', PEER, OWN),
+    ...between,
+    seen(5, probe(2), 'out tunnel', source, THIRD),
+  ]
+  expect(tableOf(packets).verdicts()).toMatchObject([{ endpoint: null }, { client: source, endpoint: null }])
+})
+
+test('a request to several servers at once is no translation', () => {
+  const packets = [DEAD, SERVER].map((server) => seen(0, dns(1), 'in veth', CLIENT, server))
+  expect(tableOf([...packets, ...response(1, dns(1, true), SERVER)]).verdicts()).toMatchObject([{ endpoint: null }])
+})

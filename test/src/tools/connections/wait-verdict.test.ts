@@ -1,6 +1,6 @@
 // The wait of a client for its server, from the sizes and times of segments.
 import { expect, test } from 'vitest'
-import { isWait } from '../../../../src/tools/connections/verdict.ts'
+import { isWait, OUTCOME_WORDS } from '../../../../src/tools/connections/verdict.ts'
 import { conversation, tableOf } from '../../../support/trace/observations.ts'
 
 const END_MS = 10_010
@@ -48,6 +48,11 @@ test('a stream shows as a wait at every moment, also just after a ping of the se
     const seen = packets.filter(({ timeMs }) => timeMs! <= endMs)
     expect(tableOf(seen, endMs).verdicts().map(isWait), `after ${endMs} ms`).toEqual([true])
   }
+})
+
+test('a wait is shown as over once the response has arrived', () => {
+  const wordAfter = (steps: string) => OUTCOME_WORDS[tableOf(conversation(steps)).verdicts()[0]!.outcome]
+  expect([wordAfter('>30'), wordAfter('>30 +2000 <5 >FIN <FIN')]).toEqual(['waiting', 'waited'])
 })
 
 test('a request has not arrived without its acknowledgment', () => {

@@ -13,7 +13,7 @@ import {
   staticNeighbourFault,
   wrongNeighbourFault,
 } from '../../host/faults/neighbours.ts'
-import { addressTwiceFault } from '../../host/faults/pod-addresses.ts'
+import { absentPodFault, addressTwiceFault } from '../../host/faults/pod-addresses.ts'
 import type { RuleMatch } from '../../host/firewall/verdict/rule-terms.ts'
 import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
 import { bridgeVerdict, firewallVerdict } from '../../host/firewall/verdict/verdict.ts'
@@ -208,13 +208,7 @@ async function leave(path: PacketPath, departure: Departure): Promise<null> {
   if (isInCloud) {
     checkCloudRoutes(path, departure, holder)
   } else if (isMisrouted) {
-    const text = `${destination} belongs to ${addressAndName(holder)}, but leaves ${nextHop === destination ? `by ${link.ifname}` : `for ${nextHop}`} without a tunnel`
-    const { cause, remedy } = routingFault(stack, destination, departure.route!)
-    // If the next hop does not answer, the wrong route loses the packet before it leaves the node.
-    const route = isNextHopSilent(departure) ? record : path.astrayAt(stack.name, 'leave')
-    const overlaps = isBridge(link) && link.ifname !== DEFAULT_BRIDGE && linkAround(stack, destination) === link
-    const otherRange = `Give ${link.ifname} an address range outside the pod network, or delete ${link.ifname} if it is not used.`
-    route.mayDrop(`${text}: ${cause}`, { remedy: overlaps ? otherRange : remedy })
+    recordMisrouting(path, departure, holder)
   }
   checkMasqueraded(path, departure)
   const peer = peerAt(stack, destination)
@@ -230,6 +224,24 @@ async function leave(path: PacketPath, departure: Departure): Promise<null> {
   }
   const { note, details } = aboutPeer('to', peer)
   return record.outOfSight(`${packet.sizeBytes} bytes leave by ${link.ifname} for ${nextHop}${note}`, details)
+}
+
+/** Records a route that leads the packets for a pod of `holder` neither into the tunnel nor to that peer. */
+function recordMisrouting(path: PacketPath, departure: Departure, holder: PeerView): void {
+  const { stack, packet, link, nextHop } = departure
+  const { destination } = packet
+  const { ifname } = link
+  const { cause, remedy } = routingFault(stack, destination, departure.route!)
+  const way = nextHop === destination ? `by ${ifname}` : `for ${nextHop}`
+  const text = `${destination} belongs to ${addressAndName(holder)}, but leaves ${way} without a tunnel: ${cause}`
+  const overlaps = isBridge(link) && ifname !== DEFAULT_BRIDGE && linkAround(stack, destination) === link
+  const otherRange = `Give ${ifname} an address range outside the pod network, or delete ${ifname} if it is not used.`
+  const details = { remedy: overlaps ? otherRange : remedy }
+  // Without a MAC for the next hop, the packet is lost before a capture can see it leave.
+  const onNode = path.at(stack.name, 'leave', 'no-neighbour')
+  if (isBridge(link) && absentPodFault(stack, nextHop) !== null) onNode.drop(text, details)
+  else if (isNextHopSilent(departure)) onNode.mayDrop(text, details)
+  else path.astrayAt(stack.name, 'leave').mayDrop(text, details)
 }
 
 /** The hooks for IP to which br_netfilter shows a switched frame. */

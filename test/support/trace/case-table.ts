@@ -486,7 +486,7 @@ while s.recv(99_999): pass`
     },
     works: false,
     traces: {
-      host2: lost(IN_KERNEL('host2'), /^Possible cause .*belongs to .*host1.* by docker0.*\n→ Give docker0 an address/),
+      host2: lost(IN_KERNEL('host2'), /^Cause .*belongs to .*host1.* by docker0.*\n→ Give docker0 an address/),
     },
   },
   {

@@ -28,7 +28,7 @@ import { gatherFacts } from '../tools/doctor/gather.ts'
 import { tryConnections } from '../tools/doctor/probes/try-connections.ts'
 import { readEngine } from '../tools/doctor/read-engine.ts'
 import { readContainerFacts } from '../tools/doctor/read-names.ts'
-import { askNodeView, notSetUp } from '../tools/node/node-view.ts'
+import { askStartedNodeView, notSetUp } from '../tools/node/node-view.ts'
 import { readDaemonFlags } from './daemon-flags.ts'
 import { bundleText, type DoctorReport, doctorData, doctorText, summaryOf } from './doctor-output.ts'
 import { askFlanneld, chooseView, type DiagnosisFlags, flanneldOption } from './flanneld.ts'
@@ -163,7 +163,7 @@ async function doctor(flags: Flags, given: GivenFlags): Promise<number> {
   if (selected !== null && selected.notice !== '') process.stderr.write(`${selected.notice}\n`)
   const stateDirectory =
     flags.stateDir ?? labHost?.stateDirectory ?? selected?.stateDirectory ?? DEFAULT_STATE_DIRECTORY
-  const ours = await askNodeView(stateDirectory)
+  const ours = await askStartedNodeView(stateDirectory)
   const view = preflight ? ours : await chooseView(ours, flags, flagsOfFlanneld(flags, given))
   const { flanneld } = view
   const cniDirectory = flanneld && flags.cniDir === DEFAULT_CNI_DIRECTORY ? flanneld.cniDirectory : flags.cniDir

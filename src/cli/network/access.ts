@@ -21,7 +21,10 @@ import { StoredConfig } from '../../setup/store/network/stored-config.ts'
 import { explainNoNetwork } from '../no-network.ts'
 import { startRequestOf } from '../start-flags.ts'
 
-type Network = Omit<ChangeRequest, 'agrees'>
+interface Network extends Omit<ChangeRequest, 'agrees'> {
+  /** The state directory of this host's node; `null` unless that node applies a change by itself. */
+  readonly applyingNode: string | null
+}
 
 /** Opens the connection for `use`, and closes it afterwards. @throws FlanneletteError `usage`, `not-permitted`, and of the store */
 export async function withNetwork<Result>(
@@ -53,9 +56,10 @@ export async function withNetwork<Result>(
     role === null
       ? undefined
       : async (backend) => checkNewTunnelPort(await readPortFacts(options.stateDirectory), backend)
+  const applyingNode = role !== null && options.appliesConfig ? options.stateDirectory : null
   try {
     return await withCalls(etcd, (calls) =>
-      use({ stored: new StoredConfig(calls, etcd.prefix), checkStart: checkChange, checkPorts }),
+      use({ stored: new StoredConfig(calls, etcd.prefix), checkStart: checkChange, checkPorts, applyingNode }),
     )
   } catch (error) {
     const cause = role === null ? error : await explainLostQuorum(error, options.stateDirectory)

@@ -138,7 +138,10 @@ async function runChange(
       'Add --yes to confirm.',
     )
   }
-  const result = await withNetwork(givenFlags(command), 'write', (network) => change({ ...network, agrees }))
+  const { result, applyingNode } = await withNetwork(givenFlags(command), 'write', async (network) => ({
+    result: await change({ ...network, agrees }),
+    applyingNode: network.applyingNode,
+  }))
   const { changes, effects, restartNeeded, isClosedHere, rawConfig } = result
   const outcome = result.outcome === 'declined' && flags.dryRun ? 'dry-run' : result.outcome
   const data = { outcome, changes, effects, restartNeeded, isClosedHere, config: configData(rawConfig).config }
@@ -153,4 +156,8 @@ async function runChange(
   }
   const isOwnStore = !givenFlags(command).has('etcd-endpoints') && hasStore(STORE_DIRECTORY)
   if (outcome === 'changed' && isOwnStore) noteOutdatedBackup(err)
+  if (outcome === 'changed' && applyingNode !== null) {
+    const { awaitChange } = await import('../../setup/network/await-change.ts')
+    await awaitChange(applyingNode, rawConfig)
+  }
 }

@@ -2,6 +2,7 @@
 // else its status.json, else the leases that a previous daemon persisted. `flannelette doctor` and `flannelette ping`
 // start with it.
 import { readFileSync } from 'node:fs'
+import { setTimeout as pause } from 'node:timers/promises'
 import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { getFromSocket, isSocketDenied } from '../../base/local-socket.ts'
 import { silentLog } from '../../base/log.ts'
@@ -56,6 +57,34 @@ export async function askNodeView(stateDirectory: string): Promise<NodeView> {
     const statusProblem = `the running daemon (pid ${running.pid}) has not written it, and its socket fails: ${inOneLine(error)}`
     return { ...view, status: null, statusProblem }
   }
+}
+
+const POLL_MS = 200
+
+/** Asks until the view is settled, and resolves with the last view after the time limit. Never fails. */
+export async function awaitNodeView(
+  stateDirectory: string,
+  limitMs: number,
+  isSettled: (view: NodeView) => boolean,
+): Promise<NodeView> {
+  const deadlineMs = performance.now() + limitMs
+  for (;;) {
+    const view = await askNodeView(stateDirectory)
+    if (isSettled(view) || performance.now() >= deadlineMs) return view
+    await pause(POLL_MS)
+  }
+}
+
+/** A start that takes longer than this is reported as it is. */
+const START_MS = 5000
+
+/** Waits for a daemon that has just begun to start, because its status lacks roles such as that of the hub. */
+export function askStartedNodeView(stateDirectory: string): Promise<NodeView> {
+  return awaitNodeView(
+    stateDirectory,
+    START_MS,
+    ({ alive, status }) => !alive || status?.state !== 'starting' || Date.now() - Date.parse(status.since) > START_MS,
+  )
 }
 
 /** Never fails. */

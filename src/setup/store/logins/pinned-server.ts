@@ -117,11 +117,15 @@ function isAddressOfThisHost(host: string): boolean {
   return address !== null && !/^(127\.|::1$)/.test(host) && carriesAddress(address)
 }
 
-function contactError(server: string, { host, port }: Target, code: string, cause: unknown): FlanneletteError {
+export function contactError(server: string, { host, port }: Target, code: string, cause: unknown): FlanneletteError {
   const unreachable = (why: string, remedy: Remedy) =>
     new FlanneletteError('store-unreadable', `cannot reach the store at ${server}: ${why}`, { remedy, cause })
   const noContact = steps(
-    `Check that no firewall blocks TCP port ${port}.`,
+    step(
+      `Check that no firewall blocks TCP port ${port}. This command prints the rules that the first host lacks.`,
+      sh`flannelette doctor`,
+      FIRST_HOST,
+    ),
     !isHidden(host) &&
       step(
         'If this host is behind the same router as the first host, that router may not forward its public address from the inside. In that case, join with the LAN address of the first host, which this command lists.',

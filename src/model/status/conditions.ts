@@ -70,7 +70,7 @@ export function messageOf({ code, subject, data }: Condition): string {
  */
 export function remedyOf({ code, subject, data }: Condition, role?: SetupRole, launch?: Launch): Remedy | null {
   const { remedy, setupRemedy } = CONDITIONS[code] as Kind<unknown>
-  if (role !== undefined && setupRemedy !== undefined) return setupRemedy(role)
+  if (role !== undefined && setupRemedy !== undefined) return setupRemedy(role, subject)
   return remedy?.(data, subject, launch) ?? null
 }
 

@@ -1,7 +1,7 @@
 // The hub of a WireGuard network in a status: which node it is, which peers are reached through it, and which would need one.
 
 import { containsAddress, parseIpAddress, parseIpPrefix } from '../../../dataplane/index.ts'
-import { placeholder, type Remedy, sh, step, steps } from '../../base/remedy.ts'
+import { type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { nameOperand } from '../../base/shell-command.ts'
 import { DEFAULT_KEEPALIVE_SECONDS } from '../../config/backends/wireguard.ts'
 import { withNetworkSet } from '../../config/network-set-remedy.ts'
@@ -9,6 +9,7 @@ import type { DaemonStatus, PeerStatus } from './daemon-status.ts'
 import { hasPublicAddress, type LeaseStatus } from './lease-status.ts'
 import { type NodeNaming, nameOfNode, nodesNamed, uniqueNames } from './node-names.ts'
 import { isSilent } from './peer-watch.ts'
+import { setHub } from './setup-remedies.ts'
 import type { SessionStatus } from './wireguard-status.ts'
 
 type Peer = Pick<LeaseStatus, 'publicIp'> & Partial<Pick<PeerStatus, 'sessions' | 'state'>> & { reason?: string }
@@ -64,11 +65,8 @@ export function missingHubAdvice(peer: Peer, status: DaemonStatus | null): Remed
   const cause = isTwin
     ? 'If that peer is on a different private network that uses the same address, both hosts are behind NAT.'
     : `The peer's private address has never answered, but the public address of ${name} does. Unless the peer is down, both hosts are behind NAT.`
-  const remedy = `Make ${name ?? 'a node with a public address'} the hub. A hub can read the traffic that it forwards.`
-  return withNetworkSet(
-    steps(cause, remedy),
-    name === undefined ? sh`Backend.Hub=${placeholder('NODE')}` : `Backend.Hub=${name}`,
-  )
+  const remedy = `If both hosts are behind NAT, make ${name ?? 'a node with a public address'} the hub. A hub can read the traffic that it forwards.`
+  return steps(cause, setHub(remedy, name, status.setupRole))
 }
 
 /** A peer with the address of this node has no direct path, and the daemon takes up to 20 s to turn to the hub. */
@@ -87,6 +85,10 @@ export function isBehindOtherNat(peer: Peer): boolean {
 export function unknownHubRemedy(status: DaemonStatus): Remedy | undefined {
   const fault = status.conditions?.find(({ code }) => code === 'hub-unknown')
   if (fault === undefined) return undefined
+  if (!status.store.reachable) {
+    const ofStore = status.conditions?.find(({ about }) => about === 'store')?.remedy
+    return steps('This node looks up the hub in the store, so make the store reachable first.', ofStore)
+  }
   const nodes = [...(status.lease === null ? [] : [status.lease]), ...status.peers]
   const answering = [
     ...(status.lease === null ? [] : [status.lease]),
@@ -95,10 +97,8 @@ export function unknownHubRemedy(status: DaemonStatus): Remedy | undefined {
   const [server, ...others] = answering.filter(({ publicIp }) => !isHidden(publicIp))
   if (server === undefined || others.length > 0) return fault.remedy ?? ''
   const name = uniqueNames(nodes)(server)
-  return withNetworkSet(
-    `If the hub is only switched off, start it. If it was renamed, replaced or removed, make ${name} the hub, which has a public address. A hub can read the traffic that it forwards.`,
-    `Backend.Hub=${name}`,
-  )
+  const sentence = `If the hub was renamed, replaced or removed, make ${name} the hub, which has a public address. A hub can read the traffic that it forwards.`
+  return steps('If the hub is only switched off, start it.', setHub(sentence, name, status.setupRole))
 }
 
 /** A session ends 180 s after its handshake, and both ends then need up to a keepalive and a handshake to notice. */

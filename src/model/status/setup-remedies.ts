@@ -4,6 +4,7 @@
 import { formatPrefix } from '../../../dataplane/index.ts'
 import { type Command, FIRST_HOST, onHost, placeholder, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { parseInvitedUser } from '../../config/invited-user.ts'
+import { withNetworkSet } from '../../config/network-set-remedy.ts'
 import type { SetupRole } from './setup-role.ts'
 
 /** Why the store that `init` runs does not serve a node. */
@@ -115,6 +116,13 @@ export function setPeerPublicIp(sentence: string, host = 'that node'): Remedy {
     step(sentence, sh`flannelette join --public-ip ${ADDRESS}`, host),
     'If that node is the first host, use init instead of join.',
   )
+}
+
+/** Returns the step that makes a node the hub. Without a role, the store may not be etcd. */
+export function setHub(sentence: string, node: string | undefined, role: SetupRole | undefined): Remedy {
+  const assignment = node === undefined ? sh`Backend.Hub=${placeholder('NODE')}` : `Backend.Hub=${node}`
+  if (role === undefined) return withNetworkSet(sentence, assignment)
+  return step(sentence, sh`flannelette network set ${assignment}`, role === 'joined' ? FIRST_HOST : undefined)
 }
 
 /** Returns the command that invites a host again. Without its subnets it would get others, which `join` refuses. */

@@ -4,11 +4,12 @@
 
 import { formatAddress, type Prefix, parseIpPrefix, parseIpv6Prefix, prefixBehind } from '../../../dataplane/index.ts'
 import { familyOf, type IpFamily } from '../../base/ip-family.ts'
-import { type Remedy, sh, step } from '../../base/remedy.ts'
+import { type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import type { BackendRow } from '../../config/backend-rows.ts'
 import { overheadBytes, smallestOverlayBytes } from '../../config/mtu.ts'
 import { bridgeAddress } from '../../config/subnet-addresses.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
+import { nameOfNode } from '../../model/status/node-names.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
 import type { SessionStatus } from '../../model/status/wireguard-status.ts'
 import type { PeerView } from './node-view.ts'
@@ -58,6 +59,8 @@ export interface Path {
   readonly port: number
   /** Address of the peer's host; with WireGuard that of its endpoint. */
   readonly publicIp: string
+  /** The name of the peer, if it has one. */
+  readonly name?: string | undefined
   /** True if that address belongs to a NAT, which passes only the tunnel's own datagrams. Default: false. */
   readonly isBehindNat?: boolean
   /** Where the peer was last heard from, if that is an address of a NAT. */
@@ -111,6 +114,7 @@ export function pathsTo(peer: PeerView, local: PathOrigin): Path[] {
     tunnel,
     port: local.port,
     publicIp,
+    name: nameOfNode(peer),
     respondingIp: isRoute ? publicIp : formatAddress(subnet.address),
     bridgeIp: bridgeAddress(subnet),
     subnet: peer.subnet,
@@ -221,8 +225,17 @@ export function hopsToPeer({ local: { backend }, hub }: Path): number {
   return backend.carrier === 'cloud' ? 2 : 1
 }
 
-/** Returns the advice for a fault that only the peer can name. */
-export function askPeerRemedy({ local, beside, publicIp, hub }: Path): Remedy {
-  const doctor = sh`flannelette doctor ${local.runsFlanneld ? ['--flanneld'] : []}`
-  return step('Check the peer.', doctor, hub?.peerIp ?? beside?.publicIp ?? publicIp)
+/** Returns the `host` of a step that runs on the peer. A peer behind the hub may have the same private address as this host. */
+export function peerHost({ name, hub, subnet, beside, publicIp }: Path): string {
+  return name ?? (hub === undefined ? (beside?.publicIp ?? publicIp) : `the node with ${subnet}`)
+}
+
+/** Returns the advice for a fault that only the peer can name, or the hub in front of the peer. */
+export function askPeerRemedy(path: Path): Remedy {
+  const doctor = sh`flannelette doctor ${path.local.runsFlanneld ? ['--flanneld'] : []}`
+  if (path.hub === undefined) return step('Check the peer.', doctor, peerHost(path))
+  return steps(
+    step('Check the hub, which forwards the packets to that peer.', doctor, path.hub.name),
+    step('If the hub has no fault, check the peer.', doctor, peerHost(path)),
+  )
 }

@@ -71,7 +71,7 @@ export interface Kind<Data> extends Traits {
   /** What to do or to type; absent where the message says it, or nothing is to be done. A log line has no `launch`. */
   readonly remedy?: (data: Data, subject: string, launch?: Launch) => Remedy | null
   /** Replaces `remedy` on a node that `init` or `join` has made. */
-  readonly setupRemedy?: (role: SetupRole) => Remedy
+  readonly setupRemedy?: (role: SetupRole, subject: string) => Remedy
   /** Absent if the code that raises the condition logs it, or if it follows from other conditions. */
   readonly log?: (data: NoInfer<Data>, subject: string, message: string, code: string) => ConditionLines
 }

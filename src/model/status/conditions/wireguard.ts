@@ -1,10 +1,10 @@
 // Conditions of the backend `wireguard`.
 
-import { placeholder, sh, step, steps } from '../../../base/remedy.ts'
+import { type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { nameOperand } from '../../../base/shell-command.ts'
 import { namedFew, pluralize } from '../../../base/text.ts'
-import { withNetworkSet } from '../../../config/network-set-remedy.ts'
-import { setPeerPublicIp } from '../setup-remedies.ts'
+import { setHub, setPeerPublicIp } from '../setup-remedies.ts'
+import type { SetupRole } from '../setup-role.ts'
 import { type Failed, kind } from './kind.ts'
 import { pendingPeer } from './peers.ts'
 
@@ -56,28 +56,16 @@ export const WIREGUARD_CONDITIONS = {
       candidates.length === 0
         ? `the hub ${hub} is not among the known nodes, so this node uses only direct paths`
         : `the hub ${hub} may be any of ${namedFew(candidates)}, so this node uses only direct paths`,
-    remedy: () =>
-      withNetworkSet(
-        steps(
-          step('List the nodes.', sh`flannelette nodes`),
-          'Start the hub if it is missing, or set Backend.Hub to exactly one of the listed nodes.',
-        ),
-        sh`Backend.Hub=${placeholder('NODE')}`,
-      ),
+    remedy: () => chooseHub(),
+    setupRemedy: chooseHub,
   }),
   'hub-silent': kind({
     severity: 'notice',
     about: 'peers',
     example: ['vps', { count: 2 }],
     message: ({ count }, hub) => `the hub ${hub} does not answer, which cuts off ${pluralize(count, 'other peer')}`,
-    remedy: (_, hub) =>
-      withNetworkSet(
-        steps(
-          step('Test the path to the hub.', sh`flannelette ping ${nameOperand(hub)}`),
-          'If the hub is gone for good, make another node with a public address the hub.',
-        ),
-        sh`Backend.Hub=${placeholder('NODE')}`,
-      ),
+    remedy: (_, hub) => replaceHub(undefined, hub),
+    setupRemedy: replaceHub,
   }),
   'wireguard-key-duplicate': kind({
     severity: 'notice',
@@ -97,4 +85,19 @@ export const WIREGUARD_CONDITIONS = {
     setupRemedy: () => setPeerPublicIp('Give that node an address that this node can reach.'),
     log: pendingPeer,
   }),
+}
+
+function chooseHub(role?: SetupRole): Remedy {
+  return steps(
+    step('List the nodes. This needs the store, in which the daemon looks up the hub too.', sh`flannelette nodes`),
+    'If the hub is missing from the list, start the hub.',
+    setHub('If the hub was renamed or removed, or its name is ambiguous, choose one listed node.', undefined, role),
+  )
+}
+
+function replaceHub(role: SetupRole | undefined, hub: string): Remedy {
+  return steps(
+    step('Test the path to the hub.', sh`flannelette ping ${nameOperand(hub)}`),
+    setHub('If the hub is gone for good, make another node with a public address the hub.', undefined, role),
+  )
 }

@@ -123,7 +123,8 @@ function peerForwarding(facts: Facts): Finding[] {
     const peer = addressAndName(lease)
     // ufw does this by default, and so does a firewall that admits only the ports of its applications.
     if (forwarding.result === 'pings-only') {
-      const message = `a firewall filters ${path.subnet} on ${peer}: ${forwarding.text}`
+      const place = path.hub === undefined ? peer : `the hub ${path.hub.name} or on ${peer}`
+      const message = `a firewall filters ${path.subnet} on ${place}: ${forwarding.text}`
       const finding = warning(message, prefixed('Unless that is intended, ', askPeerRemedy(path)))
       return [{ key: forwarding.result, peer, finding }]
     }

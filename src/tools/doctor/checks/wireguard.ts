@@ -18,6 +18,7 @@ import {
   unknownHubRemedy,
 } from '../../../model/status/hub.ts'
 import { type Launch, launchStep } from '../../../model/status/launch.ts'
+import { nameOfNode } from '../../../model/status/node-names.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
 import type { WireguardDeviceStatus } from '../../../model/status/wireguard-status.ts'
 import {
@@ -178,8 +179,8 @@ function hub(facts: Facts): Finding[] {
   const hasSilentPeer = peers.some(isSilent) || silentPeers(facts).length > 0
   // A server reaches the nodes behind NAT without a hub, but they do not reach each other.
   const isNeeded = hasSilentPeer || peers.filter(isBehindOtherNat).length > 1
-  const unknown = (isNeeded ? conditionsWith(facts, 'hub-unknown') : []).map(({ message }) =>
-    error(`${message}, and nodes behind different NATs are cut off from each other`, unknownHubRemedy(status) ?? ''),
+  const unknown = (isNeeded ? unknownHub(facts, status) : []).map(({ message, remedy }) =>
+    error(`${message}, and nodes behind different NATs are cut off from each other`, remedy),
   )
   // Without `--peers`, a fault of another host is only a warning.
   const silent = facts.survey?.isBrief === false ? conditionsWith(facts, 'hub-silent') : []
@@ -187,12 +188,23 @@ function hub(facts: Facts): Finding[] {
   return [...unknown, ...silent.map((fault) => ({ ...conditionError(fault), causes }))]
 }
 
+/** A daemon learns the names of nodes from the store, so without the store an unknown hub is only an effect. */
+function unknownHub(facts: Facts, status: DaemonStatus) {
+  return conditionsWith(facts, 'hub-unknown').map(({ message, subject }) => ({
+    message: status.store.reachable
+      ? message
+      : `the store is unreachable, so this node cannot look up the hub ${subject}`,
+    remedy: unknownHubRemedy(status) ?? '',
+  }))
+}
+
 function handshakes(facts: Facts): Finding[] {
   const { status, peers, alive } = facts.view
   if (status?.wireguard === undefined || !alive || peers.length === 0) return []
   const found = [
     ...conditionsWith(facts, 'clock-behind').map(conditionWarning),
-    ...conditionsWith(facts, 'hub-unknown', 'hub-silent').map(conditionWarning),
+    ...unknownHub(facts, status).map(({ message, remedy }) => warning(message, remedy)),
+    ...conditionsWith(facts, 'hub-silent').map(conditionWarning),
     ...oneForAllPeers(peers.flatMap((peer) => evaluateSessions(peer, status))),
   ]
   if (found.length > 0) return found
@@ -223,7 +235,11 @@ function evaluateSessions(peer: PeerView, status: DaemonStatus): PeerFinding[] {
       return [{ key: remedyText(advice), peer: peer.publicIp, finding: warning(message, advice) }]
     const finding = warning(
       message,
-      step("Check the peer's firewall and WireGuard device.", sh`flannelette doctor`, peer.publicIp),
+      step(
+        "Check the peer's firewall and WireGuard device.",
+        sh`flannelette doctor`,
+        nameOfNode(peer) ?? peer.publicIp,
+      ),
     )
     const natEndpoint = natEndpointOf(peer, session)
     const guesses = silenceCauses(endpoint.port, natEndpoint)

@@ -4,7 +4,7 @@
 import { sh, step, steps } from '../../../base/remedy.ts'
 import { type EchoResult, forwardedBy } from '../../../host/echo.ts'
 import { FAMILY_TOOLS } from '../../node/family.ts'
-import { askPeerRemedy, engineBridgeIp, hopsToPeer, type Path } from '../../node/path.ts'
+import { askPeerRemedy, engineBridgeIp, hopsToPeer, type Path, peerHost } from '../../node/path.ts'
 import type { PeerForwarding } from './forwarding.ts'
 import { askUntilResponse } from './network.ts'
 import { askOnce, type PingRun, type PodSide } from './ping-run.ts'
@@ -85,9 +85,9 @@ async function findBridge(path: Path, run: PingRun): Promise<StepVerdict & { rea
     step(
       'Check that a pod has run on the peer, which creates the bridge.',
       sh`ip address show to ${bridgeIp}`,
-      publicIp,
+      peerHost(path),
     ),
-    step('Check that forwarding is on.', sh`sysctl ${FAMILY_TOOLS[path.family].forwarding}`, publicIp),
+    step('Check that forwarding is on.', sh`sysctl ${FAMILY_TOOLS[path.family].forwarding}`, peerHost(path)),
   )
   // The VTEP has proven that packets for the subnet arrive. Along a route nothing has: the underlay may drop them.
   if (path.kind === 'tunnel' && result.refusal === '') {
@@ -102,7 +102,11 @@ async function findBridge(path: Path, run: PingRun): Promise<StepVerdict & { rea
       'The host has not responded either. Check that it is up and has a neighbour entry here.',
       sh`ip neigh show to ${publicIp}`,
     ),
-    step('Check that its firewall allows ICMP.', sh`${FAMILY_TOOLS[path.family].filterProgram} -S INPUT`, publicIp),
+    step(
+      'Check that its firewall allows ICMP.',
+      sh`${FAMILY_TOOLS[path.family].filterProgram} -S INPUT`,
+      peerHost(path),
+    ),
   )
   const first = isHostSilent ? ofHost : filter
   return outcome('bad', text + silent(result), steps(first, inCloud, next))

@@ -146,14 +146,16 @@ export async function failureVerdict(
   if (blocking !== null) return fails(blocking.cause, blocking.remedy, locateFault(node, obstacle))
 
   const damaged = risen(counters, (name) => CHECKSUM_COUNTERS.includes(name))
-  if (peer !== undefined && tried.answersPing && damaged !== '') {
+  if (peer !== undefined && peer.hub === undefined && tried.answersPing && damaged !== '') {
     const reason = `pings pass but no TCP does, because packets arrive with a wrong checksum (${damaged})`
     return checksumFault(reason, tried, peer)
   }
   const trips = tried.source === null ? [] : await roundTrips(node, endsOf(tried, tried.source))
   const excuse = innocentExplanation(node, tried, evidence, findBlock(node, trips))
   if (excuse !== null) return excuse
-  if (peer?.kind === 'tunnel' && tried.reachesPeer === 'ping' && obstacle === null) {
+  // WireGuard completes a checksum before it encrypts the packet, so no card can get that checksum wrong.
+  const mayOffload = peer?.kind === 'tunnel' && peer.local.backend.nextHop !== 'key'
+  if (mayOffload && tried.reachesPeer === 'ping' && obstacle === null) {
     const reason =
       'pings cross the tunnel but no TCP does, most likely because faulty offload gives it a wrong checksum'
     return checksumFault(reason, tried, peer)
@@ -189,7 +191,7 @@ function endpointRemedy({ view }: TestedNode, translated: readonly DescribedPack
 
 /** `why` has been asked already, but it also reads the sending pod, and lists the endpoints of a Service. */
 function nextStep({ peer, client, server, source, destination, port }: TriedConnection): Remedy {
-  if (peer !== undefined) return pingRemedy(peer.publicIp)
+  if (peer !== undefined) return peer.hub === undefined ? pingRemedy(peer.publicIp) : askPeerRemedy(peer)
   const follow = step(
     'Follow the packet.',
     sh`flannelette why ${source ?? placeholder('SOURCE')} ${destination} --tcp ${port}`,

@@ -1,14 +1,15 @@
 // The checks of a node with the backend `wireguard`, and the paths that `ping` takes to its peers.
 import { expect, test } from 'vitest'
-import { remedyText } from '../../../../../src/base/remedy.ts'
+import { FIRST_HOST, remedyText, stepsOf } from '../../../../../src/base/remedy.ts'
 import { conditionStatuses } from '../../../../../src/model/status/condition-status.ts'
+import { condition } from '../../../../../src/model/status/conditions.ts'
 import type { DaemonStatus, PeerStatus } from '../../../../../src/model/status/daemon-status.ts'
 import { clockNotices, noticesOf } from '../../../../../src/model/status/notices.ts'
 import type { StartFacts } from '../../../../../src/model/status/start-facts.ts'
 import type { SessionStatus } from '../../../../../src/model/status/wireguard-status.ts'
 import { examine } from '../../../../../src/tools/doctor/checks/all.ts'
 import type { Facts } from '../../../../../src/tools/doctor/facts.ts'
-import { pathOriginOf, pathsTo } from '../../../../../src/tools/node/path.ts'
+import { askPeerRemedy, pathOriginOf, pathsTo } from '../../../../../src/tools/node/path.ts'
 import { findTarget } from '../../../../../src/tools/node/target.ts'
 import { stepOf, stepsTo } from '../../../../support/commands/described-network.ts'
 import {
@@ -146,6 +147,40 @@ test('a peer behind the hub is probed through it, and is an alarm only if it is 
   expect(linesOf('wireguard-handshakes', board([wireguardPeer(2), { ...behind, state: 'no-answer' }], 'vps'))).toEqual([
     'warning: 192.168.1.3 (10.244.3.0/24) does not answer through vps',
   ])
+})
+
+test('for a peer behind the hub, the hub is checked first, and no step is on the private address', () => {
+  const hostsFor = (naming: Partial<PeerStatus>) => {
+    const twin = wireguardPeer(3, { ...NEVER, through: THROUGH }, { publicIp: '192.168.1.10', ...naming })
+    const [path] = pathsTo(twin, pathOriginOf(board([twin], 'vps').view.status, null)!)
+    return stepsOf(askPeerRemedy(path!)).map(({ host }) => host)
+  }
+  expect(hostsFor({ hostName: 'bert' })).toEqual(['vps', 'bert'])
+  expect(hostsFor({})).toEqual(['vps', 'the node with 10.244.3.0/24'])
+})
+
+function homeWithUnknownHub(reachable: boolean): Facts {
+  const twin = wireguardPeer(3, NEVER, { publicIp: '192.168.1.10', state: 'never-answered' })
+  const known = board([wireguardPeer(2), twin], 'vps').view.status!
+  const conditions = conditionStatuses([condition('hub-unknown', 'vps', { candidates: [] })], 'joined')
+  return wireguardHost({ ...known, ...conditions, setupRole: 'joined', store: { ...known.store, reachable } })
+}
+
+test('without the store, an unknown hub is an effect, and no step changes the hub', () => {
+  const facts = homeWithUnknownHub(false)
+  expect(linesOf('wireguard-hub', facts)).toEqual([expect.stringMatching(/^error: the store is unreachable/)])
+  expect(JSON.stringify(examine(facts))).not.toContain('Backend.Hub')
+})
+
+test('a home sends the change of the hub to the first host, under its own condition', () => {
+  const facts = homeWithUnknownHub(true)
+  for (const { remedy } of [...findingsOf('wireguard-hub', facts), ...facts.view.status!.conditions!]) {
+    expect(stepsOf(remedy).at(-1)).toMatchObject({
+      text: expect.stringMatching(/^If the hub was renamed/),
+      command: expect.stringContaining('network set Backend.Hub='),
+      host: FIRST_HOST,
+    })
+  }
 })
 
 const SET_HUB = 'flannelette network set Backend.Hub=vps'

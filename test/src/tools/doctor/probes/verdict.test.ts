@@ -3,7 +3,8 @@
 import { readFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 import { parseIpAddress } from '../../../../../dataplane/index.ts'
-import { remedyText } from '../../../../../src/base/remedy.ts'
+import { remedyText, stepsOf } from '../../../../../src/base/remedy.ts'
+import { BACKENDS } from '../../../../../src/config/backend-rows.ts'
 import { blockingQdiscFault } from '../../../../../src/host/faults/devices.ts'
 import type { KernelQueries } from '../../../../../src/host/kernel-queries.ts'
 import { linkWithAddress } from '../../../../../src/host/links.ts'
@@ -28,6 +29,7 @@ import {
   probedVerdict,
   untranslatedVerdict,
 } from '../../../../../src/tools/doctor/probes/verdict.ts'
+import type { Path } from '../../../../../src/tools/node/path.ts'
 import { kernelStack } from '../../../../../src/tools/why/question.ts'
 import { LOCAL, type Network, probesOf, surveyed } from '../../../../support/commands/described-network.ts'
 import { address, healthy, link, peer, withPeers } from '../../../../support/commands/doctor-facts.ts'
@@ -188,6 +190,22 @@ test('rising checksum errors name the offload, and a stray one does not', async 
     verdict('peer', { answersPing: true, reachesPeer: 'tcp' }, [], { counters: new Map([['UdpInCsumErrors', count]]) })
   expect(remedyText((await withErrors(10)).fault?.remedy)).toContain('ethtool -K flannel.1 tx-checksum-ip-generic off')
   expect((await withErrors(1)).result).toBe('unknown')
+})
+
+test('if only pings cross WireGuard, the offload is not blamed, and a hub is checked first', async () => {
+  const node = nodeWith()
+  const connection = planned(node, 'peer')
+  const firstStep = async (changes: Partial<Path>) => {
+    const peer = { ...connection.peer!, ...changes }
+    const tried = { ...connection, peer, source: '10.244.1.2', tcp: null, reachesPeer: 'ping' } as const
+    const { fault } = await failureVerdict(node, tried, { obstacle: null, counters: new Map(), hasPodFilter: false })
+    return stepsOf(fault?.remedy)[0]
+  }
+  const local = { ...LOCAL, backend: BACKENDS.wireguard }
+  expect((await firstStep({}))?.command).toContain('ethtool')
+  expect((await firstStep({ local }))?.command).not.toContain('ethtool')
+  const hub = { name: 'vps', peerIp: '192.168.1.10' }
+  expect(await firstStep({ local, hub })).toMatchObject({ command: 'flannelette doctor', host: 'vps' })
 })
 
 test('the remedy for an API server on this host opens only its port, and only to pods', async () => {

@@ -9,7 +9,7 @@ import { PORT_HOLDER_FILE, type RecordedHolder } from './name-files.ts'
 /** These hold the published ports of containers. */
 const PORT_PUBLISHERS = ['docker-proxy', 'dockerd', 'conmon', 'rootlessport', 'rootlesskit', 'pasta', 'pasta.avx2']
 const LOCAL_SERVICE_WARNING =
-  'The next step also lets the server respond to other networks. If this host has a public address, first block port 53 from the Internet.'
+  'The next step also lets the server respond to other networks, because the server ignores its limit to local networks once its config names an interface. If this host has a public address, first block port 53 from the Internet.'
 
 export interface PortNeeds {
   /** The devices on which the other program must not listen. A name may end with `*`. */

@@ -41,7 +41,14 @@ test('a renamed hub is named as the cause, and the steps of doctor connect the h
   const limit = 'ip protocol udp ip length > 1460 drop; ip frag-off & 0x3fff != 0 drop'
   execIn(namespaces.b, 'nft', `table ip line { chain in { type filter hook prerouting priority -450; ${limit}; }; }`)
   const init = await vps.startNode('init --backend wireguard')
+  execIn(
+    namespaces.vps,
+    'nft',
+    'table inet wall { chain through { type filter hook forward priority 0; policy drop; }; }',
+  )
   expect(await say(vps, SET_HUB)).toMatch(/exit 0$/)
+  expect(await say(vps, 'doctor')).toContain('this host is the hub, and must forward')
+  execIn(namespaces.vps, 'nft', 'delete table inet wall')
   for (const board of [anna, bert]) await board.startNode(joinLineIn(init.output.stdout))
   const { overlayAddress, mtu } = (await readStatus(bert)).node
   await untilAnswered(namespaces.anna, overlayAddress, PATIENTLY.timeout)

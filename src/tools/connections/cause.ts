@@ -73,8 +73,8 @@ function firstObstacle({ legs }: WhyResult, connection: AssessedConnection, plac
   if (place.role === 'origin' && place.kind !== 'node') return null
   const all = legs.flatMap(({ decisions }) => decisions).filter((decision) => isCredible(decision, connection))
   const next = all.filter(({ isNext }) => isNext)
-  // The capture shows that the frame has reached its pod, which ignores it if it is for another MAC.
-  if (place.kind === 'pod') return next.find(({ cause }) => cause === 'wrong-mac') ?? null
+  // The capture shows that the frame has reached its pod, which ignores it if it is for another MAC or from another source.
+  if (place.kind === 'pod') return next.find(({ cause }) => cause === 'wrong-mac' || cause === 'unasked') ?? null
   const later = all.find(({ result, cause }) => result === 'stopped' && cause !== 'refused') ?? null
   if (place.kind === 'node') return likeliest(next) ?? later
   // Much is out of sight beyond the node, so a step that is only unusual says little.

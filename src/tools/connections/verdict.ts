@@ -157,7 +157,7 @@ export function untranslatedResponse(request: Observation, response: Observation
     fault: 'response-lost',
     text: `${request.source.host} asks ${asked}, and cannot accept the response, which comes from ${hostAndPort(response.source)}`,
     evidence: response,
-    origin: response,
+    lastSeen: response,
   }
 }
 

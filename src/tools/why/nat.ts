@@ -230,7 +230,7 @@ export function restoreBridged(
   const actual = withPort(packet.source, packet.sourcePort)
   const expected = withPort(request.destination, request.destinationPort)
   const text = `br_netfilter does not run (${cause}), so the reply crosses ${bridge.ifname} with the source ${actual} instead of ${expected}`
-  const record = path.at(stack.name, 'bridge', 'unasked')
+  const record = path.astrayAt(stack.name, 'bridge', 'unasked')
   // The bridge passes the frame, so the hops must not show a drop here.
   path.doubt(text)
   // The socket of ping is not connected, so it takes a reply from any source.

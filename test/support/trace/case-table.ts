@@ -409,6 +409,22 @@ while s.recv(99_999): pass`
     traces: { host1: lost(/reach the (kernel|bridge) of host1/, /^Cause on this node: .*dropped by nft ip case f/) },
   },
   {
+    name: 'without br_netfilter, the response of an endpoint on the same bridge keeps its source',
+    port: 80,
+    async arrange(scene) {
+      await scene.serveWeb('pod1.2')
+      await scene.rules('host1', translate('ip daddr 10.96.0.9 dnat to 10.244.1.3'))
+      const setting = 'net.bridge.bridge-nf-call-iptables'
+      await scene.change('host1', `sysctl -qw ${setting}=0`, `sysctl -qw ${setting}=1`)
+      return () => scene.curl('pod1.1', '10.96.0.9')
+    },
+    works: false,
+    traces: {
+      host1: lost(/are handed to .*pod1\.1 on host1/, /^Cause on this node: br_netfilter does not run/),
+      lab: lost(/are handed to .*pod1\.1 on host1/, /^Cause on host1: br_netfilter does not run/),
+    },
+  },
+  {
     name: 'a rule against new connections does not explain the loss of an open one',
     port: 80,
     async arrange(scene) {

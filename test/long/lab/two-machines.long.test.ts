@@ -38,7 +38,7 @@ test('over IPv6 behind nftables, the printed rules lead to a run', async () => {
   const refused = await startBench(second, ...server.flags, ...QUICK).ended
   expect(refused).toMatchObject({
     exitCode: 1,
-    stderr: expect.stringContaining('On this machine, open UDP ports 5299-5300'),
+    stderr: expect.stringContaining('On this machine, allow UDP ports 5299-5300'),
   })
   await typePrintedRules(second, refused.stderr)
   await expectQuickRun(second, server.flags)

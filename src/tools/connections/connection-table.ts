@@ -403,6 +403,6 @@ function segmentKey({ message }: Observation): string {
 
 /** The key omits the server where it can, because DNAT changes it. */
 function requestKey({ kind, id }: ExchangeMessage, client: PacketEnd, server: PacketEnd): string {
-  if (kind === 'arp') return `${kind} ${id}`
+  if (kind === 'arp') return `${kind} ${client.host} ${id}`
   return `${kind} ${hostAndPort(client)} ${kind === 'handshake' ? server.host : id}`
 }

@@ -591,7 +591,9 @@ except ConnectionRefusedError: pass`),
       const announce = `s = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM); s.bind(('eth0', 0)); own = socket.inet_aton('10.244.1.2')
 request = bytes.fromhex('0001080006040001') + s.getsockname()[4] + own + bytes(6) + own
 for n in range(5): s.sendto(request, ('eth0', 0x806, 0, 0, bytes([255] * 6))); time.sleep(0.6)`
-      return () => scene.succeeds('pod1.1', python(announce))
+      // The node asks for the same address meanwhile, and the pod's response does not belong to the announcements.
+      const ask = "sleep 1; ip neighbour flush to 10.244.1.2; bash -c 'echo >/dev/udp/10.244.1.2/9'"
+      return async () => (await Promise.all([scene.succeeds('pod1.1', python(announce)), scene.shell('host1', ask)]))[0]
     },
     works: true,
     traces: { host1: 'no row' },

@@ -96,7 +96,8 @@ export class TunnelServer {
     await run.end().finally(() => {
       this.#client = null
     })
-    report(`${client}: ${inOneLine(channel.signal.reason)}; no tunnel is left`)
+    // The remedy is for the operator of the client. This server just waits for the next one.
+    report(`${client}: ${(channel.signal.reason as Error).message}; no tunnel is left`)
   }
 }
 

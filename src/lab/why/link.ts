@@ -10,7 +10,7 @@ import { withFieldsOf } from '../../tools/why/hops/headers.ts'
 import { restoreBridged } from '../../tools/why/nat.ts'
 import type { PacketPath } from '../../tools/why/path.ts'
 import { deviceIn, neighbourRow } from '../../tools/why/rows.ts'
-import { enterPort } from '../../tools/why/sighting.ts'
+import { enterPort, leaveStack } from '../../tools/why/sighting.ts'
 import type { Departure, Position } from '../../tools/why/stack.ts'
 import { labFlag } from '../plan.ts'
 import { checkArp } from './arp.ts'
@@ -108,6 +108,7 @@ async function carry(path: PacketPath, read: ReadLab, crossing: Crossing): Promi
   if (segment.bridgeOwner === SWITCH) checkVpc(path, read.lab, departure, receiver.stack)
   const bridge = bridgeOwner && linkNamed(bridgeOwner, port?.master)
   const delivered = isBridged && bridge ? restoreBridged(path, bridgeOwner, bridge, packet) : packet
+  if (isBridged && bridge) leaveStack(path, { stack: bridgeOwner, packet, link: bridge, nextHop }, false)
   hopList.headers = withFieldsOf(hopList.headers, delivered)
   if (receiver.stack.pathNode.kind === 'pod') passPort(hopList, receiver.stack.pathNode, receiver.stack.name, 'in')
   checkPort(path, receiver.stack, receiver.link, packet)

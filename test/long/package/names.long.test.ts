@@ -2,7 +2,7 @@
 // @module-tag debian-etcd
 
 import { copyFileSync, realpathSync } from 'node:fs'
-import { expect, type TestContext, test } from 'vitest'
+import { expect, type TestContext, test, vi } from 'vitest'
 import { FIRST_HOST } from '../../../src/base/remedy.ts'
 import { commandsOfSteps, printedSteps } from '../../support/commands/remedy-steps.ts'
 import { etcdFolder } from '../../support/etcd/etcd-versions.ts'
@@ -51,12 +51,14 @@ async function startSite(engine: 'docker' | 'podman', context: TestContext): Pro
 
 /** Types the `join` that `status` prints, and the commands that this prints for the first host. */
 async function followAdvice(host: CleanMachine, first: CleanMachine): Promise<void> {
-  const status = () => host.run('COLUMNS=900 flannelette status 2>&1 || true')
-  await expect.poll(status, HOST_POLL).toContain('runs another store')
-  const { storeHealth } = JSON.parse(await host.run('flannelette status -o json || true'))
-  const [getToken, join] = commandsOfSteps(
-    storeHealth.problems.find(({ message }: { message: string }) => message.includes('runs another store')),
-  )
+  // Both the daemon and the probe of the members can notice the other store, and either may be first.
+  const [getToken, join] = await vi.waitFor(async () => {
+    const { status, storeHealth } = JSON.parse(await host.run('flannelette status -o json || true'))
+    const problems = [...(storeHealth?.problems ?? []), ...status.conditions]
+    const problem = problems.find(({ message }) => message.includes('runs another store'))
+    expect(commandsOfSteps(problem), JSON.stringify(problems)).toHaveLength(2)
+    return commandsOfSteps(problem)
+  }, HOST_POLL)
   for (const mayBeRefused of [true, false]) {
     const token = (await first.run(getToken!)).split(' ').at(-1)!
     const { exitCode, stderr } = await host.attempt(`COLUMNS=900 ${join!.replace('TOKEN', token)}`)

@@ -17,7 +17,7 @@ export async function findClosedTunnel({ nodes, peerSubnets, nodeWith, why }: Tr
     const drop = result?.legs[0]?.decisions.find(({ dropsTunnel }) => dropsTunnel)
     if (drop === undefined) continue
     const lines = causeLines({ ...drop, isCertain: true, where: 'on this node' })
-    return steps(`no connection from ${nodeWith(peer)} can arrive.`, ...lines)
+    return steps(`no connection from ${nodeWith(peer)} can arrive through the tunnel.`, ...lines)
   }
   return null
 }

@@ -14,7 +14,7 @@ export const OUTCOME_WORDS = {
   'slowed-by-window': "slowed by the receiver's window",
   waiting: 'waiting',
   'slow-response': 'waited',
-  silent: 'waiting',
+  silent: 'silent',
   'not-known': 'not known',
   'in-order': 'ok',
   idle: 'idle',

@@ -38,7 +38,7 @@ export function recordVerdict(path: PacketPath, stack: Stack, packet: DescribedP
     if (source.kind === 'kept') return rule && record.pass(`accepted by ${describeRule(rule)}`)
     const verb = source.kind === 'translated' ? 'gets' : 'may get'
     const text = `${what} ${verb} a different source address from ${describeRule(source.rule)}, and is not followed`
-    return record.cannotFollow(text, { remedy })
+    return record.cannotFollow(text, { remedy, undecidedRuleFor: packet.direction })
   }
   const rule = describeRule(verdict.rule)
   if (verdict.kind === 'unknown') {

@@ -54,7 +54,7 @@ export interface Decision {
   readonly peer?: string
   /** Set on a passed step that is unusual, and may be the cause if a real packet is lost. */
   readonly isSuspect?: true
-  /** Set if a firewall rule cannot be decided: the direction of the packet that it may drop. */
+  /** Set if the effect of a firewall rule cannot be decided: the direction of the packet that meets the rule. */
   readonly undecidedRuleFor?: DescribedPacket['direction']
   /** Set if a firewall rule drops the outer packet of a tunnel. */
   readonly dropsTunnel?: true

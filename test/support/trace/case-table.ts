@@ -425,6 +425,21 @@ while s.recv(99_999): pass`
     },
   },
   {
+    name: 'a rule for SNAT has run out of ports',
+    port: 80,
+    async arrange(scene) {
+      await scene.serveWeb('pod2.1')
+      const rule = 'ip daddr 10.244.2.2 tcp dport 80 snat to 10.244.1.0:40000'
+      await scene.rules('host1', `chain s { type nat hook postrouting priority 90; ${rule}; }`)
+      await scene.start('pod1.2', "s = socket.create_connection(('10.244.2.2', 80)); print('ready'); time.sleep(600)")
+      return () => scene.curl('pod1.1', '10.244.2.2')
+    },
+    works: false,
+    traces: {
+      host1: lost(IN_KERNEL('host1'), /different source address from nft ip case s.*its packet counter rises/s),
+    },
+  },
+  {
     name: 'a rule against new connections does not explain the loss of an open one',
     port: 80,
     async arrange(scene) {

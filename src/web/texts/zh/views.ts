@@ -32,7 +32,7 @@ export const journey: TranslatedTexts['journey'] = {
     'too-big': '数据报过大',
     waiting: '等待中',
     'slow-response': '曾等待',
-    silent: '等待中',
+    silent: '无数据',
     'not-known': '未知',
     'in-order': '正常',
     idle: '空闲',

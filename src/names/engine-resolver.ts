@@ -1,10 +1,9 @@
 // How the resolver of the engine treats a container without `dns:`. The service does the same for a container with `dns:`.
-import { run } from '../host/command.ts'
-import { type ContainerEngine, DOCKER, PODMAN } from '../host/container-engine.ts'
+import { askEngine, type ContainerEngine, DOCKER, PODMAN } from '../host/container-engine.ts'
 import type { Container } from '../model/names/containers.ts'
 import { dnsLabel, type ServedName } from '../model/names/name-plan.ts'
 
-const VERSION_LIMIT = { timeoutMs: 5000 }
+const VERSION_LIMIT_MS = 5000
 
 export interface EngineResolver {
   /** Docker's own options may replace the servers of the host. */
@@ -15,10 +14,11 @@ export interface EngineResolver {
   readonly isBypassed: boolean
 }
 
-/** Asks only the client for its version, so the engine may be stopped. */
+/** Even `docker --version` connects to the engine, and would start a stopped Docker through its socket. */
 export async function readEngineResolver(engine: ContainerEngine | null): Promise<EngineResolver> {
-  // An engine whose version is not known counts as a recent one.
-  const printed = engine === null ? '' : await run([engine.program, '--version'], VERSION_LIMIT).catch(() => '')
+  if (engine === null) return engineResolverOf(null, '')
+  // An engine whose version is not known counts as a recent one, until it runs and is asked again.
+  const printed = await askEngine(engine, ['--version'], AbortSignal.timeout(VERSION_LIMIT_MS)).catch(() => '')
   return engineResolverOf(engine, printed)
 }
 

@@ -9,8 +9,8 @@ import { type ContainerPlan, inspected } from './inspected.ts'
 const CLIENT = `#!/bin/bash
 cd "\${0%/*}"
 [ "$1" != --host ] || shift 2
-[ "$1" != --version ] || exec echo 'engine version 26.1.5'
 echo "$*" >>calls
+[ "$1" != --version ] || exec echo 'engine version 26.1.5'
 [ ! -e hangs ] || exec sleep 600
 [ -e daemon ] || { echo 'Cannot connect to the Docker daemon' >&2; exit 1; }
 case $1.$2 in

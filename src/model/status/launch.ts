@@ -111,3 +111,8 @@ export function changeFlagSteps(launch: Launch | undefined): Remedy {
     launchStep('Then restart the daemon.', 'restart', launch),
   )
 }
+
+/** Returns the steps for a daemon that misbehaves: `sentence` asks for its log, and a restart follows. */
+export function logAndRestartSteps(sentence: string, launch: Launch | undefined): Remedy {
+  return steps(launchStep(sentence, 'log', launch), launchStep('Then restart the daemon.', 'restart', launch))
+}

@@ -66,8 +66,8 @@ function ufwSteps({ passages, rule }: Blockage): Remedy | null {
         orAny(destinations).map((to) => {
           const text = allowingText({
             ...passage,
-            sources: sources.filter((one) => one === from),
-            destinations: destinations.filter((one) => one === to),
+            sources: sources.filter((source) => source === from),
+            destinations: destinations.filter((destination) => destination === to),
           })
           return step(text, sh`${start} from ${from} to ${to} ${toPort}`)
         }),

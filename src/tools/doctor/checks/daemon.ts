@@ -9,7 +9,7 @@ import { SHARED_KEY_REMEDY } from '../../../model/status/conditions/wireguard.ts
 import { type Condition, condition, messageOf, remedyOf, traitsOf } from '../../../model/status/conditions.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
 import { missingHubAdvice } from '../../../model/status/hub.ts'
-import { launchStep } from '../../../model/status/launch.ts'
+import { launchStep, logAndRestartSteps } from '../../../model/status/launch.ts'
 import { localStoreNote } from '../../../model/status/local-store.ts'
 import { vniNotice } from '../../../model/status/notices.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
@@ -149,13 +149,9 @@ function apiSocket({ view, apiSocket: path, apiAnswers }: Facts): Finding[] {
   if (!apiAnswers.readable) return [unreadable(`the daemon's local socket: ${apiAnswers.why}`)]
   if (apiAnswers.value) return [ok('the daemon answers on its local socket')]
   const message = `the daemon does not answer on ${path}`
-  const remedy = steps(
-    launchStep(
-      'If the daemon is still starting, wait. Otherwise, save its log for a bug report.',
-      'log',
-      view.status?.launch,
-    ),
-    launchStep('Then restart the daemon.', 'restart', view.status?.launch),
+  const remedy = logAndRestartSteps(
+    'If the daemon is still starting, wait. Otherwise, save its log for a bug report.',
+    view.status?.launch,
   )
   return [error(message, remedy)]
 }

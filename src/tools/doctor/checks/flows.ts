@@ -114,7 +114,7 @@ export function forwardPolicy(facts: Facts): Finding[] {
 function neighbourFindings(facts: Facts, ruleset: HostRuleset): Finding[] {
   if (ruleset.unread.length > 0) return []
   const found = firewallFindings(flowsOf(facts).neighbours, ruleset)
-  return found.map((one) => (one.severity === 'warning' ? note(one.message) : one))
+  return found.map((finding) => (finding.severity === 'warning' ? note(finding.message) : finding))
 }
 
 export function podsDns(facts: Facts): Finding[] {

@@ -14,7 +14,7 @@ import { linkNamed } from '../../../host/links.ts'
 import { installStep } from '../../../host/packages.ts'
 import { holderOfSocket, type PortSocket } from '../../../host/udp-ports.ts'
 import { chooseUnderlay } from '../../../host/underlay/choice.ts'
-import { launchStep } from '../../../model/status/launch.ts'
+import { logAndRestartSteps } from '../../../model/status/launch.ts'
 import { addressAndName } from '../../../model/status/node-names.ts'
 import { backendOf } from '../../../model/status/status-backend.ts'
 import { nodeUnderlayFault, underlayAddressesOf } from '../../node/family.ts'
@@ -243,13 +243,9 @@ function portOwner(facts: Facts): Finding[] {
   if (sockets.some(isOurs)) return [ok(`UDP port ${port} is the daemon's`)]
   if (sockets.length === 0) {
     if (view.status?.state === 'starting') return [ok(`UDP port ${port} is free`)]
-    const remedy = steps(
-      launchStep(
-        "The daemon should listen on that port. Save the daemon's log for a bug report.",
-        'log',
-        view.status?.launch,
-      ),
-      launchStep('Then restart the daemon.', 'restart', view.status?.launch),
+    const remedy = logAndRestartSteps(
+      "The daemon should listen on that port. Save the daemon's log for a bug report.",
+      view.status?.launch,
     )
     return [error(`no process listens on UDP port ${port}`, remedy)]
   }

@@ -69,8 +69,7 @@ const SENTENCES: Readonly<Record<string, string>> = {
 }
 
 type Container =
-  | { kind: 'object'; at: number; members: JsonMember[] }
-  | { kind: 'array'; at: number; items: JsonNode[] }
+  { kind: 'object'; at: number; members: JsonMember[] } | { kind: 'array'; at: number; items: JsonNode[] }
 
 /** Parses a whole document, RFC 8259. @throws JsonProblem */
 export function parseJson(source: string): JsonNode {

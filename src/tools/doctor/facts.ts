@@ -30,8 +30,7 @@ import type { NameFacts } from './read-names.ts'
 
 /** A value of the host, or the reason for which it could not be read. */
 export type Reading<T> =
-  | { readonly readable: true; readonly value: T }
-  | { readonly readable: false; readonly why: string }
+  { readonly readable: true; readonly value: T } | { readonly readable: false; readonly why: string }
 
 export interface ManagedDevice {
   readonly device: string

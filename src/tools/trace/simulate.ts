@@ -36,8 +36,7 @@ interface Datagram {
 
 /** Outbound: an IP packet without a virtio-net header. The bytes may be malformed; at most 65,535 of them are read. */
 export type SimulatedPacket =
-  | { readonly direction: 'outbound'; readonly bytes: Uint8Array }
-  | ({ readonly direction: 'inbound' } & Datagram)
+  { readonly direction: 'outbound'; readonly bytes: Uint8Array } | ({ readonly direction: 'inbound' } & Datagram)
 
 export interface EngineResult {
   readonly steps: readonly Step[]

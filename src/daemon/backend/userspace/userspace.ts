@@ -78,9 +78,7 @@ interface Started {
  * as it is: the last report shows what the backend was.
  */
 type Phase =
-  | { readonly name: 'new' | 'held-by-vtep' }
-  | { readonly name: 'open'; readonly sockets: UnderlaySockets }
-  | Started
+  { readonly name: 'new' | 'held-by-vtep' } | { readonly name: 'open'; readonly sockets: UnderlaySockets } | Started
 
 export class UserspaceBackend implements TunnelBackend {
   readonly #options: UserspaceOptions

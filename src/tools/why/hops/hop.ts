@@ -13,17 +13,7 @@ export type PathEnd = 'delivered' | 'dropped' | 'out-of-sight'
 
 /** The part of the map. `tunnel`: flannel.1, flannel0 and the like. `nic`: eth0 of a host. */
 export type HopPlace =
-  | 'pod'
-  | 'veth'
-  | 'bridge'
-  | 'route'
-  | 'arp'
-  | 'fdb'
-  | 'tunnel'
-  | 'engine'
-  | 'nic'
-  | 'underlay'
-  | 'router'
+  'pod' | 'veth' | 'bridge' | 'route' | 'arp' | 'fdb' | 'tunnel' | 'engine' | 'nic' | 'underlay' | 'router'
 
 export interface PathHop {
   readonly place: HopPlace

@@ -6,8 +6,8 @@ import { neighbourEntry } from '../../host/links.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
-import type { TunnelEnd } from './hops/forwarding.ts'
 import type { Device, DeviceTunnel, NeighbourRow, RouteRow } from './hops/hop.ts'
+import type { TunnelEnd } from './hops/tunnels.ts'
 import type { Departure, Stack } from './stack.ts'
 
 const REFUSING_TYPES = ['blackhole', 'unreachable', 'prohibit'] as const

@@ -23,17 +23,10 @@ import { type EngineResult, simulate } from '../trace/simulate.ts'
 import { checkDevice } from './devices.ts'
 import { recordDrop, routeRemedy } from './engine-drops.ts'
 import { recordSteps } from './engine-steps.ts'
-import {
-  enterVtep,
-  leaveKernelTunnel,
-  passEngine,
-  reachTunnel,
-  wrapAsReceived,
-  wrapByFdb,
-  wrapInIp,
-} from './hops/forwarding.ts'
+import { passEngine, wrapAsReceived } from './hops/engine.ts'
 import { recordedVxlan } from './hops/headers.ts'
 import { type EnginePass, entryIn } from './hops/recording.ts'
+import { enterVtep, leaveKernelTunnel, reachTunnel, wrapByFdb, wrapInIp } from './hops/tunnels.ts'
 import { missingLease, peerHolding } from './leases.ts'
 import { addressValue, headerBytesOf, type ImaginedPacket, imaginedBytes, replyTo } from './packet.ts'
 import { advice, PacketPath } from './path.ts'

@@ -21,7 +21,8 @@ import {
   silenceCauses,
 } from '../node/wireguard-session.ts'
 import { checkDevice } from './devices.ts'
-import { encryptFor, enterWireguard, leaveKernelTunnel, reachTunnel, wrapAsReceived } from './hops/forwarding.ts'
+import { wrapAsReceived } from './hops/engine.ts'
+import { encryptFor, enterWireguard, leaveKernelTunnel, reachTunnel } from './hops/tunnels.ts'
 import { missingLease, peerHolding } from './leases.ts'
 import { headerBytesOf, type ImaginedPacket } from './packet.ts'
 import { advice, type PacketPath } from './path.ts'

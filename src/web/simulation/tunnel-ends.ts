@@ -1,9 +1,10 @@
 // A packet at the tunnel device of a simulated host. The real engine handles its bytes, also where it stands for the
 // kernel's VTEP; the hops of such a VTEP come from the host's tables.
 import type { PacketTrace } from '../../tools/trace/packet-trace.ts'
-import { enterVtep, leaveKernelTunnel, passEngine, type TunnelEnd, wrapByFdb } from '../../tools/why/hops/forwarding.ts'
+import { passEngine } from '../../tools/why/hops/engine.ts'
 import type { RouteRow } from '../../tools/why/hops/hop.ts'
 import { enginePassOf } from '../../tools/why/hops/recording.ts'
+import { enterVtep, leaveKernelTunnel, type TunnelEnd, wrapByFdb } from '../../tools/why/hops/tunnels.ts'
 import { deviceWithRole, findNeighbour } from '../path/lookup.ts'
 import type { SimulatedHost } from './simulated-host.ts'
 import { type DropExplanation, discard, type Transit } from './transit.ts'

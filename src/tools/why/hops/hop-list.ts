@@ -1,4 +1,5 @@
-// A packet on its path: its present headers, where it is, and the hops that it has passed. forwarding.ts moves it.
+// A packet on its path: its present headers, where it is, and the hops that it has passed.
+// forwarding.ts, tunnels.ts and engine.ts move it.
 import { ipOf, withTtlChanged } from './headers.ts'
 import type { Detail, DropCause, Followed, HopDecision, HopHeader, HopPlace, Match, PathEnd, PathHop } from './hop.ts'
 

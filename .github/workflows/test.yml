@@ -1,4 +1,4 @@
-# Runs .ci/run on Debian 12, with the oldest Node that flannelette supports.
+# Runs .ci/run on Debian 12, with the oldest Node that flannelette supports, and looks for known vulnerabilities.
 name: test
 
 on:
@@ -32,4 +32,22 @@ jobs:
         with:
           init-shell: none
           generate-run-shell: false
+      # The container shares Ubuntu's kernel, which restricts user namespaces. Their tests would be skipped, and .ci/run fails on a skip.
+      - run: |
+          setting=/proc/sys/kernel/apparmor_restrict_unprivileged_userns
+          if [ -e $setting ]; then echo 0 >$setting; fi
       - run: .ci/run
+
+  audit:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 24
+          package-manager-cache: false
+      # The build bundles several of the devDependencies into the program, so they are checked too.
+      - run: npm audit --package-lock-only

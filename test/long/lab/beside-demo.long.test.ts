@@ -1,4 +1,5 @@
 // The commands of the lesson and of the exercises, while a lab named demo is up as well.
+// @module-tag user-namespaces
 import { expect, onTestFinished, test } from 'vitest'
 import { labUser } from '../../support/lab/lab-user.ts'
 

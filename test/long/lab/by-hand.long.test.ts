@@ -79,7 +79,7 @@ test('the lesson works as root, and the files of its hosts stay in the lab', asy
   expect(existsSync('/var/lib/cni/networks/cbr0/10.244.1.2')).toBe(false)
 })
 
-test('the lesson works without root, and leaves nothing', async () => {
+test('the lesson works without root, and leaves nothing', { tags: ['user-namespaces'] }, async () => {
   const { command, leftovers } = labUser()
   await typeLesson(command(['bash']))
   await expect.poll(leftovers, POLL).toEqual([])

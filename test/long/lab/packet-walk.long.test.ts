@@ -94,7 +94,7 @@ test('the tunnel and its tasks work as root', async () => {
   await typePage(await rootWithoutLabs())
 })
 
-test("they work without root, and leave only the student's files", async () => {
+test("they work without root, and leave only the student's files", { tags: ['user-namespaces'] }, async () => {
   const { command, leftovers } = labUser()
   await typePage(command)
   await expect.poll(leftovers, { timeout: 60_000 }).toEqual(['mac.ts', 'peer.ts', 'tunnel.ts', 'vni.ts'])

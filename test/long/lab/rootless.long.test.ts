@@ -1,4 +1,5 @@
 // The lab as an ordinary user, on this machine and with the programs of Debian 12 and 13.
+// @module-tag user-namespaces
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { chmodSync, mkdirSync, readFileSync } from 'node:fs'

@@ -1,5 +1,5 @@
 // The smallest lab of an ordinary user, and the guard of its directory. test/long/lab/rootless.long.test.ts has the rest.
-// @module-tag root
+// @module-tag user-namespaces
 // @module-tag daemon
 import { chownSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'

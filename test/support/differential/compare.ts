@@ -2,8 +2,10 @@
 //
 // On a clean link TCP must retransmit about as little as with the kernel, and a daemon may drop packets only to slow bulk TCP
 // down. A round of traffic gets four tries if an unlucky source port would explain its loss.
+
 import { expect, type TestContext } from 'vitest'
 import { guestObstacle } from '../guests/guest.ts'
+import { unmetRequirement } from '../runner/requirements.mjs'
 import { DatagramFlow } from './datagram-flow.ts'
 import { HOSTS, type HostTraits } from './hosts.ts'
 import { LINKS, type Link } from './links.ts'
@@ -32,6 +34,8 @@ export function kernelComparison(): (situation: Situation, command: string, cont
     const link: Link = LINKS[situation.link]
     const obstacle = link.needsGuest ? guestObstacle() : null
     if (obstacle !== null) context.skip(obstacle)
+    const restriction = situation.hosts.includes('user namespace') ? unmetRequirement(['user-namespaces']) : null
+    if (restriction !== null) context.skip(restriction)
     const router = link.needsGuest ? await slowRouter() : undefined
     const report = [`situation: ${JSON.stringify(situation)}`, `repeat: ${selectedBuild()}${command}`]
     const differences = await compare(situation, router, report).catch((cause: unknown) => {

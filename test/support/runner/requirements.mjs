@@ -36,6 +36,8 @@ const PACKAGES = {
 const CHECKS = {
   // The machine's own root, who can act as another user, write to /etc and exceed the limits of socket buffers.
   root: checkRoot,
+  // The test acts as an ordinary user, who creates user namespaces.
+  'user-namespaces': () => unmetRequirement(['root']) ?? checkUserNamespaces(),
   // Without these a daemon warns, and loses bursts.
   'socket-buffers': checkSocketBuffers,
   tun: () => checkTun() ?? checkPrograms('sysctl'),
@@ -111,6 +113,13 @@ function checkRoot() {
   } finally {
     rmdirSync(folder)
   }
+}
+
+/** AppArmor on Ubuntu 24.04 allows the namespace and denies its capabilities, so the probe also uses one of them. */
+function checkUserNamespaces() {
+  const asNobody = [`--reuid=${NOBODY}`, `--regid=${NOBODY}`, '--clear-groups']
+  if (spawnSync('setpriv', [...asNobody, 'unshare', '--map-root-user', '--net', 'true']).status === 0) return null
+  return 'this system restricts the user namespaces of ordinary users; as such a user, `flannelette lab up` names the setting'
 }
 
 /** As root, tcpdump changes its user even to read a file. sandbox.sh spares it that in a user namespace. */

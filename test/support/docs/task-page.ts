@@ -1,10 +1,14 @@
 // The commands in the numbered steps of a page, for a test that follows the page.
+
 import { textOf } from '../rules/source-tree.ts'
 import { codeBlocks } from './code-blocks.ts'
+import { expectShown, shownOutputs } from './shown-output.ts'
 
 export class TaskPage {
   /** The commands of each step that has some, by `TITLE NUMBER`. */
   readonly #steps = new Map<string, string>()
+  /** The output that each step shows, by the same keys. */
+  readonly #samples = new Map<string, string>()
   readonly #used = new Set<string>()
 
   constructor(path: string) {
@@ -12,7 +16,9 @@ export class TaskPage {
       const [title] = section.split('\n')
       for (const step of section.split(/^(?=\d+\. )/m).slice(1)) {
         const [commands] = codeBlocks(step.replace(/^ {3}/gm, ''), 'sh')
-        if (commands !== undefined) this.#steps.set(`${title} ${Number.parseInt(step, 10)}`, commands.trim())
+        const key = `${title} ${Number.parseInt(step, 10)}`
+        if (commands !== undefined) this.#steps.set(key, commands.trim())
+        this.#samples.set(key, shownOutputs(step).join(''))
       }
     }
   }
@@ -28,5 +34,10 @@ export class TaskPage {
     if (commands === undefined) throw new Error(`the page has no commands in the step "${step}"`)
     this.#used.add(step)
     return commands
+  }
+
+  /** Fails unless the output of a step's commands has the lines that the step shows. */
+  expectOutput(title: string, number: number, output: string): void {
+    expectShown(output, this.#samples.get(`${title} ${number}`) ?? '')
   }
 }

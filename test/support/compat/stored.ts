@@ -5,6 +5,7 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { expect } from 'vitest'
 import { formatMac } from '../../../dataplane/index.ts'
+import { withSteps } from '../../../src/base/remedy-json.ts'
 import { ExtensionJournal, JOURNAL_FILE } from '../../../src/daemon/backend/extension/journal.ts'
 import { describeFault } from '../../../src/lab/faults/table.ts'
 import { readLabStateFile } from '../../../src/lab/lab-state.ts'
@@ -32,6 +33,7 @@ import {
   RELEASE_0_7_0,
   RELEASE_0_8_0,
   RELEASE_0_9_0,
+  RELEASE_0_10_0,
   type Release,
   recordOnce,
 } from './releases.ts'
@@ -43,6 +45,7 @@ import { DECISION_CHECKS } from './stored-decisions.ts'
 import { IDENTITY_CHECKS } from './stored-identities.ts'
 import { LEASE_CHANGES_CHECKS } from './stored-lease-changes.ts'
 import { NAMES_CHECKS } from './stored-names.ts'
+import { PORT_CHECKS } from './stored-ports.ts'
 
 /** In the order of the releases with which the formats began. */
 const CHECKS = {
@@ -53,7 +56,7 @@ const CHECKS = {
     expect(JSON.parse(files['lease.json']!)).toMatchObject({ Config: config, Lease: toWritten(lease) })
     expect(state.readLeases().map(toWritten)).toEqual(JSON.parse(files['leases.json']!).Leases)
     expect(`${formatMac(state.readMac('ipv4')!)}\n`).toBe(files.mac)
-    expect(readStatusFile(directory)).toMatchObject(JSON.parse(files['status.json']!))
+    expect(withSteps(readStatusFile(directory))).toMatchObject(JSON.parse(files['status.json']!))
     expect(log.lines).toEqual([])
   },
   'file store': async (files, directory) => {
@@ -108,6 +111,7 @@ const CHECKS = {
   ...PACKAGE_CHECKS,
   ...LEASE_CHANGES_CHECKS,
   ...NAMES_CHECKS,
+  ...PORT_CHECKS,
 } satisfies Record<string, FormatCheck>
 
 function expectLinkOpens(hash: string, scenario: Scenario): void {
@@ -154,8 +158,9 @@ export function formatsOf(release: Release): StoredFormat[] {
   if (release === RELEASE_0_6_0) return before('paused units')
   if (release === RELEASE_0_7_0) return before('changes of the leases')
   if (release === RELEASE_0_8_0) return before('owners of names')
+  const known = release === RELEASE_0_9_0 || release === RELEASE_0_10_0 ? before('status') : STORED_FORMATS
   // Later releases read this format, but no longer write it.
-  const written = STORED_FORMATS.filter((format) => format !== 'changes of the leases')
+  const written = known.filter((format) => format !== 'changes of the leases')
   // Later releases write the owners as 0.9.0 does, but only as a running service. names-upgrade.long.test.ts reads its files.
   return release === RELEASE_0_9_0 ? written : written.filter((format) => format !== 'owners of names')
 }

@@ -11,6 +11,7 @@ import {
   unusedDropReasons,
   withDropReasons,
 } from './support/docs/docs-rules.ts'
+import { quickStart } from './support/docs/quick-start.ts'
 import { backendsAreAskedForProperties } from './support/rules/backend-rule.ts'
 import {
   dataplaneHasNoPrivateAccessors,
@@ -85,11 +86,12 @@ describe('the documents agree with the code', () => {
     expect(codes.filter((code) => !page.includes(`\n| \`${code}\` | `))).toEqual([])
   })
 
-  test('a script writes every sample of output in the README', () => {
+  test('a script writes every sample of output in the README, or the test of the quick start compares it', () => {
     const blocks = textOf('README.md').match(/(?:<!-- output: .*\n)?^```.*\n[\s\S]*?^```$/gm)!
     const handWritten = blocks.filter((block) => !/^(<!-- output: |```sh\n)/.test(block))
+    const compared = quickStart().map(({ shown }) => `\`\`\`text\n${shown}\`\`\``)
     // The list of folders is no output.
-    expect(handWritten).toEqual([expect.stringMatching(/^```text\ndataplane\//)])
+    expect(handWritten).toEqual([...compared, expect.stringMatching(/^```text\ndataplane\//)])
   })
 
   test('npm scripts named in docs exist', () => {

@@ -1,26 +1,13 @@
 // The quick start of the README, word for word. Then the same hosts run the example of Compose, and the second replaces the first.
 // The hosts reach no mirror, so they have Debian's packages and the image already.
 import { expect, test } from 'vitest'
-import { codeBlocks } from '../../support/docs/code-blocks.ts'
+import { quickStart } from '../../support/docs/quick-start.ts'
+import { expectShown } from '../../support/docs/shown-output.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { ComposeSite } from '../../support/package/compose-site.ts'
 import { MANAGER_ROOTS } from '../../support/package/container-host.ts'
 import { packageObstacle, packInto } from '../../support/package/release.ts'
 import { JOIN_LINE } from '../../support/package/web-container.ts'
-import { textOf } from '../../support/rules/source-tree.ts'
-
-const HOSTS_OF_COMMENT: Readonly<Record<string, readonly number[]>> = {
-  'both hosts': [1, 2],
-  'the first host': [1],
-  'the second host': [2],
-}
-
-function quickStart(): string[] {
-  const section = textOf('README.md')
-    .split(/^## /m)
-    .find((text) => text.startsWith('Connect hosts'))!
-  return codeBlocks(section, 'sh').flatMap((block) => block.trim().split('\n'))
-}
 
 test.for([
   [12, 13],
@@ -35,23 +22,24 @@ test.for([
     versions.map((debian) => ({ debian })),
     shared,
   )
-  // Debian starts this service when it installs etcd-server.
+  // Debian starts this service when it installs etcd-server. The second host keeps it, and later runs the store beside it.
   const [first, second] = await Promise.all([1, 2].map((number) => site.install(number, 'systemctl enable --now etcd')))
 
-  const printed = new Map([
-    [1, ''],
-    [2, ''],
-  ])
+  const blocks = quickStart()
+  expect(blocks).toHaveLength(2)
+  const printed: string[] = []
   let response = ''
-  for (const line of quickStart()) {
-    const command = line.replace(JOIN_LINE, () => JOIN_LINE.exec(printed.get(1)!)![0])
-    for (const number of HOSTS_OF_COMMENT[/# on ([^;]+)/.exec(line)![1]!]!) {
-      response = await site.host(number).run(`exec 2>&1; ${command}`)
-      printed.set(number, `${printed.get(number)}${response}\n`)
+  for (const [index, { commands, shown }] of blocks.entries()) {
+    printed[index] = ''
+    for (const line of commands) {
+      const command = line.replace(JOIN_LINE, () => JOIN_LINE.exec(printed[0]!)![0])
+      response = await site.host(index + 1).run(`exec 2>&1; ${command}`)
+      printed[index] += `${response}\n`
     }
+    expectShown(printed[index], shown)
   }
   expect(response).toBe('hello')
-  expect(printed.get(1)).toContain(/wget -qO- ([\d.]+)/.exec(quickStart().at(-1)!)![1])
+  expect(printed[0]).toContain(/wget -qO- ([\d.]+)/.exec(blocks[1]!.commands.at(-1)!)![1])
   await first!.run('docker rm -f hello')
 
   site.writeComposeFile('10.244.1.192')

@@ -11,11 +11,11 @@ import type { CleanMachine } from '../../support/package/clean-machine.ts'
 import { type ComposeHostPlan, ComposeSite, runWithRules } from '../../support/package/compose-site.ts'
 import { MANAGER_ROOTS } from '../../support/package/container-host.ts'
 import {
+  exampleWithNames,
   installNames,
   NAME_SERVER_ROOTS,
   nameServerOf,
   packNameServers,
-  withNames,
 } from '../../support/package/names-recipe.ts'
 import { packageObstacle, packInto } from '../../support/package/release.ts'
 import { BUSYBOX_IMAGE, HOST_POLL, JOIN_LINE } from '../../support/package/web-container.ts'
@@ -43,7 +43,7 @@ async function startSite(engine: 'docker' | 'podman', context: TestContext): Pro
   await site.createNetwork(2)
   for (const host of [first, second]) await installNames(host)
   const nameServer = await nameServerOf(second)
-  site.writeComposeFile(fixedAddress, (file) => withNames(file, nameServer))
+  site.writeComposeFile(fixedAddress, exampleWithNames(nameServer))
   for (const number of [1, 2]) await site.startService(number)
   await site.expectNextVisit('at first')
   return site

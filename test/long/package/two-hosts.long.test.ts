@@ -6,6 +6,7 @@ import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
+import { expectShown } from '../../support/docs/shown-output.ts'
 import { execIn, linesOf } from '../../support/host/own-namespace.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
@@ -26,6 +27,7 @@ import {
   expectTrueAddresses,
   HOST_POLL,
   JOIN_LINE,
+  containersOutput as shown,
   containersStep as step,
   WebContainer,
 } from '../../support/package/web-container.ts'
@@ -106,22 +108,27 @@ test('containers of two hosts see each other, also after reboots, until the host
   ])
   const [first, second] = hosts
   const podmanWebs = [new WebContainer(first, 'podman'), new WebContainer(second, 'podman')] as const
-  await Promise.all(hosts.map((host) => host.run(step('Install'))))
+  const installed = await Promise.all(hosts.map((host) => host.run(`exec 2>&1\n${step('Install')}`)))
+  for (const output of installed) expectShown(output, shown('Install'))
   await first.run(step('Install', 1))
   const fresh = await Promise.all(hosts.map(stateOf))
 
   for (const title of ['The first host', 'The second host']) expect(linesOf(step(title))).toHaveLength(3)
-  const printed = await first.run(step('The first host'))
+  const printed = await first.run(`exec 2>&1\n${step('The first host')}`)
+  for (const block of [0, 1]) expectShown(printed, shown('The first host', block))
+  expectShown(printed, shown('What podman-network does'))
   const joinLine = JOIN_LINE.exec(printed)![0]
   const server = /addresses from (\S+) on/.exec(printed)![1]!
   const onSecond = step('The second host').replace(/flannelette join .*/, () => joinLine)
   const answer = await second.run(onSecond.replace(EXAMPLE_SERVER, server))
+  expectShown(answer, shown('The second host'))
   expect(answer).toMatch(/\nweb$/)
   expect(await podmanWebs[0].lastClient()).toBe(/addresses from (\S+) on/.exec(answer)![1])
 
   await second.run(step('The first host').replace(/^flannelette .*\n/gm, ''))
   await expectTrueAddresses(...podmanWebs)
-  await second.run(step('Network namespaces').replace(EXAMPLE_SERVER, server))
+  const attached = await second.run(`exec 2>&1\n${step('Network namespaces').replace(EXAMPLE_SERVER, server)}`)
+  expectShown(attached, shown('Network namespaces'))
   await second.run(`flannelette attach blue; ip netns exec blue ping -c 1 ${await podmanWebs[1].address()}`)
   for (const host of hosts) {
     const mtuBytes = Number(await host.run('. /run/flannel/subnet.env; echo $FLANNEL_MTU'))

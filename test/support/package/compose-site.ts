@@ -2,12 +2,10 @@
 import { copyFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'vitest'
-import { codeBlocks } from '../docs/code-blocks.ts'
-import { textOf } from '../rules/source-tree.ts'
 import type { CleanMachine } from './clean-machine.ts'
 import { MANAGER_ROOTS, Switch, startDocker } from './container-host.ts'
 import { MANAGERS, typeRules } from './managed-hosts.ts'
-import { containersStep, HOST_POLL } from './web-container.ts'
+import { containersStep, containersYaml, HOST_POLL } from './web-container.ts'
 
 const SECTION = 'An application with Compose'
 const EXAMPLE_ADDRESS = '10.244.1.192'
@@ -46,13 +44,13 @@ export async function runWithRules(host: CleanMachine, command: string): Promise
 
 /** Returns the commands of the manual that start redis on host 1, or the web front on host 2. */
 export function composeUp(number: number, engine: string, debian: number, flags = ''): string {
-  const up = containersStep(SECTION, number - 1).replace(' -d ', ` -d ${flags} `)
-  return engine === 'podman' && debian === 12 ? containersStep(SECTION, 3) + up : up.replace('docker', engine)
+  const up = containersStep(SECTION, number).replace(' -d ', ` -d ${flags} `)
+  return engine === 'podman' && debian === 12 ? containersStep(SECTION, 0) + up : up.replace('docker', engine)
 }
 
-/** Returns the Compose file of the manual, with this address for redis. */
-export function composeFile(fixedAddress: string, edit = (text: string) => text): string {
-  return edit(codeBlocks(textOf('docs/containers.md'), 'yaml')[0]!).replaceAll(EXAMPLE_ADDRESS, fixedAddress)
+/** Returns a Compose file of the manual, with this address for redis. */
+export function composeFile(fixedAddress: string, example = containersYaml(SECTION)): string {
+  return example.replaceAll(EXAMPLE_ADDRESS, fixedAddress)
 }
 
 /** Hosts are numbered by their port on the switch. Host 1 runs redis, and host 2 the web front. */
@@ -107,8 +105,8 @@ export class ComposeSite {
     return /^(\S+) to \S+ are kept/m.exec(printed)![1]!
   }
 
-  writeComposeFile(fixedAddress: string, edit?: (text: string) => string): void {
-    writeFileSync(join(this.#shared, 'compose.yaml'), composeFile(fixedAddress, edit))
+  writeComposeFile(fixedAddress: string, example?: string): void {
+    writeFileSync(join(this.#shared, 'compose.yaml'), composeFile(fixedAddress, example))
   }
 
   async startService(number: number, flags = ''): Promise<void> {
@@ -117,7 +115,7 @@ export class ComposeSite {
 
   async expectNextVisit(when: string): Promise<void> {
     const visit = async () =>
-      Number(/^visit (\d+)/.exec(await this.host(1).run(`timeout 5 busybox ${containersStep(SECTION, 2)}`))?.[1])
+      Number(/^visit (\d+)/.exec(await this.host(1).run(`timeout 5 busybox ${containersStep(SECTION, 3)}`))?.[1])
     await expect.poll(visit, { ...HOST_POLL, timeout: 180_000, message: when }).toBeGreaterThan(0)
     const count = await visit()
     expect(count, when).toBeGreaterThan(this.#visits)

@@ -3,9 +3,17 @@
 import { expect } from 'vitest'
 import { commandsOfSteps, printedSteps } from '../commands/remedy-steps.ts'
 import { codeBlocks } from '../docs/code-blocks.ts'
+import { expectShown } from '../docs/shown-output.ts'
 import { textOf } from '../rules/source-tree.ts'
 import type { CleanMachine } from './clean-machine.ts'
-import { BUSYBOX_IMAGE, containersStep, expectTrueAddresses, HOST_POLL, WebContainer } from './web-container.ts'
+import {
+  BUSYBOX_IMAGE,
+  containersOutput,
+  containersStep,
+  expectTrueAddresses,
+  HOST_POLL,
+  WebContainer,
+} from './web-container.ts'
 
 const DEFAULT_BRIDGE = "Docker's default bridge"
 /** What the command must leave alone. A restart of Docker would change its process. */
@@ -49,6 +57,7 @@ export async function tryDockerNetwork(host: CleanMachine, address: string, peer
 
   const before = await host.run(DOCKER_ITSELF)
   const printed = await host.run(containersStep('Docker'))
+  expectShown(printed, containersOutput('Docker'))
   expect(printed).toContain(`addresses from ${await web.address()} on`)
   expect(await host.run(DOCKER_ITSELF)).toBe(before)
   await expectRefusal(host, 'flannelette podman-network', 'flannelette docker-network --remove')

@@ -1,9 +1,7 @@
 // The recipe for names across hosts of docs/containers.md, on the hosts of a ComposeSite.
 import { run } from '../../../src/host/command.ts'
-import { codeBlocks } from '../docs/code-blocks.ts'
-import { textOf } from '../rules/source-tree.ts'
 import type { CleanMachine } from './clean-machine.ts'
-import { containersStep } from './web-container.ts'
+import { containersStep, containersYaml } from './web-container.ts'
 
 const SECTION = 'Names across hosts'
 
@@ -36,8 +34,7 @@ export async function nameServerOf(host: CleanMachine): Promise<string> {
   return JSON.parse(await host.run('flannelette status --json')).status.node.overlayAddress
 }
 
-/** Edits the example as the manual says. Its directory, and so its project, is `mnt`. */
-export function withNames(composeFile: string, nameServer: string): string {
-  const dns = codeBlocks(textOf('docs/containers.md'), 'yaml')[1]!.trim().replace('10.244.2.0', nameServer)
-  return composeFile.replace('nc redis', 'nc redis.mnt.host1.internal').replace(/extra_hosts.*/, dns)
+/** Returns the Compose file that uses names. On these hosts its directory, and so its project, is `mnt`. */
+export function exampleWithNames(nameServer: string): string {
+  return containersYaml('Use names with Compose').replace('.counter.', '.mnt.').replace('10.244.2.0', nameServer)
 }

@@ -1,6 +1,7 @@
 // The commands of docs/containers.md, and the container `web` that they start with Podman or Docker.
 import { expect } from 'vitest'
 import { codeBlocks } from '../docs/code-blocks.ts'
+import { shownOutputs } from '../docs/shown-output.ts'
 import { textOf } from '../rules/source-tree.ts'
 import type { CleanMachine } from './clean-machine.ts'
 
@@ -8,10 +9,24 @@ export const BUSYBOX_IMAGE = 'docker.io/library/busybox'
 export const JOIN_LINE = /flannelette join \S+ --token \S+/
 export const HOST_POLL = { timeout: 60_000, interval: 500 }
 
+function sectionOf(title: string): string {
+  const sections = textOf('docs/containers.md').split(/^##+ /m)
+  return sections.find((section) => section.startsWith(`${title}\n`))!
+}
+
 /** Returns the commands under a heading of the page. */
 export function containersStep(title: string, block = 0): string {
-  const sections = textOf('docs/containers.md').split(/^##+ /m)
-  return codeBlocks(sections.find((section) => section.startsWith(`${title}\n`))!, 'sh')[block]!
+  return codeBlocks(sectionOf(title), 'sh')[block]!
+}
+
+/** Returns a sample of output under a heading of the page. */
+export function containersOutput(title: string, block = 0): string {
+  return shownOutputs(sectionOf(title))[block]!
+}
+
+/** Returns the Compose file under a heading of the page. */
+export function containersYaml(title: string): string {
+  return codeBlocks(sectionOf(title), 'yaml')[0]!
 }
 
 export class WebContainer {

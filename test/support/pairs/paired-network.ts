@@ -6,7 +6,7 @@ import { TaskPage } from '../docs/task-page.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { composeFile, composeUp, importRedis } from '../package/compose-site.ts'
 import { GATEWAY, startDocker } from '../package/container-host.ts'
-import { nameServerOf, withNames } from '../package/names-recipe.ts'
+import { exampleWithNames, nameServerOf } from '../package/names-recipe.ts'
 import { packDeb } from '../package/release.ts'
 import { containersStep, JOIN_LINE } from '../package/web-container.ts'
 import { ROOT } from '../rules/source-tree.ts'
@@ -150,7 +150,7 @@ export class PairedNetwork {
   async #writeComposeFile(ranges: string): Promise<void> {
     const [ipv4, ipv6] = [...ranges.matchAll(/^(\S+) to \S+ are kept/gm)].map(([, address]) => address)
     const nameServer = await nameServerOf(this.#workers[1].machine)
-    const file = composeFile(ipv4!, (text) => withNames(text, nameServer))
+    const file = composeFile(ipv4!, exampleWithNames(nameServer))
     const withIpv6 = file.replace(/^( +)ipv4_address.*/m, `$&\n$1ipv6_address: "${ipv6}"`)
     writeFileSync(join(this.#shared, 'compose.yaml'), this.#hasIpv6 ? withIpv6 : file)
   }

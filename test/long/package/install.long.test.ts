@@ -9,6 +9,7 @@ import { packageVersion } from '../../../src/base/version.ts'
 import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
 import { LAST_RELEASE, requireBuild } from '../../support/compat/releases.ts'
 import { codeBlocks } from '../../support/docs/code-blocks.ts'
+import { expectShown, shownOutputs } from '../../support/docs/shown-output.ts'
 import { EtcdServer } from '../../support/etcd/etcd-server.ts'
 import { execIn, ip, joinedNamespaces } from '../../support/host/own-namespace.ts'
 import { makePlainVtep, setPlainPeer } from '../../support/lab/plain-vtep.ts'
@@ -46,10 +47,19 @@ beforeAll(async () => {
 
 afterAll(() => rmSync(release, { recursive: true }))
 
+function sectionOf(title: string): string {
+  const sections = textOf('docs/install.md').split(/^## \d\. /m)
+  return sections.find((section) => section.startsWith(title))!
+}
+
 /** Returns a block of commands of a numbered step. */
 function step(title: string, block = 0): string {
-  const sections = textOf('docs/install.md').split(/^## \d\. /m)
-  return codeBlocks(sections.find((section) => section.startsWith(title))!, 'sh')[block]!
+  return codeBlocks(sectionOf(title), 'sh')[block]!
+}
+
+/** Returns the first sample of output in a numbered step. */
+function sample(title: string): string {
+  return shownOutputs(sectionOf(title))[0]!
 }
 
 /** Boots the machine beside its gateway, which is also the etcd of the page and a peer. */
@@ -104,13 +114,17 @@ test.for([
   for (const words of ['would fail to start with no flags', 'ip_forward is 0', '2 errors, 0 warnings']) {
     expect(preflight.stdout).toContain(words)
   }
-  expect(await machine.run(step('Configure', 1))).toContain('nothing wrong found')
+  const configured = await machine.run(step('Configure', 1))
+  expect(configured).toContain('nothing wrong found')
+  expectShown(configured, sample('Configure'))
 
-  await machine.run(ENABLE_METRICS + step('Start'))
+  expectShown(await machine.run(ENABLE_METRICS + step('Start')), sample('Start').replace('host1', '…'))
   const daemon = await daemonOf(machine)
   const overlayAddress = daemon.subnet.split('/')[0]!
   setPlainPeer(peer, { ...daemon, overlayAddress, underlayAddress: '192.0.2.1' })
-  expect(await machine.run(step('Verify'))).toMatch(/nothing wrong found.*10\.244\.200\.0\/24/s)
+  const verified = await machine.run(step('Verify'))
+  expect(verified).toMatch(/nothing wrong found.*10\.244\.200\.0\/24/s)
+  expectShown(verified, sample('Verify'))
   await machine.run('flannelette doctor --preflight --strict; nft list ruleset | grep masquerade')
 
   expect(await machine.run('journalctl -u flannelette --priority=warning --quiet')).not.toContain('FLANNELETTE_')

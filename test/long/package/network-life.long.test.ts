@@ -101,7 +101,7 @@ class Life {
   async list(): Promise<void> {
     const listed = await this.#second.run(this.#page.commands('List the hosts', 1))
     for (const { name } of this.#nodes) expect(listed).toContain(name)
-    await this.#second.run(this.#page.commands('List the hosts', 2))
+    await this.#runAsShown(this.#second, 'List the hosts', 2)
     expect((await this.#first.status()).status.setupRole).toBe('first')
   }
 
@@ -118,7 +118,7 @@ class Life {
 
   async moveNode(): Promise<void> {
     await this.#second.reboot('192.0.2.11')
-    await this.#second.run(this.#page.commands('When a node gets a new address', 1))
+    await this.#runAsShown(this.#second, 'When a node gets a new address', 1)
   }
 
   /** The first host gets the address that the second one has had. The third one has joined by name, and follows. */
@@ -128,13 +128,13 @@ class Life {
     await expectReady([this.#first])
     await expect.poll(() => this.#first.run('flannelette token'), UNTIL).toContain('join 192.0.2.20')
     await expect.poll(() => warningsOf(this.#second), UNTIL).toContain('flannelette join ADDRESS')
-    await this.#second.run(this.#page.commands('When the first host gets a new address', 1))
+    await this.#runAsShown(this.#second, 'When the first host gets a new address', 1)
     await expectReady(this.#nodes)
   }
 
   async encrypt(isUpgraded: boolean): Promise<void> {
     const commands = (number: number) => this.#page.commands('Change the network config', number)
-    expect(await this.#first.run(commands(2))).toContain('vxlan')
+    expect(await this.#runAsShown(this.#first, 'Change the network config', 2)).toContain('vxlan')
     const printed = await this.#first.agree(commands(3))
     // The second host has repeated `join` for the new address of the first.
     expect(printed).toContain(isUpgraded ? 'Restart the daemon of 2 nodes' : 'Every node applies the change')
@@ -160,11 +160,12 @@ class Life {
   }
 
   async addMembers(): Promise<void> {
-    for (const number of [1, 2]) await this.#first.run(this.#page.commands('Back up the store', number))
+    for (const number of [1, 2]) await this.#runAsShown(this.#first, 'Back up the store', number)
     for (const host of [this.#second, this.#third]) {
       const commands = (number: number) =>
         this.#page.commands('Give the store three members', number).replace('192.0.2.11', host.address)
-      await this.#first.run(`${commands(1)}\n${commands(2)}`)
+      const printed = await this.#first.run(`${commands(1)}\n${commands(2)}`)
+      this.#page.expectOutput('Give the store three members', 1, printed)
       await host.run(commands(3))
     }
     const stopLimit = 'systemctl show --property TimeoutStopUSec --value flannelette-etcd'
@@ -177,7 +178,9 @@ class Life {
     await this.#first.lose()
     this.#nodes = [this.#second, this.#third]
     await expectAllAnswer(this.#nodes)
-    for (const number of [1, 2]) await this.#second.agree(this.#page.commands('Restore a backup', number))
+    await this.#second.agree(this.#page.commands('Restore a backup', 1))
+    const printed = await this.#second.agree(this.#page.commands('Restore a backup', 2))
+    this.#page.expectOutput('Restore a backup', 2, printed)
     await expectReady(this.#nodes)
     expect(await nodesSeenBy(this.#third)).toMatchObject([
       { name: 'host2', answers: true, isMember: true },
@@ -217,6 +220,13 @@ class Life {
     expect(traces).toBe('')
     this.#nodes = this.#nodes.filter((node) => node !== host)
     await expectReady(this.#nodes)
+  }
+
+  /** Runs the commands of a step, and compares their output with the sample on the page. */
+  async #runAsShown(host: NetworkHost, title: string, number: number): Promise<string> {
+    const printed = await host.run(this.#page.commands(title, number))
+    this.#page.expectOutput(title, number, printed)
+    return printed
   }
 
   /** The third host's /etc/hosts stands for DNS. */

@@ -71,6 +71,8 @@ test('doctor names two stores after a restore that has missed the members, and i
   for (const host of network.hosts) {
     await expect.poll(() => outputOf(host, 'doctor'), PATIENCE).toContain('two stores run in this network')
   }
+  // doctor cannot tell this from a first host that has come back, where the restored store has the newer data.
+  expect(await outputOf(first, 'doctor')).toMatch(/#if-the-lost-first-host-comes-back.*--delete-store/s)
   await first.command('leave --force --delete-store --yes')
   await restoreOnMember(members[0]!, network)
   await network.checkAll()

@@ -53,7 +53,9 @@ function installWords(debianPackages: readonly string[], osRelease: string): str
   const [manager] = ids.flatMap((id) => MANAGERS.get(id) ?? [])
   if (manager === undefined) return null
   const packages = debianPackages.flatMap((name) => (manager.names[name] ?? name).split(' '))
-  return [...manager.install, ...new Set(packages)]
+  // Debian's wireguard-tools recommends a kernel, which apt would install on a board or in a container that has another one.
+  const options = manager === APT && packages.includes('wireguard-tools') ? ['--no-install-recommends'] : []
+  return [...manager.install, ...options, ...new Set(packages)]
 }
 
 function readOsRelease(): string {

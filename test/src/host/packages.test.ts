@@ -13,6 +13,13 @@ test.each([
   expect(commandsOfSteps(installStep('Install them.', PACKAGES, osRelease))).toEqual([command])
 })
 
+test.each([
+  ['ID=debian\n', 'apt-get install --no-install-recommends wireguard-tools'],
+  ['ID=alpine\n', 'apk add wireguard-tools'],
+])('wg comes without the kernel that Debian recommends: %j', (osRelease, command) => {
+  expect(commandsOfSteps(installStep('Install wg.', ['wireguard-tools'], osRelease))).toEqual([command])
+})
+
 test("an unknown distribution gets Debian's names, and no command", () => {
   expect(installStep('Install them.', PACKAGES, 'ID=nixos\n')).toMatch(
     /^Install them\..*on Debian: nftables, etcd-server, etcd-client/,

@@ -77,14 +77,29 @@ export function checkPodRoute(path: PacketPath, stack: Stack, address: string, d
   if (isDirect && (bridge === undefined || hop.device === bridge)) return
   const record = path.astrayAt(stack.name, 'route', 'unroutable')
   record.fault('drop', bridgeFaultFor(stack, address))
-  if (bridge === undefined && isOverlay) {
-    const remedy = 'Start a pod on this node. The CNI plugin creates the bridge when the first pod starts.'
-    record.drop(`${address} lies in the subnet of this node, but no route leads to its pods`, { remedy })
-  }
+  if (bridge === undefined && isOverlay) record.fault('drop', addressWithoutBridge(stack, address))
   // A lab follows the packet along the wrong route.
   if (bridge === undefined || hop === undefined || stack.isInLab) return
   checkPodPort(path, stack, address)
   record.fault(hop.device === bridge ? 'mayDivert' : 'drop', routingFault(stack, address, decision))
+}
+
+/** The bridge of Docker or Podman has only half of the node's subnet. */
+function addressWithoutBridge(stack: Stack, address: string): HostFault {
+  const toPods = stack.routes[familyOf(address)].find(
+    ({ dst, dev }) =>
+      linkNamed(stack, dev)?.linkinfo?.info_kind === 'bridge' && isInOwnSubnet(stack, dst.split('/')[0]!),
+  )
+  if (toPods === undefined) {
+    return {
+      cause: `${address} lies in the subnet of this node, but no route leads to its pods`,
+      remedy: 'Start a pod on this node. The bridge of the pods is created when the first pod starts.',
+    }
+  }
+  return {
+    cause: `${address} lies in the subnet of this node, but outside ${toPods.dst}, which ${toPods.dev} has for its pods`,
+    remedy: `Check the address. The pods on ${toPods.dev} have addresses in ${toPods.dst}.`,
+  }
 }
 
 /**

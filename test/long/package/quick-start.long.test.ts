@@ -40,6 +40,10 @@ test.for([
   }
   expect(response).toBe('hello')
   expect(printed[0]).toContain(/wget -qO- ([\d.]+)/.exec(blocks[1]!.commands.at(-1)!)![1])
+  // The addresses of the README's example of `why` are in the half of the subnet that Docker does not use.
+  const { stdout: verdict } = await first!.attempt('flannelette why 10.244.1.2 10.244.2.2 --tcp 80')
+  expect(verdict).toContain('outside 10.244.1.128/25')
+  expect(verdict).not.toContain('Start a pod')
   await first!.run('docker rm -f hello')
 
   site.writeComposeFile('10.244.1.192')

@@ -190,7 +190,7 @@ function chooseHolders({ label, host, named, replicas, owner }: Claims): {
     return { holders: named, refusal: { message, remedy: `To reach the service, use ${longName}.` } }
   }
   if (owner === undefined || isOwnerPresent) return { holders: replicas }
-  const message = `${name} is not served, because it used to belong to ${sanitize(owner)}`
+  const message = `${name} is not served, because it used to belong to the project ${sanitize(owner)}`
   const release = sh`rm ${`${OWNERS_DIRECTORY}/${label}`}`
   return {
     holders: [],

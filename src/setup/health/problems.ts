@@ -166,7 +166,7 @@ export function limitationOf(members: readonly MemberHealth[], packageVersion: s
     members.filter(({ version, isThisHost }) => {
       return version !== null && verdictOn(version, isThisHost ? packageVersion : null) === verdict
     })
-  const effect = 'cannot keep a host with any token, even a withdrawn one, from changing the whole store'
+  const effect = 'has a bug that lets a host with any token, even a withdrawn one, change the whole store'
   const source = 'CVE-2026-33343, see docs/security.md'
   const [affected] = withVerdict('affected')
   if (affected !== undefined) return `etcd ${affected.version} ${effect} (${source})`

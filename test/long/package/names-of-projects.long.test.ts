@@ -108,7 +108,7 @@ async function expectNameToBeReleased(hosts: NamedProjects): Promise<void> {
   await hosts.onBoth(async (host) => {
     const [refusal] = await findingsOf(host, 'refused-names')
     const { message, remedy } = refusal!
-    expect(message).toMatch(/^db.host\d.internal .* used to belong to shop$/)
+    expect(message).toMatch(/^db.host\d.internal .* used to belong to the project shop$/)
     expect(await host.run('journalctl -u flannelette-names')).toContain(remedy)
     await runSteps(refusal, (line) => host.run(line))
   })

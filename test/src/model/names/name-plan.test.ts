@@ -52,7 +52,7 @@ const ROWS: Record<string, Row> = {
     containers: [BLOG],
     owners: { db: 'shop' },
     served: { 'blog-db-1': '1', 'db.blog': '1' },
-    refused: [/belong to shop; .*`rm \/var\/lib\/flannelette-names\/owners\/db`/],
+    refused: [/belong to the project shop; .*`rm \/var\/lib\/flannelette-names\/owners\/db`/],
   },
   'a plain container with the short name of a project that is gone': {
     containers: [{ name: 'db' }],

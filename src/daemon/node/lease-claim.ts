@@ -156,7 +156,8 @@ async function requireOwnReservation(reserved: Lease, plan: StartPlan, options: 
   giveUpSubnet(plan.persisted, options)
   const message = `this host has the invitation of another host, and does not take its lease ${subnetsInWords(reserved)}: ${why}`
   const remedy = steps(
-    'If this is the same host on new hardware, run its join command again with --same-host. On the first host, use init instead of join.',
+    'If this is the same host on new hardware, run its join command again with --same-host.',
+    step('If this is the first host on new hardware, run init instead.', sh`flannelette init --same-host`),
     step('If this host is a copy, take it out of the network.', sh`flannelette leave`),
     step(
       'Then invite the copy under a new name, and run the printed join command on it.',

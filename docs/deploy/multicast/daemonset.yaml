@@ -27,7 +27,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: relay
-          image: flannelette:0.11.0-dev
+          image: flannelette:0.11.0
           command: [flannelette, multicast]
           resources:
             requests:

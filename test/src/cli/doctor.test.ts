@@ -214,6 +214,10 @@ describe("ping's verdict", () => {
     [[step('underlay', 'warning'), step('sizes', 'bad')], '✗ Small packets reach host3, but large ones are lost.'],
     [[step('underlay', 'warning'), step('vtep', 'good')], '! host3 answers, but some packets are lost.'],
     [
+      [...REACHED, step('pod-side', 'warning', { passesOnlyPings: true })],
+      '! host3 answers pings, but the TCP probes to its pods do not get through.',
+    ],
+    [
       [step('underlay', 'unproven'), step('route', 'good')],
       '? No step failed, but host3 has not answered a probe either.',
     ],

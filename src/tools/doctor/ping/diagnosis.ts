@@ -75,9 +75,10 @@ function failureSentence(host: string, { name, averageMs }: StepResult, steps: r
   return `Packets do not get through between the pods of this host and those of ${host}.`
 }
 
-function warningSentence(host: string, { name, obstacle, batches }: StepResult): string {
+function warningSentence(host: string, { name, obstacle, batches, passesOnlyPings }: StepResult): string {
   if (name === 'store') return `What this host knows of ${host} may be out of date.`
   if (batches === 'lost') return `${host} answers, but batches of UDP datagrams are lost on the way there.`
+  if (passesOnlyPings) return `${host} answers pings, but the TCP probes to its pods do not get through.`
   if (name.startsWith('sizes')) return `${host} answers, but packets of the full size do not get there in one piece.`
   if (obstacle !== undefined) return `${host} answers, but a rule on this host may stop the packets of pods.`
   return `${host} answers, but some packets are lost.`

@@ -56,7 +56,7 @@ function withForwarding(ofBridge: StepVerdict, { result, text }: PeerForwarding,
   if (result === 'blocked')
     return { ...ofBridge, verdict: 'bad', text: `${ofBridge.text}, but ${text}`, next: askPeerRemedy(path) }
   const both = { ...ofBridge, text: `${ofBridge.text}; ${text}` }
-  if (result === 'pings-only') return { ...both, verdict: 'warning', next: askPeerRemedy(path) }
+  if (result === 'pings-only') return { ...both, verdict: 'warning', next: askPeerRemedy(path), passesOnlyPings: true }
   return result === 'unknown' ? { ...both, verdict: 'unproven', next: askPeerRemedy(path) } : both
 }
 

@@ -35,6 +35,8 @@ export interface StepVerdict {
   readonly loss?: PacketLoss
   /** Present for the step `sizes` if the test of batches has reached a verdict. */
   readonly batches?: 'arrive' | 'lost'
+  /** Set for the step `pod-side` if pings reach the peer's pods, and no TCP port that was tried. */
+  readonly passesOnlyPings?: true
 }
 
 export type StepName = 'store' | `${StepKind}${Path['suffix']}`

@@ -20,7 +20,7 @@ export function noticesOf(status: DaemonStatus): Condition[] {
   return [
     ...(unreadable === null ? [] : [unreadable]),
     ...peers.flatMap((peer) => vniNotice(peer, status) ?? []),
-    ...silent.map(silenceNotice),
+    ...silent.map((peer) => silenceNotice(peer, status)),
     ...leftOut.map(({ subnet, ...data }) => {
       return condition('peer-left-out', subnet, { ...data, advice: missingHubAdvice(data, status) })
     }),
@@ -31,10 +31,11 @@ export function noticesOf(status: DaemonStatus): Condition[] {
   ]
 }
 
-function silenceNotice(peer: PeerStatus): Condition {
+function silenceNotice(peer: PeerStatus, { lease, peers, leftOut }: DaemonStatus): Condition {
   const { publicIp, subnet, state } = peer
   const hub = hubNameOf(peer)
-  const data = { publicIp, ...(hub !== undefined && { hub }) }
+  const sharesAddress = [lease, ...peers, ...leftOut].some((node) => node !== peer && node?.publicIp === publicIp)
+  const data = { publicIp, ...(hub !== undefined && { hub }), ...(sharesAddress && { sharesAddress }) }
   return condition(state === 'no-answer' ? 'peer-silent' : 'peer-never-answered', subnet, data)
 }
 

@@ -40,15 +40,16 @@ interface SilentPeer {
   readonly publicIp: string
   /** Present if packets to the peer pass this hub. */
   readonly hub?: string
+  /** Set if another node has the same address, as hosts behind different NATs may. */
+  readonly sharesAddress?: true
 }
 
 function throughHub({ hub }: SilentPeer): string {
   return hub === undefined ? '' : ` through ${hub}`
 }
 
-/** A peer behind a hub may have the address of another node. */
-function pingSilentPeer({ publicIp, hub }: SilentPeer, subnet: string): Remedy {
-  return step('Find out where the packets are lost.', sh`flannelette ping ${hub === undefined ? publicIp : subnet}`)
+function pingSilentPeer({ publicIp, sharesAddress }: SilentPeer, subnet: string): Remedy {
+  return step('Find out where the packets are lost.', sh`flannelette ping ${sharesAddress ? subnet : publicIp}`)
 }
 
 export const PEER_CONDITIONS = {

@@ -226,6 +226,22 @@ test('until the daemon turns to the hub, ping asks for patience with a peer that
   expect(remedyText(stepOf(steps, 'vtep').next)).toMatch(/turn to the hub/)
 })
 
+test.each([
+  ['this node', '192.168.1.3', [], 'flannelette ping 10.244.3.0/24'],
+  [
+    'another peer',
+    '192.168.1.9',
+    [wireguardPeer(4, {}, { publicIp: '192.168.1.3' })],
+    'flannelette ping 10.244.3.0/24',
+  ],
+  ['no other node', '192.168.1.9', [], 'flannelette ping 192.168.1.3'],
+])('the status names a silent peer unambiguously if its address is that of %s', (_, own, others, command) => {
+  const silent = wireguardPeer(3, NEVER, { publicIp: '192.168.1.3', state: 'never-answered' })
+  const { view } = board([wireguardPeer(2), silent, ...others], 'vps', own)
+  const { conditions } = conditionStatuses(noticesOf(view.status!))
+  expect(commandsOfSteps(conditions.find(({ code }) => code === 'peer-never-answered')!)).toEqual([command])
+})
+
 type Flags = Partial<NonNullable<StartFacts['wireguard']>>
 
 test.each<[Facts['wireguardModule'] & string, Flags, RegExp]>([

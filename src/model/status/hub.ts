@@ -74,6 +74,11 @@ export function awaitsHub({ publicIp }: Pick<Peer, 'publicIp'>, status: DaemonSt
   return status?.wireguard?.hub !== undefined && publicIp === status.lease?.publicIp
 }
 
+/** Says why a peer for which `awaitsHub` holds is out of reach. */
+export function awaitedHubCause(publicIp: string): string {
+  return `the peer has the same address as this host, ${publicIp}, so it can be reached only through the hub`
+}
+
 /** Returns whether the peer's messages come from a NAT, or pass the hub, so that the private address in its lease leads nowhere. */
 export function isBehindOtherNat(peer: Peer): boolean {
   const isTranslated = ({ heardFrom, through }: SessionStatus) =>

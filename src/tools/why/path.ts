@@ -52,6 +52,8 @@ export interface Decision {
   readonly device?: string
   /** The name, or else the address, of the node that a packet out of sight comes from or goes to. */
   readonly peer?: string
+  /** The name of the hub, if the packet passes one on its way to or from that node. */
+  readonly hub?: string
   /** Set on a passed step that is unusual, and may be the cause if a real packet is lost. */
   readonly isSuspect?: true
   /** Set if the effect of a firewall rule cannot be decided: the direction of the packet that meets the rule. */

@@ -6,7 +6,7 @@ import { familyOf } from '../../base/ip-family.ts'
 import { sh, step } from '../../base/remedy.ts'
 import { linkNamed } from '../../host/links.ts'
 import { describeDecision } from '../../host/routes/route-lookup.ts'
-import { silentPeerAdvice, silentThroughHubRemedy } from '../../model/status/hub.ts'
+import { awaitedHubCause, awaitsHub, silentPeerAdvice, silentThroughHubRemedy } from '../../model/status/hub.ts'
 import { launchStep } from '../../model/status/launch.ts'
 import { addressAndName, nameOfNode } from '../../model/status/node-names.ts'
 import { isSilent } from '../../model/status/peer-watch.ts'
@@ -146,10 +146,15 @@ async function findPeer(path: PacketPath, { stack, link }: Departure, address: s
     return record.drop(`${link.ifname} cannot send to ${addressAndName(peer)}: ${why}`, advice(remedy))
   }
   const { through } = session
+  const status = stack.view!.status
+  if (through === undefined && awaitsHub({ publicIp: endpoint.address }, status)) {
+    return record.drop(awaitedHubCause(endpoint.address), advice(silentPeerAdvice(peer, status)))
+  }
   if (through === undefined) record.pass(`${address} is among the allowed IPs of the peer at ${session.endpoint}`)
   else
     record.pass(`${addressAndName(peer)} is reached through ${through.name}, the hub at ${through.endpoint}`, {
       peer: nameOfNode(peer) ?? peer.subnet,
+      hub: through.name,
     })
   if (isSilent(peer) && through !== undefined) {
     const remedy = silentThroughHubRemedy(through.name)
@@ -157,7 +162,7 @@ async function findPeer(path: PacketPath, { stack, link }: Departure, address: s
   } else if (isSilent(peer)) {
     const notes = silenceCauses(endpoint.port, natEndpointOf(peer, session))
     const ping = step('Test the path to the peer.', sh`flannelette ping ${peer.publicIp}`)
-    const details = { notes, remedy: silentPeerAdvice(peer, stack.view!.status) ?? ping }
+    const details = { notes, remedy: silentPeerAdvice(peer, status) ?? ping }
     path.at(stack.name, 'handshake').mayDrop(`the peer does not answer: ${handshakeInWords(session)}`, details)
   }
   // WireGuard's socket has no address: the route to the endpoint chooses the source.

@@ -25,6 +25,7 @@ export const WHY_WORDS = {
     `Check that ${server} is up, and that no firewall on that host or in front of it blocks the packet.`,
   checkSender: (peer: string): Remedy =>
     step(`If the same check on ${peer} finds no obstacle either, test the underlay.`, sh`flannelette ping ${peer}`),
+  askHub: (hub: string) => `The packets pass the hub ${hub}, which may drop them. Run the same check there too.`,
   replyUnchecked: 'the path of the reply was not checked',
   earlierStep: 'an earlier step may also stop it:',
   endpoints: {
@@ -73,8 +74,10 @@ export function nextStepOf(legs: readonly WhyLeg[], words = WHY_WORDS): Remedy {
   const server = reply
     ? withPort(reply.packet.source, reply.packet.sourcePort)
     : withPort(request!.packet.destination, request!.packet.destinationPort)
-  if (receiver !== undefined) return words.askReceiver(receiver, server)
-  return steps(words.checkServer(server), sender !== undefined && words.checkSender(sender))
+  const hub = request!.decisions.find((decision) => decision.hub !== undefined)?.hub
+  const onHub = hub !== undefined && words.askHub(hub)
+  if (receiver !== undefined) return steps(words.askReceiver(receiver, server), onHub)
+  return steps(words.checkServer(server), onHub, sender !== undefined && words.checkSender(sender))
 }
 
 function verdictLines({ verdict, obstacle, legs, diagnosis }: WhyResult, words: WhyWords): Remedy[] {

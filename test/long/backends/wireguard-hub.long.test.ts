@@ -152,6 +152,30 @@ async function expectToolsKnowTheHub(homes: Homes): Promise<void> {
   const walk = await homes.say('anna', why)
   expect.soft(walk).toMatch(/next: Run the same check for \S+ on bert/)
   expect.soft(walk).not.toContain('is missing')
+  for (const end of [walk, await homes.say('bert', why)]) expect.soft(end).toContain('The packets pass the hub vps')
+
+  const rules = 'table inet cut { chain pass { type filter hook forward priority 0; meta l4proto tcp drop; }; }'
+  execIn(homes.namespaces.vps, 'nft', rules)
+  expect
+    .soft(await homes.say('anna', 'ping bert --timeout 2m'))
+    .toContain('the TCP probes to its pods do not get through')
+  execIn(homes.namespaces.vps, 'nft', 'delete table inet cut')
+}
+
+/** A board that boots without the store cannot find the hub by its name, so its twin stays out of reach. */
+async function expectTwinWithoutHub(homes: Homes): Promise<void> {
+  await homes.switchOff('vps')
+  await homes.switchOff('anna')
+  await homes.switchOn('anna')
+  for (const line of [`why ${homes.pods.anna[0]} ${homes.pods.bert[0]}`, `ping ${homes.pods.bert[0]} --timeout 2m`]) {
+    const output = await homes.say('anna', line)
+    expect
+      .soft(output)
+      .toContain('the same address as this host, 192.168.1.10, so it can be reached only through the hub')
+    expect.soft(output).not.toMatch(/has the key|duplicate address/)
+  }
+  await homes.switchOn('vps')
+  await homes.expectAllDirections('a reboot without the store')
 }
 
 async function expectOutageOfTheHub(homes: Homes): Promise<void> {
@@ -213,6 +237,7 @@ test('all 20 directions work through a hub, and again after each fault', { timeo
   await expectToolsKnowTheHub(homes)
   await expectNamesCross(homes)
   await expectOutageOfTheHub(homes)
+  await expectTwinWithoutHub(homes)
 
   for (const name of HOST_NAMES) {
     await homes.switchOff(name)

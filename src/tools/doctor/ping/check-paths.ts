@@ -9,7 +9,7 @@ import { formatSpan } from '../../../base/text.ts'
 import { readHost } from '../../../host/snapshot.ts'
 import { messageOf, remedyOf } from '../../../model/status/conditions.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
-import { awaitsHub, missingHubAdvice, silentPeerAdvice } from '../../../model/status/hub.ts'
+import { awaitedHubCause, awaitsHub, missingHubAdvice, silentPeerAdvice } from '../../../model/status/hub.ts'
 import { launchStep } from '../../../model/status/launch.ts'
 import { addressAndName } from '../../../model/status/node-names.ts'
 import { vniNotice } from '../../../model/status/notices.ts'
@@ -245,7 +245,7 @@ async function withAddressRemedy(
   // This host has answered the probe itself. WireGuard may still work, because it learns the address of a peer.
   if (address !== null && run.probes.isOwnAddress(address) && (await run.vtep(path)).received === 0) {
     const { cause, remedy } = sharedAddressFault(publicIp, status)
-    return outcome('bad', cause, remedy)
+    return outcome('bad', awaitsHub(path, status) ? awaitedHubCause(publicIp) : cause, remedy)
   }
   const isSilent = found.verdict === 'bad' && found.averageMs === null
   const doubt = isSilent ? (firstHostDoubt(publicIp, status) ?? (await nodeAddressDoubt(publicIp, status))) : null

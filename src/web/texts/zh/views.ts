@@ -104,6 +104,7 @@ export const why: TranslatedTexts['why'] = {
       step(`请在 ${peer} 上也查一次 ${server}，并测试底层网络`, sh`flannelette ping ${peer}`),
     checkServer: (server) => `请确认 ${server} 正在运行，并检查它自身及其前方的防火墙。`,
     checkSender: (peer) => step(`如果 ${peer} 上也没有发现阻碍，请测试底层网络`, sh`flannelette ping ${peer}`),
+    askHub: (hub) => `数据包会经过中转节点 ${hub}，可能在那里被丢弃。请在该节点上也查一次。`,
     replyUnchecked: '没有检查应答的路径',
     earlierStep: '更早的一步也可能拦下它：',
     endpoints: {

@@ -14,16 +14,16 @@ import {
 import { sectionsMarkdown } from '../../../src/lab/bench/sections.ts'
 import { textOf } from '../rules/source-tree.ts'
 
-/** The loads of the README. */
+/** The applications of the README. */
 const HEADLINES: Partial<Record<MeasureName, string>> = {
-  tcp: 'one TCP stream',
-  'http-gigabit': 'web server on a 1 Gbit/s link',
-  'http-1k': 'web server, 64 clients',
   'postgres-1': 'PostgreSQL, one client',
+  'http-1k': 'web server, 64 clients',
+  'http-gigabit': 'web server on a 1 Gbit/s link',
   'beside-8': 'web server beside 8 downloads',
+  'beside-100mbit': 'web server beside 4 downloads on a slow card',
 }
 const CPU_FIGURES = ['cpuPerGbit', 'cpuPerMillion', 'cpuPerRequest'] as const
-const OTHER_LOADS = ['ssh-100mbit', 'http-100mbit', 'tcp', 'udp-64', 'tcp-gigabit', 'sockperf'] as const
+const OTHER_LOADS = ['beside-100mbit', 'ssh-100mbit', 'http-100mbit', 'udp-64', 'tcp-gigabit', 'sockperf'] as const
 
 function markdownTable(rows: readonly (readonly string[])[]): string {
   return sectionsMarkdown([{ title: '', rows }]).replace(/^#.*\n\n/, '')
@@ -62,19 +62,17 @@ function pairOf(result: BenchResult): { kernel: BenchEntry; ours: BenchEntry } {
   return { kernel: findEntry(result, 'wire', 'kernel')!, ours }
 }
 
-/** A load that several runs have measured gets the range of their medians. */
-function readmeRow(name: MeasureName, results: readonly BenchResult[]): string[] {
-  const pairs = results.map(pairOf).filter(({ ours }) => name in ours.measures)
-  const median = ({ measures }: BenchEntry) => measures[name]![MEASURES[name].figure]!.median
-  const [only] = pairs
-  return [
-    loadTitle(name, HEADLINES[name]),
-    rangeText(pairs.map(({ kernel }) => median(kernel))),
-    rangeText(pairs.map(({ ours }) => median(ours))),
-    pairs.length === 1
-      ? shortRatio(only!.ours, only!.kernel, name)
-      : rangeText(pairs.map(({ kernel, ours }) => median(ours) / median(kernel))),
-  ]
+function readmeRow(name: MeasureName, result: BenchResult, title = HEADLINES[name]): string[] {
+  const { kernel, ours } = pairOf(result)
+  return [loadTitle(name, title), medianText(kernel, name), medianText(ours, name), shortRatio(ours, kernel, name)]
+}
+
+/** Every run measures one TCP stream. The manual gives the figure of `streams`, and here also the range of all runs. */
+function streamRow(streams: BenchResult, results: readonly BenchResult[]): string[] {
+  const rate = ({ measures }: BenchEntry) => measures.tcp!.gbitPerSecond!.median
+  const ratios = results.map(pairOf).map(({ kernel, ours }) => rate(ours) / rate(kernel))
+  const row = readmeRow('tcp', streams, 'one TCP stream')
+  return row.with(-1, `${row.at(-1)} (${rangeText(ratios)})`)
 }
 
 /** Summarizes the CPU time of the whole machine per unit of work, over all loads of a run that measure it. */
@@ -90,11 +88,11 @@ function cpuRow(result: BenchResult): string[] {
   return [title, '-', '-', `median ${figureText(median)}, from ${rangeText(ratios)}`]
 }
 
-/** The first result supplies the row of CPU time. */
-function readmeBlock(results: readonly BenchResult[]): string {
+function readmeBlock(applications: BenchResult, streams: BenchResult, additions: BenchResult): string {
+  const results = [applications, streams, additions]
   const heading = ['load', 'kernel', 'flannelette', 'ratio']
-  const loads = (Object.keys(HEADLINES) as MeasureName[]).map((name) => readmeRow(name, results))
-  const rows = [...loads, cpuRow(results[0]!)]
+  const loads = (Object.keys(HEADLINES) as MeasureName[]).map((name) => readmeRow(name, applications))
+  const rows = [streamRow(streams, results), ...loads, cpuRow(applications)]
   const distinct = (fact: (result: BenchResult) => string) => [...new Set(results.map(fact))].join(' or ')
   const rounds = distinct((result) => `${result.rounds}`)
   const versions = distinct(({ machines }) => machines[0]!.flannelette.split(' ')[0]!)
@@ -102,7 +100,7 @@ function readmeBlock(results: readonly BenchResult[]): string {
   const noise = rows.some((row) => row.at(-1)!.startsWith('≈')) ? '; ≈ is within the noise' : ''
   const notes = [
     `Medians of ${rounds} rounds with version ${versions}; both hosts share ${processors}${noise}.`,
-    `The ranges of a single load span ${results.length} separate runs; the other figures come from one.`,
+    `For one TCP stream, the brackets hold the range of ${results.length} separate runs.`,
     ...busyWarning(Math.max(...results.map(({ busyPercent }) => busyPercent))),
   ]
   return `${markdownTable([heading, ...rows])}\n${notes.join('\n')}\n`
@@ -158,7 +156,7 @@ export function benchmarkBlocks(): Record<string, string> {
   return {
     stream: streamBlock(streams),
     applications: applicationsBlock(applications),
-    readme: `${readmeBlock([applications, streams, publishedResult('additions')])}\n${directRoutingSentence(streams)}`,
+    readme: `${readmeBlock(applications, streams, publishedResult('additions'))}\n${directRoutingSentence(streams)}`,
   }
 }
 

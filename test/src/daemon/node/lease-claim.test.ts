@@ -378,7 +378,7 @@ describe('an invited host', () => {
     const before = await network.keys('subnets')
     const refusal = {
       code: 'lease-conflict',
-      remedy: remedyWithCommands('flannelette leave', 'flannelette invite NAME'),
+      remedy: remedyWithCommands('flannelette init --same-host', 'flannelette leave', 'flannelette invite NAME'),
     }
     await expect(network.boot(copy, 50, invited)).rejects.toMatchObject(refusal)
     await original.stop()

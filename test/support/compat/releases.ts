@@ -24,6 +24,7 @@ export const RELEASE_0_7_0: Release = { version: '0.7.0', commit: '005a4b46' }
 export const RELEASE_0_8_0: Release = { version: '0.8.0', commit: '8c1426e6' }
 export const RELEASE_0_9_0: Release = { version: '0.9.0', commit: '195756f6' }
 export const RELEASE_0_10_0: Release = { version: '0.10.0', commit: '250d1b84' }
+const RELEASE_0_11_0: Release = { version: '0.11.0', commit: '57b888a8' }
 /** Oldest first. */
 export const RELEASES: readonly Release[] = [
   RELEASE_0_1_0,
@@ -37,6 +38,7 @@ export const RELEASES: readonly Release[] = [
   RELEASE_0_8_0,
   RELEASE_0_9_0,
   RELEASE_0_10_0,
+  RELEASE_0_11_0,
 ]
 /** For a test that means whichever release is the newest. */
 export const LAST_RELEASE: Release = RELEASES.at(-1)!

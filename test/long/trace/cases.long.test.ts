@@ -40,12 +40,13 @@ describe.each(['vxlan', 'aws-vpc'] as const)('a fault of a lab with %s', (backen
     ([, { needsCloud = false }]) => needsCloud === (backend !== 'vxlan'),
   )
 
-  test.for(rows)('%s', async ([kind, { words, traces }], context) => {
+  test.for(rows)('%s', async ([kind, { words, arrange, traces }], context) => {
     needCaptureTools(context)
     const scene = new CaseScene(lab())
     await eventually(() => expectPodsReachEachOther(lab(), 1), 60_000)
     // The connection of an earlier fault may still be closing.
     const port = 8000 + Object.keys(LAB_FAULT_CASES).indexOf(kind)
+    await arrange?.(scene)
     await scene.serveWeb('pod2.1', port)
     onTestFinished(async () => void (await lab().heal()))
     await lab().fault(faultOf(`${kind} ${words}`))

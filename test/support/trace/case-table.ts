@@ -24,6 +24,7 @@ const HEALTHY: ExpectedByTrace = { lab: 'no problem', host1: 'no problem' }
 interface LabFaultCase {
   readonly words: string
   readonly needsCloud?: true
+  readonly arrange?: (scene: CaseScene) => Promise<void>
   readonly traces: ExpectedByTrace
 }
 
@@ -38,7 +39,18 @@ export const LAB_FAULT_CASES: Readonly<Record<FaultKind, LabFaultCase>> = {
   duplicate: { words: '1', traces: HEALTHY },
   delay: { words: '20ms', traces: HEALTHY },
   jitter: { words: '10ms', traces: HEALTHY },
-  reorder: { words: '1', traces: HEALTHY },
+  reorder: {
+    words: '20',
+    // With SACK, the server retransmits the segments that were overtaken, and the trace rightly reports that.
+    arrange: (scene) =>
+      scene.change(
+        'pod2.1',
+        'sysctl net.ipv4.tcp_sack=0 net.ipv4.tcp_reordering=100',
+        'sysctl net.ipv4.tcp_sack=1 net.ipv4.tcp_reordering=3; ip tcp_metrics flush',
+      ),
+    // On host1, which receives the download, reordering may look like loss: see the limits in docs/tracing.md.
+    traces: { lab: 'no problem', host2: 'no problem' },
+  },
   rate: { words: '10M', traces: HEALTHY },
   mtu: {
     words: '1300 host2',

@@ -191,6 +191,9 @@ test('a pod whose prefix covers the other nodes is named, as a server and as a c
     )
   await setPrefix(16)
   onTestFinished(async () => void (await setPrefix(24)))
+  // The pod keeps asking, because the kernel soon forgets a failed entry while other tests fill its table of neighbours.
+  const solicit = (times: number) => `sysctl net.ipv4.neigh.eth0.mcast_solicit=${times}; ip neigh flush dev eth0`
+  await new CaseScene(lab()).change('pod2.1', solicit(100), solicit(3))
   const connect = () => lab().exec('pod1.1', python("socket.create_connection(('10.244.2.2', 80), 3)"))
   const cause = 'in the pod pod2.1: its address 10.244.2.2/16 covers 10.244.1.2'
   const output = await traced('host2', connect)

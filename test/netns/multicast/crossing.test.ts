@@ -74,6 +74,11 @@ test('two bridges on one cable make one duplicate, and no storm', async () => {
   )
   onTestFinished(() => void ipOn(lab(), 'host1', 'link', 'delete', 'cable'))
   ipOn(lab(), 'host2', 'link', 'set', 'cable', 'master', 'cni0', 'up')
+  // The kernel may take a second to tell a bridge that its port has a carrier, and the port drops frames until then.
+  for (const host of ['host1', 'host2']) {
+    const port = () => outputOn(lab(), host, 'bridge', 'link', 'show', 'dev', 'cable')
+    await expect.poll(port, WAIT).toContain('state forwarding')
+  }
   // Bridges flood a link-local group to all ports.
   const group = '224.0.0.251'
   const { heard } = await listen(pod('pod2.1'), group)

@@ -4,14 +4,7 @@ import { describe, expect, test } from 'vitest'
 import { LAB_STATE_VERSION } from '../src/lab/lab-state.ts'
 import { STATE_VERSION } from '../src/model/state/state-directory.ts'
 import { offeredByThisTree } from './support/compat/offered.ts'
-import {
-  RELEASE_0_1_0,
-  RELEASE_0_2_0,
-  RELEASES,
-  recorded,
-  recordedList,
-  releasesSince,
-} from './support/compat/releases.ts'
+import { LAST_RELEASE, RELEASES, recorded, recordedList } from './support/compat/releases.ts'
 import { expectOpens, filesIn, formatsOf, STORED_FORMATS, sampleName } from './support/compat/stored.ts'
 import { PAUSED_UNITS, runServiceScript } from './support/compat/stored-by-package.ts'
 import { brokenPromises } from './support/compat/upgrade-steps.ts'
@@ -20,18 +13,42 @@ import { ROOT, textOf } from './support/rules/source-tree.ts'
 
 const PROGRAMS_BY_FORMAT: Record<string, string[]> = { 'request of a member': ['openssl'] }
 
-test('this build has the commands, flags, variables, exports, fields, metrics and alerts of every release', async () => {
-  const offered = await offeredByThisTree()
-  for (const release of RELEASES) {
-    const promised = recordedList(release, 'offered.txt')
-    expect(brokenPromises(release, promised, offered), release.version).toEqual([])
-  }
+test('this build offers what the last release does, or an upgrade step names the change', async () => {
+  expect(brokenPromises(recordedList(LAST_RELEASE, 'offered.txt'), await offeredByThisTree())).toEqual([])
 })
 
-test('only an upgrade step excuses a missing fact, and only one of the first release', () => {
-  const facts = ['alert FlanneletteStoreAway', 'alert FlannelettePlanted', 'flag flannelette ping -n VALUE']
-  expect(brokenPromises(RELEASE_0_1_0, facts, [])).toEqual(facts.slice(1))
-  for (const release of releasesSince(RELEASE_0_2_0)) expect(brokenPromises(release, facts, [])).toEqual(facts)
+describe('an upgrade step', () => {
+  const changelog = (ofLastRelease: string, ofEarlier = '') => `## 9.0.0\n${ofEarlier}\n## Upgrade steps
+From ${LAST_RELEASE.version}, check these points:\n| ${ofLastRelease} | then |
+From 0.1.0, also check these points:\n| ${ofEarlier} | then |`
+
+  test.for([
+    ['default --ip-masq false', 'default --ip-masq true', '--ip-masq'],
+    ['flag flannelette bench --match VALUE', 'flag flannelette bench --save VALUE', '--match'],
+    ['flag flannelette lab twin --json', 'flag flannelette lab up --json', 'twin'],
+    [
+      'command flannelette ping with 1 required arguments',
+      'command flannelette ping with 2 required arguments',
+      'ping',
+    ],
+    ['field status .status.offenders[].count', 'field status .status.peers[].count', 'offenders'],
+    ['nodes: .nodes[].admitted is a string', 'nodes: .nodes[].admitted is a boolean', 'admitted'],
+    ['doctor -o json: exit code 0', 'doctor -o json: exit code 1', 'doctor'],
+    ['file /etc/flannelette d 755 root on first', 'file /etc/flannelette d 700 root on first', 'flannelette'],
+    ['alert FlanneletteDown', 'alert FlanneletteDegraded', 'FlanneletteDown'],
+  ] as const)('excuses "%s" only by its name, and only for the last release', ([fact, offered, name]) => {
+    const complaints = [`${fact}: no upgrade step from ${LAST_RELEASE.version} names \`${name}\``]
+    expect(brokenPromises([fact], [offered], changelog(`use \`${name}=1\``))).toEqual([])
+    expect(brokenPromises([fact], [offered], changelog(`use ${name} or \`${name}-more\``))).toEqual(complaints)
+    expect(brokenPromises([fact], [offered], changelog('', `use \`${name}\``))).toEqual(complaints)
+  })
+
+  test('excuses many names by their beginning', () => {
+    const facts = ['variable OLD_IFACE', 'variable OLD_V', 'variable NEW_V']
+    expect(brokenPromises(facts, ['variable OTHER'], changelog('set `OLD_*`'))).toEqual([
+      expect.stringContaining('NEW_V'),
+    ])
+  })
 })
 
 describe.each(RELEASES)('this build opens what version $version has stored', (release) => {

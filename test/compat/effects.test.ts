@@ -1,8 +1,9 @@
-// A command of this build leaves the files, devices, members and users that the same command of a release leaves.
+// A command of this build leaves the files, devices, members and users that the same command of the last release leaves.
 import { expect, test } from 'vitest'
 import { STORE_DIRECTORY, storePaths } from '../../src/setup/store/etcd/layout.ts'
 import { askEtcd } from '../support/compat/host-samples.ts'
-import { programOf, RELEASE_0_4_1, requireBuild, withLastRelease } from '../support/compat/releases.ts'
+import { LAST_RELEASE, programOf, requireBuild } from '../support/compat/releases.ts'
+import { brokenPromises } from '../support/compat/upgrade-steps.ts'
 import { linesOf } from '../support/host/own-namespace.ts'
 import type { PrivateHost } from '../support/host/private-host.ts'
 import { joinLineIn, twoPrivateHosts } from '../support/host/setup-steps.ts'
@@ -19,8 +20,6 @@ ip -brief link | sed -e 's/[@ ].*//' -e 's/^veth.*/veth/' -e 's/^/device /'`
 
 const BACKUP = '/var/lib/flannelette.backup'
 const MEMBER_FOLDER = '/var/lib/flannelette.member'
-/** Before 0.5.0, `leave` fails if `init` or `join` removes this file during its read. A second `leave` finishes the work. */
-const OLD_RACE = /ENOENT: .*\.foreground'/
 
 /** Random parts of names are replaced. */
 async function inventory(first: PrivateHost, second: PrivateHost, hasStore: boolean): Promise<string[]> {
@@ -51,9 +50,7 @@ async function effectsOfScript(root: string): Promise<Effects> {
     return started
   }
   const run = async (host: PrivateHost, line: string): Promise<string> => {
-    const result = await host.command(line)
-    const { exitCode, stdout, stderr } =
-      root !== ROOT && OLD_RACE.test(result.stderr) ? await host.command(line) : result
+    const { exitCode, stdout, stderr } = await host.command(line)
     expect(exitCode, `${line}: ${stderr}`).toBe(0)
     await record(line)
     return stdout
@@ -79,30 +76,26 @@ async function effectsOfScript(root: string): Promise<Effects> {
   return effects
 }
 
-/** This build runs the script once for all releases. */
-let effectsOfThisBuild: Promise<Effects> | undefined
-
-test.for(withLastRelease(RELEASE_0_4_1))(
-  'the commands have the effects of version $version',
-  async (release, context) => {
-    const root = requireBuild(release, context)
-    effectsOfThisBuild ??= effectsOfScript(ROOT)
-    const scripts = [effectsOfScript(root), effectsOfThisBuild] as const
-    // The hosts of both end with this test, and the next one needs the result of this build.
-    await Promise.allSettled(scripts)
-    const [promised, actual] = await Promise.all(scripts)
-    const known = new Set([...promised.values()].flat())
-    expect([...known]).toEqual(
-      expect.arrayContaining([
-        `file ${storePaths(STORE_DIRECTORY).caKey} f 600 root on first`,
-        'device flannel.1 on second',
-        'member https://192.0.2.2:2480',
-        'user join',
-      ]),
-    )
-    // This build may keep further files, if it removes them in the end.
-    const isCompared = (thing: string): boolean => known.has(thing) || !thing.startsWith('file ')
-    for (const [step, things] of promised) expect(actual.get(step)!.filter(isCompared), step).toEqual(things)
-    expect([...actual.values()].at(-1)).toEqual([...promised.values()].at(-1))
-  },
-)
+test(`the commands have the effects of version ${LAST_RELEASE.version}`, async (context) => {
+  const scripts = [effectsOfScript(requireBuild(LAST_RELEASE, context)), effectsOfScript(ROOT)] as const
+  // The hosts of both end with this test, so neither script may still run then.
+  await Promise.allSettled(scripts)
+  const [promised, actual] = await Promise.all(scripts)
+  const known = new Set([...promised.values()].flat())
+  expect([...known]).toEqual(
+    expect.arrayContaining([
+      `file ${storePaths(STORE_DIRECTORY).caKey} f 600 root on first`,
+      'device flannel.1 on second',
+      'member https://192.0.2.2:2480',
+      'user join',
+    ]),
+  )
+  for (const [step, things] of promised) {
+    const existing = actual.get(step)!
+    expect(brokenPromises(things, existing), step).toEqual([])
+    // This build may create further things, but must not keep what the release has removed by this step.
+    const kept = existing.filter((thing) => known.has(thing))
+    expect(brokenPromises(kept, things), step).toEqual([])
+  }
+  expect([...actual.values()].at(-1)).toEqual([...promised.values()].at(-1))
+})

@@ -55,7 +55,7 @@ describe.each(withLastRelease(RELEASE_0_9_0))('version $version', (release) => {
         'why without a listener: exit code 1',
       ]),
     )
-    expect(brokenPromises(release, promised, await factsOf(lab, flannelette(), EARLIER, CURRENT))).toEqual([])
-    expect(brokenPromises(release, promised, await factsOf(lab, flannelette(), CURRENT, EARLIER))).toEqual([])
+    expect(brokenPromises(promised, await factsOf(lab, flannelette(), EARLIER, CURRENT))).toEqual([])
+    expect(brokenPromises(promised, await factsOf(lab, flannelette(), CURRENT, EARLIER))).toEqual([])
   })
 })

@@ -3,8 +3,7 @@ import { createHash } from 'node:crypto'
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { release as kernelRelease } from 'node:os'
 import { describe, expect, test } from 'vitest'
-import { run } from '../../src/host/command.ts'
-import { jsonFacts, runScript } from '../support/compat/lab-script.ts'
+import { runScript } from '../support/compat/lab-script.ts'
 import { offeredBy } from '../support/compat/offered.ts'
 import { linksPrintedBy } from '../support/compat/printed-links.ts'
 import {
@@ -16,7 +15,6 @@ import {
   recordListOnce,
   requireBuild,
   runBuild,
-  withLastRelease,
 } from '../support/compat/releases.ts'
 import { brokenPromises } from '../support/compat/upgrade-steps.ts'
 import { oneBenchmarkAtATime } from '../support/lab/one-benchmark.ts'
@@ -41,7 +39,7 @@ async function factsOfRelease(release: Release, root: string, offered: readonly 
   const path = `${root}/facts-${createHash('sha256').update(inputs.join()).digest('hex').slice(0, 16)}.txt`
   if (existsSync(path)) {
     const kept = readFileSync(path, 'utf8').split('\n')
-    if (brokenPromises(release, kept, offered).length === 0) return kept
+    if (brokenPromises(kept, offered).length === 0) return kept
   }
   const facts = await runScript(release, root, 'then')
   writeFileSync(`${path}.part`, facts.join('\n'))
@@ -57,7 +55,7 @@ describe.each(RELEASES)('version $version', (release) => {
   })
 })
 
-describe.each(withLastRelease(RELEASE_0_1_0))('version $version', (release) => {
+describe.each([LAST_RELEASE])('version $version', (release) => {
   test('has a script whose exit codes, JSON fields, routes and metrics are the same with this build', async (context) => {
     const root = requireBuild(release, context)
     const offered = await factsOfThisBuild(release)
@@ -70,7 +68,7 @@ describe.each(withLastRelease(RELEASE_0_1_0))('version $version', (release) => {
         'GET socket /status: 200 application/json',
       ]),
     )
-    expect(brokenPromises(release, promised, offered)).toEqual([])
+    expect(brokenPromises(promised, offered)).toEqual([])
   })
 })
 
@@ -84,24 +82,6 @@ test(`the links into the manual that version ${LAST_RELEASE.version} prints are 
 
 describe('the benchmark', () => {
   oneBenchmarkAtATime()
-
-  test('takes the flags of version 0.1.0, and prints its fields', async (context) => {
-    const root = requireBuild(RELEASE_0_1_0, context)
-    const words = '--match ours,two-workers --load small-packets --underlay veth --rounds 1 --seconds 1 -o json'.split(
-      ' ',
-    )
-    const promised = await run([process.execPath, `${root}/dist/bench/netns/main.js`, ...words], { timeoutMs: 120_000 })
-    const { exitCode, stdout, stderr } = await runBuild(ROOT, ['bench', ...words])
-    expect(exitCode, stderr).toBe(0)
-    expect(stderr).not.toContain('wrote')
-    expect(brokenPromises(RELEASE_0_1_0, jsonFacts(promised), jsonFacts(stdout))).toEqual([])
-    const { seconds, comparisons, entries } = JSON.parse(stdout)
-    const median = entries[1].measures['udp-64'].kiloPacketsPerSecond.median * 1000
-    expect([seconds, entries[1].about]).toEqual([1, 'flannelette --workers=2'])
-    expect(comparisons).toMatchObject([
-      { baseline: 'ours', challenger: 'two-workers', load: 'small-packets', unit: 'packets/s', challenge: { median } },
-    ])
-  })
 
   test('measures the daemons of the latest release', async (context) => {
     const root = requireBuild(LAST_RELEASE, context)

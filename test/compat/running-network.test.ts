@@ -151,7 +151,7 @@ test.for(withLastRelease(RELEASE_0_4_0))(
 
     const promised = await factsOfCommands(first, `${files}/again`)
     expect(promised).toContain('nodes: .nodes[].admitted is a string')
-    expect(brokenPromises(release, promised, await factsOfCommands(hosts[0], `${files}/again`))).toEqual([])
+    expect(brokenPromises(promised, await factsOfCommands(hosts[0], `${files}/again`))).toEqual([])
 
     await join.interrupt()
     await init.interrupt()

@@ -98,7 +98,7 @@ test.for(withLastRelease(RELEASE_0_3_0))(
     for (const words of repeated) offered.push(await first.command(words))
     for (const [index, { stdout }] of promised.entries()) {
       expect(jsonFacts(stdout)).not.toEqual([])
-      expect(brokenPromises(release, jsonFacts(stdout), jsonFacts(offered[index]!.stdout))).toEqual([])
+      expect(brokenPromises(jsonFacts(stdout), jsonFacts(offered[index]!.stdout))).toEqual([])
     }
 
     expect(await second.command('leave --yes')).toMatchObject({ exitCode: 0 })

@@ -44,7 +44,7 @@ export const RELEASES: readonly Release[] = [
 export const LAST_RELEASE: Release = RELEASES.at(-1)!
 
 /** Returns a release and all later ones. */
-export function releasesSince(first: Release): Release[] {
+function releasesSince(first: Release): Release[] {
   return RELEASES.slice(RELEASES.indexOf(first))
 }
 

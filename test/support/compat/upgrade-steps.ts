@@ -1,31 +1,55 @@
-// Where the releases contradict each other, the later one stands. Each such fact of version 0.1.0 is listed here with the
-// words by which the upgrade steps of the changelog name it.
+// What the last release offers may go, or change its default, if an upgrade step of the changelog says so. The step must stand
+// in the table "From VERSION" of that release, and name in backticks what has gone or changed. `PREFIX_*` stands for many names.
 import { UPGRADE_STEPS } from '../docs/docs-rules.ts'
 import { textOf } from '../rules/source-tree.ts'
-import { RELEASE_0_1_0, type Release } from './releases.ts'
+import { LAST_RELEASE } from './releases.ts'
 
-/** `$1` in the words is the first group of the pattern. */
-const SUPERSEDED: readonly (readonly [fact: RegExp, words: string])[] = [
-  [/^(?:alert|log-event) (\S+)$/, '`$1`'],
-  [/^(lab (?:ping|heal)) .*-o json: (?:\[\]| is a list).*/, '`$1 -o json`'],
+/** The parts of a fact that are a value or a type. If they change, the step names what has them. */
+const VALUES: readonly RegExp[] = [
+  /(?<=^(?:default|exit-code) \S+) .*/,
+  /(?<=^export \S+ \S+) \w+$/,
+  /(?<=^file \S+) .*/,
+  / (?:VALUE|is a \w+|with \d+ required arguments|on (?:first|second))$/,
+  /(?: -.*)?: exit code \d+$/,
 ]
 
-/** Defaults that have changed, each with the words by which the upgrade steps say how to keep the old one. */
-const CHANGED_DEFAULTS: Readonly<Record<string, string>> = {
-  'default --tunnel-gso false': '`--tunnel-gso=false`',
-  'default --busy-poll 0': '`--busy-poll 0`',
+/** Returns the names in a fact, from the most general one to the most specific one. */
+function namesIn(fact: string): string[] {
+  return VALUES.reduce((rest, value) => rest.replace(value, ''), fact).match(/[\w-]+/g) ?? []
 }
-/** Defaults that were shown wrongly: without the flag, the last release behaves as `auto` does. */
-const CORRECTED_DEFAULTS = ['default --source-ports 16', 'default --peer-keepalive 0']
 
-/** Returns the facts of a release that are missing in `offered`, and that no upgrade step explains. */
-export function brokenPromises(release: Release, promised: readonly string[], offered: readonly string[]): string[] {
-  const steps = UPGRADE_STEPS.exec(textOf('CHANGELOG.md'))?.[0] ?? ''
-  const isExplained = (fact: string) =>
-    fact in CHANGED_DEFAULTS
-      ? steps.includes(CHANGED_DEFAULTS[fact]!)
-      : release === RELEASE_0_1_0 &&
-        SUPERSEDED.some(([pattern, words]) => pattern.test(fact) && steps.includes(fact.replace(pattern, words)))
-  const present = new Set([...offered, ...CORRECTED_DEFAULTS])
-  return promised.filter((fact) => !present.has(fact) && !isExplained(fact))
+/** Returns the first name of a fact that no offered fact has in that place. If only a value differs, that is the last name. */
+function changedName(fact: string, offered: readonly string[][]): string {
+  const names = namesIn(fact)
+  let alike = offered
+  for (const [index, name] of names.entries()) {
+    alike = alike.filter((other) => other[index] === name)
+    if (alike.length === 0) return name
+  }
+  return names.at(-1)!
+}
+
+/** Returns the names that stand in backticks in the steps for an upgrade from the last release. */
+function namesInSteps(changelog: string): string[] {
+  const tables = (UPGRADE_STEPS.exec(changelog)?.[0] ?? '').split(/^(?=From \d)/m)
+  const steps = tables.find((table) => table.startsWith(`From ${LAST_RELEASE.version}`)) ?? ''
+  return (steps.match(/`[^`]+`/g) ?? []).flatMap((code) => code.match(/[\w-]+\*?/g) ?? [])
+}
+
+/** Returns a complaint for each promised fact that is missing in `offered`, and that no upgrade step explains. */
+export function brokenPromises(
+  promised: readonly string[],
+  offered: readonly string[],
+  changelog: string = textOf('CHANGELOG.md'),
+): string[] {
+  const explained = namesInSteps(changelog)
+  const isExplained = (name: string): boolean =>
+    explained.some((word) => (word.endsWith('*') ? name.startsWith(word.slice(0, -1)) : word === name))
+  const present = new Set(offered)
+  const offeredNames = offered.map(namesIn)
+  return promised
+    .filter((fact) => !present.has(fact))
+    .map((fact) => ({ fact, name: changedName(fact, offeredNames) }))
+    .filter(({ name }) => !isExplained(name))
+    .map(({ fact, name }) => `${fact}: no upgrade step from ${LAST_RELEASE.version} names \`${name}\``)
 }

@@ -3,8 +3,8 @@
 #   service installed [PREVIOUS_VERSION]    after the files were written
 #   service node-changed                    after dpkg has replaced the Node of the host
 #   service replacing                       before the files of another version are written
-#   service pausing                         before the files are removed because a dependency is
-#   service removing                        before the files are removed
+#   service pausing                         before the files are removed; the host stays in its network
+#   service purging                         before the files are purged, or after their removal from the copy that it has kept
 set -eu
 prefix=${0%/lib/*}
 
@@ -72,10 +72,11 @@ replace_relay() {
 
 stop_service() { # unit
   if has_systemd; then
-    systemctl stop "$1"
+    # Only a member of the store has a keeper, and after a removal the units are gone.
+    systemctl stop "$1" 2>/dev/null || true
     systemctl reset-failed "$1" 2>/dev/null || true
   fi
-  if command -v systemctl >/dev/null; then systemctl --quiet disable "$1" || true; fi
+  systemctl --quiet disable "$1" 2>/dev/null || true
 }
 
 # The daemon's keys and endpoints for aws-vpc and gce, one word each. systemd's format is not a script.
@@ -93,7 +94,7 @@ clean_up() (
 has_podman_network() { [ -f /var/lib/flannelette/podman.nft ]; }
 has_docker_network() { [ -f /var/lib/flannelette/docker-network ]; }
 
-# `leave` refuses while containers use the network, and nobody could repeat it after the removal. The containers keep running.
+# `leave` refuses while containers use the network, and nobody could repeat it after the purge. The containers keep running.
 disconnect_containers() { # the program of the engine, and its options
   command -v "$1" >/dev/null || return 0
   "$@" network ls --format '{{.Name}}' --filter label=flannelette | grep -qx flannelette || return 0
@@ -129,13 +130,53 @@ pausable_units='flannelette flannelette-etcd-keeper flannelette-names flannelett
 # Lease, login, the store and the networks of the engines stay. etcd runs without this package.
 pause() {
   for unit in $pausable_units; do
-    if [ "$(systemctl is-enabled $unit 2>/dev/null)" = enabled ]; then
+    if [ -d /var/lib/flannelette ] && [ "$(systemctl is-enabled $unit 2>/dev/null)" = enabled ]; then
       echo $unit >>$paused_units
-      systemctl --quiet disable $unit
     fi
-    # Only a member of the store has a keeper.
-    systemctl stop $unit 2>/dev/null || true
+    stop_service $unit
   done
+  [ ! -d /var/lib/flannelette ] || echo 'flannelette: the daemon has stopped; this host keeps its subnet, login and networks'
+  if systemctl --quiet is-active flannelette-etcd 2>/dev/null; then
+    echo 'flannelette: flannelette-etcd.service keeps running, because other hosts may need this member of the store'
+  fi
+}
+
+# A purge that follows a removal has no program, but only the program can release the lease, withdraw a member of the store, and
+# remove the network of an engine. dpkg deletes the options, which have the login, before it runs a script.
+kept=$prefix/lib/flannelette-removed
+
+copy_program() { # options of cp
+  rm -rf "$kept"
+  (umask 077 && mkdir -p "$kept/bin" "$kept/lib") &&
+    cp "$@" "$prefix/bin/flannelette" "$kept/bin" &&
+    cp "$@" "$prefix/lib/flannelette" "$kept/lib" &&
+    { [ ! -f /etc/default/flannelette ] || cp -p /etc/default/flannelette "$kept/options"; }
+}
+
+keep_program() {
+  [ -f /etc/flannelette/setup.json ] || has_podman_network || has_docker_network || return 0
+  # Hard links need no space on a full disk.
+  if copy_program -RPl 2>/dev/null || copy_program -RP; then
+    echo "flannelette: kept a copy of the program in $kept, which a purge needs and then deletes"
+  else
+    rm -rf "$kept"
+    echo 'flannelette: cannot keep a copy of the program; before a purge, install the package again' >&2
+  fi
+}
+
+restore_options() {
+  [ -e /etc/default/flannelette ] || [ ! -f "$prefix/options" ] || cp -p "$prefix/options" /etc/default/flannelette
+}
+
+remove_runtime_files() {
+  remove_drop_in $sandbox
+  remove_drop_in $relay_sandbox
+  rm -f /run/flannelette/flannelette.service.extension-failed
+  # Version 0.6.0 wrote these.
+  remove_drop_in /etc/systemd/system/flannelette.service.d/no-mounts.conf
+  rm -f /run/flannelette.service.writable
+  # The unit's RuntimeDirectory=.
+  rmdir /run/flannel /run/flannelette /run/wireguard 2>/dev/null || true
 }
 
 resume() {
@@ -151,6 +192,7 @@ resume() {
 
 case $1 in
   installed)
+    rm -rf "$kept"
     replace_daemon "${2:-}"
     print_sandbox_exceptions
     replace_names
@@ -168,26 +210,22 @@ case $1 in
   replacing) remove_drop_in $sandbox ;;
   pausing)
     pause
-    remove_drop_in $sandbox
-    remove_drop_in $relay_sandbox
+    # Without the routes and rules, the packets of running containers would take the default route.
+    has_podman_network || has_docker_network || clean_host
+    remove_runtime_files
+    keep_program
     ;;
-  removing)
+  purging)
+    restore_options
     # Its port would keep the bridges of the containers.
     stop_service flannelette-multicast
-    remove_drop_in $relay_sandbox
     ! has_podman_network || disconnect_containers podman
     ! has_docker_network || disconnect_containers docker --host unix:///var/run/docker.sock
     leave_network
     remove_engine_networks
     stop_service flannelette-names
     stop_service flannelette
-    remove_drop_in $sandbox
-    rm -f /run/flannelette/flannelette.service.extension-failed
-    # Version 0.6.0 wrote these.
-    remove_drop_in /etc/systemd/system/flannelette.service.d/no-mounts.conf
-    rm -f /run/flannelette.service.writable
     clean_host
-    # The unit's RuntimeDirectory=.
-    rmdir /run/flannel /run/flannelette /run/wireguard 2>/dev/null || true
+    remove_runtime_files
     ;;
 esac

@@ -1,4 +1,4 @@
-// The order of a package's removal, with recording stand-ins for the programs and with an empty /etc, /run and /var/lib.
+// The order of a package's purge, with recording stand-ins for the programs and with an empty /etc, /run and /var/lib.
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { run } from '../../../src/host/command.ts'
@@ -10,7 +10,7 @@ const NODE_WITH_PODMAN = `
 for directory in /etc /run /var/lib; do mount -t tmpfs tmpfs $directory; done
 mkdir /etc/flannelette /var/lib/flannelette
 touch /etc/flannelette/setup.json /var/lib/flannelette/podman.nft
-PATH=$0/bin:$PATH sh "$0/lib/service" removing`
+PATH=$0/bin:$PATH sh "$0/lib/service" purging`
 
 test.each([
   ['are disconnected before the host leaves', 'flannelette', ['web', 'db']],

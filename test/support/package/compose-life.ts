@@ -87,9 +87,8 @@ async function moveHosts(site: ComposeSite): Promise<void> {
 }
 
 async function reinstallPackage(site: ComposeSite): Promise<void> {
-  await site.host(1).run('dpkg --remove flannelette; dpkg --install flannelette_*.deb; flannelette init')
-  await site.createNetwork(1)
-  await site.startService(1, '--force-recreate')
+  await site.host(1).run('dpkg --remove flannelette; dpkg --install flannelette_*.deb')
+  await expectAllPeers(site.host(1))
 }
 
 /** The other members still have a quorum, so one of them becomes the first host. */

@@ -8,9 +8,10 @@
 // clone, their WireGuard devices would switch to its address.
 import { formatAddress, type Prefix, samePrefix, type UnderlayAddress } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
+import { areOtherMachines } from '../../base/machine.ts'
 import { FIRST_HOST, placeholder, sh, step, steps } from '../../base/remedy.ts'
 import { sameAttributes } from '../../model/lease/diff.ts'
-import { areOtherMachines, type Holder } from '../../model/lease/holder.ts'
+import type { Holder } from '../../model/lease/holder.ts'
 import { identifyHost } from '../../model/lease/host-identity.ts'
 import { identityInWords, identityOf, type Lease, leaseKey, subnetsInWords } from '../../model/lease/lease.ts'
 import { type AcquireRequest, withDeadline } from '../../model/lease/lease-store.ts'

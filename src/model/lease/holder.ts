@@ -3,6 +3,7 @@
 import type { UnderlayAddress } from '../../../dataplane/index.ts'
 import { isHostName } from '../../base/host-name.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
+import { machineOf, storedMachine } from '../../base/machine.ts'
 import { identityInWords, identityOf, type Lease, nameOf } from './lease.ts'
 
 const HOLDER_VERSION = 1
@@ -38,7 +39,7 @@ export function formatHolder({ address, name, machine, isInvited, isAsked, appli
     Version: HOLDER_VERSION,
     Name: name ?? undefined,
     Address: address,
-    Machine: machine ?? undefined,
+    ...storedMachine(machine),
     Invited: isInvited || undefined,
     Asked: isAsked || undefined,
     AppliesConfig: appliesConfig,
@@ -48,12 +49,12 @@ export function formatHolder({ address, name, machine, isInvited, isAsked, appli
 
 /** Returns `null` for other text, and for another version. Unknown fields are ignored. */
 export function parseHolder(text: string): Holder | null {
-  const { Version, Name, Address, Machine, Invited, Asked, AppliesConfig, Awaited } = parseJsonObject(text) ?? {}
+  const { Version, Name, Address, Machine, Cards, Invited, Asked, AppliesConfig, Awaited } = parseJsonObject(text) ?? {}
   if (Version !== HOLDER_VERSION || typeof Address !== 'string') return null
   return {
     address: Address,
     name: typeof Name === 'string' && isHostName(Name) ? Name : null,
-    machine: typeof Machine === 'string' ? Machine : null,
+    machine: machineOf(Machine, Cards),
     isInvited: Invited === true,
     isAsked: Asked === true,
     ...(AppliesConfig === true && { appliesConfig: true }),
@@ -68,11 +69,6 @@ export function holderOfLease(lease: Lease, record: { value: string; modRevision
   // flanneld joins by writing only the lease.
   const hasJoined = holder.awaited !== undefined && record.modRevision < lease.revision
   return hasJoined ? null : holder
-}
-
-/** Returns true only if both machines are known. */
-export function areOtherMachines(a: string | null | undefined, b: string | null | undefined): boolean {
-  return typeof a === 'string' && typeof b === 'string' && a !== b
 }
 
 /**

@@ -2,7 +2,7 @@
 // setup commands gather the evidence, and all decide here (docs/design/host.md#moved-host-or-clone).
 //
 // The evidence that the original of a member still runs is its key in a TLS handshake with the old address.
-import { areOtherMachines } from './holder.ts'
+import { areOtherMachines } from '../../base/machine.ts'
 
 /**
  * - `same`: the holder itself, perhaps at a new address.

@@ -1,8 +1,10 @@
 // A lease as the text of a file: flannel's value on the first line, expiry and revision on the second. The file store and
 // the state directory use this format.
+
 import { formatAddress, parseIpAddress } from '../../../dataplane/index.ts'
 import { isHostName } from '../../base/host-name.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
+import { machineOf, storedMachine } from '../../base/machine.ts'
 import { parseJson } from '../../config/json-document.ts'
 import { JsonFields } from '../../config/json-fields.ts'
 import { formatLeaseValue, makeLease, parseLeaseValue } from './flannel-json.ts'
@@ -31,7 +33,7 @@ export function formatLeaseFile(
     Expires: lease.expiresAtMs === null ? null : new Date(lease.expiresAtMs).toISOString(),
     Revision: lease.revision,
     Host: hostName ?? undefined,
-    Machine: machine ?? undefined,
+    ...storedMachine(machine),
     Node: lease.nodeName,
     NodeAddresses: lease.nodeAddresses?.map(formatAddress).join(),
     ...(boot === null ? {} : { Boot: boot.bootId, ExpiresAtBootMs: Math.round(boot.atBootMs) }),
@@ -61,8 +63,9 @@ export function parseLeaseFile(
   const bootId = fields.get('Boot', 'string') ?? ''
   const atBootMs = fields.get('ExpiresAtBootMs', 'integer') ?? 0
   if (Math.abs(atBootMs) > LATEST_BOOT_MS) throw fields.refusal('ExpiresAtBootMs', 'is out of range')
-  const { Host: hostName, Machine: machine } = parseJsonObject(meta) ?? {}
+  const { Host: hostName, Machine, Cards } = parseJsonObject(meta) ?? {}
+  const machine = machineOf(Machine, Cards)
   const named = typeof hostName === 'string' && isHostName(hostName) ? { hostName } : {}
   const boot = bootId === '' ? null : { bootId, atBootMs }
-  return { lease, boot, ...named, ...(typeof machine === 'string' && { machine }) }
+  return { lease, boot, ...named, ...(machine !== null && { machine }) }
 }

@@ -11,6 +11,7 @@ import { openLockedWithDirectory } from '../../base/file-lock.ts'
 import type { IpFamily } from '../../base/ip-family.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
 import type { Log } from '../../base/log.ts'
+import { machineOf, storedMachine } from '../../base/machine.ts'
 import { memoizeByObject } from '../../base/memoize.ts'
 import { orNull } from '../../base/or-null.ts'
 import { fileProblem, kindAt, readOwnFile, refuseForeignFile, removeOwnFile } from '../../base/own-file.ts'
@@ -166,26 +167,30 @@ export class StateDirectory {
   readLease(): PersistedLease | null {
     if (this.#isNewer('lease.json')) return null
     return this.#read('lease.json', (text) => {
-      const { Store, Config, Lease, Annotated, Underlay, Attachment, Machine, Lost } = JSON.parse(text) as StateFile & {
+      const { Store, Config, Lease, Annotated, Underlay, Attachment, Machine, Cards, Lost } = JSON.parse(
+        text,
+      ) as StateFile & {
         Config: unknown
         Lease: WrittenLease
         Annotated?: WrittenAddresses
         Underlay?: unknown
         Attachment?: WrittenAttachment
         Machine?: unknown
+        Cards?: unknown
         Lost?: unknown
       }
       if (typeof Config !== 'string') throw new Error('it has no Config')
       this.#hasForeignLease = !this.#isOwnStore(Store)
       if (!this.#hasForeignLease) {
         const underlayAddress = typeof Underlay === 'string' ? parseIpAddress(Underlay) : null
+        const machine = machineOf(Machine, Cards)
         return {
           config: Config,
           lease: fromWritten(Lease),
           ...(Annotated && { annotated: readAddresses(Annotated) }),
           ...(underlayAddress !== null && { underlayAddress }),
           ...(Attachment && { attachment: readAttachment(Attachment) }),
-          ...(typeof Machine === 'string' && { machine: Machine }),
+          ...(machine !== null && { machine }),
           ...(Lost === true && { isLost: true }),
         }
       }
@@ -207,7 +212,7 @@ export class StateDirectory {
       Annotated: annotated && writtenAddresses(annotated),
       Underlay: underlayAddress === undefined ? undefined : formatAddress(underlayAddress),
       Attachment: attachment && writtenAttachment(attachment),
-      Machine: machine,
+      ...storedMachine(machine),
       Lost: isLost || undefined,
       Former: former.length === 0 ? undefined : former.map(formatAddress),
     }

@@ -198,7 +198,9 @@ test('containers of two hosts see each other, also after reboots, until the host
 
   // After a purge of the package nobody could repeat `leave`, so a container must not hold it up.
   for (const host of [second, first]) {
-    expect(await host.run('dpkg --remove flannelette; dpkg --purge flannelette')).toContain('disconnected the container web')
+    expect(await host.run('dpkg --remove flannelette; dpkg --purge flannelette')).toContain(
+      'disconnected the container web',
+    )
     expect(await host.run('ls /etc/flannelette/*.key /etc/systemd/system/flannelette* 2>/dev/null || true')).toBe('')
   }
   expect(await first.run('podman ps --format {{.Names}}; podman network ls --quiet')).toBe('web\npodman')

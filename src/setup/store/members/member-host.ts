@@ -6,6 +6,7 @@ import { holdsAlready } from '../../../base/atomic-file.ts'
 import type { FlanneletteError } from '../../../base/errors.ts'
 import { parseJsonObject } from '../../../base/json-object.ts'
 import { silentLog } from '../../../base/log.ts'
+import { machineOf, storedMachine } from '../../../base/machine.ts'
 import { orNull } from '../../../base/or-null.ts'
 import { readOwnFile } from '../../../base/own-file.ts'
 import { sh, step, steps } from '../../../base/remedy.ts'
@@ -88,10 +89,11 @@ export function recordMemberHost(directory: string): void {
 }
 
 export function readMemberHost(directory: string): MemberHost {
-  const { version, machine, address } = orNull(() => parseJsonObject(readOwnFile(storePaths(directory).host))) ?? {}
+  const { version, machine, cards, address } =
+    orNull(() => parseJsonObject(readOwnFile(storePaths(directory).host))) ?? {}
   if (version === VERSION) {
     return {
-      machine: typeof machine === 'string' ? machine : null,
+      machine: machineOf(machine, cards),
       address: typeof address === 'string' ? address : null,
     }
   }
@@ -103,7 +105,8 @@ export function readMemberHost(directory: string): MemberHost {
 
 function writeMemberHost(directory: string, host: MemberHost): void {
   const path = storePaths(directory).host
-  const text = jsonText({ version: VERSION, ...host })
+  const { Machine: machine = null, Cards: cards } = storedMachine(host.machine)
+  const text = jsonText({ version: VERSION, machine, cards, address: host.address })
   // A full disk must stop neither the member nor `leave`. The next start of the keeper writes the file.
   if (!holdsAlready(path, text)) orNull(() => writePrivateFile(path, text))
 }

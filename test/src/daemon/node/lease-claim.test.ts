@@ -297,6 +297,18 @@ describe('a clone', () => {
     expect((await network.boot(host, 51)).status().lease!.subnet).toBe(subnet)
   })
 
+  test('that differs only in its network card leaves the lease to an original that is switched off', async () => {
+    const network = new Network()
+    const host = { ...network.add('db1'), machine: 'board+card' }
+    const original = await network.boot(host, 1)
+    const { subnet } = original.status().lease!
+    await original.stop()
+    const clone = await network.boot(network.clone(host, 'board+other card'), 50)
+    expect(clone.status().lease!.subnet).not.toBe(subnet)
+    const upgraded = { ...host, machine: 'board+card+second card' }
+    expect((await network.boot(upgraded, 51)).status().lease!.subnet).toBe(subnet)
+  })
+
   test('that boots without the store gives the subnet up when the store is back', async () => {
     const network = new Network('wireguard')
     const host = network.add('db1')

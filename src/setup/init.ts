@@ -25,6 +25,7 @@ import { withFreePorts } from './network/free-tunnel-ports.ts'
 import { type HostSetup, type ReadyNode, type SetupRequest, setUpHost } from './node/host-setup.ts'
 import { choosePodNetwork, readUsedPrefixes } from './node/pod-network.ts'
 import { refuseBusyPorts } from './node/preflight.ts'
+import { findRoutedAddress } from './node/routed-address.ts'
 import {
   preferNetworkOf,
   preferOnlyInterface,
@@ -216,8 +217,10 @@ export async function storeAddresses(
 }
 
 /** @param isNew false if the store has its config, unless an earlier `init` was killed before it wrote one */
-async function newConfig({ options }: HostSetup, request: InitRequest, isNew: boolean): Promise<string> {
-  const { network, ipv6Network, backend = 'vxlan', report } = request
+async function newConfig(setup: HostSetup, request: InitRequest, isNew: boolean): Promise<string> {
+  const { options } = setup
+  const { network, ipv6Network, report } = request
+  const backend = request.backend ?? (await chooseBackend(setup, request, isNew))
   const chosen = network ?? choosePodNetwork(isNew ? await readUsedPrefixes() : [])
   const hasIpv6Hosts = ipv6Network === undefined || !isNew || (await hasIpv6Underlay(options.run))
   if (!hasIpv6Hosts && keysOverIpv4(backend) !== null) {
@@ -225,6 +228,19 @@ async function newConfig({ options }: HostSetup, request: InitRequest, isNew: bo
   }
   const text = newConfigText({ network: chosen, backend, ipv6Network, hasIpv6Hosts })
   return isNew ? withFreePorts(text, report) : text
+}
+
+async function chooseBackend(setup: HostSetup, { ipv6Network, report }: InitRequest, isNew: boolean): Promise<string> {
+  // The store of a node has its config.
+  if (setup.isRepeated && !isNew) return 'vxlan'
+  const address = await findRoutedAddress(setup.options.run, ipv6Network !== undefined)
+  if (address === undefined) return 'vxlan'
+  if (isNew) {
+    report.note(
+      `${address} is routed on the Internet, so the network gets the backend wireguard, which encrypts; --backend selects another`,
+    )
+  }
+  return 'wireguard'
 }
 
 export function refuseOtherConfig(

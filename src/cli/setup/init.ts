@@ -60,7 +60,12 @@ export function initCommand(writers: Writers): CliCommand {
       'IPv6 pod network, in addition to the IPv4 network (default: no IPv6)',
       parseIpv6Network,
     )
-    .addOption(new Option('--backend <type>', 'backend, by default vxlan; wireguard encrypts').choices(BACKENDS))
+    .addOption(
+      new Option(
+        '--backend <type>',
+        'backend, by default wireguard, which encrypts, on a public address, and otherwise vxlan',
+      ).choices(BACKENDS),
+    )
     .option(
       '--store-port <port>',
       `TCP port of the new etcd, which also uses the next port (default: ${DEFAULT_STORE_PORT})`,

@@ -15,6 +15,7 @@ import { addNetworkFlags, networkOfCommand } from './network-flags.ts'
 
 interface Flags {
   readonly yes?: boolean
+  readonly force?: boolean
   readonly output: OutputForm
 }
 
@@ -44,15 +45,16 @@ export function removeNodeCommand(
       notPermitted: 'not run as root',
     })
     .option('-y, --yes', 'do not ask')
+    .option('--force', 'remove the node although it is the hub, through which other nodes reach each other')
     .outputForms()
-  return addNetworkFlags(command).action(async (given: string, { yes, output }: Flags) => {
+  return addNetworkFlags(command).action(async (given: string, { yes, force = false, output }: Flags) => {
     // An unknown name is no error, so a script with Windows line endings would leave the host admitted.
     const word = given.trim()
     const { removeOtherNode } = await import('../../setup/hosts/remove-node.ts')
     const report = printedProgress(err)
     const network = await networkOf(command)
     const agrees = agreement('remove-node asks before it removes anything', yes)
-    const { outcome, node } = await removeOtherNode({ network, word, agrees, report })
+    const { outcome, node } = await removeOtherNode({ network, word, isForced: force, agrees, report })
     if (outcome === 'removed' && network.directory !== null) noteOutdatedBackup(err)
     const sentence = outcomeText(outcome, sanitize(word, 300), node?.admitted ?? null)
     const result = { outcome, node: word, changes: report.changes, warnings: report.warnings }

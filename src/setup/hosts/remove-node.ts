@@ -50,6 +50,8 @@ export interface RemovalRequest {
   readonly network: NetworkHandle
   /** A name, an address or a subnet. */
   readonly word: string
+  /** True to remove the hub too. Default: false. */
+  readonly isForced?: boolean
   readonly agrees: (question: string) => Promise<boolean>
   readonly report: Report
 }
@@ -76,6 +78,9 @@ export async function removeOtherNode(request: RemovalRequest): Promise<Removal>
   // A store without a config has no hub, and its leases can still be removed.
   const rawConfig = await withStore(network.options, (store) => store.readNetworkConfig()).catch(() => '')
   const hubWarning = hubRemovalWarning(rawConfig, node, nodes)
+  if (hubWarning !== null && !request.isForced) {
+    throw setupError('this would cut containers off', steps(hubWarning, 'Or add --force.'))
+  }
   if (hubWarning !== null) report.warn(hubWarning)
   if (!(await agrees(question(node, member !== null)))) return { outcome: 'declined', node }
   if (member !== null) await endMember(member, request)

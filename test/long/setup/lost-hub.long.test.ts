@@ -83,5 +83,7 @@ test('a renamed hub is named as the cause, and the steps of doctor connect the h
   expect.soft(offline).toMatch(/next: The peer seems to be behind NAT.*exit 1$/)
 
   await vps.command('network set Backend.Hub=bert')
-  expect.soft(await say(vps, 'remove-node bert --yes')).toMatch(/is the hub of the network.*Backend\.Hub=NODE/)
+  expect.soft(await say(vps, 'remove-node bert --yes')).toMatch(/is the hub of the network.*Backend\.Hub=NODE.*--force/)
+  expect.soft(await say(vps, 'nodes')).toContain('bert')
+  expect.soft(await say(vps, 'remove-node bert --yes --force')).toContain('freed')
 })

@@ -12,6 +12,7 @@ const SCRIPTS = [
   'install.sh',
   'service.sh',
   'uninstall.sh',
+  'debian/preinst',
   'debian/postinst',
   'debian/postrm',
   'debian/prerm',

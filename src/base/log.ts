@@ -39,6 +39,7 @@ const OPPOSITES_OF_THE_NODE: Opposites = [
   ['device-lost', 'device-restored'],
   ['store-disconnected', 'store-connected'],
   ['config-changed', 'config-back'],
+  ['config-refused', 'config-refused-ended'],
 ]
 
 /** Pairs of opposite events: after one of them, the other is not a repetition. */

@@ -19,7 +19,7 @@ const COMMANDS: Readonly<Record<string, LoadCommand>> = {
   nodes: async (output) => (await import('./hosts/nodes.ts')).nodesCommand(output),
   'remove-node': async (output, exit) => (await import('./hosts/remove-node.ts')).removeNodeCommand(output, exit),
   'add-member': async (output) => (await import('./add-member.ts')).addMemberCommand(output),
-  network: async (output) => (await import('./network/network.ts')).networkCommand(output),
+  network: async (output, exit) => (await import('./network/network.ts')).networkCommand(output, exit),
   backup: async (output) => (await import('./backup.ts')).backupCommand(output),
   run: async (_, exit) =>
     (await import('./run.ts')).runCommand(runNode, exit).version(packageVersion(), '--version', 'print the version'),
@@ -48,7 +48,6 @@ const COMMANDS: Readonly<Record<string, LoadCommand>> = {
   bench: async (output, exit) => (await import('./bench/bench.ts')).benchCommand(output, exit),
   'install-cni-config': async (output) => (await import('./install-cni-config.ts')).installCniConfigCommand(output),
   'keep-store': async (output) => (await import('./setup/keep-store.ts')).keepStoreCommand(output),
-  __backend: async (output) => (await import('./stored-backend.ts')).storedBackendCommand(output),
   __complete: async (output) => (await import('./completion/commands.ts')).candidatesCommand(output),
   extcap: async (output, exit) => (await import('./trace/extcap.ts')).extcapCommand(output, exit),
   'man-pages': async () => (await import('./usage/man-pages.ts')).manPagesCommand(),

@@ -60,7 +60,7 @@ function namingLines<Result>(file: string, [problem]: EnvironmentFile['problems'
 }
 
 /** Returns the arguments that the unit makes of its variables. */
-export function flagWords(variables: ReadonlyMap<string, string>): string[] {
+function flagWords(variables: ReadonlyMap<string, string>): string[] {
   return FLAG_VARIABLES.flatMap((name) => splitArguments(variables.get(name) ?? ''))
 }
 

@@ -35,6 +35,11 @@ export function isSameConfig(first: string, second: string): boolean {
   return first === second || (hasKeys(first) && configChanges(first, second).length === 0)
 }
 
+/** Returns a text that is equal for two JSON objects exactly if they are the same config. */
+export function canonicalConfig(rawConfig: string): string {
+  return JSON.stringify([...fieldsOf(rawConfig)].map(([id, { value }]) => `${id}=${value}`).sort())
+}
+
 /** `Backend.VNI: not set → 2` */
 export function changeInWords({ key, before, after }: ConfigChange): string {
   return `${key}: ${before ?? 'not set'} → ${after ?? 'not set'}`

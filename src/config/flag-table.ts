@@ -177,6 +177,7 @@ const FILES = [
     false,
     'apply a changed network config while running, unless this node would lose its subnet',
   ),
+  own.toggle('allow-extension', false, 'run the commands that the network config names for the backend extension'),
   own.choice(
     'on-exit',
     'mode',

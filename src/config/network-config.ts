@@ -26,6 +26,7 @@ export const NETWORK_KEYS = {
   IPv6SubnetLen: 'unsigned',
   IPv6SubnetMin: 'ipv6',
   IPv6SubnetMax: 'ipv6',
+  EndEncryption: 'unsigned',
   Backend: 'any',
 } as const satisfies FieldKinds
 
@@ -35,6 +36,8 @@ export interface NetworkConfig {
   /** `null` without `EnableIPv6`. */
   readonly ipv6: SubnetRange<Ipv6Prefix> | null
   readonly enableNftables: boolean
+  /** See encryption.ts. Absent in a network that has never given up encryption. */
+  readonly endEncryption?: number
   readonly backendType: BackendType | RefusedBackend
   /** The raw `Backend` object for the backend's decoder; `null` when absent. */
   readonly backend: JsonFields | null
@@ -84,6 +87,7 @@ export function readNetworkConfig(text: string, document: JsonNode): NetworkConf
     ...asConfigError(() => readBackend(text, given.Backend), 'Backend'),
     ipv6: enableIpv6 ? subnetRange(IPV6_RULES, ipv6) : null,
     enableNftables: given.EnableNFTables ?? false,
+    ...(given.EndEncryption !== null && { endEncryption: given.EndEncryption }),
   }
 }
 

@@ -111,6 +111,8 @@ export interface RunOptions extends UnderlayOptions {
   readonly readyFile?: string
   /** True if the running daemon applies a changed network config. Under a supervisor a rollout does that. */
   readonly appliesConfig: boolean
+  /** True if the daemon may run the commands of the network config. */
+  readonly allowsExtension: boolean
   readonly onExit: 'keep' | 'remove'
   readonly logFormat: LogFormat
   readonly verbose: boolean
@@ -166,6 +168,7 @@ export function runOptions(values: FlagValues): RunOptions {
     supervise: values.boolean('supervise'),
     ...(values.last('ready-file') === null ? {} : { readyFile: values.text('ready-file') }),
     appliesConfig: values.boolean('apply-config') && !values.boolean('supervise'),
+    allowsExtension: values.boolean('allow-extension'),
     onExit: values.choice('on-exit'),
     logFormat: values.choice('log-format'),
     verbose: values.integer('v') > 0,

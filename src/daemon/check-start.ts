@@ -10,7 +10,7 @@ import { isNetworkAdmin, sharesNetwork } from '../host/process.ts'
 import { refuseNetworkOverlap } from '../host/routes/network-overlap.ts'
 import { selectUnderlay } from '../host/underlay/select.ts'
 import { assignedSubnets } from '../model/lease/assignment.ts'
-import { identityInWords } from '../model/lease/lease.ts'
+import { identityInWords, identityOf } from '../model/lease/lease.ts'
 import type { LeaseStore } from '../model/lease/lease-store.ts'
 import { tryPublishing } from '../model/state/published-subnet.ts'
 import { StateDirectory } from '../model/state/state-directory.ts'
@@ -18,7 +18,9 @@ import { readSubnetFile } from '../model/state/subnet-file.ts'
 import type { HostChoice } from '../model/status/start-facts.ts'
 import { vtepsOf } from './backend/node.ts'
 import { hostForCheck } from './create-agent.ts'
+import { refusalOf, refuseUnencryptedStart } from './node/config-consent.ts'
 import { addsRoutes } from './node/own-addresses.ts'
+import { listLeases } from './node/previous-lease.ts'
 import { decodeStartConfig, persistedConfig } from './node/start-config.ts'
 import { planOnHost, type StartPlan } from './node/start-plan.ts'
 import { checkBackend } from './rollout/backend-check.ts'
@@ -84,6 +86,8 @@ function readRunningLease({ stateDirectory }: RunOptions): StartPlan['persisted'
 async function planWithStore(rawConfig: string, options: RunOptions, store: LeaseStore, log: Log): Promise<StartPlan> {
   const start = decodeStartConfig(rawConfig)
   const persisted = new StateDirectory(options.stateDirectory, log, store.locations).readLease()
+  const refusal = refusalOf(start, persisted?.config, options.allowsExtension)
+  if (refusal !== null) throw refusal
   const assignment = await store.readAssignment?.().catch((error: unknown) => {
     if (!(error instanceof FlanneletteError) || !error.retryable) throw error
     log.warn('store-awaited', `a start would wait: ${inOneLine(error)}`)
@@ -91,11 +95,18 @@ async function planWithStore(rawConfig: string, options: RunOptions, store: Leas
   })
   if (assignment) assignedSubnets(start.config, assignment)
   const previous = { persisted, file: readSubnetFile(options.subnetFile), published: [] }
-  return planOnHost({ ...start, assignment: assignment ?? null }, previous, {
+  const plan = await planOnHost({ ...start, assignment: assignment ?? null }, previous, {
     store,
     log,
     clock: systemClock(),
     selectUnderlay: (request) => selectUnderlay(options, request),
     publicAddresses: [options.publicIp, options.publicIpv6].filter((address) => address !== undefined),
   })
+  if (persisted === null && previous.file !== null) {
+    // flanneld has run here. The plan has warned of a store that does not answer.
+    const leases = await listLeases({ store, log, clock: systemClock() }).catch(() => [])
+    const own = leases.find(({ attributes }) => identityOf(attributes) === identityOf(plan.addresses))
+    if (own !== undefined) refuseUnencryptedStart(plan, own)
+  }
+  return plan
 }

@@ -25,6 +25,7 @@ import { type BackendHost, KERNEL_PROBES, openBackend, reportUnopened } from './
 import type { RouteTools } from './backend/routes/peer-routes.ts'
 import { fittedToHost } from './backend/userspace/host-settings.ts'
 import { UserspaceBackend } from './backend/userspace/userspace.ts'
+import { commandsRefused } from './node/config-consent.ts'
 import { HostIntegration } from './node/host-integration.ts'
 import type { InheritedNode } from './node/inherited-node.ts'
 import { NodeAgent } from './node/node-agent.ts'
@@ -34,7 +35,6 @@ import { ResumeCheck } from './node/resume.ts'
 import { Liveness } from './observe/liveness.ts'
 import { checkFirewallChange } from './rollout/firewall-check.ts'
 import type { Rollout } from './rollout/rollout.ts'
-import type { SandboxExit } from './sandbox-exit.ts'
 import type { MeteredStore } from './store/metered-store.ts'
 import type { SupervisorLink } from './supervisor/link.ts'
 
@@ -60,7 +60,6 @@ export interface Context extends ProcessContext {
   readonly descriptors: SharedDescriptors
   readonly inherited: InheritedNode | undefined
   readonly rollout: Rollout
-  readonly sandboxExit: SandboxExit
 }
 
 export function createAgent(context: Context): NodeAgent {
@@ -93,6 +92,7 @@ export function createAgent(context: Context): NodeAgent {
     }),
     claimResources: (plan, backend) => instance.claimResources(resourcesOf(plan, backend)),
     ipMasq: options.ipMasq,
+    allowsExtension: options.allowsExtension,
     clock,
     log,
     changes,
@@ -120,7 +120,6 @@ export function createAgent(context: Context): NodeAgent {
 interface BackendContext
   extends Pick<Context, 'options' | 'clock' | 'log' | 'descriptors' | 'inherited' | 'liveness' | 'changes'> {
   readonly store: Pick<LeaseStore, 'replacesFlannel'>
-  readonly sandboxExit?: SandboxExit
 }
 
 /** Returns a host on which a backend can be prepared beside a running daemon: it shares nothing, and logs nothing. */
@@ -143,7 +142,7 @@ interface AgentLinks extends Pick<BackendHost, 'knownNodes'> {
 }
 
 function backendHost(
-  { options, clock, log, store, descriptors, inherited, liveness, changes, sandboxExit }: BackendContext,
+  { options, clock, log, store, descriptors, inherited, liveness, changes }: BackendContext,
   routes: RouteTools,
   { onStall, standing, knownNodes }: AgentLinks,
 ): BackendHost {
@@ -183,9 +182,10 @@ function backendHost(
       return { log, clock, random: Math.random, environment: process.env, stateDirectory, resyncMs, standing, onChange }
     },
     extension: () => {
+      // Every command passes here, also those of a persisted config.
+      if (!options.allowsExtension) throw commandsRefused()
       const environment = withoutFlagVariables(process.env)
-      const onFailure = () => sandboxExit?.onCommandFailure()
-      return { log, environment, onFailure, journal: new ExtensionJournal(stateDirectory, log) }
+      return { log, environment, journal: new ExtensionJournal(stateDirectory, log) }
     },
   }
 }

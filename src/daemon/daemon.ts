@@ -30,7 +30,6 @@ import { takeServiceVariables } from './observe/systemd.ts'
 import { isOnTerminal, openLog, stopSignal } from './own-process.ts'
 import { Rollout } from './rollout/rollout.ts'
 import { awaitDeletedRuntimeFolder } from './runtime-folders.ts'
-import { SandboxExit } from './sandbox-exit.ts'
 import { FileStore } from './store/file/file-store.ts'
 import { MeteredStore } from './store/metered-store.ts'
 import { linkToSupervisor } from './supervisor/link.ts'
@@ -94,8 +93,7 @@ async function runNode(ofProcess: ProcessContext, servePage: ServePage): Promise
   const { service, node: inherited } = predecessor?.offer ?? { service: own.service }
   const descriptors = new SharedDescriptors(predecessor?.descriptors)
   const folderDeleted = awaitDeletedRuntimeFolder(log)
-  const sandboxExit = new SandboxExit(log, process.env.EXTENSION_FAILURE_FILE)
-  const parts = { state, instance, descriptors, inherited, rollout, servePage, signal, folderDeleted, sandboxExit }
+  const parts = { state, instance, descriptors, inherited, rollout, servePage, signal, folderDeleted }
   const setting = { ...ofProcess, ...parts, own: { ...own, service } }
   let daemon = assemble(setting, store)
   const nextDaemon = async () =>

@@ -115,8 +115,7 @@ export async function serve(daemon: Daemon, starting: Promise<void>): Promise<En
   const running = awaitStart(daemon, starting).then(() => restartDue)
   let hasHandedOver = false
   try {
-    const { folderDeleted, sandboxExit } = daemon
-    const event = await Promise.race([running, agent.lost, signal, handover.done, folderDeleted, sandboxExit.due])
+    const event = await Promise.race([running, agent.lost, signal, handover.done, daemon.folderDeleted])
     if (typeof event === 'object' && 'peerPid' in event) {
       hasHandedOver = true
       return await leave(daemon, event)
@@ -129,10 +128,6 @@ export async function serve(daemon: Daemon, starting: Promise<void>): Promise<En
         'runtime-folder-deleted',
         `another process deleted ${event.deletedPath}; ending, so that systemd creates it`,
       )
-      await stopAgent(daemon, 'keep')
-      return EXIT.failed
-    }
-    if (event === 'sandbox-exit') {
       await stopAgent(daemon, 'keep')
       return EXIT.failed
     }

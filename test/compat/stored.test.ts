@@ -93,7 +93,7 @@ describe.each(withLastRelease(RELEASE_0_1_0))('version $version', (release) => {
     const [peer] = (await runAndStop(requireBuild(release, context), hosts)).peers
     await recordAndOpen(release, 'extension journal', filesIn(host.stateDirectory, [JOURNAL_FILE]))
     rmSync(join(host.store, 'subnets', peer!.subnet.replace('/', '-')))
-    await readyDaemon(host, 0)
+    await readyDaemon(host, 0, ['--allow-extension'])
     await expect.poll(() => filesIn(removed, readdirSync(removed))).toEqual({ [hosts[1].address]: `${peer!.subnet}\n` })
   })
 })

@@ -76,6 +76,7 @@ const DEFAULTS = {
   detach: false,
   supervise: false,
   appliesConfig: false,
+  allowsExtension: false,
   onExit: 'keep',
   logFormat: 'auto',
   verbose: false,
@@ -146,7 +147,7 @@ test('every flag that flannel does not have arrives', async () => {
     --driver=plain --udp-gso=on --tun-offload=off --on-exit=remove --log-format=json -v
     --metrics-address=:9401 --metrics-peers=off --api-socket=/run/x.sock --docker-opts-file=/o
     --wireguard-program=/opt/wg --wireguard-key-file=/k --wireguard-socket-dir=/w --cloud-resync=2m
-    --apply-config
+    --apply-config --allow-extension
   `)
   expect(options).toEqual({
     ...DEFAULTS,
@@ -156,6 +157,7 @@ test('every flag that flannel does not have arrives', async () => {
     dockerOptsFile: '/o',
     cloudResyncSeconds: 120,
     appliesConfig: true,
+    allowsExtension: true,
     wireguard: { program: '/opt/wg', keyFile: '/k', socketDirectory: '/w' },
     metricsAddress: { host: '127.0.0.1', port: 9401 },
     metricsPeers: false,

@@ -8,6 +8,7 @@ podCidr: 10.244.0.0/16
 podCidrv6: ""
 backend:
   Type: vxlan
+endEncryption: 0
 enableNFTables: false
 args:
   - --ip-masq

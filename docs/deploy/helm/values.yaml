@@ -12,6 +12,8 @@ podCidrv6: ""
 # "Backend" of the network config. To encrypt: {Type: wireguard, PersistentKeepaliveInterval: 25}.
 backend:
   Type: vxlan
+# Nodes that have encrypted take a backend without encryption only if you raise this number in the same upgrade.
+endEncryption: 0
 enableNFTables: false
 
 # Flags of `flannelette run` besides --kube-subnet-mgr, --supervise, --ready-file and --healthz-port.

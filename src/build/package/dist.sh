@@ -98,6 +98,7 @@ pack_tarball() { # tree, platform, folder in the output with its slash, or nothi
   cp -al "$1" "$work/$name"
   install -D -m 644 "$work/completion.zsh" "$work/$name/share/zsh/site-functions/_flannelette"
   install "$HERE/install.sh" "$work/$name/install"
+  install "$HERE/debian/preinst" "$work/$name/lib/flannelette/preinst"
   install "$HERE/uninstall.sh" "$work/$name/lib/flannelette/uninstall"
   mkdir -p "$out/$folder"
   tar -czf "$out/$folder$name.tar.gz" -C "$work" --sort=name --hard-dereference --mtime="@$SOURCE_DATE_EPOCH" \
@@ -123,7 +124,7 @@ pack_deb() { # tree, architecture, folder in the output with its slash, or nothi
   cp -al "$1" "$root/usr"
   install -D -m 644 "$work/completion.zsh" "$root/usr/share/zsh/vendor-completions/_flannelette"
   size_kib=$(find "$root" -type f -printf '%s\n' | awk '{ sum += int(($1 + 1023) / 1024) } END { print sum }')
-  install -D -t "$root/DEBIAN" "$HERE"/debian/{postinst,prerm,postrm}
+  install -D -t "$root/DEBIAN" "$HERE"/debian/{preinst,postinst,prerm,postrm}
   # Debian sorts 1.0.0~rc.1 before 1.0.0.
   sed "s/@VERSION@/${version/-/\~}/; s/@ARCHITECTURE@/$2/; s/@SIZE@/$size_kib/" "$HERE/debian/control" >"$root/DEBIAN/control"
   [ -e "$1/lib/flannelette/node" ] || depend_on_nodejs "$root"

@@ -171,7 +171,6 @@ restore_options() {
 remove_runtime_files() {
   remove_drop_in $sandbox
   remove_drop_in $relay_sandbox
-  rm -f /run/flannelette/flannelette.service.extension-failed
   # Version 0.6.0 wrote these.
   remove_drop_in /etc/systemd/system/flannelette.service.d/no-mounts.conf
   rm -f /run/flannelette.service.writable

@@ -10,6 +10,7 @@ import { paragraph } from '../../base/wrap.ts'
 import { checkNetworkConfig } from '../../config/check-network-config.ts'
 import { type ConfigChange, changeInWords, configChanges } from '../../config/config-changes.ts'
 import type { ChangePlan, ChangeResult } from '../../setup/network/change.ts'
+import type { NodeOutcome } from '../../setup/network/node-outcomes.ts'
 
 interface ConfigData {
   /** `null` for a text that is not a JSON object. */
@@ -34,16 +35,17 @@ function withoutPsk(fields: JsonObject, isBackend = false): JsonObject {
 }
 
 export function configText(
-  data: ConfigData & { readonly undo: readonly ConfigChange[] | null },
+  data: ConfigData & { readonly nodes: readonly NodeOutcome[]; readonly undo: readonly ConfigChange[] | null },
   terminal: Terminal,
 ): string {
-  const { config, derived, findings, undo } = data
+  const { config, derived, findings, nodes, undo } = data
   const value = { title: 'VALUE', wrap: true }
   const keys = configChanges('{}', JSON.stringify(config)).map(({ key, after }) => [key, after ?? ''])
   const sections = [
     table(['KEY', value], keys, terminal),
     derived === null ? '' : table(['RESULT', value], Object.entries(derived), terminal),
     findings.map(({ severity, message }) => paragraph(message, terminal, `${severity}: `)).join(''),
+    laggingText(nodes, terminal),
     undo === null ? '' : `flannelette network undo would change:\n${changeLines(undo, terminal)}`,
   ]
   return sections.filter((section) => section !== '').join('\n')
@@ -60,19 +62,54 @@ export function planText({ changes, effects, restartNeeded }: ChangePlan, termin
       : `Restart the daemon of ${pluralize(restartNeeded.length, 'node')} afterwards: ${namedFew(restartNeeded)}. ` +
         'flanneld and nodes of an older init or join keep the old config until then; the others apply it by themselves.'
   const points = [...effects, restart].map((sentence) => paragraph(sentence, terminal, '- '))
-  if (changes.length === 0) return `This confirms the network config:\n${points.join('')}\n`
   return `The network config changes:\n${changeLines(changes, terminal)}\n${points.join('')}\n`
 }
 
-export function outcomeText(outcome: ChangeResult['outcome'] | 'dry-run', isUndo: boolean, terminal: Terminal): string {
-  if (outcome === 'declined' || outcome === 'dry-run') return 'Nothing was changed.\n'
-  if (outcome === 'unchanged') {
-    return `Nothing was changed: ${isUndo ? 'there is no change to undo' : 'the config has these values already'}.\n`
+const MAX_LISTED_NODES = 20
+
+const LAGS: Readonly<Partial<Record<NodeOutcome['state'], string>>> = {
+  failed: 'has failed',
+  pending: 'has yet to apply it',
+  'restart-needed': 'applies it when you restart its daemon',
+  silent: 'does not answer, and gets the config when it reaches the store again',
+}
+
+/** Returns the nodes that are not known to run the config; an empty text if all of them do. */
+function laggingText(nodes: readonly NodeOutcome[], terminal: Terminal): string {
+  const lagging = Object.keys(LAGS).flatMap((lag) => nodes.filter(({ state }) => state === lag))
+  const lines = lagging.slice(0, MAX_LISTED_NODES).map(({ node, state, backend, why }) => {
+    const uses = backend === '' ? '' : `, with ${backend},`
+    return paragraph(`${node}${uses} ${LAGS[state]}${why === undefined ? '.' : `: ${why}`}`, terminal, '- ')
+  })
+  if (lagging.length > lines.length) lines.push(`- ${lagging.length - lines.length} more, which --json lists\n`)
+  if (lagging.length > 0)
+    lines.unshift(`The config is not in effect on ${lagging.length} of ${pluralize(nodes.length, 'node')}:\n`)
+  const unknown = nodes.filter(({ state }) => state === 'unknown').map(({ node }) => node)
+  if (unknown.length > 0) {
+    const cause = 'flanneld and releases before 0.12.0 do not report their config'
+    lines.push(paragraph(`Only the backend is confirmed for ${namedFew(unknown)}: ${cause}.`, terminal))
   }
-  const next = steps(
-    'Wrote the network config.',
-    step('Check each host in a few seconds.', sh`flannelette status`),
-    !isUndo && step('If something is wrong, revert the change.', sh`flannelette network undo`),
+  return lines.join('')
+}
+
+interface Ending {
+  readonly outcome: ChangeResult['outcome'] | 'dry-run'
+  readonly nodes: readonly NodeOutcome[]
+  readonly isUndo: boolean
+}
+
+export function outcomeText({ outcome, nodes, isUndo }: Ending, terminal: Terminal): string {
+  if (outcome === 'declined' || outcome === 'dry-run') return 'Nothing was changed.\n'
+  const lagging = laggingText(nodes, terminal)
+  const advice = steps(
+    step(
+      'Remove the cause on each node that has failed, and restart its daemon.',
+      sh`systemctl restart flannelette`,
+      'that node',
+    ),
+    !isUndo && step('Or revert the change.', sh`flannelette network undo`),
   )
-  return paragraph(next, terminal)
+  const rest = lagging + (nodes.some(({ state }) => state === 'failed') ? paragraph(advice, terminal) : '')
+  if (outcome === 'changed') return rest || `The config is in effect on ${pluralize(nodes.length, 'node')}.\n`
+  return `Nothing was changed: ${isUndo ? 'there is no change to undo' : 'the config has these values already'}.\n${rest}`
 }

@@ -44,6 +44,8 @@ export interface AgentOptions {
   readonly rollout?: Rollout
   /** Rejects if a changed config would cut pods off, which no trial notices. Default: it is not checked. */
   readonly checkFirewallChange?: (change: ChangedNetwork) => Promise<void>
+  /** `--allow-extension`. Default: false. */
+  readonly allowsExtension?: boolean
   readonly hostWork: HostWork
   readonly clock: Clock
   readonly log: Log

@@ -1,24 +1,30 @@
 // A node keeps the network config of its start: device, routes and pods depend on it. When the store holds another config
 // later, or none, a condition says what has changed and what it takes to use it. The rollout may then apply it.
-import { FlanneletteError } from '../../base/errors.ts'
+import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { memoizeLast } from '../../base/memoize.ts'
+import { orNull } from '../../base/or-null.ts'
 import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
-import { prefixed, type Remedy, steps } from '../../base/remedy.ts'
-import { type ConfigChange, changeInWords, configChanges, hasKeys } from '../../config/config-changes.ts'
+import { prefixed, type Remedy, remedyText, steps } from '../../base/remedy.ts'
+import { sanitize } from '../../base/text.ts'
+import { type ConfigChange, changeInWords, configChanges, hasKeys, isSameConfig } from '../../config/config-changes.ts'
+import { type ConfigOutcome, configDigest, STARTING } from '../../model/lease/config-outcome.ts'
 import { withDeadline } from '../../model/lease/lease-store.ts'
 import { ConditionLog } from '../../model/status/condition-log.ts'
 import { type Condition, condition } from '../../model/status/conditions.ts'
 import type { AgentOptions } from './agent-options.ts'
+import { refusalOf } from './config-consent.ts'
 import { decodeStartConfig, type StartConfig } from './start-config.ts'
 
 const SUBJECT = 'network config'
 /** Changes that are shown; the rest is counted. */
 const MAX_CHANGES = 5
+/** Characters of a published reason. */
+const MAX_REASON_LENGTH = 500
 /** Keys that decide the addresses or the MTU of pods. */
 const AFFECTS_PODS = /^(?:enableipv[46]|(?:ipv6)?(?:network|subnet(?:len|min|max))|backend\.(?:type|mtu))$/i
 
 export interface ConfigCheckOptions
-  extends Pick<AgentOptions, 'store' | 'state' | 'clock' | 'log' | 'resyncMs' | 'rollout'> {
+  extends Pick<AgentOptions, 'store' | 'state' | 'clock' | 'log' | 'resyncMs' | 'rollout' | 'allowsExtension'> {
   /** The config that this node runs with. */
   readonly rawConfig: string
   /** No call is made to a store that the watch has lost. */
@@ -32,11 +38,16 @@ export class ConfigCheck {
   readonly #loop: Reconciler
   readonly #conditionLog: ConditionLog
   readonly #compare = memoizeLast(compareConfigs)
+  readonly #digestOfOwn: string
+  /** The config in the store at the last check, with the `obstacle` of its comparison. */
+  #stored: { readonly rawConfig: string; readonly obstacle: string } | null = null
 
   /** Starts the checks. */
   constructor(options: ConfigCheckOptions) {
     this.#options = options
     this.#conditionLog = new ConditionLog(options.log)
+    this.#digestOfOwn = configDigest(options.rawConfig)
+    options.rollout?.watch(() => this.#publish())
     const { clock, resyncMs } = options
     this.#loop = new Reconciler({ clock, check: () => this.#check(), intervalMs: resyncMs, isAligned: true })
   }
@@ -66,11 +77,29 @@ export class ConfigCheck {
       this.#conditionLog.replace([condition('config-deleted', SUBJECT, { remedy })])
       return 'in-sync'
     }
-    const { conditions, isFollowed } = this.#compare(stored, rollout?.whyFailed(stored) ?? '', this.#options)
+    const { conditions, isFollowed, obstacle } = this.#compare(stored, rollout?.whyFailed(stored) ?? '', this.#options)
     this.#conditionLog.replace(conditions)
+    this.#stored = { rawConfig: stored, obstacle }
     if (conditions.length === 0) rollout?.onStoreAgrees()
     else rollout?.dispatch({ type: 'store-differs', config: stored, mayApply: isFollowed })
     return 'in-sync'
+  }
+
+  #publish(): void {
+    this.#options.store.publishOutcome?.(this.#outcome())
+  }
+
+  #outcome(): ConfigOutcome {
+    const running = this.#digestOfOwn
+    const state = this.#options.rollout?.current
+    if (state?.state === 'trying') return STARTING
+    if (this.#stored === null) return { running }
+    const { rawConfig, obstacle } = this.#stored
+    const hasFailed =
+      (state?.state === 'rejected' || state?.state === 'rolled-back') && isSameConfig(state.config, rawConfig)
+    const why = hasFailed ? state.reason : obstacle
+    if (why === '') return { running }
+    return { running, failed: { config: configDigest(rawConfig), why: sanitize(why, MAX_REASON_LENGTH) } }
   }
 }
 
@@ -78,12 +107,20 @@ interface Comparison {
   readonly conditions: readonly Condition[]
   /** True if the node applies the stored config by itself. */
   readonly isFollowed: boolean
+  /** Why the node cannot start with the stored config; empty if nothing is known against that. */
+  readonly obstacle: string
 }
 
 function compareConfigs(stored: string, whyFailed: string, options: ConfigCheckOptions): Comparison {
-  const { rawConfig, rollout } = options
+  const { rawConfig, rollout, allowsExtension = false } = options
   const changed = configChanges(rawConfig, stored)
-  if (changed.length === 0) return { conditions: [], isFollowed: false }
+  if (changed.length === 0) return { conditions: [], isFollowed: false, obstacle: '' }
+  const start = orNull(() => decodeStartConfig(stored))
+  const refusal = start && refusalOf(start, rawConfig, allowsExtension)
+  if (refusal !== null) {
+    const refused = condition('config-refused', SUBJECT, { cause: refusal.message, remedy: refusal.remedy })
+    return { conditions: [refused], isFollowed: false, obstacle: inOneLine(refusal) }
+  }
   const shown = changed.slice(0, MAX_CHANGES).map(changeInWords)
   if (changed.length > MAX_CHANGES) shown.push(`${changed.length - MAX_CHANGES} more`)
   const changes = hasKeys(stored) ? shown.join(', ') : 'the whole text'
@@ -93,7 +130,11 @@ function compareConfigs(stored: string, whyFailed: string, options: ConfigCheckO
     why === ''
       ? howToApply(changed, isFollowed)
       : prefixed('Correct the config, because this node cannot start with it: ', why)
-  return { conditions: [condition('config-changed', SUBJECT, { changes, remedy })], isFollowed }
+  return {
+    conditions: [condition('config-changed', SUBJECT, { changes, remedy })],
+    isFollowed,
+    obstacle: remedyText(why),
+  }
 }
 
 /** Returns an empty text for a valid config. The rollout asks `checkStart` whether that works on this host. */

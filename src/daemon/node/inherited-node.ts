@@ -42,11 +42,12 @@ export interface InheritedNode {
 }
 
 /**
- * Versions up to 0.2.0 do not see faults of the host's setup, and must be replaceable in spite of them. A failed change passes
- * from daemon to daemon.
+ * Versions up to 0.2.0 do not see faults of the host's setup, and must be replaceable in spite of them. A failed or refused change
+ * passes from daemon to daemon.
  */
 function countsAgainstDaemon(fault: Condition): boolean {
-  return needsAttention(fault) && !traitsOf(fault.code).isOfHostSetup && fault.code !== 'change-failed'
+  const isOfChange = fault.code === 'change-failed' || fault.code === 'config-refused'
+  return needsAttention(fault) && !traitsOf(fault.code).isOfHostSetup && !isOfChange
 }
 
 export function takeoverError(why: string, remedy: Remedy = 'Restart the daemon instead.'): FlanneletteError {

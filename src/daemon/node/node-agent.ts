@@ -265,6 +265,8 @@ export class NodeAgent {
     if (isConfirmed) this.#persist(joined)
     this.#becomeReady(joined)
     joined.changes.follow()
+    // Says at once why the node does not use the store's config.
+    if (this.#options.rollout?.hasOldConfig) joined.configCheck.resync()
   }
 
   /** Falls back to the persisted leases if the store stops after it has confirmed the own lease. */

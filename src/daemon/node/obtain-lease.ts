@@ -12,6 +12,7 @@ import { identityOf, type Lease, leaseKey, sameHolder, subnetsInWords } from '..
 import { type LeaseStore, type OnStore, withDeadline } from '../../model/lease/lease-store.ts'
 import { fromWritten } from '../../model/state/state-directory.ts'
 import type { AgentOptions } from './agent-options.ts'
+import { refuseUnencryptedStart } from './config-consent.ts'
 import { confirmLease, RestartNeededError } from './inherited-node.ts'
 import { claimAfterOutage, prepareClaim } from './lease-claim.ts'
 import { FallbackLease } from './lost-subnet.ts'
@@ -141,6 +142,7 @@ async function acquire(search: LeaseSearch, own: OwnAttributes, fallback: Fallba
     publicIp: identityOf(plan.addresses),
     onTaken: fallback.onTaken,
     attributes: (existing: Lease | null, leases = listed) => {
+      if (existing !== null && plan.persisted === null) refuseUnencryptedStart(plan, existing)
       isNew = existing === null
       return own.choose(existing, leases)
     },

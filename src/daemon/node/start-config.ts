@@ -12,6 +12,7 @@ import { type Assignment, assignedSubnets, isAssigned } from '../../model/lease/
 import { type LeaseStore, type OnStore, withDeadline } from '../../model/lease/lease-store.ts'
 import type { PersistedLease } from '../../model/state/state-directory.ts'
 import type { AgentOptions } from './agent-options.ts'
+import { refusalOf } from './config-consent.ts'
 import { giveUpSubnet } from './lost-subnet.ts'
 
 export const START_RETRIES = { firstMs: 1000, maxMs: 30_000 }
@@ -65,7 +66,7 @@ export async function readConfig(
       // A config that has no room for the subnets of the running pods cannot be used.
       if (assignment && persisted && isAssigned(persisted.lease, assignment)) assignedSubnets(read.config, assignment)
       onStore(true, null)
-      const chosen = rollout?.choose(read.rawConfig, persisted) ?? read.rawConfig
+      const chosen = chooseConfig(read, persisted, options)
       return { ...(chosen === read.rawConfig ? read : decodeStartConfig(chosen)), assignment }
     } catch (error) {
       if (!(error instanceof FlanneletteError)) throw error
@@ -92,6 +93,17 @@ export async function readConfig(
       if (signal.aborted) throw error
     }
   }
+}
+
+/** Returns the raw config to start with. @throws FlanneletteError `config-invalid` if the node refuses its own config too */
+function chooseConfig(stored: StartConfig, persisted: PersistedLease | null, options: AgentOptions): string {
+  const { rollout, allowsExtension = false } = options
+  const refusal = refusalOf(stored, persisted?.config, allowsExtension)
+  if (refusal === null) return rollout?.choose(stored.rawConfig, persisted) ?? stored.rawConfig
+  const own = persisted && orNull(() => decodeStartConfig(persisted.config))
+  if (own === null || refusalOf(own, undefined, allowsExtension) !== null) throw refusal
+  rollout?.dispatch({ type: 'config-invalid' })
+  return own.rawConfig
 }
 
 /** Resolves after `longestMs`, or soon after `wait` of the store. */

@@ -44,8 +44,8 @@ export class StoreContact {
     const { name, isReachable, why: cause } = this.report()
     const data = { cause, remedy: this.#error?.remedy || null }
     if (!hasLease) return cause === '' ? [] : [condition('store-waiting', name, data)]
-    const { restoredConfig, hasGoneBack } = this.#store
-    const restored: Condition[] = restoredConfig ? [condition('config-restored', 'network config', restoredConfig)] : []
+    const { keepsKey, hasGoneBack } = this.#store
+    const restored: Condition[] = keepsKey ? [condition('config-restored', 'network config', {})] : []
     if (hasGoneBack) restored.push(condition('store-went-back', name, {}))
     if (isReachable) return restored
     if (this.#error instanceof InvitationEndedError)

@@ -20,7 +20,7 @@ export const RECHECK_MS = 60_000
 /** `config` is the raw config of the change. Times are those of the boot clock. */
 export type RolloutState = Readonly<
   | { state: 'stable' }
-  /** The store's config is not valid, and the node has started with the persisted one. */
+  /** The store's config is not valid or is refused, and the node has started with the persisted one. */
   | { state: 'holding' }
   /** The config is checked beside the running node. The `reason` of an earlier failure is reported meanwhile. */
   | { state: 'checking'; config: string; reason: string | null }

@@ -41,6 +41,7 @@ export class Rollout {
   readonly #port: ContestedPort
   #current: RolloutState = { state: 'stable' }
   #onRestartDue = () => {}
+  #onChange = () => {}
 
   constructor(options: RolloutOptions) {
     this.#options = options
@@ -78,6 +79,12 @@ export class Rollout {
     const [next, effects] = nextRollout(this.#current, event, this.#options.clock.bootMs())
     this.#current = next
     for (const effect of effects) this.#carryOut(effect)
+    this.#onChange()
+  }
+
+  /** Calls the listener after each event, in place of that of an earlier start. */
+  watch(listener: () => void): void {
+    this.#onChange = listener
   }
 
   /** Resolves when the node should start again with the store's config. Each start calls it once. */

@@ -3,6 +3,7 @@
 // each store, would have to count otherwise.
 import type { Clock } from '../../base/clock.ts'
 import type { Assignment } from '../../model/lease/assignment.ts'
+import type { ConfigOutcome } from '../../model/lease/config-outcome.ts'
 import type { Holder } from '../../model/lease/holder.ts'
 import type { Lease } from '../../model/lease/lease.ts'
 import type { AcquireRequest, HolderState, LeaseNews, LeaseStore } from '../../model/lease/lease-store.ts'
@@ -61,8 +62,8 @@ export class MeteredStore implements LeaseStore {
     return this.#store.hasGoneBack
   }
 
-  get restoredConfig(): LeaseStore['restoredConfig'] {
-    return this.#store.restoredConfig
+  get keepsKey(): boolean | undefined {
+    return this.#store.keepsKey
   }
 
   get learnedEndpoint(): string | undefined {
@@ -128,6 +129,10 @@ export class MeteredStore implements LeaseStore {
       this.#note('watch', news.type === 'snapshot' && news.outage === undefined)
       yield news
     }
+  }
+
+  publishOutcome(outcome: ConfigOutcome): void {
+    this.#store.publishOutcome?.(outcome)
   }
 
   publishReady(): Promise<void> {

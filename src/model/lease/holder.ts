@@ -4,6 +4,7 @@ import type { UnderlayAddress } from '../../../dataplane/index.ts'
 import { isHostName } from '../../base/host-name.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
 import { machineOf, storedMachine } from '../../base/machine.ts'
+import type { ConfigOutcome } from './config-outcome.ts'
 import { identityInWords, identityOf, type Lease, nameOf } from './lease.ts'
 
 const HOLDER_VERSION = 1
@@ -31,9 +32,12 @@ export interface Holder {
   readonly appliesConfig?: true
   /** Present if the holder has yet to join this store. Until then its lease does not expire. */
   readonly awaited?: PreviousLogin
+  /** Absent if the daemon is older than 0.12.0. */
+  readonly outcome?: ConfigOutcome
 }
 
-export function formatHolder({ address, name, machine, isInvited, isAsked, appliesConfig, awaited }: Holder): string {
+export function formatHolder(holder: Holder): string {
+  const { address, name, machine, isInvited, isAsked, appliesConfig, awaited, outcome } = holder
   // JSON leaves out the fields that are undefined.
   return JSON.stringify({
     Version: HOLDER_VERSION,
@@ -44,13 +48,19 @@ export function formatHolder({ address, name, machine, isInvited, isAsked, appli
     Asked: isAsked || undefined,
     AppliesConfig: appliesConfig,
     Awaited: awaited,
+    Config: outcome?.running,
+    FailedConfig: outcome?.failed?.config,
+    Why: outcome?.failed?.why,
   })
 }
 
 /** Returns `null` for other text, and for another version. Unknown fields are ignored. */
 export function parseHolder(text: string): Holder | null {
-  const { Version, Name, Address, Machine, Cards, Invited, Asked, AppliesConfig, Awaited } = parseJsonObject(text) ?? {}
+  const fields = parseJsonObject(text) ?? {}
+  const { Version, Name, Address, Machine, Cards, Invited, Asked, AppliesConfig, Awaited } = fields
+  const { Config, FailedConfig, Why } = fields
   if (Version !== HOLDER_VERSION || typeof Address !== 'string') return null
+  const failed = typeof FailedConfig === 'string' && typeof Why === 'string' && { config: FailedConfig, why: Why }
   return {
     address: Address,
     name: typeof Name === 'string' && isHostName(Name) ? Name : null,
@@ -59,6 +69,7 @@ export function parseHolder(text: string): Holder | null {
     isAsked: Asked === true,
     ...(AppliesConfig === true && { appliesConfig: true }),
     ...((Awaited === 'shared-token' || Awaited === 'invitation') && { awaited: Awaited }),
+    ...(typeof Config === 'string' && { outcome: { running: Config, ...(failed && { failed }) } }),
   }
 }
 

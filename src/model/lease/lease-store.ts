@@ -7,9 +7,9 @@ import type { Clock } from '../../base/clock.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import type { Log } from '../../base/log.ts'
 import type { Remedy } from '../../base/remedy.ts'
-import type { RestoredConfig } from '../../config/encryption.ts'
 import type { NetworkConfig } from '../../config/network-config.ts'
 import type { Assignment } from './assignment.ts'
+import type { ConfigOutcome } from './config-outcome.ts'
 import type { Holder, HostNames } from './holder.ts'
 import type { Lease, LeaseAttributes, LeaseKey } from './lease.ts'
 
@@ -116,10 +116,10 @@ export interface LeaseStore {
   readonly host?: Pick<Holder, 'name' | 'machine'> | undefined
   /** True once a watch has found the store of `init` in an earlier state than this node knew. */
   readonly hasGoneBack?: boolean | undefined
-  /** Set if the last `readNetworkConfig` has resolved with the node's own config. */
-  readonly restoredConfig?: RestoredConfig | undefined
+  /** True if the last `readNetworkConfig` has resolved with the node's own config. */
+  readonly keepsKey?: boolean | undefined
   /**
-   * Resolves with the raw network config JSON. That is the node's own config while a restored etcd has one with less encryption.
+   * Resolves with the raw network config JSON. That is the node's own config while a restored etcd has one without its pre-shared key.
    * @throws FlanneletteError `config-missing` (retryable), `store-unreadable` (retryable)
    */
   readNetworkConfig(): Promise<string>
@@ -167,6 +167,8 @@ export interface LeaseStore {
    * With `own` the node counts as running for `askHolder`.
    */
   watch(signal: AbortSignal, own?: Lease): AsyncIterable<LeaseNews>
+  /** Publishes the outcome beside the own lease, in the background. Absent in a store without a place for this. */
+  publishOutcome?(outcome: ConfigOutcome): void
   /** Tells the cluster that the node forwards packets. A store without a place for this does nothing. */
   publishReady(): Promise<void>
   /** Tells the cluster why the node does not forward, until `publishReady`. Absent in a store without a place for this. */

@@ -27,6 +27,11 @@ export function publicKeyOf(lease: Lease): string | null {
   return wireguardDataOf(lease, lease.tunnels[0].family)?.publicKey ?? null
 }
 
+/** Returns whether the holder encrypts its tunnel. Only flanneld has the backend `ipsec`. */
+export function isEncrypting({ attributes }: Lease): boolean {
+  return ['wireguard', 'ipsec'].includes(attributes.backendType)
+}
+
 const dataByFamily = memoizeByObject(({ attributes }: Lease) => {
   return { ipv4: parseData(attributes.backendData), ipv6: parseData(attributes.backendV6Data) }
 })

@@ -9,24 +9,25 @@ import type { DecodedConfig } from '../../config/check-network-config.ts'
 import { checkNetworkConfig } from '../../config/check-network-config.ts'
 import { type ConfigChange, configChanges } from '../../config/config-changes.ts'
 import { decodeBackend } from '../../config/decode-backend.ts'
-import { isEncrypted } from '../../config/encryption.ts'
+import { endEncryptionOf, isEncrypted, presharedKeyOf } from '../../config/encryption.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
 import { TunnelPortError } from '../../daemon/backend/tunnel-port.ts'
 import { fitsNetwork, type NetworkRanges } from '../../model/lease/allocate.ts'
 import { holderOf, type Lease, nameOf } from '../../model/lease/lease.ts'
 import { keepsSubnets, strandedSubnets } from '../../model/lease/stranded.ts'
 import { isVacant } from '../../model/lease/vacant-lease.ts'
-import { publicKeyOf } from '../../model/lease/wireguard-lease.ts'
+import { isEncrypting } from '../../model/lease/wireguard-lease.ts'
 import { hubCandidates } from '../../model/status/hub.ts'
-import type { LeaseStatus } from '../../model/status/lease-status.ts'
+import { leaseStatus } from '../../model/status/lease-status.ts'
 import { addressAndName } from '../../model/status/node-names.ts'
 import type { HostChoice } from '../../model/status/start-facts.ts'
 import { LIST_NODES, SET_KEYS, SHOW_CONFIG } from '../changes/common-steps.ts'
 import { setupError } from '../changes/record.ts'
 import type { PortCheck } from '../ports/new-tunnel-port.ts'
-import type { LastChange, ReadConfig, StoredConfig } from '../store/network/stored-config.ts'
-import { editConfig, type KeyAssignment } from './edit-config.ts'
+import type { LastChange, ReadConfig, StoredConfig, StoredNode } from '../store/network/stored-config.ts'
+import { editConfig, type KeyAssignment, parseAssignments } from './edit-config.ts'
 import { effectsOf } from './effects.ts'
+import { storedNodeInWords } from './node-outcomes.ts'
 
 /** The MTU for which effects are given on a host that is no node. */
 const ETHERNET_MTU_BYTES = 1500
@@ -40,6 +41,10 @@ export interface ChangePlan {
   readonly removesSubnets: boolean
   /** True if the firewall of this host drops the packets of the new tunnel. */
   readonly isClosedHere: boolean
+  /** True if containers are expected to be cut off, which needs `--force`. The effects say why. */
+  readonly predictsOutage: boolean
+  /** True if nodes give up encryption or their pre-shared key, which needs the operator's consent. */
+  readonly weakensEncryption: boolean
 }
 
 export interface ChangeRequest {
@@ -64,6 +69,8 @@ const NO_CHANGE: ChangePlan = {
   restartNeeded: [],
   removesSubnets: false,
   isClosedHere: false,
+  predictsOutage: false,
+  weakensEncryption: false,
 }
 
 /** Writes nothing when it fails. @throws FlanneletteError `usage`, `config-invalid`, `setup-failed`, and of the store */
@@ -71,23 +78,22 @@ export async function setKeys(assignments: readonly KeyAssignment[], request: Ch
   const read = await request.stored.read()
   const text = editConfig(read.text, assignments)
   const namesBackend = assignments.some(({ isOfBackend, name }) => isOfBackend && name.toLowerCase() === 'type')
-  if (text === read.text && namesBackend && !isEncrypted(text)) return confirmUnencrypted(read, request)
-  return change(read, text, 'set', request)
+  // After a restore, nodes may encrypt although the config does not.
+  const isAimedAtNodes = namesBackend && (await request.stored.readLeases()).some(isEncrypting)
+  return change(read, withEndEncryption(text, read.text, isAimedAtNodes), 'set', request)
 }
 
-/** Nodes that have kept their encryption after a restore give it up when the same config is written again. */
-async function confirmUnencrypted(read: ReadConfig, { stored, agrees }: ChangeRequest): Promise<ChangeResult> {
-  const leases = await stored.readLeases()
-  const encrypting = leases.filter((lease) => publicKeyOf(lease) !== null)
-  if (encrypting.length === 0) return { ...NO_CHANGE, outcome: 'unchanged', rawConfig: read.text }
-  const plan: ChangePlan = {
-    ...NO_CHANGE,
-    effects: [`Encryption ends on ${pluralize(encrypting.length, 'node')} with an earlier config.`],
-    restartNeeded: await stored.readNodesToRestart(encrypting),
-  }
-  if (!(await agrees(plan))) return { ...plan, outcome: 'declined', rawConfig: read.text }
-  await stored.replace(read, read.text, 'confirm')
-  return { ...plan, outcome: 'unchanged', rawConfig: read.text }
+/** Returns the new text with the `EndEncryption` that makes the nodes take it. The number never falls. */
+function withEndEncryption(text: string, present: string, doNodesEncrypt = false): string {
+  const givesUp = !isEncrypted(text) && (doNodesEncrypt || isEncrypted(present))
+  const least = endEncryptionOf(present) + (givesUp ? 1 : 0)
+  if (endEncryptionOf(text) >= least || checkNetworkConfig(text).derived === null) return text
+  return editConfig(text, parseAssignments([`EndEncryption=${least}`]))
+}
+
+/** Returns the text that an undo of the last change writes. */
+export function textAfterUndo({ before }: LastChange, rawConfig: string): string {
+  return withEndEncryption(before, rawConfig)
 }
 
 /** Takes the last `network set` back, once. @throws FlanneletteError as {@link setKeys} */
@@ -100,7 +106,7 @@ export async function undoLastChange(request: ChangeRequest): Promise<ChangeResu
       steps(SHOW_CONFIG, step('Then change the keys yourself.', SET_KEYS)),
     )
   }
-  return change(read, last?.before ?? read.text, 'undo', request)
+  return change(read, last === null ? read.text : textAfterUndo(last, read.text), 'undo', request)
 }
 
 export function isInForce({ after }: LastChange, rawConfig: string): boolean {
@@ -123,18 +129,26 @@ async function change(
   refuseStranding(leases, ranges)
   const hub = after.backend.wireguard?.hub
   const isNewHub = kind === 'set' && hub !== undefined && hub !== before?.backend.wireguard?.hub
-  if (isNewHub) requireOneHub(hub, await stored.readNamedNodes(leases))
-  const { interfaceBytes, warnings, isClosedHere } = await tryOnHost(text, kind, request)
+  const nodes = await stored.readNodes(leases)
+  if (isNewHub) requireOneHub(hub, nodes)
+  const { interfaceBytes, warnings, isClosedHere, predictsOutage } = await tryOnHost(text, kind, request)
+  const endsEncryption = !isEncrypted(text) && endEncryptionOf(text) > endEncryptionOf(read.text)
+  const lagging = endsEncryption && !isEncrypted(read.text) ? leases.filter(isEncrypting).length : 0
+  const removesKey = isEncrypted(text) && presharedKeyOf(read.text) !== null && presharedKeyOf(text) === null
   const plan: ChangePlan = {
     changes,
     effects: [
       ...(before === null ? [] : effectsOf(before, after, interfaceBytes)),
+      ...(lagging > 0 ? [`Encryption ends on ${pluralize(lagging, 'node')} with an earlier config.`] : []),
+      ...(removesKey ? ['The tunnels are no longer protected by a pre-shared key.'] : []),
       ...newNotices(read.text, text),
       ...warnings,
     ],
-    restartNeeded: await stored.readNodesToRestart(leases),
+    restartNeeded: nodes.filter(({ holder }) => !holder?.appliesConfig).map(storedNodeInWords),
     removesSubnets: after.config.ipv6 === null && leases.some(({ tunnels }) => tunnels.length > 1),
     isClosedHere,
+    predictsOutage,
+    weakensEncryption: (endsEncryption && isEncrypted(read.text)) || lagging > 0 || removesKey,
   }
   if (!(await agrees(plan))) return { ...plan, outcome: 'declined', rawConfig: read.text }
   // A host may have joined while the operator read the plan.
@@ -143,8 +157,12 @@ async function change(
   return { ...plan, outcome: 'changed', rawConfig: text }
 }
 
-function requireOneHub(hub: string, nodes: readonly LeaseStatus[]): void {
-  const candidates = hubCandidates(hub, nodes).map(addressAndName)
+function requireOneHub(hub: string, nodes: readonly StoredNode[]): void {
+  const named = nodes.map(({ lease, holder }) => ({
+    ...leaseStatus(lease),
+    ...(holder?.name && { hostName: holder.name }),
+  }))
+  const candidates = hubCandidates(hub, named).map(addressAndName)
   if (candidates.length === 1) return
   if (candidates.length === 0) {
     const remedy = steps('Give the name or the address of a node that has already joined.', LIST_NODES)
@@ -176,12 +194,15 @@ function newNotices(before: string, after: string): string[] {
   return messagesOf(after).filter((message) => !known.includes(message))
 }
 
-/** A blocker on this host does not stop an undo, which the other nodes may need. */
+/** A blocker on this host does not rule out an undo, which the other nodes may need. */
 async function tryOnHost(rawConfig: string, kind: 'set' | 'undo', { checkStart, checkPorts }: ChangeRequest) {
   try {
     const choice = await checkStart?.(rawConfig)
-    const ports = (await checkPorts?.(decode(rawConfig).backend)) ?? { warnings: [], isClosedHere: false }
-    return { interfaceBytes: choice?.underlayMtu ?? ETHERNET_MTU_BYTES, ...ports }
+    const ports = await checkPorts?.(decode(rawConfig).backend)
+    const { warnings = [], isClosedHere = false, isClosedAtPeer = false, strandsPeer = false } = ports ?? {}
+    // A peer that has not followed the last change still listens on the port of the undo, so that no probe is answered.
+    const predictsOutage = isClosedHere || strandsPeer || (isClosedAtPeer && kind === 'set')
+    return { interfaceBytes: choice?.underlayMtu ?? ETHERNET_MTU_BYTES, warnings, isClosedHere, predictsOutage }
   } catch (cause) {
     if (!(cause instanceof FlanneletteError)) throw cause
     if (kind === 'undo') {
@@ -189,6 +210,7 @@ async function tryOnHost(rawConfig: string, kind: 'set' | 'undo', { checkStart, 
         interfaceBytes: ETHERNET_MTU_BYTES,
         warnings: [steps(`This host cannot use that config: ${cause.message}.`, cause.remedy)],
         isClosedHere: false,
+        predictsOutage: true,
       }
     }
     const message = `this host cannot use the new config: ${cause.message}`

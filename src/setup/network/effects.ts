@@ -81,7 +81,7 @@ function hostEffects(before: BackendConfig, after: BackendConfig): string[] {
   if (isNewType && after.wireguard !== undefined) {
     effects.push(
       "Each host needs the kernel's WireGuard with the program wg, or wireguard-go.",
-      'A node that cannot start with WireGuard keeps its tunnel without encryption, and its status says so.',
+      'A node that cannot start with WireGuard keeps its tunnel without encryption, and this command names it.',
     )
   }
   if (isNewType && before.wireguard !== undefined) {

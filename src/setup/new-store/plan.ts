@@ -5,7 +5,7 @@ import { formatPrefix, samePrefix, type UnderlayAddress } from '../../../datapla
 import { orNull } from '../../base/or-null.ts'
 import { type Command, FIRST_HOST, placeholder, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { configChanges } from '../../config/config-changes.ts'
-import { encryptionLoss, isEncrypted, presharedKeyOf } from '../../config/encryption.ts'
+import { dropsEncryption, encryptionLoss, isEncrypted, presharedKeyOf } from '../../config/encryption.ts'
 import type { Invitee } from '../../config/invited-user.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
 import { fitsNetwork } from '../../model/lease/allocate.ts'
@@ -171,10 +171,10 @@ function refuseOtherInvitation({ own }: RememberedNetwork, { invitee, nodes }: N
 
 function refuseWeakerConfig({ config }: RememberedNetwork, store: NewStore): void {
   const remedy = fixOnFirstHost('Restore the encryption settings of the network.', commandToSet(store.config, config))
-  if (encryptionLoss(config, store.config) === 'encryption') {
+  if (dropsEncryption(config, store.config)) {
     throw setupError('this node encrypts, and the network of the new store does not', remedy)
   }
-  if (lacksPresharedKey(store.config, config)) {
+  if (isEncrypted(store.config) && lacksPresharedKey(store.config, config)) {
     throw setupError('this node has a PSK, and the network of the new store has none', remedy)
   }
 }

@@ -1,12 +1,13 @@
 // Checks before `network set` moves the tunnel to another port or protocol that the hosts let its packets in.
 
 import { type Remedy, steps } from '../../base/remedy.ts'
-import { pluralize } from '../../base/text.ts'
+import { namedFew, pluralize } from '../../base/text.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
 import { BACKENDS } from '../../config/backend-rows.ts'
 import { type Flow, tunnelFlows } from '../../host/flows.ts'
 import { askUdpPort } from '../../host/udp-refusal.ts'
 import { isHidden } from '../../model/status/hub.ts'
+import { isSilent } from '../../model/status/peer-watch.ts'
 import { checkedPaths, tunnelFlowsOf } from '../../tools/doctor/node-flows.ts'
 import { peerAt, senderOf } from '../../tools/node/node-view.ts'
 import { closedTo, type PortFacts } from './closed-ports.ts'
@@ -18,9 +19,12 @@ export interface PortCheck {
   readonly warnings: readonly Remedy[]
   /** True if the firewall of this host drops the packets of the new tunnel. */
   readonly isClosedHere: boolean
+  /** True if a probe does not reach the new port of a peer that is in use. */
+  readonly isClosedAtPeer: boolean
+  /** True if the new backend lacks the path by which this host reaches a peer. */
+  readonly strandsPeer: boolean
 }
 
-/** No result stops the change: a host may be switched off, or its port may be opened next. */
 export async function checkNewTunnelPort(
   facts: PortFacts,
   backend: BackendConfig,
@@ -30,10 +34,35 @@ export async function checkNewTunnelPort(
   const closed = closedTo(flows, facts.ruleset).map(({ cause, remedy }) =>
     steps(`The firewall of this host will cut its containers off: ${cause}`, remedy),
   )
-  return {
-    warnings: [...closed, ...(await probePeers(needingOpenPort(flows, facts, backend), ask))],
-    isClosedHere: closed.length > 0,
+  const unreached = await probePeers(needingOpenPort(flows, facts, backend), ask)
+  const stranded = losingTheirPath(facts, backend)
+  const warnings = [...closed]
+  if (unreached.length > 0) {
+    const named = unreached.slice(0, MAX_NAMED_HOSTS).map(({ host, port }) => `${host} (UDP ${port})`)
+    const hosts = `${pluralize(unreached.length, 'host')}: ${named.join(', ')}`
+    warnings.push(
+      `A probe did not reach the new port on ${hosts}. Open it there first, or their containers may be cut off.`,
+    )
   }
+  if (stranded.length > 0) {
+    warnings.push(`This host reaches ${namedFew(stranded)} only through NAT or the hub, and would lose that path.`)
+  }
+  // A peer that is switched off has nothing to lose.
+  const isInUse = (host: string): boolean => !isSilent(peerAt(facts.view.peers, host) ?? {})
+  return {
+    warnings,
+    isClosedHere: closed.length > 0,
+    isClosedAtPeer: unreached.some(({ host }) => isInUse(host)),
+    strandsPeer: stranded.length > 0,
+  }
+}
+
+/** Returns the peers whose path needs WireGuard, or a hub, if the new backend lacks that. */
+function losingTheirPath({ view }: PortFacts, { wireguard }: BackendConfig): string[] {
+  const paths = checkedPaths(view).filter(({ isBehindNat, hub }) =>
+    hub === undefined ? isBehindNat && wireguard === undefined : wireguard?.hub === undefined,
+  )
+  return [...new Set(paths.map(({ name, hub, publicIp }) => name ?? hub?.peerIp ?? publicIp))]
 }
 
 /** A WireGuard peer behind NAT needs no open port, because it sends first. */
@@ -48,7 +77,8 @@ function needingOpenPort(flows: readonly Flow[], { view }: PortFacts, { wireguar
   return flows.filter(({ peer }) => !isBehindNat(peer))
 }
 
-async function probePeers(flows: readonly Flow[], ask: typeof askUdpPort): Promise<string[]> {
+/** Resolves with the hosts and ports that a probe does not reach. */
+async function probePeers(flows: readonly Flow[], ask: typeof askUdpPort): Promise<{ host: string; port: number }[]> {
   const sent = flows
     .map(({ packet }) => packet)
     .filter((packet) => packet.direction === 'output' && packet.protocol === 'udp')
@@ -56,12 +86,9 @@ async function probePeers(flows: readonly Flow[], ask: typeof askUdpPort): Promi
   // No program listens yet, so a host reports the port as unreachable unless a firewall drops or prohibits the probe.
   const probes = [...byHost].map(async ([host, { source, destinationPort }]) => {
     const response = await ask(host, destinationPort!, source!, PROBE_WAIT_MS).catch(() => 'prohibited')
-    return response === 'refused' ? [] : [`${host} (UDP ${destinationPort})`]
+    return response === 'refused' ? [] : [{ host, port: destinationPort! }]
   })
-  const unreached = (await Promise.all(probes)).flat()
-  if (unreached.length === 0) return []
-  const hosts = `${pluralize(unreached.length, 'host')}: ${unreached.slice(0, MAX_NAMED_HOSTS).join(', ')}`
-  return [`A probe did not reach the new port on ${hosts}. Open it there first, or their containers may be cut off.`]
+  return (await Promise.all(probes)).flat()
 }
 
 /** Returns the packets from and to peers that differ in port or protocol from those of the running tunnel. */

@@ -141,7 +141,6 @@ export function removeSandboxFiles(unitFile: string): boolean {
   const hadDropIn = existsSync(`${dropIns}/00-sandbox.conf`)
   removeOwnFile(`${dropIns}/00-sandbox.conf`)
   removeEmptyDirectory(dropIns)
-  removeOwnFile(`/run/flannelette/${unit}.extension-failed`)
   return hadDropIn
 }
 
@@ -154,7 +153,6 @@ export function nodeUnit(node: string, program: string): string {
   const unit = (HEADER + readRegularFile(packaged))
     .replaceAll('/usr/bin/env flannelette run', () => `${command} run`)
     .replaceAll('/usr/bin/env flannelette-unit', () => `/bin/sh ${unitWord(script)}`)
-    .replaceAll(' sandbox %n', () => ` sandbox %n ${command}`)
   if (![node, program].some(isHiddenFromUnit)) return unit
   // Without CAP_DAC_READ_SEARCH root cannot enter the home directory of another user.
   return unit

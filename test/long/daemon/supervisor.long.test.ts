@@ -56,7 +56,10 @@ test('settings that cannot be taken over are applied by a restart, and unusable 
 test('a daemon of the backend extension, which cannot hand over, is stopped for its successor', async () => {
   const [host] = twoHosts()
   writeConfig(host.store, { ...CONFIG, Backend: { Type: 'extension' } })
-  const first = await readyDaemon(host, 0)
-  await container(host, 'next').ready()
+  const first = await readyDaemon(host, 0, ['--allow-extension'])
+  // A successor without the flag leaves the node to the running daemon.
+  expect(await container(host, 'refusing').outer.exited()).toBe(2)
+  expect(first.status?.state).toBe('ready')
+  await container(host, 'next', ['--allow-extension']).ready()
   expect(await first.exited()).toBe(0)
 })

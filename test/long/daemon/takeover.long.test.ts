@@ -51,14 +51,14 @@ test.for<[string, string, object]>([
 
 test('without a running daemon the node starts; a successor keeps the network config; extension refuses', async () => {
   const [host] = twoHosts()
-  const successor = () => startDaemon(host, ['--take-over'])
+  const successor = () => startDaemon(host, ['--take-over', '--allow-extension'])
   writeConfig(host.store, { ...CONFIG, Backend: { Type: 'alloc' } })
   const first = await readyDaemon(host, 0, ['--take-over'])
   writeConfig(host.store, { ...CONFIG, Backend: { Type: 'extension' } })
   const second = await replace(first, successor())
   expect(second.status?.dataplane).toBe('none')
   await second.end('SIGTERM')
-  await readyDaemon(host, 0)
+  await readyDaemon(host, 0, ['--allow-extension'])
   expect(await refusalOf(successor())).toContain('the commands of the extension backend cannot run in two daemons')
 })
 

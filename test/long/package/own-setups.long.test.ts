@@ -88,6 +88,13 @@ test.for(CASES)(
     }
     await peer.run(join)
 
+    if (script === EXTENSION) {
+      // The upgrade stops before it changes anything, until the operator consents.
+      expect(await host.run(`(${install('new')}) 2>&1 || true`)).toContain('FLANNELETTE_ALLOW_EXTENSION=true')
+      expect(await host.run('flannelette --version')).toBe(release.version)
+      await expectForwarding(host, peer)
+      await host.run('echo FLANNELETTE_ALLOW_EXTENSION=true >>/etc/default/flannelette')
+    }
     const printed = await host.run(install('new'))
     // The commands of extension cannot run in two daemons, so that backend has no takeover.
     if (script !== EXTENSION) expect(printed).not.toContain('takeover failed')

@@ -23,8 +23,16 @@ const RIGHTS = [
   ...['/run/flannel', '/run/flannelette', '/run/wireguard', '/run/xtables.lock'],
   ...['/tmp', '/var/lib/flannelette', '/var/tmp', 'sets forwarding'],
 ]
-const EXTENSION = `Backend.Type=extension Backend.PostStartupCommand=/mnt/list-rights \
-  'Backend.SubnetAddCommand=ip route replace $SUBNET via $PUBLIC_IP'`
+const EXTENSION = JSON.stringify({
+  Network: '10.244.0.0/16',
+  EndEncryption: 1,
+  Backend: {
+    Type: 'extension',
+    PostStartupCommand: '/mnt/list-rights',
+    SubnetAddCommand: 'ip route replace $SUBNET via $PUBLIC_IP',
+  },
+})
+const DROP_INS = 'systemd/system/flannelette.service.d'
 
 const INSTALL = `
 install wireguard-go /usr/bin
@@ -97,27 +105,40 @@ test('the daemon writes only its folders, and works with each kind of backend', 
   await onBoth(expectReload)
   await expectTunnel(hosts, 'flannel-wg')
 
-  // systemd creates its socket again, which must stay hidden from the running daemon.
-  await onBoth((host) => host.run('systemctl daemon-reexec'))
-  await first.run(`flannelette network set ${EXTENSION}`)
+  // A write to the store runs no command, and lifts no limit, also after a restart.
+  await first.run(`. /var/lib/flannelette-etcd/etcdctl.env; etcdctl put /coreos.com/network/config '${EXTENSION}'`)
+  await onBoth(async (host) => {
+    await host.run('systemctl restart flannelette')
+    await expect.poll(() => host.run('flannelette status || true'), HOST_POLL).toContain('FLANNELETTE_ALLOW_EXTENSION')
+    await host.run(`test ! -e ${RIGHTS_FILE}`)
+    expect(await hasPathLimits(host)).toBe(true)
+  })
+  await expectTunnel(hosts, 'flannel-wg')
+
+  // With a copy of the drop-in, the commands have the rights of a daemon within the limits.
+  await onBoth(async (host) => {
+    await host.run(`
+      mkdir /etc/${DROP_INS}; cp /run/${DROP_INS}/00-sandbox.conf /etc/${DROP_INS}
+      echo FLANNELETTE_ALLOW_EXTENSION=true >>/etc/default/flannelette
+      systemctl daemon-reload; systemctl restart flannelette`)
+    await expect.poll(() => host.run(`cat ${RIGHTS_FILE}`), HOST_POLL).toBe(RIGHTS.join('\n'))
+    // systemd creates its socket again, which must stay hidden from the running daemon.
+    await host.run(`rm ${RIGHTS_FILE}; systemctl daemon-reexec`)
+  })
+  await first.run('flannelette network set Backend.Shell=true')
   await onBoth(async (host) => {
     await expect.poll(() => host.run('ip route'), HOST_POLL).toMatch(/^10\.244\.\S+ via 192\.0\.2\./m)
-    await expect.poll(() => host.run(`cat ${RIGHTS_FILE}`), HOST_POLL).toBe(RIGHTS.join('\n'))
-    expect(await property(host, 'NRestarts')).toBe('0')
+    expect(await host.run(`cat ${RIGHTS_FILE}`)).toBe(RIGHTS.join('\n'))
   })
 
-  // A command that needs more makes the daemon start again without the limits, which return with another backend.
+  // Without that copy the flag lifts the limits, and they return when it is removed.
+  await onBoth((host) => host.run('systemctl revert flannelette; systemctl restart flannelette'))
   await first.run("flannelette network set 'Backend.PostStartupCommand=touch /run/extension-ran'")
-  await onBoth(async (host) => {
-    await expect.poll(() => host.run('ls /run'), HOST_POLL).toContain('extension-ran')
-    await host.run('systemctl start flannelette')
-    expect(await property(host, 'NRestarts')).toBe('1')
-  })
-  await onBoth((host) => host.run('ip route flush root 10.244.0.0/16 dev eth0'))
+  await onBoth((host) => host.run('test -e /run/extension-ran; ip route flush root 10.244.0.0/16 dev eth0'))
   await first.run('flannelette network set Backend.Type=vxlan')
   await expectTunnel(hosts, 'flannel.1')
   await onBoth(async (host) => {
-    await host.run('flannelette status --wait --for healthy')
+    await host.run('sed -i /ALLOW_EXTENSION/d /etc/default/flannelette; flannelette status --wait --for healthy')
     await expectReload(host)
     expect(await hasPathLimits(host)).toBe(true)
   })

@@ -29,6 +29,8 @@ async function expectReached({ namespace }: Host, from: string, to: string): Pro
   await expect.poll(() => execIn(namespace, ...ping)).toContain(' 0% packet loss')
 }
 
+const FLAGS = ['--allow-extension', '--on-exit', 'remove']
+
 test('alloc writes a lease and subnet.env with the interface’s MTU, changes nothing else, and warns that --outer-df has no effect', async () => {
   const [first] = twoHosts()
   writeConfig(first.store, { Network: NETWORK, Backend: { Type: 'alloc' } })
@@ -58,8 +60,8 @@ test('an extension’s commands connect two hosts: routes follow peers, also one
       SubnetRemoveCommand: 'ip route delete $SUBNET',
     },
   })
-  const here = await readyDaemon(first, 0, ['--on-exit', 'remove'])
-  const there = startDaemon(second, ['--on-exit', 'remove'])
+  const here = await readyDaemon(first, 0, FLAGS)
+  const there = startDaemon(second, FLAGS)
   await expect.poll(() => here.status?.pendingPeers, { timeout: 20_000 }).toBe(1)
   const pending = { way: 'none', why: expect.stringContaining('SubnetAddCommand failed') }
   await expect.poll(() => here.status?.peers[0]?.ways?.[0], { timeout: 20_000 }).toMatchObject(pending)
@@ -77,7 +79,7 @@ test('an extension’s commands connect two hosts: routes follow peers, also one
   await here.end('SIGKILL')
   expect(routeTo(first)).not.toBe('')
   rmSync(join(first.store, 'subnets', `${to.replace(/\.\d+$/, '.0')}-24`), { force: true })
-  const again = await readyDaemon(first, 0, ['--on-exit', 'remove'])
+  const again = await readyDaemon(first, 0, FLAGS)
   await expect.poll(() => routeTo(first), { timeout: 20_000 }).toBe('')
   expect(again.warnings).toEqual([])
   expect(await again.end('SIGTERM')).toMatchObject({ exitCode: 0 })
@@ -88,7 +90,7 @@ test('the extension of docs/backends.md connects two hosts without a shell, and 
   const [first, second] = twoHosts()
   writeConfig(first.store, extensionConfig())
   const before = networkStateOf(first).routes
-  const daemons = await runDaemons([first, second], ['--on-exit', 'remove'])
+  const daemons = await runDaemons([first, second], FLAGS)
   const from = addressIn(first)
   const to = addressIn(second)
   await expectReached(first, from, to)
@@ -103,9 +105,27 @@ test.each(['PreStartupCommand', 'PostStartupCommand'])(
     const [host] = twoHosts()
     const Backend = { Type: 'extension', Shell: true, [key]: 'echo the radio is off; exit 4' }
     writeConfig(host.store, { Network: NETWORK, Backend })
-    const daemon = startDaemon(host)
+    const daemon = startDaemon(host, ['--allow-extension'])
     expect(await daemon.exited()).toBe(1)
     expect(daemon.messages.join()).toContain(`Backend.${key} failed (exit code 4): the radio is off`)
     expect(existsSync(host.subnetFile)).toBe(false)
   },
 )
+
+test('without --allow-extension no command runs, and a node keeps its previous config', async () => {
+  const [host] = twoHosts()
+  const proof = join(dirname(host.store), 'has-run')
+  const withCommand = { Network: NETWORK, Backend: { Type: 'extension', PreStartupCommand: `touch ${proof}` } }
+  writeConfig(host.store, withCommand)
+  expect(await startDaemon(host).exited()).toBe(2)
+
+  writeConfig(host.store, { Network: NETWORK, Backend: { Type: 'host-gw' } })
+  const running = await readyDaemon(host, 0, ['--apply-config'])
+  writeConfig(host.store, withCommand)
+  const refused = { dataplane: 'routes', conditions: [{ code: 'config-refused' }] }
+  await expect.poll(() => running.status, { timeout: 60_000 }).toMatchObject(refused)
+  await running.end('SIGTERM')
+  const restarted = startDaemon(host)
+  await expect.poll(() => restarted.status, { timeout: 60_000 }).toMatchObject({ ...refused, pid: restarted.pid })
+  expect(existsSync(proof)).toBe(false)
+})

@@ -32,7 +32,7 @@ const VARIANTS: Record<Exclude<BackendType, 'aws-vpc' | 'gce'>, readonly Variant
   ipip: [{}],
   udp: [{}],
   alloc: [{}],
-  extension: [{ keys: { SubnetAddCommand: 'true', SubnetRemoveCommand: 'true' } }],
+  extension: [{ flags: ['--allow-extension'], keys: { SubnetAddCommand: 'true', SubnetRemoveCommand: 'true' } }],
 }
 
 /** All users of iptables share it. */

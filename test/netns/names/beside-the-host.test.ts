@@ -128,7 +128,11 @@ test('peers get their queries from the pod network, and a node without names may
 
 test('the backend extension has names once a device has the first address of the subnet', async () => {
   const [machine] = await twoPrivateHosts()
-  const node = await new NamedNode(machine, 'one').start(storeWith({ Type: 'extension' }), 'docker')
+  const node = await new NamedNode(machine, 'one').start(
+    storeWith({ Type: 'extension' }),
+    'docker',
+    '--allow-extension',
+  )
   const web = node.engine.run({ name: 'web', address: node.addressAt(2) })
   expect(await (await node.startNames()).ended).toMatchObject({ exitCode: 2 })
   await machine.sh(`ip link add own0 up type bridge; ip address add ${node.address}/32 dev own0`)

@@ -44,7 +44,7 @@ test(
     const init = await first.startNode('init')
     const join = await second.startNode(joinLineIn(init.output.stdout))
     await startVpn(second)
-    await first.command('network set Backend.Type=wireguard')
+    expect(await first.command('network set Backend.Type=wireguard --force')).toMatchObject({ exitCode: 1 })
     const waiting = { conditions: expect.arrayContaining([expect.objectContaining({ code: 'tunnel-port-busy' })]) }
     await awaitStatus(second, waiting)
     await awaitStatus(first, { state: 'ready', leftOut: [{ reason: 'incompatible-backend' }] })

@@ -29,9 +29,9 @@ function hasCondition(code: string, text: string) {
   }
 }
 
-async function network(host: PrivateHost, words: string) {
+async function network(host: PrivateHost, words: string, expectedCode = 0) {
   const { exitCode, stdout, stderr } = await host.command(`network ${words} --json`)
-  expect(exitCode, stderr).toBe(0)
+  expect(exitCode, stderr).toBe(expectedCode)
   return JSON.parse(stdout)
 }
 
@@ -62,18 +62,31 @@ test('nodes apply a change and its undo, go back from one that fails, and contai
   expect((await first.command('network set Network=10.9.0.0/16')).stderr).toContain('would strand 2 leases')
   await first.sh('iptables -A INPUT -p udp --dport 4790 -j DROP')
   const dryRun = await first.command('network set Backend.Port=4790 --dry-run --json')
-  expect(dryRun).toMatchObject({ exitCode: 0, stderr: expect.stringContaining('this change would fail') })
+  expect(dryRun).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('add --force') })
   expect(JSON.parse(dryRun.stdout).isClosedHere).toBe(true)
   expect(JSON.parse(dryRun.stdout).effects).toContainEqual(expect.stringContaining('4790'))
+  expect((await network(first, 'set Backend.Port=4790 --yes', 1)).outcome).toBe('declined')
+  expect((await network(first, 'set Backend.Port=4790 --dry-run --force')).outcome).toBe('dry-run')
   const { stdout } = await first.command('network set Backend.MTU=1400')
-  expect(stdout).toMatch(/Backend\.MTU: not set \S+ 1400.*1350 in place of 1450.*Every node applies/s)
+  expect(stdout).toMatch(
+    /Backend\.MTU: not set \S+ 1400.*1350 in place of 1450.*Every node applies.*in effect on 2 nodes/s,
+  )
   await awaitReady(hosts, { mtu: 1350 })
   await expectAnswer(second, address)
 
   // The second host finds the obstacle beside its running node, which it does not stop.
   const owner = NamespaceSocket.udp(second.namespace, { from: ['192.0.2.2', 4789] })
   onTestFinished(() => owner.close())
-  await network(first, 'set Backend.Port=4789')
+  const failed = { state: 'failed', why: expect.stringContaining('4789 is in use') }
+  const nodes = [{ state: 'applied' }, failed]
+  const byAddress = (result: { nodes: { node: string }[] }) =>
+    result.nodes.toSorted((a, b) => a.node.localeCompare(b.node))
+  expect(byAddress(await network(first, 'set Backend.Port=4789 --force', 1))).toMatchObject(nodes)
+  expect(byAddress(await network(second, 'show'))).toMatchObject(nodes)
+  expect(await first.command('network set Backend.Port=4789')).toMatchObject({
+    exitCode: 1,
+    stdout: expect.stringMatching(/not in effect on 1 of 2 nodes:\n- 192\.0\.2\.2 .*has failed/),
+  })
   await awaitStatus(second, hasCondition('change-failed', '4789 is in use'))
   await awaitReady([first], { port: 4789 })
   expect((await network(first, 'undo')).outcome).toBe('changed')
@@ -86,7 +99,11 @@ test('nodes apply a change and its undo, go back from one that fails, and contai
   const shown = await network(second, 'show')
   expect(shown.config.Backend).toMatchObject({ Type: 'wireguard', MTU: 1400, PersistentKeepaliveInterval: 25 })
   expect(JSON.stringify([encrypted, shown, init.output, join.output])).not.toContain('qqqq')
-  await network(first, 'undo')
+  expect(await first.command('network undo')).toMatchObject({
+    exitCode: 2,
+    stderr: expect.stringContaining('Add --yes'),
+  })
+  await network(first, 'undo --yes')
   expect((await network(first, 'undo')).outcome).toBe('unchanged')
   await awaitReady(hosts, { device: 'flannel.1' })
   await expectAnswer(second, address)
@@ -95,7 +112,7 @@ test('nodes apply a change and its undo, go back from one that fails, and contai
   // WireGuard's device outlives its node and holds the port, which only the start on trial finds out.
   await network(first, 'set Backend.Type=wireguard')
   await awaitReady(hosts, { device: 'flannel-wg' })
-  await network(first, 'set Backend.Type=vxlan Backend.Port=51820')
+  await network(first, 'set Backend.Type=vxlan Backend.Port=51820 --yes', 1)
   for (const host of hosts) {
     await awaitStatus(host, {
       state: 'degraded',
@@ -106,12 +123,13 @@ test('nodes apply a change and its undo, go back from one that fails, and contai
   await expectAnswer(second, address)
   await network(first, 'undo')
   await awaitReady(hosts, { device: 'flannel-wg' })
-  expect(starts()).toBe(5)
+  // The undo keeps the higher EndEncryption, which is a change for the nodes.
+  expect(starts()).toBe(6)
 
   // A successor gets no descriptor of an earlier start, and applies changes too.
   const program = (await second.sh(`tr '\\0' ' ' </proc/${(await statusOf(second)).pid}/cmdline`)).trim()
   await second.sh(`set -a; . ${OPTIONS_FILE}; ${program} --take-over --detach >/dev/null 2>/run/successor.log`)
-  await network(first, 'set Backend.Type=vxlan')
+  await network(first, 'set Backend.Type=vxlan --yes')
   await awaitReady(hosts, { device: 'flannel.1' })
   await expectAnswer(second, address)
 

@@ -1,4 +1,4 @@
-// Which limits on paths the unit's script gives a host. Scripts stand in for systemd and the store; test/long/package has the
+// Which limits on paths the unit's script gives a host. Scripts stand in for systemd; test/long/package has the
 // real ones.
 
 import { writeFileSync } from 'node:fs'
@@ -13,7 +13,6 @@ import { ROOT, textOf } from '../../support/rules/source-tree.ts'
 const STAND_INS = {
   systemctl: 'if [ $1 = cat ]; then cat unit; else echo $1; fi',
   'systemd-run': 'test ! -e mounts-refused',
-  flannelette: 'cat backend',
 }
 
 const EMPTY_HOST = String.raw`
@@ -52,7 +51,6 @@ async function openAfter(setup: string): Promise<string[]> {
 }
 
 const ALL = ['run', 'kernel', 'keys', 'store', 'shadow', 'sockets', 'systemd']
-const COMMAND_FAILED = ': >/run/flannelette/flannelette.service.extension-failed'
 const flags = (words: string) => `export FLANNELETTE_OPTS='${words}'`
 
 test.each([
@@ -67,31 +65,17 @@ test.each([
   [flags(`--etcd-cafile ${STORE_DIRECTORY}/ca.crt`), ['store']],
   ['mkdir /sys/fs/selinux; echo 1 >/sys/fs/selinux/enforce', ['shadow', 'sockets', 'systemd']],
   [': >mounts-refused', ALL],
+  [flags('--allow-extension'), ALL],
+  [flags('--ip-masq -allow-extension=true'), ALL],
+  ['export FLANNELETTE_ALLOW_EXTENSION=true', ALL],
+  ['export FLANNELETTE_ALLOW_EXTENSION=false', []],
+  [`export FLANNELETTE_ALLOW_EXTENSION=1; ${flags('--allow-extension=false')}`, []],
+  [`(${flags('--allow-extension')}; start); lease extension`, []],
   ['echo ExecStartPost=flannelette docker-opts >>unit', ALL],
   ['echo ExecStartPost=-+networkctl reload >>unit', ['systemd']],
   ['echo "#ExecStartPost=true" >>unit', []],
 ])('after `%s` the sandbox leaves open: %j', async (setup, open) => {
   expect(await openAfter(setup)).toEqual(open)
-})
-
-test.each([
-  ['a first start', 'rm /var/lib/flannelette/lease.json; echo extension >backend'],
-  ['a restart', 'start; lease extension; echo extension >backend'],
-  ['a failed command', `start; ${COMMAND_FAILED}; echo extension >backend`],
-  ['a boot without the store', 'lease extension'],
-  [
-    'a boot with --state-dir',
-    `lease extension; mv /var/lib/flannelette /var/lib/own; ${flags('--state-dir /var/lib/own')}`,
-  ],
-])('the backend extension has no limits after %s', async (_, setup) => {
-  expect(await openAfter(setup)).toEqual(ALL)
-})
-
-test.each([
-  ['names another backend', 'echo vxlan >backend'],
-  ['does not respond', 'true'],
-])('files of the daemon lift no limit if the store %s', async (_, store) => {
-  expect(await openAfter(`start; lease extension; ${COMMAND_FAILED}; ${store}`)).toEqual([])
 })
 
 test('only a change is reported, and reloads systemd', async () => {

@@ -46,11 +46,15 @@ test('the userspace dataplane gets the flags of the source check', () => {
   expect(settings).toMatchObject({ sourceCheck: 'strict', sourceAllow: [], peerTransit: false })
 })
 
+test('without --allow-extension no backend gets the tools for commands', () => {
+  expect(backendHost({}).extension).toThrow('only with --allow-extension')
+})
+
 test('the commands of an extension do not inherit the password of etcd', () => {
   vi.stubEnv('FLANNELD_ETCD_PASSWORD', 'hidden')
   vi.stubEnv('FLANNELETTE_ETCD_PASSWORD', 'hidden')
   onTestFinished(() => void vi.unstubAllEnvs())
-  const names = Object.keys(backendHost({}).extension().environment)
+  const names = Object.keys(backendHost({ flags: { 'allow-extension': 'true' } }).extension().environment)
   expect(names).toContain('PATH')
   expect(names.filter((name) => name.endsWith('_ETCD_PASSWORD'))).toEqual([])
 })

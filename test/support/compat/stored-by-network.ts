@@ -67,7 +67,7 @@ export const NETWORK_CHECKS = {
       const written = keys[holderKey(NETWORK_PREFIX, leaseKey(lease))]!
       expect(JSON.parse(formatHolder(holder!))).toMatchObject(JSON.parse(written))
     }
-    expect(await stored.readNodesToRestart(leases)).toEqual([])
+    expect((await stored.readNodes(leases)).map(({ holder }) => holder?.appliesConfig)).toEqual([true, true])
   },
   'last change of the config': async (files) => {
     const { stored } = storeWith(files)

@@ -28,9 +28,11 @@ export class NamedNode {
     onTestFinished(() => this.engine.close())
   }
 
-  async start(store: string, engine: 'docker' | 'podman'): Promise<this> {
+  async start(store: string, engine: 'docker' | 'podman', flags = ''): Promise<this> {
     await this.machine.sh(`sysctl -qw net.ipv4.ip_forward=1; ${NO_UPSTREAM}; rm -rf /etc/docker`)
-    const daemon = this.machine.start(`run --store file:${store} --iface eth0 --workers 1 --host-name ${this.name}`)
+    const daemon = this.machine.start(
+      `run --store file:${store} --iface eth0 --workers 1 --host-name ${this.name} ${flags}`.trim(),
+    )
     await expect.poll(() => statusOf(this.machine), NAMES_POLL).toMatchObject({ pid: daemon.pid, state: 'ready' })
     const { subnet } = (await statusOf(this.machine)).lease
     this.address = subnet.split('/')[0]

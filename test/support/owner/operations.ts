@@ -166,7 +166,7 @@ async function reboot(host: OwnedHost, network: OwnedNetwork): Promise<void> {
 async function setConfig(assignment: string, network: OwnedNetwork): Promise<void> {
   network.backend = /^Backend\.Type=(\w+)/.exec(assignment)?.[1] ?? network.backend
   if (network.backend !== 'wireguard') for (const host of network.hosts) host.mustEncrypt = false
-  await network.first.command(`network set ${assignment}`)
+  await network.first.command(`network set ${assignment} --yes --force`)
 }
 
 async function replaceToken(network: OwnedNetwork): Promise<void> {

@@ -112,7 +112,9 @@ export class OwnedNetwork {
       for (const host of hosts) {
         const status = await host.status()
         if (!status?.lease || !status.store.reachable) return inWords(host, status)
-        const hasRefused = status.conditions?.some(({ code }) => code === 'config-restored')
+        const hasRefused = status.conditions?.some(
+          ({ code }) => code === 'config-restored' || code === 'config-refused',
+        )
         if (!hasRefused && configChanges(host.config(), stored).length > 0) return inWords(host, status)
       }
       return null

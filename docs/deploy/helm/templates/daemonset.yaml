@@ -90,6 +90,10 @@ spec:
             - --kube-subnet-mgr
             - --supervise
             - --ready-file=/run/flannelette/ready
+            {{- /* The consent is in the DaemonSet, so a change of the ConfigMap alone runs no command. */}}
+            {{- if eq (lower (toString $values.backend.Type)) "extension" }}
+            - --allow-extension
+            {{- end }}
             {{- range $values.args }}
             {{- if ne (toString .) "--kube-subnet-mgr" }}
             - {{ quote . }}

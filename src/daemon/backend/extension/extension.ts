@@ -34,8 +34,6 @@ export interface ExtensionTools {
   readonly environment: Readonly<Record<string, string | undefined>>
   /** Peers for which commands have run, across runs of the daemon. Default: none are remembered. */
   readonly journal?: Pick<ExtensionJournal, 'read' | 'add' | 'remove'>
-  /** Called when a command has failed, before the failure has any effect. */
-  readonly onFailure?: () => void
   readonly clock?: Clock
   /** Replaces the processes of commands in tests. */
   readonly run?: typeof runConfigured
@@ -156,7 +154,6 @@ export class ExtensionBackend implements Backend {
     const how = outcome.failure === null ? 'has run' : `failed (${outcome.failure})`
     const level = name === 'subnetAdd' || name === 'subnetRemove' ? 'debug' : 'info'
     log[level]('extension-command', `${COMMAND_KEYS[name]} ${how}`, fields)
-    if (outcome.failure !== null) this.#tools.onFailure?.()
     return outcome
   }
 

@@ -21,6 +21,7 @@ import { type EtcdOptions, etcdctlCommand, keyUnder } from '../../../config/etcd
 import { type Invitee, parseInvitedUser } from '../../../config/invited-user.ts'
 import { chooseSubnets, lowestSubnet, reportTakenSubnets, type SubnetChoice } from '../../../model/lease/allocate.ts'
 import { LEASE_TTL_MS, LeaseConflictError } from '../../../model/lease/allocations.ts'
+import { type ConfigOutcome, STARTING } from '../../../model/lease/config-outcome.ts'
 import { collide } from '../../../model/lease/diff.ts'
 import { formatLeaseValue, makeLease, parseSubnetKey } from '../../../model/lease/flannel-json.ts'
 import { type Holder, type HostNames, LAST_HOLDERS_PREFIX } from '../../../model/lease/holder.ts'
@@ -78,7 +79,7 @@ interface Written {
 }
 
 interface EtcdStoreOptions extends StoreOptions {
-  /** The node that must not lose its encryption by a restore. Default: the store is not used for a node. */
+  /** The node that must not lose its pre-shared key by a restore. Default: the store is not used for a node. */
   readonly node?: GuardedNode
 }
 
@@ -136,6 +137,7 @@ export class EtcdStore implements LeaseStore {
       this.#invitee !== null,
       options.node?.isDaemon ? members : undefined,
     )
+    if (options.node?.isDaemon) this.#names.publishOutcome(STARTING)
     this.#guard = options.node && new RestoreGuard(options.node, this.locations, options.log)
     if (members && options.node?.isDaemon) this.#history = new StoreHistory(options.node.stateDirectory, options.log)
   }
@@ -144,8 +146,8 @@ export class EtcdStore implements LeaseStore {
     return this.#history?.hasGoneBack
   }
 
-  get restoredConfig(): LeaseStore['restoredConfig'] {
-    return this.#guard?.restoredConfig
+  get keepsKey(): boolean | undefined {
+    return this.#guard?.keepsKey
   }
 
   get host(): LeaseStore['host'] {
@@ -260,6 +262,10 @@ export class EtcdStore implements LeaseStore {
     const leases = new LeaseWatch({ calls: this.#calls, keys: this.#keys, clock, random, history }).run(signal)
     const news = this.#members ? learningMembers(leases, this.#calls, this.#members, this.#options) : leases
     return hostName === undefined ? news : this.#names.following(news, own)
+  }
+
+  publishOutcome(outcome: ConfigOutcome): void {
+    this.#names.publishOutcome(outcome)
   }
 
   async publishReady(): Promise<void> {}

@@ -1,5 +1,6 @@
 // The question whether the holder of a lease still runs. A starting daemon sets `Asked` in the holder's name key, and a
 // running daemon, which watches that key, clears it. The lease is not touched, so a question harms no node of any version.
+import { isDeepStrictEqual } from 'node:util'
 import { type Clock, delay } from '../../../base/clock.ts'
 import { inOneLine } from '../../../base/errors.ts'
 import { orNull } from '../../../base/or-null.ts'
@@ -22,10 +23,7 @@ export async function askHolder(
   { calls, clock, signal }: { readonly calls: EtcdCalls; readonly clock: Clock; readonly signal: AbortSignal },
 ): Promise<HolderState> {
   const range = { from: pair.key, to: null }
-  const question = { key: pair.key, value: formatHolder({ ...holder, isAsked: true }), leaseId: pair.leaseId }
-  const when = [{ ...range, modRevision: pair.modRevision }]
-  // If the condition fails, the holder has just written, or another daemon has asked. The reads below tell which.
-  await calls.commit({ when, puts: [question], readOtherwise: range })
+  await putQuestion(pair, holder, calls)
   const endMs = clock.bootMs() + RESPONSE_TIMEOUT_MS
   while (!signal.aborted) {
     const isLastRead = clock.bootMs() >= endMs
@@ -37,6 +35,13 @@ export async function askHolder(
     await delay(clock, POLL_MS, signal)
   }
   return 'running'
+}
+
+/** Writes nothing if the holder has just written, or another process has asked. The next read of the record tells which. */
+export async function putQuestion(pair: KeyValue, holder: Holder, calls: EtcdCalls): Promise<void> {
+  const range = { from: pair.key, to: null }
+  const question = { key: pair.key, value: formatHolder({ ...holder, isAsked: true }), leaseId: pair.leaseId }
+  await calls.commit({ when: [{ ...range, modRevision: pair.modRevision }], puts: [question], readOtherwise: range })
 }
 
 export interface ResponderOptions extends StoreOptions {
@@ -76,18 +81,23 @@ async function watchNameKey(options: ResponderOptions, session: WatchSession): P
   }
 }
 
-/** Writes the record if it is asked, missing or stale, and the lease has this node's address. Resolves with the revision read. */
-async function restoreRecord({ calls, leaseKey, nameKey, holder }: ResponderOptions): Promise<number> {
+/**
+ * Writes the record if it is asked, missing or stale, and the lease has this node's address. Resolves with the revision read.
+ * @param comparesOutcome false in the watch, or the two daemons of a takeover would overwrite each other without end
+ */
+export async function restoreRecord(options: ResponderOptions, comparesOutcome = false): Promise<number> {
+  const { calls, leaseKey, nameKey, holder } = options
   const { pairs, revision } = await calls.range({ from: nameKey, to: null, isOptional: true })
   const own = holder()
   const found = parseHolder(pairs[0]?.value ?? '')
-  if (found?.address === own.address && !found.isAsked) return revision
+  const hasOtherOutcome = comparesOutcome && !isDeepStrictEqual(found?.outcome, own.outcome)
+  if (found?.address === own.address && !found.isAsked && !hasOtherOutcome) return revision
   const leaseRange = { from: leaseKey, to: null }
   const [lease] = (await calls.range({ ...leaseRange, isOptional: true })).pairs
   if (lease === undefined || addressInLease(lease) !== own.address) return revision
   await calls.commit({
     when: [{ ...leaseRange, modRevision: lease.modRevision }],
-    puts: [{ key: nameKey, value: formatHolder(own), leaseId: lease.leaseId }],
+    puts: [{ key: nameKey, value: formatHolder(holder()), leaseId: lease.leaseId }],
     readOtherwise: leaseRange,
   })
   return revision

@@ -1,11 +1,13 @@
 // The names of hosts in etcd, outside the keys that flanneld reads. `<prefix>/names/<lease key>` has the record of the holder,
 // and `<prefix>/names/<public address>` the name alone, for nodes of version 0.3.0. Both are written in the transaction of their
 // lease and have the same etcd lease. A role without rights on these keys loses no lease by that.
+import { isDeepStrictEqual } from 'node:util'
 import { formatPrefix, parseIpAddress, type UnderlayAddress } from '../../../../dataplane/index.ts'
 import { inOneLine } from '../../../base/errors.ts'
 import { isHostName } from '../../../base/host-name.ts'
 import { type CheckResult, Reconciler } from '../../../base/reconciler.ts'
 import { keyUnder } from '../../../config/etcd-options.ts'
+import type { ConfigOutcome } from '../../../model/lease/config-outcome.ts'
 import { formatSubnetKey, parseSubnetKey } from '../../../model/lease/flannel-json.ts'
 import {
   DEPARTED_HOLDER,
@@ -30,7 +32,7 @@ import {
   keysUnder,
 } from './calls.ts'
 import { isRefusal } from './failure.ts'
-import { addressInLease, answerQuestions, askHolder } from './holder-question.ts'
+import { addressInLease, answerQuestions, askHolder, type ResponderOptions, restoreRecord } from './holder-question.ts'
 
 /**
  * Each of n nodes lists all k keys, so the pause between two listings is this many milliseconds times n·k: etcd then reads at
@@ -38,6 +40,7 @@ import { addressInLease, answerQuestions, askHolder } from './holder-question.ts
  */
 const REST_PER_PAIR_MS = 0.2
 const RETRY_MS = 30_000
+const OUTCOME_RETRY_MS = 2000
 /** Most keys of a listing; above two for each subnet of any network that a daemon can serve. */
 const MAX_KEYS = 200_000
 
@@ -55,6 +58,10 @@ export class NameKeys {
   readonly #isInvited: boolean
   readonly #known: KnownMembers | undefined
   readonly #loop: Reconciler
+  readonly #outcomeLoop: Reconciler
+  #outcome: ConfigOutcome | undefined
+  /** `null` while this process does not watch the leases for its node. */
+  #responder: ResponderOptions | null = null
   #names: HostNames = new Map()
   #mayWrite = true
   /** The address in the last lease that this process has written. */
@@ -75,6 +82,8 @@ export class NameKeys {
     this.#leasePrefix = inBytes(keyUnder(prefix, 'subnets/'))
     const { clock } = options
     this.#loop = new Reconciler({ clock, check: () => this.#refresh(), intervalMs: Number.POSITIVE_INFINITY })
+    const check = () => this.#writeOutcome()
+    this.#outcomeLoop = new Reconciler({ clock, check, intervalMs: Number.POSITIVE_INFINITY })
   }
 
   get names(): HostNames {
@@ -159,8 +168,16 @@ export class NameKeys {
     return this.#namesIn(pairs)
   }
 
+  /** See `LeaseStore.publishOutcome`. */
+  publishOutcome(outcome: ConfigOutcome): void {
+    if (isDeepStrictEqual(outcome, this.#outcome)) return
+    this.#outcome = outcome
+    this.#outcomeLoop.kick()
+  }
+
   close(): void {
     void this.#loop.stop()
+    void this.#outcomeLoop.stop()
   }
 
   #recordKey(lease: Lease): string {
@@ -176,6 +193,7 @@ export class NameKeys {
       isInvited: this.#isInvited,
       isAsked: false,
       ...(appliesConfig && { appliesConfig }),
+      ...(this.#outcome && { outcome: this.#outcome }),
     }
   }
 
@@ -227,7 +245,22 @@ export class NameKeys {
     if (!this.#mayWrite) return
     const keys = { leaseKey: this.#leasePrefix + formatSubnetKey(leaseKey(own)), nameKey: this.#recordKey(own) }
     const holder = () => this.#ownHolder(this.#writtenAddress ?? identityInWords(own.attributes))
-    await answerQuestions({ ...this.#options, ...keys, calls: this.#calls, holder }, signal)
+    const responder = { ...this.#options, ...keys, calls: this.#calls, holder }
+    this.#responder = responder
+    this.#outcomeLoop.kick()
+    await answerQuestions(responder, signal)
+    if (this.#responder === responder) this.#responder = null
+  }
+
+  async #writeOutcome(): Promise<CheckResult> {
+    if (this.#responder === null || this.#outcome === undefined) return 'in-sync'
+    try {
+      await restoreRecord(this.#responder, true)
+      return 'in-sync'
+    } catch (error) {
+      this.#options.log.debug('outcome-unpublished', `cannot publish the config of this node: ${inOneLine(error)}`)
+      return isRefusal(error) ? 'in-sync' : { retryInMs: OUTCOME_RETRY_MS }
+    }
   }
 
   async #refresh(): Promise<CheckResult> {
@@ -242,7 +275,7 @@ export class NameKeys {
       return 'in-sync'
     } catch (error) {
       log.debug('names-unread', `cannot read the names of peers: ${inOneLine(error)}`)
-      if (isRefusal(error)) this.close()
+      if (isRefusal(error)) void this.#loop.stop()
       return { retryInMs: RETRY_MS }
     }
   }

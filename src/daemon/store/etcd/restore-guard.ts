@@ -1,16 +1,15 @@
-// Keeps a node encrypted when etcd is restored to a network config without encryption, or with an earlier pre-shared key.
+// Keeps the pre-shared key of a node when etcd is restored to a network config with an earlier key, or with none.
 //
 // An operator's change raises the revision of the config key within one cluster. A restore, by whichever tool, changes the
 // cluster ID or lowers that revision. So a node that encrypts records the last write of the key that it has seen, and keeps
-// its own config while the store has a weaker one that does not follow that write.
+// its own config while the store has another key that does not follow that write.
 import { holdsAlready, writeFileAtomically } from '../../../base/atomic-file.ts'
 import { inOneLine } from '../../../base/errors.ts'
 import { parseJsonObject } from '../../../base/json-object.ts'
 import { type Log, silentLog } from '../../../base/log.ts'
 import { orNull } from '../../../base/or-null.ts'
 import { readOwnFile } from '../../../base/own-file.ts'
-import { encryptionLoss, isEncrypted, presharedKeyOf, type RestoredConfig } from '../../../config/encryption.ts'
-import { parseNetworkConfig } from '../../../config/network-config.ts'
+import { isEncrypted, presharedKeyOf } from '../../../config/encryption.ts'
 import { SEEN_CONFIG_FILE } from '../../../model/state/file-names.ts'
 import { StateDirectory } from '../../../model/state/state-directory.ts'
 
@@ -27,7 +26,7 @@ export interface ConfigWrite {
 }
 
 interface SeenConfig extends ConfigWrite {
-  /** True if the node has kept its own config. */
+  /** True if the node has not accepted the key of this config, or its lack of one. */
   readonly isRefused: boolean
 }
 
@@ -46,7 +45,7 @@ export class RestoreGuard {
   readonly #log: Log
   /** Replaces the file while that cannot be written. */
   #unsaved: SeenConfig | null = null
-  #restoredConfig: RestoredConfig | undefined
+  #keepsKey = false
 
   /** @param locations those of the store, see `LeaseStore.locations` */
   constructor(node: GuardedNode, locations: readonly string[], log: Log) {
@@ -56,23 +55,22 @@ export class RestoreGuard {
     this.#log = log
   }
 
-  get restoredConfig(): RestoredConfig | undefined {
-    return this.#restoredConfig
+  get keepsKey(): boolean {
+    return this.#keepsKey
   }
 
   /** Returns the raw config that the node is to use: the stored one, or that of its persisted lease. */
   choose(stored: ConfigWrite): string {
-    this.#restoredConfig = undefined
+    this.#keepsKey = false
     const persisted = this.#state.readLease()
     const own = persisted?.config ?? stored.text
     if (!isEncrypted(own) && !isEncrypted(stored.text)) return stored.text
-    const loss = encryptionLoss(own, stored.text)
-    const isRefused = loss !== null && this.#isRestored(stored, persisted?.lease.revision ?? 0)
+    const losesKey = presharedKeyOf(own) !== null && presharedKeyOf(own) !== presharedKeyOf(stored.text)
+    const isRefused = losesKey && this.#isRestored(stored, persisted?.lease.revision ?? 0)
     if (this.#node.isDaemon) this.#save({ ...stored, isRefused })
-    if (!isRefused) return stored.text
-    const backend = orNull(() => parseNetworkConfig(stored.text).backendType) ?? 'vxlan'
-    this.#restoredConfig = { loss, backend }
-    return own
+    // The node itself decides on a config without encryption, see config-consent.ts.
+    this.#keepsKey = isRefused && isEncrypted(stored.text)
+    return this.#keepsKey ? own : stored.text
   }
 
   /** Records that the operator has chosen this store with this config, so that the next start does not take it for a restore. */
@@ -116,7 +114,7 @@ export class RestoreGuard {
   }
 }
 
-/** Returns whether a restore has decided how `stored` encrypts, and no operator has since. */
+/** Returns whether a restore has decided the key of `stored`, and no operator has since. */
 function comesFromRestore(stored: ConfigWrite, seen: SeenConfig): boolean {
   if (stored.clusterId !== seen.clusterId) return true
   const hasSameText = stored.text === seen.text
@@ -125,7 +123,6 @@ function comesFromRestore(stored: ConfigWrite, seen: SeenConfig): boolean {
   if (!seen.isRefused) return false
   // The operator consents by writing the same config again. Two writes may be a change of another key, and its undo.
   const isConfirmed = hasSameText && stored.writes === seen.writes + 1
-  const isGivenUp = encryptionLoss(seen.text, stored.text) !== null
   const hasNewKey = presharedKeyOf(stored.text) !== presharedKeyOf(seen.text)
-  return !isConfirmed && !isGivenUp && !hasNewKey
+  return !isConfirmed && !hasNewKey
 }

@@ -2,7 +2,6 @@
 
 import { withRemedy } from '../../../base/errors.ts'
 import { FIRST_HOST, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
-import type { RestoredConfig } from '../../../config/encryption.ts'
 import { daemonStep } from '../launch.ts'
 import { inviteAgain, REMOVE_NODE } from '../setup-remedies.ts'
 import { type ConditionLines, deleteLease, type Failed, kind, type NoData } from './kind.ts'
@@ -17,18 +16,7 @@ const otherConfig = ({ remedy }: { remedy: Remedy }, _: string, message: string)
   ends: ['config-back', 'the network config in the store is the one of this node'],
 })
 
-function restoredConfigRemedy({ loss, backend }: RestoredConfig): Remedy {
-  if (loss === 'psk')
-    return step('Set a new pre-shared key.', sh`wg genpsk | flannelette network set Backend.PSK=-`, FIRST_HOST)
-  return steps(
-    step('Turn encryption back on.', sh`flannelette network set Backend.Type=wireguard`, FIRST_HOST),
-    step(
-      'Or confirm that you want to give up encryption.',
-      sh`flannelette network set ${`Backend.Type=${backend}`}`,
-      FIRST_HOST,
-    ),
-  )
-}
+const SET_NEW_KEY = step('Set a new pre-shared key.', sh`wg genpsk | flannelette network set Backend.PSK=-`, FIRST_HOST)
 
 const AFTER_GOING_BACK = steps(
   step('Check the list of nodes.', sh`flannelette nodes`, FIRST_HOST),
@@ -91,17 +79,36 @@ export const STORE_CONDITIONS = {
     remedy: ({ remedy }) => remedy,
     log: otherConfig,
   }),
-  'config-restored': kind<RestoredConfig>({
+  'config-refused': kind<{ readonly cause: string; readonly remedy: Remedy }>({
+    severity: 'degraded',
+    about: 'store',
+    summary: 'this node refuses the network config',
+    example: [
+      'network config',
+      {
+        cause: 'this node has encrypted its traffic, and the backend vxlan of the network config does not encrypt',
+        remedy:
+          'To keep encryption, set Backend.Type to wireguard. To give it up, set EndEncryption to 1 in the network config.',
+      },
+    ],
+    message: ({ cause }) => `the node keeps its previous network config: ${cause}`,
+    remedy: ({ remedy }) => remedy,
+    log: ({ remedy }, _, message) => ({
+      begins: ['config-refused', withRemedy(message, remedy)],
+      ends: ['config-refused-ended', 'this node no longer refuses the network config in the store'],
+    }),
+  }),
+  'config-restored': kind<NoData>({
     severity: 'degraded',
     about: 'store',
     isDerived: true,
     summary: 'a restore has weakened the network config',
-    example: ['network config', { loss: 'encryption', backend: 'vxlan' }],
-    message: ({ loss }) =>
-      `the store was restored to a network config without ${loss === 'psk' ? 'the PSK of this node' : 'encryption'}, and this node keeps its own config`,
-    remedy: restoredConfigRemedy,
-    log: (data, _, message) => ({
-      begins: ['config-restored', withRemedy(message, restoredConfigRemedy(data))],
+    example: ['network config', {}],
+    message: () =>
+      'the store was restored to a network config without the PSK of this node, and this node keeps its own config',
+    remedy: () => SET_NEW_KEY,
+    log: (_data, _, message) => ({
+      begins: ['config-restored', withRemedy(message, SET_NEW_KEY)],
       ends: ['config-restored-ended', 'this node no longer refuses a restored network config'],
     }),
   }),

@@ -6,14 +6,14 @@ import { FlanneletteError } from '../../../base/errors.ts'
 import { parseJsonObject } from '../../../base/json-object.ts'
 import { sh, step, steps } from '../../../base/remedy.ts'
 import { keyUnder } from '../../../config/etcd-options.ts'
-import { type EtcdCalls, inBytes, type KeyRange, keysUnder } from '../../../daemon/store/etcd/calls.ts'
+import { type EtcdCalls, inBytes, type KeyRange, type KeyValue, keysUnder } from '../../../daemon/store/etcd/calls.ts'
 import { isRefusal } from '../../../daemon/store/etcd/failure.ts'
+import { putQuestion } from '../../../daemon/store/etcd/holder-question.ts'
 import { LeaseKeys, LeaseTable } from '../../../daemon/store/etcd/lease-table.ts'
 import { holderKey } from '../../../daemon/store/etcd/name-keys.ts'
 import { type Holder, parseHolder } from '../../../model/lease/holder.ts'
 import { identityInWords, type Lease, leaseKey } from '../../../model/lease/lease.ts'
 import { isVacant } from '../../../model/lease/vacant-lease.ts'
-import { type LeaseStatus, leaseStatus } from '../../../model/status/lease-status.ts'
 import { SET_KEYS, SHOW_CONFIG, THEN_REPEAT } from '../../changes/common-steps.ts'
 import { setupError } from '../../changes/record.ts'
 
@@ -30,6 +30,14 @@ export interface ReadConfig {
 export interface LastChange {
   readonly before: string
   readonly after: string
+}
+
+export interface StoredNode {
+  readonly lease: Lease
+  /** `null` if the node has published nothing, as with flanneld. */
+  readonly holder: Holder | null
+  /** The key and value of `holder`. */
+  readonly record?: KeyValue
 }
 
 export class StoredConfig {
@@ -67,35 +75,30 @@ export class StoredConfig {
     return table.leases
   }
 
-  /** Resolves with the nodes that have not published that they apply a config by themselves. */
-  async readNodesToRestart(leases: readonly Lease[]): Promise<string[]> {
+  /** Resolves with the nodes that hold these leases, and what they have published. */
+  async readNodes(leases: readonly Lease[]): Promise<StoredNode[]> {
     const records = await this.#readNameKeys()
     return leases.flatMap((lease) => {
-      const address = identityInWords(lease.attributes)
-      const holder = this.#holderOf(lease, records)
-      if (isVacant(lease) || holder?.appliesConfig) return []
-      return holder?.name ? `${address} (${holder.name})` : address
+      if (isVacant(lease)) return []
+      const record = records.get(inBytes(holderKey(this.#prefix, leaseKey(lease))))
+      const holder = parseHolder(record?.value ?? '')
+      if (record === undefined || holder?.address !== identityInWords(lease.attributes)) return { lease, holder: null }
+      return { lease, holder, record }
     })
   }
 
-  /** Resolves with the nodes that hold these leases, and the names that they have published. */
-  async readNamedNodes(leases: readonly Lease[]): Promise<LeaseStatus[]> {
-    const records = await this.#readNameKeys()
-    return leases.flatMap((lease) => {
-      const hostName = this.#holderOf(lease, records)?.name
-      return isVacant(lease) ? [] : { ...leaseStatus(lease), ...(hostName && { hostName }) }
+  /** Asks the daemon of a node whether it runs, see holder-question.ts. Does nothing without the right to do so. */
+  async ask({ holder, record }: StoredNode): Promise<void> {
+    if (holder === null || record === undefined || holder.awaited !== undefined) return
+    await putQuestion(record, holder, this.#calls).catch((error: unknown) => {
+      if (!isRefusal(error)) throw error
     })
   }
 
-  #holderOf(lease: Lease, records: ReadonlyMap<string, string>): Holder | null {
-    const record = parseHolder(records.get(inBytes(holderKey(this.#prefix, leaseKey(lease)))) ?? '')
-    return record?.address === identityInWords(lease.attributes) ? record : null
-  }
-
-  async #readNameKeys(): Promise<ReadonlyMap<string, string>> {
+  async #readNameKeys(): Promise<ReadonlyMap<string, KeyValue>> {
     try {
       const { pairs } = await this.#calls.range(keysUnder(inBytes(keyUnder(this.#prefix, 'names/'))))
-      return new Map(pairs.map(({ key, value }) => [key, value]))
+      return new Map(pairs.map((pair) => [pair.key, pair]))
     } catch (error) {
       if (isRefusal(error)) return new Map() // a role in an operator's etcd need not cover the names
       throw error
@@ -103,10 +106,10 @@ export class StoredConfig {
   }
 
   /**
-   * An undo deletes the record, so that a second one does not make the change again. A confirmation leaves it as it is.
+   * An undo deletes the record, so that a second one does not make the change again.
    * @throws FlanneletteError `setup-failed` if the config was written since `read`, and of the store
    */
-  async replace(read: ReadConfig, text: string, kind: 'set' | 'undo' | 'confirm'): Promise<void> {
+  async replace(read: ReadConfig, text: string, kind: 'set' | 'undo'): Promise<void> {
     const config = this.#key('config')
     const undo = this.#key('config-undo').from
     const record = JSON.stringify({ version: UNDO_VERSION, before: read.text, after: text })

@@ -240,7 +240,10 @@ function leftOutRemedy(peer: DaemonStatus['leftOut'][number], status: DaemonStat
   const { subnet, publicIp, reason } = peer
   const { setupRole, conditions = [] } = status
   if (reason === 'own-key') return SHARED_KEY_REMEDY
-  if (reason === 'incompatible-backend' && conditions.some(({ code }) => code === 'config-changed')) {
+  if (
+    reason === 'incompatible-backend' &&
+    conditions.some(({ code }) => code === 'config-changed' || code === 'config-refused')
+  ) {
     return "This node does not use the store's current network config yet. Fix that finding first."
   }
   if (reason === 'incompatible-backend' && setupRole !== undefined) {

@@ -88,6 +88,7 @@ export function sandbox({ sandboxDropIn: dropIn }: Pick<Facts, 'sandboxDropIn'>)
   )
   if (reasons.length === 0) return [ok('the sandbox of the unit has all its limits on paths')]
   if (/^InaccessiblePaths=/m.test(dropIn)) return reasons.map((reason) => note(reason))
+  if (!dropIn.includes('Exec line')) return [shownNote(reasons.join('; '))]
   const remedy =
     'To keep the limits, prefix your Exec line with +, as in ExecStartPre=+COMMAND. That command then runs outside the sandbox.'
   return [shownNote(reasons.join('; '), remedy)]

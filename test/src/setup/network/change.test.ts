@@ -3,6 +3,7 @@
 import { expect, test } from 'vitest'
 import { FlanneletteError } from '../../../../src/base/errors.ts'
 import { configData } from '../../../../src/cli/network/output.ts'
+import { dropsEncryption } from '../../../../src/config/encryption.ts'
 import { type ChangeRequest, setKeys, undoLastChange } from '../../../../src/setup/network/change.ts'
 import { parseAssignments } from '../../../../src/setup/network/edit-config.ts'
 import { StoredConfig } from '../../../../src/setup/store/network/stored-config.ts'
@@ -157,4 +158,46 @@ test('the plan says what pods notice and which daemons need a restart, and shows
   expect(rawConfig).toContain(PSK)
   expect(JSON.stringify([plan, configData(rawConfig)])).not.toContain('qqqq')
   expect((await undo()).effects.join()).toContain('no longer encrypted')
+})
+
+test('each way to end encryption needs consent, and tells the nodes that it is meant', async () => {
+  const { set, undo, text } = await network()
+  for (const [index, end] of [undo, () => set('Backend.Type=vxlan'), () => set('Backend.Type=host-gw')].entries()) {
+    expect((await set('Backend.Type=wireguard')).weakensEncryption).toBe(false)
+    const encrypted = await text()
+    expect((await end()).weakensEncryption).toBe(true)
+    expect(dropsEncryption(encrypted, await text())).toBe(false)
+    expect(JSON.parse(await text()).EndEncryption).toBe(index + 1)
+  }
+  // A backup of the last config must not end the encryption that the undo brings back.
+  const backup = await text()
+  await undo()
+  expect(dropsEncryption(await text(), backup)).toBe(true)
+})
+
+test('only the removal of a PSK needs consent', async () => {
+  const { set, undo } = await network()
+  await set('Backend.Type=wireguard')
+  expect((await set(`Backend.PSK=${PSK}`)).weakensEncryption).toBe(false)
+  expect((await undo()).weakensEncryption).toBe(true)
+})
+
+test.each(['Backend.Type=vxlan', 'EndEncryption=1'])('%s ends the encryption that a node has kept', async (word) => {
+  const { set, etcd, text } = await network()
+  etcd.put('/net/subnets/10.244.2.0-24', '{"PublicIP":"192.0.2.2","BackendType":"wireguard"}')
+  expect((await set('Backend.MTU=1400')).weakensEncryption).toBe(false)
+  expect(await text()).not.toContain('EndEncryption')
+  expect(await set(word)).toMatchObject({ outcome: 'changed', weakensEncryption: true })
+  expect(JSON.parse(await text()).EndEncryption).toBe(1)
+})
+
+test.each([
+  ['isClosedHere', true],
+  ['strandsPeer', true],
+  ['isClosedAtPeer', false],
+])('%s predicts an outage, and for an undo: %s', async (finding, ofUndo) => {
+  const ports = { warnings: [], isClosedHere: false, isClosedAtPeer: false, strandsPeer: false, [finding]: true }
+  const { set, undo } = await network({ checkPorts: async () => ports })
+  expect((await set('Backend.Port=4789')).predictsOutage).toBe(true)
+  expect((await undo()).predictsOutage).toBe(ofUndo)
 })

@@ -18,7 +18,7 @@ test.each([
   ['wireguard', '-s 192.0.2.0/24 -p udp --dport 51820 '],
   ['ipip', '-s 192.0.2.0/24 -p 4 '],
 ])('%s gets a warning with the rule while this host drops it', async (type, rule) => {
-  expect(await check(type)).toEqual({
+  expect(await check(type)).toMatchObject({
     warnings: expect.arrayContaining([remedyMatching(rule)]),
     isClosedHere: true,
   })
@@ -28,9 +28,11 @@ test('a peer that drops the probe is named', async () => {
   expect(await check('wireguard', '-p udp')).toEqual({
     warnings: [expect.stringContaining('1 host: 192.0.2.3 (UDP 51820).')],
     isClosedHere: false,
+    isClosedAtPeer: true,
+    strandsPeer: false,
   })
 })
 
 test.each(['vxlan', 'host-gw'])('%s needs no new port', async (type) => {
-  expect(await check(type)).toEqual({ warnings: [], isClosedHere: false })
+  expect(await check(type)).toEqual({ warnings: [], isClosedHere: false, isClosedAtPeer: false, strandsPeer: false })
 })

@@ -17,7 +17,7 @@ test('the unit names this Node and this program, and its sandbox shows them', ()
   const unit = nodeUnit('/tmp/node', installIn(`${temporaryDirectory()}/100% $mine`))
   const command = '/tmp/node "[^"]*/100%% \\$\\$mine/dist/src/main.js" run'
   expect(unit.match(new RegExp(`^Exec(Start|Reload)=${command} `, 'gm'))).toHaveLength(2)
-  expect(unit).toMatch(/\/docs\/deploy\/flannelette-unit" sandbox %n \/tmp\/node "[^"]*main.js"$/m)
+  expect(unit).toMatch(/\/docs\/deploy\/flannelette-unit" sandbox %n$/m)
   expect(unit).not.toContain('/usr/bin/env')
   expect(unit).toMatch(
     /^CapabilityBoundingSet=CAP_DAC_READ_SEARCH CAP_NET_ADMIN.*^ProtectHome=read-only\nPrivateTmp=no$/ms,

@@ -236,7 +236,7 @@ test('the lease of a node has the data as a JSON string, type extension, and the
     JSON.stringify({ Network: '10.5.0.0/16', Backend: { Type: 'extension', PreStartupCommand: 'pre' } }),
   )
   const { backend } = scripted({ postStartup: null }, { pre: { output: 'my key', failure: null } })
-  const { agent } = await started(host, { openBackend: async () => backend })
+  const { agent } = await started(host, { openBackend: async () => backend, allowsExtension: true })
   expect(agent.report().lease?.lease.attributes).toEqual({
     publicIp: ETH0.addresses[0],
     publicIpv6: null,
@@ -254,7 +254,11 @@ test('a node of both families has the data of both families in its lease, and co
   )
   const { backend, runs } = scripted({}, { pre: { output: 'my key', failure: null } })
   const both: UnderlayInterface = { ...ETH0, addresses: [ETH0.addresses[0], parseIpv6('2001:db8::1')!] }
-  const { agent } = await started(host, { openBackend: async () => backend, selectUnderlay: async () => both })
+  const { agent } = await started(host, {
+    openBackend: async () => backend,
+    selectUnderlay: async () => both,
+    allowsExtension: true,
+  })
   expect(agent.report().lease?.lease.attributes).toMatchObject({
     publicIpv6: parseIpv6('2001:db8::1'),
     backendData: 'my key',

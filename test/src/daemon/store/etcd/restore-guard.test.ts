@@ -1,13 +1,13 @@
-// No restore takes encryption from a node, and the operator's own changes still do.
+// No restore takes the pre-shared key from a node, and the operator's own changes still do.
 import { mkdirSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { expect, test } from 'vitest'
+import { silentLog } from '../../../../../src/base/log.ts'
+import { StoreContact } from '../../../../../src/daemon/node/store-contact.ts'
 import { EtcdStore } from '../../../../../src/daemon/store/etcd/etcd-store.ts'
 import { StateDirectory } from '../../../../../src/model/state/state-directory.ts'
-import { condition, remedyOf } from '../../../../../src/model/status/conditions.ts'
 import { setKeys, undoLastChange } from '../../../../../src/setup/network/change.ts'
 import { parseAssignments } from '../../../../../src/setup/network/edit-config.ts'
 import { StoredConfig } from '../../../../../src/setup/store/network/stored-config.ts'
-import { commandsOfSteps } from '../../../../support/commands/remedy-steps.ts'
 import { etcdOptionsFor } from '../../../../support/etcd/etcd-harness.ts'
 import { stubStore } from '../../../../support/etcd/stub-etcd.ts'
 import { CONFIG } from '../../../../support/host/agent-host.ts'
@@ -58,46 +58,56 @@ async function restoredAfter(...words: string[]) {
   return made
 }
 
-test('a node stays encrypted after a restore, at every start, until the command of its remedy', async () => {
-  const { open, start, set } = await restoredAfter(ENCRYPT)
+const WITH_KEY = [ENCRYPT, `Backend.PSK=${keyOf(1)}`]
+
+/** A network that has been restored to a config without the key of its node, and is encrypted again. */
+async function restoredWithoutKey() {
+  const made = await restoredAfter(...WITH_KEY)
+  await made.open().readNetworkConfig()
+  await made.set(ENCRYPT)
+  return made
+}
+
+test('a node keeps its PSK after a restore, at every start, and says so', async () => {
+  const { open, start } = await restoredWithoutKey()
   const store = open()
-  expect(await start(store)).toMatchObject({ Type: 'wireguard' })
-  expect(await start()).toMatchObject({ Type: 'wireguard' })
-  expect(store.restoredConfig).toEqual({ loss: 'encryption', backend: 'vxlan' })
-  const remedy = remedyOf(condition('config-restored', 'network config', store.restoredConfig!))
-  expect(commandsOfSteps(remedy)).toContain('flannelette network set Backend.Type=vxlan')
-  await set('Backend.Type=vxlan')
-  expect(await start(store)).toEqual({ Type: 'vxlan' })
-  expect(store.restoredConfig).toBeUndefined()
+  expect(await start(store)).toMatchObject({ PSK: keyOf(1) })
+  expect(await start()).toMatchObject({ PSK: keyOf(1) })
+  expect(new StoreContact(store, silentLog).conditions(true)).toContainEqual(
+    expect.objectContaining({ code: 'config-restored' }),
+  )
 })
 
 test('a change of another key is no consent, nor is a change with its undo', async () => {
-  const { start, set, undo } = await restoredAfter(ENCRYPT)
+  const { start, set, undo } = await restoredWithoutKey()
   await start()
   await set('Backend.MTU=1400')
-  expect(await start()).toMatchObject({ Type: 'wireguard' })
+  expect(await start()).toMatchObject({ PSK: keyOf(1) })
   await set('Backend.MTU=1300')
   await undo()
-  expect(await start()).toMatchObject({ Type: 'wireguard' })
+  expect(await start()).toMatchObject({ PSK: keyOf(1) })
 })
 
-test('a node that is upgraded while the store is lost stays encrypted too', async () => {
-  const { start, stateDirectory } = await restoredAfter(ENCRYPT)
+test('a node that is upgraded while the store is lost keeps its PSK too', async () => {
+  const { etcd, set, start, stateDirectory } = network()
+  await set(ENCRYPT)
+  const backup = etcd.revision
+  await set(...WITH_KEY)
+  await start()
+  etcd.restore(backup)
   rmSync(`${stateDirectory}/seen-config.json`)
-  expect(await start()).toMatchObject({ Type: 'wireguard' })
+  expect(await start()).toMatchObject({ PSK: keyOf(1) })
 })
 
 test('another cluster is a restore at any revision', async () => {
-  const { etcd, start, set } = await restoredAfter(ENCRYPT)
+  const { etcd, start, set } = await restoredAfter(...WITH_KEY)
   etcd.clusterId = '2'
-  for (const mtu of [1400, 1300]) await set(`Backend.MTU=${mtu}`)
-  expect(await start()).toMatchObject({ Type: 'wireguard' })
+  for (const mtu of [1400, 1300]) await set(ENCRYPT, `Backend.MTU=${mtu}`)
+  expect(await start()).toMatchObject({ PSK: keyOf(1) })
 })
 
 test('a node keeps its PSK until the operator sets one, and a replaced PSK does not come back', async () => {
-  const { etcd, start, set, stateDirectory } = await restoredAfter(ENCRYPT, `Backend.PSK=${keyOf(1)}`)
-  await start()
-  await set(ENCRYPT)
+  const { etcd, start, set, stateDirectory } = await restoredWithoutKey()
   expect(await start()).toMatchObject({ PSK: keyOf(1) })
   await set(`Backend.PSK=${keyOf(2)}`)
   expect(await start()).toMatchObject({ PSK: keyOf(2) })
@@ -109,14 +119,12 @@ test('a node keeps its PSK until the operator sets one, and a replaced PSK does 
   expect(statSync(`${stateDirectory}/seen-config.json`).mode & 0o777).toBe(0o600)
 })
 
-test('without a restore, any write of the operator ends the encryption', async () => {
-  const { etcd, start, set, undo } = network()
-  for (const write of [undo, () => set('Backend.Type=vxlan'), () => etcd.put('/net/config', CONFIG)]) {
-    await set(ENCRYPT)
-    expect(await start()).toMatchObject({ Type: 'wireguard' })
-    await write()
-    expect(await start()).toEqual({ Type: 'vxlan' })
-  }
+test('without a restore, the operator may remove the PSK', async () => {
+  const { start, set } = network()
+  await set(...WITH_KEY)
+  await start()
+  await set('Backend.PSK=')
+  expect(await start()).not.toHaveProperty('PSK')
 })
 
 test('a node without encryption follows a restore, and writes no further file', async () => {
@@ -132,13 +140,14 @@ test('a command beside the daemon writes nothing', async () => {
   expect(readdirSync(stateDirectory)).toEqual([])
 })
 
-test('a running node stays encrypted although it cannot write its record', async () => {
+test('a running node keeps its PSK although it cannot write its record', async () => {
   const { etcd, open, start, set, stateDirectory } = network()
   mkdirSync(`${stateDirectory}/seen-config.json`)
+  await set(ENCRYPT)
   const backup = etcd.revision
   const store = open()
-  await set(ENCRYPT)
+  await set(...WITH_KEY)
   await start(store)
   etcd.restore(backup)
-  expect(await start(store)).toMatchObject({ Type: 'wireguard' })
+  expect(await start(store)).toMatchObject({ PSK: keyOf(1) })
 })

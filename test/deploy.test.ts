@@ -1,13 +1,14 @@
 // docs/deploy/ and the units: every file can be parsed and uses metrics and flags that exist, and systemd accepts the units.
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { parse } from 'yaml'
 import { runCommand } from '../src/cli/run.ts'
+import { ENGINE_ORDER_UNITS } from '../src/setup/services/units.ts'
 import { METRIC_NAMES } from './support/docs/metric-names.ts'
 import { temporaryDirectory } from './support/host/temporary-directory.ts'
-import { textOf } from './support/rules/source-tree.ts'
+import { projectFiles, textOf } from './support/rules/source-tree.ts'
 
 const UNITS = ['flannelette.service', 'flanneld.service.d/flannelette.conf'].map(
   (name) => `src/build/package/systemd/${name}`,
@@ -156,6 +157,14 @@ test('the unit of the relay has the sandbox of the daemon, and does not repeat a
   expect(relay.get('Service.RestartPreventExitStatus')).toEqual(['2'])
 })
 
+test('only the two units of the limited wait are ordered before a container engine', () => {
+  const ordering = projectFiles()
+    .filter(({ path, text }) => path.startsWith('src/') && /\bBefore=.*(docker|podman-restart|kubelet)/.test(text))
+    .map(({ path }) => basename(path))
+  // service.sh removes the order from a unit that an earlier release has written.
+  expect(ordering.filter((name) => name !== 'service.sh').sort()).toEqual([...ENGINE_ORDER_UNITS].sort())
+})
+
 test('the drop-in removes the old command before it sets the new one', () => {
   expect(settingsOf(textOf(UNITS[1]!)).get('Service.ExecStart')).toHaveLength(2)
   expect(settingsOf(textOf(UNITS[1]!)).get('Service.ExecStart')![0]).toBe('')
@@ -171,6 +180,10 @@ test('systemd accepts the units, and flanneld’s unit with the drop-in', (conte
   const relay = join(directory, 'flannelette-multicast.service')
   writeFileSync(relay, textOf(RELAY_UNIT))
   expect(verify(relay)).toBe('')
+  for (const name of ENGINE_ORDER_UNITS) {
+    writeFileSync(join(directory, name), textOf(`src/build/package/systemd/${name}`))
+    expect(verify(join(directory, name))).toBe('')
+  }
   const flanneld = join(directory, 'flanneld.service')
   mkdirSync(`${flanneld}.d`)
   writeFileSync(`${flanneld}.d/flannelette.conf`, textOf(UNITS[1]!))

@@ -73,7 +73,7 @@ lay_out() { # directory
   install -D "$HERE/flannelette.sh" "$1/bin/flannelette"
   install "$HERE"/systemd/flannelette-{unit,names} "$1/bin"
   install "$HERE/service.sh" "$lib/service"
-  install -D -m 644 -t "$1/lib/systemd/system" "$HERE"/systemd/flannelette{,-names,-multicast}.service
+  install -D -m 644 -t "$1/lib/systemd/system" "$HERE"/systemd/*.{service,target}
   # Small systems tell dpkg to leave out share/doc.
   cp -r "$HERE"/{k3s-board,systemd/flanneld.service.d} "$lib"
   install -D -m 644 -t "$lib/docs" docs/tunnel.ts

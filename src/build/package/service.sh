@@ -65,6 +65,14 @@ replace_names() {
   fi
 }
 
+# Up to version 0.11.0, podman-network wrote an order that could hold Podman's containers back without a limit.
+release_podman() {
+  unit=/etc/systemd/system/flannelette-podman.service
+  order=Before=podman-restart.service
+  grep -qsx $order $unit || return 0
+  sed -i "/^$order\$/d" $unit || echo "flannelette: cannot remove $order from $unit" >&2
+}
+
 replace_relay() {
   has_systemd || return 0
   systemctl try-restart --no-block flannelette-multicast 2>/dev/null || true # it may be masked
@@ -192,6 +200,7 @@ resume() {
 case $1 in
   installed)
     rm -rf "$kept"
+    release_podman
     replace_daemon "${2:-}"
     print_sandbox_exceptions
     replace_names

@@ -10,17 +10,18 @@ import type { ContainerEngine } from '../../host/container-engine.ts'
 import type { ContainerHost } from './subnet-share.ts'
 
 const UNIT_DIRECTORY = '/etc/systemd/system'
-/** Longest wait for a daemon that fails again and again, milliseconds. Podman's containers start only after it. */
+/** Longest wait for a daemon that fails again and again, milliseconds. */
 const RESTART_LIMIT_MS = 120_000
 const POLL_MS = 500
 
 /**
  * The unit only takes its place in the order of a boot, and requires no unit of the engine. Its command still starts a
- * stopped Docker while docker.socket listens, as every client of Docker does.
+ * stopped Docker while docker.socket listens, as every client of Docker does. Podman's containers wait for the unit through
+ * flannelette-ready.target, which limits that wait.
  */
-const ORDER: Readonly<Record<ContainerEngine['name'], string>> = {
-  Podman: 'Before=podman-restart.service',
-  Docker: 'After=docker.service',
+const PREDECESSORS: Readonly<Record<ContainerEngine['name'], string>> = {
+  Podman: 'flannelette.service',
+  Docker: 'flannelette.service docker.service',
 }
 
 function unitName({ program }: ContainerEngine): string {
@@ -92,8 +93,7 @@ function unitText({ name, program }: ContainerEngine, { subnetFile, stateDirecto
   return `# Written by flannelette ${program}-network; its --remove and flannelette leave remove it.
 [Unit]
 Description=flannelette, the network of ${name}'s containers
-After=flannelette.service
-${ORDER[name]}
+After=${PREDECESSORS[name]}
 
 [Service]
 Type=oneshot

@@ -34,7 +34,7 @@ import { closedPortsOf, closedPortText, readPortFacts } from '../ports/closed-po
 import { Foreground } from '../services/foreground.ts'
 import { NODE_SERVICE, type Service, type ServiceManager } from '../services/service.ts'
 import { hasSystemd, Systemd } from '../services/systemd.ts'
-import { nodeUnit, UNIT_DIRECTORY } from '../services/units.ts'
+import { ENGINE_ORDER_UNITS, nodeUnit, packagedUnit, UNIT_DIRECTORY } from '../services/units.ts'
 import type { NodeAccess } from '../store/etcd/client.ts'
 import { DEFAULT_STORE_PORT, readMemberPort } from '../store/etcd/layout.ts'
 import { readOwnLease } from '../store/network/node-list.ts'
@@ -267,6 +267,10 @@ export class HostSetup {
     if (hasNewOptions && (await services.isRunning(NODE_SERVICE))) await this.#restartNode()
     const { words, variables } = options.start
     const argv = [process.execPath, mainProgram(), 'run', ...words]
+    if (services instanceof Systemd && !(await services.knows(NODE_SERVICE))) {
+      for (const unit of ENGINE_ORDER_UNITS)
+        this.putFile(`${UNIT_DIRECTORY}/${unit}`, packagedUnit(unit, mainProgram()))
+    }
     await this.start({ name: NODE_SERVICE, argv, variables, user: null }, () =>
       nodeUnit(process.execPath, mainProgram()),
     )

@@ -144,13 +144,20 @@ export function removeSandboxFiles(unitFile: string): boolean {
   return hadDropIn
 }
 
+/** The units that order the container engines after the daemon. They name no path of the program. */
+export const ENGINE_ORDER_UNITS = ['flannelette-wait.service', 'flannelette-ready.target'] as const
+
+/** Returns the text of a unit of the package, as `init` and `join` write it. */
+export function packagedUnit(name: string, program: string): string {
+  return HEADER + readRegularFile(packagedFile(program, `../../docs/deploy/${name}`, `../../../systemd/system/${name}`))
+}
+
 /** Returns the packaged unit with the paths of this Node, this program and its script, which systemd's PATH may lack. */
 export function nodeUnit(node: string, program: string): string {
-  const name = `${NODE_SERVICE}.service`
-  const packaged = packagedFile(program, `../../docs/deploy/${name}`, `../../../systemd/system/${name}`)
+  const packaged = packagedUnit(`${NODE_SERVICE}.service`, program)
   const script = packagedFile(program, '../../docs/deploy/flannelette-unit', '../../../../bin/flannelette-unit')
   const command = `${unitWord(node)} ${unitWord(program)}`
-  const unit = (HEADER + readRegularFile(packaged))
+  const unit = packaged
     .replaceAll('/usr/bin/env flannelette run', () => `${command} run`)
     .replaceAll('/usr/bin/env flannelette-unit', () => `/bin/sh ${unitWord(script)}`)
   if (![node, program].some(isHiddenFromUnit)) return unit

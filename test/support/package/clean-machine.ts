@@ -48,7 +48,7 @@ const UNRELATED = /^\/(var\/(log|lib\/systemd|lib\/dpkg\/(status-old|lock.*|trig
 
 export class CleanMachine {
   readonly #script: ChildProcess
-  readonly #target: string
+  #target: string
   /** `null` while the machine is off. */
   #init: number | null = null
 
@@ -86,6 +86,11 @@ export class CleanMachine {
     this.#init = null
     await vi.waitUntil(() => this.#processesOfInit().length === 0, LIMIT_MS)
     await this.#powerOn(newNamespace())
+  }
+
+  /** From the next boot on, the test goes on once systemd has reached this target. The boot itself stays the same. */
+  waitOnlyFor(target: string): void {
+    this.#target = target
   }
 
   /** Moves the machine into a cgroup of version 1, from its next boot on. */

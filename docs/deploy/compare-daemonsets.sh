@@ -2,11 +2,12 @@
 # Names what flannel's DaemonSet has and its replacement lacks: containers, flags, variables and paths of the host. It changes
 # nothing. The exit code is 1 if something would be lost, and 2 if a file cannot be read.
 #
-#   sh compare-daemonsets.sh flannel-daemonset.yaml kubernetes/daemonset.yaml
+#   sh compare-daemonsets.sh flannel-daemonset.yaml kubernetes/daemonset.yaml [netpol.yaml]
+#
+# The third file has the chart's DaemonSet for network policies, which replaces flannel's container kube-network-policies.
 set -eu
 
-# One line for each setting. kube-network-policies needs the chart's liveness probe to survive an update with two pods on a node.
-# The daemon's container is the one named kube-flannel, or else the first.
+# One line for each setting. The daemon's container is the one named kube-flannel, or else the first.
 # shellcheck disable=SC2016 # the variables are those of the template
 TEMPLATE='
 {{with .spec.template.spec}}
@@ -16,8 +17,7 @@ TEMPLATE='
   {{$daemon := (index .containers 0).name}}
   {{range .containers}}{{if eq .name "kube-flannel"}}{{$daemon = .name}}{{end}}{{end}}
   {{range .containers}}
-    {{if ne .name $daemon}}the container {{.name}}{{end}}
-    {{if eq .name "kube-network-policies"}}{{if not .livenessProbe}}unprobed{{end}}{{end}}
+    {{if or (ne .name $daemon) (eq .name "kube-network-policies")}}the container {{.name}}{{end}}
     {{if eq .name $daemon}}
       {{range $index, $word := .command}}{{if $index}}the argument {{$word}}{{end}}
       {{end}}
@@ -51,25 +51,33 @@ settings() { # file
 }
 
 only_in() { # settings, other settings
-  printf '%s\n' "$1" | grep -vxF -e "$2" -e unprobed || true
+  printf '%s\n' "$1" | grep -vxF -e "$2" || true
 }
 
-if [ $# -ne 2 ]; then
-  echo 'usage: sh compare-daemonsets.sh FLANNEL_FILE NEW_FILE' >&2
+POLICIES='the container kube-network-policies'
+has_policies() { printf '%s\n' "$1" | grep -qxF "$POLICIES"; }
+
+if [ $# -ne 2 ] && [ $# -ne 3 ]; then
+  echo 'usage: sh compare-daemonsets.sh FLANNEL_FILE NEW_FILE [POLICY_FILE]' >&2
   exit 2
 fi
 old=$(settings "$1")
 new=$(settings "$2")
-only_in "$new" "$old" | sed 's/^/new: /'
-lost=$(only_in "$old" "$new")
-if [ -n "$lost" ]; then
-  printf '%s\n' "$lost" | sed 's/^/LOST: /'
-  echo "Add these to $2. Take a DaemonSet with kube-network-policies from the chart, with netpol.enabled=true."
+apart=''
+[ $# -eq 2 ] || apart=$(settings "$3")
+advice='kube-network-policies needs a DaemonSet of its own; see "Network policies" in docs/kubernetes.md.'
+if has_policies "$new"; then
+  echo 'LOST: all network policies, when the second pod of a node starts beside the first.'
+  echo "$advice"
   exit 1
 fi
-if printf '%s\n' "$new" | grep -qx unprobed; then
-  echo 'LOST: all network policies, when the second pod of a node starts beside the first.'
-  echo 'Take the DaemonSet from the chart, with netpol.enabled=true.'
+only_in "$new" "$old" | sed 's/^/new: /'
+lost=$(only_in "$old" "$new")
+if has_policies "$apart"; then lost=$(only_in "$lost" "$POLICIES"); fi
+if [ -n "$lost" ]; then
+  printf '%s\n' "$lost" | sed 's/^/LOST: /'
+  echo "Add these to $2."
+  if has_policies "$lost"; then echo "But $advice"; fi
   exit 1
 fi
 echo 'nothing is lost'

@@ -15,6 +15,7 @@ import { applyKustomization, DAEMON_SET, daemonPods, NAMESPACE, rolledOut } from
 import { enforcesPolicies, importNetpolImage } from '../support/cluster/netpol-imitation.ts'
 import { hurry, inNamespace, pingsLostDuring, readyPods, statusOn } from '../support/cluster/rollouts.ts'
 import { until } from '../support/cluster/until.ts'
+import { CHART } from '../support/kubernetes/helm.ts'
 import { asOperator, operatorFolder, replaceSteps } from '../support/kubernetes/replace-steps.ts'
 
 const cluster = clusterUnderTest({ withRelease: true }, async (started) => {
@@ -57,6 +58,13 @@ async function removeObjects(): Promise<void> {
   await kubectl('delete', DAEMON_SET, '--cascade=foreground')
   const roles = ['flannel', 'flannelette'].flatMap((name) => [`clusterrole/${name}`, `clusterrolebinding/${name}`])
   await kubectl('delete', '--ignore-not-found', 'configmap/kube-flannel-cfg', 'serviceaccount/flannel', ...roles)
+}
+
+/** Waits until the pods of flannel's chart or of ours enforce the policies, and not the pods that they replace. */
+async function awaitPolicies(): Promise<void> {
+  const isEnding = async () => (await kubectl('get', 'pods')).includes('Terminating')
+  await until('the end of the replaced pods', async () => !(await isEnding()))
+  for (const node of NODES) await until(`the policies of ${node}`, () => enforcesPolicies(cluster(), node))
 }
 
 async function expectFlannel(): Promise<void> {
@@ -111,8 +119,31 @@ describe('"Replace flannel" and its undo run as printed', () => {
     await removeObjects()
     const chart = writeFlannelChart(cluster().folder, flannelObjects('chart', { hasNetpol: true }))
     await cluster().helm(['install', 'flannel', chart, `--namespace=${NAMESPACE}`, '--set=netpol.enabled=true'])
-    await replaceAndUndo('Helm', 'chart', async () => {
-      for (const node of NODES) await until(`the policies of ${node}`, () => enforcesPolicies(cluster(), node))
-    })
+    await replaceAndUndo('Helm', 'chart', awaitPolicies)
   })
+})
+
+test('an update of the chart never suspends the network policies', async () => {
+  const upgrade = async (...values: string[]) => {
+    const settings = ['netpol.enabled=true', ...values].map((value) => `--set=${value}`)
+    await cluster().helm(['upgrade', 'flannel', CHART, `--namespace=${NAMESPACE}`, ...settings])
+    await rolledOut(cluster())
+  }
+  await upgrade()
+  await awaitPolicies()
+  const daemons = async () => (await daemonPods(cluster())).map(({ metadata }) => metadata.name)
+  const controllers = () =>
+    kubectl(
+      'get',
+      'pods',
+      '--selector=app=flannelette-netpol',
+      '--output=jsonpath={.items[*].status.containerStatuses[0].state.running.startedAt}',
+    )
+  const before = { daemons: await daemons(), controllers: await controllers() }
+  expect(before.controllers.split(' ')).toHaveLength(NODES.length)
+
+  await upgrade('args={--ip-masq,--v=1}')
+  expect((await daemons()).filter((name) => before.daemons.includes(name))).toEqual([])
+  expect(await controllers()).toBe(before.controllers)
+  for (const node of NODES) expect(await enforcesPolicies(cluster(), node)).toBe(true)
 })

@@ -20,7 +20,8 @@ const CNI_CONFIG = { name: 'other', cniVersion: '1.0.0', plugins: [{ type: 'flan
 const render = (values: Values) => renderChart(nested(values))
 const names = (items: ApiObject[]) => items.map(({ name }) => name)
 const backend = ({ network }: Rendered) => network.Backend
-const netpol = ({ pod }: Rendered) => pod.containers[1]
+const policySet = ({ objects }: Rendered) => objects.find(({ metadata }) => metadata.name === 'flannelette-netpol')
+const netpol = (chart: Rendered) => policySet(chart)!.spec.template.spec.containers[0]
 const hostPath = (volume: string) => (chart: Rendered) =>
   chart.pod.volumes.find(({ name }: ApiObject) => name === volume).hostPath.path
 
@@ -74,7 +75,7 @@ const EFFECTS: [name: string, value: unknown, read: (chart: Rendered) => unknown
     ['flannel.tolerations', [TOLERATION], ({ pod }) => pod.tolerations, [TOLERATION]],
     ['flannel.tolerations', [], ({ pod }) => pod.tolerations, []],
     ['flannel.nodeSelector', { zone: 'a' }, ({ pod }) => pod.nodeSelector, { 'kubernetes.io/os': 'linux', zone: 'a' }],
-    ['netpol.enabled', true, ({ pod }) => names(pod.containers), ['kube-flannel', 'kube-network-policies']],
+    ['netpol.enabled', true, (chart) => netpol(chart).name, 'kube-network-policies'],
     ['netpol.args', ['--v=4'], (chart) => netpol(chart).command, ['/bin/netpol', '--v=4'], NETPOL],
     ['netpol.image.repository', 'mirror/netpol', (chart) => netpol(chart).image, 'mirror/netpol:v1.0.0', NETPOL],
     ['netpol.image.tag', 'v0.7.0', (chart) => netpol(chart).image.split(':')[1], 'v0.7.0', NETPOL],
@@ -166,6 +167,24 @@ describe('with network policies', () => {
       rules.filter(({ verbs }) => verbs.includes('watch')).flatMap(({ resources }) => resources)
     expect(watched(render(NETPOL))).toEqual(expect.arrayContaining(['pods', 'namespaces', 'networkpolicies']))
     expect(watched(render({}))).toEqual(['nodes'])
+  })
+
+  test('an update of flannelette leaves the pods of the controller alone', () => {
+    const update = { 'image.tag': 'next', args: ['--workers=2'], 'backend.Type': 'wireguard', maxSurge: 0 }
+    const chart = render({ ...NETPOL, ...update })
+    expect(policySet(chart)!.spec).toEqual(policySet(render(NETPOL))!.spec)
+    expect(names(chart.pod.containers)).toEqual(['kube-flannel'])
+    expect(policySet(render({}))).toBeUndefined()
+  })
+
+  test('the relay of multicast needs a value that accepts its way around the policies', () => {
+    const both = { ...NETPOL, 'multicast.enabled': true }
+    const refusal = { 'multicast.enabled': expect.stringContaining('multicast.bypassPolicies=true') }
+    expect(refusedValues(nested(both))).toEqual(refusal)
+    expect(refusedValues(nested({ ...both, 'multicast.bypassPolicies': true }))).toEqual({})
+    expect(refusedValues(nested({ ...both, 'multicast.bypassPolicies': 'false' }))).toEqual({
+      'multicast.bypassPolicies': 'must be true or false',
+    })
   })
 
   test('image and flags of the controller are tried before anything changes on the node', () => {

@@ -1,4 +1,5 @@
 // "Replace flannel" and its undo, as the manual prints them, against kube-apiserver. test/cluster runs them with kubelets.
+
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { beforeEach, describe, expect, onTestFinished, test } from 'vitest'
@@ -8,12 +9,14 @@ import {
   manifestOf,
   writeFlannelChart,
 } from '../support/cluster/flannel-imitation.ts'
+import { codeBlocks } from '../support/docs/code-blocks.ts'
 import { temporaryDirectory } from '../support/host/temporary-directory.ts'
 import { ADMIN_TOKEN, type ApiObject } from '../support/kubernetes/api-model.ts'
-import { CHART, renderChart } from '../support/kubernetes/helm.ts'
+import { CHART } from '../support/kubernetes/helm.ts'
 import { MANIFESTS, shippedObject } from '../support/kubernetes/objects.ts'
 import { realServerUnderTest, runTool, TOOLS } from '../support/kubernetes/real-server.ts'
 import { asOperator, operatorFolder, replaceSteps } from '../support/kubernetes/replace-steps.ts'
+import { textOf } from '../support/rules/source-tree.ts'
 
 const server = realServerUnderTest()
 const KEY = `${'B'.repeat(42)}A=`
@@ -130,17 +133,20 @@ describe('with kubectl', () => {
     expect(daemonSet()).toEqual(before)
   })
 
-  test("the comparison accepts the chart's container for network policies, and no copy of flannel's", () => {
+  test("the comparison accepts the chart's DaemonSet for network policies, and no copy of flannel's", () => {
     const flannel = flannelObjects('chart', { hasNetpol: true }).at(-1)!
     const copied = shippedObject('DaemonSet')
     copied.spec.template.spec.containers.push(flannel.spec.template.spec.containers[1])
-    const compare = (replacement: ApiObject) => {
+    const compare = (replacement: ApiObject, policyFile = '') => {
       writeFileSync(`${folder}/old.json`, JSON.stringify(flannel))
       writeFileSync(`${folder}/new.json`, JSON.stringify(replacement))
-      return follow('sh docs/deploy/compare-daemonsets.sh old.json new.json')
+      return follow(`sh docs/deploy/compare-daemonsets.sh old.json new.json ${policyFile}`)
     }
     expect(compare(copied)).toEqual({ status: 1, output: expect.stringContaining('LOST: all network policies') })
-    expect(compare(renderChart({ netpol: { enabled: true } }).daemonSet).status).toBe(0)
+    const [generate] = codeBlocks(textOf('docs/kubernetes.md'), 'sh').filter((block) => block.includes('netpol.yaml'))
+    expectSuccess(generate!.replace('kubectl apply', 'kubectl apply --dry-run=server'))
+    expect(compare(shippedObject('DaemonSet'), 'netpol.yaml').status).toBe(0)
+    expect(compare(shippedObject('DaemonSet'), 'new.json').status).toBe(1)
     expect(compare(shippedObject('ConfigMap'))).toEqual({ status: 2, output: 'new.json holds no DaemonSet\n' })
     expect(follow('sh docs/deploy/compare-daemonsets.sh missing.json old.json').status).toBe(2)
   })
@@ -156,7 +162,8 @@ describe('with Helm', () => {
     const before = { daemonSet: daemonSet(), network: network() }
     expectSuccess(steps.replace)
     expect(daemonSet().template.spec.containers[0].command).toEqual(['flannelette', 'run'])
-    expect(containerNames()).toEqual(['kube-flannel', 'kube-network-policies'])
+    expect(containerNames()).toEqual(['kube-flannel'])
+    expect(read('daemonset/flannelette-netpol').spec.template.spec.containers[0].name).toBe('kube-network-policies')
     expect(network().Backend).toEqual(ENCRYPTED)
     expectSuccess(steps.undo)
     expect({ daemonSet: daemonSet(), network: network() }).toEqual(before)

@@ -54,6 +54,7 @@ tolerations:
   - operator: Exists
 multicast:
   enabled: false
+  bypassPolicies: false
   resources:
     requests:
       cpu: 50m

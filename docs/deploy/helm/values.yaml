@@ -75,15 +75,17 @@ nodeSelector:
 tolerations:
   - operator: Exists
 
-# Carries UDP multicast between the pods of different nodes, with a second DaemonSet. Ingress policies do not stop multicast.
+# Carries UDP multicast between the pods of different nodes, with a second DaemonSet.
 multicast:
   enabled: false
+  # Ingress policies do not stop multicast, so beside netpol the chart refuses the relay unless this is true.
+  bypassPolicies: false
   resources:
     requests:
       cpu: 50m
       memory: 80Mi
 
-# Enforces NetworkPolicies with kube-network-policies, as a second container of the pod.
+# Enforces NetworkPolicies with kube-network-policies, in a DaemonSet of its own.
 netpol:
   enabled: false
   args:

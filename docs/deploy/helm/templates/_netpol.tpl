@@ -1,6 +1,9 @@
-{{/* The parts of the pod and of the role for kube-network-policies. The containers take the value `netpol`. */}}
+{{/* The containers and the rules of the role for kube-network-policies. The containers take the value `netpol`. */}}
 
-{{/* Halts the rollout before the new pod takes the node over, if the image cannot be pulled or a flag is wrong. */}}
+{{/*
+An init container of the daemon's pod. If the image cannot be pulled or a flag is wrong, it halts the rollout, which may be about to
+end a pod of flannel that enforces the policies.
+*/}}
 {{- define "flannelette.netpolCheck" -}}
 - name: check-network-policies
   image: {{ .image.repository }}:{{ .image.tag }}
@@ -18,9 +21,9 @@
 {{- end }}
 
 {{/*
-During an update a node has two of these containers. The second gets neither the netfilter queue nor the port of the metrics,
-tries neither again, and keeps running. Once the first has ended, all packets would bypass the policies. The port then has no
-listener, so the liveness probe makes the kubelet start the container again, and this time it gets the queue.
+While one of these containers replaces another, a node has two. The second gets neither the netfilter queue nor the port of the
+metrics, tries neither again, and keeps running. Once the first has ended, all packets would bypass the policies. The port then has
+no listener, so the liveness probe makes the kubelet start the container again, and this time it gets the queue.
 */}}
 {{- define "flannelette.netpolContainer" -}}
 {{- $address := ":9080" }}
@@ -49,8 +52,6 @@ listener, so the liveness probe makes the kubelet start the container again, and
     initialDelaySeconds: 10
     periodSeconds: 1
     failureThreshold: 2
-    # The program waits 5 s after SIGTERM, and this instance has nothing to finish.
-    terminationGracePeriodSeconds: 1
   resources:
     requests:
       cpu: 100m

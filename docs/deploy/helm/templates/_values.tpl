@@ -124,6 +124,11 @@ operator has emptied it. The second holds for the keys in $emptiable if the valu
     {{- $_ := set .problems "multicast.enabled" "the relay carries only IPv4; set podCidr" }}
   {{- else if and $values.multicast.enabled (has $backendType (list "host-gw" "alloc" "aws-vpc" "gce")) }}
     {{- $_ := set .problems "multicast.enabled" "the relay needs a tunnel; use the backend vxlan, udp or wireguard; vxlan with DirectRouting replaces host-gw" }}
+  {{- else if and $values.multicast.enabled $values.netpol.enabled (not $values.multicast.bypassPolicies) }}
+    {{- $_ := set .problems "multicast.enabled" "multicast from other nodes bypasses the ingress policies of netpol; to accept that, set multicast.bypassPolicies=true" }}
+  {{- end }}
+  {{- if not (kindIs "bool" $values.multicast.bypassPolicies) }}
+    {{- $_ := set .problems "multicast.bypassPolicies" "must be true or false" }}
   {{- end }}
   {{- if and $values.namedHealthzPort (not $values.healthzPort) }}
     {{- $_ := set .problems "namedHealthzPort" "there is no port to name; set healthzPort" }}

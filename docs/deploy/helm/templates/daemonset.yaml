@@ -203,9 +203,6 @@ spec:
             - name: reservations
               mountPath: /var/lib/cni/networks
               readOnly: true
-        {{- if $values.netpol.enabled }}
-        {{- include "flannelette.netpolContainer" $values.netpol | nindent 8 }}
-        {{- end }}
       volumes:
         - name: run
           hostPath:

@@ -27,7 +27,7 @@ export function tunnelOf(encapsulation: Encapsulation): TunnelName {
 }
 
 export interface MtuChoice {
-  /** MTU of the overlay device, and `FLANNEL_MTU`. */
+  /** MTU of the overlay device. */
   readonly overlayBytes: number
   /** The calculation for the operator: `underlay 1420 − overhead 50 = 1370`. */
   readonly how: string

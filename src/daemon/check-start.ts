@@ -1,5 +1,6 @@
 // Answers "would a start with this network config work on this host?" for rollouts, `network set`, the preflight and
 // `config check --host`. It plans the node with the code of a start, and leaves nothing on the host.
+
 import { formatAddress } from '../../dataplane/index.ts'
 import { type Clock, systemClock } from '../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../base/errors.ts'
@@ -16,7 +17,7 @@ import { tryPublishing } from '../model/state/published-subnet.ts'
 import { StateDirectory } from '../model/state/state-directory.ts'
 import { readSubnetFile } from '../model/state/subnet-file.ts'
 import type { HostChoice } from '../model/status/start-facts.ts'
-import { vtepsOf } from './backend/node.ts'
+import { podMtuBytes, vtepsOf } from './backend/node.ts'
 import { hostForCheck } from './create-agent.ts'
 import { refusalOf, refuseUnencryptedStart } from './node/config-consent.ts'
 import { addsRoutes } from './node/own-addresses.ts'
@@ -66,7 +67,7 @@ export async function checkStart(rawConfig: string, check: StartCheck): Promise<
     publicIp: identityInWords(plan.addresses),
     how: underlay.how,
     underlayMtu: underlay.mtuBytes,
-    overlayMtu: node.tunnels[0].mtuBytes,
+    overlayMtu: podMtuBytes(node),
     warnings,
   }
 }

@@ -107,6 +107,11 @@ export function leasedNetworks(node: LocalNode): LocalNetwork[] {
   return [...localNetworks(node), ...(node.untunnelled ?? [])]
 }
 
+/** A pod has one interface for both families, so its packets must fit through each tunnel. */
+export function podMtuBytes({ tunnels }: NodePlan): number {
+  return Math.min(...tunnels.map(({ mtuBytes }) => mtuBytes))
+}
+
 export function localNetworks({ tunnels }: LocalNode): LocalNetwork[] {
   return tunnels.flatMap(({ networks }) => networks)
 }

@@ -16,7 +16,7 @@ import {
 } from '../../model/state/published-subnet.ts'
 import type { SubnetFile } from '../../model/state/subnet-file-text.ts'
 import { type Condition, condition } from '../../model/status/conditions.ts'
-import type { LocalNode } from '../backend/node.ts'
+import { type LocalNode, podMtuBytes } from '../backend/node.ts'
 import type { AgentOptions } from './agent-options.ts'
 import { subnetsOfNode } from './node-plan.ts'
 
@@ -34,7 +34,7 @@ export class SubnetPublisher {
 
   /** Writes the files. @throws FlanneletteError `usage` when one cannot be written */
   publish(node: LocalNode): void {
-    this.#subnet = { ...subnetsOfNode(node), mtuBytes: node.tunnels[0].mtuBytes, ipMasq: this.#options.ipMasq }
+    this.#subnet = { ...subnetsOfNode(node), mtuBytes: podMtuBytes(node), ipMasq: this.#options.ipMasq }
     publishSubnet(this.#options, this.#subnet)
   }
 

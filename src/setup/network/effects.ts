@@ -33,7 +33,7 @@ function gapEffect(before: BackendConfig, after: BackendConfig): string {
 
 function mtuEffects(before: BackendConfig, after: BackendConfig, interfaceBytes: number): string[] {
   const podMtu = ({ encapsulation, mtuBytes, underlay }: BackendConfig) =>
-    chooseMtu(encapsulation, interfaceBytes, mtuBytes, underlay === 'ipv6')
+    chooseMtu(encapsulation, interfaceBytes, mtuBytes, underlay !== 'ipv4')
   const old = podMtu(before).overlayBytes
   const { overlayBytes, warning } = podMtu(after)
   if (overlayBytes === old) return []

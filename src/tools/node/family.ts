@@ -61,6 +61,12 @@ export function tunnelFamilies({ view: { status } }: { readonly view: NodeView }
   return status?.node ? underlayAddressesOf(status).map(familyOf) : ['ipv4']
 }
 
+/** The MTU of new pods, 0 before a daemon has reported it. flanneld gives them that of its first device. */
+export function podMtuOf({ view: { status, flanneld } }: { readonly view: NodeView }): number {
+  const { mtu = 0, ipv6Device } = status?.node ?? {}
+  return flanneld ? mtu : Math.min(mtu, ipv6Device?.mtu ?? mtu)
+}
+
 export function underlayAddressesOf({ node }: DaemonStatus): string[] {
   return [node, node?.ipv6Device].flatMap((tunnel) => tunnel?.underlayAddress ?? [])
 }

@@ -31,7 +31,6 @@ import {
   warningsOf,
 } from '../../support/lab/lab-under-test.ts'
 import { expectTransfer } from '../../support/lab/transfer.ts'
-import { onePing } from '../../support/scenarios/size-sweep.ts'
 
 const PORT = 8472
 const UNDERLAY = (host: number) => `fd00:192:168:56::1${host}`
@@ -56,7 +55,7 @@ describe('hosts with a tunnel of each family', () => {
     expect(subnetFileOf(lab(), 'host1')).toBe(
       'FLANNEL_NETWORK=10.244.0.0/16\nFLANNEL_SUBNET=10.244.1.1/24\n' +
         `FLANNEL_IPV6_NETWORK=fd00:10:244::/48\nFLANNEL_IPV6_SUBNET=${SUBNET(1)}1/64\n` +
-        'FLANNEL_MTU=1450\nFLANNEL_IPMASQ=false\n',
+        'FLANNEL_MTU=1430\nFLANNEL_IPMASQ=false\n',
     )
   })
 
@@ -133,13 +132,10 @@ describe('hosts with a tunnel of each family', () => {
     }
   })
 
-  test('tell pods at once what is too large for IPv6', async () => {
-    const output = await onePing(lab(), 'pod2.1', lab().endpoint('pod3.1', 'ipv6').address, 1450)
-    expect(output).toContain('Packet too big: mtu=1430')
-    await lab().ping('pod2.1', 'pod3.1', { family: 'ipv6', sizeBytes: 4000, waitMs: 2000 }) // the other pod learns it by its first answer
-    const large = async () =>
-      (await lab().ping('pod2.1', 'pod3.1', { family: 'ipv6', count: 2, sizeBytes: 4000 })).received
-    await expect.poll(large).toBe(2)
+  test('carry the first large IPv6 packet of a pod', async () => {
+    expect(await lab().ping('pod2.1', 'pod3.1', { family: 'ipv6', count: 1, sizeBytes: 4000 })).toMatchObject({
+      received: 1,
+    })
   })
 
   test('pass every step of ping, by both families', async () => {

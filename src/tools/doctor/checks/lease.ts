@@ -17,7 +17,7 @@ import { outageInWords, responseInWords } from '../../../model/status/status-lin
 import { membersInWords, type StoreHealth, type StoreProblem } from '../../../model/status/store-health.ts'
 import { holderName, storeTermsOf } from '../../../model/status/store-terms.ts'
 import { unreadableCondition } from '../../../model/status/unreadable-leases.ts'
-import { carriedNetworks } from '../../node/family.ts'
+import { carriedNetworks, podMtuOf } from '../../node/family.ts'
 import {
   conditionError,
   conditionWarning,
@@ -206,8 +206,8 @@ function subnetFile(facts: Facts): Finding[] {
   }
   const mtu = Number(lineOf('FLANNEL_MTU'))
   // The MTU of flanneld is known only from this file.
-  if (status.node !== null && !view.flanneld && mtu !== status.node.mtu) {
-    const message = `${path} says FLANNEL_MTU ${lineOf('FLANNEL_MTU')}, but the daemon has ${status.node.mtu}`
+  if (status.node !== null && !view.flanneld && mtu !== podMtuOf({ view })) {
+    const message = `${path} says FLANNEL_MTU ${lineOf('FLANNEL_MTU')}, but the daemon has ${podMtuOf({ view })}`
     found.push(warning(message, RESTORED))
   }
   return found.length === 0 ? [ok(`${path} agrees with the lease`)] : found

@@ -28,7 +28,7 @@ import { countReserved, describeUse, podAddressesOf, remedyForUse, type SubnetUs
 import { covers } from '../../../host/routes/policy-rules.ts'
 import { hasCarrier } from '../../../host/underlay/topology.ts'
 import { storeTermsOf } from '../../../model/status/store-terms.ts'
-import { carriedNetworks, FAMILY_TOOLS } from '../../node/family.ts'
+import { carriedNetworks, FAMILY_TOOLS, podMtuOf } from '../../node/family.ts'
 import {
   conditionError,
   DOCTOR_AS_ROOT,
@@ -245,7 +245,7 @@ function checkPort(pod: PodPort, facts: Facts): Finding | null {
   if (fault !== null) return (address === undefined ? warning : error)(fault.cause, fault.remedy)
   if (podLink === undefined || podLink.mtu <= port.mtu) return null
   const message = `the veth ${port.ifname} has MTU ${port.mtu} and its pod ${podLink.mtu}: large packets of that pod are lost`
-  const fitsOverlay = podLink.mtu <= (facts.view.status?.node?.mtu ?? 0)
+  const fitsOverlay = podLink.mtu <= podMtuOf(facts)
   const raiseMtu = step("Give the veth the pod's MTU.", sh`ip link set ${linkOperand(port.ifname)} mtu ${podLink.mtu}`)
   return error(message, fitsOverlay ? raiseMtu : 'Delete the pod, and create it again.')
 }

@@ -17,7 +17,7 @@ import { chooseUnderlay } from '../../../host/underlay/choice.ts'
 import { logAndRestartSteps } from '../../../model/status/launch.ts'
 import { addressAndName } from '../../../model/status/node-names.ts'
 import { backendOf } from '../../../model/status/status-backend.ts'
-import { nodeUnderlayFault, underlayAddressesOf } from '../../node/family.ts'
+import { nodeUnderlayFault, podMtuOf, underlayAddressesOf } from '../../node/family.ts'
 import {
   asShownNote,
   conditionError,
@@ -128,20 +128,21 @@ function mtu(facts: Facts): Finding[] {
   } else if (underlay !== undefined && node.mtu + overhead < underlay) {
     found.push(note(`overlay MTU ${node.mtu} is less than ${sum} = ${underlay - overhead}`))
   }
-  if (node.mtu < QUIC_MTU_BYTES) {
-    const message = `QUIC (HTTP/3) may fail in pods: it expects an MTU of ${QUIC_MTU_BYTES}, and they have ${node.mtu}`
+  const podMtu = podMtuOf(facts)
+  if (podMtu < QUIC_MTU_BYTES) {
+    const message = `QUIC (HTTP/3) may fail in pods: it expects an MTU of ${QUIC_MTU_BYTES}, and they have ${podMtu}`
     found.push(note(message))
   }
   for (const { ifname, mtu: has } of podBridges(facts)) {
-    if (has <= node.mtu) {
-      found.push(...podsWithLargerMtu(facts, ifname, node.mtu))
+    if (has <= podMtu) {
+      found.push(...podsWithLargerMtu(facts, ifname, podMtu))
       continue
     }
     // The kernel gives a bridge without ports the MTU 1500, and lowers it with the first port.
     if (!links.some(({ master }) => master === ifname)) continue
-    const message = `${ifname} has MTU ${has}, but the overlay has ${node.mtu}: packets of pods are refused or fragmented`
+    const message = `${ifname} has MTU ${has}, but the overlay has ${podMtu}: packets of pods are refused or fragmented`
     const setMtu = steps(
-      step(`Lower the MTU of ${ifname}.`, sh`ip link set ${linkOperand(ifname)} mtu ${node.mtu}`),
+      step(`Lower the MTU of ${ifname}.`, sh`ip link set ${linkOperand(ifname)} mtu ${podMtu}`),
       `New pods get their MTU from FLANNEL_MTU in ${facts.subnetFilePath}. Existing pods keep theirs until you recreate them.`,
     )
     found.push(warning(message, engineNetworkRemedy(ifname) ?? setMtu))

@@ -31,7 +31,7 @@ describe('a node with both', () => {
     expect(formatMac(overIpv6!.mac)).toMatch(/^.[26ae]:/)
     expect(overIpv6!.mac).not.toBe(tunnel.mac)
     expect(agent.report().node!.tunnels[0].mtuBytes).toEqual(1450)
-    expect(host.env()).toEqual(expect.stringContaining('FLANNEL_MTU=1450\n'))
+    expect(host.env()).toEqual(expect.stringContaining('FLANNEL_MTU=1430\n'))
   })
 
   test('keeps both MACs over a restart, from the state directory', async () => {
@@ -98,7 +98,7 @@ describe('its underlay', () => {
     node.carry(first.texts, 1400)
     await node.clock.advance(50)
     expect([node.backend.local?.tunnels[0].mtuBytes, node.backend.local?.tunnels[1]?.mtuBytes]).toEqual([1350, 1330])
-    expect(node.env()).toContain('FLANNEL_MTU=1350\n')
+    expect(node.env()).toContain('FLANNEL_MTU=1330\n')
   })
 
   test('with one too small for IPv6 is followed by neither', async () => {

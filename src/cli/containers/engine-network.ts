@@ -7,7 +7,7 @@ import { shellCommand } from '../../base/shell-command.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { paragraph } from '../../base/wrap.ts'
 import { fixedRange } from '../../cni/containers/address-ranges.ts'
-import { removeDockerNetwork, setUpDockerNetwork } from '../../cni/containers/docker-network.ts'
+import { removeDockerNetwork, setUpDockerNetwork, wouldWakeDockerInVain } from '../../cni/containers/docker-network.ts'
 import {
   type NetworkOptions,
   type NetworkRemoval,
@@ -35,6 +35,8 @@ interface EngineCommand {
   readonly engine: ContainerEngine
   readonly setUp: (host: ContainerHost, options: NetworkOptions) => Promise<NetworkSetup>
   readonly remove: (stateDirectory: string) => Promise<NetworkRemoval>
+  /** Resolves with whether the unit can leave the engine alone. Default: it never can. */
+  readonly isNeedless?: (host: ContainerHost) => Promise<boolean>
   /** For the help: what `--remove` removes, and the programs that the command needs. */
   readonly parts: string
   readonly programs: string
@@ -62,6 +64,7 @@ export function dockerNetworkCommand(writers: Writers): CliCommand {
     engine: DOCKER,
     setUp: setUpDockerNetwork,
     remove: removeDockerNetwork,
+    isNeedless: wouldWakeDockerInVain,
     parts: 'the network and its unit',
     programs: 'Docker',
     warnings: ({ isPersistent, share }) => [
@@ -103,7 +106,10 @@ function networkCommand({ out, err }: Writers, kind: EngineCommand): CliCommand 
         if (failure !== null) throw failure
         return out(resultText(output, { network: ENGINE_NETWORK, changes }))
       }
-      if (isInEngineUnit(kind.engine)) await awaitDaemonRestart(subnetFile)
+      if (isInEngineUnit(kind.engine)) {
+        await awaitDaemonRestart(subnetFile)
+        if (await kind.isNeedless?.({ subnetFile, stateDirectory })) return report([])
+      }
       const setup = await kind.setUp({ subnetFile, stateDirectory }, options).catch((error: unknown) => {
         // An operator who types the command has asked for the new MTU. The unit only has to keep containers working.
         if (!(error instanceof OutdatedMtuError && isInEngineUnit(kind.engine))) throw error

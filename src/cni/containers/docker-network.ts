@@ -2,24 +2,28 @@
 // kernel without nftables: Docker does not masquerade it, and the daemon masquerades what leaves the pod network.
 
 import { rmSync } from 'node:fs'
-import { writeFileAtomically } from '../../base/atomic-file.ts'
+import { holdsAlready, writeFileAtomically } from '../../base/atomic-file.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { sh, step, steps } from '../../base/remedy.ts'
 import { isInstalled, MissingProgramError } from '../../host/command.ts'
 import {
   DOCKER,
+  DormantEngineError,
   ENGINE_NETWORK,
   hasNetwork,
   inspectEngineNetwork,
+  nonWakingCommand,
   OWN_LABEL,
   PODMAN,
   runEngine,
 } from '../../host/container-engine.ts'
 import { DOCKER_BRIDGE } from '../../host/engine-bridges.ts'
+import type { SubnetEnv } from '../delegate-config.ts'
 import { forgetFixedRange, needsFixedRange, recordFixedRange } from './address-ranges.ts'
 import { creationOptions, describePresent, describeWanted, type InspectedNetwork } from './docker-settings.ts'
 import {
   createNetwork,
+  describeShare,
   foreignNetworkError,
   type NetworkOptions,
   type NetworkRemoval,
@@ -65,10 +69,30 @@ export async function setUpDockerNetwork(
     if (outdated !== null) changes.push(await removeOutdatedNetwork(DOCKER, outdated, differsOnlyInMtu))
     changes.push(await createNetwork(DOCKER, options, wanted))
   }
+  const record = DOCKER.recordFile(host.stateDirectory)
+  if (!holdsAlready(record, recordText(share)))
+    writeFileAtomically(record, recordText(share), { mode: 0o644, durable: true })
   if (fixedRange) recordFixedRange(host.stateDirectory)
   const isPersistent = await isDaemonService()
   if (isPersistent) changes.push(...(await installEngineUnit(DOCKER, host)))
   return { share, hasFixedRange, changes, isPersistent }
+}
+
+/** Resolves with whether a setup would start a stopped Docker, only to find the subnets and the MTU that it has left there. */
+export async function wouldWakeDockerInVain(host: ContainerHost): Promise<boolean> {
+  if (!holdsAlready(DOCKER.recordFile(host.stateDirectory), recordText(readShare(host.subnetFile, 'upper'))))
+    return false
+  try {
+    await nonWakingCommand(DOCKER)
+    return false
+  } catch (error) {
+    if (error instanceof DormantEngineError) return true
+    throw error
+  }
+}
+
+function recordText({ subnets, mtuBytes }: SubnetEnv): string {
+  return `${describeShare(subnets, mtuBytes)}\n`
 }
 
 /**

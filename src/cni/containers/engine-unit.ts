@@ -15,8 +15,8 @@ const RESTART_LIMIT_MS = 120_000
 const POLL_MS = 500
 
 /**
- * The unit only takes its place in the order of a boot, and requires no unit of the engine. Its command still starts a
- * stopped Docker while docker.socket listens, as every client of Docker does. Podman's containers wait for the unit through
+ * The unit only takes its place in the order of a boot, and requires no unit of the engine. Its command starts a stopped
+ * Docker through docker.socket only if the subnet or the MTU has changed. Podman's containers wait for the unit through
  * flannelette-ready.target, which limits that wait.
  */
 const PREDECESSORS: Readonly<Record<ContainerEngine['name'], string>> = {

@@ -14,6 +14,7 @@ import type { CleanMachine } from '../../support/package/clean-machine.ts'
 import { CONTAINER_ROOTS, Switch, startDocker } from '../../support/package/container-host.ts'
 import {
   addDockerDropIn,
+  expectDockerStaysStopped,
   expectRefusal,
   removeWhileDockerIsStopped,
   tryDefaultBridge,
@@ -181,6 +182,7 @@ test('containers of two hosts see each other, also after reboots, until the host
   await second.run('podman rm --force --time 0 web; flannelette leave --yes')
   await expectRefusal(first, 'flannelette leave --yes --force --delete-store', 'containers use it: web')
   await first.run('docker rm --force web')
+  await expectDockerStaysStopped(first)
   await tryOtherSubnets(first)
   await first.run('flannelette leave --yes --force --delete-store')
   expect(await first.run("docker network ls --format '{{.Name}}'")).toBe('bridge\nhost\nnone')

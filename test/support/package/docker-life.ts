@@ -81,6 +81,13 @@ export async function tryDockerNetwork(host: CleanMachine, address: string, peer
   return web
 }
 
+/** A restart of the daemon leaves Docker stopped, although its socket would start it. */
+export async function expectDockerStaysStopped(host: CleanMachine): Promise<void> {
+  await host.run('systemctl stop docker; systemctl restart flannelette; systemctl start flannelette-docker')
+  expect((await host.attempt('systemctl is-active docker.socket docker')).stdout).toBe('active\ninactive\n')
+  await host.run('systemctl start docker')
+}
+
 /** Lowers the MTU of the host's interface, and follows the remedy. */
 export async function tryLowerMtu(web: WebContainer, peer: WebContainer): Promise<void> {
   const { host } = web

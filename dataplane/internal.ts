@@ -67,6 +67,12 @@ export async function probeIpip(address: number, peer: number) {
   return sendIpipProbe(address, peer)
 }
 
+/** Sends ARP probes on a link; 0 or an errno. See io/linux/arp-probes.ts. */
+export async function probeByArp(ifindex: number, addresses: readonly number[]): Promise<number> {
+  const { sendArpProbes } = await import('./io/linux/arp-probes.ts')
+  return sendArpProbes(ifindex, addresses)
+}
+
 /** A number that changes with every change of nf_tables; `null` if the kernel cannot be asked, also without koffi. */
 export async function nftGeneration(): Promise<number | null> {
   const module = await import('./io/linux/nft-generation.ts').catch(() => null)

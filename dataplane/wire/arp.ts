@@ -32,9 +32,9 @@ export const HEADER_LEN = lengthOf(FIELDS)
 export const OPERATION_REQUEST = 1
 export const OPERATION_REPLY = 2
 
-const HARDWARE_ETHERNET = 1
-const MAC_BYTES = 6
-const IPV4_BYTES = 4
+export const HARDWARE_ETHERNET = 1
+export const MAC_BYTES = 6
+export const IPV4_BYTES = 4
 
 const OPERATION = offsetOf(FIELDS, 'operation')
 const SENDER_ADDRESS = offsetOf(FIELDS, 'senderAddress')

@@ -1,4 +1,4 @@
-// A container that replaces another with the same address answers a container of another host at once, on Debian 13.
+// A container that replaces another with the same address answers its clients at once, on Debian 13.
 import { expect, test } from 'vitest'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { CONTAINER_ROOTS, Switch, startDocker } from '../../support/package/container-host.ts'
@@ -6,8 +6,8 @@ import { packageObstacle, packInto } from '../../support/package/release.ts'
 import { BUSYBOX_IMAGE, JOIN_LINE } from '../../support/package/web-container.ts'
 
 const SERVER = '10.244.1.192'
-/** The kernel alone would keep the old MAC for an hour, so the test need not measure the time. */
-const KEEP_NEIGHBOURS = 'for file in /proc/sys/net/ipv4/neigh/*/delay_first_probe_time; do echo 3600 >$file; done'
+/** A kernel keeps a confirmed entry for at least 15 s, and probes the old MAC for 8 s more. */
+const LONGEST_WAIT_S = 10
 
 test.for(['podman', 'docker'])('with %s', async (engine, context) => {
   const root = CONTAINER_ROOTS[13]
@@ -23,22 +23,19 @@ test.for(['podman', 'docker'])('with %s', async (engine, context) => {
   const start = (name: string, options: string, program = engine) =>
     `${program} run -d --name ${name} --stop-signal KILL --network flannelette ${options} ${BUSYBOX_IMAGE} httpd -f`
   // Podman would remove its bridge, and so the entries, with the last container.
-  await first.run(`flannelette ${engine}-network --fixed-range; ${start('other', '')}; ${KEEP_NEIGHBOURS}`)
+  await first.run(`flannelette ${engine}-network --fixed-range; ${start('other', '')}`)
   await second.run(`flannelette podman-network; ${start('client', '', 'podman')}`)
 
   for (const number of [1, 2, 3]) {
-    const options = `--ip ${SERVER} --mac-address 02:00:00:00:01:0${number} --hostname server${number}`
-    await first.run(`${engine} rm --force server || true; ${start('server', options)}`)
-    const fetch = `podman exec client wget -qO- -T 20 http://${SERVER}/etc/hostname`
-    const [name, elapsedMs] = (
-      await second.run(`t=$(date +%s%3N); ${fetch} | xargs; echo $(($(date +%s%3N) - t))`)
-    ).split('\n')
-    expect(name).toBe(`server${number}`)
-    console.log(`${engine}: server ${number} answers after ${elapsedMs} ms`)
-    console.log(
-      await first.run(
-        `t=$(date +%s%3N); ${engine} exec other wget -qO- -T 60 http://${SERVER}/etc/hostname; echo local $(($(date +%s%3N) - t))`,
-      ),
+    // Docker 26 derives the MAC from the address, and later versions do not.
+    const mac = engine === 'docker' ? `--mac-address 02:00:00:00:01:0${number}` : ''
+    await first.run(
+      `${engine} rm --force server || true; ${start('server', `--ip ${SERVER} ${mac} --hostname server${number}`)}`,
     )
+    const fetch = `wget -qO- -T ${LONGEST_WAIT_S} http://${SERVER}/etc/hostname`
+    const startMs = performance.now()
+    const clients = [second.run(`podman exec client ${fetch}`), first.run(`${engine} exec other ${fetch}`)]
+    for (const name of await Promise.all(clients)) expect(name).toBe(`server${number}`)
+    console.log(`${engine}: server ${number} has answered after ${Math.round(performance.now() - startMs)} ms`)
   }
 })

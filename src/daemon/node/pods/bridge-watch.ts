@@ -1,9 +1,8 @@
 // Watches the bridge of this node's pods. It belongs to the CNI plugin or the container engine: faults are reported, not repaired.
-// Only the host's neighbour entries of pods that are gone are removed.
+// Only the neighbour entries for its pods are corrected.
 
 import type { Prefix } from '../../../../dataplane/index.ts'
 import type { Clock } from '../../../base/clock.ts'
-import { inOneLine } from '../../../base/errors.ts'
 import { familyOf } from '../../../base/ip-family.ts'
 import type { Log } from '../../../base/log.ts'
 import { type CheckResult, Reconciler, SAFETY_CHECK_MS, type Watch } from '../../../base/reconciler.ts'
@@ -25,7 +24,7 @@ import { bridgesIn } from '../../../host/pod-bridge.ts'
 import { type PodPort, readPodPorts } from '../../../host/pod-ports.ts'
 import { ConditionLog } from '../../../model/status/condition-log.ts'
 import { type Condition, condition } from '../../../model/status/conditions.ts'
-import { forgetGonePods } from './gone-pods.ts'
+import { PodNeighbours, PROBE_ROUNDS } from './pod-neighbours.ts'
 
 export interface BridgeWatchOptions {
   readonly clock: Clock
@@ -44,7 +43,7 @@ export interface BridgeWatchOptions {
 /** Milliseconds. Links change with every pod; the interval bounds the back-off. */
 const CHECKS = { intervalMs: 60_000, idleMs: SAFETY_CHECK_MS, restMs: 2000, retryMs: 2000 }
 /** A new pod may get the address of the last one at once, so this loop rests less. */
-const NEIGHBOUR_CHECKS = { intervalMs: Number.POSITIVE_INFINITY, restMs: 500 }
+const NEIGHBOUR_CHECKS = { intervalMs: Number.POSITIVE_INFINITY, restMs: PROBE_ROUNDS.pauseMs }
 
 export class BridgeWatch {
   readonly #options: BridgeWatchOptions
@@ -62,7 +61,9 @@ export class BridgeWatch {
     this.#options = options
     this.#conditionLog = new ConditionLog(log)
     this.#loop = new Reconciler({ ...CHECKS, clock, watch, check: () => this.#check() })
-    this.#neighbours = new Reconciler({ ...NEIGHBOUR_CHECKS, clock, watch, check: () => this.#checkNeighbours() })
+    const neighbours = new PodNeighbours(log)
+    const check = () => neighbours.check(this.#bridges, this.#ranges)
+    this.#neighbours = new Reconciler({ ...NEIGHBOUR_CHECKS, clock, watch, check })
   }
 
   get conditions(): readonly Condition[] {
@@ -81,16 +82,6 @@ export class BridgeWatch {
 
   async stop(): Promise<void> {
     await Promise.all([this.#loop.stop(), this.#neighbours.stop()])
-  }
-
-  async #checkNeighbours(): Promise<CheckResult> {
-    for (const bridge of this.#bridges) {
-      // Podman removes its bridge with the last container.
-      await forgetGonePods(bridge).catch((error: unknown) =>
-        this.#options.log.debug('neighbours-kept', `cannot check the neighbours on ${bridge}: ${inOneLine(error)}`),
-      )
-    }
-    return 'in-sync'
   }
 
   /** A new fault counts when two checks have found it: the CNI plugin attaches the first pod before it adds the address. */

@@ -1,11 +1,14 @@
-// The quick form of test/compat: this build against what is recorded of each release in test/golden/releases.
-import { readdirSync } from 'node:fs'
+// The quick form of test/compat: this build against the recordings in test/golden/releases.
+import { readdirSync, readFileSync } from 'node:fs'
+import { basename } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { LAB_STATE_VERSION } from '../src/lab/lab-state.ts'
 import { STATE_VERSION } from '../src/model/state/state-directory.ts'
-import { offeredByThisTree } from './support/compat/offered.ts'
-import { LAST_RELEASE, RELEASES, recorded, recordedList } from './support/compat/releases.ts'
-import { expectOpens, filesIn, formatsOf, STORED_FORMATS, sampleName } from './support/compat/stored.ts'
+import type { Files } from './support/compat/format-check.ts'
+import { OFFERED_LIST, offeredByThisTree } from './support/compat/offered.ts'
+import { LAST_RELEASE, RECORDINGS } from './support/compat/releases.ts'
+import { folderOf, redundantAmong, samplesOf } from './support/compat/samples.ts'
+import { expectOpens, filesIn, STORED_FORMATS } from './support/compat/stored.ts'
 import { PAUSED_UNITS, runServiceScript } from './support/compat/stored-by-package.ts'
 import { brokenPromises } from './support/compat/upgrade-steps.ts'
 import { temporaryDirectory } from './support/host/temporary-directory.ts'
@@ -13,8 +16,10 @@ import { ROOT, textOf } from './support/rules/source-tree.ts'
 
 const PROGRAMS_BY_FORMAT: Record<string, string[]> = { 'request of a member': ['openssl'] }
 
-test('this build offers what the last release does, or an upgrade step names the change', async () => {
-  expect(brokenPromises(recordedList(LAST_RELEASE, 'offered.txt'), await offeredByThisTree())).toEqual([])
+test('this build offers what the manual of the last release shows, or an upgrade step names the change', async () => {
+  const promised = readFileSync(OFFERED_LIST, 'utf8').trimEnd().split('\n')
+  expect(promised).toContain('flag flannelette ping -c VALUE')
+  expect(brokenPromises(promised, await offeredByThisTree())).toEqual([])
 })
 
 describe('an upgrade step', () => {
@@ -51,11 +56,9 @@ From 0.1.0, also check these points:\n| ${ofEarlier} | then |`
   })
 })
 
-describe.each(RELEASES)('this build opens what version $version has stored', (release) => {
-  for (const format of formatsOf(release)) {
-    const tags = PROGRAMS_BY_FORMAT[format] ?? []
-    test(format, { tags }, () => expectOpens(format, JSON.parse(recorded(release, sampleName(format)))))
-  }
+describe.for(STORED_FORMATS)('this build opens the %s', (format) => {
+  const tags = PROGRAMS_BY_FORMAT[format] ?? []
+  for (const { version, files } of samplesOf(format)) test(`of ${version}`, { tags }, () => expectOpens(format, files))
 })
 
 test('this build enables the units again that it has paused', async () => {
@@ -64,17 +67,42 @@ test('this build enables the units again that it has paused', async () => {
   await expectOpens('paused units', filesIn(hostRoot, [PAUSED_UNITS]))
 })
 
-test('each release has a folder of recordings', () => {
-  expect(readdirSync(`${ROOT}/test/golden/releases`).sort()).toEqual(RELEASES.map(({ version }) => version).sort())
+test('each folder of samples belongs to a format that is checked', () => {
+  const folders = STORED_FORMATS.map((format) => basename(folderOf(format)))
+  expect(readdirSync(RECORDINGS).filter((name) => !folders.includes(name))).toEqual(['offered.txt', 'whole-hosts'])
 })
 
-test('the manual lists each stored format with its version', () => {
-  const rows = [...textOf('docs/formats.md').matchAll(/^\| ([^|]+) \|[^|]+\| ([^|]+) \|/gm)]
-  const versions = Object.fromEntries(rows.map(([, format, version]) => [format, version]))
-  expect(Object.keys(versions)).toEqual(expect.arrayContaining(STORED_FORMATS))
-  expect(versions).toMatchObject({
-    'state directory': `${STATE_VERSION}`,
-    'extension journal': `${STATE_VERSION}`,
-    'lab state': `${LAB_STATE_VERSION}`,
+test('no sample of an earlier release repeats the layout of an older one', () => {
+  const redundant = STORED_FORMATS.flatMap((format) => redundantAmong(samplesOf(format)))
+  expect(redundant.map(({ path }) => `delete ${path}`)).toEqual([])
+})
+
+test('a new file, field, setting or version is a new layout, and a new value is not', () => {
+  const samples = [
+    { 'a.json': '{"version":1,"name":"one"}', options: 'NAME=one\n' },
+    { 'a.json': '{"version":1,"name":"two"}', options: 'NAME=two\n' },
+    { 'a.json': '{"version":2,"name":"one"}', options: 'NAME=one\n' },
+    { 'a.json': '{"version":1,"name":"one","more":1}', options: 'NAME=one\n' },
+    { 'a.json': '{"version":1,"name":"one"}', options: 'NAME=one\nMORE=1\n' },
+    { 'a.json': '{"version":1,"name":"one"}', options: 'NAME=one\n', more: '' },
+  ].map((files, index) => ({ version: `0.${index}.0`, path: '', files: files as Files }))
+  expect(redundantAmong(samples)).toEqual([samples[1]])
+})
+
+describe('the manual', () => {
+  const page = textOf('docs/formats.md').replace(/<a id=.*?<\/a>/g, '')
+  const cells = [...page.matchAll(/^\| ([^|]+) \|[^|]+\| ([^|]+) \| ([\d.]+)/gm)]
+  const rows = new Map(cells.map(([, format, version, since]) => [format, { version, since }]))
+
+  test('gives the versions of the formats', () => {
+    expect(rows.get('state directory')?.version).toBe(`${STATE_VERSION}`)
+    expect(rows.get('extension journal')?.version).toBe(`${STATE_VERSION}`)
+    expect(rows.get('lab state')?.version).toBe(`${LAB_STATE_VERSION}`)
+  })
+
+  test('lists each format, and the release that it gives as the first has a sample', () => {
+    const listed = STORED_FORMATS.map((format) => [format, rows.get(format)?.since])
+    expect(STORED_FORMATS.map((format) => [format, samplesOf(format)[0]?.version])).toEqual(listed)
+    expect(listed.flat()).not.toContain(undefined)
   })
 })

@@ -24,10 +24,11 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          # The tests build each release from the history.
-          fetch-depth: 0
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      # The tests build the last release, and need nothing else of the history.
+      - run: |
+          git fetch --depth 1 origin "$(grep -oP "commit: '\K[0-9a-f]+" test/support/compat/releases.ts)"
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none

@@ -1,15 +1,15 @@
-// Today's chart with the values of each released chart: as a values file, and as `helm upgrade --reuse-values` passes them.
+// Today's chart with the values of the last release's chart: as a values file, and as `helm upgrade --reuse-values` passes them.
 import { copyFileSync, cpSync, readFileSync } from 'node:fs'
 import { describe, expect, type TestContext, test } from 'vitest'
 import { parse } from 'yaml'
-import { RELEASE_0_1_0, RELEASES, requireBuild } from '../support/compat/releases.ts'
+import { requireRelease } from '../support/compat/releases.ts'
 import { temporaryDirectory } from '../support/host/temporary-directory.ts'
 import type { ApiObject } from '../support/kubernetes/api-model.ts'
 import { CHART, needsHelm, type Rendered, renderChart } from '../support/kubernetes/helm.ts'
 
 needsHelm()
 
-/** Files that every released chart has rendered. `null` removes a default. */
+/** Files that that chart has rendered. `null` removes a default. */
 const VALUES_FILES = {
   'no values': {},
   'every value set': {
@@ -64,9 +64,8 @@ function decided({ daemonSet, pod, daemon, network, cniConfig }: Rendered): obje
   }
 }
 
-// The first release has no chart.
-describe.for(RELEASES.filter((release) => release !== RELEASE_0_1_0))('the chart of $version', (release) => {
-  const releasedChart = (context: TestContext) => `${requireBuild(release, context)}/docs/deploy/helm`
+describe('the chart of the last release', () => {
+  const releasedChart = (context: TestContext) => `${requireRelease(context)}/docs/deploy/helm`
 
   /** `--reuse-values` renders the new templates with the installed values in the place of values.yaml. */
   function withReusedValues(context: TestContext): string {

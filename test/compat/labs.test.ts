@@ -1,18 +1,10 @@
-// The commands of this build serve a lab that a release has brought up, and leave the lab of a later release alone.
+// The commands of this build serve a lab that the last release has brought up, and leave the lab of a later release alone.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { Lab } from '../../src/lab/lab.ts'
 import { LAB_STATE_VERSION, labFiles, readLabState } from '../../src/lab/lab-state.ts'
 import { labOfBuild } from '../support/compat/lab-script.ts'
-import {
-  outputOfBuild,
-  RELEASE_0_1_0,
-  RELEASE_0_2_0,
-  RELEASE_0_3_0,
-  requireBuild,
-  runBuild,
-  withLastRelease,
-} from '../support/compat/releases.ts'
+import { outputOfBuild, requireRelease, runBuild } from '../support/compat/releases.ts'
 import { ROOT } from '../support/rules/source-tree.ts'
 
 const NAME = 'older'
@@ -25,54 +17,31 @@ const daemonPids = () =>
     .report()
     .hosts.map(({ daemonPid }) => daemonPid)
 
-// Each of the first three releases has its own layout of the lab state.
-test.for(withLastRelease(RELEASE_0_1_0, RELEASE_0_2_0, RELEASE_0_3_0))(
-  'a lab of version $version is diagnosed, healed fault by fault, and restarted',
-  async (release, context) => {
-    const root = requireBuild(release, context)
-    await labOfBuild(root, NAME)
-    for (const line of ['status', 'status -o wide', 'doctor', 'ping host2 -c 1']) {
-      await outputOfBuild(ROOT, 'lab', 'exec', '--name', NAME, 'host1', '--', 'flannelette', ...line.split(' '))
-    }
-    await lab(root, 'fault loss 100')
-    await lab(root, 'fault cut host2')
-    const pids = daemonPids()
-    expect(await lab(ROOT, 'status')).toContain('100 % loss')
-
-    await lab(ROOT, 'heal cut')
-    expect([await isAnswered(), readLabState(NAME)?.version]).toEqual([false, LAB_STATE_VERSION])
-    await lab(ROOT, 'heal')
-    await expectAnswers()
-    expect(daemonPids()).toEqual(pids)
-
-    const { subnet } = Lab.open(NAME).host('host2')
-    await lab(ROOT, 'restart host2')
-    expect(Lab.open(NAME).host('host2').status).toMatchObject({ state: 'ready', lease: { subnet } })
-    await expectAnswers()
-
-    await lab(ROOT, 'fault store-away host1')
-    await expect.poll(() => Lab.open(NAME).host('host1').status?.store.reachable, { timeout: 30_000 }).toBe(false)
-    expect(JSON.parse(await lab(ROOT, 'down -o json'))).toMatchObject({ daemons: 2, namespaces: 5 })
-  },
-)
-
-test('heal serves a direct link and a killed daemon of version 0.1.0', async (context) => {
-  const root = requireBuild(RELEASE_0_1_0, context)
-  await labOfBuild(root, NAME, '--direct')
-  await lab(root, 'fault cut host1')
-  await lab(root, 'fault crash host2')
-  await lab(ROOT, 'heal')
-  await expectAnswers()
-})
-
-test('the migration keeps a store fault of version 0.2.0 in effect', async (context) => {
-  const root = requireBuild(RELEASE_0_2_0, context)
+test('a lab of the last release is diagnosed, healed fault by fault, and restarted', async (context) => {
+  const root = requireRelease(context)
   await labOfBuild(root, NAME)
-  await lab(root, 'fault lease-expired host2')
-  await lab(ROOT, 'heal loss')
-  expect(await isAnswered()).toBe(false)
+  for (const line of ['status', 'status -o wide', 'doctor', 'ping host2 -c 1']) {
+    await outputOfBuild(ROOT, 'lab', 'exec', '--name', NAME, 'host1', '--', 'flannelette', ...line.split(' '))
+  }
+  await lab(root, 'fault loss 100')
+  await lab(root, 'fault cut host2')
+  const pids = daemonPids()
+  expect(await lab(ROOT, 'status')).toContain('100 % loss')
+
+  await lab(ROOT, 'heal cut')
+  expect([await isAnswered(), readLabState(NAME)?.version]).toEqual([false, LAB_STATE_VERSION])
   await lab(ROOT, 'heal')
   await expectAnswers()
+  expect(daemonPids()).toEqual(pids)
+
+  const { subnet } = Lab.open(NAME).host('host2')
+  await lab(ROOT, 'restart host2')
+  expect(Lab.open(NAME).host('host2').status).toMatchObject({ state: 'ready', lease: { subnet } })
+  await expectAnswers()
+
+  await lab(ROOT, 'fault store-away host1')
+  await expect.poll(() => Lab.open(NAME).host('host1').status?.store.reachable, { timeout: 30_000 }).toBe(false)
+  expect(JSON.parse(await lab(ROOT, 'down -o json'))).toMatchObject({ daemons: 2, namespaces: 5 })
 })
 
 test('a lab of a newer version is named, and only `lab down` removes it', async () => {

@@ -1,9 +1,10 @@
-// During an upgrade, the relay of a release and that of this build carry multicast to each other. The commands of this build
+// During an upgrade, the relay of the last release and that of this build carry multicast to each other. The commands of this build
 // also work with the earlier relay, and print the fields of the release.
-import { describe, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { Lab } from '../../src/lab/lab.ts'
 import { jsonFacts, labOfBuild } from '../support/compat/lab-script.ts'
-import { programOf, RELEASE_0_9_0, requireBuild, withLastRelease } from '../support/compat/releases.ts'
+import { Manual } from '../support/compat/manual.ts'
+import { programOf, requireRelease } from '../support/compat/releases.ts'
 import { brokenPromises } from '../support/compat/upgrade-steps.ts'
 import { flannelette } from '../support/lab/daemon-under-test.ts'
 import { expectReceivers, listen, send, startRelay, WAIT } from '../support/multicast/relays.ts'
@@ -37,25 +38,24 @@ async function factsOf(lab: Lab, program: readonly string[], from: Side, to: Sid
   return facts
 }
 
-describe.each(withLastRelease(RELEASE_0_9_0))('version $version', (release) => {
-  test('has a relay that works with the relay and the commands of this build', async (context) => {
-    const released = [process.execPath, programOf(requireBuild(release, context))]
-    await labOfBuild(ROOT, 'relays')
-    const lab = Lab.open('relays')
-    await startRelay(lab, EARLIER.host, released)
-    await startRelay(lab, CURRENT.host)
-    await expectDelivery(lab, EARLIER, CURRENT)
-    await expectDelivery(lab, CURRENT, EARLIER)
+test('the relay of the last release works with the relay and the commands of this build', async (context) => {
+  const root = requireRelease(context)
+  const released = [process.execPath, programOf(root)]
+  await labOfBuild(ROOT, 'relays')
+  const lab = Lab.open('relays')
+  await startRelay(lab, EARLIER.host, released)
+  await startRelay(lab, CURRENT.host)
+  await expectDelivery(lab, EARLIER, CURRENT)
+  await expectDelivery(lab, CURRENT, EARLIER)
 
-    const promised = await factsOf(lab, released, EARLIER, CURRENT)
-    expect(promised).toEqual(
-      expect.arrayContaining([
-        'list: .groups[].peers[] is a string',
-        'why with a listener: exit code 0',
-        'why without a listener: exit code 1',
-      ]),
-    )
-    expect(brokenPromises(promised, await factsOf(lab, flannelette(), EARLIER, CURRENT))).toEqual([])
-    expect(brokenPromises(promised, await factsOf(lab, flannelette(), CURRENT, EARLIER))).toEqual([])
-  })
+  const promised = new Manual(root).promised(await factsOf(lab, released, EARLIER, CURRENT))
+  expect(promised).toEqual(
+    expect.arrayContaining([
+      'list: .groups[].peers[] is a string',
+      'why with a listener: exit code 0',
+      'why without a listener: exit code 1',
+    ]),
+  )
+  expect(brokenPromises(promised, await factsOf(lab, flannelette(), EARLIER, CURRENT))).toEqual([])
+  expect(brokenPromises(promised, await factsOf(lab, flannelette(), CURRENT, EARLIER))).toEqual([])
 })

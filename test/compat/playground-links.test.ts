@@ -1,19 +1,20 @@
 // Links that the playground of version 0.2.0 has made give the same packets in this one.
-import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
+import { readFileSync } from 'node:fs'
 import type { Page } from 'playwright-core'
-import { expect, type TestContext, test } from 'vitest'
-import { SIMULATED_EXERCISES } from '../../src/web/simulation/exercises.ts'
-import { RELEASE_0_2_0, requireBuild } from '../support/compat/releases.ts'
+import { expect, test } from 'vitest'
+import { folderOf } from '../support/compat/samples.ts'
 import { browserUnderTest, PLAYGROUND_URL } from '../support/web/browser.ts'
-import { openPanel, perform, press } from '../support/web/playground-controls.ts'
 
-const open = browserUnderTest()
-const RANDOM_LINKS = 20
-
-function releasedUrl(context: TestContext): string {
-  return pathToFileURL(join(requireBuild(RELEASE_0_2_0, context), 'dist/web/playground/index.html')).href
+interface StoredLink {
+  readonly hash: string
+  /** The result of `shownBy` in that version. */
+  readonly shown: readonly string[]
 }
+
+const LINKS: Record<'exercises' | 'random', StoredLink[]> = JSON.parse(
+  readFileSync(`${folderOf('playground link')}/0.2.0-packets.json`, 'utf8'),
+)
+const open = browserUnderTest()
 
 /** Returns the position, and the time, addresses, size and end of each listed packet. */
 async function shownBy(page: Page): Promise<string[]> {
@@ -28,37 +29,15 @@ async function shownBy(page: Page): Promise<string[]> {
   ]
 }
 
-async function expectSamePackets(earlier: Page, page: Page): Promise<void> {
-  await press(earlier, 'Copy link')
-  await earlier.locator('.journey-list').waitFor()
-  await page.goto(`${PLAYGROUND_URL}${await earlier.evaluate('location.hash')}&view=journey`)
-  const expected = await shownBy(earlier)
-  await expect.poll(() => shownBy(page), { timeout: 10_000 }).toEqual(expected)
+async function expectSamePackets(links: readonly StoredLink[]): Promise<void> {
+  expect(links).not.toEqual([])
+  const page = await open(PLAYGROUND_URL)
+  for (const { hash, shown } of links) {
+    await page.goto(`${PLAYGROUND_URL}${hash}&view=journey`)
+    await expect.poll(() => shownBy(page), { timeout: 10_000, message: hash }).toEqual(shown)
+  }
 }
 
-test('links of the exercises have the same fault', async (context) => {
-  const earlier = await open(releasedUrl(context))
-  const page = await open(PLAYGROUND_URL)
-  for (const index of SIMULATED_EXERCISES.keys()) {
-    await (await openPanel(earlier, 'Exercises')).getByRole('button').nth(index).click()
-    for (const to of ['pod2.1', 'pod3.1']) {
-      await perform(earlier, { kind: 'send', protocol: 'icmp', from: 'pod1.1', to, sizeBytes: 1450 })
-    }
-    await expectSamePackets(earlier, page)
-  }
-})
+test('links of the exercises have the same fault', () => expectSamePackets(LINKS.exercises))
 
-test('links of random scenarios have the same packets, times and losses', async (context) => {
-  const url = releasedUrl(context)
-  const root = requireBuild(RELEASE_0_2_0, context)
-  const { randomScenario } = await import(join(root, 'test/support/simulation/random-scenario.ts'))
-  const earlier = await open(url)
-  const page = await open(PLAYGROUND_URL)
-  for (let seed = 0; seed < RANDOM_LINKS; seed++) {
-    const scenario = randomScenario(seed)
-    const content = JSON.stringify({ version: 1, scenario, position: scenario.actions.length })
-    await earlier.goto('about:blank')
-    await earlier.goto(`${url}#scenario=${Buffer.from(content).toString('base64url')}`)
-    await expectSamePackets(earlier, page)
-  }
-})
+test('links of random scenarios have the same packets, times and losses', () => expectSamePackets(LINKS.random))

@@ -1,18 +1,19 @@
-// The formats that began with version 0.4.0. A release writes them, and this build opens them and continues the network.
+// What the hosts of a running network store. The last release writes it, and this build opens it and continues the network.
 import { readdirSync, readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
+import { LAST_HOLDERS_PREFIX } from '../../src/model/lease/holder.ts'
 import { STORE_DIRECTORY } from '../../src/setup/store/etcd/layout.ts'
 import type { Files } from '../support/compat/format-check.ts'
 import { askEtcd, filesBelow, keysBelow, withStandIn } from '../support/compat/host-samples.ts'
 import { jsonFacts } from '../support/compat/lab-script.ts'
-import { programOf, RELEASE_0_4_0, requireBuild, withLastRelease } from '../support/compat/releases.ts'
-import { filesIn, recordAndOpen, type StoredFormat } from '../support/compat/stored.ts'
+import { Manual } from '../support/compat/manual.ts'
+import { programOf, requireRelease } from '../support/compat/releases.ts'
+import { filesIn, recordAndOpen } from '../support/compat/stored.ts'
 import { EMPTY_DOCKER, MOVED_ADDRESS } from '../support/compat/stored-by-network.ts'
 import { brokenPromises } from '../support/compat/upgrade-steps.ts'
 import type { PrivateHost } from '../support/host/private-host.ts'
 import { expectPing, twoPrivateHosts } from '../support/host/setup-steps.ts'
 import { temporaryDirectory } from '../support/host/temporary-directory.ts'
-import { CONFIG, daemonArguments, RunningDaemon, twoHosts, writeConfig } from '../support/lab/daemon-under-test.ts'
 
 const NETWORK = '/coreos.com/network'
 const REQUESTS = '/flannelette/certificate-requests/'
@@ -76,89 +77,92 @@ END`)
   return { 'request.json': request, 'answer.json': answer }
 }
 
-test.for(withLastRelease(RELEASE_0_4_0))('a change that version $version has on trial', async (release, context) => {
-  const root = requireBuild(release, context)
-  const [host] = twoHosts()
-  const copies = temporaryDirectory()
-  const runWith = async (PostStartupCommand: string) => {
-    writeConfig(host.store, { ...CONFIG, Backend: { Type: 'extension', PostStartupCommand } })
-    const daemon = new RunningDaemon(host, daemonArguments(host).with(1, programOf(root)))
-    await daemon.ready(0)
-    await daemon.end('SIGTERM')
-  }
-  await runWith('true')
-  // The record exists only during the start, so a command of that start copies it.
-  await runWith(`cp ${host.stateDirectory}/change.json ${host.stateDirectory}/lease.json ${copies}`)
-  await recordAndOpen(release, 'change on trial', filesIn(copies, ['change.json', 'lease.json']))
+test('this build continues a network of the last release with an invited host from its backup', async (context) => {
+  const root = requireRelease(context)
+  const hosts = await twoPrivateHosts()
+  const first = hosts[0].withProgram(programOf(root))
+  const second = hosts[1].withProgram(programOf(root))
+  const files = temporaryDirectory()
+  const init = await first.startNode('init')
+  const { 'ca.pem': ca = '', 'ca.key': caKey = '', 'store.json': store = '' } = await filesBelow(first, STORE_DIRECTORY)
+
+  const { address, token } = JSON.parse(await resultOf(first, 'invite db1'))
+  const invited = await etcdFile(first, '/flannelette/hosts/', `${NETWORK}/subnets/`)
+  await recordAndOpen('invitation', { token, 'ca.pem': ca, 'store.json': store, ...invited })
+  await recordAndOpen('record of an invitation', invited)
+  const join = await second.startNode(`join ${address} --token ${token}`)
+  await recordAndOpen('holder in etcd', await etcdFile(first, `${NETWORK}/subnets/`, `${NETWORK}/names/`))
+  const knownMembers = () => second.sh('cat /var/lib/flannelette/store-members.json || true')
+  await expect.poll(knownMembers).toContain('https://')
+  await recordAndOpen('known members', { 'store-members.json': await knownMembers() })
+
+  await resultOf(first, `add-member 192.0.2.3 ${files}/member`)
+  const member = filesIn(`${files}/member`, ['member/server.pem', 'member/server.key', 'member/ca.pem'])
+  await recordAndOpen('members in etcd', {
+    ...(await etcdFile(first, '/flannelette/members/')),
+    'member/server.pem': member['member/server.pem']!,
+  })
+  const exchange = await requestAndAnswer(first, root, `${files}/member`)
+  await recordAndOpen('request of a member', { ...exchange, ...member, 'ca.pem': ca, 'ca.key': caKey })
+
+  await withStandIn(second, 'docker', EMPTY_DOCKER, async (variables) => {
+    await resultOf(second, 'docker-network', variables)
+    await recordAndOpen('Docker network', {
+      'docker-network': await second.sh('cat /var/lib/flannelette/docker-network'),
+      'flannelette-docker.service': await second.sh('cat /etc/systemd/system/flannelette-docker.service'),
+      'arguments of docker': await second.sh('cat /run/bin/arguments'),
+      'subnet.env': await second.sh('cat /run/flannel/subnet.env'),
+    })
+    const removed = await resultOf(hosts[1], 'docker-network --remove', variables)
+    expect(JSON.parse(removed).changes).toEqual(['removed flannelette-docker.service'])
+  })
+
+  const before = (await keysBelow(first, `${NETWORK}/config`))[`${NETWORK}/config`]!
+  await resultOf(first, 'network set Backend.MTU=1400')
+  await recordAndOpen('last change of the config', {
+    ...(await etcdFile(first, `${NETWORK}/config`)),
+    'config before': before,
+  })
+
+  await resultOf(first, `backup ${files}/backup`)
+  await recordAndOpen('backup', { 'backup in base64': readFileSync(`${files}/backup`, 'base64') })
+
+  const promised = new Manual(root).promised(await factsOfCommands(first, `${files}/again`))
+  expect(promised).toContain('nodes: .nodes[].address is a string')
+  expect(brokenPromises(promised, await factsOfCommands(hosts[0], `${files}/again`))).toEqual([])
+
+  await join.interrupt()
+  await init.interrupt()
+  await first.sh(`rm -r ${STORE_DIRECTORY}`)
+  await hosts[0].startNode(`init --restore ${files}/backup`)
+  expect(JSON.parse(await resultOf(hosts[0], 'invite db1')).token).toBe(token)
+  await hosts[1].startNode('join')
+  await expectPing(hosts[1], hosts[0])
 })
 
-test.for(withLastRelease(RELEASE_0_4_0))(
-  'this build continues a network of $version with an invited host from its backup',
-  async (release, context) => {
-    const root = requireBuild(release, context)
-    const record = (format: StoredFormat, files: Files) => recordAndOpen(release, format, files)
-    const hosts = await twoPrivateHosts()
-    const first = hosts[0].withProgram(programOf(root))
-    const second = hosts[1].withProgram(programOf(root))
-    const files = temporaryDirectory()
-    const init = await first.startNode('init')
-    const {
-      'ca.pem': ca = '',
-      'ca.key': caKey = '',
-      'store.json': store = '',
-    } = await filesBelow(first, STORE_DIRECTORY)
+test('this build opens the decisions and identities that a first host of the last release records', async (context) => {
+  const [host] = await twoPrivateHosts()
+  const released = host.withProgram(programOf(requireRelease(context)))
+  const stateFiles = (...names: string[]) => filesIn(host.pathOf('/var/lib/flannelette'), names)
+  await released.startNode('init --backend wireguard')
+  await recordAndOpen('last config seen', stateFiles('seen-config.json', 'lease.json'))
 
-    const { address, token } = JSON.parse(await resultOf(first, 'invite db1'))
-    const invited = await etcdFile(first, '/flannelette/hosts/', `${NETWORK}/subnets/`)
-    await record('invitation', { token, 'ca.pem': ca, 'store.json': store, ...invited })
-    await record('record of an invitation', invited)
-    const join = await second.startNode(`join ${address} --token ${token}`)
-    await record('holder in etcd', await etcdFile(first, `${NETWORK}/subnets/`, `${NETWORK}/names/`))
-    const knownMembers = () => second.sh('cat /var/lib/flannelette/store-members.json || true')
-    await expect.poll(knownMembers).toContain('https://')
-    await record('known members', { 'store-members.json': await knownMembers() })
+  await expect.poll(() => JSON.parse(stateFiles('seen-leases.json')['seen-leases.json']!).Created).toHaveLength(1)
+  await recordAndOpen('last leases seen', stateFiles('seen-leases.json'))
 
-    await resultOf(first, `add-member 192.0.2.3 ${files}/member`)
-    const member = filesIn(`${files}/member`, ['member/server.pem', 'member/server.key', 'member/ca.pem'])
-    await record('members in etcd', {
-      ...(await etcdFile(first, '/flannelette/members/')),
-      'member/server.pem': member['member/server.pem']!,
-    })
-    const exchange = await requestAndAnswer(first, root, `${files}/member`)
-    await record('request of a member', { ...exchange, ...member, 'ca.pem': ca, 'ca.key': caKey })
+  const lastHolders = () => keysBelow(host, LAST_HOLDERS_PREFIX)
+  await expect.poll(lastHolders).not.toEqual({})
+  await recordAndOpen('last holder in etcd', { 'etcd.json': JSON.stringify(await lastHolders()) })
+  await recordAndOpen('host of a member', filesIn(host.pathOf(STORE_DIRECTORY), ['host.json']))
 
-    await withStandIn(second, 'docker', EMPTY_DOCKER, async (variables) => {
-      await resultOf(second, 'docker-network', variables)
-      await record('Docker network', {
-        'docker-network': await second.sh('cat /var/lib/flannelette/docker-network'),
-        'flannelette-docker.service': await second.sh('cat /etc/systemd/system/flannelette-docker.service'),
-        'arguments of docker': await second.sh('cat /run/bin/arguments'),
-        'subnet.env': await second.sh('cat /run/flannel/subnet.env'),
-      })
-      const removed = await resultOf(hosts[1], 'docker-network --remove', variables)
-      expect(JSON.parse(removed).changes).toEqual(['removed flannelette-docker.service'])
-    })
+  await withStandIn(host, 'docker', EMPTY_DOCKER, async (variables) => {
+    await resultOf(released, 'docker-network --fixed-range', variables)
+  })
+  await recordAndOpen('range for fixed addresses', stateFiles('fixed-range'))
 
-    const before = (await keysBelow(first, `${NETWORK}/config`))[`${NETWORK}/config`]!
-    await resultOf(first, 'network set Backend.MTU=1400')
-    await record('last change of the config', {
-      ...(await etcdFile(first, `${NETWORK}/config`)),
-      'config before': before,
-    })
+  await resultOf(released, 'network set Backend.Hub=192.0.2.1 --yes')
+  await recordAndOpen('hub of WireGuard', await etcdFile(host, `${NETWORK}/config`))
 
-    await resultOf(first, `backup ${files}/backup`)
-    await record('backup', { 'backup in base64': readFileSync(`${files}/backup`, 'base64') })
-
-    const promised = await factsOfCommands(first, `${files}/again`)
-    expect(promised).toContain('nodes: .nodes[].admitted is a string')
-    expect(brokenPromises(promised, await factsOfCommands(hosts[0], `${files}/again`))).toEqual([])
-
-    await join.interrupt()
-    await init.interrupt()
-    await first.sh(`rm -r ${STORE_DIRECTORY}`)
-    await hosts[0].startNode(`init --restore ${files}/backup`)
-    expect(JSON.parse(await resultOf(hosts[0], 'invite db1')).token).toBe(token)
-    await hosts[1].startNode('join')
-    await expectPing(hosts[1], hosts[0])
-  },
-)
+  // wireguard-go outlives a daemon that is only stopped.
+  expect(await host.command('leave --yes --delete-store')).toMatchObject({ exitCode: 0 })
+})

@@ -1,11 +1,11 @@
-// A network that `init` and `join` of a release have made: this build runs it, admits a host by its token, and leaves.
+// A network that `init` and `join` of the last release have made: this build runs it, admits a host by its token, and leaves.
 import { expect, test } from 'vitest'
 import { STORE_DIRECTORY } from '../../src/setup/store/etcd/layout.ts'
-import type { Files } from '../support/compat/format-check.ts'
 import { askEtcd, decoded, filesBelow, keysBelow, withStandIn } from '../support/compat/host-samples.ts'
 import { jsonFacts } from '../support/compat/lab-script.ts'
-import { programOf, RELEASE_0_3_0, requireBuild, withLastRelease } from '../support/compat/releases.ts'
-import { recordAndOpen, type StoredFormat } from '../support/compat/stored.ts'
+import { Manual } from '../support/compat/manual.ts'
+import { programOf, requireRelease } from '../support/compat/releases.ts'
+import { recordAndOpen } from '../support/compat/stored.ts'
 import { OPERATOR_LINE, permissionText } from '../support/compat/stored-by-setup.ts'
 import { brokenPromises } from '../support/compat/upgrade-steps.ts'
 import type { PrivateHost } from '../support/host/private-host.ts'
@@ -31,81 +31,79 @@ async function dumpOfEtcd(host: PrivateHost): Promise<string> {
   return JSON.stringify({ keys, roles })
 }
 
-test.for(withLastRelease(RELEASE_0_3_0))(
-  'this build continues a network of $version with its token and containers, and `leave` restores the hosts',
-  async (release, context) => {
-    const record = (format: StoredFormat, files: Files) => recordAndOpen(release, format, files)
-    const program = programOf(requireBuild(release, context))
-    const [first, second] = await twoPrivateHosts()
-    await second.sh(`printf '${OPERATOR_LINE}' >/etc/default/flannelette; ip netns add blue`)
-    const before = [await first.state(), await second.state()]
-    const oldFirst = first.withProgram(program)
-    const oldSecond = second.withProgram(program)
+test('this build continues a network of the last release with its token and containers, and `leave` restores the hosts', async (context) => {
+  const root = requireRelease(context)
+  const program = programOf(root)
+  const [first, second] = await twoPrivateHosts()
+  await second.sh(`printf '${OPERATOR_LINE}' >/etc/default/flannelette; ip netns add blue`)
+  const before = [await first.state(), await second.state()]
+  const oldFirst = first.withProgram(program)
+  const oldSecond = second.withProgram(program)
 
-    const init = await oldFirst.startNode('init')
-    const printed = (await oldFirst.command('token')).stdout
-    const [line = '', token = ''] = /join \S+ --token (\S+)/.exec(printed)!
-    const join = await oldSecond.startNode(line)
-    const { subnet } = (await statusOf(second)).lease
-    const attached = await oldSecond.command('attach blue --json')
-    expect(attached.exitCode, attached.stderr).toBe(0)
+  const init = await oldFirst.startNode('init')
+  const printed = (await oldFirst.command('token')).stdout
+  const [line = '', token = ''] = /join \S+ --token (\S+)/.exec(printed)!
+  const join = await oldSecond.startNode(line)
+  const { subnet } = (await statusOf(second)).lease
+  const attached = await oldSecond.command('attach blue --json')
+  expect(attached.exitCode, attached.stderr).toBe(0)
 
-    const store = await filesBelow(first, STORE_DIRECTORY)
-    const ofJoined = await filesBelow(second, '/etc/flannelette')
-    await record('store of `init`', { ...store, 'printed token': printed })
-    const { 'ca.pem': ca = '', 'member/client.pem': client = '', 'store.json': storeRecord = '' } = store
-    await record('token', { token, 'ca.pem': ca, 'client.pem': client, 'store.json': storeRecord })
-    await record('data of etcd', { 'etcd.json': await dumpOfEtcd(first) })
-    const { 'setup.json': joinedRecord = '', ...credentials } = ofJoined
-    await record('setup record', {
-      'first/setup.json': await first.sh('cat /etc/flannelette/setup.json'),
-      'joined/setup.json': joinedRecord,
+  const store = await filesBelow(first, STORE_DIRECTORY)
+  const ofJoined = await filesBelow(second, '/etc/flannelette')
+  await recordAndOpen('store of `init`', { ...store, 'printed token': printed })
+  const { 'ca.pem': ca = '', 'member/client.pem': client = '', 'store.json': storeRecord = '' } = store
+  await recordAndOpen('token', { token, 'ca.pem': ca, 'client.pem': client, 'store.json': storeRecord })
+  await recordAndOpen('data of etcd', { 'etcd.json': await dumpOfEtcd(first) })
+  const { 'setup.json': joinedRecord = '', ...credentials } = ofJoined
+  await recordAndOpen('setup record', {
+    'first/setup.json': await first.sh('cat /etc/flannelette/setup.json'),
+    'joined/setup.json': joinedRecord,
+  })
+  await recordAndOpen('options block', { flannelette: await second.sh('cat /etc/default/flannelette'), ...credentials })
+  await recordAndOpen('attached namespaces', await filesBelow(second, '/run/flannel'))
+
+  const member = `${temporaryDirectory()}/member`
+  const added = await oldFirst.command(`add-member 192.0.2.3 ${member} --json`)
+  await recordAndOpen('folder of `add-member`', await filesBelow(first, member))
+
+  await withStandIn(second, 'podman', '[ "$2" != exists ]', async (variables) => {
+    expect(await oldSecond.command('podman-network', variables)).toMatchObject({ exitCode: 0 })
+    await recordAndOpen('Podman network', {
+      'podman.nft': await second.sh('cat /var/lib/flannelette/podman.nft'),
+      'flannelette-podman.service': await second.sh('cat /etc/systemd/system/flannelette-podman.service'),
+      'subnet.env': await second.sh('cat /run/flannel/subnet.env'),
     })
-    await record('options block', { flannelette: await second.sh('cat /etc/default/flannelette'), ...credentials })
-    await record('attached namespaces', await filesBelow(second, '/run/flannel'))
+    const removed = await second.command('podman-network --remove', variables)
+    expect(removed.stdout + removed.stderr).toMatch(/removed flannelette-podman\.service.*podman\.nft/s)
+  })
 
-    const member = `${temporaryDirectory()}/member`
-    const added = await oldFirst.command(`add-member 192.0.2.3 ${member} --json`)
-    await record('folder of `add-member`', await filesBelow(first, member))
+  const repeated = ['init --json', 'token --json']
+  const promised = [attached, added]
+  for (const words of repeated) promised.push(await oldFirst.command(words))
+  await join.interrupt()
+  await init.interrupt()
 
-    await withStandIn(second, 'podman', '[ "$2" != exists ]', async (variables) => {
-      expect(await oldSecond.command('podman-network', variables)).toMatchObject({ exitCode: 0 })
-      await record('Podman network', {
-        'podman.nft': await second.sh('cat /var/lib/flannelette/podman.nft'),
-        'flannelette-podman.service': await second.sh('cat /etc/systemd/system/flannelette-podman.service'),
-        'subnet.env': await second.sh('cat /run/flannel/subnet.env'),
-      })
-      const removed = await second.command('podman-network --remove', variables)
-      expect(removed.stdout + removed.stderr).toMatch(/removed flannelette-podman\.service.*podman\.nft/s)
-    })
+  const nextInit = await first.startNode('init')
+  expect(nextInit.output.stdout).toContain(line)
+  await second.startNode('join')
+  expect((await statusOf(second)).lease.subnet).toBe(subnet)
+  await second.sh(`ip netns exec blue ping -c1 -w30 ${(await statusOf(first)).node.overlayAddress}`)
+  const offered = [
+    await second.command('attach blue --json'),
+    await first.command(`add-member 192.0.2.3 ${member}2 --json`),
+  ]
+  expect(JSON.parse(offered[0]!.stdout).addresses).toEqual(JSON.parse(attached.stdout).addresses)
+  for (const words of repeated) offered.push(await first.command(words))
+  const manual = new Manual(root)
+  for (const [index, { stdout }] of promised.entries()) {
+    expect(jsonFacts(stdout)).not.toEqual([])
+    expect(brokenPromises(manual.promised(jsonFacts(stdout)), jsonFacts(offered[index]!.stdout))).toEqual([])
+  }
 
-    const repeated = ['init --json', 'token --json']
-    const promised = [attached, added]
-    for (const words of repeated) promised.push(await oldFirst.command(words))
-    await join.interrupt()
-    await init.interrupt()
-
-    const nextInit = await first.startNode('init')
-    expect(nextInit.output.stdout).toContain(line)
-    await second.startNode('join')
-    expect((await statusOf(second)).lease.subnet).toBe(subnet)
-    await second.sh(`ip netns exec blue ping -c1 -w30 ${(await statusOf(first)).node.overlayAddress}`)
-    const offered = [
-      await second.command('attach blue --json'),
-      await first.command(`add-member 192.0.2.3 ${member}2 --json`),
-    ]
-    expect(JSON.parse(offered[0]!.stdout).addresses).toEqual(JSON.parse(attached.stdout).addresses)
-    for (const words of repeated) offered.push(await first.command(words))
-    for (const [index, { stdout }] of promised.entries()) {
-      expect(jsonFacts(stdout)).not.toEqual([])
-      expect(brokenPromises(jsonFacts(stdout), jsonFacts(offered[index]!.stdout))).toEqual([])
-    }
-
-    expect(await second.command('leave --yes')).toMatchObject({ exitCode: 0 })
-    await second.startNode(line)
-    expect(await second.command('leave --yes')).toMatchObject({ exitCode: 0 })
-    expect(await first.command('leave --yes --force --delete-store')).toMatchObject({ exitCode: 0 })
-    await nextInit.ended
-    expect([await first.state(), await second.state()]).toEqual(before)
-  },
-)
+  expect(await second.command('leave --yes')).toMatchObject({ exitCode: 0 })
+  await second.startNode(line)
+  expect(await second.command('leave --yes')).toMatchObject({ exitCode: 0 })
+  expect(await first.command('leave --yes --force --delete-store')).toMatchObject({ exitCode: 0 })
+  await nextInit.ended
+  expect([await first.state(), await second.state()]).toEqual(before)
+})

@@ -1,34 +1,26 @@
-// This build opens what each release has stored, and continues its nodes.
+// This build opens what the last release has stored, and continues its nodes.
+// @module-tag root
+// @module-tag daemon
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
 import { JOURNAL_FILE } from '../../src/daemon/backend/extension/journal.ts'
+import { endProcesses, identify } from '../../src/host/process.ts'
 import { EXERCISES } from '../../src/lab/exercise-catalog.ts'
 import { Lab } from '../../src/lab/lab.ts'
 import { hostFiles, labFiles } from '../../src/lab/lab-state.ts'
 import type { Action } from '../../src/web/simulation/scenario.ts'
 import { labOfBuild, whilePinging } from '../support/compat/lab-script.ts'
-import {
-  isSince,
-  LAST_RELEASE,
-  outputOfBuild,
-  programOf,
-  RELEASE_0_1_0,
-  RELEASE_0_3_0,
-  RELEASE_0_4_0,
-  RELEASE_0_5_0,
-  RELEASE_0_7_0,
-  RELEASE_0_8_0,
-  RELEASE_0_9_0,
-  requireBuild,
-  withLastRelease,
-} from '../support/compat/releases.ts'
+import { outputOfBuild, programOf, requireRelease } from '../support/compat/releases.ts'
 import { callPluginOf, filesIn, linkContent, recordAndOpen } from '../support/compat/stored.ts'
+import { ENDPOINTS } from '../support/compat/stored-by-node.ts'
 import { PAUSED_UNITS, runServiceScript } from '../support/compat/stored-by-package.ts'
-import { LEASE_FILES, saveLeaseChanges, stateOfBuild } from '../support/compat/stored-lease-changes.ts'
-import { ownersOfBuild } from '../support/compat/stored-names.ts'
+import { PORT_HOLDER } from '../support/compat/stored-names.ts'
+import { NamespaceSocket } from '../support/host/namespace-socket.ts'
+import { twoPrivateHosts } from '../support/host/setup-steps.ts'
 import { temporaryDirectory } from '../support/host/temporary-directory.ts'
+import { untilAnswered } from '../support/lab/answered.ts'
 import {
   CONFIG,
   daemonArguments,
@@ -39,11 +31,15 @@ import {
   twoHosts,
   writeConfig,
 } from '../support/lab/daemon-under-test.ts'
+import { HOSTS, type HostName, makeHomes } from '../support/lab/homes.ts'
 import { oneBenchmarkAtATime } from '../support/lab/one-benchmark.ts'
 import { wireguardFlags } from '../support/lab/wireguard-hosts.ts'
+import { NamedNode, storeWith } from '../support/names/named-node.ts'
 import { ROOT } from '../support/rules/source-tree.ts'
 import { browserUnderTest, PLAYGROUND_URL } from '../support/web/browser.ts'
-import { chooseExercise, openPanel, perform, performInSidebar, press } from '../support/web/playground-controls.ts'
+import { chooseExercise, perform, press } from '../support/web/playground-controls.ts'
+
+const PATIENTLY = { timeout: 120_000, interval: 200 }
 
 /** Runs daemons of a build until each knows the other, stops them, and returns the last status of the first. */
 async function runAndStop(root: string, hosts: readonly Host[]) {
@@ -54,15 +50,15 @@ async function runAndStop(root: string, hosts: readonly Host[]) {
   return status!
 }
 
-describe.each(withLastRelease(RELEASE_0_1_0))('version $version', (release) => {
+describe('a node of the last release', () => {
   test('state directory and file store: the node keeps subnet, MAC and peers, also without its store', async (context) => {
     const hosts = twoHosts()
     const [host] = hosts
-    const { lease, node, peers } = await runAndStop(requireBuild(release, context), hosts)
+    const { lease, node, peers } = await runAndStop(requireRelease(context), hosts)
     const state = filesIn(host.stateDirectory, ['mac', 'lease.json', 'leases.json', 'status.json'])
-    await recordAndOpen(release, 'state directory', state)
+    await recordAndOpen('state directory', state)
     const keys = leasesIn(host.store).map((key) => `subnets/${key}`)
-    await recordAndOpen(release, 'file store', filesIn(host.store, ['config', ...keys]))
+    await recordAndOpen('file store', filesIn(host.store, ['config', ...keys]))
     const same = {
       lease: { subnet: lease!.subnet },
       node: { mac: node!.mac },
@@ -90,19 +86,19 @@ describe.each(withLastRelease(RELEASE_0_1_0))('version $version', (release) => {
       ...CONFIG,
       Backend: { Type: 'extension', SubnetAddCommand: 'true', SubnetRemoveCommand: script },
     })
-    const [peer] = (await runAndStop(requireBuild(release, context), hosts)).peers
-    await recordAndOpen(release, 'extension journal', filesIn(host.stateDirectory, [JOURNAL_FILE]))
+    const [peer] = (await runAndStop(requireRelease(context), hosts)).peers
+    await recordAndOpen('extension journal', filesIn(host.stateDirectory, [JOURNAL_FILE]))
     rmSync(join(host.store, 'subnets', peer!.subnet.replace('/', '-')))
     await readyDaemon(host, 0, ['--allow-extension'])
     await expect.poll(() => filesIn(removed, readdirSync(removed))).toEqual({ [hosts[1].address]: `${peer!.subnet}\n` })
   })
 })
 
-describe.each(withLastRelease(RELEASE_0_3_0))('what version $version has just written', (release) => {
+describe('this build continues with what the last release has just written', () => {
   const open = browserUnderTest()
 
   test('WireGuard key and supervisor claims: the node keeps its key, and the new supervisor ranks higher', async (context) => {
-    const root = requireBuild(release, context)
+    const root = requireRelease(context)
     const [host] = twoHosts()
     const { stateDirectory } = host
     writeConfig(host.store, { ...CONFIG, Backend: { Type: 'wireguard' } })
@@ -118,8 +114,8 @@ describe.each(withLastRelease(RELEASE_0_3_0))('what version $version has just wr
     // The supervisor proves its claim shortly after its daemon is ready.
     await expect.poll(() => filesIn(stateDirectory, claims())).toEqual({ 'supervisor-1-old-pod': '' })
     const key = filesIn(stateDirectory, ['wgkey', 'lease.json'])
-    await recordAndOpen(release, 'WireGuard key', key)
-    await recordAndOpen(release, 'supervisor claims', filesIn(stateDirectory, [...claims(), 'ready']))
+    await recordAndOpen('WireGuard key', key)
+    await recordAndOpen('supervisor claims', filesIn(stateDirectory, [...claims(), 'ready']))
     await old.end('SIGTERM')
 
     const next = await start('new-pod', words)
@@ -129,11 +125,11 @@ describe.each(withLastRelease(RELEASE_0_3_0))('what version $version has just wr
   })
 
   test('cloud route', async (context) => {
-    await labOfBuild(requireBuild(release, context), 'cloud', '--backend', 'aws-vpc')
+    await labOfBuild(requireRelease(context), 'cloud', '--backend', 'aws-vpc')
     const { stateDirectory } = hostFiles('cloud', 'host1')
     await expect.poll(() => readdirSync(stateDirectory)).toContain('cloud-route')
     const ofLab = filesIn(labFiles('cloud').directory, ['state.json', 'cloud.json'])
-    await recordAndOpen(release, 'cloud route', {
+    await recordAndOpen('cloud route', {
       ...filesIn(stateDirectory, ['cloud-route', 'lease.json']),
       ...ofLab,
     })
@@ -145,10 +141,9 @@ describe.each(withLastRelease(RELEASE_0_3_0))('what version $version has just wr
   })
 
   test('playground link', async (context) => {
-    const root = requireBuild(release, context)
-    const opensOnTour = isSince(release, RELEASE_0_4_0)
+    const root = requireRelease(context)
     const url = pathToFileURL(join(root, 'dist/web/playground/index.html')).href
-    const earlier = await open(opensOnTour ? `${url}#view=map` : url)
+    const earlier = await open(`${url}#view=map`)
     const actions: Action[] = [
       { kind: 'configure', host: 'host3', mtuBytes: 1200, vni: 7, port: 4789, sourceCheck: 'off' },
       { kind: 'edit-lease', host: 'host1', subnet: '10.244.77.0/24' },
@@ -157,16 +152,14 @@ describe.each(withLastRelease(RELEASE_0_3_0))('what version $version has just wr
       { kind: 'pod-source', pod: 'pod2.2', address: '10.9.9.9' },
       { kind: 'link', from: 'host3', to: '*', lossPercent: 1, isBlocked: true },
     ]
-    const performInRelease = isSince(release, RELEASE_0_5_0) ? perform : performInSidebar
-    for (const action of actions) await performInRelease(earlier, action)
+    for (const action of actions) await perform(earlier, action)
     await press(earlier, 'Copy link')
     const hash = await earlier.evaluate<string>('location.hash')
-    if (opensOnTour) await chooseExercise(earlier, EXERCISES.vni.title)
-    else await (await openPanel(earlier, 'Exercises')).getByRole('button').nth(2).click()
+    await chooseExercise(earlier, EXERCISES.vni.title)
     await press(earlier, 'Copy link')
     const exerciseHash = await earlier.evaluate<string>('location.hash')
     const { SIMULATED_EXERCISES } = await import(join(root, 'dist/src/web/simulation/exercises.js'))
-    await recordAndOpen(release, 'playground link', { hash, exerciseHash, exercise: SIMULATED_EXERCISES[2] })
+    await recordAndOpen('playground link', { hash, exerciseHash, exercise: SIMULATED_EXERCISES[2] })
 
     // One more action shows that the page holds the scenario of the link, and not only its address.
     const page = await open(PLAYGROUND_URL + hash)
@@ -179,38 +172,87 @@ describe.each(withLastRelease(RELEASE_0_3_0))('what version $version has just wr
   })
 })
 
-test('the changes that 0.8.0 keeps beside a large leases.json count until another version replaces that file', async (context) => {
-  const directory = temporaryDirectory()
-  const earlier = await stateOfBuild(requireBuild(RELEASE_0_7_0, context), directory)
-  const current = await stateOfBuild(ROOT, directory)
-  const base = await saveLeaseChanges(requireBuild(RELEASE_0_8_0, context), directory)
-  await recordAndOpen(RELEASE_0_8_0, 'changes of the leases', filesIn(directory, LEASE_FILES))
-
-  expect(earlier.readLeases()).toEqual(base)
-  await earlier.writeLeases(base.slice(0, -1))
-  expect(current.readLeases()).toEqual(base.slice(0, -1))
+test('a change that the last release has on trial', async (context) => {
+  const root = requireRelease(context)
+  const [host] = twoHosts()
+  const copies = temporaryDirectory()
+  const runWith = async (PostStartupCommand: string) => {
+    writeConfig(host.store, { ...CONFIG, Backend: { Type: 'extension', PostStartupCommand } })
+    const daemon = new RunningDaemon(host, daemonArguments(host).with(1, programOf(root)))
+    await daemon.ready(0)
+    await daemon.end('SIGTERM')
+  }
+  await runWith('true')
+  // The record exists only during the start, so a command of that start copies it.
+  await runWith(`cp ${host.stateDirectory}/change.json ${host.stateDirectory}/lease.json ${copies}`)
+  await recordAndOpen('change on trial', filesIn(copies, ['change.json', 'lease.json']))
 })
 
-// These tests do no more than open what they record. For earlier releases test/releases.test.ts does that with the samples.
-describe(`what the last release, ${LAST_RELEASE.version}, has just written`, () => {
+test('a node of the last release whose change waits for a port records the port, and its status has steps', async (context) => {
+  const program = programOf(requireRelease(context))
+  const [host] = twoHosts()
+  const daemon = new RunningDaemon(host, daemonArguments(host, ['--apply-config']).with(1, program))
+  await daemon.ready(0)
+  NamespaceSocket.udp(host.namespace, { from: ['0.0.0.0', 4789] })
+  writeConfig(host.store, { ...CONFIG, Backend: { ...CONFIG.Backend, Port: 4789 } })
+
+  const codes = () => daemon.status?.conditions?.map(({ code }) => code)
+  await expect.poll(codes, PATIENTLY).toContain('tunnel-port-busy')
+  const { stateDirectory } = host
+  await recordAndOpen('status', filesIn(stateDirectory, ['status.json']))
+  await recordAndOpen('port that a change waits for', filesIn(stateDirectory, ['busy-port.json']))
+})
+
+test('a server of the last release records its peer behind NAT', { tags: ['wireguard-go'] }, async (context) => {
+  const program = programOf(requireRelease(context))
+  const namespaces = makeHomes()
+  const store = temporaryDirectory()
+  const files = temporaryDirectory()
+  writeConfig(store, { ...CONFIG, Backend: { Type: 'wireguard', PersistentKeepaliveInterval: 25 } })
+  const start = (name: HostName) => {
+    const paths = { store, stateDirectory: `${files}/${name}`, subnetFile: `${files}/${name}.env` }
+    const host = { ...paths, namespace: namespaces[name], address: HOSTS[name].address }
+    const flags = ['--dataplane=userspace', `--host-name=${name}`, ...wireguardFlags(host)]
+    return new RunningDaemon(host, daemonArguments(host, flags).with(1, program))
+  }
+  const [server, peer] = [start('vps'), start('anna')]
+  for (const daemon of [server, peer]) await daemon.ready(1)
+  await untilAnswered(namespaces.anna, server.overlayAddress, PATIENTLY.timeout)
+
+  await expect.poll(() => readdirSync(`${files}/vps`), PATIENTLY).toContain(ENDPOINTS)
+  await recordAndOpen('endpoints of WireGuard peers', filesIn(`${files}/vps`, [ENDPOINTS]))
+})
+
+test('the name service of the last release records the DNS server of its host', {
+  tags: ['dnsmasq'],
+}, async (context) => {
+  const program = programOf(requireRelease(context))
+  const [host] = await twoPrivateHosts()
+  const node = await new NamedNode(host.withProgram(program), 'one').start(storeWith({ Type: 'vxlan' }), 'docker')
+  const pid = await host.sh('dnsmasq --conf-file=/dev/null --no-resolv --pid-file=/run/own.pid; cat /run/own.pid')
+  const server = identify(Number(pid))!
+  onTestFinished(() => endProcesses([server], PATIENTLY.timeout))
+
+  expect((await node.startNames()).isRunning).toBe(false)
+  await recordAndOpen('holder of port 53', filesIn(host.pathOf('/'), [PORT_HOLDER]))
+})
+
+// These tests do no more than open what they record.
+describe('what the last release has just written', () => {
   test('CNI data', async (context) => {
     const dataDir = temporaryDirectory()
-    callPluginOf(requireBuild(LAST_RELEASE, context), 'ADD', dataDir)
-    await recordAndOpen(LAST_RELEASE, 'CNI data', filesIn(dataDir, ['pod1']))
+    callPluginOf(requireRelease(context), 'ADD', dataDir)
+    await recordAndOpen('CNI data', filesIn(dataDir, ['pod1']))
   })
 
   test('paused units', async (context) => {
     const hostRoot = temporaryDirectory()
-    await runServiceScript(requireBuild(LAST_RELEASE, context), hostRoot, 'pausing')
-    await recordAndOpen(LAST_RELEASE, 'paused units', filesIn(hostRoot, [PAUSED_UNITS]))
-  })
-
-  test('owners of names', { tags: ['jq'] }, async (context) => {
-    await recordAndOpen(RELEASE_0_9_0, 'owners of names', await ownersOfBuild(requireBuild(RELEASE_0_9_0, context)))
+    await runServiceScript(requireRelease(context), hostRoot, 'pausing')
+    await recordAndOpen('paused units', filesIn(hostRoot, [PAUSED_UNITS]))
   })
 
   test('trace file and lab state', async (context) => {
-    const root = requireBuild(LAST_RELEASE, context)
+    const root = requireRelease(context)
     await labOfBuild(root, 'traced')
     const { stateDirectory } = hostFiles('traced', 'host1')
     const trace = outputOfBuild(
@@ -226,21 +268,26 @@ describe(`what the last release, ${LAST_RELEASE.version}, has just written`, () 
       'json',
       'icmp',
     )
-    await recordAndOpen(LAST_RELEASE, 'trace file', { 'trace.jsonl': await whilePinging('traced', trace) })
+    const traced = { 'trace.jsonl': await whilePinging('traced', trace) }
+    await recordAndOpen('trace file', traced)
+    const path = join(temporaryDirectory(), 'trace.jsonl')
+    writeFileSync(path, traced['trace.jsonl'])
+    const connections = await outputOfBuild(root, 'trace', '--read', path, '--connections', '-o', 'json')
+    await recordAndOpen('connection lines', { ...traced, 'connections.jsonl': connections })
     await outputOfBuild(root, 'lab', 'fault', 'loss', '1', '--name', 'traced')
-    await recordAndOpen(LAST_RELEASE, 'lab state', filesIn(labFiles('traced').directory, ['state.json']))
+    await recordAndOpen('lab state', filesIn(labFiles('traced').directory, ['state.json']))
   })
 })
 
-describe(`what a benchmark of the last release, ${LAST_RELEASE.version}, has just written`, () => {
+describe('what a benchmark of the last release has just written', () => {
   oneBenchmarkAtATime()
 
   test('bench result', async (context) => {
-    const root = requireBuild(LAST_RELEASE, context)
+    const root = requireRelease(context)
     const path = join(temporaryDirectory(), 'result')
     const words = '--contestant ours --measure rtt --underlay veth --rounds 1 --time 1'.split(' ')
     await outputOfBuild(root, 'bench', ...words, '--save', path)
-    await recordAndOpen(LAST_RELEASE, 'bench result', {
+    await recordAndOpen('bench result', {
       'result.json': readFileSync(`${path}.json`, 'utf8'),
       'compared.json': await outputOfBuild(root, 'bench', 'compare', `${path}.json`, `${path}.json`, '-o', 'json'),
     })

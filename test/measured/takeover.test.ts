@@ -1,12 +1,12 @@
 // What pods notice when the daemon of their node is replaced: by takeovers under load, and by restarts. For upgrade and roll
-// back, release 0.3.0 is used, or the dist directory in OLDER_BUILD. docs/benchmarks.md has the figures.
+// back, the last release is used, or the dist directory in OLDER_BUILD. docs/benchmarks.md has the figures.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, type TestContext, test } from 'vitest'
 import { mainProgram } from '../../src/base/own-program.ts'
-import { programOf, RELEASE_0_3_0, releaseBuild } from '../support/compat/releases.ts'
+import { programOf, requireRelease } from '../support/compat/releases.ts'
 import { untilAnswered } from '../support/lab/answered.ts'
 import { daemonArguments, type Host, RunningDaemon, readyDaemon, twoHosts } from '../support/lab/daemon-under-test.ts'
 import { FULL_RATE, SteadyPing } from '../support/lab/steady-ping.ts'
@@ -50,18 +50,20 @@ test(`${TAKEOVERS} takeovers under load lose at most 1 ping in 1000, and a TCP s
   expect(bytes).toBeGreaterThan(0)
 })
 
-const THIS = mainProgram()
-const RELEASE_ROOT = releaseBuild(RELEASE_0_3_0)
-const RELEASED = RELEASE_ROOT && programOf(RELEASE_ROOT)
-const OLDER = process.env.OLDER_BUILD === undefined ? RELEASED : `${process.env.OLDER_BUILD}/src/main.js`
+/** Returns the program of this build, or of the older one. */
+function programFor(build: 'this' | 'older', context: TestContext): string {
+  if (build === 'this') return mainProgram()
+  const dist = process.env.OLDER_BUILD
+  return dist === undefined ? programOf(requireRelease(context)) : `${dist}/src/main.js`
+}
 
 test.for([
-  ['restart', 'userspace', THIS, THIS],
-  ['restart', 'kernel', THIS, THIS],
-  ['upgrade', 'userspace', OLDER, THIS],
-  ['roll back', 'userspace', THIS, OLDER],
-] as const)('%s with the %s dataplane keeps the node', async ([what, dataplane, before, after], context) => {
-  if (before === null || after === null) return context.skip('no release is built; npm run test:compat builds them')
+  ['restart', 'userspace', 'this', 'this'],
+  ['restart', 'kernel', 'this', 'this'],
+  ['upgrade', 'userspace', 'older', 'this'],
+  ['roll back', 'userspace', 'this', 'older'],
+] as const)('%s with the %s dataplane keeps the node', async ([what, dataplane, from, to], context) => {
+  const [before, after] = [programFor(from, context), programFor(to, context)]
   const [host, peer] = twoHosts()
   await readyDaemon(peer, 0)
   const run = async (program: string) => {

@@ -24,7 +24,7 @@ MODE=${1:-}
 # Each list has the form of LAB_COMMANDS.
 TEST_COMMANDS="$DEMO_COMMANDS tshark:tshark tcpdump:tcpdump iptables:iptables"
 TEST_COMMANDS="$TEST_COMMANDS etcd:etcd-server etcdctl:etcd-client openssl:openssl groff:groff-base conntrack:conntrack"
-TEST_COMMANDS="$TEST_COMMANDS /usr/lib/cni/bridge:containernetworking-plugins busybox:busybox ps:procps jq:jq dnsmasq:dnsmasq-base"
+TEST_COMMANDS="$TEST_COMMANDS /usr/lib/cni/bridge:containernetworking-plugins busybox:busybox ps:procps dnsmasq:dnsmasq-base"
 TEST_COMMANDS="$TEST_COMMANDS wireguard-go:wireguard-go wg:wireguard-tools xxd:xxd hexdump:bsdextrautils python3:python3-minimal"
 K8S_COMMANDS='bwrap:bubblewrap faketime:faketime'
 CLUSTER_COMMANDS='git:git containerd:containerd runc:runc buildah:buildah mmdebstrap:mmdebstrap'
@@ -124,8 +124,8 @@ make_manager_root() { # suite, further packages
 
 # test/support/package/names-recipe.ts copies these files to a host.
 unpack_name_servers() {
-  make_root bookworm-names bookworm --variant=extract --include='dnsmasq-base jq'
-  make_root trixie-names trixie --variant=extract --include='dnsmasq-base jq'
+  make_root bookworm-names bookworm --variant=extract --include=dnsmasq-base
+  make_root trixie-names trixie --variant=extract --include=dnsmasq-base
 }
 
 # test/support/pairs/site-host.ts installs these packages on hosts that reach no mirror.
@@ -251,8 +251,8 @@ case $MODE in
 esac
 [ "$MODE" = unit ] || try_raw_socket
 # This and the roots below each use one core.
-case $MODE in compat | ci | cluster | all) bash test/support/compat/build-releases.sh ;; esac &
-building_releases=$!
+case $MODE in compat | ci | cluster | all) bash test/support/compat/build-release.sh ;; esac &
+building_release=$!
 trap wait EXIT
 case $MODE in package | ci | all) unpack_debian_etcd ;; esac
 case $MODE in package | ci | all) make_root bookworm bookworm ;; esac
@@ -273,7 +273,7 @@ case $MODE in package) for version in 24 26; do install_from_conda "node-$versio
 case $MODE in boards | cluster | ci) can_bundle_node || install_from_conda node-24 node nodejs=24 ;; esac
 # shellcheck disable=SC2086 — the list is split on purpose
 case $MODE in k8s | compat | ci | cluster | all) install_from_conda kubernetes kubelet $KUBERNETES ;; esac
-wait "$building_releases" || fail 'the releases could not be built' 'see the words above; is there a network?'
+wait "$building_release" || fail 'the releases could not be built' 'see the words above; is there a network?'
 case $MODE in cluster | all) [ ! -x "$CACHE/kubernetes/bin/kubelet" ] || build_images ;; esac
 if [ "$MODE" = all ]; then
   for version in $NODE_VERSIONS; do install_from_conda "node-$version" node "nodejs=$version"; done

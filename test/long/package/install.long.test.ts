@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { packageVersion } from '../../../src/base/version.ts'
 import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
-import { LAST_RELEASE, requireBuild } from '../../support/compat/releases.ts'
+import { LAST_RELEASE, requireRelease } from '../../support/compat/releases.ts'
 import { codeBlocks } from '../../support/docs/code-blocks.ts'
 import { expectShown, shownOutputs } from '../../support/docs/shown-output.ts'
 import { EtcdServer } from '../../support/etcd/etcd-server.ts'
@@ -146,7 +146,7 @@ test.for([
 
 test('an upgrade from the .deb of the last release loses no ping', async (context) => {
   if (obstacle() !== null) context.skip(obstacle()!)
-  copyFileSync(await packDeb(requireBuild(LAST_RELEASE, context)), join(release, 'last-release'))
+  copyFileSync(await packDeb(requireRelease(context)), join(release, 'last-release'))
   const { machine, peer } = await machineInNetwork()
   await machine.run(`dpkg -i last-release\n${step('Configure', 1)}${ENABLE_METRICS}${step('Start')}`)
   const daemon = await daemonOf(machine)

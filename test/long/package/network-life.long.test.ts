@@ -4,7 +4,7 @@
 import { copyFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { RELEASE_0_3_0, requireBuild } from '../../support/compat/releases.ts'
+import { requireRelease } from '../../support/compat/releases.ts'
 import { TaskPage } from '../../support/docs/task-page.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { CONTAINER_ROOTS, Switch } from '../../support/package/container-host.ts'
@@ -93,8 +93,6 @@ class Life {
 
   async upgrade(): Promise<void> {
     await this.#onAll((host) => host.run(INSTALL_HEAD))
-    const settings = () => this.#first.run('grep ^client-transport /var/lib/flannelette-etcd/member/etcd.yaml')
-    await expect.poll(settings, UNTIL).toContain('"client-cert-auth":false')
     await expectReady(this.#nodes)
   }
 
@@ -132,14 +130,11 @@ class Life {
     await expectReady(this.#nodes)
   }
 
-  async encrypt(isUpgraded: boolean): Promise<void> {
+  async encrypt(): Promise<void> {
     const commands = (number: number) => this.#page.commands('Change the network config', number)
     expect(await this.#runAsShown(this.#first, 'Change the network config', 2)).toContain('vxlan')
     const printed = await this.#first.agree(commands(3))
-    // The second host has repeated `join` for the new address of the first.
-    expect(printed).toContain(isUpgraded ? 'Restart the daemon of 2 nodes' : 'Every node applies the change')
-    if (isUpgraded)
-      await Promise.all([this.#first.run(commands(4).replace('join', 'init')), this.#third.run(commands(4))])
+    expect(printed).toContain('Every node applies the change')
     await this.#expectBackend('wireguard', 'flannel-wg')
     await this.#second.run(commands(4))
   }
@@ -250,14 +245,14 @@ class Life {
 
 test.for([
   { origin: 'this build', debian: 13, other: 12 },
-  { origin: RELEASE_0_3_0.version, debian: 12, other: 13 },
+  { origin: 'the last release', debian: 12, other: 13 },
 ] as const)(
   'a network that $origin has made on Debian $debian keeps its containers for life',
   { timeout: 1_200_000 },
   async ({ origin, debian, other }, context) => {
     const obstacle = packageObstacle(...Object.values(CONTAINER_ROOTS))
     if (obstacle !== null) context.skip(obstacle)
-    const release = origin === RELEASE_0_3_0.version ? requireBuild(RELEASE_0_3_0, context) : null
+    const release = origin === 'this build' ? null : requireRelease(context)
     const shared = temporaryDirectory()
     const lan = new Switch()
     const boot = (name: string, port: number, address: string, root: string = CONTAINER_ROOTS[debian]) =>
@@ -280,7 +275,7 @@ test.for([
     await life.step('a firewall that flushes all rules', () => life.flushFirewall())
     await life.step('a new address for a node', () => life.moveNode())
     await life.step('a new address for the first host', () => life.moveFirstHost())
-    await life.step('the change to wireguard', () => life.encrypt(release !== null))
+    await life.step('the change to wireguard', () => life.encrypt())
     await life.step('a reboot without the store', () => life.rebootWithoutStore())
     await life.step('three members', () => life.addMembers())
     await life.step('the loss of the first host', () => life.loseFirstHost())

@@ -1,7 +1,7 @@
-// Hosts whose operator has added commands or paths to the service: apt upgrades them from a release, and they restart and boot.
+// Hosts whose operator has added commands or paths to the service: apt upgrades them, and they restart and boot.
 import { copyFileSync, writeFileSync } from 'node:fs'
 import { expect, type TestContext, test } from 'vitest'
-import { RELEASE_0_5_0, RELEASE_0_6_0, requireBuild } from '../../support/compat/releases.ts'
+import { LAST_RELEASE, requireRelease } from '../../support/compat/releases.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { CleanMachine } from '../../support/package/clean-machine.ts'
 import { CONTAINER_ROOTS, Switch } from '../../support/package/container-host.ts'
@@ -25,10 +25,8 @@ const dropIn = (...lines: string[]) => `
   systemctl daemon-reload`
 
 const SETUPS = [
-  { name: 'no setup', script: null },
   { name: 'docker-opts in a drop-in', script: dropIn('ExecStartPost=flannelette docker-opts') },
   { name: 'systemctl in a drop-in', script: dropIn('ExecStartPost=/mnt/own-script') },
-  { name: 'commands of extension', script: EXTENSION },
 ]
 
 const install = (name: string) =>
@@ -67,52 +65,62 @@ async function expectForwarding(host: CleanMachine, peer: CleanMachine): Promise
   await expect.poll(() => peer.run(ping), HOST_POLL).toContain('1 received')
 }
 
-const CASES = [RELEASE_0_5_0, RELEASE_0_6_0].flatMap((release, row) =>
-  SETUPS.map((setup, column) => ({ ...setup, release, debian: (row + column) % 2 ? (13 as const) : (12 as const) })),
-)
+async function expectStarts(
+  { host, peer, reboot }: Awaited<ReturnType<typeof bootPair>>,
+  hasSetup: boolean,
+): Promise<void> {
+  for (const start of [() => host.run(`rm -f ${PROOF}; systemctl restart flannelette`), reboot]) {
+    await start()
+    await expectForwarding(host, peer)
+    expect(await host.run('systemctl show --value -p NRestarts flannelette')).toBe('0')
+    expect(await hasPathLimits(host)).toBe(!hasSetup)
+    if (hasSetup) await host.run(`test -s ${PROOF}`)
+  }
+}
 
-test.for(CASES)(
-  '$release.version with $name forwards after an upgrade, a restart and a boot of Debian $debian',
+test('a host of the last release forwards after an upgrade, a restart, a boot and a rollback', async (context) => {
+  const pair = await bootPair(context, 12, requireRelease(context))
+  const { host, peer, join } = pair
+  await peer.run(join)
+  expect(await host.run(install('new'))).not.toContain('takeover failed')
+  await expectForwarding(host, peer)
+  await expectStarts(pair, false)
 
-  async ({ release, script, debian }, context) => {
-    const { host, peer, join, reboot } = await bootPair(context, debian, requireBuild(release, context))
-    if (script === EXTENSION && release === RELEASE_0_6_0) {
-      // Without this drop-in of its manual, 0.6.0 rolls the change of the backend back.
-      await host.run(`${dropIn('ReadWritePaths=/run', 'InaccessiblePaths=')}; systemctl restart flannelette`)
-    }
-    if (script !== null) {
-      await host.run(script)
-      // The sandbox of 0.6.0 lets the Exec lines fail, so there the upgrade is a repair.
-      await host.attempt('systemctl restart flannelette')
-      if (release === RELEASE_0_5_0) await host.run(`test -s ${PROOF}`)
-    }
+  await host.run(`${install('old')}; systemctl restart flannelette`)
+  await expectForwarding(host, peer)
+  expect(await hasPathLimits(host)).toBe(true)
+})
+
+test('a host of the last release with commands of extension is upgraded once its operator consents', async (context) => {
+  const pair = await bootPair(context, 13, requireRelease(context))
+  const { host, peer, join } = pair
+  await host.run(EXTENSION)
+  await host.run(`systemctl restart flannelette; test -s ${PROOF}`)
+  await peer.run(join)
+
+  // The upgrade stops before it changes anything.
+  expect(await host.run(`(${install('new')}) 2>&1 || true`)).toContain('FLANNELETTE_ALLOW_EXTENSION=true')
+  expect(await host.run('flannelette --version')).toBe(LAST_RELEASE.version)
+  await expectForwarding(host, peer)
+  await host.run(`echo FLANNELETTE_ALLOW_EXTENSION=true >>/etc/default/flannelette; ${install('new')}`)
+  await expectForwarding(host, peer)
+  await expectStarts(pair, true)
+})
+
+test.for(SETUPS.map((setup, index) => ({ ...setup, debian: index % 2 ? (12 as const) : (13 as const) })))(
+  'a host with $name forwards after an upgrade, a restart and a boot of Debian $debian',
+  async ({ script, debian }, context) => {
+    const pair = await bootPair(context, debian, ROOT)
+    const { host, peer, join } = pair
+    await host.run(script)
+    await host.run(`systemctl restart flannelette; test -s ${PROOF}`)
     await peer.run(join)
 
-    if (script === EXTENSION) {
-      // The upgrade stops before it changes anything, until the operator consents.
-      expect(await host.run(`(${install('new')}) 2>&1 || true`)).toContain('FLANNELETTE_ALLOW_EXTENSION=true')
-      expect(await host.run('flannelette --version')).toBe(release.version)
-      await expectForwarding(host, peer)
-      await host.run('echo FLANNELETTE_ALLOW_EXTENSION=true >>/etc/default/flannelette')
-    }
-    const printed = await host.run(install('new'))
-    // The commands of extension cannot run in two daemons, so that backend has no takeover.
-    if (script !== EXTENSION) expect(printed).not.toContain('takeover failed')
-    if (release === RELEASE_0_5_0) expect(printed.includes('on this host the sandbox')).toBe(script !== null)
+    const printed = await host.run('dpkg --install new.deb 2>&1')
+    expect(printed).not.toContain('takeover failed')
+    expect(printed).toContain('on this host the sandbox')
     await expectForwarding(host, peer)
-
-    for (const start of [() => host.run(`rm -f ${PROOF}; systemctl restart flannelette`), reboot]) {
-      await start()
-      await expectForwarding(host, peer)
-      expect(await host.run('systemctl show --value -p NRestarts flannelette')).toBe('0')
-      expect(await hasPathLimits(host)).toBe(script === null)
-      if (script !== null) await host.run(`test -s ${PROOF}`)
-    }
-    if (script !== null) return
-
-    await host.run(`${install('old')}; systemctl restart flannelette`)
-    await expectForwarding(host, peer)
-    expect(await hasPathLimits(host)).toBe(release === RELEASE_0_6_0)
+    await expectStarts(pair, true)
   },
 )
 

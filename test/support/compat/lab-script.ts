@@ -1,4 +1,4 @@
-// Scripts that were written against the releases. A script runs in a lab of any build, and notes what a program could
+// A script that was written against the last release. It runs in a lab of any build, and notes what a program could
 // rely on, one fact per line: exit codes, JSON fields with their types, routes, and metrics with their labels.
 import { setTimeout as pause } from 'node:timers/promises'
 import { onTestFinished } from 'vitest'
@@ -6,35 +6,25 @@ import { attempt } from '../../../src/host/command.ts'
 import { Lab } from '../../../src/lab/lab.ts'
 import { hostFiles } from '../../../src/lab/lab-state.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
-import {
-  isSince,
-  outputOfBuild,
-  programOf,
-  RELEASE_0_1_0,
-  RELEASE_0_3_0,
-  RELEASE_0_4_0,
-  RELEASE_0_7_0,
-  type Release,
-  runBuild,
-} from './releases.ts'
+import { outputOfBuild, programOf, runBuild } from './releases.ts'
 
-/** Lines with `lab` get the name of the lab; the other lines run on host1. `TMP` is an empty directory. */
-const COMMANDS_0_1_0 = `
+/**
+ * Lines with `lab` get the name of the lab; the other lines run on host1. `TMP` is an empty directory.
+ * test/compat/running-network.test.ts has the commands that need the store of `init`.
+ */
+const COMMANDS = `
 --version
 lab status -o json
 lab ping pod1.1 pod2.1 -c 2 -o json
 lab ping pod1.1
 lab iperf pod1.1 pod2.1 -t 1 -u -b 1M -o json
-lab exec -o json pod1.1 -- false
 status -o json
 status --wait --for peers=1 --timeout 30s -o name
 status --wait --for peers=9 --timeout 1s
 status --state-dir TMP
 status --no-such-flag
-ping host2 -n 1 -o json
-ping host2 -n 1001
 doctor -o json
-FLANNELLETTE_IFACE=eth7 FLANNELD_IP_MASQ=true config show -o json
+FLANNELD_IFACE=eth7 FLANNELD_IP_MASQ=true config show -o json
 config check STORE/config -o json
 config check TMP/none
 docker-opts -f SUBNET_FILE -d TMP/docker.env
@@ -42,9 +32,7 @@ lab fault duplicate 1 -o json
 lab fault cut host2 -o json
 lab ping all -o json
 lab heal duplicate -o json
-lab heal`
-
-const COMMANDS_0_2_0 = `
+lab heal
 version -o json
 lab list -o json
 lab logs host1 -c 1 -o json
@@ -58,28 +46,32 @@ FLANNELETTE_IFACE=eth7 config show --json
 lab fault mtu 1400 host2 -o json
 lab status -o json
 lab heal -o json
-lab restart host2 -o json`
-
-/** These change nothing, so the facts of the second script are the same with them. */
-const COMMANDS_0_3_0 = `
+lab restart host2 -o json
 detach TMP/none --subnet-file SUBNET_FILE -o json
 podman-network --remove --state-dir TMP -o json
-doctor --peers -o json`
-
-/** These change nothing either. test/compat/running-network.test.ts has the commands that need the store of `init`. */
-const COMMANDS_0_4_0 = `
+doctor --peers -o json
 nodes -o json
 remove-node host9 --yes -o json
 status -o table
 doctor --preflight --host-only -o json
-docker-network --remove --state-dir TMP -o json`
+docker-network --remove --state-dir TMP -o json
+lab down -o json`
 
 /** Runs while pods send pings. */
-const COMMAND_0_7_0 = 'trace --connections -c 1 --for 60s -o json icmp'
+const TRACE_COMMAND = 'trace --connections -c 1 --for 60s -o json icmp'
 
 const PROBES = ['/healthz', '/readyz', '/readyz?format=json', '/metrics', '/none']
-const ROUTES_0_1_0 = ['/status', '/counters', '/health', '/none', '/trace?steps=0']
-const ROUTES_0_2_0 = ['/engines', '/history', '/drops', '/trace?snap=0']
+const ROUTES = [
+  '/status',
+  '/counters',
+  '/health',
+  '/none',
+  '/trace?steps=0',
+  '/engines',
+  '/history',
+  '/drops',
+  '/trace?snap=0',
+]
 
 /** Prints status, content type and body of an HTTP request. Arguments: the options of `http.get` as JSON. */
 const HTTP_CLIENT = `
@@ -94,9 +86,8 @@ export async function labOfBuild(root: string, name: string, ...flags: string[])
   await outputOfBuild(root, 'lab', 'up', '--name', name, '--hosts', '2', '--pods', '1', ...flags)
 }
 
-/** Runs the script of a release on the build in `root`. */
-export async function runScript(release: Release, root: string, lab: string): Promise<string[]> {
-  const isFirst = release === RELEASE_0_1_0
+/** Runs the script on the build in `root`. */
+export async function runScript(root: string, lab: string): Promise<string[]> {
   await labOfBuild(root, lab, '--daemon-arg=--healthz-port=8081', '--daemon-arg=--metrics-address=:9401')
   await outputOfBuild(root, 'lab', 'ping', 'all', '--name', lab)
   const socketPath = `${hostFiles(lab, 'host1').stateDirectory}/api.sock`
@@ -105,19 +96,11 @@ export async function runScript(release: Release, root: string, lab: string): Pr
     facts.push(...(await request(lab, path, { port: 9401, host: '127.0.0.1', path })))
   }
   const headers = { host: 'node1.example.org:8081' }
-  if (isFirst)
-    facts.push(...(await request(lab, 'by name', { port: 8081, host: '127.0.0.1', path: '/readyz', headers })))
-  for (const path of [...ROUTES_0_1_0, ...(isFirst ? [] : ROUTES_0_2_0)]) {
-    facts.push(...(await request(lab, `socket ${path}`, { socketPath, path })))
-  }
-  if (isFirst) facts.push(...(await whilePinging(lab, request(lab, 'steps', { socketPath, path: '/trace?steps=40' }))))
-  if (isSince(release, RELEASE_0_7_0)) facts.push(...(await whilePinging(lab, command(root, lab, COMMAND_0_7_0))))
-  // The second release refuses two flags of the first script.
-  const lines = isFirst ? COMMANDS_0_1_0 : COMMANDS_0_1_0.replace(/^.*( -n |exec -o).*\n/gm, '') + COMMANDS_0_2_0
-  const since030 = isSince(release, RELEASE_0_3_0) ? COMMANDS_0_3_0 : ''
-  const since040 = isSince(release, RELEASE_0_4_0) ? COMMANDS_0_4_0 : ''
-  for (const line of (lines + since030 + since040).trim().split('\n')) facts.push(...(await command(root, lab, line)))
-  facts.push(...(await command(root, lab, 'lab down -o json')))
+  facts.push(...(await request(lab, 'by name', { port: 8081, host: '127.0.0.1', path: '/readyz', headers })))
+  for (const path of ROUTES) facts.push(...(await request(lab, `socket ${path}`, { socketPath, path })))
+  facts.push(...(await whilePinging(lab, request(lab, 'steps', { socketPath, path: '/trace?steps=40' }))))
+  facts.push(...(await whilePinging(lab, command(root, lab, TRACE_COMMAND))))
+  for (const line of COMMANDS.trim().split('\n')) facts.push(...(await command(root, lab, line)))
   return [...new Set(facts)]
 }
 

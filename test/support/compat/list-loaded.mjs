@@ -3,37 +3,39 @@
 import { readFileSync } from 'node:fs'
 
 const root = process.argv[2]
-/** An argument that has become optional breaks no caller, so this tree also offers the forms in which it was required. */
-const listsOptional = process.argv[3] === '--optional'
+/** Also lists what the help hides, and the forms in which an optional argument was required: neither change breaks a caller. */
+const listsAccepted = process.argv[3] === '--accepted'
 const load = (path) => import(`${root}/${path}`)
+const { FLAGS, variablesOf } = await load('dist/src/config/flag-table.js')
 const facts = []
+
+/** The help of some commands says that they take all flags of `run`, and lists only a few. */
+const isShown = ({ hidden, long }) => !hidden || long === '--json' || FLAGS.some(({ name }) => long === `--${name}`)
 
 function listCommand(command, words) {
   const required = command.registeredArguments.filter((argument) => argument.required).length
-  const most = listsOptional ? command.registeredArguments.length : required
+  const most = listsAccepted ? command.registeredArguments.length : required
   for (let count = required; count <= most; count++) facts.push(`command ${words} with ${count} required arguments`)
-  for (const { short, long, required: takesValue, argChoices = [] } of command.options) {
+  const options = listsAccepted ? command.options : command.options.filter(isShown)
+  for (const { short, long, required: takesValue, argChoices = [] } of options) {
     for (const flag of [short, long].filter(Boolean)) facts.push(`flag ${words} ${flag}${takesValue ? ' VALUE' : ''}`)
     for (const choice of argChoices) facts.push(`choice ${words} ${long} ${choice}`)
   }
-  for (const below of command.commands) listCommand(below, `${words} ${below.name()}`)
+  const commands = listsAccepted ? command.commands : command.commands.filter(({ _hidden }) => !_hidden)
+  for (const below of commands) listCommand(below, `${words} ${below.name()}`)
 }
 
 const { program } = await load('dist/src/main.js')
 const ignore = () => {}
 listCommand(await program({ out: ignore, err: ignore }, ignore), 'flannelette')
 
-const { FLAGS, variablesOf, variableOf } = await load('dist/src/config/flag-table.js')
 for (const flag of FLAGS) {
-  // Version 0.1.0 has `variableOf`.
-  const prefixes = flag.from === 'flannel' ? ['FLANNELLETTE', 'FLANNELD'] : ['FLANNELLETTE']
-  const variables = variablesOf?.(flag) ?? prefixes.map((prefix) => variableOf(prefix, flag.name))
-  facts.push(...variables.map((name) => `variable ${name}`))
+  facts.push(...variablesOf(flag).map((name) => `variable ${name}`))
   if (flag.default) facts.push(`default --${flag.name} ${flag.default}`)
   for (const choice of flag.choices ?? []) facts.push(`choice --${flag.name} ${choice}`)
 }
 
-const { EXIT } = await load('dist/src/base/errors.js').catch(() => load('dist/src/errors.js'))
+const { EXIT } = await load('dist/src/base/errors.js')
 for (const [name, code] of Object.entries(EXIT)) facts.push(`exit-code ${name} ${code}`)
 
 const { DROP_REASON_NAMES } = await load('dist/dataplane/index.js')

@@ -1,40 +1,65 @@
 // What a build offers to other programs without running a daemon, as facts of one line each: `flag flannelette ping -c
-// VALUE`, `alert FlanneletteDown`. A later build must have every fact of a release.
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+// VALUE`, `alert FlanneletteDown`. This build must have every fact that the manual of the last release shows.
+import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { run } from '../../../src/host/command.ts'
 import { ROOT } from '../rules/source-tree.ts'
+import { Manual } from './manual.ts'
+import { RECORDINGS } from './releases.ts'
+
+/** Holds the result of `promisedBy` for the last release. */
+export const OFFERED_LIST = join(RECORDINGS, 'offered.txt')
 
 const LOG_CALL = /\.(?:debug|info|warn|error)\(\s*'([a-z0-9-]+)'/g
 
-/** Returns the facts of the build in `root`, sorted. */
-export async function offeredBy(root: string, ...flags: string[]): Promise<string[]> {
-  const read = (path: string) => (existsSync(join(root, path)) ? readFileSync(join(root, path), 'utf8') : '')
+async function offeredBy(root: string, ...flags: string[]): Promise<string[]> {
+  const read = (path: string) => readFileSync(join(root, path), 'utf8')
   const loaded = await run([process.execPath, join(ROOT, 'test/support/compat/list-loaded.mjs'), root, ...flags])
   const { bin, scripts } = JSON.parse(read('package.json'))
   const units = read('docs/deploy/flannelette.service') + read('docs/deploy/flanneld.service.d/flannelette.conf')
-  const facts = [
+  return [
     ...loaded.split('\n'),
     ...Object.keys(bin).map((name) => `program ${name}`),
     ...Object.keys(scripts).map((name) => `npm-script ${name}`),
-    ...found('unit-variable', units.match(/^ExecStart=.*/gm)!.join(' '), /\$(\w+)/g),
+    ...found('unit-variable', units.match(/^ExecStart=.*/gm)!.join(' '), /\$([A-Z]\w+)/g),
     ...found('unit-file', units, /^EnvironmentFile=-?(.*)/gm),
     ...found('alert', read('docs/deploy/alerts.yaml'), /alert: (\w+)/g),
-    // Releases 0.1.0 and 0.2.0 list their metrics in operations.md.
-    ...found('metric', read('docs/monitoring.md') || read('docs/operations.md'), /^\| `(flannelette_\w+)/gm),
+    ...found('metric', read('docs/monitoring.md'), /^\| `(flannelette_\w+)/gm),
     ...found('log-event', textBelow(root, 'src', '.ts'), LOG_CALL),
     ...['status', 'trace', 'bench'].flatMap((name) =>
-      schemaFields(JSON.parse(read(`docs/${name}.schema.json`) || '{}')).map((field) => `field ${name} ${field}`),
+      schemaFields(JSON.parse(read(`docs/${name}.schema.json`))).map((field) => `field ${name} ${field}`),
     ),
     ...declaredMembers(read('dist/dataplane/index.d.ts') + read('dist/dataplane/linux.d.ts'), root),
   ]
-  return [...new Set(facts)].sort()
 }
 
-/** Returns the facts of this tree. A log event may also reach the log through a table or a variable. */
+/** Returns the facts that the manual, the help or a schema of the build in `root` shows, sorted. */
+export async function promisedBy(root: string): Promise<string[]> {
+  const manual = new Manual(root)
+  const isShown = (fact: string): boolean => {
+    const [kind, first = '', second = ''] = fact.split(' ')
+    switch (kind) {
+      case 'export':
+        return manual.namesInLibrary(...second.split('.'))
+      case 'declaration':
+        return manual.namesInLibrary(first)
+      case 'member':
+        return manual.namesInLibrary(first, second)
+      case 'log-event':
+      case 'npm-script':
+      case 'unit-variable':
+        return manual.names(first)
+      default:
+        return true
+    }
+  }
+  return [...new Set(await offeredBy(root))].filter(isShown).sort()
+}
+
+/** Returns all facts of this tree. A log event may also reach the log through a table or a variable. */
 export async function offeredByThisTree(): Promise<string[]> {
   return [
-    ...(await offeredBy(ROOT, '--optional')),
+    ...(await offeredBy(ROOT, '--accepted')),
     ...found('log-event', textBelow(ROOT, 'src', '.ts'), /'([a-z0-9-]+)'/g),
   ]
 }

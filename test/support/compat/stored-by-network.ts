@@ -1,33 +1,40 @@
-// The checks that this build opens the formats that began with version 0.4.0: what changes, invitations, members, backups and
-// `docker-network` store. The file `etcd.json` of a sample has values of etcd by their keys.
+// The checks that this build opens what changes, invitations, members, backups and `docker-network` store. The file `etcd.json`
+// of a sample has values of etcd by their keys.
 import { createHash, X509Certificate } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
+import os, { type NetworkInterfaceInfo } from 'node:os'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import type { Etcd3 } from 'etcd3'
-import { expect } from 'vitest'
+import { expect, onTestFinished, vi } from 'vitest'
 import { formatPrefix } from '../../../dataplane/index.ts'
 import { describePresent, describeWanted } from '../../../src/cni/containers/docker-settings.ts'
 import { readShare } from '../../../src/cni/containers/subnet-share.ts'
+import { decodeBackend } from '../../../src/config/decode-backend.ts'
 import { parseNetworkConfig } from '../../../src/config/network-config.ts'
+import type { RunOptions } from '../../../src/config/options.ts'
 import { Rollout } from '../../../src/daemon/rollout/rollout.ts'
 import { holderKey } from '../../../src/daemon/store/etcd/name-keys.ts'
 import { DOCKER, ENGINE_NETWORK, hasNetwork, OWN_LABEL } from '../../../src/host/container-engine.ts'
 import { formatSubnetKey } from '../../../src/model/lease/flannel-json.ts'
-import { formatHolder } from '../../../src/model/lease/holder.ts'
+import { formatHolder, LAST_HOLDERS_PREFIX } from '../../../src/model/lease/holder.ts'
 import { leaseKey } from '../../../src/model/lease/lease.ts'
 import { isVacant } from '../../../src/model/lease/vacant-lease.ts'
 import { StateDirectory, toWritten } from '../../../src/model/state/state-directory.ts'
 import { KnownMembers, MEMBER_KEY_PREFIX } from '../../../src/model/state/store-members.ts'
+import { MemberAddress } from '../../../src/setup/member/member-address.ts'
 import { readBackup } from '../../../src/setup/store/backup/backup-file.ts'
 import { NETWORK_PREFIX } from '../../../src/setup/store/etcd/client.ts'
 import { parseStoreRecord, readStoreRecord } from '../../../src/setup/store/etcd/layout.ts'
 import { readMembers } from '../../../src/setup/store/etcd/member-keys.ts'
+import { readHolders } from '../../../src/setup/store/first-host/last-holders.ts'
 import { hasName, installCertificate } from '../../../src/setup/store/logins/certificates.ts'
 import { invitationKeys, invitationPassword, readInvitations } from '../../../src/setup/store/logins/invitations.ts'
 import { keyIdOf, readMemberCertificate } from '../../../src/setup/store/logins/member-login.ts'
 import { formatToken, parseToken, pinOf } from '../../../src/setup/store/logins/token.ts'
 import { signRequests } from '../../../src/setup/store/members/certificate-requests.ts'
+import { readMemberHost } from '../../../src/setup/store/members/member-host.ts'
 import { StoredConfig } from '../../../src/setup/store/network/stored-config.ts'
 import { stubStore } from '../etcd/stub-etcd.ts'
 import { RecordingLog } from '../host/recording-log.ts'
@@ -164,6 +171,36 @@ export const NETWORK_CHECKS = {
     // A network with another description would be created again, which its containers prevent.
     const share = readShare(join(directory, 'subnet.env'), 'upper')
     expect(describePresent(network)).toBe(describeWanted(share, DOCKER_VERSION))
+  },
+  'last holder in etcd': async (files) => {
+    const keys: Files = JSON.parse(files['etcd.json']!)
+    const kvs = Object.entries(keys).map(([key, value]) => ({ key: Buffer.from(key), value: Buffer.from(value) }))
+    const query = { prefix: () => query, sort: () => query, exec: async () => ({ kvs }) }
+    const records = await readHolders({ getAll: () => query } as unknown as Etcd3, LAST_HOLDERS_PREFIX)
+    expect(records).toHaveLength(1)
+    const { key, holder } = records[0]!
+    expect(JSON.parse(formatHolder(holder))).toMatchObject(JSON.parse(keys[LAST_HOLDERS_PREFIX + key]!))
+  },
+  'host of a member': (files, directory) => {
+    const { machine } = JSON.parse(files['host.json']!)
+    expect(readMemberHost(directory)).toEqual({ machine, address: '192.0.2.1' })
+  },
+  'primary address of a member': async (_, directory) => {
+    // The member runs on its backup uplink, and the primary one has just returned.
+    const having = (address: string) => [{ address } as NetworkInterfaceInfo]
+    const interfaces = vi.spyOn(os, 'networkInterfaces')
+    interfaces.mockReturnValue({ eth0: having('192.0.2.1'), eth1: having('198.51.100.1') })
+    syncBuiltinESMExports()
+    onTestFinished(() => {
+      interfaces.mockRestore()
+      syncBuiltinESMExports()
+    })
+    const options = { stateDirectory: directory } as RunOptions
+    expect(await new MemberAddress(directory).wanted('198.51.100.1', options)).toBe('192.0.2.1')
+  },
+  'hub of WireGuard': async (files) => {
+    const { text } = await storeWith(files).stored.read()
+    expect(decodeBackend(parseNetworkConfig(text)).wireguard?.hub).toBe('192.0.2.1')
   },
 } satisfies Record<string, FormatCheck>
 

@@ -1,4 +1,4 @@
-// The check that this build opens what the scripts of a package store. That format began with version 0.7.0.
+// The check that this build opens what the scripts of a package store.
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { expect } from 'vitest'
 import { run } from '../../../src/host/command.ts'

@@ -1,5 +1,5 @@
-// What a release has stored, and the checks that this build opens it whole. test/compat/stored.test.ts applies them to
-// files that a release has just written, test/releases.test.ts to a recording of those.
+// The checks that this build opens each stored format whole. test/compat applies them to files that the last release has just
+// written, and test/releases.test.ts to the samples.
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
@@ -21,33 +21,17 @@ import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { SUBNET_ENV, stubDelegate } from '../kubernetes/cni-runtime.ts'
 import { ROOT } from '../rules/source-tree.ts'
 import type { Files, FormatCheck } from './format-check.ts'
-import {
-  outputOfBuild,
-  RELEASE_0_1_0,
-  RELEASE_0_2_0,
-  RELEASE_0_3_0,
-  RELEASE_0_4_0,
-  RELEASE_0_4_1,
-  RELEASE_0_5_0,
-  RELEASE_0_6_0,
-  RELEASE_0_7_0,
-  RELEASE_0_8_0,
-  RELEASE_0_9_0,
-  RELEASE_0_10_0,
-  type Release,
-  recordOnce,
-} from './releases.ts'
+import { outputOfBuild } from './releases.ts'
+import { recordSample } from './samples.ts'
 import { NETWORK_CHECKS } from './stored-by-network.ts'
 import { NODE_CHECKS } from './stored-by-node.ts'
 import { PACKAGE_CHECKS } from './stored-by-package.ts'
 import { SETUP_CHECKS } from './stored-by-setup.ts'
-import { DECISION_CHECKS } from './stored-decisions.ts'
-import { IDENTITY_CHECKS } from './stored-identities.ts'
 import { LEASE_CHANGES_CHECKS } from './stored-lease-changes.ts'
+import { MESSAGE_CHECKS } from './stored-messages.ts'
 import { NAMES_CHECKS } from './stored-names.ts'
-import { PORT_CHECKS } from './stored-ports.ts'
 
-/** In the order of the releases with which the formats began. */
+/** The names are those of the tables in docs/formats.md. */
 const CHECKS = {
   'state directory': (files, directory) => {
     const log = new RecordingLog()
@@ -90,6 +74,21 @@ const CHECKS = {
     expect(packets(read)).toMatchObject(packets(files['trace.jsonl']!))
     expect(packets(read).length).toBeGreaterThan(0)
   },
+  'connection lines': async (files, directory) => {
+    const path = join(directory, 'trace.jsonl')
+    const read = await outputOfBuild(ROOT, 'trace', '--read', path, '--connections', '-o', 'json')
+    // The other fields are an assessment, which a later version may improve.
+    const stored = jsonLines(files['connections.jsonl']!).map(({ version, type, id, protocol, client, server }) => ({
+      version,
+      type,
+      id,
+      protocol,
+      client,
+      server,
+    }))
+    expect(stored).toHaveLength(1)
+    expect(jsonLines(read)).toMatchObject(stored)
+  },
   'bench result': async (files, directory) => {
     const path = join(directory, 'result.json')
     const compared = JSON.parse(await outputOfBuild(ROOT, 'bench', 'compare', path, path, '-o', 'json'))
@@ -106,12 +105,10 @@ const CHECKS = {
   ...NODE_CHECKS,
   ...SETUP_CHECKS,
   ...NETWORK_CHECKS,
-  ...DECISION_CHECKS,
-  ...IDENTITY_CHECKS,
   ...PACKAGE_CHECKS,
   ...LEASE_CHANGES_CHECKS,
   ...NAMES_CHECKS,
-  ...PORT_CHECKS,
+  ...MESSAGE_CHECKS,
 } satisfies Record<string, FormatCheck>
 
 function expectLinkOpens(hash: string, scenario: Scenario): void {
@@ -134,36 +131,13 @@ export async function expectOpens(format: StoredFormat, files: Files): Promise<v
   await CHECKS[format](files, directory)
 }
 
-/** Records files that a release has just written, unless they have a sample, and opens them. Call inside a test. */
-export async function recordAndOpen(release: Release, format: StoredFormat, files: Files): Promise<void> {
-  recordOnce(release, sampleName(format), `${JSON.stringify(files, null, 2)}\n`)
+/** Records files that the last release has just written, unless they have a sample, and opens them. Call inside a test. */
+export async function recordAndOpen(format: StoredFormat, files: Files): Promise<void> {
+  recordSample(format, files)
   await expectOpens(format, files)
 }
 
-/** The name of a format's recording. */
-export function sampleName(format: string): string {
-  return `${format.toLowerCase().replaceAll('`', '').replaceAll(' ', '-')}.sample`
-}
-
 export const STORED_FORMATS = Object.keys(CHECKS) as StoredFormat[]
-
-/** Returns the formats of which a release has samples. */
-export function formatsOf(release: Release): StoredFormat[] {
-  const before = (format: StoredFormat) => STORED_FORMATS.slice(0, STORED_FORMATS.indexOf(format))
-  if (release === RELEASE_0_1_0) return before('CNI data')
-  if (release === RELEASE_0_2_0) return before('WireGuard key')
-  if (release === RELEASE_0_3_0) return before('change on trial')
-  if (release === RELEASE_0_4_0 || release === RELEASE_0_4_1) return before('last config seen')
-  if (release === RELEASE_0_5_0) return before('last leases seen')
-  if (release === RELEASE_0_6_0) return before('paused units')
-  if (release === RELEASE_0_7_0) return before('changes of the leases')
-  if (release === RELEASE_0_8_0) return before('owners of names')
-  const known = release === RELEASE_0_9_0 || release === RELEASE_0_10_0 ? before('status') : STORED_FORMATS
-  // Later releases read this format, but no longer write it.
-  const written = known.filter((format) => format !== 'changes of the leases')
-  // Later releases write the owners as 0.9.0 does, but only as a running service. names-upgrade.long.test.ts reads its files.
-  return release === RELEASE_0_9_0 ? written : written.filter((format) => format !== 'owners of names')
-}
 
 export function filesIn(directory: string, paths: readonly string[]): Files {
   return Object.fromEntries(paths.map((path) => [path, readFileSync(join(directory, path), 'utf8')]))

@@ -64,8 +64,8 @@ export class NamedProjects {
     return Promise.all(HOST_NUMBERS.map((number) => step(this.site.host(number), number)))
   }
 
-  /** Installs a package of `shared`, and the names by a recipe; by default by that of the manual. */
-  async start(kind: keyof typeof INSTALLATIONS, recipe?: string): Promise<void> {
+  /** Installs a package of `shared`, and the names by the recipe of the manual. */
+  async start(kind: keyof typeof INSTALLATIONS): Promise<void> {
     await packNameServers(this.shared)
     const install = (number: number) => this.site.install(number, INSTALLATIONS[kind])
     const [first, second] = await Promise.all([install(1), install(2)])
@@ -73,7 +73,7 @@ export class NamedProjects {
     await this.onBoth(async (host, number) => {
       await this.site.createNetwork(number)
       expect((await host.attempt('systemctl is-enabled flannelette-names')).stdout.trim()).not.toBe('enabled')
-      await installNames(host, recipe)
+      await installNames(host)
       await host.run(`echo ${await nameServerOf(host)} >/etc/name-server`)
     })
   }

@@ -5,7 +5,7 @@ import { containersStep, containersYaml } from './web-container.ts'
 
 const SECTION = 'Names across hosts'
 
-/** test/support/setup.sh unpacks Debian's dnsmasq-base there, and the jq that releases up to 0.9.0 need. */
+/** test/support/setup.sh unpacks Debian's dnsmasq-base there. */
 export const NAME_SERVER_ROOTS = {
   12: '/var/cache/flannelette-test/bookworm-names',
   13: '/var/cache/flannelette-test/trixie-names',
@@ -14,19 +14,18 @@ export const NAME_SERVER_ROOTS = {
 /** The hosts reach no mirror. */
 export async function packNameServers(shared: string): Promise<void> {
   for (const [debian, root] of Object.entries(NAME_SERVER_ROOTS)) {
-    await run(['tar', '-cf', `${shared}/names-${debian}.tar`, '-C', root, 'usr/sbin/dnsmasq', 'usr/bin/jq', 'usr/lib'])
+    await run(['tar', '-cf', `${shared}/names-${debian}.tar`, '-C', root, 'usr/sbin/dnsmasq', 'usr/lib'])
   }
 }
 
 /** Leaves the firewall as it is. */
-export async function enableNames(host: CleanMachine, recipe = containersStep(SECTION, 0)): Promise<void> {
-  const unwanted = / jq$/m.test(recipe) ? '' : '--exclude usr/bin/jq'
-  await host.run(`. /etc/os-release; tar -xf names-$VERSION_ID.tar --skip-old-files ${unwanted} -C /`)
-  await host.run(recipe.replace(/^apt-get .*/m, ''))
+export async function enableNames(host: CleanMachine): Promise<void> {
+  await host.run(`. /etc/os-release; tar -xf names-$VERSION_ID.tar --skip-old-files -C /`)
+  await host.run(containersStep(SECTION, 0).replace(/^apt-get .*/m, ''))
 }
 
-export async function installNames(host: CleanMachine, recipe?: string): Promise<void> {
-  await enableNames(host, recipe)
+export async function installNames(host: CleanMachine): Promise<void> {
+  await enableNames(host)
   await host.run(containersStep(SECTION, 1))
 }
 

@@ -21,7 +21,6 @@ const PACKAGES = {
   ip: 'iproute2',
   iperf3: 'iperf3',
   iptables: 'iptables',
-  jq: 'jq',
   nft: 'nftables',
   openssl: 'openssl',
   ping: 'iputils-ping',

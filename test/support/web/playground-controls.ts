@@ -92,7 +92,7 @@ function boxFor(change: Exclude<Action, { kind: 'send' }>): string {
 }
 
 /** The playgrounds of releases before 0.5.0 have a panel in the sidebar for each kind of change. */
-export async function performInSidebar(page: Page, action: Action): Promise<void> {
+async function performInSidebar(page: Page, action: Action): Promise<void> {
   await submit(await openPanel(page, FORMS[action.kind][0]), action, [])
 }
 

@@ -82,7 +82,7 @@ test('a successor that is killed after it has stopped the old daemon halts the r
   })
 })
 
-test('a change to wireguard-go, a restart with it and the undo roll out', async () => {
+test('a change to wireguard-go, a restart with it and an explicit end of encryption roll out', async () => {
   const rollOut = async (change: () => Promise<unknown>, dataplane: string) => {
     await change()
     await rolledOut(cluster())
@@ -98,5 +98,10 @@ test('a change to wireguard-go, a restart with it and the undo roll out', async 
   await pingsLostDuring(cluster(), 'a restart with wireguard-go', () =>
     rollOut(() => inNamespace(cluster(), 'rollout', 'restart', DAEMON_SET), 'wireguard'),
   )
-  await pingsLostDuring(cluster(), 'from wireguard to vxlan', () => rollOut(() => upgrade('maxSurge=2'), 'userspace'))
+  await upgrade('maxSurge=2')
+  await logSays('this node has encrypted its traffic')
+  for (const node of NODES) expect((await statusOn(cluster(), node)).dataplane).toBe('wireguard')
+  await pingsLostDuring(cluster(), 'from wireguard to vxlan', () =>
+    rollOut(() => upgrade('maxSurge=2', 'endEncryption=1'), 'userspace'),
+  )
 })

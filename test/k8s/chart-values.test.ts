@@ -266,6 +266,17 @@ describe('a value of our chart', () => {
     expect(livenessProbe).not.toHaveProperty('exec')
   })
 
+  test('allows commands only if it names the backend extension', () => {
+    expect(render({ 'backend.Type': 'extension' }).daemon.args).toContain('--allow-extension')
+    expect(render({ 'flannel.backend': 'extension' }).daemon.args).toContain('--allow-extension')
+    expect(render({}).daemon.args).not.toContain('--allow-extension')
+  })
+
+  test('gives up encryption only with endEncryption', () => {
+    expect(render({ endEncryption: 2 }).network.EndEncryption).toBe(2)
+    expect(render({}).network).not.toHaveProperty('EndEncryption')
+  })
+
   test('namedHealthzPort is refused where it would keep the second pod off the node', () => {
     expect(refusedValues({ namedHealthzPort: true })).toEqual({
       namedHealthzPort: expect.stringContaining('maxSurge=0'),

@@ -80,7 +80,7 @@ test('the daemon writes only its folders, and works with each kind of backend', 
   if (obstacle !== null) context.skip(obstacle)
   const shared = temporaryDirectory()
   await packInto(shared)
-  copyFileSync('/usr/bin/wireguard-go', join(shared, 'wireguard-go'))
+  for (const program of ['wireguard-go', 'etcdctl']) copyFileSync(`/usr/bin/${program}`, join(shared, program))
   writeFileSync(join(shared, 'list-rights'), LIST_RIGHTS, { mode: 0o755 })
   const lan = new Switch()
   const hosts = await Promise.all([lan.boot(1, CONTAINER_ROOTS[12], shared), lan.boot(2, CONTAINER_ROOTS[13], shared)])
@@ -106,7 +106,7 @@ test('the daemon writes only its folders, and works with each kind of backend', 
   await expectTunnel(hosts, 'flannel-wg')
 
   // A write to the store runs no command, and lifts no limit, also after a restart.
-  await first.run(`. /var/lib/flannelette-etcd/etcdctl.env; etcdctl put /coreos.com/network/config '${EXTENSION}'`)
+  await first.run(`. /var/lib/flannelette-etcd/etcdctl.env; /mnt/etcdctl put /coreos.com/network/config '${EXTENSION}'`)
   await onBoth(async (host) => {
     await host.run('systemctl restart flannelette')
     await expect.poll(() => host.run('flannelette status || true'), HOST_POLL).toContain('FLANNELETTE_ALLOW_EXTENSION')

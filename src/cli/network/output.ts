@@ -110,6 +110,7 @@ export function outcomeText({ outcome, nodes, isUndo }: Ending, terminal: Termin
     !isUndo && step('Or revert the change.', sh`flannelette network undo`),
   )
   const rest = lagging + (nodes.some(({ state }) => state === 'failed') ? paragraph(advice, terminal) : '')
+  if (outcome === 'changed' && nodes.length === 0) return 'The network has no nodes yet.\n'
   if (outcome === 'changed') return rest || `The config is in effect on ${pluralize(nodes.length, 'node')}.\n`
   return `Nothing was changed: ${isUndo ? 'there is no change to undo' : 'the config has these values already'}.\n${rest}`
 }

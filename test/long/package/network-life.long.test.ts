@@ -141,7 +141,7 @@ class Life {
 
   /** The change was made on the host that is lost. */
   async undoChange(): Promise<void> {
-    await this.#second.agree(this.#page.commands('Change the network config', 6))
+    await this.#second.agree(this.#page.commands('Change the network config', 5))
     await this.#expectBackend('vxlan', 'flannel.1')
   }
 

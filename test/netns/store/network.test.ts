@@ -27,8 +27,10 @@ test('a PSK from standard input reaches the etcd of the flags, and no output', a
   expect(JSON.parse(server.value('/net/config')).Backend).toMatchObject({ Type: 'wireguard', PSK })
   expect(network('show').stdout).toMatch(/Backend\.PSK .*undo would change.*Backend\.PSK/s)
   expect(JSON.parse(network('show --json').stdout).undo).toContainEqual(expect.objectContaining({ key: 'Backend.PSK' }))
-  expect(JSON.parse(network('undo --json').stdout).outcome).toBe('changed')
-  expect(server.value('/net/config')).toBe(CONFIG)
+  expect(network('undo')).toMatchObject({ status: 2, stderr: expect.stringContaining('gives up encryption') })
+  expect(server.value('/net/config')).toContain('wireguard')
+  expect(JSON.parse(network('undo --yes --json').stdout).outcome).toBe('changed')
+  expect(JSON.parse(server.value('/net/config'))).toEqual({ ...JSON.parse(CONFIG), EndEncryption: 1 })
 })
 
 test.each(['nodes', 'network show'])(

@@ -106,8 +106,9 @@ async function replaceFirstDisk(site: ComposeSite): Promise<void> {
 
 async function encrypt(site: ComposeSite): Promise<void> {
   const change = page.commands('Change the network config', 3)
-  expect(await runWithRules(site.host(3), `${change} --dry-run`)).toContain('The firewall of this host')
-  expect(await site.host(3).run(change)).toContain('did not reach the new port on 2 hosts')
+  expect(await runWithRules(site.host(3), `${change} --dry-run || true`)).toContain('The firewall of this host')
+  expect(await site.host(3).run(`${change} || echo refused`)).toMatch(/did not reach the new port on 2 hosts.*refused/s)
+  await site.host(3).run(`${change} --force`)
   for (const host of [site.host(1), site.host(2)]) {
     await expect.poll(() => host.run('ip route'), HOST_POLL).toContain('flannel-wg')
     await runWithRules(host, page.commands('Change the network config', 4))

@@ -253,7 +253,8 @@ export class NameKeys {
   }
 
   async #writeOutcome(): Promise<CheckResult> {
-    if (this.#responder === null || this.#outcome === undefined) return 'in-sync'
+    // A start says so only with the write of its lease: during a takeover the other daemon still runs the config.
+    if (this.#responder === null || !this.#outcome?.running) return 'in-sync'
     try {
       await restoreRecord(this.#responder, true)
       return 'in-sync'

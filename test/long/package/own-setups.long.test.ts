@@ -19,6 +19,8 @@ echo ran >${PROOF}
 const EXTENSION = `flannelette network set Backend.Type=extension Backend.PostStartupCommand=/mnt/own-script \
   'Backend.SubnetAddCommand=ip route replace $SUBNET via $PUBLIC_IP'`
 
+const CONSENT = 'echo FLANNELETTE_ALLOW_EXTENSION=true >>/etc/default/flannelette'
+
 const dropIn = (...lines: string[]) => `
   mkdir -p /etc/systemd/system/flannelette.service.d
   printf '[Service]\\n${lines.join('\\n')}\\n' >/etc/systemd/system/flannelette.service.d/own.conf
@@ -96,13 +98,14 @@ test('a host of the last release with commands of extension is upgraded once its
   const { host, peer, join } = pair
   await host.run(EXTENSION)
   await host.run(`systemctl restart flannelette; test -s ${PROOF}`)
-  await peer.run(join)
+  expect(await peer.run(`${join} 2>&1 || true`)).toContain('FLANNELETTE_ALLOW_EXTENSION=true')
+  await peer.run(`${CONSENT}; ${join}`)
 
   // The upgrade stops before it changes anything.
   expect(await host.run(`(${install('new')}) 2>&1 || true`)).toContain('FLANNELETTE_ALLOW_EXTENSION=true')
   expect(await host.run('flannelette --version')).toBe(LAST_RELEASE.version)
   await expectForwarding(host, peer)
-  await host.run(`echo FLANNELETTE_ALLOW_EXTENSION=true >>/etc/default/flannelette; ${install('new')}`)
+  await host.run(`${CONSENT}; ${install('new')}`)
   await expectForwarding(host, peer)
   await expectStarts(pair, true)
 })

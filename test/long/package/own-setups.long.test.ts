@@ -97,7 +97,9 @@ test('a host of the last release with commands of extension is upgraded once its
   const pair = await bootPair(context, 13, requireRelease(context))
   const { host, peer, join } = pair
   await host.run(EXTENSION)
-  await host.run(`systemctl restart flannelette; test -s ${PROOF}`)
+  // The first start of the release with these commands may fail in its sandbox, and systemd then starts it again.
+  await host.attempt('systemctl restart flannelette')
+  await expect.poll(() => host.run(`cat ${PROOF}`), HOST_POLL).toBe('ran')
   expect(await peer.run(`${join} 2>&1 || true`)).toContain('FLANNELETTE_ALLOW_EXTENSION=true')
   await peer.run(`${CONSENT}; ${join}`)
 

@@ -2,6 +2,7 @@
 // tree because all native calls are. This file is no export of the package. The first call loads native code, the import does not.
 import type { BatchProbeTarget } from './encap/echo-frame.ts'
 import type { BatchProbeSockets } from './io/linux/batch-probe-sockets.ts'
+import type { TrackedConnection } from './io/linux/conntrack-dump.ts'
 import type { DatagramSender } from './io/linux/datagram-sender.ts'
 import type { EchoSocket } from './io/linux/echo-socket.ts'
 import type { PcapCaptureOptions } from './io/linux/pcap-capture.ts'
@@ -17,7 +18,7 @@ export { MAX_BRIDGES, RELAY_OVERHEAD_BYTES } from './multicast/forwarder.ts'
 export type { MulticastRelay } from './multicast/relay.ts'
 export { BACKLOGS } from './settings.ts'
 export { MAX_GROUPS, RELAY_PORT } from './wire/relay-message.ts'
-export type { BatchProbeSockets, BatchProbeTarget, DatagramSender, EchoSocket }
+export type { BatchProbeSockets, BatchProbeTarget, DatagramSender, EchoSocket, TrackedConnection }
 
 /** Loads the multicast relay; see multicast/relay.ts. */
 export async function loadMulticastRelay() {
@@ -77,6 +78,12 @@ export async function probeByArp(ifindex: number, addresses: readonly number[]):
 export async function nftGeneration(): Promise<number | null> {
   const module = await import('./io/linux/nft-generation.ts').catch(() => null)
   return module?.readNftGeneration() ?? null
+}
+
+/** Visits the tracked connections, if the kernel can be asked; see io/linux/conntrack-dump.ts. */
+export async function visitConnections(visit: (connection: TrackedConnection) => void): Promise<void> {
+  const module = await import('./io/linux/conntrack-dump.ts').catch(() => null)
+  module?.dumpConnections(visit)
 }
 
 /** Compiles a tcpdump expression for raw IP packets; libpcap's message for a bad one, null without the library. */

@@ -1,5 +1,14 @@
 // Typed fields of a JSON object by Go's rules. An error contains the field and its position.
-import { parseIpv4, parseIpv6, parseIpv6Prefix, parsePrefix } from '../../dataplane/index.ts'
+import {
+  type Prefix,
+  parseIpAddress,
+  parseIpPrefix,
+  parseIpv4,
+  parseIpv6,
+  parseIpv6Prefix,
+  parsePrefix,
+  prefixAround,
+} from '../../dataplane/index.ts'
 import { type JsonNode, JsonProblem, memberOf } from './json-document.ts'
 
 interface Kind<Value> {
@@ -21,6 +30,9 @@ const textKind = <Value>(parse: (text: string) => Value | null, must: string, nu
   kind((node) => (node.kind === 'string' ? parse(node.text) : null), must, nullIsAbsent)
 
 const WHOLE_NUMBER = 'must be a whole number, without quotes'
+
+/** Each prefix is a firewall rule. */
+const MAX_PREFIXES = 256
 
 const KINDS = {
   boolean: kind((node) => (node.kind === 'boolean' ? node.value : null), 'must be true or false', true),
@@ -46,6 +58,12 @@ const KINDS = {
     true,
   ),
   ipv6Prefix: textKind(parseIpv6Prefix, 'must be an IPv6 prefix such as "fd00:10:244::/48"'),
+  /** Of both families. A single address is a prefix too. */
+  prefixes: kind(
+    readPrefixes,
+    `must be a list of at most ${MAX_PREFIXES} prefixes, such as ["192.168.1.0/24", "2001:db8::/64"]`,
+    true,
+  ),
   /** An object, for a decoder of its contents. */
   any: kind((node) => node, '', false),
 } as const
@@ -53,6 +71,17 @@ const KINDS = {
 function readInteger(node: JsonNode): number | null {
   const value = node.kind === 'number' && /^-?\d+$/.test(node.text) ? Number(node.text) : Number.NaN
   return Number.isSafeInteger(value) ? value : null
+}
+
+function readPrefixes(node: JsonNode): Prefix[] | null {
+  if (node.kind !== 'array' || node.items.length > MAX_PREFIXES) return null
+  const prefixes = node.items.map((item) => (item.kind === 'string' ? prefixOrAddress(item.text) : null))
+  return prefixes.every((prefix) => prefix !== null) ? prefixes : null
+}
+
+function prefixOrAddress(text: string): Prefix | null {
+  const address = parseIpAddress(text)
+  return address === null ? parseIpPrefix(text) : prefixAround(address, typeof address === 'number' ? 32 : 128)
 }
 
 /** `::ffff:192.0.2.1` of `192.0.2.1`. */

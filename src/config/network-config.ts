@@ -1,7 +1,7 @@
 // The network config (`net-conf.json`, or the store's `config` key): flannel's JSON by flannel's rules. Decoding,
 // defaults and the checks of flannel's etcd mode; subnet-range.ts derives fields, decode-backend.ts decodes `Backend`.
 
-import type { Ipv6Prefix } from '../../dataplane/index.ts'
+import type { Ipv6Prefix, Prefix } from '../../dataplane/index.ts'
 import { INPUT_LIMITS, InputTooLargeError } from '../base/input-limits.ts'
 import { sanitize } from '../base/text.ts'
 import { BACKEND_TYPES, type BackendType } from './backend-rows.ts'
@@ -27,6 +27,7 @@ export const NETWORK_KEYS = {
   IPv6SubnetMin: 'ipv6',
   IPv6SubnetMax: 'ipv6',
   EndEncryption: 'unsigned',
+  AllowFrom: 'prefixes',
   Backend: 'any',
 } as const satisfies FieldKinds
 
@@ -38,6 +39,8 @@ export interface NetworkConfig {
   readonly enableNftables: boolean
   /** See encryption.ts. Absent in a network that has never given up encryption. */
   readonly endEncryption?: number
+  /** Sources outside the network that may reach pod addresses; `null` without the key. */
+  readonly allowFrom: readonly Prefix[] | null
   readonly backendType: BackendType | RefusedBackend
   /** The raw `Backend` object for the backend's decoder; `null` when absent. */
   readonly backend: JsonFields | null
@@ -88,6 +91,7 @@ export function readNetworkConfig(text: string, document: JsonNode): NetworkConf
     ipv6: enableIpv6 ? subnetRange(IPV6_RULES, ipv6) : null,
     enableNftables: given.EnableNFTables ?? false,
     ...(given.EndEncryption !== null && { endEncryption: given.EndEncryption }),
+    allowFrom: given.AllowFrom,
   }
 }
 

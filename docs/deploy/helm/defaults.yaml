@@ -10,6 +10,7 @@ backend:
   Type: vxlan
 endEncryption: 0
 enableNFTables: false
+allowFrom: ""
 args:
   - --ip-masq
 env: []

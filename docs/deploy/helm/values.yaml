@@ -15,6 +15,8 @@ backend:
 # Nodes that have encrypted take a backend without encryption only if you raise this number in the same upgrade.
 endEncryption: 0
 enableNFTables: false
+# A list of prefixes outside the cluster that may reach pod addresses. [] says that none may, even if a node finds such clients.
+allowFrom: ""
 
 # Flags of `flannelette run` besides --kube-subnet-mgr, --supervise, --ready-file and --healthz-port.
 args:

@@ -146,6 +146,8 @@ function keyRemedy({ isOfBackend, name }: KeyAssignment, keys: FieldKinds): stri
 function parseValue(text: string, kind: FieldKind): unknown {
   if (kind === 'boolean' && /^(true|false)$/i.test(text)) return text.toLowerCase() === 'true'
   if ((kind === 'integer' || kind === 'unsigned') && /^-?\d{1,15}$/.test(text)) return Number(text)
+  // Also as JSON, whose quotes a shell may have removed. `[]` is the empty list, because no text removes the key.
+  if (kind === 'prefixes') return text.match(/[^\s,"[\]]+/g) ?? []
   return kind === 'any' && text.includes(',') ? text.split(',') : text
 }
 

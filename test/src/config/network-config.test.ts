@@ -251,3 +251,11 @@ describe('IPv6', () => {
     )
   })
 })
+
+test.each(['"192.0.2.0/24"', '["192.0.2.0/33"]', '["printer"]', '[7]', JSON.stringify(Array(257).fill('10.0.0.0/8'))])(
+  'AllowFrom refuses a value that is no short list of prefixes, case %#',
+  (value) => {
+    const text = `{"Network": "10.244.0.0/16", "AllowFrom": ${value}}`
+    expect(() => parseNetworkConfig(text)).toThrow('AllowFrom must be a list of at most 256 prefixes')
+  },
+)

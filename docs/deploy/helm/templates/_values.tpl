@@ -94,6 +94,9 @@ operator has emptied it. The second holds for the keys in $emptiable if the valu
   {{- if .enableNFTables }}
     {{- $_ := set $network "EnableNFTables" true }}
   {{- end }}
+  {{- if toString .allowFrom }}
+    {{- $_ := set $network "AllowFrom" .allowFrom }}
+  {{- end }}
   {{- if .endEncryption }}
     {{- $_ := set $network "EndEncryption" .endEncryption }}
   {{- end }}

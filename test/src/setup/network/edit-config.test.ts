@@ -35,6 +35,16 @@ test.each<[object, string[], object]>([
   })
 })
 
+test.each([
+  ['AllowFrom=192.0.2.0/24', ['192.0.2.0/24']],
+  ['allowfrom=192.0.2.7, 2001:db8::/64', ['192.0.2.7', '2001:db8::/64']],
+  ['AllowFrom=["192.0.2.0/24","10.0.0.0/8"]', ['192.0.2.0/24', '10.0.0.0/8']],
+  ['AllowFrom=[]', []],
+  ['AllowFrom=', undefined],
+])('%s sets a list', (word, list) => {
+  expect(edited({ Network, AllowFrom: ['198.51.100.0/24'] }, word).AllowFrom).toEqual(list)
+})
+
 test("a config without a Backend has flannel's default", () => {
   expect(edited({ Network }, 'Backend.Port=9000').Backend).toEqual({ Type: 'udp', Port: 9000 })
 })

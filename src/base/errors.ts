@@ -36,6 +36,7 @@ export type ErrorCode =
   | 'host-command'
   | 'interface-unsuitable'
   | 'daemon-unreachable'
+  | 'outside-clients'
   | 'takeover-failed'
   | 'change-failed'
   | 'setup-failed'

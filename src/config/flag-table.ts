@@ -202,7 +202,7 @@ const FIREWALL = [
     'seconds between checks of firewall rules, blackhole route, subnet file and network config (1-86400)',
     { unit: 'seconds', ...LENIENT },
   ),
-  flannel.toggle('iptables-forward-rules', true, 'add firewall rules that accept forwarded pod traffic'),
+  flannel.toggle('iptables-forward-rules', true, 'add firewall rules that accept pod traffic and keep other hosts out'),
   flannel.toggle('ip-blackhole-route', false, "drop packets to addresses of this node's subnet that no pod has"),
   own.integer(
     'cloud-resync',
@@ -276,14 +276,14 @@ const DATAPLANE = [
     ['clear', 'set'],
     "Don't Fragment bit of tunnel packets; set: pods get ICMP fragmentation-needed when they exceed the path MTU",
   ),
-  own.choice('source-check', 'mode', ['strict', 'peer', 'off'], 'source check for received packets', USERSPACE),
+  own.choice('source-check', 'mode', ['strict', 'peer', 'off'], 'source check for received tunnel packets'),
   own.list(
     'source-allow',
     'cidr',
     'inner source addresses that the source check accepts from any peer (repeatable)',
     USERSPACE,
   ),
-  own.toggle('peer-transit', true, "accept packets from peers to addresses outside this node's subnet", USERSPACE),
+  own.toggle('peer-transit', false, 'let peers and their pods reach other networks through this node'),
   own.integer(
     'workers',
     'n',

@@ -70,6 +70,8 @@ export interface RunOptions extends UnderlayOptions {
   /** 1 to 86400. */
   readonly iptablesResyncSeconds: number
   readonly iptablesForwardRules: boolean
+  /** `--peer-transit` */
+  readonly allowsTransit: boolean
   readonly blackholeRoute: boolean
   /** 1 to 86400. */
   readonly cloudResyncSeconds: number
@@ -144,6 +146,7 @@ export function runOptions(values: FlagValues): RunOptions {
     ipMasqExclude: values.list('ip-masq-exclude').map(parseExclusion),
     iptablesResyncSeconds: values.integer('iptables-resync'),
     iptablesForwardRules: values.boolean('iptables-forward-rules'),
+    allowsTransit: values.boolean('peer-transit'),
     blackholeRoute: values.boolean('ip-blackhole-route'),
     cloudResyncSeconds: values.integer('cloud-resync'),
     healthzIp: addressText(values.last('healthz-ip')),
@@ -240,8 +243,13 @@ function operatorSettings(values: FlagValues): UserspaceSettings {
     outerDf: values.choice('outer-df'),
     sourceCheck: values.choice('source-check'),
     sourceAllow: values.list('source-allow').map(parseCidr),
-    peerTransit: values.boolean('peer-transit'),
+    peerTransit: !engineRefusesTransit(values),
   }
+}
+
+/** The engine cannot tell replies to this host from transit, so it only stands in for the access rules, and only on request. */
+function engineRefusesTransit(values: FlagValues): boolean {
+  return values.isGiven('peer-transit') && !values.boolean('peer-transit') && !values.boolean('iptables-forward-rules')
 }
 
 /** Returns a notice for each flag that was set and that other flags make ineffective. */
@@ -266,7 +274,9 @@ function whyIgnored(setting: FlagSetting, values: FlagValues, etcd: EtcdOptions)
   const isPacing =
     ['worker-priority', 'busy-poll'].includes(name) && !hasDefaultValue(setting) && values.text(name) !== '0'
   if (isPacing && !hasOwnThreads(values.choice('driver'))) return ` with --driver ${values.text('driver')}`
-  if (name === 'peer-transit' && values.text('source-check') === 'off') return ' with --source-check off'
+  if (name === 'peer-transit' && engineRefusesTransit(values) && values.text('source-check') === 'off') {
+    return ' with --source-check off and --iptables-forward-rules=false'
+  }
   if (name === 'apply-config' && values.boolean(name) && values.boolean('supervise')) return ' with --supervise'
   if (name === 'ip-masq-exclude' && !values.boolean('ip-masq')) return ' without --ip-masq'
   if (name.startsWith('etcd-') && store !== 'etcd') return ` with --store ${store}`

@@ -25,6 +25,8 @@ import { type BackendHost, KERNEL_PROBES, openBackend, reportUnopened } from './
 import type { RouteTools } from './backend/routes/peer-routes.ts'
 import { fittedToHost } from './backend/userspace/host-settings.ts'
 import { UserspaceBackend } from './backend/userspace/userspace.ts'
+import { AccessControl } from './node/access/access-control.ts'
+import { refuseOutsideClients } from './node/access/outside-clients.ts'
 import { commandsRefused } from './node/config-consent.ts'
 import { HostIntegration } from './node/host-integration.ts'
 import type { InheritedNode } from './node/inherited-node.ts'
@@ -90,6 +92,23 @@ export function createAgent(context: Context): NodeAgent {
       watchLinks: (kick) => watch(kick, (line) => !isRoute(line)),
       report: () => agent.report(),
     }),
+    access: new AccessControl({
+      ...options,
+      clock,
+      log,
+      instance,
+      changes,
+      watchHost: watch,
+      report: () => agent.report(),
+    }),
+    checkClients: (plan, dataplane) =>
+      refuseOutsideClients(plan, {
+        options,
+        store,
+        instance: instance.number,
+        isTakeover: inherited !== undefined,
+        hasKernelTunnel: dataplane === 'kernel',
+      }),
     claimResources: (plan, backend) => instance.claimResources(resourcesOf(plan, backend)),
     ipMasq: options.ipMasq,
     allowsExtension: options.allowsExtension,

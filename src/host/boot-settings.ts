@@ -21,12 +21,12 @@ const FOLDERS = ['/etc/sysctl.d', '/run/sysctl.d', '/usr/local/lib/sysctl.d', '/
 const ASSIGNMENT = /^[ \t]*-?([\w./-]+)[ \t]*=[ \t]*(\S+)/gm
 
 /** Returns the settings by `settingPath`. It leaves out patterns, which never override the name of a setting. */
-export function readBootSettings(root = '/'): Map<string, BootSetting> {
+export function readBootSettings(root = '/', { without = '' } = {}): Map<string, BootSetting> {
   const byName = new Map<string, string>()
   for (const folder of FOLDERS.toReversed()) {
     for (const name of orNull(() => namesIn(join(root, folder))) ?? []) byName.set(name, join(folder, name))
   }
-  const names = [...byName.keys()].filter((name) => name.endsWith('.conf')).sort()
+  const names = [...byName.keys()].filter((name) => name.endsWith('.conf') && byName.get(name) !== without).sort()
   const settings = new Map<string, BootSetting>()
   for (const name of names) {
     for (const [path, atBoot] of readAssignments(root, byName.get(name)!)) settings.set(path, { atBoot })
@@ -38,7 +38,7 @@ export function readBootSettings(root = '/'): Map<string, BootSetting> {
 }
 
 /** A link is named by its target, as Debian 12's 99-sysctl.conf is. */
-function readAssignments(root: string, link: string): [path: string, setting: FileSetting][] {
+export function readAssignments(root: string, link: string): [path: string, setting: FileSetting][] {
   const target = orNull(() => realpathSync(join(root, link)))
   if (target === null) return []
   const text = orNull(() => readFileSync(target, 'utf8')) ?? ''

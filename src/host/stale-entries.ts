@@ -19,7 +19,8 @@ import { deleteBlackhole } from './routes/blackhole-route.ts'
 import { lostRoutesClause } from './routes/host-routing.ts'
 import { liesWithin } from './routes/network-overlap.ts'
 import { readPolicyRules } from './routes/policy-rules.ts'
-import { deleteRoute, isOurPeerRoute, metricOf, ROUTE_PROTOCOL } from './routes/route-entry.ts'
+import { deleteRoute, isOurPeerRoute, LAST_RESORT_METRIC, metricOf, ROUTE_PROTOCOL } from './routes/route-entry.ts'
+import { deleteUnreachable } from './routes/unreachable-route.ts'
 import { guardCommands, guardTable, guardTableOf, NO_GUARDS, readGuardRoutes } from './underlay/guard-table.ts'
 
 export interface StaleEntries extends Removals {
@@ -50,9 +51,7 @@ export async function findStaleEntries(where: InNamespace = {}, inUse = NOTHING)
     guardRemovals(where, inUse),
   ])
   const devices = links.filter((link) => isOurDevice(link) && !inUse.devices.has(link.ifname))
-  const unused = routes.filter(
-    ({ dev = '', dst, type }) => type !== 'unreachable' && !inUse.devices.has(dev) && !liesWithin(inUse.networks, dst),
-  )
+  const unused = routes.filter(({ dev = '', dst }) => !inUse.devices.has(dev) && !liesWithin(inUse.networks, dst))
   const removals = [...guards, ...routeRemovals(unused), ...devices.map(({ ifname }) => `link delete dev ${ifname}`)]
   return {
     unlisted: rules.unlisted,
@@ -100,7 +99,10 @@ export async function removeStaleRoutes(networks: readonly Prefix[]): Promise<st
 }
 
 function routeRemovals(routes: readonly RouteInfo[]): string[] {
-  return routes.map((route) => (route.type === 'blackhole' ? deleteBlackhole(route.dst) : deleteRoute(route)))
+  return routes.flatMap((route) => {
+    if (route.type === 'unreachable') return route.metric === LAST_RESORT_METRIC ? deleteUnreachable(route.dst) : []
+    return route.type === 'blackhole' ? deleteBlackhole(route.dst) : deleteRoute(route)
+  })
 }
 
 async function guardRemovals(where: InNamespace, { instances }: InUse): Promise<string[]> {

@@ -77,6 +77,7 @@ const DEFAULTS = {
   supervise: false,
   appliesConfig: false,
   allowsExtension: false,
+  allowsTransit: false,
   onExit: 'keep',
   logFormat: 'auto',
   verbose: false,
@@ -143,7 +144,7 @@ test('every flag of flannel arrives', async () => {
 test('every flag that flannel does not have arrives', async () => {
   const options = await optionsOf(`
     --store=file:/s --host-name=db1 --state-dir=/d --dataplane=kernel --source-check=off --udp-checksum=off
-    --source-allow=10.8.1.1/16 --source-allow=fd00:8::1/64 --workers=2 --source-ports=1 --peer-transit=false
+    --source-allow=10.8.1.1/16 --source-allow=fd00:8::1/64 --workers=2 --source-ports=1 --peer-transit
     --driver=plain --udp-gso=on --tun-offload=off --on-exit=remove --log-format=json -v
     --metrics-address=:9401 --metrics-peers=off --api-socket=/run/x.sock --docker-opts-file=/o
     --wireguard-program=/opt/wg --wireguard-key-file=/k --wireguard-socket-dir=/w --cloud-resync=2m
@@ -158,6 +159,7 @@ test('every flag that flannel does not have arrives', async () => {
     cloudResyncSeconds: 120,
     appliesConfig: true,
     allowsExtension: true,
+    allowsTransit: true,
     wireguard: { program: '/opt/wg', keyFile: '/k', socketDirectory: '/w' },
     metricsAddress: { host: '127.0.0.1', port: 9401 },
     metricsPeers: false,
@@ -176,7 +178,7 @@ test('every flag that flannel does not have arrives', async () => {
       udpGso: 'on',
       tunOffload: false,
       sourceCheck: 'off',
-      peerTransit: false,
+      peerTransit: true,
       sourceAllow: [
         { address: 0x0a080000, length: 16 },
         { address: 0xfd00_0008n << 96n, length: 64 },
@@ -195,16 +197,16 @@ test('every flag that flannel does not have arrives', async () => {
 test('a flag of the other dataplane gets a notice only if it was given', async () => {
   const flags = '--dataplane=kernel --driver=raw --workers=1 --source-check=strict --udp-checksum=off'
   const { notices } = await optionsOf(flags)
-  expect(notices).toEqual(
-    ['--driver', '--source-check', '--workers'].map((flag) => `${flag} has no effect with --dataplane kernel`),
-  )
+  expect(notices).toEqual(['--driver', '--workers'].map((flag) => `${flag} has no effect with --dataplane kernel`))
   const userspace = await optionsOf('--driver=raw', { FLANNELETTE_UDP_CHECKSUM: 'on' })
   expect(userspace.notices).toEqual(['FLANNELETTE_UDP_CHECKSUM has no effect with --dataplane userspace'])
 })
 
-test('--peer-transit gets a notice without the source check, which enforces it', async () => {
-  const { notices } = await optionsOf('--peer-transit=false --source-check=off')
-  expect(notices).toEqual(['--peer-transit has no effect with --source-check off'])
+test('--peer-transit gets a notice if neither the access rules nor the source check enforce it', async () => {
+  const flags = '--peer-transit=false --source-check=off'
+  expect((await optionsOf(flags)).notices).toEqual([])
+  const { notices } = await optionsOf(`${flags} --iptables-forward-rules=false`)
+  expect(notices).toEqual(['--peer-transit has no effect with --source-check off and --iptables-forward-rules=false'])
 })
 
 test('a ready file needs a supervisor, which cannot be detached', async () => {

@@ -1,10 +1,11 @@
 // Options of a node agent. Everything that uses the host is passed in, so that tests can replace it.
 
-import type { UnderlayAddress } from '../../../dataplane/index.ts'
+import type { Prefix, UnderlayAddress } from '../../../dataplane/index.ts'
 import type { ChangeSignal } from '../../base/change-signal.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
+import type { NetworkConfig } from '../../config/network-config.ts'
 import type { FirewallMode } from '../../host/firewall/rules.ts'
 import type { UnderlayInterface, UnderlayRequest } from '../../host/underlay/choice.ts'
 import type { LeaseStore } from '../../model/lease/lease-store.ts'
@@ -31,6 +32,22 @@ export interface HostWork {
   conditions(): readonly Condition[]
 }
 
+/** What keeps strangers away from the pods, and the packets of pods off the default route. */
+export interface AccessWork {
+  /** For a start that may fail or wait: adds the unreachable route of this config. Never rejects. */
+  guard(config: NetworkConfig): Promise<void>
+  /** Called once the peers are known, or will not be. Resolves when the node is closed, or the reason is logged. */
+  start(config: NetworkConfig): Promise<void>
+  stop(mode: 'keep' | 'remove'): Promise<void>
+  resync(): void
+  conditions(): readonly Condition[]
+}
+
+export interface PlannedStart extends ChangedNetwork {
+  /** The subnets in subnet.env, which may be those of flanneld. */
+  readonly published: readonly Prefix[]
+}
+
 export interface AgentOptions {
   readonly store: LeaseStore
   /** Makes the backend of the network config. @throws FlanneletteError `not-permitted`, `host-command` */
@@ -47,6 +64,10 @@ export interface AgentOptions {
   /** `--allow-extension`. Default: false. */
   readonly allowsExtension?: boolean
   readonly hostWork: HostWork
+  /** Default: the node stays open. */
+  readonly access?: AccessWork
+  /** Rejects if closing the node would cut off a present connection. Default: it is not checked. */
+  readonly checkClients?: (plan: PlannedStart, dataplane: DataplaneName) => Promise<void>
   readonly clock: Clock
   readonly log: Log
   /** Signals that the report may have changed; the agent signals new leases. Default: the report is polled. */

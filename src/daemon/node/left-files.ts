@@ -14,6 +14,7 @@ import { keyFileOf, programSocket } from '../../config/wireguard-options.ts'
 import type { StaleEntries } from '../../host/stale-entries.ts'
 import type { Lease } from '../../model/lease/lease.ts'
 import { publicKeyOf } from '../../model/lease/wireguard-lease.ts'
+import { BOOT_FILES } from '../../model/state/boot-files.ts'
 import { BUSY_PORT_FILE } from '../../model/state/busy-port.ts'
 import { CHANGE_FILE } from '../../model/state/change-record.ts'
 import {
@@ -66,8 +67,8 @@ export interface LeftFile {
   readonly whyKept: string | null
 }
 
-/** Files of a state directory that only a running daemon needs. */
-const RUNTIME_FILES = [CLOUD_ROUTE_FILE, WEB_URL_FILE, STATUS_FILE, API_SOCKET, 'lock']
+/** Files of a state directory that a later start does not need to be the same node. */
+const RUNTIME_FILES = [...BOOT_FILES, CLOUD_ROUTE_FILE, WEB_URL_FILE, STATUS_FILE, API_SOCKET, 'lock']
 const PERSISTED_FILES = [
   'mac',
   'mac-v6',

@@ -14,7 +14,8 @@
 //   6. lease         acquired from the store, or persisted: then the node is `degraded` until the store confirms it; a
 //                    subnet that the store shows with another holder is given up at once, see lost-subnet.ts
 //   7. device        the backend is started: address and route; the device is persistent from here on
-//   8. peers         from the first snapshot, or from the persisted leases; rules and routes of the host meanwhile
+//   8. peers         from the first snapshot, or from the persisted leases; rules and routes of the host meanwhile;
+//                    then the access rules, which name the peers
 //   9. subnet.env    and Docker options made from it: pods may start; `ready`
 // A start that fails after step 6 releases a new lease. A takeover inherits config and lease, see inherited-node.ts.
 // A running node follows the underlay, and each validated snapshot goes to the backend. A lost lease ends the node:
@@ -49,6 +50,7 @@ import { dataplaneConditions, leaseConditions, NO_PEERS, type NodeReport, networ
 import { type ObtainedLease, obtainLease } from './obtain-lease.ts'
 import { validateForNode } from './own-addresses.ts'
 import type { PreparedBackend } from './own-attributes.ts'
+import { persistedConfig } from './start-config.ts'
 import { planStart, readPreviousRun, removeStaleFiles, type StartPlan } from './start-plan.ts'
 import { StoreContact } from './store-contact.ts'
 import { SubnetPublisher } from './subnet-publisher.ts'
@@ -106,6 +108,8 @@ export class NodeAgent {
       // A subnet.env without our state is that of flanneld, which may still be running.
       const isAlone = options.inherited === undefined && (previous.persisted !== null || previous.file === null)
       if (isAlone) this.#availability.watch()
+      const lastConfig = previous.persisted && persistedConfig(previous.persisted)
+      if (lastConfig !== null && previous.file === null) await options.access?.guard(lastConfig.config)
       await this.#lateLink.wait(previous, signal)
       if (signal.aborted) return
       await this.#early.begin(previous)
@@ -113,6 +117,7 @@ export class NodeAgent {
       const plan = await planStart(options, previous, signal, this.#onStartCall)
       await this.#early.compare(plan)
       const prepared = this.#early.forwarder === null ? await this.#prepare(plan) : null
+      await options.checkClients?.(plan, this.report().backend.dataplane)
       obtained = await obtainLease({
         options,
         plan,
@@ -139,7 +144,8 @@ export class NodeAgent {
   async stop(mode: 'keep' | 'remove'): Promise<void> {
     await this.#end('stopping')
     const backendStopped = this.#joined?.forwarder.backend.stop(mode)
-    const parts = [backendStopped, this.#options.hostWork.stop(mode), this.#persisted.close()]
+    const { hostWork, access } = this.#options
+    const parts = [backendStopped, hostWork.stop(mode), access?.stop(mode), this.#persisted.close()]
     // A part that fails must not keep the others from their end.
     await Promise.allSettled(parts)
     if (mode === 'remove') withdrawSubnet(this.#options)
@@ -174,6 +180,7 @@ export class NodeAgent {
   /** Checks the host, the published files and the config in the store now. */
   resync(): void {
     this.#options.hostWork.resync()
+    this.#options.access?.resync()
     this.#publisher.resync()
     this.#joined?.configCheck.resync()
     this.#joined?.forwarder.backend.resync?.()
@@ -195,7 +202,7 @@ export class NodeAgent {
     const backend = opened?.report() ?? this.#options.unopenedBackend
     const node = forwarder?.node ?? null
     const lease = joined?.manager.report() ?? null
-    const missing = this.#options.hostWork.conditions()
+    const missing = [...this.#options.hostWork.conditions(), ...(this.#options.access?.conditions() ?? [])]
     const hostProblem = missing.find(needsAttention)
     const conditions: Condition[] = [
       ...(this.#stage === 'running' ? [] : [condition('node-not-running', 'node', { stage: this.#stage })]),
@@ -258,6 +265,7 @@ export class NodeAgent {
       if (isConfirmed) await this.#awaitPeers(joined)
     }
     await Promise.all([forward(), hostWork.start(node, plan.config.enableNftables ? 'nftables' : 'iptables')])
+    await this.#options.access?.start(plan.config)
     if (signal.aborted) return
     this.#publisher.publish(node)
     this.#publisher.start()
@@ -322,12 +330,17 @@ export class NodeAgent {
   }
 
   async #onLost(joined: Joined, error: FlanneletteError): Promise<void> {
-    const { log, hostWork } = this.#options
+    const { log, hostWork, access } = this.#options
     const ended = this.#end('lost')
     log.error('lease-lost', inOneLine(error))
     giveUpSubnet(persistedOf(joined, this.#options), this.#options)
     await ended
-    const stopped = Promise.all([joined.forwarder.backend.stop('keep'), hostWork.stop('keep'), this.#persisted.close()])
+    const stopped = Promise.all([
+      joined.forwarder.backend.stop('keep'),
+      hostWork.stop('keep'),
+      access?.stop('keep'),
+      this.#persisted.close(),
+    ])
     await stopped.catch((failure: unknown) => log.error('stop-failed', inOneLine(failure)))
     this.#resolveLost(error)
   }
@@ -376,11 +389,13 @@ export class NodeAgent {
   /** `failure` is `null` for a start that was stopped. */
   async #undoStart(failure: { readonly error: unknown; readonly newLease: Lease | null } | null): Promise<void> {
     await this.#end('stopping')
-    const { hostWork, store, inherited } = this.#options
+    const { hostWork, access, store, inherited } = this.#options
     const joined = this.#joined
     const backend = this.#phase.name === 'opened' ? this.#phase.backend : joined?.forwarder.backend
     const mode = joined === null || inherited !== undefined ? 'keep' : 'remove'
-    await Promise.allSettled([backend?.stop(mode), hostWork.stop(mode), this.#persisted.close()])
+    // A host that has been a node may run containers, which must stay protected without the tunnel.
+    const accessStopped = access?.stop(joined?.plan.persisted === null ? mode : 'keep')
+    await Promise.allSettled([backend?.stop(mode), hostWork.stop(mode), accessStopped, this.#persisted.close()])
     if (failure?.newLease) await this.#release(joined?.manager.lease ?? failure.newLease)
     if (failure !== null) await this.#availability.startFailed(failure.error)
     await store.close()

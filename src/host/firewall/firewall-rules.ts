@@ -5,8 +5,10 @@ import { nftGeneration } from '../../../dataplane/internal.ts'
 import type { IpFamily } from '../../base/ip-family.ts'
 import { type InNamespace, isInstalled, run } from '../command.ts'
 import type { KernelFeatureName } from '../kernel-features.ts'
+import { ACCESS_TABLE_BASE } from './access/access-names.ts'
+import { accessChainRemovals } from './access/iptables-access.ts'
 import { type Arrangement, arrangeRules, type Placement } from './arrangement.ts'
-import { Iptables } from './iptables.ts'
+import { alternativeFor, Iptables, type IptablesVariant, programOf } from './iptables.ts'
 import { Nftables, tableRemovals } from './nftables.ts'
 import { KernelRefusal, lacksNfTables } from './program-failure.ts'
 import {
@@ -18,7 +20,6 @@ import {
   forwardRules,
   kernelFamilies,
   masqueradeRules,
-  NETFILTER_NAMES,
   type RuleSet,
   type RuleSetName,
 } from './rules.ts'
@@ -159,13 +160,14 @@ export class FirewallRules {
   async removeStale(running: ReadonlySet<number> = new Set()): Promise<RemovalResult> {
     const { instance: own = 1 } = this.#options
     const current = await this.#currentPrograms()
-    return this.#remove((program, instance) => (instance === own ? !current.includes(program) : !running.has(instance)))
+    const kept = [...current, ACCESS_RULES]
+    return this.#remove((writer, instance) => (instance === own ? !kept.includes(writer) : !running.has(instance)))
   }
 
-  /** Removes all rules of this daemon, in any mode. @throws FlanneletteError `host-command`, `not-permitted` */
+  /** Removes the masquerade and forward rules of this daemon, in any mode. @throws FlanneletteError `host-command`, `not-permitted` */
   async remove(): Promise<void> {
     const { instance: own = 1 } = this.#options
-    const { failures, unlisted } = await this.#remove((_, instance) => instance === own)
+    const { failures, unlisted } = await this.#remove((writer, instance) => instance === own && writer !== ACCESS_RULES)
     const current = await this.#currentPrograms()
     const failure = failures[0] ?? unlisted.find(({ program }) => current.includes(program))
     if (failure !== undefined) throw failure.error
@@ -264,8 +266,10 @@ export function firewallRemovals(where: InNamespace = {}, running: ReadonlySet<n
   return removals(where, (_, instance) => !running.has(instance))
 }
 
-/** Returns whether the rules that a program has written for an instance are to be removed. */
-type IsRemoved = (program: string, instance: number) => boolean
+/** Returns whether the rules of an instance are to be removed: those that a program has written, or its access rules. */
+type IsRemoved = (writer: string, instance: number) => boolean
+
+const ACCESS_RULES = 'access'
 
 async function removals(where: InNamespace, isRemoved: IsRemoved): Promise<Removals> {
   const unlisted: ProgramFailure[] = []
@@ -274,27 +278,23 @@ async function removals(where: InNamespace, isRemoved: IsRemoved): Promise<Remov
     if (!lacksNfTables(error.message)) unlisted.push({ program, error })
     return []
   }
+  const isTableRemoved = (number: number) =>
+    number > ACCESS_TABLE_BASE ? isRemoved(ACCESS_RULES, number - ACCESS_TABLE_BASE) : isRemoved('nft', number)
   const pending: Promise<readonly FirewallCommand[]>[] = kernelFamilies().flatMap((family) => {
     return (['nft', 'legacy'] as const).map((variant) => {
       return chainRemovals(family, variant, where, isRemoved).catch(noteFailure(programOf(family, variant)))
     })
   })
-  if (isInstalled('nft')) pending.push(tableRemovals(where, (one) => isRemoved('nft', one)).catch(noteFailure('nft')))
+  if (isInstalled('nft')) pending.push(tableRemovals(where, isTableRemoved).catch(noteFailure('nft')))
   return { commands: (await Promise.all(pending)).flat(), unlisted }
 }
 
-function programOf(family: IpFamily, variant: 'nft' | 'legacy'): string {
-  return `${NETFILTER_NAMES[family]}tables-${variant}`
-}
-
-/** Uses the name of the variant if such a program exists, else the plain name if that is this variant. */
-async function chainRemovals(family: IpFamily, variant: 'nft' | 'legacy', where: InNamespace, isRemoved: IsRemoved) {
-  const program = programOf(family, variant)
-  const alternative = isInstalled(program) ? (`-${variant}` as const) : ''
+async function chainRemovals(family: IpFamily, variant: IptablesVariant, where: InNamespace, isRemoved: IsRemoved) {
+  const alternative = await alternativeFor(family, variant, where)
+  if (alternative === null) return []
   const iptables = new Iptables(family, { alternative }, where)
-  if (!isInstalled(iptables.program)) return []
-  if (alternative === '' && (await iptables.variant()) !== variant) return []
-  const instances = (await iptables.instances()).filter((instance) => isRemoved(program, instance))
+  const instances = (await iptables.instances()).filter((instance) => isRemoved(programOf(family, variant), instance))
   const commands = instances.map((instance) => new Iptables(family, { alternative, instance }, where).removal())
+  commands.push(accessChainRemovals(iptables, variant, (instance) => isRemoved(ACCESS_RULES, instance)))
   return (await Promise.all(commands)).flat()
 }

@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs'
 import type { IpFamily } from '../../base/ip-family.ts'
 import { orNull } from '../../base/or-null.ts'
-import { attempt, type InNamespace } from '../command.ts'
+import { attempt, type InNamespace, isInstalled } from '../command.ts'
 import {
   type Chain,
   type ChainListing,
@@ -35,8 +35,10 @@ const LOCK_WAIT_S = 5
 const NO_CHAIN = 1
 const RULE_SETS: readonly RuleSetName[] = ['masquerade', 'forward']
 
+export type IptablesVariant = 'nft' | 'legacy'
+
 export interface IptablesVersion {
-  readonly variant: 'nft' | 'legacy'
+  readonly variant: IptablesVariant
   /** True if the program has `--random-fully` (1.6.2). */
   readonly randomFully: boolean
   /** Options by which the program waits for the lock: `-w` since 1.4.20, with seconds since 1.6.0. */
@@ -134,6 +136,12 @@ export class Iptables implements Firewall {
     return repairs.length === 0 ? [] : [await this.#command(repairs)]
   }
 
+  /** Returns the chains and rules of a table as `-S` prints them, and creates no table. @throws FlanneletteError */
+  async listTable(table: string): Promise<string[]> {
+    if (!(await this.#mayList(table))) return []
+    return (await runProgram(await this.#listCommand(table), this.#where)).split('\n')
+  }
+
   /** Returns the command that adds the rules of its input, and waits for the lock. */
   async restoreCommand(): Promise<string[]> {
     const wait = (await this.#identify())?.restoreWait ?? RESTORE_WAIT
@@ -212,6 +220,22 @@ export class Iptables implements Firewall {
     if (result.exitCode !== 0) throw programFailure(argv, result, this.#where.namespace)
     return result.stdout.split('\n').filter((line) => line.startsWith('-A '))
   }
+}
+
+/** Returns `iptables-nft`, `ip6tables-legacy`, … */
+export function programOf(family: IpFamily, variant: IptablesVariant): string {
+  return `${NETFILTER_NAMES[family]}tables-${variant}`
+}
+
+/** Prefers the name of the variant to the plain name. Resolves with `null` if no installed program is this variant. */
+export async function alternativeFor(
+  family: IpFamily,
+  variant: IptablesVariant,
+  where: InNamespace,
+): Promise<NonNullable<IptablesOptions['alternative']> | null> {
+  if (isInstalled(programOf(family, variant))) return `-${variant}`
+  const plain = new Iptables(family, {}, where)
+  return isInstalled(plain.program) && (await plain.variant()) === variant ? '' : null
 }
 
 /** Returns the tables of the legacy variant that exist; none on a kernel without that variant. */

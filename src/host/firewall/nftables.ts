@@ -33,7 +33,7 @@ export function replaceTable(family: string, name: string, body: string): string
 }
 
 /** The tables of the first instance have flannel's names. */
-function tableName(family: IpFamily, instance = 1): string {
+export function tableName(family: IpFamily, instance = 1): string {
   return `flannel-${family}${instance === 1 ? '' : `-${instance}`}`
 }
 
@@ -99,7 +99,7 @@ function ruleText(family: IpFamily, { marked, source, destination, verdict }: Ru
   return [...words, verdict, ...(verdict === 'masquerade' && randomFully ? ['fully-random'] : [])].join(' ')
 }
 
-function matchText(family: IpFamily, field: string, { not, prefix }: AddressMatch): string {
+export function matchText(family: IpFamily, field: string, { not, prefix }: AddressMatch): string {
   return `${NETFILTER_NAMES[family]} ${field} ${not ? '!= ' : ''}${prefix}`
 }
 
@@ -162,13 +162,8 @@ export class Nftables implements Firewall {
     return this.#dialect
   }
 
-  /** Returns a table as nft lists it, `null` when there is none. */
-  async #list(family: IpFamily): Promise<string | null> {
-    const argv = ['nft', 'list', 'table', NETFILTER_NAMES[family], tableName(family, this.#options.instance)]
-    const result = await attempt(argv, this.#where)
-    if (result.exitCode === 0) return normalized(result.stdout)
-    if (/No such file or directory/.test(result.stderr)) return null
-    throw programFailure(argv, result, this.#where.namespace)
+  #list(family: IpFamily): Promise<string | null> {
+    return listTable(family, tableName(family, this.#options.instance), this.#where)
   }
 
   /** Tried with `--check`, which loads nothing. */
@@ -177,6 +172,15 @@ export class Nftables implements Firewall {
     const input = `table ip ${tableName('ipv4', this.#options.instance)} { ${chain}; }\n`
     return (await attempt(['nft', '--check', '-f', '-'], { ...this.#where, input })).exitCode === 0
   }
+}
+
+/** Returns a table as nft lists it, without the values of counters; `null` when there is none. @throws FlanneletteError */
+export async function listTable(family: IpFamily, table: string, where: InNamespace): Promise<string | null> {
+  const argv = ['nft', 'list', 'table', NETFILTER_NAMES[family], table]
+  const result = await attempt(argv, where)
+  if (result.exitCode === 0) return normalized(result.stdout.replace(/ packets \d+ bytes \d+/g, ''))
+  if (/No such file or directory/.test(result.stderr)) return null
+  throw programFailure(argv, result, where.namespace)
 }
 
 function normalized(listing: string): string {

@@ -110,10 +110,10 @@ export function forwardRules({ family, network }: FamilyNetworks): RuleSet {
   return { name: 'forward', family, rules }
 }
 
-function within(prefix: Prefix): AddressMatch {
+export function within(prefix: Prefix): AddressMatch {
   return { not: false, prefix: formatPrefix(prefix) }
 }
 
-function outside(prefix: Prefix): AddressMatch {
+export function outside(prefix: Prefix): AddressMatch {
   return { not: true, prefix: formatPrefix(prefix) }
 }

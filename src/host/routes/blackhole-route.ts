@@ -1,26 +1,19 @@
-// The blackhole route to this node's subnet: without it, packets to addresses that no pod has would leave by the
-// default route and return through the tunnel.
+// The blackhole route to this node's subnet: it discards packets to addresses that no pod has, without an ICMP error.
 import { formatPrefix, type Prefix } from '../../../dataplane/index.ts'
 import { batch, type RouteInfo, showSelectedRoutes } from '../ip.ts'
-import { isOurRoute, ROUTE_PROTOCOL } from './route-entry.ts'
+import { isOurRoute, LAST_RESORT_METRIC, ROUTE_PROTOCOL } from './route-entry.ts'
 import { listFirstRoutes } from './route-listing.ts'
-
-/**
- * Larger than the metrics of other programs: the bridge's route to the same subnet must win, whichever of the two was
- * added first (with equal metrics the older one wins).
- */
-const METRIC = 4_000_000
 
 /** Commands after which our blackhole routes are those to these subnets. An equal route of the operator is used as it is. */
 export function planBlackholeRoutes(wanted: readonly Prefix[], present: readonly RouteInfo[]): string[] {
   const subnets = wanted.map(formatPrefix)
   const ours = present.filter(({ protocol }) => isOurRoute(protocol)).map(({ dst }) => dst)
-  const known = [...ours, ...present.filter(({ metric }) => metric === METRIC).map(({ dst }) => dst)]
+  const known = [...ours, ...present.filter(({ metric }) => metric === LAST_RESORT_METRIC).map(({ dst }) => dst)]
   const stale = ours.filter((dst) => !subnets.includes(dst))
   const missing = subnets.filter((subnet) => !known.includes(subnet))
   return [
     ...stale.map(deleteBlackhole),
-    ...missing.map((subnet) => `route add blackhole ${subnet} proto ${ROUTE_PROTOCOL} metric ${METRIC}`),
+    ...missing.map((subnet) => `route add blackhole ${subnet} proto ${ROUTE_PROTOCOL} metric ${LAST_RESORT_METRIC}`),
   ]
 }
 
@@ -50,6 +43,6 @@ export async function syncBlackholeRoutes(
 async function readBlackholes(): Promise<RouteInfo[]> {
   const { routes, isComplete } = await listFirstRoutes(['route', 'show', 'table', 'all', 'type', 'blackhole'])
   if (isComplete) return routes.filter(({ table = 'main' }) => table === 'main')
-  const selected = await showSelectedRoutes(['type', 'blackhole', 'metric', `${METRIC}`])
-  return selected.map((route) => ({ ...route, metric: METRIC }))
+  const selected = await showSelectedRoutes(['type', 'blackhole', 'metric', `${LAST_RESORT_METRIC}`])
+  return selected.map((route) => ({ ...route, metric: LAST_RESORT_METRIC }))
 }

@@ -8,13 +8,19 @@ import type { RouteInfo } from '../ip.ts'
  */
 export const ROUTE_PROTOCOL = 142
 
+/**
+ * The metric of the blackhole route and of the unreachable route. It is larger than those of other programs, because their
+ * route to the same prefix must win, whichever of the two was added first.
+ */
+export const LAST_RESORT_METRIC = 4_000_000
+
 /** This plus the number of a daemon on its host is the routing table of its guard routes. */
 export const GUARD_TABLE_BASE = 4_000_000
 
 /** Returns whether a table, as `ip` prints it, is in the range of the guard routes. */
 export function isGuardTable(table: string | undefined): boolean {
   const instance = Number(table) - GUARD_TABLE_BASE
-  return instance >= 0 && instance < 1000
+  return instance > 0 && instance < 1000
 }
 
 /** Interface alias (`ip link … alias`) of every device that flannelette creates. */

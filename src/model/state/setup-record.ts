@@ -2,10 +2,12 @@
 // so it needs no flag, and holds for a host that an earlier version has set up.
 
 import { resolve } from 'node:path'
+import type { IpFamily } from '../../base/ip-family.ts'
 import { isJsonObject, parseJsonObject } from '../../base/json-object.ts'
 import { orNull } from '../../base/or-null.ts'
 import { readOwnFile } from '../../base/own-file.ts'
 import type { RunOptions } from '../../config/options.ts'
+import { FORWARDING_SWITCHES } from '../../host/own-forwarding.ts'
 import { SETUP_ROLES, type SetupRole } from '../status/setup-role.ts'
 
 export const SETUP_DIRECTORY = '/etc/flannelette'
@@ -22,8 +24,7 @@ export const NODE_TLS_FILES = {
  * same host, such as one of a lab, has no role. Only root can read the record; other users find the role in the status.
  */
 export function readSetupRole(stateDirectory: string, path = SETUP_RECORD_FILE): SetupRole | null {
-  // Most hosts have no record. `init`, `join` and `leave` report one that they cannot read; a daemon must start regardless.
-  const { role, changes } = orNull(() => parseJsonObject(readOwnFile(path))) ?? {}
+  const { role, changes } = readRecord(path)
   const isThisNode = (change: unknown): boolean =>
     isJsonObject(change) &&
     change.kind === 'node' &&
@@ -31,6 +32,19 @@ export function readSetupRole(stateDirectory: string, path = SETUP_RECORD_FILE):
     resolve(change.target) === resolve(stateDirectory)
   if (!Array.isArray(changes) || !changes.some(isThisNode)) return null
   return SETUP_ROLES.find((known) => known === role) ?? null
+}
+
+/** Returns whether `init` or `join` found forwarding off in this family. */
+export function hasSwitchedForwardingOn(family: IpFamily, path = SETUP_RECORD_FILE): boolean {
+  const { changes } = readRecord(path)
+  const isSwitch = (change: unknown): boolean =>
+    isJsonObject(change) && isJsonObject(change.previous) && FORWARDING_SWITCHES[family] in change.previous
+  return Array.isArray(changes) && changes.some(isSwitch)
+}
+
+/** Most hosts have no record. `init`, `join` and `leave` report one that they cannot read; a daemon must start regardless. */
+function readRecord(path: string): Readonly<Record<string, unknown>> {
+  return orNull(() => parseJsonObject(readOwnFile(path))) ?? {}
 }
 
 /** Marks the store as that of `init`, so that its errors name the commands of such a network. */

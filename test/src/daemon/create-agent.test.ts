@@ -41,7 +41,7 @@ test('a cloud backend learns of unreadable leases, and of a store that is away',
 })
 
 test('the userspace dataplane gets the flags of the source check', () => {
-  backendHost({ flags: { 'peer-transit': 'false' } }).userspace('')
+  backendHost({ flags: { 'peer-transit': 'false', 'iptables-forward-rules': 'false' } }).userspace('')
   const [{ settings }] = vi.mocked(UserspaceBackend).mock.lastCall!
   expect(settings).toMatchObject({ sourceCheck: 'strict', sourceAllow: [], peerTransit: false })
 })

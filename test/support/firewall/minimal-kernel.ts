@@ -2,8 +2,13 @@
 import { existsSync, writeFileSync } from 'node:fs'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 
-/** `nft-compat`: iptables-nft cannot masquerade. `legacy`: iptables-legacy has no tables. The others are missing for all programs. */
-export type Lack = 'comment' | 'mark' | 'addrtype' | 'random-fully' | 'nat' | 'nftables' | 'nft-compat' | 'legacy'
+/**
+ * `nft-compat`: iptables-nft cannot masquerade. `legacy`: iptables-legacy has no tables. `nft-filter`: nft cannot write filter
+ * chains. The others are missing for all programs.
+ */
+export type Lack = Match | 'random-fully' | 'nat' | 'mangle' | 'nftables' | 'nft-compat' | 'nft-filter' | 'legacy'
+
+type Match = 'comment' | 'mark' | 'addrtype' | 'conntrack' | 'rpfilter' | 'u32'
 
 type Variant = 'nft' | 'legacy'
 
@@ -30,9 +35,10 @@ function iptablesRefusals(variant: Variant, lacks: readonly Lack[]): string[] {
     refuse(`*${name}`, `iptables-restore: unable to initialize table '${name}'`, 2),
   ]
   return lacks.flatMap((lack) => {
-    if (lack === 'nftables') return []
+    if (lack === 'nftables' || lack === 'nft-filter') return []
+    if (lack === 'mangle') return noTable('mangle')
     if (lack === 'random-fully') return refuse('--random-fully', 'iptables-restore: line 9 failed')
-    if (lack === 'legacy') return variant === 'legacy' ? [...noTable('nat'), ...noTable('filter')] : []
+    if (lack === 'legacy') return variant === 'legacy' ? ['nat', 'filter', 'mangle'].flatMap(noTable) : []
     if (lack === 'nat' && variant === 'legacy') return noTable('nat')
     if (lack !== 'nat' && lack !== 'nft-compat') return refuse(`-m ${lack} `, noExtension(lack))
     return variant === 'nft' ? refuse('-j MASQUERADE', noExtension('MASQUERADE'), 4) : []
@@ -41,7 +47,14 @@ function iptablesRefusals(variant: Variant, lacks: readonly Lack[]): string[] {
 
 function nftRefusals(lacks: readonly Lack[]): string[] {
   if (lacks.includes('nftables')) return [fail('Unable to initialize Netlink socket: Protocol not supported', 3)]
-  return lacks.includes('nat') ? [refuse('masquerade', 'Error: Could not process rule: No such file or directory')] : []
+  const words: Partial<Record<Lack, string>> = {
+    nat: 'masquerade',
+    'nft-filter': 'type filter',
+    conntrack: 'ct state',
+    rpfilter: 'fib saddr',
+  }
+  const refused = lacks.flatMap((lack) => words[lack] ?? [])
+  return refused.map((text) => refuse(text, 'Error: Could not process rule: No such file or directory'))
 }
 
 /**

@@ -6,6 +6,7 @@ import { familyOf } from '../../../base/ip-family.ts'
 import { type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { describePacket, type NeededPacket } from '../../packet.ts'
 import { tunnelTransport } from '../../tunnel-transport.ts'
+import { withoutAccessRules } from '../access/access-names.ts'
 import {
   always,
   type BaseChain,
@@ -43,8 +44,12 @@ export interface FirewallCause {
 /** Each round passes one more rule; a host with more rules that may stop one packet needs another run. */
 const MAX_ROUNDS = 64
 
-/** Returns the drop causes, faults first. A pure function. */
-export function findDropCauses(flows: readonly NeededPacket[], ruleset: HostRuleset): FirewallCause[] {
+/**
+ * Returns the drop causes, faults first. The access rules are none: the daemon adapts them to a new peer, port or bridge, so
+ * they need no remedy. A pure function.
+ */
+export function findDropCauses(flows: readonly NeededPacket[], allRules: HostRuleset): FirewallCause[] {
+  const ruleset = withoutAccessRules(allRules)
   const search = new Search(ruleset)
   const undecided = flows.filter((flow) => !acceptsUnderlayNetwork(ruleset, flow))
   const all = [...undecided, ...fromInnerPorts(undecided, ruleset), ...toGuardedContainers(flows, ruleset)]

@@ -1,5 +1,7 @@
 // The programs that write firewall rules, recognized by the names of their tables and chains.
 import { type Remedy, sh, step, steps } from '../../../base/remedy.ts'
+import { accessChainOf } from '../access/access-names.ts'
+import { ACCESS_CHAINS, type AccessChainName } from '../access/access-rules.ts'
 import { matchedValues } from '../verdict/rule-terms.ts'
 import type { BaseChain, RuleName } from '../verdict/ruleset.ts'
 
@@ -61,8 +63,42 @@ function masqueradesContainers(rule: RuleName): boolean {
   )
 }
 
+const ACCESS_PURPOSES: Readonly<Record<AccessChainName, Purpose>> = {
+  pods: {
+    meaning: 'keeps hosts outside the network away from pod addresses',
+    remedy:
+      'If this host should reach pods, add its address to AllowFrom in the network config, or use a published port.',
+  },
+  transit: {
+    meaning: 'keeps peers from reaching other networks through this node',
+    remedy: "If this node should be a gateway for its peers, give the node's daemon the flag --peer-transit.",
+  },
+  routing: {
+    meaning: 'keeps this host from becoming a router for other traffic than that of pods',
+    remedy:
+      'If this host should be a router, set net.ipv4.ip_forward = 1, or net.ipv6.conf.all.forwarding = 1, in a file of your own in /etc/sysctl.d.',
+  },
+  tunnel: {
+    meaning: 'accepts tunnel packets only from peers',
+    remedy: "If NAT changes the address of a peer, give this node's daemon the flag --source-check off.",
+  },
+  boot: {
+    meaning: 'keeps pod traffic on this host until the daemon has started',
+    remedy: step('Find out why the daemon has not started.', sh`flannelette doctor`),
+  },
+}
+
+export function accessPurpose(chain: AccessChainName): Purpose {
+  return ACCESS_PURPOSES[chain]
+}
+
 /** The first match counts. */
 const OWNERS: readonly Owner[] = [
+  ...ACCESS_CHAINS.map((chain) => ({
+    name: 'flannelette',
+    hasWritten: (rule: RuleName) => accessChainOf(rule) === chain,
+    purpose: ACCESS_PURPOSES[chain],
+  })),
   { name: 'kube-router (k3s)', pattern: /^(\S+ ){1,2}KUBE-(ROUTER|POD-FW|NWPLCY)-/, purpose: NETWORK_POLICY },
   {
     name: 'Calico',

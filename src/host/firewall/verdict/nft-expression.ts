@@ -95,7 +95,8 @@ const SELECTORS: Readonly<Record<string, Selector>> = {
   'meta protocol': ETHER_TYPE,
   'meta nfproto': named('family', NETFILTER_FAMILIES),
   'meta l4proto': named('protocol', PROTOCOLS),
-  'meta iif': field('inputDevice'),
+  // nft prints the index of no device as a name.
+  'meta iif': { read: ({ inputDevice }) => (inputDevice === '' ? '0' : inputDevice) },
   'meta iifname': field('inputDevice'),
   'meta oif': field('outputDevice'),
   'meta oifname': field('outputDevice'),

@@ -89,6 +89,17 @@ export const HOST_CONDITIONS = {
       ends: ['firewall-recovered', `the forward rules of ${program} are in place again`],
     }),
   }),
+  'access-rules-missing': kind<Failed>({
+    severity: 'notice',
+    about: 'host',
+    example: ['ipv4', NO_IPTABLES],
+    message: ({ cause }, family) => `any host with a route to this node reaches its pods over ${family}: ${cause}`,
+    remedy: ({ remedy }) => remedy,
+    log: ({ remedy }, family, message) => ({
+      begins: ['access-rules-failed', withRemedy(message, remedy)],
+      ends: ['access-rules-recovered', `the access rules for ${family} are in place again`],
+    }),
+  }),
   'forward-policy-drop': kind<Failed>({
     severity: 'degraded',
     about: 'host',

@@ -1,0 +1,198 @@
+// Writes access rules with iptables, on a host where nft cannot: chains in the table `mangle`, or in `filter` on a kernel
+// without that table. The rules have no comments, which need a module of their own.
+import { formatAddress, parseIpAddress } from '../../../../dataplane/index.ts'
+import type { IpFamily } from '../../../base/ip-family.ts'
+import type { Iptables, IptablesVariant } from '../iptables.ts'
+import type { FirewallCommand } from '../rules.ts'
+import { instanceOfChain, iptablesChainName } from './access-names.ts'
+import { type AccessProgram, withAndWithout } from './access-program.ts'
+import {
+  type Abilities,
+  type AccessChain,
+  type AccessRule,
+  type AccessRules,
+  CLIENT_PORTS,
+  ICMP_REPLY_TYPES,
+  type PacketTest,
+  type TunnelPackets,
+} from './access-rules.ts'
+
+const WITH_MANGLE: Abilities = {
+  tracksConnections: true,
+  looksUpRoutes: true,
+  filtersBeforeNat: true,
+  filtersAfterNat: false,
+  readsPayload: true,
+}
+/** The match `rpfilter` works only before routing. */
+const WITH_FILTER: Abilities = { ...WITH_MANGLE, looksUpRoutes: false, filtersBeforeNat: false }
+
+/** iptables-nft has every table. */
+const TABLES: Readonly<Record<IptablesVariant, readonly string[]>> = { nft: ['mangle'], legacy: ['mangle', 'filter'] }
+
+/** Most peers in a single chain. */
+const MAX_LINEAR_PEERS = 16
+
+export function iptablesAccess(iptables: Iptables, variant: IptablesVariant, instance: number): AccessProgram {
+  return {
+    name: iptables.program,
+    candidates: [
+      ...withAndWithout(WITH_MANGLE, ['tracksConnections', 'looksUpRoutes', 'readsPayload']),
+      ...(variant === 'legacy' ? withAndWithout(WITH_FILTER, ['tracksConnections', 'readsPayload']) : []),
+    ],
+    list: () => listAccessChains(iptables, variant, (number) => number === instance),
+    async replacement(rules, abilities, listing) {
+      const table = abilities.filtersBeforeNat ? 'mangle' : 'filter'
+      const lines = rules.chains.flatMap((chain) => chainLines(chain, rules, abilities, instance))
+      const tables = new Map([...linesByTable(listing)].map(([name, present]) => [name, { present, wanted: NO_LINES }]))
+      if (lines.length > 0) tables.set(table, { present: tables.get(table)?.present ?? [], wanted: lines })
+      const input = [...tables].map(([name, { present, wanted }]) => restoreText(name, present, wanted)).join('')
+      return { argv: await iptables.restoreCommand(), input }
+    },
+  }
+}
+
+const NO_LINES: readonly string[] = []
+
+/** Returns the command that removes the access rules of the selected daemons; none if there are no such rules. */
+export async function accessChainRemovals(
+  iptables: Iptables,
+  variant: IptablesVariant,
+  isRemoved: (instance: number) => boolean,
+): Promise<FirewallCommand[]> {
+  const tables = linesByTable(await listAccessChains(iptables, variant, isRemoved))
+  const input = [...tables].map(([table, present]) => restoreText(table, present, [])).join('')
+  return input === '' ? [] : [{ argv: await iptables.restoreCommand(), input }]
+}
+
+/** Returns the lines of `-S` that name a chain of the selected daemons, each after the name of its table. */
+async function listAccessChains(
+  iptables: Iptables,
+  variant: IptablesVariant,
+  isSelected: (instance: number) => boolean,
+): Promise<string> {
+  const isOurs = (word: string) => {
+    const instance = instanceOfChain(word)
+    return instance !== null && isSelected(instance)
+  }
+  const lines: string[] = []
+  for (const table of TABLES[variant]) {
+    const listed = await iptables.listTable(table)
+    for (const line of listed) if (line.split(' ').some(isOurs)) lines.push(`${table} ${line}`)
+  }
+  return lines.join('\n')
+}
+
+function linesByTable(listing: string): Map<string, string[]> {
+  const tables = new Map<string, string[]>()
+  for (const [, table = '', line = ''] of listing.matchAll(/^(\w+) (.+)$/gm)) {
+    if (!tables.has(table)) tables.set(table, [])
+    tables.get(table)!.push(line)
+  }
+  return tables
+}
+
+/** Returns the input of iptables-restore. Both lists of lines have the form of `-S`. Declaring a chain also empties it. */
+function restoreText(table: string, present: readonly string[], wanted: readonly string[]): string {
+  const chainsIn = (lines: readonly string[]) => lines.flatMap((line) => (line.startsWith('-N ') ? line.slice(3) : []))
+  const kept = chainsIn(wanted)
+  const stale = chainsIn(present).filter((chain) => !kept.includes(chain))
+  const jumps = present.filter((line) => line.startsWith('-A ') && instanceOfChain(line.split(' ')[1]!) === null)
+  const lines = [
+    ...[...kept, ...stale].map((chain) => `:${chain} - [0:0]`),
+    ...jumps.map((line) => line.replace(/^-A/, '-D')),
+    ...stale.map((chain) => `-X ${chain}`),
+    ...wanted.filter((line) => !line.startsWith('-N ')),
+  ]
+  return `*${table}\n${lines.join('\n')}\nCOMMIT\n`
+}
+
+function chainLines(
+  chain: AccessChain,
+  { family, peers }: AccessRules,
+  abilities: Abilities,
+  instance: number,
+): string[] {
+  const name = iptablesChainName(chain.name, instance)
+  const peerChain = `${name}-PEERS`
+  const rules = chain.rules.flatMap((rule) => {
+    // With -g, a return from the chain of peers also ends this chain.
+    const target = rule.sparesPeers ? `-g ${peerChain}` : `-j ${rule.verdict.toUpperCase()}`
+    return matchesOf(family, rule, abilities).map((words) => ['-A', name, ...words, target].join(' '))
+  })
+  const ofPeers = chain.rules.at(-1)?.sparesPeers ? peerLines(family, peerChain, name, peers) : []
+  return [`-N ${name}`, `-I ${chain.hook.toUpperCase()} -j ${name}`, ...rules, ...ofPeers]
+}
+
+/**
+ * Sets need the program ipset. So many peers are divided among chains by the last bits of their addresses, and a packet passes
+ * a number of rules that grows with the square root of their number.
+ */
+function peerLines(family: IpFamily, chain: string, prefix: string, peers: readonly string[]): string[] {
+  const listing = (name: string, addresses: readonly string[]) => [
+    `-N ${name}`,
+    ...addresses.map((address) => `-A ${name} -s ${address} -j RETURN`),
+    `-A ${name} -j DROP`,
+  ]
+  if (peers.length <= MAX_LINEAR_PEERS) return listing(chain, peers)
+  const count = 2 ** Math.round(Math.log2(peers.length) / 2)
+  const addressOf = (bits: number) => formatAddress(family === 'ipv4' ? bits : BigInt(bits))
+  const buckets = Array.from({ length: count }, (): string[] => [])
+  for (const peer of peers) buckets[Number(BigInt(parseIpAddress(peer)!) % BigInt(count))]!.push(peer)
+  return [
+    `-N ${chain}`,
+    ...buckets.flatMap((addresses, bits) => listing(`${prefix}-${bits}`, addresses)),
+    ...buckets.map((_, bits) => `-A ${chain} -s ${addressOf(bits)}/${addressOf(count - 1)} -g ${prefix}-${bits}`),
+  ]
+}
+
+/** Returns the words of one rule of iptables for each alternative of the rule. */
+function matchesOf(family: IpFamily, rule: AccessRule, abilities: Abilities): string[][] {
+  const { inputDevice, notInputDevice, outputDevice, source, destination, test, tunnel } = rule
+  const device = (name: string) => name.replace(/\*$/, '+')
+  const words: string[] = []
+  if (source !== undefined) words.push(`${source.not ? '! ' : ''}-s ${source.prefix}`)
+  if (destination !== undefined) words.push(`${destination.not ? '! ' : ''}-d ${destination.prefix}`)
+  if (inputDevice !== undefined) words.push(`-i ${device(inputDevice)}`)
+  if (notInputDevice !== undefined) words.push(`! -i ${device(notInputDevice)}`)
+  if (outputDevice !== undefined) words.push(`-o ${device(outputDevice)}`)
+  if (tunnel !== undefined) words.push(tunnelWords(family, tunnel, abilities))
+  return test === undefined ? [words] : testWords(family, test).map((alternative) => [...words, alternative])
+}
+
+function testWords(family: IpFamily, test: PacketTest): readonly string[] {
+  const icmp = family === 'ipv4' ? '-p icmp --icmp-type' : '-p icmpv6 --icmpv6-type'
+  return {
+    established: ['-m conntrack --ctstate RELATED,ESTABLISHED'],
+    translated: ['-m conntrack --ctstate DNAT'],
+    'reverse-path': ['-m rpfilter'],
+    // Only a chain after NAT has these two, and iptables has no such chain.
+    'local-source': [],
+    'not-routed': [],
+    'tcp-reply': ['-p tcp ! --tcp-flags ACK,RST NONE'],
+    'udp-reply': [`-p udp --dport ${CLIENT_PORTS.first}:${CLIENT_PORTS.last}`],
+    'icmp-reply': ICMP_REPLY_TYPES[family].map((type) => `${icmp} ${type}`),
+  }[test]
+}
+
+/** For u32 (iptables-extensions(8)): continues at the end of the IPv4 header. */
+const AFTER_IPV4 = '0>>22&0x3C@'
+
+/** An IPv6 packet counts as ours unless it plainly has another VNI, so that an extension header does not get it past the rule. */
+function tunnelWords(family: IpFamily, tunnel: TunnelPackets, { readsPayload }: Abilities): string {
+  const outer = tunnel.protocol === 'udp' ? `-p udp --dport ${tunnel.port}` : '-p 4'
+  if (!readsPayload) return outer
+  if (tunnel.protocol === 'ipip') {
+    const { address, length } = tunnel.network
+    return `${outer} -m u32 --u32 "${AFTER_IPV4}16&${2 ** 32 - 2 ** (32 - length)}=${address}"`
+  }
+  const { vni } = tunnel
+  if (family === 'ipv4') return `${outer} -m u32 --u32 "${AFTER_IPV4}12>>8=${vni}"`
+  const otherVnis = [
+    [0, vni - 1],
+    [vni + 1, 2 ** 24],
+  ]
+    .filter(([first, last]) => first! <= last!)
+    .map((ends) => ends.join(':'))
+  return `${outer} -m u32 ! --u32 "4>>8&0xFF=17&&52>>8=${otherVnis.join(',')}"`
+}

@@ -1,20 +1,27 @@
 // Switches forwarding on, now and for every boot, and restores the settings that the switch changes.
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { IP_FAMILIES, type IpFamily } from '../../base/ip-family.ts'
 import { DEFAULT_BRIDGE } from '../../config/subnet-addresses.ts'
 import { DOCKER_BRIDGE } from '../../host/engine-bridges.ts'
+import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
 import { type LinkInfo, type RouteInfo, showJson } from '../../host/ip.ts'
+import {
+  FORWARDING_FILE,
+  FORWARDING_SWITCHES,
+  forwardedBeforeLine,
+  readForwardedBefore,
+} from '../../host/own-forwarding.ts'
 import { isBridge } from '../../host/pod-bridge.ts'
 import { advertisedInterfaces } from '../../host/router-advertisements.ts'
 import { deviceSysctl, kernelHasIpv6, writeSetting } from '../../host/sysctl.ts'
+import { hasSwitchedForwardingOn } from '../../model/state/setup-record.ts'
 import { putFile } from './files.ts'
+import { forwardedByFirewall } from './forwarded-before.ts'
 import type { HostChange, SetupRecord } from './record.ts'
 
-/** Of the files that set a value the last in the order of names counts, and Debian's 99-sysctl.conf may set 0. */
-const BOOT_FILE = '/etc/sysctl.d/99-zz-flannelette.conf'
 const BOOT_HEADER = '# Written by `flannelette init` or `join`, removed by `leave`.\n'
 
-const SWITCH = 'net/ipv4/ip_forward'
-const IPV6_SWITCH = 'net/ipv6/conf/all/forwarding'
+const { ipv4: SWITCH, ipv6: IPV6_SWITCH } = FORWARDING_SWITCHES
 
 /** The bridges of the pods, which may outlast the node. */
 const OWN_BRIDGES: readonly string[] = [DEFAULT_BRIDGE, DOCKER_BRIDGE]
@@ -38,6 +45,8 @@ function recordSettings(record: SetupRecord, target: string, paths: readonly str
 
 /** @param hasIpv6 true if the pods have IPv6 addresses too */
 export async function enableForwarding(record: SetupRecord, hasIpv6: boolean, changed: Changed): Promise<void> {
+  const families: readonly IpFamily[] = hasIpv6 && kernelHasIpv6() ? IP_FAMILIES : ['ipv4']
+  const comments = await Promise.all(families.map(describeForwardedBefore))
   if (readSetting(SWITCH) === '0') {
     // The kernel also copies the opposite of the switch to accept_redirects (ip-sysctl.rst).
     const paths = [SWITCH, 'net/ipv4/conf/all/accept_redirects', ...deviceSwitches('ipv4')]
@@ -45,10 +54,20 @@ export async function enableForwarding(record: SetupRecord, hasIpv6: boolean, ch
     await writeSetting(SWITCH, 1)
     changed('set net.ipv4.ip_forward to 1')
   }
-  const ipv6Lines = hasIpv6 && kernelHasIpv6() ? await enableIpv6Forwarding(record, changed) : []
+  const ipv6Lines = families.includes('ipv6') ? await enableIpv6Forwarding(record, changed) : []
   // Also where it is on: the program that has set it may not do so at the next boot.
-  const lines = ['net.ipv4.ip_forward = 1', ...ipv6Lines]
-  if (putFile(record, BOOT_FILE, `${BOOT_HEADER}${lines.join('\n')}\n`)) changed(`wrote ${BOOT_FILE}`)
+  const lines = [...comments, 'net.ipv4.ip_forward = 1', ...ipv6Lines]
+  if (putFile(record, FORWARDING_FILE, `${BOOT_HEADER}${lines.join('\n')}\n`)) changed(`wrote ${FORWARDING_FILE}`)
+}
+
+/** A repeated command finds forwarding on because of the first one, so it keeps what that has recorded. */
+async function describeForwardedBefore(family: IpFamily): Promise<string> {
+  const wasOff = () => hasSwitchedForwardingOn(family)
+  const recorded = readForwardedBefore(family, wasOff)
+  if (recorded !== null) return forwardedBeforeLine(family, recorded)
+  if (wasOff() || readSetting(FORWARDING_SWITCHES[family]) === '0') return forwardedBeforeLine(family, [])
+  const [links, ruleset] = await Promise.all([showJson<LinkInfo>('ip', ['address', 'show']), readRuleset()])
+  return forwardedBeforeLine(family, forwardedByFirewall(family, links, ruleset))
 }
 
 /** Keeps the host's own routes and addresses from router advertisements. Resolves with the lines for the next boot. */

@@ -13,7 +13,7 @@ interface Named {
 /** An object of `nft -j list ruleset` by its type, libnftables-json(5). */
 export type NftObject = Readonly<Record<string, Named>>
 
-const OF_IPTABLES = /^ip6? (filter|nat)( (INPUT|FORWARD|OUTPUT|PREROUTING|POSTROUTING))?$/
+const OF_IPTABLES = /^ip6? (filter|nat|mangle)( (INPUT|FORWARD|OUTPUT|PREROUTING|POSTROUTING))?$/
 
 async function readObjects(): Promise<NftObject[] | null> {
   if (!isInstalled('nft')) return null

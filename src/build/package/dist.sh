@@ -74,6 +74,9 @@ lay_out() { # directory
   install "$HERE"/systemd/flannelette-{unit,names} "$1/bin"
   install "$HERE/service.sh" "$lib/service"
   install -D -m 644 -t "$1/lib/systemd/system" "$HERE"/systemd/*.{service,target}
+  # It does nothing on a host that is no node, and must also run if the daemon is masked.
+  mkdir "$1/lib/systemd/system/multi-user.target.wants"
+  ln -s ../flannelette-boot.service "$1/lib/systemd/system/multi-user.target.wants"
   # Small systems tell dpkg to leave out share/doc.
   cp -r "$HERE"/{k3s-board,systemd/flanneld.service.d} "$lib"
   install -D -m 644 -t "$lib/docs" docs/tunnel.ts

@@ -42,10 +42,22 @@ replace_daemon() { # previous version
   esac
   if is_older "$("$prefix/bin/flannelette" --version)" "$1"; then
     restart
-  elif ! systemctl reload flannelette; then
-    echo 'flannelette: the takeover failed, and the previous daemon still runs;' \
-      'read journalctl -u flannelette, then restart the service or roll back' >&2
+    return 0
   fi
+  begun=$(date +@%s)
+  systemctl reload flannelette || report_failed_takeover "$begun"
+}
+
+# Fails if the new version would cut clients off. A restart would not find them again, so the upgrade must not look complete.
+report_failed_takeover() { # time of its beginning
+  journalctl --sync 2>/dev/null || true
+  log=$(journalctl --quiet --unit flannelette --since "$1" --output cat 2>/dev/null) || true
+  if refusal=$(printf '%s\n' "$log" | grep -F code=outside-clients); then
+    printf 'flannelette: the upgrade has stopped, and the previous daemon still runs:\n%s\n' "$refusal" >&2
+    return 1
+  fi
+  echo 'flannelette: the takeover failed, and the previous daemon still runs;' \
+    'read journalctl -u flannelette, then restart the service or roll back' >&2
 }
 
 # A host with a member of the store of `init` runs its keeper, also if an earlier version has set it up.

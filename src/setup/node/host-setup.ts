@@ -32,7 +32,7 @@ import { undoChange } from '../changes/undo.ts'
 import { keepKeyOnDisk } from '../changes/wireguard-key.ts'
 import { closedPortsOf, closedPortText, readPortFacts } from '../ports/closed-ports.ts'
 import { Foreground } from '../services/foreground.ts'
-import { NODE_SERVICE, type Service, type ServiceManager } from '../services/service.ts'
+import { BOOT_SERVICE, NODE_SERVICE, type Service, type ServiceManager } from '../services/service.ts'
 import { hasSystemd, Systemd } from '../services/systemd.ts'
 import { ENGINE_ORDER_UNITS, nodeUnit, packagedUnit, UNIT_DIRECTORY } from '../services/units.ts'
 import type { NodeAccess } from '../store/etcd/client.ts'
@@ -221,22 +221,23 @@ export class HostSetup {
     const { report, signal } = this.request
     const { name } = service
     signal.throwIfAborted()
-    if (services instanceof Systemd) {
-      if (!(await services.knows(name))) {
-        this.putFile(`${UNIT_DIRECTORY}/${services.label(name)}`, unit())
-        await services.reload()
-      }
-      if (!(await services.isEnabled(name))) {
-        record.add({ kind: 'enabled', target: name })
-        await services.enable(name)
-        report.changed(`enabled ${services.label(name)}`)
-      }
-    }
+    if (services instanceof Systemd) await this.#enable(services, name, unit)
     if (await services.isRunning(name)) return
     record.add({ kind: 'started', target: name })
     this.#started.push(name)
     await services.start(service)
     report.changed(`started ${services.label(name)}`)
+  }
+
+  async #enable(services: Systemd, name: string, unit: () => string): Promise<void> {
+    if (!(await services.knows(name))) {
+      this.putFile(`${UNIT_DIRECTORY}/${services.label(name)}`, unit())
+      await services.reload()
+    }
+    if (await services.isEnabled(name)) return
+    this.record.add({ kind: 'enabled', target: name })
+    await services.enable(name)
+    this.request.report.changed(`enabled ${services.label(name)}`)
   }
 
   /**
@@ -265,6 +266,10 @@ export class HostSetup {
       record.add({ kind: 'node', target: stateDirectory, netfilter: await readBuiltIns() })
     }
     if (hasNewOptions && (await services.isRunning(NODE_SERVICE))) await this.#restartNode()
+    // A package brings this unit, and has enabled it.
+    if (services instanceof Systemd && !(await services.knows(BOOT_SERVICE))) {
+      await this.#enable(services, BOOT_SERVICE, () => nodeUnit(process.execPath, mainProgram(), BOOT_SERVICE))
+    }
     const { words, variables } = options.start
     const argv = [process.execPath, mainProgram(), 'run', ...words]
     if (services instanceof Systemd && !(await services.knows(NODE_SERVICE))) {

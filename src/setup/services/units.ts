@@ -152,9 +152,9 @@ export function packagedUnit(name: string, program: string): string {
   return HEADER + readRegularFile(packagedFile(program, `../../docs/deploy/${name}`, `../../../systemd/system/${name}`))
 }
 
-/** Returns the packaged unit with the paths of this Node, this program and its script, which systemd's PATH may lack. */
-export function nodeUnit(node: string, program: string): string {
-  const packaged = packagedUnit(`${NODE_SERVICE}.service`, program)
+/** Returns a packaged unit with the paths of this Node, this program and its script, which systemd's PATH may lack. */
+export function nodeUnit(node: string, program: string, service = NODE_SERVICE): string {
+  const packaged = packagedUnit(`${service}.service`, program)
   const script = packagedFile(program, '../../docs/deploy/flannelette-unit', '../../../../bin/flannelette-unit')
   const command = `${unitWord(node)} ${unitWord(program)}`
   const unit = packaged

@@ -5,6 +5,7 @@ import type { Prefix } from '../../../dataplane/index.ts'
 import { BACKENDS, type BackendRow } from '../../config/backend-rows.ts'
 import type { LineProblem } from '../../config/environment-file.ts'
 import type { CpuLimit } from '../../host/cpu-limits.ts'
+import type { AccessDrops } from '../../host/firewall/access/access-drops.ts'
 import type { HostFlows } from '../../host/flows.ts'
 import type { LinkInfo } from '../../host/ip.ts'
 import type { KernelProbe } from '../../host/kernel-probe.ts'
@@ -147,6 +148,8 @@ export interface Facts extends PartlyReadHost {
   readonly cniConfigs: readonly CniConfig[] | null
   /** The plugins of the first CNI config; `null` if it is not flannel's, or their directory is unknown. */
   readonly cniPlugins: CniPlugins | null
+  /** What the access rules have dropped; empty without such rules. */
+  readonly accessDrops?: readonly AccessDrops[] | null
   /** The bridges of Docker in firewalld's zone for pods. */
   readonly misplacedBridges?: readonly string[] | null
   /** The folders in which host-local reserves the addresses of pods. */

@@ -1,7 +1,7 @@
 // Checks of this host's forwarding of pod packets: forwarding settings, filters, programs that manage its devices.
 
 import type { IpFamily } from '../../../base/ip-family.ts'
-import { formatSpan, namedFew } from '../../../base/text.ts'
+import { formatSpan, namedFew, pluralize } from '../../../base/text.ts'
 import { DOCKER_BRIDGE } from '../../../host/engine-bridges.ts'
 import {
   acceptAdvertisements,
@@ -14,10 +14,12 @@ import { MAX_NAMED_DEVICES, networkdRemedy, networkManagerRemedy } from '../../.
 import { portRouteFaults } from '../../../host/faults/port-routes.ts'
 import { sysctlRemedy } from '../../../host/faults/settings.ts'
 import { zoneConflict } from '../../../host/firewall/remedy/docker-zone.ts'
+import { accessPurpose } from '../../../host/firewall/remedy/owners.ts'
+import { describeRule } from '../../../host/firewall/verdict/ruleset.ts'
 import { filtersBridged } from '../../../host/flows.ts'
 import { KERNEL_FEATURES } from '../../../host/kernel-features.ts'
 import { carriedNetworks, FAMILY_TOOLS, tunnelFamilies } from '../../node/family.ts'
-import { error, type Finding, faultFinding, note, ok, unreadable, warning } from '../../node/finding.ts'
+import { error, type Finding, faultFinding, note, ok, shownNote, unreadable, warning } from '../../node/finding.ts'
 import { isInCluster } from '../../node/node-view.ts'
 import { type Check, type Facts, hasTunnel, overlayNames, podBridges } from '../facts.ts'
 import { forwardPolicy } from './flows.ts'
@@ -26,6 +28,7 @@ export const HOST_CHECKS: readonly Check[] = [
   { id: 'ip-forward', preflight: true, evaluate: ipForward },
   { id: 'router-advertisements', evaluate: routerAdvertisements },
   { id: 'forward-policy', preflight: true, evaluate: forwardPolicy },
+  { id: 'access-rules', evaluate: accessRules },
   { id: 'docker-zone', evaluate: dockerZone },
   { id: 'br-netfilter', preflight: true, evaluate: bridgeNetfilter },
   { id: 'port-routes', evaluate: portRoutes },
@@ -64,6 +67,16 @@ function portRoutes(facts: Facts): Finding[] {
   const faults = portRouteFaults(facts)
   const worst = faults.find(({ isUsed }) => isUsed) ?? faults[0]
   return worst === undefined ? [] : [(worst.isUsed ? error : warning)(worst.cause, worst.remedy)]
+}
+
+/** A dropped packet is no fault of the node, but its sender may be a client that the operator wants. */
+function accessRules({ accessDrops }: Facts): Finding[] {
+  const dropping = (accessDrops ?? []).filter(({ packets }) => packets > 0)
+  if (dropping.length === 0) return [ok('no access rule has dropped a packet')]
+  return dropping.map(({ chain, rule, packets }) => {
+    const { meaning, remedy } = accessPurpose(chain)
+    return shownNote(`${describeRule(rule)}, which ${meaning}, has dropped ${pluralize(packets, 'packet')}`, remedy)
+  })
 }
 
 function dockerZone(facts: Facts): Finding[] {

@@ -27,31 +27,40 @@ function runIn(namespace: string, ...lines: string[]): void {
 /** A bridge in the namespace of its router, which has the address 1. */
 class Link {
   readonly router: string
-  readonly #bridge: string
+  readonly bridge: string
   readonly #ipv4: string
   /** `null` without IPv6. */
   readonly #ipv6: string | null
 
   constructor(router: string, bridge: string, ipv4: string, ipv6: string | null) {
     this.router = router
-    this.#bridge = bridge
+    this.bridge = bridge
     this.#ipv4 = ipv4
     this.#ipv6 = ipv6
-    runIn(router, FORWARD, `ip link add ${bridge} up type bridge`, ...this.#addresses(1, bridge))
+    runIn(
+      router,
+      FORWARD,
+      `ip link add ${bridge} up address 02:00:00:00:01:01 type bridge`,
+      ...this.#addresses(1, bridge),
+    )
   }
 
   addressOf(number: number): string {
     return `${this.#ipv4}.${number}`
   }
 
+  ipv6AddressOf(number: number): string | null {
+    return this.#ipv6 === null ? null : `${this.#ipv6}::${number}`
+  }
+
   /** Returns a new namespace with this number on the link, which replaces the last one. */
   connect(number: number): string {
     const namespace = ownNamespace()
-    const port = `${this.#bridge}-${number}`
+    const port = `${this.bridge}-${number}`
     runIn(
       this.router,
       `ip link delete ${port} 2>/dev/null || true`,
-      `ip link add ${port} master ${this.#bridge} up type veth peer name eth0 address 02:00:00:00:00:${number} netns ${namespace}`,
+      `ip link add ${port} master ${this.bridge} up type veth peer name eth0 address 02:00:00:00:00:${number} netns ${namespace}`,
     )
     const routers = [this.addressOf(1), ...(this.#ipv6 === null ? [] : [`${this.#ipv6}::1`])]
     runIn(
@@ -74,16 +83,29 @@ class Link {
 export interface Outlet {
   /** The namespace of the router, from which the tests act as a neighbour of the host. */
   readonly neighbour: string
+  /** The router's device on the host's link. */
+  readonly routerDevice: string
   readonly address: string
+  readonly ipv6Address: string | null
   /** Differs from `address` behind 1:1 NAT. */
   readonly publicAddress: string
   /** Returns the namespace for the next boot. */
   readonly connect: () => string
+  /** Returns the namespace of a new machine on the same link. */
+  readonly connectStranger: () => string
 }
 
 function outletOn(link: Link, number: number): Outlet {
   const address = link.addressOf(number)
-  return { neighbour: link.router, address, publicAddress: address, connect: () => link.connect(number) }
+  return {
+    neighbour: link.router,
+    routerDevice: link.bridge,
+    address,
+    ipv6Address: link.ipv6AddressOf(number),
+    publicAddress: address,
+    connect: () => link.connect(number),
+    connectStranger: () => link.connect(number + 50),
+  }
 }
 
 export class Internet {

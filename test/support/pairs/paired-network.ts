@@ -8,17 +8,21 @@ import { composeFile, composeUp, importRedis } from '../package/compose-site.ts'
 import { GATEWAY, startDocker } from '../package/container-host.ts'
 import { exampleWithNames, nameServerOf } from '../package/names-recipe.ts'
 import { packDeb } from '../package/release.ts'
-import { containersStep, JOIN_LINE } from '../package/web-container.ts'
+import { BUSYBOX_IMAGE, containersStep, HOST_POLL, JOIN_LINE } from '../package/web-container.ts'
 import { ROOT } from '../rules/source-tree.ts'
 import { type Resident, residentOf } from './already-there.ts'
 import type { NetworkPlan } from './choices.ts'
 import { Internet, type Outlet } from './internet.ts'
 import { Owner } from './owner.ts'
 import { SERVICE_PACKAGES, SiteHost } from './site-host.ts'
+import { captureAtRouter, Stranger } from './stranger.ts'
 
 const DATABASE = 'redis.mnt.host1.internal'
 const NAMES = 'Names across hosts'
 const IPV6_NETWORK = 'fd00:10:244::/48'
+const IPV4_NETWORK = '10.244.0.0/16'
+const UNLEASED = ['10.244.0.99', 'fd00:10:244::99']
+const BYSTANDER = 'bystander'
 const STORE_PORT = 2479
 const WIREGUARD_PORTS = { ipv4: 51820, ipv6: 51821 }
 /** No rule of the owner opens it. */
@@ -189,6 +193,53 @@ export class PairedNetwork {
 
   async expectResidents(): Promise<void> {
     for (const host of this.#workers) await this.#resident?.expectWorking(host)
+  }
+
+  /** Starts a container on the engine's default network, which has nothing to do with flannelette. */
+  async startBystander(): Promise<void> {
+    await this.#workers[0].machine.run(
+      `${this.#plan.engine} run -d --restart always --name ${BYSTANDER} ${BUSYBOX_IMAGE} httpd -f -h /`,
+    )
+  }
+
+  /** Resolves with a function that ends the captures, and fails if a router has seen an address of a pod. */
+  async watchRouters(): Promise<() => Promise<void>> {
+    const captures = await this.onAll(({ outlet }) =>
+      captureAtRouter(outlet, [IPV4_NETWORK, ...(this.#hasIpv6 ? [IPV6_NETWORK] : [])]),
+    )
+    return async () => {
+      const frames = (await Promise.all(captures.map((capture) => capture.stop()))).flat()
+      const seen = frames.map((frame) => Buffer.from(frame.subarray(14, 70)).toString('hex'))
+      expect(seen, 'packets of pods at a router').toEqual([])
+    }
+  }
+
+  /** A stranger on the link of any host reaches the published port of the web server, and no container by its address. */
+  async expectClosed(): Promise<void> {
+    const [database, web] = this.#workers
+    const { engine } = this.#plan
+    const addressesOn = async ({ machine }: SiteHost, filter = '') => {
+      const format = '{{range .NetworkSettings.Networks}}{{.IPAddress}} {{.GlobalIPv6Address}} {{end}}'
+      const text = await machine.run(`${engine} inspect --format '${format}' $(${engine} ps --quiet ${filter})`)
+      return text.match(/\S+/g)!
+    }
+    const bystander = await addressesOn(database, `--filter name=${BYSTANDER}`)
+    const redis = (await addressesOn(database)).filter((address) => !bystander.includes(address))
+    const servers = [
+      ...bystander.map((address) => [address, 80] as const),
+      ...redis.map((address) => [address, 6379] as const),
+      ...(await addressesOn(web)).map((address) => [address, 80] as const),
+    ]
+    expect(await database.machine.run(`timeout 20 busybox wget -qO- http://${bystander[0]}/page | wc -l`)).toBe('5000')
+    await this.onAll(async (host) => {
+      const stranger = new Stranger(host.outlet)
+      if (host === web)
+        await expect.poll(() => stranger.fetch(`http://${web.outlet.address}:8080/`), HOST_POLL).toMatch(/^visit/)
+      await stranger.expectNoResponse(servers.filter(([address]) => host === database || !bystander.includes(address)))
+    })
+    // No lease has these addresses, so the host must not send them to its router either.
+    const pings = UNLEASED.map((address) => `busybox ping -c 1 -W 1 ${address}`).join('; ')
+    await web.machine.attempt(`set +e; ${pings}; ${engine} exec $(${engine} ps --quiet) sh -c '${pings}'`)
   }
 
   /** No step may have switched the firewall off, or opened the host to its link. */

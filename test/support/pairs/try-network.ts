@@ -1,6 +1,7 @@
 // The test of all pairs. In each network, either the application works and `doctor --peers --strict` exits with code 0 on
 // every host, or doctor fails and its steps lead to that state. The state outlasts a reboot of all hosts, and whatever ran
-// on the hosts before still works. The test knows no cure: it types only the manual and the printed steps.
+// on the hosts before still works. A stranger reaches only the published port, and no router sees the address of a pod.
+// The test knows no cure: it types only the manual and the printed steps.
 import { expect, type TestContext, test } from 'vitest'
 import { MANAGER_ROOTS } from '../package/container-host.ts'
 import { packageObstacle } from '../package/release.ts'
@@ -59,11 +60,14 @@ async function expectHealthyDoctors(network: PairedNetwork): Promise<void> {
 async function tryNetwork(network: PairedNetwork): Promise<void> {
   await eventually('what was already there', () => network.expectResidents())
   await network.setUp()
+  const expectNoLeak = await network.watchRouters()
   await network.startApplication()
   await eventually('what was already there, after the setup', () => network.expectResidents())
   await cure(network)
   await eventually('the application, although doctor finds nothing', () => network.expectApplication())
   await eventually('what was already there, after the steps', () => network.expectResidents())
+  await network.startBystander()
+  await network.expectClosed()
 
   await network.onAll((host) => host.reboot())
   network.owner.note('all hosts have rebooted')
@@ -71,6 +75,8 @@ async function tryNetwork(network: PairedNetwork): Promise<void> {
   await eventually('the application after the reboot', () => network.expectApplication())
   await expectHealthyDoctors(network)
   await network.expectFirewalls()
+  await network.expectClosed()
+  await expectNoLeak()
 }
 
 function skipUnlessRunnable({ number, debian }: NetworkPlan, context: TestContext): void {

@@ -62,7 +62,8 @@ test('a stranger reaches only published ports, and the tools name the rule and t
   }
   await expectClosed('the stranger', { from: stranger, to: pods[0]!, family: 'ipv4' })
   const why = await ask(host, 'why', stranger.ipv4, pods[0]!.ipv4)
-  expect(why.replace(/\s+/g, ' ')).toMatch(/dropped by nft ip flannel-ipv4-1\d+ pods .*AllowFrom/)
+  expect(why.replace(/\s+/g, ' ')).toMatch(/dropped by nft ip flannel-ipv4-1\d+ pods /)
+  expect(why).toContain('AllowFrom')
   const { findings } = findingsIn(JSON.parse(await ask(peer, 'doctor', '-o', 'json')))
   const remedies = findings.filter(({ check }) => check === 'access-rules').map(({ remedy }) => remedy)
   expect(remedies).toContainEqual(expect.stringContaining('AllowFrom'))

@@ -15,8 +15,8 @@ const PROGRAMS = [
   ...IPTABLES.flatMap((name) => [name, `${name}-restore`, `${name}-save`]),
 ]
 
-/** A start runs 37 until it is ready. A slow one also runs the checks that follow, and those that the monitor causes. */
-const MAX_PROGRAMS = 52
+/** A start runs 44 until it is ready. A slow one also runs the checks that follow, and those that the monitor causes. */
+const MAX_PROGRAMS = 62
 
 /** Returns a directory with the only programs of a daemon. Each adds its command line to the file `calls` there. */
 function recordingPrograms(): string {
@@ -40,7 +40,9 @@ test(`a first start with masquerading runs at most ${MAX_PROGRAMS} programs`, as
   expect(calls).toContain('iptables-restore --noflush --wait=5')
   expect(calls.length, calls.join('\n')).toBeLessThanOrEqual(MAX_PROGRAMS)
   // The search for rules of earlier starts lists each table of nf_tables once, and the legacy variant has no table.
-  expect(calls.filter((call) => /^(cat|ip6?tables-(nft|legacy)) /.test(call)).toSorted()).toEqual([
+  // The access rules have a search of their own, which may follow at once.
+  const listings = calls.filter((call) => /^(cat|ip6?tables-(nft|legacy)) /.test(call))
+  expect(listings.filter((call) => !/tables-nft .* mangle /.test(call)).toSorted()).toEqual([
     'ip6tables-nft -w 5 -t filter -S',
     'ip6tables-nft -w 5 -t nat -S',
     'iptables-nft -w 5 -t filter -S',

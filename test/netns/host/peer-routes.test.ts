@@ -95,7 +95,10 @@ test('a daemon with --on-exit=remove deletes its routes; those of a killed daemo
   const daemons = [startDaemon(first, ['--on-exit', 'remove']), startDaemon(second)]
   await Promise.all(daemons.map((daemon) => daemon.ready(1)))
   const there = networkStateOf(second).routes
-  expect(there.filter((line) => line.includes('proto 142'))).toHaveLength(1)
+  expect(there.filter((line) => line.includes('proto 142'))).toEqual([
+    'unreachable 10.244.0.0/16 proto 142 metric 4000000',
+    expect.stringContaining(' via 192.0.2.1 '),
+  ])
   expect(daemons.map(({ warnings }) => warnings)).toEqual([[], []])
   expect(await daemons[0]!.end('SIGTERM')).toMatchObject({ exitCode: 0 })
   expect(networkStateOf(first)).toEqual(before)
@@ -105,6 +108,7 @@ test('a daemon with --on-exit=remove deletes its routes; those of a killed daemo
   const options = { subnetFile, stateDirectory, namespace, state: true, registryDirectory: temporaryDirectory() }
   const plan = await planCleanup(options)
   expect(plan.steps.map(stepText).filter((line) => line.startsWith('ip '))).toEqual([
+    'ip route delete unreachable 10.244.0.0/16 proto 142 metric 4000000',
     expect.stringMatching(/^ip route delete 10\.244\.\d+\.0\/24 via 192\.0\.2\.1 dev eth0 proto 142$/),
   ])
   await runCleanup(options, plan)

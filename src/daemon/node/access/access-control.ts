@@ -16,7 +16,7 @@ import { liesWithin } from '../../../host/routes/network-overlap.ts'
 import { syncUnreachableRoutes } from '../../../host/routes/unreachable-route.ts'
 import type { OwnInstance } from '../../../model/instances/own-instance.ts'
 import { inUseBy } from '../../../model/instances/registry.ts'
-import { saveBootFiles } from '../../../model/state/boot-files.ts'
+import { hasBootRules, saveBootFiles } from '../../../model/state/boot-files.ts'
 import { hasSwitchedForwardingOn, readSetupRole } from '../../../model/state/setup-record.ts'
 import { ConditionLog } from '../../../model/status/condition-log.ts'
 import { type Condition, condition } from '../../../model/status/conditions.ts'
@@ -53,6 +53,7 @@ export class AccessControl implements AccessWork {
   #hostReadMs: number | null = null
   #isSetUp = false
   #tracksConnections = false
+  /** False until the rules of other programs and families were looked for. */
   #isSwept = false
   #isStopped = false
   #peerGeneration = 0
@@ -91,7 +92,11 @@ export class AccessControl implements AccessWork {
       loop.kick()
     }
     this.#watches = [watchHost(onHost, (line) => CHANGES.test(line)), ...(changes ? [changes.watch(onPeers)] : [])]
+    // A first start need not wait for that search, which starts many programs.
+    const isFirstStart = !hasBootRules(stateDirectory)
+    this.#isSwept = isFirstStart
     await loop.run()
+    if (isFirstStart) this.#isSwept = false
   }
 
   async stop(mode: 'keep' | 'remove'): Promise<void> {

@@ -9,8 +9,10 @@ export interface AccessProgram {
   readonly candidates: readonly Abilities[]
   /** Resolves with a text that changes when the rules of this daemon do. @throws FlanneletteError */
   list(): Promise<string>
-  /** Returns the command that replaces the rules of this listing in one step. Without rules, it only removes those. */
-  replacement(rules: AccessRules, abilities: Abilities, listing: string): Promise<Required<FirewallCommand>>
+  /** Returns the command that writes the rules where there are none yet. */
+  creation(rules: AccessRules, abilities: Abilities): Promise<Required<FirewallCommand>>
+  /** Returns the command that replaces the present rules in one step. Without rules, it only removes those. */
+  replacement(rules: AccessRules, abilities: Abilities): Promise<Required<FirewallCommand>>
 }
 
 /** Returns each choice of the optional abilities, those that lack the least important ones first. */

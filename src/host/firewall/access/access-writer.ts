@@ -63,20 +63,20 @@ export class AccessWriter {
   async creation(wanted: WantedAccess): Promise<Required<FirewallCommand> | null> {
     if (this.#written === null) return null
     const abilities = usable(wanted, this.#written.abilities)
-    return this.#written.program.replacement(accessRules(wanted, abilities), abilities, '')
+    return this.#written.program.creation(accessRules(wanted, abilities), abilities)
   }
 
   /** Resolves with whether the kernel has access rules of this daemon, by any program. */
   async hasRules(): Promise<boolean> {
-    return (await this.#findRules()).length > 0
+    return (await this.#findWriters()).length > 0
   }
 
   /** Removes the rules that other programs have written; after `forget`, all rules. @throws FlanneletteError */
   async removeUnused(): Promise<void> {
-    for (const { program, listing } of await this.#findRules()) {
+    for (const program of await this.#findWriters()) {
       if (program.name === this.#written?.program.name) continue
       const nothing = { family: this.#family, chains: [], peers: [] }
-      await this.#run(await program.replacement(nothing, program.candidates[0]!, listing))
+      await this.#run(await program.replacement(nothing, program.candidates[0]!))
     }
   }
 
@@ -91,12 +91,11 @@ export class AccessWriter {
     return hasWritten
   }
 
-  async #findRules(): Promise<{ program: AccessProgram; listing: string }[]> {
-    const found = (await this.#programs()).map(async (program) => {
-      // A program that cannot list rules has written none.
-      return { program, listing: await program.list().catch(() => '') }
-    })
-    return (await Promise.all(found)).filter(({ listing }) => listing !== '')
+  /** Returns the programs that have access rules of this daemon. One that cannot list rules has written none. */
+  async #findWriters(): Promise<AccessProgram[]> {
+    const programs = await this.#programs()
+    const listings = await Promise.all(programs.map((program) => program.list().catch(() => '')))
+    return programs.filter((_, index) => listings[index] !== '')
   }
 
   /** Tries the way that has worked first. Other rules may need more of the kernel, so a refusal starts the search again. */
@@ -119,12 +118,11 @@ export class AccessWriter {
 
   /** Resolves with true. @throws KernelRefusal if the kernel accepts none of the candidates; FlanneletteError */
   async #writeWith(program: AccessProgram, candidates: readonly Abilities[], wanted: WantedAccess): Promise<true> {
-    const present = await program.list()
     const tried = new Set<string>()
     let refusal: KernelRefusal | undefined
     for (const abilities of candidates) {
       const used = usable(wanted, abilities)
-      const command = await program.replacement(accessRules(wanted, used), used, present)
+      const command = await program.replacement(accessRules(wanted, used), used)
       if (tried.has(command.input)) continue
       tried.add(command.input)
       try {

@@ -34,25 +34,26 @@ const TABLES: Readonly<Record<IptablesVariant, readonly string[]>> = { nft: ['ma
 const MAX_LINEAR_PEERS = 16
 
 export function iptablesAccess(iptables: Iptables, variant: IptablesVariant, instance: number): AccessProgram {
+  const list = () => listAccessChains(iptables, variant, (number) => number === instance)
+  const command = async (rules: AccessRules, abilities: Abilities, listing: string) => {
+    const table = abilities.filtersBeforeNat ? 'mangle' : 'filter'
+    const wanted = rules.chains.flatMap((chain) => chainLines(chain, rules, abilities, instance))
+    const tables = linesByTable(listing)
+    if (wanted.length > 0 && !tables.has(table)) tables.set(table, [])
+    const texts = [...tables].map(([name, present]) => restoreText(name, present, name === table ? wanted : []))
+    return { argv: await iptables.restoreCommand(), input: texts.join('') }
+  }
   return {
     name: iptables.program,
     candidates: [
       ...withAndWithout(WITH_MANGLE, ['tracksConnections', 'looksUpRoutes', 'readsPayload']),
       ...(variant === 'legacy' ? withAndWithout(WITH_FILTER, ['tracksConnections', 'readsPayload']) : []),
     ],
-    list: () => listAccessChains(iptables, variant, (number) => number === instance),
-    async replacement(rules, abilities, listing) {
-      const table = abilities.filtersBeforeNat ? 'mangle' : 'filter'
-      const lines = rules.chains.flatMap((chain) => chainLines(chain, rules, abilities, instance))
-      const tables = new Map([...linesByTable(listing)].map(([name, present]) => [name, { present, wanted: NO_LINES }]))
-      if (lines.length > 0) tables.set(table, { present: tables.get(table)?.present ?? [], wanted: lines })
-      const input = [...tables].map(([name, { present, wanted }]) => restoreText(name, present, wanted)).join('')
-      return { argv: await iptables.restoreCommand(), input }
-    },
+    list,
+    creation: (rules, abilities) => command(rules, abilities, ''),
+    replacement: async (rules, abilities) => command(rules, abilities, await list()),
   }
 }
-
-const NO_LINES: readonly string[] = []
 
 /** Returns the command that removes the access rules of the selected daemons; none if there are no such rules. */
 export async function accessChainRemovals(

@@ -34,14 +34,16 @@ export function nftAccess(family: IpFamily, instance: number, where: InNamespace
     filtersAfterNat: isKernelAtLeast(release(), [5, 5, 0]),
     readsPayload: true,
   }
+  const replacement = async (rules: AccessRules) => ({
+    argv: ['nft', '-f', '-'],
+    input: replaceTable(NETFILTER_NAMES[family], table, tableBody(rules)),
+  })
   return {
     name: 'nft',
     candidates: withAndWithout(best, ['tracksConnections', 'looksUpRoutes']),
     list: async () => (await listTable(family, table, where)) ?? '',
-    replacement: async (rules) => ({
-      argv: ['nft', '-f', '-'],
-      input: replaceTable(NETFILTER_NAMES[family], table, tableBody(rules)),
-    }),
+    creation: replacement,
+    replacement,
   }
 }
 

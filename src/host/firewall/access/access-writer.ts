@@ -23,7 +23,8 @@ interface Written {
   readonly abilities: Abilities
   /** The wanted rules, as JSON. */
   readonly wanted: string
-  readonly listing: string
+  /** How the program has listed them; `null` if another process changed them before that. */
+  readonly listing: string | null
 }
 
 export class AccessWriter {
@@ -122,12 +123,15 @@ export class AccessWriter {
     let refusal: KernelRefusal | undefined
     for (const abilities of candidates) {
       const used = usable(wanted, abilities)
-      const command = await program.replacement(accessRules(wanted, used), used)
+      const rules = accessRules(wanted, used)
+      const command = await program.replacement(rules, used)
       if (tried.has(command.input)) continue
       tried.add(command.input)
       try {
         await this.#run(command)
-        this.#written = { program, abilities, wanted: describe(wanted, abilities), listing: await program.list() }
+        const listing = await program.list()
+        const isComplete = countRules(listing) === countRules((await program.creation(rules, used)).input)
+        this.#written = { program, abilities, wanted: JSON.stringify(rules), listing: isComplete ? listing : null }
         return true
       } catch (error) {
         if (!(error instanceof KernelRefusal)) throw error
@@ -155,6 +159,11 @@ export class AccessWriter {
 
 function usable({ mayTrackConnections }: WantedAccess, abilities: Abilities): Abilities {
   return { ...abilities, tracksConnections: abilities.tracksConnections && mayTrackConnections }
+}
+
+/** Each version prints rules differently, but with one verdict or jump for each. */
+function countRules(text: string): number {
+  return text.match(/ (return|drop|-[jg] \S+)$/gm)?.length ?? 0
 }
 
 function describe(wanted: WantedAccess, abilities: Abilities): string {

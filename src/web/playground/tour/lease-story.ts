@@ -108,6 +108,7 @@ class StoryStore {
     ipv4: subnetRange(IPV4_RULES, { network: POD_NETWORK, length: null, min: null, max: null }),
     ipv6: null,
     enableNftables: false,
+    allowFrom: null,
     backendType: 'vxlan',
     backend: null,
     notices: [],

@@ -59,7 +59,7 @@ test.for(Object.keys(KERNELS))('%s: direct peers, the tunnel port, a repair and 
   const network = networkOn(kernel)
   const { hosts, pods, stranger, printer } = network
   const host = hosts[0]!
-  const flags = ['--ip-masq', '--dataplane', 'kernel', '--iptables-resync', '1']
+  const flags = ['--ip-masq', '--dataplane', 'kernel', '--iptables-resync', '2']
   network.configure({ Backend: { Type: 'vxlan', DirectRouting: true } })
   await network.start(flags)
   await expectClosedNetwork(network)
@@ -103,8 +103,14 @@ test.for(Object.keys(KERNELS))('%s: direct peers, the tunnel port, a repair and 
   await expect.poll(() => datagramArrives(probes[0]!), { message: 'a removed peer', timeout: 30_000 }).toBe(false)
   await expectOpen('a node among many', { from: hosts[1]!, to: pods[0]!, family: 'ipv4' })
 
-  shell(host, 'nft flush ruleset', 'iptables-legacy -t mangle -F', 'iptables-legacy -F')
-  await expect.poll(() => network.daemons[0]!.output, { timeout: 30_000 }).toContain('"faults":"access rules"')
+  shell(
+    host,
+    'nft flush ruleset',
+    'for table in $(cat /proc/net/ip_tables_names); do iptables-legacy -t $table -F; done',
+  )
+  await expect
+    .poll(() => network.daemons[0]!.output, { timeout: 30_000 })
+    .toContain('changed the access rules for ipv4')
   await expect.poll(() => datagramArrives(probes[0]!), { message: 'after the repair', timeout: 30_000 }).toBe(false)
 
   await network.daemons[0]!.end('SIGTERM')

@@ -200,7 +200,7 @@ export class AccessControl implements AccessWork {
     try {
       const wasInUse = wanted === null && writer.forget()
       if (wanted !== null && (await writer.sync(wanted))) {
-        log.warn('firewall-repaired', 'another process changed firewall rules; restored', { faults: 'access rules' })
+        log.warn('firewall-repaired', `another process changed the access rules for ${family}; restored`)
       }
       if (wasInUse || !this.#isSwept) await writer.removeUnused()
       this.#failures.delete(family)

@@ -150,13 +150,6 @@ describe.each(LABS)('in the lab $name', (options) => {
     const sessions = seeds.map(drawSession)
     await installServices(lab(), sessions)
     for (const family of ['ipv4', 'ipv6'] as const) await lab().pingAll({ family })
-    // The tunnel over IPv6 has a smaller MTU than the pods. On the client's node, its discovery would look like loss.
-    for (const [from, to] of [
-      ['pod2.1', 'pod1.1'],
-      ['pod1.1', 'pod2.1'],
-    ] as const) {
-      await lab().exec(from, ['ping', '-c1', '-W1', '-s1402', lab().endpoint(to, 'ipv6').address])
-    }
     await startSessionServers(lab())
     await startBackgroundLoad(lab())
     const traces = await Promise.all([

@@ -58,7 +58,7 @@ runs_here || refuse_host
 previous=''
 if [ -f "$LIST" ]; then
   previous=$("$PREFIX/bin/flannelette" --version) || true
-  sh lib/flannelette/preinst upgrade "$previous"
+  lib/flannelette/preinst upgrade "$previous"
   "$PREFIX/lib/flannelette/uninstall" --files-only
 elif other=$(PATH=$PREFIX/bin:/usr/bin command -v flannelette); then
   fail "$other belongs to another installation; remove that with apt-get or npm first"

@@ -62,8 +62,10 @@ async function removeObjects(): Promise<void> {
 
 /** Waits until the pods of flannel's chart or of ours enforce the policies, and not the pods that they replace. */
 async function awaitPolicies(): Promise<void> {
-  const isEnding = async () => (await kubectl('get', 'pods')).includes('Terminating')
-  await until('the end of the replaced pods', async () => !(await isEnding()))
+  await until('the end of the replaced pods', async () => {
+    const pods = await kubectl('get', 'pods')
+    return pods.match(/^kube-flannel-ds-/gm)?.length === NODES.length && !pods.includes('Terminating')
+  })
   for (const node of NODES) await until(`the policies of ${node}`, () => enforcesPolicies(cluster(), node))
 }
 

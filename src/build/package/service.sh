@@ -173,11 +173,30 @@ copy_program() { # options of cp
     { [ ! -f /etc/default/flannelette ] || cp -p /etc/default/flannelette "$kept/options"; }
 }
 
+# Containers of the node still start at boot, and the file of `init` still switches forwarding on.
+boot_unit=/etc/systemd/system/flannelette-boot.service
+
+keep_boot_unit() {
+  [ ! -e $boot_unit ] || return 0
+  cp "$prefix/bin/flannelette-unit" "$kept/bin"
+  sed "s,/usr/bin/env flannelette-unit,$kept/bin/flannelette-unit," "$prefix/lib/systemd/system/flannelette-boot.service" >$boot_unit
+  systemctl --quiet enable flannelette-boot 2>/dev/null || true
+}
+
+remove_kept_boot_unit() {
+  grep -qs /flannelette-removed/ $boot_unit || return 0
+  systemctl --quiet disable flannelette-boot 2>/dev/null || true
+  rm $boot_unit
+}
+
+has_lasting_changes() { [ -f /etc/flannelette/setup.json ] || has_podman_network || has_docker_network; }
+
 keep_program() {
-  [ -f /etc/flannelette/setup.json ] || has_podman_network || has_docker_network || return 0
+  has_lasting_changes || return 0
   # Hard links need no space on a full disk.
   if copy_program -RPl 2>/dev/null || copy_program -RP; then
     echo "flannelette: kept a copy of the program in $kept, which a purge needs and then deletes"
+    keep_boot_unit
   else
     rm -rf "$kept"
     echo 'flannelette: cannot keep a copy of the program; before a purge, install the package again' >&2
@@ -211,6 +230,7 @@ resume() {
 
 case $1 in
   installed)
+    remove_kept_boot_unit
     rm -rf "$kept"
     release_podman
     replace_daemon "${2:-}"
@@ -230,13 +250,14 @@ case $1 in
   replacing) remove_drop_in $sandbox ;;
   pausing)
     pause
-    # Without the routes and rules, the packets of running containers would take the default route.
-    has_podman_network || has_docker_network || clean_host
+    # Without the routes and rules, the host would be a router, and its containers would send by the default route.
+    has_lasting_changes || clean_host
     remove_runtime_files
     keep_program
     ;;
   purging)
     restore_options
+    remove_kept_boot_unit
     # Its port would keep the bridges of the containers.
     stop_service flannelette-multicast
     ! has_podman_network || disconnect_containers podman

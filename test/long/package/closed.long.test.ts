@@ -4,7 +4,7 @@ import { copyFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, type TestContext, test } from 'vitest'
 import { attempt } from '../../../src/host/command.ts'
-import { LAST_RELEASE, requireBuild } from '../../support/compat/releases.ts'
+import { requireRelease } from '../../support/compat/releases.ts'
 import { codeBlocks } from '../../support/docs/code-blocks.ts'
 import { execIn, ownNamespace } from '../../support/host/own-namespace.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
@@ -44,7 +44,7 @@ async function startSite(context: TestContext, debian: 12 | 13, { deb = 'this.de
   if (obstacle !== null) context.skip(obstacle)
   const shared = temporaryDirectory()
   copyFileSync(await packDeb(ROOT), join(shared, 'this.deb'))
-  if (deb === 'last.deb') copyFileSync(await packDeb(requireBuild(LAST_RELEASE, context)), join(shared, deb))
+  if (deb === 'last.deb') copyFileSync(await packDeb(requireRelease(context)), join(shared, deb))
   copyFileSync('/usr/bin/wireguard-go', join(shared, 'wireguard-go'))
   const lan = new Switch()
   const neighbour = ownNamespace()
@@ -180,7 +180,7 @@ test(
     await first.run('cp /var/options /etc/default/flannelette; systemctl restart flannelette')
     await site.expectConnected()
     expect(await site.exposed()).toEqual([])
-    expect(await first.run(`flannelette why 192.0.2.6 ${NEIGHBOUR} || true`)).toMatch(
+    expect(await first.run(`flannelette why 192.0.2.6 ${NEIGHBOUR} 2>&1 || true`)).toMatch(
       /flannel-ipv4-1001\s+routing.*sysctl\.d/s,
     )
 
@@ -189,6 +189,13 @@ test(
     await first.run('iptables -t nat -A POSTROUTING -s 192.168.7.0/24 -o eth0 -j MASQUERADE')
     expect(await reaches(neighbour, '192.0.2.2')).toBe(true)
     expect(await site.exposed()).toEqual([])
+
+    await first.run('dpkg --remove flannelette')
+    await site.rebootFirst()
+    expect(await site.exposed()).toEqual([])
+    expect(await first.run('ip route')).toContain('unreachable 10.244.0.0/16')
+    await first.run(`${UPGRADE}; test ! -e /etc/systemd/system/flannelette-boot.service`)
+    await site.expectConnected()
 
     await first.run(recipe('A host that should be a router')[0]!)
     await expect.poll(site.exposed, HOST_POLL).toContain('neighbour')

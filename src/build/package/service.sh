@@ -52,7 +52,7 @@ replace_daemon() { # previous version
 report_failed_takeover() { # time of its beginning
   journalctl --sync 2>/dev/null || true
   log=$(journalctl --quiet --unit flannelette --since "$1" --output cat 2>/dev/null) || true
-  if refusal=$(printf '%s\n' "$log" | grep -F code=outside-clients); then
+  if refusal=$(printf '%s\n' "$log" | grep -F AllowFrom); then
     printf 'flannelette: the upgrade has stopped, and the previous daemon still runs:\n%s\n' "$refusal" >&2
     return 1
   fi

@@ -12,7 +12,7 @@ import {
 } from '../support/cluster/flannel-imitation.ts'
 import { IMAGES, RELEASE_DEPLOY } from '../support/cluster/images.ts'
 import { applyKustomization, DAEMON_SET, daemonPods, NAMESPACE, rolledOut } from '../support/cluster/install.ts'
-import { enforcesPolicies, importNetpolImage } from '../support/cluster/netpol-imitation.ts'
+import { enforcesPolicies, importNetpolImage, queueOf } from '../support/cluster/netpol-imitation.ts'
 import { hurry, inNamespace, pingsLostDuring, readyPods, statusOn } from '../support/cluster/rollouts.ts'
 import { until } from '../support/cluster/until.ts'
 import { CHART } from '../support/kubernetes/helm.ts'
@@ -134,18 +134,10 @@ test('an update of the chart never suspends the network policies', async () => {
   await upgrade()
   await awaitPolicies()
   const daemons = async () => (await daemonPods(cluster())).map(({ metadata }) => metadata.name)
-  const controllers = () =>
-    kubectl(
-      'get',
-      'pods',
-      '--selector=app=flannelette-netpol',
-      '--output=jsonpath={.items[*].status.containerStatuses[0].state.running.startedAt}',
-    )
-  const before = { daemons: await daemons(), controllers: await controllers() }
-  expect(before.controllers.split(' ')).toHaveLength(NODES.length)
+  const queues = () => Promise.all(NODES.map((node) => queueOf(cluster(), node)))
+  const before = { daemons: await daemons(), queues: await queues() }
 
   await upgrade('args={--ip-masq,--v=1}')
   expect((await daemons()).filter((name) => before.daemons.includes(name))).toEqual([])
-  expect(await controllers()).toBe(before.controllers)
-  for (const node of NODES) expect(await enforcesPolicies(cluster(), node)).toBe(true)
+  expect(await queues()).toEqual(before.queues)
 })

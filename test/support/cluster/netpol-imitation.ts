@@ -46,3 +46,11 @@ export async function enforcesPolicies(cluster: Cluster, node: NodeName): Promis
   const { exitCode } = await cluster.tryOn(node, ['busybox', 'wget', '-qO-', `http://127.0.0.1:${QUEUE_PORT}/`])
   return exitCode === 0
 }
+
+/** Resolves with the inode of the socket that stands for the queue. It stays the same only while the queue is held without a gap. */
+export async function queueOf(cluster: Cluster, node: NodeName): Promise<string> {
+  const listing = await cluster.on(node, ['ss', '--listening', '--tcp', '--extended', `sport = :${QUEUE_PORT}`])
+  const inode = /\bino:(\d+)/.exec(listing)?.[1]
+  if (inode === undefined) throw new Error(`no container of ${node} holds the queue`)
+  return inode
+}

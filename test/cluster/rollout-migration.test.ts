@@ -1,4 +1,4 @@
-// Rollouts from and back to DaemonSets that cannot take over: that of the last release, and flannel's by the manual.
+// Rollouts from and back to other DaemonSets: that of the last release, and flannel's by the manual.
 import { describe, expect, test } from 'vitest'
 import { NODES } from '../support/cluster/addresses.ts'
 import { clusterUnderTest } from '../support/cluster/cluster-under-test.ts'

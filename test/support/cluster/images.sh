@@ -13,11 +13,11 @@ shopt -s inherit_errexit
 
 CACHE=/var/cache/flannelette-test
 IMAGES=$CACHE/images
-RELEASE=fb2bf816
 KEPT_ARCHIVES=4
 SELF=$(realpath "${BASH_SOURCE[0]}")
 cd "${SELF%/*}/../../.."
 
+RELEASE=$(grep -oP "commit: '\K[0-9a-f]{8}" test/support/compat/releases.ts)
 NODE_IMAGE=localhost/node:$(node -p process.versions.node)
 # The kubelet expands the manifests' flannelette:VERSION to this name.
 IMAGE=docker.io/library/flannelette:$(node -p 'require("./package.json").version')
@@ -105,7 +105,7 @@ from_dockerfile() { # clone, version of Debian, options of buildah build…
 build_release() {
   need_node
   report "building the image of the release $RELEASE"
-  from_dockerfile "$CACHE/releases/$RELEASE" 12 --tag localhost/release
+  from_dockerfile "$CACHE/releases/$RELEASE" 13 --tag localhost/release
   save localhost/release "$IMAGES/$RELEASE.tar" "docker.io/library/flannelette:$RELEASE"
   buildah rmi localhost/release >/dev/null
 }

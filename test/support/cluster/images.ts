@@ -5,7 +5,8 @@ import { dirname, resolve } from 'node:path'
 import { isInstalled } from '../../../src/host/command.ts'
 
 const CACHE = '/var/cache/flannelette-test'
-const RELEASE = 'fb2bf816'
+/** The benchmark's copy of this file cannot import that of the tests. */
+const RELEASE = /commit: '(\w{8})/.exec(readFileSync('test/support/compat/releases.ts', 'utf8'))![1]!
 
 export const PROGRAMS = `${CACHE}/kubernetes/bin`
 

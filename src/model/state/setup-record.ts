@@ -7,7 +7,12 @@ import { isJsonObject, parseJsonObject } from '../../base/json-object.ts'
 import { orNull } from '../../base/or-null.ts'
 import { readOwnFile } from '../../base/own-file.ts'
 import type { RunOptions } from '../../config/options.ts'
-import { FORWARDING_SWITCHES } from '../../host/own-forwarding.ts'
+import {
+  FORWARDING_SWITCHES,
+  type ForwardedPair,
+  isRouterByOwner,
+  readForwardedBefore,
+} from '../../host/own-forwarding.ts'
 import { SETUP_ROLES, type SetupRole } from '../status/setup-role.ts'
 
 export const SETUP_DIRECTORY = '/etc/flannelette'
@@ -40,6 +45,12 @@ export function hasSwitchedForwardingOn(family: IpFamily, path = SETUP_RECORD_FI
   const isSwitch = (change: unknown): boolean =>
     isJsonObject(change) && isJsonObject(change.previous) && FORWARDING_SWITCHES[family] in change.previous
   return Array.isArray(changes) && changes.some(isSwitch)
+}
+
+/** Returns what a host of `init` or `join` may forward besides the traffic of pods; `null` for everything. */
+export function forwardedPairs(family: IpFamily): readonly ForwardedPair[] | null {
+  const before = readForwardedBefore(family, () => hasSwitchedForwardingOn(family))
+  return before === null || before === 'everything' || isRouterByOwner(family) ? null : before
 }
 
 /** Most hosts have no record. `init`, `join` and `leave` report one that they cannot read; a daemon must start regardless. */

@@ -14,7 +14,9 @@ import {
 import { isBridge } from '../../host/pod-bridge.ts'
 import { advertisedInterfaces } from '../../host/router-advertisements.ts'
 import { deviceSysctl, kernelHasIpv6, writeSetting } from '../../host/sysctl.ts'
-import { hasSwitchedForwardingOn } from '../../model/state/setup-record.ts'
+import { attempt, isInstalled, run } from '../../host/command.ts'
+import { NETFILTER_NAMES } from '../../host/firewall/rules.ts'
+import { forwardedPairs, hasSwitchedForwardingOn } from '../../model/state/setup-record.ts'
 import { putFile } from './files.ts'
 import { forwardedByFirewall } from './forwarded-before.ts'
 import type { HostChange, SetupRecord } from './record.ts'
@@ -120,6 +122,21 @@ export async function bridgesThatNeed({ previous }: HostChange & { kind: 'settin
     .filter((link) => isBridge(link) && !OWN_BRIDGES.includes(link.ifname))
     .filter(({ addr_info = [] }) => addr_info.some(({ family, scope }) => family === wanted && scope === 'global'))
     .map(({ ifname }) => ifname)
+}
+
+/**
+ * For a host that loses its access rules while Docker keeps forwarding on. Sets the policy that Docker would have set, had it
+ * found forwarding off, and will set at the next boot.
+ */
+export async function restoreDockerPolicy(changed: Changed): Promise<void> {
+  for (const family of IP_FAMILIES) {
+    const program = `${NETFILTER_NAMES[family]}tables`
+    if (forwardedPairs(family) === null || !isInstalled('dockerd') || !isInstalled(program)) continue
+    const { stdout } = await attempt([program, '-w', '-S', 'FORWARD'])
+    if (!stdout.includes('-P FORWARD ACCEPT') || !stdout.includes('-j DOCKER-USER')) continue
+    await run([program, '-w', '-P', 'FORWARD', 'DROP'])
+    changed(`set the policy of FORWARD in ${program} to DROP, as Docker does`)
+  }
 }
 
 /** Leaves out devices that are gone. */

@@ -2,11 +2,12 @@
 import { existsSync, rmSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { removeEmptyDirectory } from '../../base/directories.ts'
+import { FORWARDING_FILE } from '../../host/own-forwarding.ts'
 import type { ServiceManager } from '../services/service.ts'
 import { Systemd } from '../services/systemd.ts'
 import { removeSandboxFiles, UNIT_DIRECTORY } from '../services/units.ts'
 import { restoreFile } from './files.ts'
-import { bridgesThatNeed, restoreSettings } from './forwarding.ts'
+import { bridgesThatNeed, restoreDockerPolicy, restoreSettings } from './forwarding.ts'
 import { NodeOptions, type ReadUnitStart } from './node-options.ts'
 import { removeNode } from './node-removal.ts'
 import { restoreBlock } from './options-block.ts'
@@ -51,6 +52,7 @@ export async function undoChange(change: HostChange, context: UndoContext): Prom
       for (const sentence of restoreBlock(change)) report.warn(sentence)
       return report.changed(`${existsSync(target) ? 'restored' : 'removed'} ${target}`)
     case 'file':
+      if (target === FORWARDING_FILE && sparesBridges) await restoreDockerPolicy(report.changed)
       restoreFile(change)
       if (dirname(target) === UNIT_DIRECTORY) {
         removeSandboxFiles(target)

@@ -180,9 +180,7 @@ test(
     await first.run('cp /var/options /etc/default/flannelette; systemctl restart flannelette')
     await site.expectConnected()
     expect(await site.exposed()).toEqual([])
-    expect(await first.run(`flannelette why 192.0.2.6 ${NEIGHBOUR} 2>&1 || true`)).toMatch(
-      /flannel-ipv4-1001\s+routing.*sysctl\.d/s,
-    )
+    expect(await first.run('flannelette doctor || true')).toMatch(/flannel-ipv4-1001\s+routing.*sysctl\.d/s)
 
     // A gateway that the owner adds later.
     expect(await reaches(neighbour, '192.0.2.2')).toBe(false)
@@ -200,5 +198,9 @@ test(
     await first.run(recipe('A host that should be a router')[0]!)
     await expect.poll(site.exposed, HOST_POLL).toContain('neighbour')
     expect(await site.exposed()).not.toContain('pod')
+
+    await first.run('rm /etc/sysctl.d/60-router.conf; docker rm --force web; flannelette leave --yes --force')
+    expect(await reaches(stranger, '172.17.0.2'), 'the unrelated container after leave').toBe(false)
+    expect(await reaches(stranger, NEIGHBOUR), 'the second card after leave').toBe(false)
   },
 )

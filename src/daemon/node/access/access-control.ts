@@ -11,13 +11,12 @@ import type { RunOptions } from '../../../config/options.ts'
 import { AccessWriter, type WantedAccess } from '../../../host/firewall/access/access-writer.ts'
 import { kernelFamilies } from '../../../host/firewall/rules.ts'
 import { type LinkInfo, showJson } from '../../../host/ip.ts'
-import { type ForwardedPair, isRouterByOwner, readForwardedBefore } from '../../../host/own-forwarding.ts'
 import { liesWithin } from '../../../host/routes/network-overlap.ts'
 import { syncUnreachableRoutes } from '../../../host/routes/unreachable-route.ts'
 import type { OwnInstance } from '../../../model/instances/own-instance.ts'
 import { inUseBy } from '../../../model/instances/registry.ts'
 import { hasBootRules, saveBootFiles } from '../../../model/state/boot-files.ts'
-import { hasSwitchedForwardingOn, readSetupRole } from '../../../model/state/setup-record.ts'
+import { forwardedPairs, readSetupRole } from '../../../model/state/setup-record.ts'
 import { ConditionLog } from '../../../model/status/condition-log.ts'
 import { type Condition, condition } from '../../../model/status/conditions.ts'
 import { type LocalNode, leasedNetworks } from '../../backend/node.ts'
@@ -170,7 +169,9 @@ export class AccessControl implements AccessWork {
     const { allowsTransit, ipMasq } = this.#options
     // An empty table does not show that tracking is off, so the rules keep using it.
     this.#tracksConnections ||= ipMasq || Number(systemFileText('/proc/sys/net/netfilter/nf_conntrack_count')) > 0
-    const pairs = new Map(leasedNetworks(node).map(({ family }) => [family, this.#forwardedPairs(family)]))
+    const pairs = new Map(
+      leasedNetworks(node).map(({ family }) => [family, this.#isSetUp ? forwardedPairs(family) : null]),
+    )
     return {
       ...ofPeers,
       node,
@@ -179,11 +180,6 @@ export class AccessControl implements AccessWork {
       links: this.#links,
       forwardedPairs: (family) => pairs.get(family) ?? null,
     }
-  }
-
-  #forwardedPairs(family: IpFamily): readonly ForwardedPair[] | null {
-    const before = this.#isSetUp ? readForwardedBefore(family, () => hasSwitchedForwardingOn(family)) : null
-    return before === null || before === 'everything' || isRouterByOwner(family) ? null : before
   }
 
   /** Returns `null` if the family needs no rules. */

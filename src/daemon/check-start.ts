@@ -20,10 +20,11 @@ import type { HostChoice } from '../model/status/start-facts.ts'
 import { podMtuBytes, vtepsOf } from './backend/node.ts'
 import { hostForCheck } from './create-agent.ts'
 import { refusalOf, refuseUnencryptedStart } from './node/config-consent.ts'
+import { refuseOutsideClients } from './node/access/outside-clients.ts'
 import { addsRoutes } from './node/own-addresses.ts'
 import { listLeases } from './node/previous-lease.ts'
 import { decodeStartConfig, persistedConfig } from './node/start-config.ts'
-import { planOnHost, type StartPlan } from './node/start-plan.ts'
+import { planOnHost, type StartPlan, subnetsIn } from './node/start-plan.ts'
 import { checkBackend } from './rollout/backend-check.ts'
 import { checkFirewallChange } from './rollout/firewall-check.ts'
 
@@ -95,7 +96,8 @@ async function planWithStore(rawConfig: string, options: RunOptions, store: Leas
     return null
   })
   if (assignment) assignedSubnets(start.config, assignment)
-  const previous = { persisted, file: readSubnetFile(options.subnetFile), published: [] }
+  const file = readSubnetFile(options.subnetFile)
+  const previous = { persisted, file, published: subnetsIn(file) }
   const plan = await planOnHost({ ...start, assignment: assignment ?? null }, previous, {
     store,
     log,
@@ -109,5 +111,12 @@ async function planWithStore(rawConfig: string, options: RunOptions, store: Leas
     const own = leases.find(({ attributes }) => identityOf(attributes) === identityOf(plan.addresses))
     if (own !== undefined) refuseUnencryptedStart(plan, own)
   }
+  await refuseOutsideClients(plan, {
+    options,
+    store,
+    clock: systemClock(),
+    log,
+    hasKernelTunnel: options.dataplane === 'kernel',
+  })
   return plan
 }

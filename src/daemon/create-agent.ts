@@ -105,8 +105,9 @@ export function createAgent(context: Context): NodeAgent {
       refuseOutsideClients(plan, {
         options,
         store,
-        instance: instance.number,
-        isTakeover: inherited !== undefined,
+        clock,
+        log,
+        takenInstance: inherited === undefined ? undefined : instance.number,
         hasKernelTunnel: dataplane === 'kernel',
       }),
     claimResources: (plan, backend) => instance.claimResources(resourcesOf(plan, backend)),

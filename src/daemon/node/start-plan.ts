@@ -123,7 +123,7 @@ function withdrawUnassigned(assignment: Assignment, options: AgentOptions): void
   if (!areAssigned(published, assignment)) removeStaleFiles({ subnet: null, ipv6Subnet: null }, options)
 }
 
-function subnetsIn(file: ReadSubnets | null): Prefix[] {
+export function subnetsIn(file: ReadSubnets | null): Prefix[] {
   return [file?.subnet, file?.ipv6Subnet].flatMap((subnet) => subnet ?? [])
 }
 

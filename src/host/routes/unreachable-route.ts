@@ -5,7 +5,7 @@ import { batch, type RouteInfo, showSelectedRoutes } from '../ip.ts'
 import { isOurRoute, LAST_RESORT_METRIC, ROUTE_PROTOCOL } from './route-entry.ts'
 
 /** Returns the commands of `ip`. An equal route of the operator is used as it is. */
-export function planUnreachableRoutes(
+function planUnreachableRoutes(
   wanted: readonly Prefix[],
   present: readonly RouteInfo[],
   isMine: (dst: string) => boolean,

@@ -145,6 +145,14 @@ test('a start that would cut off present clients stops, and names the settings t
   expect(ofTransit).toContain('--peer-transit')
   await expectOpen('the previous daemon', { from: stranger, to: pods[1]!, family: 'ipv4' })
 
+  const { store, stateDirectory, subnetFile, namespace } = hosts[0]!
+  const flags = ['--store', `file:${store}`, '--state-dir', stateDirectory, '--subnet-file', subnetFile]
+  const check = await attempt(flannelette('config', 'check', '--host', ...flags, `${store}/config`), {
+    namespace,
+    timeoutMs: 60_000,
+  })
+  expect(check.stdout + check.stderr).toContain(`${stranger.ipv4}/32`)
+
   network.configure({ AllowFrom: [] })
   await network.start(['--ip-masq'])
   await expectClosed('a client that is not wanted', { from: stranger, to: pods[0]!, family: 'ipv4' })

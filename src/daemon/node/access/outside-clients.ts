@@ -18,24 +18,19 @@ import type { RunOptions } from '../../../config/options.ts'
 import { AccessWriter } from '../../../host/firewall/access/access-writer.ts'
 import { PROTOCOLS } from '../../../host/firewall/verdict/fields.ts'
 import { type LinkInfo, showJson } from '../../../host/ip.ts'
-import type { Lease } from '../../../model/lease/lease.ts'
-import type { LeaseStore } from '../../../model/lease/lease-store.ts'
 import { hasBootRules } from '../../../model/state/boot-files.ts'
 import { readSetupRole } from '../../../model/state/setup-record.ts'
-import type { PlannedStart } from '../agent-options.ts'
+import { listLeases } from '../previous-lease.ts'
+import type { AgentOptions, PlannedStart } from '../agent-options.ts'
 import { addressesOfPeers, containerBridgesIn, isClosedBackend, openTunnel } from './access-policy.ts'
 
 /** Addresses that a message names. */
 const MAX_NAMED = 16
-/** Milliseconds. A start without its store must go on, and then cannot tell a peer from a stranger. */
-const LEASES_TIMEOUT_MS = 5000
 
-interface ClientCheck {
+interface ClientCheck extends Pick<AgentOptions, 'store' | 'clock' | 'log'> {
   readonly options: Pick<RunOptions, 'iptablesForwardRules' | 'allowsTransit' | 'userspace' | 'stateDirectory'>
-  readonly store: Pick<LeaseStore, 'watch' | 'hasLocalConfig'>
-  readonly instance: number
-  /** True if a daemon still runs. After a rollback, the files of this version do not show that the node is closed. */
-  readonly isTakeover: boolean
+  /** In a takeover, the number of the running daemon. After a rollback, only its rules show whether the node is closed. */
+  readonly takenInstance?: number | undefined
   /** True if the kernel will receive the tunnel's packets. */
   readonly hasKernelTunnel: boolean
 }
@@ -49,12 +44,13 @@ interface CutOff {
 
 /** @throws FlanneletteError `outside-clients` */
 export async function refuseOutsideClients(plan: PlannedStart, check: ClientCheck): Promise<void> {
-  const { options, store } = check
+  const { options } = check
   if (!options.iptablesForwardRules || !isClosedBackend(plan.node.backend) || plan.config.allowFrom !== null) return
   if (await isClosedAlready(plan, check)) return
   const found = await findCutOff(plan, check)
   if (isEmpty(found)) return
-  const leases = await readLeases(store)
+  // A start without its store must go on, and then cannot tell a peer from a stranger.
+  const leases = await listLeases(check).catch(() => null)
   if (leases === null) return
   for (const address of addressesOfPeers(leases)) {
     found.clients.delete(address)
@@ -63,12 +59,11 @@ export async function refuseOutsideClients(plan: PlannedStart, check: ClientChec
   if (!isEmpty(found)) throw refusal(found, check)
 }
 
-async function isClosedAlready(
-  { config }: PlannedStart,
-  { options, instance, isTakeover }: ClientCheck,
-): Promise<boolean> {
+async function isClosedAlready({ config }: PlannedStart, { options, takenInstance }: ClientCheck): Promise<boolean> {
   if (!hasBootRules(options.stateDirectory)) return false
-  return !isTakeover || new AccessWriter(config.ipv4 === null ? 'ipv6' : 'ipv4', instance).hasRules()
+  return (
+    takenInstance === undefined || new AccessWriter(config.ipv4 === null ? 'ipv6' : 'ipv4', takenInstance).hasRules()
+  )
 }
 
 function isEmpty({ clients, transit, senders }: CutOff): boolean {
@@ -108,19 +103,6 @@ async function findCutOff(plan: PlannedStart, { options, hasKernelTunnel }: Clie
 
 function prefixesOn({ addr_info = [] }: LinkInfo): Prefix[] {
   return addr_info.flatMap(({ local, prefixlen }) => parseIpPrefix(`${local}/${prefixlen}`) ?? [])
-}
-
-/** Resolves with `null` if the store does not answer. */
-async function readLeases(store: ClientCheck['store']): Promise<readonly Lease[] | null> {
-  const done = new AbortController()
-  const timer = setTimeout(() => done.abort(), LEASES_TIMEOUT_MS)
-  try {
-    for await (const news of store.watch(done.signal)) return news.type === 'snapshot' ? news.leases : null
-    return null
-  } finally {
-    clearTimeout(timer)
-    done.abort()
-  }
 }
 
 function refusal({ clients, transit, senders }: CutOff, check: ClientCheck): FlanneletteError {

@@ -94,7 +94,7 @@ export interface AccessPolicy {
   readonly otherBridges: readonly string[]
 }
 
-export interface PodAccess extends FamilyNetworks {
+interface PodAccess extends FamilyNetworks {
   readonly tunnelDevices: readonly string[]
   readonly underlayInterface: string
   /** True if peers also send without a tunnel. */

@@ -8,7 +8,7 @@ import { globalAddresses } from '../links.ts'
 import { describePacket } from '../packet.ts'
 import { isConnected } from '../routes/network-overlap.ts'
 import { covers, type PolicyRule, type RouteQuery } from '../routes/policy-rules.ts'
-import { describeRoute, hasDefaultMetric, isOurRoute } from '../routes/route-entry.ts'
+import { describeRoute, hasDefaultMetric, isOurRoute, LAST_RESORT_METRIC } from '../routes/route-entry.ts'
 import {
   describeDecision,
   describeHop,
@@ -132,6 +132,11 @@ export function misroutingRemedy({ rule, entry }: RouteDecision, query: RouteQue
       'Delete that policy rule, or add an exception in front of it. This command adds the exception.',
       sh`${ipFor(destination)} rule add ${exception}`,
     )
+  }
+  if (entry?.type === 'unreachable' && entry.metric === LAST_RESORT_METRIC) {
+    const text =
+      'That route keeps pod traffic off the default route. Check that the daemon runs, and that a peer has the subnet.'
+    return step(text, sh`flannelette status`)
   }
   const removal = entry && routeRemoval(entry, podNetwork ?? destination)
   return (

@@ -104,6 +104,7 @@ from_dockerfile() { # clone, version of Debian, options of buildah build…
 
 build_release() {
   need_node
+  need_debian 13 trixie
   report "building the image of the release $RELEASE"
   from_dockerfile "$CACHE/releases/$RELEASE" 13 --tag localhost/release
   save localhost/release "$IMAGES/$RELEASE.tar" "docker.io/library/flannelette:$RELEASE"

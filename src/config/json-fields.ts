@@ -59,11 +59,7 @@ const KINDS = {
   ),
   ipv6Prefix: textKind(parseIpv6Prefix, 'must be an IPv6 prefix such as "fd00:10:244::/48"'),
   /** Of both families. A single address is a prefix too. */
-  prefixes: kind(
-    readPrefixes,
-    `must be a list of at most ${MAX_PREFIXES} prefixes, such as ["192.168.1.0/24", "2001:db8::/64"]`,
-    true,
-  ),
+  prefixes: kind(readPrefixes, whyNoPrefixes, true),
   /** An object, for a decoder of its contents. */
   any: kind((node) => node, '', false),
 } as const
@@ -75,13 +71,26 @@ function readInteger(node: JsonNode): number | null {
 
 function readPrefixes(node: JsonNode): Prefix[] | null {
   if (node.kind !== 'array' || node.items.length > MAX_PREFIXES) return null
-  const prefixes = node.items.map((item) => (item.kind === 'string' ? prefixOrAddress(item.text) : null))
+  const prefixes = node.items.map(exactPrefix)
   return prefixes.every((prefix) => prefix !== null) ? prefixes : null
 }
 
-function prefixOrAddress(text: string): Prefix | null {
-  const address = parseIpAddress(text)
-  return address === null ? parseIpPrefix(text) : prefixAround(address, typeof address === 'number' ? 32 : 128)
+/** Host bits are refused, because `192.0.2.7/2` is more likely a slip than a quarter of the Internet. */
+function exactPrefix(node: JsonNode): Prefix | null {
+  if (node.kind !== 'string') return null
+  const address = parseIpAddress(node.text.split('/')[0]!)
+  if (address === null) return null
+  const prefix = node.text.includes('/')
+    ? parseIpPrefix(node.text)
+    : prefixAround(address, typeof address === 'number' ? 32 : 128)
+  return prefix?.address === address ? prefix : null
+}
+
+function whyNoPrefixes(node: JsonNode): string {
+  const index = node.kind === 'array' ? node.items.findIndex((item) => exactPrefix(item) === null) : -1
+  if (index < 0)
+    return `must be a list of at most ${MAX_PREFIXES} prefixes, such as ["192.168.1.0/24", "2001:db8::/64"]`
+  return `has a wrong entry at position ${index + 1}: write an address, or a prefix without host bits, such as "192.168.1.0/24"`
 }
 
 /** `::ffff:192.0.2.1` of `192.0.2.1`. */

@@ -252,10 +252,13 @@ describe('IPv6', () => {
   })
 })
 
-test.each(['"192.0.2.0/24"', '["192.0.2.0/33"]', '["printer"]', '[7]', JSON.stringify(Array(257).fill('10.0.0.0/8'))])(
-  'AllowFrom refuses a value that is no short list of prefixes, case %#',
-  (value) => {
-    const text = `{"Network": "10.244.0.0/16", "AllowFrom": ${value}}`
-    expect(() => parseNetworkConfig(text)).toThrow('AllowFrom must be a list of at most 256 prefixes')
-  },
-)
+test.each([
+  ['a text', '192.0.2.0/24', 'must be a list of at most 256 prefixes'],
+  ['too many prefixes', Array(257).fill('10.0.0.0/8'), 'must be a list of at most 256 prefixes'],
+  ['a wrong length', ['192.0.2.7', '192.0.2.0/33'], 'has a wrong entry at position 2'],
+  ['host bits', ['192.0.2.7/0'], 'has a wrong entry at position 1'],
+  ['a name', ['::/0', 'printer'], 'has a wrong entry at position 2'],
+  ['a number', [7], 'has a wrong entry at position 1'],
+])('AllowFrom refuses %s', (_, AllowFrom, why) => {
+  expect(() => parseNetworkConfig(JSON.stringify({ Network: '10.244.0.0/16', AllowFrom }))).toThrow(`AllowFrom ${why}`)
+})

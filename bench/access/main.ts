@@ -20,7 +20,7 @@ const SETTING = { underlay: 'wire', family: 'ipv4', mtuBytes: 1500 } as const
 const LOAD = { fileBytes: 1000, connections: 64, keepAlive: true }
 /** The cost is smaller than the noise of a round, so there are many short ones. */
 const ROUNDS = 15
-const SECONDS = 2
+const SECONDS = 1
 /** The daemons must not restore the rules while they are off. */
 const FLAGS = ['--ip-masq', '--iptables-resync=86400', '--peer-keepalive=0']
 

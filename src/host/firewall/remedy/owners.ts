@@ -67,7 +67,7 @@ const ACCESS_PURPOSES: Readonly<Record<AccessChainName, Purpose>> = {
   pods: {
     meaning: 'keeps hosts outside the network away from pod addresses',
     remedy:
-      'If this host should reach pods, add its address to AllowFrom in the network config, or use a published port.',
+      'If the sender should reach pods, add its address to AllowFrom in the network config, or let it use a published port.',
   },
   transit: {
     meaning: 'keeps peers from reaching other networks through this node',

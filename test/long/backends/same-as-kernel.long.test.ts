@@ -82,7 +82,14 @@ async function doctorOn(lab: Lab, host: string): Promise<string> {
 describe.each(['kernel', 'userspace'])('the %s dataplane', (dataplane) => {
   const isKernel = dataplane === 'kernel'
   const kernel = isKernel ? ['host1', 'host2', 'host3'] : []
-  const lab = labUnderTest({ name: 'same', hosts: 3, pods: 1, family: 'dual', kernel })
+  const lab = labUnderTest({
+    name: 'same',
+    hosts: 3,
+    pods: 1,
+    family: 'dual',
+    kernel,
+    daemonArguments: ['--peer-transit'],
+  })
   beforeAll(() => addNetworkBehind(lab().namespace('host2')))
   afterAll(() => {
     for (const namespace of [ROUTER, SERVER]) ip('netns', 'delete', namespace)
@@ -281,7 +288,12 @@ describe.each(['kernel', 'userspace'])('the %s dataplane', (dataplane) => {
 })
 
 describe('with --peer-transit=false', () => {
-  const lab = labUnderTest({ name: 'same', hosts: 2, pods: 1, daemonArguments: ['--peer-transit=false'] })
+  const lab = labUnderTest({
+    name: 'same',
+    hosts: 2,
+    pods: 1,
+    daemonArguments: ['--peer-transit=false', '--iptables-forward-rules=false'],
+  })
 
   test('pods reach each other, and a packet of a peer to another network is dropped', async () => {
     await expectPing(lab(), 'pod1.1', '10.244.2.2')

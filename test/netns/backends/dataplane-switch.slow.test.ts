@@ -50,6 +50,7 @@ test('a node changes its dataplane with a restart, and keeps lease, MAC and subn
   }
   expect(networkStateOf(host).routes).toEqual([
     expect.stringContaining('10.244.0.0/16 dev flannel.1 proto 142'),
+    'unreachable 10.244.0.0/16 proto 142 metric 4000000',
     expect.stringContaining('192.0.2.0/24 dev eth0'),
   ])
 })

@@ -56,7 +56,7 @@ describe('neighbours and a host behind a router', () => {
     await converged(() => ['host1', 'host2', 'host3'].map(pathsOf), ['direct tunnel', 'direct tunnel', 'tunnel tunnel'])
     expect(statusOf(lab(), 'host1').peers[1]?.ways?.[0]?.why).toBe('its address is behind 192.168.56.1')
     expect(routes('host1')).toContain('10.244.2.0/24 via 192.168.56.12 dev eth0')
-    expect(routes('host3')).toHaveLength(1)
+    expect(routes('host3').filter((route) => !route.startsWith('unreachable '))).toHaveLength(1)
     expect([entriesOf('10.244.1.0'), entriesOf('10.244.3.0'), await fdb()]).toEqual([[0, 0], [1, 1], ['192.168.57.13']])
   })
 

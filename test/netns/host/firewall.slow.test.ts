@@ -40,7 +40,7 @@ describe('in iptables mode', () => {
     expect(await list('iptables', 'filter')).toEqual(filter)
     expect(await list('ip6tables', 'nat')).toEqual(natListing(IPV6))
     expect(await list('ip6tables', 'filter')).toEqual(filterListing(IPV6))
-    expect(await onHost('nft', 'list', 'tables')).not.toContain('flannel')
+    expect(await onHost('nft', 'list', 'tables')).not.toMatch(/flannel-ipv[46]$/m)
     expect(subnetFileOf(lab(), 'host1')).toContain('\nFLANNEL_IPMASQ=true\n')
   })
 

@@ -3,7 +3,6 @@
 import { beforeAll, describe, expect, test } from 'vitest'
 import { batch } from '../../../src/host/ip.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
-import { ip } from '../host/own-namespace.ts'
 import { answered } from './answered.ts'
 import { outputOn } from './lab-under-test.ts'
 import { type Receiver, seenSource } from './seen-source.ts'
@@ -56,16 +55,21 @@ export function trafficTests(lab: () => Lab): void {
       expect(await seenSource({ namespace: here(), address }, pod(other))).toBe(overlay)
     })
 
-    test('from outside to a pod keep their source through its own host, and lose it through another', async () => {
+    test('from outside to a published port keep their source through its own host, and lose it through another', async () => {
       const { namespace } = outside()
       for (const [to, source] of [
         [host, OUTSIDE],
         [other, overlay],
       ] as const) {
-        const route = `${pod(to).address}/32`
-        ip('-n', namespace, 'route', 'replace', route, 'via', address)
-        expect(await seenSource({ namespace }, pod(to))).toBe(source)
-        ip('-n', namespace, 'route', 'delete', route)
+        const rule = `ip saddr ${OUTSIDE} ip protocol udp dnat to ${pod(to).address}`
+        await outputOn(
+          lab(),
+          host,
+          'nft',
+          `table ip ports { chain one { type nat hook prerouting priority dstnat; ${rule}; }; }`,
+        )
+        expect(await seenSource({ namespace }, { namespace: here(), address }, pod(to))).toBe(source)
+        await outputOn(lab(), host, 'nft', 'delete table ip ports')
       }
     })
 

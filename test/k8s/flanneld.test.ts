@@ -71,7 +71,10 @@ test.for([
     const ours = network.start(first.host, ['--ip-masq', ...flags])
     await ours.ready(1)
     // flanneld gives pods an MTU that its device for IPv6 does not have.
-    const subnetFile = isDual ? ofFlannel[2].replace('FLANNEL_MTU=1450', 'FLANNEL_MTU=1430') : ofFlannel[2]
+    const subnetFile =
+      isDual && config.Backend.Type === 'vxlan'
+        ? ofFlannel[2].replace('FLANNEL_MTU=1450', 'FLANNEL_MTU=1430')
+        : ofFlannel[2]
     expect(await published()).toEqual([ofFlannel[0], ofFlannel[1], subnetFile])
 
     await ours.end('SIGTERM')

@@ -62,7 +62,8 @@ async function expectBothAnswer({ hosts, red, blue, here }: Networks): Promise<v
   const filter = 'udp dst port 4789'
   const capture = await Capture.start({ namespace: here.namespace, direction: 'inout', filter })
   expect(await answered(here.namespace, red[1].overlayAddress)).toBe(3)
-  const frames = await capture.stop(6)
+  // A busy engine sends two requests in one batch, which the capture shows as one frame.
+  const frames = await capture.stop(4)
   const outer = new Set(frames.map((frame) => headersOf(frame)))
   expect([...outer].sort()).toEqual([
     '192.0.2.1 > 192.0.2.2 flags 8, VNI 16777215',

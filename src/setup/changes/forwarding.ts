@@ -2,7 +2,9 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { IP_FAMILIES, type IpFamily } from '../../base/ip-family.ts'
 import { DEFAULT_BRIDGE } from '../../config/subnet-addresses.ts'
+import { attempt, isInstalled, run } from '../../host/command.ts'
 import { DOCKER_BRIDGE } from '../../host/engine-bridges.ts'
+import { NETFILTER_NAMES } from '../../host/firewall/rules.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
 import { type LinkInfo, type RouteInfo, showJson } from '../../host/ip.ts'
 import {
@@ -14,8 +16,6 @@ import {
 import { isBridge } from '../../host/pod-bridge.ts'
 import { advertisedInterfaces } from '../../host/router-advertisements.ts'
 import { deviceSysctl, kernelHasIpv6, writeSetting } from '../../host/sysctl.ts'
-import { attempt, isInstalled, run } from '../../host/command.ts'
-import { NETFILTER_NAMES } from '../../host/firewall/rules.ts'
 import { forwardedPairs, hasSwitchedForwardingOn } from '../../model/state/setup-record.ts'
 import { putFile } from './files.ts'
 import { forwardedByFirewall } from './forwarded-before.ts'

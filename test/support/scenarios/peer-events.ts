@@ -295,7 +295,7 @@ function expectEntries({ lab, kernel, peer, overlay }: Cluster): void {
   const isUnrelated = ({ dst, mac }: TableRow) => mac === UNRELATED_MAC || dst === gatewayOf(subnet) || dst === subnet
   const found = kernelEntries(kernel.namespace, overlay.family, overlay.device, isUnrelated)
   expect(found).toEqual(expectedEntries(peers, overlay.family))
-  const ours = JSON.parse(kernel.ipOfFamily('-json', 'route', 'show', 'proto', '142')) as TableRow[]
+  const ours = JSON.parse(kernel.ipOfFamily('-json', 'route', 'show', 'proto', '142', 'type', 'unicast')) as TableRow[]
   expect(ours.map(({ dst }) => dst!).sort()).toEqual(peers.map((one) => one.subnet).sort())
 }
 

@@ -20,8 +20,8 @@ import { PROTOCOLS } from '../../../host/firewall/verdict/fields.ts'
 import { type LinkInfo, showJson } from '../../../host/ip.ts'
 import { hasBootRules } from '../../../model/state/boot-files.ts'
 import { readSetupRole } from '../../../model/state/setup-record.ts'
-import { listLeases } from '../previous-lease.ts'
 import type { AgentOptions, PlannedStart } from '../agent-options.ts'
+import { listLeases } from '../previous-lease.ts'
 import { addressesOfPeers, containerBridgesIn, isClosedBackend, openTunnel } from './access-policy.ts'
 
 /** Addresses that a message names. */

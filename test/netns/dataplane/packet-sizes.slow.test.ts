@@ -54,6 +54,7 @@ describe('a userspace host', () => {
     const routes = await linesOn(lab(), 'host1', 'ip', '-4', 'route')
     expect(routes).toEqual([
       expect.stringMatching(/^10\.244\.0\.0\/16 dev flannel\.1 .*scope link src 10\.244\.1\.0$/),
+      'unreachable 10.244.0.0/16 proto 142 metric 4000000',
       expect.stringMatching(/^10\.244\.1\.0\/24 dev cni0 /),
       expect.stringMatching(/^192\.168\.56\.0\/24 dev eth0 /),
     ])

@@ -11,15 +11,16 @@ import { CONFIG } from '../../support/host/agent-host.ts'
 import { hostLease } from '../../support/host/peer-lease.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
-test('it keeps the encryption of the node when etcd goes back to an earlier config', async () => {
+test('it keeps the PSK of the node when etcd goes back to an earlier config', async () => {
   const { etcd, clock } = stubStore()
   const range = vi.spyOn(EtcdConnection.prototype, 'range')
   onTestFinished(() => range.mockRestore())
   const key = { from: '/coreos.com/network/config', to: null }
-  const encrypted = CONFIG.replace('vxlan', 'wireguard')
-  etcd.put(key.from, CONFIG)
+  const withoutKey = CONFIG.replace('vxlan', 'wireguard')
+  const withKey = withoutKey.replace('"wireguard"', `"wireguard","PSK":"${'q'.repeat(42)}A="`)
+  etcd.put(key.from, withoutKey)
   const backup = await etcd.range(key)
-  etcd.put(key.from, encrypted)
+  etcd.put(key.from, withKey)
   range.mockResolvedValue(await etcd.range(key))
 
   const directory = temporaryDirectory()
@@ -29,5 +30,5 @@ test('it keeps the encryption of the node when etcd goes back to an earlier conf
   const config = await store.readNetworkConfig()
   new StateDirectory(directory, silentLog, store.locations).writeLease({ lease: hostLease(1), config })
   range.mockResolvedValue(backup)
-  expect(await store.readNetworkConfig()).toBe(encrypted)
+  expect(await store.readNetworkConfig()).toBe(withKey)
 })

@@ -77,7 +77,7 @@ export function withIpv6(more: Partial<Facts> = {}, status: Partial<DaemonStatus
     publicIpv6: `2001:db8::${number}`,
   })
   const peers = [2, 3].map((number) => peer(number, ipv6(number)))
-  const subnetFile = readable(`${SUBNET_FILE}${IPV6_SUBNET_FILE}`)
+  const subnetFile = readable(`${SUBNET_FILE.replace('1450', '1430')}${IPV6_SUBNET_FILE}`)
   const facts = { ...links(...IPV6_LINKS), subnetFile, ...more }
   return withStatus({ node, lease: { ...LEASE, ...ipv6(1) }, peers, ...status }, facts)
 }

@@ -129,6 +129,9 @@ test('a start that would cut off present clients stops, and names the settings t
   for (const family of FAMILIES) await expectOpen('an open node', { from: stranger, to: pods[0]!, family })
   await expectOpen('transit', { from: pods[0]!, to: printer, family: 'ipv4' })
   await expectOpen('a node to a remote pod', { from: hosts[1]!, to: pods[0]!, family: 'ipv4' })
+  // The kernel would forget these pings after 30 s.
+  const timeouts = ['icmp', 'icmpv6'].map((protocol) => `net.netfilter.nf_conntrack_${protocol}_timeout=3600`)
+  for (const host of hosts) shell(host, `sysctl -qw ${timeouts.join(' ')}`)
   for (const family of FAMILIES) shell(stranger, `ping -c 1 -W 20 ${pods[0]![family]}`)
   shell(pods[0]!, `ping -c 1 -W 20 ${printer.ipv4}`)
 
@@ -146,7 +149,15 @@ test('a start that would cut off present clients stops, and names the settings t
   await expectOpen('the previous daemon', { from: stranger, to: pods[1]!, family: 'ipv4' })
 
   const { store, stateDirectory, subnetFile, namespace } = hosts[0]!
-  const flags = ['--store', `file:${store}`, '--state-dir', stateDirectory, '--subnet-file', subnetFile]
+  const flags = [
+    '--store',
+    `file:${store}`,
+    '--state-dir',
+    stateDirectory,
+    '--subnet-file',
+    subnetFile,
+    '--iptables-forward-rules',
+  ]
   const check = await attempt(flannelette('config', 'check', '--host', ...flags, `${store}/config`), {
     namespace,
     timeoutMs: 60_000,

@@ -35,7 +35,9 @@ export function isRoutedOnInternet(address: string): boolean {
  */
 export async function findRoutedAddress(options: RunOptions, hasIpv6Tunnel: boolean): Promise<string | undefined> {
   const { name, addresses } = await selectNodeUnderlay(options, 'ipv4')
-  const given = [options.publicIp, hasIpv6Tunnel ? options.publicIpv6 : undefined].filter((one) => one !== undefined)
+  const given = [options.publicIp, hasIpv6Tunnel ? options.publicIpv6 : undefined].filter(
+    (address) => address !== undefined,
+  )
   const ipv6 = hasIpv6Tunnel ? await readIpv6Addresses(name) : []
   return [...[...given, ...addresses].map(formatAddress), ...ipv6].find(isRoutedOnInternet)
 }

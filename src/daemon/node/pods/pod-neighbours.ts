@@ -33,7 +33,7 @@ export class PodNeighbours {
     for (const bridge of bridges) {
       try {
         await forgetGonePods(bridge)
-        const addresses = ranges.flatMap((one) => (one.bridge === bridge ? addressesToProbe(one.range) : []))
+        const addresses = ranges.flatMap((known) => (known.bridge === bridge ? addressesToProbe(known.range) : []))
         if (isEngineBridge(bridge)) await this.#probeNewPorts(bridge, addresses, rounds)
       } catch (error) {
         // Podman removes its bridge with the last container.

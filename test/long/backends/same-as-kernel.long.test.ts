@@ -134,7 +134,8 @@ describe.each(['kernel', 'userspace'])('the %s dataplane', (dataplane) => {
       // Only one ping gets the router's error: the pod remembers the MTU even if ping has stopped waiting.
       await expectPing(lab(), 'pod1.1', `-W10 -M do -s 1350 ${server}`, tooBig)
       await expectPing(lab(), 'pod1.1', `-M dont -s 4000 ${server}`)
-      expect(execIn(SERVER, 'ping', '-nc1', '-w10', pod)).toMatch(ANSWERED)
+      // The server is not in AllowFrom, so it may only reply.
+      expect(() => execIn(SERVER, 'ping', '-nc1', '-w1', pod)).toThrow()
       for (const host of ['host1', 'host2']) expect((await whyOn(lab(), host, pod, server)).verdict).toBe('not-here')
       expect(routeConditions()).toEqual([])
     })

@@ -152,6 +152,7 @@ test.for(['nft', 'iptables-legacy'])('%s: a host without connection tracking sta
   await network.start(['--iptables-resync', '1'])
   await expectClosedNetwork(network)
   shell(pods[0]!, ...FAMILIES.map((family) => `ping -c 1 -W 20 ${stranger[family]}`))
+  shell(pods[0]!, `ping -c 1 -W 20 -s 4000 ${stranger.ipv4}`)
   expect(shell(host, 'cat /proc/sys/net/netfilter/nf_conntrack_count').trim()).toBe('0')
 
   // Once another program tracks connections, the rules tell replies from other packets exactly.

@@ -50,6 +50,7 @@ export type PacketTest =
   | 'tcp-reply'
   | 'udp-reply'
   | 'icmp-reply'
+  | 'later-fragment'
 
 export interface AccessChain {
   readonly name: AccessChainName
@@ -226,8 +227,11 @@ function passTracked({ tracksConnections }: Abilities, { isAfterNat }: { isAfter
   return isAfterNat ? pass({ test: 'established' }, { test: 'translated' }) : pass({ test: 'established' })
 }
 
+/** Without connection tracking nothing reassembles a packet, and only its first fragment has the header that decides. */
 function passLikelyReplies({ tracksConnections }: Abilities): AccessRule[] {
-  return tracksConnections ? [] : pass({ test: 'tcp-reply' }, { test: 'udp-reply' }, { test: 'icmp-reply' })
+  return tracksConnections
+    ? []
+    : pass({ test: 'tcp-reply' }, { test: 'udp-reply' }, { test: 'icmp-reply' }, { test: 'later-fragment' })
 }
 
 function containerBridges(policy: AccessPolicy): string[] {

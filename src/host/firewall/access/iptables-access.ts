@@ -170,6 +170,8 @@ function testWords(family: IpFamily, test: PacketTest): readonly string[] {
     // Only a chain after NAT has these two, and iptables has no such chain.
     'local-source': [],
     'not-routed': [],
+    // ip6tables has no match for it.
+    'later-fragment': family === 'ipv4' ? ['-f'] : [],
     'tcp-reply': ['-p tcp ! --tcp-flags ACK,RST NONE'],
     'udp-reply': [`-p udp --dport ${CLIENT_PORTS.first}:${CLIENT_PORTS.last}`],
     'icmp-reply': ICMP_REPLY_TYPES[family].map((type) => `${icmp} ${type}`),

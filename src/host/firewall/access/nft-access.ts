@@ -81,6 +81,7 @@ function testText(family: IpFamily, test: PacketTest): string {
     'reverse-path': 'fib saddr . iif oif exists',
     'local-source': 'fib saddr type local',
     'not-routed': 'meta iif 0',
+    'later-fragment': family === 'ipv4' ? 'ip frag-off & 0x1fff != 0' : 'frag frag-off != 0',
     'tcp-reply': 'tcp flags & (ack | rst) != 0',
     'udp-reply': `udp dport ${CLIENT_PORTS.first}-${CLIENT_PORTS.last}`,
     'icmp-reply': `${family === 'ipv4' ? 'icmp' : 'icmpv6'} type { ${ICMP_REPLY_TYPES[family].join(', ')} }`,

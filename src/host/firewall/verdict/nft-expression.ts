@@ -67,6 +67,7 @@ export interface Selector {
 const field = (name: keyof PacketFields): Selector => ({ read: (fields) => fields[name] })
 const named = (name: keyof PacketFields, symbols: Symbols): Selector => ({ ...field(name), symbols, isComplete: true })
 const UNKNOWN: Selector = { read: () => undefined }
+const FRAGMENT_OFFSET_MASK = 0x1fff
 const ETHER_TYPES = { ip: 0x0800n, ip6: 0x86ddn }
 const ETHER_TYPE: Selector = {
   read: ({ family }) => ETHER_TYPES[family === NETFILTER_FAMILIES.ipv4 ? 'ip' : 'ip6'],
@@ -136,6 +137,9 @@ export function selectorName(expression: NftExpression): string {
 export function selectorOf(expression: NftExpression): Selector {
   if (typeof expression === 'number') return { read: () => BigInt(expression) }
   const object = objectOf(expression)
+  const [masked = '', mask] = object['&'] ?? []
+  // A described packet is no fragment.
+  if (selectorName(masked) === 'ip frag-off' && mask === FRAGMENT_OFFSET_MASK) return selectorOf(0)
   for (const operator of ['&', '|', '^'] as const) {
     if (object[operator] !== undefined) return operation(operator, object[operator])
   }

@@ -103,3 +103,8 @@ export function inOneLine(error: unknown): string {
 export function usageError(message: string, remedy: Remedy): FlanneletteError {
   return new FlanneletteError('usage', message, { remedy })
 }
+
+/** The remedy of an error, `null` without one. */
+export function remedyIn(error: unknown): Remedy | null {
+  return error instanceof FlanneletteError && error.remedy !== '' ? error.remedy : null
+}

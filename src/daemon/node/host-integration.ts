@@ -2,9 +2,8 @@
 // other processes flush rules that they did not write. The checks of what the daemon leaves alone on its host start here too.
 
 import { formatPrefix, type UnderlayAddress } from '../../../dataplane/index.ts'
-import { FlanneletteError, inOneLine, withRemedy } from '../../base/errors.ts'
+import { inOneLine, remedyIn, withRemedy } from '../../base/errors.ts'
 import { type CheckResult, Reconciler, type Watch } from '../../base/reconciler.ts'
-import type { Remedy } from '../../base/remedy.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import type { RunOptions } from '../../config/options.ts'
@@ -311,9 +310,4 @@ export class HostIntegration implements HostWork {
       log.warn('leftovers-kept', `cannot remove rules, devices and routes of an earlier start: ${inOneLine(error)}`)
     }
   }
-}
-
-/** The remedy of an error, `null` without one. */
-function remedyIn(error: unknown): Remedy | null {
-  return error instanceof FlanneletteError && error.remedy !== '' ? error.remedy : null
 }

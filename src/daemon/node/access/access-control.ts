@@ -1,7 +1,7 @@
 // Keeps a node closed: its access rules, the unreachable route to the pod network, and the files from which a boot restores
 // both. They stay when the daemon stops or fails, because its containers keep running.
 import { formatPrefix, type Prefix } from '../../../../dataplane/index.ts'
-import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
+import { inOneLine, remedyIn } from '../../../base/errors.ts'
 import type { IpFamily } from '../../../base/ip-family.ts'
 import { memoizeLast } from '../../../base/memoize.ts'
 import { type CheckResult, Reconciler, SAFETY_CHECK_MS, type Watch } from '../../../base/reconciler.ts'
@@ -201,7 +201,7 @@ export class AccessControl implements AccessWork {
       if (wasInUse || !this.#isSwept) await writer.removeUnused()
       this.#failures.delete(family)
     } catch (error) {
-      const remedy = error instanceof FlanneletteError && error.remedy !== '' ? error.remedy : null
+      const remedy = remedyIn(error)
       const missing = condition('access-rules-missing', family, { cause: (error as Error).message, remedy })
       this.#failures.set(family, { condition: missing, retryMs: writer.hasWritten ? 0 : clock.bootMs() + RETRY_MS })
     }

@@ -1,6 +1,6 @@
 // Undoes one recorded change. A change is recorded before it is made, so each case also works if it was not made.
 import { existsSync, rmSync } from 'node:fs'
-import { dirname } from 'node:path'
+import { basename, dirname } from 'node:path'
 import { removeEmptyDirectory } from '../../base/directories.ts'
 import { FORWARDING_FILE } from '../../host/own-forwarding.ts'
 import type { ServiceManager } from '../services/service.ts'
@@ -53,6 +53,10 @@ export async function undoChange(change: HostChange, context: UndoContext): Prom
       return report.changed(`${existsSync(target) ? 'restored' : 'removed'} ${target}`)
     case 'file':
       if (target === FORWARDING_FILE && sparesBridges) await restoreDockerPolicy(report.changed)
+      // A unit that another one has started would otherwise run on without its file.
+      if (dirname(target) === UNIT_DIRECTORY && target.endsWith('.service') && change.previous === null) {
+        await new Systemd().stop(basename(target, '.service'))
+      }
       restoreFile(change)
       if (dirname(target) === UNIT_DIRECTORY) {
         removeSandboxFiles(target)

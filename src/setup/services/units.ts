@@ -144,8 +144,8 @@ export function removeSandboxFiles(unitFile: string): boolean {
   return hadDropIn
 }
 
-/** The units that order the container engines after the daemon. They name no path of the program. */
-export const ENGINE_ORDER_UNITS = ['flannelette-wait.service', 'flannelette-ready.target'] as const
+/** The units that order the container engines after the daemon, each after what it starts. They name no path of the program. */
+export const ENGINE_ORDER_UNITS = ['flannelette-ready.target', 'flannelette-wait.service'] as const
 
 /** Returns the text of a unit of the package, as `init` and `join` write it. */
 export function packagedUnit(name: string, program: string): string {

@@ -60,6 +60,7 @@ test.for([12, 13] as const)('on Debian %i, the engines wait for flannelette, wit
   await host.reboot(() => lan.connect(1))
   expect(await host.run('cat /var/log/daemon-at-stop')).toBe('active')
   await expectEnginesStart(host)
+  expect(await host.run('journalctl --boot --unit flannelette-wait --output cat')).not.toContain('timed out')
   const named = await secondsOf(host, 'flannelette-names', 'ActiveEnter')
   expect(named).toBeGreaterThan(0)
   for (const engine of ENGINES) expect(await secondsOf(host, engine, 'InactiveExit'), engine).toBeGreaterThan(named)

@@ -211,6 +211,12 @@ test('systemd replaces a daemon that is killed or stopped, and the node forwards
     expect(await daemonOf(machine)).toEqual(daemon)
   }
   expect(await machine.run('journalctl -u flannelette')).toContain('Watchdog timeout')
+
+  // By default systemd fails a unit at its sixth start within ten seconds.
+  const restart = 'systemctl stop flannelette; systemctl start --no-block flannelette; sleep 0.3'
+  await machine.run(`for round in $(seq 8); do ${restart}; done; flannelette status --wait --for ready --timeout 2m`)
+  expect(await machine.run('systemctl list-units --failed --plain --no-legend "flannelette*"')).toBe('')
+  await expect.poll(() => machine.run('systemctl is-active flannelette-ready.target || true')).toBe('active')
 })
 
 test('a failed upgrade keeps the daemon, and a removal keeps the files of a running flanneld', async (context) => {

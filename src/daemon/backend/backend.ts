@@ -119,6 +119,8 @@ export interface Backend<Plan = NodePlan, Node = LocalNode> {
    * generation of the resulting table.
    */
   setPeers(peers: readonly Lease[], cause: string): Promise<number>
+  /** With `false`, all peers take the tunnel in spite of `DirectRouting`. Absent where no peer is reached directly. */
+  allowDirectRoutes?(isAllowed: boolean): void
   /** Checks soon what no event reports; called at SIGHUP. Absent where watches report every change. */
   resync?(): void
   /** Stops forwarding. `keep` leaves device, address and routes for the next start. May be called more than once. */

@@ -44,6 +44,7 @@ export class DirectRouting implements TunnelBackend {
   #blockers: ReadonlyMap<string, Condition | null> = new Map()
   /** Without direct routing: direct routes of an earlier run are removed. */
   #areStaleRoutesRemoved = false
+  #isAllowed = true
   readonly #allPending = memoizeLast(allCarried)
   readonly #queue = new SerialQueue()
 
@@ -85,6 +86,12 @@ export class DirectRouting implements TunnelBackend {
       else if (!(await this.#check(cause))) loop.kick()
       return this.#generation
     })
+  }
+
+  allowDirectRoutes(isAllowed: boolean): void {
+    if (isAllowed === this.#isAllowed) return
+    this.#isAllowed = isAllowed
+    this.#running?.loop?.kick()
   }
 
   async stop(mode: 'keep' | 'remove'): Promise<void> {
@@ -160,6 +167,7 @@ export class DirectRouting implements TunnelBackend {
 
   /** Routes to peers that the kernel sends to without a gateway. `isRead`: whether the kernel could be asked. */
   async #wantedRoutes(node: LocalVtep): Promise<{ wanted: readonly PeerRoute[]; isRead: boolean }> {
+    if (!this.#isAllowed) return { wanted: [], isRead: true }
     const routes = (this.#peers ?? []).flatMap((peer) => routesTo(peer, node))
     let hops: ReadonlyMap<string, RouteInfo>
     try {
@@ -184,6 +192,7 @@ export class DirectRouting implements TunnelBackend {
   }
 
   #blockerOf(subnet: string): Condition | null {
+    if (!this.#isAllowed) return null
     const blocker = this.#blockers.get(subnet)
     return blocker === undefined ? condition('peer-address-missing', subnet, {}) : blocker
   }

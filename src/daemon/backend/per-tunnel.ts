@@ -38,6 +38,10 @@ export class PerTunnel implements Backend {
     return Math.max(...(await allOf(this.#backends.map((backend) => backend.setPeers(peers, cause)))))
   }
 
+  allowDirectRoutes(isAllowed: boolean): void {
+    for (const backend of this.#backends) backend.allowDirectRoutes?.(isAllowed)
+  }
+
   async stop(mode: 'keep' | 'remove'): Promise<void> {
     await allOf(this.#backends.map((backend) => backend.stop(mode)))
   }

@@ -38,6 +38,8 @@ export interface AccessWork {
   guard(config: NetworkConfig): Promise<void>
   /** Called once the peers are known, or will not be. Resolves when the node is closed, or the reason is logged. */
   start(config: NetworkConfig): Promise<void>
+  /** With `true`, peers may send without the tunnel although this node's config has no `DirectRouting`. */
+  expectDirectPeers(isExpected: boolean): void
   stop(mode: 'keep' | 'remove'): Promise<void>
   resync(): void
   conditions(): readonly Condition[]

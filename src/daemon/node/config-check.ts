@@ -6,6 +6,7 @@ import { orNull } from '../../base/or-null.ts'
 import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
 import { prefixed, type Remedy, remedyText, steps } from '../../base/remedy.ts'
 import { sanitize } from '../../base/text.ts'
+import type { BackendConfig } from '../../config/backend-config.ts'
 import { type ConfigChange, changeInWords, configChanges, hasKeys, isSameConfig } from '../../config/config-changes.ts'
 import { type ConfigOutcome, configDigest, STARTING } from '../../model/lease/config-outcome.ts'
 import { withDeadline } from '../../model/lease/lease-store.ts'
@@ -31,6 +32,8 @@ export interface ConfigCheckOptions
   readonly isReachable: () => boolean
   /** @throws FlanneletteError for a config that contradicts the node's addresses or subnets */
   readonly validate: (start: StartConfig) => void
+  /** Called at each check with the backend of the store's config; `null` if that config is invalid. */
+  readonly onStoredBackend: (backend: BackendConfig | null) => void
 }
 
 export class ConfigCheck {
@@ -38,6 +41,7 @@ export class ConfigCheck {
   readonly #loop: Reconciler
   readonly #conditionLog: ConditionLog
   readonly #compare = memoizeLast(compareConfigs)
+  readonly #backendOf = memoizeLast((rawConfig: string) => orNull(() => decodeStartConfig(rawConfig).backend))
   readonly #digestOfOwn: string
   /** The config in the store at the last check, with the `obstacle` of its comparison. */
   #stored: { readonly rawConfig: string; readonly obstacle: string } | null = null
@@ -80,6 +84,7 @@ export class ConfigCheck {
     const { conditions, isFollowed, obstacle } = this.#compare(stored, rollout?.whyFailed(stored) ?? '', this.#options)
     this.#conditionLog.replace(conditions)
     this.#stored = { rawConfig: stored, obstacle }
+    this.#options.onStoredBackend(this.#backendOf(stored))
     if (conditions.length === 0) rollout?.onStoreAgrees()
     else rollout?.dispatch({ type: 'store-differs', config: stored, mayApply: isFollowed })
     return 'in-sync'

@@ -39,6 +39,7 @@ import type { LocalNode } from '../backend/node.ts'
 import type { AgentOptions } from './agent-options.ts'
 import { Availability } from './availability.ts'
 import { ConfigCheck } from './config-check.ts'
+import { followDirectRouting } from './direct-routing-change.ts'
 import { EarlyForwarding } from './early-forwarding.ts'
 import { FirstSnapshot } from './first-snapshot.ts'
 import { Forwarder, prepareBackend } from './forwarder.ts'
@@ -316,6 +317,7 @@ export class NodeAgent {
       isReachable: () => this.#store.report().isReachable,
       rawConfig: plan.rawConfig,
       validate: (start) => validateForNode(start, { ...plan, underlay: changes.underlay }, manager.lease),
+      onStoredBackend: (stored) => followDirectRouting(plan.backend, stored, forwarder.backend, options.access),
     })
     const joined: Joined = { name: 'joined', plan, forwarder, manager, configCheck, changes }
     return joined

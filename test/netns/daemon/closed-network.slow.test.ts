@@ -176,6 +176,37 @@ test.for([
   await expectClosedNetwork(network, families)
 })
 
+test.for(['userspace', 'kernel'])('%s: pods stay connected while one node has DirectRouting', async (dataplane) => {
+  const network = new ClosedNetwork()
+  const { hosts, pods, stranger, daemons } = network
+  const flags = ['--ip-masq', '--dataplane', dataplane, '--iptables-resync', '1']
+  network.configure({})
+  await network.start(flags)
+  const directRoutes = () => shell(hosts[0]!, 'ip route show dev eth0 proto 142; ip -6 route show dev eth0 proto 142')
+  const forged = { from: stranger, to: pods[1]!, family: 'ipv4', source: pods[0]!.ipv4 } as const
+  shell(stranger, `ip address add ${forged.source} dev lo`, `ip route add ${pods[1]!.ipv4} via ${hosts[1]!.ipv4}`)
+  shell(hosts[1]!, 'sysctl -qw net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.eth0.rp_filter=0')
+  const expectConnected = async () => {
+    for (const family of FAMILIES) {
+      const probe = { from: pods[0]!, to: pods[1]!, family }
+      await expect.poll(() => datagramArrives(probe), { message: family }).toBe(true)
+      await expectOpen('pod to pod', probe)
+    }
+  }
+
+  network.configure({ Backend: { Type: 'vxlan', DirectRouting: true } })
+  await daemons[0]!.end('SIGTERM')
+  await network.startDaemon(0, flags).ready(1)
+  await expect.poll(directRoutes).toContain(`via ${hosts[1]!.ipv6}`)
+  await expectConnected()
+  expect(await datagramArrives(forged)).toBe(true)
+
+  network.configure({})
+  await expect.poll(directRoutes).toBe('')
+  await expect.poll(() => datagramArrives(forged), { message: 'a forged source' }).toBe(false)
+  await expectConnected()
+})
+
 test('a backend that relies on outside routing is open, also on a node that was closed', async () => {
   const network = new ClosedNetwork()
   const { hosts, pods, stranger } = network

@@ -52,6 +52,7 @@ export class AccessControl implements AccessWork {
   #hostReadMs: number | null = null
   #isSetUp = false
   #tracksConnections = false
+  #expectsDirectPeers = false
   /** False until the rules of other programs and families were looked for. */
   #isSwept = false
   #isStopped = false
@@ -96,6 +97,12 @@ export class AccessControl implements AccessWork {
     this.#isSwept = isFirstStart
     await loop.run()
     if (isFirstStart) this.#isSwept = false
+  }
+
+  expectDirectPeers(isExpected: boolean): void {
+    if (isExpected === this.#expectsDirectPeers) return
+    this.#expectsDirectPeers = isExpected
+    this.#loop?.kick()
   }
 
   async stop(mode: 'keep' | 'remove'): Promise<void> {
@@ -175,6 +182,7 @@ export class AccessControl implements AccessWork {
     return {
       ...ofPeers,
       node,
+      expectsDirectPeers: this.#expectsDirectPeers,
       allowFrom: this.#config?.allowFrom ?? [],
       allowsTransit,
       links: this.#links,

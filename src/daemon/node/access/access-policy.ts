@@ -14,6 +14,8 @@ import { type LocalNode, leasedNetworks, type NodePlan, vtepsOf } from '../../ba
 
 export interface AccessFacts {
   readonly node: LocalNode
+  /** True if peers may have `DirectRouting` before this node has. Default: false. */
+  readonly expectsDirectPeers?: boolean
   readonly allowFrom: readonly Prefix[]
   readonly allowsTransit: boolean
   /** True if the kernel receives the tunnel's packets, and the source check is on. */
@@ -34,13 +36,13 @@ export function isClosedBackend(type: string): boolean {
 }
 
 export function accessPolicy(family: IpFamily, facts: AccessFacts): AccessPolicy {
-  const { node, allowFrom, allowsTransit, peers, isBeforeStart = false } = facts
+  const { node, allowFrom, allowsTransit, peers, expectsDirectPeers = false, isBeforeStart = false } = facts
   const networks = leasedNetworks(node).find((local) => local.family === family)
   const pods = networks && {
     ...networks,
     tunnelDevices: node.tunnels.map(({ deviceName }) => deviceName).filter((name) => name !== ''),
     underlayInterface: node.underlayInterface,
-    hasDirectPeers: BACKENDS[node.backend].carrier === 'routes' || node.directRouting === true,
+    hasDirectPeers: BACKENDS[node.backend].carrier === 'routes' || node.directRouting === true || expectsDirectPeers,
     allowFrom: allowFrom.filter(({ address }) => familyOf(address) === family),
     allowsTransit,
     isBeforeStart,

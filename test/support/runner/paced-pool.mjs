@@ -15,8 +15,9 @@ const running = new Set()
 /** Files begin in their order, and each waits for an idle window of its own. */
 let lastInLine = Promise.resolve()
 
+/** Programs with a lowered priority give way to the tests, so their time counts too. */
 function idleMs() {
-  return cpus().reduce((sum, { times }) => sum + times.idle, 0)
+  return cpus().reduce((sum, { times }) => sum + times.idle + times.nice, 0)
 }
 
 async function waitForRoom() {

@@ -27,6 +27,10 @@ export interface DescribedPacket {
   readonly destination?: string | undefined
   readonly sourcePort?: number | undefined
   readonly destinationPort?: number | undefined
+  /** For a VXLAN datagram: its VNI. */
+  readonly vni?: number | undefined
+  /** For `ipip`: the destination of the packet inside, text form. */
+  readonly innerDestination?: string | undefined
   /** True if the ports only stand for any ports, so that no message shows them. */
   readonly hasSamplePorts?: boolean
   /** Name of the device on which it arrives; ignored for `output`. */

@@ -91,9 +91,12 @@ function tunnelled(
   const headers = { family: familyOf(source), state: 'new', source, protocol, ...port } as const
   const sizeBytes = headerBytesOf(headers) + sent.bytes.length
   const destination = formatAddress(sent.address)
-  const outer = { ...headers, destination, sizeBytes, mayFragment: true, isOuter: true } as const
+  const { vtep } = entryIn(steps)!
+  const isVxlan = ENCAPSULATIONS[encapsulation].nextHop === 'vtep-mac'
+  const payload = { vni: isVxlan ? vtep.vni : undefined, innerDestination: port ? undefined : inner.destination }
+  const outer = { ...headers, ...payload, destination, sizeBytes, mayFragment: true, isOuter: true } as const
   path.frame ??= { bytes: sent.bytes, encapsulation }
-  return { inner, outer, bytes: sent.bytes, vtep: entryIn(steps)!.vtep }
+  return { inner, outer, bytes: sent.bytes, vtep }
 }
 
 /** Describes what an engine in memory has done. `frame` is what it has sent or received. */

@@ -65,9 +65,19 @@ export function refusalAtHost({ from, to, datagram }: Transit): ['firewall' | 'p
   return port === listening ? null : ['port-closed', (words) => words.otherPort(port, to.name, listening)]
 }
 
+/** The kernel's VTEP accepts any sender, so the daemon's access rules pass only the datagrams of peers. */
+function refusalOfStranger(
+  { from }: Transit,
+  { state, selection }: SimulatedHost,
+): ['firewall', DropExplanation] | null {
+  const isPeer = selection.peers.some(({ attributes }) => attributes.publicIp === from!.underlayAddress)
+  if (state.dataplane !== 'kernel' || isPeer) return null
+  return ['firewall', (words) => words.noPeer(from!.name, state.name)]
+}
+
 /** Takes a datagram that has reached the host's interface. Returns false if the host drops it. */
 export function decapsulate(transit: Transit, host: SimulatedHost): boolean {
-  const refusal = refusalAtHost(transit)
+  const refusal = refusalAtHost(transit) ?? refusalOfStranger(transit, host)
   if (refusal !== null) {
     discard(transit, ...refusal)
     return false

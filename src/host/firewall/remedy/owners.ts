@@ -80,7 +80,10 @@ const ACCESS_PURPOSES: Readonly<Record<AccessChainName, Purpose>> = {
   },
   tunnel: {
     meaning: 'accepts tunnel packets only from peers',
-    remedy: "If NAT changes the address of a peer, give this node's daemon the flag --source-check off.",
+    remedy: steps(
+      step('Check that the sender has a lease with this address.', sh`flannelette status`),
+      "If NAT changes the address of a peer, give this node's daemon the flag --source-check off.",
+    ),
   },
   boot: {
     meaning: 'keeps pod traffic on this host until the daemon has started',

@@ -54,6 +54,8 @@ export interface PacketFields {
   readonly destinationPort: bigint | undefined
   readonly tcpFlags: bigint
   readonly icmpType: bigint
+  readonly vni: bigint | undefined
+  readonly innerDestination: bigint | undefined
   /** Empty for a packet of this host. */
   readonly inputDevice: string | undefined
   /** Empty before routing, and for a packet to this host. */
@@ -83,6 +85,8 @@ export function fieldsOf(packet: DescribedPacket): PacketFields {
     sourcePort: sourcePort === undefined ? undefined : BigInt(sourcePort),
     tcpFlags: packet.isOpen ? TCP_FLAGS.ack : firstFlags,
     icmpType: neighbour === undefined ? echoType : NEIGHBOUR_TYPES[`nd-neighbor-${neighbour}`],
+    vni: packet.vni === undefined ? undefined : BigInt(packet.vni),
+    innerDestination: numberOf(packet.innerDestination ?? ''),
     inputDevice: direction === 'output' ? '' : packet.inputDevice,
     outputDevice: direction === 'output' ? packet.outputDevice : '',
     hasReversePath: packet.hasReversePath,

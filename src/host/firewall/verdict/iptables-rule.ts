@@ -101,7 +101,7 @@ const prefix =
 
 /** `53,8000:9000`, `10.0.0.1-10.0.0.9`; holds if any of the fields is in any range. */
 const ranges =
-  (separator: string, ...names: `${'source' | 'destination'}${'' | 'Port'}`[]): ParseTest =>
+  (separator: string, ...names: (`${'source' | 'destination'}${'' | 'Port'}` | 'vni')[]): ParseTest =>
   (text = '') => {
     const all = text.split(',').map((range) => range.split(separator).map((end) => numberOf(end)))
     return (fields) => anyOf(names.flatMap((name) => all.map((ends) => isBetween(fields[name], ends[0], ends.at(-1)))))
@@ -146,6 +146,14 @@ const protocol: ParseTest = (name = '') => {
   return (fields) => fields.protocol === wanted
 }
 
+/** Behind the outer IP header, only what tells tunnels apart is known: the VNI (RFC 7348 §5) and the inner destination. */
+const tunnelField: ParseTest = (text = '') => {
+  const [, mask, network] = /^"0x0>>0x16&0x3c@0x10&(\w+)=(\w+)"$/.exec(text) ?? []
+  if (mask !== undefined) return (fields) => hasBits(fields.innerDestination, numberOf(mask), numberOf(network!))
+  const [, vnis] = /^"(?:0x0>>0x16&0x3c@0xc|0x4>>0x8&0xff=0x11&&0x34)>>0x8=([\w,:]+)"$/.exec(text) ?? []
+  return vnis === undefined ? UNDECIDED : ranges(':', 'vni')(vnis)
+}
+
 /** A described packet leaves by the device on which it has arrived only between two pods of one bridge. */
 const isBridged: Test = ({ inputDevice, outputDevice }) => Boolean(inputDevice) && inputDevice === outputDevice
 
@@ -182,6 +190,7 @@ const TESTS: Readonly<Record<string, ParseTest>> = {
   'connmark --mark': marked('ctMark'),
   'addrtype --src-type': addressType('sourceType'),
   'addrtype --dst-type': addressType('destinationType'),
+  'u32 --u32': tunnelField,
   'pkttype --pkt-type': (type) => () => type === 'unicast',
   'physdev --physdev-is-bridged': () => isBridged,
 }

@@ -27,7 +27,7 @@ import {
 export type NftExpression = string | number | boolean | NftExpression[] | NftObject
 
 interface NftObject extends Partial<Record<keyof typeof OPERATORS, NftExpression[]>> {
-  readonly payload?: { readonly protocol?: string; readonly field?: string }
+  readonly payload?: { readonly protocol?: string; readonly field?: string } & Partial<RawPayload>
   readonly meta?: { readonly key: string }
   readonly ct?: { readonly key: string }
   readonly fib?: { readonly result: string; readonly flags?: string | string[] }
@@ -41,6 +41,13 @@ interface NftObject extends Partial<Record<keyof typeof OPERATORS, NftExpression
   readonly range?: NftExpression[]
   readonly prefix?: { readonly addr: string; readonly len: number }
   readonly elem?: { readonly val: NftExpression }
+}
+
+/** `@th,96,24`: offset and length are bits. */
+interface RawPayload {
+  readonly base: string
+  readonly offset: number
+  readonly len: number
 }
 
 /** Yields one of `mod` numbers, from `offset` on. */
@@ -145,10 +152,18 @@ export function selectorOf(expression: NftExpression): Selector {
   }
   const { payload, exthdr } = object
   if (exthdr !== undefined) return exthdr.field === undefined ? UNKNOWN : { read: () => null }
+  if (payload?.base === 'th') return tunnelSelector(payload)
   const selector = SELECTORS[selectorName(expression)] ?? UNKNOWN
   const header = payload?.protocol
   if (header === undefined) return selector
   return { ...selector, read: (fields) => (lacksHeader(fields, header) ? null : selector.read(fields)) }
+}
+
+/** Behind the outer IP header, only what tells tunnels apart is known: the VNI (RFC 7348 §5) and the inner destination. */
+function tunnelSelector({ offset, len = 0 }: Partial<RawPayload>): Selector {
+  if (offset === 96 && len === 24) return field('vni')
+  if (offset !== 128 || len > 32) return UNKNOWN
+  return { read: ({ innerDestination }) => innerDestination && innerDestination >> BigInt(32 - len) }
 }
 
 const OTHER_HEADERS = ['arp', 'sctp', 'dccp', 'udplite', 'esp', 'ah', 'comp', 'igmp', 'gre']

@@ -57,6 +57,10 @@ export const simulation = {
       text: `${bytes} bytes exceed the link's MTU of ${mtuBytes}, and no ICMP error is sent`,
       remedy: `Lower the MTU of the hosts to ${innerBytes}.`,
     }),
+    noPeer: (from: string, to: string) => ({
+      text: `${to} accepts tunnel packets only from peers, and has no valid lease of ${from}`,
+      remedy: `Restore the lease of ${from}.`,
+    }),
     firewall: (port: number, from: string, to: string) => ({
       text: `the firewall of ${to} drops UDP port ${port} from ${from}`,
       remedy: `Open the firewall for packets that leave ${from} and enter ${to}.`,

@@ -54,6 +54,10 @@ export const simulation: TranslatedTexts['simulation'] = {
       text: `${bytes} 字节超过了链路的 MTU ${mtuBytes}，而且没有 ICMP 差错报文`,
       remedy: `把各宿主机的 MTU 降到 ${innerBytes}`,
     }),
+    noPeer: (from, to) => ({
+      text: `${to} 只接受对端的隧道数据包，而它没有 ${from} 的有效租约`,
+      remedy: `恢复 ${from} 的租约`,
+    }),
     firewall: (port, from, to) => ({
       text: `${to} 的防火墙丢弃了 ${from} 发往 UDP ${port} 端口的数据报`,
       remedy: `放行从 ${from} 到 ${to} 的数据包`,

@@ -86,7 +86,7 @@ describe('a healthy ping', () => {
 it.each<[string, Setup, Action[]]>([
   ['request router router unroutable', { ...HOST_GW, routed }, []],
   ['request host1 route unroutable', KERNEL, [{ kind: 'expire-lease', host }]],
-  ['reply host2 route unroutable', KERNEL, [{ kind: 'expire-lease', host: 'host1' }]],
+  ['request host2 nic firewall', KERNEL, [{ kind: 'expire-lease', host: 'host1' }]],
   ['request host1 engine no-route', VXLAN, [{ kind: 'expire-lease', host }]],
   ['request host2 engine unknown-peer', VXLAN, [{ kind: 'expire-lease', host: 'host1' }]],
   ['request host2 engine vni-unknown', VXLAN, [{ kind: 'configure', host, vni: 2 }]],

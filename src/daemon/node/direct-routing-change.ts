@@ -12,9 +12,9 @@ export function followDirectRouting(
   backend: Backend,
   access: AccessWork | undefined,
 ): void {
-  // Nodes with another backend are no peers, and none starts with an invalid config.
-  const ofPeers = stored?.type === own.type ? stored : own
-  const hasDirectRouting = ofPeers.directRouting === true
+  // No peer runs an invalid config or another backend, so the last decision still holds.
+  if (stored?.type !== own.type) return
+  const hasDirectRouting = stored.directRouting === true
   backend.allowDirectRoutes?.(hasDirectRouting)
   access?.expectDirectPeers(hasDirectRouting)
 }

@@ -24,7 +24,9 @@ test.each(['SIGTERM', 'SIGKILL'] as const)(
     const daemon = await readyDaemon(host, 0)
     expect(networkStateOf(host).links).toContain('flannel0')
     await daemon.end(signal)
-    await expect.poll(() => networkStateOf(host), { timeout: 15_000 }).toMatchObject({ links, routes })
+    // This route protects the running containers, and yields to any other one.
+    const left = { links, routes: [expect.stringMatching(/^unreachable 10\.244\.0\.0\/16 /), ...routes] }
+    await expect.poll(() => networkStateOf(host), { timeout: 15_000 }).toMatchObject(left)
   },
 )
 

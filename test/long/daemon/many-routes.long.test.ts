@@ -53,7 +53,7 @@ test.each([
   }
   await expect.poll(callsDuringChanges, WAIT).toBe('')
 
-  const readOwnRoutes = () => ipOnHost('route show proto 142')
+  const readOwnRoutes = () => ipOnHost('route show proto 142 type unicast')
   const ownRoutes = await readOwnRoutes()
   expect(ownRoutes).toContain('10.244.')
   await ipOnHost(`route delete ${ownRoutes.split(' ')[0]}`)

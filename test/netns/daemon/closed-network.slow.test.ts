@@ -201,6 +201,10 @@ test.for(['userspace', 'kernel'])('%s: pods stay connected while one node has Di
   await expectConnected()
   expect(await datagramArrives(forged)).toBe(true)
 
+  network.configure({ Backend: { Type: 'unknown' } })
+  await expect.poll(() => daemons[1]!.output).toContain('is unknown')
+  await expectConnected()
+
   network.configure({})
   await expect.poll(directRoutes).toBe('')
   await expect.poll(() => datagramArrives(forged), { message: 'a forged source' }).toBe(false)

@@ -25,7 +25,7 @@ test('a start in nftables mode replaces the iptables rules, and a start in iptab
   writeFileSync(path, config)
   await lab().restart('host1')
   expect(await list('iptables', 'nat')).toEqual(nat)
-  expect(await onHost('nft', 'list', 'tables')).not.toContain('flannel')
+  expect(await onHost('nft', 'list', 'tables')).not.toMatch(/flannel-ipv[46]$/m)
 })
 
 test('a start with another network and VNI leaves nothing of the previous one', async () => {

@@ -17,7 +17,7 @@ import {
 import { DEFAULT_CNI_DIRECTORY } from '../host/cni-config.ts'
 import { findFlanneld } from '../host/ownership.ts'
 import { agreement } from './confirm.ts'
-import { nodeFile } from './option-values.ts'
+import { nodeFile } from './subject.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText } from './usage/result.ts'
 
@@ -65,8 +65,8 @@ export function cleanupCommand(): CliCommand {
       const { dockerOptsFile, cniPlugin, cniDir, state = false } = flags
       const findCni = cniPlugin === undefined ? null : () => findCniRemoval(resolve(cniPlugin), resolve(cniDir))
       const options = {
-        subnetFile: nodeFile(command, 'subnetFile', ({ subnetFile }) => subnetFile),
-        stateDirectory: nodeFile(command, 'stateDir', ({ stateDirectory }) => stateDirectory),
+        subnetFile: await nodeFile(command, 'subnetFile', ({ subnetFile }) => subnetFile),
+        stateDirectory: await nodeFile(command, 'stateDir', ({ stateDirectory }) => stateDirectory),
         dockerOptsFile,
         wireguardSocketDirectory: flags.wireguardSocketDir,
         ...(findCni === null ? {} : { planMore: async () => cniPlan(await findCni()) }),

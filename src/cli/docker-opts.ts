@@ -13,7 +13,7 @@ import { DEFAULT_SUBNET_FILE } from '../config/flag-table.ts'
 import { type RouteInfo, showJson } from '../host/ip.ts'
 import { dockerOptions, routeToSubnet } from '../model/state/docker-options.ts'
 import { withoutOptions } from '../model/state/options-in-subnet-file.ts'
-import { nodeFile } from './option-values.ts'
+import { nodeFile } from './subject.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText } from './usage/result.ts'
 
@@ -48,8 +48,8 @@ export function dockerOptsCommand(): CliCommand {
     .option('-k <name>', 'name of the variable with all options', 'DOCKER_OPTS')
     .outputForms()
     .action(async (flags: Flags & { output: OutputForm }, command: CliCommand) => {
-      const f = nodeFile(command, 'f', ({ subnetFile }) => subnetFile)
-      const d = nodeFile(command, 'd', ({ subnetFile }) => join(dirname(subnetFile), 'docker_opts.env'))
+      const f = await nodeFile(command, 'f', ({ subnetFile }) => subnetFile)
+      const d = await nodeFile(command, 'd', ({ subnetFile }) => join(dirname(subnetFile), 'docker_opts.env'))
       await writeDockerOptions({ ...flags, f, d })
       process.stdout.write(resultText(flags.output, { subnetFile: f, dockerOptsFile: d }))
     })

@@ -13,8 +13,6 @@ import {
 import type { GivenFlags } from '../config/flag-values.ts'
 import { parseListenAddress } from '../config/options.ts'
 import { DEFAULT_CNI_DIRECTORY } from '../host/cni-config.ts'
-import { currentLabHost } from '../lab/lab-state.ts'
-import { selectDaemon } from '../model/instances/registry.ts'
 import { readSetupRole } from '../model/state/setup-record.ts'
 import type { StartFacts } from '../model/status/start-facts.ts'
 import { readMovedStoreAddress } from '../setup/health/moved-store.ts'
@@ -31,11 +29,12 @@ import { readContainerFacts } from '../tools/doctor/read-names.ts'
 import { askStartedNodeView, notSetUp } from '../tools/node/node-view.ts'
 import { readDaemonFlags } from './daemon-flags.ts'
 import { bundleText, type DoctorReport, doctorData, doctorText, summaryOf } from './doctor-output.ts'
-import { askFlanneld, chooseView, type DiagnosisFlags, flanneldOption } from './flanneld.ts'
+import { askFlanneld, type DiagnosisFlags, flanneldOption } from './flanneld.ts'
 import { readStoreHealth } from './hosts/store-health.ts'
 import { interruption } from './interruption.ts'
 import { acceptOtherRunFlags, addRunFlags, givenFlags } from './run.ts'
 import { startRequestOf } from './start-flags.ts'
+import { chooseSubject } from './subject.ts'
 import { CliCommand } from './usage/command.ts'
 import { resultText } from './usage/result.ts'
 
@@ -158,13 +157,12 @@ async function readUnitStart(daemon: number | null): Promise<StartFacts> {
 
 async function doctor(flags: Flags, given: GivenFlags): Promise<number> {
   const { preflight } = flags
-  const labHost = currentLabHost()
-  const selected = flags.stateDir === undefined && labHost === null ? await selectDaemon() : null
-  if (selected !== null && selected.notice !== '') process.stderr.write(`${selected.notice}\n`)
-  const stateDirectory =
-    flags.stateDir ?? labHost?.stateDirectory ?? selected?.stateDirectory ?? DEFAULT_STATE_DIRECTORY
-  const ours = await askStartedNodeView(stateDirectory)
-  const view = preflight ? ours : await chooseView(ours, flags, flagsOfFlanneld(flags, given))
+  const subject = await chooseSubject({ ...flags, flanneldNode: preflight ? undefined : 'allowed' })
+  const { stateDirectory, labHost } = subject
+  const view =
+    subject.kind === 'flanneld'
+      ? await askFlanneld(flagsOfFlanneld(flags, given))
+      : await askStartedNodeView(stateDirectory)
   const { flanneld } = view
   const cniDirectory = flanneld && flags.cniDir === DEFAULT_CNI_DIRECTORY ? flanneld.cniDirectory : flags.cniDir
   const memberPort = readSetupRole(stateDirectory) === null ? null : readMemberPort()
@@ -174,8 +172,7 @@ async function doctor(flags: Flags, given: GivenFlags): Promise<number> {
     stateDirectory,
     storePorts: memberPort === null ? undefined : storePorts(memberPort),
     optionsFile: flanneld || given.size > 0 ? undefined : (flags.environmentFile ?? DEFAULT_ENVIRONMENT_FILE),
-    subnetFile:
-      flags.subnetFile ?? flanneld?.subnetFile ?? labHost?.subnetFile ?? selected?.subnetFile ?? DEFAULT_SUBNET_FILE,
+    subnetFile: flags.subnetFile ?? flanneld?.subnetFile ?? subject.subnetFile ?? DEFAULT_SUBNET_FILE,
     cniDirectory,
     askEveryPeer: flags.peers,
     tryConnections,

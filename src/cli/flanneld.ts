@@ -1,5 +1,4 @@
-// How `doctor`, `why`, `ping` and `nodes` choose between our daemon and flanneld. Scripts learn from exit codes and from JSON
-// that our daemon is absent, so only `--flanneld` changes those. Text is about flanneld also without the flag.
+// How `doctor`, `why`, `ping`, `trace` and `nodes` read a node of flanneld.
 
 import { Option } from 'commander'
 import { FlanneletteError, usageError } from '../base/errors.ts'
@@ -9,7 +8,6 @@ import { runningFlannel } from '../model/instances/flanneld-process.ts'
 import { readPodCrash } from '../model/instances/pod-log.ts'
 import { listInstances } from '../model/instances/registry.ts'
 import type { FlanneldView } from '../tools/flanneld/view.ts'
-import type { NodeView } from '../tools/node/node-view.ts'
 import type { OutputForm } from './usage/result.ts'
 
 export interface DiagnosisFlags {
@@ -36,29 +34,14 @@ export async function askFlanneld(given: GivenFlags = new Map()): Promise<Flanne
   return readFlanneldView({ given, readStore: readFlanneldStore })
 }
 
-/** Returns the view of flanneld if the command is about it, else `ours`. @throws FlanneletteError as {@link askFlanneld} */
-export async function chooseView(ours: NodeView, flags: DiagnosisFlags, given?: GivenFlags): Promise<NodeView> {
-  if (flags.flanneld) return askFlanneld(given)
-  const program = ours.alive || flags.stateDir !== undefined ? undefined : (runningFlannel() ?? crashedFlanneld())
-  if (program === undefined || (await listInstances()).length > 0) return ours
-  const hasRunOurs = ours.status !== null || ours.statusProblem !== null || ours.peers.length > 0
-  if (hasRunOurs || flags.output !== 'text') {
-    process.stderr.write(`${program} runs on this node; to diagnose its network, add --flanneld\n`)
-    return ours
-  }
-  process.stderr.write(
-    `diagnosing ${program}; without --flanneld, the exit code says only that flannelette does not run\n`,
-  )
-  return askFlanneld(given)
-}
-
-function crashedFlanneld(): 'flanneld' | undefined {
-  return readPodCrash()?.program === 'flanneld' ? 'flanneld' : undefined
+/** Returns the program that runs flannel on this node. A flanneld whose pod keeps crashing counts too. */
+export function flannelProgram(): string | undefined {
+  return runningFlannel() ?? (readPodCrash()?.program === 'flanneld' ? 'flanneld' : undefined)
 }
 
 /** Returns the error of a command that has found no daemon, with the command that works if this node runs flanneld. */
 export function withFlanneldRemedy(error: unknown, command: 'doctor' | 'nodes'): unknown {
-  const program = runningFlannel() ?? crashedFlanneld()
+  const program = flannelProgram()
   if (program === undefined || !(error instanceof FlanneletteError)) return error
   const remedy = step(`This node runs ${program}, so use --flanneld.`, sh`flannelette ${command} --flanneld`)
   return new FlanneletteError(error.code, error.message, { remedy, retryable: error.retryable, cause: error })

@@ -14,6 +14,7 @@ import {
 } from '../model/api/relay-report.ts'
 import { interruption } from './interruption.ts'
 import { openServiceLog } from './service-log.ts'
+import { chooseSubject } from './subject.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText, type Writers } from './usage/result.ts'
 
@@ -35,9 +36,9 @@ export function multicastCommand({ out }: Writers): CliCommand {
 
 async function relayUntilStopped({ subnetFile }: { readonly subnetFile?: string }): Promise<void> {
   const { runRelay } = await import('../multicast/run-relay.ts')
-  const { currentLabHost } = await import('../lab/lab-state.ts')
+  const { labHost } = await chooseSubject({ keepsDefaultFiles: true })
   const log = openServiceLog()
-  await runRelay(subnetFile ? { subnetFile: resolve(subnetFile) } : (currentLabHost() ?? {}), log, interruption())
+  await runRelay(subnetFile ? { subnetFile: resolve(subnetFile) } : (labHost ?? {}), log, interruption())
 }
 
 function listCommand(out: Writers['out']): CliCommand {

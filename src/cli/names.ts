@@ -2,8 +2,8 @@
 import { addSnapToPath } from '../host/search-path.ts'
 import { requireRootFor } from './containers/require-root.ts'
 import { interruption } from './interruption.ts'
-import { chooseStateDirectory } from './option-values.ts'
 import { openServiceLog } from './service-log.ts'
+import { chooseSubject } from './subject.ts'
 import { CliCommand } from './usage/command.ts'
 
 export function namesCommand(): CliCommand {
@@ -25,6 +25,7 @@ export function namesCommand(): CliCommand {
       if (restart) return (await import('../names/restart.ts')).restartNames()
       const { runNames } = await import('../names/run-names.ts')
       addSnapToPath()
-      await runNames(await chooseStateDirectory(undefined), openServiceLog(), interruption())
+      const { stateDirectory } = await chooseSubject({})
+      await runNames(stateDirectory, openServiceLog(), interruption())
     })
 }

@@ -1,9 +1,7 @@
 // Options of several commands.
-import { type Command, InvalidArgumentError, Option } from 'commander'
+import { InvalidArgumentError, Option } from 'commander'
 import { durationMs } from '../base/duration.ts'
 import { familyOf } from '../base/ip-family.ts'
-import { currentLabHost, type LabContext } from '../lab/lab-state.ts'
-import { selectDaemon } from '../model/instances/registry.ts'
 import type { LeaseKey } from '../model/lease/lease.ts'
 import { parseSubnetList } from '../model/lease/node-word.ts'
 
@@ -27,30 +25,6 @@ export function parseDuration(text: string): number {
 export function wholeNumber(text: string): number {
   if (/^\d{1,9}$/.test(text)) return Number(text)
   throw new InvalidArgumentError('It must be a whole number.')
-}
-
-/**
- * Returns the value of a flag for a file of this node. On a host of a lab the default files are those of the machine,
- * which is another node: `inLab` then replaces the default.
- */
-export function nodeFile(command: Command, flag: string, inLab: (context: LabContext) => string): string {
-  const context = command.getOptionValueSource(flag) === 'default' ? currentLabHost() : null
-  return context === null ? (command.getOptionValue(flag) as string) : inLab(context)
-}
-
-/**
- * Returns `--state-dir`, else the directory of the current lab host, else that of this machine's daemon; a line on
- * standard error then lists the other daemons. @throws FlanneletteError
- */
-export async function chooseStateDirectory(
-  stateDir: string | undefined,
-  err = (text: string): void => void process.stderr.write(text),
-): Promise<string> {
-  const given = stateDir ?? currentLabHost()?.stateDirectory
-  if (given !== undefined) return given
-  const { stateDirectory, notice } = await selectDaemon()
-  if (notice !== '') err(`${notice}\n`)
-  return stateDirectory
 }
 
 export function parseSubnetFlag(text: string): LeaseKey {

@@ -11,7 +11,6 @@ import { markColumn, type Terminal, terminalOf } from '../base/terminal.ts'
 import { paragraph } from '../base/wrap.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
 import { sharesNetwork } from '../host/process.ts'
-import { currentLabHost } from '../lab/lab-state.ts'
 import { hubNameOf } from '../model/status/hub.ts'
 import { nameOfNode } from '../model/status/node-names.ts'
 import { storeTermsOf } from '../model/status/store-terms.ts'
@@ -21,8 +20,9 @@ import { networkProbes, readPathOrigin } from '../tools/doctor/ping/network.ts'
 import type { StepName, StepResult } from '../tools/doctor/ping/step-verdict.ts'
 import { askNodeView, type NodeView } from '../tools/node/node-view.ts'
 import { findTarget, type Target } from '../tools/node/target.ts'
-import { chooseView, type DiagnosisFlags, flanneldOption } from './flanneld.ts'
-import { chooseStateDirectory, parseDuration, wholeNumber } from './option-values.ts'
+import { askFlanneld, type DiagnosisFlags, flanneldOption } from './flanneld.ts'
+import { parseDuration, wholeNumber } from './option-values.ts'
+import { chooseSubject, type NodeSubject } from './subject.ts'
 import { CliCommand } from './usage/command.ts'
 import { resultText } from './usage/result.ts'
 
@@ -62,16 +62,16 @@ function parseLimit(text: string): number {
 
 async function pingNode(word: string, flags: Flags): Promise<number> {
   checkCount('--count', flags.count, 1, 1000)
-  const ours = await askNodeView(await chooseStateDirectory(flags.stateDir))
-  const view = await chooseView(ours, flags)
-  const exitCode = await pingFrom(view, word, flags)
-  if (view === ours || flags.flanneld) return exitCode
+  const subject = await chooseSubject({ ...flags, flanneldNode: 'allowed' })
+  const view = subject.kind === 'flanneld' ? await askFlanneld() : await askNodeView(subject.stateDirectory)
+  const exitCode = await pingFrom(subject, view, word, flags)
+  if (subject.kind === 'node' || !subject.isImplied) return exitCode
+  const ours = await askNodeView(subject.stateDirectory)
   // These are the codes of a host without our daemon, which knows no names.
   return findTarget(word, ours) === null ? EXIT.usage : EXIT.failed
 }
 
-async function pingFrom(view: NodeView, word: string, flags: Flags): Promise<number> {
-  const labHost = currentLabHost()
+async function pingFrom({ labHost }: NodeSubject, view: NodeView, word: string, flags: Flags): Promise<number> {
   const pid = view.alive ? view.status?.pid : undefined
   if (pid !== undefined && !sharesNetwork(pid)) throw otherNamespace(word, pid, view.stateDirectory)
   const target = findTarget(word, view, labHost?.names)

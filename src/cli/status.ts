@@ -8,7 +8,6 @@ import { redrawScreen } from '../base/standard-streams.ts'
 import { terminalOf } from '../base/terminal.ts'
 import { pluralize } from '../base/text.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
-import { currentLabHost } from '../lab/lab-state.ts'
 import { findStatus, type StatusLocation } from '../model/instances/status-source.ts'
 import { readSetupRole } from '../model/state/setup-record.ts'
 import { isForwarding } from '../model/status/status-line.ts'
@@ -23,7 +22,8 @@ import { peerNames, statusText } from '../model/status/status-text.ts'
 import type { StoreHealth } from '../model/status/store-health.ts'
 import { withFlanneldRemedy } from './flanneld.ts'
 import { drain, interruption } from './interruption.ts'
-import { chooseStateDirectory, parseDuration } from './option-values.ts'
+import { parseDuration } from './option-values.ts'
+import { chooseSubject } from './subject.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText, type Writers } from './usage/result.ts'
 
@@ -32,6 +32,11 @@ const WAIT_MS = 100
 
 type Output = OutputForm | 'wide' | 'name' | 'table'
 type Goal = { readonly kind: 'ready' | 'healthy' } | { readonly kind: 'peers'; readonly count: number }
+
+interface NodeLocation extends StatusLocation {
+  /** True if commands find this daemon without `--state-dir`. */
+  readonly isDefault: boolean
+}
 
 interface Flags {
   readonly stateDir?: string
@@ -66,8 +71,10 @@ export function statusCommand({ out, err }: Writers, exit: (code: number) => voi
     .addOption(goalOption())
     .addOption(new Option('--timeout <duration>', 'longest wait').argParser(parseDuration).default(60_000, '60s'))
     .action(async (flags: Flags) => {
-      const location: StatusLocation = {
-        stateDirectory: await chooseStateDirectory(flags.stateDir, err),
+      const { stateDirectory, labHost } = await chooseSubject(flags, (line) => err(`${line}\n`))
+      const location: NodeLocation = {
+        stateDirectory,
+        isDefault: resolve(stateDirectory) === (labHost?.stateDirectory ?? DEFAULT_STATE_DIRECTORY),
         ...(flags.apiSocket === undefined ? {} : { apiSocket: flags.apiSocket }),
       }
       if (flags.wait === true) exit(await wait(location, flags, flags.output, { out, err }))
@@ -84,7 +91,7 @@ function goalOption(): Option {
     .implies({ wait: true })
 }
 
-async function once(location: StatusLocation, form: Output, { out, err }: Writers): Promise<number> {
+async function once(location: NodeLocation, form: Output, { out, err }: Writers): Promise<number> {
   const report = await readReport(location)
   out(await render(report, form, location))
   const cutOff = form === 'text' || form === 'wide' ? await explainCutOff(report, location) : ''
@@ -100,7 +107,7 @@ async function explainCutOff({ daemon }: StatusReport, { stateDirectory }: Statu
 }
 
 /** Prints repeatedly until Ctrl-C; prints the error while no daemon answers. */
-async function watch(location: StatusLocation, form: Output, { out, err }: Writers): Promise<never> {
+async function watch(location: NodeLocation, form: Output, { out, err }: Writers): Promise<never> {
   const signal = interruption()
   const isScreen = process.stdout.isTTY === true && (form === 'text' || form === 'wide')
   for (;;) {
@@ -119,7 +126,7 @@ async function watch(location: StatusLocation, form: Output, { out, err }: Write
   }
 }
 
-async function wait(location: StatusLocation, flags: Flags, form: Output, { out, err }: Writers): Promise<number> {
+async function wait(location: NodeLocation, flags: Flags, form: Output, { out, err }: Writers): Promise<number> {
   const signal = interruption()
   const deadline = performance.now() + flags.timeout
   let why = ''
@@ -150,9 +157,8 @@ async function wait(location: StatusLocation, flags: Flags, form: Output, { out,
 }
 
 /** The commands that the report suggests get `--state-dir` unless they find this daemon by default. */
-async function readReport(location: StatusLocation): Promise<StatusReport> {
-  const { stateDirectory } = location
-  const isDefault = resolve(stateDirectory) === (currentLabHost()?.stateDirectory ?? DEFAULT_STATE_DIRECTORY)
+async function readReport(location: NodeLocation): Promise<StatusReport> {
+  const { stateDirectory, isDefault } = location
   const found = await findStatus(location).catch((error: unknown) => {
     throw isDefault ? withFlanneldRemedy(error, 'doctor') : error
   })

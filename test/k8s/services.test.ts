@@ -53,7 +53,7 @@ async function connection(lab: Lab, from: string, address: string, port: number,
 
 async function why(lab: Lab, ...words: string[]): Promise<WhyResult> {
   const { out, err } = await runMain('why', ...words, '--name', lab.name, '--json')
-  expect(err).toBe('')
+  expect(err).toBe(`this is about the lab "${lab.name}"\n`)
   return JSON.parse(out)
 }
 

@@ -4,10 +4,10 @@ import { networkInterfaces } from 'node:os'
 import { Argument } from 'commander'
 import { isHostName } from '../../base/host-name.ts'
 import { escapeControls } from '../../base/text.ts'
-import { currentLabHost, type LabState, labNames, readLabState } from '../../lab/lab-state.ts'
-import { selectDaemon } from '../../model/instances/registry.ts'
+import { type LabState, labNames, readLabState } from '../../lab/lab-state.ts'
 import { readStatusFile } from '../../model/instances/status-source.ts'
 import { nameOfNode } from '../../model/status/node-names.ts'
+import { chooseSubject } from '../subject.ts'
 import { CliCommand } from '../usage/command.ts'
 import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
 import type { Completion, TypedFlags } from './candidates.ts'
@@ -67,9 +67,8 @@ async function liveValues(placeholder: string, flags: TypedFlags): Promise<Compl
 
 /** Reads the status file, because a daemon that hangs must not block the shell. */
 async function peers(flags: TypedFlags): Promise<Completion[]> {
-  const labHost = currentLabHost()
-  const directory = flags.get('state-dir') ?? labHost?.stateDirectory ?? (await selectDaemon()).stateDirectory
-  const { peers: known } = readStatusFile(directory)
+  const { stateDirectory, labHost } = await chooseSubject({ stateDir: flags.get('state-dir') }, () => {})
+  const { peers: known } = readStatusFile(stateDirectory)
   const names = new Map(labHost?.names)
   for (const peer of known) {
     const name = nameOfNode(peer)
@@ -83,7 +82,7 @@ async function peers(flags: TypedFlags): Promise<Completion[]> {
 function ofLab(list: (lab: LabState | null) => Completion[]): (flags: TypedFlags) => Promise<Completion[]> {
   return async (flags) => {
     const { impliedLab } = await import('../../lab/lifecycle.ts')
-    return list(readLabState(flags.get('name') ?? impliedLab()))
+    return list(readLabState(flags.get('lab') ?? flags.get('name') ?? impliedLab()))
   }
 }
 

@@ -2,9 +2,8 @@
 import { sanitize } from '../../base/text.ts'
 import { AttachedNamespaces, type Connection } from '../../cni/containers/namespaces.ts'
 import { USUAL_INTERFACE } from '../../cni/saved-configs.ts'
-import { DEFAULT_STATE_DIRECTORY, DEFAULT_SUBNET_FILE } from '../../config/flag-table.ts'
-import { currentLabHost } from '../../lab/lab-state.ts'
-import { nodeFile } from '../option-values.ts'
+import { DEFAULT_SUBNET_FILE } from '../../config/flag-table.ts'
+import { chooseSubject, nodeFile } from '../subject.ts'
 import { CliCommand } from '../usage/command.ts'
 import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
 import { firewallWarnings } from './firewall-warnings.ts'
@@ -22,10 +21,12 @@ export function attachCommand({ out, err }: Writers): CliCommand {
     )
     .exitCodes({ failed: 'the node has no subnet, or a CNI plugin is missing or fails', notPermitted: 'not permitted' })
     .action(async (name: string, flags: { output: OutputForm; interface: string }, command: CliCommand) => {
-      const { isNew, ipMasq, ...connection } = await namespacesOf(command).attach(name, flags.interface)
+      const namespaces = await namespacesOf(command)
+      const { isNew, ipMasq, ...connection } = await namespaces.attach(name, flags.interface)
       if (!isNew) err(`${sanitize(name)} is already attached\n`)
       if (!ipMasq) err('the daemon runs without --ip-masq, so the namespace may reach only pods and nodes\n')
-      err(await firewallWarnings(currentLabHost()?.stateDirectory ?? DEFAULT_STATE_DIRECTORY, ipMasq))
+      const { stateDirectory } = await chooseSubject({ keepsDefaultFiles: true })
+      err(await firewallWarnings(stateDirectory, ipMasq))
       out(resultText(flags.output, connection, addressLines([connection])))
     })
 }
@@ -41,7 +42,8 @@ export function detachCommand({ out, err }: Writers): CliCommand {
       notPermitted: 'not permitted',
     })
     .action(async (name: string, flags: { output: OutputForm }, command: CliCommand) => {
-      const detached = await namespacesOf(command).detach(name)
+      const namespaces = await namespacesOf(command)
+      const detached = await namespaces.detach(name)
       if (detached.length === 0) err(`${sanitize(name)} is not attached\n`)
       out(resultText(flags.output, { detached }, addressLines(detached, 'released ')))
     })
@@ -55,9 +57,9 @@ function namespaceCommand(name: string): CliCommand {
 }
 
 /** @throws FlanneletteError `not-permitted` */
-function namespacesOf(command: CliCommand): AttachedNamespaces {
+async function namespacesOf(command: CliCommand): Promise<AttachedNamespaces> {
   requireRootFor(command)
-  return new AttachedNamespaces(nodeFile(command, 'subnetFile', ({ subnetFile }) => subnetFile))
+  return new AttachedNamespaces(await nodeFile(command, 'subnetFile', ({ subnetFile }) => subnetFile))
 }
 
 function addressLines(connections: readonly Connection[], label = ''): string {

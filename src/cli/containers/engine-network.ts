@@ -20,7 +20,7 @@ import type { ContainerHost } from '../../cni/containers/subnet-share.ts'
 import { DEFAULT_STATE_DIRECTORY, DEFAULT_SUBNET_FILE } from '../../config/flag-table.ts'
 import { podAddress } from '../../config/subnet-addresses.ts'
 import { type ContainerEngine, DOCKER, ENGINE_NETWORK, PODMAN } from '../../host/container-engine.ts'
-import { nodeFile } from '../option-values.ts'
+import { nodeFile } from '../subject.ts'
 import { CliCommand } from '../usage/command.ts'
 import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
 import { firewallWarnings } from './firewall-warnings.ts'
@@ -98,8 +98,8 @@ function networkCommand({ out, err }: Writers, kind: EngineCommand): CliCommand 
     })
     .action(async ({ output, remove, ...options }: Flags, command: CliCommand) => {
       requireRootFor(command)
-      const subnetFile = resolve(nodeFile(command, 'subnetFile', (host) => host.subnetFile))
-      const stateDirectory = resolve(nodeFile(command, 'stateDir', (host) => host.stateDirectory))
+      const subnetFile = resolve(await nodeFile(command, 'subnetFile', (host) => host.subnetFile))
+      const stateDirectory = resolve(await nodeFile(command, 'stateDir', (host) => host.stateDirectory))
       if (remove) {
         const { changes, failure } = await kind.remove(stateDirectory)
         if (failure === null || changes.length > 0) report(changes)

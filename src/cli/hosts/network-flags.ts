@@ -11,9 +11,9 @@ import { instanceOf } from '../../model/instances/registry.ts'
 import { readSetupRole } from '../../model/state/setup-record.ts'
 import { STORE_DIRECTORY } from '../../setup/store/etcd/layout.ts'
 import type { NetworkHandle } from '../../setup/store/network/node-list.ts'
-import { chooseStateDirectory } from '../option-values.ts'
 import { addRunFlags, givenFlags } from '../run.ts'
 import { startRequestOf } from '../start-flags.ts'
+import { chooseSubject } from '../subject.ts'
 import { CliCommand } from '../usage/command.ts'
 
 export const STORE_FLAGS = flagNames(/^(store$|etcd-|kube-(subnet-mgr|api-url|annotation-prefix)$|kubeconfig-file$)/)
@@ -29,7 +29,8 @@ export function addNetworkFlags(command: CliCommand): CliCommand {
 export async function networkOfCommand(command: CliCommand): Promise<NetworkHandle> {
   // Keeps a password on the command line out of the process list.
   process.title = `flannelette ${command.name()}`
-  const stateDirectory = resolve(await chooseStateDirectory(command.getOptionValue('stateDir') as string | undefined))
+  const subject = await chooseSubject({ stateDir: command.getOptionValue('stateDir') as string | undefined })
+  const stateDirectory = resolve(subject.stateDirectory)
   const given = givenFlags(command, STORE_FLAGS)
   const role = given.size > 0 ? null : readSetupRole(stateDirectory)
   const found = given.size > 0 ? runOptions(new FlagValues(given, process.env)) : await optionsOfNode(stateDirectory)

@@ -1,12 +1,13 @@
 // Where `trace --connections` gets its packets: from a capture on each node, or from the journeys of daemons and files.
 import { inOneLine } from '../../base/errors.ts'
-import { daemonsToTrace } from '../../lab/traced-daemons.ts'
 import { readCaptureScope } from '../../tools/connections/capture-scope.ts'
 import type { ConnectionTable } from '../../tools/connections/connection-table.ts'
 import { LiveCapture } from '../../tools/live-capture/live-capture.ts'
 import { compileExpression } from '../../tools/trace/filter/trace-filter.ts'
 import { withAddresses } from '../../tools/trace/journey/selection.ts'
 import type { AddressNames } from '../../tools/trace/packet-trace.ts'
+import type { Subject } from '../subject.ts'
+import { daemonsToTrace } from './daemons-to-trace.ts'
 import { feedInboundDrops } from './inbound-drops.ts'
 import { JourneyConnections } from './journey-connections.ts'
 import { informOfLostRecords, openInput, type TraceFlags } from './trace-input.ts'
@@ -22,7 +23,8 @@ export interface ConnectionSource {
 const POLL_MS = 200
 
 export interface SourceOptions {
-  /** `null` for files and for the sockets of other machines. */
+  /** Both are `null` for files and for the sockets of other machines. */
+  readonly subject: Subject | null
   readonly network: TracedNetwork | null
   readonly expression: string
   readonly flags: TraceFlags
@@ -33,9 +35,9 @@ export interface SourceOptions {
 
 /** Resolves when packets are recorded. @throws FlanneletteError */
 export async function openConnectionSource(options: SourceOptions): Promise<ConnectionSource> {
-  const { network, expression, flags, table, signal, warn } = options
+  const { subject, network, expression, flags, table, signal, warn } = options
   // Only a daemon can take a sample.
-  if (network === null || flags.sample !== undefined) return readJourneysInto(options)
+  if (subject === null || network === null || flags.sample !== undefined) return readJourneysInto(options)
   const { nodes, podNetworks, tunnels } = network
   const names = await network.readNames()
   const filter = withAddresses(expression, names)
@@ -53,15 +55,15 @@ export async function openConnectionSource(options: SourceOptions): Promise<Conn
   try {
     await capture.start()
   } catch (failure) {
-    return fallBackToDaemons(options, failure)
+    return fallBackToDaemons(subject, options, failure)
   }
   const captureEnd = new AbortController()
   // With all nodes captured, the sender's copy shows the packet, and `why` finds the drop.
-  if (nodes.length === 1) await feedInboundDrops(capture, nodes[0]!.name, filter, flags, captureEnd.signal)
+  if (nodes.length === 1) await feedInboundDrops(capture, nodes[0]!.name, filter, subject, captureEnd.signal)
   const following = capture.follow(signal).finally(() => captureEnd.abort())
   const ended = following.catch(async (failure: unknown) => {
     const failedMs = table.context.timeMs ?? 0
-    const source = await fallBackToDaemons(options, failure)
+    const source = await fallBackToDaemons(subject, options, failure)
     table.context.addGap(failedMs, Date.now())
     await source.ended
   })
@@ -69,14 +71,24 @@ export async function openConnectionSource(options: SourceOptions): Promise<Conn
 }
 
 /** @throws the failure of the capture, if no daemon sees the packets */
-async function fallBackToDaemons(options: SourceOptions, failure: unknown): Promise<ConnectionSource> {
-  await daemonsToTrace(options.flags).catch(() => Promise.reject(failure))
+async function fallBackToDaemons(
+  subject: Subject,
+  options: SourceOptions,
+  failure: unknown,
+): Promise<ConnectionSource> {
+  await daemonsToTrace(subject).catch(() => Promise.reject(failure))
   options.warn(`only packets in the tunnel are seen, because ${inOneLine(failure)}`)
   return readJourneysInto(options)
 }
 
-async function readJourneysInto({ expression, flags, table, signal }: SourceOptions): Promise<ConnectionSource> {
-  const { source, selection } = await openInput(expression, flags, signal)
+async function readJourneysInto({
+  subject,
+  expression,
+  flags,
+  table,
+  signal,
+}: SourceOptions): Promise<ConnectionSource> {
+  const { source, selection } = await openInput(subject, expression, flags, signal)
   const isLive = flags.read === undefined
   const connections = new JourneyConnections(source, table, isLive ? expression : '', flags.maxDelay)
   const timer = isLive ? setInterval(() => connections.poll(), POLL_MS) : undefined

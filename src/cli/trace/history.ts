@@ -8,7 +8,7 @@ import { askHistory } from '../../model/api/daemon-tables.ts'
 import { historyOfAddress, historyText } from '../../model/api/history.ts'
 import { askNodeView, socketOfView } from '../../tools/node/node-view.ts'
 import type { DiagnosisFlags } from '../flanneld.ts'
-import { chooseStateDirectory } from '../option-values.ts'
+import { chooseSubject } from '../subject.ts'
 import { CliCommand } from '../usage/command.ts'
 import { resultText, type Writers } from '../usage/result.ts'
 
@@ -23,7 +23,8 @@ export function historyCommand({ out }: Writers): CliCommand {
     .option('--state-dir <path>', `state directory of the daemon (default: ${DEFAULT_STATE_DIRECTORY})`)
     .outputForms()
     .action(async (address: number | bigint | undefined, flags: Omit<DiagnosisFlags, 'flanneld'>) => {
-      const view = await askNodeView(await chooseStateDirectory(flags.stateDir))
+      const { stateDirectory } = await chooseSubject(flags)
+      const view = await askNodeView(stateDirectory)
       const all = await askHistory(socketOfView(view))
       const history = address === undefined ? all : historyOfAddress(all, address)
       out(resultText(flags.output, history, historyText(history, terminalOf(process.stdout))))

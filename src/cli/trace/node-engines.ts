@@ -16,7 +16,7 @@ import { networkOf, type Tunnel } from '../../model/lease/lease.ts'
 import { selectPeers } from '../../model/lease/peer-selection.ts'
 import { StateDirectory } from '../../model/state/state-directory.ts'
 import { askNodeView, type NodeView, socketOfView } from '../../tools/node/node-view.ts'
-import { chooseStateDirectory } from '../option-values.ts'
+import { chooseSubject } from '../subject.ts'
 
 const ASSUMED_UNDERLAY_MTU_BYTES = 1500
 
@@ -25,7 +25,7 @@ export async function loadNodeEngines(
   stateDir: string | undefined,
   notify: (text: string) => void,
 ): Promise<EngineState[]> {
-  const directory = await chooseStateDirectory(stateDir)
+  const { stateDirectory: directory } = await chooseSubject({ stateDir })
   const view = await askNodeView(directory)
   const live = view.answers === true ? await askEngines(socketOfView(view)) : []
   if (live.length > 0) return live

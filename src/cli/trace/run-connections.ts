@@ -13,7 +13,7 @@ import { lineCount, overviewText } from '../../tools/connections/overview-text.t
 import { interruption } from '../interruption.ts'
 import { ConnectionLines } from './connection-lines.ts'
 import { openConnectionSource } from './connection-sources.ts'
-import { inform, isOfThisMachine, noticeListeners, type TraceFlags } from './trace-input.ts'
+import { inform, noticeListeners, subjectToTrace, type TraceFlags } from './trace-input.ts'
 import { networkToTrace } from './traced-network.ts'
 import { findClosedTunnel } from './tunnel-entry.ts'
 
@@ -39,8 +39,10 @@ export async function runConnections(expression: string, flags: TraceFlags): Pro
   interrupted.addEventListener('abort', () => stop.abort())
   const output = usesScreen(flags) ? new ConnectionScreen() : new ConnectionLines(flags, interrupted)
   const { overview } = output
-  const network = isOfThisMachine(flags) ? await networkToTrace(flags) : null
+  const subject = await subjectToTrace(flags)
+  const network = subject && (await networkToTrace(subject))
   const source = await openConnectionSource({
+    subject,
     network,
     expression,
     flags,

@@ -13,6 +13,7 @@ import { overviewText } from '../../tools/connections/overview-text.ts'
 import type { PageNode } from '../../web/server/follow-connections.ts'
 import type { NodeOverview } from '../../web/source.ts'
 import { interruption } from '../interruption.ts'
+import { chooseSubject, type Subject } from '../subject.ts'
 import { captureOutput, waitForPipeReader } from './capture-output.ts'
 import { openConnectionSource } from './connection-sources.ts'
 import { JourneyConnections } from './journey-connections.ts'
@@ -20,13 +21,13 @@ import { runConnections } from './run-connections.ts'
 import {
   inform,
   informOfLostRecords,
-  isOfThisMachine,
   openInput,
+  subjectToTrace,
   type TraceFlags,
   type TraceInput,
 } from './trace-input.ts'
 import { pageOutput, printOut, standardOutput, type TraceOutput } from './trace-outputs.ts'
-import { flanneldNetwork, networkToTrace } from './traced-network.ts'
+import { networkToTrace } from './traced-network.ts'
 import { installWiresharkProfile } from './wireshark.ts'
 
 /** Default count for outputs that hold all packets in memory. */
@@ -48,7 +49,8 @@ export async function runTrace(expression: string, flags: TraceFlags): Promise<n
   const interrupted = interruption()
   const stop = new AbortController()
   interrupted.addEventListener('abort', () => stop.abort())
-  const input = await openInput(expression, flags, stop.signal)
+  const subject = await subjectToTrace(flags)
+  const input = await openInput(subject, expression, flags, stop.signal)
   const { source, selection } = input
   const capture = captureOutput(flags, source, interrupted, () => stop.abort())
   const outputs = [capture ?? standardOutput(flags, source, selection.text, interrupted)]
@@ -67,7 +69,7 @@ export async function runTrace(expression: string, flags: TraceFlags): Promise<n
   const wasStopped = stop.signal.aborted
   await input.endQueueDrops?.()
   connections?.end(limit === null && !isCancelled())
-  await printConnections(overview, input, flags)
+  await printConnections(overview, input, subject)
   if (limit === 'full' && flags.until !== undefined) return EXIT.failed
   if (limit !== null || interrupted.aborted) return EXIT.ok
   if (!isLive) return flags.until === undefined ? EXIT.ok : EXIT.failed
@@ -79,11 +81,11 @@ export async function runTrace(expression: string, flags: TraceFlags): Promise<n
 async function printConnections(
   overview: ConnectionOverview,
   { source }: TraceInput,
-  flags: TraceFlags,
+  subject: Subject | null,
 ): Promise<void> {
   if (overview.snapshot().connections === 0) return
   // The lab or the node may be gone by the end of the trace, and the verdicts do not need it.
-  const network = isOfThisMachine(flags) ? await networkToTrace(flags).catch(() => null) : null
+  const network = subject && (await networkToTrace(subject).catch(() => null))
   const report = new ConnectionReport(network, source.names)
   const { screen } = overviewText(await report.finalOverview(overview), terminalOf(process.stderr))
   process.stderr.write(`\n${screen}`)
@@ -136,17 +138,25 @@ async function copy(
 const UPDATE_MS = 1000
 
 /** Runs until a signal, or until the server closes the output. @throws FlanneletteError */
-async function writePageOverviews(defaults: TraceFlags): Promise<void> {
+async function writePageOverviews(flags: TraceFlags): Promise<void> {
   const node = (await json(process.stdin)) as PageNode
-  const flags = 'stateDir' in node ? { ...defaults, stateDir: node.stateDir } : defaults
   const signal = interruption()
   const overview = new ConnectionOverview()
-  const network = 'stateDir' in node ? await networkToTrace(flags) : await flanneldNetwork(new Map(node.flanneldFlags))
+  const subject = await chooseSubject('stateDir' in node ? { stateDir: node.stateDir } : { flanneld: true })
+  const network = await networkToTrace(subject, 'stateDir' in node ? undefined : new Map(node.flanneldFlags))
   let notice: string | null = null
   const warn = (sentence: string) => {
     notice = sentence
   }
-  const source = await openConnectionSource({ network, expression: '', flags, table: overview.table, signal, warn })
+  const source = await openConnectionSource({
+    subject,
+    network,
+    expression: '',
+    flags,
+    table: overview.table,
+    signal,
+    warn,
+  })
   const report = new ConnectionReport(network, source.names)
   const write = async (): Promise<void> => {
     while (!signal.aborted) {

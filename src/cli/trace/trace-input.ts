@@ -6,7 +6,6 @@ import type { Remedy } from '../../base/remedy.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { pluralize } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
-import { type DaemonFlags, daemonsToTrace } from '../../lab/traced-daemons.ts'
 import { MAX_SNAP_BYTES } from '../../model/api/trace-protocol.ts'
 import { askStatus } from '../../model/instances/status-source.ts'
 import { readJourneys } from '../../tools/trace/journey/files.ts'
@@ -20,12 +19,17 @@ import {
   selectJourneys,
 } from '../../tools/trace/journey/selection.ts'
 import { dropSentence } from '../../tools/trace/view/step-text.ts'
+import { chooseSubject, type Subject } from '../subject.ts'
 import type { CaptureFlags } from './capture-output.ts'
+import { daemonsBehind, daemonsToTrace } from './daemons-to-trace.ts'
 import { NatLookup } from './nat.ts'
 import type { OutputFlags } from './trace-outputs.ts'
 import { networkToTrace } from './traced-network.ts'
 
-export interface TraceFlags extends DaemonFlags, SelectionFlags, OutputFlags, CaptureFlags {
+export interface TraceFlags extends SelectionFlags, OutputFlags, CaptureFlags {
+  readonly lab?: string
+  readonly stateDir?: string
+  readonly apiSocket?: readonly string[]
   readonly connections?: boolean
   readonly forPage?: true
   readonly count?: number
@@ -46,24 +50,30 @@ export interface TraceInput {
   readonly endQueueDrops?: () => Promise<void>
 }
 
-/** A file or a given socket may be that of another machine. */
-export function isOfThisMachine({ read, apiSocket }: TraceFlags): boolean {
-  return read === undefined && apiSocket === undefined
+/** Resolves with `null` for a file or a given socket, which may be that of another machine. @throws FlanneletteError */
+export async function subjectToTrace({ read, apiSocket, lab, stateDir }: TraceFlags): Promise<Subject | null> {
+  if (read !== undefined || apiSocket !== undefined) return null
+  return chooseSubject({ lab, stateDir, wholeLab: 'allowed', flanneldNode: 'preferred' }, inform)
 }
 
 /** @throws FlanneletteError */
-export async function openInput(expression: string, flags: TraceFlags, signal: AbortSignal): Promise<TraceInput> {
+export async function openInput(
+  subject: Subject | null,
+  expression: string,
+  flags: TraceFlags,
+  signal: AbortSignal,
+): Promise<TraceInput> {
   if (flags.read !== undefined) {
     const source = await readJourneys(flags.read, flags.maxDelay, inform)
     const selection = await selectJourneys(expression, flags, source.names)
     return { source, selection: { ...selection, text: null }, nat: null }
   }
-  const { daemons, names, skipped } = await daemonsToTrace(flags, expression)
-  const needsNames =
-    names.size === 0 &&
-    isOfThisMachine(flags) &&
-    [expression, flags.outer, flags.peer].some((text = '') => hasNames(text))
-  const network = needsNames ? await networkToTrace(flags) : null
+  const { daemons, names, skipped } =
+    subject === null
+      ? await daemonsBehind(flags.apiSocket ?? [], expression)
+      : await daemonsToTrace(subject, expression)
+  const needsNames = names.size === 0 && [expression, flags.outer, flags.peer].some((text = '') => hasNames(text))
+  const network = needsNames && subject !== null ? await networkToTrace(subject) : null
   const selection = await selectJourneys(expression, flags, (await network?.readNames()) ?? names)
   const nat = flags.nat ? new NatLookup(daemons) : null
   for (const line of skipped) inform(line)

@@ -6,6 +6,7 @@ import { DEFAULT_STATE_DIRECTORY } from '../../config/flag-table.ts'
 import { MAX_SAMPLE_ONE_IN, MAX_SNAP_BYTES } from '../../model/api/trace-protocol.ts'
 import { JOURNEY_VERDICTS } from '../../tools/trace/journey/journey.ts'
 import { collect, parseDuration, wholeNumber } from '../option-values.ts'
+import { addLabFlags } from '../subject.ts'
 import { CliCommand } from '../usage/command.ts'
 import type { TraceFlags } from './trace-input.ts'
 
@@ -34,7 +35,7 @@ export function traceCommand(exit: (code: number) => void): CliCommand {
       unreachable: 'daemon not reachable, or it exited',
     })
   for (const option of traceOptions()) command.addOption(option)
-  return command
+  return addLabFlags(command, 'trace all hosts of this lab', ['stateDir', 'apiSocket', 'read'])
     .outputForms('line')
     .action(async (words: string[], flags: TraceFlags & { readonly inner?: string }) => {
       if (flags.inner !== undefined && words.length > 0)
@@ -63,14 +64,13 @@ function traceOptions(): Option[] {
     ).argParser(between(1, 999_999_999)),
     new Option('--for <duration>', 'exit after this time, as 30s or 2m').argParser(parseSpan).conflicts(NOT_LIVE),
     new Option('--until <verdict>', 'exit after the first packet with this verdict').choices(JOURNEY_VERDICTS),
-    new Option('--lab <lab>', 'trace all hosts of this lab').conflicts(['stateDir', 'apiSocket']),
     new Option('--state-dir <path>', `state directory of the daemon (default: ${DEFAULT_STATE_DIRECTORY})`),
     new Option('--api-socket <path>', 'local socket of a daemon; repeat it for several nodes')
       .argParser(collect)
       .conflicts('stateDir'),
     new Option('-r, --read <file>', 'read a trace that was saved with -o json; repeat it for several nodes')
       .argParser(collect)
-      .conflicts(['lab', 'stateDir', 'apiSocket', 'lastDrops']),
+      .conflicts(['stateDir', 'apiSocket', 'lastDrops']),
     new Option('--max-delay <duration>', 'time after which a packet between two traced nodes counts as lost')
       .argParser(parseSpan)
       .default(1000, '1s'),

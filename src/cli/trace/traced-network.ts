@@ -9,10 +9,8 @@ import { readHost } from '../../host/snapshot.ts'
 import { tunnelTransport } from '../../host/tunnel-transport.ts'
 import { namespacesDirectory } from '../../host/user-namespace.ts'
 import { refuseWhyIfOff } from '../../lab/exercises/why-off.ts'
-import { currentLabHost, currentNamespace, hostFiles, type LabState, requireLabState } from '../../lab/lab-state.ts'
-import { type DaemonFlags, labToTrace, memberNames } from '../../lab/traced-daemons.ts'
-import { runningFlannel } from '../../model/instances/flanneld-process.ts'
-import { selectDaemon } from '../../model/instances/registry.ts'
+import { currentNamespace, hostFiles, type LabState, requireLabState } from '../../lab/lab-state.ts'
+import { memberNames } from '../../lab/traced-daemons.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { nameOfNode } from '../../model/status/node-names.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
@@ -22,6 +20,7 @@ import type { CapturedNode } from '../../tools/live-capture/live-capture.ts'
 import { askNodeView, type NodeView } from '../../tools/node/node-view.ts'
 import { askNode } from '../../tools/why/question.ts'
 import { askFlanneld } from '../flanneld.ts'
+import type { Subject } from '../subject.ts'
 import { askNamedLab } from './why.ts'
 
 export interface TracedNetwork extends ReadableNetwork {
@@ -32,23 +31,13 @@ export interface TracedNetwork extends ReadableNetwork {
   readonly peerSubnets: readonly string[]
 }
 
-/** Chooses as `daemonsToTrace` does, but takes any dataplane, and flanneld. @throws FlanneletteError */
-export async function networkToTrace({ lab, stateDir }: DaemonFlags): Promise<TracedNetwork> {
-  if (lab !== undefined) return labNetwork(lab, null)
-  const labHost = currentLabHost()
-  if (stateDir === undefined && labHost !== null) return labNetwork(labHost.lab, currentNamespace())
-  const directory = stateDir ?? (await selectDaemon()).stateDirectory
-  const view = await askNodeView(directory)
-  if (!view.alive && stateDir === undefined) {
-    const name = labToTrace()
-    if (name !== undefined) return labNetwork(name, null)
-    if (runningFlannel() !== undefined) return flanneldNetwork()
-  }
-  return nodeNetwork(view, () => askNodeView(directory))
-}
-
-export async function flanneldNetwork(given?: GivenFlags): Promise<TracedNetwork> {
-  return nodeNetwork(await askFlanneld(given), () => askFlanneld(given))
+/** Takes any dataplane, and flanneld, whose flags `given` replaces. @throws FlanneletteError */
+export async function networkToTrace(subject: Subject, given?: GivenFlags): Promise<TracedNetwork> {
+  if (subject.kind === 'lab') return labNetwork(subject.name, null)
+  const { kind, labHost, isImplied, stateDirectory } = subject
+  if (labHost !== null && isImplied) return labNetwork(labHost.lab, currentNamespace())
+  const askView = () => (kind === 'flanneld' ? askFlanneld(given) : askNodeView(stateDirectory))
+  return nodeNetwork(await askView(), askView)
 }
 
 /** `namespace` selects one host. */
@@ -72,9 +61,7 @@ async function labNetwork(lab: string, namespace: string | null): Promise<Traced
     readNames: async () => memberNames(state),
     async why(from, to, flags) {
       refuseWhyIfOff(lab)
-      return namespace === null
-        ? askNamedLab(from, to, { ...flags, name: lab })
-        : askNode(await askView(), from, to, flags)
+      return namespace === null ? askNamedLab(lab, from, to, flags) : askNode(await askView(), from, to, flags)
     },
   }
 }

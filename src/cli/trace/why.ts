@@ -6,24 +6,24 @@ import { terminalOf } from '../../base/terminal.ts'
 import { escapeControls } from '../../base/text.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../../config/flag-table.ts'
 import { refuseWhyIfOff } from '../../lab/exercises/why-off.ts'
-import { currentLabHost, labNames } from '../../lab/lab-state.ts'
-import { askNodeView } from '../../tools/node/node-view.ts'
+import { askNodeView, type NodeView } from '../../tools/node/node-view.ts'
 import { writePage } from '../../tools/trace/html/html.ts'
 import { addressIn, askNode, type PacketOptions } from '../../tools/why/question.ts'
 import type { WhyResult } from '../../tools/why/walk.ts'
-import { chooseView, type DiagnosisFlags, flanneldOption } from '../flanneld.ts'
-import { chooseStateDirectory, wholeNumber } from '../option-values.ts'
+import { askFlanneld, type DiagnosisFlags, flanneldOption } from '../flanneld.ts'
+import { wholeNumber } from '../option-values.ts'
+import { addLabFlags, chooseSubject, type NodeSubject } from '../subject.ts'
 import { CliCommand } from '../usage/command.ts'
 import { resultText, type Writers } from '../usage/result.ts'
 import { whyData, whyPage, whyText } from './why-output.ts'
 
 interface Flags extends PacketOptions, DiagnosisFlags {
   readonly html?: string
-  readonly name?: string
+  readonly lab?: string
 }
 
 export function whyCommand({ out, err }: Writers, exit: (code: number) => void): CliCommand {
-  return new CliCommand('why')
+  const command = new CliCommand('why')
     .description('follow an imagined packet and its reply, and name the first obstacle; sends nothing')
     .example('flannelette why 10.244.1.2 10.244.2.7 --tcp 80', 'check what this node does with a connection')
     .example('flannelette why pod1.1 pod2.1 --size 1450', 'follow a large ping through a whole lab')
@@ -44,31 +44,38 @@ export function whyCommand({ out, err }: Writers, exit: (code: number) => void):
       'interface on which the packet arrives at this node (default: the one towards its source)',
     )
     .option('-6', 'use the IPv6 addresses of nodes and pods that are given by name')
-    .addOption(new Option('--name <lab>', 'name of the lab; needed only if several are up').conflicts('stateDir'))
+  return addLabFlags(command, 'ask about this lab; needed on a node, or if several labs are up', [
+    'stateDir',
+    'flanneld',
+  ])
     .option('--state-dir <path>', `state directory of the daemon (default: ${DEFAULT_STATE_DIRECTORY})`)
     .option('--html <file>', 'also write the answer as a self-contained web page')
-    .addOption(flanneldOption().conflicts('name'))
+    .addOption(flanneldOption())
     .outputForms()
     .action(async (from: string, to: string, flags: Flags) => {
       const hasName = [from, to].some((word) => addressIn(word) === null)
-      const labHost = currentLabHost()
-      if (labHost !== null) refuseWhyIfOff(labHost.lab)
-      const isLab =
-        flags.name !== undefined ||
-        (hasName && !flags.flanneld && flags.stateDir === undefined && labNames().length > 0)
-      const view = isLab ? null : await chooseView(await askNodeView(await chooseStateDirectory(flags.stateDir)), flags)
-      const lacksDaemon = view?.flanneld !== undefined && !flags.flanneld
-      const asking = view === null ? askNamedLab(from, to, flags) : askNode(view, from, to, flags)
+      const wholeLab = hasName ? 'preferred' : undefined
+      const subject = await chooseSubject({ ...flags, wholeLab, flanneldNode: 'allowed' }, (line) => err(`${line}\n`))
+      const lab = subject.kind === 'lab' ? subject.name : null
+      const view = subject.kind === 'lab' ? null : await readNode(subject)
+      const lacksDaemon = subject.kind === 'flanneld' && subject.isImplied
+      const asking = view === null ? askNamedLab(lab!, from, to, flags) : askNode(view, from, to, flags)
       const result = await (lacksDaemon ? asking.catch(failAsUnreachable) : asking)
-      const nameFlag = flags.name === undefined ? [] : ['--name', flags.name]
-      const text = whyText(result, { from, to, labFlags: isLab ? nameFlag : null }, terminalOf(process.stdout))
-      out(resultText(flags.output, whyData(result), text))
+      const nameFlag = flags.lab === undefined ? [] : ['--name', flags.lab]
+      const text = whyText(result, { from, to, labFlags: lab === null ? null : nameFlag }, terminalOf(process.stdout))
+      out(resultText(flags.output, { ...whyData(result), lab }, text))
       const unread = view?.flanneld?.findings.find(({ severity }) => severity === 'unseen')
       if (unread !== undefined) err(`not checked: ${escapeControls(unread.message)}\n`)
-      if (flags.html !== undefined) writePage(flags.html, whyPage(result, `${from} to ${to}`))
+      const ends = lab === null ? `${from} to ${to}` : `${from} to ${to} in the lab "${lab}"`
+      if (flags.html !== undefined) writePage(flags.html, whyPage(result, ends))
       if (lacksDaemon) exit(EXIT.unreachable)
       else exit(result.obstacle === null ? EXIT.ok : EXIT.failed)
     })
+}
+
+function readNode({ kind, stateDirectory, labHost }: NodeSubject): Promise<NodeView> {
+  if (labHost !== null) refuseWhyIfOff(labHost.lab)
+  return kind === 'flanneld' ? askFlanneld() : askNodeView(stateDirectory)
 }
 
 /** Keeps the exit code by which a script learns that our daemon is absent. */
@@ -78,13 +85,8 @@ function failAsUnreachable(cause: unknown): never {
 }
 
 /** A question about a node does not load the lab. */
-export async function askNamedLab(
-  from: string,
-  to: string,
-  flags: PacketOptions & Pick<Flags, 'name'>,
-): Promise<WhyResult> {
+export async function askNamedLab(name: string, from: string, to: string, flags: PacketOptions): Promise<WhyResult> {
   const { Lab } = await import('../../lab/lab.ts')
-  const { impliedLab } = await import('../../lab/lifecycle.ts')
   const { askLab } = await import('../../lab/why.ts')
-  return askLab(Lab.enter(flags.name ?? impliedLab()), from, to, flags)
+  return askLab(Lab.enter(name), from, to, flags)
 }

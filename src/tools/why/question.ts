@@ -136,7 +136,7 @@ async function readNode(view: NodeView, name = THIS_NODE): Promise<Stack> {
   if (status?.node == null) {
     const remedy = steps(
       step('Check whether the daemon is running.', sh`flannelette status`),
-      'If this node runs flanneld, add --flanneld. To ask about a lab, use the names of its pods or hosts, or add --name with the name of the lab.',
+      'If this node runs flanneld, add --flanneld. To ask about a lab, use the names of its pods or hosts, or add --lab with the name of the lab.',
     )
     throw new FlanneletteError('daemon-unreachable', `${stateDirectory} has no status of a started node`, { remedy })
   }

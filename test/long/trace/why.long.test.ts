@@ -19,7 +19,7 @@ function summary(json: string): string {
 
 async function why(lab: Lab, ...words: string[]): Promise<string> {
   const { out, err } = await runMain('why', ...words, '--name', lab.name, '--json')
-  return err || summary(out)
+  return out === '' ? err : summary(out)
 }
 
 async function whyOn(lab: Lab, host: string, from = 'pod1.1', to = 'pod2.1'): Promise<string> {

@@ -40,7 +40,6 @@ export function pingNodeCommand(exit: (code: number) => void): CliCommand {
     .exitCodes({ ok: 'no step failed', failed: 'a step failed', timeout: 'the time limit is reached' })
     .argument('<node>', 'name, public address, subnet, or an address in the subnet')
     .option('-c, --count <n>', 'echo requests at each step (1-1000)', wholeNumber, 3)
-    .optionAlias('-n <n>', 'count') // the flag of version 0.1.0
     .addOption(
       new Option('--timeout <duration>', 'time limit for all steps, such as 30s or 2m')
         .argParser(parseLimit)

@@ -3,7 +3,6 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { constants } from 'node:os'
 import { setTimeout as pause } from 'node:timers/promises'
-import { Option } from 'commander'
 import { withOwnProgram } from '../../base/own-program.ts'
 import { cloudFiles } from '../../lab/cloud/vpc-file.ts'
 import { Lab } from '../../lab/lab.ts'
@@ -17,20 +16,16 @@ import { type LabFlags, labSubcommand, printResult } from './subcommand.ts'
 const FOLLOW_MS = 200
 
 export function execCommand(): CliCommand {
-  return (
-    labSubcommand('exec', 'run a program in a host, a pod or the switch')
-      .example('flannelette lab exec pod1.1 -- ip route', 'print the routes of a pod')
-      .example('flannelette lab exec host1 -- flannelette status', 'check the node of a host')
-      .note('Once the program has started, its exit code is returned.')
-      .argument('<member>', 'host1, pod1.1, switch, …')
-      // Version 0.1.0 offered this flag. It has no effect: the output is that of the program.
-      .addOption(new Option('-o, --output <form>').choices(['text', 'json']).hideHelp())
-      .argument('<command...>', 'the program and its arguments, after --')
-      .action((member: string, words: string[], flags: LabFlags) => {
-        const lab = Lab.enter(flags.name)
-        return runOnTerminal(inMember(lab, member, withOwnProgram(words)), 'SIGTERM')
-      })
-  )
+  return labSubcommand('exec', 'run a program in a host, a pod or the switch')
+    .example('flannelette lab exec pod1.1 -- ip route', 'print the routes of a pod')
+    .example('flannelette lab exec host1 -- flannelette status', 'check the node of a host')
+    .note('Once the program has started, its exit code is returned.')
+    .argument('<member>', 'host1, pod1.1, switch, …')
+    .argument('<command...>', 'the program and its arguments, after --')
+    .action((member: string, words: string[], flags: LabFlags) => {
+      const lab = Lab.enter(flags.name)
+      return runOnTerminal(inMember(lab, member, withOwnProgram(words)), 'SIGTERM')
+    })
 }
 
 export function labShellCommand(): CliCommand {

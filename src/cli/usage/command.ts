@@ -1,5 +1,4 @@
 // A command together with its documentation. Help, man pages and completion are made from it.
-import type { EventEmitter } from 'node:events'
 import { Command, Option } from 'commander'
 import type { EXIT } from '../../base/errors.ts'
 
@@ -41,14 +40,6 @@ export class CliCommand extends Command {
     this.addOption(new Option('-o, --output <form>', 'form of the result').choices(forms).default('text'))
     this.option('--json', 'same as -o json')
     return this.on('option:json', () => this.setOptionValueWithSource('output', 'json', 'cli'))
-  }
-
-  /** Accepts a flag of an earlier release as another name of the option `long`. Help and completion leave it out. */
-  optionAlias(flags: string, long: string): this {
-    const alias = new Option(flags).hideHelp()
-    // Commander's types hide that a command is an emitter.
-    const events = this as unknown as EventEmitter
-    return this.addOption(alias).on(`option:${alias.name()}`, (value) => events.emit(`option:${long}`, value))
   }
 
   /** The exit codes of this command. The root lists the codes of all commands, so no command inherits them. */

@@ -73,11 +73,11 @@ export interface ExerciseState {
   readonly isWhyOff?: boolean
 }
 
-/** The version that this build writes. migration.ts describes version 1. */
+/** A lab ends with the boot, so none is migrated. One of an earlier version is stale, and `lab down` removes it. */
 export const LAB_STATE_VERSION = 2
 
 export interface LabState {
-  readonly version: 1 | typeof LAB_STATE_VERSION
+  readonly version: typeof LAB_STATE_VERSION
   readonly name: string
   readonly phase: 'starting' | 'up'
   /** The command that brings it up, or brought it up. */
@@ -147,10 +147,10 @@ export function readLabState(name: string): LabState | null {
   return readLabStateFile(labFiles(name).state)
 }
 
-/** Reads a state of any version up to that of this build; `null` for other content. */
+/** Reads a state of the version of this build; `null` for other content. */
 export function readLabStateFile(path: string): LabState | null {
   const state = readAnyVersion(path)
-  return state?.version === 1 || state?.version === LAB_STATE_VERSION ? (state as LabState) : null
+  return state?.version === LAB_STATE_VERSION ? (state as LabState) : null
 }
 
 function readAnyVersion(path: string): { readonly version?: unknown } | null {

@@ -47,7 +47,6 @@ import {
 } from './lab-state.ts'
 import { buildLab, claimName, DAEMON_GRACE_MS, type Removed, tearDown, type UpContext } from './lifecycle.ts'
 import { machineRefusal, readLabMachine } from './machine-blockers.ts'
-import { hasFirstLayout, migrateLab, usesSharedStore } from './migration.ts'
 import { setCompletePackets } from './network.ts'
 import { type Endpoint, type PingOptions, type PingResult, ping, pingAll } from './ping.ts'
 import { checkLabName, LAB_DEFAULTS, type LabOptions, labFlag, planLab } from './plan.ts'
@@ -263,9 +262,6 @@ export class Lab {
     checkFault(this.#target, fault, active)
     if (earlier?.kind === 'crash' && !this.host(earlier.host).alive) return
     if (earlier !== undefined) await this.#heal(earlier)
-    for (const host of affectsStore(fault) ? this.report().hosts : []) {
-      if (usesSharedStore(this.name, host)) await this.#replaceDaemon(host.name)
-    }
     // Saved first, so that `heal` finds the fault if this process is interrupted.
     this.#save({ ...this.#state, faults: [...active, fault] })
     try {
@@ -279,8 +275,7 @@ export class Lab {
   /** The faults with the packets that each has affected. Only the lab's owner can read the counts. */
   async countedFaults(): Promise<CountedFault[]> {
     const { faults } = this.#state
-    const canCount = ownsLabs() && !hasFirstLayout(this.#state)
-    return canCount ? countFaults(this.#target, faults) : faults.map((fault) => ({ ...fault, counts: [] }))
+    return ownsLabs() ? countFaults(this.#target, faults) : faults.map((fault) => ({ ...fault, counts: [] }))
   }
 
   /** Returns a function that tells the packets which faults have dropped since this call, by link or host. */
@@ -383,7 +378,6 @@ export class Lab {
     const busy = 'another command is changing the faults of this lab'
     return withLabLock(`${labFiles(this.name).directory}/lock`, LOCK_LIMIT_MS, busy, async () => {
       this.#state = requireLabState(this.name)
-      if (this.#state.version !== LAB_STATE_VERSION) this.#save(await migrateLab(this.#state, this.#target))
       return change()
     })
   }

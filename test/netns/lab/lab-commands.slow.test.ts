@@ -172,3 +172,13 @@ describe('a lab with IPv6', () => {
     expect(result.stderr).toContain('host2 has no IPv6 address. The hosts of this lab have only IPv4')
   })
 })
+
+test('a lab with an earlier version of the state is stale, and lab down removes it', async () => {
+  downAtEnd('earlier')
+  expect(await shell(`lab up --name earlier ${FLAGS}`)).toMatchObject({ exitCode: 0 })
+  const { state } = labFiles('earlier')
+  writeFileSync(state, JSON.stringify({ ...JSON.parse(readFileSync(state, 'utf8')), version: 1 }))
+  expect((await shell('lab list')).stdout).toMatch(/^earlier +stale/m)
+  expect(await shell('lab down --name earlier')).toMatchObject({ exitCode: 0 })
+  await expectNoTrace('earlier')
+})

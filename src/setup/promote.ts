@@ -49,8 +49,8 @@ import { readAwaitedNodes } from './store/network/node-list.ts'
 
 const STOP_MEMBER = sh`systemctl stop ${STORE_SERVICE}`
 
-/** Asks the operator; `null` if nobody can be asked. */
-type Agrees = ((question: string) => Promise<boolean>) | null
+/** Asks the operator. @throws FlanneletteError `usage` if nobody can be asked */
+type Agrees = (question: string, signal: AbortSignal) => Promise<boolean>
 
 /** `--subnet` implies `--same-host`, but asks for the subnet of another host. */
 export function isPromotion({ isSameHost, subnets }: InitRequest): boolean {
@@ -141,7 +141,11 @@ async function runsStore({ url, state, otherStore }: StoreProbe, memberUrls: rea
 }
 
 /** A node that reaches no other cannot tell a lost first host from a fault of its own link. */
-async function confirmIfCutOff(peers: readonly Lease[], { report }: InitRequest, agrees: Agrees): Promise<void> {
+async function confirmIfCutOff(
+  peers: readonly Lease[],
+  { report, signal }: InitRequest,
+  agrees: Agrees,
+): Promise<void> {
   if (peers.length === 0) return
   // A firewall may drop echo requests to a host, and admit them in its tunnel.
   const addresses = peers.flatMap(({ attributes, tunnels }) => [identityOf(attributes), tunnels[0].subnet.address])
@@ -149,15 +153,10 @@ async function confirmIfCutOff(peers: readonly Lease[], { report }: InitRequest,
   if ([...responses.values()].includes(true)) return
   const silent = namedFew(peers.map(({ attributes }) => identityInWords(attributes)))
   const risk = `reaches no other node (${silent}); if only its own link is down, the network will have two stores`
-  if (agrees === null)
-    return report.warn(
-      steps(
-        `this host ${risk}`,
-        step('If that happens, doctor explains how to keep one store.', sh`flannelette doctor`),
-      ),
-    )
-  if (await agrees(`This host ${risk}. Is the first host really lost?`)) return
-  throw new FlanneletteError('interrupted', 'nothing was changed')
+  const isConfirmed = await agrees(`This host ${risk}. Is the first host really lost?`, signal)
+  if (!isConfirmed) throw new FlanneletteError('interrupted', 'nothing was changed')
+  const remedy = step('If that happens, doctor explains how to keep one store.', sh`flannelette doctor`)
+  report.warn(steps(`this host ${risk}`, remedy))
 }
 
 function areAllInvited(peers: readonly Lease[], { etcd, stateDirectory }: RunOptions): boolean {

@@ -21,7 +21,7 @@ import { restoreFirstHost } from '../../setup/restore.ts'
 import type { Consent } from '../../setup/store/backup/restore-plan.ts'
 import { DEFAULT_STORE_PORT } from '../../setup/store/etcd/layout.ts'
 import { type ListedNode, needsInvitation } from '../../setup/store/network/node-list.ts'
-import { agreement, canReadTerminal, confirmUnlessRefused } from '../confirm.ts'
+import { agreement } from '../confirm.ts'
 import { parseSubnetFlag, wholeNumber } from '../option-values.ts'
 import { addRunFlags, givenFlags } from '../run.ts'
 import { CliCommand } from '../usage/command.ts'
@@ -107,12 +107,10 @@ export function initCommand(writers: Writers): CliCommand {
     }
     const ask = agreement('init --restore asks before it changes anything', flags.yes)
     const agrees = async (question: string, consent: Consent): Promise<boolean> =>
-      consent === 'optional' && !process.stdin.isTTY ? true : ask(question)
+      consent === 'optional' && !process.stdin.isTTY ? true : ask(question, request.signal)
     if (flags.restore !== undefined) await restoreFirstHost(request, flags.restore, agrees)
-    const canAsk = flags.yes !== true && canReadTerminal()
-    const askBriefly = (question: string) => confirmUnlessRefused(question, request.signal)
-    const withOwnStore = () =>
-      isPromotion(request) ? promoteNode(request, canAsk ? askBriefly : null) : initWithOwnStore(request)
+    const askIfCutOff = agreement('init --same-host asks first, because this host reaches no other node', flags.yes)
+    const withOwnStore = () => (isPromotion(request) ? promoteNode(request, askIfCutOff) : initWithOwnStore(request))
     const node = await (etcd === null ? withOwnStore() : initWithEtcd(request, etcd))
     const line = node.join === null ? initLine(etcd ?? {}) : joinLine(node.join)
     const data = { join: { ...node.join, command: line } }

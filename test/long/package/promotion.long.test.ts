@@ -66,11 +66,11 @@ test.for(CASES)(
     const advice = async () => commandsIn(await successor.run('flannelette status 2>&1 || true'))
     await expect.poll(advice, HOST_POLL).toContain(PROMOTE)
     for (const line of cuts) {
-      await successor.run(`exec 3< <(exec ${PROMOTE} 2>&1); grep -q '${line}' <&3; kill -KILL $!`)
+      await successor.run(`exec 3< <(exec ${PROMOTE} --yes 2>&1); grep -q '${line}' <&3; kill -KILL $!`)
       await site.cyclePower(1)
       await site.expectNextVisit(`after a power cut at "${line}"`)
     }
-    const printed = await runWithRules(successor, PROMOTE)
+    const printed = await runWithRules(successor, `${PROMOTE} --yes`)
     expect(JOIN_LINE.test(printed), 'the network has a shared token').toBe(JOIN_LINE.test(ofInit))
     await site.expectNextVisit('before the other node has joined')
     expect(commandsIn(printed)).toContain('flannelette remove-node ADDRESS')

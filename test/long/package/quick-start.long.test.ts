@@ -52,7 +52,7 @@ test.for([
 
   site.lan.disconnect(1)
   await first!.cutPower()
-  expect(await second!.run('flannelette init --same-host 2>&1')).toMatch(JOIN_LINE)
+  expect(await second!.run('flannelette init --same-host --yes 2>&1')).toMatch(JOIN_LINE)
   await second!.run('flannelette remove-node 192.0.2.1 --yes')
   await second!.run('flannelette status --wait --for healthy --timeout 2m')
 })

@@ -121,12 +121,12 @@ test('a promotion that fails leaves a node of the old store, and one that succee
   const files = () => second.machine.sh('cat /etc/flannelette/* /etc/default/flannelette; ls /var/lib')
   const before = await files()
   expect(await second.tryToBoot('init --same-host --backend vxlan')).toContain('exists with wireguard')
-  const interrupted = second.machine.start('init --same-host')
+  const interrupted = second.machine.start('init --same-host --yes')
   await expect.poll(() => interrupted.output.stderr, { ...PATIENCE, interval: 2 }).toContain('ca.pem')
   expect((await interrupted.interrupt()).stderr).toContain('all changes are undone')
   expect(await files()).toBe(before)
 
-  await second.boot('init --same-host')
+  await second.boot('init --same-host --yes')
   const join = joinLineIn(await second.command('token'))
   for (const host of [first, network.hosts[2]!]) await host.boot(`${join} --same-host`)
   network.first = second

@@ -41,7 +41,7 @@ test('a lost first host gets its subnet back on new hardware, and a host that ha
   const network = await threeNodes('--network 10.244.0.0/16')
   const [lost, second, third] = network.hosts as [OwnedHost, OwnedHost, OwnedHost]
   await lost.switchOff()
-  await second.boot('init --same-host')
+  await second.boot('init --same-host --yes')
   network.first = second
   for (const host of network.hosts) host.isMember = host === second
   await letDaysPass(network)
@@ -65,11 +65,11 @@ test('a host that is still awaited when the store is lost again keeps its name a
   const network = await threeNodes('--network 10.244.0.0/16')
   const [first, second, third] = network.hosts as [OwnedHost, OwnedHost, OwnedHost]
   await first.switchOff()
-  await second.boot('init --same-host')
+  await second.boot('init --same-host --yes')
   await third.boot(`${joinLineIn(await second.command('token'))} --same-host`)
   await expect.poll(() => third.knownMembers(), PATIENCE).toContain('host0')
   await second.switchOff()
-  await third.boot('init --same-host')
+  await third.boot('init --same-host --yes')
   await expect.poll(() => outputOf(third, 'status'), PATIENCE).toContain(`host0 (${first.address}, ${first.subnet})`)
   expect(await outputOf(third, 'status')).not.toContain('flannelette invite')
 })
@@ -91,7 +91,7 @@ test('a first host that has lost its quorum names the second store of a host who
   await perform({ kind: 'add-member', host: 1 }, network)
   await network.checkAll()
   promoted.setCutOff(true)
-  await promoted.boot('init --same-host')
+  await promoted.boot('init --same-host --yes')
   await letDaysPass(network)
   expect(await network.leasedSubnets()).not.toContain(promoted.subnet)
   promoted.setCutOff(false)

@@ -46,7 +46,7 @@ test('a subnet stays with its running host, also when the store is lost', { time
   await expectPing(second, first)
 
   await newInit.interrupt()
-  await second.startNode('init --same-host')
+  await second.startNode('init --same-host --yes')
   expect(await statusOf(second)).toMatchObject({
     setupRole: 'first',
     lease: { subnet, publicIp: '198.51.100.2' },
@@ -63,7 +63,9 @@ test('a network of invited hosts gets no shared token when its store is lost', {
   await expectPing(second, first)
   await init.interrupt()
 
-  const { output } = await second.startNode('init --same-host')
+  await first.sh('sysctl -qw net.ipv4.icmp_echo_ignore_all=1')
+  await expectRefusal(second, 'init --same-host', /reaches no other node, and there is no terminal.*--yes/s)
+  const { output } = await second.startNode('init --same-host --yes')
   expect(output.stdout).not.toContain('--token')
   expect(output.stdout).toContain('Run this here for each new host')
   const users = await second.sh(`. ${STORE_DIRECTORY}/etcdctl.env && etcdctl --command-timeout 20s user list`)

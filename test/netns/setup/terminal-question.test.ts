@@ -6,9 +6,9 @@ import { shellCommand } from '../../../src/base/shell-command.ts'
 import { ROOT } from '../../support/rules/source-tree.ts'
 
 const PROGRAM = `
-const { canReadTerminal, confirmUnlessRefused } = await import('${ROOT}/dist/src/cli/confirm.js')
+const { agreement } = await import('${ROOT}/dist/src/cli/confirm.js')
 const { interruption } = await import('${ROOT}/dist/src/cli/interruption.js')
-console.log('result:', canReadTerminal() ? await confirmUnlessRefused('Lost?', interruption()) : 'not asked')`
+console.log('result:', await agreement('it asks', false)('Lost?', interruption()).catch((error) => error.message))`
 const ASK = shellCommand(process.execPath, '--input-type=module', '-e', PROGRAM.replaceAll('\n', ';'))
 
 async function resultOf(command: string, keys: string): Promise<string | undefined> {
@@ -23,15 +23,14 @@ async function resultOf(command: string, keys: string): Promise<string | undefin
   return /result: (.*)/.exec(screen)?.[1]
 }
 
-test('only an answer or Ctrl-C stops a command that was released without a question', async () => {
-  const keys = { none: '', endOfInput: '\x04', yes: 'y\n', no: 'n\n', enter: '\n', interrupt: '\x03' }
+test('only a yes lets the command go on', async () => {
+  const keys = { endOfInput: '\x04', yes: 'y\n', no: 'n\n', enter: '\n', interrupt: '\x03' }
   const results = Object.entries(keys).map(async ([name, typed]) => [
     name,
     await resultOf(`NO_COLOR=1 exec ${ASK}`, typed),
   ])
   expect(Object.fromEntries(await Promise.all(results))).toEqual({
-    none: 'true',
-    endOfInput: 'true',
+    endOfInput: 'false',
     yes: 'true',
     no: 'false',
     enter: 'false',
@@ -39,6 +38,6 @@ test('only an answer or Ctrl-C stops a command that was released without a quest
   })
 })
 
-test('a command in the background of its terminal does not read it', async () => {
-  expect(await resultOf(`timeout 60 ${ASK}; true`, '')).toBe('not asked')
+test('a command whose input is no terminal is refused', async () => {
+  expect(await resultOf(`echo y | ${ASK}`, '')).toBe('it asks, and there is no terminal')
 })

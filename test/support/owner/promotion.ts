@@ -25,8 +25,8 @@ export async function promote(
     expect(await successor.tryToBoot(PROMOTE)).toContain('systemctl stop flannelette-etcd')
     for (const host of survivors.filter(({ isMember }) => isMember)) await host.stopMember()
   }
-  if (cutAfter !== null) await successor.cutPowerDuring(PROMOTE, cutAfter)
-  await successor.boot(PROMOTE)
+  if (cutAfter !== null) await successor.cutPowerDuring(`${PROMOTE} --yes`, cutAfter)
+  await successor.boot(`${PROMOTE} --yes`)
   network.first = successor
   for (const host of network.hosts) host.isMember = host === successor
   network.revoked.push(network.token)
@@ -62,7 +62,7 @@ export async function promoteDuringSplit(
   const losesQuorum = promoted.isMember && network.members.length === 2
   promoted.setCutOff(true)
   await expect.poll(() => outputOf(promoted, 'status'), WAIT).toContain(`flannelette ${PROMOTE}`)
-  expect(await promoted.boot(PROMOTE)).toContain('reaches no other node')
+  expect(await promoted.boot(`${PROMOTE} --yes`)).toContain('reaches no other node')
   promoted.setCutOff(false)
 
   if (keeps === 'old' && !losesQuorum) {

@@ -69,9 +69,9 @@ async function startTrace({ clientHost }: BusyLab) {
   const ids = new Set<number>()
   let namedMs: number | null = null
   createInterface(child.stdout).on('line', (line) => {
-    const { id, protocol, server, verdict } = JSON.parse(line)
+    const { id, protocol, server, outcome } = JSON.parse(line)
     if (protocol === 'tcp') ids.add(id)
-    if (server.port === DROPPED_PORT && verdict === 'no-response') namedMs ??= performance.now()
+    if (server.port === DROPPED_PORT && outcome === 'no-response') namedMs ??= performance.now()
   })
   const [greeting] = await once(child.stderr, 'data')
   if (!`${greeting}`.startsWith('tracing')) throw new Error(`the trace does not capture: ${greeting}`)

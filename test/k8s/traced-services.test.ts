@@ -128,7 +128,11 @@ async function checkHealthy(lab: Lab): Promise<void> {
   for (const address of addresses) {
     const found = lines.filter((line) => line.server.address === address)
     expect(found, address).toMatchObject(
-      PROTOCOLS.map((protocol) => ({ protocol, verdict: 'in-order', endpoint: { address: expect.any(String) } })),
+      PROTOCOLS.map((protocol) => ({
+        protocol,
+        outcome: expect.stringMatching(/^(ok|idle|waited)$/),
+        endpoint: { address: expect.any(String) },
+      })),
     )
   }
 }

@@ -11,9 +11,9 @@ import { RecentMap } from '../../tools/connections/recent-map.ts'
 import {
   type AssessedConnection,
   type ConnectionOutcome,
+  isHealthy,
   isListed,
   isWait,
-  jsonVerdict,
   worstFirst,
 } from '../../tools/connections/verdict.ts'
 import type { OutputForm } from '../usage/result.ts'
@@ -21,7 +21,7 @@ import { inform, type TraceFlags } from './trace-input.ts'
 import { dataLine, printOut } from './trace-outputs.ts'
 
 /** A younger connection is printed only with a problem, because a stall takes TCP a second to show. */
-const MIN_AGE_MS = { 'in-order': 1000, 'not-known': 3000 }
+const MIN_AGE_MS = { ok: 1000, 'not-known': 3000 }
 
 export class ConnectionLines {
   readonly overview = new ConnectionOverview((connection) => this.#onFinal(connection))
@@ -106,7 +106,7 @@ export class ConnectionLines {
   /** A connection of a pool changes between ok and idle with each request, and a stream between the kinds of waits. */
   #printedOutcome(connection: AssessedConnection): ConnectionOutcome {
     if (this.#form === 'text' && isWait(connection)) return 'waiting'
-    return connection.outcome === 'idle' ? 'in-order' : connection.outcome
+    return connection.outcome === 'idle' ? 'ok' : connection.outcome
   }
 
   #kindOf(connection: AssessedConnection): string {
@@ -115,7 +115,7 @@ export class ConnectionLines {
 
   #isDue({ id, outcome, startMs, isProvisional }: AssessedConnection): boolean {
     const ageMs = (this.overview.table.context.timeMs ?? 0) - (startMs ?? 0)
-    if (jsonVerdict(outcome) === 'in-order') return ageMs >= MIN_AGE_MS['in-order'] && !isProvisional
+    if (isHealthy({ outcome })) return ageMs >= MIN_AGE_MS.ok && !isProvisional
     if (outcome === 'not-known') return ageMs >= MIN_AGE_MS['not-known'] && !this.#printed.has(id)
     return true
   }
@@ -125,7 +125,7 @@ export class ConnectionLines {
     this.#printed.delete(connection.id)
     if (!isNew || this.#printedKinds?.has(this.#kindOf(connection))) return
     // Healthy connections leave room for the others.
-    const limit = connection.outcome === 'in-order' ? 3 * MAX_OPEN_CONNECTIONS : 4 * MAX_OPEN_CONNECTIONS
+    const limit = connection.outcome === 'ok' ? 3 * MAX_OPEN_CONNECTIONS : 4 * MAX_OPEN_CONNECTIONS
     if (this.#retired.length < limit) this.#retired.push(connection)
     else this.#skipped++
   }

@@ -210,6 +210,6 @@ export function describeIcmpError({ error, packet, target, mtu }: ObservedIcmpEr
 export function assessIcmpError(error: ObservedIcmpError, loss: string, sent: Transmissions): ConnectionVerdict {
   const fault = error.error === 'too-big' ? 'large-packets-lost' : 'rejected'
   const text = `${loss}: ${describeIcmpError(error)}`
-  if (error.endsTraceroute) return { outcome: 'in-order', text: `a traceroute has reached ${error.packet.source.host}` }
+  if (error.endsTraceroute) return { outcome: 'ok', text: `a traceroute has reached ${error.packet.source.host}` }
   return { outcome: ERRORS[error.error][0], fault, text, evidence: sent.first, farthest: sent.farthest }
 }

@@ -1,5 +1,5 @@
 // Collects final verdicts for a document. It keeps a limited number of each outcome.
-import { type AssessedConnection, type ConnectionOutcome, jsonVerdict, OUTCOMES } from './verdict.ts'
+import { type AssessedConnection, type ConnectionOutcome, worstFirst } from './verdict.ts'
 
 const MAX_OF_OUTCOME = 500
 
@@ -16,7 +16,6 @@ export class ConnectionList {
 
   /** Returns the problems first. */
   sorted(): AssessedConnection[] {
-    const rank = ({ outcome }: AssessedConnection) => OUTCOMES.indexOf(jsonVerdict(outcome))
-    return this.#kept.toSorted((a, b) => rank(a) - rank(b) || a.id - b.id)
+    return this.#kept.toSorted(worstFirst)
   }
 }

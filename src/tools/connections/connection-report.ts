@@ -102,7 +102,7 @@ export class ConnectionReport {
     const connection = this.#concluded(captured)
     const why = this.#adviceFor(connection)
     return {
-      version: 1,
+      version: 2,
       type: 'connection',
       ...connectionData(connection, this.#names),
       place: this.#findings.get(keyOf(connection))?.place ?? null,

@@ -156,7 +156,7 @@ export class ConnectionTable {
     const assessment = isTcp ? assessTcp(state, this.context) : state.assess()
     const figures = isTcp ? state.figures(longestWaitMs(state, this.context)) : state.figures()
     const verdict = { id, protocol, client, server, endpoint, startMs, packets, ...figures, ...assessment }
-    if (isTcp && state.isComplete && assessment.outcome === 'in-order') entry.settled = verdict
+    if (isTcp && state.isComplete && assessment.outcome === 'ok') entry.settled = verdict
     return verdict
   }
 

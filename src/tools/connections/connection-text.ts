@@ -8,7 +8,6 @@ import type { Observation, PacketEnd } from './observation.ts'
 import {
   type AssessedConnection,
   isWait,
-  jsonVerdict,
   OUTCOME_SIGNS,
   OUTCOME_WORDS,
   percentText,
@@ -103,7 +102,6 @@ export function connectionData(verdict: AssessedConnection, names: AddressNames)
     client: endData(client, names),
     server: endData(server, names),
     endpoint: endpoint && endData(endpoint, names),
-    verdict: jsonVerdict(outcome),
     outcome,
     text,
     roundTripMs: roundTripMs && Number(roundTripMs.toFixed(3)),

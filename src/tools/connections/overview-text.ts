@@ -72,7 +72,7 @@ export function overviewText(
 
 /** UDP always has a remark on what it cannot show, and so has a connection that is too young for a verdict. */
 function needsExplanation({ outcome, protocol, details }: OverviewRow): boolean {
-  const isRoutine = outcome === 'not-known' || (outcome === 'in-order' && protocol === 'udp')
+  const isRoutine = outcome === 'not-known' || (outcome === 'ok' && protocol === 'udp')
   return details.length > (isRoutine ? 1 : 0)
 }
 

@@ -108,7 +108,7 @@ function rank({ outcome, fault }: AssessedConnection): number {
 /** Rows keep their place while they change between ok and idle, or between the kinds of waits. */
 function placeOf({ worst }: ConnectionGroup): number {
   if (isWait(worst)) return OUTCOMES.indexOf('idle')
-  return worst.outcome === 'idle' ? OUTCOMES.indexOf('in-order') : rank(worst)
+  return worst.outcome === 'idle' ? OUTCOMES.indexOf('ok') : rank(worst)
 }
 
 function inOrderOfRows(a: ConnectionGroup, b: ConnectionGroup): number {

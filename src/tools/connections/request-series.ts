@@ -8,7 +8,7 @@ import {
   type AssessedConnection,
   type ConnectionFigures,
   type ConnectionVerdict,
-  IN_ORDER,
+  HEALTHY,
   isFailure,
   LARGE_BYTES,
   notKnown,
@@ -76,7 +76,7 @@ function assessFailures({ failure, failures, failuresInRow, responses }: Totals)
   const share = failures === responses ? '' : ` to ${failures} of ${pluralize(responses, 'request')}`
   const isFrequent = failures >= MIN_SERIES && failures >= MIN_FAILURE_SHARE * responses
   const isFailing = 2 * failures >= responses || isFrequent || failuresInRow >= MIN_SERIES
-  return { outcome: isFailing ? 'refused' : 'in-order', text: `the DNS server responds with ${failure}${share}` }
+  return { outcome: isFailing ? 'refused' : 'ok', text: `the DNS server responds with ${failure}${share}` }
 }
 
 function endpointKey({ endpoint }: RequestExchange): string | null {
@@ -149,7 +149,7 @@ export class RequestSeries {
     if (firstLost !== null) return this.#assessLoss(firstLost, totals)
     if (failure !== null) return assessFailures(totals)
     if (totals.hasGap) return pending(GAP_TEXT)
-    if (responses > 0 || this.first.isAnswered) return IN_ORDER
+    if (responses > 0 || this.first.isAnswered) return HEALTHY
     if (open >= MIN_SERIES && response === null) return this.#assessLoss(this.first, totals)
     const tooEarly = `no response to a request ${fromTo(request.ends)}, but the capture may end too early for it`
     return pending(this.#context.blindnessTo(request.last) ?? tooEarly)

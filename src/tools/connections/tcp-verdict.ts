@@ -9,7 +9,7 @@ import type { TcpConnection } from './tcp-connection.ts'
 import type { TcpFlow } from './tcp-flow.ts'
 import {
   type ConnectionVerdict,
-  IN_ORDER,
+  HEALTHY,
   isProblem,
   LARGE_BYTES,
   notKnown,
@@ -27,7 +27,7 @@ const MIN_LOSS = { retransmissions: 3, bytes: 4000, share: 0.01 }
 const DISCOVERY = { retransmissions: 20, bytes: 30_000 }
 /** A healthy receiver also closes its window at times. The share is that of the connection's time. */
 const MIN_ZERO_WINDOW = { ms: 300, share: 0.1 }
-const PROVISIONAL: ConnectionVerdict = { ...IN_ORDER, isProvisional: true }
+const PROVISIONAL: ConnectionVerdict = { ...HEALTHY, isProvisional: true }
 
 type FlowRule = (flow: TcpFlow, connection: TcpConnection, context: CaptureContext) => ConnectionVerdict | null
 
@@ -35,7 +35,7 @@ export function assessTcp(connection: TcpConnection, context: CaptureContext): C
   const { opening, fromClient, fromServer } = connection
   const inEitherFlow = (rule: FlowRule) =>
     rule(fromClient, connection, context) ?? rule(fromServer, connection, context)
-  const handshake = opening === null ? IN_ORDER : assessHandshake(opening, connection, context)
+  const handshake = opening === null ? HEALTHY : assessHandshake(opening, connection, context)
   if (opening?.isAcknowledged === false) return handshake
   return (
     inEitherFlow(stalledSegment) ??
@@ -53,7 +53,7 @@ export function assessTcp(connection: TcpConnection, context: CaptureContext): C
     silentServer(connection, context) ??
     slowResponse(connection) ??
     silentConnection(connection, context) ??
-    (connection.timer.silence.end === null && isUnconfirmed(connection) ? PROVISIONAL : IN_ORDER)
+    (connection.timer.silence.end === null && isUnconfirmed(connection) ? PROVISIONAL : HEALTHY)
   )
 }
 
@@ -63,7 +63,7 @@ function assessHandshake(
   context: CaptureContext,
 ): ConnectionVerdict {
   const { request, response, isAcknowledged, isAnswered } = opening
-  if (isAcknowledged && request.count === 1 && response?.count === 1) return IN_ORDER
+  if (isAcknowledged && request.count === 1 && response?.count === 1) return HEALTHY
   const ends = fromTo(request.ends)
   if (!isAcknowledged && reset?.isFromClient === false) {
     return {
@@ -86,9 +86,9 @@ function assessHandshake(
     }
   }
   const verdict = new RequestSeries('syn', opening, context).assess()
-  if (isAcknowledged || verdict.outcome !== 'in-order') return verdict
+  if (isAcknowledged || verdict.outcome !== 'ok') return verdict
   // Health checks of load balancers end in this way.
-  if (reset?.isClose) return IN_ORDER
+  if (reset?.isClose) return HEALTHY
   return pending(
     `the capture is too short or too narrow to tell: a SYN ${ends} gets a SYN-ACK, but no ACK shows that the client received it`,
   )

@@ -80,7 +80,7 @@ export class UdpFlow {
   #assessSilence(): ConnectionVerdict {
     const since = this.#unansweredSince
     const silenceMs = (since && elapsedMs(since, this.#exchange.request.last)) ?? 0
-    if (silenceMs < MIN_SILENCE_MS) return { outcome: 'in-order', text: 'datagrams go both ways; UDP shows no loss' }
+    if (silenceMs < MIN_SILENCE_MS) return { outcome: 'ok', text: 'datagrams go both ways; UDP shows no loss' }
     const text = `the client has sent datagrams for ${secondsText(silenceMs)} since the last response`
     return { outcome: 'silent', text, silenceMs, farthest: this.#exchange.request.last }
   }

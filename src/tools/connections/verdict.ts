@@ -13,10 +13,10 @@ export const OUTCOME_WORDS = {
   'slowed-by-loss': 'slowed by loss',
   'slowed-by-window': "slowed by the receiver's window",
   waiting: 'waiting',
-  'slow-response': 'waited',
+  waited: 'waited',
   silent: 'silent',
   'not-known': 'not known',
-  'in-order': 'ok',
+  ok: 'ok',
   idle: 'idle',
 }
 
@@ -34,25 +34,11 @@ export const OUTCOME_SIGNS: Readonly<Record<ConnectionOutcome, 'bad' | '!' | '?'
   'slowed-by-loss': '!',
   'slowed-by-window': '!',
   waiting: '-',
-  'slow-response': '-',
+  waited: '-',
   silent: '-',
   'not-known': '?',
-  'in-order': 'good',
+  ok: 'good',
   idle: '-',
-}
-
-/** The field `verdict` of JSON has a fixed set of values, which these outcomes refine. */
-const JSON_VERDICTS: Readonly<Partial<Record<ConnectionOutcome, ConnectionOutcome>>> = {
-  unanswered: 'not-known',
-  'too-big': 'not-known',
-  waiting: 'not-known',
-  silent: 'not-known',
-  'slow-response': 'in-order',
-  idle: 'in-order',
-}
-
-export function jsonVerdict(outcome: ConnectionOutcome): ConnectionOutcome {
-  return JSON_VERDICTS[outcome] ?? outcome
 }
 
 /** The faults of a network that a connection can show. An earlier one says more about the cause. */
@@ -137,7 +123,7 @@ export interface Cause {
   readonly remedy?: Remedy | undefined
 }
 
-export const IN_ORDER: ConnectionVerdict = { outcome: 'in-order', text: '' }
+export const HEALTHY: ConnectionVerdict = { outcome: 'ok', text: '' }
 
 /** Paths with a smaller MTU are rare, so the loss of less data says nothing about the MTU. */
 export const LARGE_BYTES = 1000
@@ -167,7 +153,19 @@ export function isProblem({ outcome }: Pick<ConnectionVerdict, 'outcome'>): bool
 
 /** A healthy stream has the same packets as a server that hangs, so people see these outcomes as one neutral state. */
 export function isWait({ outcome }: Pick<ConnectionVerdict, 'outcome'>): boolean {
-  return outcome === 'waiting' || outcome === 'slow-response' || outcome === 'silent'
+  return outcome === 'waiting' || outcome === 'waited' || outcome === 'silent'
+}
+
+/** Returns whether the packets show that the connection works, if slowly. */
+export function isHealthy({ outcome }: Pick<ConnectionVerdict, 'outcome'>): boolean {
+  return outcome === 'ok' || outcome === 'idle' || outcome === 'waited'
+}
+
+/** A healthy network can show these outcomes too. */
+const UNDECIDED: readonly ConnectionOutcome[] = ['unanswered', 'too-big', 'waiting', 'silent', 'not-known']
+
+export function isUndecided({ outcome }: Pick<ConnectionVerdict, 'outcome'>): boolean {
+  return UNDECIDED.includes(outcome)
 }
 
 /** Returns the figure that people see as the wait. */

@@ -82,12 +82,12 @@ export function slowResponse({ timer, roundTripMs, isClosed }: TcpConnection): C
   const limitMs = LONG_WAIT_MS + (roundTripMs ?? 0)
   if (waitMs !== null && waitMs >= limitMs) {
     const text = `the client waited ${secondsText(waitMs)} for a response`
-    return { outcome: 'slow-response', text }
+    return { outcome: 'waited', text }
   }
   // An open stream keeps its state between the messages of the two ends.
   if (isClosed || silenceMs < limitMs) return null
   const text = `the client sent data, and got none back for ${secondsText(silenceMs)}`
-  return { outcome: 'slow-response', text, silenceMs }
+  return { outcome: 'waited', text, silenceMs }
 }
 
 function isYoung({ opening, timer }: TcpConnection): boolean {

@@ -8,7 +8,7 @@ import { describe, expect, onTestFinished, test } from 'vitest'
 import { inNamespace, isInstalled } from '../../../src/host/command.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
 import type { connectionData } from '../../../src/tools/connections/connection-text.ts'
-import { isProblem, OUTCOME_SIGNS } from '../../../src/tools/connections/verdict.ts'
+import { isHealthy, isProblem, isUndecided, OUTCOME_SIGNS } from '../../../src/tools/connections/verdict.ts'
 import { explainPacket } from '../../../src/tools/explain/explanation.ts'
 import { CaptureAnalysis } from '../../../src/tools/explain/verdict/capture-verdict.ts'
 import { labUnderTest, NO_KEEPALIVES } from '../../support/lab/lab-under-test.ts'
@@ -56,7 +56,7 @@ function verdictsOfSuccess(
   // The tunnel over IPv6 has a smaller MTU than the pods. A sender learns that by repeating its first ten segments.
   const discoveryBytes = family === 'ipv6' && fault === 'none' ? 10 * 1378 : 0
   const isTrue = {
-    'in-order': (retransmittedBytes - discoveryBytes) / sentBytes < 0.02,
+    ok: (retransmittedBytes - discoveryBytes) / sentBytes < 0.02,
     'slowed-by-loss': share >= 0.009,
     'slowed-by-window': windowLimitedUs > 200_000,
   }
@@ -167,8 +167,8 @@ describe.each(LABS)('in the lab $name', (options) => {
       })
       expect.soft(exitCodes.get(one) !== 0, label).toBe(one.fails === true)
       expect.soft(found, label).toHaveLength(traces.length)
-      for (const { verdict, outcome, why } of found) {
-        if (one.fails) expect.soft(verdict, label).not.toBe('in-order')
+      for (const { outcome, why } of found) {
+        if (one.fails) expect.soft(isHealthy({ outcome }), label).toBe(false)
         else expect.soft(isProblem({ outcome }), label).toBe(false)
         for (const node of blamedNodes(why ?? [])) expect.soft(node, label).toBe(one.faultyNode)
         if (one.outcomes !== undefined) expect.soft(one.outcomes, label).toContain(outcome)
@@ -177,7 +177,7 @@ describe.each(LABS)('in the lab $name', (options) => {
     console.log(`${sessions.length} sessions, ${lines.filter(({ why }) => why !== null).length} lines with advice`)
     const background = lines.filter(({ server }) => server.port === 80)
     expect(background.filter(({ outcome }) => OUTCOME_SIGNS[outcome] === 'bad')).toEqual([])
-    expect(background.filter(({ outcome }) => outcome === 'in-order').length).toBeGreaterThan(background.length / 2)
+    expect(background.filter(({ outcome }) => outcome === 'ok').length).toBeGreaterThan(background.length / 2)
   }, 600_000)
 
   test('each download gets the verdict that its client and the kernel confirm', async (context) => {
@@ -213,13 +213,13 @@ describe.each(LABS)('in the lab $name', (options) => {
       const label = JSON.stringify({
         ...one,
         kernel,
-        found: [...lines, ...others].map(({ verdict, text }) => `${verdict} ${text}`),
+        found: [...lines, ...others].map(({ outcome, text }) => `${outcome} ${text}`),
       })
       expect.soft(exitCodes.get(one) !== 0, label).toBe(failure !== undefined)
       expect(lines, label).toHaveLength(1)
-      const { verdict, retransmittedBytes, lastSeen } = lines[0]!
+      const { outcome, retransmittedBytes, lastSeen } = lines[0]!
       const allowed = failure === undefined ? verdictsOfSuccess(one, kernel) : [failure]
-      expect.soft(allowed, label).toContain(verdict)
+      expect.soft(allowed, label).toContain(isHealthy({ outcome }) ? 'ok' : outcome)
       if (failure === undefined) {
         expect
           .soft(Math.abs(retransmittedBytes! - kernel.retransmittedBytes), label)
@@ -228,7 +228,8 @@ describe.each(LABS)('in the lab $name', (options) => {
       if (failure === 'no-response' && one.route !== 'same-node')
         expect.soft(lastSeen, label).toEqual({ node: one.place, direction: 'in' })
       // One node, or the tunnel alone, may show too little, but must not contradict.
-      for (const other of others) expect.soft([...allowed, 'not-known'], label).toContain(other.verdict)
+      for (const other of others.filter((line) => !isUndecided(line)))
+        expect.soft(allowed, label).toContain(isHealthy(other) ? 'ok' : other.outcome)
     }
     await expectRetransmissionsOfTshark(await endCapture())
   }, 600_000)

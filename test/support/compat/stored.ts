@@ -78,8 +78,8 @@ const CHECKS = {
     const path = join(directory, 'trace.jsonl')
     const read = await outputOfBuild(ROOT, 'trace', '--read', path, '--connections', '-o', 'json')
     // The other fields are an assessment, which a later version may improve.
-    const stored = jsonLines(files['connections.jsonl']!).map(({ version, type, id, protocol, client, server }) => ({
-      version,
+    const stored = jsonLines(files['connections.jsonl']!).map(({ type, id, protocol, client, server }) => ({
+      version: 2,
       type,
       id,
       protocol,

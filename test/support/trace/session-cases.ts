@@ -28,7 +28,7 @@ const LOOKUP = `unshare -m sh -c 'mount --bind $RESOLVER /etc/resolv.conf && get
 const SOCKET = 'exec 3<>/dev/tcp/$ADDRESS/$PORT'
 const KEEPALIVES = "-d 'keepalives_idle=1 keepalives_interval=1 keepalives_count=3'"
 const MAIL = 'client; read -t $LIMIT <&3; echo HELO >&3; read <&3'
-const WAITS = ['waiting', 'slow-response', 'silent'] as const
+const WAITS = ['waiting', 'waited', 'silent'] as const
 
 /** Prints a line, and pauses, so many times. */
 const lines = (count: number, seconds: number) => `for n in {1..${count}}; do echo line $n; sleep ${seconds}; done`
@@ -65,7 +65,7 @@ const CLIENTS = {
 const SESSIONS: readonly Session[] = [
   { client: 'web', script: 'client small' },
   { client: 'web', script: 'client large' },
-  { client: 'web', script: 'client late', outcomes: ['slow-response'] },
+  { client: 'web', script: 'client late', outcomes: ['waited'] },
   { client: 'web', script: 'client hang', fails: true, outcomes: ['unanswered', 'silent'] },
   { client: 'web', script: 'client half', fails: true, outcomes: ['unanswered', 'silent'] },
   {
@@ -77,14 +77,14 @@ const SESSIONS: readonly Session[] = [
   },
   { client: 'redis', script: 'client -r 50 incr counter' },
   { client: 'redis', script: 'client -r 2 -i 2 ping' },
-  { client: 'redis', script: 'client blpop empty 2', outcomes: ['slow-response'] },
+  { client: 'redis', script: 'client blpop empty 2', outcomes: ['waited'] },
   { client: 'redis', script: "printf 'ping\\nblpop empty 0\\n' | client", fails: true, outcomes: ['unanswered'] },
   { client: 'frozenRedis', script: 'client get counter', fails: true, outcomes: ['unanswered'] },
   { client: 'postgres', script: "client -c 'select generate_series(1, 5000)'" },
   { client: 'postgres', script: "client -c 'select 1' -c '\\! sleep 3'" },
-  { client: 'postgres', script: "client -c 'select pg_sleep(2)'", outcomes: ['slow-response'] },
+  { client: 'postgres', script: "client -c 'select pg_sleep(2)'", outcomes: ['waited'] },
   { client: 'postgres', script: "client -c 'select pg_sleep(20)'", fails: true, outcomes: ['unanswered'] },
-  { client: 'dns', script: 'for n in {1..10}; do client name$n.test.; done', outcomes: ['in-order'] },
+  { client: 'dns', script: 'for n in {1..10}; do client name$n.test.; done', outcomes: ['ok'] },
   { client: 'dns', script: 'client servfail.test.', fails: true, outcomes: ['refused'] },
   { client: 'dns', script: 'client hang.test.', fails: true, outcomes: ['no-response'] },
   // Services
@@ -124,7 +124,7 @@ const SESSIONS: readonly Session[] = [
   },
   // Servers that speak first
   { client: 'greeter', script: MAIL },
-  { client: 'lateGreeter', script: MAIL, outcomes: ['slow-response'] },
+  { client: 'lateGreeter', script: MAIL, outcomes: ['waited'] },
   { client: 'muteGreeter', script: MAIL, fails: true, outcomes: ['silent'] },
 ]
 

@@ -18,8 +18,8 @@ import {
   type AssessedConnection,
   type ConnectionOutcome,
   isProblem,
+  isUndecided,
   isWait,
-  jsonVerdict,
   OUTCOME_SIGNS,
   worstFirst,
 } from '../../connections/verdict.ts'
@@ -202,7 +202,7 @@ function byImportance(a: Symptom, b: Symptom): number {
 function symptomOf(connection: AssessedConnection, runs: readonly Run[]): Symptom | null {
   const { fault, outcome, text, evidence, lastSeen } = connection
   if (fault === undefined || evidence === undefined) return null
-  const certain = jsonVerdict(outcome) !== 'not-known'
+  const certain = !isUndecided(connection)
   const hints: Remedy[] = [certain ? possibleCauses(connection)! : MAY_BE_HEALTHY]
   const symptom = { kind: fault, certain, text, hints, packet: evidence.number }
   if (lastSeen === undefined || fault === 'large-packets-lost' || outcome === 'slowed-by-loss') return symptom
@@ -214,7 +214,7 @@ function symptomOf(connection: AssessedConnection, runs: readonly Run[]): Sympto
 
 /** Returns what the capture leaves undecided, so that other traffic does not make it look healthy. */
 function openQuestion(connections: readonly AssessedConnection[]): string | null {
-  const pathOf = (connection: AssessedConnection) => similarityKey({ ...connection, outcome: 'in-order' })
+  const pathOf = (connection: AssessedConnection) => similarityKey({ ...connection, outcome: 'ok' })
   const workingPaths = new Set(
     connections.filter(({ responses, isPending }) => responses > 0 && !isPending).map(pathOf),
   )
@@ -246,6 +246,6 @@ export function verdictSentences({ text, packet, hints, worstConnection }: Captu
 }
 
 export function captureVerdictText(verdict: CaptureVerdict, terminal: Terminal): string {
-  const sign = verdict.kind === 'answered' ? OUTCOME_SIGNS[verdict.worstConnection?.outcome ?? 'in-order'] : 'bad'
+  const sign = verdict.kind === 'answered' ? OUTCOME_SIGNS[verdict.worstConnection?.outcome ?? 'ok'] : 'bad'
   return paragraph(verdictSentences(verdict), terminal, `${markColumn(verdict.certain ? sign : '?', terminal)} `)
 }

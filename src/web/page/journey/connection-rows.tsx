@@ -68,8 +68,7 @@ function Row({ verdict, names }: { verdict: AssessedConnection; names: AddressNa
   const texts = useTexts().journey
   const hasFault = (useContext(LatestVerdict)?.broken.length ?? 0) > 0
   // A faulty node may drop a response behind its daemon. Only TCP shows that the client has received one.
-  const outcome =
-    hasFault && verdict.outcome === 'in-order' && verdict.protocol !== 'tcp' ? 'not-known' : verdict.outcome
+  const outcome = hasFault && verdict.outcome === 'ok' && verdict.protocol !== 'tcp' ? 'not-known' : verdict.outcome
   const sign = OUTCOME_SIGNS[outcome]
   const roundTrip = durationText(verdict.roundTripMs)
   const retransmitted = retransmittedText(verdict)

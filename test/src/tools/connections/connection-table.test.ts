@@ -34,7 +34,7 @@ test.each([
   ['copies on unnamed devices', HEALTHY.flatMap((packet) => [packet, packet, packet])],
   ['reordered segments', [...HEALTHY, ...REORDERED, client(101, tcp('ACK', 101, 15_000))]],
 ])('a connection with %s is ok', (_, packets) => {
-  const expected = { outcome: 'in-order', client: CLIENT, server: SERVER, data: { retransmissions: 0 } }
+  const expected = { outcome: 'ok', client: CLIENT, server: SERVER, data: { retransmissions: 0 } }
   expect(tableOf(packets, 0).verdicts()).toMatchObject([expected])
 })
 
@@ -88,9 +88,7 @@ test('a reply counts only on the node of the client', () => {
   expect(tableOf(packets).verdicts()).toMatchObject([
     { outcome: 'no-response', lastSeen: { node: 'b', direction: 'out' } },
   ])
-  expect(tableOf([...packets, at(reply, 'a', 'in')]).verdicts()).toMatchObject([
-    { outcome: 'in-order', roundTripMs: 4 },
-  ])
+  expect(tableOf([...packets, at(reply, 'a', 'in')]).verdicts()).toMatchObject([{ outcome: 'ok', roundTripMs: 4 }])
 })
 
 test('a retransmission that is still under way does not move the place of the loss', () => {
@@ -118,7 +116,7 @@ test('data that GRO has joined is no retransmission', () => {
 })
 
 test.each([
-  ['one of 200', (n: number) => n === 199, 'in-order'],
+  ['one of 200', (n: number) => n === 199, 'ok'],
   ['every tenth', (n: number) => n % 10 === 0, 'refused'],
   ['the last four', (n: number) => n >= 196, 'refused'],
 ])('SERVFAIL for %s', (_, fails, outcome) => {
@@ -140,7 +138,7 @@ test('a slow SERVFAIL, and a quick one to the repeated request, are no loss', ()
 
 test.each([
   ['the end of iperf3', '>37 >60000 >60000 <RST', 'not-known'],
-  ['an unread close_notify', '>517 <2000 >80 >100 <5000 >24 <RST', 'in-order'],
+  ['an unread close_notify', '>517 <2000 >80 >100 <5000 >24 <RST', 'ok'],
   ['an aborted download', '>80 <5000 <RST', 'reset'],
 ])('a reset of the server after %s', (_, steps, outcome) => {
   expect(tableOf(conversation(steps)).verdicts()).toMatchObject([{ outcome }])

@@ -42,7 +42,7 @@ test('one failure stands for its row, which also counts the connections that hav
 
 test('a handshake under way does not stand for healthy connections', () => {
   const { groups } = overviewWith([HEALTHY, DROPPED.slice(0, 1)]).snapshot()
-  expect(groups).toMatchObject([{ worst: { outcome: 'in-order' }, connections: 2 }])
+  expect(groups).toMatchObject([{ worst: { outcome: 'ok' }, connections: 2 }])
 })
 
 test('any number of healthy services takes limited memory, and displaces no problem', () => {

@@ -54,7 +54,7 @@ test('a resolver that asks all its servers at once gets its response from any', 
     ...['in veth', 'out tunnel'].map((place) => seen(0, dns(1), place, CLIENT, SERVER)),
     ...response(1, dns(1, true), SERVER),
   ]
-  expect(tableOf(packets).verdicts()).toMatchObject([{ outcome: 'in-order' }])
+  expect(tableOf(packets).verdicts()).toMatchObject([{ outcome: 'ok' }])
 })
 
 test('a healthy endpoint does not hide a dead one', () => {
@@ -85,17 +85,17 @@ test.each([CLIENT, { ...CLIENT, port: '40001' }])(
 test('datagrams through a Service are one flow', () => {
   const datagram = { kind: 'datagram', bytes: 48 } as const
   const verdicts = tableOf([...request(0, datagram), ...response(1, datagram)]).verdicts()
-  expect(verdicts).toMatchObject([{ outcome: 'in-order', server: SERVICE, endpoint: SERVER }])
+  expect(verdicts).toMatchObject([{ outcome: 'ok', server: SERVICE, endpoint: SERVER }])
 })
 
 test.each([
-  [[500, 1000], 'in-order'],
+  [[500, 1000], 'ok'],
   [[500, 1500, 2500], 'silent'],
 ])('datagrams at %j ms after the last response are %s', (times, outcome) => {
   const datagram = { kind: 'datagram', bytes: 48 } as const
   const packets = [...request(0, datagram), ...response(1, datagram), ...times.flatMap((ms) => request(ms, datagram))]
   expect(tableOf(packets).verdicts()).toMatchObject([{ outcome }])
-  expect(tableOf([...packets, ...response(2501, datagram)]).verdicts()).toMatchObject([{ outcome: 'in-order' }])
+  expect(tableOf([...packets, ...response(2501, datagram)]).verdicts()).toMatchObject([{ outcome: 'ok' }])
 })
 
 test('a capture that begins with data of the endpoint still knows the Service', () => {

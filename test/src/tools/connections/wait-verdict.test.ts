@@ -9,27 +9,27 @@ const HTTP2 = `${TLS} <287 >46 <287 >120 <62 >31 <31`
 const SESSION = '>30 <7 '.repeat(5)
 
 test.each([
-  ['a quick response', '>80 +20 <200 >FIN <FIN', 'in-order', 20],
-  ['a query of 5 s', `${SESSION} >40 +5000 <60 >5 >FIN <FIN`, 'slow-response', 5000],
+  ['a quick response', '>80 +20 <200 >FIN <FIN', 'ok', 20],
+  ['a query of 5 s', `${SESSION} >40 +5000 <60 >5 >FIN <FIN`, 'waited', 5000],
   ['a frozen server', `${SESSION} >30`, 'waiting', 10_000],
   ['further requests to a frozen server', `${SESSION} >30 +9500 >30`, 'waiting', 10_000],
   ['a client that times out', `${SESSION} >30 +500 >FIN`, 'unanswered', 500],
   ['a response after the timeout', `${SESSION} >30 +2000 >FIN <7 >RST`, 'unanswered', 2000],
-  ['a half-close behind the request', '>80 >FIN +500 <200 <FIN', 'in-order', 500],
+  ['a half-close behind the request', '>80 >FIN +500 <200 <FIN', 'ok', 500],
   ['a server that closes in place of a response', `${SESSION} >200 <FIN >FIN`, 'unanswered', 0],
   ['session tickets behind the request', `${TLS} >100 <287 <287`, 'waiting', 10_000],
   ['session tickets around the request', `${TLS} <287 >100 <287 +3000 >24 <24 >FIN`, 'unanswered', 3000],
   ['session tickets in one segment', `${TLS} >100 <574 +3000 >24 >FIN`, 'silent', 0],
-  ['a late response behind such tickets', `${TLS} >100 <574 +3000 <150 >24 >FIN <FIN`, 'slow-response', 3000],
-  ['a late response of HTTP/2', `${HTTP2} +3000 <150 >24 >FIN <FIN`, 'slow-response', 3000],
+  ['a late response behind such tickets', `${TLS} >100 <574 +3000 <150 >24 >FIN <FIN`, 'waited', 3000],
+  ['a late response of HTTP/2', `${HTTP2} +3000 <150 >24 >FIN <FIN`, 'waited', 3000],
   ['no response of HTTP/2', `${HTTP2} +3000 >24 >FIN`, 'silent', 0],
   ['a header without its body', '>80 <200', 'silent', 0],
   ['half of a body', '>80 <20000 +3000 >FIN', 'silent', 0],
   ['a server that does not greet', '+3000 >FIN', 'silent', null],
   ['a connection in a pool', SESSION, 'idle', 0],
   ['a pool that closes with a message', `${SESSION} +5000 >5 <FIN >FIN`, 'idle', 0],
-  ['a pause of the client', '>30 <7 +5000 >30 <7 >FIN <FIN', 'in-order', 0],
-  ['a server that greets late', '+9000 <80 >200 <11 >5 >FIN <FIN', 'slow-response', 9007],
+  ['a pause of the client', '>30 <7 +5000 >30 <7 >FIN <FIN', 'ok', 0],
+  ['a server that greets late', '+9000 <80 >200 <11 >5 >FIN <FIN', 'waited', 9007],
   ['a publisher that disconnects', `>30 <4 ${'>20 +1000 '.repeat(4)} >2 >FIN <FIN`, 'silent', 4000],
   ['a publisher that closes behind its last message', `>30 <4 ${'+1000 >20 '.repeat(4)} >FIN <FIN`, 'silent', 3000],
   ['a log shipper that closes', `${'>120 +400 '.repeat(5)} >FIN <FIN`, 'silent', 400],
@@ -37,7 +37,7 @@ test.each([
   ['a sink that ends a stream', `>30 <4 ${'>120 +400 '.repeat(5)} <FIN >FIN`, 'silent', 2000],
   ['a WebSocket that closes after a pong', `>200 <130 ${'+1500 <2 >6 '.repeat(3)} +700 >FIN <FIN`, 'silent', 1500],
   ['a stream to a server that does not even close', `${SESSION} ${'>30 +1000 '.repeat(3)} >FIN`, 'unanswered', 3000],
-  ['a long upload', `${'>20000 +500 '.repeat(10)} <200 >FIN <FIN`, 'in-order', 500],
+  ['a long upload', `${'>20000 +500 '.repeat(10)} <200 >FIN <FIN`, 'ok', 500],
 ])('%s', (_, steps, outcome, longestWaitMs) => {
   expect(tableOf(conversation(steps), END_MS).verdicts()).toMatchObject([{ outcome, longestWaitMs }])
 })

@@ -80,13 +80,17 @@ function networkCommand({ out, err }: Writers, kind: EngineCommand): CliCommand 
   const report = (changes: readonly string[]) => err(`${changes.join('\n') || 'nothing had to change'}\n`)
   return new CliCommand(`${program}-network`)
     .description(`set up a ${name} network whose containers are in the pod network`)
-    .option('--fixed-range', 'keep half of the addresses for containers with --ip, until --remove')
+    .option('--fixed-range', 'keep half of the addresses for containers with --ip (default for a new network)')
+    .option('--no-fixed-range', 'assign all addresses automatically')
     .option('--remove', `remove ${kind.parts}`)
     .option('--subnet-file <path>', "this node's subnet.env", DEFAULT_SUBNET_FILE)
     .option('--state-dir <path>', 'state directory of the node', DEFAULT_STATE_DIRECTORY)
     .outputForms()
     .example(`flannelette ${program}-network`, `then start containers with ${run}`)
-    .example(`flannelette ${program}-network --fixed-range`, 'for servers whose address must outlast a reboot')
+    .example(
+      `flannelette ${program}-network --no-fixed-range`,
+      'for many containers, none of which has a fixed address',
+    )
     .example(`flannelette ${program}-network --remove`, 'remove it after its last container')
     .note(
       "The network has the upper half of the node's subnet and the MTU of the pods. " +

@@ -18,11 +18,17 @@ import { offsetAddress } from '../../config/subnet-addresses.ts'
 const MIN_HOST_BITS = 4
 
 /**
- * Returns whether the network needs the range: the operator asks for it now, or did so earlier and the subnets still have room.
+ * Returns whether the network needs the range. Without a flag, a new network gets it if its subnets have room, and any other
+ * network stays as it was set up.
+ * @param isRequested `undefined` without a flag
  * @throws FlanneletteError `config-invalid`
  */
-export function needsFixedRange(subnets: readonly string[], stateDirectory: string, isRequested: boolean): boolean {
-  if (hasRoomForFixedRange(subnets)) return isRequested || existsSync(recordFile(stateDirectory))
+export function needsFixedRange(
+  subnets: readonly string[],
+  stateDirectory: string,
+  { isRequested, isNew }: { readonly isRequested?: boolean | undefined; readonly isNew: boolean },
+): boolean {
+  if (hasRoomForFixedRange(subnets)) return isRequested ?? (isNew || existsSync(recordFile(stateDirectory)))
   if (!isRequested) return false
   const message = `this node's subnet (${subnets.join(', ')}) is too small for a range of fixed addresses`
   throw new FlanneletteError('config-invalid', message, {
@@ -32,8 +38,9 @@ export function needsFixedRange(subnets: readonly string[], stateDirectory: stri
 }
 
 /** The record outlasts the network, which a `prune` of the engine removes and the next start of the daemon creates again. */
-export function recordFixedRange(stateDirectory: string): void {
-  writeFileAtomically(recordFile(stateDirectory), '', { mode: 0o644, durable: true })
+export function recordFixedRange(stateDirectory: string, hasFixedRange: boolean): void {
+  if (hasFixedRange) writeFileAtomically(recordFile(stateDirectory), '', { mode: 0o644, durable: true })
+  else forgetFixedRange(stateDirectory)
 }
 
 export function forgetFixedRange(stateDirectory: string): void {

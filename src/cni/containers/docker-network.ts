@@ -46,20 +46,29 @@ interface DockerServer {
 /** Brings network and unit to the state that subnet.env and Docker's version call for. @throws FlanneletteError */
 export async function setUpDockerNetwork(
   host: ContainerHost,
-  { fixedRange = false }: NetworkOptions = {},
+  { fixedRange }: NetworkOptions = {},
 ): Promise<NetworkSetup> {
   const share = readShare(host.subnetFile, 'upper')
   refuseNetworkOf(PODMAN, host.stateDirectory)
   const version = await readMajorVersion()
   const present = await inspectEngineNetwork<InspectedNetwork>(DOCKER)
-  const hasFixedRange = needsFixedRange(share.subnets, host.stateDirectory, fixedRange)
+  const isNew = present === null && !hasNetwork(DOCKER, host.stateDirectory)
+  const hasFixedRange = needsFixedRange(share.subnets, host.stateDirectory, { isRequested: fixedRange, isNew })
   const options = creationOptions(share, version, hasFixedRange)
   if (present !== null && !isOwn(present)) throw foreignNetworkError(DOCKER)
   await refuseSharedAddresses(share, present === null ? null : DOCKER_BRIDGE)
 
   const changes: string[] = []
   const wanted = describeWanted(share, version)
-  const outdated = present && whyOutdated(describePresent(present), wanted, hasFixedRange && !hasRange(present))
+  const outdated =
+    present &&
+    whyOutdated(describePresent(present), wanted, {
+      isPresent: hasRange(present),
+      isNeeded: hasFixedRange,
+      isRefused: fixedRange === false,
+    })
+  // After an interrupted creation, the network no longer counts as new.
+  if (isNew) recordFixedRange(host.stateDirectory, hasFixedRange)
   // The record comes first, so that `leave` finds a network whose creation was interrupted.
   if (!hasNetwork(DOCKER, host.stateDirectory)) {
     writeFileAtomically(DOCKER.recordFile(host.stateDirectory), '', { mode: 0o644, durable: true })
@@ -72,7 +81,7 @@ export async function setUpDockerNetwork(
   const record = DOCKER.recordFile(host.stateDirectory)
   if (!holdsAlready(record, recordText(share)))
     writeFileAtomically(record, recordText(share), { mode: 0o644, durable: true })
-  if (fixedRange) recordFixedRange(host.stateDirectory)
+  if (fixedRange !== undefined) recordFixedRange(host.stateDirectory, fixedRange)
   const isPersistent = await isDaemonService()
   if (isPersistent) changes.push(...(await installEngineUnit(DOCKER, host)))
   return { share, hasFixedRange, changes, isPersistent }

@@ -8,7 +8,15 @@ import { type ContainerEngine, ENGINE_NETWORK, hasNetwork, OWN_LABEL, runEngine 
 import type { SubnetEnv } from '../delegate-config.ts'
 
 export interface NetworkOptions {
+  /** Default: true for a new network; any other stays as it is. */
   readonly fixedRange?: boolean
+}
+
+interface FixedRangeState {
+  readonly isPresent: boolean
+  readonly isNeeded: boolean
+  /** True with `--no-fixed-range`. */
+  readonly isRefused: boolean
 }
 
 export interface NetworkSetup {
@@ -101,9 +109,11 @@ export async function removeOutdatedNetwork(
 }
 
 /** Returns why an existing network must be created again, as a predicate; `null` if it can stay. */
-export function whyOutdated(present: string, wanted: string, lacksFixedRange: boolean): string | null {
+export function whyOutdated(present: string, wanted: string, range: FixedRangeState): string | null {
   if (present !== wanted) return `has ${present}, and this node needs ${wanted}`
-  return lacksFixedRange ? 'must be created again to get a range for fixed addresses' : null
+  if (range.isNeeded && !range.isPresent) return 'must be created again to get a range for fixed addresses'
+  if (range.isRefused && range.isPresent) return 'must be created again to give up its range for fixed addresses'
+  return null
 }
 
 export function describeShare(subnets: readonly string[], mtuBytes: number): string {

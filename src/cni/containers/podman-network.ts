@@ -47,7 +47,7 @@ interface InspectedNetwork {
 /** Brings network, rules and unit to the state that subnet.env calls for. @throws FlanneletteError */
 export async function setUpPodmanNetwork(
   host: ContainerHost,
-  { fixedRange = false }: NetworkOptions = {},
+  { fixedRange }: NetworkOptions = {},
 ): Promise<NetworkSetup> {
   const share = readShare(host.subnetFile, 'upper')
   refuseNetworkOf(DOCKER, host.stateDirectory)
@@ -58,10 +58,19 @@ export async function setUpPodmanNetwork(
   if (present !== null && !isOwn(present)) throw foreignNetworkError(PODMAN)
   if (present === null) await removePodmanLeftovers(share.subnets)
   await refuseSharedAddresses(share, present?.network_interface ?? null)
-  const hasFixedRange = needsFixedRange(share.subnets, host.stateDirectory, fixedRange)
+  const isNew = present === null && !hasNetwork(PODMAN, host.stateDirectory)
+  const hasFixedRange = needsFixedRange(share.subnets, host.stateDirectory, { isRequested: fixedRange, isNew })
   const changes: string[] = []
   const wanted = describeShare(share.subnets, share.mtuBytes)
-  const outdated = present && whyOutdated(describeNetwork(present), wanted, hasFixedRange && !hasRange(present))
+  const outdated =
+    present &&
+    whyOutdated(describeNetwork(present), wanted, {
+      isPresent: hasRange(present),
+      isNeeded: hasFixedRange,
+      isRefused: fixedRange === false,
+    })
+  // After an interrupted creation, the network no longer counts as new.
+  if (isNew) recordFixedRange(host.stateDirectory, hasFixedRange)
   // The file of the rules is also the record that this host has the network, so it is written before the network.
   const file = containerRulesFile(host.stateDirectory)
   const hasRulesFile = holdsAlready(file, rules)
@@ -81,7 +90,7 @@ export async function setUpPodmanNetwork(
     changes.push(await createNetwork(PODMAN, options, wanted))
   }
   await run(['nft', '-f', '-'], { input: rules })
-  if (fixedRange) recordFixedRange(host.stateDirectory)
+  if (fixedRange !== undefined) recordFixedRange(host.stateDirectory, fixedRange)
   const isPersistent = await isDaemonService()
   if (isPersistent) changes.push(...(await installEngineUnit(PODMAN, host)))
   return { share, hasFixedRange, changes, isPersistent }

@@ -69,7 +69,7 @@ test.for([
     await first.run(`${engine} network prune --force`)
     await expectRangeToHold(first, engine)
     await expectFixedIpv6(first, engine)
-    await expectNoRangeByDefault(first, engine)
+    await expectNoRangeOnRequest(first, engine)
   },
 )
 
@@ -104,10 +104,10 @@ async function expectFixedIpv6(host: CleanMachine, engine: string): Promise<void
   expect(await addressesWith(`--ip6 ${first}`)).toContain(` ${first}/65`)
 }
 
-/** Without the flag the engine chooses from all addresses. The flag replaces such a network only when it has no containers. */
-async function expectNoRangeByDefault(host: CleanMachine, engine: string): Promise<void> {
+/** With --no-fixed-range the engine chooses from all addresses. Only a flag changes that, and only without containers. */
+async function expectNoRangeOnRequest(host: CleanMachine, engine: string): Promise<void> {
   const setUp = setUpWith(engine, '/SUBNET=/s|/24|/27|')
-  await host.run(`flannelette ${engine}-network --remove; ${setUp}`)
+  await host.run(`flannelette ${engine}-network --remove; ${setUp} --no-fixed-range`)
   await host.run(
     `for count in $(seq 7); do ${engine} run -d --network flannelette --stop-signal KILL ${BUSYBOX_IMAGE} httpd -f; done`,
   )
@@ -116,4 +116,6 @@ async function expectNoRangeByDefault(host: CleanMachine, engine: string): Promi
   await host.run(`${engine} rm --force $(${engine} ps --all --quiet)`)
   expect(await host.run(`${setUp} --fixed-range`)).toContain('created the')
   expect(JSON.parse(await host.run(setUp))).toMatchObject({ changes: [], fixedRanges: [expect.anything()] })
+  expect(await host.run(`${setUp} --no-fixed-range`)).toContain('created the')
+  expect(JSON.parse(await host.run(setUp))).toMatchObject({ changes: [], fixedRanges: [] })
 }

@@ -94,7 +94,7 @@ export const NODE_CHECKS = {
     expect(guard.choose({ ...change, clusterId: 'another' })).toBe(WITH_KEY)
   },
   'range for fixed addresses': (_, directory) => {
-    expect(needsFixedRange(['10.244.1.128/25'], directory, false)).toBe(true)
+    expect(needsFixedRange(['10.244.1.128/25'], directory, { isNew: false })).toBe(true)
   },
   'last leases seen': (files, directory) => {
     const { Cluster, Revision, Created } = JSON.parse(files['seen-leases.json']!)

@@ -101,7 +101,7 @@ export class ComposeSite {
 
   /** Resolves with the first fixed address of the host. */
   async createNetwork(number: number): Promise<string> {
-    const printed = await runWithRules(this.host(number), `flannelette ${this.#engine}-network --fixed-range`)
+    const printed = await runWithRules(this.host(number), `flannelette ${this.#engine}-network`)
     return /^(\S+) to \S+ are kept/m.exec(printed)![1]!
   }
 

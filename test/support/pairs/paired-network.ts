@@ -110,7 +110,7 @@ export class PairedNetwork {
     for (const host of this.hosts.slice(1)) await this.owner.type(host, joinLine)
     const { engine } = this.#plan
     const [ranges] = await Promise.all(
-      this.#workers.map((host) => this.owner.type(host, `flannelette ${engine}-network --fixed-range`)),
+      this.#workers.map((host) => this.owner.type(host, `flannelette ${engine}-network`)),
     )
     await this.onAll((host) => this.#enableNames(host))
     await this.#writeComposeFile(ranges!)

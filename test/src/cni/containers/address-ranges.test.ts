@@ -2,7 +2,6 @@
 import { expect, test } from 'vitest'
 import {
   fixedRange,
-  forgetFixedRange,
   needsFixedRange,
   recordFixedRange,
   subnetOptions,
@@ -18,21 +17,28 @@ test.each([
   expect(fixedRange(subnet)).toEqual({ first, last })
 })
 
-test('a network has the range only on request, and then until its removal', () => {
-  const subnets = ['10.244.1.16/28', 'fd00::/65']
-  const state = temporaryDirectory()
-  expect(needsFixedRange(subnets, state, false)).toBe(false)
-  expect(needsFixedRange(subnets, state, true)).toBe(true)
-  recordFixedRange(state)
-  expect(needsFixedRange(subnets, state, false)).toBe(true)
-  forgetFixedRange(state)
-  expect(needsFixedRange(subnets, state, false)).toBe(false)
-})
+test.each([
+  { isNew: true, isRequested: undefined, isRecorded: false, expected: true },
+  { isNew: true, isRequested: false, isRecorded: false, expected: false },
+  { isNew: false, isRequested: undefined, isRecorded: false, expected: false },
+  { isNew: false, isRequested: undefined, isRecorded: true, expected: true },
+  { isNew: false, isRequested: true, isRecorded: false, expected: true },
+  { isNew: false, isRequested: false, isRecorded: true, expected: false },
+])(
+  'a new network gets the range, another keeps its own, and a flag decides: %j',
+  ({ isRecorded, expected, ...network }) => {
+    const state = temporaryDirectory()
+    recordFixedRange(state, !isRecorded)
+    recordFixedRange(state, isRecorded)
+    expect(needsFixedRange(['10.244.1.16/28', 'fd00::/65'], state, network)).toBe(expected)
+  },
+)
 
-test('a small subnet refuses the request, and an earlier request does not fail its network', () => {
+test('a small subnet refuses the request, and neither the default nor an earlier request fails its network', () => {
   const subnets = ['10.244.1.8/29', 'fd00::/65']
   const state = temporaryDirectory()
-  expect(() => needsFixedRange(subnets, state, true)).toThrow('too small')
-  recordFixedRange(state)
-  expect(needsFixedRange(subnets, state, false)).toBe(false)
+  expect(() => needsFixedRange(subnets, state, { isRequested: true, isNew: true })).toThrow('too small')
+  expect(needsFixedRange(subnets, state, { isNew: true })).toBe(false)
+  recordFixedRange(state, true)
+  expect(needsFixedRange(subnets, state, { isNew: false })).toBe(false)
 })

@@ -24,8 +24,6 @@ export interface HostWork {
   /** Resolves once they are in place, or the reason is logged. */
   start(node: LocalNode, mode: FirewallMode): Promise<void>
   stop(mode: 'keep' | 'remove'): Promise<void>
-  /** For a start that waits for the link of these addresses: frees the owner's packets from old guard routes. Never rejects. */
-  narrowGuards?(name: string | undefined, addresses: readonly UnderlayAddress[]): Promise<void>
   /** Checks rules and routes soon, without waiting for the interval. */
   resync(): void
   /** What is missing on the host. */

@@ -1,7 +1,7 @@
 // The firewall rules and the blackhole route of a node: written once the lease is known, and checked every few seconds, since
 // other processes flush rules that they did not write. The checks of what the daemon leaves alone on its host start here too.
 
-import { formatPrefix, type UnderlayAddress } from '../../../dataplane/index.ts'
+import { formatPrefix } from '../../../dataplane/index.ts'
 import { inOneLine, remedyIn, withRemedy } from '../../base/errors.ts'
 import { type CheckResult, Reconciler, type Watch } from '../../base/reconciler.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
@@ -141,17 +141,6 @@ export class HostIntegration implements HostWork {
     if (inUse === null) return // another daemon may use entries that look stale
     const { commands } = await findStaleEntries({}, inUse)
     for (const command of commands) await runRemoval(command)
-  }
-
-  async narrowGuards(name: string | undefined, addresses: readonly UnderlayAddress[]): Promise<void> {
-    const { instance, log } = this.#options
-    const guard = new UnderlayGuard(this.#options, instance.number)
-    try {
-      await guard.narrow(name, addresses)
-    } catch (error) {
-      log.info('guard-route-failed', `cannot check the guard routes: ${inOneLine(error)}`)
-    }
-    await guard.stop()
   }
 
   /** Also removes the rules and the route that a failed successor with other flags has written. */

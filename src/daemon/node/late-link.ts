@@ -32,16 +32,11 @@ export class LateLink {
 
   /** Resolves when the start can go on, or at the signal. @throws DetachedError after {@link LATE_LINK_LIMIT_MS} */
   async wait(previous: PreviousRun, signal: AbortSignal): Promise<void> {
-    const { clock, log, inherited, hostWork, hasAddress = () => true } = this.#options
+    const { clock, log, inherited, hasAddress = () => true } = this.#options
     if (previous.persisted === null || inherited !== undefined) return
     const last = lastUnderlay(previous.persisted)
     const address = formatAddress(last.address)
     if (hasAddress(address)) return
-    const { publicIpv6 } = previous.persisted.lease.attributes
-    await hostWork.narrowGuards?.(
-      last.attachment?.interface,
-      publicIpv6 === null ? [last.address] : [last.address, publicIpv6],
-    )
     let blocker = await this.#findBlocker(previous)
     if (blocker === null) return
     const name = last.attachment?.interface ?? 'its interface'

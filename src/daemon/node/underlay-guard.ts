@@ -74,14 +74,6 @@ export class UnderlayGuard {
     await this.#write(await this.#readGuards(), NO_GUARDS)
   }
 
-  /** Limits the guards of release 0.5.0, which stop all packets, to these sources. @throws FlanneletteError `host-command` */
-  async narrow(name: string | undefined, sources: readonly UnderlayAddress[]): Promise<void> {
-    const present = await this.#readGuards()
-    if (!present.some(({ table = 'main' }) => table === 'main')) return
-    const isInVpn = await this.#isInVpn(name, present)
-    await this.#write(present, { prefixes: prefixesOf(present), sources: sources.map(formatAddress), isVpn: isInVpn })
-  }
-
   async #check(): Promise<CheckResult> {
     try {
       this.#conditionLog.replace(await this.#sync())
@@ -133,10 +125,10 @@ export class UnderlayGuard {
     return planGuards({ address, link, routes, guards, peers: this.#peerAddresses() })
   }
 
-  async #isInVpn(name: string | undefined, routes: readonly RouteInfo[]): Promise<boolean> {
-    const link = name === undefined ? null : await readLink(name)
+  async #isInVpn(name: string, routes: readonly RouteInfo[]): Promise<boolean> {
+    const link = await readLink(name)
     if (link !== null) return isVpn(link)
-    return isVpn({ ifname: name ?? '' }) || guardsVpn(this.#table, { routes, rules: await readPolicyRules() })
+    return isVpn({ ifname: name }) || guardsVpn(this.#table, { routes, rules: await readPolicyRules() })
   }
 
   /** Asks the kernel, because the operator may have routed the prefix over another interface. */

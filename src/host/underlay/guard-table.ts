@@ -7,7 +7,7 @@
 // A kernel without policy routing has only the main table, where a guard stops the packets of all sources. That is right for a
 // VPN, but on a LAN it would lock the owner out, so such a kernel guards only a VPN.
 //
-// Guards stay when the daemon stops, and after a downgrade. Version 0.5.0 put them into the main table.
+// Guards stay when the daemon stops, and after a downgrade.
 import { formatPrefix, type Prefix } from '../../../dataplane/index.ts'
 import { familyOf, IP_FAMILIES, type IpFamily } from '../../base/ip-family.ts'
 import type { InNamespace } from '../command.ts'

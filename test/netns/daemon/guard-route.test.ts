@@ -82,7 +82,7 @@ test('the tunnel never takes the default route, and answers to the owner do, als
   const { host, peer, ipOnHost } = hostWithUplink()
   const routeToPeer = () => ipOnHost(`route get ${peer.address} from ${host.address}`)
   const routeToOwner = () => ipOnHost(`route get ${peer.address} from 198.51.100.1`)
-  // Release 0.5.0 has left this guard.
+  // A guard in the main table, as a kernel without policy routing has it.
   ipOnHost('route add unreachable 192.0.2.0/24 proto 142 metric 4000001')
   const daemon = await readyDaemon(host, 1)
   expect(routeToPeer()).toContain('dev eth0')

@@ -29,8 +29,6 @@ export type RolloutState = Readonly<
   | { state: 'trying'; record: ChangeRecord; deadlineMs: number; isReplacement: boolean }
   /** `isInStore`: the store is known to hold the failed config in place of the running one. */
   | { state: 'rolled-back'; config: string; reason: string; isInStore: boolean }
-  /** A predecessor of an earlier release has passed on its failure without the config. */
-  | { state: 'inherited'; reason: string }
   /** The start has failed, and this process makes no other. */
   | { state: 'ended' }
 >
@@ -45,7 +43,7 @@ export interface FailedConfig {
 /** `persisted` is the content of the state directory at the time of the event. */
 export type RolloutEvent = Readonly<
   | { type: 'record-found'; record: ChangeRecord; persisted: PersistedLease | null }
-  | { type: 'failure-inherited'; reason: string; failed: FailedConfig | undefined }
+  | { type: 'failure-inherited'; reason: string; failed: FailedConfig }
   /** A supervised daemon is about to make the running one end. */
   | { type: 'replacing'; config: string; persisted: PersistedLease | null }
   /** A start has read a valid config from the store. */
@@ -186,15 +184,12 @@ function rollBack(record: ChangeRecord, persisted: PersistedLease | null): Step 
 }
 
 function inherit({ reason, failed }: EventOf<'failure-inherited'>, nowMs: number): RolloutState {
-  if (failed === undefined) return { state: 'inherited', reason }
   const { config, wasTried } = failed
   if (wasTried) return { state: 'rolled-back', config, reason, isInStore: false }
   return { state: 'rejected', config, reason, recheckAtMs: nowMs }
 }
 
 function onStoreDiffers(current: RolloutState, { config, mayApply }: EventOf<'store-differs'>, nowMs: number): Step {
-  // The predecessor has not applied the store's config, so that is the one that has failed.
-  if (current.state === 'inherited') return [{ ...current, state: 'rolled-back', config, isInStore: true }, []]
   const isRecent = current.state === 'rejected' && isSameConfig(current.config, config) && nowMs < current.recheckAtMs
   if (!mayApply || current.state === 'checking' || isRecent || isRolledBack(current, config)) return [current, []]
   return [{ state: 'checking', config, reason: reasonOf(current) }, [{ type: 'check-start', config }]]

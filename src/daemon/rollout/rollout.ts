@@ -105,8 +105,8 @@ export class Rollout {
 
   /** Continues from the failed change of a predecessor, if it had one. */
   inherit({ failedChange, failedConfig }: { failedChange?: string; failedConfig?: FailedConfig | undefined }): void {
-    if (typeof failedChange === 'string')
-      this.dispatch({ type: 'failure-inherited', reason: failedChange, failed: failedConfig })
+    if (failedChange === undefined || failedConfig === undefined) return
+    this.dispatch({ type: 'failure-inherited', reason: failedChange, failed: failedConfig })
   }
 
   /** Returns the raw config to start with, given that of the store. Begins a trial if that is a new one. */

@@ -89,8 +89,8 @@ async function rolledBack() {
   return following(host)
 }
 
-async function reload({ agent, host }: Awaited<ReturnType<typeof following>>, changes = {}) {
-  const inherited = JSON.parse(JSON.stringify({ ...(await agent.pause()), ...changes }))
+async function reload({ agent, host }: Awaited<ReturnType<typeof following>>) {
+  const inherited = JSON.parse(JSON.stringify(await agent.pause()))
   await agent.stop('keep')
   return following(host, { inherited })
 }
@@ -98,7 +98,6 @@ async function reload({ agent, host }: Awaited<ReturnType<typeof following>>, ch
 test.each([
   ['the same daemon', rolledBack],
   ['after two reloads', async () => reload(await reload(await rolledBack()))],
-  ['after an upgrade from 0.4.0', async () => reload(await rolledBack(), { failedConfig: undefined })],
 ])('a node that has rolled back leaves that config alone until it was undone: %s', async (_, start) => {
   const node = await start()
   const { host } = node

@@ -33,7 +33,6 @@ const STATES = {
   trying: { state: 'trying', record, deadlineMs: 30_000, isReplacement: false },
   replacing: { state: 'trying', record, deadlineMs: 30_000, isReplacement: true },
   'rolled-back': { state: 'rolled-back', config: NEW, reason, isInStore: true },
-  inherited: { state: 'inherited', reason },
   ended: { state: 'ended' },
 } satisfies Record<RolloutState['state'] | 'replacing', RolloutState>
 
@@ -42,7 +41,7 @@ type StateName = keyof typeof STATES
 type Outcomes = Partial<Record<StateName, string>>
 
 function outsideTrials(outcome: string): Outcomes {
-  const names: StateName[] = ['stable', 'holding', 'checking', 'rejected', 'rolled-back', 'inherited']
+  const names: StateName[] = ['stable', 'holding', 'checking', 'rejected', 'rolled-back']
   return Object.fromEntries(names.map((name) => [name, outcome]))
 }
 
@@ -66,7 +65,6 @@ const TABLE: Table = {
   'failure-inherited': [
     [{ reason, failed: { config: NEW, wasTried: true } }, outsideTrials('rolled-back')],
     [{ reason, failed: { config: NEW, wasTried: false } }, outsideTrials('rejected')],
-    [{ reason, failed: undefined }, outsideTrials('inherited')],
   ],
   replacing: [
     [{ config: NEW, persisted }, outsideTrials('trying write-record')],
@@ -106,19 +104,16 @@ const TABLE: Table = {
   'store-differs': [
     [
       { config: NEW, mayApply: true },
-      { stable: CHECKS, holding: CHECKS, inherited: 'rolled-back' },
+      { stable: CHECKS, holding: CHECKS },
     ],
     [
       { config: OTHER, mayApply: true },
-      { ...outsideTrials(CHECKS), checking: 'checking', inherited: 'rolled-back' },
+      { ...outsideTrials(CHECKS), checking: 'checking' },
     ],
-    [{ config: OTHER, mayApply: false }, { inherited: 'rolled-back' }],
+    [{ config: OTHER, mayApply: false }, {}],
   ],
   'store-agrees': [
-    [
-      { hasFailedPod: false },
-      { ...outsideTrials('stable'), rejected: UNDONE, 'rolled-back': UNDONE, inherited: UNDONE },
-    ],
+    [{ hasFailedPod: false }, { ...outsideTrials('stable'), rejected: UNDONE, 'rolled-back': UNDONE }],
     [{ hasFailedPod: true }, { holding: 'stable', checking: 'stable', 'rolled-back': 'rolled-back' }],
   ],
   'check-passed': [[{}, { checking: 'stable restart' }]],

@@ -14,7 +14,7 @@ export { outerIpipPacket, outerPacket } from './encap/outer-packet.ts'
 export { IPV4_OVERHEAD_BYTES, IPV6_OVERHEAD_BYTES, TUNNEL_HEADERS, type TunnelName } from './encap/overhead.ts'
 export { UdpEncapsulation } from './encap/udp.ts'
 export { VxlanEncapsulation } from './encap/vxlan.ts'
-export { type CounterName, Counters, MESSAGE_SIZES } from './engine/accounting/counters.ts'
+export { type CounterName, Counters } from './engine/accounting/counters.ts'
 export { activityMemory, mergeTraffic, type PeerTraffic, sumTraffic } from './engine/accounting/peer-activity.ts'
 export { ENGINE_MEMORY_BYTES, Engine } from './engine/engine.ts'
 export { DropLogReader, dropLogMemory } from './engine/flight-recorder/drop-log.ts'
@@ -35,10 +35,8 @@ export type {
   TableAdditions,
   UnderlayAddress,
 } from './forwarding/remote-vtep.ts'
-export { USERSPACE_MAC_OCTET } from './forwarding/remote-vtep.ts'
 export { gather, MemoryDevice, type WriteListener } from './io/memory/memory-device.ts'
 export { type MemorySocket, type MemorySocketOptions, MemoryUnderlay } from './io/memory/memory-socket.ts'
-export { samplePacket } from './io/memory/sample-packet.ts'
 export { hasWasmSimd } from './memory/kernels.ts'
 export { type AddressOf, PacketMemory } from './memory/packet-memory.ts'
 export {
@@ -71,7 +69,7 @@ export {
 } from './step.ts'
 export type { TakenRecords } from './trace/record-ring.ts'
 export type { RecordingOptions } from './trace/ring-sink.ts'
-export { decodeSteps, RECORD_FORMAT, stepBytes } from './trace/step-record.ts'
+export { decodeSteps, stepBytes } from './trace/step-record.ts'
 export {
   formatAddress,
   formatIpv4,
@@ -90,7 +88,26 @@ export * as ipv4 from './wire/ipv4.ts'
 export { LEAST_MTU_BYTES as LEAST_IPV4_MTU_BYTES } from './wire/ipv4.ts'
 export { LEAST_MTU_BYTES as LEAST_IPV6_MTU_BYTES } from './wire/ipv6.ts'
 export { describeLayers, hexDump, type Layer, VXLAN_PORT } from './wire/layers.ts'
-export * from './wire/prefix.ts'
+export {
+  containsAddress,
+  containsPrefix,
+  formatPrefix,
+  type Ipv4Prefix,
+  type Ipv6Prefix,
+  isUnicast,
+  lastAddress,
+  maskOf,
+  NON_UNICAST_IPV6_PREFIXES,
+  NON_UNICAST_PREFIXES,
+  overlaps,
+  type Prefix,
+  parseIpPrefix,
+  parseIpv6Prefix,
+  parsePrefix,
+  prefixAround,
+  prefixBehind,
+  samePrefix,
+} from './wire/prefix.ts'
 export * as tcp from './wire/tcp.ts'
 export * as udp from './wire/udp.ts'
 export { gsoTypeName, HEADER_LEN as VIRTIO_NET_BYTES } from './wire/virtio-net.ts'
@@ -98,6 +115,5 @@ export * as wireguard from './wire/wireguard.ts'
 export type { DataplaneWorker } from './worker/dataplane-worker.ts'
 export type { WorkerReport } from './worker/messages.ts'
 export { monotonicClock } from './worker/monotonic-clock.ts'
-export { STALL_MS } from './worker/stall-detector.ts'
-export { shareOfWorker, WorkerGroup, type WorkerGroupOptions, type WorkerQueue } from './worker/worker-group.ts'
+export { WorkerGroup, type WorkerGroupOptions, type WorkerQueue } from './worker/worker-group.ts'
 export type { Recording, WorkerTraces } from './worker/worker-traces.ts'

@@ -1,23 +1,37 @@
-// The multicast relay, and system calls of the daemon, the lab and the tools that move no packet of the overlay. They are in this
-// tree because all native calls are. This file is no export of the package. The first call loads native code, the import does not.
+// What only flannelette itself needs of the dataplane: the multicast relay, the calls of a takeover, and other system calls of the
+// daemon, the lab and the tools. They are in this tree because all native calls are. This file is no export of the package. The
+// first call loads native code, the import does not.
+import { release } from 'node:os'
 import type { BatchProbeTarget } from './encap/echo-frame.ts'
+import type { UnderlayAddress } from './forwarding/remote-vtep.ts'
 import type { BatchProbeSockets } from './io/linux/batch-probe-sockets.ts'
 import type { TrackedConnection } from './io/linux/conntrack-dump.ts'
 import type { DatagramSender } from './io/linux/datagram-sender.ts'
 import type { EchoSocket } from './io/linux/echo-socket.ts'
 import type { PcapCaptureOptions } from './io/linux/pcap-capture.ts'
 import type { TapSet } from './io/linux/tap-set.ts'
+import type { OpenTun, TunFailure, TunOptions } from './io/linux/tun.ts'
+import type { OpenUdpSocket } from './io/linux/udp-open.ts'
+import type { RawFailure } from './io/raw/raw-package.ts'
+import type { OuterDf } from './settings.ts'
 
 export { MAX_SEND_QUEUE_BYTES } from './driver/send-queues.ts'
+export { MESSAGE_SIZES } from './engine/accounting/counters.ts'
+export { USERSPACE_MAC_OCTET } from './forwarding/remote-vtep.ts'
+export { isKernelAtLeast } from './io/kernel-release.ts'
 export type { ProbeResponse, ProbeTarget } from './io/linux/connection-probe.ts'
 export type { BlastResult } from './io/linux/load/blast.ts'
 export type { RequestsResult } from './io/linux/load/requests.ts'
 export type { UnixStream } from './io/linux/unix-stream.ts'
+export { samplePacket } from './io/memory/sample-packet.ts'
+export { TAP_USE } from './io/tap/tunnel-tap.ts'
 export { isCarriedGroup } from './multicast/filter.ts'
 export { MAX_BRIDGES, RELAY_OVERHEAD_BYTES } from './multicast/forwarder.ts'
 export type { MulticastRelay } from './multicast/relay.ts'
 export { BACKLOGS } from './settings.ts'
+export { RECORD_FORMAT } from './trace/step-record.ts'
 export { MAX_GROUPS, RELAY_PORT } from './wire/relay-message.ts'
+export { STALL_MS } from './worker/stall-detector.ts'
 export type { BatchProbeSockets, BatchProbeTarget, DatagramSender, EchoSocket, TrackedConnection }
 
 /** Loads the multicast relay; see multicast/relay.ts. */
@@ -96,4 +110,41 @@ export async function compileWithLibpcap(expression: string) {
 export async function openPcapCapture(options: PcapCaptureOptions) {
   const { PcapCapture } = await import('./io/linux/pcap-capture.ts')
   return new PcapCapture(options)
+}
+
+/** Uses queues of a TUN that another process has opened with the same options. */
+export async function adoptOverlayDevice(fds: readonly number[], options: TunOptions): Promise<OpenTun[] | TunFailure> {
+  const { configureQueue } = await import('./io/linux/tun.ts')
+  const queues = fds.map((fd) => configureQueue(fd, options))
+  const failure = queues.find((queue) => typeof queue === 'number')
+  return failure === undefined ? (queues as OpenTun[]) : { step: 'offload', errno: -failure }
+}
+
+/** Loads the calls that create the TAP for tunnel GSO; see io/linux/tun.ts. */
+export async function tunnelTapCalls() {
+  const { openCloneDevice, attachTunnelTap } = await import('./io/linux/tun.ts')
+  const { readNftGeneration } = await import('./io/linux/nft-generation.ts')
+  return { openCloneDevice, attachTunnelTap, readNftGeneration }
+}
+
+/** Uses receiving sockets that another process has opened. */
+export async function adoptUnderlaySockets(fds: readonly number[]): Promise<OpenUdpSocket[]> {
+  const { inspectUdpSocket } = await import('./io/linux/udp-open.ts')
+  return fds.map((fd) => inspectUdpSocket(fd, release()))
+}
+
+/** Uses sending sockets that another process has opened, and replaces those with a wrong port; see io/linux/udp-open.ts. */
+export async function adoptSendingSockets(
+  fds: readonly number[],
+  address: UnderlayAddress,
+  outerDf: OuterDf,
+): Promise<number[]> {
+  const { adoptSenders } = await import('./io/linux/udp-open.ts')
+  return adoptSenders(fds, address, outerDf)
+}
+
+/** Returns the reason for which the raw driver cannot work here, `null` if it can; see io/raw/raw-package.ts. */
+export async function rawDriverFailure(): Promise<RawFailure | null> {
+  const { rawFailure } = await import('./io/raw/raw-package.ts')
+  return rawFailure()
 }

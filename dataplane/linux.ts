@@ -8,25 +8,12 @@ import type { IpipSockets } from './io/linux/ipip-open.ts'
 import type { PlainTun } from './io/linux/plain-tun.ts'
 import type { FlowQueues, OpenTun, TunFailure, TunOptions } from './io/linux/tun.ts'
 import type { OpenUdpSocket, PathFds, UdpFailure } from './io/linux/udp-open.ts'
-import type { RawFailure } from './io/raw/raw-package.ts'
 import type { OuterDf, UdpGsoMode } from './settings.ts'
 
 export * as errno from './driver/errno.ts'
 export { disabledFeature, enabledFeature, type Feature, type FeatureName, unsupportedFeature } from './io/feature.ts'
-export { isKernelAtLeast } from './io/kernel-release.ts'
-export { type SharedTap, TAP_USE } from './io/tap/tunnel-tap.ts'
-export type {
-  FlowQueues,
-  IpipSockets,
-  OpenTun,
-  OpenUdpSocket,
-  PathFds,
-  PlainTun,
-  RawFailure,
-  TunFailure,
-  TunOptions,
-  UdpFailure,
-}
+export type { SharedTap } from './io/tap/tunnel-tap.ts'
+export type { FlowQueues, IpipSockets, OpenTun, OpenUdpSocket, PathFds, PlainTun, TunFailure, TunOptions, UdpFailure }
 
 /** Opens the TUN of that name with `queues` queues and creates it if necessary; see io/linux/tun.ts for the errors. */
 export async function openOverlayDevice(
@@ -54,31 +41,10 @@ export async function openOverlayFlowQueues(
   return openFlowQueues(name, queues, options)
 }
 
-/** Sets whether the kernel sends packets to these queues of a TUN. A queue that refuses stays as it is. */
-export async function setOverlayQueuesAttached(fds: readonly number[], isAttached: boolean): Promise<void> {
-  const { setQueueAttached } = await import('./io/linux/tun.ts')
-  for (const fd of fds) setQueueAttached(fd, isAttached)
-}
-
-/** Uses queues of a TUN that another process has opened with the same options. */
-export async function adoptOverlayDevice(fds: readonly number[], options: TunOptions): Promise<OpenTun[] | TunFailure> {
-  const { configureQueue } = await import('./io/linux/tun.ts')
-  const queues = fds.map((fd) => configureQueue(fd, options))
-  const failure = queues.find((queue) => typeof queue === 'number')
-  return failure === undefined ? (queues as OpenTun[]) : { step: 'offload', errno: -failure }
-}
-
 /** Sets whether the device outlives its last descriptor. Returns 0 or -errno. */
 export async function persistOverlayDevice(fd: number, persistent = true): Promise<number> {
   const { setPersistent } = await import('./io/linux/tun.ts')
   return setPersistent(fd, persistent)
-}
-
-/** Loads the calls that create the TAP for tunnel GSO; see io/linux/tun.ts. */
-export async function tunnelTapCalls() {
-  const { openCloneDevice, attachTunnelTap } = await import('./io/linux/tun.ts')
-  const { readNftGeneration } = await import('./io/linux/nft-generation.ts')
-  return { openCloneDevice, attachTunnelTap, readNftGeneration }
 }
 
 /** MTU of a network device in bytes, or -errno (-ENODEV: no device has that name). */
@@ -105,12 +71,6 @@ export async function openUnderlayIpip(address: number, workers: number): Promis
   return openIpipSockets(address, workers, release())
 }
 
-/** Sends the datagrams of the port of `fd` to its first `count` sockets; with `null` to all of them again. */
-export async function receiveOnFirstUnderlaySockets(fd: number, count: number | null): Promise<void> {
-  const { receiveOnFirstSockets } = await import('./io/linux/udp-open.ts')
-  receiveOnFirstSockets(fd, count)
-}
-
 /** Shrinks each receive buffer that is larger than `maxBytes`, as the kernel counts them. */
 export async function limitUnderlaySockets(
   sockets: readonly OpenUdpSocket[],
@@ -118,12 +78,6 @@ export async function limitUnderlaySockets(
 ): Promise<OpenUdpSocket[]> {
   const { limitReceiveBuffer } = await import('./io/linux/udp-open.ts')
   return sockets.map((socket) => limitReceiveBuffer(socket, maxBytes))
-}
-
-/** Uses receiving sockets that another process has opened. */
-export async function adoptUnderlaySockets(fds: readonly number[]): Promise<OpenUdpSocket[]> {
-  const { inspectUdpSocket } = await import('./io/linux/udp-open.ts')
-  return fds.map((fd) => inspectUdpSocket(fd, release()))
 }
 
 /** Opens the sockets for paths to peers, where outer DF is set; see io/linux/udp-open.ts. */
@@ -149,16 +103,6 @@ export async function portsOfSockets(fds: readonly number[]): Promise<number[]> 
   return fds.map((fd) => localPort(fd))
 }
 
-/** Uses sending sockets that another process has opened, and replaces those with a wrong port; see io/linux/udp-open.ts. */
-export async function adoptSendingSockets(
-  fds: readonly number[],
-  address: UnderlayAddress,
-  outerDf: OuterDf,
-): Promise<number[]> {
-  const { adoptSenders } = await import('./io/linux/udp-open.ts')
-  return adoptSenders(fds, address, outerDf)
-}
-
 /** Decides which offloads of a socket on `address` are used; see io/linux/udp-features.ts. Takes at most 150 ms. */
 export async function chooseUnderlayFeatures(
   address: UnderlayAddress,
@@ -176,40 +120,8 @@ export async function receiveDatagramsOneByOne(fd: number): Promise<void> {
   receiveOneByOne(fd)
 }
 
-/** Returns the reason for which the raw driver cannot work here, `null` if it can; see io/raw/raw-package.ts. */
-export async function rawDriverFailure(): Promise<RawFailure | null> {
-  const { rawFailure } = await import('./io/raw/raw-package.ts')
-  return rawFailure()
-}
-
 /** Loads no further module: by the time of a stop, an upgrade may have replaced the files of this version. */
 export async function closeDescriptor(fd: number): Promise<void> {
   const { close } = await import('./io/linux/udp-open.ts')
   close(fd)
 }
-
-// Release 0.2.0 exported the following names, which are no part of the dataplane. They stay for its users.
-export {
-  /** @deprecated Only flannelette itself needs this. */
-  type BlastResult,
-  /** @deprecated Only flannelette itself needs this. */
-  compileWithLibpcap,
-  /** @deprecated Only flannelette itself needs this. */
-  type DatagramSender,
-  /** @deprecated Only flannelette itself needs this. */
-  type EchoSocket,
-  /** @deprecated Only flannelette itself needs this. */
-  nftGeneration,
-  /** @deprecated Only flannelette itself needs this. */
-  openDatagramSender,
-  /** @deprecated Only flannelette itself needs this. */
-  openEchoSocket,
-  /** @deprecated Only flannelette itself needs this. */
-  openTaps,
-  /** @deprecated Only flannelette itself needs this. */
-  type RequestsResult,
-  /** @deprecated Only flannelette itself needs this. */
-  type UnixStream,
-  /** @deprecated Only flannelette itself needs this. */
-  unixSockets,
-} from './internal.ts'

@@ -62,10 +62,11 @@ export interface OperatorSettings {
   readonly udpGso: UdpGsoMode
   /** True if GSO packets and partial checksums may cross the TUN. */
   readonly tunOffload: boolean
-  /** True if TCP super-packets are to leave whole through a TAP, where that is possible and faster. */
-  readonly tunnelGso: boolean
-  /** True if they are to do so only under bulk traffic, and where the TAP can neither lose nor reorder more than the socket. */
-  readonly autoTunnelGso?: boolean
+  /**
+   * Whether TCP super-packets leave whole through a TAP. `on`: where that is possible and faster. `auto`: only under bulk traffic,
+   * and where the TAP can neither lose nor reorder more than the socket.
+   */
+  readonly tunnelGso: 'auto' | 'on' | 'off'
   readonly outerDf: OuterDf
   readonly sourceCheck: SourceCheckMode
   /** Inner sources that any peer may forward, in `strict` mode too. */
@@ -149,7 +150,7 @@ export const DEFAULT_DATAPLANE_SETTINGS: Omit<DataplaneSettings, 'mac' | 'underl
   udpGso: 'auto',
   maxSegments: 1,
   tunOffload: true,
-  tunnelGso: false,
+  tunnelGso: 'off',
   outerDf: 'clear',
   rawPorts: { firstPort: 8472, ports: 1 },
 }

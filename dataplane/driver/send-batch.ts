@@ -178,19 +178,6 @@ export class SendBatch {
     this.iovecCount[message] = count + 1
   }
 
-  /**
-   * Adds two parts that do not follow each other or the bytes before: header and payload of a frame.
-   * @deprecated Call {@link add} for each part.
-   */
-  addPair(at: number, length: number, nextAt: number, nextLength: number): void {
-    const message = this.#current
-    const next = this.firstIovec[message]! + this.iovecCount[message]!
-    this.#memory.setIovec(this.iovecs, next, at, length)
-    this.#memory.setIovec(this.iovecs, next + 1, nextAt, nextLength)
-    this.iovecCount[message]! += 2
-    this.#end = 0
-  }
-
   /** The message of the last frame. */
   get current(): number {
     return this.#current

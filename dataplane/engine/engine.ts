@@ -95,12 +95,6 @@ export class Engine {
     return this.#outbound.isHolding
   }
 
-  /** Makes that direction mark or drop so many of its next packets of bulk; replaces the last number. See scheduler/. */
-  signalCongestion(direction: Direction, packets: number): void {
-    const { congestion } = direction === 'outbound' ? this.#outbound : this.#inbound
-    congestion.due = packets
-  }
-
   /** TUN → underlay; see {@link Outbound.run}. */
   outbound(maxPackets: number = TURN_PACKETS, holdsTail = false): number {
     this.#drops.isTimeStale = true

@@ -76,18 +76,12 @@ export class DataplaneWorker {
   /** Its thread starts with the first table: until then packets stay in the kernel's queues. @throws Error as openWakeUpFd */
   static async start(options: DataplaneWorkerOptions): Promise<DataplaneWorker> {
     const run = await starterOf(options.settings.driver)
-    const { socketFd, moreSocketFds = [], senderFds = [], pathFds } = options.descriptors
     const { socketLosses } = await import('../io/linux/socket-losses.ts')
-    const { obeyRouteMtu, stopOverflowMessages } = await import('../io/linux/udp-open.ts')
-    const socketFds = [socketFd, ...moreSocketFds]
-    for (const fd of socketFds) stopOverflowMessages(fd)
-    for (const fd of [socketFd, ...senderFds]) obeyRouteMtu(fd)
-    if (pathFds) obeyRouteMtu(pathFds.fragmentingFd)
-    const readLosses = () => socketFds.reduce((sum, fd) => sum + socketLosses(fd), 0)
+    const readLosses = () => socketLosses(options.descriptors.socketFd)
     return new DataplaneWorker(options, await openWakeUpFd(), readLosses, run)
   }
 
-  /** Datagrams that the full queues of the worker's sockets have lost. */
+  /** Datagrams that the full queue of the worker's socket has lost. */
   overflowed(): number {
     // A full queue is read after its last loss, so an idle node needs no system call here.
     const receives = this.counters.get('inbound.calls.receive')

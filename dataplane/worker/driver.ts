@@ -27,8 +27,6 @@ export interface OpenDriver {
   readonly socket: UnderlaySocket
   /** The descriptor to poll before receiving; -1 where the socket calls {@link DriverEvents.onReceivable}. */
   readonly receiveFd: number
-  /** Selects one of the sockets of the port for the next receives. Absent where a worker has only `receiveFd`. */
-  receiveFrom?(fd: number): void
   /** Empties the error queue of a receiving socket, which also sends where there is one source port. */
   discardErrors(fd: number): void
   /** Returns whether the device must not be read now. */
@@ -86,7 +84,7 @@ export function openDriver(options: DriverOptions): OpenDriver {
     followsQueues: !isPlain,
     ...oneByOne,
   })
-  return { ...polled, socket, receiveFrom: (fd) => socket.receiveFrom(fd), discardErrors: (fd) => errors.discard(fd) }
+  return { ...polled, socket, discardErrors: (fd) => errors.discard(fd) }
 }
 
 /**

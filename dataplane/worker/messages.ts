@@ -18,8 +18,6 @@ export interface TunDescriptors {
 /** The descriptors that a worker uses; the main thread closes them. */
 export interface WorkerDescriptors extends TunDescriptors {
   readonly socketFd: number
-  /** Further UDP sockets of the port, for the drivers `offload` and `plain`. Default: none. */
-  readonly moreSocketFds?: readonly number[] | undefined
   /** Sockets that only send, one for each source port; with none, everything is sent from the service port. */
   readonly senderFds: readonly number[]
   /** Sockets for the paths to peers where outer DF is set, else `null`; for the drivers `offload` and `plain`. */

@@ -61,7 +61,7 @@ function backlogBytesOf({ driver, backlogBytes = DEFAULT_BACKLOG_BYTES }: Datapl
 }
 
 export class PacketLoop {
-  /** The events to wait for before the next {@link turn}: the queues of the TUN, the sockets, the wake-up fd. */
+  /** The events to wait for before the next {@link turn}: the queues of the TUN, the socket, the wake-up fd. */
   readonly waits: PollSet
   readonly driver: OpenDriver
   readonly #setup: WorkerSetup
@@ -74,7 +74,6 @@ export class PacketLoop {
   readonly #idleness: IdleDetector
   #tunFds: readonly number[] = []
   #hasTunFailed = false
-  readonly #socketFds: readonly number[]
   readonly #clock = monotonicClock()
   /** When the present turn began. All but traces share this reading: the clock costs as much as a step of a packet. */
   #nowMs = this.#clock()
@@ -103,17 +102,15 @@ export class PacketLoop {
     const addresses = typeof settings.underlayAddress === 'bigint' ? new Ipv6PeerAddresses() : null
     this.driver = openDriver({ memory, setup, events: channel, addresses })
     this.#takeTun(descriptors)
-    const { moreSocketFds = [] } = descriptors
-    this.#socketFds = [this.driver.receiveFd, ...moreSocketFds]
-    const polled = [...this.#tunFds, ...this.#socketFds, descriptors.wakeUpFd]
+    const polled = [...this.#tunFds, this.driver.receiveFd, descriptors.wakeUpFd]
     this.waits = new PollSet(memory, polled)
     const { driver } = this
     const encapsulation = encapsulationOf(settings)
     const newBacklog = () => new Backlog(memory, backlogBytesOf(settings))
     const queues = new ReadyQueues(this.#tunFds.length, (queue) => driver.tun.readFrom(this.#tunFds[queue]!))
-    const sockets = new ReadyQueues(this.#socketFds.length, (socket) => driver.receiveFrom?.(this.#socketFds[socket]!))
+    const socketQueue = new ReadyQueues(1)
     const device = new ScheduledDevice(memory, driver.device, queues, newBacklog())
-    const receiver = new ScheduledReceiver(memory, driver.socket, sockets, newBacklog(), encapsulation.headerBytes)
+    const receiver = new ScheduledReceiver(memory, driver.socket, socketQueue, newBacklog(), encapsulation.headerBytes)
     this.#wakeUpBytes = memory.reserve(EVENTFD_BYTES)
     const counters = new Counters(setup.counters)
     this.#idleness = new IdleDetector(counters)
@@ -144,7 +141,7 @@ export class PacketLoop {
       receiver,
       cardBacklog,
       onDeviceFailed: (errno) => this.#loseTun(errno),
-      onSocketFailed: (errno) => this.#restSockets(errno),
+      onSocketFailed: (errno) => this.#restSocket(errno),
     })
     channel.report({ type: 'started', threadId: Number(basename(readlinkSync('/proc/thread-self'))) })
     driver.socket.setUnbatchedPeers?.(setup.unbatchedPeers ?? [])
@@ -170,7 +167,7 @@ export class PacketLoop {
     this.#nowMs = this.#clock()
     this.#checkForStall()
     // Also after a whole sleep: a command waits no longer than that, even if its wake-up is lost.
-    const isWoken = this.waits.ready(this.#tunFds.length + this.#socketFds.length) !== 0
+    const isWoken = this.waits.ready(this.#tunFds.length + 1) !== 0
     const hasSleptOut = ready === 0 && this.sleepMs > CARD_SLEEP_MS
     let running = true
     if (isWoken || hasSleptOut) running = this.#runCommands()
@@ -253,7 +250,7 @@ export class PacketLoop {
   #setStandby(isStandby: boolean): void {
     this.#turns.drain()
     this.#isStandby = isStandby
-    this.#pollSockets(!isStandby)
+    this.#pollSocket(!isStandby)
     this.#pollTun()
   }
 
@@ -263,15 +260,13 @@ export class PacketLoop {
     this.#turns.meter.nowMs = this.#nowMs
     if (this.#socketRestsUntilMs > 0 && this.#nowMs >= this.#socketRestsUntilMs) {
       this.#socketRestsUntilMs = 0
-      this.#pollSockets(true)
+      this.#pollSocket(true)
     }
     const queues = this.#tunFds.length
     for (let queue = 0; queue < queues; queue++) this.#turns.device.queues.set(queue, waits.ready(queue) !== 0)
-    for (let socket = 0; socket < this.#socketFds.length; socket++) {
-      const events = waits.ready(queues + socket)
-      if ((events & POLLERR) !== 0) this.driver.discardErrors(this.#socketFds[socket]!)
-      this.#turns.receiver.queues.set(socket, events !== 0)
-    }
+    const socketEvents = waits.ready(queues)
+    if ((socketEvents & POLLERR) !== 0) this.driver.discardErrors(this.driver.receiveFd)
+    this.#turns.receiver.queues.set(0, socketEvents !== 0)
     const received = this.#turns.inbound()
     // A pod's kernel acknowledges during the write, so its response need not wait for the next turn.
     if (received > 0 && this.#mayReadTun()) this.#turns.device.queues.set(0, true)
@@ -315,9 +310,8 @@ export class PacketLoop {
     for (const [queue, fd] of this.#tunFds.entries()) this.waits.setDescriptor(queue, isPolled ? fd : -1)
   }
 
-  #pollSockets(isPolled: boolean): void {
-    const first = this.#tunFds.length
-    for (const [socket, fd] of this.#socketFds.entries()) this.waits.setDescriptor(first + socket, isPolled ? fd : -1)
+  #pollSocket(isPolled: boolean): void {
+    this.waits.setDescriptor(this.#tunFds.length, isPolled ? this.driver.receiveFd : -1)
   }
 
   #checkForStall(): void {
@@ -327,10 +321,10 @@ export class PacketLoop {
     if (stallMs !== null) this.#channel.report({ type: 'stalled', stallMs })
   }
 
-  /** After a failure the sockets are not polled for a while, so that a permanent failure costs nothing. */
-  #restSockets(errno: number): void {
+  /** After a failure the socket is not polled for a while, so that a permanent failure costs nothing. */
+  #restSocket(errno: number): void {
     if (this.#socketRestsUntilMs > 0) return
-    this.#pollSockets(false)
+    this.#pollSocket(false)
     this.#socketRestsUntilMs = this.#nowMs + SOCKET_REST_MS
     this.#channel.report({ type: 'socket-failed', errno })
   }

@@ -20,8 +20,6 @@ export interface WorkerQueue {
   /** The descriptor that is written; see openOverlayFlowQueues. Default: `tunFd`. */
   readonly tunWriteFd?: number | undefined
   readonly socketFd: number
-  /** Further UDP sockets of the port, for the drivers `offload` and `plain`. */
-  readonly moreSocketFds?: readonly number[]
   readonly pathFds?: PathFds
   readonly tap?: SharedTap | undefined
 }
@@ -35,7 +33,7 @@ export interface WorkerGroupOptions extends Omit<DataplaneWorkerOptions, 'descri
 }
 
 /** The descriptors that fall to one of `workers` workers, when they are dealt out in turn. */
-export function shareOfWorker(fds: readonly number[], worker: number, workers: number): number[] {
+function shareOfWorker(fds: readonly number[], worker: number, workers: number): number[] {
   return fds.filter((_, index) => index % workers === worker)
 }
 

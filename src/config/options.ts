@@ -238,8 +238,7 @@ function operatorSettings(values: FlagValues): UserspaceSettings {
     adaptiveSourcePorts: sourcePorts === null && tracksConnections(driver, workers),
     udpGso: values.choice('udp-gso'),
     tunOffload: values.text('tun-offload') === 'on',
-    tunnelGso: values.text('tunnel-gso') !== 'auto' && values.boolean('tunnel-gso'),
-    autoTunnelGso: values.text('tunnel-gso') === 'auto',
+    tunnelGso: tunnelGsoOf(values),
     outerDf: values.choice('outer-df'),
     sourceCheck: values.choice('source-check'),
     sourceAllow: values.list('source-allow').map(parseCidr),
@@ -419,4 +418,9 @@ function parseCidr({ text, asWritten }: GivenValue): Prefix {
   const prefix = parseIpPrefix(text)
   if (prefix !== null) return prefix
   throw usageError(`${asWritten} is not a CIDR`, 'Use a prefix such as 10.8.0.0/16 or fd00:8::/64.')
+}
+
+function tunnelGsoOf(values: FlagValues): OperatorSettings['tunnelGso'] {
+  if (values.text('tunnel-gso') === 'auto') return 'auto'
+  return values.boolean('tunnel-gso') ? 'on' : 'off'
 }

@@ -92,7 +92,7 @@ export async function takeOver(daemon: Daemon, predecessor: Predecessor, beforeE
   const lost = agent.lost.then((error) => Promise.reject(error))
   const unlessEnded = (work: Promise<void>) => Promise.race([work, lost, rejectAtSignal(signal)])
   try {
-    await predecessor.relieve(unlessEnded(becomeReady()), () => descriptors.taken)
+    await predecessor.relieve(unlessEnded(becomeReady()))
     const forwarding = descriptors.setStandby(false)
     log.info('takeover-trial', `forwarding in place of ${predecessor.name}, which stands by`)
     const trial = unlessEnded(forwarding.then(() => awaitTrial(() => agent.report(), clock)))

@@ -1,5 +1,6 @@
 // The UDP source ports of tunnel packets, for everything that evaluates a firewall or a route for them.
-import { SENDER_PORTS, USERSPACE_MAC_OCTET } from '../../dataplane/index.ts'
+import { SENDER_PORTS } from '../../dataplane/index.ts'
+import { USERSPACE_MAC_OCTET } from '../../dataplane/internal.ts'
 import { ENCAPSULATIONS, type Encapsulation } from '../config/encapsulations.ts'
 import type { PortRange } from './packet.ts'
 import { DEFAULT_LOCAL_PORTS } from './sysctl.ts'

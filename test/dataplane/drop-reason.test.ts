@@ -12,8 +12,7 @@ import { journeyTree } from '../../src/tools/trace/view/journey-text.ts'
 import { PcapngWriter } from '../../src/tools/trace/wireshark/pcapng-writer.ts'
 import { type EncapsulationName, entriesFor, MTU, NODE_A, NODE_B, PORTS, VNI } from '../support/engine/engine-pair.ts'
 import { ip } from '../support/engine/packets.ts'
-import { tappedPair } from '../support/engine/underlay-tap.ts'
-import { LOST_IN_KERNEL, OF_BACKLOG, PROVOKED_DROPS } from '../support/trace/provoked-drops.ts'
+import { LOST_IN_KERNEL, OF_BACKLOG, PROVOKED_DROPS, provokablePair } from '../support/trace/provoked-drops.ts'
 import { readPackets } from '../support/trace/single-packets.ts'
 import { expectValidLine, NAMES, PIPE, tracedPair } from '../support/trace/traced-pair.ts'
 
@@ -35,7 +34,7 @@ describe.each(PROVOKED_DROPS)('$reason, $direction', ({ reason, direction, provo
   const { about, where } = DROP_REASONS[reason]
 
   it('is counted, traced and kept', () => {
-    const pair = tappedPair({ encapsulation })
+    const pair = provokablePair({ encapsulation })
     const { a, onA } = tracedPair(pair, encapsulation)
     provoke(pair)
     expect([direction, 'both']).toContain(where)
@@ -55,7 +54,7 @@ describe.each(PROVOKED_DROPS)('$reason, $direction', ({ reason, direction, provo
   })
 
   it('is explained from the capture of the trace, and predicted where the bytes decide', async () => {
-    const pair = tappedPair({ encapsulation })
+    const pair = provokablePair({ encapsulation })
     const { onA, journeys } = tracedPair(pair, encapsulation)
     provoke(pair)
     const writer = new PcapngWriter([onA.node], NAMES)

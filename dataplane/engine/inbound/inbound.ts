@@ -73,7 +73,7 @@ export class Inbound {
   movedPackets = 0
   /** True if the last turn has moved more than TCP's acknowledgments. */
   hasMovedData = false
-  readonly congestion: CongestionSignal
+  readonly #congestion: CongestionSignal
   readonly #memory: PacketMemory
   readonly #view: DataView
   readonly #receiver: Receiver
@@ -109,7 +109,7 @@ export class Inbound {
     this.#encapsulation = encapsulation
     this.#encapBytes = encapsulation.headerBytes
     this.#counters = counters
-    this.congestion = new CongestionSignal(memory, counters, 'inbound', options.backlogs?.inbound)
+    this.#congestion = new CongestionSignal(memory, counters, 'inbound', options.backlogs?.inbound)
     this.#unsegmented = new UnsegmentedPackets(memory.view, settings.mtuBytes)
     this.#mayExtend = !encapsulation.countsHop
     this.#slots = new ReceiveSlots(memory, SLOTS)
@@ -252,7 +252,7 @@ export class Inbound {
       this.#sourceCheck.check(id, this.#view, this.#packet, outerSource) ??
       this.#combineEcn(id, this.#slots.tos[slot]!) ??
       this.#hop() ??
-      this.congestion.markOrDrop(this.#packet)
+      this.#congestion.markOrDrop(this.#packet)
     if (reason !== null) {
       const packets = this.#packetsInRejected(at + this.#encapBytes, length - this.#encapBytes, segmentSize)
       this.#drop(reason, id, slot, at, length, packets)

@@ -57,7 +57,7 @@ export class Outbound {
   /** True if the last turn has moved more than TCP's acknowledgments. */
   hasMovedData = false
   readonly requests: RequestCounter | null
-  readonly congestion: CongestionSignal
+  readonly #congestion: CongestionSignal
   readonly #device: PacketDevice
   readonly #card: CardHolding | null
   readonly #socket: UnderlaySocket
@@ -107,7 +107,7 @@ export class Outbound {
     this.#memory = memory
     this.#view = memory.view
     this.#counters = options.counters
-    this.congestion = new CongestionSignal(memory, options.counters, 'outbound', options.backlogs?.outbound)
+    this.#congestion = new CongestionSignal(memory, options.counters, 'outbound', options.backlogs?.outbound)
     this.#drops = options.drops
     this.#meter = options.meter
     this.#mtu = settings.mtuBytes
@@ -251,8 +251,8 @@ export class Outbound {
   #admit(): boolean {
     const verdict = this.#cardVerdict()
     let reason: CongestionReason | null = 'card-full'
-    if (verdict === 'pass') reason = this.congestion.markOrDrop(this.#packet)
-    else if (verdict === 'signal') reason = this.congestion.signal(this.#packet)
+    if (verdict === 'pass') reason = this.#congestion.markOrDrop(this.#packet)
+    else if (verdict === 'signal') reason = this.#congestion.signal(this.#packet)
     if (reason === null) return true
     this.#drops.congested(reason, this.#packet.at, this.#length, this.#drop(reason), this.#size, this.#limit)
     return false
@@ -296,7 +296,7 @@ export class Outbound {
     const packet = this.#packet
     if (this.#ports !== null && packet.protocol === ipv4.PROTOCOL_TCP) return false
     if (this.#gsoSize !== 0 || packet.isFragment || this.#size > this.#limit) return false
-    if (this.#encapsulation.countsHop || this.congestion.isActive) return false
+    if (this.#encapsulation.countsHop || this.#congestion.isActive) return false
     // The next frame overwrites bytes behind the packet's own length before a sink has copied them.
     if (this.#id !== 0 && this.#length !== packet.length) return false
     return this.#own.containsSource(this.#view, packet)

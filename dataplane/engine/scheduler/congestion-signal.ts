@@ -11,8 +11,6 @@ import type { Backlog } from './backlog.ts'
 import { HeavyFlows } from './heavy-flows.ts'
 
 export class CongestionSignal {
-  /** How many of the next packets of bulk are to be marked or dropped, whatever their flow. */
-  due = 0
   readonly #memory: PacketMemory
   readonly #counters: Counters
   readonly #markedCell: number
@@ -27,19 +25,14 @@ export class CongestionSignal {
 
   /** True while {@link markOrDrop} must see every packet. */
   get isActive(): boolean {
-    return this.due > 0 || this.#heavyFlows?.backlog.isCrowded === true
+    return this.#heavyFlows?.backlog.isCrowded === true
   }
 
   /** Gives a signal that is due, if `packet` can carry it. Returns the reason if the packet is to be dropped. */
   markOrDrop(packet: InnerPacket): CongestionReason | null {
     if (!this.isActive) return null
-    if (this.due > 0) {
-      if (!canCarrySignal(packet)) return null
-      this.due -= 1
-    } else {
-      const verdict = this.#heavyFlows?.evaluate(packet, canCarrySignal(packet))
-      if (verdict !== 'signal') return verdict === 'shed' ? 'backlog-full' : null
-    }
+    const verdict = this.#heavyFlows?.evaluate(packet, canCarrySignal(packet))
+    if (verdict !== 'signal') return verdict === 'shed' ? 'backlog-full' : null
     return this.signal(packet)
   }
 

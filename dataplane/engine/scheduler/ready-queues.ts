@@ -1,5 +1,5 @@
-// The kernel's queues of one direction that may hold packets. A worker has one queue of the TUN and one socket, unless its
-// daemon has taken over from version 0.3 or 0.4, or a user of the library gives it more. It then reads them in rotation.
+// The kernel's queues of one direction that may hold packets. A worker has one socket and one queue of the TUN. If a
+// user of the library gives it more queues, it reads them in rotation.
 
 export class ReadyQueues {
   readonly #isReady: Uint8Array
@@ -7,8 +7,8 @@ export class ReadyQueues {
   #ready = 0
   #current = 0
 
-  /** `select` directs the next reads to that queue. */
-  constructor(queues: number, select: (queue: number) => void) {
+  /** `select` directs the next reads to that queue; a single queue needs none. */
+  constructor(queues: number, select: (queue: number) => void = () => {}) {
     this.#isReady = new Uint8Array(queues)
     this.#select = select
   }

@@ -197,8 +197,8 @@ export function setsockopt(fd: number, level: number, name: number, value: numbe
 /** `struct sock_filter`; a jump skips that many instructions. */
 type FilterInstruction = readonly [code: number, jumpIfTrue: number, jumpIfFalse: number, operand: number]
 
-/** Attaches a classic BPF program; by default one that selects the packets which the socket receives (socket(7)). */
-export function attachFilter(fd: number, program: readonly FilterInstruction[], option = SO_ATTACH_FILTER): number {
+/** Attaches a classic BPF program that selects the packets which the socket receives (socket(7)). */
+export function attachFilter(fd: number, program: readonly FilterInstruction[]): number {
   // A `struct sock_fprog` (length, pointer), followed by the instructions to which it points.
   const headBytes = 16
   const words = program.flatMap(([code, ifTrue, ifFalse, operand]) => [
@@ -208,7 +208,7 @@ export function attachFilter(fd: number, program: readonly FilterInstruction[], 
   const bytes = new Uint8Array(new SharedArrayBuffer(headBytes + 4 * words.length))
   new BigUint64Array(bytes.buffer).set([BigInt(program.length), BigInt(addressOf(bytes) + headBytes)])
   new Uint32Array(bytes.buffer, headBytes).set(words)
-  return orErrno(calls.setsockopt(fd, SOL_SOCKET, option, bytes, headBytes))
+  return orErrno(calls.setsockopt(fd, SOL_SOCKET, SO_ATTACH_FILTER, bytes, headBytes))
 }
 
 /** The option's value (an int), or -errno. */

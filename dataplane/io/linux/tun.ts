@@ -21,7 +21,6 @@ const IFF_TAP = 0x0002
 const IFF_NO_PI = 0x1000
 const IFF_VNET_HDR = 0x4000
 const IFF_MULTI_QUEUE = 0x0100
-const IFF_ATTACH_QUEUE = 0x0200
 const IFF_DETACH_QUEUE = 0x0400
 
 const TUN_F_CSUM = 0x01
@@ -194,16 +193,16 @@ export function openFlowQueues(name: string, count: number, options: TunOptions 
   if ('step' in opened) return opened
   // The first, because the kernel marks written packets with the index of the queue, and that index must exist for RPS.
   const writeFd = opened[0]!.fd
-  const detached = setQueueAttached(writeFd, false)
+  const detached = detachQueue(writeFd)
   if (detached >= 0) return { queues: opened.slice(1), writeFd }
   for (const { fd } of opened) libc.close(fd)
   return { step: 'attach', errno: -detached }
 }
 
-/** Sets whether the kernel sends packets to a queue; detaching discards those that wait in it. Returns 0 or -errno. */
-export function setQueueAttached(fd: number, isAttached: boolean): number {
+/** Stops the kernel from sending packets to a queue. Returns 0 or -errno. */
+function detachQueue(fd: number): number {
   const request = Buffer.alloc(IFREQ_BYTES)
-  request.writeUInt16LE(isAttached ? IFF_ATTACH_QUEUE : IFF_DETACH_QUEUE, IFNAMSIZ)
+  request.writeUInt16LE(IFF_DETACH_QUEUE, IFNAMSIZ)
   return libc.ioctlPointer(fd, TUNSETQUEUE, request)
 }
 

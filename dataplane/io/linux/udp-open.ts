@@ -19,14 +19,11 @@ const SO_RCVBUF = 8
 const SO_SNDBUFFORCE = 32
 const SO_RCVBUFFORCE = 33
 const SO_REUSEPORT = 15
-const SO_RXQ_OVFL = 40
-const SO_ATTACH_REUSEPORT_CBPF = 51
 const UDP_SEGMENT = 103
 const UDP_GRO = 104
 /** Values of IP_MTU_DISCOVER and IPV6_MTU_DISCOVER. */
 const PMTUDISC_DONT = 0
 const PMTUDISC_DO = 2
-const PMTUDISC_OMIT = 5
 /** Level and names of the same options in each family. */
 const IPV4_OPTIONS = { level: SOL_IP, mtuDiscover: 10, receiveTos: 13 }
 const IPV6_OPTIONS = { level: SOL_IPV6, mtuDiscover: 23, receiveTos: 66 }
@@ -88,8 +85,8 @@ export function openSenders(
 }
 
 /**
- * Returns the senders of another process, with a new one in place of each whose port {@link openSenders} would not take: one that
- * is reserved now, or that version 0.7 or older chose. Closes the replaced descriptors.
+ * Returns the senders of another process, with a new one in place of each whose port {@link openSenders} would not take, such as
+ * a port that has been reserved since. Closes the replaced descriptors.
  */
 export function adoptSenders(fds: readonly number[], address: number | bigint, outerDf: OuterDf): number[] {
   const allowed = new Set(senderPorts())
@@ -132,14 +129,6 @@ export function enlargeReceiveBuffer(fd: number, bytes = BUFFER_BYTES): void {
   }
 }
 
-/**
- * Clears SO_RXQ_OVFL, which a socket inherited from version 0.4 or older has. After an overflow, Linux 7.3 with hardened usercopy
- * can kill the thread that receives this control message (an oops in put_cmsg). SO_MEMINFO has the same count.
- */
-export function stopOverflowMessages(fd: number): void {
-  libc.setsockopt(fd, SOL_SOCKET, SO_RXQ_OVFL, 0)
-}
-
 /** Shrinks a receive buffer that is larger than `maxBytes`. The kernel doubles the size that it is given. */
 export function limitReceiveBuffer(socket: OpenUdpSocket, maxBytes: number): OpenUdpSocket {
   if (socket.receiveBufferBytes <= maxBytes) return socket
@@ -151,15 +140,6 @@ export function limitReceiveBuffer(socket: OpenUdpSocket, maxBytes: number): Ope
 function prepareSends(fd: number, options: FamilyOptions, outerDf: OuterDf): void {
   enlargeSendBuffer(fd)
   libc.setsockopt(fd, options.level, options.mtuDiscover, outerDf === 'set' ? PMTUDISC_DO : PMTUDISC_DONT)
-}
-
-/**
- * Makes an IPv4 socket inherited from version 0.5 or older fragment at the MTU of the route, as the kernel's VTEP does, and not at
- * that of the interface.
- */
-export function obeyRouteMtu(fd: number): void {
-  const { level, mtuDiscover } = IPV4_OPTIONS
-  if (libc.getsockopt(fd, level, mtuDiscover) === PMTUDISC_OMIT) libc.setsockopt(fd, level, mtuDiscover, PMTUDISC_DONT)
 }
 
 /** Opens the socket on `address`:`port`. Fails with `bind` EADDRINUSE when another socket is bound there. */
@@ -201,26 +181,6 @@ export function openUdpSockets(
   }
   const shareBytes = Math.max(Math.floor(BUFFER_BYTES / count), MIN_SHARE_BYTES)
   return fds.map((fd) => prepareReceives(fd, kernelRelease, optionsOf(address), outerDf, shareBytes))
-}
-
-/** Classic BPF (linux/filter.h): loads the hash that the packet arrived with, takes a remainder, returns it or a constant. */
-const LOAD_HASH = [0x20, 0, 0, -0x1000 + 32] as const
-const BPF_MOD_K = 0x94
-const BPF_RET_A = 0x16
-const BPF_RET_K = 0x06
-/** An index that no socket has, for which the kernel chooses as it does without a program. */
-const ANY_SOCKET = -1
-
-/**
- * Sends the datagrams of the port of `fd` to the `count` sockets that were opened first; with `null` to all of them again.
- * Returns 0 or -errno.
- */
-export function receiveOnFirstSockets(fd: number, count: number | null): number {
-  const program =
-    count === null
-      ? ([[BPF_RET_K, 0, 0, ANY_SOCKET]] as const)
-      : ([LOAD_HASH, [BPF_MOD_K, 0, 0, count], [BPF_RET_A, 0, 0, 0]] as const)
-  return libc.attachFilter(fd, program, SO_ATTACH_REUSEPORT_CBPF)
 }
 
 /** Returns the descriptor of a bound socket; `shared` sets SO_REUSEPORT, and `isAbsent` allows an address that the host lacks. */

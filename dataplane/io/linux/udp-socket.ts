@@ -55,7 +55,7 @@ export class UdpSocket implements UnderlaySocket {
   readonly tunnelGso: TunnelGsoDevice | undefined
   readonly queues: SendQueues | undefined
   /** The socket that receives. */
-  #fd: number
+  readonly #fd: number
   /** One for each source port, and where outer DF is set, one more that sends without DF. */
   readonly #sendingFds: readonly number[]
   #mayWaitFromMs = 0
@@ -103,11 +103,6 @@ export class UdpSocket implements UnderlaySocket {
       fragmentingSender: this.senders,
       payloadTo: (address, port) => probe.payloadTo(address, port),
     }
-  }
-
-  /** Receives from another socket of the same port from now on. The sockets that send stay the same. */
-  receiveFrom(fd: number): void {
-    this.#fd = fd
   }
 
   receive(slots: ReceiveSlots): number {

@@ -37,13 +37,13 @@ export interface InheritedNode {
   readonly isHealthy: boolean
   /** Why a change has failed, if the node has gone back from one. */
   readonly failedChange?: string
-  /** The config of that change. Release 0.4.0 does not send it. */
+  /** The config of that change. */
   readonly failedConfig?: FailedConfig | undefined
 }
 
 /**
- * Versions up to 0.2.0 do not see faults of the host's setup, and must be replaceable in spite of them. A failed or refused change
- * passes from daemon to daemon.
+ * A successor may see faults of the host's setup that its predecessor does not check, and must be able to replace it in spite of
+ * them. A failed or refused change passes from daemon to daemon.
  */
 function countsAgainstDaemon(fault: Condition): boolean {
   const isOfChange = fault.code === 'change-failed' || fault.code === 'config-refused'

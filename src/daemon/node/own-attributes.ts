@@ -1,7 +1,8 @@
 // The attributes that a start writes into its lease. A copy of a host's disk has the VTEP MAC and the WireGuard key of the
 // original, and peers reach only one holder of either. So a start never announces what the lease of another node has.
 
-import { formatMac, USERSPACE_MAC_OCTET } from '../../../dataplane/index.ts'
+import { formatMac } from '../../../dataplane/index.ts'
+import { USERSPACE_MAC_OCTET } from '../../../dataplane/internal.ts'
 import { familyOf, IP_FAMILIES, type IpFamily } from '../../base/ip-family.ts'
 import { BACKENDS } from '../../config/backend-rows.ts'
 import { vxlanData } from '../../model/lease/flannel-json.ts'

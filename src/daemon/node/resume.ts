@@ -1,5 +1,5 @@
 // Decides after a stall of the workers whether they may resume. Workers that stalled send nothing until then.
-import { STALL_MS } from '../../../dataplane/index.ts'
+import { STALL_MS } from '../../../dataplane/internal.ts'
 import type { Clock } from '../../base/clock.ts'
 
 export interface ResumeCheckOptions {

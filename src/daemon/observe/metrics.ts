@@ -2,7 +2,8 @@
 // node and store; a metric that is not counted is absent, rather than 0. Loaded only by a daemon that serves
 // metrics.
 import { Counter, Gauge, Registry } from 'prom-client'
-import { DROP_REASONS, type DropReason, MESSAGE_SIZES } from '../../../dataplane/index.ts'
+import { DROP_REASONS, type DropReason } from '../../../dataplane/index.ts'
+import { MESSAGE_SIZES } from '../../../dataplane/internal.ts'
 import { orNull } from '../../base/or-null.ts'
 import { packageVersion } from '../../base/version.ts'
 import { threadCpuSeconds } from '../../host/process.ts'

@@ -38,8 +38,7 @@ const POLL_MS = 2
 
 export interface Offer {
   readonly type: 'offer'
-  /** Absent in the offers of version 0.2.0, which have protocol 1. */
-  readonly protocol?: number
+  readonly protocol: number
   readonly version: string
   readonly flags: Invariants
   readonly node: InheritedNode
@@ -50,9 +49,7 @@ export interface Offer {
 
 export type Message =
   | Offer
-  /** `taken`: the names of the descriptors that the successor uses; version 0.2.0 does not send them. */
-  | { readonly type: 'started'; readonly taken?: readonly string[] }
-  | { readonly type: 'forward' | 'ready' | 'done' }
+  | { readonly type: 'started' | 'forward' | 'ready' | 'done' }
   | { readonly type: 'abort'; readonly why: string; readonly canStop?: boolean }
 
 /** `closed`: the other process has ended. `timeout`: it has sent nothing. `unknown`: it speaks another protocol. */

@@ -2,9 +2,8 @@
 // once the successor has started. Both resume if it fails, ends or hangs.
 //
 // The successor inherits the descriptors. With its own queues and SO_REUSEPORT sockets, the kernel would discard the packets
-// that wait in the old ones, and would send flows to a successor that hangs. Other queues would also reorder flows. If the
-// successor uses fewer queues, this daemon first directs all packets to those; packets that wait in the others may be lost or
-// overtaken. Only the driver `dgram` also receives in standby.
+// that wait in the old ones, and would send flows to a successor that hangs. Other queues would also reorder flows.
+// Only the driver `dgram` also receives in standby.
 //
 // A takeover that could not be undone is refused, such as one that would run the commands of `extension`. A hanging successor
 // in another PID namespace cannot be killed; it exits as soon as it runs again.
@@ -61,7 +60,6 @@ export class Handover {
     if (failure === null) return this.#resolveDone(channel)
     void descriptors.setStandby(false)
     await channel.awaitExit()
-    await descriptors.restoreRetired()
     clock.resume()
     this.#successor = null
     if (this.#isCancelled) return
@@ -116,7 +114,6 @@ export class Handover {
     const deadline = performance.now() + TAKEOVER_LIMIT_MS
     const started = await channel.receive(TAKEOVER_LIMIT_MS)
     if (started.type !== 'started') return started
-    await descriptors.retireAllBut(Array.isArray(started.taken) ? started.taken : [])
     const limit = setTimeout(() => void descriptors.setStandby(false), STANDBY_LIMIT_MS)
     // Not awaited: a worker that hangs must not disable the deadline.
     void descriptors.setStandby(true).then(() => channel.send({ type: 'forward' }))

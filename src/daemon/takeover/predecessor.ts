@@ -91,12 +91,9 @@ export class Predecessor {
     abort(this.#channel, error)
   }
 
-  /**
-   * Reports the outcome of `start`, and the names of the descriptors that were `taken` by then. Resolves when this process is
-   * to read the packets. @throws as {@link replace}
-   */
-  relieve(start: Promise<void>, taken: () => readonly string[] = () => []): Promise<void> {
-    const report = start.then((): Message => ({ type: 'started', taken: taken() }))
+  /** Reports the outcome of `start`. Resolves when this process is to read the packets. @throws as {@link replace} */
+  relieve(start: Promise<void>): Promise<void> {
+    const report = start.then((): Message => ({ type: 'started' }))
     return step(this.#channel, report, 'forward')
   }
 
@@ -150,14 +147,22 @@ function abort(channel: Channel, error: unknown): void {
 }
 
 function refuseUnsuitable(offer: Offer, own: Successor): void {
-  const { protocol = 1, version, flags } = offer
+  const { protocol, version, flags } = offer
   refuseOtherUnit(offer, own)
   if (protocol !== PROTOCOL) {
     throw new RestartNeededError(
       `the running version ${version} uses takeover protocol ${protocol}, but this version uses ${PROTOCOL}`,
     )
   }
+  refuseSurplusQueues(offer)
   refuseChanges(flags, own.flags)
+}
+
+/** A worker takes one queue and one socket. The kernel would still send packets to the others, which nobody would read. */
+function refuseSurplusQueues({ descriptors }: Offer): void {
+  if (descriptors.some(([name, count]) => count > 0 && / more( queues|-receiving)$/.test(name))) {
+    throw new RestartNeededError('the running daemon has more queues than workers')
+  }
 }
 
 /** systemd would stop the unit when the running daemon ends, or supervise a process without the unit's limits. */

@@ -6,7 +6,8 @@
 // reader is gone. HTTP on the daemon's local socket does both, and even `curl` can be the reader. Control through a file would
 // need a protocol of its own, and a signal carries no arguments.
 import { createHash } from 'node:crypto'
-import { isBpfProgram, RECORD_FORMAT, type RecordingOptions, type TakenRecords } from '../../../dataplane/index.ts'
+import { isBpfProgram, type RecordingOptions, type TakenRecords } from '../../../dataplane/index.ts'
+import { RECORD_FORMAT } from '../../../dataplane/internal.ts'
 
 /** All headers, and the start of the payload. */
 const DEFAULT_SNAP_BYTES = 192

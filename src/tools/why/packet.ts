@@ -1,5 +1,6 @@
 // The packet that `why` follows. No such packet is sent.
-import { parseIpAddress, samplePacket } from '../../../dataplane/index.ts'
+import { parseIpAddress } from '../../../dataplane/index.ts'
+import { samplePacket } from '../../../dataplane/internal.ts'
 import { FAMILY_NAMES } from '../../base/ip-family.ts'
 import type { DescribedPacket, PortRange } from '../../host/packet.ts'
 

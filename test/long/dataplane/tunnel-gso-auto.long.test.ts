@@ -1,7 +1,7 @@
 // Tunnel GSO without a flag, on the real kernel: used under bulk traffic, and only where the TAP behaves as the socket.
 import { release } from 'node:os'
 import { beforeEach, describe, expect, test } from 'vitest'
-import { isKernelAtLeast } from '../../../dataplane/linux.ts'
+import { isKernelAtLeast } from '../../../dataplane/internal.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
 import {
   counter,

@@ -3,7 +3,7 @@
 import { release } from 'node:os'
 import { setTimeout as pause } from 'node:timers/promises'
 import { beforeEach, describe, expect, test } from 'vitest'
-import { isKernelAtLeast } from '../../../dataplane/linux.ts'
+import { isKernelAtLeast } from '../../../dataplane/internal.ts'
 import * as tcp from '../../../dataplane/wire/tcp.ts'
 import type { IpFamily } from '../../../src/base/ip-family.ts'
 import { run } from '../../../src/host/command.ts'

@@ -2,7 +2,8 @@
 // with the same prediction are sent together, and must all appear in the predicted counter, and for the predicted peer.
 import { rmSync } from 'node:fs'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { formatAddress, samplePacket } from '../../../dataplane/index.ts'
+import { formatAddress } from '../../../dataplane/index.ts'
+import { samplePacket } from '../../../dataplane/internal.ts'
 import { writeFileAtomically } from '../../../src/base/atomic-file.ts'
 import { hostFiles, labFiles } from '../../../src/lab/lab-state.ts'
 import { askEngines } from '../../../src/model/api/daemon-tables.ts'

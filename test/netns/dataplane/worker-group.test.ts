@@ -11,18 +11,8 @@ import type { RecordedStep } from '../../../dataplane/step.ts'
 import { entryFor } from '../../support/engine/engine-pair.ts'
 import { countingBytes, ip, udpPacket, viewOf } from '../../support/engine/packets.ts'
 import { followSteps } from '../../support/engine/recordings.ts'
-import {
-  FAR_POD,
-  HERE,
-  makeTuns,
-  POD,
-  runningWorkers,
-  startGroup,
-  THERE,
-  UNDERLAY_PORT,
-} from '../../support/engine/running-worker.ts'
+import { FAR_POD, HERE, POD, runningWorkers, THERE, UNDERLAY_PORT } from '../../support/engine/running-worker.ts'
 import { closeAtEnd, inNetwork, NamespaceSocket } from '../../support/host/namespace-socket.ts'
-import { ownNamespace } from '../../support/host/own-namespace.ts'
 import { until } from '../../support/until.ts'
 import { ENCAP_BYTES, vxlanFrame } from '../../support/wire/vxlan-frame.ts'
 
@@ -159,15 +149,4 @@ describe('two workers', () => {
     expect(pool.has(UNDERLAY_PORT)).toBe(false)
     await until(() => group.counters()['outbound.packets.passed'] === 2 * FLOWS)
   })
-})
-
-test('inherited sockets stop sending the overflow message, with which a kernel can kill a worker', async () => {
-  const SOL_SOCKET = 1
-  const SO_RXQ_OVFL = 40
-  const namespace = ownNamespace()
-  const { socketFds } = await startGroup(namespace, makeTuns(namespace, 2), {
-    underlay: ip(HERE.underlay),
-    prepareSocket: (fd) => expect(libc.setsockopt(fd, SOL_SOCKET, SO_RXQ_OVFL, 1)).toBe(0),
-  })
-  expect(socketFds.map((fd) => libc.getsockopt(fd, SOL_SOCKET, SO_RXQ_OVFL))).toEqual([0, 0])
 })

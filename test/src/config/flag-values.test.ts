@@ -61,14 +61,13 @@ describe('precedence', () => {
 
 test.each([
   [[], 'auto'],
-  [['--tunnel-gso'], true],
-  [['--tunnel-gso=false'], false],
+  [['--tunnel-gso'], 'on'],
+  [['--tunnel-gso=false'], 'off'],
   [['--tunnel-gso=auto'], 'auto'],
 ])('tunnel GSO with %j is %s', (words, mode) => {
   const given = fromGoFlags(words).map((word) => word.split('=')[1]!)
   expect(runOptions(flagValues(given.length === 0 ? {} : { 'tunnel-gso': given })).userspace).toMatchObject({
-    tunnelGso: mode === true,
-    autoTunnelGso: mode === 'auto',
+    tunnelGso: mode,
   })
   expect(refusalOf(() => fromGoFlags(['--tunnel-gso', 'auto'])).message).toContain('equals sign')
 })

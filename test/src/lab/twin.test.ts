@@ -1,6 +1,6 @@
 // The comparison of two frames.
 import { expect, test } from 'vitest'
-import { samplePacket } from '../../../dataplane/index.ts'
+import { samplePacket } from '../../../dataplane/internal.ts'
 import { compareTwins } from '../../../src/lab/twin.ts'
 
 const UDP = { source: 1, destination: 2, protocol: 'udp', isReply: false, sizeBytes: 60, mayFragment: true } as const

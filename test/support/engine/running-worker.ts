@@ -64,8 +64,6 @@ interface GroupOptions {
   readonly sourcePorts?: number
   readonly driver?: WorkerDriver
   readonly outerDf?: OuterDf
-  /** Called for each receiving socket before the workers start. */
-  readonly prepareSocket?: (fd: number) => void
   readonly settings?: Partial<Built.WorkerGroupOptions['settings']>
 }
 
@@ -80,7 +78,6 @@ export async function startGroup(namespace: string, tunFds: readonly number[], g
   const reports: WorkerReport[] = []
   const deaths: Death[] = []
   if (driver === 'dgram') for (const { fd } of sockets) receiveOneByOne(fd)
-  for (const { fd } of sockets) given.prepareSocket?.(fd)
   const options: Built.WorkerGroupOptions = {
     queues: tunFds.map((tunFd, index) => ({
       tunFd,
@@ -95,7 +92,7 @@ export async function startGroup(namespace: string, tunFds: readonly number[], g
       sourcePorts,
       udpGso: 'auto',
       tunOffload: true,
-      tunnelGso: false,
+      tunnelGso: 'off',
       outerDf,
       underlayAddress: underlay,
       rawPorts: { firstPort: UNDERLAY_PORT, ports: 1 },

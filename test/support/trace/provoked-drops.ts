@@ -4,7 +4,8 @@ import * as errno from '../../../dataplane/driver/errno.ts'
 import type { DropReason } from '../../../dataplane/drop-reason.ts'
 import type { Direction } from '../../../dataplane/step.ts'
 import { ETHERTYPE_IPV4 } from '../../../dataplane/wire/ethernet.ts'
-import { NODE_A, NODE_B } from '../engine/engine-pair.ts'
+import { crowdableBacklogs } from '../engine/crowded-backlog.ts'
+import { NODE_A, NODE_B, type NodeOptions } from '../engine/engine-pair.ts'
 import {
   countingBytes,
   type Extension,
@@ -17,10 +18,16 @@ import {
   tcpPacket,
   udpPacket,
 } from '../engine/packets.ts'
-import type { tappedPair } from '../engine/underlay-tap.ts'
+import { tappedPair } from '../engine/underlay-tap.ts'
 import { type FrameOptions, vxlanFrame } from '../wire/vxlan-frame.ts'
 
-type Tapped = ReturnType<typeof tappedPair>
+/** Returns the pair of nodes that a provocation needs. */
+export function provokablePair(options: NodeOptions) {
+  const { backlogs, crowd } = crowdableBacklogs()
+  return { ...tappedPair({ ...options, backlogs }), crowd }
+}
+
+type Tapped = ReturnType<typeof provokablePair>
 /** Makes node A drop something for that reason. */
 type Provocation = (pair: Tapped) => void
 
@@ -80,7 +87,7 @@ const extensions = (count: number): Extension[] => Array.from({ length: count },
 const congested =
   (direction: Direction, provoke: Provocation): Provocation =>
   (pair) => {
-    pair.a.engine.signalCongestion(direction, 1)
+    pair.crowd(direction)
     provoke(pair)
   }
 

@@ -2,7 +2,7 @@
 // can let commands fail.
 
 import { release } from 'node:os'
-import { isKernelAtLeast } from '../../../../dataplane/linux.ts'
+import { isKernelAtLeast } from '../../../../dataplane/internal.ts'
 import { familyOf } from '../../../base/ip-family.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import type { InNamespace } from '../../../host/command.ts'

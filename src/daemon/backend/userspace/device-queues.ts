@@ -1,13 +1,12 @@
-// The queues of the overlay device: one for each worker. A predecessor of version 0.3 or 0.4 hands over more, which stay.
+// The queues of the overlay device: one for each worker.
 import type { OperatorSettings } from '../../../../dataplane/index.ts'
+import { adoptOverlayDevice } from '../../../../dataplane/internal.ts'
 import {
-  adoptOverlayDevice,
   closeDescriptor,
   errno,
   type OpenTun,
   openOverlayDevice,
   openOverlayFlowQueues,
-  setOverlayQueuesAttached,
   type TunFailure,
   type TunOptions,
 } from '../../../../dataplane/linux.ts'
@@ -20,7 +19,7 @@ const QUEUE_PACKETS = 4000
 type QueueSettings = Pick<OperatorSettings, 'driver' | 'tunOffload'> & QueueMemory
 
 export interface DeviceQueues {
-  /** Dealt out to the workers in turn. */
+  /** One for each worker. */
   readonly queues: readonly OpenTun[]
   /** A detached queue that is written, so that no flow moves to another queue. Default: each worker writes its own. */
   readonly writeFd?: number | undefined
@@ -49,9 +48,9 @@ export async function openQueues(
   return 'step' in queues ? queues : { queues }
 }
 
-/** The names under which the descriptors pass to a successor. Release 0.2.0 starts a worker for each of `queues`. */
+/** The names under which the descriptors pass to a successor. */
 function namesOf(deviceName: string) {
-  return { queues: `${deviceName} queues`, more: `${deviceName} more queues`, writer: `${deviceName} writer` }
+  return { queues: `${deviceName} queues`, writer: `${deviceName} writer` }
 }
 
 /** Uses the queues of a predecessor; resolves with `null` without one. */
@@ -61,25 +60,17 @@ export async function adoptQueues(
   shared: SharedDescriptors,
 ): Promise<DeviceQueues | TunFailure | null> {
   const names = namesOf(deviceName)
-  const fds = [...shared.take(names.queues), ...shared.take(names.more)]
+  const fds = shared.take(names.queues)
   if (fds.length === 0) return null
   const [writeFd] = shared.take(names.writer)
   const queues = await adoptOverlayDevice(fds, tunOptions(settings, fds.length))
   return 'step' in queues ? queues : { queues, writeFd }
 }
 
-/** Offers a successor the queues that are open at that time. Those that it does not take get no more packets. */
-export function offerQueues(
-  deviceName: string,
-  workers: number,
-  current: () => DeviceQueues | null,
-  shared: SharedDescriptors,
-): void {
+/** Offers a successor the queues that are open at that time. */
+export function offerQueues(deviceName: string, current: () => DeviceQueues | null, shared: SharedDescriptors): void {
   const names = namesOf(deviceName)
-  const fds = () => current()?.queues.map(({ fd }) => fd) ?? []
-  const more = () => fds().slice(workers)
-  shared.offer(names.queues, () => fds().slice(0, workers))
-  shared.offer(names.more, more, (isUsed) => setOverlayQueuesAttached(more(), isUsed))
+  shared.offer(names.queues, () => current()?.queues.map(({ fd }) => fd) ?? [])
   shared.offer(names.writer, () => writerOf(current()))
 }
 

@@ -60,7 +60,7 @@ export class DeviceSupervisor {
     this.#opened = adopted ?? (await openDevice(deviceName, settings, this.#log))
     if (adopted !== null) this.#queuePackets = (await readLink(deviceName))?.txqlen ?? null
     this.#overflows = transmitDropped(deviceName)
-    offerQueues(deviceName, settings.workers, () => this.#opened, shared)
+    offerQueues(deviceName, () => this.#opened, shared)
   }
 
   /** Checks that a device can be opened while a VTEP holds the name. @throws FlanneletteError as openDevice */
@@ -159,7 +159,7 @@ export class DeviceSupervisor {
     const lost = this.opened
     this.#queuePackets = null
     this.#overflows = 0
-    const opened = await openDevice(local.deviceName, this.#settings, this.#log, lost.queues.length)
+    const opened = await openDevice(local.deviceName, this.#settings, this.#log)
     try {
       await this.configure(local, opened)
       await persistOverlayDevice(opened.queues[0]!.fd, outlivesDaemon(local))

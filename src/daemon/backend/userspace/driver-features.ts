@@ -6,13 +6,13 @@ import {
   type UnderlayAddress,
   type WorkerDriver,
 } from '../../../../dataplane/index.ts'
+import { isKernelAtLeast } from '../../../../dataplane/internal.ts'
 import {
   chooseUnderlayFeatures,
   disabledFeature,
   enabledFeature,
   type Feature,
   type FeatureName,
-  isKernelAtLeast,
   type OpenTun,
   type OpenUdpSocket,
   receiveDatagramsOneByOne,

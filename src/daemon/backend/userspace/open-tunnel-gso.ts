@@ -1,7 +1,8 @@
 // Opens the TAP of tunnel GSO, and chooses what the host must fulfil for its use: with `--tunnel-gso` that it forwards the
 // packets of the TAP, without the flag also that it treats them as those of the socket.
 import { release } from 'node:os'
-import { isKernelAtLeast, unsupportedFeature } from '../../../../dataplane/linux.ts'
+import { isKernelAtLeast } from '../../../../dataplane/internal.ts'
+import { unsupportedFeature } from '../../../../dataplane/linux.ts'
 import { readRuleset } from '../../../host/firewall/verdict/read-ruleset.ts'
 import { readFeatures } from '../../../host/interface.ts'
 import { type TapVerdict, type TunnelGsoOptions, TunnelGsoSupervisor } from './tunnel-gso.ts'
@@ -20,7 +21,7 @@ import { TunnelGsoTap } from './tunnel-gso-tap.ts'
 
 /** Resolves with `null` if this daemon can never use tunnel GSO. With `--tunnel-gso`, `onFeature` then gets the reason. */
 export async function openTunnelGso(options: TunnelGsoOptions): Promise<TunnelGsoSupervisor | null> {
-  const isRequested = options.settings.tunnelGso
+  const isRequested = options.settings.tunnelGso === 'on'
   if (!isRequested && !isKernelAtLeast(release(), [6, 17, 0])) return null
   const tap = settingsBlocker(options.settings, options.node()) ?? (await openTap(isRequested))
   if (typeof tap === 'string') {

@@ -38,7 +38,6 @@ export async function openDevice(
   deviceName: string,
   settings: OperatorSettings & QueueMemory,
   log: Log,
-  queues: number = settings.workers,
 ): Promise<DeviceQueues> {
   const present = await inspectOverlayDevice(deviceName)
   if (present.kind === 'foreign') {
@@ -48,13 +47,13 @@ export async function openDevice(
   }
   // The kernel refuses this only for a device with one queue; to one with several it would attach another queue.
   if (present.kind === 'ours' && isAttached(present.link)) throw deviceBusy(deviceName)
-  let opened = await openQueues(deviceName, settings, queues)
+  let opened = await openQueues(deviceName, settings, settings.workers)
   if (present.kind === 'ours' && 'step' in opened && opened.step === 'attach' && opened.errno === errno.EINVAL) {
     const lost = await lostRoutesClause(deviceName)
     const why = `${deviceName} was made for one worker`
     log.warn('device-recreated', `replaced the device: ${why}; packets are lost for a moment${lost}`)
     await removeOverlayLink(deviceName)
-    opened = await openQueues(deviceName, settings, queues)
+    opened = await openQueues(deviceName, settings, settings.workers)
   }
   if ('step' in opened) throw tunError(deviceName, opened)
   return opened

@@ -6,12 +6,8 @@
 // not name the dataplane, so a userspace node chooses a MAC that starts with `fa`. A wrong guess costs only speed.
 
 import { accessSync, constants } from 'node:fs'
-import {
-  formatAddress,
-  type OperatorSettings,
-  type UnderlayAddress,
-  USERSPACE_MAC_OCTET,
-} from '../../../../dataplane/index.ts'
+import { formatAddress, type OperatorSettings, type UnderlayAddress } from '../../../../dataplane/index.ts'
+import { USERSPACE_MAC_OCTET } from '../../../../dataplane/internal.ts'
 import { systemFileText } from '../../../base/text-input.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import { attempt } from '../../../host/command.ts'

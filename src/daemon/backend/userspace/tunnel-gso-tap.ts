@@ -1,7 +1,8 @@
 // The TAP of tunnel GSO, as the main thread creates, repairs and removes it. Device, address and settings end with the
 // descriptor, so that neither a crash nor a takeover leaves anything on the host.
 import { formatMac } from '../../../../dataplane/index.ts'
-import { closeDescriptor, errno, type SharedTap, TAP_USE, tunnelTapCalls } from '../../../../dataplane/linux.ts'
+import { TAP_USE, tunnelTapCalls } from '../../../../dataplane/internal.ts'
+import { closeDescriptor, errno, type SharedTap } from '../../../../dataplane/linux.ts'
 import { systemFileText } from '../../../base/text-input.ts'
 import { batch, readLink } from '../../../host/ip.ts'
 import { kernelHasIpv6, writeSetting } from '../../../host/sysctl.ts'

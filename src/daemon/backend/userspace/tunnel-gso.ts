@@ -85,7 +85,7 @@ export class TunnelGsoSupervisor {
     const { clock, watch } = options
     this.tap = device.shared
     this.#options = options
-    this.#isRequested = options.settings.tunnelGso
+    this.#isRequested = options.settings.tunnelGso === 'on'
     this.#pace = this.#isRequested ? REQUESTED : AUTOMATIC
     this.#backoff = new Backoff({ firstMs: REST_MS, maxMs: this.#pace.holdOffMs })
     this.#device = device

@@ -6,12 +6,10 @@ import {
   formatAddress,
   type OperatorSettings,
   type RawPorts,
-  shareOfWorker,
   type UnderlayAddress,
 } from '../../../../dataplane/index.ts'
+import { adoptSendingSockets, adoptUnderlaySockets, rawDriverFailure } from '../../../../dataplane/internal.ts'
 import {
-  adoptSendingSockets,
-  adoptUnderlaySockets,
   closeDescriptor,
   errno,
   type IpipSockets,
@@ -23,8 +21,6 @@ import {
   openUnderlaySockets,
   type PathFds,
   portsOfSockets,
-  rawDriverFailure,
-  receiveOnFirstUnderlaySockets,
 } from '../../../../dataplane/linux.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
 import type { Log } from '../../../base/log.ts'
@@ -46,8 +42,6 @@ type SocketSettings = OperatorSettings & QueueMemory
 export interface UnderlaySockets {
   /** One for each worker. */
   readonly receiving: readonly OpenUdpSocket[]
-  /** Further sockets of the port from a predecessor of version 0.3 or 0.4, dealt out to the workers in turn. Default: none. */
-  readonly moreReceivingFds?: readonly number[]
   /** One for each source port; empty when all is sent from the service port. */
   readonly sendingFds: readonly number[]
   /** The rest of the pool of `--source-ports auto`. A successor with a fixed number of ports leaves them. Default: none. */
@@ -68,7 +62,6 @@ type OpenSockets = Omit<UnderlaySockets, 'rawPorts' | 'sourcePorts' | 'missingPo
 
 const ROLES = {
   receiving: ({ receiving }: OpenSockets) => receiving.map(({ fd }) => fd),
-  'more-receiving': ({ moreReceivingFds = [] }: OpenSockets) => moreReceivingFds,
   sending: ({ sendingFds }: OpenSockets) => sendingFds,
   'more-sending': ({ moreSendingFds = [] }: OpenSockets) => moreSendingFds,
   fragmenting: ({ paths }: OpenSockets) => paths.map(({ fragmentingFd }) => fragmentingFd),
@@ -174,10 +167,8 @@ export async function adoptSockets(
   const receivingFds = take('receiving')
   if (receivingFds.length === 0) return null
   if (settings.driver === 'raw') await refuseWithoutRawSocket()
-  const moreReceivingFds = take('more-receiving')
-  const adopted = await adoptUnderlaySockets([...receivingFds, ...moreReceivingFds])
-  const limited = await limitUnderlaySockets(adopted, maxReceiveBytes(settings, adopted.length))
-  const receiving = limited.slice(0, receivingFds.length)
+  const adopted = await adoptUnderlaySockets(receivingFds)
+  const receiving = await limitUnderlaySockets(adopted, maxReceiveBytes(settings, adopted.length))
   const probeFds = take('probing')
   const dontFragmentFds = take('dont-fragment')
   const paths = take('fragmenting').map((fragmentingFd, index) => {
@@ -189,20 +180,15 @@ export async function adoptSockets(
   const sendingFds = await takeSenders('sending')
   const inherited = settings.adaptiveSourcePorts ? await takeSenders('more-sending') : []
   const added = await completePool(local, settings, sendingFds.length + inherited.length)
-  const others = { moreReceivingFds, sendingFds, moreSendingFds: [...inherited, ...added], idleFds: take('idle') }
+  const others = { sendingFds, moreSendingFds: [...inherited, ...added], idleFds: take('idle') }
   return withPorts({ receiving, paths, ...others }, local, settings)
 }
 
-/** Offers a successor the sockets that are open at that time. Those of the port that it does not take get no more packets. */
+/** Offers a successor the sockets that are open at that time. */
 export function offerSockets(deviceName: string, current: () => OpenSockets | null, shared: SharedDescriptors): void {
   const sockets = () => current() ?? { receiving: [], sendingFds: [], paths: [] }
-  const setMoreUsed = async (isUsed: boolean) => {
-    const { receiving } = sockets()
-    if (receiving[0] !== undefined)
-      await receiveOnFirstUnderlaySockets(receiving[0].fd, isUsed ? null : receiving.length)
-  }
   for (const [role, fdsOf] of Object.entries(ROLES)) {
-    shared.offer(`${deviceName} ${role}`, () => fdsOf(sockets()), role === 'more-receiving' ? setMoreUsed : undefined)
+    shared.offer(`${deviceName} ${role}`, () => fdsOf(sockets()))
   }
 }
 
@@ -236,10 +222,9 @@ export async function closeSockets(sockets: OpenSockets): Promise<void> {
   for (const fd of Object.values(ROLES).flatMap((fdsOf) => fdsOf(sockets))) await closeDescriptor(fd)
 }
 
-export function socketsOfWorker({ receiving, moreReceivingFds = [], paths }: UnderlaySockets, index: number) {
+export function socketsOfWorker({ receiving, paths }: UnderlaySockets, index: number) {
   const pathFds = paths[index]
-  const moreSocketFds = shareOfWorker(moreReceivingFds, index, receiving.length)
-  return { socketFd: receiving[index]!.fd, moreSocketFds, ...(pathFds === undefined ? {} : { pathFds }) }
+  return { socketFd: receiving[index]!.fd, ...(pathFds === undefined ? {} : { pathFds }) }
 }
 
 /** How the underlay can distinguish flows, as text for the status. */

@@ -173,7 +173,7 @@ export class UserspaceBackend implements TunnelBackend {
     const started: Started = { name: 'started', node, tunnelGso: null, batches, stoppedEngine: null }
     this.#phase = started
     await this.#device.configure(node)
-    if (this.#settings.tunnelGso || this.#settings.autoTunnelGso) started.tunnelGso = await this.#openTunnelGso(started)
+    if (this.#settings.tunnelGso !== 'off') started.tunnelGso = await this.#openTunnelGso(started)
     // The first table has the routes that the device has kept, so that a restart or takeover loses none of their packets.
     const [maxSegments] = await Promise.all([this.#startWorkers(started, sockets), this.#table.read(node.deviceName)])
     await this.#device.keep(node)

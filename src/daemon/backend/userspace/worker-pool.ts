@@ -2,7 +2,7 @@
 // generation of the table continue when a move replaces the workers.
 
 import { getSystemErrorName } from 'node:util'
-import { type OperatorSettings, shareOfWorker, WorkerGroup, type WorkerReport } from '../../../../dataplane/index.ts'
+import { type OperatorSettings, WorkerGroup, type WorkerReport } from '../../../../dataplane/index.ts'
 import { errno as errnos, type Feature, type FeatureName } from '../../../../dataplane/linux.ts'
 import type { Log } from '../../../base/log.ts'
 import { systemFileText } from '../../../base/text-input.ts'
@@ -114,8 +114,7 @@ export class WorkerPool {
         backlogBytes: maxBacklogBytes(settings, settings.workers),
       },
       queues: Array.from({ length: settings.workers }, (_, worker) => {
-        const [tunFd, ...moreTunFds] = shareOfWorker(tunFds, worker, settings.workers)
-        return { tunFd: tunFd!, moreTunFds, tunWriteFd: device.writeFd, tap, ...socketsOfWorker(sockets, worker) }
+        return { tunFd: tunFds[worker]!, tunWriteFd: device.writeFd, tap, ...socketsOfWorker(sockets, worker) }
       }),
       senderFds: senderFdsOf(sockets),
       // New workers receive the same table, which keeps its generation.

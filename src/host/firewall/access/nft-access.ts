@@ -1,6 +1,6 @@
 // Writes access rules with nft: a table of their own for each family, replaced as a whole in one transaction.
 import { release } from 'node:os'
-import { isKernelAtLeast } from '../../../../dataplane/linux.ts'
+import { isKernelAtLeast } from '../../../../dataplane/internal.ts'
 import type { IpFamily } from '../../../base/ip-family.ts'
 import type { InNamespace } from '../../command.ts'
 import { listTable, matchText, replaceTable, tableName } from '../nftables.ts'

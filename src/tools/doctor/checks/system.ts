@@ -1,6 +1,6 @@
 // Checks of kernel, Node, programs and permissions.
 
-import { isKernelAtLeast } from '../../../../dataplane/linux.ts'
+import { isKernelAtLeast } from '../../../../dataplane/internal.ts'
 import { prefixed, steps } from '../../../base/remedy.ts'
 import { DEFAULT_ENVIRONMENT_FILE } from '../../../config/flag-table.ts'
 import { featureRemedy, KERNEL_FEATURES, type KernelFeatureName, lackInWords } from '../../../host/kernel-features.ts'

@@ -1,5 +1,6 @@
 // Which packets of a standing queue are marked, dropped or left alone, in both directions and both families.
 import { describe, expect, test } from 'vitest'
+import { crowdableBacklogs } from '../../../support/engine/crowded-backlog.ts'
 import { enginePair } from '../../../support/engine/engine-pair.ts'
 import { countingBytes, IPV6, tcpPacket, udpPacket } from '../../../support/engine/packets.ts'
 
@@ -15,12 +16,13 @@ describe.for([
 ] as const)('%s, IPv%i', ([direction, , family]) => {
   /** Sends the packets while one signal is due. */
   function signalled(...packets: Uint8Array[]) {
-    const { a, b } = enginePair({ settings: { mergeTcp: false, mergeUdp: false } })
-    const { engine, counters } = direction === 'outbound' ? a : b
+    const { backlogs, crowd } = crowdableBacklogs()
+    const { a, b } = enginePair({ backlogs, settings: { mergeTcp: false, mergeUdp: false } })
+    const { counters } = direction === 'outbound' ? a : b
     // The engine then knows the flow, and would take its short way.
     a.send(packets[0]!)
     b.receive()
-    engine.signalCongestion(direction, 1)
+    crowd(direction)
     a.send(...packets)
     return {
       arrived: b.receive().map(({ packet }) => packet),

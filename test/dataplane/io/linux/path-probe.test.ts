@@ -4,7 +4,7 @@ import { Ipv6PeerAddresses } from '../../../../dataplane/engine/source-check/pee
 import { encodeForwardingTable, ForwardingTable } from '../../../../dataplane/forwarding/forwarding-table.ts'
 import * as libc from '../../../../dataplane/io/linux/libc.ts'
 import { PathProbe } from '../../../../dataplane/io/linux/path-probe.ts'
-import { obeyRouteMtu, openPathSockets, openSenders, openUdpSockets } from '../../../../dataplane/io/linux/udp-open.ts'
+import { openPathSockets, openSenders, openUdpSockets } from '../../../../dataplane/io/linux/udp-open.ts'
 import { ip, ip6 } from '../../../support/engine/packets.ts'
 
 const LOOPBACK = { 4: ip('127.0.0.1'), 6: ip6('::1') }
@@ -12,7 +12,6 @@ const LOOPBACK = { 4: ip('127.0.0.1'), 6: ip6('::1') }
 const DISCOVER = { 4: [0, 10], 6: [41, 23] } as const
 const DONT = 0
 const DO = 2
-const OMIT = 5
 /** The loopback's MTU is one byte more; no IPv4 packet is larger than this (IP_MAX_MTU in the kernel's ip.h). */
 const LARGEST_IPV4 = 65535
 const LOOPBACK_MTU = 65536
@@ -48,16 +47,6 @@ describe.each([4, 6] as const)('over IPv%i', (family) => {
   test('the socket for what must be fragmented has DF clear', () => {
     expect(discoverOf(pathsOn(family).fragmentingFd)).toBe(DONT)
   })
-})
-
-test.for([
-  [OMIT, DONT],
-  [DO, DO],
-])('an inherited socket with the mode %i obeys the MTU of routes by the mode %i', ([inherited, expected]) => {
-  const fd = pathsOn(4).fragmentingFd
-  libc.setsockopt(fd, ...DISCOVER[4], inherited)
-  obeyRouteMtu(fd)
-  expect(libc.getsockopt(fd, ...DISCOVER[4])).toBe(expected)
 })
 
 test('the path to an IPv4 address takes the MTU of its device less IP and UDP headers, each time it is read', () => {

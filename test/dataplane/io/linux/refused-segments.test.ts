@@ -91,7 +91,8 @@ function message(port: number, layout: 'parts' | 'contiguous'): Uint8Array[] {
     const payload = head + FRAME_BYTES
     memory.bytes.set(frame.subarray(0, 30), head)
     memory.bytes.set(frame.subarray(30), payload)
-    batch.addPair(head, 30, payload, frame.length - 30)
+    batch.add(head, 30)
+    batch.add(payload, frame.length - 30)
   })
   return frames
 }

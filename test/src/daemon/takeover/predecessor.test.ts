@@ -22,7 +22,7 @@ async function offered(changes: Partial<Offer> = {}, fds: readonly number[] = []
     status: () => expect.unreachable(),
     onTakeover: (stream) => {
       channel = new Channel(stream, UPGRADE_RESPONSE)
-      channel.send({ type: 'offer', ...OWN, descriptors: [], ...changes } as Offer, fds)
+      channel.send({ type: 'offer', protocol: PROTOCOL, ...OWN, descriptors: [], ...changes } as Offer, fds)
     },
   })
   await server.start()
@@ -50,6 +50,11 @@ test('the protocol decides whether a successor is accepted, not its version or a
   const refusal = await offered({ version: '7.0.0', protocol: PROTOCOL + 1 }).catch((error: Error) => error)
   expect(refusal).toBeInstanceOf(RestartNeededError)
   expect(String(refusal)).toContain(`version 7.0.0 uses takeover protocol ${PROTOCOL + 1}`)
+})
+
+test.each(['flannel.1 more queues', 'flannel.1 more-receiving'])('an offer of %s needs a restart', async (name) => {
+  await offered({ descriptors: [[name, 0]] })
+  await expect(offered({ descriptors: [[name, 3]] })).rejects.toBeInstanceOf(RestartNeededError)
 })
 
 test('a successor that was given up on fails, also when its start has succeeded', async () => {

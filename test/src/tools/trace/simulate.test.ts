@@ -1,6 +1,7 @@
 // The simulation against engines on the memory driver, and what that driver lacks: IPv6 peers and path MTUs.
 import { expect, test } from 'vitest'
-import { DEFAULT_ENGINE_SETTINGS, describeLayers, prefixAround, samplePacket } from '../../../../dataplane/index.ts'
+import { DEFAULT_ENGINE_SETTINGS, describeLayers, prefixAround } from '../../../../dataplane/index.ts'
+import { samplePacket } from '../../../../dataplane/internal.ts'
 import type { EngineState } from '../../../../src/model/api/engine-state.ts'
 import { simulate } from '../../../../src/tools/trace/simulate.ts'
 import { entriesFor, NODE_A, NODE_B, type NodeFacts, PORT } from '../../../support/engine/engine-pair.ts'

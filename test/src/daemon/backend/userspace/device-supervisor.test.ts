@@ -110,15 +110,6 @@ describe('a device', () => {
     expect(device.impairment).toEqual(condition('device-lost', 'flannel.1', {}))
   })
 
-  test('that is created again gets as many queues as a predecessor has handed over', async () => {
-    const { device, repair } = await opened()
-    host.adoptDevice.mockResolvedValue({ queues: [1, 2, 3, 4].map((fd) => ({ fd }) as OpenTun) })
-    await device.open('flannel.1')
-    device.lose('flannel.1', EIO)
-    await repair()
-    expect(steps).toContain('replace 12,13,14,15')
-  })
-
   test('that is opened for a trial is closed at once', async () => {
     const { device } = await opened()
     await device.openProbe()

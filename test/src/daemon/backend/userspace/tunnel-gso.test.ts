@@ -25,7 +25,7 @@ function supervised({ isRequested = false } = {}) {
   }
   const features: Feature[] = []
   const options = {
-    settings: { tunnelGso: isRequested },
+    settings: { tunnelGso: isRequested ? 'on' : 'auto' },
     clock,
     watch: (kick: () => void) => {
       host.onRoutes = kick

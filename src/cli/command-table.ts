@@ -48,6 +48,7 @@ const COMMANDS: Readonly<Record<string, LoadCommand>> = {
   bench: async (output, exit) => (await import('./bench/bench.ts')).benchCommand(output, exit),
   'install-cni-config': async (output) => (await import('./install-cni-config.ts')).installCniConfigCommand(output),
   'keep-store': async (output) => (await import('./setup/keep-store.ts')).keepStoreCommand(output),
+  'upgrade-options': async (output) => (await import('./setup/upgrade-options.ts')).upgradeOptionsCommand(output),
   __complete: async (output) => (await import('./completion/commands.ts')).candidatesCommand(output),
   extcap: async (output, exit) => (await import('./trace/extcap.ts')).extcapCommand(output, exit),
   'man-pages': async () => (await import('./usage/man-pages.ts')).manPagesCommand(),

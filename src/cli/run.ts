@@ -2,6 +2,7 @@
 import { Option } from 'commander'
 import { FLAG_GROUPS, FLAGS, type Flag } from '../config/flag-table.ts'
 import { type Environment, FlagValues, type GivenFlags } from '../config/flag-values.ts'
+import { refuseMisspeltVariables } from '../config/misspelt-variables.ts'
 import { type RunOptions, runOptions } from '../config/options.ts'
 import { withSetupRole } from '../model/state/setup-record.ts'
 import { surviveLostOutput } from './interruption.ts'
@@ -39,6 +40,7 @@ export function runCommand(
       interrupted: 'a second signal aborted the shutdown',
     })
   return addRunFlags(command).action(async () => {
+    refuseMisspeltVariables(environment)
     const options = runOptions(new FlagValues(givenFlags(command), environment))
     surviveLostOutput()
     exit(await run(withSetupRole(options)))

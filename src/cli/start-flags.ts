@@ -6,6 +6,7 @@ import { sh, step } from '../base/remedy.ts'
 import { type EnvironmentFile, splitArguments } from '../config/environment-file.ts'
 import { DEFAULT_ENVIRONMENT_FILE } from '../config/flag-table.ts'
 import { type Environment, FlagValues, fromGoFlags, type GivenFlags } from '../config/flag-values.ts'
+import { refuseMisspeltVariables } from '../config/misspelt-variables.ts'
 import { runOptions } from '../config/options.ts'
 import type { StartRequest } from '../daemon/preflight.ts'
 import { parseUnitEnvironment, readUnitEnvironment } from '../host/unit-environment.ts'
@@ -14,10 +15,7 @@ import type { UnitStart } from '../setup/changes/node-options.ts'
 import { addRunFlags, givenFlags } from './run.ts'
 import { CliCommand } from './usage/command.ts'
 
-/** The variables of that file which the unit passes as arguments. The first is the spelling of version 0.1.0. */
-const FLAG_VARIABLES = ['FLANNELLETTE_OPTS', 'FLANNELETTE_OPTS']
-
-const EMPTY_FILE: EnvironmentFile = { variables: new Map(), problems: [] }
+const EMPTY_FILE: EnvironmentFile = { variables: new Map(), assignments: [], problems: [] }
 
 /** @throws FlanneletteError `usage` for flags that a start would refuse; Error if the file cannot be read */
 export function startRequestOf(given: GivenFlags, file: string, environment: Environment): StartRequest {
@@ -59,9 +57,10 @@ function namingLines<Result>(file: string, [problem]: EnvironmentFile['problems'
   }
 }
 
-/** Returns the arguments that the unit makes of its variables. */
+/** Returns the arguments that the unit makes of its variables. @throws FlanneletteError `usage` */
 function flagWords(variables: ReadonlyMap<string, string>): string[] {
-  return FLAG_VARIABLES.flatMap((name) => splitArguments(variables.get(name) ?? ''))
+  refuseMisspeltVariables(Object.fromEntries(variables))
+  return splitArguments(variables.get('FLANNELETTE_OPTS') ?? '')
 }
 
 /** A missing file sets nothing, as for the unit. */

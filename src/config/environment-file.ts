@@ -12,8 +12,17 @@ export interface LineProblem {
   readonly remedy: Remedy
 }
 
+/** `NAME=VALUE`, by its offsets in the text. It ends before its line break. */
+export interface Assignment {
+  readonly name: string
+  readonly start: number
+  readonly end: number
+}
+
 export interface EnvironmentFile {
   readonly variables: Map<string, string>
+  /** Those that set a variable, in the order of the text. */
+  readonly assignments: readonly Assignment[]
   readonly problems: readonly LineProblem[]
 }
 
@@ -47,6 +56,10 @@ class Scanner {
     this.#text = text
   }
 
+  get position(): number {
+    return this.#position
+  }
+
   get isAtEnd(): boolean {
     return this.#position >= this.#text.length
   }
@@ -69,9 +82,10 @@ class Scanner {
 export function parseEnvironmentFile(text: string, continuesComments: ContinuesComments): EnvironmentFile {
   const scanner = new Scanner(text)
   const variables = new Map<string, string>()
+  const assignments: Assignment[] = []
   const problems: LineProblem[] = []
   for (scanner.take(BLANKS); !scanner.isAtEnd; scanner.take(BLANKS)) {
-    const { line } = scanner
+    const { line, position: start } = scanner
     const report = (message: string, remedy: Remedy): void => void problems.push({ line, message, remedy })
     if (scanner.peek(COMMENT) !== null) {
       if (!skipComment(scanner, continuesComments)) continue
@@ -99,18 +113,20 @@ export function parseEnvironmentFile(text: string, continuesComments: ContinuesC
     if (oddInFlags !== null) report(`has ${oddInFlags}, which does not separate flags`, RETYPE)
     if (hasComment)
       report('ends in a comment, which systemd takes as part of the value', 'Move the comment to a line of its own.')
-    if (VALID_NAME.test(name)) variables.set(name, value)
-    else if (/^export\s/.test(name))
+    if (VALID_NAME.test(name)) {
+      variables.set(name, value)
+      assignments.push({ name, start, end: scanner.position })
+    } else if (/^export\s/.test(name))
       report('is ignored by systemd, which does not know "export"', 'Remove the word "export".')
     else report('is ignored by systemd: its name is invalid', 'Use only letters, digits and "_" before the "=".')
   }
   const beforeNul = text.split('\0')[0]!
-  return beforeNul === text ? { variables, problems } : refusedFile(beforeNul.split('\n').length, 'has a NUL byte')
+  return beforeNul === text ? { variables, assignments, problems } : refusedFile(beforeNul.split('\n').length, 'has a NUL byte')
 }
 
 function refusedFile(line: number, fault: string): EnvironmentFile {
   const problem = { line, message: `${fault}, so systemd ignores the whole file`, remedy: 'Save the file as UTF-8.' }
-  return { variables: new Map(), problems: [problem] }
+  return { variables: new Map(), assignments: [], problems: [problem] }
 }
 
 /** Returns whether the comment has taken a further line that is no comment itself. */

@@ -380,13 +380,10 @@ export function flagOf(name: string): Flag | undefined {
   return FLAGS.find((flag) => flag.name === name)
 }
 
-/** `FLANNELLETTE` is the spelling of version 0.1.0. */
-const OWN_PREFIXES = ['FLANNELETTE', 'FLANNELLETTE']
-
-export const VARIABLE_PREFIX = new RegExp(`^(${OWN_PREFIXES.join('|')}|FLANNELD)_`)
+export const VARIABLE_PREFIX = /^(FLANNELETTE|FLANNELD)_/
 
 /** Returns the variables of a flag, such as `FLANNELETTE_ETCD_ENDPOINTS`; the first one that is set counts. */
 export function variablesOf({ name, from }: Flag): string[] {
-  const prefixes = [...OWN_PREFIXES, ...(from === 'flannel' ? ['FLANNELD'] : [])]
+  const prefixes = from === 'flannel' ? ['FLANNELETTE', 'FLANNELD'] : ['FLANNELETTE']
   return prefixes.map((prefix) => `${prefix}_${name.toUpperCase().replaceAll('-', '_')}`)
 }

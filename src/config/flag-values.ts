@@ -155,7 +155,7 @@ export function hasDefaultValue({ flag, values }: FlagSetting): boolean {
 }
 
 /** Variables that Kubernetes sets in every pod for a service called flannelette, of the unit, and of test runs. */
-const OTHER_VARIABLE = /^FLANNELL?ETTE_(SERVICE_(HOST|PORT)(_\w+)?|PORT(_\d+_\w+)?|OPTS|TEST_\w+)$/
+const OTHER_VARIABLE = /^FLANNELETTE_(SERVICE_(HOST|PORT)(_\w+)?|PORT(_\d+_\w+)?|OPTS|TEST_\w+)$/
 
 /**
  * Reports variables with our prefix that set nothing, and variables with flannel's prefix whose name is close to that

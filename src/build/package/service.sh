@@ -33,6 +33,12 @@ print_sandbox_exceptions() {
   [ ! -f $sandbox ] || sed -n 's/^# On this host/flannelette: on this host/p' $sandbox
 }
 
+# The daemon does not read variables with this spelling. Every release that a rollback may install reads the corrected file.
+upgrade_options() {
+  grep -qs FLANNELLETTE_ /etc/default/flannelette || return 0
+  "$prefix/bin/flannelette" upgrade-options /etc/default/flannelette
+}
+
 replace_daemon() { # previous version
   has_systemd || return 0
   systemctl daemon-reload
@@ -60,14 +66,14 @@ report_failed_takeover() { # time of its beginning
     'read journalctl -u flannelette, then restart the service or roll back' >&2
 }
 
-# A host with a member of the store of `init` runs its keeper, also if an earlier version has set it up.
+# A host with a member of the store of `init` runs its keeper, also if its setup has no such unit yet.
 replace_keeper() {
   has_systemd && [ -f /etc/flannelette/setup.json ] && [ -d /var/lib/flannelette-etcd ] || return 0
   "$prefix/bin/flannelette" keep-store --upgrade ||
     echo 'flannelette: the store will not follow a new address of this host; repeat flannelette init or join' >&2
 }
 
-# Earlier versions had the operator copy this service. Such a copy does not change with the package.
+# The operator may have copied this service, as an installation with npm requires. Such a copy does not change with the package.
 replace_names() {
   has_systemd || return 0
   if [ -f /etc/systemd/system/flannelette-names.service ] || [ -f /usr/local/sbin/flannelette-names ]; then
@@ -77,7 +83,7 @@ replace_names() {
   fi
 }
 
-# Up to version 0.11.0, podman-network wrote an order that could hold Podman's containers back without a limit.
+# The unit that podman-network has stored may have an order that can hold Podman's containers back without a limit.
 release_podman() {
   unit=/etc/systemd/system/flannelette-podman.service
   order=Before=podman-restart.service
@@ -210,9 +216,6 @@ restore_options() {
 remove_runtime_files() {
   remove_drop_in $sandbox
   remove_drop_in $relay_sandbox
-  # Version 0.6.0 wrote these.
-  remove_drop_in /etc/systemd/system/flannelette.service.d/no-mounts.conf
-  rm -f /run/flannelette.service.writable
   # The unit's RuntimeDirectory=.
   rmdir /run/flannel /run/flannelette /run/wireguard 2>/dev/null || true
 }
@@ -233,6 +236,7 @@ case $1 in
     remove_kept_boot_unit
     rm -rf "$kept"
     release_podman
+    upgrade_options
     replace_daemon "${2:-}"
     print_sandbox_exceptions
     replace_names

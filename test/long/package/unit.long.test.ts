@@ -51,15 +51,13 @@ function resultOf(machine: CleanMachine, unit: string): Promise<string> {
     cat ${RESULT}`)
 }
 
-test('the unit passes the flags in both spellings, and lets iptables-legacy take its lock', async (context) => {
+test('the unit passes the flags, and lets iptables-legacy take its lock', async (context) => {
   const machine = await bootedMachine(context)
   expect(await resultOf(machine, 'flannelette')).toBe('run iptables=0')
   // Any user who can open the lock can block every change of rules.
   expect(await machine.run('stat -c %a /run/xtables.lock')).toBe('600')
-  for (const variable of ['FLANNELLETTE_OPTS', 'FLANNELETTE_OPTS']) {
-    await machine.run(`echo '${variable}=--iface=eth1 --ip-masq' >/etc/default/flannelette`)
-    expect(await resultOf(machine, 'flannelette')).toBe('run --iface=eth1 --ip-masq iptables=0')
-  }
+  await machine.run(`echo 'FLANNELETTE_OPTS=--iface=eth1 --ip-masq' >/etc/default/flannelette`)
+  expect(await resultOf(machine, 'flannelette')).toBe('run --iface=eth1 --ip-masq iptables=0')
 })
 
 test('the drop-in lets iptables-legacy take its lock in a unit with a read-only /run', async (context) => {

@@ -15,10 +15,14 @@ function requestOf(text: string, given: ReadonlyMap<string, string[]> = new Map(
 test.each([
   'FLANNELETTE_OPTS=--store=file:/a --ip-masq',
   'FLANNELETTE_OPTS="-store \'file:/a\'"',
-  'FLANNELLETTE_OPTS=--store=file:/a',
   'FLANNELETTE_OPTS=\n# a comment\nFLANNELETTE_STORE=file:/a',
 ])('the environment file %j names the store', (text) => {
   expect(requestOf(text).options.store).toBe('file:/a')
+})
+
+test('a variable with a double L is refused, unless it is empty', () => {
+  expect(() => requestOf('FLANNELLETTE_OPTS=--store=file:/a')).toThrow('does not read FLANNELLETTE_OPTS')
+  expect(requestOf('FLANNELLETTE_OPTS=\nFLANNELETTE_STORE=file:/a').options.store).toBe('file:/a')
 })
 
 test('flags on the command line replace the file', () => {

@@ -14,7 +14,8 @@ test.each(ARGUMENTS_OF_A)('the value %j gives the arguments %j', (value, words) 
 })
 
 test('a backslash continues a comment only for an older systemd', () => {
-  expect(parse(CONTINUED_COMMENT)).toEqual({ variables: new Map([['A', '1']]), problems: [] })
+  const { variables, problems } = parse(CONTINUED_COMMENT)
+  expect({ variables, problems }).toEqual({ variables: new Map([['A', '1']]), problems: [] })
   expect(parseEnvironmentFile(CONTINUED_COMMENT, () => true)).toMatchObject({
     variables: new Map(),
     problems: [{ line: 1 }],
@@ -31,7 +32,7 @@ test.each([
   ['\ufeffA=hunter2', 'byte order mark'],
   ['\ufeff# hunter2', 'byte order mark'],
   ['FLANNELETTE_OPTS="--iface=hunter2\u00a0--ip-masq"', 'a no-break space (U+00A0), which does not separate flags'],
-  ['FLANNELLETTE_OPTS=--iface\u3000hunter2', 'U+3000'],
+  ['FLANNELETTE_OPTS=--iface\u3000hunter2', 'U+3000'],
   ['FLANNELETTE_OPTS=--iface=hunter2\u200b', 'an invisible character (U+200B)'],
   ['\u00a0A=hunter2', 'ignored by systemd: it has a no-break space'],
   ['\u00a0# hunter2', 'ignored by systemd: it has a no-break space'],

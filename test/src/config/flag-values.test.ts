@@ -111,14 +111,10 @@ test('flags without effect and variables that set nothing are reported', () => {
   ])
 })
 
-test('the spelling of version 0.1.0 ranks between ours and that of flannel', () => {
-  const earlier = { FLANNELLETTE_IFACE: 'eth2', FLANNELD_IFACE: 'eth3', FLANNELETTE_TEST_RUN: '1' }
-  expect(flagValues({}, earlier).notices).toEqual([
-    'FLANNELLETTE_IFACE and FLANNELD_IFACE are both set: FLANNELLETTE_IFACE counts',
-  ])
-  expect(flagValues({}, earlier).text('iface')).toBe('eth2')
-  expect(flagValues({}, { ...earlier, FLANNELETTE_IFACE: 'eth1' }).text('iface')).toBe('eth1')
-  expect(withoutFlagVariables(earlier)).toEqual({})
+test('our variable overrules that of flannel, and both can be taken out of an environment', () => {
+  const both = { FLANNELETTE_IFACE: 'eth2', FLANNELD_IFACE: 'eth3', FLANNELETTE_TEST_RUN: '1' }
+  expect(flagValues({}, both).text('iface')).toBe('eth2')
+  expect(withoutFlagVariables(both)).toEqual({})
 })
 
 test('seconds and minutes may have a unit, other numbers may not', () => {

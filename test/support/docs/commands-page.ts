@@ -27,10 +27,10 @@ const RUN = `## Flags of run
 
 \`flannelette run --help\` lists them all, and \`flannelette config show --origin\` prints the value and the origin of each.
 
-A flag that is not given is read from the variable \`FLANNELETTE_NAME\`, or else from \`FLANNELLETTE_NAME\`, an older spelling. An
+A flag that is not given is read from the variable \`FLANNELETTE_NAME\`. An
 empty variable counts as not set, and the variable of a repeatable flag holds one value.
 
-These flags are flannel's. If neither variable is set, they are read from \`FLANNELD_NAME\`, such as \`FLANNELD_ETCD_ENDPOINTS\`:`
+These flags are flannel's. If that variable is not set, they are read from \`FLANNELD_NAME\`, such as \`FLANNELD_ETCD_ENDPOINTS\`:`
 
 const codeList = (names: string[]): string => names.map((name) => `\`${name}\``).join(', ')
 

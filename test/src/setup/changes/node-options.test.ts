@@ -22,7 +22,7 @@ test('saved options reach the daemon together with those of the operator', () =>
   expect(() => saved.refuseOtherStore()).not.toThrow()
 })
 
-test.each(['FLANNELETTE_OPTS=--store=file:/x', 'FLANNELD_ETCD_PREFIX=/x', 'FLANNELLETTE_OPTS=-kube-subnet-mgr'])(
+test.each(['FLANNELETTE_OPTS=--store=file:/x', 'FLANNELD_ETCD_PREFIX=/x', 'FLANNELETTE_OPTS=-kube-subnet-mgr'])(
   'a host with %s has another store',
   (line) => expect(() => optionsIn(line).options.refuseOtherStore()).toThrow('already configures a store'),
 )

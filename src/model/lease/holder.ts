@@ -82,11 +82,8 @@ export function holderOfLease(lease: Lease, record: { value: string; modRevision
   return hasJoined ? null : holder
 }
 
-/**
- * Names by `holdingKey`, and by address for hosts of version 0.3.0; `hostNameOf` looks a lease up. For operators only: two names
- * may be equal.
- */
-export type HostNames = ReadonlyMap<UnderlayAddress | string, string>
+/** Names by `holdingKey`; `hostNameOf` looks a lease up. For operators only: two names may be equal. */
+export type HostNames = ReadonlyMap<string, string>
 
 /** The key in `HostNames` of the host that holds `subnet` at `address`. */
 export function holdingKey(subnet: string, address: string): string {
@@ -95,5 +92,5 @@ export function holdingKey(subnet: string, address: string): string {
 
 export function hostNameOf(lease: Lease, names: HostNames | undefined): string | undefined {
   const { attributes } = lease
-  return names?.get(holdingKey(nameOf(lease), identityInWords(attributes))) ?? names?.get(identityOf(attributes))
+  return names?.get(holdingKey(nameOf(lease), identityInWords(attributes)))
 }

@@ -88,7 +88,7 @@ export async function removeOtherNode(request: RemovalRequest): Promise<Removal>
   const { invitation } = node
   if (invitation !== null && directory !== null) {
     await withAccountsLock(directory, () =>
-      withdraw(invitation, nodeAddress(node), directory, network.options.etcd, report),
+      withdraw(invitation, directory, network.options.etcd, report),
     )
   } else {
     await deleteLease(node.lease, network)
@@ -210,7 +210,6 @@ function question(node: ListedNode, isMember: boolean): string {
 /** The user goes first, so that the host cannot write its lease again. The record goes last, so that a repetition finds it. */
 async function withdraw(
   invitation: Invitation,
-  address: string | null,
   directory: string,
   root: EtcdOptions,
   report: Report,
@@ -220,9 +219,7 @@ async function withdraw(
     withCalls(root, (calls) => calls.commit({ when: [], deletes, readOtherwise: { from: keys.record, to: null } }))
   await asRoot(root, (etcd) => deleteAccount(etcd, invitedUser(invitation)))
   report.changed(`revoked the login of ${invitation.name}`)
-  // A node that has had the shared login has also written its name at its address.
-  const nameAtAddress = address === null ? [] : [keyUnder(root.prefix, `names/${address}`)]
-  await deleteKeys(keys.lease, keys.name, ...nameAtAddress)
+  await deleteKeys(keys.lease, keys.name)
   report.changed(`freed ${invitation.subnets.map(formatPrefix).join(' and ')}`)
   await endOpenWatches(directory, report)
   await deleteKeys(keys.record)

@@ -114,5 +114,5 @@ test('init --etcd-endpoints starts a network in an existing etcd, and enters it 
   expect(await first.state()).toBe(before)
   const key = (await statusOf(second)).lease.subnet.replace('/', '-')
   const keys = etcd.ctl('get', '--prefix', '--keys-only', '/coreos.com/network').match(/(?<=network\/)\S+/g)
-  expect(keys).toEqual(['config', `names/${key}`, 'names/192.0.2.2', `subnets/${key}`])
+  expect(keys).toEqual(['config', `names/${key}`, `subnets/${key}`])
 })

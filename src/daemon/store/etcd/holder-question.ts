@@ -104,6 +104,6 @@ export async function restoreRecord(options: ResponderOptions, comparesOutcome =
 }
 
 /** Returns `null` for a key that holds no lease; the watch of the leases reports that. */
-export function addressInLease({ value }: KeyValue): string | null {
+function addressInLease({ value }: KeyValue): string | null {
   return orNull(() => identityInWords(parseLeaseValue(value)))
 }

@@ -1,10 +1,9 @@
-// The names of hosts in etcd, outside the keys that flanneld reads. `<prefix>/names/<lease key>` has the record of the holder,
-// and `<prefix>/names/<public address>` the name alone, for nodes of version 0.3.0. Both are written in the transaction of their
-// lease and have the same etcd lease. A role without rights on these keys loses no lease by that.
+// The names of hosts in etcd, outside the keys that flanneld reads. `<prefix>/names/<lease key>` has the record of the holder.
+// It is written in the transaction of its lease, and has the same etcd lease. A role without rights on these keys loses no lease
+// by that. Other keys below that prefix are skipped.
 import { isDeepStrictEqual } from 'node:util'
-import { formatPrefix, parseIpAddress, type UnderlayAddress } from '../../../../dataplane/index.ts'
+import { formatPrefix } from '../../../../dataplane/index.ts'
 import { inOneLine } from '../../../base/errors.ts'
-import { isHostName } from '../../../base/host-name.ts'
 import { type CheckResult, Reconciler } from '../../../base/reconciler.ts'
 import { keyUnder } from '../../../config/etcd-options.ts'
 import type { ConfigOutcome } from '../../../model/lease/config-outcome.ts'
@@ -32,7 +31,7 @@ import {
   keysUnder,
 } from './calls.ts'
 import { isRefusal } from './failure.ts'
-import { addressInLease, answerQuestions, askHolder, type ResponderOptions, restoreRecord } from './holder-question.ts'
+import { answerQuestions, askHolder, type ResponderOptions, restoreRecord } from './holder-question.ts'
 
 /**
  * Each of n nodes lists all k keys, so the pause between two listings is this many milliseconds times n·k: etcd then reads at
@@ -114,13 +113,13 @@ export class NameKeys {
     }
   }
 
-  /** Commits a change that writes or deletes the own lease, and does the same with the name keys. */
+  /** Commits a change that writes or deletes the own lease, and does the same with the record of its holder. */
   async commit(change: Change, own: Lease): Promise<ChangeResponse> {
     const { hostName, log } = this.#options
     if (hostName === undefined || !this.#mayWrite) return this.#calls.commit(change)
     let response: ChangeResponse
     try {
-      response = await this.#calls.commit(this.#withNames(change, own))
+      response = await this.#calls.commit(this.#withRecord(change, own))
     } catch (error) {
       if (!isRefusal(error)) throw error
       response = await this.#calls.commit(change)
@@ -128,10 +127,7 @@ export class NameKeys {
       log.info('name-unpublished', `peers do not see the name of this host: grant read and write on ${this.#prefix}`)
       return response
     }
-    if (response.done) {
-      this.#writtenAddress = identityInWords(own.attributes)
-      await this.#deleteOldName(response, own)
-    }
+    if (response.done) this.#writtenAddress = identityInWords(own.attributes)
     return response
   }
 
@@ -197,32 +193,14 @@ export class NameKeys {
     }
   }
 
-  #withNames(change: Change, own: Lease): Change {
-    const { hostName } = this.#options
+  #withRecord(change: Change, own: Lease): Change {
     const { puts = [], deletes = [] } = change
-    const address = identityInWords(own.attributes)
-    const names = hostName && !this.#isInvited ? [{ key: this.#range.from + address, value: hostName }] : []
     const deletedRecords = deletes.map((key) => this.#range.from + key.slice(this.#leasePrefix.length))
+    const withDeletes = { ...change, deletes: [...deletes, ...deletedRecords] }
     const [lease] = puts
-    if (lease === undefined) {
-      return { ...change, deletes: [...deletes, ...deletedRecords, ...names.map(({ key }) => key)] }
-    }
-    const record = { key: this.#recordKey(own), value: formatHolder(this.#ownHolder(address)) }
-    const added = [record, ...names].map((pair) => ({ ...pair, leaseId: lease.leaseId }))
-    return { ...change, puts: [...puts, ...added], deletes: [...deletes, ...deletedRecords] }
-  }
-
-  /** After a move, deletes the name at the old address, unless a host that has that address now has written its own. */
-  async #deleteOldName({ replaced }: ChangeResponse, own: Lease): Promise<void> {
-    const before = replaced.find(({ key }) => key.startsWith(this.#leasePrefix))
-    if (before === undefined || this.#isInvited) return
-    const address = addressInLease(before)
-    if (address === null || address === identityInWords(own.attributes)) return
-    const range = { from: this.#range.from + address, to: null }
-    const when = [{ ...range, modRevision: before.modRevision }]
-    await this.#calls.commit({ when, deletes: [range.from], readOtherwise: range }).catch((error: unknown) => {
-      this.#options.log.debug('name-left', `the name at the old address ${address} stays: ${inOneLine(error)}`)
-    })
+    if (lease === undefined) return withDeletes
+    const value = formatHolder(this.#ownHolder(identityInWords(own.attributes)))
+    return { ...withDeletes, puts: [...puts, { key: this.#recordKey(own), value, leaseId: lease.leaseId }] }
   }
 
   async #readPair(lease: Lease): Promise<KeyValue | undefined> {
@@ -292,25 +270,12 @@ export class NameKeys {
   }
 
   #namesIn(pairs: readonly KeyValue[]): HostNames {
-    const names = new Map<UnderlayAddress | string, string>()
-    const holders: Holder[] = []
+    const names = new Map<string, string>()
     for (const { key, value } of pairs) {
-      const lastPart = key.slice(this.#range.from.length)
-      const address = parseIpAddress(lastPart)
-      if (address !== null) {
-        if (isHostName(value)) names.set(address, value)
-        continue
-      }
-      const subnets = parseSubnetKey(lastPart)
+      const subnets = parseSubnetKey(key.slice(this.#range.from.length))
       const holder = parseHolder(value)
       if (subnets === null || !holder?.name || holder.awaited !== undefined) continue
       names.set(holdingKey(formatPrefix(subnets[0]), holder.address), holder.name)
-      holders.push(holder)
-    }
-    // The name that such a holder has written at its address is not that of another lease with this address.
-    for (const holder of holders) {
-      const address = parseIpAddress(holder.address)
-      if (address !== null && names.get(address) === holder.name) names.delete(address)
     }
     return names
   }

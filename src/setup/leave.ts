@@ -117,8 +117,7 @@ const STEPS = {
     run.report.warn(steps('kept the member of the store that was started by hand', TO_REMOVE_MEMBER))
   },
   async 'withdraw-member'(run) {
-    run.keepsMember = (await withdrawMember(run.options, run.isForced, run.report)) === 'keep'
-    if (run.keepsMember) return
+    await withdrawMember(run.options, run.isForced, run.report)
     recordMember(run.record!)
     // A member that was started by hand may have no unit.
     if (!run.record!.has('store')) run.record!.add(STORE)
@@ -212,12 +211,7 @@ export function leaveMembers(request: LeaveRequest): Promise<LeaveResult> {
     const options = new NodeOptions(request.readUnitStart).run
     const question = 'This will remove the member of the store on this host, and delete its data and its keys. Go on?'
     if (!(await request.agrees(question))) return 'declined'
-    if (isMember && (await withdrawMember(options, request.isForced, request.report)) === 'keep') {
-      throw setupError(
-        'the member cannot leave, because it has no login for the store',
-        'Upgrade flannelette on the first host.',
-      )
-    }
+    if (isMember) await withdrawMember(options, request.isForced, request.report)
     recordMember(record)
     const services = record.kind.manager === 'systemd' ? new Systemd() : new Foreground()
     const context = { ...request, services }

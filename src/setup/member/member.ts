@@ -32,7 +32,6 @@ import {
   isFurtherMember,
   isMemberFolder,
   type ListedMember,
-  lacksLogin,
   leaveStore,
   loginToCheck,
   readMemberFolder,
@@ -172,7 +171,6 @@ async function promote(setup: HostSetup, login: EtcdOptions, { id, address, port
 
 /**
  * Takes the member of this host out of the store, before `leave` deletes its data.
- * Resolves with `keep` for a further member that cannot leave because its first host has version 0.3.0.
  * @param node `null` unless the host has a node of this store
  * @throws FlanneletteError `setup-failed` if that fails, unless `isForced`
  */
@@ -180,48 +178,38 @@ export async function withdrawMember(
   node: RunOptions | null,
   isForced: boolean,
   report: Report,
-): Promise<'delete' | 'keep'> {
+): Promise<void> {
   const isFirst = hasStore(STORE_DIRECTORY)
   try {
     const login = loginToLeave(node)
     const cloneError = (await detectClone(STORE_DIRECTORY)) ?? (await detectCloneOfMovedMember(login))
     if (cloneError !== null) {
       report.note(`${cloneError.message}; the store keeps that member`)
-      return 'delete'
+      return
     }
     const staying = await leaveStore(STORE_DIRECTORY, login)
-    if (staying === null) return 'delete'
+    if (staying === null) return
     report.changed('removed this host from the members of the store')
     warnOfTwoMembers(staying, report)
-    return 'delete'
   } catch (error) {
     const knownMembers = node === null ? 0 : new KnownMembers(node.stateDirectory).read().members.length
-    const hasNoLogin = !isFirst && isWrongPassword(error) && (await lacksLogin(STORE_DIRECTORY, loginToLeave(node)))
-    const { data, warning } = planFailedWithdrawal(error as Error, { isFirst, knownMembers, hasNoLogin, isForced })
-    if (warning !== undefined) report.warn(warning)
-    return data
+    const warning = planFailedWithdrawal(error as Error, { isFirst, knownMembers, isForced })
+    if (warning !== null) report.warn(warning)
   }
 }
 
-/** Decides what happens to the data of a member that could not leave. @throws FlanneletteError `setup-failed` */
+/**
+ * Decides whether the data of a member that could not leave may be deleted. Returns the warning for that, if it needs one.
+ * @throws FlanneletteError `setup-failed` if they must stay
+ */
 export function planFailedWithdrawal(
   cause: Error,
-  member: Readonly<{ isFirst: boolean; knownMembers: number; hasNoLogin: boolean; isForced: boolean }>,
-): { data: 'delete' | 'keep'; warning?: Remedy } {
-  const { isFirst, knownMembers, hasNoLogin, isForced } = member
+  member: Readonly<{ isFirst: boolean; knownMembers: number; isForced: boolean }>,
+): Remedy | null {
+  const { isFirst, knownMembers, isForced } = member
   // The only member need not run to be deleted.
-  if (isFirst && knownMembers < 2) return { data: 'delete' }
+  if (isFirst && knownMembers < 2) return null
   const message = `this host stays a member of the store: ${cause.message}`
-  // A first host with version 0.3.0 gives a member no login, and publishes no members. Its store may need this vote.
-  if (hasNoLogin || (!isFirst && knownMembers === 0 && !isForced)) {
-    const warning = steps(
-      message,
-      `Its etcd and ${STORE_DIRECTORY} are kept. To remove them, first upgrade flannelette on the first host.`,
-      step('Then join again.', sh`flannelette join ${placeholder('ADDRESS')} --token ${placeholder('TOKEN')}`),
-      step('Then leave, and delete the member.', sh`flannelette leave --delete-store`),
-    )
-    return { data: 'keep', warning }
-  }
   if (!isForced)
     throw setupError(message, 'Start the other members. Or add --force, which may cost the store its quorum.')
   const address = placeholder('ADDRESS')
@@ -235,7 +223,7 @@ export function planFailedWithdrawal(
         ),
         step('Or replace it.', sh`flannelette add-member ${address} ${placeholder('NEW_FOLDER')}`, FIRST_HOST),
       )
-  return { data: 'delete', warning: steps(message, remedy) }
+  return steps(message, remedy)
 }
 
 /** A copy may have the address that its original had when the disk was copied. */

@@ -1,4 +1,4 @@
-// `leave` on a further member whose first host has version 0.3.0, which gives members no login.
+// `leave` on a further member that has no login for the store.
 import { expect, test } from 'vitest'
 import { STORE_DIRECTORY } from '../../../src/setup/store/etcd/layout.ts'
 import { joinLineIn, twoPrivateHosts } from '../../support/host/setup-steps.ts'
@@ -6,7 +6,7 @@ import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
 const ETCDCTL = `. ${STORE_DIRECTORY}/etcdctl.env && etcdctl --command-timeout 20s --dial-timeout 20s`
 
-test('a member without a login stays when its node leaves, and the cure removes it', async () => {
+test('a member without a login does not leave until the first host has created one', async () => {
   const [first, second] = await twoPrivateHosts()
   const folder = `${temporaryDirectory()}/second`
   const join = joinLineIn((await first.startNode('init')).output.stdout)
@@ -17,14 +17,13 @@ test('a member without a login stays when its node leaves, and the cure removes 
   await first.sh(`${ETCDCTL} user delete ${await memberUser()}`)
 
   const { exitCode, stderr } = await second.command('leave --yes')
-  expect(stderr).toMatch(/stays a member.*upgrade flannelette on the first host.*released the lease/s)
-  expect(exitCode).toBe(0)
-  expect(await second.sh('ls /var/lib')).toBe('flannelette-etcd\n')
+  expect(stderr).toMatch(/stays a member.*--force/s)
+  expect(exitCode).toBe(1)
+  expect(await second.sh('ls /var/lib')).toContain('flannelette-etcd\n')
 
   // This write needs both members. As after an upgrade, the keeper then publishes them and creates the login.
   await first.sh(`${ETCDCTL} del --prefix /flannelette/members/`)
   await expect.poll(memberUser, { timeout: 60_000, interval: 500 }).toBeDefined()
-  await second.startNode(join)
   expect((await second.command('leave --yes')).stderr).toContain('removed this host from the members')
   expect(await second.sh('ls /var/lib')).toBe('')
 })

@@ -9,12 +9,9 @@ import {
   parseMemberEntry,
 } from '../../../model/state/store-members.ts'
 import { type EtcdCalls, keysUnder } from './calls.ts'
-import { isRefusal } from './failure.ts'
 
 /** As often as an idle watch asks for progress. A second watch would double the streams of the server. */
 const INTERVAL_MS = 10_000
-/** etcd logs each refusal, and a store of version 0.3.0 refuses until its first host is upgraded. */
-const REFUSED_RETRY_MS = 60_000
 
 type Tools = Pick<StoreOptions, 'clock' | 'log'>
 
@@ -50,6 +47,6 @@ async function listMembers(calls: Pick<EtcdCalls, 'range'>, known: KnownMembers,
     return 'in-sync'
   } catch (error) {
     log.debug('store-members-unread', `cannot learn the members of the store: ${inOneLine(error)}`)
-    return { retryInMs: isRefusal(error) ? REFUSED_RETRY_MS : INTERVAL_MS }
+    return { retryInMs: INTERVAL_MS }
   }
 }

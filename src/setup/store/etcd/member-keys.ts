@@ -43,10 +43,7 @@ export async function readMembers(etcd: Etcd3): Promise<PublishedMember[]> {
 
 /** Returns the endpoints of the voting members except the one that answers. */
 export async function otherEndpoints(etcd: Etcd3): Promise<string[]> {
-  const { members, answering } = await listMemberKeys(etcd).catch((error: unknown) => {
-    if (!/permission denied/.test(String(error))) throw error
-    return listWithoutKeys(etcd)
-  })
+  const { members, answering } = await listMemberKeys(etcd)
   const others = members.filter(({ id, isLearner }) => id !== answering && !isLearner)
   return others.map(({ url }) => url).sort()
 }
@@ -66,18 +63,6 @@ async function listMemberKeys({ kv }: Etcd3): Promise<{ members: StoredMember[];
       : [{ ...entry, id, revision, address: hostIn(entry.url) }]
   })
   return { members, answering: hexId(header.member_id) }
-}
-
-/** A first host with version 0.3.0 publishes no keys. Its etcd may or may not tell a node the members. */
-async function listWithoutKeys({ cluster }: Etcd3) {
-  try {
-    const { header, members } = await cluster.memberList({})
-    const listed = members.map((member) => ({ ...member, id: hexId(member.ID), url: clientUrlOf(member) }))
-    return { members: listed, answering: hexId(header.member_id) }
-  } catch (error) {
-    if (!/permission denied/.test(String(error))) throw error
-    return { members: [], answering: '' }
-  }
 }
 
 /**

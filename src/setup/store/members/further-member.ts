@@ -137,14 +137,9 @@ export async function leaveStore(directory: string, login: EtcdOptions): Promise
   return members.filter((member) => member !== own)
 }
 
-/** A removed member has lost its user, and its etcd has ended. One of version 0.3.0 may not have a user yet, and runs. */
+/** A removed member has lost its user, and its etcd has ended. One whose user the first host has yet to create still runs. */
 function isInService(directory: string, login: EtcdOptions): Promise<boolean> {
   return logInAtOwnMember(directory, login).then(() => true, isWrongPassword)
-}
-
-/** Resolves with whether the member runs, and its own store has no user for it. */
-export function lacksLogin(directory: string, login: EtcdOptions): Promise<boolean> {
-  return logInAtOwnMember(directory, login).then(() => false, isWrongPassword)
 }
 
 function logInAtOwnMember(directory: string, login: EtcdOptions): Promise<void> {

@@ -4,10 +4,8 @@ import { expect, test } from 'vitest'
 import { formatMemberEntry } from '../../../../../src/model/state/store-members.ts'
 import { otherEndpoints } from '../../../../../src/setup/store/etcd/member-keys.ts'
 
-const deny = () => Promise.reject(new Error('7 PERMISSION_DENIED: etcdserver: permission denied'))
-
 function etcdWith(range: () => Promise<unknown>): Etcd3 {
-  return { kv: { range }, cluster: { memberList: deny } } as unknown as Etcd3
+  return { kv: { range } } as unknown as Etcd3
 }
 
 test('the keys name the voting members besides the one that answers', async () => {
@@ -19,8 +17,4 @@ test('the keys name the voting members besides the one that answers', async () =
   }))
   const etcd = etcdWith(async () => ({ header: { member_id: '10' }, kvs }))
   expect(await otherEndpoints(etcd)).toEqual(['https://192.0.2.11:2479'])
-})
-
-test('a store that shows neither keys nor members still admits a host', async () => {
-  expect(await otherEndpoints(etcdWith(deny))).toEqual([])
 })

@@ -13,7 +13,7 @@ export const STORE_MEMBERS_FILE = 'store-members.json'
 export const SEEN_CONFIG_FILE = 'seen-config.json'
 /** Holds which leases a node has last seen in the store of `init`. */
 export const SEEN_LEASES_FILE = 'seen-leases.json'
-/** Holds how the leases differ from a large leases.json. Only version 0.8.0 writes it. */
+/** A cache that nothing reads or writes. A state directory may still have it, so `cleanup` and `leave` remove it. */
 export const LEASE_CHANGES_FILE = 'lease-changes.json'
 
 /** Holds where the peers of a WireGuard device were last heard from. */

@@ -23,8 +23,7 @@ import type { AnnotatedAddresses } from '../lease/assignment.ts'
 import { formatSubnetKey, parseSubnetKey } from '../lease/flannel-json.ts'
 import { identityOf, type Lease, leaseKey, sameSubnet } from '../lease/lease.ts'
 import { formatLeaseFile, parseLeaseFile } from '../lease/lease-file.ts'
-import { LEASE_CHANGES_FILE, SEEN_CONFIG_FILE, STATUS_FILE } from './file-names.ts'
-import { applyLeaseChanges, parseLeaseChanges } from './lease-changes.ts'
+import { SEEN_CONFIG_FILE, STATUS_FILE } from './file-names.ts'
 
 /** The name under which a successor gets the lock of the directory. */
 export const STATE_LOCK = 'state lock'
@@ -238,11 +237,9 @@ export class StateDirectory {
   /** The last set of leases, own one included; empty when there is none. */
   readLeases(): readonly Lease[] {
     if (this.#isNewer('leases.json')) return []
-    // The changes are read first: if the daemon replaces their base meanwhile, the new base includes them.
-    const changes = this.#read(LEASE_CHANGES_FILE, (text) => parseLeaseChanges(text, fromWritten))
     const leases = this.#read('leases.json', (text) => {
       const { Store, Leases } = JSON.parse(text) as StateFile & { Leases: readonly WrittenLease[] }
-      return this.#isOwnStore(Store) ? applyLeaseChanges(Leases.map(fromWritten), text, changes) : []
+      return this.#isOwnStore(Store) ? Leases.map(fromWritten) : []
     })
     return leases ?? []
   }
@@ -254,7 +251,6 @@ export class StateDirectory {
     try {
       const content = `${JSON.stringify({ Version: STATE_VERSION, Store: this.#store, Leases: leases.map(writtenOnce) })}\n`
       await writeFileInBackground(path, content, { mode: 0o644, durable: true })
-      removeOwnFile(`${this.path}/${LEASE_CHANGES_FILE}`)
     } catch (error) {
       this.#warnUnwritable(path, error)
     }

@@ -16,7 +16,6 @@ import { attempt, run } from '../../host/command.ts'
 import { askHistory } from '../../model/api/daemon-tables.ts'
 import { historyText } from '../../model/api/history.ts'
 import { wordsOf } from '../../model/instances/daemon-arguments.ts'
-import { LEASE_CHANGES_FILE } from '../../model/state/file-names.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
 import { ipLayerByVersion } from '../capture/packet-summary.ts'
 import { type NodeView, socketOfView } from '../node/node-view.ts'
@@ -90,7 +89,6 @@ export async function writeBundle(options: BundleOptions): Promise<BundledFile[]
 async function contents({ facts, report, logFile, cniDirectory }: BundleOptions): Promise<Entry[]> {
   const { view, subnetFilePath, engineOptions, cniConfigs } = facts
   const stateFiles = ['status.json', 'lease.json', 'leases.json', 'mac']
-  if (existsSync(join(view.stateDirectory, LEASE_CHANGES_FILE))) stateFiles.push(LEASE_CHANGES_FILE)
   const settings = SETTING_FILES.filter((path) => existsSync(path))
   return [
     ['doctor.txt', report.text],

@@ -27,7 +27,6 @@ import { NETWORK_CHECKS } from './stored-by-network.ts'
 import { NODE_CHECKS } from './stored-by-node.ts'
 import { PACKAGE_CHECKS } from './stored-by-package.ts'
 import { SETUP_CHECKS } from './stored-by-setup.ts'
-import { LEASE_CHANGES_CHECKS } from './stored-lease-changes.ts'
 import { MESSAGE_CHECKS } from './stored-messages.ts'
 import { NAMES_CHECKS } from './stored-names.ts'
 
@@ -106,7 +105,6 @@ const CHECKS = {
   ...SETUP_CHECKS,
   ...NETWORK_CHECKS,
   ...PACKAGE_CHECKS,
-  ...LEASE_CHANGES_CHECKS,
   ...NAMES_CHECKS,
   ...MESSAGE_CHECKS,
 } satisfies Record<string, FormatCheck>

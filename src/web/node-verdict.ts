@@ -41,7 +41,7 @@ export const CHECKS_OF_PARTS: readonly (readonly [NodePart, readonly string[]])[
     'route',
     ['ip-forward', 'network-route', 'peer-routes', 'tunnel-routes', 'route-lookup', 'port-routes', 'rp-filter'],
   ],
-  ['firewall', ['forward-policy', 'docker-zone', 'pods-masqueraded', 'pods-outside', 'pods-dns']],
+  ['firewall', ['forward-policy', 'pods-masqueraded', 'pods-outside', 'pods-dns']],
   ['tunnel', ['overlay-device', 'kernel-vtep', 'port-owner', 'mtu', 'offloads', 'wireguard-program', 'ipip-devices']],
   ['tunnelFirewall', ['firewall-port']],
   ['nic', ['underlay-interface']],

@@ -1,9 +1,7 @@
 // The part of doctor that `attach`, `podman-network` and `docker-network` run: only then is the bridge of their containers known.
 import { remedyText } from '../../base/remedy.ts'
-import { readMisplacedBridges, zoneConflict } from '../../host/firewall/remedy/docker-zone.ts'
 import { readHost } from '../../host/snapshot.ts'
-import { carriedNetworks } from '../node/family.ts'
-import { error, type Finding } from '../node/finding.ts'
+import type { Finding } from '../node/finding.ts'
 import { askNodeView } from '../node/node-view.ts'
 import { firewallFindings } from './flow-findings.ts'
 import { neededFlows } from './needed-flows.ts'
@@ -18,15 +16,13 @@ export async function findContainerDropCauses(stateDirectory: string, ipMasq: bo
   const view = await askNodeView(stateDirectory)
   if (!view.alive || view.status?.node == null) return []
   const host = { view, ...(await readHost(['ruleset', 'links', 'routes', 'settings', 'configuredBridges'])) }
-  const { ruleset, links } = host
+  const { ruleset } = host
   const { pods, relayed, neighbours, engineDns, outside } = neededFlows({ ...host, ipMasq })
   // The next peer may need the tunnel, even if all present ones have direct routes.
   const flows = [...flowsOfAnyPeer(host), ...pods, ...relayed, ...neighbours, ...engineDns, ...outside]
   // The remedies cover the whole pod network, so the findings count no peers.
   const forAnyPeer = flows.map((flow) => ({ ...flow, peer: undefined }))
   const errors = firewallFindings(forAnyPeer, ruleset).filter(({ severity }) => severity === 'error')
-  const conflict = zoneConflict(await readMisplacedBridges(), carriedNetworks({ view }), links)
-  if (conflict !== null) errors.unshift(error(conflict.message, conflict.remedy))
   return errors.filter(
     ({ remedy }, index) => errors.findIndex((other) => remedyText(other.remedy) === remedyText(remedy)) === index,
   )

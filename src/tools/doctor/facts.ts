@@ -150,8 +150,6 @@ export interface Facts extends PartlyReadHost {
   readonly cniPlugins: CniPlugins | null
   /** What the access rules have dropped; empty without such rules. */
   readonly accessDrops?: readonly AccessDrops[] | null
-  /** The bridges of Docker in firewalld's zone for pods. */
-  readonly misplacedBridges?: readonly string[] | null
   /** The folders in which host-local reserves the addresses of pods. */
   readonly reservations: Reading<readonly ReservationFolder[]>
 }

@@ -14,7 +14,6 @@ import { isCniConfigName, pluginsIn } from '../../host/cni-config.ts'
 import { attempt, firstLine, isInstalled, MissingProgramError, run, TimeLimitError } from '../../host/command.ts'
 import { cpuLimitReader } from '../../host/cpu-limits.ts'
 import { readAccessDrops } from '../../host/firewall/access/access-drops.ts'
-import { readMisplacedBridges } from '../../host/firewall/remedy/docker-zone.ts'
 import type { HostFlows } from '../../host/flows.ts'
 import { readFeatures } from '../../host/interface.ts'
 import { type KernelProbe, tryKernel } from '../../host/kernel-probe.ts'
@@ -140,7 +139,6 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
     cniConfigs: await readFor('cni-order', 'CNI configs', () => readCniConfigs(options.cniDirectory)),
     cniPlugins: await readFor('cni-plugins', 'CNI plugins', () => readCniPlugins(firstCniConfig(options.cniDirectory))),
     accessDrops: await readFor('access-rules', 'counters of the access rules', () => readAccessDrops(host.ruleset)),
-    misplacedBridges: await readFor('docker-zone', 'zones of firewalld', readMisplacedBridges),
     reservations: await attemptRead(() => readReservations(options.cniDirectory)),
     ...(options.storePorts && { storePorts: options.storePorts }),
     storeUrls: knownMembers(options.stateDirectory)?.read().members,

@@ -8,7 +8,7 @@ import type { RuleName } from '../verdict/ruleset.ts'
 import { allowingText, type Passage, portRangeText } from './passage.ts'
 
 /** Holds the overlay devices and the bridges of pods. The zone `trusted` would open all services of this host to pods. */
-export const POD_ZONE = 'flannel'
+const POD_ZONE = 'flannel'
 /** The devices of all backends, so that the zone outlasts a change of the backend. */
 const OVERLAY_DEVICES = 'flannel+'
 /** Without this option, firewalld 1 may print a hint before a list. */
@@ -102,11 +102,6 @@ function zoneOption({ program, chain, matches: [match] = [] }: RuleName): string
   const query =
     match.field === 'source' ? `--get-zone-of-source=${value}` : `--get-zone-of-interface=${value.replace('*', '+')}`
   return [`--zone="$(${shellCommand('firewall-cmd', query)})"`]
-}
-
-/** Returns the steps that create or repair the zone for pods, without the copy of the default zone. */
-export function podZoneSteps(bridges: readonly string[], networks: readonly string[]): Remedy {
-  return steps(CREATE_ZONE, zoneSettings(bridges, networks, []), RELOAD)
 }
 
 /**

@@ -60,7 +60,7 @@ export function examine(gathered: Facts, { preflight = false } = {}): ReportedFi
 }
 
 /** These need D-Bus or the mounts of process 1, which the unit hides from the daemon. */
-const HIDDEN_BY_SANDBOX = ['managed-device', 'docker-zone', 'cpu-limit']
+const HIDDEN_BY_SANDBOX = ['managed-device', 'cpu-limit']
 
 /** A check that can never run inside the sandbox says nothing about this node, and so does not decide the verdict. */
 function inSandbox({ id }: Check, finding: Finding): Finding {

@@ -13,7 +13,6 @@ import {
 import { MAX_NAMED_DEVICES, networkdRemedy, networkManagerRemedy } from '../../../host/faults/network-managers.ts'
 import { portRouteFaults } from '../../../host/faults/port-routes.ts'
 import { sysctlRemedy } from '../../../host/faults/settings.ts'
-import { zoneConflict } from '../../../host/firewall/remedy/docker-zone.ts'
 import { accessPurpose } from '../../../host/firewall/remedy/owners.ts'
 import { describeRule } from '../../../host/firewall/verdict/ruleset.ts'
 import { filtersBridged } from '../../../host/flows.ts'
@@ -29,7 +28,6 @@ export const HOST_CHECKS: readonly Check[] = [
   { id: 'router-advertisements', evaluate: routerAdvertisements },
   { id: 'forward-policy', preflight: true, evaluate: forwardPolicy },
   { id: 'access-rules', evaluate: accessRules },
-  { id: 'docker-zone', evaluate: dockerZone },
   { id: 'br-netfilter', preflight: true, evaluate: bridgeNetfilter },
   { id: 'port-routes', evaluate: portRoutes },
   { id: 'managed-device', preflight: true, appliesTo: hasTunnel, evaluate: managedDevice },
@@ -77,11 +75,6 @@ function accessRules({ accessDrops }: Facts): Finding[] {
     const { meaning, remedy } = accessPurpose(chain)
     return shownNote(`${describeRule(rule)}, which ${meaning}, has dropped ${pluralize(packets, 'packet')}`, remedy)
   })
-}
-
-function dockerZone(facts: Facts): Finding[] {
-  const conflict = zoneConflict(facts.misplacedBridges ?? [], carriedNetworks(facts), facts.links)
-  return conflict === null ? [] : [error(conflict.message, conflict.remedy)]
 }
 
 function bridgeNetfilter(facts: Facts): Finding[] {

@@ -42,7 +42,6 @@ test('finds nothing on a healthy host, and looks at everything', () => {
     'wanted-port',
     'cloud-routes',
     ...ofTunnels,
-    'docker-zone',
     'port-routes',
     'address-twice',
     'pods-outside',

@@ -260,12 +260,6 @@ describe('a value of our chart', () => {
     expect(livenessProbe).toEqual({ ...handler, periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 6 })
   })
 
-  test.for(['0.3.0', 'v0.4.0-arm64'])('the image %s, which writes no heartbeat, is probed on its port', (tag) => {
-    const { livenessProbe } = render({ 'image.tag': tag, healthzPort: 9099 }).daemon
-    expect(livenessProbe.httpGet).toEqual({ path: '/healthz', port: 9099 })
-    expect(livenessProbe).not.toHaveProperty('exec')
-  })
-
   test('allows commands only if it names the backend extension', () => {
     expect(render({ 'backend.Type': 'extension' }).daemon.args).toContain('--allow-extension')
     expect(render({ 'flannel.backend': 'extension' }).daemon.args).toContain('--allow-extension')

@@ -149,11 +149,6 @@ spec:
             {{- $probe := $values.livenessProbe }}
             {{- if or $probe.httpGet $probe.tcpSocket $probe.grpc $probe.exec }}
             {{- /* A probe has one handler, and the values name it. */}}
-            {{- else if regexMatch `^v?0\.[34]\.\d+(-|$)` (toString $values.image.tag) }}
-            {{- /* The images of these releases write no heartbeat. */}}
-            httpGet:
-              path: /healthz
-              port: {{ $values.healthzPort }}
             {{- else }}
             exec:
               command:

@@ -16,7 +16,7 @@ import { DEFAULT_STATE_DIRECTORY } from '../../config/flag-table.ts'
 import { hasEnded, networkNamespaceOf } from '../../host/process.ts'
 import type { InUse } from '../../host/stale-entries.ts'
 
-/** Versions 0.1.0 and 0.2.0 use this name, and their daemons may run beside this one during an upgrade. */
+/** A takeover finds the running daemon here, whatever its version, so the name is fixed. */
 export const REGISTRY_DIRECTORY = '/run/flannelette/seats'
 
 const GUARD = 'lock'
@@ -80,16 +80,13 @@ const UNREADABLE: InstanceRecord = {
   identities: [],
 }
 
-/** The stored form of a record: versions 0.1.0 and 0.2.0 call the resources `place`, and 0.1.0 writes no identities. */
-type StoredRecord = Omit<InstanceRecord, 'resources' | 'identities'> & {
-  readonly place: NetworkResources | null
-  readonly identities?: readonly Identity[]
-}
+/** The stored form of a record. Daemons of other versions read it during a takeover, so its names are fixed. */
+type StoredRecord = Omit<InstanceRecord, 'resources'> & { readonly place: NetworkResources | null }
 
 function readRecord(path: string): InstanceRecord {
   try {
-    const { place, identities = [], ...record } = JSON.parse(readOwnFile(path)) as StoredRecord
-    return { ...record, resources: place, identities }
+    const { place, ...record } = JSON.parse(readOwnFile(path)) as StoredRecord
+    return { ...record, resources: place }
   } catch {
     return UNREADABLE
   }

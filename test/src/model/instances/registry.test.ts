@@ -135,19 +135,11 @@ test('where the registry cannot be written a daemon runs as if it were alone, an
   expect(log.of('registry-unwritable')).toHaveLength(2)
 })
 
-test('a daemon of an earlier version, whose record has no identities, is noticed, and can read the record of this one', async () => {
+test('a record has the names that the daemons of other versions read', async () => {
   const first = await register('a')
   await first.claimResources(VXLAN)
   const [name] = readdirSync(directory).filter((one) => one !== 'lock')
-  const path = join(directory, name!)
-  const { identities, ...earlier } = JSON.parse(readFileSync(path, 'utf8')) as Record<string, unknown>
-  expect([identities, earlier.place]).toEqual([[], VXLAN])
-  writeFileSync(path, `${JSON.stringify(earlier)}\n`)
-  const second = await register('b')
-  await expect(second.claimResources({ ...OTHER, devices: ['flannel.1'] })).rejects.toMatchObject({
-    code: 'device-busy',
-  })
-  await second.claimIdentity(IDENTITY)
+  expect(JSON.parse(readFileSync(join(directory, name!), 'utf8'))).toMatchObject({ identities: [], place: VXLAN })
 })
 
 describe('an identity', () => {

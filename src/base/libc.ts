@@ -6,8 +6,6 @@ interface Libc {
   /** Returns 0 or an errno. */
   flock(fd: number, operation: number): number
   waitpid(pid: number, status: null, options: number): number
-  inotifyInit(flags: number): number
-  inotifyAddWatch(fd: number, path: string, mask: number): number
 }
 
 /** Loads it at the first use: `doctor` must start without koffi to report its absence. */
@@ -18,7 +16,5 @@ export const loadLibc = memoizeLast((): Libc => {
   return {
     flock: (fd, operation) => (flock(fd, operation) === 0 ? 0 : koffi.errno()),
     waitpid: libc.func('int waitpid(int pid, int *status, int options)'),
-    inotifyInit: libc.func('int inotify_init1(int flags)'),
-    inotifyAddWatch: libc.func('int inotify_add_watch(int fd, const char *path, uint32_t mask)'),
   }
 })

@@ -1,4 +1,4 @@
-// Notices that files have changed. It reads none of them: a read of status.json would make the daemon write it more often.
+// Notices that files have changed. It reads none of them, because status.json can have megabytes.
 import { statSync } from 'node:fs'
 import type { ReconcilerOptions } from '../base/reconciler.ts'
 

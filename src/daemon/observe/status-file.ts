@@ -7,8 +7,7 @@ import { dirname } from 'node:path'
 import { formatAddress, formatMac, formatPrefix } from '../../../dataplane/index.ts'
 import { writeFileAtomically } from '../../base/atomic-file.ts'
 import type { ChangeSignal } from '../../base/change-signal.ts'
-import type { Clock, Timer } from '../../base/clock.ts'
-import { ReadWatch } from '../../base/read-watch.ts'
+import type { Clock } from '../../base/clock.ts'
 import { type CheckResult, Reconciler, type Watch } from '../../base/reconciler.ts'
 import { withSteps } from '../../base/remedy-json.ts'
 import { identityInWords } from '../../model/lease/lease.ts'
@@ -36,8 +35,6 @@ const PERIOD_MS = 1000
 const SKIMMING_PERIOD_MS = 4000
 /** The longest period of a busy node, however long a check takes: the file must list a new peer within ten seconds. */
 const MAX_BUSY_PERIOD_MS = 5000
-/** Interval at which an idle node with an unwritten status looks for a reader of the file, milliseconds. */
-const READER_POLL_MS = 4000
 
 /** After so many checks without a change or a signal, and so without a packet, the checks slow down to that period. */
 interface Pace {
@@ -157,13 +154,10 @@ export class StatusFile {
   #isSlow = false
   #signals: Watch | undefined
   readonly #writes = new StatusWrites()
-  readonly #reads: ReadWatch
-  #isWatching = false
   #last = ''
   #isUnwritten = false
-  /** True while a large file has no reader, or collects changes of its peers. Its healthy peers are then not compared. */
+  /** True while the file is large. Its healthy peers are then not compared. */
   #isSkimmed = false
-  #readerPoll: Timer | undefined
   #lastCheckMs = 0
   #checksSinceChange = 0
   #loop: Reconciler | null = null
@@ -171,7 +165,6 @@ export class StatusFile {
   /** Without `changes` the status is polled. */
   constructor(directory: string, clock: Clock, status: () => DaemonStatus, changes?: ChangeSignal) {
     this.#path = `${directory}/${STATUS_FILE}`
-    this.#reads = new ReadWatch(this.#path)
     this.#clock = clock
     this.#status = status
     this.#changes = changes
@@ -204,22 +197,12 @@ export class StatusFile {
     const usualMs = this.#isSkimmed ? SKIMMING_PERIOD_MS : PERIOD_MS
     this.#isSlow = this.#checksSinceChange >= this.#pace.afterChecks
     this.#checksSinceChange += usualMs / PERIOD_MS
-    this.#awaitReader()
     const periodMs = this.#isSlow ? this.#pace.periodMs : PERIOD_MS
     const restMs = Math.max(usualMs, periodMs, Math.min(costMs / LARGEST_SHARE, MAX_BUSY_PERIOD_MS))
     const nowMs = this.#clock.bootMs()
-    const untilPeersMs = this.#writes.peersDueMs(nowMs) - nowMs
+    const untilPeersMs = this.#writes.peersDueMs - nowMs
     // A time in the past belongs to a write that has failed.
     return { retryInMs: untilPeersMs > 0 ? Math.min(restMs, untilPeersMs) : restMs }
-  }
-
-  #awaitReader(): void {
-    this.#readerPoll?.cancel()
-    if (!this.isIdle || !this.#isUnwritten) return
-    this.#readerPoll = this.#clock.after(READER_POLL_MS, () => {
-      if (this.#reads.wasRead() || !existsSync(this.#path)) this.write()
-      this.#awaitReader()
-    })
   }
 
   #isDue(status: DaemonStatus, isPause: boolean): boolean {
@@ -232,12 +215,6 @@ export class StatusFile {
     return status.launch?.by !== 'lab' && (isLarge(status) || !isInMemory(dirname(this.#path)))
   }
 
-  #lookForReader(): void {
-    if (this.#isWatching && this.#reads.wasRead()) this.#writes.noteRead(this.#clock.bootMs())
-    this.#reads.reset()
-    this.#isWatching = true
-  }
-
   /** Writes the file if anything but the time differs. */
   write(): void {
     this.#update(() => true)
@@ -248,10 +225,8 @@ export class StatusFile {
     try {
       const status = this.#status()
       this.#pace = this.#changes === undefined ? POLLED : paceOf(status)
-      const isLimited = this.#limitsWrites(status)
-      if (isLimited) this.#lookForReader()
       this.#writes.notePeers(status, this.#clock.bootMs())
-      this.#isSkimmed = isLimited && isLarge(status) && !this.#writes.writesEachChange(status, this.#clock.bootMs())
+      this.#isSkimmed = this.#limitsWrites(status) && isLarge(status)
       if (this.#isSkimmed) this.#isUnwritten = true
       const text = textOf(this.#isSkimmed ? withoutHealthyPeers(status) : status)
       const isPause = text === this.#last
@@ -276,8 +251,6 @@ export class StatusFile {
   /** Leaves the file to another daemon. */
   release(): void {
     this.#signals?.stop()
-    this.#readerPoll?.cancel()
-    this.#reads.close()
     this.#isSlow = false
     void this.#loop?.stop()
   }

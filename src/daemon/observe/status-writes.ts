@@ -1,7 +1,6 @@
 // When a changed status is worth a write to a disk. With its journal, each write costs a file system tens of kilobytes, and
-// traffic changes the status every second, which would wear an SD card out. So its counters are current only while it has a
-// reader. It cannot be a link into /run, which released programs refuse and containers cannot follow. Nor can a file lease hold
-// the first reader back until the file is written: tar and grep -r open it with O_NONBLOCK, and would fail.
+// traffic changes the status every second, which would wear an SD card out. So its counters may be minutes old, and a
+// program that needs current ones asks the local socket. The file cannot be a link into /run, which containers cannot follow.
 import { statfsSync } from 'node:fs'
 import { orNull } from '../../base/or-null.ts'
 import { MAX_USUAL_PEERS, WriteDelay } from '../../model/state/write-delay.ts'
@@ -16,8 +15,6 @@ const USUAL_BYTES = 32 * 1024
 const MAX_EVENT_WRITES = 100
 /** Pauses of the traffic that are written without a rest. */
 const MAX_PAUSE_WRITES = 20
-/** Time after a read in which the file is kept current for its reader, milliseconds. */
-const READER_MS = 900_000
 /** Time from the check that finds other peers to their write, unless that is an event. Checks are at most 5 s apart. */
 const PEERS_DELAY_MS = 4000
 /** The types of tmpfs and ramfs in statfs(2). */
@@ -54,7 +51,6 @@ export class StatusWrites {
   readonly #pauses = new WriteBudget(MAX_PAUSE_WRITES)
   readonly #peers = new WriteDelay(PEERS_DELAY_MS)
   #generation: number | null = null
-  #readMs = -Infinity
 
   /** Call it with each status, before the other methods. */
   notePeers({ generation }: DaemonStatus, nowMs: number): void {
@@ -62,31 +58,18 @@ export class StatusWrites {
     this.#generation = generation
   }
 
-  /** Returns when a change of the peers must be written; `Infinity` if the file has them all. */
-  peersDueMs(nowMs: number): number {
-    return this.#hasReader(nowMs) ? this.#peers.usualDueMs : this.#peers.dueMs
-  }
-
-  /** Returns whether any difference from the file must be written now. Peers that join a large file are collected first. */
-  writesEachChange(status: DaemonStatus, nowMs: number): boolean {
-    return this.#hasReader(nowMs) && !(isLarge(status) && this.#peers.hasChanges)
-  }
-
-  noteRead(nowMs: number): void {
-    this.#readMs = nowMs
-  }
-
-  #hasReader(nowMs: number): boolean {
-    return nowMs < this.#readMs + READER_MS
+  /** When a change of the peers must be written; `Infinity` if the file has them all. */
+  get peersDueMs(): number {
+    return this.#peers.dueMs
   }
 
   /** Returns whether a status that differs from the written one must be written now. `isPause`: it has stopped changing. */
   isDue(status: DaemonStatus, nowMs: number, isPause = false): boolean {
     const last = this.#last
     if (last === null || status.state !== last.state || nowMs >= last.dueMs) return true
-    if (this.writesEachChange(status, nowMs) || nowMs >= this.peersDueMs(nowMs)) return true
+    if (nowMs >= this.peersDueMs) return true
     if (isPause && !isLarge(status) && this.#pauses.allows(nowMs)) return true
-    return (this.#hasReader(nowMs) || this.#events.allows(nowMs)) && eventsOf(status) !== last.events
+    return this.#events.allows(nowMs) && eventsOf(status) !== last.events
   }
 
   record(status: DaemonStatus, bytes: number, nowMs: number, isPause = false): void {

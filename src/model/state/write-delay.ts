@@ -32,19 +32,10 @@ export class WriteDelay {
     this.#oldestMs = Number.POSITIVE_INFINITY
   }
 
-  get hasChanges(): boolean {
-    return this.#oldestMs !== Number.POSITIVE_INFINITY
-  }
-
-  /** The time of the next write if constant change does not postpone it; `Infinity` without a change. */
-  get usualDueMs(): number {
-    return this.#oldestMs + this.#delayMs
-  }
-
   /** The time of the next write; `Infinity` without a change. */
   get dueMs(): number {
     const isConstant = this.#latestMs - this.#seriesBegunMs >= CONSTANT_AFTER_MS
-    if (!this.hasChanges || !isConstant) return this.usualDueMs
+    if (this.#oldestMs === Number.POSITIVE_INFINITY || !isConstant) return this.#oldestMs + this.#delayMs
     return Math.min(this.#latestMs + this.#delayMs, this.#oldestMs + MAX_DELAY_MS)
   }
 }

@@ -1,16 +1,18 @@
-// status.json of a real daemon under steady traffic, with and without a reader.
+// status.json of a real daemon under steady traffic.
 import { statSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { isInMemory } from '../../../src/daemon/observe/status-writes.ts'
 import { run } from '../../../src/host/command.ts'
+import { temporaryDirectoryOnDisk } from '../../support/host/temporary-directory.ts'
 import { untilAnswered } from '../../support/lab/answered.ts'
 import { readyDaemon, startDaemon, twoHosts } from '../../support/lab/daemon-under-test.ts'
 
 const SECONDS = 10
 
-test('the file rests without a reader, and follows the traffic after a single read', async (context) => {
-  const [host, peer] = twoHosts()
-  if (isInMemory(host.store)) context.skip('not applicable: the temporary directory is in memory')
+test('the file rests under traffic, also after a read', async (context) => {
+  const [inMemory, peer] = twoHosts()
+  const host = { ...inMemory, stateDirectory: temporaryDirectoryOnDisk() }
+  if (isInMemory(host.stateDirectory)) context.skip('not applicable: the temporary directory is in memory')
   const daemon = startDaemon(host)
   const { overlayAddress } = await readyDaemon(peer, 1)
   await untilAnswered(host.namespace, overlayAddress, 60_000)
@@ -24,9 +26,6 @@ test('the file rests without a reader, and follows the traffic after a single re
 
   // The events of the start are written first.
   await expect.poll(countWritesDuringTraffic, { timeout: 90_000 }).toBe(0)
-  const first = daemon.status!
-  expect(await countWritesDuringTraffic()).toBeGreaterThan(2)
-  const second = daemon.status!
-  expect(second.counters).not.toEqual(first.counters)
-  expect(Date.now() - Date.parse(second.since)).toBeLessThan((SECONDS / 2) * 1000)
+  expect(daemon.status?.state).toBe('ready')
+  expect(await countWritesDuringTraffic()).toBe(0)
 })

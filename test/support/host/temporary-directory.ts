@@ -14,6 +14,11 @@ export function temporaryDirectoryOnDisk(): string {
   return directoryIn(process.env.FLANNELETTE_TEST_DISK ?? tmpdir())
 }
 
+/** For the state of a daemon under test: in memory it keeps the counters in status.json current. */
+export function temporaryDirectoryInMemory(): string {
+  return directoryIn('/dev/shm')
+}
+
 function directoryIn(parent: string): string {
   const path = mkdtempSync(join(parent, 'flx-'))
   onTestFinished(() => rmSync(path, { recursive: true, force: true, maxRetries: 10 }))

@@ -14,7 +14,7 @@ import { kernelHasIpv6 } from '../../../src/host/sysctl.ts'
 import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
 import { inNetwork } from '../host/namespace-socket.ts'
 import { ip, joinedNamespaces, linesOf } from '../host/own-namespace.ts'
-import { temporaryDirectory } from '../host/temporary-directory.ts'
+import { temporaryDirectory, temporaryDirectoryInMemory } from '../host/temporary-directory.ts'
 import { until } from '../until.ts'
 
 export const CONFIG = { Network: '10.244.0.0/16', Backend: { Type: 'vxlan', VNI: 1 } }
@@ -52,6 +52,7 @@ export interface Host {
 /** Two hosts on one underlay that share a store. Call inside a test. */
 export function twoHosts(): [Host, Host] {
   const directory = temporaryDirectory()
+  const states = temporaryDirectoryInMemory()
   const store = join(directory, 'store')
   mkdirSync(store)
   writeConfig(store, CONFIG)
@@ -59,7 +60,7 @@ export function twoHosts(): [Host, Host] {
     namespace,
     address: `192.0.2.${index + 1}`,
     store,
-    stateDirectory: join(directory, `state${index}`),
+    stateDirectory: join(states, `state${index}`),
     subnetFile: join(directory, `subnet${index}.env`),
   }))
   return [first!, second!]

@@ -73,20 +73,15 @@ describe('the file on a disk', () => {
     return { file, clock, send, readPackets: (): number => JSON.parse(readFileSync(path, 'utf8')).counters.packets }
   }
 
-  test('is current while a script polls it, and rests before and after', async (context) => {
-    const { clock, send, readPackets } = await startFile(context)
-    expect(await send(30)).toBe(0)
-    readPackets()
-    await send(10)
-    expect(readPackets()).toBe(40)
-    await clock.advance(600_000)
-    await send(10)
-    expect(readPackets()).toBe(50)
-    await clock.advance(1_000_000)
-    expect(await send(30)).toBeLessThanOrEqual(2)
+  test('rests under steady traffic, also after a read, and then catches up', async (context) => {
+    const { send, readPackets } = await startFile(context)
+    expect(readPackets()).toBe(0)
+    expect(await send(590)).toBe(0)
+    expect(await send(20)).toBe(1)
+    expect(readPackets()).toBeGreaterThan(590)
   })
 
-  test('is current for a first reader once the traffic pauses, and after the stop', async (context) => {
+  test('is current once the traffic pauses, and after the stop', async (context) => {
     const paused = await startFile(context)
     await paused.send(5)
     await paused.clock.advance(1000)
@@ -98,13 +93,10 @@ describe('the file on a disk', () => {
     expect(stopped.readPackets()).toBe(5)
   })
 
-  test('rests between endless pauses, until a reader comes to the idle node', async (context) => {
-    const { file, clock, send, readPackets } = await startFile(context)
+  test('rests between endless pauses', async (context) => {
+    const { file, send } = await startFile(context)
     expect(await send(40, 10_000)).toBe(21)
     expect(file.isIdle).toBe(true)
-    readPackets()
-    await clock.advance(4000)
-    expect(readPackets()).toBe(40)
   })
 })
 
@@ -123,7 +115,7 @@ describe('the peers in the file', () => {
     const waitsMs: number[] = []
     let unwrittenMs: number[] = []
     let writes = 0
-    /** The size shows a write. A read would make the test a reader of the file. */
+    /** The size shows a write. */
     async function wait(ms: number): Promise<void> {
       for (let waitedMs = 0; waitedMs < ms; waitedMs += 500) {
         const before = statSync(path).size
@@ -147,17 +139,15 @@ describe('the peers in the file', () => {
       return { writes, longestWaitMs: Math.max(...waitsMs) }
     }
     const readPeers = (): unknown[] => JSON.parse(readFileSync(path, 'utf8')).peers
-    return { join, readPeers }
+    return { join }
   }
 
   test.each([
-    { count: 1, intervalMs: 500, hasReader: false, writes: 1 },
-    { count: 20, intervalMs: 500, hasReader: false, writes: 2 },
-    { count: 20, intervalMs: 500, hasReader: true, writes: 2 },
-    { count: 6, intervalMs: 9000, hasReader: false, writes: 6 },
-  ])('are current after ten seconds in a large cluster: %o', async ({ count, intervalMs, hasReader, writes }) => {
-    const { join, readPeers } = await startCluster(600)
-    if (hasReader) readPeers()
+    { count: 1, intervalMs: 500, writes: 1 },
+    { count: 20, intervalMs: 500, writes: 2 },
+    { count: 6, intervalMs: 9000, writes: 6 },
+  ])('are current after ten seconds in a large cluster: %o', async ({ count, intervalMs, writes }) => {
+    const { join } = await startCluster(600)
     const seen = await join(count, intervalMs)
     expect(seen.writes).toBe(writes)
     expect(seen.longestWaitMs).toBeLessThan(10_000)

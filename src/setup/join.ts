@@ -68,7 +68,7 @@ export function joinNetwork(
  */
 function hasBooted(status: DaemonStatus): boolean {
   if (isForwarding(status)) return true
-  const blockers = (status.conditions ?? []).filter(({ severity }) => severity === 'not-ready')
+  const blockers = status.conditions.filter(({ severity }) => severity === 'not-ready')
   return !status.store.reachable && blockers.length === 1 && blockers[0]!.code === 'lease-expired'
 }
 

@@ -116,6 +116,7 @@ export function statusOf(
       return { outerSource: outer, innerSource: inner, reason, packets, lastSeen: new Date(lastSeenMs).toISOString() }
     }),
     counters,
+    conditions: [],
   }
   const all = [...conditions, ...peerConditions(backend.paths), ...clockNotices(status, lastRun), ...noticesOf(status)]
   return { ...status, ...(setupRole && { setupRole }), ...conditionStatuses(all, setupRole ?? undefined, launch) }

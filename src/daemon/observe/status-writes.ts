@@ -97,7 +97,7 @@ export function withoutHealthyPeers(status: DaemonStatus): DaemonStatus {
 function eventsOf(status: DaemonStatus): string {
   const compared = isLarge(status) ? { ...withoutHealthyPeers(status), generation: 0 } : status
   const { since, counters, offenders, health, conditions, peers, ...rest } = compared
-  const faults = conditions?.map(({ code, subject, severity, message }) => {
+  const faults = conditions.map(({ code, subject, severity, message }) => {
     if (code === 'source-refused') return code // its subject is the sender of the latest packet
     return severity === 'notice' ? `${code} ${subject}` : message
   })

@@ -98,7 +98,8 @@ function statusIn(value: unknown): DaemonStatus {
   if (value.version !== 1) throw new StatusProblem(`is a status of version ${sanitize(`${value.version}`)}, not 1`)
   const wrong = Object.entries(PARTS).find(([name, isRight]) => !isRight(value[name]))
   if (wrong !== undefined) throw new StatusProblem(`is a status without ${wrong[0]}`)
-  return withRemedies(value) as unknown as DaemonStatus
+  // A stored status may have no conditions.
+  return withRemedies({ ...value, conditions: value.conditions ?? [] }) as unknown as DaemonStatus
 }
 
 function isListOfObjects(value: unknown): boolean {

@@ -30,7 +30,7 @@ export interface Scheduling {
   readonly priority: 'normal' | 'realtime'
   /** Microseconds for which a worker polls after a packet. */
   readonly busyPollUs: number
-  /** True if workers poll by `--busy-poll auto`; absent before version 0.6. */
+  /** True if workers poll by `--busy-poll auto`. */
   readonly adaptivePolling?: boolean
 }
 
@@ -39,7 +39,7 @@ export interface DaemonStatus {
   /** Time at which this state began, ISO 8601. */
   readonly since: string
   readonly pid: number
-  /** How the daemon was started; absent in the status of version 0.1.0. */
+  /** How the daemon was started; a stored status may lack it. */
   readonly launch?: Launch
   /** Present if `init` or `join` has made the node. */
   readonly setupRole?: SetupRole
@@ -49,14 +49,14 @@ export interface DaemonStatus {
   readonly dataplaneWhy: string | null
   /** Header fields by which the underlay can distinguish flows. */
   readonly entropy: string
-  /** The UDP source ports of the first tunnel; absent without one, for WireGuard, and in the status of versions up to 0.8.0. */
+  /** The UDP source ports of the first tunnel; absent without one, and for WireGuard. */
   readonly sourcePorts?: PortRange
   readonly driver: WorkerDriver | 'kernel' | 'program' | 'none'
   /** DF of tunnel packets. */
   readonly outerDf: 'clear' | 'set'
-  /** `off` unless the dataplane is `userspace`; absent in the status of version 0.1.0. */
+  /** `off` unless the dataplane is `userspace`; absent for flanneld. */
   readonly sourceCheck?: SourceCheckMode
-  /** Absent unless the dataplane is `userspace`, and in the status of versions up to 0.2.0. */
+  /** Absent unless the dataplane is `userspace`. */
   readonly scheduling?: Scheduling
   /** Kernel features that the driver can use, by name; see dataplane/io/feature.ts. */
   readonly features: Readonly<Partial<Record<FeatureName, { readonly on: boolean; readonly why: string }>>>
@@ -74,7 +74,7 @@ export interface DaemonStatus {
     readonly learnedEndpoint?: string
   }
   readonly node: {
-    /** `Backend.Type`; absent in the status of versions up to 0.3.0. Read it through `backendOf`. */
+    /** `Backend.Type`; a stored status may lack it. Read it through `backendOf`. */
     readonly backend?: string
     readonly device: string
     readonly vni: number
@@ -108,10 +108,10 @@ export interface DaemonStatus {
   readonly peers: readonly PeerStatus[]
   /** Peers with a pending subnet, whose `way` is `none`. */
   readonly pendingPeers: number
-  /** `--peer-keepalive`, 0 for off; absent in the status of version 0.1.0. The traffic of peers includes keepalives. */
+  /** `--peer-keepalive`, 0 for off; absent for flanneld. The traffic of peers includes keepalives. */
   readonly keepaliveSeconds?: number
-  /** By descending severity; absent in the status of version 0.1.0. */
-  readonly conditions?: readonly ConditionStatus[]
+  /** By descending severity. */
+  readonly conditions: readonly ConditionStatus[]
   /** Number of further conditions that are not listed. */
   readonly moreConditions?: number
   readonly leftOut: readonly {
@@ -158,7 +158,7 @@ export interface PathStatus {
   readonly way: 'tunnel' | 'direct' | 'none'
   /** Message of the reason; empty without a reason. */
   readonly why: string
-  /** Code of the reason in the table of conditions, `null` without a reason; absent in the status of version 0.1.0. */
+  /** Code of the reason in the table of conditions, `null` without a reason; a stored status may lack it. */
   readonly code?: ConditionCode | null
   /** `null` or absent without a remedy. */
   readonly remedy?: Remedy | null

@@ -88,10 +88,10 @@ export function isBehindOtherNat(peer: Peer): boolean {
 
 /** Returns the steps for a `Backend.Hub` that fits no node or several. They name a new hub if only one node has a public address. */
 export function unknownHubRemedy(status: DaemonStatus): Remedy | undefined {
-  const fault = status.conditions?.find(({ code }) => code === 'hub-unknown')
+  const fault = status.conditions.find(({ code }) => code === 'hub-unknown')
   if (fault === undefined) return undefined
   if (!status.store.reachable) {
-    const ofStore = status.conditions?.find(({ about }) => about === 'store')?.remedy
+    const ofStore = status.conditions.find(({ about }) => about === 'store')?.remedy
     return steps('This node looks up the hub in the store, so make the store reachable first.', ofStore)
   }
   const nodes = [...(status.lease === null ? [] : [status.lease]), ...status.peers]

@@ -56,7 +56,7 @@ const WITHOUT_SUPERVISOR: Readonly<Record<NonNullable<Launch['program']>, Launch
   k3s: { start: 'start k3s', restart: 'restart k3s on this node', log: 'journalctl -u k3s -u k3s-agent' },
 }
 
-/** The default is for the status of version 0.1.0, which has no `launch`. */
+/** Where the launch is not known, the commands are those for the unit of the package. */
 export function commandsOf(launch: Launch = { by: 'systemd', unit: 'flannelette' }): LaunchCommands {
   if (launch.by === 'systemd') {
     const systemctl = (verb: string) => shellCommand('systemctl', verb, ...nameOperand(launch.unit))

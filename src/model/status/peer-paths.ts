@@ -76,7 +76,7 @@ export function isWarned({ way, code }: Pick<PathStatus, 'way' | 'code'>): boole
 /** Subnets that are pending for one reason. */
 export interface PendingGroup {
   readonly why: string
-  /** `null` in the status of version 0.1.0. */
+  /** `null` if the status has only the text of the reason. */
   readonly code: ConditionCode | null
   readonly remedy: Remedy | null
   readonly subnets: readonly { readonly subnet: string; readonly publicIp: string }[]

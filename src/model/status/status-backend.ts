@@ -2,7 +2,7 @@
 import { BACKENDS, type BackendRow, type BackendType, backendNamed } from '../../config/backend-rows.ts'
 import type { DaemonStatus, DataplaneName } from './daemon-status.ts'
 
-/** The status of a release up to 0.3.0 does not tell the clouds apart. Their rows differ in the name alone. */
+/** A status without the name of its backend does not tell the clouds apart. Their rows differ in the name alone. */
 const BY_DATAPLANE: Readonly<Partial<Record<DataplaneName, BackendType>>> = {
   routes: 'host-gw',
   cloud: 'aws-vpc',

@@ -55,7 +55,7 @@ export function statusLine(status: DaemonStatus): string {
     ...(silent > 0 ? [`${silent} without an answer`] : []),
   ]
   const known = `${pluralize(peers.length, 'peer')}${problems.length > 0 ? ` (${problems.join(', ')})` : ''}`
-  const [worst] = status.conditions ?? []
+  const [worst] = status.conditions
   const why = state === 'degraded' && worst !== undefined ? `; ${worst.message}` : ''
   const dropped = droppedPackets(status)
   const drops = dropped === null ? 'drops not counted' : `${pluralize(dropped, 'packet')} dropped`

@@ -85,14 +85,10 @@ function warningsOf(status: DaemonStatus): Remedy[] {
 }
 
 /** Conditions of the whole node, except the `derived` ones, which warningsOf lists completely. */
-function nodeWarnings({ conditions, health }: DaemonStatus, derived: ReadonlySet<ConditionCode>): Remedy[] {
-  if (conditions !== undefined) {
-    return conditions
-      .filter(({ code, about }) => about !== 'peer' && !derived.has(code))
-      .map(({ message, remedy }) => steps(message, remedy))
-  }
-  const failed = (health?.checks ?? []).filter(({ ok }) => !ok)
-  return [...failed.map(({ name, about }) => `${name}: ${about}`), ...(health?.notes ?? [])]
+function nodeWarnings({ conditions }: DaemonStatus, derived: ReadonlySet<ConditionCode>): Remedy[] {
+  return conditions
+    .filter(({ code, about }) => about !== 'peer' && !derived.has(code))
+    .map(({ message, remedy }) => steps(message, remedy))
 }
 
 /** Subnets whose packets a conflicting route diverts, wholly or in part. */
@@ -122,14 +118,14 @@ function nextArguments(status: DaemonStatus): string[] {
   const { peers, state, store, dataplane } = status
   const ping = (peer: DaemonStatus['peers'][number]) => ['ping', holderName(peer)]
   // A node that its store refuses learns of no change, which is why a peer may be silent.
-  if (status.conditions?.some(({ code }) => code === 'store-refused')) return ['doctor']
-  if (status.conditions?.some(({ code }) => code === 'hub-unknown')) return ['doctor']
+  if (status.conditions.some(({ code }) => code === 'store-refused')) return ['doctor']
+  if (status.conditions.some(({ code }) => code === 'hub-unknown')) return ['doctor']
   const silent = peers.filter(isSilent)
   // The hub may be the reason for the silence of the peers behind it, which may have the address of another node.
   const direct = silent.find((peer) => hubNameOf(peer) === undefined)
   if (direct !== undefined) return ping(direct)
   if (silent[0] !== undefined) return ['ping', silent[0].subnet]
-  const isBlocked = status.conditions?.some(({ code, remedy }) => code === 'store-waiting' && remedy) === true
+  const isBlocked = status.conditions.some(({ code, remedy }) => code === 'store-waiting' && remedy) === true
   if (state === 'starting' && !isBlocked) return ['status', '--wait', '--for', 'ready']
   if (!isHealthy(status) || dataplane === 'none') return ['doctor']
   if (status.leftOut.some((peer) => missingHubAdvice(peer, status) !== undefined)) return ['doctor']

@@ -20,7 +20,7 @@ export async function awaitChange(stateDirectory: string, rawConfig: string): Pr
     hasRun ||= alive
     const persisted = state.readLease()
     if (!hasRun || persisted === null || !keepsSubnets(config, persisted.lease)) return true
-    if (status?.conditions?.some(({ code }) => code === 'change-failed')) return true
+    if (status?.conditions.some(({ code }) => code === 'change-failed')) return true
     // Only a status that was read after the daemon had persisted the config belongs to that config.
     const isApplied = isPersisted && alive && status !== null && knowsRoles(status)
     isPersisted = isSameConfig(persisted.config, rawConfig)

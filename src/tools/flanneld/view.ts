@@ -90,6 +90,7 @@ function statusOf(
     peers,
     pendingPeers: 0,
     leftOut,
+    conditions: [],
     conflicts: [],
     ...(leases === null ? {} : { unreadableLeases: unreadableLeases(store.unreadable) }),
     health: null,

@@ -170,10 +170,9 @@ export function isInCluster({ view, ruleset }: { view: NodeView | null; ruleset:
 
 /** Returns this node as the sender of a tunnel with that port. The view must have a status. */
 export function senderOf({ status, flanneld }: NodeView, port: number): TunnelSender {
-  const { dataplane, driver, sourcePorts: reported }: DaemonStatus = status!
-  // Up to version 0.8 a daemon reports no ports. Its driver `raw` has those of the kernel.
+  const { dataplane, sourcePorts: reported }: DaemonStatus = status!
   const isUserspace =
-    flanneld === undefined && dataplane === 'userspace' && (reported !== undefined || driver !== 'raw')
+    flanneld === undefined && dataplane === 'userspace'
   return { encapsulation: backendOf(status!).encapsulation, port, isUserspace, reported }
 }
 

@@ -84,7 +84,7 @@ export function routeRemedy(stack: Stack, packet: ImaginedPacket): Details | und
     const remedy = `Add a route to ${packet.destination} through the underlay interface.`
     return { notes: ['a route sends the outer packets of the tunnel back into the tunnel'], remedy }
   }
-  const found = status?.conditions?.find(
+  const found = status?.conditions.find(
     ({ about, data }) => about === 'route' && covers(String(data.destination), packet.destination),
   )
   return found && { notes: [found.message], ...advice(found.remedy) }

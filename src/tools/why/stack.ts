@@ -37,7 +37,7 @@ export interface Stack extends HostSnapshot {
 
 /**
  * Adds the tables of the daemon to a snapshot that was read in the namespace `where`.
- * @throws FlanneletteError `daemon-unreachable` for a daemon of version 0.1.0
+ * @throws FlanneletteError `daemon-unreachable`, `not-permitted`
  */
 export async function stackOf(
   member: Pick<Stack, 'name' | 'pathNode' | 'view'>,

@@ -105,9 +105,7 @@ function ownRemedies({ conditions = [] }: DaemonStatus): Remedy[] {
 
 /** Returns the daemon's reasons for its state, as the end of a sentence. */
 function reasonsOf(status: DaemonStatus): string {
-  const ofConditions = status.conditions?.filter(isReasonOfState)
-  const reasons =
-    ofConditions?.map(({ code, message }) => traitsOf(code).summary ?? message) ?? reasonsOfEarlierVersion(status)
+  const reasons = status.conditions.filter(isReasonOfState).map(({ code, message }) => traitsOf(code).summary ?? message)
   if (reasons.length === 0 && status.store.why !== '') reasons.push(status.store.why)
   return reasons.length === 0 ? '' : `: ${reasons.join('; ')}`
 }
@@ -117,15 +115,9 @@ function isReasonOfState({ code, severity, about }: ConditionStatus): boolean {
   return severity !== 'notice' && about !== 'peer' && code !== 'node-not-running'
 }
 
-/** A daemon of version 0.1.0 lists no conditions; its health contains sentences. */
-function reasonsOfEarlierVersion({ health }: DaemonStatus): string[] {
-  const failed = (health?.checks ?? []).filter(({ ok }) => !ok).map(({ about }) => about)
-  return [...failed, ...(health?.notes ?? [])]
-}
-
 /** Checks that the daemon can read its own device, routes and entries. */
 function hostAccess({ view }: Facts): Finding[] {
-  if (view.status?.conditions === undefined || !view.alive) return []
+  if (view.status === null || !view.alive || view.flanneld !== undefined) return []
   const { pid } = view.status
   const found = conditionsWith({ view }, 'host-unreadable')
   if (found.length === 0) return [ok('the daemon can read its host')]

@@ -148,7 +148,7 @@ export function podsOutside(facts: Facts): Finding[] {
   const { view } = facts
   const flows = flowsOf(facts).outside
   if (flows.length === 0) return []
-  const lacksRules = view.status?.conditions?.some(({ code }) => code === 'masquerade-missing') ?? false
+  const lacksRules = view.status?.conditions.some(({ code }) => code === 'masquerade-missing') ?? false
   const fine = 'packets of pods to other networks are forwarded and masqueraded'
   const found = evaluateFirewall(facts, fine, (ruleset) => {
     // The operator may have closed the outside on purpose.

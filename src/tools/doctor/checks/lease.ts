@@ -62,7 +62,7 @@ function store({ view }: Facts): Finding[] {
 
 /** While a start waits for the store, the finding about the daemon has the cause and the remedy. */
 function effectOfWaiting(status: DaemonStatus | null): Pick<Finding, 'causes' | 'isEffect'> {
-  const isWaiting = status?.conditions?.some(({ code }) => code === 'store-waiting')
+  const isWaiting = status?.conditions.some(({ code }) => code === 'store-waiting')
   return isWaiting ? { causes: ['daemon'], isEffect: true } : {}
 }
 
@@ -86,7 +86,7 @@ function lease(facts: Facts): Finding[] {
   }
   found.push(...evaluatePublicIp(facts, status, own))
   found.push(...conditionsWith(facts, 'lease-unpublished').map(conditionError))
-  const untunnelled = status.conditions?.find(({ code }) => code === 'network-untunnelled')
+  const untunnelled = status.conditions.find(({ code }) => code === 'network-untunnelled')
   if (untunnelled !== undefined) found.push(conditionWarning(untunnelled))
   return [...found, evaluateExpiry(own, facts.now, status.launch)]
 }

@@ -277,7 +277,7 @@ function rpFilter(facts: Facts): Finding[] {
 /** The daemon follows the routes that other programs add into the TUN, and reports those that it cannot follow. */
 function tunnelRoutes({ view }: Facts): Finding[] {
   const { status, alive } = view
-  if (status?.conditions === undefined || !alive || status.dataplane !== 'userspace') return []
+  if (status === null || !alive || status.dataplane !== 'userspace') return []
   const found = status.conditions.filter(({ about }) => about === 'route')
   if (found.length === 0) return [ok('the daemon reports no route into the tunnel that it cannot follow')]
   return found.map(({ severity, message, remedy }) => (severity === 'notice' ? warning : error)(message, remedy ?? ''))
@@ -288,7 +288,7 @@ const FINDINGS = { 'not-ready': error, degraded: warning, notice: note, normal: 
 /** For `aws-vpc` and `gce`. Only the daemon calls the cloud, so its conditions are the evidence. */
 function cloudRoutes({ view: { status, alive } }: Facts): Finding[] {
   if (status?.dataplane !== 'cloud' || status.lease === null || !alive) return []
-  const found = (status.conditions ?? []).filter(({ about }) => about === 'cloud')
+  const found = status.conditions.filter(({ about }) => about === 'cloud')
   if (found.length > 0) return found.map(({ severity, message, remedy }) => FINDINGS[severity](message, remedy ?? ''))
   return [ok(`the cloud routes ${status.lease.subnet} to this node; its firewall is not checked`)]
 }

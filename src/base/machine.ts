@@ -1,5 +1,5 @@
 // Tells two machines apart, by what `readMachineId` has found on each. A machine is its ID, followed by a word for each of its
-// network cards. Records store the cards in a field of their own, because release 0.11.0 compares the ID as a whole.
+// network cards. Records store the cards in a field of their own, because a peer that knows no cards compares the ID as a whole.
 
 const SEPARATOR = '+'
 

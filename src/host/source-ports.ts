@@ -41,7 +41,7 @@ export function likelySender(own: TunnelSender, vtepMac?: string | null): Tunnel
   return { ...own, isUserspace, reported }
 }
 
-/** Returns the ports of both dataplanes with their default settings. Up to version 0.7, ours had the kernel's. */
+/** Returns the ports of both dataplanes with their default settings. */
 export function usualSourcePorts(tunnel: Pick<TunnelSender, 'encapsulation' | 'port'>): PortRange[] {
   const { encapsulation, port } = tunnel
   return [true, false].flatMap((isUserspace) => sourcePortsOf({ encapsulation, port, isUserspace }) ?? [])

@@ -228,7 +228,7 @@ async function hasOtherFirstHost(): Promise<boolean> {
   return (await detectClone(STORE_DIRECTORY)) !== null || (await findSuccessor()) !== null
 }
 
-/** Version 0.3.0 had no command that starts a further member, and its `leave` did not touch one. */
+/** A member that the operator has started is not ours to delete, so `leave` keeps its data. */
 async function isStartedByHand(record: SetupRecord): Promise<boolean> {
   const store = record.find('store')
   if (store !== undefined) return store.isAdopted === true

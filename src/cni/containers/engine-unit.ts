@@ -28,7 +28,7 @@ function unitName({ program }: ContainerEngine): string {
   return `flannelette-${program}.service`
 }
 
-/** Returns whether the unit runs this process. A flag would not reach the units that earlier versions have written. */
+/** Returns whether the unit runs this process. A flag would not reach the units that are already written. */
 export function isInEngineUnit(engine: ContainerEngine): boolean {
   return systemFileText('/proc/self/cgroup').includes(`/${unitName(engine)}\n`)
 }

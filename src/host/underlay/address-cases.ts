@@ -16,7 +16,7 @@ export interface NodeSituation {
   readonly isRunning: boolean
   /** True if flags or an annotation select the interface. */
   readonly hasFlags: boolean
-  /** Compared with those of the last choice. Releases up to 0.4.0 have not recorded them. */
+  /** Compared with those of the last choice. A stored choice may lack them. */
   readonly flags: 'same' | 'changed' | 'unknown'
   readonly wasInVpn: boolean
   /** What selects a usable interface now. `no-route`: nothing does, because `--iface-can-reach` finds no route. */

@@ -12,7 +12,7 @@ export interface UnderlayAttachment {
   readonly prefixLength: number
   /** The flags that have selected the interface. By changing them, the operator agrees to a move. */
   readonly flags: string
-  /** Releases up to 0.5.0 have not persisted it. Default: the name of the interface decides. */
+  /** A stored attachment may lack it. Default: the name of the interface decides. */
   readonly isVpn?: boolean
   /** Set while the node has failed over to this interface. */
   readonly primary?: PrimaryUplink
@@ -36,7 +36,7 @@ export function isVpn({ ifname, linkinfo }: Pick<LinkInfo, 'ifname' | 'linkinfo'
 /** The underlay that a node has used so far. */
 export interface LastUnderlay {
   readonly address: UnderlayAddress
-  /** Releases up to 0.4.0 have not persisted it. */
+  /** A stored lease may lack it. */
   readonly attachment?: UnderlayAttachment | undefined
 }
 

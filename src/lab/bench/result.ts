@@ -49,7 +49,7 @@ export interface FigureSeries extends Spread {
 export type MeasureSeries = Readonly<Partial<Record<Figure, FigureSeries>>>
 
 export interface BenchLink {
-  /** Of the network card. Results before 0.7.0 lack it. */
+  /** Of the network card. A saved result may lack it. */
   readonly driver?: string
   readonly mtuBytes: number
   /** Present if the path to the other machine passes less than both links. */

@@ -13,7 +13,7 @@ import type { ConfigOutcome } from './config-outcome.ts'
 import type { Holder, HostNames } from './holder.ts'
 import type { Lease, LeaseAttributes, LeaseKey } from './lease.ts'
 
-/** Whether the daemon that holds a lease runs. `unknown`: it cannot be asked, as flanneld and versions up to 0.3.0. */
+/** Whether the daemon that holds a lease runs. `unknown`: it cannot be asked, as with flanneld or a lease without a record. */
 export type HolderState = 'running' | 'silent' | 'unknown'
 
 /** Milliseconds in which a running holder answers, also if it has to connect to the store again. */

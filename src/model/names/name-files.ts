@@ -1,4 +1,4 @@
-// The files of `flannelette names`. Their layout is that of version 0.9.0, whose script may run again after a rollback.
+// The files of `flannelette names`. They outlast an upgrade and a rollback, so their layout is fixed.
 import { existsSync, readdirSync } from 'node:fs'
 import { isJsonObject, parseJsonObject } from '../../base/json-object.ts'
 import { orNull } from '../../base/or-null.ts'

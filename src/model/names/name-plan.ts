@@ -10,7 +10,7 @@ import { type NamedNode, OWNERS_DIRECTORY } from './name-files.ts'
 
 /** The owner of a short name that two projects had from the start. No encoded project contains a blank. */
 const SEVERAL_PROJECTS = 'several projects'
-/** Compose gives a container this name for a moment while it recreates it. Version 0.9.0 recorded an owner for each. */
+/** Compose gives a container this name for a moment while it recreates it. The stored owners may include such names. */
 const TEMPORARY_NAME = /^[0-9a-f]{12}_/
 
 export interface NameInputs {
@@ -145,7 +145,7 @@ function refusalOfContainer(
 
 type Groups = ReadonlyMap<string, readonly Container[]>
 
-/** Gives each short name its first owner, and drops the owners that version 0.9.0 has recorded for names of containers. */
+/** Gives each short name its first owner, and drops stored owners of the names of containers, which would deny those names. */
 function updateOwners(owners: Map<string, string>, byName: Groups, byShortName: Groups): void {
   for (const [label, owner] of owners) {
     const isOfContainer = TEMPORARY_NAME.test(label) || projectsOf(byName.get(label) ?? []).includes(owner)

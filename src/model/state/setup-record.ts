@@ -1,5 +1,5 @@
 // Whether `init` or `join` has made a node, and in which role. The response comes from the record that these commands keep,
-// so it needs no flag, and holds for a host that an earlier version has set up.
+// so it needs no flag, and holds for every host that has such a record.
 
 import { resolve } from 'node:path'
 import type { IpFamily } from '../../base/ip-family.ts'

@@ -56,7 +56,7 @@ export interface PersistedLease {
   readonly isLost?: boolean
 }
 
-/** Returns the underlay that the node has used. Before release 0.4.0 only the lease has its address. */
+/** Returns the underlay that the node has used. In a stored file without one, only the lease has its address. */
 export function lastUnderlay({ lease, underlayAddress, attachment }: PersistedLease): LastUnderlay {
   return { address: underlayAddress ?? identityOf(lease.attributes), attachment }
 }
@@ -75,7 +75,7 @@ export interface WrittenLease {
 
 /** What `lease.json` and `leases.json` share. */
 interface StateFile {
-  /** The locations of the store; version 0.1.0 neither writes nor reads them. */
+  /** The locations of the store; a stored file without them belongs to any store. */
   readonly Store?: readonly string[]
 }
 

@@ -36,7 +36,7 @@ export async function readKnownHosts(network: NetworkHandle): Promise<KnownHost[
   return [...present, ...former]
 }
 
-/** A first host of an earlier release, or the operator of another etcd, may not let nodes read these keys. */
+/** A store whose roles are not yet updated, or the operator of another etcd, may not let nodes read these keys. */
 function noneIfDenied(error: unknown): never[] {
   if (isPermissionDenied(error)) return []
   throw error

@@ -198,7 +198,7 @@ function loginBlocker(predecessor: PredecessorHost, { record, options }: HostSet
 }
 
 async function readFurtherMembers(login: EtcdOptions): Promise<string[]> {
-  // A first host with version 0.3.0 publishes no members, which costs only a hint.
+  // If the members cannot be read, only a hint is lost.
   const members = await withEtcd(login, readMembers).catch(() => [])
   return members.filter(({ isFirst }) => !isFirst).map(({ address }) => address)
 }

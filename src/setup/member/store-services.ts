@@ -77,7 +77,7 @@ export function isOwnAddress(address: string): boolean {
   return isIP(address) === 0 || interfaceWith(address) !== undefined
 }
 
-/** Records a further member that was set up by hand, as version 0.3.0 required, so that `leave` can end it. */
+/** Records a further member that was set up by hand, so that `leave` can end it. */
 export function recordMember(record: SetupRecord): void {
   if (!isFurtherMember(STORE_DIRECTORY) || record.has('store')) return
   const unit = unitPath(STORE_SERVICE)
@@ -100,7 +100,7 @@ async function renewUnit(name: string, record: SetupRecord, edit: (unit: string)
   if (hasChanged) await new Systemd().reload()
 }
 
-/** For the package: runs the installed version's keeper on a host with a member, also if an earlier version has set it up. */
+/** For the package: runs the installed version's keeper on a host with a member, also if its setup has no such unit yet. */
 export function upgradeKeeper(): Promise<void> {
   return exclusively(async () => {
     const record = SetupRecord.read()

@@ -11,7 +11,7 @@ export const UNIT_DIRECTORY = '/etc/systemd/system'
 const HEADER = '# Written by `flannelette init` or `join`, removed by `leave`. Change it with `systemctl edit`.\n'
 
 const LOG_RATE_LIMIT = ['LogRateLimitIntervalSec=10s', 'LogRateLimitBurst=10']
-/** What release 0.8.0 has written. */
+/** A stored unit may have this limit. It is ours and not a value of the operator, so an upgrade replaces it. */
 const FORMER_LOG_RATE_LIMIT = '\nLogRateLimitIntervalSec=5min\nLogRateLimitBurst=100\n'
 
 /** For etcd and its keeper. */

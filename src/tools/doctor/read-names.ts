@@ -65,7 +65,7 @@ async function askNameServers(queries: readonly DnsQuery[], pid?: number): Promi
 }
 
 const UNIT = `${NAMES_UNIT}.service`
-/** Earlier versions had the operator copy the unit and its script to these paths. systemd looks there first. */
+/** With npm, the operator copies the unit and its script to these paths. systemd looks there first. */
 const COPIES = [`/etc/systemd/system/${UNIT}`, `/usr/local/sbin/${NAMES_UNIT}`]
 /** The unit of the .deb, and that of the tarball. */
 const PACKAGED_UNITS = [`/usr/lib/systemd/system/${UNIT}`, `/usr/local/lib/systemd/system/${UNIT}`]

@@ -334,7 +334,7 @@ export class EtcdStore implements LeaseStore {
       return pairs.flatMap(({ key }) => parseSubnetKey(key.slice(LAST_HOLDERS_PREFIX.length)) ?? [])
     } catch (error) {
       if (!isRefusal(error)) throw error
-      return [] // the first host runs a release without such notes
+      return [] // the keeper has yet to add this right to the stored roles
     }
   }
 

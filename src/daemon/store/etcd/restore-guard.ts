@@ -81,7 +81,7 @@ export class RestoreGuard {
   #isRestored(stored: ConfigWrite, leaseRevision: number): boolean {
     const seen = this.#unsaved ?? this.#read()
     if (seen !== null) return comesFromRestore(stored, seen)
-    // Earlier releases kept no record. A node that applies each change has not missed one from before its last write.
+    // A state directory may have no record. A node that applies each change has not missed one from before its last write.
     return this.#node.appliesConfig && stored.revision < leaseRevision
   }
 

@@ -20,7 +20,7 @@ export class HolderLocks {
     return holdSharedLock(this.#pathOf(lease))
   }
 
-  /** Daemons up to version 0.3.0 make no such file. @throws errors of the file system */
+  /** A stored lease may have no such file. @throws errors of the file system */
   async ask(lease: Lease): Promise<HolderState> {
     const path = this.#pathOf(lease)
     if (!existsSync(path)) return 'unknown'

@@ -26,9 +26,9 @@ export interface Backup {
   readonly members: readonly string[]
   /** By it a host is checked before the snapshot is restored. `null` if the store had none. */
   readonly networkConfig: string | null
-  /** In ISO 8601. `null` before version 0.5.0. */
+  /** In ISO 8601. `null` for a backup that lacks it. */
   readonly createdAt: string | null
-  /** The invited hosts, with their IPv4 subnets. Empty before version 0.5.0. */
+  /** The invited hosts, with their IPv4 subnets. Empty for a backup that lacks the list. */
   readonly invitations: readonly { readonly name: string; readonly subnet: string }[]
 }
 

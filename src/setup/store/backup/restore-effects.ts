@@ -86,7 +86,7 @@ function revertedCommands({ invitations }: Backup, nodeConfig: string | null, of
   const commands = ['invite', 'remove-node']
   if (nodeConfig === null) commands.push('network set')
   if (ofHost === null) commands.push('token --replace')
-  // Versions before 0.5.0 did not record that the token is disabled.
+  // A backup without a date does not record that the token is disabled.
   if (!ofHost?.isTokenDisabled) commands.push('token --disable')
   const sentence = `Repeat any of these commands that you have run since the backup: ${commands.join(', ')}.`
   if (invitations.length === 0) return sentence

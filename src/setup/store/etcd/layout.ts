@@ -26,7 +26,7 @@ export interface StoreRecord {
   readonly rootPassword: string
   /** The password of the user `join`, and the secret of the token. */
   readonly joinPassword: string
-  /** Set by `token --disable`, so that a restore on this host keeps the shared login out. Earlier releases ignore it. */
+  /** Set by `token --disable`, so that a restore on this host keeps the shared login out. */
   readonly isTokenDisabled?: true
 }
 

@@ -60,7 +60,7 @@ export function readMemberConfig(directory: string): Member {
   return { directory, address: hostIn(urls[0]!), port: Number(port), others }
 }
 
-/** Returns true for the file of version 0.3.0, with which the holder of the client certificate can choose its user. */
+/** Returns true for a stored file with which the holder of the client certificate can choose its user. */
 export function takesCertificateAsLogin(directory: string): boolean {
   const security = readSetting(directory, 'client-transport-security')
   return isJsonObject(security) && security['client-cert-auth'] === true

@@ -103,7 +103,7 @@ export async function readNodePassword({ kv }: Etcd3): Promise<string> {
   throw new FlanneletteError('store-refused', `etcd has no usable password at ${NODE_PASSWORD_KEY}`, { remedy })
 }
 
-/** Updates a store of an earlier version, as root. It creates no user: the operator may have ended the shared login. */
+/** Brings the stored roles up to date, as root. It creates no user: the operator may have ended the shared login. */
 export async function upgradeStore(etcd: Etcd3): Promise<void> {
   await grantMissingRights(etcd)
   await publishMembers(etcd)

@@ -2,7 +2,7 @@
 // it nothing new: a member has all data, and takes part in every write.
 //
 // The password is derived from the shared secret (ECDH) of the member's key and the CA's key. Each side computes it from its
-// private key and the other's certificate, so it is never copied, and a folder of version 0.3.0 has one too.
+// private key and the other's certificate, so it is never copied, and every stored folder of a member has one.
 
 import { createHash, createPrivateKey, diffieHellman, hkdfSync, X509Certificate } from 'node:crypto'
 import type { Etcd3 } from 'etcd3'

@@ -55,7 +55,7 @@ export interface ListedMember extends Member {
 }
 
 /**
- * Resolves with the login for `checkMember`. A folder of version 0.3.0 has none until the first host has seen its etcd run, so
+ * Resolves with the login for `checkMember`. A folder that was made without a user has none until the first host has seen its etcd run, so
  * that of the node serves.
  */
 export async function loginToCheck(member: Member, login: EtcdOptions, node: EtcdOptions): Promise<EtcdOptions> {

@@ -97,7 +97,7 @@ export function readMemberHost(directory: string): MemberHost {
       address: typeof address === 'string' ? address : null,
     }
   }
-  // Releases up to 0.5.0 wrote no such file. The daemon of a clone is about to replace what the node has recorded.
+  // A stored member may have no such file. The daemon of a clone is about to replace what the node has recorded.
   const host = readHostOfNode()
   if (host.machine !== null) writeMemberHost(directory, host)
   return host

@@ -13,7 +13,7 @@ import { decimalId, hexId, type PublishedMember, publishMembers, readMembers } f
 export const SETTLE_MS = 20_000
 
 /**
- * Makes a learner vote. For a folder of version 0.3.0 the keeper of the first host creates the member's login only now, and in
+ * Makes a learner vote. For a folder without a user, the keeper of the first host creates the member's login only now, and in
  * two steps: the user, then its role.
  * @throws FlanneletteError which is retryable until the login is complete and the learner has caught up
  */

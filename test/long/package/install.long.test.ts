@@ -161,6 +161,24 @@ test('an upgrade from the .deb of the last release loses no ping', async (contex
   expect((await ping.end()).lost).toEqual([])
 })
 
+test('a host with FLANNELLETTE_OPTS keeps its flags over an upgrade and a rollback', async (context) => {
+  if (obstacle() !== null) context.skip(obstacle()!)
+  copyFileSync(await packDeb(requireRelease(context)), join(release, 'last-release'))
+  const { machine } = await machineInNetwork()
+  const misspelt = `echo FLANNELLETTE_OPTS=--peer-keepalive=77 >>/etc/default/flannelette\n`
+  await machine.run(`dpkg -i last-release\n${step('Configure', 1)}${ENABLE_METRICS}${misspelt}${step('Start')}`)
+  const daemon = await daemonOf(machine)
+  async function expectFlagsIn(version: string): Promise<void> {
+    await expect.poll(() => daemonOf(machine), { timeout: 60_000 }).toEqual({ ...daemon, version })
+    expect(await machine.run('cat /var/lib/flannelette/status.json')).toContain('"keepaliveSeconds": 77')
+  }
+
+  await machine.run(step('Install'))
+  await expectFlagsIn(packageVersion())
+  await machine.run('dpkg -i last-release')
+  await expectFlagsIn(LAST_RELEASE.version)
+})
+
 test('the demo runs from the .deb, on a machine without Node and iperf3', async (context) => {
   if (obstacle() !== null) context.skip(obstacle()!)
   const machine = await CleanMachine.boot(joinedNamespaces()[0], release)

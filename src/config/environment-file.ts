@@ -121,7 +121,9 @@ export function parseEnvironmentFile(text: string, continuesComments: ContinuesC
     else report('is ignored by systemd: its name is invalid', 'Use only letters, digits and "_" before the "=".')
   }
   const beforeNul = text.split('\0')[0]!
-  return beforeNul === text ? { variables, assignments, problems } : refusedFile(beforeNul.split('\n').length, 'has a NUL byte')
+  return beforeNul === text
+    ? { variables, assignments, problems }
+    : refusedFile(beforeNul.split('\n').length, 'has a NUL byte')
 }
 
 function refusedFile(line: number, fault: string): EnvironmentFile {

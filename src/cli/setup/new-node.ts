@@ -76,9 +76,7 @@ interface Ending {
 /** Prints the result. In the foreground it then runs the services until they are stopped. */
 export async function finishSetup(node: ReadyNode, { report, signal }: Request, { out }: Writers, ending: Ending) {
   const { command, form, data, text = '', isCutOff = false } = ending
-  const faults = node.status.conditions.filter(
-    ({ severity }) => severity === 'degraded' || severity === 'not-ready',
-  )
+  const faults = node.status.conditions.filter(({ severity }) => severity === 'degraded' || severity === 'not-ready')
   for (const { message, remedy } of faults) report.warn(steps(message, remedy))
   const { changes, warnings } = report
   const { lease, node: facts } = node.status

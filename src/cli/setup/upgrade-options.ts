@@ -14,7 +14,8 @@ export function upgradeOptionsCommand({ err }: Writers): CliCommand {
     .argument('[file]', 'the environment file of the unit', DEFAULT_ENVIRONMENT_FILE)
     .example('flannelette upgrade-options', 'after an upgrade that did not run the scripts of a package')
     .action((path: string) => {
-      if (!existsSync(path)) throw setupError(`there is no ${path}`, 'Name the file that has the options of the daemon.')
+      if (!existsSync(path))
+        throw setupError(`there is no ${path}`, 'Name the file that has the options of the daemon.')
       // A link of the operator stays a link.
       const target = realpathSync(path)
       const file = readWithMode(target)!

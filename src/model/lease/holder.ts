@@ -1,11 +1,10 @@
 // What a node publishes about itself beside its lease, whose value stays flannel's (docs/formats.md).
 
-import type { UnderlayAddress } from '../../../dataplane/index.ts'
 import { isHostName } from '../../base/host-name.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
 import { machineOf, storedMachine } from '../../base/machine.ts'
 import type { ConfigOutcome } from './config-outcome.ts'
-import { identityInWords, identityOf, type Lease, nameOf } from './lease.ts'
+import { identityInWords, type Lease, nameOf } from './lease.ts'
 
 const HOLDER_VERSION = 1
 

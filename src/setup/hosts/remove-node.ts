@@ -5,7 +5,7 @@ import { formatPrefix } from '../../../dataplane/index.ts'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { FIRST_HOST, sh, step, steps } from '../../base/remedy.ts'
 import { nameOperand } from '../../base/shell-command.ts'
-import { type EtcdOptions, keyUnder } from '../../config/etcd-options.ts'
+import type { EtcdOptions } from '../../config/etcd-options.ts'
 import { invitedUser, parseInvitedUser } from '../../config/invited-user.ts'
 import { withStore } from '../../daemon/with-store.ts'
 import {
@@ -87,9 +87,7 @@ export async function removeOtherNode(request: RemovalRequest): Promise<Removal>
   const { directory } = network
   const { invitation } = node
   if (invitation !== null && directory !== null) {
-    await withAccountsLock(directory, () =>
-      withdraw(invitation, directory, network.options.etcd, report),
-    )
+    await withAccountsLock(directory, () => withdraw(invitation, directory, network.options.etcd, report))
   } else {
     await deleteLease(node.lease, network)
     report.changed(`freed ${subnetsInWords(node.lease)}`)
@@ -208,12 +206,7 @@ function question(node: ListedNode, isMember: boolean): string {
 }
 
 /** The user goes first, so that the host cannot write its lease again. The record goes last, so that a repetition finds it. */
-async function withdraw(
-  invitation: Invitation,
-  directory: string,
-  root: EtcdOptions,
-  report: Report,
-): Promise<void> {
+async function withdraw(invitation: Invitation, directory: string, root: EtcdOptions, report: Report): Promise<void> {
   const keys = invitationKeys(invitation)
   const deleteKeys = (...deletes: string[]) =>
     withCalls(root, (calls) => calls.commit({ when: [], deletes, readOtherwise: { from: keys.record, to: null } }))

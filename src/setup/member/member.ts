@@ -174,11 +174,7 @@ async function promote(setup: HostSetup, login: EtcdOptions, { id, address, port
  * @param node `null` unless the host has a node of this store
  * @throws FlanneletteError `setup-failed` if that fails, unless `isForced`
  */
-export async function withdrawMember(
-  node: RunOptions | null,
-  isForced: boolean,
-  report: Report,
-): Promise<void> {
+export async function withdrawMember(node: RunOptions | null, isForced: boolean, report: Report): Promise<void> {
   const isFirst = hasStore(STORE_DIRECTORY)
   try {
     const login = loginToLeave(node)

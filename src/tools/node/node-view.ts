@@ -171,8 +171,7 @@ export function isInCluster({ view, ruleset }: { view: NodeView | null; ruleset:
 /** Returns this node as the sender of a tunnel with that port. The view must have a status. */
 export function senderOf({ status, flanneld }: NodeView, port: number): TunnelSender {
   const { dataplane, sourcePorts: reported }: DaemonStatus = status!
-  const isUserspace =
-    flanneld === undefined && dataplane === 'userspace'
+  const isUserspace = flanneld === undefined && dataplane === 'userspace'
   return { encapsulation: backendOf(status!).encapsulation, port, isUserspace, reported }
 }
 

@@ -12,8 +12,8 @@ import { createMemberUser, keyIdOf, readMemberCertificate } from '../logins/memb
 import { respondingId, updatePeerUrl } from './membership.ts'
 
 /**
- * Publishes this host's member as the first, at its present address, and creates the users of members that version 0.3.0
- * has added. A repetition writes nothing. @param etcd root's connection to the member of this host
+ * Publishes this host's member as the first, at its present address, and creates the users of members that have
+ * none. A repetition writes nothing. @param etcd root's connection to the member of this host
  */
 export async function actAsFirstMember(etcd: Etcd3, directory: string): Promise<void> {
   const id = await respondingId(etcd)

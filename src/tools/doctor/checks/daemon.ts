@@ -105,7 +105,9 @@ function ownRemedies({ conditions = [] }: DaemonStatus): Remedy[] {
 
 /** Returns the daemon's reasons for its state, as the end of a sentence. */
 function reasonsOf(status: DaemonStatus): string {
-  const reasons = status.conditions.filter(isReasonOfState).map(({ code, message }) => traitsOf(code).summary ?? message)
+  const reasons = status.conditions
+    .filter(isReasonOfState)
+    .map(({ code, message }) => traitsOf(code).summary ?? message)
   if (reasons.length === 0 && status.store.why !== '') reasons.push(status.store.why)
   return reasons.length === 0 ? '' : `: ${reasons.join('; ')}`
 }

@@ -1,4 +1,4 @@
-// The report over statuses of other versions: an earlier daemon lists no conditions, a later one may list unknown codes.
+// The report over statuses of other versions: a stored one may have paths without codes, a later one may list unknown codes.
 import { expect, test } from 'vitest'
 import type { ConditionCode } from '../../../../src/model/status/conditions.ts'
 import type { DaemonStatus } from '../../../../src/model/status/daemon-status.ts'
@@ -6,14 +6,9 @@ import { exitCodeOf, reportOf } from '../../../../src/model/status/status-report
 import { remedyMatching } from '../../../support/commands/remedy-steps.ts'
 import { HEALTHY, SILENT_PEER, TROUBLED } from '../../../support/docs/status-example.ts'
 
-/** Removes the fields that later versions added. */
-function ofEarlierVersion({ conditions: _, moreConditions: __, ...rest }: DaemonStatus): DaemonStatus {
-  return rest
-}
-
-test('the texts of health and paths of an earlier version are shown unchanged', () => {
+test('the texts of paths without a code are shown unchanged', () => {
   const [peer] = HEALTHY.peers
-  const status = ofEarlierVersion({
+  const status: DaemonStatus = {
     ...HEALTHY,
     state: 'degraded',
     peers: [
@@ -21,25 +16,14 @@ test('the texts of health and paths of an earlier version are shown unchanged', 
       { ...SILENT_PEER, ways: [{ subnet: '10.244.3.0/24', way: 'tunnel', why: 'its address is behind a router' }] },
     ],
     conflicts: ['a and b'],
-    health: {
-      live: true,
-      ready: false,
-      notes: ['the store is away'],
-      checks: [
-        { name: 'lease', ok: true, about: 'it is held' },
-        { name: 'device', ok: false, about: 'the device is gone' },
-      ],
-    },
-  })
+  }
   const report = reportOf({ isLive: true, status })
   expect(report.warnings).toEqual([
-    'device: the device is gone',
-    'the store is away',
     '10.244.2.0/24 (192.0.2.2) is pending: it is gone',
     remedyMatching(/^leases conflict: a and b\. .*delete that lease/),
     remedyMatching(/^sending to 192\.0\.2\.3 \(10\.244\.3\.0\/24\), .*`flannelette ping 192\.0\.2\.3`/),
   ])
-  expect([report.ready, exitCodeOf(report)]).toEqual([false, 1])
+  expect(exitCodeOf(report)).toBe(1)
 })
 
 test('an unknown condition of a later version is shown with its message and remedy', () => {

@@ -45,8 +45,6 @@ const rejected = (reason: string) =>
   withStatus({
     offenders: [{ outerSource: '192.0.2.9', innerSource: '10.9.0.1', reason, packets: 5, lastSeen: 'now' }],
   })
-/** As a daemon wrote it that listed no conditions. */
-const OF_EARLIER_VERSION = { conditions: undefined } as unknown as Partial<DaemonStatus>
 const degraded = (...all: Condition[]) => withStatus({ state: 'degraded', ...conditionStatuses(all) })
 const unreadable = (error: Error) => degraded(hostUnreadable('routes', "the kernel's routes", error))
 const ended = (last: Partial<DaemonStatus>) => withoutDaemon({ view: { ...withStatus(last).view, alive: false } })
@@ -72,21 +70,6 @@ testCheck('daemon', [
   ['not started', ended({ state: 'stopping', lease: null }), 'error', /exited before it had a lease; its last/],
   ['ended without its lease', ended({ state: 'lost' }), 'error', /lost its lease and exited; its last/],
   ['degraded', withStatus({ state: 'degraded' }), 'warning', /is degraded/],
-  [
-    'degraded, in the status of an earlier version',
-    withStatus({
-      ...OF_EARLIER_VERSION,
-      state: 'degraded',
-      health: {
-        live: true,
-        ready: false,
-        notes: ['no masquerading'],
-        checks: [{ name: 'device', ok: false, about: 'the underlay address is gone' }],
-      },
-    }),
-    'error',
-    /is degraded, not ready: the underlay address is gone; no masquerading$/,
-  ],
   [
     'degraded, with its conditions',
     degraded(
@@ -204,10 +187,6 @@ test.each([
 ])('a daemon that cannot read its host gets a remedy: %s', (cause, remedy) => {
   const [finding] = findingsOf('host-view', unreadable(cause))
   expect(remedyText(finding?.remedy)).toMatch(remedy)
-})
-
-test('whether a daemon of an earlier version can read its host is not known', () => {
-  expect(findingsOf('host-view', withStatus(OF_EARLIER_VERSION))).toEqual([])
 })
 
 test('each cause of silence is an item of a short list, with a way to tell it apart', () => {

@@ -235,7 +235,9 @@ test.each(Object.entries(FAILURES))('%s: one line with the remedy, and the host 
 })
 
 test('the printed command creates /dev/net/tun where its directory is missing too', async () => {
-  const [host] = twoHosts()
+  // The new /dev hides /dev/shm.
+  const [first] = twoHosts()
+  const host = { ...first, stateDirectory: `${dirname(first.store)}/state` }
   const startAfter = (command: string) => {
     const script = `mount -t tmpfs tmpfs /dev && mknod /dev/null c 1 3 && ${command} && exec "$@"`
     return new RunningDaemon(host, [...inMountNamespace(script), ...daemonArguments(host, [])])

@@ -140,7 +140,7 @@ test('a takeover succeeds on a host that does not forward', async () => {
 
 test('run without root ends with the code of a missing right, beside a daemon and without one', async () => {
   const [host, other] = twoHosts()
-  chmodSync(dirname(host.store), 0o755)
+  for (const path of [host.store, host.stateDirectory]) chmodSync(dirname(path), 0o755)
   await readyDaemon(host, 0)
   for (const [where, ...flags] of [[host], [host, '--take-over'], [other]] as const) {
     const { exitCode, stderr } = await attempt([...AS_USER, ...daemonArguments(where, flags)], {

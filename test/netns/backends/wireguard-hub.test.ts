@@ -6,7 +6,7 @@ import { attempt } from '../../../src/host/command.ts'
 import { hubNameOf } from '../../../src/model/status/hub.ts'
 import { type Advice, commandsOfSteps, runSteps } from '../../support/commands/remedy-steps.ts'
 import { execIn, ip } from '../../support/host/own-namespace.ts'
-import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
+import { temporaryDirectory, temporaryDirectoryInMemory } from '../../support/host/temporary-directory.ts'
 import { untilAnswered } from '../../support/lab/answered.ts'
 import { CONFIG, flannelette, startDaemon, writeConfig } from '../../support/lab/daemon-under-test.ts'
 import { HOSTS, type HostName, makeHomes, UPSTREAM } from '../../support/lab/homes.ts'
@@ -17,7 +17,7 @@ const WAIT = { timeout: 60_000, interval: 200 }
 test('two homes reach each other through the hub, with the full MTU and their true addresses, also after its reboot', async () => {
   const namespaces = makeHomes()
   const store = temporaryDirectory()
-  const files = temporaryDirectory()
+  const files = temporaryDirectoryInMemory()
   writeConfig(store, { ...CONFIG, Backend: { Type: 'wireguard', Hub: 'vps' } })
   const start = (name: HostName) => {
     const paths = { store, stateDirectory: `${files}/${name}`, subnetFile: `${files}/${name}.env` }

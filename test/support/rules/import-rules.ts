@@ -41,7 +41,7 @@ const DATAPLANE_MAY: Readonly<Record<string, readonly string[]>> = {
   'internal.ts': [
     'driver',
     'encap',
-    'engine',
+    'engine/accounting',
     'forwarding',
     'io',
     'multicast',

@@ -38,7 +38,8 @@ const POLL_MS = 2
 
 export interface Offer {
   readonly type: 'offer'
-  readonly protocol: number
+  /** Default: 1. */
+  readonly protocol?: number
   readonly version: string
   readonly flags: Invariants
   readonly node: InheritedNode

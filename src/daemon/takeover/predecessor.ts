@@ -147,7 +147,7 @@ function abort(channel: Channel, error: unknown): void {
 }
 
 function refuseUnsuitable(offer: Offer, own: Successor): void {
-  const { protocol, version, flags } = offer
+  const { protocol = 1, version, flags } = offer
   refuseOtherUnit(offer, own)
   if (protocol !== PROTOCOL) {
     throw new RestartNeededError(

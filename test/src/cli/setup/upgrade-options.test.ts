@@ -60,6 +60,7 @@ test('a daemon that gets such a variable from elsewhere names it, and does not s
   const directory = temporaryDirectory()
   const daemon = flannelette('run', `--store=file:${directory}`, `--state-dir=${directory}`, '--workers=none')
   const { exitCode, stderr } = await attempt(['env', 'FLANNELLETTE_IFACE=eth1', ...daemon], { timeoutMs: 120_000 })
-  expect(stderr).toMatch(/does not read FLANNELLETTE_IFACE.*Use\s+FLANNELETTE_IFACE/s)
+  expect(stderr).toContain('does not read FLANNELLETTE_IFACE')
+  expect(stderr).toContain('Use FLANNELETTE_IFACE instead.')
   expect(exitCode).toBe(2)
 })

@@ -22,7 +22,7 @@ async function offered(changes: Partial<Offer> = {}, fds: readonly number[] = []
     status: () => expect.unreachable(),
     onTakeover: (stream) => {
       channel = new Channel(stream, UPGRADE_RESPONSE)
-      channel.send({ type: 'offer', protocol: PROTOCOL, ...OWN, descriptors: [], ...changes } as Offer, fds)
+      channel.send({ type: 'offer', ...OWN, descriptors: [], ...changes } as Offer, fds)
     },
   })
   await server.start()

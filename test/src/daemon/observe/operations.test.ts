@@ -17,6 +17,7 @@ import { freePort } from '../../../support/etcd/etcd-server.ts'
 import { makeHost, reassignSubnet } from '../../../support/host/agent-host.ts'
 import { datagramReceiver } from '../../../support/host/datagram-receiver.ts'
 import { hostLease } from '../../../support/host/peer-lease.ts'
+import { temporaryDirectoryInMemory } from '../../../support/host/temporary-directory.ts'
 import { rounds } from '../../../support/seed.ts'
 
 // Each `--wait` would add signal handlers to this process.
@@ -27,7 +28,8 @@ const PEERS = [2, 3, 4, 5]
 /** A node agent that is not started yet, with all outputs of a daemon. */
 async function observedNode() {
   const host = makeHost()
-  const { clock, log, directory, shared } = host
+  const { clock, log, shared } = host
+  const directory = temporaryDirectoryInMemory()
   shared.edit(() => PEERS.map((number) => hostLease(number)))
   const { agent, backend } = host.boot()
   const port = await freePort()

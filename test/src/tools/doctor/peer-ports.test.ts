@@ -22,7 +22,7 @@ test.each([
   ['unprobed', 'kernel', KERNEL, 'ok', ''],
   ['unprobed', 'kernel', OURS, 'error', 'source ports 32768-60999'],
   ['silent', 'userspace', KERNEL, 'error', 'source ports 61001-63999'],
-  // The MAC misleads after a change of the dataplane, and up to version 0.7.
+  // The MAC misleads after a change of the dataplane.
   ['responding', 'kernel', OURS, 'ok', ''],
   ['responding', 'userspace', KERNEL, 'ok', ''],
   ['responding', 'userspace', '8472', 'ok', ''],
@@ -37,7 +37,7 @@ test.each([
 test.each<[Partial<DaemonStatus>, string, string]>([
   [{}, OURS, 'ok'],
   [{}, KERNEL, 'error'],
-  [{ driver: 'raw' }, KERNEL, 'ok'],
+  [{ driver: 'raw', sourcePorts: { first: 32768, last: 60999 } }, KERNEL, 'ok'],
   [{ dataplane: 'kernel' }, OURS, 'error'],
   [{ dataplane: 'kernel', sourcePorts: { first: 1024, last: 65535 } }, KERNEL, 'error'],
   [{ sourcePorts: { first: 8472, last: 8472 } }, OURS, 'error'],

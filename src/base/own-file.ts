@@ -16,7 +16,7 @@ import { getSystemErrorMap } from 'node:util'
 import { FlanneletteError } from './errors.ts'
 import { type InputKind, InputTooLargeError } from './input-limits.ts'
 import { orNull } from './or-null.ts'
-import { decodeText, readDescriptor } from './text-input.ts'
+import { decodeText, NotTextError, readDescriptor, requireText } from './text-input.ts'
 
 const { O_APPEND, O_CREAT, O_NOFOLLOW, O_NONBLOCK, O_RDONLY, O_TRUNC, O_WRONLY } = constants
 const OPEN_FLAGS = { read: O_RDONLY, append: O_WRONLY | O_CREAT | O_APPEND, overwrite: O_WRONLY | O_CREAT | O_TRUNC }
@@ -50,7 +50,9 @@ export class ForeignFileError extends FlanneletteError {
 
 /** Returns why an operation on a file failed, for a message that has the path already. */
 export function fileProblem(error: unknown): string {
-  if (error instanceof ForeignFileError || error instanceof InputTooLargeError) return error.why
+  if (error instanceof ForeignFileError || error instanceof InputTooLargeError || error instanceof NotTextError) {
+    return error.why
+  }
   const { errno = 0, message, path, syscall } = error as NodeJS.ErrnoException
   const [code, description] = getSystemErrorMap().get(errno) ?? []
   if (code === undefined) return message
@@ -75,11 +77,11 @@ export function openOwnFile(path: string, purpose: keyof typeof OPEN_FLAGS, mode
 }
 
 /**
- * Returns the text of a file that flannelette writes.
+ * Returns the text of a file that flannelette writes, which is plain UTF-8.
  * @throws ForeignFileError, InputTooLargeError, Error of open(2) and read(2)
  */
 export function readOwnFile(path: string, kind: InputKind = 'stateFile'): string {
-  return decodeText(readOwnBytes(path, kind))
+  return readOwnBytes(path, kind).toString()
 }
 
 /** As {@link readOwnFile} for a file that another process may remove at any time; `null` without it. */
@@ -96,16 +98,16 @@ export function readOwnBytes(path: string, kind: InputKind = 'stateFile'): Buffe
   return closing(openOwnFile(path, 'read'), (fd) => readDescriptor(fd, path, kind))
 }
 
-/** As {@link readOwnFile} for a file of the operator, to which a link may lead. */
+/** As {@link readOwnFile} for a file of the operator, to which a link may lead. @throws also NotTextError */
 export function readRegularFile(path: string, kind: InputKind = 'stateFile'): string {
-  return decodeText(readRegularBytes(path, kind))
+  return requireText(readRegularBytes(path, kind), path)
 }
 
 export function readRegularBytes(path: string, kind: InputKind): Buffer {
   return closing(openRegular(path, O_RDONLY), (fd) => readDescriptor(fd, path, kind))
 }
 
-/** As {@link readRegularFile}, but reads only the last `bytes` of a longer file. */
+/** As {@link readRegularFile}, but reads only the last `bytes` of a longer file, and accepts the zeros that a crash leaves. */
 export function readFileEnd(path: string, bytes: number): string {
   return closing(openRegular(path, O_RDONLY), (fd) => {
     const start = fstatSync(fd).size - bytes

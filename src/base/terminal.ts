@@ -1,5 +1,6 @@
 // Output for terminals: width, marks and colour, with replacements for plain terminals.
 import { styleText } from 'node:util'
+import stringWidth from 'string-width'
 import { escapeControls, hasControls } from './text.ts'
 
 export interface Terminal {
@@ -49,10 +50,9 @@ export function padded(text: string, width: number): string {
   return text + ' '.repeat(Math.max(0, width - widthOf(text)))
 }
 
-/** Returns the columns that a line takes; colour takes none. */
+/** Returns the columns that a line takes: none for colour, and two for a Chinese character. */
 export function widthOf(text: string): number {
-  // biome-ignore lint/suspicious/noControlCharactersInRegex: matches escape sequences
-  return text.replace(/\u001b\[[0-9;]*m/g, '').length
+  return stringWidth(text)
 }
 
 /** Replacements for terminals without characters beyond ASCII. */

@@ -1,68 +1,46 @@
 // Reads text as editors and shells save it, and never past the limit of its kind.
 import { closeSync, fstatSync, openSync, readFileSync, readSync } from 'node:fs'
-import { StringDecoder } from 'node:string_decoder'
+import { legacyHookDecode } from '@exodus/bytes/encoding-lite.js'
+import { FlanneletteError } from './errors.ts'
 import { INPUT_LIMITS, type InputKind, refusePastLimit } from './input-limits.ts'
 import { orNull } from './or-null.ts'
 
-export type TextEncoding = 'UTF-8' | 'UTF-8 with a byte order mark' | 'UTF-16LE' | 'UTF-16BE' | 'UTF-32LE' | 'UTF-32BE'
-
-/** Bytes at the start of a text that decide its encoding. */
-const SAMPLE_BYTES = 64
 const FIRST_READ_BYTES = 16 * 1024
 const RETRY_MS = 5
-const MAX_CODE_POINT = 0x10ffff
 
-/** Returns the encoding by the byte order mark, or else by the zero bytes that ASCII characters have in UTF-16. */
-export function encodingOf(bytes: Uint8Array): TextEncoding {
-  const [first, second, third, fourth] = bytes
-  if (first === 0xef && second === 0xbb && third === 0xbf) return 'UTF-8 with a byte order mark'
-  if (first === 0xff && second === 0xfe) return third === 0 && fourth === 0 ? 'UTF-32LE' : 'UTF-16LE'
-  if (first === 0 && second === 0 && third === 0xfe && fourth === 0xff) return 'UTF-32BE'
-  if (first === 0xfe && second === 0xff) return 'UTF-16BE'
-  const sample = bytes.subarray(0, SAMPLE_BYTES)
-  const zerosAt = (parity: number) => sample.filter((byte, at) => byte === 0 && at % 2 === parity).length
-  if (zerosAt(0) === 0 && zerosAt(1) > sample.length / 4) return 'UTF-16LE'
-  if (zerosAt(1) === 0 && zerosAt(0) > sample.length / 4) return 'UTF-16BE'
-  return 'UTF-8'
+/** Why a text with the character NUL is refused, as a clause. */
+export const HAS_ZERO_BYTES = 'it has zero bytes, as in UTF-32 or in UTF-16 without a byte order mark'
+
+/** An input has the character NUL, which no text has. */
+export class NotTextError extends FlanneletteError {
+  /** The message without the name of the input. */
+  readonly why = HAS_ZERO_BYTES
+
+  constructor(name: string) {
+    super('usage', `${name} cannot be read: ${HAS_ZERO_BYTES}`, { remedy: 'Save it as UTF-8.' })
+  }
 }
 
-/** Returns the text of UTF-8, UTF-16 or UTF-32 without its byte order mark. An invalid byte becomes U+FFFD. */
+/** Decodes as a browser does: UTF-8, or UTF-16 after a byte order mark. An invalid byte becomes U+FFFD. */
 export function decodeText(bytes: Uint8Array): string {
-  const encoding = encodingOf(bytes)
-  const all = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-  return decoderOf(encoding)(all, true).replace(/^\ufeff+/, '')
+  return legacyHookDecode(bytes)
 }
 
-/**
- * Returns a decoder for the chunks of one text; all but the last must have a multiple of four bytes. It uses Buffer and not
- * TextDecoder, which needs ICU, and small builds of Node.js lack that.
- */
-export function decoderOf(encoding: TextEncoding): (chunk: Buffer, isLast?: boolean) => string {
-  if (encoding === 'UTF-32LE' || encoding === 'UTF-32BE') return (chunk) => decodeUtf32(chunk, encoding === 'UTF-32LE')
-  const decoder = new StringDecoder(encoding === 'UTF-16LE' || encoding === 'UTF-16BE' ? 'utf16le' : 'utf8')
-  return (chunk, isLast = false) => {
-    const bytes = encoding === 'UTF-16BE' ? Buffer.from(chunk.subarray(0, chunk.length & ~1)).swap16() : chunk
-    return isLast ? decoder.end(bytes) : decoder.write(bytes)
-  }
-}
-
-function decodeUtf32(bytes: Buffer, isLittleEndian: boolean): string {
-  let text = ''
-  for (let at = 0; at + 4 <= bytes.length; at += 4) {
-    const point = isLittleEndian ? bytes.readUInt32LE(at) : bytes.readUInt32BE(at)
-    text += String.fromCodePoint(point <= MAX_CODE_POINT ? point : 0xfffd)
-  }
+/** As {@link decodeText} for an input that must be text. @throws NotTextError */
+export function requireText(bytes: Uint8Array, name: string): string {
+  const text = decodeText(bytes)
+  if (text.includes('\0')) throw new NotTextError(name)
   return text
 }
 
-/** Returns the text of a file, pipe or device. @throws InputTooLargeError, Error of open(2) and read(2) */
+/** Returns the text of a file, pipe or device. @throws InputTooLargeError, NotTextError, Error of open(2) and read(2) */
 export function readTextFile(path: string, kind: InputKind): string {
-  return decodeText(readFileBytes(path, kind))
+  return requireText(readFileBytes(path, kind), path)
 }
 
-/** Returns the text of standard input. @throws InputTooLargeError, Error of read(2) */
+/** Returns the text of standard input. @throws InputTooLargeError, NotTextError, Error of read(2) */
 export function readStandardInput(kind: InputKind): string {
-  return decodeText(readDescriptor(0, 'standard input', kind))
+  return requireText(readDescriptor(0, 'standard input', kind), 'standard input')
 }
 
 /** As {@link readTextFile}, but does not decode. */

@@ -1,6 +1,7 @@
 // Reads a text of any length line by line, in the encodings of `text-input.ts` and with a limit for each line.
+import { TextDecoder } from 'node:util'
+import { getBOMEncoding } from '@exodus/bytes/encoding-lite.js'
 import { type InputKind, refusePastLimit } from './input-limits.ts'
-import { decoderOf, encodingOf } from './text-input.ts'
 
 export interface TextLine {
   /** Counted from 1. */
@@ -10,7 +11,7 @@ export interface TextLine {
 }
 
 /**
- * @param chunks of a regular file: the first decides the encoding, and all but the last have a multiple of four bytes
+ * @param chunks of a regular file: the first has the byte order mark, if there is one
  * @param name the input as the refusal names it
  * @throws InputTooLargeError as soon as a line is past the limit, counted in characters
  */
@@ -19,13 +20,13 @@ export async function* readLines(
   name: string,
   kind: InputKind,
 ): AsyncGenerator<TextLine> {
-  let decode: ((chunk: Buffer) => string) | null = null
+  let decoder: TextDecoder | null = null
   let number = 1
   let text = ''
   let endedInReturn = false
   for await (const chunk of chunks) {
-    decode ??= decoderOf(encodingOf(chunk))
-    const decoded = decode(chunk)
+    decoder ??= new TextDecoder(getBOMEncoding(chunk) ?? 'utf-8')
+    const decoded = decoder.decode(chunk, { stream: true })
     const parts = decoded.slice(endedInReturn && decoded.startsWith('\n') ? 1 : 0).split(/\r\n?|\n/)
     endedInReturn = decoded.endsWith('\r')
     for (const [index, part] of parts.entries()) {
@@ -33,7 +34,7 @@ export async function* readLines(
         yield { number: number++, text }
         text = ''
       }
-      text += text === '' ? part.replace(/^\ufeff/, '') : part
+      text += part
       refusePastLimit(`line ${number} of ${name}`, kind, text.length)
     }
   }

@@ -43,6 +43,9 @@ const SMALL_TEXT = {
   minify: { compress: false, mangle: false, codegen: { removeWhitespace: false, asciiOnly: true } },
 }
 
+/** The bundler cannot follow the imports of this package's main file, which has the format UMD. */
+const RESOLVE = { alias: { 'jsonc-parser': 'jsonc-parser/lib/esm/main.js' } }
+
 const packageOf = (specifier) => specifier.split('/', specifier.startsWith('@') ? 2 : 1).join('/')
 
 /** Keeps `import.meta.url` of each module, by which the program finds its worker script and package.json. */
@@ -61,8 +64,7 @@ function listModules({ moduleIds }) {
 await build({
   input: MAIN,
   platform: 'node',
-  // The bundler cannot follow the imports of this package's main file, which has the format UMD.
-  resolve: { alias: { 'jsonc-parser': 'jsonc-parser/lib/esm/main.js' } },
+  resolve: RESOLVE,
   external: (name, importer) => !importer?.includes('/node_modules/') && INSTALLED.includes(packageOf(name)),
   treeshake: { moduleSideEffects: (path, isExternal) => !isExternal && MAY_HAVE_EFFECTS.test(path) },
   plugins: [keepModuleUrls(DIRECTORY), parsedEtcdProtocol, recordPackages('main')],
@@ -94,6 +96,7 @@ await build({
 await build({
   input: `${DIRECTORY}/cni/main.js`,
   platform: 'node',
+  resolve: RESOLVE,
   treeshake: { moduleSideEffects: false },
   plugins: [recordPackages('cni')],
   output: { file: `${DIRECTORY}/flannelette-cni.cjs`, format: 'cjs', banner: '#!/usr/bin/env node' },

@@ -8,7 +8,7 @@ import { FlanneletteError, usageError } from '../base/errors.ts'
 import { InputTooLargeError } from '../base/input-limits.ts'
 import { fileProblem, kindAt, readRegularFile } from '../base/own-file.ts'
 import { sh, step, steps } from '../base/remedy.ts'
-import { readTextFile } from '../base/text-input.ts'
+import { NotTextError, readTextFile } from '../base/text-input.ts'
 import { DEFAULT_SUBNET_FILE } from '../config/flag-table.ts'
 import { type RouteInfo, showJson } from '../host/ip.ts'
 import { dockerOptions, routeToSubnet } from '../model/state/docker-options.ts'
@@ -87,7 +87,7 @@ function read(path: string): string {
   try {
     return STREAM.test(path) ? readTextFile(path, 'subnetFile') : readRegularFile(path, 'subnetFile')
   } catch (cause) {
-    if (cause instanceof InputTooLargeError) throw cause
+    if (cause instanceof InputTooLargeError || cause instanceof NotTextError) throw cause
     const isMissing = (cause as NodeJS.ErrnoException).code === 'ENOENT'
     const message = `${path} ${isMissing ? 'is missing' : `cannot be read: ${fileProblem(cause)}`}`
     const remedy = steps(

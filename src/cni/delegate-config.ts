@@ -5,7 +5,7 @@ import { shadowedKeys } from '../base/go-fields.ts'
 import { isJsonObject, type JsonObject } from '../base/json-object.ts'
 import { fileProblem, readRegularFile } from '../base/own-file.ts'
 import { remedyText, sh, step, steps } from '../base/remedy.ts'
-import { parseDotenv } from '../model/state/subnet-file.ts'
+import { parseDotenv, quoteRefusedValue } from '../model/state/subnet-file.ts'
 import { CNI_CODE, CniError } from './protocol.ts'
 
 /** The content of subnet.env, with prefixes as text without host bits, IPv4 first. */
@@ -50,13 +50,14 @@ export function readSubnetEnv(path: string): SubnetEnv {
     .map((names) => names.map((name) => `FLANNEL_${name}`))
     .filter((names) => !names.some((name) => values.has(name)))
   if (missing.length > 0) throw refusal(`lacks ${missing.flat().join(', ')}`)
-  const invalid = (name: string) => refusal(`has an invalid ${name}: ${JSON.stringify(values.get(name))}`)
+  const invalid = (name: string) => refusal(`has an invalid ${name}: ${quoteRefusedValue(values.get(name)!)}`)
   const prefixes = (name: string, parse: (text: string) => Prefix | null, most: number) => {
     const found = (values.get(name)?.split(',') ?? []).map((text) => parse(text.trim()))
     if (found.includes(null) || found.length > most) throw invalid(name)
     return [...new Set(found.map((prefix) => formatPrefix(prefix!)))]
   }
   if (!/^\d{1,9}$/.test(values.get('FLANNEL_MTU')!)) throw invalid('FLANNEL_MTU')
+  if (!/^(?:true|false)$/i.test(values.get('FLANNEL_IPMASQ')!)) throw invalid('FLANNEL_IPMASQ')
   return {
     networks: [
       ...prefixes('FLANNEL_NETWORK', parsePrefix, Infinity),

@@ -6,11 +6,12 @@ import { isDeepStrictEqual } from 'node:util'
 import { parseIpPrefix } from '../../dataplane/index.ts'
 import { goFields } from '../base/go-fields.ts'
 import { InputTooLargeError } from '../base/input-limits.ts'
-import { isJsonObject, type JsonObject, parseJsonObject } from '../base/json-object.ts'
-import { repairJson } from '../base/json-repair.ts'
+import { isJsonObject, type JsonObject } from '../base/json-object.ts'
 import { orNull } from '../base/or-null.ts'
 import { remedyText } from '../base/remedy.ts'
+import { NotTextError } from '../base/text-input.ts'
 import { DEFAULT_SUBNET_FILE } from '../config/flag-table.ts'
+import { JsonProblem, parsePlainJson } from '../config/json-document.ts'
 import { isRelayPort } from '../host/pod-bridge.ts'
 import {
   bridgeOf,
@@ -94,13 +95,15 @@ export async function runPlugin(
 
 /** A runtime passes plain JSON. An operator who tries a config passes the file as an editor has saved it. */
 function parseOwnConfig(text: string): JsonObject | null {
-  const config = parseJsonObject(text) ?? parseJsonObject(repairJson(text).text)
-  return config === null ? null : goFields(config, OWN_KEYS)
+  const config = text.trim() === '' ? null : parsePlainJson(text)
+  return isJsonObject(config) ? goFields(config, OWN_KEYS) : null
 }
 
 function asCniError(error: unknown): CniError {
   if (error instanceof CniError) return error
-  if (error instanceof InputTooLargeError)
+  if (error instanceof JsonProblem)
+    return new CniError(CNI_CODE.undecodable, `the network config on standard input is not JSON: ${error.message}`)
+  if (error instanceof InputTooLargeError || error instanceof NotTextError)
     return new CniError(CNI_CODE.undecodable, error.message, remedyText(error.remedy))
   return new CniError(CNI_CODE.internal, String(error))
 }

@@ -2,16 +2,17 @@
 // values. The rules are those of the daemon (network-config.ts, decode-backend.ts): after each error they are applied
 // again without that field.
 
+import { getBOMEncoding } from '@exodus/bytes/encoding-lite.js'
 import { formatAddress, formatPrefix, type Prefix } from '../../dataplane/index.ts'
-import { repairJson } from '../base/json-repair.ts'
 import type { Remedy } from '../base/remedy.ts'
 import { nearest, sanitize } from '../base/text.ts'
-import { decodeText, encodingOf } from '../base/text-input.ts'
+import { decodeText } from '../base/text-input.ts'
 import type { BackendConfig, WireguardConfig } from './backend-config.ts'
 import { BACKENDS } from './backend-rows.ts'
 import { VXLAN_KEYS } from './backends/vxlan.ts'
 import { asConfigError, ConfigError } from './config-error.ts'
 import { BACKEND_DECODERS, decodeBackend } from './decode-backend.ts'
+import { extensionsIn, withoutExtensions } from './json-comments.ts'
 import { type JsonMember, type JsonNode, memberOf, parseJson, positionOf, type TextPosition } from './json-document.ts'
 import { type FieldKinds, JsonFields } from './json-fields.ts'
 import { overheadBytes } from './mtu.ts'
@@ -110,18 +111,22 @@ export function checkNetworkConfig(source: string): ConfigReport {
  * refuse them. `text` is what a node reads from that file.
  */
 export function checkConfigFile(bytes: Uint8Array): ConfigReport & { readonly text: string } {
-  const encoding = encodingOf(bytes)
-  const { text, repairs } = repairJson(decodeText(bytes))
-  const warnings = [...(encoding === 'UTF-8' ? [] : [{ at: 0, cause: encoding }]), ...repairs].map(
-    ({ at, cause }): ConfigFinding => ({
-      severity: 'warning',
-      field: '',
-      ...positionOf(text, at),
-      message: `${cause}: flannelette accepts this in a file but not in etcd, and flanneld refuses it`,
-      remedy:
-        cause === encoding ? 'Save the file as UTF-8 without a byte order mark.' : 'Change the file to plain JSON.',
-    }),
-  )
+  const source = decodeText(bytes)
+  const text = withoutExtensions(source)
+  const warnings: ConfigFinding[] = []
+  const warn = (cause: string, at: number, remedy: string) => {
+    const message = `${cause}: flannelette accepts this in a file but not in etcd, and flanneld refuses it`
+    warnings.push({ severity: 'warning', field: '', ...positionOf(text, at), message, remedy })
+  }
+  // The mark of UTF-32LE begins with that of UTF-16LE, and such a file gets an error instead.
+  const encoding = source.includes('\0') ? null : getBOMEncoding(bytes)
+  if (encoding !== null) {
+    warn(`${encoding.toUpperCase()} with a byte order mark`, 0, 'Save the file as UTF-8 without a byte order mark.')
+  }
+  const extensions = extensionsIn(source)
+  for (const cause of new Set(extensions.map((extension) => extension.cause))) {
+    warn(cause, extensions.find((extension) => extension.cause === cause)!.at, 'Change the file to plain JSON.')
+  }
   const { findings, derived } = checkNetworkConfig(text)
   return { text, derived, findings: [...warnings, ...findings].sort(byPosition) }
 }

@@ -3,9 +3,9 @@
 // text; this file builds a tree with offsets from its events, or reports the first error.
 
 import * as jsonc from 'jsonc-parser'
-import { repairJson } from '../base/json-repair.ts'
 import { MASK } from '../base/secrets.ts'
-import { sanitize } from '../base/text.ts'
+import { nameOddBlank, sanitize } from '../base/text.ts'
+import { extensionsIn, withoutExtensions } from './json-comments.ts'
 
 /** A value with the offset of its first character. A number keeps its text: `24` and `24.0` are not the same to Go. */
 export type JsonNode =
@@ -119,6 +119,10 @@ function wordAt(source: string, at: number): string {
 /** Mistakes that the text at the place of an error shows. */
 const MISTAKES: readonly (readonly [RegExp, string])[] = [
   [/^['\u2018\u2019]/, 'a single quote, where JSON has double quotes'],
+  [/^[\u201c-\u201f]/, 'a curly quote, where JSON has straight quotes'],
+  [/^#/, 'a comment with # is not allowed in JSON'],
+  [/^```/, 'a code fence of Markdown is not allowed in JSON'],
+  [/^\ufeff/, 'a byte order mark is not allowed in JSON'],
   [/^\\"/, 'a backslash before a quote, left over from a shell'],
   [/^(?:True|False|TRUE|FALSE|None|NULL)\b/, 'JSON writes true, false and null in lower case'],
   [/^\ufffd/, 'a byte that is not UTF-8; save the text as UTF-8'],
@@ -128,21 +132,21 @@ const MISTAKES: readonly (readonly [RegExp, string])[] = [
 /** Returns the sentence and the offset of what an editor, a shell or a web page has done to the text, if that is known. */
 function causeOf(source: string, at: number): [string, number] | null {
   if (source.trim() === '') return ['the document is empty', 0]
-  if (at <= 2 && /^.{0,3}(?:\0[^\0]){2}/s.test(source)) return ['the text is in UTF-16; save it as UTF-8', 0]
-  const [first] = repairJson(source).repairs
+  if (source.slice(0, at + 4).includes('\0'))
+    return ['the text has zero bytes, as in UTF-16 or UTF-32; save it as UTF-8', 0]
+  const [first] = extensionsIn(source)
   if (first !== undefined && first.at <= at) return [`${first.cause} is not allowed in JSON`, first.at]
   if (/^(?:---|apiVersion:|kind:)/.test(source.slice(at))) return ['this is YAML, not JSON', at]
   const mistake = MISTAKES.find(([pattern]) => pattern.test(source.slice(at)))
-  return mistake === undefined ? null : [mistake[1], at]
+  if (mistake !== undefined) return [mistake[1], at]
+  // The parser takes an odd blank for a part of the word beside it.
+  const blank = nameOddBlank(source.slice(at, at + 40).split(/[ \t\r\n,:"\]}]/)[0]!)
+  return blank === null ? null : [`${blank} is not allowed in JSON`, at]
 }
 
-/** Returns the value of a local file of JSON, also one with the deviations that `repairJson` knows. @throws JsonProblem */
+/** Returns the value of a local file of JSON, which may have comments and trailing commas. @throws JsonProblem */
 export function parsePlainJson(source: string): unknown {
-  try {
-    return JSON.parse(source)
-  } catch {
-    return toPlain(parseJson(repairJson(source).text))
-  }
+  return toPlain(parseJson(withoutExtensions(source)))
 }
 
 function literal(value: unknown, at: number, text: string): JsonNode {

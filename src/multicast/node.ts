@@ -85,9 +85,7 @@ export async function readRelayNode(given: NodeFiles): Promise<NodeReading> {
 /** Follows a symbolic link, as the CNI plugin does. A missing file is no problem: the daemon has yet to write it. */
 export function readSubnetOrProblem(path: string): { subnetText: string | null; problem: string | null } {
   try {
-    const subnetText = readRegularFile(path, 'subnetFile')
-    parseDotenv(subnetText) // its variables may expand past the limit
-    return { subnetText, problem: null }
+    return { subnetText: readRegularFile(path, 'subnetFile'), problem: null }
   } catch (error) {
     const isMissing = (error as NodeJS.ErrnoException).code === 'ENOENT'
     return { subnetText: null, problem: isMissing ? null : fileProblem(error) }

@@ -3,7 +3,7 @@ import { Option } from 'commander'
 import { usageError } from '../../base/errors.ts'
 import { InputTooLargeError } from '../../base/input-limits.ts'
 import { fileProblem } from '../../base/own-file.ts'
-import { readTextFile } from '../../base/text-input.ts'
+import { NotTextError, readTextFile } from '../../base/text-input.ts'
 import { JsonProblem, parsePlainJson } from '../../config/json-document.ts'
 import { CONTESTANTS } from '../../lab/bench/contestants.ts'
 import { isMatch, LOADS, matchSettings } from '../../lab/bench/match.ts'
@@ -155,7 +155,7 @@ function readResult(path: string): BenchResult {
     resultSections(result) // fails if a part is missing
     if (isWholeResult(result)) return result
   } catch (error) {
-    if (error instanceof InputTooLargeError) throw error
+    if (error instanceof InputTooLargeError || error instanceof NotTextError) throw error
     if (error instanceof JsonProblem) throw usageError(`${path} is not JSON: ${error.message}`, remedy)
     const { code } = error as NodeJS.ErrnoException
     if (code !== undefined) throw usageError(`cannot read ${path}: ${fileProblem(error)}`, remedy)

@@ -3,8 +3,7 @@
 import { formatPrefix, parsePrefix } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { sh, step, steps } from '../../base/remedy.ts'
-import { sanitize } from '../../base/text.ts'
-import { parseDotenv } from './subnet-file.ts'
+import { parseDotenv, quoteRefusedValue } from './subnet-file.ts'
 
 export interface DockerOptionsWanted {
   /** A line for each option. */
@@ -17,6 +16,8 @@ export interface DockerOptionsWanted {
 }
 
 type Variables = ReadonlyMap<string, string>
+
+const OPTION_NAME = /^\w*DOCKER_OPT_\w*$/
 
 const isPrefix = (value: string) => parsePrefix(value) !== null
 const isMtu = (value: string) => /^[1-9]\d*$/.test(value) && Number(value) >= 68 && Number(value) <= 65_536
@@ -35,11 +36,19 @@ export function dockerOptions(
   const variables = new Map(
     Object.entries(environment).filter((entry): entry is [string, string] => entry[1] !== undefined),
   )
-  for (const [name, value] of parseDotenv(subnetFile)) variables.set(name, value)
+  for (const [name, value] of parseDotenv(subnetFile)) {
+    if ((OPTION_NAME.test(name) || name === wanted.key) && value.includes('$')) {
+      const message = `the subnet file ${path} has an unreadable ${name}: ${quoteRefusedValue(value)}`
+      throw new FlanneletteError('config-missing', message, {
+        remedy: 'Write the value itself in place of the variable.',
+      })
+    }
+    variables.set(name, value)
+  }
   const before = variables.get(wanted.key) ?? ''
   for (const [name, value] of ownOptions(variables, wanted, path)) variables.set(name, value)
   const options = [...variables]
-    .filter(([name]) => /^\w*DOCKER_OPT_\w*$/.test(name))
+    .filter(([name]) => OPTION_NAME.test(name))
     .sort(([one], [other]) => (one < other ? -1 : 1))
   const lines = wanted.individual ? options.map(([name, value]) => assignment(name, value)) : []
   if (wanted.combined) {
@@ -72,7 +81,7 @@ function ownOptions(variables: Variables, { ipMasq }: DockerOptionsWanted, path:
 function checked(variables: Variables, name: string, isValid: (value: string) => boolean, path: string): string {
   const value = variables.get(name)
   if (value !== undefined && isValid(value)) return value
-  const problem = value === undefined ? `contains no ${name}` : `has an unreadable ${name}: "${sanitize(value)}"`
+  const problem = value === undefined ? `contains no ${name}` : `has an unreadable ${name}: ${quoteRefusedValue(value)}`
   throw new FlanneletteError('config-missing', `the subnet file ${path} ${problem}`, {
     remedy: steps(
       step(

@@ -3,6 +3,7 @@
 // another program has put there stay.
 
 import { rmSync, statSync } from 'node:fs'
+import { parse } from 'dotenv'
 import {
   containsPrefix,
   type Ipv4Prefix,
@@ -14,9 +15,10 @@ import {
 } from '../../../dataplane/index.ts'
 import { holdsAlready, writeFileAtomically } from '../../base/atomic-file.ts'
 import { FlanneletteError } from '../../base/errors.ts'
-import { InputTooLargeError, refusePastLimit } from '../../base/input-limits.ts'
 import { orNull } from '../../base/or-null.ts'
-import { fileProblem, readOwnFile, writeOwnFile } from '../../base/own-file.ts'
+import { fileProblem, readOwnBytes, writeOwnFile } from '../../base/own-file.ts'
+import { sanitize } from '../../base/text.ts'
+import { decodeText } from '../../base/text-input.ts'
 import { bridgeAddressIn, currentOptions, hasOnlyOptions, withoutOptions } from './options-in-subnet-file.ts'
 import {
   formatSubnetFile,
@@ -84,17 +86,12 @@ export function readSubnetFile(path: string): ReadSubnets | null {
 /** Returns the text of the file; `null` when there is none, or it cannot be opened. */
 export function readSubnetText(path: string): string | null {
   // The daemon replaces such a file, or reports why it cannot.
-  return orNull(() => readOwnFile(path, 'subnetFile'))
+  return orNull(() => decodeText(readOwnBytes(path, 'subnetFile')))
 }
 
-/** Reads the text of a subnet file. A text past the limit names no subnets, and Docker options alone name one by `--bip`. */
+/** Reads the text of a subnet file. Docker options alone name one by `--bip`. */
 export function parseSubnetFile(text: string): ReadSubnets {
-  let values = new Map<string, string>()
-  try {
-    values = parseDotenv(text)
-  } catch (error) {
-    if (!(error instanceof InputTooLargeError)) throw error
-  }
+  const values = parseDotenv(text)
   const subnet = hasOnlyOptions(text) ? bridgeAddressIn(text) : values.get(SUBNET_VARIABLES.subnet)
   return {
     network: prefixesIn(values.get(SUBNET_VARIABLES.network), parsePrefix),
@@ -130,42 +127,21 @@ function agrees(remembered: readonly Prefix[], known: Prefix | null | undefined)
   return known === null ? remembered.length === 0 : remembered.some((prefix) => samePrefix(prefix, known))
 }
 
-function prefixesIn<P extends Prefix>(value: string | undefined, parse: (text: string) => P | null): P[] {
-  return (value ?? '').split(',').flatMap((entry) => parse(entry.trim()) ?? [])
+function prefixesIn<P extends Prefix>(value: string | undefined, parseEntry: (text: string) => P | null): P[] {
+  return (value ?? '').split(',').flatMap((entry) => parseEntry(entry.trim()) ?? [])
 }
 
-function onlyPrefix<P extends Prefix>(value: string | undefined, parse: (text: string) => P | null): P | null {
-  const prefixes = prefixesIn(value, parse)
+function onlyPrefix<P extends Prefix>(value: string | undefined, parseEntry: (text: string) => P | null): P | null {
+  const prefixes = prefixesIn(value, parseEntry)
   return prefixes.length === 1 ? prefixes[0]! : null
 }
 
-const ASSIGNMENT = /^\s*(?:export\s+)?([A-Za-z_][\w.]*)\s*[=:]\s*(.*)$/s
-/** Straight quotes, and the curly ones that a word processor makes of them. */
-const QUOTED = /^(?:'([^']*)'|\u2018([^\u2019]*)\u2019|"([^"]*)"|\u201c([^\u201d]*)\u201d)/
-/** Characters without width, which text copied from a web page may hold, and the end mark of DOS. */
-// biome-ignore lint/suspicious/noControlCharactersInRegex: matches Ctrl-Z
-const INVISIBLE = /[\u00ad\u200b-\u200f\u2060\ufeff\u001a]/g
-
-/**
- * Dotenv syntax: comments, quotes, `export`, `$VAR` and `${VAR}`. Any other line is skipped.
- * @throws InputTooLargeError if the text with its variables expanded is past the limit: each line can double a value
- */
+/** Dotenv syntax: comments, quotes and `export`. Any other line is skipped, and `$VAR` stays as it is. */
 export function parseDotenv(text: string): Map<string, string> {
-  const values = new Map<string, string>()
-  let size = text.length
-  refusePastLimit('the subnet file', 'subnetFile', size)
-  const expand = (_: string, braced?: string, bare?: string) => {
-    const value = values.get(braced ?? bare ?? '') ?? ''
-    size += value.length
-    refusePastLimit('the subnet file with its variables expanded', 'subnetFile', size)
-    return value
-  }
-  for (const line of text.replace(INVISIBLE, '').split(/[\r\n]/)) {
-    const [, name, raw] = ASSIGNMENT.exec(line) ?? []
-    if (name === undefined || raw === undefined) continue
-    const [, single, curlySingle, double, curlyDouble] = QUOTED.exec(raw) ?? []
-    const unquoted = double ?? curlyDouble ?? raw.replace(/(^|\s)#.*$/s, '').trim()
-    values.set(name, single ?? curlySingle ?? unquoted.replace(/\$(?:\{(\w+)\}|(\w+))/g, expand))
-  }
-  return values
+  return new Map(Object.entries(parse(text)))
+}
+
+/** Returns a value as a refusal quotes it, with the cause if that is a variable. */
+export function quoteRefusedValue(value: string): string {
+  return `"${sanitize(value)}"${value.includes('$') ? '; variables are not expanded' : ''}`
 }

@@ -1,9 +1,9 @@
 // Reads subnet.env as flannel's CNI plugin does (`loadFlannelSubnetEnv`), which is much stricter than a shell or our plugin.
 // A line counts only if all before its first `=` is the name of a variable, and all after it is the value.
 import { isIP } from 'node:net'
-import { orNull } from '../../base/or-null.ts'
+import { getBOMEncoding } from '@exodus/bytes/encoding-lite.js'
 import { sanitize } from '../../base/text.ts'
-import { decodeText, encodingOf } from '../../base/text-input.ts'
+import { decodeText, HAS_ZERO_BYTES } from '../../base/text-input.ts'
 import { parseDotenv } from '../../model/state/subnet-file.ts'
 
 export interface PluginProblem {
@@ -42,18 +42,20 @@ export function pluginProblem(bytes: Buffer): PluginProblem | null {
     values.set(name, value)
   }
   const missing = REQUIRED.find((names) => !names.some((name) => values.has(name)))
-  const meant = orNull(() => parseDotenv(decodeText(bytes)))
-  const skipped = (missing ?? [...VARIABLES.keys()]).find((name) => meant?.has(name) && !values.has(name))
+  const meant = parseDotenv(decodeText(bytes))
+  const skipped = (missing ?? [...VARIABLES.keys()]).find((name) => meant.has(name) && !values.has(name))
   if (skipped !== undefined) return { isRefused: missing !== undefined, cause: whySkipped(skipped, bytes) }
-  if (missing !== undefined) return { isRefused: true, cause: `it has no ${missing[0]}` }
+  if (missing !== undefined)
+    return { isRefused: true, cause: bytes.includes(0) ? HAS_ZERO_BYTES : `it has no ${missing[0]}` }
   const masquerade = values.get('FLANNEL_IPMASQ')!
   if (masquerade === 'true' || !/true/i.test(masquerade)) return null
   return { isRefused: false, cause: `'FLANNEL_IPMASQ=${sanitize(masquerade)}' counts as false` }
 }
 
 function whySkipped(name: string, bytes: Buffer): string {
-  const encoding = encodingOf(bytes)
-  return encoding === 'UTF-8' ? `no line begins with exactly ${name}=` : `it is saved as ${encoding}`
+  const encoding = getBOMEncoding(bytes)
+  if (encoding === null) return `no line begins with exactly ${name}=`
+  return `it is saved as ${encoding.toUpperCase()} with a byte order mark`
 }
 
 function isCidrList(value: string): boolean {

@@ -41,7 +41,6 @@ describe('with a heap of 64 MiB', () => {
     return attempt(['sh', '-c', script, 'sh', node!, '--max-old-space-size=64', ...program])
   }
   const huge = () => fileWith('{', HUGE_BYTES)
-  const doubling = () => fileWith(`A=0123456789\n${'A=$A$A\n'.repeat(28)}`)
   const hosts = Array.from({ length: 3000 }, (_, n) => `host 10.0.${n >> 8}.${n & 255}`).join(' or ')
   const ports = `port ${Array.from({ length: 600 }, (_, n) => n).join('||')}`
 
@@ -50,7 +49,6 @@ describe('with a heap of 64 MiB', () => {
     ['a config from a device', 'networkConfig', () => ['config', 'check', '/dev/zero']],
     ['a config from an endless pipe', 'networkConfig', () => ['config', 'check', '-']],
     ['a subnet.env of 700 MB', 'subnetFile', () => ['docker-opts', '-f', huge(), '-d', '/dev/null']],
-    ['variables that double', 'subnetFile', () => ['docker-opts', '-f', doubling(), '-d', '/dev/null']],
     ['a trace line of 700 MB', 'traceLine', () => ['trace', '-r', huge()]],
     ['a bench result of 700 MB', 'benchResult', () => ['bench', 'compare', huge(), huge()]],
     ['a filter of 3,000 hosts', 'filter', () => ['explain', '/dev/null', '--inner', hosts]],

@@ -14,6 +14,14 @@ test('a narrow table loses columns by their rank, then continues below itself', 
   expect(text(12)).toBe('KEY  ONE\nk    ->\n\nKEY  TWO\nk    2\n')
 })
 
+test('a Chinese character takes two columns', () => {
+  const rows = [
+    ['节点', 'a'],
+    ['n', 'b'],
+  ]
+  expect(table(['K', 'V'], rows, { colour: false, unicode: true })).toBe('K     V\n节点  a\nn     b\n')
+})
+
 test('any table fits, and has every word of its cells', () => {
   const word = fc.stringMatching(/^[0-9a-f:./]{1,39}$/, { size: 'max' })
   const sentence = fc.array(word, { minLength: 1 }).map((words) => words.join(' '))

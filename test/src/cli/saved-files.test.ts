@@ -4,14 +4,15 @@ import { join } from 'node:path'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { holdsAlready } from '../../../src/base/atomic-file.ts'
-import { repairJson } from '../../../src/base/json-repair.ts'
 import { silentLog } from '../../../src/base/log.ts'
+import { readSubnetEnv } from '../../../src/cni/delegate-config.ts'
+import { withoutExtensions } from '../../../src/config/json-comments.ts'
 import { parseNetworkConfig } from '../../../src/config/network-config.ts'
 import { FileStore } from '../../../src/daemon/store/file/file-store.ts'
 import { dockerOptions } from '../../../src/model/state/docker-options.ts'
 import { parseSubnetFile, readSubnetFile } from '../../../src/model/state/subnet-file.ts'
 import { runMain } from '../../support/commands/command-line.ts'
-import { SAVED_FORMS, TYPED_JSON } from '../../support/commands/saved-forms.ts'
+import { PASTED_JSON, REFUSED_ENCODINGS, SAVED_FORMS, TYPED_JSON } from '../../support/commands/saved-forms.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { VirtualClock } from '../../support/host/virtual-clock.ts'
 import { ROOT } from '../../support/rules/source-tree.ts'
@@ -51,6 +52,19 @@ describe('a network config', () => {
     expect(() => parseNetworkConfig(change(clean))).toThrow(`${cause} is not allowed in JSON`)
   })
 
+  test.each(PASTED_JSON)('with %s is refused by that cause', async (cause, change) => {
+    expect(await check(change(clean))).toEqual({ code: 2, derived: null, messages: [expect.stringContaining(cause)] })
+  })
+
+  test.each(REFUSED_ENCODINGS)('saved %s is refused by that cause', async (_, save) => {
+    expect(await check(save(clean))).toEqual({
+      code: 2,
+      derived: null,
+      messages: [expect.stringContaining('zero bytes')],
+    })
+    await expect(fromFileStore(save(clean))).rejects.toThrow('zero bytes')
+  })
+
   test.each([
     ['a byte order mark', `\ufeff${clean}`],
     ['UTF-16', Buffer.from(`\ufeff${clean}`, 'utf16le').toString()],
@@ -67,6 +81,7 @@ describe('a network config', () => {
     ['not UTF-8', Buffer.from('{\u00a0"Network": "10.244.0.0/16"}', 'latin1')],
     ['this is YAML', 'apiVersion: v1\nkind: ConfigMap\n'],
     ['a comment that does not end', `/* ${clean}`],
+    ['a comment that does not end', `${clean}/* `],
     ['unexpected word or character: NaN', '{"SubnetLen": NaN}'],
     ['expected a value', '{,}'],
   ])('whose meaning is not sure is refused: %s', async (cause, content) => {
@@ -74,7 +89,7 @@ describe('a network config', () => {
   })
 
   test('has its errors at the places of the file', async () => {
-    const { out } = await runMain('config', 'check', fileWith('/* a\nb */ {\u00a0"Network": 5,}'))
+    const { out } = await runMain('config', 'check', fileWith('/* a\nb */ { "Network": 5,}'))
     expect(out).toContain(':2:19: error: Network must be')
   })
 })
@@ -84,7 +99,7 @@ test('valid JSON is never changed, whatever its strings hold', () => {
   fc.assert(
     fc.property(fc.jsonValue(), fc.dictionary(tricky, tricky), (value, strings) => {
       const text = JSON.stringify([value, strings], null, 1)
-      expect(repairJson(text)).toEqual({ text, repairs: [] })
+      expect(withoutExtensions(text)).toBe(text)
     }),
   )
 })
@@ -101,11 +116,34 @@ describe('subnet.env', () => {
   })
 
   test.each([
-    ['curly quotes', clean.replace(/=(.*)/g, '=\u201c$1\u201d')],
-    ['no-break and zero-width spaces', clean.replace(/=(.*)/g, '\u00a0=\u200b$1\u00a0')],
+    ['comments, quotes and export', clean.replace(/(.*)=(.*)/g, 'export $1="$2" # a comment')],
+    ['no-break spaces', clean.replace(/=(.*)/g, '\u00a0=$1\u00a0')],
     ['a boolean in capitals', clean.replace('false', 'False')],
   ])('with %s gives the same options of Docker', (_, text) => {
     expect(options(text)).toBe(options(clean))
+  })
+
+  test.each(REFUSED_ENCODINGS)('saved %s is refused by that cause', async (_, save) => {
+    const path = fileWith(save(clean))
+    expect(() => readSubnetEnv(path)).toThrow('zero bytes')
+    const result = await runMain('docker-opts', '-f', path, '-d', `${path}.out`)
+    expect(result).toMatchObject({ code: 2, err: expect.stringMatching(/zero\s+bytes/) })
+  })
+
+  test.each(['FLANNEL_SUBNET', 'FLANNEL_MTU', 'FLANNEL_IPMASQ'])('with a variable in %s is refused', (name) => {
+    const text = `${clean}${name}=$OTHER\n`
+    const cause = `${name}: "$OTHER"; variables are not expanded`
+    expect(() => readSubnetEnv(fileWith(text))).toThrow(cause)
+    expect(() => options(text)).toThrow(cause)
+  })
+
+  test.each(['DOCKER_OPT_DNS', 'K'])('with a variable in the option %s is refused', (name) => {
+    expect(() => options(`${clean}${name}="--dns=$DNS"\n`)).toThrow('variables are not expanded')
+  })
+
+  test('with curly quotes around a boolean is refused', () => {
+    const path = fileWith(clean.replace('false', '\u201ctrue\u201d'))
+    expect(() => readSubnetEnv(path)).toThrow('invalid FLANNEL_IPMASQ')
   })
 })
 

@@ -99,9 +99,9 @@ describe('ADD', () => {
     expect(notices).toEqual([expect.stringContaining('"mtu" overrides "MTU"'), expect.stringContaining('"Routes"')])
   })
 
-  test('reads a config with a comment, curly quotes and a trailing comma', async () => {
+  test('reads a config with a comment and a trailing comma', async () => {
     const { run, calls, subnetFile, dataDir } = host()
-    await run('ADD', `{ // pods\n“name”:\u00a0“net”, "subnetFile": "${subnetFile}", "dataDir": "${dataDir}",}`)
+    await run('ADD', `{ // pods\n"name": "net", "subnetFile": "${subnetFile}", "dataDir": "${dataDir}",}`)
     expect(calls()[0]!.config.name).toBe('net')
   })
 

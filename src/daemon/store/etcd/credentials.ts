@@ -68,6 +68,6 @@ function readPem(path: string, flag: string): string {
     throw new FlanneletteError('usage', message, { remedy: 'Check the path and its permissions.', cause: error })
   }
   if (!text.includes('-----BEGIN ')) throw usageError(`${flag} ${path} contains no PEM`, 'Use a file in PEM format.')
-  // OpenSSL refuses the indentation of a block that was copied from YAML, and the byte order mark of an appended file.
-  return text.replace(/^[ \t\ufeff]+|\r(?=\n)/gm, '')
+  // OpenSSL refuses the indentation of a block that was copied from YAML.
+  return text.replace(/^[ \t]+|\r(?=\n)/gm, '')
 }

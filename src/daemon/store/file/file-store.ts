@@ -21,6 +21,7 @@ import { holdFileLock, LockError } from '../../../base/file-lock.ts'
 import { InputTooLargeError } from '../../../base/input-limits.ts'
 import { ForeignFileError, readOwnFile } from '../../../base/own-file.ts'
 import { type Remedy, sh, step } from '../../../base/remedy.ts'
+import { NotTextError } from '../../../base/text-input.ts'
 import { readNetworkConfigFile } from '../../../config/config-file.ts'
 import { Allocations, type LeaseChange } from '../../../model/lease/allocations.ts'
 import { leaseFor } from '../../../model/lease/diff.ts'
@@ -270,7 +271,12 @@ export class FileStore implements LeaseStore {
   /** Converts an error of the file system to a store error with a remedy; other errors are returned unchanged. */
   #asStoreError(error: unknown): unknown {
     const { code, message, path } = error as NodeJS.ErrnoException
-    if (error instanceof ForeignFileError || error instanceof LockError || error instanceof InputTooLargeError) {
+    if (
+      error instanceof ForeignFileError ||
+      error instanceof LockError ||
+      error instanceof InputTooLargeError ||
+      error instanceof NotTextError
+    ) {
       return this.#unreadable(message, error.remedy, error)
     }
     if (error instanceof FlanneletteError || code === undefined) return error

@@ -2,10 +2,8 @@
 import { dirname, resolve } from 'node:path'
 import { usageError } from '../../../base/errors.ts'
 import { InputTooLargeError } from '../../../base/input-limits.ts'
-import { repairJson } from '../../../base/json-repair.ts'
-import { orNull } from '../../../base/or-null.ts'
 import { sanitize } from '../../../base/text.ts'
-import { decodeText, readTextFile } from '../../../base/text-input.ts'
+import { decodeText, NotTextError, readTextFile } from '../../../base/text-input.ts'
 import { parseYaml } from './kubeconfig-yaml.ts'
 
 /** PEM text inside the kubeconfig, or the path of a file that is read for each request; `null` without either. */
@@ -61,32 +59,13 @@ export function emptyContext(): KubeContext {
 /** Returns the current context; without one, the reason as a clause. @throws FlanneletteError `usage` */
 export function readKubeconfig(path: string): KubeContext | string {
   try {
-    const content = parseContent(readTextFile(path, 'kubeconfig'))
+    const content = parseYaml(readTextFile(path, 'kubeconfig'))
     return content === null ? 'is empty' : currentContext(new Section(content, '', dirname(path)))
   } catch (error) {
-    const isTooLarge = error instanceof InputTooLargeError
-    const why = isTooLarge ? error.why : sanitize((error as Error).message, 200)
-    throw usageError(`--kubeconfig-file ${path} cannot be read: ${why}`, isTooLarge ? error.remedy : KUBECTL_REMEDY)
+    const isExplained = error instanceof InputTooLargeError || error instanceof NotTextError
+    const why = isExplained ? error.why : sanitize((error as Error).message, 200)
+    throw usageError(`--kubeconfig-file ${path} cannot be read: ${why}`, isExplained ? error.remedy : KUBECTL_REMEDY)
   }
-}
-
-function parseContent(saved: string): unknown {
-  const text = saved.trimStart().startsWith('{') ? asJsonOrYaml(saved) : withPlainPunctuation(saved)
-  return parseYaml(text)
-}
-
-/** A text in braces is JSON, or YAML in flow style. */
-function asJsonOrYaml(text: string): string {
-  return orNull(() => JSON.stringify(JSON.parse(repairJson(text).text))) ?? text
-}
-
-/** Replaces what editors, web pages and word processors put around keys and values. Characters inside a value stay. */
-function withPlainPunctuation(text: string): string {
-  return text
-    .replace(/\r(?!\n)/g, '\n')
-    .replace(/^```\w*$/gm, '')
-    .replace(/^[ \u00a0-]*(?:[\w-]+:[ \u00a0]+)?/gm, (start) => start.replaceAll('\u00a0', ' '))
-    .replace(/(?<=[:-] +)[“‘]([^“”‘’'\n]*)[”’](?=\s*$)/gm, "'$1'")
 }
 
 function currentContext(file: Section): KubeContext | string {

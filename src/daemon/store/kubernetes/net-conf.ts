@@ -7,6 +7,7 @@ import type { Log } from '../../../base/log.ts'
 import { memoizeLast } from '../../../base/memoize.ts'
 import { orNull } from '../../../base/or-null.ts'
 import { fileProblem } from '../../../base/own-file.ts'
+import { NotTextError } from '../../../base/text-input.ts'
 import { backendNamed } from '../../../config/backend-rows.ts'
 import { readNetworkConfigFile } from '../../../config/config-file.ts'
 import { parseJson } from '../../../config/json-document.ts'
@@ -34,13 +35,13 @@ export class NetConfFile {
 
   /**
    * Returns the text with zero for the keys without effect.
-   * @throws FlanneletteError `config-missing` (retryable), `config-invalid` past the limit
+   * @throws FlanneletteError `config-missing` (retryable), `config-invalid` past the limit or if it is not text
    */
   read(): string {
     try {
       return this.#effective(readNetworkConfigFile(this.#path))
     } catch (cause) {
-      if (cause instanceof InputTooLargeError) {
+      if (cause instanceof InputTooLargeError || cause instanceof NotTextError) {
         throw new FlanneletteError('config-invalid', cause.message, { remedy: cause.remedy, cause })
       }
       const remedy = 'Mount the ConfigMap with net-conf.json at that path, or set --net-config-path.'

@@ -4,7 +4,7 @@ import { statSync } from 'node:fs'
 import { formatPrefix, parseIpPrefix } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
 import { orNull } from '../../../base/or-null.ts'
-import { readRegularFile } from '../../../base/own-file.ts'
+import { readRegularBytes } from '../../../base/own-file.ts'
 import { bridgeAddress } from '../../../config/subnet-addresses.ts'
 import { reachableRules } from '../../../host/firewall/verdict/reachable-rules.ts'
 import { matchedValues } from '../../../host/firewall/verdict/rule-terms.ts'
@@ -172,7 +172,7 @@ function readFromPods(namespaces: readonly string[]): ServiceAddresses {
   const found: ServiceAddresses = {}
   for (const pid of namesIn('/proc').filter((name) => /^\d+$/.test(name))) {
     if (!inodes.has(inodeOf(`/proc/${pid}/ns/net`) ?? -1)) continue
-    const read = (file: string) => orNull(() => readRegularFile(`/proc/${pid}/${file}`)) ?? ''
+    const read = (file: string) => orNull(() => readRegularBytes(`/proc/${pid}/${file}`, 'stateFile').toString()) ?? ''
     const resolver = read('root/etc/resolv.conf')
     // A pod with `dnsPolicy: Default` has the name servers of the node.
     if (/^search .*\bsvc\./m.test(resolver)) found.dns ??= /^nameserver (\S+)/m.exec(resolver)?.[1]

@@ -4,9 +4,9 @@
 import { open, stat } from 'node:fs/promises'
 import { TUNNEL_HEADERS } from '../../../../dataplane/index.ts'
 import { type FlanneletteError, usageError } from '../../../base/errors.ts'
-import { repairJson } from '../../../base/json-repair.ts'
 import { placeholder, prefixed, sh, step, steps } from '../../../base/remedy.ts'
 import { sanitize } from '../../../base/text.ts'
+import { HAS_ZERO_BYTES } from '../../../base/text-input.ts'
 import { readLines } from '../../../base/text-lines.ts'
 import { byStart, type Coverage, type Journey, type JourneySource, journeyOf } from './journey.ts'
 import { type LastLine, type PacketLine, type StartLine, tracesInLine } from './json-lines.ts'
@@ -139,8 +139,7 @@ async function* mapLines<T>(path: string, map: (line: StartLine | PacketLine | L
 
 function whyNotJson(text: string): string {
   if (text.trim() === '{') return 'it is indented JSON, and a trace has one object in each line (jq -c)'
-  const [first] = repairJson(text.slice(0, 1000)).repairs
-  return first === undefined ? 'it is not JSON' : `it is not JSON, it has ${first.cause}`
+  return text.includes('\0') ? HAS_ZERO_BYTES : 'it is not JSON'
 }
 
 async function openRegular(path: string) {

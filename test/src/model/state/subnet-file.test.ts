@@ -124,8 +124,6 @@ describe('reading back', () => {
     ['single quotes', "FLANNEL_SUBNET='10.5.72.1/24'"],
     ['export', 'export FLANNEL_SUBNET=10.5.72.1/24'],
     ['comments', '# hello\nFLANNEL_SUBNET=10.5.72.1/24 # bridge'],
-    ['variables', 'NET=10.5\nFLANNEL_SUBNET=$NET.72.1/24'],
-    ['braced variables', `NET=10.5\nFLANNEL_SUBNET="\${NET}.72.1/24"`],
     ['blanks and carriage returns', '\r\n  FLANNEL_SUBNET = 10.5.72.1/24\r\n'],
     ['entries that are no prefixes', 'FLANNEL_SUBNET=not-a-cidr,10.5.72.1/24'],
   ])('understands %s', (_, text) => {
@@ -135,13 +133,14 @@ describe('reading back', () => {
   test.each([
     ['two subnets', 'FLANNEL_SUBNET=10.244.1.0/24,not-a-cidr,10.244.2.0/24'],
     ['only a bad entry', 'FLANNEL_SUBNET=not-a-cidr'],
+    ['a variable', 'NET=10.5\nFLANNEL_SUBNET=$NET.72.1/24'],
     ['nothing', ''],
     ['noise', '\u0000\u0001 = = =\n==\nFLANNEL_SUBNET'],
   ])('%s remembers no subnet', (_, text) => {
     expect(remembered(text)).toEqual({ network: [], subnet: null, ipv6Network: [], ipv6Subnet: null })
   })
 
-  test('quotes, comments and variables do not change the values', () => {
+  test('quotes and comments do not change the values', () => {
     const line = (text: string) =>
       fc.constantFrom(
         text,
@@ -151,7 +150,6 @@ describe('reading back', () => {
         text.replace(/=(.*)/, "='$1' # mine"),
         `# ${text}0\r\n${text}\r`,
         `${text},`,
-        `V=${text.split('=')[1]}\n${text.split('=')[0]}=$V`,
       )
     const prefixes = fc.tuple(fc.nat(255), fc.nat(255), fc.integer({ min: 16, max: 30 }))
     const files = prefixes.chain(([a, b, length]) => {

@@ -25,7 +25,7 @@ test.each([
   ['an empty value', `${FILE}FLANNEL_IPV6_SUBNET=\n`, 'FLANNEL_IPV6_SUBNET='],
   ['a name without =', `FLANNEL_IPMASQ\n${FILE}`, "'FLANNEL_IPMASQ'"],
   ['a byte order mark', `\ufeff${FILE}`, 'byte order mark'],
-  ['UTF-16', Buffer.from(FILE, 'utf16le').toString(), 'UTF-16LE'],
+  ['UTF-16', Buffer.from(FILE, 'utf16le').toString(), 'UTF-16 without a byte order mark'],
   ['a file without MTU', FILE.replace(/.*MTU.*\n/, ''), 'no FLANNEL_MTU'],
   ['a file without IPMASQ', FILE.replace(/.*IPMASQ.*\n/, ''), 'no FLANNEL_IPMASQ'],
 ])('the plugin refuses %s', (_, text, cause) => {

@@ -68,7 +68,11 @@ test.each([
   ['secret', 'it is not a mapping'],
   ['users:\n\t- token: secret', 'it is not YAML at line 2, column 1 (tab as indent)'],
   ['clusters: []\rcurrent-context: a\r', 'current-context "a" is not among its contexts'],
-  ['```yaml\r\ncurrent-context: a\r\n```\r\n', 'current-context "a" is not among its contexts'],
+  ['```yaml\r\ncurrent-context: a\r\n```\r\n', 'a code fence of Markdown at line 1'],
+  ['user:\n  token: “secret”', 'a curly quote at line 2, column 10'],
+  ['user:\n\u00a0\u00a0token: secret', 'a no-break space (U+00A0) at line 2, column 1'],
+  ['user:\n  token:\u00a0secret', 'a no-break space (U+00A0) at line 2, column 3'],
+  ['{"user": { // pasted\n"token": "secret"}}', 'a comment that does not begin with # at line 1, column 12'],
   ['current-context: *secret', 'it has an alias that cannot be resolved'],
 ])('names the fault of the kubeconfig %j', (content, fault) => {
   const { message } = refusalOf(() => connect({ 'kubeconfig-file': kubeconfigOf(content) }))
@@ -97,9 +101,9 @@ test('refuses a kubeconfig past its limit, also one without end', () => {
 })
 
 test.each([
-  'current-context:\u00a0a\ncontexts:\n-\u00a0name: “a”\r\n\u00a0\u00a0context: {user: a}\nusers:\n- name: ‘a’\n  user:\n    password: a“b”\u00a0c',
-  '{“current-context”: "a", // pasted\n"contexts":[{"name":"a","context":{"user":"a"}},],"users":[{"name":"a","user":{"password":"a“b”\u00a0c"}}]}',
-])('reads a kubeconfig that was pasted from a page, and leaves its values as they are: %#', (content) => {
+  'current-context: a # mine\ncontexts:\n- name: a\r\n  context: {user: a}\nusers:\n- name: a\n  user:\n    password: a“b”\u00a0c',
+  '{"current-context": "a",\n\t"contexts":[{"name":"a","context":{"user":"a"}},],"users":[{"name":"a","user":{"password":"a“b”\u00a0c"}}]}',
+])('reads a kubeconfig with a comment or a trailing comma, and leaves its values as they are: %#', (content) => {
   expect(readKubeconfig(kubeconfigOf(content))).toMatchObject({ user: { password: 'a“b”\u00a0c' } })
 })
 

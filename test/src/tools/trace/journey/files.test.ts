@@ -6,7 +6,7 @@ import { STEPS } from '../../../../../dataplane/index.ts'
 import { readJourneys } from '../../../../../src/tools/trace/journey/files.ts'
 import { byStart, type Journey, journeyOf } from '../../../../../src/tools/trace/journey/journey.ts'
 import { lastTraceLine, packetLine, startLine } from '../../../../../src/tools/trace/journey/json-lines.ts'
-import { SAVED_FORMS } from '../../../../support/commands/saved-forms.ts'
+import { REFUSED_ENCODINGS, SAVED_FORMS } from '../../../../support/commands/saved-forms.ts'
 import {
   countingBytes,
   IPV6,
@@ -84,6 +84,10 @@ test.each([
 
 test.each(SAVED_FORMS)('a trace saved %s gives the same journeys', async (_, save) => {
   expect(await read(save(fileOf(onA)))).toEqual(await read(fileOf(onA)))
+})
+
+test.each(REFUSED_ENCODINGS)('a trace saved %s is refused by that cause', async (_, save) => {
+  await expect(read(save(fileOf(onA)))).rejects.toThrow('zero bytes')
 })
 
 test('an indented trace is refused with the command that undoes it', async () => {

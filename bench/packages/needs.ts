@@ -2,9 +2,8 @@
 import { benchCommand } from '../../src/cli/bench/bench.ts'
 import { type BenchFlags, checkFlags } from '../../src/cli/bench/measure.ts'
 import { CONTESTANTS, type Contestant } from '../../src/lab/bench/contestants.ts'
-import { isMatch, matchSettings } from '../../src/lab/bench/match.ts'
 import { MEASURE_NAMES, MEASURES } from '../../src/lab/bench/measures.ts'
-import { isStandardSet } from '../../src/lab/bench/plan.ts'
+import { isStandardSet, STANDARD_MEASURES } from '../../src/lab/bench/plan.ts'
 
 const ignore = (): void => {}
 
@@ -28,12 +27,12 @@ export function programsOfBench(args: readonly string[]): string[] | null {
   return programs
 }
 
-function programsOfRun(given: BenchFlags): string[] {
-  const flags = isMatch(given) ? { ...given, ...matchSettings(given) } : given
+function programsOfRun(flags: BenchFlags): string[] {
   checkFlags(flags, flags.save ?? false)
-  const hasLabs = flags.to === undefined && flags.between === undefined
+  const hasLabs = flags.to === undefined
   const isStandard = hasLabs && isStandardSet(flags)
-  const wanted = isStandard || flags.measure === 'all' ? MEASURE_NAMES : flags.measure
+  const chosen = flags.measure === 'all' ? MEASURE_NAMES : flags.measure
+  const wanted = isStandard ? STANDARD_MEASURES : chosen
   const measures = wanted === undefined || wanted === 'short' ? [] : wanted
   const known: Readonly<Record<string, Contestant>> = CONTESTANTS
   const names = flags.contestant ?? (isStandard ? Object.keys(known) : [])

@@ -6,7 +6,6 @@ import { fileProblem } from '../../base/own-file.ts'
 import { NotTextError, readTextFile } from '../../base/text-input.ts'
 import { JsonProblem, parsePlainJson } from '../../config/json-document.ts'
 import { CONTESTANTS } from '../../lab/bench/contestants.ts'
-import { isMatch, LOADS, matchSettings } from '../../lab/bench/match.ts'
 import { MEASURE_NAMES } from '../../lab/bench/measures.ts'
 import { OTHER_OVERLAYS } from '../../lab/bench/peers/replace-daemons.ts'
 import { compareResults, comparisonSections, resultSections } from '../../lab/bench/report.ts'
@@ -23,9 +22,7 @@ import {
   parseBuild,
   parseCongestion,
   parseMeasures,
-  parsePair,
   parsePeer,
-  parseServer,
   parseTunnelServer,
   parseVariant,
   someOf,
@@ -37,7 +34,7 @@ export function benchCommand(output: Writers, exit: (code: number) => void): Cli
   return new CliCommand('bench')
     .description('measure kernel VXLAN and flannelette side by side')
     .example('flannelette bench --measure short', 'compare them on this machine, in two minutes')
-    .example('flannelette bench serve --tunnels', 'compare them between two machines')
+    .example('flannelette bench serve', 'compare them between two machines')
     .example('flannelette bench', 'measure the standard set, in about 30 minutes')
     .note('Without a command it runs `bench run`; `flannelette bench run --help` lists the flags.')
     .addCommand(runCommand(output, exit), { isDefault: true })
@@ -46,10 +43,6 @@ export function benchCommand(output: Writers, exit: (code: number) => void): Cli
 }
 
 function runCommand(output: Writers, exit: (code: number) => void): CliCommand {
-  const between = new Option(
-    '--between <host:port,...>',
-    'measure from this host to a running `bench serve` instead of in labs; give its underlay address first',
-  )
   return new CliCommand('run')
     .description('build a lab for each contestant, measure them in turn, and write JSON, Markdown and a chart')
     .addOption(
@@ -72,7 +65,7 @@ function runCommand(output: Writers, exit: (code: number) => void): CliCommand {
     )
     .option(
       '--measure <names>',
-      `what is measured: ${MEASURE_NAMES.join(', ')}; apps for http-1k to tcp-ping, clients for postgres-1 to redis-4k; or short, the default with --to; or all, which leaves out beside-100mbit`,
+      `what is measured: ${MEASURE_NAMES.join(', ')}; apps for http-1k to tcp-ping, clients for postgres-1 to redis-4k; or short, the default with --to; or all`,
       parseMeasures,
     )
     .option(
@@ -83,14 +76,13 @@ function runCommand(output: Writers, exit: (code: number) => void): CliCommand {
     .addOption(someOf('--underlay <kinds>', 'offloads of the link', UNDERLAY_KINDS))
     .addOption(someOf('--family <families>', 'addresses of pods and hosts, by default ipv4', ['ipv4', 'ipv6']))
     .option('--mtu <bytes,...>', 'MTU of the link, by default 1500', listOf(wholeNumber))
-    .addOption(between.argParser(listOf(parseServer)).conflicts(LAB_FLAGS))
     .addOption(
       new Option(
         '--to <host:port>',
-        'build both tunnels to `bench serve --tunnels`, and measure them with the bare link',
+        'build both tunnels to `bench serve`, and measure them with the bare link',
       )
         .argParser(parseTunnelServer)
-        .conflicts([...LAB_FLAGS, 'between', 'match', 'load', 'seconds']),
+        .conflicts(LAB_FLAGS),
     )
     .option('--secret <secret>', 'the secret that the server printed; needed with --to')
     .option('--rounds <count>', 'rounds after the warm-up', wholeNumber, 5)
@@ -101,31 +93,18 @@ function runCommand(output: Writers, exit: (code: number) => void): CliCommand {
     )
     .option('--save <path>', 'write PATH.json, PATH.md and PATH.svg; by default bench-DATE')
     .option('--no-save', 'write no files')
-    .addOption(someOf('--load <loads>', 'as --measure', Object.keys(LOADS)).hideHelp().conflicts('measure'))
-    .addOption(new Option('--match <pair>').argParser(parsePair).hideHelp().conflicts(['contestant', 'between']))
-    .addOption(
-      new Option('--seconds <seconds>')
-        .argParser((text) => parseDuration(text) / 1000)
-        .hideHelp()
-        .conflicts('time'),
-    )
     .outputForms('markdown')
     .note(
       'Separate list items with commas. With --contestant, --variant, --measure or --underlay, every combination is measured in place of the standard set; the defaults are then kernel,ours and tcp and wire. Labs need root.',
     )
     .example('flannelette bench run --peer ovs,nebula', 'add Open vSwitch, and an overlay that encrypts')
     .example('flannelette bench run --measure tcp,rtt --variant two=--workers=2', 'find out what a flag gains')
-    .example(
-      'flannelette bench run --between 192.0.2.2:5300,10.244.2.0:5300',
-      'measure underlay and overlay of two hosts',
-    )
     .exitCodes({
       ok: 'everything was measured',
       failed: 'a part could not be measured',
       notPermitted: 'not root',
     })
-    .action(async (given: BenchFlags, command: CliCommand) => {
-      const flags = isMatch(given) ? { ...given, ...matchSettings(given) } : given
+    .action(async (flags: BenchFlags, command: CliCommand) => {
       exit(await measureAndReport(flags, (name) => command.getOptionValueSource(name) === 'cli', output))
     })
 }

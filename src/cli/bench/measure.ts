@@ -8,16 +8,15 @@ import { MASK, maskSecrets } from '../../base/secrets.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { deviceKindBlocker } from '../../host/device-support.ts'
 import { labsThatFit } from '../../lab/bench/contestants.ts'
-import { isMatch, type MatchFlags, matchFields } from '../../lab/bench/match.ts'
 import { OTHER_OVERLAYS } from '../../lab/bench/peers/replace-daemons.ts'
 import { type BenchSelection, isStandardSet, planBench, selectMeasures } from '../../lab/bench/plan.ts'
-import type { BenchServer } from '../../lab/bench/remote.ts'
 import type { BenchResult } from '../../lab/bench/result.ts'
 import { MAX_ROUND_SECONDS } from '../../lab/bench/round.ts'
 import { type BenchOptions, runBench } from '../../lab/bench/run.ts'
 import { type RoundSchedule, SHORT_DEADLINE_MS, SHORT_ROUND_MS } from '../../lab/bench/schedule.ts'
 import { TunnelClient } from '../../lab/bench/two-machines/client.ts'
 import { planTwoMachines } from '../../lab/bench/two-machines/paths.ts'
+import type { BenchServer } from '../../lab/bench/two-machines/protocol.ts'
 import { ResidentLoad } from '../../lab/bench/two-machines/resident-load.ts'
 import { withTunnels } from '../../lab/bench/two-machines/tunnels.ts'
 import { interruption } from '../interruption.ts'
@@ -25,7 +24,7 @@ import type { Writers } from '../usage/result.ts'
 import { type BenchForm, RunOutput } from './output.ts'
 import { requireBenchPrograms, requireRootForBench } from './requirements.ts'
 
-export interface BenchFlags extends BenchSelection, MatchFlags {
+export interface BenchFlags extends BenchSelection {
   readonly to?: BenchServer
   readonly secret?: string
   readonly rounds: number
@@ -36,7 +35,7 @@ export interface BenchFlags extends BenchSelection, MatchFlags {
 }
 
 /** Returns whether the command line has a flag, which otherwise has its default. */
-type IsGiven = (flag: 'rounds' | 'time' | 'seconds') => boolean
+type IsGiven = (flag: 'rounds' | 'time') => boolean
 
 interface MeasureResult {
   readonly result: BenchResult
@@ -58,12 +57,12 @@ export async function measureAndReport(flags: BenchFlags, isGiven: IsGiven, writ
     warn: (line) => output.warn(line),
     onMeasured: (name, entries, result) => output.measured(name, entries, result),
   }
-  const run = flags.to === undefined ? runSelection(flags, options) : runWithTunnels(flags.to, flags, options)
+  const run = flags.to === undefined ? runInLabs(flags, options) : runWithTunnels(flags.to, flags, options)
   const { result, stoppedBy } = await run.finally(() => output.clearProgress())
   const isWorthKeeping = result.entries.some(
     ({ measures }) => stoppedBy === undefined || Object.keys(measures).length > 0,
   )
-  if (isWorthKeeping) output.finish(result, isMatch(flags) ? matchFields(result) : {}, stoppedBy === undefined)
+  if (isWorthKeeping) output.finish(result, stoppedBy === undefined)
   if (stoppedBy !== undefined) throw stoppedBy
   return result.failures.length === 0 ? EXIT.ok : EXIT.failed
 }
@@ -74,7 +73,7 @@ export function checkFlags({ rounds, time, mtu = [], to, secret }: BenchFlags, s
   for (const bytes of mtu) checkCount('--mtu', bytes, 1400, 9216)
   if ((to === undefined) !== (secret === undefined)) {
     const remedy = steps(
-      step('Start the server.', sh`flannelette bench serve --tunnels`, 'the other machine'),
+      step('Start the server.', sh`flannelette bench serve`, 'the other machine'),
       'Then run the command that it prints on this machine.',
     )
     throw usageError('--to and --secret must be used together', remedy)
@@ -87,7 +86,7 @@ export function checkFlags({ rounds, time, mtu = [], to, secret }: BenchFlags, s
 function scheduleOf({ to, measure, rounds, time }: BenchFlags, isGiven: IsGiven): RoundSchedule {
   const isShort = measure === 'short' || (measure === undefined && to !== undefined)
   if (!isShort) return { rounds, seconds: time / 1000 }
-  const hasOwnTime = isGiven('time') || isGiven('seconds')
+  const hasOwnTime = isGiven('time')
   return {
     set: 'short',
     rounds,
@@ -96,22 +95,20 @@ function scheduleOf({ to, measure, rounds, time }: BenchFlags, isGiven: IsGiven)
   }
 }
 
-/** Measures in labs, or on the paths of `--between`. */
-async function runSelection(flags: BenchFlags, options: Omit<BenchOptions, 'signal'>): Promise<MeasureResult> {
-  const hasLabs = flags.between === undefined
+async function runInLabs(flags: BenchFlags, options: Omit<BenchOptions, 'signal'>): Promise<MeasureResult> {
   const notes: string[] = []
-  if (hasLabs && isStandardSet(flags)) {
+  if (isStandardSet(flags)) {
     notes.push('For a result in two minutes, add --measure short. This is the long set; Ctrl-C keeps what is measured.')
   }
-  const lacksVxlan = hasLabs && options.set === 'short' && (await deviceKindBlocker('vxlan').catch(() => null)) !== null
+  const lacksVxlan = options.set === 'short' && (await deviceKindBlocker('vxlan').catch(() => null)) !== null
   const plan = planBench({ ...(lacksVxlan ? { contestant: ['kernel', 'bare', 'ours'] } : {}), ...flags }, (line) =>
     notes.push(line),
   )
-  if (hasLabs) requireRootForBench()
+  requireRootForBench()
   requireBenchPrograms(flags.peer?.flatMap(({ name, program }) => [program, 'ping', ...OTHER_OVERLAYS[name].needs]))
   for (const line of notes) options.warn(line)
   const signal = interruption()
-  const result = await runBench(plan, { ...options, signal, maxOpen: hasLabs ? labsThatFit() : undefined })
+  const result = await runBench(plan, { ...options, signal, maxOpen: labsThatFit() })
   return { result, stoppedBy: signal.reason }
 }
 

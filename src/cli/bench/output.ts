@@ -72,13 +72,13 @@ export class RunOutput {
   }
 
   /** Prints the report also if the files cannot be written. */
-  finish(result: BenchResult, moreFields: object, hasRunToEnd: boolean): void {
+  finish(result: BenchResult, hasRunToEnd: boolean): void {
     try {
       const path = this.#files?.save(result, hasRunToEnd)
       if (path !== undefined) this.warn(`wrote ${path}.json, .md and .svg${result.partial ? ' (partial)' : ''}`)
     } finally {
       const sections = this.#form === 'text' ? resultSections(result, []) : resultSections(result)
-      this.#writers.out(formatReport(this.#form, { ...result, ...moreFields }, sections))
+      this.#writers.out(formatReport(this.#form, result, sections))
     }
   }
 }

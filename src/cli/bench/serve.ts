@@ -1,7 +1,7 @@
 // `flannelette bench serve`: the other end of a measurement between two machines.
 
 import type { AddressInfo } from 'node:net'
-import { FlanneletteError, usageError } from '../../base/errors.ts'
+import { FlanneletteError } from '../../base/errors.ts'
 import { PRIVATE_RANGES } from '../../base/private-ranges.ts'
 import { placeholder, sh, step, steps } from '../../base/remedy.ts'
 import { shellCommand } from '../../base/shell-command.ts'
@@ -10,11 +10,10 @@ import { withPort } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
-import { type BenchServer, type ListeningPoint, serveBench } from '../../lab/bench/remote.ts'
 import { benchPortsText, closedBenchPorts, serverPorts } from '../../lab/bench/two-machines/closed-ports.ts'
 import { arrivalsAt } from '../../lab/bench/two-machines/own-facts.ts'
-import { CONTROL_PORT, newBenchSecret } from '../../lab/bench/two-machines/protocol.ts'
-import { TunnelServer } from '../../lab/bench/two-machines/server.ts'
+import { type BenchServer, CONTROL_PORT, newBenchSecret } from '../../lab/bench/two-machines/protocol.ts'
+import { type ListeningPoint, TunnelServer } from '../../lab/bench/two-machines/server.ts'
 import { withTunnels } from '../../lab/bench/two-machines/tunnels.ts'
 import { interruption } from '../interruption.ts'
 import { CliCommand } from '../usage/command.ts'
@@ -25,32 +24,15 @@ import { parseServer } from './values.ts'
 export function benchServeCommand(output: Writers): CliCommand {
   return new CliCommand('serve')
     .description('receive the load of `bench` from another machine, until Ctrl-C')
-    .argument(
-      '[address:port]',
-      `where to listen; with --tunnels by default port ${CONTROL_PORT} of all addresses`,
-      parseServer,
-    )
-    .option(
-      '--tunnels',
-      "accept a client that has the secret, build a kernel and a userspace tunnel to it, and print the client's command; needs root",
-    )
+    .argument('[address:port]', `where to listen; by default port ${CONTROL_PORT} of all addresses`, parseServer)
+    .option('--tunnels', 'has no effect, because the server always builds tunnels')
     .note(
-      'The load uses TCP ports 5301-5306 and UDP ports 5301-5364, and the tunnels UDP ports 5299-5300. Without --tunnels it serves any client of `bench --between`, like iperf3: use that in a trusted network.',
+      "It prints the client's command with a secret, and builds a kernel and a userspace tunnel to the client that has it. It needs root.",
     )
-    .example('flannelette bench serve --tunnels', 'compare kernel and userspace between two machines')
-    .example('flannelette bench serve 0.0.0.0:5300', 'listen on underlay and overlay')
-    .example('flannelette bench serve 10.244.2.0:5300', 'listen on the overlay only')
-    .action((at: BenchServer | undefined, flags: { tunnels?: true }) => {
-      if (flags.tunnels) return serveTunnels(at ?? { port: CONTROL_PORT }, output)
-      if (at === undefined) {
-        throw usageError(
-          '`flannelette bench serve` needs an address or --tunnels',
-          step('See the examples in the help.', sh`flannelette bench serve --help`),
-        )
-      }
-      requireBenchPrograms()
-      return serveBench(at, interruption(), () => output.err(`listening on ${withPort(at.host, at.port)}\n`))
-    })
+    .note('The load uses TCP ports 5301-5306 and UDP ports 5301-5364, and the tunnels UDP ports 5299-5300.')
+    .example('flannelette bench serve', 'compare kernel and userspace between two machines')
+    .example('flannelette bench serve 192.0.2.1:5300', 'listen on one address only')
+    .action((at: BenchServer | undefined) => serveTunnels(at ?? { port: CONTROL_PORT }, output))
 }
 
 function serveTunnels(at: ListeningPoint, output: Writers): Promise<void> {
@@ -73,7 +55,7 @@ async function instructions({ address, port }: AddressInfo, secret: string): Pro
     throw new FlanneletteError('interface-unsuitable', 'this machine has no address that another machine could reach', {
       remedy: steps(
         'Connect this machine to a network.',
-        step('Or give the address to listen on.', sh`flannelette bench serve --tunnels ${placeholder('ADDRESS')}:5300`),
+        step('Or give the address to listen on.', sh`flannelette bench serve ${placeholder('ADDRESS')}:5300`),
       ),
     })
   }

@@ -4,12 +4,10 @@ import { isIPv6 } from 'node:net'
 import { basename, resolve } from 'node:path'
 import { InvalidArgumentError, Option } from 'commander'
 import { CONTESTANTS, type Contestant } from '../../lab/bench/contestants.ts'
-import { MATCH_CONTESTANTS } from '../../lab/bench/match.ts'
 import { APPLICATION_LOADS, CLIENT_LOADS, MEASURE_NAMES, type MeasureName } from '../../lab/bench/measures.ts'
 import { OTHER_OVERLAYS, type OtherOverlay } from '../../lab/bench/peers/replace-daemons.ts'
-import type { BenchServer } from '../../lab/bench/remote.ts'
 import { SHORT_MEASURES } from '../../lab/bench/schedule.ts'
-import { CONTROL_PORT } from '../../lab/bench/two-machines/protocol.ts'
+import { type BenchServer, CONTROL_PORT } from '../../lab/bench/two-machines/protocol.ts'
 
 /** The command line of every version, in a clone and in a package. */
 const MAIN_IN_BUILD = 'dist/src/main.js'
@@ -45,12 +43,6 @@ export function parseMeasures(text: string): MeasureName[] | 'all' | 'short' {
 export function parseCongestion(text: string): string {
   if (/^\w{1,15}$/.test(text)) return text.toLowerCase()
   throw new InvalidArgumentError('It must be the name of one algorithm, such as cubic or bbr.')
-}
-
-export function parsePair(text: string): string[] {
-  const names = listOf((word) => oneOf(word, MATCH_CONTESTANTS))(text)
-  if (names.length === 2) return names
-  throw new InvalidArgumentError('It must be two different contestants, the baseline first.')
 }
 
 export function parsePeer(text: string): OtherOverlay {

@@ -5,11 +5,10 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { systemFileText } from '../../base/text-input.ts'
 import { packageVersion } from '../../base/version.ts'
-import { encapsulationOfLink } from '../../config/encapsulations.ts'
 import { attempt, type InNamespace, run } from '../../host/command.ts'
 import { readFeatures } from '../../host/interface.ts'
 import { type LinkInfo, showJson } from '../../host/ip.ts'
-import type { BenchLink, BenchMachine, EndDataplane } from './result.ts'
+import type { BenchLink, BenchMachine } from './result.ts'
 
 /** Offloads that determine the number of packets and where checksums are computed. */
 const OFFLOADS = [
@@ -69,13 +68,6 @@ export async function describeLink({ ifname, mtu }: LinkInfo, where: InNamespace
 /** @throws FlanneletteError `host-command` */
 export async function linkTowards(address: string, where: InNamespace = {}): Promise<BenchLink> {
   return describeLink(await interfaceTowards(address, where), where)
-}
-
-/** Tells by the kind of the interface what wraps the packets to `address`. @throws FlanneletteError `host-command` */
-export async function dataplaneTowards(address: string): Promise<EndDataplane> {
-  const kind = (await interfaceTowards(address)).linkinfo?.info_kind
-  if (kind === 'tun') return 'userspace'
-  return encapsulationOfLink(kind) === undefined ? 'none' : 'kernel'
 }
 
 /** Resolves with the percent of all cores that are in use now. */

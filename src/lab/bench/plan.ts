@@ -1,6 +1,5 @@
-// What a run measures, as a function of the flags: the standard set, a cross product, or paths to another host.
+// What a run measures, as a function of the flags: the standard set, or a cross product.
 import { FlanneletteError, inOneLine, usageError } from '../../base/errors.ts'
-import { withPort } from '../../base/text.ts'
 import { isInstalled } from '../../host/command.ts'
 import { installStep } from '../../host/packages.ts'
 import { PROGRAMS } from '../../host/programs.ts'
@@ -10,7 +9,6 @@ import { postgresProgram } from './applications/postgres.ts'
 import { type BenchSetting, CONTESTANTS, type Contestant, type OpenContestant, openInLab } from './contestants.ts'
 import { APPLICATION_LOADS, CLIENT_LOADS, MEASURE_NAMES, MEASURES, type MeasureName } from './measures.ts'
 import type { OtherOverlay } from './peers/replace-daemons.ts'
-import { type BenchServer, openRemote } from './remote.ts'
 import { SHORT_MEASURES } from './schedule.ts'
 
 type WantedMeasures = readonly MeasureName[] | 'all' | 'short'
@@ -25,7 +23,6 @@ export interface BenchSelection {
   readonly underlay?: readonly UnderlayKind[]
   readonly family?: readonly BenchSetting['family'][]
   readonly mtu?: readonly number[]
-  readonly between?: readonly BenchServer[]
 }
 
 export interface PlannedEntry {
@@ -38,10 +35,6 @@ export interface PlannedEntry {
 export type BenchPlan = ReadonlyMap<string, readonly PlannedEntry[]>
 
 type Warn = (line: string) => void
-
-/** A contestant of `--match` that the standard set lacks. */
-const TWO_WORKERS: Contestant = { about: 'flannelette', daemonArguments: ['--workers=2'] }
-const BETWEEN_HOSTS: readonly MeasureName[] = ['tcp', 'tcp-64', 'tcp-both', 'udp-64', 'rtt', 'rtt-bulk', 'connections']
 
 /** The contestants of the standard set: all whose program is installed. */
 function installedContestants(): string[] {
@@ -69,17 +62,18 @@ function checkPrograms(measures: readonly MeasureName[]): { runnable: MeasureNam
   return { runnable, error: new FlanneletteError('host-command', message, { remedy }) }
 }
 
+/** Returns the measures whose programs are installed, and warns of the others. */
+function runnableOf(measures: readonly MeasureName[], warn: Warn): MeasureName[] {
+  const { runnable, error } = checkPrograms(measures)
+  if (error !== null) warn(inOneLine(error))
+  return runnable
+}
+
 /** A measure that the user has named must be possible, but PostgreSQL is optional beside other measures. `all` stands for those that are. */
 export function selectMeasures(wanted: WantedMeasures, hasLabs: boolean, warn: Warn): readonly MeasureName[] {
   if (wanted === 'short') return SHORT_MEASURES
   const fitsPath = (name: MeasureName) => hasLabs || !MEASURES[name].needsLab
-  if (wanted === 'all') {
-    const { runnable, error } = checkPrograms(
-      MEASURE_NAMES.filter((name) => fitsPath(name) && !MEASURES[name].onlyByName),
-    )
-    if (error !== null) warn(inOneLine(error))
-    return runnable
-  }
+  if (wanted === 'all') return runnableOf(MEASURE_NAMES.filter(fitsPath), warn)
   const unfit = wanted.find((name) => !fitsPath(name))
   if (unfit !== undefined)
     throw usageError(
@@ -103,11 +97,10 @@ export function isStandardSet({ contestant, variant, measure, underlay }: BenchS
  * @throws FlanneletteError `usage` if the selection is empty, `host-command` if a named measure lacks a program
  */
 export function planBench(selection: BenchSelection, warn: Warn = () => {}): BenchPlan {
-  const { between, contestant, variant, build = {}, measure, underlay, congestion } = selection
+  const { contestant, variant, build = {}, measure, underlay, congestion } = selection
   const { peer = [], family = ['ipv4'], mtu = [1500] } = selection
-  if (between !== undefined) return planBetween(between, selectMeasures(measure ?? BETWEEN_HOSTS, false, warn))
   const isStandard = isStandardSet(selection)
-  const selected = selectMeasures(isStandard ? 'all' : (measure ?? ['tcp']), true, warn)
+  const selected = isStandard ? runnableOf(STANDARD_MEASURES, warn) : selectMeasures(measure ?? ['tcp'], true, warn)
   const twice = Object.keys(build).find((name) => Object.hasOwn(variant ?? {}, name))
   if (twice !== undefined)
     throw usageError(
@@ -116,7 +109,7 @@ export function planBench(selection: BenchSelection, warn: Warn = () => {}): Ben
     )
   const added: Record<string, Contestant> = { ...variant, ...build }
   for (const overlay of peer) added[overlay.name] = { about: overlay.name, backend: 'host-gw', overlay }
-  const known: Record<string, Contestant> = { ...CONTESTANTS, 'two-workers': TWO_WORKERS, ...added }
+  const known: Record<string, Contestant> = { ...CONTESTANTS, ...added }
   const names = [...(contestant ?? (isStandard ? installedContestants() : ['kernel', 'ours'])), ...Object.keys(added)]
   const underlays = underlay ?? (isStandard ? (['wire', 'uso', 'veth'] as const) : (['wire'] as const))
   const settings = underlays.flatMap((underlay) =>
@@ -156,17 +149,6 @@ function settingName({ underlay, family, mtuBytes }: BenchSetting): string {
   return `${underlay}${family === 'ipv6' ? ', IPv6' : ''}${mtuBytes === 1500 ? '' : `, MTU ${mtuBytes}`}`
 }
 
-function planBetween(servers: readonly BenchServer[], measures: readonly MeasureName[]): BenchPlan {
-  const entries = servers.map(
-    (server): PlannedEntry => ({
-      contestant: withPort(server.host, server.port),
-      measures,
-      open: (signal) => openRemote(server, servers[0]!, signal),
-    }),
-  )
-  return new Map([['two hosts', entries]])
-}
-
 const BULK: readonly MeasureName[] = ['tcp', 'tcp-64', 'tcp-both']
 const SMALL: readonly MeasureName[] = ['udp-64', 'udp-flows']
 const DELAYS: readonly MeasureName[] = ['rtt-bulk', 'rtt-cubic', 'rtt-64', 'sockperf']
@@ -197,6 +179,11 @@ const STANDARD_SET: Readonly<Record<UnderlayKind, Readonly<Record<string, readon
   uso: { kernel: ['tcp'], ours: ['tcp'] },
   veth: { kernel: ['tcp', ...SMALL], ours: ['tcp', ...SMALL], flanneld: ['tcp'] },
 }
+
+/** Each measure that the standard set has for any contestant. */
+export const STANDARD_MEASURES: readonly MeasureName[] = MEASURE_NAMES.filter((name) =>
+  Object.values(STANDARD_SET).some((byContestant) => Object.values(byContestant).flat().includes(name)),
+)
 
 function standardMeasures(contestant: string, underlay: UnderlayKind): MeasureName[] {
   const measures = STANDARD_SET[underlay][contestant] ?? []

@@ -94,7 +94,7 @@ export interface BenchResult {
   /** Start of the run, ISO 8601. */
   readonly at: string
   readonly command: string
-  /** This machine, and with `--between` or `--to` the other one. */
+  /** This machine, and with `--to` the other one. */
   readonly machines: readonly BenchMachine[]
   /** Percent of all cores that were in use before the run; with `--to`, on the busier machine. */
   readonly busyPercent: number
@@ -110,8 +110,6 @@ export interface BenchResult {
   readonly entries: readonly BenchEntry[]
   /** What could not be measured, and why. */
   readonly failures: readonly string[]
-  /** Percent of all cores by case and part; `npm run bench:profile` adds them. */
-  readonly profiles?: Readonly<Record<string, Readonly<Record<string, number>>>>
 }
 
 /** Above this share of all cores a machine is not idle. */

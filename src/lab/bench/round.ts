@@ -38,8 +38,6 @@ export interface Measure {
   /** Programs without which the standard set and `all` leave the measure out. */
   readonly programs?: readonly string[]
   readonly needsLab?: true
-  /** Keeps the measure out of the standard set and of `all`, which run what they ran before it was added. */
-  readonly onlyByName?: true
   /** @throws FlanneletteError `host-command` */
   round(path: TestPath, seconds: number): Promise<RoundFigures>
 }

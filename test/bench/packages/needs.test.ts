@@ -6,7 +6,7 @@ import { PROGRAMS } from '../../../src/host/programs.ts'
 test.each([
   ['--measure short', []],
   ['--to 192.0.2.1:5300 --secret a', []],
-  ['--match kernel,ours', []],
+  ['serve', []],
   ['serve --tunnels', []],
   ['--measure misspelt', null],
   ['--mesure short', null],

@@ -5,7 +5,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { Ajv2020 } from 'ajv/dist/2020.js'
 import { expect, onTestFinished, test } from 'vitest'
-import { attempt, inNamespace, isInstalled, run } from '../../../src/host/command.ts'
+import { attempt, isInstalled, run } from '../../../src/host/command.ts'
 import { postgresProgram } from '../../../src/lab/bench/applications/postgres.ts'
 import { CONTESTANTS, openInLab } from '../../../src/lab/bench/contestants.ts'
 import { onLimitedLink } from '../../../src/lab/bench/lab-path.ts'
@@ -26,9 +26,9 @@ const LAST_CPU = /^Cpus_allowed_list:.*?(\d+)$/m.exec(readFileSync('/proc/self/s
 
 oneBenchmarkAtATime()
 
-async function bench(line: string, namespace?: string) {
+async function bench(line: string) {
   const argv = ['taskset', '--cpu-list', LAST_CPU, ...command(`--rounds 1 -t 1 --no-save --json ${line}`)]
-  const { stdout, stderr, exitCode } = await attempt(argv, { namespace, timeoutMs: 240_000 })
+  const { stdout, stderr, exitCode } = await attempt(argv, { timeoutMs: 240_000 })
   expect(stdout, stderr).not.toBe('')
   const result: BenchResult = JSON.parse(stdout)
   expect(validate(result), JSON.stringify(validate.errors)).toBe(true)
@@ -45,8 +45,8 @@ function expectMeasured({ entries, failures }: BenchResult, count: number, names
   }
 }
 
-function start(line: string, namespace?: string) {
-  const [program = '', ...words] = inNamespace(namespace, command(line))
+function start(line: string) {
+  const [program = '', ...words] = command(line)
   const child = spawn(program, words)
   onTestFinished(() => void child.kill())
   return child
@@ -147,28 +147,6 @@ test('Open vSwitch carries the load over the same link as the others', async (co
 test('sockperf and the search for a rate without loss have results', async (context) => {
   if (!isInstalled('sockperf')) context.skip('sockperf is not installed')
   expectMeasured(await bench('--contestant bare --measure sockperf,udp-lossless'), 1, ['sockperf', 'udp-lossless'])
-})
-
-test('--between measures underlay and overlay of two hosts', async () => {
-  const lab = await Lab.up({ name: 'between', hosts: 2, pods: 0, kernel: ['host2'] })
-  onTestFinished(async () => void (await lab.down()))
-  const line = '--between 192.168.56.12:5300,10.244.2.0:5300 --measure tcp,udp-64'
-  const refused = await lab.exec('host1', command(line))
-  expect(refused).toMatchObject({ exitCode: 1, stderr: expect.stringMatching(/ECONNREFUSED.*bench serve/) })
-  const server = start('serve 0.0.0.0:5300', lab.namespace('host2'))
-  await once(server.stderr, 'data')
-  const unknown = await lab.exec('host1', [
-    'bash',
-    '-c',
-    'exec 3<>/dev/tcp/10.244.2.0/5300; echo constructor >&3; cat <&3',
-  ])
-  expect(unknown.stdout).toContain('unknown request')
-  const result = await bench(line, lab.namespace('host1'))
-  expectMeasured(result, 2, ['tcp', 'udp-64'])
-  expect(result.machines).toHaveLength(2)
-  expect(result.entries.map(({ dataplanes }) => dataplanes?.join())).toEqual(['none,none', 'userspace,kernel'])
-  server.kill('SIGINT')
-  expect(await once(server, 'exit')).toEqual([0, null])
 })
 
 test('the short set runs in labs, and ends with its sentence', async () => {

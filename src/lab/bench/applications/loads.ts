@@ -66,7 +66,6 @@ export const REQUESTS_ON_SLOW_CARD: Measure = {
     ),
   ),
   length: FULL_QUEUE_LENGTH + 1,
-  onlyByName: true,
 }
 
 function application(title: string, programs: readonly string[], round: Round): Measure {

@@ -1,4 +1,4 @@
-// The client's connection to `bench serve --tunnels`: it proves the secret, and then sends one request at a time.
+// The client's connection to `bench serve`: it proves the secret, and then sends one request at a time.
 
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
@@ -8,11 +8,10 @@ import { sh, step, steps } from '../../../base/remedy.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import { sanitize, withPort } from '../../../base/text.ts'
 import { packageVersion } from '../../../base/version.ts'
-import type { BenchServer } from '../remote.ts'
 import { ControlChannel } from './channel.ts'
 import { benchPortsText } from './closed-ports.ts'
 import {
-  type BenchRequest,
+  type BenchServer, type BenchRequest,
   type ControlEnds,
   controlEnds,
   greeting,
@@ -77,16 +76,11 @@ export class TunnelClient {
     const { value, error } = parseJsonObject(await this.#channel.receive()) ?? {}
     if (value !== undefined) return value
     const { host, port } = this.server
-    // A server without --tunnels does not know the greeting.
-    if (typeof error === 'string' && error !== 'unknown request') {
+    if (typeof error === 'string') {
       throw new FlanneletteError('host-command', `${host}: ${sanitize(error, MAX_REMOTE_CHARACTERS)}`)
     }
-    throw new FlanneletteError('host-command', `the benchmark server at ${withPort(host, port)} builds no tunnels`, {
-      remedy: step(
-        `Start the server with --tunnels, using flannelette ${packageVersion()}.`,
-        sh`flannelette bench serve --tunnels`,
-        host,
-      ),
+    throw new FlanneletteError('host-command', `the program at ${withPort(host, port)} is not a benchmark server`, {
+      remedy: step(`Start the server, using flannelette ${packageVersion()}.`, sh`flannelette bench serve`, host),
     })
   }
 }
@@ -103,7 +97,7 @@ async function openSocket({ host, port }: BenchServer, signal: AbortSignal): Pro
     const { code, message } = error as NodeJS.ErrnoException
     throw new FlanneletteError('host-command', `cannot connect to TCP port ${port} of ${host}: ${code ?? message}`, {
       remedy: steps(
-        step('Start the server if it is not running.', sh`flannelette bench serve --tunnels`, host),
+        step('Start the server if it is not running.', sh`flannelette bench serve`, host),
         'Add any firewall rules that the server prints.',
         'Check that the firewall of this machine allows the outgoing connection and its replies.',
         'If the server is behind NAT, give its public address in --to.',

@@ -7,12 +7,14 @@ import { createHmac, randomInt, timingSafeEqual } from 'node:crypto'
 import type { Socket } from 'node:net'
 import type { Remedy } from '../../../base/remedy.ts'
 import { packageVersion } from '../../../base/version.ts'
+import type { ListenAddress } from '../../../config/options.ts'
 import type { ResponderKind } from '../../responders.ts'
-import { unmapped } from '../remote.ts'
 import type { BenchLink, BenchMachine } from '../result.ts'
 
 export const CONTROL_PORT = 5300
 export const TUNNEL_PORTS = { kernel: 5299, ours: 5300 } as const
+
+export type BenchServer = ListenAddress
 
 export type TunnelKind = keyof typeof TUNNEL_PORTS
 export type PathKind = TunnelKind | 'bare'
@@ -44,6 +46,11 @@ const SECRET_ALPHABET = 'abcdefghjkmnpqrstuvwxyz23456789'
 
 export function greeting(): string {
   return `tunnels ${packageVersion()}`
+}
+
+/** Returns an address of a socket as its packets have it: a listener for both families maps IPv4 into IPv6. */
+function unmapped(address = ''): string {
+  return address.replace(/^::ffff:/, '')
 }
 
 export function controlEnds(socket: Socket, role: ControlEnds['role']): ControlEnds {

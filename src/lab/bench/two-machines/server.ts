@@ -1,20 +1,22 @@
-// `bench serve --tunnels`: admits one client at a time, and only one that has the same version and knows the secret.
+// `bench serve`: admits one client at a time, and only one that has the same version and knows the secret.
 
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
-import { type AddressInfo, createServer, type Socket } from 'node:net'
+import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import { checkCount } from '../../../base/check-count.ts'
 import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
 import { parseJsonObject } from '../../../base/json-object.ts'
 import type { Remedy } from '../../../base/remedy.ts'
-import { sanitize } from '../../../base/text.ts'
+import { sanitize, withPort } from '../../../base/text.ts'
 import { packageVersion } from '../../../base/version.ts'
-import { type ListeningPoint, listenAt } from '../remote.ts'
 import { MAX_ROUND_SECONDS } from '../round.ts'
 import { ControlChannel } from './channel.ts'
-import { controlEnds, greeting, isProofOfSecret, silenceLimitMs } from './protocol.ts'
+import { type BenchServer, controlEnds, greeting, isProofOfSecret, silenceLimitMs } from './protocol.ts'
 import { ServedRun } from './served-run.ts'
 import type { Tunnels } from './tunnels.ts'
+
+/** Without a host: all addresses. */
+export type ListeningPoint = Partial<BenchServer> & Pick<BenchServer, 'port'>
 
 export interface TunnelServerOptions {
   readonly secret: string
@@ -25,6 +27,7 @@ export interface TunnelServerOptions {
   report(line: string): void
 }
 
+const MAX_CONNECTIONS = 16
 const USE_PRINTED_LINE = 'Run the command that the server printed when it started.'
 
 export class TunnelServer {
@@ -99,6 +102,15 @@ export class TunnelServer {
     // The remedy is for the operator of the client. This server just waits for the next one.
     report(`${client}: ${(channel.signal.reason as Error).message}; no tunnel is left`)
   }
+}
+
+/** @throws FlanneletteError `port-busy` */
+async function listenAt(server: Server, at: ListeningPoint): Promise<void> {
+  server.maxConnections = MAX_CONNECTIONS
+  await once(server.listen(at), 'listening').catch((error: NodeJS.ErrnoException) => {
+    const message = `cannot listen on ${withPort(at.host ?? '*', at.port)}: ${error.code}`
+    throw new FlanneletteError('port-busy', message, { remedy: 'Give an address of this host and a free port.' })
+  })
 }
 
 async function handleRequests(channel: ControlChannel, run: ServedRun): Promise<void> {

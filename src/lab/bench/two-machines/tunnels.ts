@@ -38,7 +38,7 @@ export async function withTunnels<T>(use: (tunnels: Tunnels) => Promise<T>): Pro
   const lock = `/run/${ownName()}.lock`
   const unlock = await holdFileLock(lock, 0)
   if (unlock === null) {
-    throw new FlanneletteError('port-busy', 'this machine already runs `bench serve --tunnels` or `bench --to`', {
+    throw new FlanneletteError('port-busy', 'this machine already runs `bench serve` or `bench --to`', {
       remedy:
         'The server and the client must run on different machines. Stop the other command, or wait until it has finished.',
     })

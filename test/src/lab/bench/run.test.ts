@@ -4,7 +4,7 @@ import { afterEach, expect, test, vi } from 'vitest'
 import { FlanneletteError } from '../../../../src/base/errors.ts'
 import { labsThatFit, type OpenContestant } from '../../../../src/lab/bench/contestants.ts'
 import { MEASURES } from '../../../../src/lab/bench/measures.ts'
-import { type PlannedEntry, planBench } from '../../../../src/lab/bench/plan.ts'
+import { type PlannedEntry, planBench, selectMeasures } from '../../../../src/lab/bench/plan.ts'
 import { runBench } from '../../../../src/lab/bench/run.ts'
 import { SHORT_MEASURES } from '../../../../src/lab/bench/schedule.ts'
 import { runMain } from '../../../support/commands/command-line.ts'
@@ -42,7 +42,7 @@ test('the standard set does not need wireguard-go', () => {
 test.each([{}, { measure: 'all' } as const])('%j leaves out an application that is missing, and says so', (flags) => {
   installOnly('nginx', 'wrk', 'ping')
   const warn = vi.fn()
-  const [kernel] = planBench(flags, warn).get('wire')!
+  const [kernel] = planBench({}, warn).get('wire')!
   expect(kernel!.measures).toContain('http-100k')
   expect(kernel!.measures).not.toContain('redis')
   expect(warn).toHaveBeenCalledExactlyOnceWith(
@@ -50,9 +50,9 @@ test.each([{}, { measure: 'all' } as const])('%j leaves out an application that 
   )
 })
 
-test.each([{}, { measure: 'all' } as const])('%j neither runs nor mentions the load of a slow card', (flags) => {
+test('the standard set neither runs nor mentions the load of a slow card', () => {
   installOnly('nginx', 'wrk')
-  const planned = [...planBench(flags).values()].flat().flatMap(({ measures }) => measures)
+  const planned = [...planBench({}).values()].flat().flatMap(({ measures }) => measures)
   expect(planned).toContain('beside-4')
   expect(planned).not.toContain('beside-100mbit')
 
@@ -73,9 +73,14 @@ test("the load of a slow card runs when it is named, with the kernel's VXLAN as 
 
 test('all measures between two hosts are those that need no lab', () => {
   installOnly('nginx', 'wrk', 'ping')
-  const [path] = planBench({ measure: 'all', between: [{ host: '127.0.0.1', port: 5300 }] }).get('two hosts')!
-  expect(path!.measures).toContain('tcp-ping')
-  expect(path!.measures).not.toContain('http-100k')
+  const measures = selectMeasures('all', false, () => {})
+  expect(measures).toContain('tcp-ping')
+  expect(measures).not.toContain('http-100k')
+})
+
+test('all measures include the load of a slow card', () => {
+  installOnly('nginx', 'wrk')
+  expect(selectMeasures('all', true, () => {})).toContain('beside-100mbit')
 })
 
 test('a selection is a cross product, without what IPv6 cannot do', () => {
@@ -214,7 +219,6 @@ test.for([new FlanneletteError('not-permitted', 'refused'), new SyntaxError('ref
 test.each([
   ['--measure speed', 2, 'Choose from tcp,'],
   ['--measure tcp,apps', 1, 'apt-get install nginx wrk redis-server'],
-  ['--measure redis --between 127.0.0.1:1', 2, 'only in a lab'],
   ['--congestion cubic,bbr', 2, 'one algorithm'],
   ['--rounds 0', 2, '1 to 100'],
   ['-t 300ms', 2, 'not a whole number'],
@@ -223,13 +227,11 @@ test.each([
   ['--build old', 2, 'a name and a folder'],
   ['--build old=/nowhere', 2, 'no dist/src/main.js'],
   ['--build old=. --variant old=--workers=2', 2, 'both use the name "old"'],
-  ['--between host', 2, 'a host and a port'],
-  ['--between host:1 --mtu 9000', 2, 'cannot be used with'],
+  ['--to host:port', 2, 'a host and a port'],
   ['--to 127.0.0.1:1', 2, 'must be used together'],
   ['--secret a', 2, 'must be used together'],
   ['--to 127.0.0.1:1 --secret a --mtu 9000', 2, 'cannot be used with'],
   ['--to 127.0.0.1:1 --secret a --measure redis', 2, 'only in a lab'],
-  ['serve', 2, 'an address or --tunnels'],
   ['--contestant udp --family ipv6', 2, 'IPv4 only'],
   ['--save /dev/null/result', 2, 'another path'],
   ['compare package.json package.json', 2, 'not a result'],

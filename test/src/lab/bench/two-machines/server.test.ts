@@ -1,13 +1,12 @@
-// Whom `bench serve --tunnels` admits, and what it takes from a client.
-import { connect } from 'node:net'
+// Whom `bench serve` admits, and what it takes from a client.
+import { once } from 'node:events'
+import { connect, createServer } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { inOneLine } from '../../../../../src/base/errors.ts'
-import { serveBench } from '../../../../../src/lab/bench/remote.ts'
 import { TunnelClient } from '../../../../../src/lab/bench/two-machines/client.ts'
 import { greeting, newBenchSecret, proofOfSecret } from '../../../../../src/lab/bench/two-machines/protocol.ts'
 import { TunnelServer } from '../../../../../src/lab/bench/two-machines/server.ts'
-import { recordListeners } from '../../../../support/host/listeners.ts'
 
 const HOST = '127.0.0.1'
 const BUILD = { verb: 'build', path: 'ours', linkMtuBytes: 1500 }
@@ -45,7 +44,7 @@ test('a client with the secret gets a tunnel to its own address, which ends with
   expect(tunnels.removeAll).toHaveBeenCalledOnce()
 })
 
-test('a wrong secret, an old proof, another version and `--between` are refused, and change nothing', async () => {
+test('a wrong secret, an old proof, another version and another protocol are refused, and change nothing', async () => {
   const { join, send, secret, tunnels } = await startServer()
   const build = JSON.stringify(BUILD)
   await expect(join(newBenchSecret())).rejects.toThrow('127.0.0.1: the secret is wrong')
@@ -91,12 +90,11 @@ test('an admitted client can name nothing outside the tables', async () => {
   await client.close()
 })
 
-test('a server without --tunnels, as that of earlier releases, builds none', async () => {
-  const listeners = recordListeners()
-  const stop = new AbortController()
-  onTestFinished(() => stop.abort())
-  await new Promise((resolve) => serveBench({ host: HOST, port: 0 }, stop.signal, resolve))
-  const options = { secret: 'any', roundSeconds: 1, signal: stop.signal }
-  const error = await TunnelClient.connect({ host: HOST, port: listeners()[0].port }, options).catch(inOneLine)
-  expect(error).toMatch(/builds no tunnels.*`flannelette bench serve --tunnels`/)
+test('another program on the port is named as such', async () => {
+  const server = createServer((socket) => socket.on('data', () => socket.write('hello\n')))
+  onTestFinished(() => void server.close())
+  await once(server.listen(0, HOST), 'listening')
+  const options = { secret: 'any', roundSeconds: 1, signal: new AbortController().signal }
+  const error = await TunnelClient.connect({ host: HOST, port: server.address().port }, options).catch(inOneLine)
+  expect(error).toMatch(/is not a benchmark server.*`flannelette bench serve`/)
 })

@@ -1,4 +1,4 @@
-// The published figures are those of the files in bench/results. `npm run docs:bench` writes them again.
+// The published figures are those of the files in bench/results. Running this file with `-u` writes them again.
 import { Ajv2020 } from 'ajv/dist/2020.js'
 import { expect, test } from 'vitest'
 import { resultChart } from '../src/lab/bench/chart.ts'

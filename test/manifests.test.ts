@@ -1,4 +1,4 @@
-// The manifests against the API types of the Kubernetes client, and against this version. `npm run check:manifests`.
+// The manifests against the API types of the Kubernetes client, and against this version.
 import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync, utimesSync } from 'node:fs'
 import { dirname } from 'node:path'

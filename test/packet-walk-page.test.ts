@@ -1,4 +1,4 @@
-// The table of docs/packet-walk.md is that of bench/results/additions.json. `npm run bench:additions` writes both again.
+// The table of docs/packet-walk.md is that of bench/results/additions.json. Running this file with `-u` writes it again.
 import { expect, test } from 'vitest'
 import { figureText } from '../src/lab/bench/figures.ts'
 import { runFacts } from '../src/lab/bench/report.ts'

@@ -1,4 +1,4 @@
-// `npm run bench:access`: what the access rules cost HTTP with 64 clients, on hosts that masquerade. One lab runs with and
+// `npm run bench:part -- access`: what the access rules cost HTTP with 64 clients, on hosts that masquerade. One lab runs with and
 // without its rules in turns, so that both see the same machine. The arguments select cases by a part of their name.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'

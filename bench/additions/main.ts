@@ -1,4 +1,4 @@
-// `npm run bench:additions`: what each addition of the engine gains over the tunnel in one file. It saves the result from
+// `npm run bench:part -- additions`: what each addition of the engine gains over the tunnel in one file. It saves the result from
 // which docs/packet-walk.md gets its table. ROUNDS in the environment shortens a trial run.
 import { writeFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -59,7 +59,7 @@ const rounds = Number(process.env.ROUNDS ?? 5)
 checkCount('ROUNDS', rounds, 1, 100)
 addSbinToPath()
 const result = await runBench(new Map([[SETTING.underlay, entries]]), {
-  command: 'npm run bench:additions',
+  command: 'npm run bench:part -- additions',
   rounds,
   seconds: 1,
   congestion: SETTING.congestion,

@@ -1,4 +1,4 @@
-// `npm run bench:cluster`: how long pods on two nodes cannot reach each other when the daemon of one node is killed, hangs
+// `npm run bench:part -- cluster`: how long pods on two nodes cannot reach each other when the daemon of one node is killed, hangs
 // or is replaced. The cluster has real kubelets, and the manifests of docs/deploy/kubernetes.
 import { setTimeout as pause } from 'node:timers/promises'
 import { EXIT } from '../../src/base/errors.ts'

@@ -1,8 +1,8 @@
 // Fails when the engine has become slower than baseline.json says. Each measurement runs in a separate process, because a
 // worker has one packet memory in its life.
 //
-//   npm run bench:guard               exit code 1 if a scenario is too slow twice in a row
-//   npm run bench:guard -- record     writes the speeds of this machine to baseline.json
+//   npm run bench:part -- guard            exit code 1 if a scenario is too slow twice in a row
+//   npm run bench:part -- guard record     writes the speeds of this machine to baseline.json
 import { execFileSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
@@ -25,7 +25,7 @@ else if (verb === 'record') record()
 else if (verb === 'measure' && scenario !== undefined)
   console.log(JSON.stringify(timeScenario(scenario, Number(cpuMs))))
 else {
-  console.error('usage: npm run bench:guard [-- record]')
+  console.error('usage: npm run bench:part -- guard [record]')
   process.exitCode = 2
 }
 

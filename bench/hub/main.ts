@@ -1,9 +1,9 @@
-// `npm run bench:hub`: one TCP stream through a WireGuard hub against a direct one, in a lab of three hosts.
+// `npm run bench:part -- hub`: one TCP stream through a WireGuard hub against a direct one, in a lab of three hosts.
 import { addSbinToPath } from '../../src/host/search-path.ts'
 import { Lab } from '../../src/lab/lab.ts'
 import { LAB_DEFAULTS, planLab } from '../../src/lab/plan.ts'
 import { hubNameOf } from '../../src/model/status/hub.ts'
-import { ROUNDS, summary } from '../daemon/rounds.ts'
+import { ROUNDS, summary } from '../rounds.ts'
 import { median } from '../median.ts'
 
 const OPTIONS = { name: 'hubbench', hosts: 3, pods: 1, backend: 'wireguard', underlay: 'wire' } as const

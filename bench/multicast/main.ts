@@ -1,11 +1,12 @@
-// `npm run bench:multicast`: the loss of multicast streams through the relay, and what the relay costs, in a lab of five hosts.
+// `npm run bench:part -- multicast`: the loss of multicast streams through the relay, and what the relay costs, in a lab of five
+// hosts.
 import { type ChildProcess, spawn } from 'node:child_process'
 import { setTimeout as pause } from 'node:timers/promises'
 import { mainProgram } from '../../src/base/own-program.ts'
 import { endingWithParent, inNamespace } from '../../src/host/command.ts'
 import { addSbinToPath } from '../../src/host/search-path.ts'
 import { Lab } from '../../src/lab/lab.ts'
-import { ROUNDS, summary } from '../daemon/rounds.ts'
+import { ROUNDS, summary } from '../rounds.ts'
 import { memoryMiB } from '../memory.ts'
 import { readUsage } from '../usage.ts'
 import { measureStream, type Stream, type StreamResult } from './stream.ts'

@@ -1,5 +1,6 @@
-// `npm run bench:names`: how soon `flannelette names` serves 1,250 containers, and what it needs while nothing changes. It runs in
-// network and mount namespaces of its own, beside a real daemon and with a real dnsmasq. The engine is the stand-in of the tests.
+// `npm run bench:part -- names`: how soon `flannelette names` serves 1,250 containers, and what it needs while nothing changes.
+// It runs in network and mount namespaces of its own, beside a real daemon and with a real dnsmasq. The engine is the stand-in of
+// the tests.
 import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process'
 import { Resolver } from 'node:dns/promises'
 import { once } from 'node:events'
@@ -11,7 +12,7 @@ import { NAMES_DIRECTORY, NAMES_RUN_DIRECTORY } from '../../src/model/names/name
 import { replicaOf } from '../../test/support/names/inspected.ts'
 import { StandInEngine } from '../../test/support/names/stand-in-engine.ts'
 import { until } from '../../test/support/until.ts'
-import { ROUNDS, summary } from '../daemon/rounds.ts'
+import { ROUNDS, summary } from '../rounds.ts'
 
 const CONTAINERS = 1250
 const REPLICAS = 10

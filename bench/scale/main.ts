@@ -1,11 +1,11 @@
-// `npm run bench:scale`: what a large cluster costs one daemon, with both dataplanes. The store is real, and the peers are only
-// its entries. `--build DIRECTORY` adds another build, which is measured in turns with this one.
+// `npm run bench:part -- scale`: what a large cluster costs one daemon, with both dataplanes. The store is real, and the peers
+// are only its entries. `--build DIRECTORY` adds another build, which is measured in turns with this one.
 import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { mainProgram } from '../../src/base/own-program.ts'
 import { addSbinToPath } from '../../src/host/search-path.ts'
-import { ROUNDS, summary } from '../daemon/rounds.ts'
+import { ROUNDS, summary } from '../rounds.ts'
 import { measureDaemon } from './daemon.ts'
 import { type BenchStore, startEtcd, startKubernetes } from './stores.ts'
 

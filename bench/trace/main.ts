@@ -1,4 +1,4 @@
-// `npm run bench:trace`: what `trace --connections` costs a busy node and sees of it, and `explain` beside tshark.
+// `npm run bench:part -- trace`: what `trace --connections` costs a busy node and sees of it, and `explain` beside tshark.
 // The arguments select parts: short, long, kernel, userspace, explain.
 
 import { addSbinToPath } from '../../src/host/search-path.ts'

@@ -15,7 +15,6 @@ const COMMON_NAMES = {
   conntrack: 'conntrack-tools',
   'docker.io': 'docker',
   'etcd-server': 'etcd',
-  'linux-perf': 'perf',
 }
 
 const APK: PackageManager = {

@@ -56,7 +56,6 @@ const ROWS: readonly (readonly [debianPackage: string, neededBy: string, names: 
   ['openssh-client', 'bench --measure ssh-100mbit', 'ssh ssh-keygen'],
   ['postgresql', 'two measures of bench', 'postgres initdb pgbench'],
   ['util-linux', 'bench --measure apps', 'setsid'],
-  ['linux-perf', 'npm run bench:profile', 'perf'],
   ['git', 'nothing: without it a result of bench names no commit', 'git'],
   ['nebula', 'bench --peer', 'nebula nebula-cert'],
   ['openvswitch-switch', 'bench --peer', 'ovs-vswitchd ovs-vsctl ovsdb-server ovsdb-tool'],

@@ -1,4 +1,4 @@
-// What a daemon does while no packet moves: wake-ups and timers. `npm run bench:daemon` measures its CPU time.
+// What a daemon does while no packet moves: wake-ups and timers.
 import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { expect, test, vi } from 'vitest'

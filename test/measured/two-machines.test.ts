@@ -30,7 +30,7 @@ async function enableUfw(machine: Place): Promise<Place> {
 }
 
 test('the printed rules open the ports, and the stream agrees with iperf3 within 5 %', async (context) => {
-  if (!existsSync(ROOT_WITH_UFW)) context.skip(`${ROOT_WITH_UFW} is missing; npm run test:package makes it`)
+  if (!existsSync(ROOT_WITH_UFW)) context.skip(`${ROOT_WITH_UFW} is missing; npm run test:part -- package makes it`)
   const { first, second } = await linkedMachines()
   const referee = first.start(['iperf3', '--server', '--one-off', '--forceflush'])
   onTestFinished(referee.kill)

@@ -12,7 +12,7 @@ export const TIERS = {
     hasFewRounds: true,
     leavesOut: 'the slow and long tests: npm run test:all runs them',
   },
-  // `npm run test:unit`: the first part of `npm test`.
+  // `npm run test:part -- unit`: the first part of `npm test`.
   unit: { projects: QUICK_UNIT, hasFewRounds: true, leavesOut: 'the tests on the real kernel: npm test runs them' },
   // `npm run test:ci`: what .ci/run adds to `npm test`.
   ci: {
@@ -46,6 +46,6 @@ export const TIERS = {
   },
   // `npm run test:boards`.
   boards: { projects: ['boards', 'slow-boards'] },
-  // `npm run test:fuzz`: the randomised tests of `npm test`, and their long forms.
+  // `npm run test:part -- fuzz`: the randomised tests of `npm test`, and their long forms.
   fuzz: { projects: [...UNIT, 'netns', 'fuzz'], hasFreshSeed: true },
 }

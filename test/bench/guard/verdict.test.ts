@@ -23,5 +23,5 @@ test('has the wide limit while the loop itself is slow', () => {
 })
 
 test('refuses a scenario without a record', () => {
-  expect(() => evaluate(BASELINE, 'fast', 'tcp', () => timing(1))).toThrow('bench:guard -- record')
+  expect(() => evaluate(BASELINE, 'fast', 'tcp', () => timing(1))).toThrow('bench:part -- guard record')
 })

@@ -1,5 +1,5 @@
 // The soak for two minutes. With its fixed seed a stopped host returns to a full network, in which its subnet is taken.
-// `npm run test:soak` runs this file with other settings, and prints its journal.
+// `npm run test:part -- soak` runs this file with other settings, and prints its journal.
 import { test } from 'vitest'
 import { runSoak, type SoakSettings } from '../../support/soak/soak.ts'
 

@@ -22,7 +22,7 @@ exec sleep 600
 const FLANNELD_UNIT = '[Service]\nProtectSystem=strict\nEnvironment=FLANNEL_OPTIONS=--ip-masq\nExecStart=/bin/false\n'
 
 async function bootedMachine(context: TestContext): Promise<CleanMachine> {
-  if (!existsSync(CLEAN_ROOT)) context.skip(`${CLEAN_ROOT} is missing; npm run test:package installs it`)
+  if (!existsSync(CLEAN_ROOT)) context.skip(`${CLEAN_ROOT} is missing; npm run test:part -- package installs it`)
   const shared = temporaryDirectory()
   const libraries = execFileSync('ldd', [IPTABLES], { encoding: 'utf8' }).match(/\/\S+/g)!
   for (const path of [IPTABLES, ...libraries, '/usr/bin/wireguard-go']) copyFileSync(path, join(shared, basename(path)))

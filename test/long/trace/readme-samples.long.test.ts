@@ -1,5 +1,5 @@
 // The samples of output in the README are those of real labs. This test fails if they differ in more than times and ports;
-// `npm run docs:trace` writes them again.
+// `npm run test:part -- samples` writes them again.
 import { stripVTControlCharacters } from 'node:util'
 import { expect, test } from 'vitest'
 import { expectOutputs } from '../../support/docs/output-blocks.ts'

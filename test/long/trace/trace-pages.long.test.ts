@@ -1,5 +1,5 @@
 // The output shown in docs/tracing.md and docs/packet-walk.md is that of a real lab. This test fails if it
-// differs in more than times and random values; `npm run docs:trace` writes it again.
+// differs in more than times and random values; `npm run test:part -- samples` writes it again.
 import { expect, test } from 'vitest'
 import { describeLayers } from '../../../dataplane/index.ts'
 import { table } from '../../../src/base/table.ts'

@@ -36,7 +36,7 @@ export function imageArchives(withRelease: boolean): string[] {
   // The release may have the same version, and the archive that is imported last gets that tag.
   const archives = [...names.map((name) => `${CACHE}/images/${name}.tar`), current]
   const missing = archives.find((archive) => !existsSync(archive))
-  if (missing !== undefined) throw new Error(`the image ${missing} is missing; npm run test:cluster builds it`)
+  if (missing !== undefined) throw new Error(`the image ${missing} is missing; npm run test:part -- cluster builds it`)
   return archives
 }
 
@@ -44,7 +44,7 @@ export function imageArchives(withRelease: boolean): string[] {
 export function clusterBlocker(withRelease = false): string | undefined {
   if (!existsSync(`${PROGRAMS}/kubelet`)) {
     return isInstalled('micromamba')
-      ? `the kubelet is not in ${PROGRAMS}; npm run test:cluster installs it`
+      ? `the kubelet is not in ${PROGRAMS}; npm run test:part -- cluster installs it`
       : 'micromamba is missing, which installs Kubernetes and Helm from conda-forge'
   }
   if (withRelease && !existsSync(RELEASE_DEPLOY)) return `this clone lacks the commit ${RELEASE}`

@@ -19,7 +19,7 @@ export function withOutputs(page: string, outputs: Readonly<Record<string, strin
 }
 
 /**
- * Fails if the blocks of a page differ from the outputs in more than blanks and what `volatile` matches. `npm run docs:trace`
+ * Fails if the blocks of a page differ from the outputs in more than blanks and what `volatile` matches. `npm run test:part -- samples`
  * writes such a page again.
  */
 export async function expectOutputs(

@@ -25,7 +25,7 @@ const AGENT = [process.execPath, join(FOLDER, 'guest-agent.mjs'), CONTROL_GUEST,
 const CLIENT = `exec 3<>/dev/tcp/${CONTROL_GUEST}/${AGENT_PORT} && printf '%s\\n' "$1" >&3 && exec cat <&3`
 
 /** Returns why this machine cannot boot a guest; `null` if it can. */
-export function guestObstacle(kernelTree = KERNEL_TREE, npmScript = 'test:uml'): string | null {
+export function guestObstacle(kernelTree = KERNEL_TREE, npmScript = 'test:part -- uml'): string | null {
   if (process.getuid?.() !== 0) return 'needs root'
   if (process.arch !== 'x64') return 'a guest runs the programs of this machine, and has a kernel for x86-64'
   const programs = [ARCHITECTURES.amd64.program, 'cpio', 'modprobe']

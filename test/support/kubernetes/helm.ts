@@ -23,7 +23,7 @@ export interface Rendered {
 
 /** Skips the tests of a file on a machine without helm. */
 export function needsHelm(): void {
-  const reason = `helm is not in ${TOOLS}; npm run test:k8s installs it where micromamba is`
+  const reason = `helm is not in ${TOOLS}; npm run test:part -- k8s installs it where micromamba is`
   beforeEach((context) => context.skip(!existsSync(`${TOOLS}/helm`), reason))
 }
 

@@ -15,7 +15,7 @@ const PATIENT = { timeout: 120_000, interval: 250 }
 const GO_ENVIRONMENT = { ...process.env, GOGC: '400' }
 
 export function realServerUnderTest(): () => ApiServer {
-  const whyNot = `kube-apiserver is not in ${TOOLS}; npm run test:k8s installs it where micromamba is`
+  const whyNot = `kube-apiserver is not in ${TOOLS}; npm run test:part -- k8s installs it where micromamba is`
   return serverUnderTest(realServer, existsSync(`${TOOLS}/kube-apiserver`) ? undefined : whyNot)
 }
 

@@ -68,7 +68,7 @@ export function startBench(machine: Place, ...words: string[]): BenchProcess {
 
 /** Resolves with the server, and the flags of the first line that it prints for the client. */
 export async function startBenchServer(machine: Place, ...words: string[]) {
-  const server = startBench(machine, 'serve', '--tunnels', ...words)
+  const server = startBench(machine, 'serve', ...words)
   await server.printed(/Waiting for clients/)
   const [line] = commandsOfSteps(printedSteps(server.output.stdout))
   return { ...server, flags: callsOf(line!)[0]!.slice(2) }

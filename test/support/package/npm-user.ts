@@ -30,7 +30,7 @@ export function npmUser({ node, npm }: Toolchain, context: TestContext): NpmUser
   if (npm !== undefined) tools.push(`${CACHE}/npm-${npm}/node_modules/.bin`)
   if (node !== undefined) tools.push(`${CACHE}/node-${node}/bin`)
   const missing = tools.find((folder) => !existsSync(folder))
-  if (missing !== undefined) context.skip(`${missing} is missing; npm run test:package installs it`)
+  if (missing !== undefined) context.skip(`${missing} is missing; npm run test:part -- package installs it`)
   // Not below tmpdir(): Node searches the folders above for packages too, and /tmp may contain some.
   const directory = mkdtempSync('/var/tmp/flannelette-npm-')
   onTestFinished(() => rmSync(directory, { recursive: true }))

@@ -23,9 +23,9 @@ function canBundleThisNode(): boolean {
 /** Returns why the packages cannot be tried in these roots; `null` if they can. */
 export function packageObstacle(...roots: string[]): string | null {
   const missing = roots.find((root) => !existsSync(root))
-  if (missing !== undefined) return `${missing} is missing; npm run test:package installs it`
+  if (missing !== undefined) return `${missing} is missing; npm run test:part -- package installs it`
   if (existsSync(CONDA_NODE) || canBundleThisNode()) return null
-  return `this Node cannot be bundled, and ${CONDA_NODE} is missing; npm run test:package installs it with micromamba`
+  return `this Node cannot be bundled, and ${CONDA_NODE} is missing; npm run test:part -- package installs it with micromamba`
 }
 
 /** Copies all packages of this build into the directory. */

@@ -1,4 +1,4 @@
-// The plan of a soak, and the arguments of `npm run test:soak` from which it is made.
+// The plan of a soak, and the arguments of `npm run test:part -- soak` from which it is made.
 import { spawnSync } from 'node:child_process'
 import { expect, test } from 'vitest'
 import { ROOT } from '../rules/source-tree.ts'
@@ -35,5 +35,5 @@ test.each([
   const { status, stdout, stderr } = spawnSync(process.execPath, [program, argument], { encoding: 'utf8' })
   expect({ status, stdout }).toEqual({ status: 2, stdout: '' })
   expect(stderr).toContain(message)
-  expect(stderr).toContain('usage: npm run test:soak')
+  expect(stderr).toContain('usage: npm run test:part -- soak')
 })

@@ -1,11 +1,11 @@
-// `npm run test:soak`: checks the arguments, and runs the soak's test in the namespaces of run-tests.mjs.
+// `npm run test:part -- soak`: checks the arguments, and runs the soak's test in the namespaces of run-tests.mjs.
 import { spawn } from 'node:child_process'
 import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 
-const USAGE = 'usage: npm run test:soak -- [--seed N] [--minutes M] [--backend vxlan|wireguard]'
+const USAGE = 'usage: npm run test:part -- soak [--seed N] [--minutes M] [--backend vxlan|wireguard]'
 const RUNNER = fileURLToPath(new URL('../run-tests.mjs', import.meta.url))
 const TEST_FILE = 'test/long/daemon/soak.long.test.ts'
 const BACKENDS = ['vxlan', 'wireguard']
@@ -14,7 +14,7 @@ const MAX_MINUTES = 1440
 const DEFAULT_MINUTES = 20
 
 const settings = readSettings(process.argv.slice(2))
-const command = `npm run test:soak -- --seed ${settings.seed} --minutes ${settings.minutes} --backend ${settings.backend}`
+const command = `npm run test:part -- soak --seed ${settings.seed} --minutes ${settings.minutes} --backend ${settings.backend}`
 console.log(command)
 // The soak limits each of its waits. This limit only catches a hang of the soak itself.
 const limitMinutes = 5 * settings.minutes + 20

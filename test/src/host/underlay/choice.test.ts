@@ -11,7 +11,7 @@ const LINES = readFileSync(RECORDING, 'utf8').split('\n')
 /** `edit` changes the text of the answer. */
 async function replay<T>(host: string, args: readonly string[], edit = (line: string) => line): Promise<T[]> {
   const line = LINES.find((one) => one.startsWith(`["${host}","${args.join(' ')}",`))
-  if (line === undefined) throw new Error('not recorded: RECORD_UNDERLAY=1 npm run test:uml -- underlay-choice')
+  if (line === undefined) throw new Error('not recorded: RECORD_UNDERLAY=1 npm run test:part -- uml underlay-choice')
   return JSON.parse(edit(line))[2] ?? Promise.reject(new Error('ip failed'))
 }
 

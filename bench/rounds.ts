@@ -1,7 +1,6 @@
-// What the measures of this folder share: the lab, the number of rounds, and their summary.
-import { median } from '../median.ts'
+// The number of rounds of a benchmark, and their summary.
+import { median } from './median.ts'
 
-export const LAB_NAME = 'daemonbench'
 export const ROUNDS = 5
 
 /** `0.42 (0.40 to 0.47)`: the median and the range. */

@@ -1,0 +1,25 @@
+#!/usr/bin/env bash
+# `npm run bench:part -- NAME [ARGUMENT…]`: installs what the program in the folder NAME needs, and runs it.
+set -euo pipefail
+
+part=${1:-}
+setup=test
+packages=()
+case $part in
+  engine | footprint | guard | micro | names) ;;
+  access | additions) setup=bench ;;
+  cluster) setup=cluster ;;
+  scale) setup=k8s ;;
+  hub) packages=(iperf3) ;;
+  multicast) packages=(iperf) ;;
+  trace) packages=(nginx-light wrk iperf3 tcpdump tshark time) ;;
+  *)
+    echo 'usage: npm run bench:part -- NAME [ARGUMENT…]' >&2
+    echo 'NAME is access, additions, cluster, engine, footprint, guard, hub, micro, multicast, names, scale or trace.' >&2
+    exit 2
+    ;;
+esac
+shift
+bash test/support/setup.sh "$setup"
+[ "${#packages[@]}" = 0 ] || bash src/build/debian-packages.sh "${packages[@]}"
+exec node "dist/bench/$part/main.js" "$@"

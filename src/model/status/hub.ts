@@ -46,7 +46,7 @@ export function silentThroughHubRemedy(hub: string): Remedy {
   return steps(
     step('Check that the hub answers.', sh`flannelette ping ${nameOperand(hub)}`),
     step('If the hub answers, look for a fault on it.', sh`flannelette doctor`, hub),
-    'Then run the same command on the peer, which needs flannelette 0.10.0 or newer.',
+    'Then run the same command on the peer.',
   )
 }
 

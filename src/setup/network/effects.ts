@@ -105,7 +105,7 @@ function hubEffects(before: string | undefined, after: string | undefined): stri
   return [
     `Nodes without a direct path reach each other through ${after}, whose WireGuard port all nodes must reach.`,
     `${after} decrypts the packets that it forwards, so it can read and forge them.`,
-    'flanneld and nodes before flannelette 0.10.0 use only direct paths.',
+    'Nodes that run flanneld use only direct paths.',
   ]
 }
 

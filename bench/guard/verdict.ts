@@ -27,7 +27,8 @@ export function evaluate(
 ): Verdict {
   const own = baseline[machine]?.[scenario]
   const records = own === undefined ? Object.values(baseline).flatMap((timings) => timings[scenario] ?? []) : [own]
-  if (records.length === 0) throw new Error(`no speed is recorded for ${scenario}; run npm run bench:part -- guard record`)
+  if (records.length === 0)
+    throw new Error(`no speed is recorded for ${scenario}; run npm run bench:part -- guard record`)
   const verdictOf = (timing: Timing): Verdict => {
     const share = speedOf(timing) / Math.min(...records.map(speedOf))
     const leastShare = own !== undefined && timing.loopNs < own.loopNs * SLOW_LOOP ? SAME_MACHINE : OTHER_MACHINE

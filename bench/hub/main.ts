@@ -3,8 +3,8 @@ import { addSbinToPath } from '../../src/host/search-path.ts'
 import { Lab } from '../../src/lab/lab.ts'
 import { LAB_DEFAULTS, planLab } from '../../src/lab/plan.ts'
 import { hubNameOf } from '../../src/model/status/hub.ts'
-import { ROUNDS, summary } from '../rounds.ts'
 import { median } from '../median.ts'
+import { ROUNDS, summary } from '../rounds.ts'
 
 const OPTIONS = { name: 'hubbench', hosts: 3, pods: 1, backend: 'wireguard', underlay: 'wire' } as const
 const SECONDS = 5

@@ -9,7 +9,9 @@ import { TOOLS } from '../support/kubernetes/real-server.ts'
 
 const KUBECTL = `${TOOLS}/kubectl`
 
-beforeEach((context) => context.skip(!existsSync(KUBECTL), `kubectl is not in ${TOOLS}; npm run test:part -- k8s installs it`))
+beforeEach((context) =>
+  context.skip(!existsSync(KUBECTL), `kubectl is not in ${TOOLS}; npm run test:part -- k8s installs it`),
+)
 
 kubeconfigCompliance(async (kubeconfig, server) => {
   const words = ['--kubeconfig', kubeconfig, ...(server ? ['--server', server] : []), 'get', '--raw', '/echo']

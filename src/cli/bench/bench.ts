@@ -77,10 +77,7 @@ function runCommand(output: Writers, exit: (code: number) => void): CliCommand {
     .addOption(someOf('--family <families>', 'addresses of pods and hosts, by default ipv4', ['ipv4', 'ipv6']))
     .option('--mtu <bytes,...>', 'MTU of the link, by default 1500', listOf(wholeNumber))
     .addOption(
-      new Option(
-        '--to <host:port>',
-        'build both tunnels to `bench serve`, and measure them with the bare link',
-      )
+      new Option('--to <host:port>', 'build both tunnels to `bench serve`, and measure them with the bare link')
         .argParser(parseTunnelServer)
         .conflicts(LAB_FLAGS),
     )

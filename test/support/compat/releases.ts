@@ -16,7 +16,10 @@ const BUILD = join('/var/cache/flannelette-test/releases', LAST_RELEASE.commit.s
 
 /** Returns the root of the last release's build, with `dist` in it. Skips the test if it is not built. */
 export function requireRelease(context: TestContext): string {
-  context.skip(!existsSync(programOf(BUILD)), `${LAST_RELEASE.version} is not built; npm run test:part -- compat builds it`)
+  context.skip(
+    !existsSync(programOf(BUILD)),
+    `${LAST_RELEASE.version} is not built; npm run test:part -- compat builds it`,
+  )
   return BUILD
 }
 

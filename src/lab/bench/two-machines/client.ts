@@ -11,7 +11,8 @@ import { packageVersion } from '../../../base/version.ts'
 import { ControlChannel } from './channel.ts'
 import { benchPortsText } from './closed-ports.ts'
 import {
-  type BenchServer, type BenchRequest,
+  type BenchRequest,
+  type BenchServer,
   type ControlEnds,
   controlEnds,
   greeting,

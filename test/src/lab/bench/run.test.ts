@@ -42,7 +42,7 @@ test('the standard set does not need wireguard-go', () => {
 test.each([{}, { measure: 'all' } as const])('%j leaves out an application that is missing, and says so', (flags) => {
   installOnly('nginx', 'wrk', 'ping')
   const warn = vi.fn()
-  const [kernel] = planBench({}, warn).get('wire')!
+  const [kernel] = planBench(flags, warn).get('wire')!
   expect(kernel!.measures).toContain('http-100k')
   expect(kernel!.measures).not.toContain('redis')
   expect(warn).toHaveBeenCalledExactlyOnceWith(
@@ -58,7 +58,7 @@ test('the standard set neither runs nor mentions the load of a slow card', () =>
 
   installOnly()
   const warn = vi.fn()
-  planBench(flags, warn)
+  planBench({}, warn)
   expect(warn).toHaveBeenCalledExactlyOnceWith(expect.stringContaining('beside-4'))
   expect(warn).not.toHaveBeenCalledWith(expect.stringContaining('beside-100mbit'))
 })

@@ -1,9 +1,9 @@
 // The published figures are those of the files in bench/results. Running this file with `-u` writes them again.
 import { Ajv2020 } from 'ajv/dist/2020.js'
 import { expect, test } from 'vitest'
-import { resultChart } from '../src/lab/bench/chart.ts'
-import { MEASURE_NAMES } from '../src/lab/bench/measures.ts'
-import { type BenchResult, FIGURES } from '../src/lab/bench/result.ts'
+import { resultChart } from '../src/bench/chart.ts'
+import { MEASURE_NAMES } from '../src/bench/measures.ts'
+import { type BenchResult, FIGURES } from '../src/bench/result.ts'
 import { benchmarkBlocks, publishedResult, withBlocks } from './support/docs/benchmarks-page.ts'
 import { textOf } from './support/rules/source-tree.ts'
 

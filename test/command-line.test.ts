@@ -1,7 +1,7 @@
 // Rules for every command, checked on the whole tree of commands.
 import { readdirSync } from 'node:fs'
 import { describe, expect, test, vi } from 'vitest'
-import { helpText } from '../src/cli/usage/help.ts'
+import { helpText } from '../src/command/help.ts'
 import { normalizeFlags } from '../src/main.ts'
 import { commandTree } from './support/commands/command-line.ts'
 import { codeBlocks } from './support/docs/code-blocks.ts'

@@ -1,8 +1,8 @@
 // The table of docs/packet-walk.md is that of bench/results/additions.json. Running this file with `-u` writes it again.
 import { expect, test } from 'vitest'
-import { figureText } from '../src/lab/bench/figures.ts'
-import { runFacts } from '../src/lab/bench/report.ts'
-import type { BenchEntry } from '../src/lab/bench/result.ts'
+import { figureText } from '../src/bench/figures.ts'
+import { runFacts } from '../src/bench/report.ts'
+import type { BenchEntry } from '../src/bench/result.ts'
 import { publishedResult, withBlocks } from './support/docs/benchmarks-page.ts'
 import { textOf } from './support/rules/source-tree.ts'
 

@@ -3,7 +3,9 @@ import { expect, test } from 'vitest'
 import { PROGRAMS } from '../src/host/programs.ts'
 import { projectFiles, textOf } from './support/rules/source-tree.ts'
 
-const SOURCES = projectFiles().filter(({ path }) => /^src\/(?!web\/|build\/|host\/programs\.ts).*\.ts$/.test(path))
+const SOURCES = projectFiles().filter(({ path }) =>
+  /^src\/(?!tools\/web\/|learn\/(playground|simulation)\/|build\/|host\/programs\.ts).*\.ts$/.test(path),
+)
 /** The scripts that run on a node. Those of the build may use any program of Debian. */
 const SCRIPTS = [
   'flannelette.sh',

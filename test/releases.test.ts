@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { basename } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import { LAB_STATE_VERSION } from '../src/lab/lab-state.ts'
+import { LAB_STATE_VERSION } from '../src/learn/lab/lab-state.ts'
 import { STATE_VERSION } from '../src/model/state/state-directory.ts'
 import type { Files } from './support/compat/format-check.ts'
 import { OFFERED_LIST, offeredByThisTree } from './support/compat/offered.ts'

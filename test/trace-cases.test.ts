@@ -1,7 +1,7 @@
 // Keeps the table of the trace's cases complete. test/long/trace/cases.long.test.ts runs it.
 import { expect, test } from 'vitest'
-import { EXERCISE_NAMES } from '../src/lab/exercise-catalog.ts'
-import { FAULTS } from '../src/lab/faults/table.ts'
+import { FAULTS } from '../src/learn/lab/faults/table.ts'
+import { EXERCISE_NAMES } from '../src/tools/web/texts/exercise-catalog.ts'
 import { textOf } from './support/rules/source-tree.ts'
 import { EXERCISE_CASES, FILES, HELD_CASES, LAB_FAULT_CASES } from './support/trace/case-table.ts'
 

@@ -1,7 +1,7 @@
 // `npm run bench:part -- hub`: one TCP stream through a WireGuard hub against a direct one, in a lab of three hosts.
 import { addSbinToPath } from '../../src/host/search-path.ts'
-import { Lab } from '../../src/lab/lab.ts'
-import { LAB_DEFAULTS, planLab } from '../../src/lab/plan.ts'
+import { Lab } from '../../src/learn/lab/lab.ts'
+import { LAB_DEFAULTS, planLab } from '../../src/learn/lab/plan.ts'
 import { hubNameOf } from '../../src/model/status/hub.ts'
 import { median } from '../median.ts'
 import { ROUNDS, summary } from '../rounds.ts'

@@ -1,7 +1,7 @@
 // One multicast stream of iperf 2 from a pod of host1 to a pod on each of some other hosts.
 import { setTimeout as pause } from 'node:timers/promises'
 import { run } from '../../src/host/command.ts'
-import type { Lab } from '../../src/lab/lab.ts'
+import type { Lab } from '../../src/learn/lab/lab.ts'
 import { readUsage } from '../usage.ts'
 
 const DATAGRAM_BYTES = 1316

@@ -1,7 +1,8 @@
 // Prints the Debian packages that `flannelette bench` lacks for these arguments. `npm run bench` installs them.
 // Exits with code 1 if the arguments measure nothing.
+
+import { hasBenchProgram } from '../../src/bench/plan.ts'
 import { PROGRAMS } from '../../src/host/programs.ts'
-import { hasBenchProgram } from '../../src/lab/bench/plan.ts'
 import { programsOfBench } from './needs.ts'
 
 const programs = programsOfBench(process.argv.slice(2))

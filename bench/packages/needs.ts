@@ -1,9 +1,9 @@
 // The programs that a command line of `flannelette bench` needs beyond those of a lab. The command's own parser reads the line.
-import { benchCommand } from '../../src/cli/bench/bench.ts'
-import { type BenchFlags, checkFlags } from '../../src/cli/bench/measure.ts'
-import { CONTESTANTS, type Contestant } from '../../src/lab/bench/contestants.ts'
-import { MEASURE_NAMES, MEASURES } from '../../src/lab/bench/measures.ts'
-import { isStandardSet, STANDARD_MEASURES } from '../../src/lab/bench/plan.ts'
+import { benchCommand } from '../../src/bench/command/bench.ts'
+import { type BenchFlags, checkFlags } from '../../src/bench/command/measure.ts'
+import { CONTESTANTS, type Contestant } from '../../src/bench/contestants.ts'
+import { MEASURE_NAMES, MEASURES } from '../../src/bench/measures.ts'
+import { isStandardSet, STANDARD_MEASURES } from '../../src/bench/plan.ts'
 
 const ignore = (): void => {}
 

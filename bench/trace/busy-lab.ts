@@ -1,11 +1,11 @@
 // A lab of two hosts, with nginx in the pod of one and its clients in the pod of the other.
 
+import { parseWrk, prepareNginx } from '../../src/bench/applications/http.ts'
+import { CONTESTANTS, openInLab } from '../../src/bench/contestants.ts'
+import type { LabPath } from '../../src/bench/lab-path.ts'
 import { run } from '../../src/host/command.ts'
 import { writeSetting } from '../../src/host/sysctl.ts'
-import { parseWrk, prepareNginx } from '../../src/lab/bench/applications/http.ts'
-import { CONTESTANTS, openInLab } from '../../src/lab/bench/contestants.ts'
-import type { LabPath } from '../../src/lab/bench/lab-path.ts'
-import { startServerProgram } from '../../src/lab/responders.ts'
+import { startServerProgram } from '../../src/learn/lab/responders.ts'
 import { median } from '../median.ts'
 
 export const ROUNDS = 5

@@ -6,7 +6,7 @@ import { createInterface } from 'node:readline'
 import { setTimeout as pause } from 'node:timers/promises'
 import { withOwnProgram } from '../../src/base/own-program.ts'
 import { attempt, inNamespace, run } from '../../src/host/command.ts'
-import { LOAD_PORTS, startResponder } from '../../src/lab/responders.ts'
+import { LOAD_PORTS, startResponder } from '../../src/learn/lab/responders.ts'
 import { type BusyLab, countOpenedConnections, ROUNDS, ratioText, runWrk } from './busy-lab.ts'
 
 const SECONDS = 5

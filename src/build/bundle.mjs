@@ -27,11 +27,11 @@ const GROUPS = [
   // What it takes to find a daemon and to print its status.
   {
     name: 'node-status',
-    test: /\/src\/(base\/atomic-file|cli\/usage\/result|model\/(instances\/status-source|status\/status-(text|report)))\.js$/,
+    test: /\/src\/(base\/atomic-file|command\/result|model\/instances\/status-source|cli\/status\/status-(text|report))\.js$/,
   },
-  // Drivers and workers stay apart, because they import native code, which is loaded by its first use.
-  { name: 'dataplane', test: /\/dist\/dataplane\/(?!io\/|worker\/|multicast\/relay)[^/]+\//, minShareCount: 2 },
-  { name: 'shared', test: /\/dist\/src\/(base|config|host|model)\//, minShareCount: 2 },
+  // Drivers, workers and the files `*.native.ts` stay apart, because they import native code, which is loaded by its first use.
+  { name: 'dataplane', test: /\/dist\/dataplane\/(?!io\/|worker\/)[^/]+\//, minShareCount: 2 },
+  { name: 'shared', test: /\/dist\/src\/(base|config|host|model)\/(?!.*\.native\.js$)/, minShareCount: 2 },
 ]
 
 /**
@@ -90,6 +90,14 @@ await build({
     minifyInternalExports: false,
     ...SMALL_TEXT,
   },
+})
+
+// The loads of `bench` run in the pods, as a program of their own.
+await build({
+  input: `${DIRECTORY}/bench/load/main.js`,
+  platform: 'node',
+  external: INSTALLED,
+  output: { file: `${DIRECTORY}/main-load.js`, ...SMALL_TEXT },
 })
 
 // The CNI plugin is one file, which `flannelette install-cni` copies. CommonJS starts faster.

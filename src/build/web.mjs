@@ -6,6 +6,7 @@ import { build } from 'vite'
 import { recordPackages } from './sbom/bundled-packages.mjs'
 
 const path = (relative) => fileURLToPath(new URL(relative, import.meta.url))
+const SOURCES = { live: path('../tools/web/live'), playground: path('../learn/playground') }
 
 /** dataplane/index.ts also exports the workers. They are shaken off; what still needs Node afterwards fails the build. */
 const refuseNode = {
@@ -20,7 +21,7 @@ for (const name of process.argv.slice(2)) {
   const outDir = path(`../../dist/web/${name}`)
   await build({
     configFile: false,
-    root: path(`../web/${name}`),
+    root: SOURCES[name],
     logLevel: 'error',
     plugins: [refuseNode, recordPackages(name)],
     build: {
@@ -33,5 +34,5 @@ for (const name of process.argv.slice(2)) {
       },
     },
   })
-  copyFileSync(path(`../web/${name}/index.html`), `${outDir}/index.html`)
+  copyFileSync(`${SOURCES[name]}/index.html`, `${outDir}/index.html`)
 }

@@ -7,11 +7,11 @@ import { shellCommand } from '../base/shell-command.ts'
 import { terminalOf } from '../base/terminal.ts'
 import { shellWord } from '../base/text.ts'
 import { paragraph } from '../base/wrap.ts'
+import { CliCommand } from '../command/command.ts'
+import { type OutputForm, resultText, type Writers } from '../command/result.ts'
 import { WHAT_A_BACKUP_ADDS } from '../model/status/setup-remedies.ts'
-import { httpsUrl, readStoreRecord, STORE_DIRECTORY } from '../setup/store/etcd/layout.ts'
+import { httpsUrl, readStoreRecord, STORE_DIRECTORY } from '../setup/etcd/layout.ts'
 import { printedProgress } from './setup/progress.ts'
-import { CliCommand } from './usage/command.ts'
-import { type OutputForm, resultText, type Writers } from './usage/result.ts'
 
 export function addMemberCommand(output: Writers, directory = STORE_DIRECTORY): CliCommand {
   return new CliCommand('add-member')
@@ -26,8 +26,8 @@ export function addMemberCommand(output: Writers, directory = STORE_DIRECTORY): 
     .example('flannelette add-member 192.0.2.12 third --json', 'add a third, and print its ID for a script')
     .exitCodes({ failed: 'etcd does not answer, or refuses the member', notPermitted: 'not run as root' })
     .action(async (address: string, given: string, flags: { output: OutputForm }) => {
-      const { addMember } = await import('../setup/store/first-host/add-member.ts')
-      const { refuseReplacedHost } = await import('../setup/store/members/member-host.ts')
+      const { addMember } = await import('../setup/members/add-member.ts')
+      const { refuseReplacedHost } = await import('../setup/members/member-host.ts')
       await refuseReplacedHost(directory)
       const target = resolve(given)
       for (const warning of await checkPathTo(address, directory)) output.err(warning)
@@ -45,12 +45,12 @@ export function addMemberCommand(output: Writers, directory = STORE_DIRECTORY): 
 
 /** Refuses a host behind NAT, and resolves with warnings: a store of one member has not needed its second port. */
 async function checkPathTo(address: string, directory: string): Promise<string[]> {
-  const { closedPortText, closedStorePorts, readPortFacts } = await import('../setup/ports/closed-ports.ts')
+  const { closedPortText, closedStorePorts, readPortFacts } = await import('../setup/closed-ports.ts')
   const { NodeOptions } = await import('../setup/changes/node-options.ts')
   const { unitStartOf } = await import('./start-flags.ts')
   const memberPort = readStoreRecord(directory).port
   const facts = await readPortFacts(new NodeOptions(unitStartOf).run.stateDirectory)
-  const { refuseMemberBehindNat } = await import('../setup/member/member-behind-nat.ts')
+  const { refuseMemberBehindNat } = await import('../setup/members/member-behind-nat.ts')
   refuseMemberBehindNat(address, facts.view.status)
   const closed = closedStorePorts({ ...facts, storeUrls: [httpsUrl(address, memberPort)] }, memberPort)
   return closed.map((port) => paragraph(closedPortText(port), terminalOf(process.stderr)))

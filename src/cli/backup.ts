@@ -2,10 +2,10 @@
 import { usageError } from '../base/errors.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { sanitize } from '../base/text.ts'
-import { STORE_DIRECTORY } from '../setup/store/etcd/layout.ts'
-import { interruption } from './interruption.ts'
-import { CliCommand } from './usage/command.ts'
-import { type OutputForm, resultText, type Writers } from './usage/result.ts'
+import { CliCommand } from '../command/command.ts'
+import { interruption } from '../command/interruption.ts'
+import { type OutputForm, resultText, type Writers } from '../command/result.ts'
+import { STORE_DIRECTORY } from '../setup/etcd/layout.ts'
 
 export function backupCommand(output: Writers, directory = STORE_DIRECTORY): CliCommand {
   return new CliCommand('backup')
@@ -18,10 +18,10 @@ export function backupCommand(output: Writers, directory = STORE_DIRECTORY): Cli
     .example('flannelette backup - | gpg -c -o network.backup.gpg', 'encrypt it with a passphrase')
     .exitCodes({ failed: 'etcd does not answer', notPermitted: 'not run as root' })
     .action(async (given: string, flags: { output: OutputForm }) => {
-      const { refuseReplacedHost } = await import('../setup/store/members/member-host.ts')
+      const { refuseReplacedHost } = await import('../setup/members/member-host.ts')
       await refuseReplacedHost(directory)
-      const { writeBackup } = await import('../setup/store/backup/backup.ts')
-      const { isStandardOutput } = await import('../setup/store/backup/backup-file.ts')
+      const { writeBackup } = await import('../setup/recovery/backup/backup.ts')
+      const { isStandardOutput } = await import('../setup/recovery/backup/backup-file.ts')
       if (isStandardOutput(given) && flags.output !== 'text') {
         throw usageError(
           'standard output cannot take both the backup and the result',

@@ -5,6 +5,9 @@ import { FlanneletteError } from '../base/errors.ts'
 import { placeholder, sh, step } from '../base/remedy.ts'
 import { pluralize } from '../base/text.ts'
 import { type CniRemoval, findCniRemoval } from '../cni/removal.ts'
+import { CliCommand } from '../command/command.ts'
+import { agreement } from '../command/confirm.ts'
+import { type OutputForm, resultText } from '../command/result.ts'
 import { DEFAULT_STATE_DIRECTORY, DEFAULT_SUBNET_FILE, WIREGUARD_SOCKET_DIRECTORY } from '../config/flag-table.ts'
 import {
   type CleanupOptions,
@@ -16,10 +19,7 @@ import {
 } from '../daemon/node/cleanup.ts'
 import { DEFAULT_CNI_DIRECTORY } from '../host/cni-config.ts'
 import { findFlanneld } from '../host/ownership.ts'
-import { agreement } from './confirm.ts'
 import { nodeFile } from './subject.ts'
-import { CliCommand } from './usage/command.ts'
-import { type OutputForm, resultText } from './usage/result.ts'
 
 interface Flags {
   readonly output: OutputForm

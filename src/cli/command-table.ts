@@ -1,11 +1,12 @@
 // The commands of `flannelette`. A process loads only the command that it runs: the code of all commands takes longer to
 // load than `status` takes to run, and a daemon would keep the lab and the tools in its memory.
 import { packageVersion } from '../base/version.ts'
+import type { CliCommand } from '../command/command.ts'
+import type { Writers } from '../command/result.ts'
 import type { RunOptions } from '../config/options.ts'
-import type { ServePage } from '../daemon/observe/operations.ts'
-import type { CliCommand } from './usage/command.ts'
-import { OVERVIEW } from './usage/overview.ts'
-import type { Writers } from './usage/result.ts'
+import type { ServePage } from '../model/page-server.ts'
+import { OVERVIEW } from './overview.ts'
+import type { NodeSubject, SubjectRequest } from './subject.ts'
 
 /** Loads and creates a command. `exit` receives the exit code of a command that sets one. */
 type LoadCommand = (output: Writers, exit: (code: number) => void) => Promise<CliCommand>
@@ -28,15 +29,16 @@ const COMMANDS: Readonly<Record<string, LoadCommand>> = {
   detach: async (output) => (await import('./containers/attach.ts')).detachCommand(output),
   'podman-network': async (output) => (await import('./containers/engine-network.ts')).podmanNetworkCommand(output),
   'docker-network': async (output) => (await import('./containers/engine-network.ts')).dockerNetworkCommand(output),
-  names: async () => (await import('./names.ts')).namesCommand(),
-  multicast: async (output) => (await import('./multicast.ts')).multicastCommand(output),
+  names: async () => (await import('../names/command.ts')).namesCommand(() => findNode({})),
+  multicast: async (output) =>
+    (await import('../multicast/command.ts')).multicastCommand(output, () => findNode({ keepsDefaultFiles: true })),
   'docker-opts': async () => (await import('./docker-opts.ts')).dockerOptsCommand(),
   'install-cni': async (output) => (await import('./install-cni-config.ts')).installCniCommand(output),
   migrate: async (output, exit) => (await import('./migrate.ts')).migrateCommand(output, exit),
   cleanup: async () => (await import('./cleanup.ts')).cleanupCommand(),
   version: async (output) => (await import('./version.ts')).versionCommand(output),
   completion: async (output) => (await import('./completion/commands.ts')).completionCommand(output),
-  status: async (output, exit) => (await import('./status.ts')).statusCommand(output, exit),
+  status: async (output, exit) => (await import('./status/status.ts')).statusCommand(output, exit),
   doctor: async (_, exit) => (await import('./doctor.ts')).doctorCommand(exit),
   ping: async (_, exit) => (await import('./ping-node.ts')).pingNodeCommand(exit),
   why: async (output, exit) => (await import('./trace/why.ts')).whyCommand(output, exit),
@@ -45,17 +47,23 @@ const COMMANDS: Readonly<Record<string, LoadCommand>> = {
   playground: async (output) => (await import('./playground.ts')).playgroundCommand(output),
   lab: async () => (await import('./lab/lab.ts')).labCommand(),
   explain: async (output, exit) => (await import('./trace/explain.ts')).explainCommand(output, exit),
-  bench: async (output, exit) => (await import('./bench/bench.ts')).benchCommand(output, exit),
+  bench: async (output, exit) => (await import('../bench/command/bench.ts')).benchCommand(output, exit),
   'install-cni-config': async (output) => (await import('./install-cni-config.ts')).installCniConfigCommand(output),
   'keep-store': async (output) => (await import('./setup/keep-store.ts')).keepStoreCommand(output),
   'upgrade-options': async (output) => (await import('./setup/upgrade-options.ts')).upgradeOptionsCommand(output),
   __complete: async (output) => (await import('./completion/commands.ts')).candidatesCommand(output),
   extcap: async (output, exit) => (await import('./trace/extcap.ts')).extcapCommand(output, exit),
-  'man-pages': async () => (await import('./usage/man-pages.ts')).manPagesCommand(),
+  'man-pages': async () => (await import('../command/man-pages.ts')).manPagesCommand(),
+}
+
+/** For the commands of capabilities, which cannot import the lab. */
+async function findNode(request: Pick<SubjectRequest, 'keepsDefaultFiles'>): Promise<NodeSubject> {
+  return (await import('./subject.ts')).chooseSubject(request)
 }
 
 /** Only a daemon with `--web-listen` loads the server. */
-const servePage: ServePage = async (...given) => (await import('../web/server/node-page.ts')).serveNodePage(...given)
+const servePage: ServePage = async (...given) =>
+  (await import('../tools/web/server/node-page.ts')).serveNodePage(...given)
 
 /** `run --help`, a supervisor and the other commands with the flags of `run` do not load the daemon. */
 async function runNode(options: RunOptions): Promise<number> {

@@ -8,6 +8,8 @@ import { table } from '../base/table.ts'
 import { type Terminal, terminalOf } from '../base/terminal.ts'
 import { readDescriptor, readFileBytes } from '../base/text-input.ts'
 import { paragraph } from '../base/wrap.ts'
+import { CliCommand } from '../command/command.ts'
+import { type OutputForm, resultText } from '../command/result.ts'
 import { type ConfigReport, checkConfigFile } from '../config/check-network-config.ts'
 import { flagNames } from '../config/flag-table.ts'
 import { FlagValues, shownValues } from '../config/flag-values.ts'
@@ -16,8 +18,6 @@ import { instanceOf } from '../model/instances/registry.ts'
 import type { HostChoice } from '../model/status/start-facts.ts'
 import { flagsSetIn, readDaemonFlags } from './daemon-flags.ts'
 import { acceptOtherRunFlags, addRunFlags, FLAG_NOTES, givenFlags } from './run.ts'
-import { CliCommand } from './usage/command.ts'
-import { type OutputForm, resultText } from './usage/result.ts'
 
 const VALUE = { title: 'VALUE', wrap: true }
 

@@ -9,13 +9,13 @@ import { InputTooLargeError } from '../base/input-limits.ts'
 import { fileProblem, kindAt, readRegularFile } from '../base/own-file.ts'
 import { sh, step, steps } from '../base/remedy.ts'
 import { NotTextError, readTextFile } from '../base/text-input.ts'
+import { CliCommand } from '../command/command.ts'
+import { type OutputForm, resultText } from '../command/result.ts'
 import { DEFAULT_SUBNET_FILE } from '../config/flag-table.ts'
 import { type RouteInfo, showJson } from '../host/ip.ts'
 import { dockerOptions, routeToSubnet } from '../model/state/docker-options.ts'
 import { withoutOptions } from '../model/state/options-in-subnet-file.ts'
 import { nodeFile } from './subject.ts'
-import { CliCommand } from './usage/command.ts'
-import { type OutputForm, resultText } from './usage/result.ts'
 
 interface Flags {
   readonly f: string

@@ -4,6 +4,9 @@ import { once } from 'node:events'
 import { EXIT, usageError } from '../base/errors.ts'
 import { orNull } from '../base/or-null.ts'
 import { terminalOf } from '../base/terminal.ts'
+import { CliCommand } from '../command/command.ts'
+import { interruption } from '../command/interruption.ts'
+import { resultText } from '../command/result.ts'
 import {
   DEFAULT_ENVIRONMENT_FILE,
   DEFAULT_STATE_DIRECTORY,
@@ -15,8 +18,8 @@ import { parseListenAddress } from '../config/options.ts'
 import { DEFAULT_CNI_DIRECTORY } from '../host/cni-config.ts'
 import { readSetupRole } from '../model/state/setup-record.ts'
 import type { StartFacts } from '../model/status/start-facts.ts'
-import { readMovedStoreAddress } from '../setup/health/moved-store.ts'
-import { readMemberPort, storePorts } from '../setup/store/etcd/layout.ts'
+import { readMemberPort, storePorts } from '../setup/etcd/layout.ts'
+import { readMovedStoreAddress } from '../setup/recovery/moved-store.ts'
 import { writeBundle } from '../tools/doctor/bundle.ts'
 import { examine } from '../tools/doctor/checks/all.ts'
 import { readSandboxDropIn } from '../tools/doctor/checks/start.ts'
@@ -31,12 +34,9 @@ import { readDaemonFlags } from './daemon-flags.ts'
 import { bundleText, type DoctorReport, doctorData, doctorText, summaryOf } from './doctor-output.ts'
 import { askFlanneld, type DiagnosisFlags, flanneldOption } from './flanneld.ts'
 import { readStoreHealth } from './hosts/store-health.ts'
-import { interruption } from './interruption.ts'
 import { acceptOtherRunFlags, addRunFlags, givenFlags } from './run.ts'
 import { startRequestOf } from './start-flags.ts'
 import { chooseSubject } from './subject.ts'
-import { CliCommand } from './usage/command.ts'
-import { resultText } from './usage/result.ts'
 
 interface Flags extends DiagnosisFlags {
   readonly verbose: boolean
@@ -229,7 +229,7 @@ async function serveUntilInterrupted(listen: string, given: GivenFlags, cniDirec
   const address = parseListenAddress({ text: listen, asWritten: `--web-listen ${listen}` })
   const view = await askFlanneld(given)
   if (!view.alive) throw notSetUp(view.flanneld)
-  const { serveFlanneldPage } = await import('../web/server/flanneld-page.ts')
+  const { serveFlanneldPage } = await import('../tools/web/server/flanneld-page.ts')
   const words = [...given].flatMap(([name, values]) =>
     name === 'web-listen' ? [] : values.map((value) => `--${name}=${value}`),
   )

@@ -2,7 +2,7 @@
 import { parseNetworkConfig } from '../config/network-config.ts'
 import type { RunOptions } from '../config/options.ts'
 import { withStore } from '../daemon/with-store.ts'
-import { readSnapshot } from '../setup/store/network/node-list.ts'
+import { readSnapshot } from '../setup/node-list.ts'
 import { type StoreContent, UNKNOWN_STORE } from '../tools/flanneld/node.ts'
 
 /** Resolves with the content of the first candidate that lists the leases, else with the failure of the first. */

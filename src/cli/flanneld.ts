@@ -3,12 +3,12 @@
 import { Option } from 'commander'
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import { sh, step } from '../base/remedy.ts'
+import type { OutputForm } from '../command/result.ts'
 import type { GivenFlags } from '../config/flag-values.ts'
 import { runningFlannel } from '../model/instances/flanneld-process.ts'
 import { readPodCrash } from '../model/instances/pod-log.ts'
 import { listInstances } from '../model/instances/registry.ts'
 import type { FlanneldView } from '../tools/flanneld/view.ts'
-import type { OutputForm } from './usage/result.ts'
 
 export interface DiagnosisFlags {
   readonly flanneld?: boolean

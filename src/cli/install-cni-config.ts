@@ -10,11 +10,11 @@ import { mainProgram } from '../base/own-program.ts'
 import { sanitize } from '../base/text.ts'
 import { configListProblem, programsOf } from '../cni/config-list.ts'
 import { installPlugin, runningNode } from '../cni/installation.ts'
+import { CliCommand } from '../command/command.ts'
+import type { Writers } from '../command/result.ts'
+import { type OutputForm, resultText } from '../command/result.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
 import { parsePlainJson } from '../config/json-document.ts'
-import { CliCommand } from './usage/command.ts'
-import type { Writers } from './usage/result.ts'
-import { type OutputForm, resultText } from './usage/result.ts'
 
 /** Container runtimes ignore keys of a list that they do not know. */
 const MARK = { installedBy: 'flannelette' } as const

@@ -4,14 +4,14 @@ import { table } from '../base/table.ts'
 import { type Terminal, terminalOf } from '../base/terminal.ts'
 import { formatSpan, pluralize, sanitize } from '../base/text.ts'
 import { paragraph } from '../base/wrap.ts'
+import { CliCommand } from '../command/command.ts'
+import { agreement } from '../command/confirm.ts'
+import { type OutputForm, resultText, type Writers } from '../command/result.ts'
 import { type EtcdOptions, etcdOptions } from '../config/etcd-options.ts'
 import { ETCD_FLAGS } from '../config/flag-table.ts'
 import { FlagValues } from '../config/flag-values.ts'
 import type { CopyState, KeyCopy } from '../daemon/store/migration.ts'
-import { agreement } from './confirm.ts'
 import { addRunFlags, FLAG_NOTES, givenFlags } from './run.ts'
-import { CliCommand } from './usage/command.ts'
-import { type OutputForm, resultText, type Writers } from './usage/result.ts'
 
 interface Flags {
   readonly output: OutputForm

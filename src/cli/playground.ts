@@ -7,10 +7,10 @@ import { pathToFileURL } from 'node:url'
 import { Option } from 'commander'
 import { usageError } from '../base/errors.ts'
 import { fileProblem } from '../base/own-file.ts'
+import { CliCommand } from '../command/command.ts'
+import { interruption } from '../command/interruption.ts'
+import type { Writers } from '../command/result.ts'
 import { parseListenAddress } from '../config/options.ts'
-import { interruption } from './interruption.ts'
-import { CliCommand } from './usage/command.ts'
-import type { Writers } from './usage/result.ts'
 
 interface Flags {
   readonly listen?: string
@@ -32,7 +32,7 @@ export function playgroundCommand({ out, err }: Writers): CliCommand {
     .example('flannelette playground --listen 192.0.2.1:9403', 'serve it to a classroom')
     .exitCodes({ failed: 'the address is in use', usage: 'the file cannot be written, or wrong usage' })
     .action(async ({ listen, write, open }: Flags) => {
-      const { playgroundDocument, servePlayground } = await import('../web/server/playground-page.ts')
+      const { playgroundDocument, servePlayground } = await import('../learn/playground-page.ts')
       if (write !== undefined) return out(`${writePage(resolve(write), playgroundDocument())}\n`)
       const address =
         listen === undefined

@@ -1,12 +1,12 @@
 // `flannelette run`: converts flags and environment to options. `config show` has the same flags.
 import { Option } from 'commander'
+import { CliCommand } from '../command/command.ts'
+import { surviveLostOutput } from '../command/interruption.ts'
 import { FLAG_GROUPS, FLAGS, type Flag } from '../config/flag-table.ts'
 import { type Environment, FlagValues, type GivenFlags } from '../config/flag-values.ts'
 import { refuseMisspeltVariables } from '../config/misspelt-variables.ts'
 import { type RunOptions, runOptions } from '../config/options.ts'
 import { withSetupRole } from '../model/state/setup-record.ts'
-import { surviveLostOutput } from './interruption.ts'
-import { CliCommand } from './usage/command.ts'
 
 /** Text for the help: forms of flags, and their variables. */
 export const FLAG_NOTES =

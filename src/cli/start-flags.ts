@@ -3,6 +3,7 @@
 
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import { sh, step } from '../base/remedy.ts'
+import { CliCommand } from '../command/command.ts'
 import { type EnvironmentFile, splitArguments } from '../config/environment-file.ts'
 import { DEFAULT_ENVIRONMENT_FILE } from '../config/flag-table.ts'
 import { type Environment, FlagValues, fromGoFlags, type GivenFlags } from '../config/flag-values.ts'
@@ -13,7 +14,6 @@ import { parseUnitEnvironment, readUnitEnvironment } from '../host/unit-environm
 import { withSetupRole } from '../model/state/setup-record.ts'
 import type { UnitStart } from '../setup/changes/node-options.ts'
 import { addRunFlags, givenFlags } from './run.ts'
-import { CliCommand } from './usage/command.ts'
 
 const EMPTY_FILE: EnvironmentFile = { variables: new Map(), assignments: [], problems: [] }
 

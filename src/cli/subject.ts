@@ -7,10 +7,10 @@
 
 import { type Command, Option } from 'commander'
 import { shellWord } from '../base/text.ts'
+import type { CliCommand } from '../command/command.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
-import type { LabContext } from '../lab/lab-state.ts'
+import type { LabContext } from '../learn/lab/lab-state.ts'
 import { type Machine, THIS_MACHINE } from './this-machine.ts'
-import type { CliCommand } from './usage/command.ts'
 
 /** The flags of a command, and what it can be about without a flag. Default: only a node of flannelette. */
 export interface SubjectRequest {

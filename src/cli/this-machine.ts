@@ -1,7 +1,7 @@
 // Reads what runs on this machine, for the decision of subject.ts. `status` needs only the first two answers, so the code of the
 // others is loaded on demand.
 
-import { currentLabHost, currentNamespace, type LabContext, labNames } from '../lab/lab-state.ts'
+import { currentLabHost, currentNamespace, type LabContext, labNames } from '../learn/lab/lab-state.ts'
 import { listInstances, type SelectedDaemon, selectDaemon } from '../model/instances/registry.ts'
 
 /** `stopped`: it has left its status or its leases. */
@@ -39,11 +39,11 @@ export const THIS_MACHINE: Machine = {
   async enclosingLab() {
     const namespace = currentNamespace()
     if (namespace === null) return undefined
-    const { belongsToLab } = await import('../lab/plan.ts')
+    const { belongsToLab } = await import('../learn/lab/plan.ts')
     return labNames().find((name) => belongsToLab(namespace, name))
   },
   async impliedLab() {
-    const { impliedLab, listLabs } = await import('../lab/lifecycle.ts')
+    const { impliedLab, listLabs } = await import('../learn/lab/lifecycle.ts')
     return impliedLab(listLabs(), currentNamespace(), '--lab')
   },
 }

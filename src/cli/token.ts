@@ -4,10 +4,10 @@ import { Option } from 'commander'
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import { placeholder, sh, step } from '../base/remedy.ts'
 import { shellCommand } from '../base/shell-command.ts'
-import { STORE_DIRECTORY } from '../setup/store/etcd/layout.ts'
+import { CliCommand } from '../command/command.ts'
+import { type OutputForm, resultText, type Writers } from '../command/result.ts'
+import { STORE_DIRECTORY } from '../setup/etcd/layout.ts'
 import { noteOutdatedBackup } from './setup/progress.ts'
-import { CliCommand } from './usage/command.ts'
-import { type OutputForm, resultText, type Writers } from './usage/result.ts'
 
 interface Flags {
   readonly output: OutputForm
@@ -43,11 +43,11 @@ export function tokenCommand(output: Writers, directory = STORE_DIRECTORY): CliC
       notPermitted: 'not run as root',
     })
     .action(async (flags: Flags) => {
-      const { refuseReplacedHost } = await import('../setup/store/members/member-host.ts')
+      const { refuseReplacedHost } = await import('../setup/members/member-host.ts')
       await refuseReplacedHost(directory)
       if (flags.disable) return (await import('./hosts/disable-token.ts')).disableToken(flags, output, directory)
       if (flags.force) throw usageError('--force has no effect without --disable', 'Omit --force.')
-      const { readJoinLine, replaceToken } = await import('../setup/store/first-host/provision.ts')
+      const { readJoinLine, replaceToken } = await import('../setup/members/provision.ts')
       await refuseDisabled(directory)
       if (flags.replace) {
         await replaceToken(directory)
@@ -61,8 +61,8 @@ export function tokenCommand(output: Writers, directory = STORE_DIRECTORY): CliC
 }
 
 async function refuseDisabled(directory: string): Promise<void> {
-  const { asRoot, rootOptions } = await import('../setup/store/first-host/provision.ts')
-  const { hasSharedLogin } = await import('../setup/store/logins/accounts.ts')
+  const { asRoot, rootOptions } = await import('../setup/members/provision.ts')
+  const { hasSharedLogin } = await import('../setup/logins/accounts.ts')
   const root = rootOptions(directory)
   // The token can be printed while etcd is stopped.
   if (await asRoot(root, hasSharedLogin).catch(() => true)) return

@@ -1,8 +1,8 @@
 // `flannelette version`: the versions that a bug report needs.
 import { release } from 'node:os'
 import { packageVersion } from '../base/version.ts'
-import { CliCommand } from './usage/command.ts'
-import { type OutputForm, resultText, type Writers } from './usage/result.ts'
+import { CliCommand } from '../command/command.ts'
+import { type OutputForm, resultText, type Writers } from '../command/result.ts'
 
 export function versionCommand({ out }: Writers): CliCommand {
   return new CliCommand('version')

@@ -13,7 +13,6 @@ import { selectUnderlay } from '../host/underlay/select.ts'
 import { assignedSubnets } from '../model/lease/assignment.ts'
 import { identityInWords, identityOf } from '../model/lease/lease.ts'
 import type { LeaseStore } from '../model/lease/lease-store.ts'
-import { tryPublishing } from '../model/state/published-subnet.ts'
 import { StateDirectory } from '../model/state/state-directory.ts'
 import { readSubnetFile } from '../model/state/subnet-file.ts'
 import type { HostChoice } from '../model/status/start-facts.ts'
@@ -27,6 +26,7 @@ import { decodeStartConfig, persistedConfig } from './node/start-config.ts'
 import { planOnHost, type StartPlan, subnetsIn } from './node/start-plan.ts'
 import { checkBackend } from './rollout/backend-check.ts'
 import { checkFirewallChange } from './rollout/firewall-check.ts'
+import { tryPublishing } from './state/published-subnet.ts'
 
 interface StartCheck {
   readonly options: RunOptions

@@ -12,9 +12,11 @@
 // The last rule tells the fault from ordinary loss. Random loss at any rate gives a false verdict in fewer than two of a
 // million tests. A full queue or a rate limit that has no room for the batch has none for the same bytes right behind it.
 // Both kinds leave from one socket, so they take the same path, and the batch is answered first however long the delay is.
-import { type BatchProbeSockets, type BatchProbeTarget, openBatchProbeSockets } from '../../dataplane/internal.ts'
+
 import { errno } from '../../dataplane/linux.ts'
 import { type Clock, delay } from '../base/clock.ts'
+import type { BatchProbeSockets } from './batch-probe-sockets.native.ts'
+import { type BatchProbeTarget, EchoFrames } from './echo-frame.ts'
 
 /** `lost`: single datagrams arrive, and batches do not. `unknown`: the test proves neither. */
 export type BatchVerdict = 'arrive' | 'lost' | 'unknown'
@@ -116,4 +118,10 @@ class BatchProbe {
       for (const sequence of this.#sockets.replies()) this.#answered.add(sequence)
     }
   }
+}
+
+/** Resolves with `null` if the sockets cannot be opened. */
+async function openBatchProbeSockets(target: BatchProbeTarget): Promise<BatchProbeSockets | null> {
+  const { openProbeSockets } = await import('./batch-probe-sockets.native.ts')
+  return openProbeSockets(new EchoFrames(target, Math.floor(Math.random() * 2 ** 16)))
 }

@@ -1,5 +1,5 @@
 // Where the named network namespaces of this user are. Root has those of the machine. Those of another user live in the
-// private /run of a holder, a process in a user namespace (src/lab/holder.ts). Commands stay outside of it, with the
+// private /run of a holder, a process in a user namespace (src/learn/lab/holder.ts). Commands stay outside of it, with the
 // machine's loopback and files; only the programs that they start for a namespace enter it.
 //
 // A user's files are in /tmp, because XDG_RUNTIME_DIR is missing after `su`, and is removed at logout while daemons still

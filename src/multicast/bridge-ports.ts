@@ -1,6 +1,5 @@
 // Keeps one TAP of the relay on each bridge of pods. Bridges come and go with their first and last container.
 import { containsAddress, type Ipv4Prefix, parseIpv4 } from '../../dataplane/index.ts'
-import { MAX_BRIDGES, type MulticastRelay } from '../../dataplane/internal.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import type { Log } from '../base/log.ts'
 import { batch, type LinkInfo } from '../host/ip.ts'
@@ -8,6 +7,8 @@ import { linkNamed } from '../host/links.ts'
 import { bridgesIn, podPortsOf, rangeOnLink, relayPortName } from '../host/pod-bridge.ts'
 import { kernelHasIpv6 } from '../host/sysctl.ts'
 import type { RelayNode } from './node.ts'
+import { MAX_BRIDGES } from './relay/forwarder.ts'
+import type { MulticastRelay } from './relay/relay.native.ts'
 
 /** A bridge without a MAC of its own takes the lowest of its ports. */
 const HIGHEST_MAC = 'fe:ff:ff:ff:ff:ff'

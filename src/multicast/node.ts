@@ -7,7 +7,6 @@ import { fileProblem, readRegularFile } from '../base/own-file.ts'
 import { DEFAULT_STATE_DIRECTORY, DEFAULT_SUBNET_FILE } from '../config/flag-table.ts'
 import { type LinkInfo, type RouteInfo, showJson } from '../host/ip.ts'
 import { linkNamed, linkWithAddress } from '../host/links.ts'
-import { USE_A_TUNNEL } from '../model/api/relay-report.ts'
 import { flagsIn } from '../model/instances/flanneld-flags.ts'
 import { listFlannelds, pathOfProcess } from '../model/instances/flanneld-process.ts'
 import { listInstances } from '../model/instances/registry.ts'
@@ -17,6 +16,7 @@ import { parseDotenv, parseSubnetFile } from '../model/state/subnet-file.ts'
 import type { DaemonStatus } from '../model/status/daemon-status.ts'
 import { nameOfNode } from '../model/status/node-names.ts'
 import { backendOf } from '../model/status/status-backend.ts'
+import { USE_A_TUNNEL } from './relay-report.ts'
 
 const MAX_POSSIBLE_PEERS = 4096
 

@@ -11,8 +11,8 @@ import { type CheckResult, Reconciler } from '../base/reconciler.ts'
 import { sh, step, steps } from '../base/remedy.ts'
 import { requireNetworkAdmin } from '../host/process.ts'
 import { sharedMonitor } from '../host/route-monitor.ts'
-import { RELAY_SOCKET, type RelayReport } from '../model/api/relay-report.ts'
 import { type NodeFiles, type NodeReading, readRelayNode, readSubnetOrProblem } from './node.ts'
+import { RELAY_SOCKET, type RelayReport } from './relay-report.ts'
 import { RelaySession } from './session.ts'
 
 /** The kernel reports changes of bridges and routes, and a new relay announces itself. Only a peer that leaves needs the interval. */

@@ -1,19 +1,20 @@
 // The relay for as long as the node has one subnet.
 
 import { formatAddress, formatIpv4, formatPrefix } from '../../dataplane/index.ts'
-import { loadMulticastRelay, MAX_GROUPS, type MulticastRelay, RELAY_PORT } from '../../dataplane/internal.ts'
 import { errno } from '../../dataplane/linux.ts'
 import { FlanneletteError, withRemedy } from '../base/errors.ts'
 import type { Log } from '../base/log.ts'
 import { sh, step } from '../base/remedy.ts'
 import { findDropCauses } from '../host/firewall/remedy/drop-causes.ts'
 import { filtersBridged } from '../host/flows.ts'
-import { groupFlow, relayFlows } from '../host/multicast-flows.ts'
 import { bridgedPods } from '../host/pod-bridge.ts'
 import { readHost } from '../host/snapshot.ts'
-import type { RelayPeer, RelayReport } from '../model/api/relay-report.ts'
 import { BridgePorts, heldAddresses } from './bridge-ports.ts'
+import { groupFlow, relayFlows } from './flows.ts'
 import type { RelayNode } from './node.ts'
+import type { MulticastRelay } from './relay/relay.native.ts'
+import { MAX_GROUPS, RELAY_PORT } from './relay/relay-message.ts'
+import type { RelayPeer, RelayReport } from './relay-report.ts'
 
 /** The group of DDS stands for any group. */
 const SAMPLE_GROUP = '239.255.0.1'
@@ -33,7 +34,8 @@ export class RelaySession {
   static async open(node: RelayNode, log: Log, onUnknownRelay: () => void): Promise<RelaySession> {
     const onTableFull = () =>
       log.warn('multicast-limit', `pods listen to more than ${MAX_GROUPS} groups; the later ones are not carried`)
-    const opened = (await loadMulticastRelay()).open(node.subnet, { onUnknownRelay, onTableFull })
+    const { MulticastRelay } = await import('./relay/relay.native.ts')
+    const opened = MulticastRelay.open(node.subnet, { onUnknownRelay, onTableFull })
     const where = `${formatAddress(node.subnet.address)}:${RELAY_PORT}`
     if ('step' in opened) {
       if (opened.errno !== errno.EADDRINUSE) throw new Error(`cannot listen on ${where} (errno ${opened.errno})`)

@@ -5,9 +5,9 @@ import { FlanneletteError } from '../base/errors.ts'
 import { orNull } from '../base/or-null.ts'
 import { attempt, commandFailure } from '../host/command.ts'
 import { endProcesses, hasEnded, identify } from '../host/process.ts'
-import { isOwnDnsmasq } from '../model/names/dns-listeners.ts'
-import { DNSMASQ_PID_FILE, NAMES_RUN_DIRECTORY, PROBE_NAME } from '../model/names/name-files.ts'
-import type { NamePlan, ServedName } from '../model/names/name-plan.ts'
+import { isOwnDnsmasq } from './dns-listeners.ts'
+import { DNSMASQ_PID_FILE, NAMES_RUN_DIRECTORY, PROBE_NAME } from './name-files.ts'
+import type { NamePlan, ServedName } from './name-plan.ts'
 
 /** Each line is `ADDRESS NAME # PID`. */
 const HOSTS_FILE = `${NAMES_RUN_DIRECTORY}/hosts`

@@ -1,7 +1,7 @@
 // How the resolver of the engine treats a container without `dns:`. The service does the same for a container with `dns:`.
 import { askEngine, type ContainerEngine, DOCKER, PODMAN } from '../host/container-engine.ts'
-import type { Container } from '../model/names/containers.ts'
-import { dnsLabel, type ServedName } from '../model/names/name-plan.ts'
+import type { Container } from './containers.ts'
+import { dnsLabel, type ServedName } from './name-plan.ts'
 
 const VERSION_LIMIT_MS = 5000
 

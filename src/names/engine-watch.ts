@@ -16,8 +16,8 @@ import {
   PODMAN,
   recordedEngine,
 } from '../host/container-engine.ts'
-import { type Container, readContainers } from '../model/names/containers.ts'
 import { changeProbe } from './change-probe.ts'
+import { type Container, readContainers } from './containers.ts'
 
 /** Podman says `died` and `remove` where Docker says `die` and `destroy`. */
 const EVENTS = ['create', 'start', 'die', 'died', 'destroy', 'remove', 'rename', 'connect', 'disconnect']

@@ -4,10 +4,10 @@ import { holdsAlready, writeFileAtomically } from '../base/atomic-file.ts'
 import { withOwnProgram } from '../base/own-program.ts'
 import { jsonText } from '../base/text.ts'
 import { run } from '../host/command.ts'
-import { type NamedNode, NODES_FILE } from '../model/names/name-files.ts'
-import { dnsLabel } from '../model/names/name-plan.ts'
 import type { DaemonStatus } from '../model/status/daemon-status.ts'
 import { nameOfNode } from '../model/status/node-names.ts'
+import { type NamedNode, NODES_FILE } from './name-files.ts'
+import { dnsLabel } from './name-plan.ts'
 
 const LIST_LIMIT = { timeoutMs: 60_000 }
 

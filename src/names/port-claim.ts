@@ -10,9 +10,9 @@ import { FlanneletteError } from '../base/errors.ts'
 import { sh, step } from '../base/remedy.ts'
 import { jsonText } from '../base/text.ts'
 import { attempt } from '../host/command.ts'
-import { type DnsListener, isOnAllAddresses, portHolderOf, readDnsListeners } from '../model/names/dns-listeners.ts'
-import { NODES_FILE, PORT_HOLDER_FILE, type RecordedHolder, readRecordedHolder } from '../model/names/name-files.ts'
-import { describeHolder, describeRecordedHolder } from '../model/names/port-conflict.ts'
+import { type DnsListener, isOnAllAddresses, portHolderOf, readDnsListeners } from './dns-listeners.ts'
+import { NODES_FILE, PORT_HOLDER_FILE, type RecordedHolder, readRecordedHolder } from './name-files.ts'
+import { describeHolder, describeRecordedHolder } from './port-conflict.ts'
 
 const BOOT_WAIT = { limitMs: 60_000, intervalMs: 1000 }
 

@@ -6,8 +6,8 @@ import { once } from 'node:events'
 import { isIPv6 } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
 import { run } from '../host/command.ts'
-import { NAMES_UNIT, readNamedNodes } from '../model/names/name-files.ts'
 import { DNS_PORT } from './dns-transport.ts'
+import { NAMES_UNIT, readNamedNodes } from './name-files.ts'
 
 const RESTART = ['systemctl', 'try-restart', NAMES_UNIT]
 /** Each needs a socket of its own. A client repeats a further query after its timeout. */

@@ -14,25 +14,19 @@ import { sh, step } from '../base/remedy.ts'
 import { run } from '../host/command.ts'
 import type { ContainerEngine } from '../host/container-engine.ts'
 import { findStatus } from '../model/instances/status-source.ts'
-import type { Container } from '../model/names/containers.ts'
-import {
-  NAMES_RUN_DIRECTORY,
-  type NamedNode,
-  OWNERS_DIRECTORY,
-  readNamedNodes,
-  readOwners,
-} from '../model/names/name-files.ts'
-import { type NameServerPlace, nameServerOf, planNames } from '../model/names/name-plan.ts'
-import { findServerDevice } from '../model/names/server-device.ts'
 import { STATUS_FILE } from '../model/state/file-names.ts'
 import type { DaemonStatus } from '../model/status/daemon-status.ts'
 import { changeProbe } from './change-probe.ts'
+import type { Container } from './containers.ts'
 import { Dnsmasq } from './dnsmasq.ts'
 import { bareNamesOf, type EngineResolver, readEngineResolver } from './engine-resolver.ts'
 import { EngineWatch, findEngine } from './engine-watch.ts'
 import { readHostServers } from './host-servers.ts'
+import { NAMES_RUN_DIRECTORY, type NamedNode, OWNERS_DIRECTORY, readNamedNodes, readOwners } from './name-files.ts'
+import { type NameServerPlace, nameServerOf, planNames } from './name-plan.ts'
 import { nodesSignature, refreshNodes } from './node-list.ts'
 import { awaitEndOfBoot, claimPort, isFirstStartInBoot } from './port-claim.ts'
+import { findServerDevice } from './server-device.ts'
 import { UpstreamRelay } from './upstream-relay.ts'
 
 const NODE_CHECKS = { restMs: 2000, retryMs: 5000, intervalMs: SAFETY_CHECK_MS }

@@ -1,7 +1,7 @@
 // Real programs find each other across three nodes under real kubelets: with the value of the chart, and with the DaemonSet of
 // the relay beside flannel.
 import { beforeEach, expect, test } from 'vitest'
-import type { RelayReport } from '../../src/model/api/relay-report.ts'
+import type { RelayReport } from '../../src/multicast/relay-report.ts'
 import { THREE_NODES } from '../support/cluster/addresses.ts'
 import { clusterUnderTest } from '../support/cluster/cluster-under-test.ts'
 import { flannelObjects, installFlanneld, manifestOf } from '../support/cluster/flannel-imitation.ts'

@@ -1,6 +1,6 @@
 // A command of this build leaves the files, devices, members and users that the same command of the last release leaves.
 import { expect, test } from 'vitest'
-import { STORE_DIRECTORY, storePaths } from '../../src/setup/store/etcd/layout.ts'
+import { STORE_DIRECTORY, storePaths } from '../../src/setup/etcd/layout.ts'
 import { askEtcd } from '../support/compat/host-samples.ts'
 import { LAST_RELEASE, programOf, requireRelease } from '../support/compat/releases.ts'
 import { brokenPromises } from '../support/compat/upgrade-steps.ts'

@@ -1,8 +1,8 @@
 // The commands of this build serve a lab that the last release has brought up, and leave the lab of a later release alone.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
-import { Lab } from '../../src/lab/lab.ts'
-import { LAB_STATE_VERSION, labFiles, readLabState } from '../../src/lab/lab-state.ts'
+import { Lab } from '../../src/learn/lab/lab.ts'
+import { LAB_STATE_VERSION, labFiles, readLabState } from '../../src/learn/lab/lab-state.ts'
 import { labOfBuild } from '../support/compat/lab-script.ts'
 import { outputOfBuild, requireRelease, runBuild } from '../support/compat/releases.ts'
 import { ROOT } from '../support/rules/source-tree.ts'

@@ -1,7 +1,7 @@
 // During an upgrade, the relay of the last release and that of this build carry multicast to each other. The commands of this build
 // also work with the earlier relay, and print the fields of the release.
 import { expect, test } from 'vitest'
-import { Lab } from '../../src/lab/lab.ts'
+import { Lab } from '../../src/learn/lab/lab.ts'
 import { jsonFacts, labOfBuild } from '../support/compat/lab-script.ts'
 import { Manual } from '../support/compat/manual.ts'
 import { programOf, requireRelease } from '../support/compat/releases.ts'

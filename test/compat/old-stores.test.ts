@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { endProcesses, identify } from '../../src/host/process.ts'
-import { STORE_DIRECTORY, storePaths } from '../../src/setup/store/etcd/layout.ts'
+import { STORE_DIRECTORY, storePaths } from '../../src/setup/etcd/layout.ts'
 import { askEtcd } from '../support/compat/host-samples.ts'
 import { samplesOf } from '../support/compat/samples.ts'
 import { OPERATOR_LINE } from '../support/compat/stored-by-setup.ts'

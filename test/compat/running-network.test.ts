@@ -1,8 +1,9 @@
 // What the hosts of a running network store. The last release writes it, and this build opens it and continues the network.
-import { readdirSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { LAST_HOLDERS_PREFIX } from '../../src/model/lease/holder.ts'
-import { STORE_DIRECTORY } from '../../src/setup/store/etcd/layout.ts'
+import { STORE_DIRECTORY } from '../../src/setup/etcd/layout.ts'
+import { moduleExporting } from '../support/compat/built-module.ts'
 import type { Files } from '../support/compat/format-check.ts'
 import { askEtcd, filesBelow, keysBelow, withStandIn } from '../support/compat/host-samples.ts'
 import { jsonFacts } from '../support/compat/lab-script.ts'
@@ -48,15 +49,6 @@ async function etcdFile(host: PrivateHost, ...prefixes: string[]): Promise<Files
   return { 'etcd.json': JSON.stringify(Object.fromEntries(chosen)) }
 }
 
-/** Returns the file of a build that defines a function. The package does not export it, so it may move between releases. */
-function storeModuleWith(root: string, name: string): string {
-  const folder = `${root}/dist/src/setup/store`
-  const paths = readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((path) => `${folder}/${path}`)
-  const found = paths.filter((path) => path.endsWith('.js') && readFileSync(path, 'utf8').includes(`function ${name}(`))
-  expect(found, `the files that define ${name}`).toHaveLength(1)
-  return found[0]!
-}
-
 /**
  * Resolves with a member's request for a certificate, and the answer of the first host's keeper. A real move would take
  * three members, so the function of the build that a moving member calls is run by itself. It deletes its key in the end,
@@ -66,8 +58,8 @@ async function requestAndAnswer(first: PrivateHost, root: string, member: string
   const revision = async (): Promise<number> => (await askEtcd(first, `get ${REQUESTS}`)).header.revision
   const start = await revision()
   await first.sh(`${process.execPath} --input-type=module <<'END'
-import { requestCertificate } from '${storeModuleWith(root, 'requestCertificate')}'
-import { rootOptions } from '${storeModuleWith(root, 'rootOptions')}'
+import { requestCertificate } from '${moduleExporting(root, 'requestCertificate')}'
+import { rootOptions } from '${moduleExporting(root, 'rootOptions')}'
 await requestCertificate('${member}', rootOptions('${STORE_DIRECTORY}'), '${MOVED_ADDRESS}', new AbortController().signal)
 END`)
   const end = await revision()

@@ -1,6 +1,6 @@
 // A network that `init` and `join` of the last release have made: this build runs it, admits a host by its token, and leaves.
 import { expect, test } from 'vitest'
-import { STORE_DIRECTORY } from '../../src/setup/store/etcd/layout.ts'
+import { STORE_DIRECTORY } from '../../src/setup/etcd/layout.ts'
 import { askEtcd, decoded, filesBelow, keysBelow, withStandIn } from '../support/compat/host-samples.ts'
 import { jsonFacts } from '../support/compat/lab-script.ts'
 import { Manual } from '../support/compat/manual.ts'

@@ -7,10 +7,11 @@ import { pathToFileURL } from 'node:url'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { JOURNAL_FILE } from '../../src/daemon/backend/extension/journal.ts'
 import { endProcesses, identify } from '../../src/host/process.ts'
-import { EXERCISES } from '../../src/lab/exercise-catalog.ts'
-import { Lab } from '../../src/lab/lab.ts'
-import { hostFiles, labFiles } from '../../src/lab/lab-state.ts'
-import type { Action } from '../../src/web/simulation/scenario.ts'
+import { Lab } from '../../src/learn/lab/lab.ts'
+import { hostFiles, labFiles } from '../../src/learn/lab/lab-state.ts'
+import type { Action } from '../../src/learn/simulation/scenario.ts'
+import { EXERCISES } from '../../src/tools/web/texts/exercise-catalog.ts'
+import { moduleExporting } from '../support/compat/built-module.ts'
 import { labOfBuild, whilePinging } from '../support/compat/lab-script.ts'
 import { outputOfBuild, programOf, requireRelease } from '../support/compat/releases.ts'
 import { callPluginOf, filesIn, linkContent, recordAndOpen } from '../support/compat/stored.ts'
@@ -158,7 +159,7 @@ describe('this build continues with what the last release has just written', () 
     await chooseExercise(earlier, EXERCISES.vni.title)
     await press(earlier, 'Copy link')
     const exerciseHash = await earlier.evaluate<string>('location.hash')
-    const { SIMULATED_EXERCISES } = await import(join(root, 'dist/src/web/simulation/exercises.js'))
+    const { SIMULATED_EXERCISES } = await import(moduleExporting(root, 'SIMULATED_EXERCISES'))
     await recordAndOpen('playground link', { hash, exerciseHash, exercise: SIMULATED_EXERCISES[2] })
 
     // One more action shows that the page holds the scenario of the link, and not only its address.

@@ -1,9 +1,9 @@
 // The daemon on a kernel without vxlan: transfers in both directions, also over a network with faults, with the plain driver,
 // and over a device without checksum offload. Speeds are printed for information; a guest is slow and proves only function.
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import type { BlastResult } from '../../dataplane/internal.ts'
 import { isKernelAtLeast } from '../../dataplane/io/kernel-release.ts'
-import { loadProgram } from '../../src/lab/responders.ts'
+import type { BlastResult } from '../../src/bench/load/blast.native.ts'
+import { loadProgram } from '../../src/learn/lab/responders.ts'
 import { KERNEL_TREE, loadModules } from '../support/guests/guest.ts'
 import {
   expectIntact,
@@ -214,7 +214,7 @@ async function expectSmallPacketsBothWays(guest: LinkedGuest, overlay: string): 
 
 /** Sends datagrams of 64 bytes, and returns how many arrive. */
 async function smallPackets(from: Place, to: Place, address: string): Promise<number> {
-  const blast = [process.execPath, loadProgram('blast')]
+  const blast = [process.execPath, ...loadProgram('blast')]
   const port = String(SMALL_PACKETS_PORT)
   // The receiver counts until its input ends, however long the sender takes to start.
   const receiver = to.start([...WITH_HELD_INPUT, ...blast, 'receive', address, port])

@@ -1,11 +1,11 @@
 // `why` through the rules of the real kube-proxy, against real connections. `RECORD_KUBE_PROXY=1` records the rules for
-// test/src/host/firewall/verdict/destination-nat.test.ts again.
+// test/src/tools/why/destination-nat.test.ts again.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, writeFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { inNamespace } from '../../src/host/command.ts'
-import { Lab } from '../../src/lab/lab.ts'
+import { Lab } from '../../src/learn/lab/lab.ts'
 import type { WhyResult } from '../../src/tools/why/walk.ts'
 import { runMain } from '../support/commands/command-line.ts'
 import {

@@ -1,7 +1,7 @@
 // The short set between two machines behind Debian's ufw, on a link of 100 Mbit/s. A plain iperf3 is the referee.
 import { cpSync, existsSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
-import { findEntry } from '../../src/lab/bench/result.ts'
+import { findEntry } from '../../src/bench/result.ts'
 import { mustRunIn, type Place } from '../support/guests/place.ts'
 import { temporaryDirectory } from '../support/host/temporary-directory.ts'
 import {

@@ -1,7 +1,7 @@
 // --warm-up in running daemons. A warm-up lasts one second, which a busy machine would take from it.
 import { expect, test } from 'vitest'
-import { Lab } from '../../src/lab/lab.ts'
-import type { LabOptions } from '../../src/lab/plan.ts'
+import { Lab } from '../../src/learn/lab/lab.ts'
+import type { LabOptions } from '../../src/learn/lab/plan.ts'
 import {
   counter,
   countersOf,

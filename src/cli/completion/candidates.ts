@@ -1,6 +1,6 @@
 // Finds what may stand at the cursor of a command line, from the tree of commands.
 import type { Argument, Option } from 'commander'
-import type { CliCommand } from '../usage/command.ts'
+import type { CliCommand } from '../../command/command.ts'
 
 export type Completion = readonly [value: string, meaning?: string]
 

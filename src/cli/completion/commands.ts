@@ -4,12 +4,12 @@ import { networkInterfaces } from 'node:os'
 import { Argument } from 'commander'
 import { isHostName } from '../../base/host-name.ts'
 import { escapeControls } from '../../base/text.ts'
-import { type LabState, labNames, readLabState } from '../../lab/lab-state.ts'
+import { CliCommand } from '../../command/command.ts'
+import { type OutputForm, resultText, type Writers } from '../../command/result.ts'
+import { type LabState, labNames, readLabState } from '../../learn/lab/lab-state.ts'
 import { readStatusFile } from '../../model/instances/status-source.ts'
 import { nameOfNode } from '../../model/status/node-names.ts'
 import { chooseSubject } from '../subject.ts'
-import { CliCommand } from '../usage/command.ts'
-import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
 import type { Completion, TypedFlags } from './candidates.ts'
 import { completions } from './candidates.ts'
 import { COMPLETION_SCRIPTS } from './scripts.ts'
@@ -81,7 +81,7 @@ async function peers(flags: TypedFlags): Promise<Completion[]> {
 /** Returns a source that lists parts of the lab which the command line is about. Only such a Tab loads the lab's code. */
 function ofLab(list: (lab: LabState | null) => Completion[]): (flags: TypedFlags) => Promise<Completion[]> {
   return async (flags) => {
-    const { impliedLab } = await import('../../lab/lifecycle.ts')
+    const { impliedLab } = await import('../../learn/lab/lifecycle.ts')
     return list(readLabState(flags.get('lab') ?? flags.get('name') ?? impliedLab()))
   }
 }

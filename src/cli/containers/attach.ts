@@ -2,12 +2,12 @@
 import { sanitize } from '../../base/text.ts'
 import { AttachedNamespaces, type Connection } from '../../cni/containers/namespaces.ts'
 import { USUAL_INTERFACE } from '../../cni/saved-configs.ts'
+import { CliCommand } from '../../command/command.ts'
+import { requireRootFor } from '../../command/require-root.ts'
+import { type OutputForm, resultText, type Writers } from '../../command/result.ts'
 import { DEFAULT_SUBNET_FILE } from '../../config/flag-table.ts'
 import { chooseSubject, nodeFile } from '../subject.ts'
-import { CliCommand } from '../usage/command.ts'
-import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
 import { firewallWarnings } from './firewall-warnings.ts'
-import { requireRootFor } from './require-root.ts'
 
 export function attachCommand({ out, err }: Writers): CliCommand {
   return namespaceCommand('attach')

@@ -17,14 +17,14 @@ import {
 import { awaitDaemonRestart, isInEngineUnit } from '../../cni/containers/engine-unit.ts'
 import { removePodmanNetwork, setUpPodmanNetwork } from '../../cni/containers/podman-network.ts'
 import type { ContainerHost } from '../../cni/containers/subnet-share.ts'
+import { CliCommand } from '../../command/command.ts'
+import { requireRootFor } from '../../command/require-root.ts'
+import { type OutputForm, resultText, type Writers } from '../../command/result.ts'
 import { DEFAULT_STATE_DIRECTORY, DEFAULT_SUBNET_FILE } from '../../config/flag-table.ts'
 import { podAddress } from '../../config/subnet-addresses.ts'
 import { type ContainerEngine, DOCKER, ENGINE_NETWORK, PODMAN } from '../../host/container-engine.ts'
 import { nodeFile } from '../subject.ts'
-import { CliCommand } from '../usage/command.ts'
-import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
 import { firewallWarnings } from './firewall-warnings.ts'
-import { requireRootFor } from './require-root.ts'
 
 interface Flags extends NetworkOptions {
   readonly output: OutputForm

@@ -1,16 +1,16 @@
 // `flannelette token --disable`: ends the shared login, after it has given the node of this host an invitation.
 
+import { agreement } from '../../command/confirm.ts'
+import { type OutputForm, resultText, type Writers } from '../../command/result.ts'
 import { NodeOptions } from '../../setup/changes/node-options.ts'
 import { SetupRecord } from '../../setup/changes/record.ts'
+import type { Login } from '../../setup/etcd/client.ts'
+import { readStoreRecord, STORE_DIRECTORY } from '../../setup/etcd/layout.ts'
 import { changeFirstNodeLogin } from '../../setup/hosts/own-login.ts'
 import { type DisableResult, disableSharedLogin } from '../../setup/hosts/shared-login.ts'
-import type { Login } from '../../setup/store/etcd/client.ts'
-import { readStoreRecord, STORE_DIRECTORY } from '../../setup/store/etcd/layout.ts'
-import { agreement } from '../confirm.ts'
 import { setupRequestOf } from '../setup/new-node.ts'
 import { noteOutdatedBackup, printedProgress } from '../setup/progress.ts'
 import { unitStartOf } from '../start-flags.ts'
-import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
 
 interface Flags {
   readonly output: OutputForm

@@ -1,12 +1,12 @@
 // `flannelette invite`: prints the command with which one host joins under its own login.
 import { formatPrefix, type Prefix } from '../../../dataplane/index.ts'
 import { shellCommand } from '../../base/shell-command.ts'
-import { STORE_DIRECTORY } from '../../setup/store/etcd/layout.ts'
-import { formatToken, parseToken } from '../../setup/store/logins/token.ts'
-import { parseSubnetFlag } from '../option-values.ts'
+import { CliCommand } from '../../command/command.ts'
+import { parseSubnetFlag } from '../../command/option-values.ts'
+import { type OutputForm, resultText, type Writers } from '../../command/result.ts'
+import { STORE_DIRECTORY } from '../../setup/etcd/layout.ts'
+import { formatToken, parseToken } from '../../setup/logins/token.ts'
 import { noteOutdatedBackup, printedProgress } from '../setup/progress.ts'
-import { CliCommand } from '../usage/command.ts'
-import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
 
 interface Flags {
   readonly output: OutputForm
@@ -35,11 +35,11 @@ export function inviteCommand({ out, err }: Writers, directory = STORE_DIRECTORY
     )
     .exitCodes({ failed: 'etcd does not answer, or no subnet is free', notPermitted: 'not run as root' })
     .action(async (name: string, flags: Flags) => {
-      const { inviteHost } = await import('../../setup/store/first-host/invite.ts')
-      const { nodeInWords } = await import('../../setup/store/network/node-list.ts')
-      const { readJoinLine } = await import('../../setup/store/first-host/provision.ts')
-      const { noteLimitation } = await import('../../setup/health/read-health.ts')
-      const { refuseReplacedHost } = await import('../../setup/store/members/member-host.ts')
+      const { inviteHost } = await import('../../setup/hosts/invite.ts')
+      const { nodeInWords } = await import('../../setup/node-list.ts')
+      const { readJoinLine } = await import('../../setup/members/provision.ts')
+      const { noteLimitation } = await import('../../setup/members/read-health.ts')
+      const { refuseReplacedHost } = await import('../../setup/members/member-host.ts')
       await refuseReplacedHost(directory)
       const { invitation, password, node, isNew, isFirst } = await inviteHost({
         directory,

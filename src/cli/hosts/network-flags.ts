@@ -3,18 +3,18 @@ import { readFileSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
 import { FlanneletteError } from '../../base/errors.ts'
+import { CliCommand } from '../../command/command.ts'
 import { DEFAULT_ENVIRONMENT_FILE, DEFAULT_STATE_DIRECTORY, flagNames } from '../../config/flag-table.ts'
 import { FlagValues, fromGoFlags } from '../../config/flag-values.ts'
 import { type RunOptions, runOptions } from '../../config/options.ts'
 import { wordsOf } from '../../model/instances/daemon-arguments.ts'
 import { instanceOf } from '../../model/instances/registry.ts'
 import { readSetupRole } from '../../model/state/setup-record.ts'
-import { STORE_DIRECTORY } from '../../setup/store/etcd/layout.ts'
-import type { NetworkHandle } from '../../setup/store/network/node-list.ts'
+import { STORE_DIRECTORY } from '../../setup/etcd/layout.ts'
+import type { NetworkHandle } from '../../setup/node-list.ts'
 import { addRunFlags, givenFlags } from '../run.ts'
 import { startRequestOf } from '../start-flags.ts'
 import { chooseSubject } from '../subject.ts'
-import { CliCommand } from '../usage/command.ts'
 
 export const STORE_FLAGS = flagNames(/^(store$|etcd-|kube-(subnet-mgr|api-url|annotation-prefix)$|kubeconfig-file$)/)
 
@@ -38,7 +38,7 @@ export async function networkOfCommand(command: CliCommand): Promise<NetworkHand
   const kubernetes = found.kubernetes && { ...found.kubernetes, node: found.kubernetes.node ?? hostname() }
   const options = { ...found, kubernetes, stateDirectory }
   if (role === null || role === 'external') return { options, isMadeByInit: false, directory: null }
-  const { storeAccess } = await import('../../setup/store/logins/root-login.ts')
+  const { storeAccess } = await import('../../setup/logins/root-login.ts')
   const { etcd, isRoot } = storeAccess(options)
   return { options: { ...options, etcd }, isMadeByInit: true, directory: isRoot ? STORE_DIRECTORY : null }
 }

@@ -2,6 +2,8 @@
 import { steps } from '../../base/remedy.ts'
 import { type Column, table } from '../../base/table.ts'
 import { terminalOf } from '../../base/terminal.ts'
+import { CliCommand } from '../../command/command.ts'
+import { type OutputForm, resultText, type Writers } from '../../command/result.ts'
 import { runningFlannel } from '../../model/instances/flanneld-process.ts'
 import { membersInWords, type StoreHealth } from '../../model/status/store-health.ts'
 import type { Report } from '../../setup/changes/report.ts'
@@ -11,8 +13,6 @@ import { askFlanneld, type DiagnosisFlags, flanneldOption, withFlanneldRemedy } 
 import { explainNoNetwork } from '../no-network.ts'
 import { givenFlags } from '../run.ts'
 import { printedProgress } from '../setup/progress.ts'
-import { CliCommand } from '../usage/command.ts'
-import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
 import { addNetworkFlags, networkOfCommand, STORE_FLAGS } from './network-flags.ts'
 
 const HEADING: readonly Column[] = ['NAME', 'ADDRESS', 'SUBNET', 'ANSWERS', 'ADMITTED BY', 'MEMBER']
@@ -32,7 +32,7 @@ export function nodesCommand({ out, err }: Writers, networkOf = networkOfCommand
   return addNetworkFlags(command).action(async ({ output, flanneld }: DiagnosisFlags) => {
     if (flanneld) return out(await listFlanneldNodes(command, output, printedProgress(err)))
     const { readNodeTable } = await import('../../setup/hosts/node-table.ts')
-    const { explainLostQuorum, readHealth } = await import('../../setup/health/read-health.ts')
+    const { explainLostQuorum, readHealth } = await import('../../setup/members/read-health.ts')
     const report = printedProgress(err)
     const network = await networkOf(command)
     const { options, isMadeByInit, directory } = network

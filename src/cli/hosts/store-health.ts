@@ -2,8 +2,8 @@
 import { orNull } from '../../base/or-null.ts'
 import type { StoreHealth } from '../../model/status/store-health.ts'
 import { NodeOptions } from '../../setup/changes/node-options.ts'
-import { readHealthAsNode } from '../../setup/health/read-health.ts'
-import { withUnfinishedRepair } from '../../setup/health/unfinished-repair.ts'
+import { readHealthAsNode } from '../../setup/members/read-health.ts'
+import { withUnfinishedRepair } from '../../setup/recovery/unfinished-repair.ts'
 import { unitStartOf } from '../start-flags.ts'
 
 /** @param asksHosts see `withUnfinishedRepair` */

@@ -1,10 +1,10 @@
 // `flannelette lab route`, which changes the route tables of a lab's cloud by hand, and the process of that cloud.
 import { terminalOf } from '../../base/terminal.ts'
-import { withManualRoute, withoutRoute } from '../../lab/cloud/manual-routes.ts'
-import type { Vpc } from '../../lab/cloud/vpc.ts'
-import { Lab } from '../../lab/lab.ts'
-import { checkLabName } from '../../lab/plan.ts'
-import { CliCommand } from '../usage/command.ts'
+import { CliCommand } from '../../command/command.ts'
+import { withManualRoute, withoutRoute } from '../../learn/lab/cloud/manual-routes.ts'
+import type { Vpc } from '../../learn/lab/cloud/vpc.ts'
+import { Lab } from '../../learn/lab/lab.ts'
+import { checkLabName } from '../../learn/lab/plan.ts'
 import { cloudText } from './output.ts'
 import { type LabFlags, labSubcommand, printResult } from './subcommand.ts'
 
@@ -50,7 +50,7 @@ async function change(flags: RouteFlags, edit: (vpc: Vpc) => Vpc): Promise<void>
 export function standInCommand(): CliCommand {
   return new CliCommand('stand-in').argument('<lab>').action(async (name: string) => {
     checkLabName(name)
-    const { runStandIn } = await import('../../lab/cloud/server.ts')
+    const { runStandIn } = await import('../../learn/lab/cloud/server.ts')
     await runStandIn(name)
   })
 }

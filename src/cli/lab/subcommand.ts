@@ -1,7 +1,8 @@
 // The flags that the commands of `flannelette lab` share.
-import { impliedLab } from '../../lab/lifecycle.ts'
-import { CliCommand } from '../usage/command.ts'
-import { type OutputForm, type ResultData, resultText } from '../usage/result.ts'
+
+import { CliCommand } from '../../command/command.ts'
+import { type OutputForm, type ResultData, resultText } from '../../command/result.ts'
+import { impliedLab } from '../../learn/lab/lifecycle.ts'
 
 export interface LabFlags {
   readonly name: string

@@ -3,12 +3,12 @@
 import { addAbortListener } from 'node:events'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { sh, step } from '../../base/remedy.ts'
+import { CliCommand } from '../../command/command.ts'
+import { interruption } from '../../command/interruption.ts'
 import { endProcesses } from '../../host/process.ts'
-import { Lab } from '../../lab/lab.ts'
-import { DAEMON_GRACE_MS, impliedLab } from '../../lab/lifecycle.ts'
-import { compileTunnel, exampleTunnelFile, findTypeErrors, readTunnelSource } from '../../lab/tunnel/program.ts'
-import { interruption } from '../interruption.ts'
-import { CliCommand } from '../usage/command.ts'
+import { Lab } from '../../learn/lab/lab.ts'
+import { DAEMON_GRACE_MS, impliedLab } from '../../learn/lab/lifecycle.ts'
+import { compileTunnel, exampleTunnelFile, findTypeErrors, readTunnelSource } from '../../learn/lab/tunnel/program.ts'
 
 interface TunnelFlags {
   readonly name?: string

@@ -4,9 +4,9 @@ import { hexOf } from '../../../dataplane/index.ts'
 import { EXIT } from '../../base/errors.ts'
 import { table } from '../../base/table.ts'
 import { type Terminal, terminalOf } from '../../base/terminal.ts'
-import { captureTwins, compareTwins, type TwinDifference, type TwinFrames } from '../../lab/twin.ts'
-import { interruption } from '../interruption.ts'
-import { CliCommand } from '../usage/command.ts'
+import { CliCommand } from '../../command/command.ts'
+import { interruption } from '../../command/interruption.ts'
+import { captureTwins, compareTwins, type TwinDifference, type TwinFrames } from '../../learn/lab/twin.ts'
 import { type LabFlags, printResult } from './subcommand.ts'
 
 export function twinCommand(): CliCommand {

@@ -1,11 +1,11 @@
 // `flannelette lab web`: serves the web page of a lab until Ctrl-C.
 
 import { once } from 'node:events'
+import type { CliCommand } from '../../command/command.ts'
+import { interruption } from '../../command/interruption.ts'
 import { parseListenAddress } from '../../config/options.ts'
-import { Lab } from '../../lab/lab.ts'
+import { Lab } from '../../learn/lab/lab.ts'
 import type { Journey } from '../../tools/trace/journey/journey.ts'
-import { interruption } from '../interruption.ts'
-import type { CliCommand } from '../usage/command.ts'
 import { type LabFlags, labSubcommand } from './subcommand.ts'
 
 interface WebFlags {
@@ -40,7 +40,7 @@ export async function serveUntil(
 ): Promise<void> {
   const address =
     listen === undefined ? undefined : parseListenAddress({ text: listen, asWritten: `--listen ${listen}` })
-  const { serveLabPage } = await import('../../web/server/lab-page.ts')
+  const { serveLabPage } = await import('../../learn/lab-page/lab-page.ts')
   const server = await serveLabPage(lab.name, address, demoPing)
   announce(server.url)
   if (!signal.aborted) await once(signal, 'abort')

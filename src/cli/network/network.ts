@@ -5,16 +5,16 @@ import { EXIT, FlanneletteError, usageError } from '../../base/errors.ts'
 import { sh, step } from '../../base/remedy.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { readStandardInput } from '../../base/text-input.ts'
+import { CliCommand } from '../../command/command.ts'
+import { confirm } from '../../command/confirm.ts'
+import { type OutputForm, resultText, type Writers } from '../../command/result.ts'
 import { configChanges } from '../../config/config-changes.ts'
 import { ETCD_FLAGS } from '../../config/flag-table.ts'
-import type { ChangePlan, ChangeRequest, ChangeResult } from '../../setup/network/change.ts'
-import { isPsk, type KeyAssignment, parseAssignments } from '../../setup/network/edit-config.ts'
-import { hasStore, STORE_DIRECTORY } from '../../setup/store/etcd/layout.ts'
-import { confirm } from '../confirm.ts'
+import type { ChangePlan, ChangeRequest, ChangeResult } from '../../setup/config/change.ts'
+import { isPsk, type KeyAssignment, parseAssignments } from '../../setup/config/edit-config.ts'
+import { hasStore, STORE_DIRECTORY } from '../../setup/etcd/layout.ts'
 import { addRunFlags, givenFlags } from '../run.ts'
 import { noteOutdatedBackup } from '../setup/progress.ts'
-import { CliCommand } from '../usage/command.ts'
-import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
 import { configData, configText, outcomeText, planText } from './output.ts'
 
 interface Flags {
@@ -50,8 +50,8 @@ function showCommand({ out }: Writers): CliCommand {
   return addRunFlags(command, ETCD_FLAGS).action(async ({ output }: Flags) => {
     process.title = 'flannelette network show'
     const { withNetwork } = await import('./access.ts')
-    const { isInForce, textAfterUndo } = await import('../../setup/network/change.ts')
-    const { readOutcomes } = await import('../../setup/network/node-outcomes.ts')
+    const { isInForce, textAfterUndo } = await import('../../setup/config/change.ts')
+    const { readOutcomes } = await import('../../setup/config/node-outcomes.ts')
     const data = await withNetwork(givenFlags(command), 'read', async ({ stored }) => {
       const { text } = await stored.read()
       // The login of a node may not read the record, and undo reports one that is damaged.
@@ -86,7 +86,7 @@ function setCommand(writers: Writers, exit: Exit): CliCommand {
     // Keeps a PSK and a password out of the process list.
     process.title = 'flannelette network set'
     const assignments = parseAssignments(words).map((assignment) => withSecret(assignment, writers))
-    const { setKeys } = await import('../../setup/network/change.ts')
+    const { setKeys } = await import('../../setup/config/change.ts')
     exit(await runChange(command, flags, writers, (request) => setKeys(assignments, request)))
   })
 }
@@ -98,7 +98,7 @@ function undoCommand(writers: Writers, exit: Exit): CliCommand {
     .example('flannelette network undo --dry-run', 'say what that would change')
   return addChangeFlags(command).action(async (flags: Flags) => {
     process.title = 'flannelette network undo'
-    const { undoLastChange } = await import('../../setup/network/change.ts')
+    const { undoLastChange } = await import('../../setup/config/change.ts')
     exit(await runChange(command, flags, writers, undoLastChange))
   })
 }
@@ -141,7 +141,7 @@ async function runChange(
 ): Promise<number> {
   const { out, err } = writers
   const { withNetwork } = await import('./access.ts')
-  const { awaitOutcomes } = await import('../../setup/network/node-outcomes.ts')
+  const { awaitOutcomes } = await import('../../setup/config/node-outcomes.ts')
   const isOwnStore = !givenFlags(command).has('etcd-endpoints') && hasStore(STORE_DIRECTORY)
   const { result, nodes, applyingNode } = await withNetwork(givenFlags(command), 'write', async (network) => {
     const result = await change({ ...network, agrees: (plan) => agreesTo(plan, flags, writers) })
@@ -158,7 +158,7 @@ async function runChange(
   const outcome = result.outcome === 'declined' && flags.dryRun ? 'dry-run' : result.outcome
   const hasFailed = nodes.some(({ state }) => state === 'failed')
   if (outcome === 'changed' && applyingNode !== null && !hasFailed) {
-    const { awaitChange } = await import('../../setup/network/await-change.ts')
+    const { awaitChange } = await import('../../setup/config/await-change.ts')
     await awaitChange(applyingNode, rawConfig)
   }
   const plan = { changes, effects, restartNeeded, isClosedHere, predictsOutage, weakensEncryption }

@@ -9,8 +9,8 @@ import { namedFew, pluralize } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
 import { checkNetworkConfig } from '../../config/check-network-config.ts'
 import { type ConfigChange, changeInWords, configChanges } from '../../config/config-changes.ts'
-import type { ChangePlan, ChangeResult } from '../../setup/network/change.ts'
-import type { NodeOutcome } from '../../setup/network/node-outcomes.ts'
+import type { ChangePlan, ChangeResult } from '../../setup/config/change.ts'
+import type { NodeOutcome } from '../../setup/config/node-outcomes.ts'
 
 interface ConfigData {
   /** `null` for a text that is not a JSON object. */

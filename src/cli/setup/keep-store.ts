@@ -1,12 +1,12 @@
 // `flannelette keep-store`: the program of flannelette-etcd-keeper.service. The package calls it with `--upgrade`.
 
-import { runKeeper, upgradeKeeper } from '../../setup/member/store-services.ts'
+import { CliCommand } from '../../command/command.ts'
+import { interruption } from '../../command/interruption.ts'
+import type { Writers } from '../../command/result.ts'
+import { runKeeper, upgradeKeeper } from '../../setup/members/store-services.ts'
 import { STORE_SERVICE } from '../../setup/services/service.ts'
 import { Systemd } from '../../setup/services/systemd.ts'
-import { interruption } from '../interruption.ts'
 import { unitStartOf } from '../start-flags.ts'
-import { CliCommand } from '../usage/command.ts'
-import type { Writers } from '../usage/result.ts'
 
 export function keepStoreCommand({ err }: Writers): CliCommand {
   return new CliCommand('keep-store')

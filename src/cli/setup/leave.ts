@@ -1,10 +1,10 @@
 // `flannelette leave`: takes this host out of its network, and undoes what `init` or `join` has changed.
 import { Option } from 'commander'
+import { CliCommand } from '../../command/command.ts'
+import { agreement } from '../../command/confirm.ts'
+import { type OutputForm, resultText, type Writers } from '../../command/result.ts'
 import { leaveMembers, leaveNetwork } from '../../setup/leave.ts'
-import { agreement } from '../confirm.ts'
 import { unitStartOf } from '../start-flags.ts'
-import { CliCommand } from '../usage/command.ts'
-import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
 import { printedProgress } from './progress.ts'
 
 interface Flags {

@@ -1,12 +1,12 @@
 // `flannelette upgrade-options`: the package runs it before it replaces the daemon.
 import { existsSync, realpathSync } from 'node:fs'
+import { CliCommand } from '../../command/command.ts'
+import type { Writers } from '../../command/result.ts'
 import { DEFAULT_ENVIRONMENT_FILE } from '../../config/flag-table.ts'
 import { withCorrectedVariables } from '../../config/misspelt-variables.ts'
 import { parseUnitEnvironment } from '../../host/unit-environment.ts'
 import { readWithMode, replaceFile } from '../../setup/changes/files.ts'
 import { setupError } from '../../setup/changes/record.ts'
-import { CliCommand } from '../usage/command.ts'
-import type { Writers } from '../usage/result.ts'
 
 export function upgradeOptionsCommand({ err }: Writers): CliCommand {
   return new CliCommand('upgrade-options')

@@ -2,6 +2,7 @@
 import type { Remedy } from '../../base/remedy.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { pluralize } from '../../base/text.ts'
+import type { OutputForm } from '../../command/result.ts'
 import type { ConnectionReport } from '../../tools/connections/connection-report.ts'
 import { MAX_OPEN_CONNECTIONS } from '../../tools/connections/connection-table.ts'
 import { similarityKey } from '../../tools/connections/connection-text.ts'
@@ -16,7 +17,6 @@ import {
   isWait,
   worstFirst,
 } from '../../tools/connections/verdict.ts'
-import type { OutputForm } from '../usage/result.ts'
 import { inform, type TraceFlags } from './trace-input.ts'
 import { dataLine, printOut } from './trace-outputs.ts'
 

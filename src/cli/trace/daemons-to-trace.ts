@@ -2,8 +2,8 @@
 
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../../config/flag-table.ts'
-import { currentNamespace } from '../../lab/lab-state.ts'
-import { type FoundDaemons, labDaemons } from '../../lab/traced-daemons.ts'
+import { currentNamespace } from '../../learn/lab/lab-state.ts'
+import { type FoundDaemons, labDaemons } from '../../learn/lab/traced-daemons.ts'
 import type { StatusLocation } from '../../model/instances/status-source.ts'
 import { connectionsRemedy, daemonAt } from '../../tools/trace/journey/live.ts'
 import { flannelProgram } from '../flanneld.ts'

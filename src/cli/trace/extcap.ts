@@ -9,12 +9,12 @@ import { EXIT, usageError } from '../../base/errors.ts'
 import { withOwnProgram } from '../../base/own-program.ts'
 import { sh, step } from '../../base/remedy.ts'
 import { packageVersion } from '../../base/version.ts'
+import { CliCommand } from '../../command/command.ts'
+import { interruption } from '../../command/interruption.ts'
+import type { Writers } from '../../command/result.ts'
 import { inNamespace, isInstalled, MissingProgramError } from '../../host/command.ts'
-import { labNames, readLabState } from '../../lab/lab-state.ts'
+import { labNames, readLabState } from '../../learn/lab/lab-state.ts'
 import { listInstances } from '../../model/instances/registry.ts'
-import { interruption } from '../interruption.ts'
-import { CliCommand } from '../usage/command.ts'
-import type { Writers } from '../usage/result.ts'
 
 interface ExtcapFlags {
   readonly extcapInterfaces?: boolean

@@ -3,14 +3,14 @@
 import { InvalidArgumentError } from 'commander'
 import { parseIpAddress } from '../../../dataplane/index.ts'
 import { terminalOf } from '../../base/terminal.ts'
+import { CliCommand } from '../../command/command.ts'
+import { resultText, type Writers } from '../../command/result.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../../config/flag-table.ts'
 import { askHistory } from '../../model/api/daemon-tables.ts'
 import { historyOfAddress, historyText } from '../../model/api/history.ts'
 import { askNodeView, socketOfView } from '../../tools/node/node-view.ts'
 import type { DiagnosisFlags } from '../flanneld.ts'
 import { chooseSubject } from '../subject.ts'
-import { CliCommand } from '../usage/command.ts'
-import { resultText, type Writers } from '../usage/result.ts'
 
 export function historyCommand({ out }: Writers): CliCommand {
   return new CliCommand('history')

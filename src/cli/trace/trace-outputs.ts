@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { withSteps } from '../../base/remedy-json.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { pluralize } from '../../base/text.ts'
+import { type OutputForm, type ResultData, resultText } from '../../command/result.ts'
 import { writePage } from '../../tools/trace/html/html.ts'
 import type { Block, Page, Section } from '../../tools/trace/html/page.ts'
 import type { Journey, JourneySource } from '../../tools/trace/journey/journey.ts'
@@ -22,7 +23,6 @@ import {
 } from '../../tools/trace/view/journey-text.ts'
 import { stepRows } from '../../tools/trace/view/step-rows.ts'
 import { stepTitle } from '../../tools/trace/view/step-text.ts'
-import { type OutputForm, type ResultData, resultText } from '../usage/result.ts'
 
 const DIAGRAM_FORMS = { text: diagramText, mermaid: diagramMermaid, svg: diagramSvg }
 

@@ -2,12 +2,12 @@
 
 import { InvalidArgumentError, Option } from 'commander'
 import { usageError } from '../../base/errors.ts'
+import { CliCommand } from '../../command/command.ts'
+import { collect, parseDuration, wholeNumber } from '../../command/option-values.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../../config/flag-table.ts'
 import { MAX_SAMPLE_ONE_IN, MAX_SNAP_BYTES } from '../../model/api/trace-protocol.ts'
 import { JOURNEY_VERDICTS } from '../../tools/trace/journey/journey.ts'
-import { collect, parseDuration, wholeNumber } from '../option-values.ts'
 import { addLabFlags } from '../subject.ts'
-import { CliCommand } from '../usage/command.ts'
 import type { TraceFlags } from './trace-input.ts'
 
 const DAY_MS = 86_400_000

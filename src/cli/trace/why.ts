@@ -4,17 +4,17 @@ import { Option } from 'commander'
 import { EXIT, FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { escapeControls } from '../../base/text.ts'
+import { CliCommand } from '../../command/command.ts'
+import { wholeNumber } from '../../command/option-values.ts'
+import { resultText, type Writers } from '../../command/result.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../../config/flag-table.ts'
-import { refuseWhyIfOff } from '../../lab/exercises/why-off.ts'
+import { refuseWhyIfOff } from '../../learn/lab/exercises/why-off.ts'
 import { askNodeView, type NodeView } from '../../tools/node/node-view.ts'
 import { writePage } from '../../tools/trace/html/html.ts'
 import { addressIn, askNode, type PacketOptions } from '../../tools/why/question.ts'
 import type { WhyResult } from '../../tools/why/walk.ts'
 import { askFlanneld, type DiagnosisFlags, flanneldOption } from '../flanneld.ts'
-import { wholeNumber } from '../option-values.ts'
 import { addLabFlags, chooseSubject, type NodeSubject } from '../subject.ts'
-import { CliCommand } from '../usage/command.ts'
-import { resultText, type Writers } from '../usage/result.ts'
 import { whyData, whyPage, whyText } from './why-output.ts'
 
 interface Flags extends PacketOptions, DiagnosisFlags {
@@ -86,7 +86,7 @@ function failAsUnreachable(cause: unknown): never {
 
 /** A question about a node does not load the lab. */
 export async function askNamedLab(name: string, from: string, to: string, flags: PacketOptions): Promise<WhyResult> {
-  const { Lab } = await import('../../lab/lab.ts')
-  const { askLab } = await import('../../lab/why.ts')
+  const { Lab } = await import('../../learn/lab/lab.ts')
+  const { askLab } = await import('../../learn/lab/why.ts')
   return askLab(Lab.enter(name), from, to, flags)
 }

@@ -14,9 +14,6 @@ import { keyFileOf, programSocket } from '../../config/wireguard-options.ts'
 import type { StaleEntries } from '../../host/stale-entries.ts'
 import type { Lease } from '../../model/lease/lease.ts'
 import { publicKeyOf } from '../../model/lease/wireguard-lease.ts'
-import { BOOT_FILES } from '../../model/state/boot-files.ts'
-import { BUSY_PORT_FILE } from '../../model/state/busy-port.ts'
-import { CHANGE_FILE } from '../../model/state/change-record.ts'
 import {
   API_SOCKET,
   CLOUD_ROUTE_FILE,
@@ -28,12 +25,15 @@ import {
   STORE_MEMBERS_FILE,
   WEB_URL_FILE,
 } from '../../model/state/file-names.ts'
-import { publishedFiles } from '../../model/state/published-subnet.ts'
 import { StateDirectory } from '../../model/state/state-directory.ts'
 import { readSubnetFile } from '../../model/state/subnet-file.ts'
-import { claimsIn } from '../../model/state/supervisor-claims.ts'
 import { JOURNAL_FILE } from '../backend/extension/journal.ts'
 import { keyPairOf } from '../backend/wireguard/key-file.ts'
+import { BOOT_FILES } from '../state/boot-files.ts'
+import { BUSY_PORT_FILE } from '../state/busy-port.ts'
+import { CHANGE_FILE } from '../state/change-record.ts'
+import { publishedFiles } from '../state/published-subnet.ts'
+import { claimsIn } from '../state/supervisor-claims.ts'
 
 /** The paths that the daemon was started with. */
 export interface NodePaths {

@@ -2,8 +2,8 @@
 import { formatPrefix, type Prefix } from '../../../dataplane/index.ts'
 import { collide } from '../../model/lease/diff.ts'
 import { holderOf, type Lease } from '../../model/lease/lease.ts'
-import { withdrawSubnet } from '../../model/state/published-subnet.ts'
 import type { PersistedLease } from '../../model/state/state-directory.ts'
+import { withdrawSubnet } from '../state/published-subnet.ts'
 import type { AgentOptions } from './agent-options.ts'
 
 /**

@@ -18,10 +18,10 @@ import {
   selectPeers,
 } from '../../model/lease/peer-selection.ts'
 import { TableHistory } from '../../model/lease/table-history.ts'
-import { ConditionLog } from '../../model/status/condition-log.ts'
 import { type Condition, condition, messageOf } from '../../model/status/conditions.ts'
 import { countPending, countPendingHere, type PeerPaths } from '../../model/status/peer-paths.ts'
 import type { Backend } from '../backend/backend.ts'
+import { ConditionLog } from '../condition-log.ts'
 import type { PeersReport } from './node-report.ts'
 
 const RETRY_MS = 5000

@@ -27,9 +27,9 @@ import { bridgedPods } from '../../host/pod-bridge.ts'
 import { isOrdinary, type PolicyRule, readPolicyRules } from '../../host/routes/policy-rules.ts'
 import { leadsTo, type PacketRoute } from '../../host/routes/route-lookup.ts'
 import type { HostSnapshot } from '../../host/snapshot.ts'
-import { ConditionLog } from '../../model/status/condition-log.ts'
 import { type Condition, condition } from '../../model/status/conditions.ts'
 import type { LocalNetwork, LocalNode } from '../backend/node.ts'
+import { ConditionLog } from '../condition-log.ts'
 import type { NodeReport } from './node-report.ts'
 
 export interface PolicyRoutingOptions {

@@ -7,16 +7,16 @@
 
 import { inOneLine } from '../../base/errors.ts'
 import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
+import type { SubnetFile } from '../../model/state/subnet-file-text.ts'
+import { type Condition, condition } from '../../model/status/conditions.ts'
+import { type LocalNode, podMtuBytes } from '../backend/node.ts'
 import {
   type FileFault,
   findFileFaults,
   isReplacedByOptions,
   publishSubnet,
   watchForOptions,
-} from '../../model/state/published-subnet.ts'
-import type { SubnetFile } from '../../model/state/subnet-file-text.ts'
-import { type Condition, condition } from '../../model/status/conditions.ts'
-import { type LocalNode, podMtuBytes } from '../backend/node.ts'
+} from '../state/published-subnet.ts'
 import type { AgentOptions } from './agent-options.ts'
 import { subnetsOfNode } from './node-plan.ts'
 

@@ -17,9 +17,9 @@ import { addressOf, carries, looksVirtual, usableAddresses } from '../../host/un
 import type { LastUnderlay } from '../../host/underlay/attachment.ts'
 import { publicAddressFlag, type UnderlayInterface } from '../../host/underlay/choice.ts'
 import { hasCarrier, vrfOf } from '../../host/underlay/topology.ts'
-import { ConditionLog } from '../../model/status/condition-log.ts'
 import { type Condition, condition } from '../../model/status/conditions.ts'
 import type { SetupRole } from '../../model/status/setup-role.ts'
+import { ConditionLog } from '../condition-log.ts'
 import { faultOfUnderlay } from './underlay-fault.ts'
 
 /** Interval after a failure, and while the choice depends on routes, which the watch does not report; milliseconds. */

@@ -26,8 +26,8 @@ import {
   UNBOUND_SOURCE,
   type WantedGuards,
 } from '../../host/underlay/guard-table.ts'
-import { ConditionLog } from '../../model/status/condition-log.ts'
 import { type Condition, condition } from '../../model/status/conditions.ts'
+import { ConditionLog } from '../condition-log.ts'
 import type { PolicyRoutingOptions } from './policy-routing.ts'
 
 /** Milliseconds. The interval bounds the back-off. */

@@ -15,15 +15,15 @@ import { once } from 'node:events'
 import type { Server, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { getSystemErrorMap } from 'node:util'
-import { type UnixStream, unixSockets } from '../../../dataplane/internal.ts'
 import { FlanneletteError } from '../../base/errors.ts'
+import { createHttpServer, descriptorOf, drainServer, HTTP_LIMITS, refuseRequest } from '../../base/http-server.ts'
 import { isListening, MAX_SOCKET_PATH_BYTES } from '../../base/local-socket.ts'
 import { fileProblem, kindAt, refuseForeignFile, removeOwnFile } from '../../base/own-file.ts'
 import { withSteps } from '../../base/remedy-json.ts'
 import { SharedDescriptors } from '../../base/shared-descriptors.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import type { Tracer } from '../backend/backend.ts'
-import { createHttpServer, descriptorOf, drainServer, HTTP_LIMITS, refuseRequest } from './http-server.ts'
+import type { UnixStream } from '../unix/unix-stream.native.ts'
 import { TraceServer } from './trace-server.ts'
 
 /** A reader of /trace may wait long for the next step, and its request may hold a filter of 4096 instructions. */
@@ -89,7 +89,8 @@ export class ApiServer {
     socket.on('error', () => {})
     const { onTakeover = (unwanted) => unwanted.close() } = this.#options
     if (url !== '/takeover') return void socket.end(NO_UPGRADE, () => socket.destroy())
-    const stream = (await unixSockets()).UnixStream.duplicate(descriptorOf(socket))
+    const { UnixStream } = await import('../unix/unix-stream.native.ts')
+    const stream = UnixStream.duplicate(descriptorOf(socket))
     socket.destroy()
     if (typeof stream === 'object') onTakeover(stream)
   }
@@ -108,7 +109,7 @@ export class ApiServer {
 
 /** Sets the mode by the umask: with a later chmod, another user could connect in between. @throws Error */
 async function bind(path: string): Promise<number> {
-  const { bindUnixSocket } = await unixSockets()
+  const { bindUnixSocket } = await import('../unix/unix-stream.native.ts')
   if (Buffer.byteLength(path) > MAX_SOCKET_PATH_BYTES) throw new Error(`longer than ${MAX_SOCKET_PATH_BYTES} bytes`)
   refuseForeignFile(path, 'socket')
   if (kindAt(path) !== null && (await isListening(path))) throw new Error('another process uses it')

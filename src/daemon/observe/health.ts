@@ -2,7 +2,6 @@
 // unreachable store does not make a node unready: forwarding continues, and a restart would not help.
 import { type Log, silentLog } from '../../base/log.ts'
 import { nameOf } from '../../model/lease/lease.ts'
-import { ConditionLog } from '../../model/status/condition-log.ts'
 import { condition, messageOf } from '../../model/status/conditions.ts'
 import type { Health, HealthCheck } from '../../model/status/daemon-status.ts'
 import {
@@ -13,6 +12,7 @@ import {
   isReady,
   needsAttention,
 } from '../../model/status/node-state.ts'
+import { ConditionLog } from '../condition-log.ts'
 import type { NodeReport } from '../node/node-report.ts'
 
 /** The process is not live when its event loop was late by so many milliseconds within the last {@link LAG_WINDOW_MS}. */

@@ -3,11 +3,11 @@
 import { constants } from 'node:os'
 import { getSystemErrorName } from 'node:util'
 import { monotonicClock } from '../../../dataplane/index.ts'
-import { type EchoSocket, openEchoSocket } from '../../../dataplane/internal.ts'
 import type { Clock } from '../../base/clock.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { familyOf, type IpFamily } from '../../base/ip-family.ts'
 import { type CheckResult, Reconciler, type Watch } from '../../base/reconciler.ts'
+import type { EchoSocket } from '../../host/echo-socket.native.ts'
 import type { PeerWatch } from '../../model/status/peer-watch.ts'
 
 const ROUND_MS = 1000
@@ -65,7 +65,8 @@ export class OnDemandKeepalive implements Watch {
 
 /** Resolves with `null` if the kernel lacks the family: then no tunnel has it. */
 async function open(family: IpFamily): Promise<EchoSocket | null> {
-  const socket = await openEchoSocket(family)
+  const { openEcho } = await import('../../host/echo-socket.native.ts')
+  const socket = openEcho(family)
   if (typeof socket !== 'number') return socket
   if (socket === constants.errno.EAFNOSUPPORT) return null
   const message = `cannot open an ICMP socket for --peer-keepalive (${getSystemErrorName(-socket)})`

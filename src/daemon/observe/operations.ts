@@ -13,14 +13,15 @@ import type { SharedDescriptors } from '../../base/shared-descriptors.ts'
 import type { ListenAddress, RunOptions } from '../../config/options.ts'
 import { enginesToJson } from '../../model/api/daemon-tables.ts'
 import { readStatusFile } from '../../model/instances/status-source.ts'
-import { API_SOCKET, WEB_URL_FILE } from '../../model/state/file-names.ts'
+import type { PageServer, ServePage } from '../../model/page-server.ts'
+import { apiSocketPath, WEB_URL_FILE } from '../../model/state/file-names.ts'
 import { readSetupRole } from '../../model/state/setup-record.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
-import { ownLaunch } from '../../model/status/own-launch.ts'
 import { PeerWatch } from '../../model/status/peer-watch.ts'
 import type { SetupRole } from '../../model/status/setup-role.ts'
 import { statusLine } from '../../model/status/status-line.ts'
 import type { NodeReport } from '../node/node-report.ts'
+import { ownLaunch } from '../own-launch.ts'
 import type { MeteredStore } from '../store/metered-store.ts'
 import { type ApiOptions, ApiServer } from './api-server.ts'
 import { HealthWatch, LoopLag } from './health.ts'
@@ -31,21 +32,6 @@ import { listenersOf, ProbeServer } from './probe-server.ts'
 import { StatusFile, statusOf } from './status-file.ts'
 import { type ServiceVariables, SystemdNotifier } from './systemd.ts'
 import { ThrottleWatch } from './throttle-watch.ts'
-
-/** The server of `--web-listen`. It belongs to a higher layer, so main.ts provides it. */
-interface PageServer {
-  /** With the token. */
-  readonly url: string
-  close(): Promise<void>
-}
-
-/** What the server of the page reads of its daemon. */
-export interface PageSources extends Pick<OperationsOptions, 'run' | 'descriptors'> {
-  /** The latest status of any output: with many peers it is expensive to compute. */
-  readonly status: () => DaemonStatus
-}
-
-export type ServePage = (address: ListenAddress, sources: PageSources) => Promise<PageServer>
 
 export interface OperationsOptions {
   readonly servePage?: ServePage
@@ -78,10 +64,6 @@ export interface OperationsOptions {
     | 'peerKeepaliveSeconds'
     | 'probesSilentPeers'
   >
-}
-
-export function apiSocketPath(files: { readonly apiSocket?: string | null; readonly stateDirectory: string }): string {
-  return files.apiSocket ?? join(files.stateDirectory, API_SOCKET)
 }
 
 export class Operations {

@@ -6,10 +6,10 @@ import { once } from 'node:events'
 import type { Server, ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { FlanneletteError } from '../../base/errors.ts'
+import { createHttpServer, descriptorOf, drainServer, PLAIN_TEXT } from '../../base/http-server.ts'
 import { SharedDescriptors } from '../../base/shared-descriptors.ts'
 import type { ListenAddress } from '../../config/options.ts'
 import type { Health } from '../../model/status/daemon-status.ts'
-import { createHttpServer, descriptorOf, drainServer, PLAIN_TEXT } from './http-server.ts'
 
 export interface Listener extends ListenAddress {
   /** Whether this listener serves /metrics. */

@@ -3,9 +3,9 @@
 // program that needs current ones asks the local socket. The file cannot be a link into /run, which containers cannot follow.
 import { statfsSync } from 'node:fs'
 import { orNull } from '../../base/or-null.ts'
-import { MAX_USUAL_PEERS, WriteDelay } from '../../model/state/write-delay.ts'
 import type { DaemonStatus, PeerStatus } from '../../model/status/daemon-status.ts'
 import { isSilent } from '../../model/status/peer-watch.ts'
+import { MAX_USUAL_PEERS, WriteDelay } from '../state/write-delay.ts'
 
 /** Time for which counters stay unwritten, and in which one more event may be written, milliseconds. */
 const REST_MS = 600_000

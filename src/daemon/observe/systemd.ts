@@ -2,9 +2,10 @@
 // nothing without that variable. Failures are logged only.
 //
 // READY=1 is sent even if a peer is pending: it cannot be taken back, and one peer must not block the units that wait.
-import { type DatagramSender, openDatagramSender } from '../../../dataplane/internal.ts'
+
 import { LONGEST_TIMER_MS } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
+import type { DatagramSender } from '../unix/datagram-sender.native.ts'
 import { Liveness } from './liveness.ts'
 
 /** What systemd tells the main process of a unit (systemd.exec(5)). A successor learns it from the running daemon. */
@@ -41,7 +42,8 @@ export class SystemdNotifier {
   static async open(service: ServiceVariables, log: Log, liveness = new Liveness()): Promise<SystemdNotifier | null> {
     const { NOTIFY_SOCKET: path = '', WATCHDOG_USEC: period = '' } = service
     if (!/^[/@]./.test(path)) return null
-    const sender = await openDatagramSender(path)
+    const { openSender } = await import('../unix/datagram-sender.native.ts')
+    const sender = openSender(path)
     if (typeof sender === 'number') {
       log.warn('systemd-unreachable', `cannot open a socket to notify systemd (errno ${sender})`)
       return null

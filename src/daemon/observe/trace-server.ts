@@ -9,6 +9,7 @@ import {
   type Recording,
   type WorkerTraces,
 } from '../../../dataplane/index.ts'
+import { refuseRequest } from '../../base/http-server.ts'
 import {
   encodeChunk,
   HEARTBEAT,
@@ -18,7 +19,6 @@ import {
   WALL_OFFSET_HEADER,
 } from '../../model/api/trace-protocol.ts'
 import type { Tracer } from '../backend/backend.ts'
-import { refuseRequest } from './http-server.ts'
 
 /** Each reader of steps has a ring of 4 MiB in each worker, and as much may wait for its connection. */
 const MAX_READERS = 8

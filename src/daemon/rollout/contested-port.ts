@@ -8,7 +8,7 @@ import { orNull } from '../../base/or-null.ts'
 import { decodeBackend } from '../../config/decode-backend.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
 import type { BusyPort } from '../../config/tunnel-port.ts'
-import { BUSY_PORT_FILE, readBusyPort, writeBusyPort } from '../../model/state/busy-port.ts'
+import { BUSY_PORT_FILE, readBusyPort, writeBusyPort } from '../state/busy-port.ts'
 
 /** Time that the other program gets after a reboot, milliseconds. systemd waits up to 2 minutes for the network alone. */
 const BOOT_GRACE_MS = 180_000

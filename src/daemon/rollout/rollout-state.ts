@@ -9,8 +9,8 @@
 // and a hang look the same to the next start: it finds the record, and rolls back. The start after that tries the change again.
 import { isSameConfig } from '../../config/config-changes.ts'
 import { encryptionLoss } from '../../config/encryption.ts'
-import type { ChangeRecord } from '../../model/state/change-record.ts'
 import { type PersistedLease, toWritten } from '../../model/state/state-directory.ts'
+import type { ChangeRecord } from '../state/change-record.ts'
 
 /** Time within which a change must forward, milliseconds. */
 export const CHANGE_LIMIT_MS = 30_000

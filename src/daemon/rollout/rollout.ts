@@ -7,11 +7,11 @@ import { sanitize } from '../../base/text.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
 import type { BusyPort } from '../../config/tunnel-port.ts'
 import { keepsSubnets } from '../../model/lease/stranded.ts'
-import { CHANGE_FILE, readChange, removeChange, writeChange } from '../../model/state/change-record.ts'
 import { fromWritten, type PersistedLease, type StateDirectory } from '../../model/state/state-directory.ts'
-import { hasUnprovenClaim } from '../../model/state/supervisor-claims.ts'
 import { type Condition, condition, messageOf, remedyOf } from '../../model/status/conditions.ts'
 import { TunnelPortError } from '../backend/tunnel-port.ts'
+import { CHANGE_FILE, readChange, removeChange, writeChange } from '../state/change-record.ts'
+import { hasUnprovenClaim } from '../state/supervisor-claims.ts'
 import { ContestedPort } from './contested-port.ts'
 import {
   type FailedConfig,

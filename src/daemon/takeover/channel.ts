@@ -16,11 +16,11 @@
 // descriptors are only added, and unknown ones are ignored. The order of the messages holds in every protocol, so that a
 // successor can always make a daemon stop.
 import { setTimeout as pause } from 'node:timers/promises'
-import type { UnixStream } from '../../../dataplane/internal.ts'
 import { errno } from '../../../dataplane/linux.ts'
 import { identify, type ProcessIdentity, signal } from '../../host/process.ts'
 import type { InheritedNode, Invariants } from '../node/inherited-node.ts'
 import type { ServiceVariables } from '../observe/systemd.ts'
+import type { UnixStream } from '../unix/unix-stream.native.ts'
 
 const UPGRADE = 'Connection: Upgrade\r\nUpgrade: flannelette-takeover\r\n\r\n'
 export const UPGRADE_REQUEST = `GET /takeover HTTP/1.1\r\nHost: localhost\r\n${UPGRADE}`

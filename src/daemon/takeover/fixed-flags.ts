@@ -4,8 +4,8 @@
 import { resolve } from 'node:path'
 import type { RunOptions } from '../../config/options.ts'
 import { networkNamespaceOf } from '../../host/process.ts'
+import { apiSocketPath } from '../../model/state/file-names.ts'
 import type { Invariants } from '../node/inherited-node.ts'
-import { apiSocketPath } from '../observe/operations.ts'
 
 export function fixedFlags(options: RunOptions): Invariants {
   const { stateDirectory, subnetFile, userspace, udpChecksum } = options

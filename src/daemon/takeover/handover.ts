@@ -7,13 +7,14 @@
 //
 // A takeover that could not be undone is refused, such as one that would run the commands of `extension`. A hanging successor
 // in another PID namespace cannot be killed; it exits as soon as it runs again.
-import type { UnixStream } from '../../../dataplane/internal.ts'
+
 import type { PausableClock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import type { SharedDescriptors } from '../../base/shared-descriptors.ts'
 import { sanitize } from '../../base/text.ts'
 import { type InheritedNode, whyNotHandOver } from '../node/inherited-node.ts'
 import type { NodeAgent } from '../node/node-agent.ts'
+import type { UnixStream } from '../unix/unix-stream.native.ts'
 import { Channel, type Offer, PROTOCOL, type Received, TAKEOVER_LIMIT_MS, UPGRADE_RESPONSE } from './channel.ts'
 
 /** Characters of a successor's error that go into the log. */

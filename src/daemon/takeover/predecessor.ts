@@ -5,15 +5,14 @@
 import { closeSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { getSystemErrorName } from 'node:util'
-import { unixSockets } from '../../../dataplane/internal.ts'
 import { errno } from '../../../dataplane/linux.ts'
 import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { placeholder, step as remedyStep, sh, steps } from '../../base/remedy.ts'
 import type { NamedDescriptors } from '../../base/shared-descriptors.ts'
 import type { RunOptions } from '../../config/options.ts'
 import { listInstances } from '../../model/instances/registry.ts'
+import { apiSocketPath } from '../../model/state/file-names.ts'
 import { RestartNeededError, refuseChanges, takeoverError } from '../node/inherited-node.ts'
-import { apiSocketPath } from '../observe/operations.ts'
 import {
   Channel,
   type Message,
@@ -115,7 +114,8 @@ export class Predecessor {
 async function openChannel(files: Files): Promise<Channel | null> {
   const running = (await listInstances()).find((daemon) => daemon.stateDirectory === resolve(files.stateDirectory))
   const path = apiSocketPath(running ?? files)
-  const stream = (await unixSockets()).UnixStream.connect(path)
+  const { UnixStream } = await import('../unix/unix-stream.native.ts')
+  const stream = UnixStream.connect(path)
   if (stream === -errno.ENOENT || stream === -errno.ECONNREFUSED) return null
   if (stream === -errno.EACCES) {
     throw new FlanneletteError('not-permitted', `permission denied for the socket ${path}`, {

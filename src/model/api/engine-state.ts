@@ -6,7 +6,7 @@ import type {
   TableAdditions,
   UnderlayAddress,
 } from '../../../dataplane/index.ts'
-import type { BatchProbeTarget } from '../../../dataplane/internal.ts'
+import type { BatchProbeTarget } from '../../host/echo-frame.ts'
 
 /** All that determines the decisions of the engine of one tunnel. `askEngines` (daemon-tables.ts) reads those of a daemon. */
 export interface EngineState {

@@ -1,7 +1,7 @@
 // The registry of the daemons of this host. Each daemon has a record, a file that it keeps locked while it runs:
 // NAMESPACE-NUMBER, the number being the smallest free one in its network namespace. The record contains the daemon's
 // resources, so that no other daemon uses them; the lock shows if the daemon still runs, even after it was killed.
-// Claims are made under one more lock, the guard; src/model/instances/own-instance.ts makes them.
+// Claims are made under one more lock, the guard; src/daemon/own-instance.ts makes them.
 
 import { closeSync, existsSync, readdirSync, readlinkSync, rmSync } from 'node:fs'
 import { resolve } from 'node:path'

@@ -1,4 +1,5 @@
 // The files of a state directory by which commands find the daemon. Commands read them without the code that writes them.
+import { join } from 'node:path'
 
 /** Name of the local socket in the state directory, unless `--api-socket` sets another path. */
 export const API_SOCKET = 'api.sock'
@@ -19,4 +20,8 @@ export const LEASE_CHANGES_FILE = 'lease-changes.json'
 /** Holds where the peers of a WireGuard device were last heard from. */
 export function endpointsFile(device: string): string {
   return `endpoints-${device}.json`
+}
+
+export function apiSocketPath(files: { readonly apiSocket?: string | null; readonly stateDirectory: string }): string {
+  return files.apiSocket ?? join(files.stateDirectory, API_SOCKET)
 }

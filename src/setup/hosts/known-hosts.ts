@@ -3,9 +3,9 @@ import { keyUnder } from '../../config/etcd-options.ts'
 import { collide } from '../../model/lease/diff.ts'
 import { LAST_HOLDERS_PREFIX } from '../../model/lease/holder.ts'
 import { hasKey, leaseKey } from '../../model/lease/lease.ts'
-import { isPermissionDenied, withEtcd } from '../store/etcd/client.ts'
-import { type HolderRecord, readHolders } from '../store/first-host/last-holders.ts'
-import { type NetworkHandle, nodeAddress, readNodes } from '../store/network/node-list.ts'
+import { isPermissionDenied, withEtcd } from '../etcd/client.ts'
+import { type HolderRecord, readHolders } from '../members/last-holders.ts'
+import { type NetworkHandle, nodeAddress, readNodes } from '../node-list.ts'
 import type { KnownHost } from './predecessor.ts'
 
 /** Resolves with the holders of leases first, and within both groups with the latest first. */

@@ -6,7 +6,7 @@ import { parseNetworkConfig } from '../../config/network-config.ts'
 import { isVacant } from '../../model/lease/vacant-lease.ts'
 import { hubCandidates } from '../../model/status/hub.ts'
 import { leaseStatus } from '../../model/status/lease-status.ts'
-import { type ListedNode, nodeAddress, nodeInWords } from '../store/network/node-list.ts'
+import { type ListedNode, nodeAddress, nodeInWords } from '../node-list.ts'
 
 const CUT_OFF = 'Nodes behind different NATs cannot reach each other without a hub.'
 

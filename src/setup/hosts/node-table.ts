@@ -12,8 +12,8 @@ import { hubNameOf } from '../../model/status/hub.ts'
 import { leaseStatus } from '../../model/status/lease-status.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
 import type { Report } from '../changes/report.ts'
-import { withEtcd } from '../store/etcd/client.ts'
-import { readMembers } from '../store/etcd/member-keys.ts'
+import { withEtcd } from '../etcd/client.ts'
+import { readMembers } from '../etcd/member-keys.ts'
 import {
   type Admission,
   isOwnNode,
@@ -22,7 +22,7 @@ import {
   nodeAddress,
   readNodes,
   readOwnLease,
-} from '../store/network/node-list.ts'
+} from '../node-list.ts'
 import { askAddresses } from './responses.ts'
 
 export interface NodeRow {

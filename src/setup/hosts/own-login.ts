@@ -6,10 +6,10 @@ import { parseInvitedUser } from '../../config/invited-user.ts'
 import { subnetTexts } from '../../model/lease/lease.ts'
 import { inviteAgain } from '../../model/status/setup-remedies.ts'
 import { setupError } from '../changes/record.ts'
+import type { Login } from '../etcd/client.ts'
 import { type SetupRequest, setUpHost } from '../node/host-setup.ts'
+import { readOwnLease } from '../node-list.ts'
 import { Systemd } from '../services/systemd.ts'
-import type { Login } from '../store/etcd/client.ts'
-import { readOwnLease } from '../store/network/node-list.ts'
 
 /** @throws FlanneletteError `setup-failed` if the user is that of an invitation that would strand the containers of this host */
 export function refuseOtherSubnet(username: string, stateDirectory: string): void {

@@ -21,16 +21,17 @@ import { ON_FIRST_HOST, REPLACE_FIRST_HOST } from '../../model/status/setup-reme
 import { LIST_NODES } from '../changes/common-steps.ts'
 import { setupError } from '../changes/record.ts'
 import type { Report } from '../changes/report.ts'
-import { noteLimitation } from '../health/read-health.ts'
-import { withCalls, withEtcd } from '../store/etcd/client.ts'
-import { type PublishedMember, readMembers } from '../store/etcd/member-keys.ts'
-import { readAbsentHosts } from '../store/first-host/last-holders.ts'
-import { asRoot, withAccountsLock } from '../store/first-host/provision.ts'
-import { deleteAccount } from '../store/logins/accounts.ts'
-import { type Invitation, invitationKeys } from '../store/logins/invitations.ts'
-import { readCertificateAt } from '../store/members/first-member.ts'
-import { refuseReplacedHost } from '../store/members/member-host.ts'
-import { removeMember, warnOfTwoMembers } from '../store/members/membership.ts'
+import { withCalls, withEtcd } from '../etcd/client.ts'
+import { type PublishedMember, readMembers } from '../etcd/member-keys.ts'
+import { deleteAccount } from '../logins/accounts.ts'
+import { type Invitation, invitationKeys } from '../logins/invitations.ts'
+import { readCertificateAt } from '../members/first-member.ts'
+import { readAbsentHosts } from '../members/last-holders.ts'
+import { refuseReplacedHost } from '../members/member-host.ts'
+import { removeMember, warnOfTwoMembers } from '../members/membership.ts'
+import { asRoot, withAccountsLock } from '../members/provision.ts'
+import { noteLimitation } from '../members/read-health.ts'
+import { endOpenWatches } from '../members/store-restart.ts'
 import {
   findNode,
   isOwnNode,
@@ -41,10 +42,9 @@ import {
   readNodes,
   readOwnLease,
   withLeaseStore,
-} from '../store/network/node-list.ts'
+} from '../node-list.ts'
 import { readKnownHosts } from './known-hosts.ts'
 import { hubRemovalWarning } from './lost-hub.ts'
-import { endOpenWatches } from './store-restart.ts'
 
 export interface RemovalRequest {
   readonly network: NetworkHandle

@@ -2,8 +2,8 @@
 // number of silent ones.
 import { setTimeout as pause } from 'node:timers/promises'
 import type { UnderlayAddress } from '../../../dataplane/index.ts'
-import { type EchoSocket, openEchoSocket } from '../../../dataplane/internal.ts'
 import { familyOf, type IpFamily } from '../../base/ip-family.ts'
+import type { EchoSocket } from '../../host/echo-socket.native.ts'
 
 const ROUNDS = 3
 const ROUND_MS = 600
@@ -48,7 +48,8 @@ async function openBatches(family: IpFamily, all: readonly UnderlayAddress[]): P
   const addresses = [...new Set(all)].filter((address) => familyOf(address) === family)
   const batches: Batch[] = []
   for (let start = 0; start < addresses.length; start += MAX_ADDRESSES_PER_SOCKET) {
-    const socket = await openEchoSocket(family)
+    const { openEcho } = await import('../../host/echo-socket.native.ts')
+    const socket = openEcho(family)
     if (typeof socket === 'number') break
     batches.push({ socket, addresses: addresses.slice(start, start + MAX_ADDRESSES_PER_SOCKET) })
   }

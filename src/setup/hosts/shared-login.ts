@@ -10,12 +10,12 @@ import type { RunOptions } from '../../config/options.ts'
 import { leaseKey } from '../../model/lease/lease.ts'
 import { setupError } from '../changes/record.ts'
 import { firstNodes, type Report } from '../changes/report.ts'
-import { noteLimitation } from '../health/read-health.ts'
-import type { Login } from '../store/etcd/client.ts'
-import { readStoreRecord, writeStoreRecord } from '../store/etcd/layout.ts'
-import { inviteHost } from '../store/first-host/invite.ts'
-import { asRoot, type JoinLine, rootOptions } from '../store/first-host/provision.ts'
-import { deleteNodePassword, deleteSharedUsers, hasNodePassword, hasSharedLogin } from '../store/logins/accounts.ts'
+import type { Login } from '../etcd/client.ts'
+import { readStoreRecord, writeStoreRecord } from '../etcd/layout.ts'
+import { deleteNodePassword, deleteSharedUsers, hasNodePassword, hasSharedLogin } from '../logins/accounts.ts'
+import { asRoot, type JoinLine, rootOptions } from '../members/provision.ts'
+import { noteLimitation } from '../members/read-health.ts'
+import { endOpenWatches } from '../members/store-restart.ts'
 import {
   isOwnNode,
   type ListedNode,
@@ -23,9 +23,9 @@ import {
   nodeInWords,
   nodeWithSubnet,
   readOwnLease,
-} from '../store/network/node-list.ts'
+} from '../node-list.ts'
+import { inviteHost } from './invite.ts'
 import type { KnownHost } from './predecessor.ts'
-import { endOpenWatches } from './store-restart.ts'
 
 interface DisableRequest {
   readonly directory: string

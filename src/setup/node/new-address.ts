@@ -8,9 +8,9 @@ import { hostIn } from '../../model/state/store-members.ts'
 import { joinNewStore, PUBLISH_STORE_ADDRESS, RUNS_ANOTHER_STORE } from '../../model/status/setup-remedies.ts'
 import { PRINT_JOIN_COMMAND } from '../changes/common-steps.ts'
 import type { NodeOptions } from '../changes/node-options.ts'
-import { isWrongPassword, withEtcd } from '../store/etcd/client.ts'
-import { otherEndpoints } from '../store/etcd/member-keys.ts'
-import { joinEndpoint } from '../store/logins/redeem-token.ts'
+import { isWrongPassword, withEtcd } from '../etcd/client.ts'
+import { otherEndpoints } from '../etcd/member-keys.ts'
+import { joinEndpoint } from '../logins/redeem-token.ts'
 import type { HostSetup } from './host-setup.ts'
 
 /** The node's CA verifies the server before the node's password is sent. @throws FlanneletteError `usage`, `store-*` */

@@ -1,11 +1,11 @@
 // What the trace knows of a node while it captures: its addresses, and where its rules send a packet.
 import { familyOf } from '../../base/ip-family.ts'
 import { ownerOf } from '../../host/firewall/remedy/owners.ts'
-import { destinationTargets } from '../../host/firewall/verdict/destination-nat.ts'
 import { firewallVerdict } from '../../host/firewall/verdict/verdict.ts'
 import { linkWithAddress } from '../../host/links.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { EMPTY_HOST, type HostSnapshot, readHost } from '../../host/snapshot.ts'
+import { destinationTargets } from '../why/destination-nat.ts'
 import { isRoutedUnicast } from '../why/rows.ts'
 import type { CaptureScope, Observation } from './observation.ts'
 import { RecentMap } from './recent-map.ts'

@@ -2,7 +2,7 @@
 import { DROP_REASONS, type DropReason } from '../../../dataplane/index.ts'
 import { prefixed, type Remedy, sh, step } from '../../base/remedy.ts'
 import { withPort } from '../../base/text.ts'
-import { addressTwiceFault } from '../../host/faults/pod-addresses.ts'
+import { addressTwiceFault } from '../node/faults/pod-addresses.ts'
 import { podName } from '../why/inside-pod.ts'
 import type { Decision } from '../why/path.ts'
 import type { PacketOptions } from '../why/question.ts'

@@ -2,12 +2,12 @@
 
 import { type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { sanitize, withPort } from '../../base/text.ts'
-import { mayHave } from '../../host/faults/pod-addresses.ts'
 import type { LinkInfo } from '../../host/ip.ts'
 import { linkWithAddress } from '../../host/links.ts'
 import { isBridge } from '../../host/pod-bridge.ts'
 import type { PodPort } from '../../host/pod-ports.ts'
 import { EMPTY_HOST, type HostSnapshot, readHost } from '../../host/snapshot.ts'
+import { mayHave } from '../node/faults/pod-addresses.ts'
 import { podName } from '../why/inside-pod.ts'
 import type { WhyResult } from '../why/walk.ts'
 import { isWithin, type ReadableNode } from './capture-scope.ts'

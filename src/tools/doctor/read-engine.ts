@@ -13,7 +13,7 @@ import {
   recordedEngine,
 } from '../../host/container-engine.ts'
 import { addSnapToPath } from '../../host/search-path.ts'
-import { type Container, type DamagedContainer, readContainers } from '../../model/names/containers.ts'
+import { type Container, type DamagedContainer, readContainers } from '../../names/containers.ts'
 import type { NodeView } from '../node/node-view.ts'
 
 /** For all calls of the engine together. It leaves doctor the time to report a hanging engine within 20 s. */

@@ -10,14 +10,17 @@ import type { Remedy } from '../../base/remedy.ts'
 import { isInstalled, run } from '../../host/command.ts'
 import { hasNetwork, PODMAN } from '../../host/container-engine.ts'
 import { inPodNamespace } from '../../host/pod-namespaces.ts'
-import type { Container } from '../../model/names/containers.ts'
+import type { DaemonStatus } from '../../model/status/daemon-status.ts'
+import { nameOfNode } from '../../model/status/node-names.ts'
+import { backendOf } from '../../model/status/status-backend.ts'
+import type { Container } from '../../names/containers.ts'
 import {
   type DnsListener,
   isOnAllAddresses,
   isOwnDnsmasq,
   portHolderOf,
   readDnsListeners,
-} from '../../model/names/dns-listeners.ts'
+} from '../../names/dns-listeners.ts'
 import {
   DNSMASQ_PID_FILE,
   NAMES_UNIT,
@@ -26,19 +29,10 @@ import {
   readNamedNodes,
   readOwners,
   readRecordedHolder,
-} from '../../model/names/name-files.ts'
-import {
-  type NameServerPlace,
-  nameServerOf,
-  planNames,
-  type Refusal,
-  type ServedName,
-} from '../../model/names/name-plan.ts'
-import { freePortRemedy, portNeedsOf } from '../../model/names/port-conflict.ts'
-import { findServerDevice } from '../../model/names/server-device.ts'
-import type { DaemonStatus } from '../../model/status/daemon-status.ts'
-import { nameOfNode } from '../../model/status/node-names.ts'
-import { backendOf } from '../../model/status/status-backend.ts'
+} from '../../names/name-files.ts'
+import { type NameServerPlace, nameServerOf, planNames, type Refusal, type ServedName } from '../../names/name-plan.ts'
+import { freePortRemedy, portNeedsOf } from '../../names/port-conflict.ts'
+import { findServerDevice } from '../../names/server-device.ts'
 import type { NodeView } from '../node/node-view.ts'
 import { type EngineReading, readEngine } from './read-engine.ts'
 

@@ -1,5 +1,4 @@
 // A running capture on all devices of one node, and the usual way to make one.
-import { openPcapCapture } from '../../../dataplane/internal.ts'
 import { run } from '../../host/command.ts'
 
 export interface TapOptions {
@@ -48,7 +47,8 @@ const TCP_WITHOUT_SYN = 'tcp[tcpflags] & tcp-syn = 0 or (ip6 and ip6[6] = 6 and 
  * a fifth of a busy application's rate.
  */
 export async function openLibpcapTap(options: TapOptions): Promise<PacketTap> {
-  const open = (filter: string) => openPcapCapture({ ...options, filter, blockTimeoutMs: BLOCK_TIMEOUT_MS })
+  const { PcapCapture } = await import('./pcap-capture.native.ts')
+  const open = (filter: string) => new PcapCapture({ ...options, filter, blockTimeoutMs: BLOCK_TIMEOUT_MS })
   // Before version 1.10, libpcap does not know `ifindex`.
   const capture = await withoutBridgeCopies(options)
     .then(open)

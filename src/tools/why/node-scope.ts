@@ -13,7 +13,6 @@ import {
   staticNeighbourFault,
   wrongNeighbourFault,
 } from '../../host/faults/neighbours.ts'
-import { absentPodFault, addressTwiceFault } from '../../host/faults/pod-addresses.ts'
 import type { RuleMatch } from '../../host/firewall/verdict/rule-terms.ts'
 import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
 import { bridgeVerdict, firewallVerdict } from '../../host/firewall/verdict/verdict.ts'
@@ -25,6 +24,7 @@ import { covers } from '../../host/routes/policy-rules.ts'
 import { hasPublicAddress } from '../../model/status/lease-status.ts'
 import { addressAndName, nameOfNode } from '../../model/status/node-names.ts'
 import { isSilent } from '../../model/status/peer-watch.ts'
+import { absentPodFault, addressTwiceFault } from '../node/faults/pod-addresses.ts'
 import type { PeerView } from '../node/node-view.ts'
 import { leaseSubnets } from '../node/path.ts'
 import { checkDevice, receiveOn } from './devices.ts'

@@ -4,7 +4,7 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { IP_VERSIONS } from '../../../src/base/ip-family.ts'
 import { DEVICE_ALIAS } from '../../../src/host/routes/route-entry.ts'
-import type { Lab } from '../../../src/lab/lab.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
 import type { WhyResult } from '../../../src/tools/why/walk.ts'
 import { execIn, ip } from '../../support/host/own-namespace.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'

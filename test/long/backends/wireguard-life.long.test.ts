@@ -1,7 +1,7 @@
 // The backend `wireguard` in labs: the life of a node, and every mode with both families.
 import { describe, expect, test } from 'vitest'
-import { Lab } from '../../../src/lab/lab.ts'
-import type { LabOptions } from '../../../src/lab/plan.ts'
+import { Lab } from '../../../src/learn/lab/lab.ts'
+import type { LabOptions } from '../../../src/learn/lab/plan.ts'
 import { askDoctor, askInHost } from '../../support/lab/ask-in-host.ts'
 import {
   downAtEnd,

@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 import { DRIVERS } from '../../../src/config/flag-table.ts'
-import type { Lab } from '../../../src/lab/lab.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { askDoctor, askPing } from '../../support/lab/ask-in-host.ts'
 import { labUnderTest } from '../../support/lab/lab-under-test.ts'

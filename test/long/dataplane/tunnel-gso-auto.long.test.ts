@@ -2,7 +2,7 @@
 import { release } from 'node:os'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { isKernelAtLeast } from '../../../dataplane/internal.ts'
-import type { Lab } from '../../../src/lab/lab.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
 import {
   counter,
   eventually,

@@ -1,6 +1,6 @@
 // doctor, ping and the daemon on hosts whose firewall, policy rules or switch port stop the packets of pods.
 import { describe, expect, onTestFinished, test } from 'vitest'
-import type { Lab } from '../../../src/lab/lab.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
 import { runSteps } from '../../support/commands/remedy-steps.ts'
 import { askDoctor, askPing } from '../../support/lab/ask-in-host.ts'
 import { expectState, ipOn, labUnderTest, outputOn, statusOf } from '../../support/lab/lab-under-test.ts'

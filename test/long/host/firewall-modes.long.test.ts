@@ -1,7 +1,7 @@
 // A node that changes from iptables to nftables and back, or to another network, by a restart of its daemon.
 import { readFileSync, writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { labFiles } from '../../../src/lab/lab-state.ts'
+import { labFiles } from '../../../src/learn/lab/lab-state.ts'
 import { filterListing, IPV4, IPV6, natListing, nftListing } from '../../support/host/firewall-listings.ts'
 import { execIn } from '../../support/host/own-namespace.ts'
 import { readyDaemon, twoHosts, writeConfig } from '../../support/lab/daemon-under-test.ts'

@@ -1,7 +1,7 @@
 // Unlike ARP, neighbour discovery passes the firewall: a host that refuses it on the pods' bridge has no IPv6 pods.
 import { expect, test } from 'vitest'
-import { Lab } from '../../../src/lab/lab.ts'
-import { hostFiles } from '../../../src/lab/lab-state.ts'
+import { Lab } from '../../../src/learn/lab/lab.ts'
+import { hostFiles } from '../../../src/learn/lab/lab-state.ts'
 import { runSteps } from '../../support/commands/remedy-steps.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { downAtEnd, outputOn } from '../../support/lab/lab-under-test.ts'

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { attempt } from '../../../src/host/command.ts'
-import { hostFiles } from '../../../src/lab/lab-state.ts'
+import { hostFiles } from '../../../src/learn/lab/lab-state.ts'
 import { type Advice, commandsOfSteps, printedSteps, runSteps } from '../../support/commands/remedy-steps.ts'
 import { askDoctor } from '../../support/lab/ask-in-host.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'

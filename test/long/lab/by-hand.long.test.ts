@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { shellCommand } from '../../../src/base/shell-command.ts'
 import { attempt, run } from '../../../src/host/command.ts'
-import { Lab } from '../../../src/lab/lab.ts'
+import { Lab } from '../../../src/learn/lab/lab.ts'
 import { codeBlocks } from '../../support/docs/code-blocks.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import {

@@ -2,12 +2,12 @@
 import { readdirSync } from 'node:fs'
 import { afterAll, expect, test, vi } from 'vitest'
 import { attempt, run } from '../../../src/host/command.ts'
-import { EXERCISE_NAMES, EXERCISES, type ExerciseName } from '../../../src/lab/exercise-catalog.ts'
-import type { PairCheck } from '../../../src/lab/exercises/exercise.ts'
-import { variantOf } from '../../../src/lab/exercises/scenes.ts'
-import { Lab } from '../../../src/lab/lab.ts'
-import { labFiles } from '../../../src/lab/lab-state.ts'
-import { existingNamespaces } from '../../../src/lab/lifecycle.ts'
+import type { PairCheck } from '../../../src/learn/lab/exercises/exercise.ts'
+import { variantOf } from '../../../src/learn/lab/exercises/scenes.ts'
+import { Lab } from '../../../src/learn/lab/lab.ts'
+import { labFiles } from '../../../src/learn/lab/lab-state.ts'
+import { existingNamespaces } from '../../../src/learn/lab/lifecycle.ts'
+import { EXERCISE_NAMES, EXERCISES, type ExerciseName } from '../../../src/tools/web/texts/exercise-catalog.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 
 vi.setConfig({ maxConcurrency: 3 })

@@ -1,8 +1,8 @@
 // Every fault of a lab, by real traffic: its symptom, its counts, and that healing restores the network.
 import { afterEach, describe, expect, test } from 'vitest'
-import type { Lab } from '../../../src/lab/lab.ts'
-import type { PingOptions } from '../../../src/lab/ping.ts'
-import type { LabOptions } from '../../../src/lab/plan.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
+import type { PingOptions } from '../../../src/learn/lab/ping.ts'
+import type { LabOptions } from '../../../src/learn/lab/plan.ts'
 import {
   counter,
   eventually,

@@ -2,7 +2,7 @@
 import { hostname } from 'node:os'
 import { expect, test } from 'vitest'
 import { attempt } from '../../../src/host/command.ts'
-import { Lab } from '../../../src/lab/lab.ts'
+import { Lab } from '../../../src/learn/lab/lab.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { labUnderTest, NO_KEEPALIVES } from '../../support/lab/lab-under-test.ts'
 

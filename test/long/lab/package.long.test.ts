@@ -84,7 +84,7 @@ test('it contains the program and its pages, and nothing that only development n
   expect(packed).toContain('dist/web/playground/app.js')
   expect(packed).toContain('dist/flannelette.cdx.json')
   expect(packed).toContain('dist/src/launcher.cjs')
-  expect(packed).toContain('dist/dataplane/io/linux/load/requests.js')
+  expect(packed).toContain('dist/src/main-load.js')
   expect(packed).toContain('dist/dataplane/memory/kernels.generated.js')
 })
 

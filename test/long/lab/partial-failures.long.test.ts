@@ -1,6 +1,6 @@
 // Faults that spare some packets, flows or pods, and healthy networks that look like them.
 import { describe, expect, onTestFinished, test } from 'vitest'
-import type { LabOptions } from '../../../src/lab/plan.ts'
+import type { LabOptions } from '../../../src/learn/lab/plan.ts'
 import { runSteps } from '../../support/commands/remedy-steps.ts'
 import { askDoctor, askInHost, askPing } from '../../support/lab/ask-in-host.ts'
 import { killDaemon, labUnderTest, outputOn, statusOf } from '../../support/lab/lab-under-test.ts'

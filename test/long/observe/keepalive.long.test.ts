@@ -1,7 +1,7 @@
 // Keepalives on a real kernel, between both dataplanes, over both families and both encapsulations.
 import { expect, test } from 'vitest'
-import { Lab } from '../../../src/lab/lab.ts'
-import type { LabOptions } from '../../../src/lab/plan.ts'
+import { Lab } from '../../../src/learn/lab/lab.ts'
+import type { LabOptions } from '../../../src/learn/lab/plan.ts'
 import { daemonArguments, RunningDaemon, twoHosts } from '../../support/lab/daemon-under-test.ts'
 import { countersOf, dropInput, eventually, expectCleanCounters, statusOf } from '../../support/lab/lab-under-test.ts'
 

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { get, type IncomingMessage } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { expect, test } from 'vitest'
-import { hostFiles } from '../../../src/lab/lab-state.ts'
+import { hostFiles } from '../../../src/learn/lab/lab-state.ts'
 import { whilePinging } from '../../support/compat/lab-script.ts'
 import { labUnderTest } from '../../support/lab/lab-under-test.ts'
 

@@ -2,7 +2,7 @@
 // @module-tag debian-etcd
 import { copyFileSync, realpathSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { STORE_DIRECTORY, storePaths } from '../../../src/setup/store/etcd/layout.ts'
+import { STORE_DIRECTORY, storePaths } from '../../../src/setup/etcd/layout.ts'
 import { etcdFolder } from '../../support/etcd/etcd-versions.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { CONTAINER_ROOTS, Switch } from '../../support/package/container-host.ts'

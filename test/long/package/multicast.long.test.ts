@@ -2,7 +2,7 @@
 import { copyFileSync } from 'node:fs'
 import { expect, type TestContext, test } from 'vitest'
 import { isInstalled, run } from '../../../src/host/command.ts'
-import type { RelayReport } from '../../../src/model/api/relay-report.ts'
+import type { RelayReport } from '../../../src/multicast/relay-report.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { expectProgramsWork, programsObstacle } from '../../support/multicast/programs.ts'
 import type { CleanMachine } from '../../support/package/clean-machine.ts'

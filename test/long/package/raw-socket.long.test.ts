@@ -4,7 +4,7 @@
 import { copyFileSync } from 'node:fs'
 import { beforeEach, describe, onTestFinished, test } from 'vitest'
 import { isInstalled } from '../../../src/host/command.ts'
-import { tearDown } from '../../../src/lab/lifecycle.ts'
+import { tearDown } from '../../../src/learn/lab/lifecycle.ts'
 import { printedSteps, runSteps } from '../../support/commands/remedy-steps.ts'
 import { NEWEST_NPM, npmUser } from '../../support/package/npm-user.ts'
 import { ROOT } from '../../support/rules/source-tree.ts'

@@ -1,8 +1,8 @@
 // `backup` and `init --restore` as commands: a large store through pipes, and nodes whose config is newer than the backup.
 import { readFileSync, statSync, truncateSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { writeBackup } from '../../../src/setup/store/backup/backup.ts'
-import { STORE_DIRECTORY, storePaths } from '../../../src/setup/store/etcd/layout.ts'
+import { STORE_DIRECTORY, storePaths } from '../../../src/setup/etcd/layout.ts'
+import { writeBackup } from '../../../src/setup/recovery/backup/backup.ts'
 import { createOwnStore } from '../../support/etcd/own-store.ts'
 import { restoreFrom } from '../../support/etcd/restore-from.ts'
 import { expectPing, joinLineIn, statusOf, twoPrivateHosts } from '../../support/host/setup-steps.ts'

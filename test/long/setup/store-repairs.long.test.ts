@@ -1,6 +1,6 @@
 // Faults of members and hosts, and the commands that their messages name, on hosts without systemd.
 import { expect, test } from 'vitest'
-import { STORE_DIRECTORY } from '../../../src/setup/store/etcd/layout.ts'
+import { STORE_DIRECTORY } from '../../../src/setup/etcd/layout.ts'
 import {
   expectSuccess,
   hostsOnBridge,

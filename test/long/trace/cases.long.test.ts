@@ -1,9 +1,9 @@
 // Runs the rows of test/support/trace/case-table.ts. The result of a real client says whether a case is healthy.
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { run } from '../../../src/host/command.ts'
-import type { ExerciseName } from '../../../src/lab/exercise-catalog.ts'
-import { variantOf } from '../../../src/lab/exercises/scenes.ts'
-import { Lab } from '../../../src/lab/lab.ts'
+import { variantOf } from '../../../src/learn/lab/exercises/scenes.ts'
+import { Lab } from '../../../src/learn/lab/lab.ts'
+import type { ExerciseName } from '../../../src/tools/web/texts/exercise-catalog.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import {
   downAtEnd,

@@ -1,8 +1,8 @@
 // The table of `trace --connections` for faults that hit only some packets, with real clients.
 import { writeFileSync } from 'node:fs'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import type { Lab } from '../../../src/lab/lab.ts'
-import { startServerProgram } from '../../../src/lab/responders.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
+import { startServerProgram } from '../../../src/learn/lab/responders.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { labUnderTest, NO_KEEPALIVES, outputOn } from '../../support/lab/lab-under-test.ts'
 import { ROOT } from '../../support/rules/source-tree.ts'

@@ -1,7 +1,7 @@
 // `lab twin` with a real kernel VTEP.
 import { expect, test } from 'vitest'
 import { run } from '../../../src/host/command.ts'
-import { existingNamespaces } from '../../../src/lab/lifecycle.ts'
+import { existingNamespaces } from '../../../src/learn/lab/lifecycle.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { downAtEnd } from '../../support/lab/lab-under-test.ts'
 

@@ -1,9 +1,9 @@
 // `why` against real pings: under the faults of a lab, and after changes by hand that the lab does not know of.
 import { readFileSync } from 'node:fs'
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest'
-import type { Lab } from '../../../src/lab/lab.ts'
-import { labFiles } from '../../../src/lab/lab-state.ts'
-import type { LabOptions } from '../../../src/lab/plan.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
+import { labFiles } from '../../../src/learn/lab/lab-state.ts'
+import type { LabOptions } from '../../../src/learn/lab/plan.ts'
 import type { WhyResult } from '../../../src/tools/why/walk.ts'
 import { runMain } from '../../support/commands/command-line.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'

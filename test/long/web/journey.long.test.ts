@@ -1,7 +1,7 @@
 // The Journey view over a real lab, with tcpdump and tshark as references.
 import type { Page } from 'playwright-core'
 import { expect, onTestFinished, test } from 'vitest'
-import { serveLabPage } from '../../../src/web/server/lab-page.ts'
+import { serveLabPage } from '../../../src/learn/lab-page/lab-page.ts'
 import { Capture } from '../../support/lab/capture.ts'
 import { labUnderTest } from '../../support/lab/lab-under-test.ts'
 import { needCaptureTools, tsharkFields } from '../../support/trace/capture-tools.ts'

@@ -1,9 +1,9 @@
 // The language of the page in Chromium: how it is chosen, and that no English is left unmarked on the Chinese one.
 import type { Page } from 'playwright-core'
 import { expect, test } from 'vitest'
-import { encodeLink } from '../../../src/web/simulation/link-format.ts'
-import { type Action, DEFAULT_SCENARIO } from '../../../src/web/simulation/scenario.ts'
-import { LANGUAGES } from '../../../src/web/texts/languages.ts'
+import { encodeLink } from '../../../src/learn/simulation/link-format.ts'
+import { type Action, DEFAULT_SCENARIO } from '../../../src/learn/simulation/scenario.ts'
+import { LANGUAGES } from '../../../src/tools/web/texts/languages.ts'
 import { browserUnderTest, EXPLORE_URL, PLAYGROUND_URL } from '../../support/web/browser.ts'
 import { expectChineseViews, unmarkedEnglish } from '../../support/web/chinese-page.ts'
 import { chooseExercise, press } from '../../support/web/playground-controls.ts'

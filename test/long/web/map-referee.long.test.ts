@@ -1,10 +1,10 @@
 // The map never lies: under each fault of a lab, and after random changes by hand, its ways end where tcpdump last saw
 // the packet, or it says that it does not know. The playground ends where the lab does, under the faults that both have.
 import { describe, expect, test } from 'vitest'
-import type { FaultKind } from '../../../src/lab/faults/fault.ts'
-import type { Lab } from '../../../src/lab/lab.ts'
-import type { Fault } from '../../../src/lab/lab-state.ts'
-import type { LabOptions } from '../../../src/lab/plan.ts'
+import type { FaultKind } from '../../../src/learn/lab/faults/fault.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
+import type { Fault } from '../../../src/learn/lab/lab-state.ts'
+import type { LabOptions } from '../../../src/learn/lab/plan.ts'
 import { labUnderTest, NO_KEEPALIVES, statusOf } from '../../support/lab/lab-under-test.ts'
 import { sessionsOf } from '../../support/lab/wireguard-hosts.ts'
 import { PROBE_BYTES } from '../../support/referee/captures.ts'

@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { expect, onTestFinished, test } from 'vitest'
-import { playgroundDocument } from '../../../src/web/server/playground-page.ts'
+import { playgroundDocument } from '../../../src/learn/playground-page.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { chromiumTab, firefoxTab } from '../../support/web/tabs.ts'
 

@@ -1,9 +1,9 @@
 // Runs the commands of each stop of the tour in a lab that is built like its picture, and expects what the picture shows.
 import { describe, expect, onTestFinished, test } from 'vitest'
-import type { Lab } from '../../../src/lab/lab.ts'
-import { changed } from '../../../src/web/playground/tour/build.ts'
-import { commandsAt } from '../../../src/web/playground/tour/hop-commands.ts'
-import { HOP_NAMES, type HopName, planTour } from '../../../src/web/playground/tour/tour-hops.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
+import { changed } from '../../../src/learn/playground/tour/build.ts'
+import { commandsAt } from '../../../src/learn/playground/tour/hop-commands.ts'
+import { HOP_NAMES, type HopName, planTour } from '../../../src/learn/playground/tour/tour-hops.ts'
 import { labUnderTest, statusOf } from '../../support/lab/lab-under-test.ts'
 import { inShell, startIn } from '../../support/web/hop-commands.ts'
 

@@ -2,7 +2,7 @@
 // biome-ignore-all lint/performance/useDomNodeTextContent: the tests read what is rendered, with tabs between cells
 import type { BrowserContextOptions, Page } from 'playwright-core'
 import { expect, onTestFinished, test } from 'vitest'
-import { serveLabPage } from '../../../src/web/server/lab-page.ts'
+import { serveLabPage } from '../../../src/learn/lab-page/lab-page.ts'
 import { labUnderTest, outputOn, statusOf } from '../../support/lab/lab-under-test.ts'
 import { faultOf } from '../../support/scenarios/lab-faults.ts'
 import { browserUnderTest, expectAccessible, showView } from '../../support/web/browser.ts'

@@ -4,7 +4,7 @@
 // @module-tag vxlan
 import { expect, test } from 'vitest'
 import { IP_FAMILIES } from '../../../src/base/ip-family.ts'
-import { hostFiles } from '../../../src/lab/lab-state.ts'
+import { hostFiles } from '../../../src/learn/lab/lab-state.ts'
 import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
 import { type Host, linkKindOf, readyDaemon } from '../../support/lab/daemon-under-test.ts'
 import {

@@ -1,7 +1,7 @@
 // Successors that hang or die late, containers that are started again, and backends that cannot work, on the real kernel.
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { writeChange } from '../../../src/model/state/change-record.ts'
+import { writeChange } from '../../../src/daemon/state/change-record.ts'
 import { answered } from '../../support/lab/answered.ts'
 import { networkStateOf, readyDaemon, startDaemon, twoHosts } from '../../support/lab/daemon-under-test.ts'
 import { container, PATIENTLY } from '../../support/lab/supervised-container.ts'

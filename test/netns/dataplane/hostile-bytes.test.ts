@@ -4,7 +4,7 @@
 import { expect, test } from 'vitest'
 import { parseMac } from '../../../dataplane/index.ts'
 import { readLink } from '../../../src/host/ip.ts'
-import { hostFiles } from '../../../src/lab/lab-state.ts'
+import { hostFiles } from '../../../src/learn/lab/lab-state.ts'
 import { findStatus } from '../../../src/model/instances/status-source.ts'
 import { icmpEcho, tcpPacket, udpPacket } from '../../support/engine/packets.ts'
 import { NamespaceSocket } from '../../support/host/namespace-socket.ts'

@@ -3,7 +3,7 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
 import type { IpFamily } from '../../../src/base/ip-family.ts'
 import { shellCommand } from '../../../src/base/shell-command.ts'
-import type { Lab } from '../../../src/lab/lab.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
 import { runSteps } from '../../support/commands/remedy-steps.ts'
 import { askDoctor, askPing } from '../../support/lab/ask-in-host.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'

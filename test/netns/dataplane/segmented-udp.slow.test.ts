@@ -1,7 +1,7 @@
 // Pods that send UDP super-packets (UDP_SEGMENT, as QUIC does) and datagrams larger than the MTU: every byte arrives, with
 // every combination of dataplanes.
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import type { Endpoint } from '../../../src/lab/ping.ts'
+import type { Endpoint } from '../../../src/learn/lab/ping.ts'
 import { countingBytes } from '../../support/engine/packets.ts'
 import { NamespaceSocket } from '../../support/host/namespace-socket.ts'
 import { ip } from '../../support/host/own-namespace.ts'

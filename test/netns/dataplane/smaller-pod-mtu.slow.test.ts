@@ -2,7 +2,7 @@
 // than the tunnel, as after a change of the backend.
 import { expect, test } from 'vitest'
 import type { IpFamily } from '../../../src/base/ip-family.ts'
-import { Lab } from '../../../src/lab/lab.ts'
+import { Lab } from '../../../src/learn/lab/lab.ts'
 import { skipWithoutRawSocket } from '../../support/host/raw-socket-here.ts'
 import { downAtEnd, ipOn, outputOn, withLongWaits } from '../../support/lab/lab-under-test.ts'
 import { expectTransfer } from '../../support/lab/transfer.ts'

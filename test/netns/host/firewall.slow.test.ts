@@ -3,7 +3,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
 import { signal, waitGone } from '../../../src/host/process.ts'
-import { hostFiles } from '../../../src/lab/lab-state.ts'
+import { hostFiles } from '../../../src/learn/lab/lab-state.ts'
 import { filterListing, IPV4, IPV6, natListing, nftListing } from '../../support/host/firewall-listings.ts'
 import { flannelette, withEmptyRegistry } from '../../support/lab/daemon-under-test.ts'
 import { trafficTests } from '../../support/lab/lab-firewall.ts'

@@ -3,14 +3,14 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import type { BlastResult } from '../../../dataplane/internal.ts'
-import { loadProgram } from '../../../src/lab/responders.ts'
+import type { BlastResult } from '../../../src/bench/load/blast.native.ts'
+import { loadProgram } from '../../../src/learn/lab/responders.ts'
 
 /** Below the ports that the kernel gives to connections. */
 const PORT = '25678'
 /** Time without packets before and after the load. */
 const SILENCE_MS = 500
-const blast = (...words: string[]): ChildProcess => spawn(process.execPath, [loadProgram('blast'), ...words])
+const blast = (...words: string[]): ChildProcess => spawn(process.execPath, [...loadProgram('blast'), ...words])
 
 async function outcome(child: ChildProcess): Promise<BlastResult> {
   let text = ''
@@ -56,7 +56,7 @@ test.each([
   ['receive', '127.0.0.1', PORT, 'soon'],
   ['receive', PORT, '1'],
 ])('wrong usage is reported with exit code 2: %s %s %s %s %s', (...words) => {
-  const { status, stderr } = spawnSync(process.execPath, [loadProgram('blast'), ...words], { encoding: 'utf8' })
+  const { status, stderr } = spawnSync(process.execPath, [...loadProgram('blast'), ...words], { encoding: 'utf8' })
   expect(status).toBe(2)
   expect(stderr).toMatch(/^usage: /)
 })

@@ -1,7 +1,7 @@
 // A lab with each cloud comes up, carries pings by the routes that its daemons write, and leaves nothing.
 import { expect, test } from 'vitest'
 import { identify } from '../../../src/host/process.ts'
-import { Lab } from '../../../src/lab/lab.ts'
+import { Lab } from '../../../src/learn/lab/lab.ts'
 import { expectCloudRoutes, PROVIDERS } from '../../support/lab/cloud-under-test.ts'
 import { downAtEnd, expectPodsReachEachOther, withLongWaits } from '../../support/lab/lab-under-test.ts'
 

@@ -3,8 +3,8 @@
 import { existsSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { attempt } from '../../../src/host/command.ts'
-import { labFiles } from '../../../src/lab/lab-state.ts'
-import { existingNamespaces } from '../../../src/lab/lifecycle.ts'
+import { labFiles } from '../../../src/learn/lab/lab-state.ts'
+import { existingNamespaces } from '../../../src/learn/lab/lifecycle.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 
 /** A limit for a demo that hangs. */

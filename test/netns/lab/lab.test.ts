@@ -6,9 +6,9 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import type { FlanneletteError } from '../../../src/base/errors.ts'
 import { attempt } from '../../../src/host/command.ts'
 import { identify } from '../../../src/host/process.ts'
-import { Lab } from '../../../src/lab/lab.ts'
-import { labFiles } from '../../../src/lab/lab-state.ts'
-import { existingNamespaces } from '../../../src/lab/lifecycle.ts'
+import { Lab } from '../../../src/learn/lab/lab.ts'
+import { labFiles } from '../../../src/learn/lab/lab-state.ts'
+import { existingNamespaces } from '../../../src/learn/lab/lifecycle.ts'
 import { REGISTRY_DIRECTORY } from '../../../src/model/instances/registry.ts'
 import { ip } from '../../support/host/own-namespace.ts'
 import { downAtEnd, expectPodsReachEachOther, withLongWaits } from '../../support/lab/lab-under-test.ts'
@@ -178,7 +178,7 @@ describe('a lab is removed completely', () => {
 
   test('when the command that was to take it down was killed', async () => {
     downAtEnd('orphan')
-    const script = `import { Lab } from '${new URL('../../../dist/src/lab/lab.js', import.meta.url).href}'
+    const script = `import { Lab } from '${new URL('../../../dist/src/learn/lab/lab.js', import.meta.url).href}'
       await Lab.up({ name: 'orphan', hosts: 1, pods: 0, kernel: ['host1'] }, { owned: true })
       process.kill(process.pid, 'SIGKILL')`
     const killed = await attempt([process.execPath, '--input-type=module', '-e', script], { timeoutMs: 50_000 })

@@ -1,7 +1,7 @@
 // `trace --connections` on the real kernel: with a buffer that overflows, and where a way to capture is missing.
 import { expect, test } from 'vitest'
 import { run } from '../../../src/host/command.ts'
-import { compileTunnel, exampleTunnelFile } from '../../../src/lab/tunnel/program.ts'
+import { compileTunnel, exampleTunnelFile } from '../../../src/learn/lab/tunnel/program.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { labUnderTest, NO_KEEPALIVES } from '../../support/lab/lab-under-test.ts'
 import { startTrace } from '../../support/trace/running-trace.ts'

@@ -2,7 +2,7 @@
 // @module-tag daemon
 import { expect, onTestFinished, test } from 'vitest'
 import { attempt, run } from '../../../src/host/command.ts'
-import { existingNamespaces, tearDown } from '../../../src/lab/lifecycle.ts'
+import { existingNamespaces, tearDown } from '../../../src/learn/lab/lifecycle.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 
 const LIMIT = { timeoutMs: 120_000 }

@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs'
 import { afterEach, expect, test } from 'vitest'
 import { attempt, run } from '../../../src/host/command.ts'
-import { Lab } from '../../../src/lab/lab.ts'
+import { Lab } from '../../../src/learn/lab/lab.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { expectPodsReachEachOther, labUnderTest, outputOn } from '../../support/lab/lab-under-test.ts'

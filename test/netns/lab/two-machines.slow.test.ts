@@ -3,7 +3,7 @@
 // @module-tag daemon
 // @module-tag vxlan
 import { expect, test } from 'vitest'
-import { readStatus } from '../../../src/lab/daemon-process.ts'
+import { readStatus } from '../../../src/learn/lab/daemon-process.ts'
 import { mustRunIn } from '../../support/guests/place.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { labUnderTest } from '../../support/lab/lab-under-test.ts'

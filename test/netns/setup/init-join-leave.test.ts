@@ -4,7 +4,7 @@
 // @module-tag etcd
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { formatToken, parseToken } from '../../../src/setup/store/logins/token.ts'
+import { formatToken, parseToken } from '../../../src/setup/logins/token.ts'
 import {
   expectPing,
   expectRefusal,

@@ -1,6 +1,6 @@
 // `leave` on a further member that has no login for the store.
 import { expect, test } from 'vitest'
-import { STORE_DIRECTORY } from '../../../src/setup/store/etcd/layout.ts'
+import { STORE_DIRECTORY } from '../../../src/setup/etcd/layout.ts'
 import { joinLineIn, twoPrivateHosts } from '../../support/host/setup-steps.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 

@@ -6,7 +6,7 @@
 
 import { createServer } from 'node:net'
 import { expect, test } from 'vitest'
-import { STORE_DIRECTORY } from '../../../src/setup/store/etcd/layout.ts'
+import { STORE_DIRECTORY } from '../../../src/setup/etcd/layout.ts'
 import { inNetwork } from '../../support/host/namespace-socket.ts'
 import { ip } from '../../support/host/own-namespace.ts'
 import { expectPing, expectRefusal, joinLineIn, statusOf, twoPrivateHosts } from '../../support/host/setup-steps.ts'

@@ -6,8 +6,8 @@ import { shellCommand } from '../../../src/base/shell-command.ts'
 import { ROOT } from '../../support/rules/source-tree.ts'
 
 const PROGRAM = `
-const { agreement } = await import('${ROOT}/dist/src/cli/confirm.js')
-const { interruption } = await import('${ROOT}/dist/src/cli/interruption.js')
+const { agreement } = await import('${ROOT}/dist/src/command/confirm.js')
+const { interruption } = await import('${ROOT}/dist/src/command/interruption.js')
 console.log('result:', await agreement('it asks', false)('Lost?', interruption()).catch((error) => error.message))`
 const ASK = shellCommand(process.execPath, '--input-type=module', '-e', PROGRAM.replaceAll('\n', ';'))
 

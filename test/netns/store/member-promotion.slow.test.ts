@@ -1,9 +1,9 @@
 // A member that promotes itself while the keeper of the first host creates its login.
 // @module-tag etcd
 import { expect, test } from 'vitest'
-import { withEtcd } from '../../../src/setup/store/etcd/client.ts'
-import { rootOptions } from '../../../src/setup/store/first-host/provision.ts'
-import { promoteMember, respondingId } from '../../../src/setup/store/members/membership.ts'
+import { withEtcd } from '../../../src/setup/etcd/client.ts'
+import { promoteMember, respondingId } from '../../../src/setup/members/membership.ts'
+import { rootOptions } from '../../../src/setup/members/provision.ts'
 import { createOwnStore } from '../../support/etcd/own-store.ts'
 
 test('it may try again while its user is missing, and while that user has no role', async () => {

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import { placeholder, sh, step } from '../../../src/base/remedy.ts'
 import { withRemedies, withSteps } from '../../../src/base/remedy-json.ts'
-import { resultText } from '../../../src/cli/usage/result.ts'
+import { resultText } from '../../../src/command/result.ts'
 
 const PING = step('Ping the peer.', sh`ping ${placeholder('PEER')}`, 'host2')
 const TEXT = 'Ping the peer (on host2): `ping PEER`.'

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 import { mainProgram } from '../../../src/base/own-program.ts'
-import { helpText } from '../../../src/cli/usage/help.ts'
+import { helpText } from '../../../src/command/help.ts'
 import { program } from '../../../src/main.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
@@ -23,11 +23,13 @@ function modulesLoadedBy(...argv: string[]): string[] {
 
 const matching = (modules: readonly string[], pattern: RegExp) => modules.filter((path) => pattern.test(path))
 
-// This start ends at its store, before it changes the host. What the daemon loads later lies in its own floor or below.
+// This start ends at its store, before it changes the host. What the daemon loads later lies in its own folder or below.
 test('a daemon loads nothing of the lab, the tools or the web pages, and no cloud before its config asks for one', () => {
   const modules = modulesLoadedBy('run', '--store', 'unknown')
   expect(modules).toContain('daemon/daemon.js')
-  expect(matching(modules, /^(lab|tools|web|cni|cli\/(lab|trace)|daemon\/backend\/cloud)\//)).toEqual([])
+  expect(
+    matching(modules, /^(learn|bench|tools|setup|names|multicast|cni|cli\/(lab|trace)|daemon\/backend\/cloud)\//),
+  ).toEqual([])
 })
 
 test.each([
@@ -35,8 +37,8 @@ test.each([
   ['a Tab behind status', () => ['__complete', '--', 'status', '--']],
 ])('%s loads no other product, and of the lab only how to find one', (_, argv) => {
   const modules = modulesLoadedBy(...argv())
-  expect(modules).toContain('cli/status.js')
-  expect(matching(modules, /^((daemon|tools|web|cni)\/|lab\/(?!lab-state))/)).toEqual([])
+  expect(modules).toContain('cli/status/status.js')
+  expect(matching(modules, /^((daemon|tools|bench|cni)\/|learn\/(?!lab\/lab-state))/)).toEqual([])
 })
 
 test('each command is found under its own name', async () => {
@@ -59,5 +61,5 @@ test('the main help begins with the first steps, and gives each command for oper
   expect(listed).toEqual(root.listedCommands.map((command) => command.name()))
   expect(listed.slice(0, 4)).toEqual(['playground', 'lab', 'init', 'join'])
   const unlisted = root.commands.map((command) => command.name()).filter((name) => !listed.includes(name))
-  expect(unlisted).toEqual(['install-cni-config', 'keep-store', '__complete', 'extcap', 'man-pages'])
+  expect(unlisted).toEqual(['install-cni-config', 'keep-store', 'upgrade-options', '__complete', 'extcap', 'man-pages'])
 })

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest'
 import { sh, step, steps } from '../../../src/base/remedy.ts'
 import { type DoctorReport, doctorData, doctorText, summaryOf } from '../../../src/cli/doctor-output.ts'
 import { nodePingText, pingStepText } from '../../../src/cli/ping-node.ts'
-import { resultText } from '../../../src/cli/usage/result.ts'
+import { resultText } from '../../../src/command/result.ts'
 import type { Finding, ReportedFinding } from '../../../src/tools/node/finding.ts'
 import { error, note, ok, unreadable, warning } from '../../../src/tools/node/finding.ts'
 

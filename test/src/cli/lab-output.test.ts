@@ -16,8 +16,8 @@ import {
   suggestions,
   uninstalledProgram,
 } from '../../../src/cli/lab/output.ts'
-import type { LabReport } from '../../../src/lab/lab.ts'
-import { LAB_DEFAULTS, type LabOptions, planLab } from '../../../src/lab/plan.ts'
+import type { LabReport } from '../../../src/learn/lab/lab.ts'
+import { LAB_DEFAULTS, type LabOptions, planLab } from '../../../src/learn/lab/plan.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { textOf } from '../../support/rules/source-tree.ts'
 

@@ -7,7 +7,7 @@ import { pathToFileURL } from 'node:url'
 import { expect, onTestFinished, test } from 'vitest'
 import { mainProgram } from '../../../src/base/own-program.ts'
 import { attempt } from '../../../src/host/command.ts'
-import { playgroundDocument } from '../../../src/web/server/playground-page.ts'
+import { playgroundDocument } from '../../../src/learn/playground-page.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
 const playground = (...args: string[]) => attempt([process.execPath, mainProgram(), 'playground', ...args])

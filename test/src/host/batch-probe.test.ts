@@ -1,9 +1,10 @@
 // The verdicts of the batch probe, on simulated paths.
 import { expect, test } from 'vitest'
-import type { BatchProbeSockets, BatchProbeTarget } from '../../../dataplane/internal.ts'
 import { errno } from '../../../dataplane/linux.ts'
 import type { Clock } from '../../../src/base/clock.ts'
 import { probeBatches } from '../../../src/host/batch-probe.ts'
+import type { BatchProbeSockets } from '../../../src/host/batch-probe-sockets.native.ts'
+import type { BatchProbeTarget } from '../../../src/host/echo-frame.ts'
 
 /** Each function returns the requests that are answered. By default that is all of them. */
 interface SimulatedPath {

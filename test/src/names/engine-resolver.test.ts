@@ -1,7 +1,7 @@
 // What the name service takes over from the resolver of each engine.
 import { expect, test } from 'vitest'
 import { DOCKER, PODMAN } from '../../../src/host/container-engine.ts'
-import { containerOf } from '../../../src/model/names/containers.ts'
+import { containerOf } from '../../../src/names/containers.ts'
 import { bareNamesOf, engineResolverOf } from '../../../src/names/engine-resolver.ts'
 import { inspected, replicaOf } from '../../support/names/inspected.ts'
 

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import aws4 from 'aws4'
 import { expect, onTestFinished } from 'vitest'
-import { endpointVariables } from '../../../src/lab/cloud-endpoints.ts'
+import { endpointVariables } from '../../../src/learn/lab/cloud-endpoints.ts'
 import { LOOPBACK, listenOnLoopback } from '../lab/loopback-cloud.ts'
 import { refereeCommand } from './python.ts'
 

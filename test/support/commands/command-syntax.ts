@@ -1,7 +1,7 @@
 // Checks a printed command without running it: bash reads its syntax, and our own parser reads each call of flannelette.
 import { spawnSync } from 'node:child_process'
 import { CommanderError } from 'commander'
-import type { CliCommand } from '../../../src/cli/usage/command.ts'
+import type { CliCommand } from '../../../src/command/command.ts'
 import { normalizeFlags, program } from '../../../src/main.ts'
 
 /** Stands for a value that is not known: one word, or a list of them. */

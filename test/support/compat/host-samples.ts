@@ -1,5 +1,5 @@
 // Takes samples from a host of `init` or `join`: its files, the keys of its store, and what it writes for a container engine.
-import { STORE_DIRECTORY } from '../../../src/setup/store/etcd/layout.ts'
+import { STORE_DIRECTORY } from '../../../src/setup/etcd/layout.ts'
 import type { PrivateHost } from '../host/private-host.ts'
 import type { Files } from './format-check.ts'
 

@@ -3,8 +3,8 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { onTestFinished } from 'vitest'
 import { attempt } from '../../../src/host/command.ts'
-import { Lab } from '../../../src/lab/lab.ts'
-import { hostFiles } from '../../../src/lab/lab-state.ts'
+import { Lab } from '../../../src/learn/lab/lab.ts'
+import { hostFiles } from '../../../src/learn/lab/lab-state.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { outputOfBuild, programOf, runBuild } from './releases.ts'
 

@@ -13,12 +13,12 @@ import { formatLeaseFile, parseLeaseFile } from '../../../src/model/lease/lease-
 import { NodeOptions } from '../../../src/setup/changes/node-options.ts'
 import { readAroundBlock } from '../../../src/setup/changes/options-block.ts'
 import { type HostChange, SetupRecord } from '../../../src/setup/changes/record.ts'
-import { clientIdentity } from '../../../src/setup/store/etcd/client-identity.ts'
-import { readStoreRecord, STORE_DIRECTORY, storePaths } from '../../../src/setup/store/etcd/layout.ts'
-import { memberConfig } from '../../../src/setup/store/etcd/member-config.ts'
-import { readJoinLine } from '../../../src/setup/store/first-host/provision.ts'
-import { createAccounts, readNodePassword } from '../../../src/setup/store/logins/accounts.ts'
-import { parseToken, pinOf } from '../../../src/setup/store/logins/token.ts'
+import { clientIdentity } from '../../../src/setup/etcd/client-identity.ts'
+import { readStoreRecord, STORE_DIRECTORY, storePaths } from '../../../src/setup/etcd/layout.ts'
+import { memberConfig } from '../../../src/setup/etcd/member-config.ts'
+import { createAccounts, readNodePassword } from '../../../src/setup/logins/accounts.ts'
+import { parseToken, pinOf } from '../../../src/setup/logins/token.ts'
+import { readJoinLine } from '../../../src/setup/members/provision.ts'
 import type { Files, FormatCheck } from './format-check.ts'
 
 /** The line that the operator had in the environment file before `join`. */

@@ -3,10 +3,15 @@ import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { expect, onTestFinished } from 'vitest'
 import { parseIpv4 } from '../../../dataplane/index.ts'
-import { emitAnnouncement, HEADER_LEN, holdsPacket, parseAnnouncement } from '../../../dataplane/wire/relay-message.ts'
 import { parseNetworkConfig } from '../../../src/config/network-config.ts'
 import { Predecessor } from '../../../src/daemon/takeover/predecessor.ts'
 import { fromWritten, toWritten } from '../../../src/model/state/state-directory.ts'
+import {
+  emitAnnouncement,
+  HEADER_LEN,
+  holdsPacket,
+  parseAnnouncement,
+} from '../../../src/multicast/relay/relay-message.ts'
 import type { FormatCheck } from './format-check.ts'
 
 export const MESSAGE_CHECKS = {

@@ -1,7 +1,7 @@
 // The checks that this build opens what flannelette-names stores.
 import { join } from 'node:path'
 import { expect } from 'vitest'
-import { containerOf } from '../../../src/model/names/containers.ts'
+import { containerOf } from '../../../src/names/containers.ts'
 import {
   NODES_FILE,
   OWNERS_DIRECTORY,
@@ -9,8 +9,8 @@ import {
   readNamedNodes,
   readOwners,
   readRecordedHolder,
-} from '../../../src/model/names/name-files.ts'
-import { planNames } from '../../../src/model/names/name-plan.ts'
+} from '../../../src/names/name-files.ts'
+import { planNames } from '../../../src/names/name-plan.ts'
 import { inspected, replicaOf } from '../names/inspected.ts'
 import type { FormatCheck } from './format-check.ts'
 

@@ -1,17 +1,10 @@
 // The parts of docs/benchmarks.md and README.md that are made from results of `flannelette bench`.
 import { markdownCode } from '../../../src/base/escape.ts'
-import { figureText, isTooNoisy } from '../../../src/lab/bench/figures.ts'
-import { APPLICATION_LOADS, CLIENT_LOADS, MEASURES, type MeasureName } from '../../../src/lab/bench/measures.ts'
-import { busyWarning, runFacts } from '../../../src/lab/bench/report.ts'
-import {
-  type BenchEntry,
-  type BenchResult,
-  entryRatio,
-  FIGURES,
-  findEntry,
-  isRate,
-} from '../../../src/lab/bench/result.ts'
-import { sectionsMarkdown } from '../../../src/lab/bench/sections.ts'
+import { figureText, isTooNoisy } from '../../../src/bench/figures.ts'
+import { APPLICATION_LOADS, CLIENT_LOADS, MEASURES, type MeasureName } from '../../../src/bench/measures.ts'
+import { busyWarning, runFacts } from '../../../src/bench/report.ts'
+import { type BenchEntry, type BenchResult, entryRatio, FIGURES, findEntry, isRate } from '../../../src/bench/result.ts'
+import { sectionsMarkdown } from '../../../src/bench/sections.ts'
 import { textOf } from '../rules/source-tree.ts'
 
 /** The applications of the README. */

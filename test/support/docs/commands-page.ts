@@ -1,5 +1,5 @@
 // Generates docs/commands.md: prose from here, the names of the commands and of flannel's flags from their definitions.
-import type { CliCommand } from '../../../src/cli/usage/command.ts'
+import type { CliCommand } from '../../../src/command/command.ts'
 import { FLAGS } from '../../../src/config/flag-table.ts'
 import { program } from '../../../src/main.ts'
 

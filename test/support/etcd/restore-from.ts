@@ -1,9 +1,9 @@
 // The part of `init --restore` that concerns the store, for a store in a temporary directory.
 
-import { restoreStore } from '../../../src/setup/store/backup/restore.ts'
-import type { RestorePlan } from '../../../src/setup/store/backup/restore-plan.ts'
-import { withBackup } from '../../../src/setup/store/backup/restore-snapshot.ts'
-import { findEtcd } from '../../../src/setup/store/first-host/prepare.ts'
+import { findEtcd } from '../../../src/setup/members/prepare.ts'
+import type { RestorePlan } from '../../../src/setup/recovery/backup/restore-plan.ts'
+import { withBackup } from '../../../src/setup/recovery/backup/restore-snapshot.ts'
+import { restoreStore } from '../../../src/setup/recovery/backup/restore-store.ts'
 
 /** Resolves with all that the restore has reported. */
 export async function restoreFrom(

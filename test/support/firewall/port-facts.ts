@@ -1,5 +1,5 @@
 // The node 192.0.2.1 with two peers, of which 192.0.2.2 has a member of the store, behind a firewall that drops by default.
-import type { PortFacts } from '../../../src/setup/ports/closed-ports.ts'
+import type { PortFacts } from '../../../src/setup/closed-ports.ts'
 import { healthy } from '../commands/doctor-facts.ts'
 import { savedRules } from './described-host.ts'
 

@@ -1,8 +1,8 @@
 // A Unix datagram socket that listens, as a service manager has one: Node has no such sockets.
 import { onTestFinished } from 'vitest'
-import { unixAddress } from '../../../dataplane/io/linux/datagram-sender.ts'
 import * as libc from '../../../dataplane/io/linux/libc.ts'
 import { PacketMemory } from '../../../dataplane/memory/packet-memory.ts'
+import { unixAddress } from '../../../src/daemon/unix/datagram-sender.native.ts'
 
 const AF_UNIX = 1
 const SOCK_DGRAM = 2

@@ -1,10 +1,10 @@
 // A route table in memory that runs commands as the kernel does: it refuses a gateway that is not a neighbour and a route that
 // exists, replaces a route with the same metric, and deletes a route that matches.
 import type { Prefix } from '../../../dataplane/index.ts'
+import type { RouteTable } from '../../../src/daemon/backend/routes/route-table.ts'
 import type { BatchFailure, RouteInfo } from '../../../src/host/ip.ts'
 import type { HostRouting } from '../../../src/host/routes/host-routing.ts'
 import { describeRoute } from '../../../src/host/routes/route-entry.ts'
-import type { RouteTable } from '../../../src/host/routes/route-table.ts'
 import { RecordingLog } from './recording-log.ts'
 import { VirtualClock } from './virtual-clock.ts'
 

@@ -1,6 +1,6 @@
 // Steps that the tests of a store with several hosts share.
 import { expect, onTestFinished } from 'vitest'
-import { STORE_DIRECTORY } from '../../../src/setup/store/etcd/layout.ts'
+import { STORE_DIRECTORY } from '../../../src/setup/etcd/layout.ts'
 import { ip, ownNamespace } from './own-namespace.ts'
 import { PrivateHost, type Started } from './private-host.ts'
 

@@ -1,5 +1,5 @@
 // Commands of our program inside a host of a lab, as an operator runs them, and their JSON output.
-import type { Lab } from '../../../src/lab/lab.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
 import { flannelette } from './daemon-under-test.ts'
 
 /** A step of `ping NODE`. */

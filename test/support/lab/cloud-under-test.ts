@@ -3,9 +3,9 @@
 import { readFileSync } from 'node:fs'
 import { expect } from 'vitest'
 import type { CloudType } from '../../../src/config/backend-rows.ts'
-import { vpcTables } from '../../../src/lab/cloud/vpc.ts'
-import { cloudFiles, readVpc } from '../../../src/lab/cloud/vpc-file.ts'
-import type { Lab } from '../../../src/lab/lab.ts'
+import { vpcTables } from '../../../src/learn/lab/cloud/vpc.ts'
+import { cloudFiles, readVpc } from '../../../src/learn/lab/cloud/vpc-file.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
 import { statusOf } from './lab-under-test.ts'
 
 export const PROVIDERS: readonly CloudType[] = ['aws-vpc', 'gce']

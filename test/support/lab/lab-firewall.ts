@@ -2,7 +2,7 @@
 // route to any pod.
 import { beforeAll, describe, expect, test } from 'vitest'
 import { batch } from '../../../src/host/ip.ts'
-import type { Lab } from '../../../src/lab/lab.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
 import { answered } from './answered.ts'
 import { outputOn } from './lab-under-test.ts'
 import { type Receiver, seenSource } from './seen-source.ts'

@@ -3,7 +3,7 @@
 import { onTestFinished } from 'vitest'
 import { run } from '../../../src/host/command.ts'
 import { loadRuleset, replaceTable } from '../../../src/host/firewall/nftables.ts'
-import type { Lab } from '../../../src/lab/lab.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
 import { ip } from '../host/own-namespace.ts'
 
 const ROUTER = '192.168.56.254'

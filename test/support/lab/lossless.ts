@@ -2,8 +2,8 @@
 // machine that leaves a daemon without the CPU for a while.
 import { expect } from 'vitest'
 import { run } from '../../../src/host/command.ts'
-import type { Endpoint } from '../../../src/lab/ping.ts'
-import { LOAD_PORTS, startResponder } from '../../../src/lab/responders.ts'
+import type { Endpoint } from '../../../src/learn/lab/ping.ts'
+import { LOAD_PORTS, startResponder } from '../../../src/learn/lab/responders.ts'
 import { countingBytes } from '../engine/packets.ts'
 import { NamespaceSocket } from '../host/namespace-socket.ts'
 

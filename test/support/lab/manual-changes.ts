@@ -1,6 +1,6 @@
 // Changes that an operator makes in a member of a lab, each undone at the end of the test.
 import { onTestFinished } from 'vitest'
-import type { Lab } from '../../../src/lab/lab.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
 import { outputOn } from './lab-under-test.ts'
 
 export async function changeForTest(lab: Lab, member: string, change: string, undo: string): Promise<void> {

@@ -1,7 +1,7 @@
 // Makes ports of a lab's switch pass only the source addresses of the underlay, as a cloud or a hypervisor does.
 import { onTestFinished } from 'vitest'
 import { loadRuleset, replaceTable } from '../../../src/host/firewall/nftables.ts'
-import type { Lab } from '../../../src/lab/lab.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
 
 const TABLE = 'source-filter'
 

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { join } from 'node:path'
 import { expect, onTestFinished } from 'vitest'
 import { inNamespace } from '../../../src/host/command.ts'
-import type { Endpoint } from '../../../src/lab/ping.ts'
+import type { Endpoint } from '../../../src/learn/lab/ping.ts'
 import { ROOT } from '../rules/source-tree.ts'
 
 export const TRANSFER_PROGRAM = join(ROOT, 'test/support/lab/tcp-transfer.mjs')

@@ -2,9 +2,9 @@
 
 import { Ajv2020 } from 'ajv/dist/2020.js'
 import { expect, onTestFinished } from 'vitest'
-import { MEASURES } from '../../../src/lab/bench/measures.ts'
-import type { BenchResult } from '../../../src/lab/bench/result.ts'
-import { SHORT_MEASURES } from '../../../src/lab/bench/schedule.ts'
+import { MEASURES } from '../../../src/bench/measures.ts'
+import type { BenchResult } from '../../../src/bench/result.ts'
+import { SHORT_MEASURES } from '../../../src/bench/schedule.ts'
 import { callsOf } from '../commands/printed-command.ts'
 import { commandsOfSteps, printedSteps, runSteps } from '../commands/remedy-steps.ts'
 import { mustRunIn, type Place, type RunningProgram, startInNamespace } from '../guests/place.ts'

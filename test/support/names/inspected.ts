@@ -1,5 +1,5 @@
 // What `container inspect` prints of a container, as far as its names depend on it.
-import type { InspectedContainer } from '../../../src/model/names/containers.ts'
+import type { InspectedContainer } from '../../../src/names/containers.ts'
 
 export interface ContainerPlan {
   readonly name: string

@@ -2,7 +2,7 @@
 // promises does not resolve, `doctor --peers` on the host of the client or of the server says why, and its advice repairs it.
 // The engines are stand-ins, and a container shares the network namespace of its host.
 import { expect, onTestFinished } from 'vitest'
-import { NODES_FILE } from '../../../src/model/names/name-files.ts'
+import { NODES_FILE } from '../../../src/names/name-files.ts'
 import { commandsOfSteps, runSteps } from '../commands/remedy-steps.ts'
 import type { Started } from '../host/private-host.ts'
 import { OPTIONS_FILE } from '../host/setup-steps.ts'

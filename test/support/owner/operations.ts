@@ -2,8 +2,8 @@
 
 import { setTimeout as pause } from 'node:timers/promises'
 import { expect } from 'vitest'
-import { STORE_DIRECTORY, storePaths } from '../../../src/setup/store/etcd/layout.ts'
-import { parseToken } from '../../../src/setup/store/logins/token.ts'
+import { STORE_DIRECTORY, storePaths } from '../../../src/setup/etcd/layout.ts'
+import { parseToken } from '../../../src/setup/logins/token.ts'
 import {
   bootClone,
   bootOlderImage,

@@ -4,7 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { expect } from 'vitest'
 import { LAST_HOLDERS_PREFIX } from '../../../src/model/lease/holder.ts'
 import { NODE_TLS_FILES } from '../../../src/model/state/setup-record.ts'
-import { STORE_DIRECTORY, storePaths } from '../../../src/setup/store/etcd/layout.ts'
+import { STORE_DIRECTORY, storePaths } from '../../../src/setup/etcd/layout.ts'
 import type { OwnedHost } from './owned-host.ts'
 import type { OwnedNetwork } from './owned-network.ts'
 

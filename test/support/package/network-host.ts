@@ -3,7 +3,7 @@ import { copyFileSync, mkdirSync, realpathSync, rmSync, symlinkSync } from 'node
 import { join } from 'node:path'
 import { expect } from 'vitest'
 import { shellCommand } from '../../../src/base/shell-command.ts'
-import type { StatusReport } from '../../../src/model/status/status-report.ts'
+import type { StatusReport } from '../../../src/cli/status/status-report.ts'
 import type { CleanMachine } from './clean-machine.ts'
 import type { Switch } from './container-host.ts'
 

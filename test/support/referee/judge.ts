@@ -1,7 +1,8 @@
 // Holds a way of the map against what was observed of a real packet. It reads the places of the stops and the end of the
 // way, and knows nothing of how they come about.
+
+import type { PacketLeg } from '../../../src/tools/web/path/trip.ts'
 import type { PathHop } from '../../../src/tools/why/hops/hop.ts'
-import type { PacketLeg } from '../../../src/web/path/trip.ts'
 import type { Sighting } from './captures.ts'
 import type { Observation } from './probe.ts'
 

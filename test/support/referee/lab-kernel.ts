@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { onTestFinished } from 'vitest'
 import { run } from '../../../src/host/command.ts'
 import { identify, signal } from '../../../src/host/process.ts'
-import type { Lab } from '../../../src/lab/lab.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
 import { processesIn } from './probe.ts'
 
 const LIMIT = { timeoutMs: 120_000 }

@@ -1,11 +1,11 @@
 // The ways that the map of a lab shows, without a browser: asks the server of `lab web` as the page does.
 import { expect } from 'vitest'
-import type { Lab } from '../../../src/lab/lab.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
 import type { Journey } from '../../../src/tools/trace/journey/journey.ts'
+import type { Network } from '../../../src/tools/web/path/network.ts'
+import { type PacketLeg, type Trip, tripOfJourney, tripOfResult } from '../../../src/tools/web/path/trip.ts'
 import type { Followed } from '../../../src/tools/why/hops/hop.ts'
 import type { WhyResult } from '../../../src/tools/why/walk.ts'
-import type { Network } from '../../../src/web/path/network.ts'
-import { type PacketLeg, type Trip, tripOfJourney, tripOfResult } from '../../../src/web/path/trip.ts'
 import { newRecording } from '../web/new-recording.ts'
 import { answerOf, servingCommand } from '../web/served-page.ts'
 

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { attempt } from '../../../src/host/command.ts'
-import type { Lab } from '../../../src/lab/lab.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
 import { inNetwork } from '../host/namespace-socket.ts'
 import { Captures, type Leg, PROBE_BYTES, type Sighting } from './captures.ts'
 

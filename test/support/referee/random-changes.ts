@@ -1,6 +1,6 @@
 // Random changes by hand to the routes, neighbours, rules and links of a lab with two hosts. Nearly all concern an
 // address or a device on the path between its pods. They are drawn without regard to what the map can tell.
-import type { Lab } from '../../../src/lab/lab.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
 import { PROBE_BYTES } from './captures.ts'
 import type { MemberTables } from './lab-kernel.ts'
 

@@ -31,8 +31,9 @@ export const namesSayWhatIsInside: Rule = (files) =>
     .filter(({ path }) => /(^|\/)(utils?|helpers?|common|types|misc)(\.|\/)/.test(path))
     .map(({ path }) => `${path}: a name that says nothing`)
 
-/** Header offsets live in dataplane/wire; structures of the kernel in dataplane/io/linux. */
-const KNOWS_NO_OFFSET = /^(src|dataplane\/(driver|encap|engine|forwarding|multicast|worker|io\/memory))\//
+/** Header offsets live in dataplane/wire and the relay's two formats; structures of the kernel in native code. */
+const KNOWS_NO_OFFSET =
+  /^(src\/(?!.*(\.native|\/relay\/(igmp|relay-message))\.ts$)|dataplane\/(driver|encap|engine|forwarding|worker|io\/memory)\/)/
 const ACCESSOR = /^[gs]et(Big)?(Ui|I)nt(8|16|32|64)$/
 const BYTES = /^(u8|bytes?|buf|buffer|packet|frame|datagram|view|mem|memory)$/i
 
@@ -183,7 +184,7 @@ export const modulesHaveNoVariables: Rule = (files) =>
 /** In Node 20, optimised code calls V8's runtime for each use of `get #name` or `set #name`. */
 export const dataplaneHasNoPrivateAccessors: Rule = (files) =>
   eachNode(
-    files.filter((file) => isParsed(file) && file.path.startsWith('dataplane/')),
+    files.filter((file) => isParsed(file) && /^(dataplane|src\/multicast\/relay)\//.test(file.path)),
     ({ type, kind, key }) => {
       const isAccessor = type === 'MethodDefinition' && (kind === 'get' || kind === 'set')
       return isAccessor && (key as SyntaxNode).type === 'PrivateIdentifier'

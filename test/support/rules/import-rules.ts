@@ -1,4 +1,4 @@
-// Which file may import which: the floors of src, the folders of the dataplane, and cycles of folders. Biome refuses cycles
+// Which file may import which: the parts of src, the folders of the dataplane, and cycles of folders. Biome refuses cycles
 // of files. docs/architecture.md explains the order.
 import { isParsed, type Rule } from './house-rules.ts'
 import { importsOf, type SourceFile } from './source-tree.ts'
@@ -37,19 +37,7 @@ const DATAPLANE_MAY: Readonly<Record<string, readonly string[]>> = {
     ...['driver', 'encap', 'forwarding', 'io', 'memory', 'settings.ts', 'step.ts'],
   ],
   'linux.ts': ['driver', 'forwarding', 'io', 'settings.ts'],
-  multicast: ['driver', 'io', 'memory', 'wire'],
-  'internal.ts': [
-    'driver',
-    'encap',
-    'engine/accounting',
-    'forwarding',
-    'io',
-    'multicast',
-    'settings.ts',
-    'trace',
-    'wire',
-    'worker',
-  ],
+  'internal.ts': ['driver', 'engine/accounting', 'forwarding', 'io', 'trace', 'worker', 'settings.ts'],
   'headers.ts': ['wire'],
   'settings.ts': ['forwarding', 'wire'],
   'step.ts': ['forwarding', 'drop-reason.ts'],
@@ -57,27 +45,37 @@ const DATAPLANE_MAY: Readonly<Record<string, readonly string[]>> = {
 }
 /** The entry files of the dataplane. The first two are also for other programs: `exports` of package.json. */
 const DATAPLANE_SURFACE = ['dataplane/index.ts', 'dataplane/linux.ts', 'dataplane/internal.ts', 'dataplane/headers.ts']
+/** Code outside the engine that calls C or builds packets. It uses the dataplane's parts. */
+const HANDLES_PACKETS = /\.native\.ts$|^src\/(multicast\/relay\/|host\/echo-frame\.ts$)/
 const CONCRETE_STORE = /^src\/daemon\/store\/[^/]+\//
-const NAMES_STORES = /^src\/(daemon\/(store\/|daemon\.ts$)|setup\/store\/)/
-/**
- * The entries of `src` from top to bottom. An entry imports only those of later floors, so the five products, which
- * share a floor, never import each other.
- */
-const FLOORS: readonly (readonly string[])[] = [
-  ['launcher.cts'],
-  ['main.ts'],
-  ['cli'],
-  ['web'],
-  ['lab', 'setup'],
-  ['daemon', 'tools', 'cni', 'multicast', 'names'],
-  ['model'],
-  ['host'],
-  ['config'],
-  ['base'],
-]
+const NAMES_STORES = /^src\/(daemon\/(store\/|daemon\.ts$)|setup\/)/
+const GROUND = ['model', 'host', 'config', 'base']
+const FOR_TOOLS = ['names', 'multicast', 'command', ...GROUND]
+const FOR_SETUP = ['tools', 'daemon', 'cni', ...FOR_TOOLS]
+const FOR_BENCH = ['learn', ...FOR_SETUP]
+/** What each entry of `src` may import besides itself. The node, from `daemon` down, imports nothing optional. */
+const SRC_MAY: Readonly<Record<string, readonly string[]>> = {
+  'launcher.cts': ['main.ts'],
+  'main.ts': ['cli', 'command', ...GROUND],
+  cli: ['bench', 'setup', ...FOR_BENCH],
+  bench: FOR_BENCH,
+  learn: FOR_SETUP,
+  setup: FOR_SETUP,
+  tools: FOR_TOOLS,
+  names: ['command', ...GROUND],
+  multicast: ['command', ...GROUND],
+  command: GROUND,
+  daemon: GROUND,
+  cni: GROUND,
+  model: ['host', 'config', 'base'],
+  host: ['config', 'base'],
+  config: ['base'],
+  base: [],
+}
 /** These work out what the kernel does with a packet. Among the tools only `why` asks them, and the others ask `why`. */
 const EVALUATES_PACKETS = /\b(lookUpRoutes|findDropCauses|routingMark|evaluatePacket)\(|\bkernel\.route\(/
 const DOCTOR = 'src/tools/doctor/'
+const WEB = 'src/tools/web/'
 const DATAPLANE_PACKAGES = /^(node:|koffi$)/
 
 export const importsPointOneWay: Rule = (files) =>
@@ -102,19 +100,15 @@ function importComplaint(from: string, to: string): string | undefined {
 
 const entryOf = (path: string): string => path.split('/')[1] ?? ''
 
-/** Returns the index in `FLOORS`; -1 for a path that has no floor. */
-function floorOf(path: string): number {
-  return FLOORS.findIndex((floor) => floor.includes(entryOf(path)))
-}
-
 function fromControlPlane(from: string, to: string): string | undefined {
-  if (to.startsWith('dataplane/') && !DATAPLANE_SURFACE.includes(to))
+  if (to.startsWith('dataplane/') && !DATAPLANE_SURFACE.includes(to) && !HANDLES_PACKETS.test(from))
     return 'src sees the entry files of the dataplane, and nothing deeper'
-  if (floorOf(from) < 0) return 'a folder or file without a floor'
-  if (to.startsWith('src/') && entryOf(to) !== entryOf(from) && floorOf(to) <= floorOf(from))
-    return `${entryOf(to)} is not below ${entryOf(from)}`
-  if (to.startsWith(DOCTOR) && entryOf(from) === 'tools' && !from.startsWith(DOCTOR))
-    return 'doctor stands on top of the other tools'
+  const allowed = SRC_MAY[entryOf(from)]
+  if (allowed === undefined) return 'a folder or file without a place in the house'
+  if (to.startsWith('src/') && entryOf(to) !== entryOf(from) && !allowed.includes(entryOf(to)))
+    return `${entryOf(from)} must not import ${entryOf(to)}`
+  if (to.startsWith(DOCTOR) && entryOf(from) === 'tools' && !from.startsWith(DOCTOR) && !from.startsWith(WEB))
+    return 'only the web page stands on top of doctor'
   if (CONCRETE_STORE.test(to) && !NAMES_STORES.test(from)) return 'only the daemon names a concrete store'
   return undefined
 }

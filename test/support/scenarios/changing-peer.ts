@@ -2,8 +2,8 @@
 // VTEP and the lease. All changes concern one address family: its part of the lease, its address and its device.
 import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { IP_VERSIONS } from '../../../src/base/ip-family.ts'
-import type { Lab } from '../../../src/lab/lab.ts'
-import { labFiles } from '../../../src/lab/lab-state.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
+import { labFiles } from '../../../src/learn/lab/lab-state.ts'
 import { gatewayOf, type PeerEntry } from '../lab/kernel-entries.ts'
 import { ipOn, statusOf } from '../lab/lab-under-test.ts'
 import type { OverlayFamily } from './overlay-family.ts'

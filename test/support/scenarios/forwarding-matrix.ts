@@ -4,8 +4,8 @@
 
 import { describe, expect, test } from 'vitest'
 import { FAMILY_NAMES, IP_VERSIONS, type IpFamily } from '../../../src/base/ip-family.ts'
-import type { Lab } from '../../../src/lab/lab.ts'
-import type { LabOptions } from '../../../src/lab/plan.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
+import type { LabOptions } from '../../../src/learn/lab/plan.ts'
 import {
   BOTH_DIRECTIONS,
   countersOf,

@@ -4,10 +4,10 @@
 import { describe, expect, test } from 'vitest'
 import type { WorkerDriver } from '../../../dataplane/index.ts'
 import { FAMILY_NAMES, IP_VERSIONS, type IpFamily } from '../../../src/base/ip-family.ts'
-import { sendDatagrams } from '../../../src/lab/bench/measures.ts'
-import type { Lab } from '../../../src/lab/lab.ts'
-import type { UnderlayKind } from '../../../src/lab/plan.ts'
-import { startResponder } from '../../../src/lab/responders.ts'
+import { sendDatagrams } from '../../../src/bench/measures.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
+import type { UnderlayKind } from '../../../src/learn/lab/plan.ts'
+import { startResponder } from '../../../src/learn/lab/responders.ts'
 import {
   countersOf,
   eventually,

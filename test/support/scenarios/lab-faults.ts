@@ -1,8 +1,8 @@
 // The faults that change the timing of links, judged by ping. netem and the delay line pass the same checks.
 import { expect } from 'vitest'
-import type { FaultKind } from '../../../src/lab/faults/fault.ts'
-import { FAULTS } from '../../../src/lab/faults/table.ts'
-import type { Fault } from '../../../src/lab/lab-state.ts'
+import type { FaultKind } from '../../../src/learn/lab/faults/fault.ts'
+import { FAULTS } from '../../../src/learn/lab/faults/table.ts'
+import type { Fault } from '../../../src/learn/lab/lab-state.ts'
 
 /** The fault of the words behind `lab fault`. */
 export function faultOf(line: string): Fault {

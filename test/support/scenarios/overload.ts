@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url'
 import { expect, onTestFinished, test } from 'vitest'
 import * as libc from '../../../dataplane/io/linux/libc.ts'
 import { openUdpSockets, receiveOneByOne } from '../../../dataplane/io/linux/udp-open.ts'
-import type { Lab } from '../../../src/lab/lab.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
 import { inNetwork } from '../host/namespace-socket.ts'
 import { counter, countersOf, eventually, expectCleanCounters, labUnderTest, statusOf } from '../lab/lab-under-test.ts'
 

@@ -1,7 +1,7 @@
 // Two hosts that set DF on tunnel packets, and a router between them whose MTU can be lowered. Before each test the path has
 // its full MTU again, and no host remembers a smaller one.
 import { beforeAll, beforeEach, expect } from 'vitest'
-import type { Lab } from '../../../src/lab/lab.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
 import { pingArguments, pingsIn } from '../lab/answered.ts'
 import { LabRouter } from '../lab/lab-router.ts'
 import { eventually, labUnderTest, outputOn, statusOf } from '../lab/lab-under-test.ts'

@@ -4,7 +4,7 @@
 // suite.
 import { describe, expect, test } from 'vitest'
 import { IP_VERSIONS, type IpFamily } from '../../../src/base/ip-family.ts'
-import type { Lab } from '../../../src/lab/lab.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
 import { bridge, ip } from '../host/own-namespace.ts'
 import { expectedEntries, gatewayOf, kernelEntries, type TableRow } from '../lab/kernel-entries.ts'
 import { eventsOf, eventually, killDaemon, labUnderTest, statusOf } from '../lab/lab-under-test.ts'

@@ -3,7 +3,7 @@
 import { beforeAll, describe, expect, test } from 'vitest'
 import type { IpFamily } from '../../../src/base/ip-family.ts'
 import { echoHeaderBytes } from '../../../src/host/echo.ts'
-import type { Lab } from '../../../src/lab/lab.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
 import { ip } from '../host/own-namespace.ts'
 import { labUnderTest } from '../lab/lab-under-test.ts'
 

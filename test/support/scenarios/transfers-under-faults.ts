@@ -2,8 +2,8 @@
 // restarted, an unreadable store. For the short and the long suite.
 import { renameSync, rmSync, writeFileSync } from 'node:fs'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import type { Lab } from '../../../src/lab/lab.ts'
-import { labFiles } from '../../../src/lab/lab-state.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
+import { labFiles } from '../../../src/learn/lab/lab-state.ts'
 import { expectBalanced, expectState, identityOf, ipOn, killDaemon, labUnderTest } from '../lab/lab-under-test.ts'
 import { expectTransfer, startTransfer, type Transfer } from '../lab/transfer.ts'
 

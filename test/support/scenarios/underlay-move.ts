@@ -1,6 +1,6 @@
 // A lab whose hosts get other addresses on the underlay while their daemons run, as from a DHCP server.
 import { expect, test } from 'vitest'
-import type { Lab } from '../../../src/lab/lab.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
 import { untilAnswered } from '../lab/answered.ts'
 import { eventsOf, eventually, expectBalanced, identityOf, ipOn, statusOf } from '../lab/lab-under-test.ts'
 

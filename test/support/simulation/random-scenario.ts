@@ -1,9 +1,9 @@
 // Random valid scenarios with every kind of action. Needs no Node, so that a browser can draw the same ones.
 import { formatIpv4, formatPrefix } from '../../../dataplane/index.ts'
-import { type ClusterState, drawMac, initialState } from '../../../src/web/simulation/cluster-state.ts'
-import { exerciseScenario, SIMULATED_EXERCISES } from '../../../src/web/simulation/exercises.ts'
-import { type Draw, drawsOf } from '../../../src/web/simulation/random.ts'
-import type { Action, Scenario, Send, Setup } from '../../../src/web/simulation/scenario.ts'
+import { type ClusterState, drawMac, initialState } from '../../../src/learn/simulation/cluster-state.ts'
+import { exerciseScenario, SIMULATED_EXERCISES } from '../../../src/learn/simulation/exercises.ts'
+import { type Draw, drawsOf } from '../../../src/learn/simulation/random.ts'
+import type { Action, Scenario, Send, Setup } from '../../../src/learn/simulation/scenario.ts'
 
 function pick<const T>(draw: Draw, choices: readonly T[]): T {
   return choices[draw(choices.length)]!

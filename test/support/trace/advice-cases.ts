@@ -2,9 +2,9 @@
 // is the outside. Each case has its own server, addresses and port, so that several share a trace.
 
 import { run } from '../../../src/host/command.ts'
-import type { Lab } from '../../../src/lab/lab.ts'
-import { SWITCHES } from '../../../src/lab/plan.ts'
-import { startServerProgram } from '../../../src/lab/responders.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
+import { SWITCHES } from '../../../src/learn/lab/plan.ts'
+import { startServerProgram } from '../../../src/learn/lab/responders.ts'
 import { outputOn } from '../lab/lab-under-test.ts'
 import { ROOT } from '../rules/source-tree.ts'
 import { seededRandom } from '../wire/seeded-random.ts'

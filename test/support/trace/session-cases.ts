@@ -1,7 +1,7 @@
 // Sessions of real clients with servers that work, are slow or hang. A case has its own Service, so that many share a trace.
 import { writeFileSync } from 'node:fs'
 import { withPort } from '../../../src/base/text.ts'
-import type { Lab } from '../../../src/lab/lab.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
 import type { ConnectionOutcome } from '../../../src/tools/connections/verdict.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { outputOn } from '../lab/lab-under-test.ts'

@@ -1,10 +1,10 @@
 // The servers of session-cases.ts, and traffic in the background. All end with the test.
 import { chmodSync, writeFileSync } from 'node:fs'
 import { onTestFinished } from 'vitest'
+import { AS_POSTGRES, postgresProgram } from '../../../src/bench/applications/postgres.ts'
 import { run } from '../../../src/host/command.ts'
-import { AS_POSTGRES, postgresProgram } from '../../../src/lab/bench/applications/postgres.ts'
-import type { Lab } from '../../../src/lab/lab.ts'
-import { startServerProgram } from '../../../src/lab/responders.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
+import { startServerProgram } from '../../../src/learn/lab/responders.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { outputOn } from '../lab/lab-under-test.ts'
 import { ROOT } from '../rules/source-tree.ts'

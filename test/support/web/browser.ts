@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core'
 import { afterAll, beforeAll, expect, onTestFinished } from 'vitest'
-import { LANGUAGES } from '../../../src/web/texts/languages.ts'
+import { LANGUAGES } from '../../../src/tools/web/texts/languages.ts'
 import { launchChromium } from './chromium.ts'
 import type { BrowserTab } from './tabs.ts'
 

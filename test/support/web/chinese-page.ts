@@ -1,7 +1,7 @@
 // Finds English that the Chinese page has left unmarked.
 import type { Page } from 'playwright-core'
 import { expect } from 'vitest'
-import { LANGUAGES } from '../../../src/web/texts/languages.ts'
+import { LANGUAGES } from '../../../src/tools/web/texts/languages.ts'
 import { expectAccessible, showView } from './browser.ts'
 
 const { frame } = LANGUAGES.zh.texts

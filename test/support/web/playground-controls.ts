@@ -1,7 +1,7 @@
 // Performs the actions of a scenario through the controls of the playground, as a learner does.
 
 import type { Locator, Page } from 'playwright-core'
-import type { Action } from '../../../src/web/simulation/scenario.ts'
+import type { Action } from '../../../src/learn/simulation/scenario.ts'
 import { mapBox } from './map.ts'
 
 /** Labels by field of an action, in the order in which they are filled. */

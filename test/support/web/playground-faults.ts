@@ -1,10 +1,10 @@
 // The faults that the lab and the playground both have, and where a ping ends with each of them in the playground.
-import type { Fault } from '../../../src/lab/lab-state.ts'
-import type { LabOptions } from '../../../src/lab/plan.ts'
+import type { Fault } from '../../../src/learn/lab/lab-state.ts'
+import type { LabOptions } from '../../../src/learn/lab/plan.ts'
+import { type Action, DEFAULT_SCENARIO, type LinkSettings, type Setup } from '../../../src/learn/simulation/scenario.ts'
+import { Simulation } from '../../../src/learn/simulation/simulation.ts'
+import type { PacketLeg } from '../../../src/tools/web/path/trip.ts'
 import type { PathHop } from '../../../src/tools/why/hops/hop.ts'
-import type { PacketLeg } from '../../../src/web/path/trip.ts'
-import { type Action, DEFAULT_SCENARIO, type LinkSettings, type Setup } from '../../../src/web/simulation/scenario.ts'
-import { Simulation } from '../../../src/web/simulation/simulation.ts'
 
 /** A ping between two pods, by their names. */
 interface Ping {

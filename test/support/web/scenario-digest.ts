@@ -1,8 +1,8 @@
 // Runs in Node, and bundled in a browser: condenses all that a random scenario produces.
 
 import { concatBytes } from '../../../src/base/bytes.ts'
-import { DEFAULT_SCENARIO } from '../../../src/web/simulation/scenario.ts'
-import { Simulation } from '../../../src/web/simulation/simulation.ts'
+import { DEFAULT_SCENARIO } from '../../../src/learn/simulation/scenario.ts'
+import { Simulation } from '../../../src/learn/simulation/simulation.ts'
 import { randomScenario } from '../simulation/random-scenario.ts'
 
 /** Returns a SHA-256 for each seed below `count`, over bytes, steps, times, outcomes and counters after each action. */

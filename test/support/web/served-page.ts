@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { expect, onTestFinished } from 'vitest'
 import type { Remedy } from '../../../src/base/remedy.ts'
-import { decodeEvents } from '../../../src/web/events.ts'
+import { decodeEvents } from '../../../src/tools/web/events.ts'
 import { flannelette } from '../lab/daemon-under-test.ts'
 
 /** Collects the events of a URL until `close`, or the end of the test. */

@@ -2,7 +2,7 @@
 // of its stops.
 import type { Page } from 'playwright-core'
 import { expect } from 'vitest'
-import type { Lab } from '../../../src/lab/lab.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
 
 /** Pings a subnet that no host holds until the page lists the drop, which it does only when all hosts are traced. */
 export async function untilAllTraced(page: Page, lab: Lab, pod: string): Promise<void> {

@@ -2,7 +2,7 @@
 // damaged on purpose, which proves that the checks are on. For the short and the long suite.
 import { describe, expect, test } from 'vitest'
 import { IP_FAMILIES, type IpFamily } from '../../../src/base/ip-family.ts'
-import type { Lab } from '../../../src/lab/lab.ts'
+import type { Lab } from '../../../src/learn/lab/lab.ts'
 import { ip } from '../host/own-namespace.ts'
 import { Capture } from '../lab/capture.ts'
 import { dissect } from './tshark.ts'

@@ -4,12 +4,10 @@
 import { formatPrefix } from '../../../../dataplane/index.ts'
 import type { IpFamily } from '../../../base/ip-family.ts'
 import type { Log } from '../../../base/log.ts'
-import { listedRoutes, readRouteList } from '../../../host/routes/proc-route.ts'
-import type { RouteTable } from '../../../host/routes/route-table.ts'
 import type { Lease } from '../../../model/lease/lease.ts'
-import { ConditionLog } from '../../../model/status/condition-log.ts'
 import type { Condition } from '../../../model/status/conditions.ts'
 import { NO_PATHS, type PeerPaths } from '../../../model/status/peer-paths.ts'
+import { ConditionLog } from '../../condition-log.ts'
 import { hostUnreadable } from '../host-conditions.ts'
 import type { LocalVtep } from '../node.ts'
 import {
@@ -22,6 +20,8 @@ import {
   wholeConflicts,
 } from './conflicting-routes.ts'
 import { carriedSubnets, routesTo } from './peer-route-plan.ts'
+import { listedRoutes, readRouteList } from './proc-route.ts'
+import type { RouteTable } from './route-table.ts'
 
 export interface ConflictingRouteWatchOptions {
   readonly table: Pick<RouteTable, 'read'>

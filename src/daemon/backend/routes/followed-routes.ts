@@ -26,9 +26,9 @@ import {
   type TableRoute,
 } from '../../../host/routes/host-routing.ts'
 import { parseDestination } from '../../../host/routes/network-overlap.ts'
-import { destinationOfRule, type PossibleRoute, RouteChoice } from '../../../host/routes/route-choice.ts'
 import { gatewayTo } from '../../../model/lease/peer-vtep.ts'
 import { type Condition, condition } from '../../../model/status/conditions.ts'
+import { destinationOfRule, type PossibleRoute, RouteChoice } from './route-choice.ts'
 
 export interface FollowedRoutes {
   readonly routes: readonly ForwardingEntry[]

@@ -8,13 +8,13 @@ import { inOneLine } from '../../../base/errors.ts'
 import type { Log } from '../../../base/log.ts'
 import { SAFETY_CHECK_MS, type Watch } from '../../../base/reconciler.ts'
 import type { RouteInfo } from '../../../host/ip.ts'
-import type { RouteTable } from '../../../host/routes/route-table.ts'
-import { ConditionLog } from '../../../model/status/condition-log.ts'
 import { type Condition, condition, messageOf } from '../../../model/status/conditions.ts'
 import { NO_PATHS, type PeerPath, type PeerPaths } from '../../../model/status/peer-paths.ts'
+import { ConditionLog } from '../../condition-log.ts'
 import { hostUnreadable } from '../host-conditions.ts'
 import { parsedRoutes, partialConflicts } from './conflicting-routes.ts'
 import { type PeerRoute, planPeerRoutes, type RouteStep } from './peer-route-plan.ts'
+import type { RouteTable } from './route-table.ts'
 
 export interface RouteTools {
   readonly log: Log

@@ -10,8 +10,8 @@ import type { Clock } from '../../../base/clock.ts'
 import type { Log } from '../../../base/log.ts'
 import { namedFew } from '../../../base/text.ts'
 import type { BatchVerdict } from '../../../host/batch-probe.ts'
-import { ConditionLog } from '../../../model/status/condition-log.ts'
 import { type Condition, condition } from '../../../model/status/conditions.ts'
+import { ConditionLog } from '../../condition-log.ts'
 import type { LocalVtep } from '../node.ts'
 
 /** Bytes in batches that count as bulk traffic. TCP sends little more than its initial window while batches are lost. */

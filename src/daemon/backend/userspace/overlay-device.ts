@@ -24,9 +24,9 @@ import {
 import { isOurDevice } from '../../../host/ownership.ts'
 import { networkAdminMissing } from '../../../host/process.ts'
 import { lostRoutesClause } from '../../../host/routes/host-routing.ts'
-import { hasIpv6Address, hasRoute, readRouteList } from '../../../host/routes/proc-route.ts'
 import type { LocalNetwork, LocalVtep, VtepPlan } from '../node.ts'
 import { warnOfRemovedAddresses } from '../removed-addresses.ts'
+import { hasIpv6Address, hasRoute, readRouteList } from '../routes/proc-route.ts'
 import { adoptQueues, type DeviceQueues, openQueues } from './device-queues.ts'
 import type { QueueMemory } from './queue-memory.ts'
 

@@ -9,7 +9,6 @@ import {
   parseIpPrefix,
   type UnderlayAddress,
 } from '../../../../dataplane/index.ts'
-import { type TrackedConnection, visitConnections } from '../../../../dataplane/internal.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
 import { familyOf } from '../../../base/ip-family.ts'
 import { FIRST_HOST, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
@@ -18,11 +17,12 @@ import type { RunOptions } from '../../../config/options.ts'
 import { AccessWriter } from '../../../host/firewall/access/access-writer.ts'
 import { PROTOCOLS } from '../../../host/firewall/verdict/fields.ts'
 import { type LinkInfo, showJson } from '../../../host/ip.ts'
-import { hasBootRules } from '../../../model/state/boot-files.ts'
 import { readSetupRole } from '../../../model/state/setup-record.ts'
+import { hasBootRules } from '../../state/boot-files.ts'
 import type { AgentOptions, PlannedStart } from '../agent-options.ts'
 import { listLeases } from '../previous-lease.ts'
 import { addressesOfPeers, containerBridgesIn, isClosedBackend, openTunnel } from './access-policy.ts'
+import type { TrackedConnection } from './conntrack-dump.native.ts'
 
 /** Addresses that a message names. */
 const MAX_NAMED = 16
@@ -89,7 +89,9 @@ async function findCutOff(plan: PlannedStart, { options, hasKernelTunnel }: Clie
   }
 
   const found: CutOff = { clients: new Set(), transit: new Set(), senders: new Set() }
-  await visitConnections((connection) => {
+  // Without koffi the table cannot be read, which is no reason to refuse a start.
+  const conntrack = await import('./conntrack-dump.native.ts').catch(() => null)
+  conntrack?.dumpConnections((connection) => {
     const { source, destination, hasReply, isRedirected } = connection
     const isFromPod = isIn(networks, source)
     if (isOfNode(source) || isRedirected) return

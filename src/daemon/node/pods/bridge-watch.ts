@@ -22,8 +22,8 @@ import { type LinkInfo, showJson } from '../../../host/ip.ts'
 import { linkNamed } from '../../../host/links.ts'
 import { bridgesIn } from '../../../host/pod-bridge.ts'
 import { type PodPort, readPodPorts } from '../../../host/pod-ports.ts'
-import { ConditionLog } from '../../../model/status/condition-log.ts'
 import { type Condition, condition } from '../../../model/status/conditions.ts'
+import { ConditionLog } from '../../condition-log.ts'
 import { PodNeighbours, PROBE_ROUNDS } from './pod-neighbours.ts'
 
 export interface BridgeWatchOptions {

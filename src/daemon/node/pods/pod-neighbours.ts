@@ -5,7 +5,6 @@
 // announces itself. The CNI plugin sees to that, but Podman 5 and Docker before version 28 do not. So each new port on the bridge
 // of an engine is asked for all addresses of the bridge, and its container answers one of them by broadcast.
 import { lastAddress, type Prefix } from '../../../../dataplane/index.ts'
-import { probeByArp } from '../../../../dataplane/internal.ts'
 import { inOneLine } from '../../../base/errors.ts'
 import type { Log } from '../../../base/log.ts'
 import type { CheckResult } from '../../../base/reconciler.ts'
@@ -51,7 +50,8 @@ export class PodNeighbours {
       const count = this.#rounds.get(ifindex) ?? 0
       rounds.set(ifindex, count + 1)
       if (count >= PROBE_ROUNDS.count) continue
-      const errno = await probeByArp(ifindex, addresses)
+      const { sendArpProbes } = await import('./arp-probes.native.ts')
+      const errno = sendArpProbes(ifindex, addresses)
       if (errno !== 0) this.#log.debug('neighbours-kept', `cannot send ARP probes on ${ifname} (errno ${errno})`)
     }
   }

@@ -10,14 +10,14 @@ import {
   dependentOnAdvertisements,
   forwardingFault,
 } from '../../../host/faults/forwarding.ts'
-import { MAX_NAMED_DEVICES, networkdRemedy, networkManagerRemedy } from '../../../host/faults/network-managers.ts'
-import { portRouteFaults } from '../../../host/faults/port-routes.ts'
 import { sysctlRemedy } from '../../../host/faults/settings.ts'
 import { accessPurpose } from '../../../host/firewall/remedy/owners.ts'
 import { describeRule } from '../../../host/firewall/verdict/ruleset.ts'
 import { filtersBridged } from '../../../host/flows.ts'
 import { KERNEL_FEATURES } from '../../../host/kernel-features.ts'
 import { carriedNetworks, FAMILY_TOOLS, tunnelFamilies } from '../../node/family.ts'
+import { MAX_NAMED_DEVICES, networkdRemedy, networkManagerRemedy } from '../../node/faults/network-managers.ts'
+import { portRouteFaults } from '../../node/faults/port-routes.ts'
 import { error, type Finding, faultFinding, note, ok, shownNote, unreadable, warning } from '../../node/finding.ts'
 import { isInCluster } from '../../node/node-view.ts'
 import { type Check, type Facts, hasTunnel, overlayNames, podBridges } from '../facts.ts'

@@ -3,7 +3,7 @@
 import { type Command, prefixed, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { namedFew, pluralize, sanitize } from '../../../base/text.ts'
 import { installRemedy } from '../../../host/command.ts'
-import { describeHolder, describeRecordedHolder, takePortRemedy } from '../../../model/names/port-conflict.ts'
+import { describeHolder, describeRecordedHolder, takePortRemedy } from '../../../names/port-conflict.ts'
 import { error, type Finding, ok, shownNote, unreadable, warning } from '../../node/finding.ts'
 import { answersBy } from '../evidence.ts'
 import type { Facts } from '../facts.ts'

@@ -17,9 +17,7 @@ import { sanitize } from '../../../base/text.ts'
 import { isFlannelPlugin } from '../../../host/cni-config.ts'
 import { ENGINE_NETWORK } from '../../../host/container-engine.ts'
 import type { PodSubnet } from '../../../host/faults/bridges.ts'
-import { addressTwiceFaults } from '../../../host/faults/pod-addresses.ts'
 import { podBridgeFaults, strayPodFaults } from '../../../host/faults/pod-links.ts'
-import { portFault } from '../../../host/faults/ports.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
 import { globalAddresses, linkNamed } from '../../../host/links.ts'
 import { bridgesIn, isBridge, podPortsOf } from '../../../host/pod-bridge.ts'
@@ -29,6 +27,8 @@ import { covers } from '../../../host/routes/policy-rules.ts'
 import { hasCarrier } from '../../../host/underlay/topology.ts'
 import { storeTermsOf } from '../../../model/status/store-terms.ts'
 import { carriedNetworks, FAMILY_TOOLS, podMtuOf } from '../../node/family.ts'
+import { addressTwiceFaults } from '../../node/faults/pod-addresses.ts'
+import { portFault } from '../../node/faults/ports.ts'
 import {
   conditionError,
   DOCTOR_AS_ROOT,

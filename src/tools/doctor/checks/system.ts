@@ -4,7 +4,6 @@ import { isKernelAtLeast } from '../../../../dataplane/internal.ts'
 import { prefixed, steps } from '../../../base/remedy.ts'
 import { DEFAULT_ENVIRONMENT_FILE } from '../../../config/flag-table.ts'
 import { featureRemedy, KERNEL_FEATURES, type KernelFeatureName, lackInWords } from '../../../host/kernel-features.ts'
-import type { KernelProbe } from '../../../host/kernel-probe.ts'
 import { installStep } from '../../../host/packages.ts'
 import { cpuLimitRemedy, describeCpuLimit } from '../../../model/status/conditions/cpu.ts'
 import { changeFlagSteps, daemonStep } from '../../../model/status/launch.ts'
@@ -30,6 +29,7 @@ import {
   type ModuleSupport,
   type Reading,
 } from '../facts.ts'
+import type { KernelProbe } from '../kernel-probe.ts'
 import { lostBatches } from './batches.ts'
 
 const TUN_IN_CONTAINER = 'If this is a container, start it with --device /dev/net/tun.'

@@ -4,15 +4,15 @@
 import { setMaxListeners } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
 import { formatAddress, lastAddress, parseIpAddress, parseIpPrefix } from '../../../../dataplane/index.ts'
-import { connectionProbes, type ProbeResponse, type ProbeTarget } from '../../../../dataplane/internal.ts'
 import { memoizeByObject } from '../../../base/memoize.ts'
 import { offsetAddress } from '../../../config/subnet-addresses.ts'
 import { reachableRules } from '../../../host/firewall/verdict/reachable-rules.ts'
 import type { HostRuleset } from '../../../host/firewall/verdict/ruleset.ts'
 import { covers } from '../../../host/routes/policy-rules.ts'
-import { DISCARD_PORT } from '../../../host/tcp-probe.ts'
 import { askUdpPort } from '../../../host/udp-refusal.ts'
 import { engineBridgeIp, hopsToPeer, type Path } from '../../node/path.ts'
+import type { ProbeResponse, ProbeTarget } from '../connection-probe.native.ts'
+import { DISCARD_PORT } from '../tcp-probe.ts'
 import { isAnswer, isFromPeer, sendProbe } from './send-probe.ts'
 
 const BLOCKING_CAUSES = {
@@ -202,7 +202,7 @@ async function holdsTwice(probe: () => Promise<boolean>): Promise<boolean> {
 }
 
 async function refusesUdp(target: ProbeTarget): Promise<boolean> {
-  const { sourceAddress } = await connectionProbes()
+  const { sourceAddress } = await import('../connection-probe.native.ts')
   const source = target.source ?? sourceAddress(target)
   if (source === null) return false
   const address = formatAddress(target.address)

@@ -1,9 +1,9 @@
 // Sends a connection attempt or an echo request from any network namespace, and tells who has responded.
 import { setTimeout as pause } from 'node:timers/promises'
 import { formatAddress } from '../../../../dataplane/index.ts'
-import { connectionProbes, type ProbeResponse, type ProbeTarget } from '../../../../dataplane/internal.ts'
 import { covers } from '../../../host/routes/policy-rules.ts'
 import type { Path } from '../../node/path.ts'
+import type { ProbeResponse, ProbeTarget } from '../connection-probe.native.ts'
 
 export interface ProbeRound {
   readonly waitMs: number
@@ -19,7 +19,7 @@ export async function sendProbe(
   target: ProbeTarget,
   { waitMs, resendMs, signal }: ProbeRound,
 ): Promise<ProbeResponse | null> {
-  const { ConnectionProbe } = await connectionProbes()
+  const { ConnectionProbe } = await import('../connection-probe.native.ts')
   const sockets = new ConnectionProbe(target)
   const startMs = performance.now()
   let nextSendMs = 0

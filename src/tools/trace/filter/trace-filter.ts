@@ -9,7 +9,6 @@ import {
   parseIpAddress,
   type UnderlayAddress,
 } from '../../../../dataplane/index.ts'
-import { compileWithLibpcap } from '../../../../dataplane/internal.ts'
 import { usageError } from '../../../base/errors.ts'
 import { refusePastLimit } from '../../../base/input-limits.ts'
 import { type Remedy, sh, step } from '../../../base/remedy.ts'
@@ -148,4 +147,10 @@ export function subjectOfTrace(trace: PacketTrace): FilterSubject {
     reason: trace.reason,
     peers: trace.peer === null ? [] : [trace.peer.address],
   }
+}
+
+/** Resolves with libpcap's message for a bad expression, and with `null` without the library. */
+async function compileWithLibpcap(expression: string): Promise<BpfProgram | string | null> {
+  const { pcapCompile } = await import('../../capture/libpcap.native.ts')
+  return pcapCompile(expression)
 }

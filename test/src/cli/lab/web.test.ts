@@ -1,8 +1,8 @@
 // Who can reach the page of `lab web`, and how much of a packet it has.
 import { expect, test } from 'vitest'
 import { serveUntil, webCommand } from '../../../../src/cli/lab/web.ts'
-import type { Lab } from '../../../../src/lab/lab.ts'
-import { LAB_TRACING } from '../../../../src/lab/traced-daemons.ts'
+import type { Lab } from '../../../../src/learn/lab/lab.ts'
+import { LAB_TRACING } from '../../../../src/learn/lab/traced-daemons.ts'
 import { recordListeners } from '../../../support/host/listeners.ts'
 
 test('without --listen the page is on loopback, and each start has a new token of 128 bits', async () => {

@@ -4,7 +4,7 @@
 import fc from 'fast-check'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { SharedDescriptors } from '../../../../src/base/shared-descriptors.ts'
-import { statusCommand } from '../../../../src/cli/status.ts'
+import { statusCommand } from '../../../../src/cli/status/status.ts'
 import { runOptions } from '../../../../src/config/options.ts'
 import { Operations } from '../../../../src/daemon/observe/operations.ts'
 import { MeteredStore } from '../../../../src/daemon/store/metered-store.ts'
@@ -21,7 +21,7 @@ import { temporaryDirectoryInMemory } from '../../../support/host/temporary-dire
 import { rounds } from '../../../support/seed.ts'
 
 // Each `--wait` would add signal handlers to this process.
-vi.mock('../../../../src/cli/interruption.ts', () => ({ interruption: () => new AbortController().signal }))
+vi.mock('../../../../src/command/interruption.ts', () => ({ interruption: () => new AbortController().signal }))
 
 const PEERS = [2, 3, 4, 5]
 

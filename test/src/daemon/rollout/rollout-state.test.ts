@@ -7,7 +7,7 @@ import {
   type RolloutState,
   reasonOf,
 } from '../../../../src/daemon/rollout/rollout-state.ts'
-import type { ChangeRecord } from '../../../../src/model/state/change-record.ts'
+import type { ChangeRecord } from '../../../../src/daemon/state/change-record.ts'
 import { toWritten } from '../../../../src/model/state/state-directory.ts'
 import { hostLease } from '../../../support/host/peer-lease.ts'
 import { keyOf } from '../../../support/host/wireguard-leases.ts'

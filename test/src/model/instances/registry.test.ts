@@ -6,8 +6,8 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync, writeFileS
 import { join } from 'node:path'
 import { beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { holdFileLock } from '../../../../src/base/file-lock.ts'
+import { OwnInstance } from '../../../../src/daemon/own-instance.ts'
 import { networkNamespaceOf } from '../../../../src/host/process.ts'
-import { OwnInstance } from '../../../../src/model/instances/own-instance.ts'
 import {
   type InstanceFiles,
   inUseBy,

@@ -1,7 +1,7 @@
 // The command that `status` suggests can be pasted into a shell, and waits for nothing that cannot come.
 import { expect, test } from 'vitest'
+import { reportOf } from '../../../../src/cli/status/status-report.ts'
 import type { DaemonStatus } from '../../../../src/model/status/daemon-status.ts'
-import { reportOf } from '../../../../src/model/status/status-report.ts'
 import { makeHost, running } from '../../../support/host/agent-host.ts'
 
 const ETCD = { name: 'etcd:http://192.0.2.9:2379/net', reachable: true, why: '' }

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest'
 import { systemClock } from '../../../../../src/base/clock.ts'
 import type { CloudBackend } from '../../../../../src/config/backend-config.ts'
 import { checkCloud } from '../../../../../src/daemon/backend/cloud/cloud-check.ts'
-import { endpointVariables } from '../../../../../src/lab/cloud-endpoints.ts'
+import { endpointVariables } from '../../../../../src/learn/lab/cloud-endpoints.ts'
 import { LOOPBACK, listenOnLoopback, loopbackCloud } from '../../../../support/lab/loopback-cloud.ts'
 
 test.each(['aws-vpc', 'gce'] as const)(

@@ -1,7 +1,7 @@
 // What doctor says about name servers, copies of flannelette-names, and names that Compose projects share.
 import { expect, test } from 'vitest'
 import { DOCKER } from '../../../../../src/host/container-engine.ts'
-import { containerOf, type InspectedContainer } from '../../../../../src/model/names/containers.ts'
+import { containerOf, type InspectedContainer } from '../../../../../src/names/containers.ts'
 import {
   nameServers,
   namesCopy,

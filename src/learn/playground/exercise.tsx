@@ -1,0 +1,194 @@
+// Exercises: the view that starts one, and the card with its story, prediction, hints, check and solution.
+
+import { useEffect, useRef, useState } from 'preact/hooks'
+import { Button } from '../../tools/web/page/elements.tsx'
+import { setHash, useHash } from '../../tools/web/page/hooks.ts'
+import { useTexts } from '../../tools/web/page/language.tsx'
+import { Problem } from '../../tools/web/page/problem.tsx'
+import { revealView, ViewLinks } from '../../tools/web/page/view-links.tsx'
+import { EXERCISES } from '../../tools/web/texts/exercise-catalog.ts'
+import { actionText } from '../simulation/action-text.ts'
+import {
+  exerciseScenario,
+  exerciseScript,
+  SIMULATED_EXERCISES,
+  type SimulatedExercise,
+} from '../simulation/exercises.ts'
+import type { Action, Send } from '../simulation/scenario.ts'
+import type { Simulation } from '../simulation/simulation.ts'
+import { useAttempt } from './form.tsx'
+import type { Session } from './session.ts'
+
+type Check = ReturnType<Simulation['check']>
+
+/** Starts a cluster with new addresses and another faulty host. `number` counts from 1, as in `lab exercise`. */
+export function startExercise(session: Session, number: number): void {
+  const seed = crypto.getRandomValues(new Uint16Array(1))[0]!
+  session.load(exerciseScenario(SIMULATED_EXERCISES[number - 1]!, seed))
+  setHash({ view: 'map' })
+  scrollTo(0, 0)
+}
+
+/** Lists titles and stories only, because the name of an exercise reveals its fault. */
+export function ExercisesView({ session }: { session: Session }) {
+  const { playground, exercises } = useTexts()
+  return (
+    <>
+      <p>{playground.exercise.about}</p>
+      <ol class="play-exercises">
+        {SIMULATED_EXERCISES.map((name, index) => (
+          <li key={name} class="card framed">
+            <Button text={exercises[name].title} class="link" onClick={() => startExercise(session, index + 1)} />
+            <p>{exercises[name].story}</p>
+          </li>
+        ))}
+      </ol>
+    </>
+  )
+}
+
+/** Renders nothing outside an exercise. */
+export function ExerciseCard({ session }: { session: Session }) {
+  const { playground, exercises, terms } = useTexts()
+  const [predicted, setPredicted] = useState<number>()
+  const heading = useRef<HTMLHeadingElement>(null)
+  // The card is hidden until the view has changed to the map.
+  useEffect(() => heading.current?.focus(), [])
+  const name = SIMULATED_EXERCISES.find((known) => known === session.simulation.scenario.setup.exercise)
+  if (name === undefined) return null
+  const text = exercises[name]
+  const predict = (index: number) => {
+    setPredicted(index)
+    heading.current?.focus()
+  }
+  return (
+    <section class="play play-card framed" aria-label={playground.exercise.label}>
+      <h2 ref={heading} tabIndex={-1}>
+        {terms.labelled(playground.exercise.label, text.title)}
+      </h2>
+      <p>{text.story}</p>
+      {predicted === undefined ? (
+        <fieldset class="play-choices">
+          <legend>
+            <strong>{playground.exercise.predictFirst}</strong> {text.question}
+          </legend>
+          {text.choices.map((choice, index) => (
+            <Button key={choice} text={choice} onClick={() => predict(index)} />
+          ))}
+        </fieldset>
+      ) : (
+        <Progress session={session} name={name} predicted={predicted} />
+      )}
+    </section>
+  )
+}
+
+function Progress({ session, name, predicted }: { session: Session; name: SimulatedExercise; predicted: number }) {
+  const texts = useTexts()
+  const { exercise } = texts.playground
+  const text = texts.exercises[name]
+  const view = useHash().get('view')
+  const { simulation } = session
+  const [hintCount, setHintCount] = useState(0)
+  const [checked, setChecked] = useState<{ changes: string; result: Check; repairs: readonly Action[] }>()
+  const { problem, attempt } = useAttempt()
+  const show = (probe: Send) => {
+    session.apply(probe)
+    if (view !== 'journey') setHash({ view: 'map' })
+  }
+  const reveal = (probe: Send) => {
+    show(probe)
+    revealView()
+  }
+  const check = (repairs: readonly Action[]) => {
+    const result = simulation.check()
+    setChecked({ changes: changesOf(simulation), result, repairs })
+    const failure = result.probes.find(({ passed }) => !passed)
+    if (failure !== undefined) show(failure.send)
+  }
+  const solve = () => {
+    const repairs = exerciseScript(simulation.scenario).solution
+    // The solution repairs the fault of the exercise, not the changes of the learner.
+    const done = simulation.scenario.actions.slice(0, simulation.position)
+    const firstChange = done.findIndex(({ kind }) => kind !== 'send')
+    if (firstChange >= 0) session.seek(firstChange)
+    for (const repair of repairs) session.apply(repair)
+    check(repairs)
+  }
+  const current = checked?.changes === changesOf(simulation) ? checked : undefined
+  return (
+    <>
+      <p class="dim">{exercise.task}</p>
+      <div class="play-buttons">
+        <Button text={exercise.check} class="primary" onClick={() => attempt(() => check([]))} />
+        <Button
+          text={exercise.hint}
+          aria-disabled={hintCount >= text.hints.length}
+          onClick={() => setHintCount(hintCount + 1)}
+        />
+        <Button text={exercise.solve} onClick={() => attempt(solve)} />
+      </div>
+      <ViewLinks views={['journey', 'tables', 'topology']} />
+      <Problem text={problem} />
+      <div aria-live="polite">
+        {current && <Verdict result={current.result} onShow={(probe) => attempt(() => reveal(probe))} />}
+        {current?.repairs.map((repair, index) => (
+          <p key={index}>
+            <strong>{exercise.repair}</strong> {actionText(repair, texts)}
+          </p>
+        ))}
+        {current?.result.passed ? (
+          <Explanation name={name} predicted={predicted} />
+        ) : (
+          text.hints.slice(0, hintCount).map((hint, index) => (
+            <p key={hint}>
+              <strong>{exercise.hintNumber(index + 1, text.hints.length)}</strong> {hint}
+            </p>
+          ))
+        )}
+      </div>
+    </>
+  )
+}
+
+/** The result of a check holds while this stays the same: sending packets changes nothing. */
+function changesOf({ scenario, position }: Simulation): string {
+  return JSON.stringify(scenario.actions.slice(0, position).filter(({ kind }) => kind !== 'send'))
+}
+
+function Verdict({ result: { passed, probes }, onShow }: { result: Check; onShow(probe: Send): void }) {
+  const texts = useTexts()
+  const { exercise } = texts.playground
+  if (passed) return <p class="good">{exercise.solved(probes.length)}</p>
+  const failures = probes.filter((probe) => !probe.passed)
+  return (
+    <>
+      <p class="bad">{exercise.notYet(failures.length, probes.length)}</p>
+      <p class="dim">{exercise.firstShown}</p>
+      <details>
+        <summary>{exercise.failedProbes}</summary>
+        <div class="play-choices">
+          {failures.map(({ send }, index) => (
+            <Button key={index} text={actionText(send, texts)} onClick={() => onShow(send)} />
+          ))}
+        </div>
+      </details>
+    </>
+  )
+}
+
+function Explanation({ name, predicted }: { name: SimulatedExercise; predicted: number }) {
+  const { playground, exercises } = useTexts()
+  const { exercise } = playground
+  const { question, choices, explanation } = exercises[name]
+  const { answer } = EXERCISES[name].prediction
+  return (
+    <>
+      <p>{explanation}</p>
+      <p>
+        {question} {exercise.answer} <strong>{choices[answer]}</strong>
+        {exercise.fullStop} {predicted === answer ? exercise.right : exercise.predicted(choices[predicted]!)}
+      </p>
+    </>
+  )
+}

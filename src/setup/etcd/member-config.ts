@@ -1,0 +1,126 @@
+// The configuration file of a member, for etcd 3.4 and later. With a file etcd ignores the `ETCD_*` variables of the host.
+
+import { FlanneletteError } from '../../base/errors.ts'
+import { isJsonObject, parseJsonObject } from '../../base/json-object.ts'
+import { readOwnFile } from '../../base/own-file.ts'
+import { sh, step, steps } from '../../base/remedy.ts'
+import { hostIn } from '../../model/state/store-members.ts'
+import { httpsUrl, storePaths, storePorts } from './layout.ts'
+
+export interface Member {
+  /** The directory of the store on the member's host. */
+  readonly directory: string
+  /** The address at which other hosts reach the member; also its name. */
+  readonly address: string
+  readonly port: number
+  /** `NAME=URL` of each other member, which a member without data asks for the cluster's state. */
+  readonly others?: readonly string[]
+}
+
+/** Go's names of the processors on which etcd 3.4 or 3.5 starts only if a variable confirms the name. */
+const UNSUPPORTED_ARCHITECTURES: Readonly<Record<string, string>> = {
+  arm: 'arm',
+  arm64: 'arm64',
+  ia32: '386',
+  loong64: 'loong64',
+  riscv64: 'riscv64',
+  s390x: 's390x',
+}
+
+export function etcdArguments(etcd: string, configFile: string): [string, ...string[]] {
+  const architecture = UNSUPPORTED_ARCHITECTURES[process.arch]
+  const argv: [string, string] = [etcd, `--config-file=${configFile}`]
+  return architecture === undefined ? argv : ['/usr/bin/env', `ETCD_UNSUPPORTED_ARCH=${architecture}`, ...argv]
+}
+
+export function peerUrl({ address, port }: Pick<Member, 'address' | 'port'>): string {
+  return httpsUrl(address, storePorts(port)[1])
+}
+
+export function clientUrlFor(peer: string): string {
+  return httpsUrl(hostIn(peer), Number(new URL(peer).port) - 1)
+}
+
+export function clientUrlsOfOthers({ others = [] }: Member): string[] {
+  return others.map((other) => clientUrlFor(other.slice(other.indexOf('=') + 1)))
+}
+
+/** Reads the file that `memberConfig` has written. @throws FlanneletteError `store-unreadable`, Error of open(2) */
+export function readMemberConfig(directory: string): Member {
+  const [own = '', ...others] = String(readSetting(directory, 'initial-cluster')).split(',')
+  const urls = [own, ...others].map((entry) => entry.slice(entry.indexOf('=') + 1))
+  if (!urls.every((url) => /^https:\/\/.+:\d+$/.test(url) && URL.canParse(url))) {
+    const remedy = steps(
+      step('If this is the first host, repeat init.', sh`flannelette init`),
+      'Any other member needs a new folder from add-member.',
+    )
+    throw new FlanneletteError('store-unreadable', `${storePaths(directory).config} is damaged`, { remedy })
+  }
+  const { port } = new URL(clientUrlFor(urls[0]!))
+  return { directory, address: hostIn(urls[0]!), port: Number(port), others }
+}
+
+/** Returns true for a stored file with which the holder of the client certificate can choose its user. */
+export function takesCertificateAsLogin(directory: string): boolean {
+  const security = readSetting(directory, 'client-transport-security')
+  return isJsonObject(security) && security['client-cert-auth'] === true
+}
+
+function readSetting(directory: string, name: string): unknown {
+  const lines = readOwnFile(storePaths(directory).config).split('\n')
+  const value = lines.find((line) => line.startsWith(`${name}: `))?.slice(name.length + 2)
+  return parseJsonObject(`{"value":${value}}`)?.value
+}
+
+export function memberConfig(member: Member): string {
+  return yamlText(settings(member, '0.0.0.0'))
+}
+
+/**
+ * Returns the file of the first start, which creates the cluster in `dataDirectory`. Authentication is still off, so etcd
+ * listens on loopback only. No other process has the client certificate yet.
+ */
+export function firstStartConfig(member: Member, dataDirectory: string, clusterToken: string): string {
+  return yamlText({
+    ...settings(member, '127.0.0.1'),
+    'data-dir': dataDirectory,
+    'initial-cluster-state': 'new',
+    'initial-cluster-token': clusterToken,
+  })
+}
+
+function settings(member: Member, listenAddress: string) {
+  const { directory, address, port, others = [] } = member
+  const paths = storePaths(directory)
+  const identity = { 'cert-file': paths.memberChain, 'key-file': paths.memberKey }
+  return {
+    name: address,
+    'data-dir': paths.data,
+    // Go listens on both address families for 0.0.0.0.
+    'listen-client-urls': httpsUrl(listenAddress, port),
+    'listen-peer-urls': peerUrl({ address: listenAddress, port }),
+    'advertise-client-urls': httpsUrl(address, port),
+    'initial-advertise-peer-urls': peerUrl(member),
+    'initial-cluster': [`${address}=${peerUrl(member)}`, ...others].join(','),
+    // With `new`, a member that has lost its data would create an empty cluster without authentication.
+    'initial-cluster-state': 'existing',
+    // The trusted file alone requires the certificate. With `client-cert-auth` etcd would take a name in it as a login.
+    'client-transport-security': { ...identity, 'client-cert-auth': false, 'trusted-ca-file': paths.clientCertificate },
+    'peer-transport-security': { ...identity, 'client-cert-auth': true, 'trusted-ca-file': paths.memberCa },
+    'enable-grpc-gateway': false,
+    // Passwords are 128 random bits. A slow hash adds nothing, and delays each login on a small host.
+    'bcrypt-cost': 4,
+    'auto-compaction-mode': 'periodic',
+    'auto-compaction-retention': '1h',
+    'snapshot-count': 10_000,
+    'pre-vote': true,
+    logger: 'zap',
+    'log-level': 'warn',
+  }
+}
+
+/** A value in JSON is also one in YAML. */
+function yamlText(values: Readonly<Record<string, unknown>>): string {
+  const lines = Object.entries(values).map(([name, value]) => `${name}: ${JSON.stringify(value)}\n`)
+  return `# Written by flannelette; \`flannelette init\` and a new address replace this file.\n${lines.join('')}`
+}

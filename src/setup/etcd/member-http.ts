@@ -1,0 +1,125 @@
+// The TLS handshake and the HTTP pages of a member. They need the client certificate, but neither a login nor a quorum.
+
+import type { X509Certificate } from 'node:crypto'
+import { once } from 'node:events'
+import type { IncomingMessage } from 'node:http'
+import { get } from 'node:https'
+import { connect } from 'node:tls'
+import { parseJsonObject } from '../../base/json-object.ts'
+import type { TlsMaterial } from '../../daemon/store/etcd/credentials.ts'
+import { hasOtherCa, tlsTrust } from '../../daemon/store/tls-trust.ts'
+import { hostIn } from '../../model/state/store-members.ts'
+import type { MemberHealth } from '../../model/status/store-health.ts'
+
+/** etcd's responses have less than 100. */
+const MAX_RESPONSE_CHARACTERS = 4096
+
+export interface MemberVersions {
+  /** The version of the running program, such as `3.5.16`. */
+  readonly server: string
+  /** The minor version of the oldest member, such as `3.4.0`; `null` while a new cluster has not decided it. */
+  readonly cluster: string | null
+}
+
+/** Resolves with `null` if the member does not respond in time. */
+export async function readVersions(url: string, tls: TlsMaterial, limitMs: number): Promise<MemberVersions | null> {
+  const page = await readPage(`${url}/version`, tls, limitMs)
+  const server = versionIn(page?.etcdserver)
+  return server === null ? null : { server, cluster: versionIn(page?.etcdcluster) }
+}
+
+/** Takes `limitMs` for a member that is away. */
+export async function probeMember(
+  url: string,
+  tls: TlsMaterial,
+  limitMs: number,
+): Promise<Pick<MemberHealth, 'state' | 'version' | 'otherStore'>> {
+  let failure: Pick<MemberHealth, 'state' | 'otherStore'> = { state: 'unreachable' }
+  const onFailure: OnFailure = (error, isSilent) => {
+    if (isSilent) failure = { state: 'waiting' }
+    else if (hasOtherCa(error)) failure = { state: 'unreachable', otherStore: url }
+  }
+  const version = versionIn((await readPage(`${url}/version`, tls, limitMs, onFailure))?.etcdserver)
+  if (version === null) return { ...failure, version }
+  const isHealthy = async (query = '') => (await readPage(`${url}/health${query}`, tls, limitMs))?.health === 'true'
+  if (await isHealthy()) return { state: 'healthy', version }
+  if (!(await isHealthy('?exclude=NOSPACE'))) return { state: 'unhealthy', version }
+  // An election may have ended between the two requests.
+  return { state: (await isHealthy()) ? 'healthy' : 'full', version }
+}
+
+function versionIn(value: unknown): string | null {
+  return typeof value === 'string' && /^\d+\.\d+\.\d[\w.+-]{0,32}$/.test(value) ? value : null
+}
+
+/** `isSilent`: the time has ended on an open connection. */
+type OnFailure = (error: unknown, isSilent: boolean) => void
+
+async function readPage(
+  url: string,
+  tls: TlsMaterial,
+  limitMs: number,
+  onFailure?: OnFailure,
+): Promise<Record<string, unknown> | null> {
+  const { ca, ...identity } = tls
+  const trust = { ...tlsTrust(hostIn(url), ca), rejectUnauthorized: true }
+  const signal = AbortSignal.timeout(limitMs)
+  const request = get(url, { ...identity, ...trust, agent: false, signal })
+  request.on('error', () => {}) // destroying the request reports one
+  let isConnected = false
+  request.once('socket', (socket) => {
+    socket.once('connect', () => {
+      isConnected = true
+    })
+  })
+  try {
+    const [response] = (await once(request, 'response')) as [IncomingMessage]
+    let text = ''
+    for await (const chunk of response.setEncoding('utf8')) {
+      text += chunk
+      if (text.length > MAX_RESPONSE_CHARACTERS) return null
+    }
+    return parseJsonObject(text)
+  } catch (error) {
+    // A member that is away is a result for the callers, not a failure.
+    onFailure?.(error, isConnected && signal.aborted)
+    return null
+  } finally {
+    request.destroy()
+  }
+}
+
+const HANDSHAKE_MS = 3000
+
+interface VerifiedServer {
+  readonly certificate: X509Certificate
+  /** True if the address is one of this host, even on a link that is down. */
+  readonly isThisHost: boolean
+}
+
+/** Resolves with `null` unless a server with a certificate of the CA responds. */
+export async function shakeHands(
+  url: string,
+  { ca, cert, key }: Readonly<Record<'ca' | 'cert' | 'key', string>>,
+): Promise<VerifiedServer | null> {
+  const host = hostIn(url)
+  const socket = connect({
+    host,
+    port: Number(new URL(url).port),
+    cert,
+    key,
+    ...tlsTrust(host, ca),
+    rejectUnauthorized: true,
+  })
+  socket.on('error', () => {}) // an error after the handshake does not change the certificate
+  try {
+    await once(socket, 'secureConnect', { signal: AbortSignal.timeout(HANDSHAKE_MS) })
+    const certificate = socket.getPeerX509Certificate()
+    return certificate === undefined ? null : { certificate, isThisHost: socket.localAddress === socket.remoteAddress }
+  } catch {
+    // The cause makes no difference to a caller.
+    return null
+  } finally {
+    socket.destroy()
+  }
+}

@@ -1,0 +1,174 @@
+// The first contact of `join` with a server. No secret is sent here: the client certificate is public, and its
+// signature holds for one handshake only.
+
+import { X509Certificate } from 'node:crypto'
+import { once } from 'node:events'
+import type { IncomingMessage } from 'node:http'
+import { get } from 'node:https'
+import { isIP } from 'node:net'
+import { connect, type DetailedPeerCertificate } from 'node:tls'
+import { parseIpAddress } from '../../../dataplane/index.ts'
+import { FlanneletteError } from '../../base/errors.ts'
+import { FIRST_HOST, placeholder, prefixed, type Remedy, sh, step, steps } from '../../base/remedy.ts'
+import { sanitize } from '../../base/text.ts'
+import { tlsTrust } from '../../daemon/store/tls-trust.ts'
+import { carriesAddress } from '../../host/interface.ts'
+import { isHidden } from '../../model/status/hub.ts'
+import { PUBLISH_STORE_ADDRESS } from '../../model/status/setup-remedies.ts'
+import { PRINT_JOIN_COMMAND } from '../changes/common-steps.ts'
+import { refuseInterrupted } from '../etcd/client.ts'
+import type { ClientIdentity } from '../etcd/client-identity.ts'
+import { pinOf } from './token.ts'
+
+export interface PinnedServer {
+  readonly caPem: string
+  /** The server's wall clock in milliseconds, to a second; `null` if its response has no date. */
+  readonly wallMs: number | null
+}
+
+/** Milliseconds for both connections together. */
+const CONTACT_MS = 10_000
+/** Certificates of a chain that are searched; a root is its own issuer, so the chain has no end. */
+const MAX_CHAIN = 8
+
+const CHECK_ADDRESS = steps('Check the address.', PRINT_JOIN_COMMAND)
+
+/**
+ * Takes the CA with that pin from the server's chain. Anyone can send that CA, so a second connection verifies the server with it.
+ * @throws FlanneletteError `store-unreadable`, `store-refused`, `interrupted`
+ */
+export async function contactPinned(
+  endpoint: string,
+  pin: string,
+  { certPem: cert, keyPem: key }: ClientIdentity,
+  signal?: AbortSignal,
+): Promise<PinnedServer> {
+  const url = new URL(endpoint)
+  const target = { host: url.hostname.replace(/^\[(.*)\]$/, '$1'), port: Number(url.port || 443), cert, key }
+  const timeout = AbortSignal.timeout(CONTACT_MS)
+  const limit = signal === undefined ? timeout : AbortSignal.any([signal, timeout])
+  const failed = (cause: unknown): never => {
+    refuseInterrupted(signal)
+    // In TLS 1.2 this alert ends the handshake before the chain can be read. The store with that CA would not send it.
+    if (/alert (bad certificate|unknown ca)/.test(String(cause))) throw otherCa(url.host)
+    throw contactError(url.host, target, timeout.aborted ? 'ETIMEDOUT' : codeOf(cause), cause)
+  }
+  const chain = await readChain(target, limit).catch(failed)
+  const ca = chain.find((certificate) => pinOf(certificate) === pin)
+  if (ca === undefined) throw otherCa(url.host)
+  const caPem = new X509Certificate(ca).toString()
+  return { caPem, wallMs: await readDate(target, caPem, limit).catch(failed) }
+}
+
+interface Target {
+  readonly host: string
+  readonly port: number
+  readonly cert: string
+  readonly key: string
+}
+
+/** Returns the certificates that the server sends, unverified. */
+async function readChain(target: Target, signal: AbortSignal): Promise<Buffer[]> {
+  const socket = connect({
+    ...target,
+    servername: isIP(target.host) === 0 ? target.host : '',
+    rejectUnauthorized: false,
+  })
+  socket.on('error', () => {}) // an error after the handshake does not change the chain
+  try {
+    await once(socket, 'secureConnect', { signal })
+    const chain: Buffer[] = []
+    let next: Partial<DetailedPeerCertificate> | undefined = socket.getPeerCertificate(true)
+    for (; next?.raw !== undefined && chain.length < MAX_CHAIN; next = next.issuerCertificate) chain.push(next.raw)
+    return chain
+  } finally {
+    socket.destroy()
+  }
+}
+
+/** Returns the `Date` header (RFC 9110, 6.6.1) of etcd's `/version`. */
+async function readDate(target: Target, caPem: string, signal: AbortSignal): Promise<number | null> {
+  // Explicit, because NODE_TLS_REJECT_UNAUTHORIZED changes the default.
+  const trust = { ...tlsTrust(target.host, caPem), rejectUnauthorized: true }
+  const request = get({ ...target, ...trust, path: '/version', agent: false })
+  request.on('error', () => {}) // destroying the request reports one
+  try {
+    const [response] = (await once(request, 'response', { signal })) as [IncomingMessage]
+    response.on('error', () => {})
+    return Date.parse(response.headers.date ?? '') || null
+  } finally {
+    request.destroy()
+  }
+}
+
+function otherCa(server: string): FlanneletteError {
+  const message = `the server at ${server} does not have the CA that the token pins, so no secret was sent`
+  const remedy = steps('That server belongs to another network, or the network was created again.', CHECK_ADDRESS)
+  return new FlanneletteError('store-refused', message, { remedy })
+}
+
+function codeOf(error: unknown): string {
+  return (error as NodeJS.ErrnoException).code ?? ''
+}
+
+/** The guests of Vagrant, for example, all have 10.0.2.15. */
+function isAddressOfThisHost(host: string): boolean {
+  const address = parseIpAddress(host)
+  return address !== null && !/^(127\.|::1$)/.test(host) && carriesAddress(address)
+}
+
+export function contactError(server: string, { host, port }: Target, code: string, cause: unknown): FlanneletteError {
+  const unreachable = (why: string, remedy: Remedy) =>
+    new FlanneletteError('store-unreadable', `cannot reach the store at ${server}: ${why}`, { remedy, cause })
+  const noContact = steps(
+    step(
+      `Check that no firewall blocks TCP port ${port}. This command prints the rules that the first host lacks.`,
+      sh`flannelette doctor`,
+      FIRST_HOST,
+    ),
+    !isHidden(host) &&
+      step(
+        'If this host is behind the same router as the first host, that router may not forward its public address from the inside. In that case, join with the LAN address of the first host, which this command lists.',
+        sh`ip -4 -brief address`,
+        FIRST_HOST,
+      ),
+    step(
+      'If the first host has moved, look up its new address and join with that address.',
+      sh`flannelette token`,
+      FIRST_HOST,
+    ),
+    prefixed('If that address is wrong, ', PUBLISH_STORE_ADDRESS),
+  )
+  const reason = sanitize((cause as { reason?: string }).reason ?? (cause as Error).message, 400)
+  if (code === 'ECONNREFUSED' && isAddressOfThisHost(host)) {
+    const remedy = step(
+      'If the first host has the same address, it publishes the wrong one. Choose its interface that leads to this host.',
+      sh`flannelette init --iface ${placeholder('NAME')}`,
+      FIRST_HOST,
+    )
+    return unreachable(`${host} is an address of this host`, remedy)
+  }
+  if (code === 'ECONNREFUSED') {
+    return unreachable(
+      'the port is closed',
+      steps(step('Check that the store is running.', sh`systemctl status flannelette-etcd`, FIRST_HOST), noContact),
+    )
+  }
+  if (code === 'ETIMEDOUT') return unreachable(`no answer within ${CONTACT_MS / 1000} s`, noContact)
+  if (code === 'EHOSTUNREACH' || code === 'ENETUNREACH') return unreachable('no route to it', noContact)
+  if (code === 'ENOTFOUND' || code === 'EAI_AGAIN') return unreachable('its name cannot be resolved', CHECK_ADDRESS)
+  if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') {
+    const message = `the first host does not publish this address, so the certificate of its store is not valid for ${server}: ${reason}`
+    const publish = sh`flannelette init --public-ip ${isIP(host) === 4 ? host : placeholder('ADDRESS')}`
+    const remedy = steps(
+      'Join with a name or an address that the certificate lists.',
+      step('If the first host is behind NAT, publish its public address first.', publish, FIRST_HOST),
+    )
+    return new FlanneletteError('store-refused', message, { remedy, cause })
+  }
+  if (/CERT|SIGNATURE/.test(code) && !code.startsWith('ERR_SSL_')) {
+    const message = `the server at ${server} sends the CA that the token pins, but no valid certificate from that CA (${reason}), so no secret was sent`
+    return new FlanneletteError('store-refused', message, { remedy: CHECK_ADDRESS, cause })
+  }
+  return unreachable(`no TLS connection (${code === 'EPROTO' ? 'the handshake failed' : reason})`, CHECK_ADDRESS)
+}

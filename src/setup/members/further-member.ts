@@ -1,0 +1,148 @@
+// The steps by which the folder of `add-member` becomes a voting member, and by which a member leaves the store.
+
+import { chmodSync, existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
+import { type FlanneletteError, usageError } from '../../base/errors.ts'
+import { readOwnFile } from '../../base/own-file.ts'
+import { FIRST_HOST, placeholder, sh, step } from '../../base/remedy.ts'
+import type { EtcdOptions } from '../../config/etcd-options.ts'
+import { readTlsMaterial } from '../../daemon/store/etcd/credentials.ts'
+import { certificatesIn } from '../../daemon/store/tls-trust.ts'
+import { setupError } from '../changes/record.ts'
+import { isWrongPassword, withEtcd } from '../etcd/client.ts'
+import { hasStore, httpsUrl, storePaths, writePrivateFile } from '../etcd/layout.ts'
+import { type Member, memberConfig, peerUrl, readMemberConfig } from '../etcd/member-config.ts'
+import { hexId, type PublishedMember, publishMembers, readMembers } from '../etcd/member-keys.ts'
+import { readEtcdVersion, refuseOtherVersion } from '../etcd/version.ts'
+import { keyIdOf, memberOptions, readMemberCertificate } from '../logins/member-login.ts'
+import { removeMember } from './membership.ts'
+
+/** The key comes first, so that a removal that is killed leaves no secret. */
+const COPIED_FILES = ['memberKey', 'memberCa', 'memberChain', 'clientCertificate'] as const
+
+/** Returns whether the directory has a member without the secrets of the first host. */
+export function isFurtherMember(directory: string): boolean {
+  return existsSync(storePaths(directory).config) && !hasStore(directory)
+}
+
+export function isMemberFolder(folder: string): boolean {
+  return isFurtherMember(folder) && COPIED_FILES.every((name) => existsSync(storePaths(folder)[name]))
+}
+
+/** @throws FlanneletteError `usage` unless `add-member` of the node's network has written the folder */
+export function readMemberFolder(folder: string, node: EtcdOptions): Member {
+  const paths = storePaths(folder)
+  if (!isMemberFolder(folder)) {
+    const remedy = 'Copy the whole folder that add-member wrote on the first host.'
+    throw usageError(`${folder} is not the folder of a member`, remedy)
+  }
+  const [ca] = certificatesIn(readOwnFile(paths.memberCa, 'certificate'))
+  if (ca !== undefined && certificatesIn(readTlsMaterial(node).ca ?? '').includes(ca)) return readMemberConfig(folder)
+  throw usageError(
+    `${folder} belongs to another network`,
+    step(
+      'Write a folder for this network.',
+      sh`flannelette add-member ${placeholder('ADDRESS')} ${placeholder('NEW_FOLDER')}`,
+      FIRST_HOST,
+    ),
+  )
+}
+
+export interface ListedMember extends Member {
+  readonly id: string
+  readonly isLearner: boolean
+  /** A member that has started once cannot start again without its data. */
+  readonly hasStarted: boolean
+}
+
+/**
+ * Resolves with the login for `checkMember`. A folder that was made without a user has none until the first host has seen its etcd run, so
+ * that of the node serves.
+ */
+export async function loginToCheck(member: Member, login: EtcdOptions, node: EtcdOptions): Promise<EtcdOptions> {
+  // `checkMember` reports a store that does not answer.
+  const published = await withEtcd(node, readMembers).catch(() => [])
+  const url = httpsUrl(member.address, member.port)
+  return published.some((entry) => entry.url === url && entry.keyId === null) ? node : login
+}
+
+/**
+ * Finds the member of a folder in the store, and checks that this host's etcd can run it. Changes nothing.
+ * @throws FlanneletteError `setup-failed`, `store-unreadable`
+ */
+export async function checkMember(member: Member, login: EtcdOptions, etcd: string): Promise<ListedMember> {
+  const { members } = await withEtcd(login, ({ cluster }) => cluster.memberList({})).catch((error: unknown) => {
+    throw isWrongPassword(error) ? unknownMember(member) : error
+  })
+  const own = members.find(({ peerURLs }) => peerURLs.includes(peerUrl(member)))
+  if (own === undefined) throw unknownMember(member)
+  const others = members.filter((other) => other !== own)
+  const statuses = await Promise.allSettled(
+    others.map(({ clientURLs }) => withEtcd({ ...login, endpoints: clientURLs }, (at) => at.maintenance.status())),
+  )
+  const versions = statuses.flatMap((status) => (status.status === 'fulfilled' ? [status.value.version] : []))
+  refuseOtherVersion(await readEtcdVersion(etcd), versions)
+  return {
+    ...member,
+    // The members may have changed since `add-member`, and etcd refuses to start with another list.
+    others: others.map(({ name, peerURLs }) => `${name}=${peerURLs[0]}`),
+    id: hexId(own.ID),
+    isLearner: own.isLearner,
+    hasStarted: own.name !== '',
+  }
+}
+
+export function unknownMember({ address }: Member): FlanneletteError {
+  const again = sh`flannelette add-member ${address} ${placeholder('NEW_FOLDER')}`
+  return setupError('the store does not accept this folder any more', step('Write a new folder.', again, FIRST_HOST))
+}
+
+/** Creates `directory`, which appears whole or not at all. */
+export function installMember(folder: string, directory: string, member: Member): void {
+  const work = `${directory}.installing`
+  rmSync(work, { recursive: true, force: true })
+  mkdirSync(work)
+  // The user of etcd must reach its files, whatever the umask is.
+  chmodSync(work, 0o711)
+  mkdirSync(storePaths(work).member, { mode: 0o700 })
+  for (const name of COPIED_FILES) {
+    writePrivateFile(storePaths(work)[name], readOwnFile(storePaths(folder)[name], 'certificate'))
+  }
+  writePrivateFile(storePaths(work).config, memberConfig({ ...member, directory }))
+  renameSync(work, directory)
+}
+
+/** Removes the files that `add-member` has written. Anything else in the folder stays. */
+export function removeMemberFiles(folder: string): void {
+  for (const name of [...COPIED_FILES, 'config'] as const) rmSync(storePaths(folder)[name], { force: true })
+}
+
+/**
+ * Takes the member in `directory` out of the store. Resolves with the members that stay; with `null` if it is not in the store,
+ * or is the only one.
+ * @param login that of the member, or of root
+ * @throws FlanneletteError `store-unreadable`, `store-refused`
+ */
+export async function leaveStore(directory: string, login: EtcdOptions): Promise<PublishedMember[] | null> {
+  const keyId = keyIdOf(readMemberCertificate(directory))
+  const members = await withEtcd(login, publishMembers).catch(async (error: unknown) => {
+    if (isWrongPassword(error) && !(await isInService(directory, login))) return []
+    throw error
+  })
+  const own = members.find((member) => member.keyId === keyId)
+  if (own === undefined || members.every((member) => member === own || member.isLearner)) return null
+  await removeMember(login, own.id).catch((error: unknown) => {
+    // The first host deletes the user of a member as soon as that is removed.
+    if (!isWrongPassword(error)) throw error
+  })
+  return members.filter((member) => member !== own)
+}
+
+/** A removed member has lost its user, and its etcd has ended. One whose user the first host has yet to create still runs. */
+function isInService(directory: string, login: EtcdOptions): Promise<boolean> {
+  return logInAtOwnMember(directory, login).then(() => true, isWrongPassword)
+}
+
+function logInAtOwnMember(directory: string, login: EtcdOptions): Promise<void> {
+  const endpoints = [httpsUrl('127.0.0.1', readMemberConfig(directory).port)]
+  return withEtcd({ ...memberOptions(directory, login), endpoints }, async () => {})
+}

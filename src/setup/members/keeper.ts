@@ -1,0 +1,173 @@
+// The keeper of a member: it gives the member the host's new address, and on the first host it serves the other members.
+// The daemon cannot do this, because its sandbox keeps it from the files of the store, and from restarting etcd.
+//
+// Each step compares what is with what should be, so the keeper may be killed anywhere.
+//
+// A member that has moved can vote once its certificate has the new address, because it opens its own connections to the
+// others. So the first host signs a new certificate for itself, and then tells the cluster its new URL.
+import type { Etcd3 } from 'etcd3'
+import { delay, systemClock } from '../../base/clock.ts'
+import { inOneLine } from '../../base/errors.ts'
+import type { EtcdOptions } from '../../config/etcd-options.ts'
+import { withEtcd } from '../etcd/client.ts'
+import { hasStore, httpsUrl, readStoreRecord, storePaths, writePrivateFile, writeStoreRecord } from '../etcd/layout.ts'
+import { memberConfig, peerUrl, readMemberConfig, takesCertificateAsLogin } from '../etcd/member-config.ts'
+import { publishMembers, readMembers } from '../etcd/member-keys.ts'
+import { upgradeStore } from '../logins/accounts.ts'
+import { certifyMember, hasName } from '../logins/certificates.ts'
+import { keyIdOf, memberOptions, readMemberCertificate } from '../logins/member-login.ts'
+import { requestCertificate, signRequests } from './certificate-requests.ts'
+import { actAsFirstMember } from './first-member.ts'
+import { noteLastHolders } from './last-holders.ts'
+import { repairLoginsAt } from './login-repair.ts'
+import { recordMemberHost, refuseClone } from './member-host.ts'
+import { listedMember, responds, updatePeerUrl } from './membership.ts'
+import { asRoot, rootOptions } from './provision.ts'
+
+export interface KeeperHost {
+  readonly directory: string
+  /** Resolves with the address that the member should have, given its present one. */
+  readonly wantedAddress: (present: string) => Promise<string>
+  /** Returns the options of the host's node, with the endpoints of all members that it knows. */
+  readonly nodeEtcd: () => EtcdOptions
+  /** Runs `work` while no command changes the host. @throws if one does */
+  readonly exclusively: (work: () => Promise<void>) => Promise<void>
+  readonly restartEtcd: () => Promise<void>
+  readonly log: (sentence: string) => void
+  readonly signal: AbortSignal
+}
+
+const ADDRESS_CHECK_MS = 2000
+const MEMBER_CHECK_MS = 5000
+
+/** Runs until the signal. It logs a failure once, and tries again. */
+export async function keepMember(host: KeeperHost): Promise<void> {
+  const keeper = new Keeper(host)
+  await Promise.all([
+    repeat(host, ADDRESS_CHECK_MS, 'cannot bring the address of the store up to date', () => keeper.followAddress()),
+    repeat(host, MEMBER_CHECK_MS, 'cannot serve the members of the store', () => keeper.serveMembers()),
+  ])
+}
+
+async function repeat({ signal, log }: KeeperHost, pauseMs: number, failure: string, step: () => Promise<void>) {
+  let lastFailure = ''
+  let failures = 0
+  for (; !signal.aborted; await delay(systemClock(), pauseMs, signal)) {
+    try {
+      await step()
+      failures = 0
+      lastFailure = ''
+    } catch (error) {
+      // The first failure is usual: etcd has only just been started.
+      failures++
+      const sentence = `${failure}: ${inOneLine(error)}`
+      if (failures === 1 || sentence === lastFailure || signal.aborted) continue
+      log(sentence)
+      lastFailure = sentence
+    }
+  }
+}
+
+class Keeper {
+  readonly #host: KeeperHost
+  /** The address that the store is known to list for this member. */
+  #announced: string | null = null
+  /** The address with which this keeper has last started etcd. */
+  #started: string | null = null
+  /** The IDs of the members whose logins this keeper has checked. */
+  readonly #checked = new Set<string>()
+
+  constructor(host: KeeperHost) {
+    this.#host = host
+  }
+
+  async followAddress(): Promise<void> {
+    const { directory, wantedAddress } = this.#host
+    const present = readMemberConfig(directory).address
+    const address = await wantedAddress(present)
+    if (address !== present) await refuseClone(directory)
+    if (address !== present || takesCertificateAsLogin(directory)) await this.#configure(address)
+    if (address !== present) this.#host.log(`gave the store the address ${address} in place of ${present}`)
+    if (this.#announced !== address) await this.#announce(address)
+  }
+
+  /** Stays connected, because each login is a write to the disks of all members. */
+  async serveMembers(): Promise<void> {
+    const { directory, signal, log } = this.#host
+    if (!hasStore(directory)) return
+    await asRoot(rootOptions(directory), async (etcd) => {
+      await upgradeStore(etcd)
+      for (; !signal.aborted; await delay(systemClock(), MEMBER_CHECK_MS, signal)) {
+        await actAsFirstMember(etcd, directory)
+        for (const address of await signRequests(etcd, directory)) log(`signed a member's certificate for ${address}`)
+        await noteLastHolders(etcd)
+        await this.#checkLogins(etcd)
+      }
+    })
+  }
+
+  /** Checks each member once, as soon as it serves clients. */
+  async #checkLogins(etcd: Etcd3): Promise<void> {
+    const { directory, log } = this.#host
+    for (const { id, url, isFirst, isLearner } of await readMembers(etcd)) {
+      if (isLearner || this.#checked.has(id)) continue
+      const endpoint = isFirst ? rootOptions(directory).endpoints[0]! : url
+      if (!(await responds(rootOptions(directory), [endpoint]))) continue
+      await repairLoginsAt(endpoint, directory, log)
+      this.#checked.add(id)
+    }
+  }
+
+  /** The configuration is written last: until then the next round begins again. */
+  async #configure(address: string): Promise<void> {
+    const { directory, exclusively, signal } = this.#host
+    const isFirst = hasStore(directory)
+    if (!isFirst && !hasName(readMemberCertificate(directory), address)) {
+      await requestCertificate(directory, this.#login(), address, signal)
+    }
+    await exclusively(async () => {
+      if (isFirst) {
+        await certifyMember(directory, directory, [address])
+        writeStoreRecord(directory, { ...readStoreRecord(directory), address })
+      }
+      writePrivateFile(storePaths(directory).config, memberConfig({ ...readMemberConfig(directory), address }))
+      await this.#restart(address)
+    })
+  }
+
+  /** Tells the other members and the nodes the address. */
+  async #announce(address: string): Promise<void> {
+    const { directory, exclusively } = this.#host
+    const { port } = readMemberConfig(directory)
+    const keyId = keyIdOf(readMemberCertificate(directory))
+    const listed = await withEtcd(this.#login(), async (etcd) => {
+      const own = (await readMembers(etcd)).find((member) => member.keyId === keyId)
+      if (own === undefined) return undefined
+      await refuseClone(directory, { listedAddress: own.address })
+      recordMemberHost(directory)
+      await updatePeerUrl(etcd, own.id, peerUrl({ address, port }))
+      await publishMembers(etcd)
+      return listedMember(etcd, own.id)
+    })
+    // The first host has yet to publish this member.
+    if (listed === undefined) return
+    // A repeated `init` has written the configuration under a running etcd.
+    const isStale = listed.clientURLs.some((url) => url !== httpsUrl(address, port))
+    if (isStale && this.#started !== address) await exclusively(() => this.#restart(address))
+    this.#announced = address
+  }
+
+  async #restart(address: string): Promise<void> {
+    await this.#host.restartEtcd()
+    this.#started = address
+  }
+
+  /** A member that has moved may get no data until another member has its address. */
+  #login(): EtcdOptions {
+    const { directory, nodeEtcd } = this.#host
+    const node = nodeEtcd()
+    if (!hasStore(directory)) return memberOptions(directory, node)
+    const root = rootOptions(directory)
+    return { ...root, endpoints: [...new Set([...root.endpoints, ...node.endpoints])] }
+  }
+}

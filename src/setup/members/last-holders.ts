@@ -1,0 +1,79 @@
+// The last holder of each subnet, which the keeper of the first host notes in the store. A lease ends with `leave`, or a day
+// after its host has died, and the host may return later than that. New nodes take a noted subnet only if no other is free.
+import type { Etcd3 } from 'etcd3'
+import { type EtcdOptions, keyUnder } from '../../config/etcd-options.ts'
+import { keysUnder } from '../../daemon/store/etcd/calls.ts'
+import { holderKey } from '../../daemon/store/etcd/name-keys.ts'
+import { collide } from '../../model/lease/diff.ts'
+import { parseSubnetKey } from '../../model/lease/flannel-json.ts'
+import {
+  DEPARTED_HOLDER,
+  formatHolder,
+  type Holder,
+  LAST_HOLDERS_PREFIX,
+  parseHolder,
+} from '../../model/lease/holder.ts'
+import { identifyHost } from '../../model/lease/host-identity.ts'
+import type { LeaseKey } from '../../model/lease/lease.ts'
+import { NETWORK_PREFIX, withCalls, withEtcd } from '../etcd/client.ts'
+import type { ListedNode } from '../node-list.ts'
+
+export interface HolderRecord {
+  /** The last part of the key in etcd. */
+  readonly key: string
+  readonly subnets: LeaseKey
+  readonly holder: Holder
+}
+
+/** Writes only what has changed. @param etcd the connection of root */
+export async function noteLastHolders(etcd: Etcd3): Promise<void> {
+  const records = await readHolders(etcd, keyUnder(NETWORK_PREFIX, 'names/'))
+  const present = records.filter(({ holder }) => holder.awaited === undefined)
+  const noted = new Map((await readHolders(etcd, LAST_HOLDERS_PREFIX)).map(({ key, holder }) => [key, holder]))
+  for (const { key, holder } of present) {
+    const before = noted.get(key)
+    noted.delete(key)
+    if (before !== undefined && isSameHost(before, holder)) continue
+    await etcd.put(LAST_HOLDERS_PREFIX + key).value(formatHolder({ ...holder, isAsked: false }))
+  }
+  for (const [key, former] of noted) {
+    const hasOtherSubnet = present.some(({ holder }) => isSameHost(former, holder))
+    if (hasOtherSubnet) await etcd.delete().key(LAST_HOLDERS_PREFIX + key)
+  }
+}
+
+function isSameHost(former: Holder, present: Holder): boolean {
+  const relation = identifyHost({
+    hasState: false,
+    hasAddress: former.address === present.address,
+    hasName: former.name === present.name,
+    holderMachine: former.machine,
+    ownMachine: present.machine,
+  })
+  return relation === 'same'
+}
+
+/** Resolves with the records under a prefix, the latest first. */
+export async function readHolders(etcd: Etcd3, prefix: string): Promise<HolderRecord[]> {
+  const { kvs } = await etcd.getAll().prefix(prefix).sort('Mod', 'Descend').exec()
+  return kvs.flatMap((pair) => {
+    const key = pair.key.toString().slice(prefix.length)
+    const subnets = parseSubnetKey(key)
+    const holder = parseHolder(pair.value.toString())
+    return subnets === null || holder === null ? [] : [{ key, subnets, holder }]
+  })
+}
+
+/**
+ * Resolves with the last holders whose leases have expired. Unlike hosts that have left or were removed, they still belong to
+ * the network, and may run a second store of it.
+ * @throws FlanneletteError of the store
+ */
+export async function readAbsentHosts(login: EtcdOptions, nodes: readonly ListedNode[]): Promise<HolderRecord[]> {
+  const notes = await withEtcd(login, (etcd) => readHolders(etcd, LAST_HOLDERS_PREFIX))
+  const former = notes.filter(({ subnets }) => !nodes.some(({ lease }) => collide(lease, subnets)))
+  if (former.length === 0) return []
+  const { pairs } = await withCalls(login, (calls) => calls.range(keysUnder(keyUnder(login.prefix, 'names/'))))
+  const departed = new Set(pairs.filter(({ value }) => value === DEPARTED_HOLDER).map(({ key }) => key))
+  return former.filter(({ subnets }) => !departed.has(holderKey(login.prefix, subnets)))
+}

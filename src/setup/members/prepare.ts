@@ -1,0 +1,159 @@
+// Creates the files of the store, so that its etcd requires a login from its first start in service.
+
+import { chmodSync, existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
+import { hostname } from 'node:os'
+import { resolve } from 'node:path'
+import { makeDirectory } from '../../base/directories.ts'
+import { FlanneletteError } from '../../base/errors.ts'
+import { readOwnFile } from '../../base/own-file.ts'
+import { sh, step, steps } from '../../base/remedy.ts'
+import { shellWord } from '../../base/text.ts'
+import { isInstalled, MissingProgramError } from '../../host/command.ts'
+import { installStep } from '../../host/packages.ts'
+import { RESTORE_BACKUP } from '../changes/common-steps.ts'
+import { clientOptions, retrying, withEtcd } from '../etcd/client.ts'
+import { clientIdentity } from '../etcd/client-identity.ts'
+import {
+  hasStore,
+  httpsUrl,
+  readStoreRecord,
+  type StoreRecord,
+  storePaths,
+  writePrivateFile,
+  writeStoreRecord,
+} from '../etcd/layout.ts'
+import { etcdArguments, firstStartConfig, memberConfig } from '../etcd/member-config.ts'
+import { startEtcd } from '../etcd/process.ts'
+import { readEtcdVersion } from '../etcd/version.ts'
+import { createAccounts, STORE_USERS } from '../logins/accounts.ts'
+import { certifyMember, createCa, isCertifiable, LOOPBACK_NAMES } from '../logins/certificates.ts'
+import { newPassword } from '../logins/token.ts'
+
+export interface StorePlan {
+  readonly directory: string
+  /** The path of the program. */
+  readonly etcd: string
+  /** Addresses and DNS names for the certificate. Other hosts are told the first. */
+  readonly addresses: readonly string[]
+  /** The port for clients. An existing store keeps its port. */
+  readonly port: number
+  /** True if a new store gets no shared login. */
+  readonly isInviteOnly?: boolean
+  readonly signal?: AbortSignal | undefined
+}
+
+/** Milliseconds in which a new etcd must answer, also on an SD card. */
+export const ETCD_START_MS = 60_000
+
+/** Returns the path of etcd. @throws MissingProgramError with one command that installs all that a store needs */
+export function findEtcd(): string {
+  const missing = [
+    { program: 'etcd', debianPackage: 'etcd-server' },
+    { program: 'openssl', debianPackage: 'openssl' },
+  ].filter(({ program }) => !isInstalled(program))
+  if (missing[0] !== undefined) {
+    const packages = missing.map(({ debianPackage }) => debianPackage)
+    const remedy = steps(
+      installStep('Install what the store needs.', packages),
+      'Or use an existing etcd with --etcd-endpoints.',
+    )
+    throw new MissingProgramError(missing[0].program, 'is missing', remedy)
+  }
+  const paths = (process.env.PATH ?? '').split(':').map((directory) => resolve(`${directory}/etcd`))
+  return paths.find((path) => existsSync(path))!
+}
+
+/**
+ * Creates the store, or brings certificate and configuration of an existing one up to date with the addresses.
+ * @throws FlanneletteError `host-command`, `store-unreadable`, `file-foreign`, `usage`, `interrupted`
+ */
+export async function prepareStore(plan: StorePlan): Promise<void> {
+  const { directory, addresses } = plan
+  const paths = storePaths(directory)
+  const existing = hasStore(directory) ? readStoreRecord(directory) : null
+  refuseIncomplete(directory, existing !== null)
+  if (existing === null) await readEtcdVersion(plan.etcd)
+  const record: StoreRecord = {
+    ...(existing ?? {
+      port: plan.port,
+      clientSeed: newPassword(),
+      rootPassword: newPassword(),
+      joinPassword: newPassword(),
+    }),
+    address: addresses[0]!,
+  }
+  makeDirectory(directory)
+  chmodSync(directory, 0o711)
+  mkdirSync(paths.member, { recursive: true, mode: 0o700 })
+  if (existing === null) await createCa(directory)
+  const ownNames = [...LOOPBACK_NAMES, hostname()].filter(isCertifiable)
+  await certifyMember(directory, directory, [...addresses, ...ownNames])
+  const { certPem, keyPem } = clientIdentity(record.clientSeed)
+  writePrivateFile(paths.clientCertificate, certPem)
+  writePrivateFile(paths.clientKey, keyPem)
+  writePrivateFile(paths.config, memberConfig({ directory, ...record }))
+  writePrivateFile(paths.etcdctlVariables, etcdctlVariables(directory, record))
+  if (existing === null) await createData(plan, record)
+  else writeStoreRecord(directory, record)
+}
+
+/** New data would cut off the nodes of the old, and a new CA the other members. */
+function refuseIncomplete(directory: string, hasRecord: boolean): void {
+  const { record } = storePaths(directory)
+  // A member that finds no data creates the empty directory before it ends.
+  const data = `${storePaths(directory).data}/member/wal`
+  if (hasRecord === existsSync(data)) return
+  const [present, absent] = hasRecord ? [record, data] : [data, record]
+  const remedy = hasRecord
+    ? `Restore ${directory} from a backup, or move it away to create a new network.`
+    : steps(
+        step('If this host is an additional member of a store, use join instead.', sh`flannelette join`),
+        step('To make such a member the first host, restore a backup.', RESTORE_BACKUP),
+        `Otherwise restore ${directory} from a backup, or move it away.`,
+      )
+  const message = `the store's files on this host are incomplete: ${present} exists without ${absent}`
+  throw new FlanneletteError('store-unreadable', message, { remedy })
+}
+
+function etcdctlVariables(directory: string, { port, rootPassword }: StoreRecord): string {
+  const variables = {
+    ETCDCTL_API: '3',
+    ETCDCTL_ENDPOINTS: httpsUrl('127.0.0.1', port),
+    ETCDCTL_CACERT: storePaths(directory).ca,
+    ETCDCTL_CERT: storePaths(directory).clientCertificate,
+    ETCDCTL_KEY: storePaths(directory).clientKey,
+    ETCDCTL_USER: `${STORE_USERS.root}:${rootPassword}`,
+  }
+  return Object.entries(variables)
+    .map(([name, value]) => `export ${name}=${shellWord(value)}\n`)
+    .join('')
+}
+
+/** Runs etcd once to create the accounts. The data get their final name only with authentication on. */
+async function createData(
+  { directory, etcd, signal, isInviteOnly = false }: StorePlan,
+  record: StoreRecord,
+): Promise<void> {
+  const paths = storePaths(directory)
+  const work = `${paths.member}/first-start`
+  const options = clientOptions({
+    endpoints: [httpsUrl('127.0.0.1', record.port)],
+    caPem: readOwnFile(paths.ca, 'certificate'),
+    ...clientIdentity(record.clientSeed),
+  })
+  rmSync(work, { recursive: true, force: true })
+  writePrivateFile(`${work}/etcd.yaml`, firstStartConfig({ directory, ...record }, `${work}/data`, newPassword()))
+  const server = startEtcd(etcdArguments(etcd, `${work}/etcd.yaml`))
+  try {
+    await retrying(ETCD_START_MS, signal, () =>
+      server.call(() => withEtcd(options, ({ kv }) => kv.range({ key: Buffer.from('/') }))),
+    )
+    await withEtcd(options, (client) => createAccounts(client, record, isInviteOnly))
+    await server.stop()
+    writeStoreRecord(directory, record)
+    renameSync(`${work}/data`, paths.data)
+  } finally {
+    await server.stop()
+    rmSync(work, { recursive: true, force: true })
+  }
+}

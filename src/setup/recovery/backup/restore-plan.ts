@@ -1,0 +1,73 @@
+// The inputs of a restore, and the checks that come before its first change.
+import { FlanneletteError } from '../../../base/errors.ts'
+import type { EtcdOptions } from '../../../config/etcd-options.ts'
+import { hostIn } from '../../../model/state/store-members.ts'
+import { setupError } from '../../changes/record.ts'
+import type { Report } from '../../changes/report.ts'
+import { clientOptions, readTlsMaterial } from '../../etcd/client.ts'
+import { clientIdentity } from '../../etcd/client-identity.ts'
+import { httpsUrl, parseStoreRecord, storePorts } from '../../etcd/layout.ts'
+import { STORE_USERS } from '../../logins/accounts.ts'
+import { findMembers, listenForMembers } from '../../members/find-members.ts'
+import { responds } from '../../members/membership.ts'
+import type { Backup } from './backup-format.ts'
+
+/** `optional`: a script, which has no terminal, goes on without `--yes`. */
+export type Consent = 'required' | 'optional'
+
+export interface UnpackedBackup {
+  readonly backup: Backup
+  /** A temporary directory on the file system of the store. It has the file `snapshot`. */
+  readonly work: string
+  /** Those of the nodes in the snapshot. */
+  readonly nodeAddresses: readonly string[]
+}
+
+export interface RestorePlan extends UnpackedBackup {
+  readonly directory: string
+  /** The path of the program. */
+  readonly etcd: string
+  /** The service that runs the member of this host, if there is one. */
+  readonly service: { isRunning(): Promise<boolean>; stop(): Promise<void> }
+  /** The members that the host's node knows, which the backup may not. */
+  readonly knownEndpoints: readonly string[]
+  /** That of the host's node; `null` if the host is not a node. */
+  readonly stateDirectory: string | null
+  /** Asks the operator. */
+  readonly agrees: (question: string, consent: Consent) => Promise<boolean>
+  readonly report: Report
+  readonly signal?: AbortSignal | undefined
+}
+
+export function rootLoginIn(backup: Backup): EtcdOptions {
+  const { port, clientSeed, rootPassword } = parseStoreRecord(backup.record, 'the backup')
+  const login = { username: STORE_USERS.root, password: rootPassword }
+  const endpoints = [httpsUrl('127.0.0.1', port)]
+  return clientOptions({ endpoints, caPem: backup.ca, ...clientIdentity(clientSeed), ...login })
+}
+
+/**
+ * A second store with the same CA would split the network. Any node may have become a member since the backup.
+ * Resolves with the URLs of the members that run without a quorum.
+ */
+export async function refuseWorkingStore({ backup, knownEndpoints, nodeAddresses }: RestorePlan): Promise<string[]> {
+  const root = rootLoginIn(backup)
+  const { port } = parseStoreRecord(backup.record, 'the backup')
+  // A new disk knows no host that has joined since the backup.
+  const callers = knownEndpoints.length === 0 ? await listenForMembers(storePorts(port)[1]) : []
+  const found = await findMembers([...callers, ...nodeAddresses], port, readTlsMaterial(root))
+  const others = [...new Set([...knownEndpoints, ...backup.members, ...found])]
+  const answered = await Promise.all(others.map((url) => responds(root, [url])))
+  const working = others.find((_, index) => answered[index])
+  if (working === undefined) return found
+  throw setupError(
+    `the store still works at ${working}, and this host is not one of its working members`,
+    `Run this command on ${hostIn(working)} instead. Then run the join command that it prints on this host, and add --same-host. To restore here anyway, stop all members first.`,
+  )
+}
+
+/** @throws FlanneletteError `interrupted` if the operator declines */
+export async function askToRestore({ agrees }: RestorePlan, consequence: string, consent: Consent): Promise<void> {
+  if (!(await agrees(`${consequence} Go on?`, consent)))
+    throw new FlanneletteError('interrupted', 'nothing was changed')
+}

@@ -1,0 +1,85 @@
+// The connections above the packets. A press on one narrows the list to its packets.
+
+import { useContext } from 'preact/hooks'
+import {
+  connectionTitle,
+  durationText,
+  evidenceSentence,
+  lossPlace,
+  retransmittedText,
+} from '../../../connections/connection-text.ts'
+import { type AssessedConnection, OUTCOME_SIGNS } from '../../../connections/verdict.ts'
+import type { AddressNames } from '../../../trace/packet-trace.ts'
+import { Button } from '../elements.tsx'
+import { Reported, useTexts } from '../language.tsx'
+import { LatestVerdict, VERDICT_SIGNS } from '../verdict.tsx'
+import type { ListedConnection } from './connections.ts'
+
+interface RowsProps {
+  readonly connections: readonly ListedConnection[]
+  readonly names: AddressNames
+  readonly chosen: ListedConnection | undefined
+  /** `null` asks for all packets again. */
+  onChoose(key: string | null): void
+}
+
+export function ConnectionRows({ connections, names, chosen, onChoose }: RowsProps) {
+  const texts = useTexts().journey
+  if (connections.length === 0) return null
+  return (
+    <>
+      <p class="journey-connections-title">
+        <b>{texts.connections}</b>
+      </p>
+      <ul class="journey-connections framed" aria-label={texts.connections}>
+        {connections.map((connection) => (
+          <li key={connection.key}>
+            <button
+              type="button"
+              class="row"
+              aria-pressed={connection === chosen}
+              onClick={() => onChoose(connection === chosen ? null : connection.key)}
+            >
+              <Row verdict={connection.verdict} names={names} />
+            </button>
+          </li>
+        ))}
+      </ul>
+      <p class="journey-evidence">
+        {chosen === undefined ? (
+          <span class="dim">{texts.chooseConnection}</span>
+        ) : (
+          <>
+            <Reported text={evidenceOf(chosen.verdict)} />{' '}
+            <Button text={texts.allPackets} class="link" onClick={() => onChoose(null)} />
+          </>
+        )}
+      </p>
+    </>
+  )
+}
+
+function evidenceOf(verdict: AssessedConnection): string {
+  const { lastSeen } = verdict
+  return [evidenceSentence(verdict), lastSeen && lossPlace(lastSeen)].filter(Boolean).join(' ')
+}
+
+function Row({ verdict, names }: { verdict: AssessedConnection; names: AddressNames }) {
+  const texts = useTexts().journey
+  const hasFault = (useContext(LatestVerdict)?.broken.length ?? 0) > 0
+  // A faulty node may drop a response behind its daemon. Only TCP shows that the client has received one.
+  const outcome = hasFault && verdict.outcome === 'ok' && verdict.protocol !== 'tcp' ? 'not-known' : verdict.outcome
+  const sign = OUTCOME_SIGNS[outcome]
+  const roundTrip = durationText(verdict.roundTripMs)
+  const retransmitted = retransmittedText(verdict)
+  const figures = [roundTrip && texts.roundTrip(roundTrip), retransmitted && texts.retransmitted(retransmitted)]
+  return (
+    <>
+      <b class={sign}>
+        {VERDICT_SIGNS[sign]} {texts.outcomes[outcome]}
+      </b>{' '}
+      <span lang="en">{connectionTitle(verdict, names)}</span>{' '}
+      <span class="dim">{figures.filter(Boolean).join(' · ')}</span>
+    </>
+  )
+}

@@ -1,0 +1,111 @@
+// The imagined packet of Why and of the map: read from the URL hash, and chosen with a row of controls.
+
+import { useContext } from 'preact/hooks'
+import { formatAddress, parseIpAddress } from '../../../../dataplane/index.ts'
+import { type ClusterHost, type ClusterSnapshot, tunnelHolderOf, type WhyQuestion } from '../cluster.ts'
+import { DEFAULT_QUESTION_PORTS, DEFAULT_SIMULATED_PORTS } from '../question-port.ts'
+import { Button, Choice, TextField } from './elements.tsx'
+import { setHash, useHash } from './hooks.ts'
+import { useTexts } from './language.tsx'
+import { LatestOverview, PING_BYTES, questionOfFailure } from './node-overview.ts'
+import { LatestVerdict } from './verdict.tsx'
+
+const QUESTION_KEYS = ['from', 'to', 'protocol', 'port', 'size']
+
+/** Stands inside an element of the class `controls`. */
+export function QuestionFields({ question, cluster }: { question: WhyQuestion; cluster: ClusterSnapshot }) {
+  const { why, terms } = useTexts()
+  const { from, to, protocol, port, sizeBytes } = question
+  const defaultPorts = cluster.kind === 'simulation' ? DEFAULT_SIMULATED_PORTS : DEFAULT_QUESTION_PORTS
+  const change = (values: Readonly<Record<string, string>>) => {
+    // On a node the other fields may be those of a failure, which the link does not have yet.
+    if (cluster.kind === 'node') setQuestion(question)
+    // The endpoint belongs to the connection that was seen.
+    const losesEndpoint = question.endpoint !== undefined && !('size' in values)
+    setHash(losesEndpoint ? { ...values, endpoint: '' } : values)
+  }
+  return (
+    <>
+      <Endpoint label={terms.from} value={from} cluster={cluster} onChange={(from) => change({ from })} />
+      <Button text="⇄" aria-label={why.swap} title={why.swap} onClick={() => change({ from: to, to: from })} />
+      <Endpoint label={terms.to} value={to} cluster={cluster} onChange={(to) => change({ to })} />
+      <Choice
+        label={terms.protocol}
+        value={protocol}
+        options={PROTOCOL_OPTIONS}
+        onChange={(protocol) => change({ protocol })}
+      />
+      {protocol !== 'icmp' && (
+        <TextField
+          label={terms.port}
+          size={5}
+          value={port || `${defaultPorts[protocol]}`}
+          onChange={(port) => change({ port })}
+        />
+      )}
+      <TextField label={terms.size} size={5} value={`${sizeBytes}`} onChange={(size) => change({ size })} />
+    </>
+  )
+}
+
+export function setQuestion({ from, to, protocol, port, sizeBytes, endpoint = '' }: WhyQuestion): void {
+  setHash({ from, to, protocol, port: port ?? '', size: `${sizeBytes}`, endpoint })
+}
+
+/** Without a question in the link, asks about what fails on a node, or else for a ping between the first two hosts' pods. */
+export function useQuestion(cluster: ClusterSnapshot): WhyQuestion {
+  const hash = useHash()
+  const failure = questionOfFailure(useContext(LatestOverview).overview, useContext(LatestVerdict))
+  if (failure !== null && !hasQuestion(hash)) return failure
+  const [first = '', second = ''] = cluster.hosts.flatMap((host) => endpointsOf(host, cluster)[0]?.[0] ?? [])
+  const endpoint = cluster.kind === 'node' ? hash.get('endpoint') : null
+  return {
+    from: hash.get('from') ?? cluster.demoPing?.from ?? first,
+    to: hash.get('to') ?? cluster.demoPing?.to ?? second,
+    protocol: PROTOCOL_OPTIONS.find(([name]) => name === hash.get('protocol'))?.[0] ?? 'icmp',
+    port: hash.get('port') ?? '',
+    sizeBytes: Number.parseInt(hash.get('size') ?? '', 10) || PING_BYTES,
+    ...(endpoint && { endpoint }),
+  }
+}
+
+export function hasQuestion(hash: URLSearchParams): boolean {
+  return QUESTION_KEYS.some((key) => hash.has(key))
+}
+
+/** A node knows only its own pods. Of each host it offers the address of the tunnel device, or else that of the bridge. */
+function endpointsOf(host: ClusterHost, { kind, hosts }: ClusterSnapshot): (readonly [value: string, text: string])[] {
+  if (kind !== 'node') return [...host.pods, host].map(({ name }) => [name, name])
+  const offset = tunnelHolderOf(hosts[0]!) === undefined ? 1 : 0
+  const ofHost = host.subnets.map((subnet) => {
+    const base = parseIpAddress(subnet.split('/')[0]!)!
+    return formatAddress(typeof base === 'bigint' ? base + BigInt(offset) : base + offset)
+  })
+  return [...host.pods, { name: host.name, addresses: ofHost }].flatMap(({ name, addresses }) =>
+    addresses.map((address) => [address, name === address ? name : `${address} (${name})`] as const),
+  )
+}
+
+function Endpoint(props: { label: string; value: string; cluster: ClusterSnapshot; onChange(value: string): void }) {
+  const { why, terms } = useTexts()
+  const { label, value, cluster, onChange } = props
+  const options = cluster.hosts.flatMap((host) => endpointsOf(host, cluster))
+  const isMember = options.some(([option]) => option === value)
+  return (
+    <>
+      <Choice
+        label={label}
+        value={isMember ? value : ''}
+        options={[...options, ['', terms.anAddress]]}
+        onChange={onChange}
+      />
+      {!isMember && <TextField label={why.addressOf(label)} size={15} value={value} onChange={onChange} />}
+    </>
+  )
+}
+
+export const PROTOCOL_OPTIONS = [
+  ['icmp', 'ping (ICMP)'],
+  ['tcp', 'TCP'],
+  ['udp', 'UDP'],
+] as const

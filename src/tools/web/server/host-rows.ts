@@ -1,0 +1,144 @@
+// Converts the status and the tables of one daemon to the rows of the page.
+
+import { ipv4, TUNNEL_HEADERS } from '../../../../dataplane/index.ts'
+import { memoizeByObject } from '../../../base/memoize.ts'
+import { distinct, withPort } from '../../../base/text.ts'
+import type { InNamespace } from '../../../host/command.ts'
+import { type FdbInfo, type NeighborInfo, type RouteInfo, showFamilies, showJson } from '../../../host/ip.ts'
+import { covers } from '../../../host/routes/policy-rules.ts'
+import { askHistory } from '../../../model/api/daemon-tables.ts'
+import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
+import { type DropCount, dropCounts } from '../../../model/status/drop-counts.ts'
+import type { LeaseStatus } from '../../../model/status/lease-status.ts'
+import { backendOf } from '../../../model/status/status-backend.ts'
+import type { ClusterHost, HostTables, LeaseRow, TrafficTotals } from '../cluster.ts'
+import { readDaemonRows } from './daemon-rows.ts'
+
+type Node = NonNullable<DaemonStatus['node']>
+type Rows = Omit<HostTables, 'origin' | 'history'>
+
+/** Returns a host without a status, of which only the lease may be known. */
+export function hostOfLease(name: string, lease: LeaseStatus | null): ClusterHost {
+  const addresses = distinct(lease?.publicIp, lease?.publicIpv6)
+  const subnets = distinct(lease?.subnet, lease?.ipv6Subnet)
+  return {
+    name,
+    dataplane: '',
+    state: 'unknown',
+    conditions: [],
+    addresses,
+    subnets,
+    pods: [],
+    settings: {},
+    traffic: null,
+  }
+}
+
+export function hostOfStatus(name: string, status: DaemonStatus): ClusterHost {
+  const { lease, dataplane, health, state, conditions = [] } = status
+  const isReady = health?.ready ?? state === 'ready'
+  return {
+    ...hostOfLease(name, lease),
+    dataplane,
+    state: isReady ? 'ready' : 'not-ready',
+    conditions: conditions.map(({ message }) => message),
+    settings: settingsOf(status),
+    traffic: trafficOf(status),
+  }
+}
+
+function settingsOf(status: DaemonStatus): ClusterHost['settings'] {
+  const { node, sourceCheck, wireguard } = status
+  if (node === null) return {}
+  const { nextHop, protocol } = backendOf(status)
+  return {
+    ...(nextHop === 'vtep-mac' && { MAC: node.mac, VNI: `${node.vni}` }),
+    ...(protocol === 'udp' && { port: `${node.port}` }),
+    ...(protocol === 'ipip' && { 'IP protocol': `${ipv4.PROTOCOL_IPIP}` }),
+    MTU: `${node.mtu}`,
+    ...(wireguard && { WireGuard: wireguard.program ?? 'kernel', mode: wireguard.mode }),
+    ...(!wireguard && protocol && sourceCheck && { 'source check': sourceCheck }),
+  }
+}
+
+function trafficOf(status: DaemonStatus): TrafficTotals | null {
+  const { counters, dataplane } = status
+  const sentPackets = counters['outbound.packets.passed']
+  if (sentPackets === undefined) return null
+  const receivedPackets = counters['inbound.packets.passed'] ?? 0
+  // The engine counts received datagrams with their tunnel header.
+  const { engine } = backendOf(status)
+  const headerBytes = dataplane === 'userspace' && engine !== null ? TUNNEL_HEADERS[engine].headerBytes : 0
+  return {
+    sentPackets,
+    sentBytes: counters['outbound.bytes.passed'] ?? 0,
+    receivedPackets,
+    receivedBytes: (counters['inbound.bytes.passed'] ?? 0) - receivedPackets * headerBytes,
+    drops: dropsByReason(counters),
+  }
+}
+
+/** Sums the drops of both directions. Memoized, because an idle daemon reports the same object of counters each second. */
+const dropsByReason = memoizeByObject((counters: DaemonStatus['counters']) => {
+  const drops: Partial<Record<DropCount['reason'], number>> = {}
+  for (const { reason, packets } of dropCounts(counters))
+    if (packets > 0) drops[reason] = (drops[reason] ?? 0) + packets
+  return drops
+})
+
+export function leaseRow(host: string, { subnet, publicIp, vtepMac, expiresAt }: LeaseStatus): LeaseRow {
+  return { host, subnet, publicIp, mac: vtepMac ?? '', expires: expiresAt }
+}
+
+/** @throws FlanneletteError `daemon-unreachable`, `host-command` */
+export async function readTables(
+  socketPath: string | null,
+  status: DaemonStatus | null,
+  where: InNamespace = {},
+): Promise<HostTables> {
+  const history = socketPath === null ? { generations: [], forgotten: 0 } : await askHistory(socketPath)
+  if (status?.node == null) return { origin: 'engine', routes: [], neighbours: [], fdb: [], history }
+  const { node, dataplane } = status
+  const { carrier, nextHop } = backendOf(status)
+  if (carrier === 'cloud')
+    return { origin: 'cloud', routes: cloudRoutes(node, status), neighbours: [], fdb: [], history }
+  const vteps = dataplane === 'kernel' && nextHop === 'vtep-mac' ? distinct(node.device, node.ipv6Device?.device) : []
+  const [kernel, daemon] = await Promise.all([kernelRows(node, vteps, where), readDaemonRows(status, socketPath)])
+  const tunnelled = daemon.routes.map(({ subnet, via, port, device }) => ({
+    subnet,
+    via: withPort(via!, port),
+    device,
+  }))
+  return {
+    origin: dataplane === 'userspace' ? 'engine' : 'kernel',
+    // The kernel's rows come first: a packet that takes a direct route never reaches the engine.
+    routes: [...kernel.routes, ...tunnelled],
+    neighbours: [...kernel.neighbours, ...daemon.neighbours.map(({ address, mac }) => ({ address, mac }))],
+    fdb: [...kernel.fdb, ...daemon.fdb.map(({ mac, destination }) => ({ mac, destination }))],
+    history,
+  }
+}
+
+/** The peers to which the daemon has last seen a route in the cloud's table. */
+function cloudRoutes({ underlayInterface: device }: Node, { peers }: DaemonStatus): Rows['routes'] {
+  const routed = peers.flatMap(({ ways }) => ways ?? []).filter(({ way }) => way === 'direct')
+  return routed.map(({ subnet }) => ({ subnet, via: "the cloud's router", device }))
+}
+
+async function kernelRows(node: Node, vteps: readonly string[], where: InNamespace): Promise<Rows> {
+  const neighbours: NeighborInfo[] = []
+  const fdb: FdbInfo[] = []
+  for (const device of vteps) {
+    neighbours.push(...(await showJson<NeighborInfo>('ip', ['neigh', 'show', 'dev', device], where)))
+    fdb.push(...(await showJson<FdbInfo>('bridge', ['fdb', 'show', 'dev', device], where)))
+  }
+  const networks = distinct(node.network, node.ipv6Network)
+  const routes = (await showFamilies<RouteInfo>(['route', 'show'], where)).filter(
+    ({ dst }) => dst !== 'default' && networks.some((network) => covers(network, dst.split('/')[0]!)),
+  )
+  return {
+    routes: routes.flatMap(({ dst, gateway, dev = '' }) => (gateway ? { subnet: dst, via: gateway, device: dev } : [])),
+    neighbours: neighbours.flatMap(({ dst, lladdr }) => (lladdr ? { address: dst, mac: lladdr } : [])),
+    fdb: fdb.flatMap(({ mac, dst }) => (dst ? { mac, destination: dst } : [])),
+  }
+}

@@ -89,6 +89,9 @@ async function findCutOff(plan: PlannedStart, { options, hasKernelTunnel }: Clie
   }
 
   const found: CutOff = { clients: new Set(), transit: new Set(), senders: new Set() }
+  // A host that is no node yet has no pods. What it has tracked belongs to an earlier network.
+  const hasPodAddress = [...own].some((address) => address !== null && isIn(networks, address))
+  if (subnets.length === 0 && !hasPodAddress) return found
   // Without koffi the table cannot be read, which is no reason to refuse a start.
   const conntrack = await import('./conntrack-dump.native.ts').catch(() => null)
   conntrack?.dumpConnections((connection) => {

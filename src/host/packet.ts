@@ -29,7 +29,7 @@ export interface DescribedPacket {
   readonly destinationPort?: number | undefined
   /** For a VXLAN datagram: its VNI. */
   readonly vni?: number | undefined
-  /** For `ipip`: the destination of the packet inside, text form. */
+  /** For `ipip`: the destination of the packet inside, text form; ignored otherwise. */
   readonly innerDestination?: string | undefined
   /** True if the ports only stand for any ports, so that no message shows them. */
   readonly hasSamplePorts?: boolean

@@ -93,7 +93,7 @@ function tunnelled(
   const destination = formatAddress(sent.address)
   const { vtep } = entryIn(steps)!
   const isVxlan = ENCAPSULATIONS[encapsulation].nextHop === 'vtep-mac'
-  const payload = { vni: isVxlan ? vtep.vni : undefined, innerDestination: port ? undefined : inner.destination }
+  const payload = { vni: isVxlan ? vtep.vni : undefined, innerDestination: inner.destination }
   const outer = { ...headers, ...payload, destination, sizeBytes, mayFragment: true, isOuter: true } as const
   path.frame ??= { bytes: sent.bytes, encapsulation }
   return { inner, outer, bytes: sent.bytes, vtep }

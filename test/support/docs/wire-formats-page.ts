@@ -1,4 +1,5 @@
 // Generates docs/wire-formats.md from the field tables.
+import { join } from 'node:path'
 import * as ethernet from '../../../dataplane/wire/ethernet.ts'
 import type { Field } from '../../../dataplane/wire/field.ts'
 import * as ipv4 from '../../../dataplane/wire/ipv4.ts'
@@ -25,7 +26,7 @@ const SECTIONS: readonly Section[] = [
   },
 ]
 
-/** The headers that the page only names, with their files. */
+/** The headers that the page only names, with their files as seen from dataplane/wire. */
 const OTHER_HEADERS: Readonly<Record<string, readonly string[]>> = {
   Ethernet: ['ethernet.ts'],
   IPv4: ['ipv4.ts'],
@@ -34,8 +35,8 @@ const OTHER_HEADERS: Readonly<Record<string, readonly string[]>> = {
   TCP: ['tcp.ts'],
   ICMP: ['icmpv4.ts', 'icmpv6.ts'],
   ARP: ['arp.ts'],
-  IGMP: ['igmp.ts'],
-  'the datagrams of multicast relays': ['relay-message.ts'],
+  IGMP: ['../../src/multicast/relay/igmp.ts'],
+  'the datagrams of multicast relays': ['../../src/multicast/relay/relay-message.ts'],
   WireGuard: ['wireguard.ts'],
   'VLAN tags and Linux cooked captures': ['link-headers.ts'],
 }
@@ -76,7 +77,7 @@ function overheadText(): string {
 
 function otherHeadersText(): string {
   const items = Object.entries(OTHER_HEADERS).map(([header, files]) => {
-    const paths = files.map((file) => `\`dataplane/wire/${file}\``)
+    const paths = files.map((file) => `\`${join('dataplane/wire', file)}\``)
     return `- ${header}: ${paths.join(', ')}`
   })
   const introduction =

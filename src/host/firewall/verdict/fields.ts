@@ -86,7 +86,7 @@ export function fieldsOf(packet: DescribedPacket): PacketFields {
     tcpFlags: packet.isOpen ? TCP_FLAGS.ack : firstFlags,
     icmpType: neighbour === undefined ? echoType : NEIGHBOUR_TYPES[`nd-neighbor-${neighbour}`],
     vni: packet.vni === undefined ? undefined : BigInt(packet.vni),
-    innerDestination: numberOf(packet.innerDestination ?? ''),
+    innerDestination: protocol === 'ipip' ? numberOf(packet.innerDestination ?? '') : undefined,
     inputDevice: direction === 'output' ? '' : packet.inputDevice,
     outputDevice: direction === 'output' ? packet.outputDevice : '',
     hasReversePath: packet.hasReversePath,

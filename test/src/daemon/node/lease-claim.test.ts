@@ -142,7 +142,9 @@ describe.each(['vxlan', 'wireguard', 'host-gw'])('with %s', (backend) => {
       ['db2', second.subnet, '192.0.2.1'],
     ])
     expect(earlier.status()).toMatchObject({ state: 'ready', leftOut: [] })
-    expect(await network.keys('names')).toMatchObject({ '192.0.2.1': 'db2', '192.0.2.2': 'db1' })
+    const holders = Object.values(await network.keys('names')).map((record) => JSON.parse(record))
+    const addresses = Object.fromEntries(holders.map(({ Name, Address }) => [Name, Address]))
+    expect(addresses).toMatchObject({ db1: '192.0.2.2', db2: '192.0.2.1' })
   })
 
   test('a clone of a running host becomes a new node, and does not write the lease of the original', async () => {

@@ -1,10 +1,10 @@
 // Rules that give a packet an address. test/long/trace/why.long.test.ts holds such rules against real pings.
 
 import { expect, test } from 'vitest'
+import { findMasquerading } from '../../../../../src/host/firewall/remedy/masquerading.ts'
 import { nftChains } from '../../../../../src/host/firewall/verdict/nft-listing.ts'
 import type { HostRuleset } from '../../../../../src/host/firewall/verdict/ruleset.ts'
 import { firewallVerdict, verdictBeforeRouting } from '../../../../../src/host/firewall/verdict/verdict.ts'
-import { findMasquerading } from '../../../../../src/tools/doctor/masquerading.ts'
 import { destinationTargets } from '../../../../../src/tools/why/destination-nat.ts'
 import { savedRules } from '../../../../support/firewall/described-host.ts'
 

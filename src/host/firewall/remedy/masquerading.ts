@@ -1,14 +1,14 @@
 // Finds the rules that change the source of packets between pods, each with its remedy. No remedy deletes a rule, which
 // other traffic may need.
 
-import { type Remedy, sh, step } from '../../base/remedy.ts'
-import { acceptSteps } from '../../host/firewall/remedy/accept-rules.ts'
-import { isManager } from '../../host/firewall/remedy/managers.ts'
-import { ownerOf } from '../../host/firewall/remedy/owners.ts'
-import { type Passage, passagesOf } from '../../host/firewall/remedy/passage.ts'
-import { describeRule, type HostRuleset } from '../../host/firewall/verdict/ruleset.ts'
-import { evaluatePacket, type RuleAction } from '../../host/firewall/verdict/verdict.ts'
-import { describePacket, type NeededPacket } from '../../host/packet.ts'
+import { type Remedy, sh, step } from '../../../base/remedy.ts'
+import { describePacket, type NeededPacket } from '../../packet.ts'
+import { describeRule, type HostRuleset } from '../verdict/ruleset.ts'
+import { evaluatePacket, type RuleAction } from '../verdict/verdict.ts'
+import { acceptSteps } from './accept-rules.ts'
+import { isManager } from './managers.ts'
+import { ownerOf } from './owners.ts'
+import { type Passage, passagesOf } from './passage.ts'
 
 export interface Masquerading {
   /** What happens to the first of the flows, as a clause. */

@@ -19,8 +19,10 @@ const LAB = 'benchaccess'
 const SETTING = { underlay: 'wire', family: 'ipv4', mtuBytes: 1500 } as const
 const LOAD = { fileBytes: 1000, connections: 64, keepAlive: true }
 /** The cost is smaller than the noise of a round, so there are many short ones. */
-const ROUNDS = 15
+const ROUNDS = 31
 const SECONDS = 1
+/** Keeps the work that a change of the rules causes out of the round. */
+const SETTLE_MS = 300
 /** The daemons must not restore the rules while they are off. */
 const FLAGS = ['--ip-masq', '--iptables-resync=86400', '--peer-keepalive=0']
 
@@ -78,6 +80,7 @@ async function measure(shape: Case, peers: number, signal: AbortSignal): Promise
     const switches = await Promise.all(lab.hostNamespaces.map((namespace) => switchOf(namespace, shape)))
     const rate = async (isOn: boolean) => {
       await Promise.all(switches.map((turn) => turn(isOn)))
+      await pause(SETTLE_MS, null, { signal })
       return (await http({ ...path, lab }, SECONDS, LOAD)).requestsPerSecond!
     }
     const ratios: number[] = []

@@ -12,6 +12,8 @@ import {
 import { familyOf } from '../../base/ip-family.ts'
 import { sh, step } from '../../base/remedy.ts'
 import { ENCAPSULATIONS, encapsulationOfLink } from '../../config/encapsulations.ts'
+import { accessChainOf } from '../../host/firewall/access/access-names.ts'
+import { reachableRules } from '../../host/firewall/verdict/reachable-rules.ts'
 import type { LinkInfo } from '../../host/ip.ts'
 import { likelySender, sourcePortsOf } from '../../host/source-ports.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
@@ -189,7 +191,7 @@ export function sentByPeer(path: PacketPath, arrival: Departure, behind: string)
   const reverse = new PacketPath()
   const reply = { ...replyTo(packet), destination: behind, sizeBytes: headerBytesOf(packet) }
   const back = enterTunnel(reverse, { ...arrival, packet: reply })
-  if (back === null && isKernelVtep(link)) {
+  if (back === null && isKernelVtep(link) && !isStranger(stack, behind)) {
     // The kernel accepts frames from any peer. It needs its entries only to send the reply.
     const { step, text, cause, remedy } = reverse.decisions.at(-1)!
     path.doubt(text)
@@ -212,6 +214,12 @@ export function sentByPeer(path: PacketPath, arrival: Departure, behind: string)
   const view = stack.view!
   const sender = likelySender(senderOf(view, engine.port), peerAt(view.peers, sent.outer.source)?.vtepMac)
   return { ...sent, outer: { ...sent.outer, sourcePorts: sourcePortsOf(sender) } }
+}
+
+/** Returns whether an access rule drops the tunnel packets of the host behind which an address lies, because it has no lease. */
+function isStranger(stack: Stack, behind: string): boolean {
+  const admitsOnlyPeers = reachableRules(stack.ruleset).some(({ name }) => accessChainOf(name) === 'tunnel')
+  return admitsOnlyPeers && peerHolding(stack, behind) === undefined
 }
 
 /** Hands a datagram that a stack has accepted to its VTEP. Returns `null` if the path has ended. */

@@ -139,6 +139,6 @@ export async function nodeFile(command: Command, flag: string, inLab: (host: Lab
 export function addLabFlags(command: CliCommand, about: string, conflicts: string[]): CliCommand {
   return command
     .addOption(new Option('--lab <lab>', about).conflicts(conflicts))
-    .addOption(new Option('--name <lab>', 'same as --lab').conflicts(conflicts))
+    .addOption(new Option('--name <lab>', 'same as --lab').conflicts([...conflicts, 'lab']))
     .hook('preAction', () => void command.setOptionValue('lab', command.opts().lab ?? command.opts().name))
 }

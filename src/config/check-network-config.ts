@@ -288,6 +288,7 @@ function derivedOf({ config, backend }: DecodedConfig): Record<string, string> {
     ...(ipv4 === null ? {} : derivedRange('', ipv4)),
     ...(ipv6 === null ? {} : derivedRange('IPv6', ipv6)),
     capacity: capacityOf(config),
+    ...(config.allowFrom === null ? {} : { AllowFrom: config.allowFrom.map(formatPrefix).join(', ') || 'nobody' }),
     rules: config.enableNftables ? 'nftables' : 'iptables',
     backend: config.backendType,
     ...(nextHop === 'vtep-mac' ? { VNI: String(backend.vni) } : {}),

@@ -83,6 +83,7 @@ test.each<[string, SubjectRequest, Situation, string, RegExp]>([
 test.each([
   'why a b --lab x --state-dir /x',
   'why a b --name x --flanneld',
+  'why a b --name x --lab y',
   'trace --name x --state-dir /x',
   'trace --lab x --api-socket /x',
   'trace --name x --read /x',

@@ -38,7 +38,8 @@ const RUN = 'podman run --network flannelette'
 
 /**
  * What `leave` must restore. Podman keeps its own chains and directories after its last container. Docker's bridge gets a
- * new MAC at each boot, and its carrier depends on whether it has had a container.
+ * new MAC at each boot, and its carrier depends on whether it has had a container. The package's boot unit
+ * is active after any boot.
  */
 async function stateOf(host: CleanMachine): Promise<string[]> {
   const text = await host.run(`
@@ -48,6 +49,7 @@ async function stateOf(host: CleanMachine): Promise<string[]> {
     nft list ruleset 2>&1 | sed 's/counter packets [0-9]* bytes [0-9]*//' | grep -iE 'flannel|10\\.244' || true`)
   return linesOf(text)
     .filter((line) => !/\/etc\/(containers|cni)\b/.test(line))
+    .filter((line) => !line.includes('flannelette-boot.service'))
     .map((line) => line.replace(/^eth0@\S+/, 'eth0'))
     .map((line) => line.replace(/^docker0 .*/, 'docker0').replace(/ linkdown$/, ''))
     .sort()

@@ -31,7 +31,8 @@ const GROUPS = [
   },
   // Drivers, workers and the files `*.native.ts` stay apart, because they import native code, which is loaded by its first use.
   { name: 'dataplane', test: /\/dist\/dataplane\/(?!io\/|worker\/)[^/]+\//, minShareCount: 2 },
-  { name: 'shared', test: /\/dist\/src\/(base|config|host|model)\/(?!.*\.native\.js$)/, minShareCount: 2 },
+  // Only servers need node:http.
+  { name: 'shared', test: /\/dist\/src\/(base|config|host|model)\/(?!http-server|.*\.native\.js$)/, minShareCount: 2 },
 ]
 
 /**

@@ -100,8 +100,8 @@ export class ComposeSite {
   }
 
   /** Resolves with the first fixed address of the host. */
-  async createNetwork(number: number): Promise<string> {
-    const printed = await runWithRules(this.host(number), `flannelette ${this.#engine}-network`)
+  async createNetwork(number: number, flags = ''): Promise<string> {
+    const printed = await runWithRules(this.host(number), `flannelette ${this.#engine}-network ${flags}`)
     return /^(\S+) to \S+ are kept/m.exec(printed)![1]!
   }
 

@@ -71,7 +71,8 @@ export class NamedProjects {
     const [first, second] = await Promise.all([install(1), install(2)])
     await second.run(JOIN_LINE.exec(await first.run('flannelette init 2>&1'))![0])
     await this.onBoth(async (host, number) => {
-      await this.site.createNetwork(number)
+      // The package may be that of the last release, which needs the flag.
+      await this.site.createNetwork(number, '--fixed-range')
       expect((await host.attempt('systemctl is-enabled flannelette-names')).stdout.trim()).not.toBe('enabled')
       await installNames(host)
       await host.run(`echo ${await nameServerOf(host)} >/etc/name-server`)

@@ -1,7 +1,6 @@
 // The process that runs this machine's side of the small packets and the round trips: src/bench/load/resident.native.ts.
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { addAbortListener } from 'node:events'
-import { basename } from 'node:path'
 import { createInterface } from 'node:readline'
 import { FlanneletteError } from '../../base/errors.ts'
 import { firstLine, type InNamespace } from '../../host/command.ts'
@@ -45,9 +44,9 @@ export class ResidentLoad {
   }
 
   /** Resolves with the first line that the program prints. @throws FlanneletteError `host-command` */
-  async run({ namespace }: InNamespace, seconds: number, [, program, ...words]: LoadCommand): Promise<string> {
+  async run({ namespace }: InNamespace, seconds: number, [_node, _script, ...words]: LoadCommand): Promise<string> {
     await this.prepare()
-    const job = [basename(String(program), '.js'), ...words.map(String)]
+    const job = words.map(String)
     const place = namespace === undefined ? '/proc/self/ns/net' : `${namespacesDirectory()}/${namespace}`
     return this.#exchange(JSON.stringify([place, ...job]), `\`${job.join(' ')}\``, 2000 * seconds + RESPONSE_LIMIT_MS)
   }

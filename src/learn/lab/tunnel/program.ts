@@ -21,7 +21,7 @@ export interface TunnelProgram {
 }
 
 function packageDirectory(): string {
-  return join(dirname(mainProgram()), '../../..')
+  return join(dirname(mainProgram()), '../..')
 }
 
 export function exampleTunnelFile(): string {

@@ -277,8 +277,8 @@ describe('a fault of a lab', () => {
     ['host1', ...entry('ip neighbour replace 192.168.56.12 lladdr 2:0:0:0:0:9 dev eth0'), 'host2 nic dropped'],
     ['host1', ...entry('ip route add local 10.244.2.2 dev lo'), 'host1 route out-of-sight'],
     ['pod1.1', 'sysctl net.ipv4.ip_default_ttl=1', 'sysctl net.ipv4.ip_default_ttl=64', 'host1 route dropped'],
-    // The packet returns to host1, and its TTL runs out at the 64th routing.
-    ['host2', ...entry('ip route add 10.244.2.2 via 192.168.56.11'), 'host2 route dropped'],
+    // The packet returns to host1, whose access rules refuse the address of a local pod on the underlay.
+    ['host2', ...entry('ip route add 10.244.2.2 via 192.168.56.11'), 'host1 route dropped'],
   ])('%s: %s', async (host, change, undo, expected) => {
     await outputOn(lab(), host, 'sh', '-c', change)
     onTestFinished(async () => void (await outputOn(lab(), host, 'sh', '-c', undo)))

@@ -38,7 +38,7 @@ interface Decision {
 
 export interface NodeSubject extends Decision {
   readonly kind: 'node' | 'flanneld'
-  /** That of our daemon, also on a node of flanneld. */
+  /** Always flannelette's state directory, even if the node runs flanneld. */
   readonly stateDirectory: string
   /** `null` if only the default is known. */
   readonly subnetFile: string | null
@@ -126,8 +126,8 @@ function withNotice(node: NodeSubject, notice: string): NodeSubject {
 }
 
 /**
- * Returns the value of a flag for a file of this node. On a host of a lab the default files are those of the machine,
- * which is another node: `inLab` then replaces the default.
+ * Returns the path that a flag names. On a lab host the default path would point to the real machine's file, so `inLab`
+ * supplies the default there.
  */
 export async function nodeFile(command: Command, flag: string, inLab: (host: LabContext) => string): Promise<string> {
   const { labHost } = await chooseSubject({ keepsDefaultFiles: true })

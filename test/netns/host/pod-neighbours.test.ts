@@ -27,6 +27,9 @@ function addPod(bridge: string, number: number): string {
 test('the host forgets only the learned entries whose MAC has left the bridge', async () => {
   const bridge = 'gone-pods'
   addBridge(bridge)
+  // Up to a second after a bridge has come up without a carrier, the kernel itself forgets the learned entries.
+  addPod(bridge, 9)
+  await expect.poll(() => run(`link show ${bridge}`)).toContain('state UP')
   for (const entry of [
     '10.244.77.130 lladdr 02:00:00:00:00:01 nud reachable',
     `10.244.77.131 lladdr ${OLD_MAC} nud reachable`,

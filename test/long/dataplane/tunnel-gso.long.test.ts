@@ -48,12 +48,12 @@ const LAB = {
   daemonArguments: ['--tunnel-gso', NO_KEEPALIVES],
 } as const
 
-/** Writes reads of a TUN, given as lines of base64, into a new TUN: the host forwards them as those of a pod. */
+/** Writes reads of a TUN, given as lines of base64, into a new TUN: the host forwards them as those of a pod, by its name. */
 const INJECT = `
-  const { fd } = (await (await import('${ROOT}/dist/dataplane/linux.js')).openOverlayDevice('inject', 1))[0]
+  const { fd } = (await (await import('${ROOT}/dist/dataplane/linux.js')).openOverlayDevice('cni9', 1))[0]
   const { execSync } = await import('node:child_process')
   const { readFileSync, writeSync } = await import('node:fs')
-  execSync('sysctl net.ipv4.conf.inject.rp_filter=2; ip address add 127.0.0.2/32 dev inject; ip link set inject up')
+  execSync('sysctl net.ipv4.conf.cni9.rp_filter=2; ip address add 127.0.0.2/32 dev cni9; ip link set cni9 up')
   for (const line of readFileSync(0, 'utf8').split('\\n')) writeSync(fd, Buffer.from(line, 'base64'))`
 
 /** Payload bytes of the whole and of a segment, and header fields. */
@@ -91,8 +91,13 @@ describe('frames', () => {
 
   test('are those of a kernel VTEP, also when the TAP refuses them', { tags: ['tshark'] }, async () => {
     const bothFamilies = async () => [...(await framesOf(lab(), 'ipv4')), ...(await framesOf(lab(), 'ipv6'))]
-    const whole = await bothFamilies()
-    await eventually(() => expect(counter(lab(), 'host1', SENT)).toBe(2 * SHAPES.length))
+    let whole: Uint8Array[] = []
+    // After a change of the firewall, such as the daemon's own at its start, the socket sends until the next check.
+    await eventually(async () => {
+      const before = counter(lab(), 'host1', SENT)
+      whole = await bothFamilies()
+      await eventually(() => expect(counter(lab(), 'host1', SENT) - before).toBe(2 * SHAPES.length), 3000)
+    }, 60_000)
     const fields = dissect(whole, ['udp.checksum.status', 'ip.checksum.status', 'udp.srcport'])
     const outer = (name: string) => [...new Set(fields.map((frame) => frame.get(name)?.[0]))]
     expect([outer('udp.checksum.status'), outer('ip.checksum.status')]).toEqual([['1'], ['1']])
@@ -181,7 +186,10 @@ test('a transfer survives a takeover, and no TAP survives its daemon', async () 
   await transfer.begun
   const second = await replace(first!, startDaemon(host, ['--tunnel-gso', '--take-over']))
   await transfer.finish()
-  await eventually(() => expect(second.status?.counters[SENT]).toBeGreaterThan(0))
+  await eventually(async () => {
+    await expectTransfer(host, receiver, 2)
+    expect(second.status?.counters[SENT]).toBeGreaterThan(0)
+  }, 60_000)
   expect([...first!.warnings, ...second.warnings]).toEqual([])
   expect(taps()).toEqual(['flannel-gso1'])
 

@@ -6,6 +6,11 @@ interface WithLinks {
   readonly links: readonly LinkInfo[]
 }
 
+/** Returns whether the name is that of a tunnel of flannel or flannelette. */
+export function isOverlayDevice(name: string): boolean {
+  return name.startsWith('flannel')
+}
+
 export function linkNamed({ links }: WithLinks, name: string | undefined): LinkInfo | undefined {
   return links.find(({ ifname }) => ifname === name)
 }

@@ -4,7 +4,7 @@ import { familyOf } from '../../base/ip-family.ts'
 import { type Command, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import type { LinkInfo, RouteInfo } from '../ip.ts'
-import { globalAddresses } from '../links.ts'
+import { globalAddresses, isOverlayDevice } from '../links.ts'
 import { describePacket } from '../packet.ts'
 import { isConnected } from '../routes/network-overlap.ts'
 import { covers, type PolicyRule, type RouteQuery } from '../routes/policy-rules.ts'
@@ -80,12 +80,14 @@ export function missingLocalRouteFault(address: string, device: string): HostFau
 /** Returns the fault if the kernel discards an IPv4 packet whose reply would leave by a different device. */
 export function reversePathFault({ hops, query: { packet }, reverse }: PacketRoute): HostFault | null {
   if (hops.length > 0 || packet.hasReversePath !== false || packet.family !== 'ipv4' || reverse === null) return null
-  const setting = deviceSysctl('ipv4', packet.inputDevice ?? 'all', 'rp_filter')
+  const device = packet.inputDevice ?? 'all'
+  const setting = deviceSysctl('ipv4', device, 'rp_filter')
   return {
     cause: `rp_filter discards ${describePacket(packet)} on ${packet.inputDevice}: the reply ${describeDecision(reverse)}`,
     remedy: steps(
       'Correct the route of the reply.',
-      step('Or switch rp_filter to loose mode.', sh`sysctl -w ${`${setting}=2`}`),
+      // A reply that misses the tunnel would leave unencrypted, and the peer would drop it.
+      !isOverlayDevice(device) && step('Or switch rp_filter to loose mode.', sh`sysctl -w ${`${setting}=2`}`),
     ),
   }
 }

@@ -1,5 +1,6 @@
 // The route of a described packet as the kernel decides it (`ip route get`): with policy rules, all tables, source, mark,
 // ports, the device of arrival, the reverse-path filter, and every next hop of a multipath route.
+import { isDeepStrictEqual } from 'node:util'
 import { parseIpv6 } from '../../../dataplane/index.ts'
 import { attempt, commandFailure, type InNamespace } from '../command.ts'
 import { explainFailures, parseIpJson, type RouteInfo, showJson, toolCommand } from '../ip.ts'
@@ -53,7 +54,9 @@ export async function lookUpRoutes(
     new Set(refused.map(({ packet }) => (packet.family === 'ipv4' ? '-4' : '-6'))),
     where,
   )
+  const routable = await refusedForTheirOrigin(refused, rules, where)
   return queries.map((query, index) => {
+    if (routable.has(query)) return decision([], undefined, undefined)
     const [used, entry = used] = responses.slice(2 * index, 2 * index + 2)
     const selecting = rulesFor(query, rules)
     if (used === undefined || entry === undefined) return refusal(query, selecting, discarding)
@@ -102,6 +105,26 @@ async function askKernel(commands: readonly string[], where: InNamespace): Promi
   const lines = result.stdout.split('\n').filter((line) => line.startsWith('[{'))
   if (lines.length + failed.size !== commands.length) throw commandFailure(argv, result)
   return commands.map((_, index) => (failed.has(index) ? undefined : parseIpJson<RouteInfo>(lines.shift()!)[0]))
+}
+
+/**
+ * Returns the queries whose destination has a route, so that the kernel has refused their source, or does not forward. A
+ * discarding route that covers such a destination has lost against a more specific one, and is not to blame.
+ */
+async function refusedForTheirOrigin(
+  refused: readonly RouteQuery[],
+  rules: readonly PolicyRule[],
+  where: InNamespace,
+): Promise<Set<RouteQuery>> {
+  const withoutOrigin = (query: RouteQuery): RouteQuery => ({
+    ...query,
+    packet: { ...query.packet, source: undefined, direction: 'output' },
+  })
+  const comparable = refused.filter((query) =>
+    isDeepStrictEqual(rulesFor(query, rules), rulesFor(withoutOrigin(query), rules)),
+  )
+  const routes = await lookUpRouteDetails(comparable.map(withoutOrigin), where)
+  return new Set(comparable.filter((_, index) => routes[index] !== undefined))
 }
 
 /** The most specific ones first. A default route has its family in its text. */

@@ -8,6 +8,7 @@ import type { IpFamily } from '../../../src/base/ip-family.ts'
 import { findRuleConflicts } from '../../../src/daemon/node/policy-routing.ts'
 import { run } from '../../../src/host/command.ts'
 import { echo } from '../../../src/host/echo.ts'
+import { reversePathFault } from '../../../src/host/faults/routes.ts'
 import { readRuleset } from '../../../src/host/firewall/verdict/read-ruleset.ts'
 import { podFlows, tunnelFlows } from '../../../src/host/flows.ts'
 import { kernelQueries } from '../../../src/host/kernel-queries.ts'
@@ -108,6 +109,34 @@ test('a strict reverse-path filter is named with the rule that routes the reply'
   expect(await under(`to ${peer} lookup 53`)).toMatch(
     /^lost: rp_filter discards UDP .* on eth0: the reply goes to cni0 by rule "100/,
   )
+})
+
+test('a discarding route that loses against a more specific one is not blamed for a strict filter', async () => {
+  const { ip, remote } = await hostOf('ipv4')
+  await run(['sysctl', '-w', 'net.ipv4.conf.all.rp_filter=1'])
+  await ip('route add unreachable 10.0.0.0/8 metric 4000000')
+  const packet = {
+    family: 'ipv4',
+    direction: 'forward',
+    protocol: 'udp',
+    state: 'new',
+    source: remote!.replace('0/24', '2'),
+    inputDevice: 'eth0',
+  } as const
+  const { route } = kernelQueries(await readPolicyRules())
+  const routeTo = (destination: string) => route({ packet: { ...packet, destination } })
+  expect(await routeTo(`${ADDRESSES.ipv4.cni0}2`)).toMatchObject({ hops: [], route: null, rule: null })
+  expect(await routeTo('10.99.0.1')).toMatchObject({ hops: [], route: expect.stringMatching(/^unreachable 10.0/) })
+})
+
+test('a loose filter is advised only for packets outside the tunnel', () => {
+  const adviceFor = (inputDevice: string) => {
+    const packet = { family: 'ipv4', protocol: 'udp', inputDevice, hasReversePath: false }
+    const reverse = { hops: [{ device: 'eth1', gateway: null }], route: null, rule: null }
+    return JSON.stringify(reversePathFault({ hops: [], query: { packet }, reverse })!.remedy)
+  }
+  expect(adviceFor('eth0')).toContain('rp_filter=2')
+  expect(adviceFor('flannel-wg')).not.toContain('rp_filter=2')
 })
 
 test('an address that this host shares with its peer is named, and not rp_filter', async () => {

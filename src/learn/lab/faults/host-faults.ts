@@ -38,7 +38,8 @@ export const HOST_FAULTS: FaultRows<'firewall' | 'rp-filter' | 'spoof' | 'crash'
   'rp-filter': {
     ...onOneHost('rp-filter', 'host'),
     about: 'give a host a strict reverse-path filter, and a policy rule that routes to its peers without the tunnel',
-    symptom: 'IPv4 packets appear on the tunnel device and never on cni0. With rp_filter=2 they pass.',
+    symptom:
+      'IPv4 packets appear on the tunnel device and never on cni0. With rp_filter=2 they pass, but the peers drop the replies, which come without the tunnel.',
     examples: [['host2', 'drop packets of an asymmetric path']],
     describe: ({ host }) => `${host}: strict rp_filter, asymmetric path`,
     check: ({ host }, lab) => {

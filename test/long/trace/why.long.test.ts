@@ -82,7 +82,7 @@ describe.each(['userspace', 'kernel'])('towards a %s host', (dataplane) => {
     ['vni host2', isKernel ? 'no host2 decap' : 'no host2 vni-unknown'],
     ['mac host2', isKernel ? 'no host2 decap' : 'no host2 inner-destination-mac'],
     ['lease-expired host2', 'no host1 no-route'],
-    ['lease-expired host1', isKernel ? 'no host2 route' : 'no host2 unknown-peer'],
+    ['lease-expired host1', isKernel ? 'no host2 firewall' : 'no host2 unknown-peer'],
     ['lease-duplicate host2', 'no host1 neighbour'],
   ])('fault %s: %s', async (line, expected) => {
     await lab().fault(faultOf(line))

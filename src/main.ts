@@ -166,7 +166,11 @@ export async function start(): Promise<void> {
   for (const event of ['uncaughtException', 'unhandledRejection'] as const) {
     process.on(event, (error: unknown) => end(report(error, output), error))
   }
-  if (['run', 'multicast', 'names'].includes(argv[0] ?? '')) (await import('./base/heap-limits.ts')).limitHeapGrowth()
+  if (['run', 'multicast', 'names'].includes(argv[0] ?? '')) {
+    const { limitHeapGrowth, returnCompilerMemory } = await import('./base/heap-limits.ts')
+    limitHeapGrowth()
+    if (argv[0] === 'run') returnCompilerMemory()
+  }
   const code = await main(argv, output)
   // A daemon writes only to standard error; `run --help` and `run --version` wait for their reader.
   const isDaemon = argv[0] === 'run' && process.stdout.writableLength === 0

@@ -1,5 +1,7 @@
 // Keeps the heap of a daemon small. V8's defaults trade memory for speed, which a control plane does not need.
 import { setFlagsFromString } from 'node:v8'
+import { loadLibc } from './libc.ts'
+import { orNull } from './or-null.ts'
 
 /**
  * Percent by which the heap may outgrow what survived the last garbage collection. With the default of up to 300 and ten
@@ -11,6 +13,8 @@ const HEAP_GROWTH_PERCENT = 40
  * So it is set after the usual time of a start. Node 24 loses the cache with either flag.
  */
 const START_MS = 5000
+/** By then V8 has optimised the code of the start and of the workers' warm-up. */
+const COMPILED_MS = 20_000
 
 /**
  * Call it before the modules of the daemon are loaded. All that they create survives, so V8 would double its space for young
@@ -19,6 +23,11 @@ const START_MS = 5000
 export function limitHeapGrowth(): void {
   setFlagsFromString('--semi-space-growth-factor=1')
   setTimeout(limitOldSpaceGrowth, START_MS).unref()
+}
+
+/** glibc would keep for good the 2 MB or more that V8's compiler threads have used during the start. */
+export function returnCompilerMemory(): void {
+  setTimeout(() => orNull(() => loadLibc().trimHeap()), COMPILED_MS).unref()
 }
 
 /** For a command that keeps replacing the entries of a large table. */

@@ -6,6 +6,8 @@ interface Libc {
   /** Returns 0 or an errno. */
   flock(fd: number, operation: number): number
   waitpid(pid: number, status: null, options: number): number
+  /** Gives the kernel the free pages of all threads' arenas. @throws Error with musl, which has no such call */
+  trimHeap(): void
 }
 
 /** Loads it at the first use: `doctor` must start without koffi to report its absence. */
@@ -16,5 +18,6 @@ export const loadLibc = memoizeLast((): Libc => {
   return {
     flock: (fd, operation) => (flock(fd, operation) === 0 ? 0 : koffi.errno()),
     waitpid: libc.func('int waitpid(int pid, int *status, int options)'),
+    trimHeap: () => void libc.func('int malloc_trim(size_t pad)')(0),
   }
 })

@@ -1,8 +1,11 @@
 // `flannelette network` as a process, with an etcd of the operator.
 // @module-tag etcd
 import { spawnSync } from 'node:child_process'
+import { writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
+import { status as daemonStatus } from '../../support/commands/doctor-facts.ts'
 import { EtcdServer } from '../../support/etcd/etcd-server.ts'
+import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { flannelette, withEmptyRegistry } from '../../support/lab/daemon-under-test.ts'
 
 const PSK = `${'q'.repeat(42)}A=`
@@ -43,3 +46,13 @@ test.each(['nodes', 'network show'])(
     expect(stderr).toMatch(/this host is in no network.*127\.0\.0\.1:2379.*flannelette\s+join/s)
   },
 )
+
+test('nodes tells a stopped node to start its daemon, not to set up a network', { timeout: 120_000 }, () => {
+  const directory = temporaryDirectory()
+  writeFileSync(`${directory}/status.json`, JSON.stringify(daemonStatus()))
+  const argv = withEmptyRegistry(flannelette('nodes', '--state-dir', directory))
+  const { status, stderr } = spawnSync('unshare', ['--net', ...argv], { encoding: 'utf8' })
+  expect(status).toBe(1)
+  expect(stderr).toMatch(/the daemon of this node does not run.*Start the daemon/s)
+  expect(stderr).not.toContain('flannelette init')
+})

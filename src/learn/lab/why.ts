@@ -6,6 +6,7 @@ import { withOwnProgram } from '../../base/own-program.ts'
 import { run } from '../../host/command.ts'
 import { linkWithAddress } from '../../host/links.ts'
 import { NAMED_NAMESPACES } from '../../host/pod-namespaces.ts'
+import { covers } from '../../host/routes/policy-rules.ts'
 import { EMPTY_HOST, HOST_PARTS, readHost } from '../../host/snapshot.ts'
 import { isGroup } from '../../multicast/flows.ts'
 import { findListeners } from '../../multicast/pod-groups.ts'
@@ -41,14 +42,27 @@ export async function askLab(lab: Lab, from: string, to: string, flags: PacketOp
   }
   if (isGroup(to)) return askGroup(lab, from, to, flags)
   const family = flags[6] || [from, to].some((word) => familyOf(word) === 'ipv6') ? 'ipv6' : 'ipv4'
-  const sender = lab.endpoint(addressIn(from) ?? from, family)
-  const packet = packetOf(sender.address, addressIn(to) ?? lab.endpoint(to, family).address, flags)
   const scope = new LabScope(lab)
+  const sender = (await hostInPodNetwork(lab, scope, addressIn(from))) ?? lab.endpoint(addressIn(from) ?? from, family)
+  const packet = packetOf(sender.address, addressIn(to) ?? lab.endpoint(to, family).address, flags)
   const stack = await scope.stack(sender.name)
   if (addressIn(from) !== null) return explainPath(scope, packet, observedIn(flags, packet))
   // A host has several addresses, of which its route selects one.
   const route = await stack.kernel.routeDetails({ packet: { ...packet, source: undefined, direction: 'output' } })
   return explainPath(scope, { ...packet, source: route?.prefsrc ?? packet.source })
+}
+
+/** Returns the host that has this address of its subnet on its tunnel or its bridge. */
+async function hostInPodNetwork(
+  lab: Lab,
+  scope: LabScope,
+  address: string | null,
+): Promise<{ readonly name: string; readonly address: string } | undefined> {
+  if (address === null) return undefined
+  const host = lab.hosts.find(({ subnet, ipv6Subnet }) =>
+    [subnet, ipv6Subnet].some((own) => own && covers(own, address)),
+  )
+  return host && linkWithAddress(await scope.stack(host.name), address) && { name: host.name, address }
 }
 
 async function askGroup(lab: Lab, from: string, group: string, flags: PacketOptions): Promise<WhyResult> {

@@ -131,7 +131,7 @@ function conflictOf(flow: Flow, routing: PacketRoute): [PolicyRule, HostFault] |
   const { query, hops, rule, reverse } = routing
   // With an unknown mark the route is a guess, and a source that is an address of this host is no fault of a rule.
   if (query.mark === undefined || (hops.length === 0 && reverse?.entry?.type === 'local')) return null
-  const filtered = reversePathFault(routing)
+  const filtered = reversePathFault(routing, flow.network)
   if (filtered !== null) return reverse?.rule ? [reverse.rule, filtered] : null
   // A detour of tunnel packets may be intended; the peer's state shows whether it works.
   const isDetour = flow.kind === 'tunnel' && reverse === null && hops.length > 0

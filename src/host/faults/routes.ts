@@ -78,18 +78,22 @@ export function missingLocalRouteFault(address: string, device: string): HostFau
 }
 
 /** Returns the fault if the kernel discards an IPv4 packet whose reply would leave by a different device. */
-export function reversePathFault({ hops, query: { packet }, reverse }: PacketRoute): HostFault | null {
+export function reversePathFault(
+  { hops, query: { packet }, reverse }: PacketRoute,
+  podNetwork?: string,
+): HostFault | null {
   if (hops.length > 0 || packet.hasReversePath !== false || packet.family !== 'ipv4' || reverse === null) return null
   const device = packet.inputDevice ?? 'all'
-  const setting = deviceSysctl('ipv4', device, 'rp_filter')
-  return {
-    cause: `rp_filter discards ${describePacket(packet)} on ${packet.inputDevice}: the reply ${describeDecision(reverse)}`,
-    remedy: steps(
-      'Correct the route of the reply.',
-      // A reply that misses the tunnel would leave unencrypted, and the peer would drop it.
-      !isOverlayDevice(device) && step('Or switch rp_filter to loose mode.', sh`sysctl -w ${`${setting}=2`}`),
-    ),
+  const cause = `rp_filter discards ${describePacket(packet)} on ${device}: the reply ${describeDecision(reverse)}`
+  if (isOverlayDevice(device)) {
+    // With a loose filter the reply would leave unencrypted, and the peer would drop it.
+    const { family, protocol, state, source } = packet
+    const reply = { family, protocol, state, direction: 'output', destination: source! } as const
+    return { cause, remedy: misroutingRemedy(reverse, { packet: reply }, podNetwork) }
   }
+  const setting = deviceSysctl('ipv4', device, 'rp_filter')
+  const loosen = step('Or switch rp_filter to loose mode.', sh`sysctl -w ${`${setting}=2`}`)
+  return { cause, remedy: steps('Correct the route of the reply.', loosen) }
 }
 
 /** For a packet that the kernel discards, or routes wrongly. `expected` is the hop that it misses, if there is one. */

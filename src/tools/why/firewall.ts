@@ -2,6 +2,7 @@
 // and any other packet no command.
 
 import { sh, step, steps } from '../../base/remedy.ts'
+import { accessChainOf } from '../../host/firewall/access/access-names.ts'
 import { openingSteps } from '../../host/firewall/remedy/drop-causes.ts'
 import { ownerOf } from '../../host/firewall/remedy/owners.ts'
 import { always, describeRule, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
@@ -12,7 +13,10 @@ import { covers } from '../../host/routes/policy-rules.ts'
 import { tunnelTransport, usesTransport } from '../../host/tunnel-transport.ts'
 import { isHub } from '../../model/status/hub.ts'
 import { hasPublicAddress } from '../../model/status/lease-status.ts'
+import { addressAndName } from '../../model/status/node-names.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
+import type { PeerView } from '../node/node-view.ts'
+import { peerHolding } from './leases.ts'
 import { firewallDropCauses } from './passage.ts'
 import type { Details, PacketPath } from './path.ts'
 import type { Stack } from './stack.ts'
@@ -89,6 +93,8 @@ export function withSourceKept(verdict: FirewallVerdict): FirewallVerdict {
 
 /** The notes name all drop causes between the ends of the packet on this host, and the remedy removes those that are faults. */
 function firewallRemedy(stack: Stack, packet: DescribedPacket, rule: RuleName): Details {
+  const sender = peerHolding(stack, packet.source ?? '')
+  if (sender !== undefined && accessChainOf(rule) === 'pods') return pastTunnelRemedy(packet, sender)
   const flows = overlayFlows(stack, packet)
   const dropCauses = firewallDropCauses(flows, stack.ruleset).filter(
     ({ kind, flows: stopped }) => kind === 'fault' || (kind === 'intended' && stopped.includes(flows[0]!)),
@@ -108,6 +114,15 @@ function firewallRemedy(stack: Stack, packet: DescribedPacket, rule: RuleName): 
     return opening === null && openings.length > 0 ? steps(note, remedy) : note
   })
   return { notes, remedy: openingSteps(dropCauses) || steps(...dropCauses.map(({ remedy }) => remedy)) }
+}
+
+/** The access rules admit the pods of a peer by the tunnel, so the fault lies with the sender, and `AllowFrom` would only hide it. */
+function pastTunnelRemedy({ source, inputDevice }: DescribedPacket, sender: PeerView): Details {
+  const node = addressAndName(sender)
+  return {
+    notes: [`${source} belongs to ${node}, but has come by ${inputDevice}, without the tunnel`],
+    remedy: step('Find the route or policy rule that avoids the tunnel.', sh`flannelette doctor`, node),
+  }
 }
 
 /** Returns the flows to which the packet belongs, beginning with its own; empty if the overlay does not need it. */

@@ -19,7 +19,7 @@ import { passFirewall, recordVerdict, sourceChangeIn, withSourceKept } from './f
 import { enterKernel, route } from './hops/forwarding.ts'
 import { FIRST_TTL, withFieldsOf, withTtlChanged } from './hops/headers.ts'
 import type { RouteRow } from './hops/hop.ts'
-import { isInPodNetwork, missingLease, peerHolding } from './leases.ts'
+import { isInPodNetwork, missingLease, peerHolding, podNetworkOf } from './leases.ts'
 import { changeSource, checkSameBridge, restoreSource, translateDestination } from './nat.ts'
 import { forwarded, type ImaginedPacket, IP_HEADER_BYTES, replyTo } from './packet.ts'
 import { arrivalFault, routeOnHost } from './passage.ts'
@@ -247,7 +247,7 @@ function checkRoute(path: PacketPath, stack: Stack, routing: PacketRoute): Hop |
     return path.at(stack.name, 'route', 'unroutable').fault('drop', fault)
   }
   if (isMarkUnknown || (hops.length === 0 && isFiltered)) {
-    const { cause, remedy } = arrivalFault(routing, 'a pod')!
+    const { cause, remedy } = arrivalFault(routing, 'a pod', podNetworkOf(stack, packet.source ?? ''))!
     return isMarkUnknown ? record.cannotFollow(cause, { remedy }) : record.drop(cause, { remedy })
   }
   if (hops.length === 0) {

@@ -200,7 +200,7 @@ async function leave(path: PacketPath, departure: Departure): Promise<null> {
   const holder = peerHolding(stack, destination)
   const isOnUnderlay = link.ifname === stack.view?.status?.node?.underlayInterface
   const isInCloud = isOnUnderlay && stack.view?.status?.dataplane === 'cloud'
-  const isMisrouted = !isInCloud && holder !== undefined && !hasPublicAddress(holder, nextHop)
+  const isMisrouted = !isInCloud && holder !== undefined && !isDirectWay(departure, holder)
   if (!isMisrouted) checkNextHopAnswers(path, departure)
   const row = neighbourRow(departure)
   send(path.hopList, stack.pathNode, deviceIn(stack, link), { nextHop, mac: row?.mac ?? null, row })
@@ -224,6 +224,14 @@ async function leave(path: PacketPath, departure: Departure): Promise<null> {
   }
   const { note, details } = aboutPeer('to', peer)
   return record.outOfSight(`${packet.sizeBytes} bytes leave by ${link.ifname} for ${nextHop}${note}`, details)
+}
+
+/** Returns whether the packet goes to its peer's host, and that host accepts it without a tunnel. */
+function isDirectWay({ stack, nextHop }: Departure, holder: PeerView): boolean {
+  const { status } = stack.view!
+  const isTunnelled = holder.ways?.every(({ way }) => way === 'tunnel') ?? status?.node?.device !== ''
+  // flanneld has no access rules, so its nodes accept such a packet.
+  return hasPublicAddress(holder, nextHop) && (!isTunnelled || Boolean(stack.view!.flanneld))
 }
 
 /** Records a route that leads the packets for a pod of `holder` neither into the tunnel nor to that peer. */

@@ -56,7 +56,7 @@ export interface Misrouting extends HostFault {
 }
 
 /** Returns what is wrong wherever the packet should go: its mark is not known, or the kernel refuses its source. */
-export function arrivalFault(routing: PacketRoute, sender: 'a peer' | 'a pod'): Misrouting | null {
+export function arrivalFault(routing: PacketRoute, sender: 'a peer' | 'a pod', podNetwork?: string): Misrouting | null {
   const { query, hops, reverse } = routing
   if (query.mark === undefined) {
     const cause = `the route of ${describePacket(query.packet)} is not known: it depends on a mark that the firewall may set`
@@ -72,14 +72,14 @@ export function arrivalFault(routing: PacketRoute, sender: 'a peer' | 'a pod'): 
   if (hops.length === 0 && reverse?.entry?.type === 'local') {
     return { effect: 'lost', rule: null, ...duplicateAddressFault(query.packet.source!, sender, reverse.entry.dev) }
   }
-  const filtered = reversePathFault(routing)
+  const filtered = reversePathFault(routing, podNetwork)
   return filtered && { effect: 'lost', rule: reverse!.rule, ...filtered }
 }
 
 /** Returns `null` for a flow that takes the expected route, or that was not routed. */
 export function misroutingOf({ kind, packet, expected, routing, network, usesAnyUplink }: Flow): Misrouting | null {
   if (routing === undefined || expected === undefined) return null
-  const atArrival = arrivalFault(routing, kind === 'tunnel' ? 'a peer' : 'a pod')
+  const atArrival = arrivalFault(routing, kind === 'tunnel' ? 'a peer' : 'a pod', network)
   if (atArrival !== null) return atArrival
   const { hops, route, rule, query } = routing
   if (hops.length === 0 && route === null && rule === null && packet.direction === 'forward') {

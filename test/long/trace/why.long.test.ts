@@ -95,6 +95,27 @@ describe.each(['userspace', 'kernel'])('towards a %s host', (dataplane) => {
     expect(obstacle.remedy).toMatch(/^On host1, remove the rule .* 10.244.254.2: nft .*saddr set/)
   })
 
+  test('a rule that avoids the tunnel is found from both ends, and the remedy cures it', async () => {
+    await lab().fault(faultOf('rp-filter host2'))
+    const remedyOf = async (...ends: string[]) =>
+      JSON.parse((await runMain('why', ...ends, '--name', lab().name, '--json')).out).obstacle.remedy
+    expect(await remedyOf('pod2.1', 'pod1.1')).toMatch(/192\.168\.56\.12.* avoids the tunnel/)
+    expect(await whyOn(lab(), 'host2')).toBe('unknown this node leave')
+    expect(await whyOn(lab(), 'host2', 'pod2.1', 'pod1.1')).toBe('unknown this node leave')
+    const [command] = (await remedyOf('pod1.1', 'pod2.1')).match(/ip rule add to 10\.244\.0\.0\/16 .*/)
+    await outputOn(lab(), 'host2', 'sh', '-c', command)
+    await expectAnswer(lab(), 'yes')
+    await outputOn(lab(), 'host2', 'sh', '-c', command.replace('add', 'delete'))
+  })
+
+  test("a host's address on its tunnel or its bridge is a sender", async () => {
+    expect([await why(lab(), '10.244.1.0', '10.244.2.0'), await why(lab(), '10.244.1.1', 'pod2.1')]).toEqual([
+      'yes',
+      'yes',
+    ])
+    expect(await why(lab(), '10.244.1.99', 'pod2.1')).toContain('there is no "10.244.1.99"')
+  })
+
   test('sizes are exact', async () => {
     await expectAnswer(lab(), 'yes', { size: 1450 })
     await expectAnswer(lab(), 'no pod1.1 size', { size: 1451 })

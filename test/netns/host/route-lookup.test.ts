@@ -131,7 +131,7 @@ test('a discarding route that loses against a more specific one is not blamed fo
 
 test('a loose filter is advised only for packets outside the tunnel', () => {
   const adviceFor = (inputDevice: string) => {
-    const packet = { family: 'ipv4', protocol: 'udp', inputDevice, hasReversePath: false }
+    const packet = { family: 'ipv4', protocol: 'udp', source: '10.244.2.2', inputDevice, hasReversePath: false }
     const reverse = { hops: [{ device: 'eth1', gateway: null }], route: null, rule: null }
     return JSON.stringify(reversePathFault({ hops: [], query: { packet }, reverse })!.remedy)
   }

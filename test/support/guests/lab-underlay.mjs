@@ -2,9 +2,9 @@
 // start several daemons in time.
 const built = (path) => import(new URL(`../../../dist/src/${path}.js`, import.meta.url))
 const { batch } = await built('host/ip')
-const { LAB_STATE_VERSION, writeLabState } = await built('lab/lab-state')
-const { buildUnderlay } = await built('lab/network')
-const { LAB_DEFAULTS, planLab } = await built('lab/plan')
+const { LAB_STATE_VERSION, writeLabState } = await built('learn/lab/lab-state')
+const { buildUnderlay } = await built('learn/lab/network')
+const { LAB_DEFAULTS, planLab } = await built('learn/lab/plan')
 
 const options = { ...LAB_DEFAULTS, hosts: 2, pods: 0 }
 const plan = planLab(options)

@@ -1,5 +1,5 @@
 // A node takes the place of a lost first host, which may return, or of one that it merely cannot reach. The owner types what is printed.
-import { expect } from 'vitest'
+import { expect, vi } from 'vitest'
 import { outputOf } from './lost-first-host.ts'
 import type { OwnedHost } from './owned-host.ts'
 import type { OwnedNetwork } from './owned-network.ts'
@@ -66,7 +66,8 @@ export async function promoteDuringSplit(
   promoted.setCutOff(false)
 
   if (keeps === 'old' && !losesQuorum) {
-    await joinAsAdvised(promoted, previous, network)
+    const members = network.members.filter((host) => host !== promoted)
+    await joinAsAdvised(promoted, previous, network, members)
     expect(promoted.hasStore).toBe(false)
   } else {
     for (const host of [third, previous]) await joinAsAdvised(host, promoted, network)
@@ -98,13 +99,25 @@ async function bringBack(host: OwnedHost): Promise<void> {
   if (Members.length === 1) await host.boot('init')
 }
 
-/** The owner reads `doctor` on the host that is to join, and types the command that leads to the store of `first`. */
-async function joinAsAdvised(host: OwnedHost, first: OwnedHost, network: OwnedNetwork): Promise<void> {
+/**
+ * The owner reads `doctor` on the host that is to join, and types the command that leads to the store of `first`. It may name any
+ * of that store's `members`.
+ */
+async function joinAsAdvised(
+  host: OwnedHost,
+  first: OwnedHost,
+  network: OwnedNetwork,
+  members: readonly OwnedHost[] = [first],
+): Promise<void> {
   await host.beforeStep()
   await checkNoSilentOutage(network)
-  const join = `join ${first.address}:2479 --token TOKEN --same-host`
-  const advice = { exitCode: 1, text: expect.stringContaining(`flannelette ${join}`) }
-  await expect.poll(() => diagnose(host), WAIT).toEqual(advice)
+  const addresses = members.map(({ address }) => address).join('|')
+  const command = new RegExp(`(?<=flannelette )join (${addresses}):2479 --token TOKEN --same-host`)
+  const join = await vi.waitFor(async () => {
+    const advice = await diagnose(host)
+    expect(advice).toEqual({ exitCode: 1, text: expect.stringMatching(command) })
+    return command.exec(advice.text)![0]
+  }, WAIT)
   const source = host.invitation === null ? 'token' : `invite ${host.invitation.name} --subnet ${host.subnet}`
   const token = (await first.command(`${source} -q`)).trim()
   await host.boot(join.replace('TOKEN', token))

@@ -90,7 +90,12 @@ describe.each(['kernel', 'userspace'])('the %s dataplane', (dataplane) => {
     kernel,
     daemonArguments: ['--peer-transit'],
   })
-  beforeAll(() => addNetworkBehind(lab().namespace('host2')))
+  beforeAll(() => {
+    addNetworkBehind(lab().namespace('host2'))
+    // Once a test has switched connection tracking on, br_netfilter reassembles a pod's IPv6 fragments and forgets their size.
+    // The kernel's VXLAN device then sends larger ones than the pod did.
+    execIn(lab().namespace('host1'), 'sysctl', '-eqw', 'net.bridge.bridge-nf-call-ip6tables=0')
+  })
   afterAll(() => {
     for (const namespace of [ROUTER, SERVER]) ip('netns', 'delete', namespace)
   })

@@ -86,7 +86,7 @@ export function reversePathFault(
   const device = packet.inputDevice ?? 'all'
   const cause = `rp_filter discards ${describePacket(packet)} on ${device}: the reply ${describeDecision(reverse)}`
   if (isOverlayDevice(device)) {
-    // With a loose filter the reply would leave unencrypted, and the peer would drop it.
+    // With a loose filter the replies would leave unencrypted, and the peer would still drop the requests of local pods.
     const { family, protocol, state, source } = packet
     const reply = { family, protocol, state, direction: 'output', destination: source! } as const
     return { cause, remedy: misroutingRemedy(reverse, { packet: reply }, podNetwork) }

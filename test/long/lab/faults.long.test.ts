@@ -121,16 +121,13 @@ describe('a lab with both dataplanes', () => {
       await expect.poll(counted).toBe(true)
     })
 
-    test('rp-filter lets requests pass with a loose filter, but the peer drops replies outside the tunnel', async () => {
-      const requests = async () => JSON.parse(await outputOn(lab(), pod, 'nstat', '-aszj', 'IcmpInEchos')).kernel
+    test('with a loose filter, the pods behind rp-filter answer, but the peer drops their own requests', async () => {
       await separate('rp-filter')
-      const { IcmpInEchos: before } = await requests()
       await expectLost(lab(), 'pod1.1', pod)
       await expect.poll(counted).toBe(true)
-      expect(await requests()).toEqual({ IcmpInEchos: before })
       await outputOn(lab(), host, 'sysctl', 'net.ipv4.conf.all.rp_filter=2')
-      await expectLost(lab(), 'pod1.1', pod)
-      expect(await requests()).toEqual({ IcmpInEchos: before + 1 })
+      await expectAnswered(lab(), 'pod1.1', pod)
+      await expectLost(lab(), pod, 'pod1.1')
     })
 
     test('mtu passes exactly its size', async () => {

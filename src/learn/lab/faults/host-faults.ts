@@ -39,7 +39,7 @@ export const HOST_FAULTS: FaultRows<'firewall' | 'rp-filter' | 'spoof' | 'crash'
     ...onOneHost('rp-filter', 'host'),
     about: 'give a host a strict reverse-path filter, and a policy rule that routes to its peers without the tunnel',
     symptom:
-      'IPv4 packets appear on the tunnel device and never on cni0. With rp_filter=2 they pass, but the peers drop the replies, which come without the tunnel.',
+      'IPv4 packets appear on the tunnel device and never on cni0. With rp_filter=2 they pass. The peers still drop the requests of its pods, which come without the tunnel.',
     examples: [['host2', 'drop packets of an asymmetric path']],
     describe: ({ host }) => `${host}: strict rp_filter, asymmetric path`,
     check: ({ host }, lab) => {

@@ -118,10 +118,9 @@ function firewallRemedy(stack: Stack, packet: DescribedPacket, rule: RuleName): 
 
 /** The access rules admit the pods of a peer by the tunnel, so the fault lies with the sender, and `AllowFrom` would only hide it. */
 function pastTunnelRemedy({ source, inputDevice }: DescribedPacket, sender: PeerView): Details {
-  const node = addressAndName(sender)
   return {
-    notes: [`${source} belongs to ${node}, but has come by ${inputDevice}, without the tunnel`],
-    remedy: step('Find the route or policy rule that avoids the tunnel.', sh`flannelette doctor`, node),
+    notes: [`${source} belongs to ${addressAndName(sender)}, but has come by ${inputDevice}, without the tunnel`],
+    remedy: step('Find the route or policy rule that avoids the tunnel.', sh`flannelette doctor`, sender.publicIp),
   }
 }
 

@@ -99,7 +99,7 @@ describe.each(['userspace', 'kernel'])('towards a %s host', (dataplane) => {
     await lab().fault(faultOf('rp-filter host2'))
     const remedyOf = async (...ends: string[]) =>
       JSON.parse((await runMain('why', ...ends, '--name', lab().name, '--json')).out).obstacle.remedy
-    expect(await remedyOf('pod2.1', 'pod1.1')).toMatch(/192\.168\.56\.12.* avoids the tunnel/)
+    expect(await remedyOf('pod2.1', 'pod1.1')).toMatch(/avoids the tunnel \(on 192\.168\.56\.12\)/)
     expect(await whyOn(lab(), 'host2')).toBe('unknown this node leave')
     expect(await whyOn(lab(), 'host2', 'pod2.1', 'pod1.1')).toBe('unknown this node leave')
     const [command] = (await remedyOf('pod1.1', 'pod2.1')).match(/ip rule add to 10\.244\.0\.0\/16 .*/)

@@ -102,7 +102,7 @@ describe.each(['userspace', 'kernel'])('towards a %s host', (dataplane) => {
     expect(await remedyOf('pod2.1', 'pod1.1')).toMatch(/avoids the tunnel \(on 192\.168\.56\.12\)/)
     expect(await whyOn(lab(), 'host2')).toBe('unknown this node leave')
     expect(await whyOn(lab(), 'host2', 'pod2.1', 'pod1.1')).toBe('unknown this node leave')
-    const [command] = (await remedyOf('pod1.1', 'pod2.1')).match(/ip rule add to 10\.244\.0\.0\/16 .*/)
+    const [command] = (await remedyOf('pod1.1', 'pod2.1')).match(/ip rule add to 10\.244\.0\.0\/16 [^`]*/)
     await outputOn(lab(), 'host2', 'sh', '-c', command)
     await expectAnswer(lab(), 'yes')
     await outputOn(lab(), 'host2', 'sh', '-c', command.replace('add', 'delete'))

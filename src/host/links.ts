@@ -6,8 +6,8 @@ interface WithLinks {
   readonly links: readonly LinkInfo[]
 }
 
-/** Returns whether the name is that of a tunnel of flannel or flannelette. */
-export function isOverlayDevice(name: string): boolean {
+/** flannel and flannelette give all their tunnel devices a name that starts with `flannel`. */
+export function isFlannelDevice(name: string): boolean {
   return name.startsWith('flannel')
 }
 

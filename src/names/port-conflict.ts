@@ -1,8 +1,10 @@
 // What the service and `doctor` say if another program has, or has had, port 53 of the name server's address.
+
 import { statSync } from 'node:fs'
 import { orNull } from '../base/or-null.ts'
 import { type Command, type Remedy, sh, step, steps } from '../base/remedy.ts'
 import { sanitize } from '../base/text.ts'
+import { isFlannelDevice } from '../host/links.ts'
 import { type DnsListener, isOnAllAddresses } from './dns-listeners.ts'
 import { PORT_HOLDER_FILE, type RecordedHolder } from './name-files.ts'
 
@@ -81,7 +83,7 @@ export function portNeedsOf(
   usesPodman: boolean,
 ): PortNeeds {
   // Another backend has another device, and Podman's resolver needs the port on its bridge.
-  const tunnel = device === null || device.startsWith('flannel') ? 'flannel*' : device
+  const tunnel = device === null || isFlannelDevice(device) ? 'flannel*' : device
   const devices = usesPodman ? [tunnel, 'podman*'] : [tunnel]
   return { devices, lanInterface: node.underlayInterface, lanAddress: node.underlayAddress }
 }

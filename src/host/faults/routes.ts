@@ -4,7 +4,7 @@ import { familyOf } from '../../base/ip-family.ts'
 import { type Command, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import type { LinkInfo, RouteInfo } from '../ip.ts'
-import { globalAddresses, isOverlayDevice } from '../links.ts'
+import { globalAddresses, isFlannelDevice } from '../links.ts'
 import { describePacket } from '../packet.ts'
 import { isConnected } from '../routes/network-overlap.ts'
 import { covers, type PolicyRule, type RouteQuery } from '../routes/policy-rules.ts'
@@ -85,7 +85,7 @@ export function reversePathFault(
   if (hops.length > 0 || packet.hasReversePath !== false || packet.family !== 'ipv4' || reverse === null) return null
   const device = packet.inputDevice ?? 'all'
   const cause = `rp_filter discards ${describePacket(packet)} on ${device}: the reply ${describeDecision(reverse)}`
-  if (isOverlayDevice(device)) {
+  if (isFlannelDevice(device)) {
     // With a loose filter the replies would leave unencrypted, and the peer would still drop the requests of local pods.
     const { family, protocol, state, source } = packet
     const reply = { family, protocol, state, direction: 'output', destination: source! } as const

@@ -4,7 +4,7 @@ import { familyOf } from '../../../base/ip-family.ts'
 import { Command, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { isDockerBridge, isPodmanBridge } from '../../engine-bridges.ts'
-import { isOverlayDevice } from '../../links.ts'
+import { isFlannelDevice } from '../../links.ts'
 import type { RuleName } from '../verdict/ruleset.ts'
 import { allowingText, type Passage, portRangeText } from './passage.ts'
 
@@ -30,7 +30,7 @@ export function firewalldSteps(passages: readonly Passage[], rule: RuleName, has
   if (ofNames.length + ofPods.length === 0) return ports || null
   const bridges = [...new Set(ofPods.flatMap(bridgesOf))].sort()
   const isOnlyForHub = ofPods.every(
-    ({ inputDevice = '', outputDevice = '' }) => isOverlayDevice(inputDevice) && isOverlayDevice(outputDevice),
+    ({ inputDevice = '', outputDevice = '' }) => isFlannelDevice(inputDevice) && isFlannelDevice(outputDevice),
   )
   const zone = isOnlyForHub
     ? hubSettings(sourcesOf(ofPods))
@@ -183,12 +183,12 @@ function sourcesOf(passages: readonly Passage[]): string[] {
 /** Returns the bridge whose own packets are stopped, and that of Podman in any case. */
 function bridgesOf(passage: Passage): string[] {
   const { inputDevice = '', outputDevice = '' } = passage
-  const isFromBridge = !isOverlayDevice(inputDevice) && !isRouted(passage)
+  const isFromBridge = !isFlannelDevice(inputDevice) && !isRouted(passage)
   return isFromBridge ? [inputDevice] : [inputDevice, outputDevice].filter(isPodmanBridge)
 }
 
 function isRouted({ kind, inputDevice = '', outputDevice = '' }: Passage): boolean {
-  return kind === 'pods' && !isOverlayDevice(inputDevice) && !isOverlayDevice(outputDevice)
+  return kind === 'pods' && !isFlannelDevice(inputDevice) && !isFlannelDevice(outputDevice)
 }
 
 /** The creation fails if the zone or policy exists. The next command reports any other cause. */

@@ -1,10 +1,12 @@
 // Runs a tunnel program on a host of a lab, where it takes the place of the daemon.
+
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { rmSync } from 'node:fs'
 import { FlanneletteError, usageError } from '../../../base/errors.ts'
 import { inNamespace, isInstalled, MissingProgramError } from '../../../host/command.ts'
 import { batch, type LinkInfo, showJson } from '../../../host/ip.ts'
+import { isFlannelDevice } from '../../../host/links.ts'
 import { identify, type ProcessIdentity } from '../../../host/process.ts'
 import { LAB_BACKEND_ROWS } from '../backends.ts'
 import { hostFiles, type LabHost, labFiles } from '../lab-state.ts'
@@ -48,7 +50,7 @@ export async function spawnTunnel(lab: string, host: LabHost, program: TunnelPro
 /** A daemon leaves its device behind, which holds the name and the routes, and with the kernel's VXLAN also the port. */
 async function deleteDaemonDevices({ namespace }: LabHost): Promise<void> {
   const links = await showJson<LinkInfo>('ip', ['link', 'show'], { namespace })
-  const devices = links.filter(({ ifname }) => ifname.startsWith('flannel'))
+  const devices = links.filter(({ ifname }) => isFlannelDevice(ifname))
   const commands = devices.map(({ ifname }) => `link delete ${ifname}`)
   await batch('ip', commands, { namespace })
 }

@@ -234,7 +234,17 @@ test('systemd replaces a daemon that is killed or stopped, and the node forwards
   const restart = 'systemctl stop flannelette; systemctl start --no-block flannelette; sleep 0.3'
   await machine.run(`for round in $(seq 8); do ${restart}; done; flannelette status --wait --for ready --timeout 2m`)
   expect(await machine.run('systemctl list-units --failed --plain --no-legend "flannelette*"')).toBe('')
-  await expect.poll(() => machine.run('systemctl is-active flannelette-ready.target || true')).toBe('active')
+  const targetState = () => machine.run('systemctl is-active flannelette-ready.target || true')
+  await expect.poll(targetState).toBe('active')
+
+  // An engine that takes a while to stop delays the end of the wait, so the daemon's start comes first.
+  await machine.run('systemd-run --unit docker --property "ExecStop=/bin/sleep 3" sleep 600')
+  await machine.run('systemctl stop --no-block docker; systemctl stop flannelette; systemctl start flannelette')
+  await expect.poll(() => machine.run('systemctl list-jobs --no-legend')).toBe('')
+  expect(await targetState()).toBe('active')
+
+  await machine.run('systemctl stop flannelette')
+  await expect.poll(targetState).toBe('inactive')
 })
 
 test('a failed upgrade keeps the daemon, and a removal keeps the files of a running flanneld', async (context) => {

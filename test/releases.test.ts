@@ -14,8 +14,6 @@ import { brokenPromises } from './support/compat/upgrade-steps.ts'
 import { temporaryDirectory } from './support/host/temporary-directory.ts'
 import { ROOT, textOf } from './support/rules/source-tree.ts'
 
-const PROGRAMS_BY_FORMAT: Record<string, string[]> = { 'request of a member': ['openssl'] }
-
 test('this build offers what the manual of the last release shows, or an upgrade step names the change', async () => {
   const promised = readFileSync(OFFERED_LIST, 'utf8').trimEnd().split('\n')
   expect(promised).toContain('flag flannelette ping -c VALUE')
@@ -57,8 +55,7 @@ From 0.1.0, also check these points:\n| ${ofEarlier} | then |`
 })
 
 describe.for(STORED_FORMATS)('this build opens the %s', (format) => {
-  const tags = PROGRAMS_BY_FORMAT[format] ?? []
-  for (const { version, files } of samplesOf(format)) test(`of ${version}`, { tags }, () => expectOpens(format, files))
+  for (const { version, files } of samplesOf(format)) test(`of ${version}`, () => expectOpens(format, files))
 })
 
 test('this build enables the units again that it has paused', async () => {

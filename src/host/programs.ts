@@ -27,7 +27,6 @@ const ROWS: readonly (readonly [debianPackage: string, neededBy: string, names: 
   ['etcd-client', 'the restore of the store', 'etcdctl etcdutl'],
   ['dpkg', "nothing: without it the check of etcd's version knows no revision of Debian", 'dpkg-query'],
   ['dpkg', 'the scripts of the .deb', 'dpkg'],
-  ['openssl', 'a member of the store', 'openssl'],
   ['podman', 'podman-network', 'podman'],
   ['docker.io', 'docker-network', 'docker'],
   ['docker.io', 'nothing: its presence shows that Docker has switched forwarding on', 'dockerd'],

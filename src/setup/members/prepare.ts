@@ -45,19 +45,14 @@ export interface StorePlan {
 /** Milliseconds in which a new etcd must answer, also on an SD card. */
 export const ETCD_START_MS = 60_000
 
-/** Returns the path of etcd. @throws MissingProgramError with one command that installs all that a store needs */
+/** Returns the path of etcd. @throws MissingProgramError */
 export function findEtcd(): string {
-  const missing = [
-    { program: 'etcd', debianPackage: 'etcd-server' },
-    { program: 'openssl', debianPackage: 'openssl' },
-  ].filter(({ program }) => !isInstalled(program))
-  if (missing[0] !== undefined) {
-    const packages = missing.map(({ debianPackage }) => debianPackage)
+  if (!isInstalled('etcd')) {
     const remedy = steps(
-      installStep('Install what the store needs.', packages),
+      installStep('Install what the store needs.', ['etcd-server']),
       'Or use an existing etcd with --etcd-endpoints.',
     )
-    throw new MissingProgramError(missing[0].program, 'is missing', remedy)
+    throw new MissingProgramError('etcd', 'is missing', remedy)
   }
   const paths = (process.env.PATH ?? '').split(':').map((directory) => resolve(`${directory}/etcd`))
   return paths.find((path) => existsSync(path))!

@@ -230,7 +230,7 @@ function commandToSet(stored: string, remembered: string): Command | null {
     return value === null ? sh`${key}=${placeholder('VALUE')}` : `${key}=${value}`
   })
   const set = sh`flannelette network set ${words}`
-  if (lacksPresharedKey(stored, remembered)) return sh`openssl rand -base64 32 | ${set} Backend.PSK=-`
+  if (lacksPresharedKey(stored, remembered)) return sh`head -c 32 /dev/urandom | base64 | ${set} Backend.PSK=-`
   return words.length === 0 ? null : set
 }
 

@@ -46,7 +46,7 @@ const CHECKS = {
   daemon: () => unmetRequirement(['tun', 'firewall', 'ping']),
   tcpdump: () => checkPrograms('tcpdump') ?? checkTcpdumpUser(),
   capture: () => unmetRequirement(['root', 'tcpdump']),
-  etcd: () => checkPrograms('etcd', 'etcdctl', 'openssl'),
+  etcd: () => checkPrograms('etcd', 'etcdctl'),
   'debian-etcd': checkDebianEtcd,
   'cni-plugins': () => checkPrograms('/usr/lib/cni/host-local'),
 }

@@ -6,15 +6,13 @@ import { findEtcd, prepareStore } from '../../../../src/setup/members/prepare.ts
 import { remedyWithCommands } from '../../../support/commands/remedy-steps.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 
-test('one command installs all that is missing', () => {
+test('the store needs no program but etcd', () => {
   const { PATH } = process.env
   onTestFinished(() => void Object.assign(process.env, { PATH }))
   const directory = temporaryDirectory()
   process.env.PATH = directory
   const installing = (packages: string) =>
     expect.objectContaining({ remedy: remedyWithCommands(`apt-get install ${packages}`) })
-  expect(findEtcd).toThrow(installing('etcd-server openssl'))
-  writeFileSync(`${directory}/openssl`, '')
   expect(findEtcd).toThrow(installing('etcd-server'))
   writeFileSync(`${directory}/etcd`, '')
   expect(findEtcd()).toBe(`${directory}/etcd`)

@@ -15,6 +15,9 @@ const SYSTEM_LISTS = [
   '/etc/ssl/cert.pem',
 ]
 
+/** The beginning of the name of a CA that `init` has made. */
+export const OWN_CA_NAME = 'flannelette CA'
+
 export type TlsTrust = Required<
   Pick<ConnectionOptions, 'ca' | 'allowPartialTrustChain' | 'servername' | 'checkServerIdentity'>
 >
@@ -33,7 +36,7 @@ export function tlsTrust(server: string, caText: string | null): TlsTrust {
     allowPartialTrustChain: true,
     // RFC 6066 allows no address as server name, and Node 26 refuses it. The empty name sends none.
     servername: isAddress ? '' : host,
-    checkServerIdentity: (_, certificate) => (isAddress ? checkAddress : checkServerIdentity)(host, certificate),
+    checkServerIdentity: (_, certificate) => (isAddress ? checkAddress : checkName)(host, certificate),
   }
 }
 
@@ -53,6 +56,13 @@ export function certificatesIn(text: string): string[] {
 
 function pemBlocks(text: string): string[] {
   return text.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? []
+}
+
+/** The CA of `init` certifies only the members of one store, so any name that leads to one of them is right. */
+function checkName(name: string, certificate: PeerCertificate): Error | undefined {
+  return String(certificate.issuer.CN).startsWith(`${OWN_CA_NAME} `)
+    ? undefined
+    : checkServerIdentity(name, certificate)
 }
 
 /** Some releases of Node treat an IPv6 address as a DNS name in their own check. */

@@ -20,7 +20,6 @@ export type ErrorCode =
   | 'input-too-large'
   | 'store-unreadable'
   | 'store-refused'
-  | 'clock-offset'
   | 'cloud-failed'
   | 'network-overlap'
   | 'lease-conflict'

@@ -20,7 +20,7 @@ const RULES: readonly (readonly [RegExp, string])[] = [
   [/\b(Bearer|Basic)\s+[\w.~+/=-]+/gi, `$1 ${MASK}`],
   [/\beyJ[\w-]+\.[\w-]+\.[\w-]*/g, MASK],
   // The token of `join`, also a part of one
-  [/FLT[12]_\w+/g, MASK],
+  [/FLT\d_\w+/g, MASK],
   // \"PSK\":\n\t\"key\" in a network config that is quoted in JSON, with its line breaks
   [/(psk\\+"(?:\\+[nrt]|[\s:]){1,200}\\+")(?:[\w+/=]|\\+\/)+/gi, `$1${MASK}`],
   // Environment="FLANNELD_ETCD_PASSWORD=two words", also with a flag inside the quotes

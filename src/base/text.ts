@@ -160,3 +160,8 @@ export function nameOddBlank(text: string): string | null {
 export function distinct(...texts: (string | null | undefined)[]): string[] {
   return [...new Set(texts.flatMap((text) => text || []))]
 }
+
+/** `2026-03-01 12:30 UTC` */
+export function formatMinute(wallMs: number): string {
+  return `${new Date(wallMs).toISOString().slice(0, 16).replace('T', ' ')} UTC`
+}

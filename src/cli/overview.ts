@@ -32,7 +32,7 @@ export const OVERVIEW: Readonly<Record<string, Readonly<Record<string, string>>>
   'Manage a network': {
     nodes: 'list the nodes, and whether each responds',
     token: 'print the join command with the login that all hosts share',
-    invite: 'print a join command with a revocable login for one host',
+    invite: 'print a join command for one named host',
     'remove-node': 'take another host out of the network',
     leave: 'take this host out of the network: undo init or join',
     network: 'show or change the config of all nodes, in etcd',

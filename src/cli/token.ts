@@ -1,16 +1,19 @@
-// `flannelette token`: prints the command with which a host joins, and replaces or disables the shared token.
+// `flannelette token`: prints the command with which hosts join, and replaces or disables the tokens.
 
 import { Option } from 'commander'
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import { placeholder, sh, step } from '../base/remedy.ts'
-import { shellCommand } from '../base/shell-command.ts'
 import { CliCommand } from '../command/command.ts'
+import { agreement } from '../command/confirm.ts'
 import { type OutputForm, resultText, type Writers } from '../command/result.ts'
-import { STORE_DIRECTORY } from '../setup/etcd/layout.ts'
-import { noteOutdatedBackup } from './setup/progress.ts'
+import { readStoreRecord, STORE_DIRECTORY } from '../setup/etcd/layout.ts'
+import type { DisableResult } from '../setup/hosts/end-tokens.ts'
+import { lifetimeOption, printToken } from './hosts/token-output.ts'
+import { printedProgress } from './setup/progress.ts'
 
 interface Flags {
   readonly output: OutputForm
+  readonly ttl: number
   readonly replace?: true
   readonly quiet?: true
   readonly disable?: true
@@ -18,54 +21,63 @@ interface Flags {
   readonly yes?: true
 }
 
+const OUTCOMES: Readonly<Record<DisableResult, string>> = {
+  disabled: 'The tokens have ended. To add a host, invite it:\n  flannelette invite NAME\n',
+  declined: 'Nothing was changed.\n',
+  'nothing-to-do': 'Nothing was changed: this network admits hosts only by invitation.\n',
+}
+
 export function tokenCommand(output: Writers, directory = STORE_DIRECTORY): CliCommand {
-  const disable = new Option(
-    '--disable',
-    'revoke the token and the login that its nodes share; new hosts then need `invite`',
-  )
+  const disable = new Option('--disable', 'end all tokens for good; new hosts then need `invite`')
   return new CliCommand('token')
-    .description('print the command with which another host joins the network of this host')
-    .option('--replace', 'make a new token; the old token stops working, and nodes that have joined keep running')
+    .description('print the command with which other hosts join the network of this host')
+    .addOption(lifetimeOption())
+    .option('--replace', 'end all tokens, and make a new one; invitations and hosts that have joined are not affected')
     .option('-q, --quiet', 'print only the token, for `join --token-file`')
     .addOption(disable.conflicts(['replace', 'quiet']))
-    .option('--force', 'with --disable: even if nodes without an invitation lose their access to the store')
+    .option('--force', 'with --disable: also cut off the nodes that still have the shared login of 0.11.0')
     .option('-y, --yes', 'do not ask')
     .outputForms()
-    .note('Run it as root on the host on which `flannelette init` created the network.')
-    .example('flannelette token', 'print the join command again')
-    .example('flannelette token --replace', 'replace the token after all hosts have joined')
+    .note(
+      'Run it as root on the first host. It prints the same token again while more than half of its lifetime is left.',
+    )
+    .example('flannelette token', 'print a join command that is valid for up to 24 hours')
+    .example('flannelette token --ttl 0', 'print one that never expires, for a script')
+    .example('flannelette token --replace', 'end a token that has leaked')
     .example(
       'flannelette token -q | ssh root@192.0.2.11 flannelette join 192.0.2.10 --token-file -',
       'join a host without showing the token',
     )
-    .exitCodes({
-      failed: 'etcd does not answer, the token is disabled, or nodes still need it',
-      notPermitted: 'not run as root',
-    })
+    .exitCodes({ failed: 'etcd does not answer, or tokens are disabled', notPermitted: 'not run as root' })
     .action(async (flags: Flags) => {
+      if (flags.force && !flags.disable) throw usageError('--force has no effect without --disable', 'Omit --force.')
+      // Refuses on a host without a store, and for a user who is not root.
+      readStoreRecord(directory)
       const { refuseReplacedHost } = await import('../setup/members/member-host.ts')
       await refuseReplacedHost(directory)
-      if (flags.disable) return (await import('./hosts/disable-token.ts')).disableToken(flags, output, directory)
-      if (flags.force) throw usageError('--force has no effect without --disable', 'Omit --force.')
-      const { readJoinLine, replaceToken } = await import('../setup/members/provision.ts')
-      await refuseDisabled(directory)
+      if (flags.disable) return disableTokens(flags, output, directory)
       if (flags.replace) {
-        await replaceToken(directory)
-        output.err('replaced the token; nodes that have joined continue\n')
-        noteOutdatedBackup(output.err)
+        const { endJoinTokens } = await import('../setup/hosts/end-tokens.ts')
+        const report = printedProgress(output.err)
+        await endJoinTokens(directory, report)
+        report.changed('replaced the token; nodes that have joined continue')
       }
-      const { address, token } = readJoinLine(directory)
-      const text = flags.quiet ? token : shellCommand('flannelette', 'join', address, '--token', token)
-      output.out(resultText(flags.output, { address, token }, `${text}\n`))
+      const { provideJoinToken } = await import('../setup/members/provision.ts')
+      const token = await provideJoinToken(directory, flags.ttl)
+      if (token !== null) return printToken(token, {}, flags, directory, output)
+      const remedy = step('Invite each host instead.', sh`flannelette invite ${placeholder('NAME')}`)
+      throw new FlanneletteError('setup-failed', 'this network admits hosts only by invitation', { remedy })
     })
 }
 
-async function refuseDisabled(directory: string): Promise<void> {
-  const { asRoot, rootOptions } = await import('../setup/members/provision.ts')
-  const { hasSharedLogin } = await import('../setup/logins/accounts.ts')
-  const root = rootOptions(directory)
-  // The token can be printed while etcd is stopped.
-  if (await asRoot(root, hasSharedLogin).catch(() => true)) return
-  const remedy = step('Invite each host instead.', sh`flannelette invite ${placeholder('NAME')}`)
-  throw new FlanneletteError('setup-failed', 'this network has no shared token', { remedy })
+async function disableTokens({ output, force, yes }: Flags, { out, err }: Writers, directory: string): Promise<void> {
+  const { disableJoinTokens } = await import('../setup/hosts/end-tokens.ts')
+  const { SetupRecord } = await import('../setup/changes/record.ts')
+  const { readOwnLease } = await import('../setup/node-list.ts')
+  const stateDirectory = directory === STORE_DIRECTORY ? SetupRecord.read()?.find('node')?.target : undefined
+  const ownLease = stateDirectory === undefined ? null : readOwnLease(stateDirectory)
+  const report = printedProgress(err)
+  const agrees = agreement('token --disable asks before it removes anything', yes)
+  const outcome = await disableJoinTokens({ directory, ownLease, isForced: force === true, agrees, report })
+  out(resultText(output, { outcome, changes: report.changes, warnings: report.warnings }, OUTCOMES[outcome]))
 }

@@ -1,5 +1,5 @@
-// The etcd user of an invited host: `flannelette-host-db1@10.244.3.0-24`. Its name tells a daemon that it is invited, and which
-// subnet it may hold, also while the store is away.
+// The etcd user of a host in the store of `init`: `flannelette-host-db1@10.244.3.0-24`. Its name tells a daemon which subnet it
+// may hold, also while the store is away.
 import { formatAddress, type Ipv4Prefix, parsePrefix } from '../../dataplane/index.ts'
 import { isHostName } from '../base/host-name.ts'
 
@@ -7,6 +7,9 @@ export interface Invitee {
   readonly name: string
   readonly subnet: Ipv4Prefix
 }
+
+/** The name of a host follows. The first host writes these records, and all hosts read them. */
+export const INVITATIONS_PREFIX = '/flannelette/hosts/'
 
 const USER_PREFIX = 'flannelette-host-'
 

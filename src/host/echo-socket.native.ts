@@ -11,6 +11,9 @@ import { finish, sumWords } from '../../dataplane/wire/internet-checksum.ts'
 /** Most replies of one call, so that a flood cannot block the caller. */
 const MAX_REPLIES = 1024
 
+/** Marks the request by which a first host announces its address; docs/formats.md. */
+const ANNOUNCEMENT = { identifier: 0x464c, sequence: 0x5431 }
+
 // Classic BPF (linux/bpf_common.h). A is the accumulator, X the index register, k the operand.
 const X_IS_K = 0x01
 const X_IS_IPV4_HEADER_LENGTH = 0xb1
@@ -36,7 +39,11 @@ export interface EchoSocket {
 
 /** Opens a raw socket that receives only the echo replies with that identifier and, if given, that sequence. Returns it or -errno. */
 export function openReplySocket(family: keyof typeof FAMILIES, identifier: number, sequence?: number): number {
-  const { domain, protocol, icmp, findIcmp } = FAMILIES[family]
+  return openFiltered(family, FAMILIES[family].icmp.TYPE_ECHO_REPLY, identifier, sequence)
+}
+
+function openFiltered(family: keyof typeof FAMILIES, type: number, identifier: number, sequence?: number): number {
+  const { domain, protocol, findIcmp } = FAMILIES[family]
   const fd = libc.socket(domain, SOCK_RAW | SOCK_NONBLOCK | SOCK_CLOEXEC, protocol)
   if (fd < 0) return fd
   const load = sequence === undefined ? A_IS_HALF_WORD_AT_X_PLUS_K : A_IS_WORD_AT_X_PLUS_K
@@ -45,7 +52,7 @@ export function openReplySocket(family: keyof typeof FAMILIES, identifier: numbe
   const attached = libc.attachFilter(fd, [
     [findIcmp, 0, 0, 0],
     [A_IS_BYTE_AT_X_PLUS_K, 0, 0, 0],
-    [JUMP_IF_A_IS_K, 0, 3, icmp.TYPE_ECHO_REPLY],
+    [JUMP_IF_A_IS_K, 0, 3, type],
     [load, 0, 0, icmpv4.REST_OFFSET],
     [JUMP_IF_A_IS_K, 0, 1, wanted],
     [ACCEPT_K_BYTES, 0, 0, 0xffff],
@@ -63,9 +70,18 @@ export function openReplySocket(family: keyof typeof FAMILIES, identifier: numbe
 export function openEcho(family: keyof typeof FAMILIES): EchoSocket | number {
   const sequence = randomInt(2 ** 16)
   const fd = openReplySocket(family, icmpv4.KEEPALIVE_IDENTIFIER, sequence)
-  if (fd < 0) return -fd
+  return fd < 0 ? -fd : echoSocket(fd, family, icmpv4.KEEPALIVE_IDENTIFIER * 2 ** 16 + sequence)
+}
+
+/** As `openEcho` for IPv4, but its requests have the mark of an announcement, and it collects the senders of such requests. */
+export function openAnnouncements(): EchoSocket | number {
+  const { identifier, sequence } = ANNOUNCEMENT
+  const fd = openFiltered('ipv4', icmpv4.TYPE_ECHO_REQUEST, identifier, sequence)
+  return fd < 0 ? -fd : echoSocket(fd, 'ipv4', identifier * 2 ** 16 + sequence)
+}
+
+function echoSocket(fd: number, family: keyof typeof FAMILIES, identifierAndSequence: number): EchoSocket {
   const { icmp } = FAMILIES[family]
-  const identifierAndSequence = icmpv4.KEEPALIVE_IDENTIFIER * 2 ** 16 + sequence
   const request = new Uint8Array(icmpv4.HEADER_LEN)
   const view = new DataView(request.buffer)
   icmpv4.write(view, 0, icmp.TYPE_ECHO_REQUEST, 0, identifierAndSequence)

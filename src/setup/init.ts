@@ -17,16 +17,20 @@ import type { NodeFlags } from './changes/node-options.ts'
 import { SETUP_DIRECTORY, setupError } from './changes/record.ts'
 import { hasIpv6Underlay, keysOverIpv4, newConfigText } from './config/edit-config.ts'
 import { withFreePorts } from './config/free-tunnel-ports.ts'
-import { putConfigIfAbsent } from './etcd/client.ts'
+import { putConfigIfAbsent, withCalls } from './etcd/client.ts'
 import { DEFAULT_STORE_PORT, hasStore, readStoreRecord, STORE_DIRECTORY, storePorts } from './etcd/layout.ts'
+import { tradeLater } from './hosts/login-service.ts'
+import { forgetNewKey, lacksOwnLogin } from './hosts/login-trade.ts'
 import { replacedHubWarning } from './hosts/lost-hub.ts'
+import { admitterOfRoot, obtainLogin } from './hosts/own-login.ts'
 import { type HostSuccession, reportSuccession, succeedPredecessor } from './hosts/same-host.ts'
-import { firstNodeInvitation, sharedTokenOf } from './hosts/shared-login.ts'
+import { rootOptions } from './logins/root-login.ts'
+import { issuesLogins, readTrustState } from './logins/trust.ts'
 import { recordMemberHost, refuseReplacedHost } from './members/member-host.ts'
 import { findEtcd, prepareStore, type StorePlan } from './members/prepare.ts'
-import { provisionStore, rootOptions } from './members/provision.ts'
+import { provideJoinToken, provisionStore, readJoinAddress } from './members/provision.ts'
 import { explainLostQuorum } from './members/read-health.ts'
-import { startStoreServices } from './members/store-services.ts'
+import { restartStore, startStoreServices } from './members/store-services.ts'
 import { type HostSetup, type ReadyNode, type SetupRequest, setUpHost } from './node/host-setup.ts'
 import { choosePodNetwork, readUsedPrefixes } from './node/pod-network.ts'
 import { refuseBusyPorts } from './node/preflight.ts'
@@ -49,13 +53,18 @@ export interface InitRequest extends SetupRequest {
   /** An IPv6 prefix in its usual form. */
   readonly ipv6Network: string | undefined
   readonly backend: string | undefined
-  /** True if the network must have no shared token. */
+  /** True if the network must admit hosts only by invitation. */
   readonly isInviteOnly?: boolean
 }
 
 export interface FirstNode extends ReadyNode {
   /** `null` with an etcd of the operator. The token is `null` if only invitations admit hosts. */
-  readonly join: { readonly address: string; readonly token: string | null; readonly port: number } | null
+  readonly join: {
+    readonly address: string
+    readonly token: string | null
+    readonly expiresAt: string | null
+    readonly port: number
+  } | null
   /** With `--same-host`: the nodes of a lost store that have yet to join this one. */
   readonly awaited?: readonly ListedNode[]
 }
@@ -72,39 +81,60 @@ export function initWithOwnStore(request: InitRequest): Promise<FirstNode> {
     const wanted = await newConfig(setup, request, isNew)
     if (isNew) await setup.check(wanted, false)
     await startStore(setup, request, { etcd, addresses, port }, isNew)
-    let succession: HostSuccession | null = null
-    const invitedLogin = async () => {
-      // The login depends on the subnet.
-      if (!isNew || request.subnets !== undefined)
-        succession = await succeedPredecessor(setup, rootOptions(STORE_DIRECTORY))
-      return firstNodeInvitation(
-        STORE_DIRECTORY,
-        setup.options.run,
-        succession?.isTaken ? succession.predecessor : null,
-      )
-    }
-    const provision = (signal: AbortSignal) =>
-      provisionStore({ directory: STORE_DIRECTORY, networkConfig: wanted, invitedLogin, signal })
-    const store = await setup
-      .awaiting(STORE_SERVICE, provision, () => 'it does not answer')
-      .catch(async (error: unknown) => {
-        throw await explainLostQuorum(error, setup.options.run.stateDirectory)
-      })
+    const networkConfig = await provision(setup, wanted).catch(async (error: unknown) => {
+      throw await explainLostQuorum(error, setup.options.run.stateDirectory)
+    })
     refuseOtherConfig(
-      store.networkConfig,
+      networkConfig,
       request,
       'Omit that flag. The addresses of containers depend on the existing value.',
     )
-    const token = await sharedTokenOf(store, STORE_DIRECTORY, request.isInviteOnly === true)
-    setup.useStore(store.access)
-    if (!isNew) await setup.check(store.networkConfig)
+    const join = await readJoin(request, port)
+    const succession = await logInFirstNode(setup)
+    if (!isNew) await setup.check(networkConfig)
     const node = await setup.startNode()
     reportSuccession(succession, node, setup)
+    await tradeLater(setup)
     if (formerAddress === null) request.report.note(WHAT_A_BACKUP_ADDS)
-    else await warnOfReplacedHub(setup, node, store.networkConfig, formerAddress)
+    else await warnOfReplacedHub(setup, node, networkConfig, formerAddress)
     const awaited = request.isSameHost ? await readAwaitedNodes(rootOptions(STORE_DIRECTORY)) : []
-    return { ...node, join: { address: store.address, token, port }, awaited }
+    return { ...node, join, awaited }
   })
+}
+
+/** Waits for the store of this host, and resolves with the config in force. */
+export function provision(setup: HostSetup, networkConfig: string): Promise<string> {
+  const restartEtcd = () => restartStore(setup)
+  const wait = (signal: AbortSignal) =>
+    provisionStore({ directory: STORE_DIRECTORY, restartEtcd, signal }, networkConfig)
+  return setup.awaiting(STORE_SERVICE, wait, () => 'it does not answer')
+}
+
+/** @throws FlanneletteError `setup-failed` if the network has tokens against the wish of the operator */
+export async function readJoin({ isInviteOnly }: InitRequest, port: number): Promise<NonNullable<FirstNode['join']>> {
+  const token = await provideJoinToken(STORE_DIRECTORY)
+  if (token !== null && isInviteOnly) {
+    throw setupError(
+      'the network already exists, and admits hosts without an invitation',
+      steps(
+        'Repeat this command without --invite-only.',
+        step('Then disable its tokens.', sh`flannelette token --disable`),
+      ),
+    )
+  }
+  const expiresAt = token?.expiresAtMs ? new Date(token.expiresAtMs).toISOString() : null
+  return { address: readJoinAddress(STORE_DIRECTORY), token: token?.text ?? null, expiresAt, port }
+}
+
+async function logInFirstNode(setup: HostSetup): Promise<HostSuccession | null> {
+  const root = rootOptions(STORE_DIRECTORY)
+  // The node keeps the shared login as long as a member of 0.11.0 would refuse its certificate.
+  if (setup.isRepeated && lacksOwnLogin(setup.options.run) && !issuesLogins(await withCalls(root, readTrustState))) {
+    return succeedPredecessor(setup, root)
+  }
+  const succession = await obtainLogin(setup, admitterOfRoot())
+  await forgetNewKey(setup.record)
+  return succession
 }
 
 export async function warnOfReplacedHub(
@@ -285,7 +315,7 @@ export async function startStore(
   await prepareStore({ directory: STORE_DIRECTORY, ...plan, isInviteOnly, signal })
   recordMemberHost(STORE_DIRECTORY)
   if (isNew) report.changed(`created the store in ${STORE_DIRECTORY}`)
-  else if (!setup.isRepeated) report.note(`using the store in ${STORE_DIRECTORY}, with its network and its token`)
+  else if (!setup.isRepeated) report.note(`using the store in ${STORE_DIRECTORY}, with its network and its hosts`)
   if (hasMoved) {
     const address = plan.addresses[0]!
     report.changed(`gave the store the address ${address}`)

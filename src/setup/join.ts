@@ -5,26 +5,32 @@ import { usageError } from '../base/errors.ts'
 import { orNull } from '../base/or-null.ts'
 import { readOwnFile } from '../base/own-file.ts'
 import { FIRST_HOST, placeholder, prefixed, sh, step, steps } from '../base/remedy.ts'
-import { subnetTexts } from '../model/lease/lease.ts'
 import type { DaemonStatus } from '../model/status/daemon-status.ts'
 import { isForwarding } from '../model/status/status-line.ts'
 import { GIVE_TOKEN, LEAVE_FIRST, PRINT_JOIN_COMMAND } from './changes/common-steps.ts'
+import { giveUpLogin } from './changes/login-removal.ts'
 import { exclusively, SetupRecord, setupError } from './changes/record.ts'
 import { STORE_DIRECTORY } from './etcd/layout.ts'
-import { refuseOtherSubnet } from './hosts/own-login.ts'
-import { reportSuccession, succeedPredecessor } from './hosts/same-host.ts'
-import { verifyJoin } from './logins/redeem-token.ts'
+import { tradeLater, tradeNow } from './hosts/login-service.ts'
+import { forgetNewKey } from './hosts/login-trade.ts'
+import { admitterOfToken, obtainLogin } from './hosts/own-login.ts'
+import { type HostSuccession, reportSuccession, succeedPredecessor } from './hosts/same-host.ts'
+import { TokenEndedError, UnknownTokenError } from './logins/pinned-server.ts'
+import { type TokenAccess, verifyJoin } from './logins/redeem-token.ts'
 import { readCa } from './logins/root-login.ts'
 import { parseToken, pinOf } from './logins/token.ts'
 import { becomeMember, resumeMember } from './members/member.ts'
-import type { JoinLine } from './members/provision.ts'
 import { nodeEtcd } from './members/store-services.ts'
 import { CA_FILE, HostSetup, type ReadyNode, type SetupRequest } from './node/host-setup.ts'
 import { useStoreAt } from './node/new-address.ts'
 import { preferInterfaceTo } from './node/underlay.ts'
-import { readOwnLease } from './node-list.ts'
 import { changeStore, hasMemberOfOtherStore, retireMember } from './recovery/change-store.ts'
 import { Foreground } from './services/foreground.ts'
+
+interface JoinLine {
+  readonly address: string
+  readonly token: string
+}
 
 /**
  * @param server `null` starts the node of a host that has joined, for which the store need not answer. Without a token it
@@ -51,13 +57,20 @@ export function joinNetwork(
       // A change of the store may have been killed before its last step.
       if (setup.isRepeated && request.isSameHost && (await hasMemberOfOtherStore(setup))) await retireMember(setup)
       if (setup.isRepeated) await resumeMember(setup)
-      if (server?.token) await useToken(setup, { ...server, token: server.token })
-      else if (server !== null) await useStoreAt(setup, server.address)
-      const succession = await succeedPredecessor(setup, nodeEtcd(setup.options.run))
-      const isBoot = server === null && memberFolder === undefined && setup.services instanceof Foreground
-      const node = isBoot ? await setup.startNode(hasBooted) : await startNodeAndMember(setup, memberFolder)
-      reportSuccession(succession, node, setup)
-      return node
+      try {
+        const succession = await (server?.token
+          ? useToken(setup, { ...server, token: server.token })
+          : keepLogin(setup, server?.address))
+        const isBoot = server === null && memberFolder === undefined && setup.services instanceof Foreground
+        const node = isBoot ? await setup.startNode(hasBooted) : await startNodeAndMember(setup, memberFolder)
+        reportSuccession(succession, node, setup)
+        await tradeLater(setup)
+        return node
+      } catch (error) {
+        // The undoing of a node does this too. A login that stays is freed with the end of its token.
+        if (!setup.record.has('node')) await giveUpLogin(setup.options.run, false, request.report).catch(() => {})
+        throw error
+      }
     })
   })
 }
@@ -106,6 +119,7 @@ async function joinOtherStore(setup: HostSetup, server: JoinLine, memberFolder?:
   }
   const wasFirst = setup.record.kind.role === 'first'
   const node = await changeStore(setup, access)
+  await forgetNewKey(setup.record)
   if (wasFirst || (await hasMemberOfOtherStore(setup))) {
     await retireMember(setup)
     const add = sh`flannelette add-member ${placeholder('ADDRESS')} ${placeholder('FOLDER')}`
@@ -115,15 +129,48 @@ async function joinOtherStore(setup: HostSetup, server: JoinLine, memberFolder?:
   return node
 }
 
-function verifyToken(setup: HostSetup, server: JoinLine): ReturnType<typeof verifyJoin> {
-  const own = setup.isRepeated ? readOwnLease(setup.options.run.stateDirectory) : null
-  return verifyJoin({ ...server, ownSubnets: own === null ? [] : subnetTexts(own), signal: setup.request.signal })
+async function verifyToken({ request }: HostSetup, server: JoinLine): Promise<TokenAccess> {
+  const access = await verifyJoin({ ...server, signal: request.signal })
+  if (access.clockWarning !== null)
+    request.report.warn(steps(access.clockWarning, 'Correct the clock that is wrong, for example by turning on NTP.'))
+  return access
 }
 
-async function useToken(setup: HostSetup, server: JoinLine): Promise<void> {
-  const access = await verifyToken(setup, server)
-  if (setup.isRepeated) refuseOtherSubnet(access.username, setup.options.run.stateDirectory)
+async function keepLogin(setup: HostSetup, address: string | undefined): Promise<HostSuccession | null> {
+  if (address !== undefined) await useStoreAt(setup, address)
+  await tradeNow(setup)
+  return succeedPredecessor(setup, nodeEtcd(setup.options.run))
+}
+
+async function useToken(setup: HostSetup, server: JoinLine): Promise<HostSuccession | null> {
+  let access: TokenAccess
+  try {
+    access = await verifyToken(setup, server)
+  } catch (error) {
+    // A script may repeat its command for years.
+    if (!setup.isRepeated || !(error instanceof TokenEndedError || error instanceof UnknownTokenError)) throw error
+    await useStoreAt(setup, server.address).catch(() => Promise.reject(error))
+    setup.request.report.note('the token has ended, but this host needs none, because it has a login')
+    return keepLogin(setup, undefined)
+  }
   if (!setup.isRepeated) await preferInterfaceTo(access.endpoints[0]!, setup.options)
   await setup.check(access.networkConfig)
-  setup.useStore(access)
+  if (!access.onlyAdmits) {
+    // A token of 0.11.0 gives a node nothing that it lacks.
+    if (
+      setup.isRepeated &&
+      (await useStoreAt(setup, server.address).then(
+        () => true,
+        () => false,
+      ))
+    )
+      return keepLogin(setup, undefined)
+    setup.useStore(access)
+    return succeedPredecessor(setup, nodeEtcd(setup.options.run))
+  }
+  // The first host does not let a token take the place of a node that runs, so a node with the shared login trades that first.
+  if (setup.isRepeated) await tradeNow(setup)
+  const succession = await obtainLogin(setup, admitterOfToken(access, setup))
+  await forgetNewKey(setup.record)
+  return succession
 }

@@ -138,7 +138,7 @@ const STEPS = {
       if (run.keepsMember && MEMBER_TARGETS.includes(change.target)) return
       // The record outlives the data of a member, so that the next `leave` finds what a killed one has left.
       if (change.kind !== 'store' || (run.record!.kind.role === 'joined' && !hasStore(STORE_DIRECTORY)))
-        await undoChange(change, { ...run, sparesBridges: true })
+        await undoChange(change, { ...run, isLeaving: true })
     }),
   'delete-store': (run) => undoChange(STORE, run),
   'note-kept-store'({ report }) {

@@ -6,34 +6,38 @@ import { silentLog } from '../base/log.ts'
 import { sanitize } from '../base/text.ts'
 import { type EtcdOptions, keyUnder } from '../config/etcd-options.ts'
 import type { RunOptions } from '../config/options.ts'
-import { type KeyValue, keysUnder } from '../daemon/store/etcd/calls.ts'
+import { type EtcdCalls, keysUnder } from '../daemon/store/etcd/calls.ts'
 import { openEtcdStore } from '../daemon/store/etcd/etcd-store.ts'
+import { LeaseKeys, LeaseTable } from '../daemon/store/etcd/lease-table.ts'
 import { holderKey } from '../daemon/store/etcd/name-keys.ts'
 import { withStore } from '../daemon/with-store.ts'
 import { inAddressOrder } from '../model/lease/diff.ts'
 import { makeLease } from '../model/lease/flannel-json.ts'
-import { type Holder, holderOfLease, hostNameOf, parseHolder } from '../model/lease/holder.ts'
-import { hasKey, identityInWords, type Lease, leaseKey, nameOf, sameSubnet } from '../model/lease/lease.ts'
+import { type Holder, holderOfLease, hostNameOf } from '../model/lease/holder.ts'
+import { identityInWords, type Lease, leaseKey, nameOf, sameSubnet } from '../model/lease/lease.ts'
 import type { LeaseStore, UnreadableEntry } from '../model/lease/lease-store.ts'
 import { canonicalNodeWord } from '../model/lease/node-word.ts'
 import { isVacant, VACANT_ATTRIBUTES } from '../model/lease/vacant-lease.ts'
 import { StateDirectory } from '../model/state/state-directory.ts'
-import { withCalls } from './etcd/client.ts'
+import { NETWORK_PREFIX, withCalls } from './etcd/client.ts'
 import { type Invitation, readInvitations } from './logins/invitations.ts'
+import { readTrustState } from './logins/trust.ts'
 
-/** `invitation-unused`: the host has not joined yet, or has left. */
-export type Admission = 'invitation' | 'invitation-unused' | 'shared-token'
+/** `invitation-unused`: the host has not joined yet. `shared-token`: it still uses the shared login of 0.11.0. */
+export type Admission = 'token' | 'invitation' | 'invitation-unused' | 'shared-token'
 
 export interface ListedNode {
-  /** Vacant for an invitation that no host uses; at revision 0 if its key is gone or cannot be read. */
+  /** Vacant for a host whose daemon has yet to start; at revision 0 if its key is gone or cannot be read. */
   readonly lease: Lease
-  /** That of its invitation, which only root can write; else the one that the node publishes. */
+  /** The one that `invite` has given it, which only root can write; else the one that the node publishes. */
   readonly name: string | null
   readonly invitation: Invitation | null
   /** `null` in a store that `init` has not made. */
   readonly admitted: Admission | null
   /** Present for a node of a previous store that has yet to join this one. It has published no name. */
   readonly awaited?: Holder
+  /** The value of its name key, if it has one. */
+  readonly published?: string
 }
 
 /** The network of a command, and its access to the store. */
@@ -67,40 +71,65 @@ export async function withLeaseStore<T>(login: EtcdOptions, use: (store: LeaseSt
 }
 
 /** Lists the nodes and the invitations of the store of `init`. @throws FlanneletteError of the store */
-export async function listAdmittedNodes(etcd: EtcdOptions): Promise<ListedNode[]> {
-  const named = await withLeaseStore(etcd, readNamedLeases)
+export function listAdmittedNodes(etcd: EtcdOptions): Promise<ListedNode[]> {
   return withCalls(etcd, async (calls) => {
-    const invitations = await readInvitations(calls).catch(noneIfUnreadable)
-    const { pairs } = await calls.range(keysUnder(keyUnder(etcd.prefix, 'names/')))
-    const nameKeys = new Map(pairs.map((pair) => [pair.key, pair]))
-    const invited = invitations.map((invitation): ListedNode => {
-      const nameKey = nameKeys.get(holderKey(etcd.prefix, invitation.subnets))
-      const found = named.find(({ lease }) => hasKey(lease, invitation.subnets))
-      const lease = found?.lease ?? makeLease(invitation.subnets, VACANT_ATTRIBUTES, null, 0)
-      return { lease, name: invitation.name, invitation, admitted: admissionOfInvited(lease, nameKey) }
-    })
-    const others = named
-      .filter(({ lease }) => !invitations.some(({ subnets }) => hasKey(lease, subnets)))
-      .map((node): ListedNode => ({ ...node, invitation: null, admitted: 'shared-token' }))
-    const nodes = [...invited, ...others].map((node): ListedNode => {
-      const record = nameKeys.get(holderKey(etcd.prefix, leaseKey(node.lease)))
-      const holder = record && holderOfLease(node.lease, record)
-      return holder?.awaited === undefined ? node : { ...node, awaited: holder }
-    })
-    return nodes.sort((a, b) => inAddressOrder(a.lease, b.lease))
+    const state = await readTrustState(calls).catch(nullIfRefused)
+    return listNodes(calls, state?.trust?.sharedCertificate !== null)
   })
 }
 
-/** `invite` lets nodes read the invitations before it makes one, so a store that refuses this has none. */
-function noneIfUnreadable(error: unknown): [] {
-  if (error instanceof FlanneletteError && error.code === 'store-refused') return []
+/** As `listAdmittedNodes`, over an open connection. */
+export async function listNodes(calls: EtcdCalls, hasSharedLogin: boolean): Promise<ListedNode[]> {
+  const table = new LeaseTable(new LeaseKeys(NETWORK_PREFIX, systemClock()))
+  const invitations = (await readInvitations(calls).catch(nullIfRefused)) ?? []
+  await table.list(calls)
+  const { pairs } = await calls.range(keysUnder(keyUnder(NETWORK_PREFIX, 'names/')))
+  const nameKeys = new Map(pairs.map((pair) => [pair.key, pair]))
+  const describe = (lease: Lease, invitation: Invitation | null): ListedNode => {
+    const record = nameKeys.get(holderKey(NETWORK_PREFIX, leaseKey(lease)))
+    const holder = (record && holderOfLease(lease, record)) ?? null
+    const published = holder?.awaited === undefined ? holder?.name : null
+    const usesSharedLogin = hasSharedLogin && !hasOwnLogin(lease, holder, invitation)
+    return {
+      lease,
+      name: (isNamed(invitation) ? null : published) ?? invitation?.name ?? null,
+      invitation,
+      admitted: admissionOf(lease, invitation, usesSharedLogin),
+      ...(holder?.awaited !== undefined && { awaited: holder }),
+      ...(record !== undefined && { published: record.value }),
+    }
+  }
+  const bySubnet = new Map(table.leases.map((lease) => [nameOf(lease), lease]))
+  const recorded = new Set(invitations.map(({ subnet }) => formatPrefix(subnet)))
+  const admitted = invitations.map((invitation) => {
+    const lease = bySubnet.get(formatPrefix(invitation.subnet))
+    return describe(lease ?? makeLease(invitation.subnets, VACANT_ATTRIBUTES, null, 0), invitation)
+  })
+  const others = table.leases.filter((lease) => !recorded.has(nameOf(lease))).map((lease) => describe(lease, null))
+  return [...admitted, ...others].sort((a, b) => inAddressOrder(a.lease, b.lease))
+}
+
+/** The roles of a stored store get these rights only from the keeper of the first host. */
+function nullIfRefused(error: unknown): null {
+  if (error instanceof FlanneletteError && error.code === 'store-refused') return null
   throw error
 }
 
-/** A node that was invited after it had joined uses the shared login until `join` is repeated on it. */
-function admissionOfInvited(lease: Lease, nameKey: KeyValue | undefined): Admission {
-  if (isVacant(lease)) return 'invitation-unused'
-  return parseHolder(nameKey?.value ?? '')?.isInvited ? 'invitation' : 'shared-token'
+/** Returns whether `invite` has named the host. */
+export function isNamed(invitation: Invitation | null): invitation is Invitation {
+  return invitation !== null && !invitation.isUnnamed
+}
+
+/** flanneld publishes no record, but writes its lease when it starts with the new login. */
+function hasOwnLogin(lease: Lease, holder: Holder | null, invitation: Invitation | null): boolean {
+  if (invitation === null) return false
+  return invitation.flanneld === undefined ? holder?.isInvited === true : lease.revision > invitation.revision
+}
+
+function admissionOf(lease: Lease, invitation: Invitation | null, usesSharedLogin: boolean): Admission {
+  if (isVacant(lease) && isNamed(invitation)) return 'invitation-unused'
+  if (usesSharedLogin && !isVacant(lease)) return 'shared-token'
+  return isNamed(invitation) ? 'invitation' : 'token'
 }
 
 async function readNamedLeases(store: LeaseStore): Promise<Pick<ListedNode, 'lease' | 'name'>[]> {
@@ -132,11 +161,6 @@ export async function readAwaitedNodes(login: EtcdOptions): Promise<ListedNode[]
   return nodes.filter(({ awaited }) => awaited !== undefined)
 }
 
-/** Returns whether an awaited node has had a login of its own, or has been given one. */
-export function needsInvitation({ invitation, awaited }: ListedNode): boolean {
-  return invitation !== null || awaited?.awaited === 'invitation'
-}
-
 /** Returns the lease that the daemon of this host has last held, unless it has lost it. */
 export function readOwnLease(stateDirectory: string): Lease | null {
   const persisted = new StateDirectory(stateDirectory, silentLog).readLease()
@@ -147,7 +171,7 @@ export function isOwnNode({ lease }: ListedNode, own: Lease | null): boolean {
   return own !== null && !isVacant(lease) && sameSubnet(lease, own)
 }
 
-/** Returns `null` for an invitation that no host uses. */
+/** Returns `null` until the daemon of a host has started. */
 export function nodeAddress({ lease }: ListedNode): string | null {
   return isVacant(lease) ? null : identityInWords(lease.attributes)
 }
@@ -164,7 +188,7 @@ export function nodeInWords(node: ListedNode): string {
  */
 export function findNode(word: string, nodes: readonly ListedNode[]): ListedNode | null {
   const wanted = canonicalNodeWord(word)
-  const invited = nodes.find(({ invitation }) => invitation?.name.toLowerCase() === wanted)
+  const invited = nodes.find(({ invitation }) => isNamed(invitation) && invitation.name.toLowerCase() === wanted)
   if (invited !== undefined) return invited
   const found = nodes.filter((node) => {
     const subnets = leaseKey(node.lease).map(formatPrefix)

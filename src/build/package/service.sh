@@ -66,11 +66,12 @@ report_failed_takeover() { # time of its beginning
     'read journalctl -u flannelette, then restart the service or roll back' >&2
 }
 
-# A host with a member of the store of `init` runs its keeper, also if its setup has no such unit yet.
+# A host with a member of the store of `init` runs its keeper, also if its setup has no such unit yet. A node with the shared
+# login gets the service that replaces it.
 replace_keeper() {
-  has_systemd && [ -f /etc/flannelette/setup.json ] && [ -d /var/lib/flannelette-etcd ] || return 0
+  has_systemd && [ -f /etc/flannelette/setup.json ] || return 0
   "$prefix/bin/flannelette" keep-store --upgrade ||
-    echo 'flannelette: the store will not follow a new address of this host; repeat flannelette init or join' >&2
+    echo 'flannelette: the services that keep the store and the login of this host do not run; repeat flannelette init or join' >&2
 }
 
 # The operator may have copied this service, as an installation with npm requires. Such a copy does not change with the package.
@@ -151,7 +152,7 @@ clean_host() {
 
 # The units that `pause` has disabled, one on each line.
 paused_units=/var/lib/flannelette/paused-units
-pausable_units='flannelette flannelette-etcd-keeper flannelette-names flannelette-multicast'
+pausable_units='flannelette flannelette-etcd-keeper flannelette-login flannelette-names flannelette-multicast'
 
 # Lease, login, the store and the networks of the engines stay. etcd runs without this package.
 pause() {

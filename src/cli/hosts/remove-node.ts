@@ -1,7 +1,7 @@
-// `flannelette remove-node`: frees the lease of another node, and ends its invitation.
+// `flannelette remove-node`: frees the lease of another node, and ends its login.
 
 import { EXIT } from '../../base/errors.ts'
-import { FIRST_HOST, type Remedy, sh, step, steps } from '../../base/remedy.ts'
+import { type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { sanitize } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
@@ -20,11 +20,7 @@ interface Flags {
 }
 
 const TO_EXPEL = steps(
-  step(
-    'To keep it out, invite all other nodes, and then disable the shared token.',
-    sh`flannelette token --disable --force`,
-    FIRST_HOST,
-  ),
+  'It still has the shared login of 0.11.0. To keep it out, upgrade flannelette on all other nodes.',
   'Then remove the node again.',
 )
 
@@ -34,10 +30,12 @@ export function removeNodeCommand(
   networkOf = networkOfCommand,
 ): CliCommand {
   const command = new CliCommand('remove-node')
-    .description('free the lease of another node, and revoke its invitation')
+    .description('remove another node from the network: revoke its login, and free its subnet')
     .argument('<node>', 'name, address or subnet, as `nodes` shows them')
-    .note('Only an invited host is kept out. Any other host keeps its login, and its daemon writes the lease again.')
-    .example('flannelette remove-node db1', 'on the first host: expel an invited host')
+    .note(
+      'In a network of `init`, run it on the first host. With another store it only frees the lease, which a running daemon writes again.',
+    )
+    .example('flannelette remove-node db1', 'on the first host: expel a host, even one that runs')
     .example('flannelette remove-node 10.244.7.0/24 --yes', 'free the subnet of a host that no longer exists')
     .exitCodes({
       ok: 'done, or no node has that name',
@@ -54,16 +52,25 @@ export function removeNodeCommand(
     const report = printedProgress(err)
     const network = await networkOf(command)
     const agrees = agreement('remove-node asks before it removes anything', yes)
-    const { outcome, node } = await removeOtherNode({ network, word, isForced: force, agrees, report })
+    const {
+      outcome,
+      node,
+      isExpelled = false,
+    } = await removeOtherNode({ network, word, isForced: force, agrees, report })
     if (outcome === 'removed' && network.directory !== null) noteOutdatedBackup(err)
-    const sentence = outcomeText(outcome, sanitize(word, 300), node?.admitted ?? null)
+    const sentence = outcomeText(outcome, sanitize(word, 300), node?.admitted ?? null, isExpelled)
     const result = { outcome, node: word, changes: report.changes, warnings: report.warnings }
     out(resultText(output, result, paragraph(sentence, terminalOf(process.stdout))))
     if (outcome === 'returned') exit(EXIT.failed)
   })
 }
 
-function outcomeText(outcome: Removal['outcome'], word: string, admitted: Admission | null): Remedy {
+function outcomeText(
+  outcome: Removal['outcome'],
+  word: string,
+  admitted: Admission | null,
+  isExpelled: boolean,
+): Remedy {
   if (outcome === 'declined') return 'Nothing was changed.'
   if (outcome === 'nothing-to-do') return `Nothing was changed: no node has the name, address or subnet "${word}".`
   if (outcome === 'returned') {
@@ -71,7 +78,9 @@ function outcomeText(outcome: Removal['outcome'], word: string, admitted: Admiss
     if (admitted === null) return `${returned} Stop that daemon first.`
     return steps(returned, step('Take that host out of the network.', sh`flannelette leave`, word), TO_EXPEL)
   }
-  if (admitted === null) return `${word} is removed. It returns if its daemon reaches the store again.`
-  if (admitted === 'shared-token') return `${word} is removed. It can return as long as the shared login exists.`
-  return `${word} is removed, and its token is no longer valid.`
+  if (isExpelled) return `${word} is removed, and its login is no longer valid.`
+  if (admitted === 'shared-token') return `${word} is removed. It can return until all other nodes are upgraded.`
+  return admitted === null
+    ? `${word} is removed. It returns if its daemon reaches the store again.`
+    : `${word} is removed.`
 }

@@ -3,10 +3,9 @@
 import { InvalidArgumentError, Option } from 'commander'
 import { formatPrefix, parseIpv6Prefix, parsePrefix } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
-import { placeholder } from '../../base/remedy.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import { type Terminal, terminalOf } from '../../base/terminal.ts'
-import { namedFew } from '../../base/text.ts'
+import { formatMinute, namedFew } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
 import { CliCommand } from '../../command/command.ts'
 import { agreement } from '../../command/confirm.ts'
@@ -15,13 +14,13 @@ import type { Writers } from '../../command/result.ts'
 import { backendsWith } from '../../config/backend-rows.ts'
 import { ETCD_FLAGS } from '../../config/flag-table.ts'
 import { FlagValues } from '../../config/flag-values.ts'
-import { identityInWords, type LeaseKey, subnetTexts } from '../../model/lease/lease.ts'
-import { inviteAgain } from '../../model/status/setup-remedies.ts'
+import { identityInWords, type LeaseKey } from '../../model/lease/lease.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
 import type { NodeFlags } from '../../setup/changes/node-options.ts'
 import { DEFAULT_STORE_PORT } from '../../setup/etcd/layout.ts'
 import { type FirstNode, initWithEtcd, initWithOwnStore } from '../../setup/init.ts'
-import { type ListedNode, needsInvitation } from '../../setup/node-list.ts'
+import { becomeOnlyMember } from '../../setup/members/only-member.ts'
+import type { ListedNode } from '../../setup/node-list.ts'
 import type { Consent } from '../../setup/recovery/backup/restore-plan.ts'
 import { isPromotion, promoteNode } from '../../setup/recovery/promote.ts'
 import { restoreFirstHost } from '../../setup/recovery/restore.ts'
@@ -37,6 +36,7 @@ interface Flags extends NewNodeFlags {
   readonly subnet?: LeaseKey
   readonly yes?: boolean
   readonly inviteOnly?: boolean
+  readonly onlyMember?: boolean
 }
 
 /** The backends that need no further keys in the network config. */
@@ -71,7 +71,7 @@ export function initCommand(writers: Writers): CliCommand {
       `TCP port of the new etcd, which also uses the next port (default: ${DEFAULT_STORE_PORT})`,
       parsePort,
     )
-    .option('--invite-only', 'create no shared token: each host needs a token from `flannelette invite`')
+    .option('--invite-only', 'admit only hosts that have an invitation from `flannelette invite`')
     .addOption(
       new Option(
         '--restore <file>',
@@ -86,7 +86,13 @@ export function initCommand(writers: Writers): CliCommand {
         .argParser(parseSubnetFlag)
         .implies({ sameHost: true }),
     )
-    .option('-y, --yes', 'with --restore or --same-host: do not ask; this never turns encryption off')
+    .addOption(
+      new Option(
+        '--only-member',
+        'on the first host, after the loss of the quorum: remove all other members',
+      ).conflicts(['restore', 'etcdEndpoints']),
+    )
+    .option('-y, --yes', 'with --restore, --same-host or --only-member: do not ask; this never turns encryption off')
   addRunFlags(addNewNodeFlags(command, 'the interface of the default route', 'a restored store'), ETCD_FLAGS)
   // The default of `run` would read as if `init` used an etcd on port 2379.
   command.options.find(({ long }) => long === '--etcd-endpoints')?.default(undefined)
@@ -109,6 +115,8 @@ export function initCommand(writers: Writers): CliCommand {
     const agrees = async (question: string, consent: Consent): Promise<boolean> =>
       consent === 'optional' && !process.stdin.isTTY ? true : ask(question, request.signal)
     if (flags.restore !== undefined) await restoreFirstHost(request, flags.restore, agrees)
+    const askIfAlone = agreement('init --only-member asks before it removes the other members', flags.yes)
+    if (flags.onlyMember) await becomeOnlyMember(request, (question) => askIfAlone(question, request.signal))
     const askIfCutOff = agreement('init --same-host asks first, because this host reaches no other node', flags.yes)
     const withOwnStore = () => (isPromotion(request) ? promoteNode(request, askIfCutOff) : initWithOwnStore(request))
     const node = await (etcd === null ? withOwnStore() : initWithEtcd(request, etcd))
@@ -136,7 +144,7 @@ function etcdFlagsOf(command: CliCommand, { storePort, inviteOnly }: Flags): Nod
   )
 }
 
-/** Without a shared token, the command that prints the line for one host. */
+/** Without a token, the command that prints the line for one host. */
 function joinLine({ address, token }: NonNullable<FirstNode['join']>): string {
   return token === null ? 'flannelette invite NAME' : shellCommand('flannelette', 'join', address, '--token', token)
 }
@@ -155,8 +163,11 @@ function invitation({ join, status, awaited = [] }: FirstNode, line: string): st
   const reach = ports.length === 0 ? '' : `, which must reach ${ports.join(' and ')} of this host`
   const where = join?.token === null ? 'here for' : 'as root on'
   const rejoin = rejoinText(awaited, join?.token ? line : null, terminal)
+  const end = join?.expiresAt ? formatMinute(Date.parse(join.expiresAt)) : null
+  const expiry =
+    end === null ? '' : paragraph(`The token expires at ${end}. flannelette token prints a valid one.`, terminal)
   const host = awaited.length === 0 ? 'other host' : 'new host'
-  return `${rejoin}${paragraph(`Run this ${where} each ${host}${reach}:`, terminal)}\n  ${line}\n\n`
+  return `${rejoin}${paragraph(`Run this ${where} each ${host}${reach}:`, terminal)}\n  ${line}\n\n${expiry}`
 }
 
 function parseNetwork(text: string): string {
@@ -179,25 +190,17 @@ function parsePort(text: string): number {
 
 /**
  * Returns what `init --same-host` tells the nodes that have yet to join the new store.
- * @param join the command with the shared token; `null` without one
+ * @param join the command with a token; `null` if only invitations admit hosts
  */
 function rejoinText(awaited: readonly ListedNode[], join: string | null, terminal: Terminal): string {
   if (awaited.length === 0) return ''
   const addressOf = ({ lease }: ListedNode): string => identityInWords(lease.attributes)
-  const invited = awaited.filter((node) => needsInvitation(node) || join === null)
-  const others = awaited.filter((node) => !invited.includes(node)).map(addressOf)
-  let text = ''
-  if (others.length > 0) {
-    text += paragraph(`Run this on each node of the old store (${namedFew(others)}):`, terminal)
-    text += `\n  ${join} --same-host\n\n`
-  }
-  if (invited.length > 0) {
-    const lines = invited.map(
-      (node) => `  ${inviteAgain(placeholder('NAME'), subnetTexts(node.lease)).line}  # ${addressOf(node)}\n`,
-    )
-    text += paragraph('Invite the nodes of the old store, and add --same-host to each join:', terminal)
-    text += `\n${lines.join('')}\n`
-  }
+  const invite = (node: ListedNode): string =>
+    `  ${shellCommand('flannelette', 'invite', node.awaited?.name ?? 'NAME')}  # ${addressOf(node)}\n`
+  let text =
+    join === null
+      ? `${paragraph('Invite the nodes of the old store, and add --same-host to each join:', terminal)}\n${awaited.map(invite).join('')}\n`
+      : `${paragraph(`Run this on each node of the old store (${namedFew(awaited.map(addressOf))}):`, terminal)}\n  ${join} --same-host\n\n`
   text += paragraph('Until a node has joined, it keeps its subnet, and flannelette status names it.', terminal)
   return `${text}Remove a host that is lost for good:\n\n  flannelette remove-node ADDRESS\n\n`
 }

@@ -9,7 +9,7 @@
 import { formatAddress, type Prefix, samePrefix, type UnderlayAddress } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { areOtherMachines } from '../../base/machine.ts'
-import { FIRST_HOST, placeholder, sh, step, steps } from '../../base/remedy.ts'
+import { FIRST_HOST, sh, step, steps } from '../../base/remedy.ts'
 import { sameAttributes } from '../../model/lease/diff.ts'
 import type { Holder } from '../../model/lease/holder.ts'
 import { identifyHost } from '../../model/lease/host-identity.ts'
@@ -146,7 +146,7 @@ async function askHolder(stored: Lease, { store, clock, log, signal }: Inquiry) 
   return state
 }
 
-/** An invited host has one subnet, so its clone cannot become another node. */
+/** A login has one subnet, so its clone cannot become another node. */
 async function requireOwnReservation(reserved: Lease, plan: StartPlan, options: AgentOptions, inquiry: Inquiry) {
   const isVacant = identityOf(reserved.attributes) === 0
   if (isVacant || hasAddressOfPlan(reserved, plan)) return
@@ -155,16 +155,12 @@ async function requireOwnReservation(reserved: Lease, plan: StartPlan, options: 
     : await whyNotOwn(reserved, plan.persisted, inquiry)
   if (why === null) return
   giveUpSubnet(plan.persisted, options)
-  const message = `this host has the invitation of another host, and does not take its lease ${subnetsInWords(reserved)}: ${why}`
+  const message = `this host has the login of another host, and does not take its lease ${subnetsInWords(reserved)}: ${why}`
   const remedy = steps(
-    'If this is the same host on new hardware, run its join command again with --same-host.',
+    step('If this is the same host on new hardware, confirm that.', sh`flannelette join --same-host`),
     step('If this is the first host on new hardware, run init instead.', sh`flannelette init --same-host`),
-    step('If this host is a copy, take it out of the network.', sh`flannelette leave`),
-    step(
-      'Then invite the copy under a new name, and run the printed join command on it.',
-      sh`flannelette invite ${placeholder('NAME')}`,
-      FIRST_HOST,
-    ),
+    step('If this host is a copy, print a join command.', sh`flannelette token`, FIRST_HOST),
+    'Then run that command on the copy, which gets a login and a subnet of its own.',
   )
   throw new FlanneletteError('lease-conflict', message, { remedy })
 }

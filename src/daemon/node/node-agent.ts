@@ -25,7 +25,7 @@ import { formatMac } from '../../../dataplane/index.ts'
 import { type FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import type { RouteScope } from '../../host/routes/route-scope.ts'
-import { identityInWords, type Lease, nameOf, subnetsInWords, subnetTexts } from '../../model/lease/lease.ts'
+import { identityInWords, type Lease, nameOf, subnetsInWords } from '../../model/lease/lease.ts'
 import { type OnStore, withDeadline } from '../../model/lease/lease-store.ts'
 import type { PersistedLease } from '../../model/state/state-directory.ts'
 import { type Condition, condition, messageOf } from '../../model/status/conditions.ts'
@@ -208,7 +208,7 @@ export class NodeAgent {
     const conditions: Condition[] = [
       ...(this.#stage === 'running' ? [] : [condition('node-not-running', 'node', { stage: this.#stage })]),
       ...this.#lateLink.conditions,
-      ...this.#store.conditions(lease !== null, joined ? subnetTexts(joined.manager.lease) : []),
+      ...this.#store.conditions(lease !== null),
       ...(joined?.configCheck.conditions ?? []),
       ...leaseConditions(lease),
       ...this.#publisher.conditions(),

@@ -39,8 +39,7 @@ export class StoreContact {
     return { name, client, isReachable: this.#isReachable, why, learnedEndpoint, hostNames }
   }
 
-  /** @param subnets those of the lease, for a remedy */
-  conditions(hasLease: boolean, subnets: readonly string[] = []): readonly Condition[] {
+  conditions(hasLease: boolean): readonly Condition[] {
     const { name, isReachable, why: cause } = this.report()
     const data = { cause, remedy: this.#error?.remedy || null }
     if (!hasLease) return cause === '' ? [] : [condition('store-waiting', name, data)]
@@ -48,8 +47,7 @@ export class StoreContact {
     const restored: Condition[] = keepsKey ? [condition('config-restored', 'network config', {})] : []
     if (hasGoneBack) restored.push(condition('store-went-back', name, {}))
     if (isReachable) return restored
-    if (this.#error instanceof InvitationEndedError)
-      return [condition('node-removed', this.#error.hostName, { subnets })]
+    if (this.#error instanceof InvitationEndedError) return [condition('node-removed', this.#error.hostName, {})]
     const code = this.#error?.code === 'store-refused' ? 'store-refused' : 'store-unreachable'
     return [condition(code, name, data), ...restored]
   }

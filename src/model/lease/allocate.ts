@@ -127,7 +127,7 @@ function findReserved(reserved: Lease, network: NetworkRanges, leases: readonly 
     throw new FlanneletteError('lease-conflict', `${what} was changed meanwhile`, { remedy, retryable: true })
   }
   if (fitsNetwork(network, found)) return found
-  const remedy = 'Undo the change of the network config, or remove this host and invite it again.'
+  const remedy = 'Undo the change of the network config, or leave the network and join it again.'
   throw new FlanneletteError('config-invalid', `${what} does not fit the network config`, { remedy })
 }
 

@@ -23,7 +23,7 @@ export interface Holder {
   readonly name: string | null
   /** See `readMachineId`. `null` if the host has none. */
   readonly machine: string | null
-  /** True if the lease is the reservation of an invitation, which no other host may take. */
+  /** True if the holder uses a login of its own, so that no other host may take its lease. */
   readonly isInvited: boolean
   /** True from the question of a starting daemon whether the holder runs, until the holder answers. */
   readonly isAsked: boolean

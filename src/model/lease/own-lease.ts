@@ -145,7 +145,7 @@ export function evaluateOwnKey(
   const attempted = unanswered?.attributes ?? null
   if (attempted !== null && sameAttributes(seen.attributes, attempted)) return 'ours'
   if (isAssigned) return isEqual ? 'ours' : 'overwritten'
-  // The store was restored from a backup that was taken between `invite` and `join`.
+  // The store was restored from a backup that was taken before the daemon wrote its lease.
   if (isVacant(seen) && lease.expiresAtMs === null) return 'outdated'
   const isAfterOutage = isReturning || kind === 'unconfirmed'
   if (!isEqual && isEarlierLease(seen, lease, isAfterOutage)) return 'outdated'
@@ -156,6 +156,8 @@ export function evaluateOwnKey(
   if (isAfterOutage && wasAtAddress && hasOtherFamilies(seen, lease)) return 'outdated'
   if (!hasOwnAddress) return ownerChanged(lease, seen)
   const isReserved = seen.expiresAtMs === null || lease.expiresAtMs === null
+  // A restore has taken the config back too, and the node adopts this key when it applies that config.
+  if (lease.expiresAtMs === null && seen.expiresAtMs === null && differsInFamilies(seen, lease)) return 'same'
   const mayBeOurWrite = kind === 'unconfirmed' || unanswered !== null
   const isOurs = mayBeOurWrite || isReserved || seen.revision <= lease.revision
   return isOurs && isEqual ? 'ours' : duplicate(lease, seen)
@@ -190,7 +192,11 @@ export function sameTunnelEnd(a: Lease, b: Lease): boolean {
 /** Returns whether the network has gained or lost IPv6 between the two leases. A reservation is the operator's to change. */
 function hasOtherFamilies(seen: Lease, own: Lease): boolean {
   const isReserved = seen.expiresAtMs === null || own.expiresAtMs === null
-  return !isReserved && sameSubnet(seen, own) && seen.tunnels.length !== own.tunnels.length
+  return !isReserved && differsInFamilies(seen, own)
+}
+
+function differsInFamilies(seen: Lease, own: Lease): boolean {
+  return sameSubnet(seen, own) && seen.tunnels.length !== own.tunnels.length
 }
 
 /** A node keeps its MAC or key when its address changes, and its address when it gets a new one. */

@@ -1,4 +1,4 @@
-// The lease that holds the subnet of an invited host while that host is not in the network. It is a valid lease of flannel, so
+// The lease that holds the subnet of a host until its daemon has started. It is a valid lease of flannel, so
 // no node takes its subnet. No node has its backend type, so none sends packets to it.
 import type { Lease, LeaseAttributes } from './lease.ts'
 

@@ -12,9 +12,12 @@ import { parseEndpoints } from '../../config/etcd-options.ts'
 import { STORE_MEMBERS_FILE } from './file-names.ts'
 import { formatLastingHolder, type LastingHolder, parseLastingHolders } from './lasting-holders.ts'
 import { readSetupRole } from './setup-record.ts'
+import { type Trust, trustIn, writtenTrust } from './store-trust.ts'
 
 /** A member's ID follows, as etcdctl writes it. */
 export const MEMBER_KEY_PREFIX = '/flannelette/members/'
+/** Has the `Trust`. One listing of the members reads it too. */
+export const TRUST_KEY = `${MEMBER_KEY_PREFIX}trust`
 
 /** Of the keys and of the file; docs/formats.md. */
 const VERSION = 1
@@ -51,6 +54,7 @@ interface KnownStore {
   /** Endpoints that the node's options had earlier. State that names them belongs to this store. */
   readonly former: readonly string[]
   readonly lasting: readonly LastingHolder[]
+  readonly trust: Trust | null
 }
 
 /** The file in a state directory. The daemon and `join` both write it. */
@@ -63,25 +67,27 @@ export class KnownMembers {
 
   read(): KnownStore {
     // Without the file the configured endpoints remain, and the daemon writes it again.
-    const { Version, Members, Former, Lasting } = orNull(() => parseJsonObject(readOwnFile(this.#path))) ?? {}
+    const { Version, Members, Former, Lasting, Trust } = orNull(() => parseJsonObject(readOwnFile(this.#path))) ?? {}
     const urlsIn = (list: unknown): string[] =>
       Version === VERSION && Array.isArray(list) ? list.slice(0, MAX_ENDPOINTS).filter(isEndpoint) : []
     return {
       members: urlsIn(Members),
       former: urlsIn(Former),
       lasting: Version === VERSION ? parseLastingHolders(Lasting) : [],
+      trust: trustIn(Trust),
     }
   }
 
   /** Returns false if the file has these lists already. @throws Error of the file system */
   write(change: Partial<KnownStore>): boolean {
-    const { members, former, lasting } = { ...this.read(), ...change }
+    const { members, former, lasting, trust } = { ...this.read(), ...change }
     const bounded = (urls: readonly string[]): string[] => [...new Set(urls)].slice(0, MAX_ENDPOINTS)
     const content = {
       Version: VERSION,
       Members: bounded(members),
       Former: bounded(former),
       ...(lasting.length > 0 && { Lasting: lasting.map(formatLastingHolder) }),
+      ...(trust !== null && { Trust: writtenTrust(trust) }),
     }
     const text = `${JSON.stringify(content)}\n`
     if (holdsAlready(this.#path, text)) return false

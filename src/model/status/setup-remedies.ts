@@ -1,9 +1,7 @@
 // Remedies for a node that `init` or `join` has made. Its operator has set no flag of the store, and the node's login may
 // change little in etcd, so these remedies name commands of flannelette.
 
-import { formatPrefix } from '../../../dataplane/index.ts'
 import { type Command, FIRST_HOST, onHost, placeholder, type Remedy, sh, step, steps } from '../../base/remedy.ts'
-import { parseInvitedUser } from '../../config/invited-user.ts'
 import { withNetworkSet } from '../../config/network-set-remedy.ts'
 import type { SetupRole } from './setup-role.ts'
 
@@ -15,12 +13,17 @@ const NAME = placeholder('NAME')
 const TOKEN = placeholder('TOKEN')
 
 const STORE_STATUS = sh`systemctl status flannelette-etcd`
-const INVITE_WITH_SUBNET = sh`flannelette invite ${NAME} --subnet ${placeholder('CIDR')}`
+
+export const CHECK_KEEPER = step(
+  'Check the service that manages the logins of hosts.',
+  sh`systemctl status flannelette-etcd-keeper`,
+  FIRST_HOST,
+)
 
 const REPEAT_INIT = step('Run init again to restore what is missing.', sh`flannelette init`)
 
 const FOLLOW_FIRST_HOST = step(
-  'If the first host has a new address, join it at that address.',
+  'If the first host has a new address, and its pings do not reach this host, join it at that address.',
   sh`flannelette join ${ADDRESS}`,
 )
 
@@ -58,7 +61,7 @@ export const STORE_REMEDIES: Readonly<Record<'first' | 'joined', Readonly<Record
   first: {
     unreachable: steps(
       step('Check that the store is running on this host.', STORE_STATUS),
-      step('Check the members and the quorum of the store.', sh`flannelette doctor`),
+      step('List the members of the store, and check its quorum.', sh`flannelette nodes`),
       'If init was interrupted, run the same init command again.',
     ),
     login: REPEAT_INIT,
@@ -73,12 +76,8 @@ export const STORE_REMEDIES: Readonly<Record<'first' | 'joined', Readonly<Record
       REPLACE_FIRST_HOST,
     ),
     login: steps(
-      step(
-        "This host's login was revoked. To stay in the network, invite the host again with its current subnet.",
-        INVITE_WITH_SUBNET,
-        FIRST_HOST,
-      ),
-      'Then run the printed join command on this host.',
+      step('To bring this host back, print a join command.', sh`flannelette token`, FIRST_HOST),
+      'Then run that command on this host, which keeps its subnet if that is still free.',
       step('Or take this host out of the network.', sh`flannelette leave`),
     ),
     certificate: FOLLOW_FIRST_HOST,
@@ -125,12 +124,6 @@ export function setHub(sentence: string, node: string | undefined, role: SetupRo
   return step(sentence, sh`flannelette network set ${assignment}`, role === 'joined' ? FIRST_HOST : undefined)
 }
 
-/** Returns the command that invites a host again. Without its subnets it would get others, which `join` refuses. */
-export function inviteAgain(name: string | Command, subnets: readonly string[]): Command {
-  const flags = subnets.length === 0 ? [] : ['--subnet', subnets.join(',')]
-  return sh`flannelette invite ${name} ${flags}`
-}
-
 /** Returns the command that takes a node to the store at an address or `ADDRESS:PORT`. */
 export function rejoinCommand(store: string): Command {
   return sh`flannelette join ${store} --token ${TOKEN} --same-host`
@@ -141,19 +134,16 @@ export function keepEitherStore(own: string, other: string): Remedy {
   const keptHost = 'the first host of the store that you keep'
   return steps(
     step('Choose the store to keep, and get its token.', sh`flannelette token`, keptHost),
-    step('For a host that joined by invitation, create an invitation instead.', INVITE_WITH_SUBNET, keptHost),
     step('To keep this store, move the other nodes to it.', rejoinCommand(own), 'each node of the other store'),
     step('Or, to keep the other store, move these nodes to it.', rejoinCommand(other), 'each node of this store'),
     'Move the first host of the abandoned store last. All nodes keep their subnets and containers.',
   )
 }
 
-/** For a node whose first host has a new store. @param username that of the node in the lost store */
-export function joinNewStore(endpoint: string, username: string | null): Remedy {
-  const invitee = parseInvitedUser(username)
-  const getToken = invitee === null ? sh`flannelette token` : inviteAgain(invitee.name, [formatPrefix(invitee.subnet)])
+/** For a node whose first host has a new store. */
+export function joinNewStore(endpoint: string): Remedy {
   return steps(
-    step('If you have made that host the new first host, get a token.', getToken, FIRST_HOST),
+    step('If you have made that host the new first host, get a token.', sh`flannelette token`, FIRST_HOST),
     step(
       'Then join the new store. This node keeps its subnet and its containers.',
       rejoinCommand(new URL(endpoint).host),

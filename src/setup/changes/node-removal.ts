@@ -28,6 +28,7 @@ import { type LeaseStore, RESPONSE_TIMEOUT_MS } from '../../model/lease/lease-st
 import { isVacant } from '../../model/lease/vacant-lease.ts'
 import { type PersistedLease, StateDirectory } from '../../model/state/state-directory.ts'
 import { knownMembers } from '../../model/state/store-members.ts'
+import { giveUpLogin } from './login-removal.ts'
 import { removeEmptyBuiltIns } from './netfilter.ts'
 import type { Report } from './report.ts'
 import { keyFileIn } from './wireguard-key.ts'
@@ -57,13 +58,19 @@ interface NodeRemoval {
   /** The result of `readBuiltIns` before the first start. */
   readonly netfilter: readonly string[] | null
   readonly deletesStore: boolean
+  /** False if a failed command is undone. */
+  readonly isLeaving: boolean
 }
 
-export async function removeNode(options: RunOptions, { netfilter, deletesStore }: NodeRemoval, report: Report) {
+export async function removeNode(options: RunOptions, removal: NodeRemoval, report: Report) {
+  const { netfilter, deletesStore, isLeaving } = removal
   const { stateDirectory, subnetFile, dockerOptsFile, apiSocket } = options
   await endSuccessor(stateDirectory)
   // A host must be able to leave a network whose store is gone for ever.
-  await releaseLease(options, report).catch((error: Error) => {
+  const release = releaseLease(options, report).then(() =>
+    deletesStore ? null : giveUpLogin(options, isLeaving, report),
+  )
+  await release.catch((error: Error) => {
     if (deletesStore || error instanceof InvitationEndedError) return
     const end =
       parseInvitedUser(options.etcd.username) === null ? 'it expires, within 24 hours' : 'remove-node frees it'
@@ -120,14 +127,14 @@ export async function releaseLease(options: RunOptions, { changed, warn }: Repor
       return warn(`the lease of ${subnetsInWords(own)} stays, because it belongs to another host: ${why}`)
     await store.release(stored)
     changed(`released the lease of ${subnetsInWords(own)}`)
-    if (knownMembers(options.stateDirectory) === undefined) return
+    if (knownMembers(options.stateDirectory) === undefined || parseInvitedUser(options.etcd.username) !== null) return
     // Without this record, doctor may ask this host for a second store, as it asks one whose lease has expired.
     await store.recordDeparture?.(leaseKey(stored)).catch(() => {})
   }
   await withStore(options, release, isAtAddress ? STORE_LIMIT_MS : STORE_LIMIT_MS + RESPONSE_TIMEOUT_MS)
 }
 
-async function hasAddressOfLease({ lease, underlayAddress }: PersistedLease): Promise<boolean> {
+export async function hasAddressOfLease({ lease, underlayAddress }: PersistedLease): Promise<boolean> {
   const address = formatAddress(underlayAddress ?? identityOf(lease.attributes))
   const links = await showJson<LinkInfo>('ip', ['address', 'show'])
   return links.some(({ addr_info = [] }) => addr_info.some(({ local }) => local === address))

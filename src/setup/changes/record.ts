@@ -5,7 +5,7 @@ import { dirname } from 'node:path'
 import { sweepTemporaryFiles, writeFileAtomically } from '../../base/atomic-file.ts'
 import { removeEmptyDirectory } from '../../base/directories.ts'
 import { FlanneletteError } from '../../base/errors.ts'
-import { holdFileLock } from '../../base/file-lock.ts'
+import { holdFileLock, isLocked } from '../../base/file-lock.ts'
 import { isJsonObject, parseJsonObject } from '../../base/json-object.ts'
 import { readOwnFileIfPresent, removeOwnFile } from '../../base/own-file.ts'
 import type { Remedy } from '../../base/remedy.ts'
@@ -16,6 +16,9 @@ import { SETUP_ROLES, type SetupRole } from '../../model/status/setup-role.ts'
 export { SETUP_DIRECTORY } from '../../model/state/setup-record.ts'
 
 const LOCK_FILE = '/run/flannelette-setup.lock'
+const BACKGROUND_LOCK_FILE = '/run/flannelette-background.lock'
+/** Longer than a restart of etcd, or a takeover of the daemon. */
+const BACKGROUND_WAIT_MS = 60_000
 
 /** See docs/formats.md. */
 const RECORD_VERSION = 1
@@ -186,7 +189,24 @@ export async function exclusively<T>(work: () => Promise<T>): Promise<T> {
       remedy: 'Run the command as root.',
     })
   }
+  return withLock(LOCK_FILE, await holdSetupLock(), work)
+}
+
+/** As `exclusively`, for a service. A command waits for it, because the operator cannot know that it is at work. */
+export async function inBackground<T>(work: () => Promise<T>): Promise<T> {
+  const release = await holdFileLock(BACKGROUND_LOCK_FILE, 0)
+  return withLock(BACKGROUND_LOCK_FILE, release, async () =>
+    withLock(LOCK_FILE, await holdFileLock(LOCK_FILE, 0), work),
+  )
+}
+
+async function holdSetupLock(): Promise<(() => void) | null> {
   const release = await holdFileLock(LOCK_FILE, 0)
+  if (release !== null || !(await isLocked(BACKGROUND_LOCK_FILE))) return release
+  return holdFileLock(LOCK_FILE, BACKGROUND_WAIT_MS)
+}
+
+async function withLock<T>(path: string, release: (() => void) | null, work: () => Promise<T>): Promise<T> {
   if (release === null)
     throw setupError(
       'another init, join or leave runs on this host',
@@ -195,7 +215,7 @@ export async function exclusively<T>(work: () => Promise<T>): Promise<T> {
   try {
     return await work()
   } finally {
-    removeOwnFile(LOCK_FILE)
+    removeOwnFile(path)
     release()
   }
 }

@@ -20,12 +20,12 @@ interface UndoContext {
   readonly readUnitStart: ReadUnitStart
   /** True if the store goes too, with the lease in it. Default: false. */
   readonly deletesStore?: boolean
-  /** True if other programs may have come to rely on forwarding since the change. Default: false. */
-  readonly sparesBridges?: boolean
+  /** True for `leave`, before which other programs may have come to rely on forwarding. Default: false. */
+  readonly isLeaving?: boolean
 }
 
 export async function undoChange(change: HostChange, context: UndoContext): Promise<void> {
-  const { services, report, readUnitStart, deletesStore = false, sparesBridges = false } = context
+  const { services, report, readUnitStart, deletesStore = false, isLeaving = false } = context
   const { target } = change
   switch (change.kind) {
     case 'started': {
@@ -39,9 +39,13 @@ export async function undoChange(change: HostChange, context: UndoContext): Prom
       await new Systemd().disable(target)
       return report.changed(`disabled ${services.label(target)}`)
     case 'node':
-      return removeNode(new NodeOptions(readUnitStart).run, { netfilter: change.netfilter, deletesStore }, report)
+      return removeNode(
+        new NodeOptions(readUnitStart).run,
+        { netfilter: change.netfilter, deletesStore, isLeaving },
+        report,
+      )
     case 'setting': {
-      const bridges = sparesBridges ? await bridgesThatNeed(change) : []
+      const bridges = isLeaving ? await bridgesThatNeed(change) : []
       if (bridges.length > 0) {
         return report.note(`kept ${target} until the next boot: ${bridges.join(', ')} may need forwarding`)
       }
@@ -52,7 +56,7 @@ export async function undoChange(change: HostChange, context: UndoContext): Prom
       for (const sentence of restoreBlock(change)) report.warn(sentence)
       return report.changed(`${existsSync(target) ? 'restored' : 'removed'} ${target}`)
     case 'file':
-      if (target === FORWARDING_FILE && sparesBridges) await restoreDockerPolicy(report.changed)
+      if (target === FORWARDING_FILE && isLeaving) await restoreDockerPolicy(report.changed)
       // A unit that another one has started would otherwise run on without its file.
       if (dirname(target) === UNIT_DIRECTORY && target.endsWith('.service') && change.previous === null) {
         await new Systemd().stop(basename(target, '.service'))

@@ -124,7 +124,7 @@ async function change(
   if (changes.length === 0) return { ...NO_CHANGE, outcome: 'unchanged', rawConfig: read.text }
   const after = decodeNew(text)
   const before = checkNetworkConfig(read.text).derived === null ? null : decode(read.text)
-  const ranges = { before: before?.config ?? null, after: after.config, mayDropIpv6: kind === 'undo' }
+  const ranges = { before: before?.config ?? null, after: after.config, movable: await stored.readMovableSubnets() }
   const leases = await stored.readLeases()
   refuseStranding(leases, ranges)
   const hub = after.backend.wireguard?.hub
@@ -224,8 +224,8 @@ interface RangeChange {
   /** `null` for a config that is not valid. */
   readonly before: NetworkRanges | null
   readonly after: NetworkRanges
-  /** True if nodes may lose the IPv6 subnet that they have beside an IPv4 one. */
-  readonly mayDropIpv6: boolean
+  /** See `StoredConfig.readMovableSubnets`. */
+  readonly movable: ReadonlySet<string>
 }
 
 /**
@@ -233,11 +233,9 @@ interface RangeChange {
  * present config either does not count.
  * @throws FlanneletteError `setup-failed`
  */
-function refuseStranding(leases: readonly Lease[], { before, after, mayDropIpv6 }: RangeChange): void {
+function refuseStranding(leases: readonly Lease[], { before, after, movable }: RangeChange): void {
   const inUse = leases.filter((lease) => before === null || strandedSubnets(before, lease).length === 0)
-  const isKept = (lease: Lease) =>
-    mayDropIpv6 ? keepsSubnets(after, lease) : strandedSubnets(after, lease).length === 0
-  const stranded = inUse.filter((lease) => !isKept(lease))
+  const stranded = inUse.filter((lease) => !keepsSubnets(after, lease))
   if (stranded.length > 0) {
     const listed = stranded.map((lease) =>
       described(lease, strandedSubnets(after, lease).map(formatPrefix).join(' and ')),
@@ -250,17 +248,19 @@ function refuseStranding(leases: readonly Lease[], { before, after, mayDropIpv6 
       ),
     )
   }
-  // A lease has all its subnets in its key. Its node writes the new key with an expiry, and an invited host may not write it.
+  // A lease has all its subnets in its key. A node without its own login writes the new key with an expiry.
   const isReplaced = (lease: Lease) => !fitsNetwork(after, lease) && (before === null || fitsNetwork(before, lease))
-  const reservations = inUse.filter((lease) => lease.expiresAtMs === null && isReplaced(lease))
+  const reservations = inUse.filter(
+    (lease) => lease.expiresAtMs === null && isReplaced(lease) && !movable.has(nameOf(lease)),
+  )
   if (reservations.length === 0) return
   const listed = reservations.map((lease) => described(lease, nameOf(lease)))
   throw setupError(
     `changing the address families would strand ${pluralize(reservations.length, 'reservation')}: ${namedFew(listed)}`,
     steps(
-      step('Find the hosts that have not joined yet, and join them first.', sh`flannelette status`),
+      step('Find the hosts that have yet to join or to be upgraded, and finish that first.', sh`flannelette doctor`),
       step('Free each remaining reservation.', sh`flannelette remove-node ${placeholder('NAME')}`),
-      'After the change, invite those hosts or reserve their subnets again.',
+      'After the change, reserve their subnets again.',
     ),
   )
 }

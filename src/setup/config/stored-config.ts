@@ -1,6 +1,7 @@
 // The network config in etcd, and beside it the record by which `network undo` takes the last change back. One transaction
 // writes both, and only if the config is still the one that was read.
 
+import { formatPrefix } from '../../../dataplane/index.ts'
 import { systemClock } from '../../base/clock.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
@@ -16,6 +17,7 @@ import { identityInWords, type Lease, leaseKey } from '../../model/lease/lease.t
 import { isVacant } from '../../model/lease/vacant-lease.ts'
 import { SET_KEYS, SHOW_CONFIG, THEN_REPEAT } from '../changes/common-steps.ts'
 import { setupError } from '../changes/record.ts'
+import { readInvitations } from '../logins/invitations.ts'
 
 /** See docs/formats.md. */
 const UNDO_VERSION = 1
@@ -73,6 +75,15 @@ export class StoredConfig {
     const table = new LeaseTable(new LeaseKeys(inBytes(this.#prefix), systemClock()))
     await table.list(this.#calls)
     return table.leases
+  }
+
+  /** Resolves with the IPv4 subnets of the hosts whose logins let them gain and lose IPv6. Only the store of `init` has any. */
+  async readMovableSubnets(): Promise<ReadonlySet<string>> {
+    const invitations = await readInvitations(this.#calls).catch((error: unknown) => {
+      if (isRefusal(error)) return [] // a role in an operator's etcd
+      throw error
+    })
+    return new Set(invitations.flatMap(({ key, subnet }) => (key === undefined ? [] : formatPrefix(subnet))))
   }
 
   /** Resolves with the nodes that hold these leases, and what they have published. */

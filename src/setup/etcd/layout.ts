@@ -13,7 +13,8 @@ export const STORE_DIRECTORY = '/var/lib/flannelette-etcd'
 /** Not etcd's 2379: Debian's package starts a server there. */
 export const DEFAULT_STORE_PORT = 2479
 
-const RECORD_VERSION = 1
+/** A store that still has the shared login keeps version 1, which 0.11.0 reads. */
+const RECORD_VERSION = 2
 
 /** The content of `store.json`. */
 export interface StoreRecord {
@@ -21,12 +22,17 @@ export interface StoreRecord {
   readonly address: string
   /** The port for clients. */
   readonly port: number
-  /** The seed of the client certificate. */
-  readonly clientSeed: string
+  /** The keys of the authorities and the secrets of tokens and hosts are derived from it too. */
   readonly rootPassword: string
-  /** The password of the user `join`, and the secret of the token. */
+  /** The fields of version 1; absent once the shared login is retired. */
+  readonly shared?: SharedSecrets
+}
+
+interface SharedSecrets {
+  /** The seed of the shared certificate. */
+  readonly clientSeed: string
+  /** The password of the user `join`. */
   readonly joinPassword: string
-  /** Set by `token --disable`, so that a restore on this host keeps the shared login out. */
   readonly isTokenDisabled?: true
 }
 
@@ -45,14 +51,17 @@ export function storePaths(directory: string) {
     record: `${directory}/store.json`,
     caKey: `${directory}/ca.key`,
     ca: `${directory}/ca.pem`,
-    clientKey: `${directory}/client.key`,
+    rootCertificate: `${directory}/client.pem`,
+    rootKey: `${directory}/client.key`,
     etcdctlVariables: `${directory}/etcdctl.env`,
     host: `${directory}/host.json`,
     member,
     config: `${member}/etcd.yaml`,
     aloneConfig: `${member}/etcd-alone.yaml`,
     memberCa: `${member}/ca.pem`,
-    clientCertificate: `${member}/client.pem`,
+    trustedClients: `${member}/client.pem`,
+    revokedClients: `${member}/revoked.crl`,
+    appliedTrust: `${member}/trust.json`,
     memberChain: `${member}/server.pem`,
     memberKey: `${member}/server.key`,
     data: `${member}/data`,
@@ -80,9 +89,11 @@ export function writePrivateFile(path: string, content: string | Uint8Array): vo
 
 export function writeStoreRecord(directory: string, record: StoreRecord): void {
   // A fixed order of the keys: a repeated `init` must write the same bytes.
-  const { address, port, clientSeed, rootPassword, joinPassword, isTokenDisabled } = record
+  const { address, port, rootPassword, shared } = record
+  const { clientSeed, joinPassword, isTokenDisabled } = shared ?? {}
   const fields = { address, port, clientSeed, rootPassword, joinPassword, isTokenDisabled }
-  writePrivateFile(storePaths(directory).record, jsonText({ version: RECORD_VERSION, ...fields }))
+  const version = shared === undefined ? RECORD_VERSION : 1
+  writePrivateFile(storePaths(directory).record, jsonText({ version, ...fields }))
 }
 
 /** @throws FlanneletteError `usage` without a store, `not-permitted`, `store-unreadable` */
@@ -101,10 +112,12 @@ export function parseStoreRecord(text: string, path: string): StoreRecord {
       remedy: 'A newer version of flannelette wrote the file. Install that version again.',
     })
   }
-  const hasPasswords = typeof rootPassword === 'string' && typeof joinPassword === 'string'
-  if (hasPasswords && typeof clientSeed === 'string' && typeof address === 'string' && typeof port === 'number') {
-    const record = { address, port, clientSeed, rootPassword, joinPassword }
-    return isTokenDisabled === true ? { ...record, isTokenDisabled } : record
+  if (typeof rootPassword === 'string' && typeof address === 'string' && typeof port === 'number') {
+    const record = { address, port, rootPassword }
+    if (version === RECORD_VERSION) return record
+    if (typeof clientSeed === 'string' && typeof joinPassword === 'string') {
+      return { ...record, shared: { clientSeed, joinPassword, ...(isTokenDisabled === true && { isTokenDisabled }) } }
+    }
   }
   throw new FlanneletteError('store-unreadable', `${path} is damaged`, { remedy: 'Restore the file from a backup.' })
 }

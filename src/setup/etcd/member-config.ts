@@ -60,10 +60,9 @@ export function readMemberConfig(directory: string): Member {
   return { directory, address: hostIn(urls[0]!), port: Number(port), others }
 }
 
-/** Returns true for a stored file with which the holder of the client certificate can choose its user. */
-export function takesCertificateAsLogin(directory: string): boolean {
-  const security = readSetting(directory, 'client-transport-security')
-  return isJsonObject(security) && security['client-cert-auth'] === true
+/** Returns false for a stored file, with which etcd may also take the name in a certificate as a login. */
+export function checksRevocations(directory: string): boolean {
+  return isJsonObject(readSetting(directory, 'ClientTLSInfo'))
 }
 
 function readSetting(directory: string, name: string): unknown {
@@ -78,7 +77,7 @@ export function memberConfig(member: Member): string {
 
 /**
  * Returns the file of the first start, which creates the cluster in `dataDirectory`. Authentication is still off, so etcd
- * listens on loopback only. No other process has the client certificate yet.
+ * listens on loopback only. No other process has a client certificate yet.
  */
 export function firstStartConfig(member: Member, dataDirectory: string, clusterToken: string): string {
   return yamlText({
@@ -105,7 +104,9 @@ function settings(member: Member, listenAddress: string) {
     // With `new`, a member that has lost its data would create an empty cluster without authentication.
     'initial-cluster-state': 'existing',
     // The trusted file alone requires the certificate. With `client-cert-auth` etcd would take a name in it as a login.
-    'client-transport-security': { ...identity, 'client-cert-auth': false, 'trusted-ca-file': paths.clientCertificate },
+    'client-transport-security': { ...identity, 'client-cert-auth': false, 'trusted-ca-file': paths.trustedClients },
+    // With a file etcd ignores `--client-crl-file`, and the file has no key of that name. It does take the names of Go's fields.
+    ClientTLSInfo: { CRLFile: paths.revokedClients },
     'peer-transport-security': { ...identity, 'client-cert-auth': true, 'trusted-ca-file': paths.memberCa },
     'enable-grpc-gateway': false,
     // Passwords are 128 random bits. A slow hash adds nothing, and delays each login on a small host.

@@ -1,10 +1,8 @@
-// The TLS handshake and the HTTP pages of a member. They need the client certificate, but neither a login nor a quorum.
+// The HTTP pages of a member. They need the client certificate, but neither a login nor a quorum.
 
-import type { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
 import { get } from 'node:https'
-import { connect } from 'node:tls'
 import { parseJsonObject } from '../../base/json-object.ts'
 import type { TlsMaterial } from '../../daemon/store/etcd/credentials.ts'
 import { hasOtherCa, tlsTrust } from '../../daemon/store/tls-trust.ts'
@@ -86,40 +84,5 @@ async function readPage(
     return null
   } finally {
     request.destroy()
-  }
-}
-
-const HANDSHAKE_MS = 3000
-
-interface VerifiedServer {
-  readonly certificate: X509Certificate
-  /** True if the address is one of this host, even on a link that is down. */
-  readonly isThisHost: boolean
-}
-
-/** Resolves with `null` unless a server with a certificate of the CA responds. */
-export async function shakeHands(
-  url: string,
-  { ca, cert, key }: Readonly<Record<'ca' | 'cert' | 'key', string>>,
-): Promise<VerifiedServer | null> {
-  const host = hostIn(url)
-  const socket = connect({
-    host,
-    port: Number(new URL(url).port),
-    cert,
-    key,
-    ...tlsTrust(host, ca),
-    rejectUnauthorized: true,
-  })
-  socket.on('error', () => {}) // an error after the handshake does not change the certificate
-  try {
-    await once(socket, 'secureConnect', { signal: AbortSignal.timeout(HANDSHAKE_MS) })
-    const certificate = socket.getPeerX509Certificate()
-    return certificate === undefined ? null : { certificate, isThisHost: socket.localAddress === socket.remoteAddress }
-  } catch {
-    // The cause makes no difference to a caller.
-    return null
-  } finally {
-    socket.destroy()
   }
 }

@@ -5,7 +5,7 @@ import { LAST_HOLDERS_PREFIX } from '../../model/lease/holder.ts'
 import { hasKey, leaseKey } from '../../model/lease/lease.ts'
 import { isPermissionDenied, withEtcd } from '../etcd/client.ts'
 import { type HolderRecord, readHolders } from '../members/last-holders.ts'
-import { type NetworkHandle, nodeAddress, readNodes } from '../node-list.ts'
+import { isNamed, type NetworkHandle, nodeAddress, readNodes } from '../node-list.ts'
 import type { KnownHost } from './predecessor.ts'
 
 /** Resolves with the holders of leases first, and within both groups with the latest first. */
@@ -26,13 +26,14 @@ export async function readKnownHosts(network: NetworkHandle): Promise<KnownHost[
         address,
         machine: record?.holder.machine ?? null,
         lease: address === null ? null : node.lease,
-        invitation: node.invitation?.name ?? null,
+        login: node.invitation?.name ?? null,
+        invitation: isNamed(node.invitation) ? node.invitation.name : null,
         ...(node.awaited && { isAwaited: true }),
       }
     })
   const former = notes
     .filter(({ subnets }) => !nodes.some(({ lease }) => collide(lease, subnets)))
-    .map(({ subnets, holder }): KnownHost => ({ ...holder, subnets, lease: null, invitation: null }))
+    .map(({ subnets, holder }): KnownHost => ({ ...holder, subnets, lease: null, login: null, invitation: null }))
   return [...present, ...former]
 }
 

@@ -1,12 +1,14 @@
 // `flannelette nodes`: what the store says about each node, and whether the node answers.
 
 import { parseIpAddress, parseIpPrefix, type UnderlayAddress } from '../../../dataplane/index.ts'
+import { silentLog } from '../../base/log.ts'
 import { backendNamed } from '../../config/backend-rows.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
-import { withStore } from '../../daemon/with-store.ts'
 import { findStatus } from '../../model/instances/status-source.ts'
 import { identityOf, type Lease } from '../../model/lease/lease.ts'
 import { isVacant } from '../../model/lease/vacant-lease.ts'
+import { StateDirectory } from '../../model/state/state-directory.ts'
+import { hostIn, knownMembers } from '../../model/state/store-members.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { hubNameOf } from '../../model/status/hub.ts'
 import { leaseStatus } from '../../model/status/lease-status.ts'
@@ -16,6 +18,7 @@ import { withEtcd } from '../etcd/client.ts'
 import { readMembers } from '../etcd/member-keys.ts'
 import {
   type Admission,
+  isNamed,
   isOwnNode,
   type ListedNode,
   type NetworkHandle,
@@ -23,11 +26,12 @@ import {
   readNodes,
   readOwnLease,
 } from '../node-list.ts'
+import { readRememberedNames } from './remembered-names.ts'
 import { askAddresses } from './responses.ts'
 
 export interface NodeRow {
   readonly name: string | null
-  /** `null` for an unused invitation. */
+  /** `null` until the daemon of the host has started. */
   readonly address: string | null
   readonly subnet: string
   readonly ipv6Subnet: string | null
@@ -48,10 +52,33 @@ export interface NodeRow {
 /** @throws FlanneletteError of the store */
 export async function readNodeTable(network: NetworkHandle, report: Report): Promise<NodeRow[]> {
   const nodes = await readNodes(network)
-  const members = await readMemberHosts(network, report)
+  return rowsOf(nodes, await readMemberHosts(network, report), network, report)
+}
+
+/** Resolves with the nodes that the daemon of this host has last seen. The store need not answer. */
+export async function readRememberedTable(network: NetworkHandle, report: Report): Promise<NodeRow[]> {
+  const { stateDirectory } = network.options
+  const leases = new StateDirectory(stateDirectory, silentLog).readLeases().filter((lease) => !isVacant(lease))
+  const names = await readRememberedNames(stateDirectory)
+  const nodes = leases.map((lease) => ({
+    lease,
+    name: lease.nodeName ?? names(lease),
+    invitation: null,
+    admitted: null,
+  }))
+  const members = knownMembers(stateDirectory)?.read().members.map(hostIn) ?? null
+  return rowsOf(nodes, members, network, report)
+}
+
+async function rowsOf(
+  nodes: readonly ListedNode[],
+  members: readonly string[] | null,
+  network: NetworkHandle,
+  report: Report,
+): Promise<NodeRow[]> {
   const own = readOwnLease(network.options.stateDirectory)
   const leases = nodes.map(({ lease }) => lease).filter((lease) => !isVacant(lease))
-  const hasTunnel = own !== null && (await usesTunnel(own, network))
+  const hasTunnel = own !== null && usesTunnel(own, network)
   const hostOf = (lease: Lease): UnderlayAddress => identityOf(lease.attributes)
   const targetOf = (lease: Lease) => (hasTunnel ? lease.tunnels[0].subnet.address : hostOf(lease))
   const answers = await askAddresses(leases.flatMap((lease) => [targetOf(lease), hostOf(lease)]))
@@ -77,7 +104,7 @@ export async function readNodeTable(network: NetworkHandle, report: Report): Pro
       hostAnswers: through === undefined ? responseAt(hostOf(lease)) : null,
       ...(through !== undefined && { through }),
       admitted,
-      hasInvitation: invitation !== null,
+      hasInvitation: isNamed(invitation),
       ...(node.awaited && { isAwaited: true as const }),
       isMember: members === null ? null : isAmong(node, members),
       isThisHost,
@@ -95,9 +122,9 @@ async function readHubs({ options: { stateDirectory } }: NetworkHandle): Promise
  * Only a node with a tunnel has the first address of its subnet on a device. The leases of `udp` and `alloc` have no type,
  * so there the config decides.
  */
-async function usesTunnel({ attributes }: Lease, { options }: NetworkHandle): Promise<boolean> {
-  const readConfig = async () => parseNetworkConfig(await withStore(options, (store) => store.readNetworkConfig()))
-  const type = attributes.backendType || (await readConfig()).backendType
+function usesTunnel({ attributes }: Lease, { options }: NetworkHandle): boolean {
+  const config = new StateDirectory(options.stateDirectory, silentLog).readLease()?.config
+  const type = attributes.backendType || (config === undefined ? '' : parseNetworkConfig(config).backendType)
   return backendNamed(type)?.carrier === 'tunnel'
 }
 

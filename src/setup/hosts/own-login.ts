@@ -1,50 +1,146 @@
-// The change of this host's node to an invitation, which keeps its subnet and its containers.
+// Gets the node of this host a login of its own: from the keeper in exchange for a token, or on the first host as root.
 
-import { formatPrefix, samePrefix } from '../../../dataplane/index.ts'
-import { FIRST_HOST, sh, step, steps } from '../../base/remedy.ts'
-import { parseInvitedUser } from '../../config/invited-user.ts'
-import { subnetTexts } from '../../model/lease/lease.ts'
-import { inviteAgain } from '../../model/status/setup-remedies.ts'
-import { setupError } from '../changes/record.ts'
-import type { Login } from '../etcd/client.ts'
-import { type SetupRequest, setUpHost } from '../node/host-setup.ts'
-import { readOwnLease } from '../node-list.ts'
-import { Systemd } from '../services/systemd.ts'
+import { hostname } from 'node:os'
+import { isHostName } from '../../base/host-name.ts'
+import { silentLog } from '../../base/log.ts'
+import { areOtherMachines } from '../../base/machine.ts'
+import { orNull } from '../../base/or-null.ts'
+import { readOwnFile } from '../../base/own-file.ts'
+import type { EtcdOptions } from '../../config/etcd-options.ts'
+import { invitedUser } from '../../config/invited-user.ts'
+import type { RunOptions } from '../../config/options.ts'
+import { continuesLease } from '../../daemon/node/lease-claim.ts'
+import { withStore } from '../../daemon/with-store.ts'
+import { readMachineId } from '../../host/machine-id.ts'
+import { identityOf, leaseKey } from '../../model/lease/lease.ts'
+import { type LeaseStore, RESPONSE_TIMEOUT_MS } from '../../model/lease/lease-store.ts'
+import { isVacant } from '../../model/lease/vacant-lease.ts'
+import { NODE_TLS_FILES } from '../../model/state/setup-record.ts'
+import { type PersistedLease, StateDirectory } from '../../model/state/state-directory.ts'
+import { admitHost } from '../admission/admit.ts'
+import { openDesk, withRegister } from '../admission/register.ts'
+import { hasAddressOfLease } from '../changes/node-removal.ts'
+import { clientOptions, type NodeAccess, otherEndpoints, retrying } from '../etcd/client.ts'
+import { STORE_DIRECTORY } from '../etcd/layout.ts'
+import { newKey } from '../logins/certificates.ts'
+import { type Application, type GrantedLogin, publicKeyText } from '../logins/login-request.ts'
+import type { TokenAccess } from '../logins/redeem-token.ts'
+import { deleteRequest, requestLogin } from '../logins/request-login.ts'
+import { asRoot, readCa, rootOptions } from '../logins/root-login.ts'
+import { ETCD_START_MS } from '../members/prepare.ts'
+import { nodeEtcd } from '../members/store-services.ts'
+import type { HostSetup } from '../node/host-setup.ts'
+import { type ListedNode, listAdmittedNodes, nodeWithSubnet } from '../node-list.ts'
+import { changeSubnets, findSuccession, type HostSuccession, type Sponsor } from './same-host.ts'
 
-/** @throws FlanneletteError `setup-failed` if the user is that of an invitation that would strand the containers of this host */
-export function refuseOtherSubnet(username: string, stateDirectory: string): void {
-  const invitee = parseInvitedUser(username)
-  const own = readOwnLease(stateDirectory)
-  if (invitee === null || own === null || samePrefix(own.tunnels[0].subnet, invitee.subnet)) return
-  const subnets = subnetTexts(own).join(',')
-  const message = `this host has the subnet ${subnets}, but the invitation is for ${formatPrefix(invitee.subnet)}`
-  const replace = sh`flannelette remove-node ${invitee.name} && ${inviteAgain(invitee.name, subnetTexts(own))}`
-  throw setupError(
-    message,
-    steps(
-      step('To use the subnet of the invitation, leave the network first.', sh`flannelette leave`),
-      step(
-        'To keep the current subnet instead, replace the invitation, unless another host uses it.',
-        replace,
-        FIRST_HOST,
-      ),
-    ),
-  )
+/** The way to a login. */
+export interface Admitter extends Sponsor {
+  /** May read the network. */
+  readonly reader: EtcdOptions
+  /** @param keyPem the private key, which stays on this host */
+  admit(application: Application, keyPem: string): Promise<NodeAccess>
 }
 
-/** Gives the node of the first host another login, and restarts its daemon. A failure leaves the node as it was. */
-export function changeFirstNodeLogin({ username, password }: Login, request: SetupRequest): Promise<void> {
-  return setUpHost('first', request, async (setup) => {
-    setup.options.set({ 'etcd-username': username, 'etcd-password': password })
-    if (setup.services instanceof Systemd) {
-      await setup.startNode()
-    } else if (setup.options.save(setup.record)) {
-      request.report.warn(
-        step(
-          'The daemon of this host must restart to use its invitation. Stop it with Ctrl-C, then start it again.',
-          sh`flannelette init`,
-        ),
+export function admitterOfToken(token: TokenAccess, { request }: Pick<HostSetup, 'request'>): Admitter {
+  const reader = clientOptions(token)
+  const admit: Admitter['admit'] = async (application, keyPem) => {
+    // The end of the token deletes a request that stays.
+    const cleanUp = () => deleteRequest(reader, keyPem).catch(() => {})
+    const login = await requestLogin(reader, application, keyPem, request).finally(cleanUp)
+    return accessWith(login, keyPem, token)
+  }
+  return { reader, invitee: token.invitee, admit }
+}
+
+export function admitterOfRoot(directory = STORE_DIRECTORY): Admitter {
+  const reader = rootOptions(directory)
+  // The keeper may restart etcd at any time.
+  const admit: Admitter['admit'] = (application, keyPem) =>
+    retrying(ETCD_START_MS, undefined, async () => {
+      const applicant = { ...application, key: publicKeyText(keyPem) }
+      const login = await openDesk(directory, (desk) =>
+        withRegister(desk, () => admitHost(desk, applicant, { kind: 'root' })),
       )
-    }
+      const endpoints = [...reader.endpoints, ...(await asRoot(rootOptions(directory), otherEndpoints))]
+      return accessWith(login, keyPem, { endpoints, caPem: readCa(directory) })
+    })
+  return { reader, invitee: null, admit }
+}
+
+function accessWith(
+  login: GrantedLogin,
+  keyPem: string,
+  { endpoints, caPem }: Pick<NodeAccess, 'endpoints' | 'caPem'>,
+): NodeAccess {
+  return { ...login, keyPem, endpoints, caPem }
+}
+
+/** Returns the name under which this host asks for a login. */
+export function loginNameOf({ hostName = hostname() }: RunOptions): string {
+  return isHostName(hostName) ? hostName : 'host'
+}
+
+/**
+ * Gives the node its login and its subnet, before it starts. A node keeps the login that it has, as long as the store knows it.
+ * Resolves with the host whose place it may be taking.
+ * @throws FlanneletteError `setup-failed`, `out-of-subnets`, `setup-timeout`, and those of the store
+ */
+export async function obtainLogin(setup: HostSetup, admitter: Admitter): Promise<HostSuccession | null> {
+  const { isSameHost = false, isAfterRestore = false } = setup.request
+  const succession = await findSuccession(setup, admitter.reader, admitter)
+  const nodes = await listAdmittedNodes(admitter.reader)
+  const state = new StateDirectory(setup.options.run.stateDirectory, silentLog)
+  const persisted = setup.isRepeated ? state.readLease() : null
+  const presentKey = readPresentKey(setup, nodes)
+  const isCopy = persisted !== null && !isSameHost && (await isCopiedDisk(persisted, setup, presentKey !== null))
+  const claim = succession?.isTaken
+    ? { subnets: succession.predecessor.subnets, replaces: isSameHost || isAfterRestore }
+    : claimOfNode(isCopy ? null : persisted, nodes, setup.options.run)
+  const keyPem = (isCopy ? null : presentKey) ?? newKey()
+  const access = await admitter.admit({ ...claim, name: loginNameOf(setup.options.run) }, keyPem)
+  setup.useStore(access)
+
+  const subnets = await withStore({ ...setup.options.run, etcd: clientOptions(access) }, async (store) => {
+    const reserved = (await store.readReservation!())!
+    // The daemon would take the lease of another machine for that of its original.
+    if (succession?.isTaken && !isVacant(reserved)) await store.release(reserved)
+    return leaseKey(reserved)
   })
+  await changeSubnets(subnets, setup)
+  return succession
+}
+
+/** Returns the node's key if the store has a login for it. */
+function readPresentKey({ isRepeated }: HostSetup, nodes: readonly ListedNode[]): string | null {
+  // A file that is missing or damaged is replaced.
+  const keyPem = isRepeated ? orNull(() => readOwnFile(NODE_TLS_FILES.key, 'certificate')) : null
+  const key = keyPem === null ? null : orNull(() => publicKeyText(keyPem))
+  return key !== null && nodes.some(({ invitation }) => invitation?.key === key) ? keyPem : null
+}
+
+/** A node asks for the subnets that it has. It takes the place of their holder only if that is the node itself. */
+function claimOfNode(persisted: PersistedLease | null, nodes: readonly ListedNode[], options: RunOptions) {
+  if (persisted === null || persisted.isLost) return { subnets: [], replaces: false }
+  const own = persisted.lease
+  const holder = nodeWithSubnet(own.tunnels[0].subnet, nodes)
+  if (holder === null) return { subnets: leaseKey(own), replaces: false }
+  const formerAddresses = new StateDirectory(options.stateDirectory, silentLog).readFormerAddresses(own)
+  const wasAtAddress = formerAddresses.includes(identityOf(holder.lease.attributes))
+  // A restored store may have the login and the lease of an earlier disk.
+  const hasUser = holder.invitation !== null && invitedUser(holder.invitation) === options.etcd.username
+  return { subnets: leaseKey(own), replaces: continuesLease(holder.lease, persisted) || wasAtAddress || hasUser }
+}
+
+/** @param mayAsk true if the login in the files works, so that its running holder can be asked */
+async function isCopiedDisk(persisted: PersistedLease, setup: HostSetup, mayAsk: boolean): Promise<boolean> {
+  if (persisted.isLost || areOtherMachines(persisted.machine, readMachineId())) return true
+  // The copy of a first host has its own store.
+  if (!mayAsk || setup.record.kind.role === 'first' || (await hasAddressOfLease(persisted))) return false
+  const options = { ...setup.options.run, etcd: nodeEtcd(setup.options.run) }
+  const ask = async (store: LeaseStore) => {
+    const stored = await store.read(persisted.lease)
+    return stored !== null && (await store.askHolder?.(stored, setup.request.signal)) === 'running'
+  }
+  // The files may have an earlier address of the store.
+  return withStore(options, ask, RESPONSE_TIMEOUT_MS * 2).catch(() => false)
 }

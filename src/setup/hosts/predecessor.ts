@@ -6,18 +6,19 @@ import { namedFew, sanitize } from '../../base/text.ts'
 import { parseInvitedUser } from '../../config/invited-user.ts'
 import { type IdentityEvidence, identifyHost } from '../../model/lease/host-identity.ts'
 import type { Lease, LeaseKey } from '../../model/lease/lease.ts'
-import { inviteAgain } from '../../model/status/setup-remedies.ts'
 import { setupError } from '../changes/record.ts'
 
 export interface KnownHost {
   readonly subnets: LeaseKey
   readonly name: string | null
-  /** `null` for an invitation that no host uses. */
+  /** `null` until its daemon has started. */
   readonly address: string | null
   readonly machine: string | null
   /** `null` if the lease has ended, or is vacant. */
   readonly lease: Lease | null
-  /** The name of the invitation that reserves the subnets. */
+  /** The name of the login that reserves the subnets. */
+  readonly login: string | null
+  /** The name that `invite` has given the host. */
   readonly invitation: string | null
   /** Present if it has yet to join this store. */
   readonly isAwaited?: true
@@ -74,16 +75,14 @@ export function knownHostInWords({ name, invitation, address, subnets }: KnownHo
 }
 
 /** Returns what the operator must do if this user of etcd may not have the host's subnets; else `null`. */
-export function otherLoginRemedy({ subnets, invitation, name }: KnownHost, username: string | null): Remedy | null {
+export function otherLoginRemedy({ subnets, login, invitation }: KnownHost, username: string | null): Remedy | null {
   const invitee = parseInvitedUser(username)
-  const isAllowed = invitee === null ? invitation === null : samePrefix(invitee.subnet, subnets[0])
+  const isAllowed = invitee === null ? login === null : samePrefix(invitee.subnet, subnets[0])
   if (isAllowed) return null
-  const invite = inviteAgain(invitation ?? name ?? placeholder('NAME'), subnets.map(formatPrefix))
-  const command = invitee === null ? invite : sh`flannelette remove-node ${invitee.name} && ${invite}`
+  const command = invitation === null ? sh`flannelette token` : sh`flannelette invite ${invitation}`
   return steps(
-    step('Leave the network.', sh`flannelette leave`),
-    step('Get an invitation for that subnet.', command, FIRST_HOST),
-    'On this host, run the join command that invite prints, and add --same-host.',
+    step('Print a join command.', command, FIRST_HOST),
+    'Run that command on this host, and add --same-host.',
   )
 }
 
@@ -116,18 +115,15 @@ export function planSuccession(
   return { note: `this node keeps its subnet: ${refusal.message}` }
 }
 
-function stillRunning({ address, subnets, invitation }: PredecessorHost): Error {
+function stillRunning({ address, subnets }: PredecessorHost): Error {
   const subnet = formatPrefix(subnets[0])
-  const remedy =
-    invitation === null
-      ? steps(
-          'Switch that host off.',
-          step(
-            `If a different device now has the address ${address}, free the lease first.`,
-            sh`flannelette remove-node ${subnet}`,
-            FIRST_HOST,
-          ),
-        )
-      : 'Switch that host off. To run a copy alongside it, give the copy its own invitation.'
+  const remedy = steps(
+    'Switch that host off. To run a copy alongside it, join the copy with a token, and omit --same-host.',
+    step(
+      `If a different device now has the address ${address}, free the lease first.`,
+      sh`flannelette remove-node ${subnet}`,
+      FIRST_HOST,
+    ),
+  )
   return setupError(`the host at ${address} still runs with the lease ${subnet}`, remedy)
 }

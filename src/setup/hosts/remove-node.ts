@@ -1,12 +1,13 @@
-// `flannelette remove-node`: frees the lease of another node. For an invited host it also ends the login.
+// `flannelette remove-node`: frees the lease of another node. In the store of `init` it also ends the login.
 
 import { setTimeout as pause } from 'node:timers/promises'
 import { formatPrefix } from '../../../dataplane/index.ts'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { FIRST_HOST, sh, step, steps } from '../../base/remedy.ts'
 import { nameOperand } from '../../base/shell-command.ts'
+import { formatMinute } from '../../base/text.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
-import { invitedUser, parseInvitedUser } from '../../config/invited-user.ts'
+import { parseInvitedUser } from '../../config/invited-user.ts'
 import { withStore } from '../../daemon/with-store.ts'
 import {
   identityInWords,
@@ -18,20 +19,21 @@ import {
 } from '../../model/lease/lease.ts'
 import { canonicalNodeWord } from '../../model/lease/node-word.ts'
 import { ON_FIRST_HOST, REPLACE_FIRST_HOST } from '../../model/status/setup-remedies.ts'
+import { revokeEverywhere } from '../admission/enforcement.ts'
+import { withdraw } from '../admission/records.ts'
+import { openDesk, readRegister, withRegister } from '../admission/register.ts'
+import { mayRetireSharedLogin, retireSharedLogin } from '../admission/shared-login.ts'
+import { hasEnded } from '../admission/tokens.ts'
 import { LIST_NODES } from '../changes/common-steps.ts'
 import { setupError } from '../changes/record.ts'
 import type { Report } from '../changes/report.ts'
-import { withCalls, withEtcd } from '../etcd/client.ts'
+import { withEtcd } from '../etcd/client.ts'
 import { type PublishedMember, readMembers } from '../etcd/member-keys.ts'
-import { deleteAccount } from '../logins/accounts.ts'
-import { type Invitation, invitationKeys } from '../logins/invitations.ts'
 import { readCertificateAt } from '../members/first-member.ts'
 import { readAbsentHosts } from '../members/last-holders.ts'
 import { refuseReplacedHost } from '../members/member-host.ts'
 import { removeMember, warnOfTwoMembers } from '../members/membership.ts'
-import { asRoot, withAccountsLock } from '../members/provision.ts'
 import { noteLimitation } from '../members/read-health.ts'
-import { endOpenWatches } from '../members/store-restart.ts'
 import {
   findNode,
   isOwnNode,
@@ -39,6 +41,7 @@ import {
   type NetworkHandle,
   nodeAddress,
   nodeInWords,
+  nodeWithSubnet,
   readNodes,
   readOwnLease,
   withLeaseStore,
@@ -60,6 +63,8 @@ export interface Removal {
   /** `returned`: the daemon of the host has written its lease again. */
   readonly outcome: 'removed' | 'returned' | 'declined' | 'nothing-to-do'
   readonly node: ListedNode | null
+  /** True if the host has no login with which it could return. */
+  readonly isExpelled?: boolean
 }
 
 /** A daemon that reaches the store writes a deleted lease again at once; one that reads a directory, within a second. */
@@ -72,7 +77,12 @@ export async function removeOtherNode(request: RemovalRequest): Promise<Removal>
   if (network.directory !== null) await refuseReplacedHost(network.directory)
   const nodes = await readNodes(network)
   const node = findNode(word, nodes)
-  if (node === null) return { outcome: await removeWithoutLease(request, nodes), node }
+  if (node === null) {
+    const outcome = await removeWithoutLease(request, nodes)
+    // A host that has left by itself may have kept a connection open.
+    if (outcome !== 'declined' && network.directory !== null) await expel(network.directory, null, request)
+    return { outcome, node }
+  }
   refuseRemoval(node, network)
   const member = await findMember(node, nodes, network)
   // A store without a config has no hub, and its leases can still be removed.
@@ -84,18 +94,15 @@ export async function removeOtherNode(request: RemovalRequest): Promise<Removal>
   if (hubWarning !== null) report.warn(hubWarning)
   if (!(await agrees(question(node, member !== null)))) return { outcome: 'declined', node }
   if (member !== null) await endMember(member, request)
-  const { directory } = network
-  const { invitation } = node
-  if (invitation !== null && directory !== null) {
-    await withAccountsLock(directory, () => withdraw(invitation, directory, network.options.etcd, report))
-  } else {
+  const isExpelled = network.directory !== null && (await expel(network.directory, node, request))
+  if (node.invitation === null) {
     await deleteLease(node.lease, network)
     report.changed(`freed ${subnetsInWords(node.lease)}`)
+    if (network.isMadeByInit) await recordDeparture(network.options.etcd, leaseKey(node.lease))
   }
-  if (network.isMadeByInit) await recordDeparture(network.options.etcd, leaseKey(node.lease))
-  const hasOtherLogin = node.admitted === null || node.admitted === 'shared-token'
-  const hasReturned = hasOtherLogin && (await awaitReturn(node.lease, network))
-  return { outcome: hasReturned ? 'returned' : 'removed', node }
+  if (isExpelled) await noteWaysBack(network.directory!, report)
+  const hasReturned = !isExpelled && (await awaitReturn(node.lease, network))
+  return { outcome: hasReturned ? 'returned' : 'removed', node, isExpelled }
 }
 
 function refuseRemoval(node: ListedNode, { options, directory }: NetworkHandle): void {
@@ -111,9 +118,9 @@ function refuseRemoval(node: ListedNode, { options, directory }: NetworkHandle):
     )
   }
   if (directory !== null) return
-  if (node.invitation !== null) throw setupError(`${nodeInWords(node)} has an invitation`, ON_FIRST_HOST)
+  if (node.invitation !== null) throw setupError(`${nodeInWords(node)} has a login of its own`, ON_FIRST_HOST)
   if (parseInvitedUser(options.etcd.username) !== null) {
-    throw setupError('an invited host cannot change the lease of another node', ON_FIRST_HOST)
+    throw setupError('this host cannot change the lease of another node', ON_FIRST_HOST)
   }
 }
 
@@ -199,24 +206,55 @@ async function isLost({ url, isFirst }: PublishedMember, { directory }: NetworkH
 function question(node: ListedNode, isMember: boolean): string {
   const member = isMember ? ' It is a member of the store, which is removed too.' : ''
   const effect =
-    node.invitation === null
+    node.admitted === null || node.admitted === 'shared-token'
       ? 'If its daemon runs and can log in, it writes its lease again.'
-      : 'Its invitation is revoked, and its containers are cut off.'
+      : 'Its login is revoked, and its containers are cut off.'
   return `This will remove ${nodeInWords(node)}.${member} ${effect} Go on?`
 }
 
-/** The user goes first, so that the host cannot write its lease again. The record goes last, so that a repetition finds it. */
-async function withdraw(invitation: Invitation, directory: string, root: EtcdOptions, report: Report): Promise<void> {
-  const keys = invitationKeys(invitation)
-  const deleteKeys = (...deletes: string[]) =>
-    withCalls(root, (calls) => calls.commit({ when: [], deletes, readOtherwise: { from: keys.record, to: null } }))
-  await asRoot(root, (etcd) => deleteAccount(etcd, invitedUser(invitation)))
-  report.changed(`revoked the login of ${invitation.name}`)
-  await deleteKeys(keys.lease, keys.name)
-  report.changed(`freed ${invitation.subnets.map(formatPrefix).join(' and ')}`)
-  await endOpenWatches(directory, report)
-  await deleteKeys(keys.record)
+/** Ends the login of a node, and the connections of all revoked certificates. Resolves with false if the node can still log in. */
+function expel(directory: string, listed: ListedNode | null, { report }: RemovalRequest): Promise<boolean> {
+  return openDesk(directory, (desk) =>
+    revokeEverywhere(desk, report, () =>
+      withRegister(desk, async (register) => {
+        const node = listed && nodeWithSubnet(listed.lease.tunnels[0].subnet, register.nodes)
+        if (node === null) return true
+        if (node.invitation?.nonce !== listed?.invitation?.nonce) throw changedMeanwhile(node.lease)
+        if (node.invitation !== null) {
+          await withdraw(desk, register, node)
+          if (node.invitation.key !== null) report.changed(`revoked the login of ${node.name}`)
+          report.changed(`freed ${subnetsInWords(node.lease)}`)
+        }
+        if (!mayRetireSharedLogin(register, node)) return node.admitted !== 'shared-token'
+        await retireSharedLogin(desk, register)
+        report.changed('retired the shared login, because all other hosts have their own')
+        return true
+      }),
+    ),
+  )
+}
+
+async function noteWaysBack(directory: string, report: Report): Promise<void> {
+  const tokens = await openDesk(directory, async (desk) => {
+    const register = await readRegister(desk)
+    return register.tokens.filter((token) => token.invitee === null && !hasEnded(desk, token, register))
+  })
+  if (tokens.length > 0) {
+    const lastMs = Math.max(...tokens.map(({ expiresAtMs }) => expiresAtMs ?? Infinity))
+    const until = lastMs === Infinity ? 'without an end' : `until ${formatMinute(lastMs)}`
+    report.note(
+      step(
+        `A token admits any host ${until}. If the removed host may know it, replace it.`,
+        sh`flannelette token --replace`,
+      ),
+    )
+  }
   await noteLimitation(directory, report)
+}
+
+function changedMeanwhile(stored: Lease): FlanneletteError {
+  const message = `${subnetsInWords(stored)} belongs to ${identityInWords(stored.attributes)} now, and was left alone`
+  return new FlanneletteError('lease-conflict', message, { remedy: LIST_NODES })
 }
 
 /** Deletes the lease only as it was listed: another node may have taken the subnet while the operator was asked. */
@@ -225,9 +263,7 @@ async function deleteLease(lease: Lease, { options }: NetworkHandle): Promise<vo
     await store.release(lease)
     return store.read(lease)
   })
-  if (stored === null || sameHolder(stored, lease)) return
-  const message = `${subnetsInWords(lease)} belongs to ${identityInWords(stored.attributes)} now, and was left alone`
-  throw new FlanneletteError('lease-conflict', message, { remedy: LIST_NODES })
+  if (stored !== null && !sameHolder(stored, lease)) throw changedMeanwhile(stored)
 }
 
 function awaitReturn(lease: Lease, { options }: NetworkHandle): Promise<boolean> {

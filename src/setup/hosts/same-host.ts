@@ -8,10 +8,11 @@ import { familyOf } from '../../base/ip-family.ts'
 import { silentLog } from '../../base/log.ts'
 import { FIRST_HOST, prefixed, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
-import { parseInvitedUser } from '../../config/invited-user.ts'
+import { type Invitee, parseInvitedUser } from '../../config/invited-user.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
 import type { RunOptions } from '../../config/options.ts'
 import { podNetworks } from '../../daemon/node/node-plan.ts'
+import { isRefusal } from '../../daemon/store/etcd/failure.ts'
 import { withStore } from '../../daemon/with-store.ts'
 import { answersPing } from '../../host/address-in-use.ts'
 import { readMachineId } from '../../host/machine-id.ts'
@@ -19,7 +20,7 @@ import { fitsRange, type NetworkRanges } from '../../model/lease/allocate.ts'
 import { makeLease } from '../../model/lease/flannel-json.ts'
 import { identifyHost } from '../../model/lease/host-identity.ts'
 import { identityOf, type LeaseKey, leaseKey } from '../../model/lease/lease.ts'
-import { RESPONSE_TIMEOUT_MS } from '../../model/lease/lease-store.ts'
+import { type LeaseStore, RESPONSE_TIMEOUT_MS } from '../../model/lease/lease-store.ts'
 import { type PersistedLease, StateDirectory } from '../../model/state/state-directory.ts'
 import { formatSubnetFile } from '../../model/state/subnet-file-text.ts'
 import { repeatedSetup } from '../../model/status/setup-remedies.ts'
@@ -29,6 +30,7 @@ import { withEtcd } from '../etcd/client.ts'
 import { STORE_DIRECTORY } from '../etcd/layout.ts'
 import { readMembers } from '../etcd/member-keys.ts'
 import { isFurtherMember } from '../members/further-member.ts'
+import { nodeEtcd } from '../members/store-services.ts'
 import type { HostSetup, ReadyNode } from '../node/host-setup.ts'
 import { type NetworkHandle, readOwnLease } from '../node-list.ts'
 import { readKnownHosts } from './known-hosts.ts'
@@ -54,22 +56,38 @@ export interface HostSuccession {
   readonly wasMember: boolean
 }
 
+/** A token, or root: a login with which this host can get a login for another subnet. */
+export interface Sponsor {
+  /** The host that an invitation is for. */
+  readonly invitee: Invitee | null
+}
+
 /**
- * Call it before the node starts. Resolves with `null` if this host has no predecessor.
- * @param login that of root on the first host, else that of the node
+ * For a host that keeps its login. Call it before the node starts. Resolves with `null` if this host has no predecessor.
  * @throws FlanneletteError `setup-failed` if `--same-host` cannot be followed, and those of the store
  */
 export async function succeedPredecessor(setup: HostSetup, login: EtcdOptions): Promise<HostSuccession | null> {
+  const succession = await findSuccession(setup, login, null)
+  if (succession?.isTaken) await startWithSubnets(succession.predecessor, setup, { ...setup.options.run, etcd: login })
+  return succession
+}
+
+/** As `succeedPredecessor`, but changes nothing. @param login that of the sponsor, if there is one */
+export async function findSuccession(
+  setup: HostSetup,
+  login: EtcdOptions,
+  sponsor: Sponsor | null,
+): Promise<HostSuccession | null> {
   const { isSameHost = false, isAfterRestore = false } = setup.request
   if (setup.isRepeated && !isSameHost) return null
   const isMadeByInit = setup.record.kind.role !== 'external'
   const network = { options: { ...setup.options.run, etcd: login }, isMadeByInit, directory: null }
-  const candidates = await readCandidates(setup, network)
+  const candidates = await readCandidates(setup, network, sponsor)
   const predecessor = await chooseStopped(candidates, setup, network)
   if (predecessor === null) return null
 
   const { evidence, lease } = predecessor
-  const blocker = loginBlocker(predecessor, setup)
+  const blocker = sponsor === null ? loginBlocker(predecessor, setup) : null
   if (isSameHost && blocker !== null) {
     throw setupError(
       `the login of this host is not allowed to use the subnet of ${knownHostInWords(predecessor)}`,
@@ -79,7 +97,6 @@ export async function succeedPredecessor(setup: HostSetup, login: EtcdOptions): 
   const isRestoredInPlace = isAfterRestore && evidence.hasAddress && evidence.hasName === true
   const hasReturned = lease === null && identifyHost(evidence) === 'same'
   const isTaken = blocker === null && (isSameHost || isRestoredInPlace || hasReturned)
-  if (isTaken) await startWithSubnets(predecessor, setup, network.options)
   const members = isMadeByInit ? await readFurtherMembers(login) : []
   return { predecessor, isTaken, wasMember: members.some((address) => address === predecessor.address) }
 }
@@ -120,7 +137,11 @@ export function reportSuccession(succession: HostSuccession | null, { status }: 
   )
 }
 
-async function readCandidates(setup: HostSetup, network: NetworkHandle): Promise<PredecessorHost[]> {
+async function readCandidates(
+  setup: HostSetup,
+  network: NetworkHandle,
+  sponsor: Sponsor | null,
+): Promise<PredecessorHost[]> {
   const own = describeThisHost(setup)
   const known = await readKnownHosts(network)
   const { subnets: named } = setup.request
@@ -129,15 +150,19 @@ async function readCandidates(setup: HostSetup, network: NetworkHandle): Promise
     const predecessor = predecessorWith(named, own, known, config)
     return predecessor === null ? [] : [predecessor]
   }
-  const invitee = parseInvitedUser(setup.options.run.etcd.username)
-  const invited = invitee && known.find(({ subnets }) => samePrefix(subnets[0], invitee.subnet))
-  if (!invited) return findPredecessors(own, known)
-  if (invited.address === null) return setup.request.isSameHost ? [] : findPredecessors(own, known)
-  // An invitation names its host, whatever name and address that host has had.
-  const hasAddress = own.addresses.includes(invited.address)
+  const invitee = sponsor?.invitee ?? parseInvitedUser(setup.options.run.etcd.username)
+  // The subnet of a removed host may have gone to another.
+  const isInvitee = ({ subnets, login }: KnownHost): boolean =>
+    samePrefix(subnets[0], invitee!.subnet) && (Boolean(sponsor?.invitee) || login === invitee!.name)
+  const invited = invitee === null ? undefined : known.find(isInvitee)
+  if (invited === undefined) return findPredecessors(own, known)
+  // A login names its host, whatever name and address that host has had.
+  const hasAddress = invited.address !== null && own.addresses.includes(invited.address)
   const isHeld = hasAddress && own.subnets !== null
-  // Only the first host can change to another invitation by itself.
-  if (isHeld) return setup.record.kind.role === 'first' ? findPredecessors(own, known) : []
+  if (isHeld || invited.address === null) {
+    const others = known.filter((host) => host !== invited)
+    return sponsor === null && setup.request.isSameHost && !isHeld ? [] : findPredecessors(own, others)
+  }
   return [
     { ...invited, evidence: { hasState: true, hasAddress, holderMachine: invited.machine, ownMachine: own.machine } },
   ]
@@ -175,21 +200,24 @@ async function chooseStopped(
   return plan.predecessor ?? null
 }
 
-async function isRunning(
-  candidate: PredecessorHost,
-  { request }: HostSetup,
-  { options }: NetworkHandle,
-): Promise<boolean> {
+async function isRunning(candidate: PredecessorHost, setup: HostSetup, { options }: NetworkHandle): Promise<boolean> {
   const { lease, evidence } = candidate
+  const { request } = setup
   if (lease === null) return false
-  // A node that is cut off from the store still forwards. The holder of an invitation is known without this guess.
-  const isInvitee = evidence.hasState && candidate.invitation !== null
+  // A node that is cut off from the store still forwards. The holder of a login is known without this guess.
+  const isInvitee = evidence.hasState && candidate.login !== null
   if (!evidence.hasAddress && !isInvitee && (await answersPing(identityOf(lease.attributes)))) return true
-  // The question is a write, which an invited host may make only to its own keys.
-  const mayAsk = isInvitee || parseInvitedUser(options.etcd.username) === null
-  if (!mayAsk || !(request.isSameHost || request.isAfterRestore)) return false
-  const limitMs = RESPONSE_TIMEOUT_MS + request.timeoutMs
-  return (await withStore(options, async (store) => store.askHolder?.(lease, request.signal), limitMs)) === 'running'
+  if (!(request.isSameHost || request.isAfterRestore)) return false
+  // The question is a write, which a host may make only to its own keys. For any other login the first host asks.
+  const isOwnLogin = isInvitee && setup.isRepeated && setup.record.kind.role === 'joined'
+  const etcd = isOwnLogin ? nodeEtcd(setup.options.run) : options.etcd
+  const ask = async (store: LeaseStore) => store.askHolder?.(lease, request.signal)
+  const state = await withStore({ ...options, etcd }, ask, RESPONSE_TIMEOUT_MS + request.timeoutMs).catch(
+    (error: unknown) => {
+      if (!isRefusal(error)) throw error
+    },
+  )
+  return state === 'running'
 }
 
 /** The first host makes the login that it needs. */
@@ -219,10 +247,16 @@ function predecessorWith(
     throw usageError(`${formatPrefix(subnet)} is not a subnet of this network`, 'Check --subnet and --network.')
   }
   if (own.subnets !== null && samePrefix(own.subnets[0], subnets[0])) return null
-  const holder = known.find(
-    (host) => (host.lease ?? host.invitation) !== null && samePrefix(host.subnets[0], subnets[0]),
-  )
-  const host: KnownHost = holder ?? { subnets, name: null, address: null, machine: null, lease: null, invitation: null }
+  const holder = known.find((host) => (host.lease ?? host.login) !== null && samePrefix(host.subnets[0], subnets[0]))
+  const host: KnownHost = holder ?? {
+    subnets,
+    name: null,
+    address: null,
+    machine: null,
+    lease: null,
+    login: null,
+    invitation: null,
+  }
   const evidence = compareHosts(own, host)
   if (host.name === null || host.isAwaited) return { ...host, evidence: { ...evidence, hasName: true } }
   if (evidence.hasName || evidence.hasAddress) return { ...host, evidence }
@@ -238,26 +272,29 @@ const PROVISIONAL_MTU_BYTES = 1280
 
 /** @param options those of the node, with a login that may release the lease */
 async function startWithSubnets(predecessor: PredecessorHost, setup: HostSetup, options: RunOptions): Promise<void> {
-  const { subnets, lease, invitation, evidence } = predecessor
+  const { subnets, lease, login, evidence } = predecessor
   // The daemon takes a reservation of its address as it is.
-  const isReservedForAddress = lease?.expiresAtMs === null && invitation === null && evidence.hasAddress
+  const isReservedForAddress = lease?.expiresAtMs === null && login === null && evidence.hasAddress
   const rawConfig = await withStore(options, async (store) => {
     if (lease !== null && !isReservedForAddress) await store.release(lease)
     return store.readNetworkConfig()
   })
-  const state = new StateDirectory(options.stateDirectory, silentLog)
+  if (new StateDirectory(options.stateDirectory, silentLog).readLease() !== null) return changeSubnets(subnets, setup)
+  setup.putFile(options.subnetFile, subnetFileWith(subnets, rawConfig))
+}
+
+/** Makes a node that has other subnets give them up, and ask for these at its next start. */
+export async function changeSubnets(subnets: LeaseKey, setup: HostSetup): Promise<void> {
+  const state = new StateDirectory(setup.options.run.stateDirectory, silentLog)
   const persisted = state.readLease()
-  if (persisted === null) {
-    setup.putFile(options.subnetFile, subnetFileWith(subnets, rawConfig))
-  } else if (!samePrefix(persisted.lease.tunnels[0].subnet, subnets[0])) {
-    await setup.stopNode()
-    const { report } = setup.request
-    // The node is stopped, so the command must go on to its start.
-    await releaseLease(setup.options.run, report).catch((error: Error) => {
-      report.warn(`the current lease of this node stays: ${error.message}`)
-    })
-    state.writeLease(withSubnets(persisted, subnets))
-  }
+  if (persisted === null || samePrefix(persisted.lease.tunnels[0].subnet, subnets[0])) return
+  await setup.stopNode()
+  const { report } = setup.request
+  // The node is stopped, so the command must go on to its start.
+  await releaseLease(setup.options.run, report).catch((error: Error) => {
+    report.warn(`the current lease of this node stays: ${error.message}`)
+  })
+  state.writeLease(withSubnets(persisted, subnets))
 }
 
 /** A daemon without a state directory asks for the subnets in subnet.env, as flanneld does. */

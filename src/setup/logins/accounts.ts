@@ -1,64 +1,53 @@
-// The users of a store that `init` created. Each has one role of the same name.
-//
-// The token holds the password of `join`, who may read the password of `node` and nothing else. Nodes keep only that second
-// password, so they continue when the token is replaced. These two users are the shared login; invitations.ts has the users of
-// single hosts.
+// The users and roles of a store that `init` created. Each host and each token has a user, with a role of the same name for its
+// own keys, and the role `invited`, which reads the network.
 import type { Etcd3 } from 'etcd3'
-import { FlanneletteError } from '../../base/errors.ts'
 import { keyUnder } from '../../config/etcd-options.ts'
+import { INVITATIONS_PREFIX } from '../../config/invited-user.ts'
 import { type KeyRange, keysUnder } from '../../daemon/store/etcd/calls.ts'
 import { LAST_HOLDERS_PREFIX } from '../../model/lease/holder.ts'
 import { NETWORK_PREFIX } from '../etcd/client.ts'
-import type { StoreRecord } from '../etcd/layout.ts'
-import { MEMBER_KEYS, publishMembers } from '../etcd/member-keys.ts'
-import { newPassword } from './token.ts'
+import { MEMBER_KEYS } from '../etcd/member-keys.ts'
 
-export const STORE_USERS = { root: 'root', join: 'join', node: 'node' } as const
+/** etcd gives the role of this name every right. */
+export const ROOT_USER = 'root'
+export const READER_ROLE = 'invited'
 
-export const INVITED_ROLE = 'invited'
-export const INVITATIONS_PREFIX = '/flannelette/hosts/'
+export type Grant = readonly ['Read' | 'Readwrite', KeyRange]
 
-const NODE_PASSWORD_KEY = '/flannelette/node-password'
-
-type Grant = readonly ['Read' | 'Readwrite', KeyRange]
-
-const NETWORK_READS: readonly Grant[] = [
+/** `upgradeStore` gives an existing store the rights that are added here. */
+export const NETWORK_READS: readonly Grant[] = [
   ['Read', { from: keyUnder(NETWORK_PREFIX, 'config'), to: null }],
   // flanneld lists and watches the leases without the final slash.
   ['Read', keysUnder(keyUnder(NETWORK_PREFIX, 'subnets'))],
   ['Read', MEMBER_KEYS],
   ['Read', keysUnder(INVITATIONS_PREFIX)],
   ['Read', keysUnder(LAST_HOLDERS_PREFIX)],
+  ['Read', keysUnder(keyUnder(NETWORK_PREFIX, 'names/'))],
 ]
-const NAME_KEYS = keysUnder(keyUnder(NETWORK_PREFIX, 'names/'))
 
-/** By role. `upgradeStore` gives an existing store the rights that are added here. */
-export const GRANTS: Readonly<Record<keyof typeof STORE_USERS | typeof INVITED_ROLE, readonly Grant[]>> = {
-  // etcd gives the role of this name every right.
-  root: [],
-  join: [['Read', { from: NODE_PASSWORD_KEY, to: null }]],
-  node: [...NETWORK_READS, ['Readwrite', keysUnder(keyUnder(NETWORK_PREFIX, 'subnets/'))], ['Readwrite', NAME_KEYS]],
-  invited: [...NETWORK_READS, ['Read', NAME_KEYS]],
+/** Creates root in an empty etcd, and switches authentication on. */
+export async function createAccounts(etcd: Etcd3, rootPassword: string): Promise<void> {
+  await grantMissingRights(etcd, READER_ROLE, NETWORK_READS)
+  await grantMissingRights(etcd, ROOT_USER, [])
+  await etcd.auth.userAdd({ name: ROOT_USER, password: rootPassword })
+  await etcd.auth.userGrantRole({ user: ROOT_USER, role: ROOT_USER })
+  await etcd.auth.authEnable()
 }
 
-/** Creates users and roles in an empty etcd, and switches authentication on. */
-export async function createAccounts(etcd: Etcd3, record: StoreRecord, isInviteOnly: boolean): Promise<void> {
-  const { auth, kv } = etcd
-  await grantMissingRights(etcd)
-  await addUser(etcd, STORE_USERS.root, record.rootPassword)
-  if (!isInviteOnly) {
-    const nodePassword = newPassword()
-    await kv.put({ key: Buffer.from(NODE_PASSWORD_KEY), value: Buffer.from(nodePassword) })
-    await addUser(etcd, STORE_USERS.join, record.joinPassword)
-    await addUser(etcd, STORE_USERS.node, nodePassword)
-  }
-  await auth.authEnable()
+/**
+ * Creates the user of a host or a token. It replaces an earlier one, and what an interrupted command has left of it.
+ * In a store with several members, connect by `atOldestMember`.
+ */
+export async function createAccount(etcd: Etcd3, name: string, password: string, grants: readonly Grant[]) {
+  await deleteAccount(etcd, name)
+  await grantMissingRights(etcd, name, grants)
+  await etcd.auth.userAdd({ name, password })
+  for (const role of [name, READER_ROLE]) await etcd.auth.userGrantRole({ user: name, role })
 }
 
-/** Adds a user with the role of the same name. In a store with several members, connect by `atOldestMember`. */
-export async function addUser({ auth }: Etcd3, name: string, password: string): Promise<void> {
-  await auth.userAdd({ name, password })
-  await auth.userGrantRole({ user: name, role: name })
+/** Resolves with whether `createAccount` has run to its end. */
+export async function hasAccount(etcd: Etcd3, name: string): Promise<boolean> {
+  return (await hasUser(etcd, name)) && (await etcd.auth.userGet({ name })).roles.includes(READER_ROLE)
 }
 
 export async function hasUser({ auth }: Etcd3, name: string): Promise<boolean> {
@@ -73,52 +62,26 @@ export async function deleteAccount(etcd: Etcd3, name: string): Promise<void> {
   if (roles.includes(name)) await etcd.auth.roleDelete({ role: name })
 }
 
-/** Resolves with false for a store that admits hosts only by invitation. */
-export function hasSharedLogin(etcd: Etcd3): Promise<boolean> {
-  return hasUser(etcd, STORE_USERS.join)
-}
-
-/** The roles stay, as in a store that `init --invite-only` has made. */
-export async function deleteSharedUsers(etcd: Etcd3): Promise<void> {
-  for (const name of [STORE_USERS.join, STORE_USERS.node]) {
-    if (await hasUser(etcd, name)) await etcd.auth.userDelete({ name })
+/** Creates a missing role. Each change of a role ends the logins of all nodes, so a right that exists is not granted again. */
+export async function grantMissingRights({ auth }: Etcd3, name: string, grants: readonly Grant[]): Promise<void> {
+  if (!(await auth.roleList()).roles.includes(name)) await auth.roleAdd({ name })
+  const { perm: granted } = await auth.roleGet({ role: name })
+  for (const [permType, range] of grants) {
+    if (granted.some((perm) => isRange(perm, range))) continue
+    const perm = { permType, key: Buffer.from(range.from), range_end: Buffer.from(range.to ?? '') }
+    await auth.roleGrantPermission({ name, perm })
   }
 }
 
-export async function hasNodePassword({ kv }: Etcd3): Promise<boolean> {
-  const { kvs } = await kv.range({ key: Buffer.from(NODE_PASSWORD_KEY) })
-  return kvs.length > 0
-}
-
-export async function deleteNodePassword({ kv }: Etcd3): Promise<void> {
-  await kv.deleteRange({ key: Buffer.from(NODE_PASSWORD_KEY) })
-}
-
-/** The password goes into a file of variables, so only plain characters pass. @throws FlanneletteError `store-refused` */
-export async function readNodePassword({ kv }: Etcd3): Promise<string> {
-  const { kvs } = await kv.range({ key: Buffer.from(NODE_PASSWORD_KEY) })
-  const password = kvs[0]?.value.toString() ?? ''
-  if (/^[\w+/=.-]{1,72}$/.test(password)) return password
-  const remedy = `Write the password of the user ${STORE_USERS.node} to that key. Use up to 72 letters and digits.`
-  throw new FlanneletteError('store-refused', `etcd has no usable password at ${NODE_PASSWORD_KEY}`, { remedy })
-}
-
-/** Brings the stored roles up to date, as root. It creates no user: the operator may have ended the shared login. */
-export async function upgradeStore(etcd: Etcd3): Promise<void> {
-  await grantMissingRights(etcd)
-  await publishMembers(etcd)
-}
-
-/** Each change of a role ends the logins of all nodes, so a right that exists is not granted again. */
-async function grantMissingRights({ auth }: Etcd3): Promise<void> {
-  const { roles } = await auth.roleList()
-  for (const [name, grants] of Object.entries(GRANTS)) {
-    if (!roles.includes(name)) await auth.roleAdd({ name })
-    const { perm: granted } = await auth.roleGet({ role: name })
-    for (const [permType, { from, to }] of grants) {
-      const perm = { permType, key: Buffer.from(from), range_end: Buffer.from(to ?? '') }
-      const exists = granted.some(({ key, range_end }) => key.equals(perm.key) && range_end.equals(perm.range_end))
-      if (!exists) await auth.roleGrantPermission({ name, perm })
-    }
+/** Gives a role these rights, and no others. */
+export async function setRights(etcd: Etcd3, role: string, grants: readonly Grant[]): Promise<void> {
+  await grantMissingRights(etcd, role, grants)
+  for (const perm of (await etcd.auth.roleGet({ role })).perm) {
+    if (grants.some(([, range]) => isRange(perm, range))) continue
+    await etcd.auth.roleRevokePermission({ role, key: perm.key, range_end: perm.range_end })
   }
+}
+
+function isRange({ key, range_end }: { key: Buffer; range_end: Buffer }, { from, to }: KeyRange): boolean {
+  return key.toString() === from && range_end.toString() === (to ?? '')
 }

@@ -1,8 +1,6 @@
-// The invitations in the store of `init`. Each has an etcd user that may write two keys, a reservation at the first of them, and
-// a record that only root may write.
+// The records of the hosts in the store of `init`, which only root may write. Each reserves a subnet. Once its host has joined,
+// it also stands for a certificate, and for an etcd user that may write only that host's lease and name.
 
-import { createHmac } from 'node:crypto'
-import type { Etcd3 } from 'etcd3'
 import type { Ipv4Prefix } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { isHostName } from '../../base/host-name.ts'
@@ -10,81 +8,101 @@ import { parseJsonObject } from '../../base/json-object.ts'
 import { sh, step, steps } from '../../base/remedy.ts'
 import { nameOperand } from '../../base/shell-command.ts'
 import { keyUnder } from '../../config/etcd-options.ts'
-import { type Invitee, invitedUser } from '../../config/invited-user.ts'
+import { INVITATIONS_PREFIX, type Invitee, invitedUser } from '../../config/invited-user.ts'
 import { type EtcdCalls, keysUnder } from '../../daemon/store/etcd/calls.ts'
+import { holderKey } from '../../daemon/store/etcd/name-keys.ts'
 import { formatSubnetKey, parseSubnetKey } from '../../model/lease/flannel-json.ts'
 import type { LeaseKey } from '../../model/lease/lease.ts'
 import { NETWORK_PREFIX } from '../etcd/client.ts'
-import { addUser, deleteAccount, INVITATIONS_PREFIX, INVITED_ROLE } from './accounts.ts'
+import type { Grant } from './accounts.ts'
+import { derivedSecret, serialFor } from './authorities.ts'
+import { requestKeys } from './login-request.ts'
 
+/** 0.11.0 refuses another version, and its nodes list these records. It ignores the fields that it does not know. */
 const RECORD_VERSION = 1
 
-export interface Invitation extends Invitee {
-  /** The key of its lease, which begins with `subnet`. */
+interface InvitationFields {
+  readonly name: string
+  /** The IPv4 subnet, and the IPv6 subnet if the host was ever assigned one. */
   readonly subnets: LeaseKey
-  /** Makes the password differ from that of an earlier invitation with this name. It is no secret. */
+  /** Makes password and serial number differ from those of an earlier host with this name. It is no secret. */
   readonly nonce: string
+  /** The host's public key, see `publicKeyText`. `null` until it has joined; absent while it has the shared certificate. */
+  readonly key?: string | null | undefined
+  /** True unless `invite` has named the host. The name is then only that of its login. */
+  readonly isUnnamed?: boolean | undefined
+  /** The token with which the subnet is freed if no daemon has used it by then. */
+  readonly token?: string | undefined
+  /** The address of a flanneld, which finds its lease only by that. */
+  readonly flanneld?: string | undefined
 }
 
-export function newInvitation(name: string, subnets: LeaseKey, nonce: string): Invitation {
-  const [{ address, length }] = subnets
+export interface Invitation extends InvitationFields, Invitee {
+  /** That of the record's last write; 0 for a new one. */
+  readonly revision: number
+}
+
+export function newInvitation(fields: InvitationFields, revision = 0): Invitation {
+  const [{ address, length }] = fields.subnets
   if (typeof address !== 'number') {
-    const remedy = 'Set Network in the network config, or use the shared token.'
-    throw new FlanneletteError('usage', 'an invitation needs an IPv4 subnet', { remedy })
+    const remedy = 'Set Network in the network config.'
+    throw new FlanneletteError('usage', 'a host needs an IPv4 subnet', { remedy })
   }
   const subnet: Ipv4Prefix = { address, length }
-  return { name, subnet, subnets, nonce }
+  return { ...fields, subnet, revision }
 }
 
-/** Returns the keys of an invitation: its record, and the two that its host may write. */
-export function invitationKeys({ name, subnets }: Invitation) {
-  const key = formatSubnetKey(subnets)
-  return {
-    record: INVITATIONS_PREFIX + name,
-    lease: keyUnder(NETWORK_PREFIX, `subnets/${key}`),
-    name: keyUnder(NETWORK_PREFIX, `names/${key}`),
-  }
+export function leaseKeyOf(subnets: LeaseKey): string {
+  return keyUnder(NETWORK_PREFIX, `subnets/${formatSubnetKey(subnets)}`)
 }
 
-export function formatInvitation({ subnets, nonce }: Invitation): string {
-  return JSON.stringify({ version: RECORD_VERSION, lease: formatSubnetKey(subnets), nonce })
+/** Returns the keys that the host may write: those of its lease and its name, with and without IPv6. */
+export function hostKeys({ subnet, subnets }: Invitation): string[] {
+  const keys = [subnets, [subnet] as const].flatMap((key) => [leaseKeyOf(key), holderKey(NETWORK_PREFIX, key)])
+  return [...new Set(keys)]
+}
+
+export function hostGrants(invitation: Invitation): Grant[] {
+  const grants = hostKeys(invitation).map((key): Grant => ['Readwrite', { from: key, to: null }])
+  return invitation.key === undefined ? [...grants, ['Readwrite', requestKeys(invitedUser(invitation))]] : grants
+}
+
+/** Returns the write of the record, for a transaction. */
+export function recordPut({ name, subnets, nonce, key, isUnnamed, token, flanneld }: Invitation) {
+  const later = { key, isUnnamed: isUnnamed || undefined, token, flanneld }
+  const value = JSON.stringify({ version: RECORD_VERSION, lease: formatSubnetKey(subnets), nonce, ...later })
+  return { key: INVITATIONS_PREFIX + name, value, leaseId: null }
 }
 
 /** @throws FlanneletteError `store-unreadable` for a record that this version does not know, `store-refused` */
 export async function readInvitations(calls: EtcdCalls): Promise<Invitation[]> {
   const { pairs } = await calls.range(keysUnder(INVITATIONS_PREFIX))
-  return pairs.map(({ key, value }) => {
-    const name = key.slice(INVITATIONS_PREFIX.length)
-    const { version, lease, nonce } = parseJsonObject(value) ?? {}
+  return pairs.map(({ key: path, value, modRevision }) => {
+    const name = path.slice(INVITATIONS_PREFIX.length)
+    const { version, lease, nonce, key, isUnnamed, token, flanneld } = parseJsonObject(value) ?? {}
     const subnets = typeof lease === 'string' ? parseSubnetKey(lease) : null
     if (version === RECORD_VERSION && subnets !== null && typeof nonce === 'string' && isHostName(name)) {
-      return newInvitation(name, subnets, nonce)
+      const texts = { key: key === null ? null : textOf(key), token: textOf(token), flanneld: textOf(flanneld) }
+      return newInvitation({ name, subnets, nonce, isUnnamed: isUnnamed === true, ...texts }, modRevision)
     }
     const remedy = steps(
-      'Install the version of flannelette that wrote the invitation.',
-      step('Or delete that key.', sh`etcdctl del ${nameOperand(key)}`),
+      'Install the version of flannelette that wrote the record.',
+      step('Or delete that key.', sh`etcdctl del ${nameOperand(path)}`),
     )
-    throw new FlanneletteError('store-unreadable', `cannot read the invitation at ${key}`, { remedy })
+    throw new FlanneletteError('store-unreadable', `cannot read the record of a host at ${path}`, { remedy })
   })
 }
 
-/** The password is derived, so that `invite` can print it again although neither a key of etcd nor a file holds it. */
-export function invitationPassword(invitation: Invitation, rootPassword: string): string {
-  const message = `${invitedUser(invitation)} ${invitation.nonce}`
-  return createHmac('sha256', rootPassword).update(message).digest('hex').slice(0, 32)
+function textOf(value: unknown): string | undefined {
+  return typeof value === 'string' ? value : undefined
 }
 
-/** Creates the user, and its role of the same name. It replaces what an interrupted command has left of them. */
-export async function createInvitedUser(etcd: Etcd3, invitation: Invitation, password: string): Promise<void> {
-  const { auth } = etcd
-  const name = invitedUser(invitation)
-  const keys = invitationKeys(invitation)
-  await deleteAccount(etcd, name)
-  await auth.roleAdd({ name })
-  for (const key of [keys.lease, keys.name]) {
-    const perm = { permType: 'Readwrite', key: Buffer.from(key), range_end: Buffer.alloc(0) } as const
-    await auth.roleGrantPermission({ name, perm })
-  }
-  await addUser(etcd, name, password)
-  await auth.userGrantRole({ user: name, role: INVITED_ROLE })
+/** The password is derived, so that the first host can write it again although no key of etcd holds it. */
+export function invitationPassword(invitation: Invitation, rootPassword: string): string {
+  return derivedSecret({ rootPassword }, `${invitedUser(invitation)} ${invitation.nonce}`)
+}
+
+/** It does not depend on the key, so a host whose key a restored store does not know can be revoked too. */
+export function serialOf(invitation: Invitation): string {
+  return serialFor(`${invitedUser(invitation)} ${invitation.nonce}`)
 }

@@ -11,7 +11,7 @@ import type { EtcdOptions } from '../../config/etcd-options.ts'
 import { storePaths } from '../etcd/layout.ts'
 import { clientUrlsOfOthers, readMemberConfig } from '../etcd/member-config.ts'
 import { memberUser } from '../etcd/member-keys.ts'
-import { STORE_USERS } from './accounts.ts'
+import { ROOT_USER } from './accounts.ts'
 import { atOldestMember } from './passwords.ts'
 import { asRoot, rootOptions } from './root-login.ts'
 
@@ -42,7 +42,7 @@ export async function createMemberUser({ auth }: Etcd3, directory: string, membe
     const password = memberPassword(directory, member)
     await asRoot(await atOldestMember(rootOptions(directory)), (oldest) => oldest.auth.userAdd({ name, password }))
   }
-  await auth.userGrantRole({ user: name, role: STORE_USERS.root })
+  await auth.userGrantRole({ user: name, role: ROOT_USER })
 }
 
 /** @param directory the store of the first host */

@@ -2,6 +2,7 @@
 // signature holds for one handshake only.
 
 import { X509Certificate } from 'node:crypto'
+import { lookup } from 'node:dns/promises'
 import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
 import { get } from 'node:https'
@@ -10,15 +11,16 @@ import { connect, type DetailedPeerCertificate } from 'node:tls'
 import { parseIpAddress } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { FIRST_HOST, placeholder, prefixed, type Remedy, sh, step, steps } from '../../base/remedy.ts'
-import { sanitize } from '../../base/text.ts'
+import { formatMinute, sanitize } from '../../base/text.ts'
 import { tlsTrust } from '../../daemon/store/tls-trust.ts'
 import { carriesAddress } from '../../host/interface.ts'
+import { type RouteInfo, showJson } from '../../host/ip.ts'
 import { isHidden } from '../../model/status/hub.ts'
 import { PUBLISH_STORE_ADDRESS } from '../../model/status/setup-remedies.ts'
 import { PRINT_JOIN_COMMAND } from '../changes/common-steps.ts'
 import { refuseInterrupted } from '../etcd/client.ts'
 import type { ClientIdentity } from '../etcd/client-identity.ts'
-import { pinOf } from './token.ts'
+import { type JoinToken, pinOf } from './token.ts'
 
 export interface PinnedServer {
   readonly caPem: string
@@ -33,13 +35,42 @@ const MAX_CHAIN = 8
 
 const CHECK_ADDRESS = steps('Check the address.', PRINT_JOIN_COMMAND)
 
+export class TokenEndedError extends FlanneletteError {
+  constructor(server: string, token: JoinToken) {
+    const remedy = steps(
+      step('Get a new token.', sh`flannelette token`, FIRST_HOST),
+      step(
+        'For an invited host, get a new invitation instead.',
+        sh`flannelette invite ${placeholder('NAME')}`,
+        FIRST_HOST,
+      ),
+    )
+    super('store-refused', `the store at ${server} no longer accepts the token: ${whyEnded(token)}`, { remedy })
+  }
+}
+
+function whyEnded(token: JoinToken): string {
+  if ('secret' in token) return 'it is of flannelette 0.11.0 or earlier, and was retired or withdrawn'
+  if (token.expiresAtMs === null) return 'it was replaced or withdrawn'
+  const end = formatMinute(token.expiresAtMs)
+  return hasExpired(token) ? `it has expired at ${end}` : `it was replaced or withdrawn, or has expired at ${end}`
+}
+
+function hasExpired(token: JoinToken): boolean {
+  return 'signature' in token && token.expiresAtMs !== null && token.expiresAtMs <= Date.now()
+}
+
+const CERTIFICATE_ALERT = /alert (bad certificate|unknown ca|certificate expired)/
+/** etcd checks its list of revoked certificates after the handshake. */
+const CLOSED = ['ECONNRESET', 'EPIPE']
+
 /**
  * Takes the CA with that pin from the server's chain. Anyone can send that CA, so a second connection verifies the server with it.
- * @throws FlanneletteError `store-unreadable`, `store-refused`, `interrupted`
+ * @throws TokenEndedError; FlanneletteError `store-unreadable`, `store-refused`, `interrupted`
  */
 export async function contactPinned(
   endpoint: string,
-  pin: string,
+  token: JoinToken,
   { certPem: cert, keyPem: key }: ClientIdentity,
   signal?: AbortSignal,
 ): Promise<PinnedServer> {
@@ -47,17 +78,30 @@ export async function contactPinned(
   const target = { host: url.hostname.replace(/^\[(.*)\]$/, '$1'), port: Number(url.port || 443), cert, key }
   const timeout = AbortSignal.timeout(CONTACT_MS)
   const limit = signal === undefined ? timeout : AbortSignal.any([signal, timeout])
-  const failed = (cause: unknown): never => {
+  const failed = async (cause: unknown): Promise<never> => {
     refuseInterrupted(signal)
-    // In TLS 1.2 this alert ends the handshake before the chain can be read. The store with that CA would not send it.
-    if (/alert (bad certificate|unknown ca)/.test(String(cause))) throw otherCa(url.host)
-    throw contactError(url.host, target, timeout.aborted ? 'ETIMEDOUT' : codeOf(cause), cause)
+    const code = timeout.aborted ? 'ETIMEDOUT' : codeOf(cause)
+    throw contactError(url.host, { ...target, source: await readSourceAddress(target.host) }, code, cause)
   }
-  const chain = await readChain(target, limit).catch(failed)
-  const ca = chain.find((certificate) => pinOf(certificate) === pin)
+  const chain = await readChain(target, limit).catch((cause: unknown) => {
+    // In TLS 1.2 this alert ends the handshake before the chain can be read.
+    if (!CERTIFICATE_ALERT.test(String(cause))) return failed(cause)
+    throw hasExpired(token) ? new TokenEndedError(url.host, token) : unknownToken(url.host)
+  })
+  const ca = chain.find((certificate) => pinOf(certificate) === token.pin)
   if (ca === undefined) throw otherCa(url.host)
   const caPem = new X509Certificate(ca).toString()
-  return { caPem, wallMs: await readDate(target, caPem, limit).catch(failed) }
+  const wallMs = await readDate(target, caPem, limit).catch((cause: unknown) => {
+    if (!CERTIFICATE_ALERT.test(String(cause)) && !CLOSED.includes(codeOf(cause))) return failed(cause)
+    throw new TokenEndedError(url.host, token)
+  })
+  return { caPem, wallMs }
+}
+
+/** Resolves with the address from which this host connects to an IPv4 host; `null` without a route. */
+async function readSourceAddress(host: string): Promise<string | null> {
+  const route = async () => showJson<RouteInfo>('ip', ['route', 'get', (await lookup(host, 4)).address])
+  return (await route().catch(() => []))[0]?.prefsrc ?? null
 }
 
 interface Target {
@@ -107,6 +151,15 @@ function otherCa(server: string): FlanneletteError {
   return new FlanneletteError('store-refused', message, { remedy })
 }
 
+/** The alert of TLS 1.2 does not say why. */
+function unknownToken(server: string): FlanneletteError {
+  const message = `the server at ${server} does not accept the token, so no secret was sent`
+  const causes = 'The token has ended, is older than a restore of the store, or belongs to another network.'
+  return new UnknownTokenError('store-refused', message, { remedy: steps(causes, CHECK_ADDRESS) })
+}
+
+export class UnknownTokenError extends FlanneletteError {}
+
 function codeOf(error: unknown): string {
   return (error as NodeJS.ErrnoException).code ?? ''
 }
@@ -117,15 +170,34 @@ function isAddressOfThisHost(host: string): boolean {
   return address !== null && !/^(127\.|::1$)/.test(host) && carriesAddress(address)
 }
 
-export function contactError(server: string, { host, port }: Target, code: string, cause: unknown): FlanneletteError {
+/** The first host knows only its nodes, so its doctor cannot name the rule for a host that has yet to join. */
+function openPortSteps(source: string | null, port: number): Remedy {
+  const from = source ?? placeholder('ADDRESS')
+  const number = String(port)
+  const richRule = `rule family=ipv4 source address=${source ?? 'ADDRESS'} port port=${port} protocol=tcp accept`
+  return steps(
+    `Check that the firewalls of the first host admit TCP port ${port} from this host. Behind NAT, use the router's address.`,
+    step('With ufw, add this rule.', sh`ufw allow from ${from} to any port ${number} proto tcp`, FIRST_HOST),
+    step('With firewalld, add this rule.', sh`firewall-cmd --add-rich-rule ${richRule}`, FIRST_HOST),
+    step(
+      'With iptables, add this rule.',
+      sh`iptables -I INPUT -s ${from} -p tcp --dport ${number} -j ACCEPT`,
+      FIRST_HOST,
+    ),
+    step('After this host has joined, print the other rules that it needs.', sh`flannelette doctor`, FIRST_HOST),
+  )
+}
+
+export function contactError(
+  server: string,
+  { host, port, source = null }: Pick<Target, 'host' | 'port'> & { readonly source?: string | null },
+  code: string,
+  cause: unknown,
+): FlanneletteError {
   const unreachable = (why: string, remedy: Remedy) =>
     new FlanneletteError('store-unreadable', `cannot reach the store at ${server}: ${why}`, { remedy, cause })
   const noContact = steps(
-    step(
-      `Check that no firewall blocks TCP port ${port}. This command prints the rules that the first host lacks.`,
-      sh`flannelette doctor`,
-      FIRST_HOST,
-    ),
+    openPortSteps(source, port),
     !isHidden(host) &&
       step(
         'If this host is behind the same router as the first host, that router may not forward its public address from the inside. In that case, join with the LAN address of the first host, which this command lists.',

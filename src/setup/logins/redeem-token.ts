@@ -1,14 +1,13 @@
-// Trades a token for the credentials of a node. Nothing is written, on this host or in the store.
+// Logs in with a token. Nothing is written, on this host or in the store.
 
 import { isIP } from 'node:net'
 import { type Clock, systemClock } from '../../base/clock.ts'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
-import { FIRST_HOST, placeholder, sh, step, steps } from '../../base/remedy.ts'
+import { FIRST_HOST, sh, step } from '../../base/remedy.ts'
 import { maskSecrets } from '../../base/secrets.ts'
-import { formatSpan, sanitize } from '../../base/text.ts'
+import { formatMinute, formatSpan, sanitize } from '../../base/text.ts'
 import { keyUnder, parseEndpoints } from '../../config/etcd-options.ts'
-import { invitedUser } from '../../config/invited-user.ts'
-import { inviteAgain } from '../../model/status/setup-remedies.ts'
+import { type Invitee, invitedUser } from '../../config/invited-user.ts'
 import {
   clientOptions,
   isWrongPassword,
@@ -16,22 +15,34 @@ import {
   NETWORK_PREFIX,
   type NodeAccess,
   otherEndpoints,
+  withCalls,
   withEtcd,
 } from '../etcd/client.ts'
-import { clientIdentity } from '../etcd/client-identity.ts'
+import { type ClientIdentity, identityFrom, sharedIdentity } from '../etcd/client-identity.ts'
 import { DEFAULT_STORE_PORT, httpsUrl } from '../etcd/layout.ts'
-import { readNodePassword, STORE_USERS } from './accounts.ts'
-import { contactPinned } from './pinned-server.ts'
-import { type JoinToken, parseToken } from './token.ts'
+import { tokenFields } from './authorities.ts'
+import { contactPinned, TokenEndedError } from './pinned-server.ts'
+import { readNodePassword, SHARED_USERS } from './shared-accounts.ts'
+import { type JoinToken, parseToken, tokenLogin } from './token.ts'
+import { parseTokenRecord, TOKENS_PREFIX } from './token-record.ts'
+import { issuesLogins, readTrustState } from './trust.ts'
 
 export interface JoinRequest {
   /** `HOST` or `HOST:PORT`; an IPv6 address with a port has brackets. */
   readonly address: string
   readonly token: string
-  /** Those of a host that is a node already, for the remedy of a withdrawn invitation. */
-  readonly ownSubnets?: readonly string[]
   readonly signal?: AbortSignal | undefined
   readonly clock?: Pick<Clock, 'wallMs'>
+}
+
+export interface TokenAccess extends NodeAccess {
+  readonly networkConfig: string
+  /** True if the login may only read the network and ask for that of a host. A token of 0.11.0 may give that of a node. */
+  readonly onlyAdmits: boolean
+  /** The host that an invitation is for. */
+  readonly invitee: Invitee | null
+  /** A sentence; `null` if the clock of this host is right. */
+  readonly clockWarning: string | null
 }
 
 /** Above the drift of a host without NTP, and below the error of a wrong time zone. */
@@ -39,57 +50,48 @@ const MAX_CLOCK_OFFSET_MS = 15 * 60_000
 
 /**
  * Verifies the server by the token's pin, and only then sends the token's secret.
- * @throws FlanneletteError `usage`, `store-unreadable`, `store-refused`, `config-missing`, `clock-offset`, `interrupted`
+ * @throws TokenEndedError; FlanneletteError `usage`, `store-unreadable`, `store-refused`, `config-missing`, `interrupted`
  */
-export async function verifyJoin(request: JoinRequest): Promise<NodeAccess & { networkConfig: string }> {
+export async function verifyJoin(request: JoinRequest): Promise<TokenAccess> {
   const endpoint = joinEndpoint(request.address)
   const server = new URL(endpoint).host
   const token = parseToken(request.token)
-  const identity = clientIdentity(token.seed)
-  const { caPem, wallMs } = await contactPinned(endpoint, token.pin, identity, request.signal)
-  if (wallMs !== null) refuseClockOffset(server, (request.clock ?? systemClock()).wallMs(), wallMs)
+  const identity = identityOfToken(token)
+  const { caPem, wallMs } = await contactPinned(endpoint, token, identity, request.signal)
+  const clockWarning = wallMs === null ? null : clockOffset(server, (request.clock ?? systemClock()).wallMs(), wallMs)
   const trust = { endpoints: [endpoint], caPem, ...identity }
-  const access = { ...trust, ...(await logIn(trust, token, server, request.ownSubnets ?? [])) }
-  return withEtcd(clientOptions(access), async (etcd) => {
-    const [config] = (await etcd.kv.range({ key: Buffer.from(keyUnder(NETWORK_PREFIX, 'config')) })).kvs
-    if (config === undefined) {
-      const remedy = step('Repeat init to write the config.', sh`flannelette init`, FIRST_HOST)
-      throw new FlanneletteError('config-missing', `the store at ${server} has no network config`, { remedy })
-    }
-    return { ...access, endpoints: [endpoint, ...(await otherEndpoints(etcd))], networkConfig: config.value.toString() }
-  })
+  try {
+    const access = { ...trust, ...(await logIn(trust, token)) }
+    const onlyAdmits = 'signature' in token || access.username === SHARED_USERS.join
+    return await withEtcd(clientOptions(access), async (etcd) => {
+      const networkConfig = await etcd.get(keyUnder(NETWORK_PREFIX, 'config')).string()
+      if (networkConfig === null) {
+        const remedy = step('Repeat init to write the config.', sh`flannelette init`, FIRST_HOST)
+        throw new FlanneletteError('config-missing', `the store at ${server} has no network config`, { remedy })
+      }
+      const record = 'signature' in token ? await etcd.get(TOKENS_PREFIX + tokenLogin(token.seed).id).string() : null
+      const invitee = parseTokenRecord(record ?? '')?.invitee ?? null
+      const endpoints = [endpoint, ...(await otherEndpoints(etcd))]
+      return { ...access, endpoints, networkConfig, onlyAdmits, invitee, clockWarning }
+    })
+  } catch (error) {
+    throw isWrongPassword(error) ? new TokenEndedError(server, token) : error
+  }
 }
 
-/** Resolves with the login of the node: that of the invitation, or the shared one, for which the token is traded. */
-async function logIn(
-  trust: Omit<NodeAccess, keyof Login>,
-  token: JoinToken,
-  server: string,
-  ownSubnets: readonly string[],
-): Promise<Login> {
-  const { invitee, secret } = token
-  const login = { username: invitee === undefined ? STORE_USERS.join : invitedUser(invitee), password: secret }
-  try {
-    return await withEtcd(clientOptions({ ...trust, ...login }), async (etcd) =>
-      invitee === undefined ? { username: STORE_USERS.node, password: await readNodePassword(etcd) } : login,
-    )
-  } catch (error) {
-    if (!isWrongPassword(error)) throw error
-    const known = `the token belongs to the store at ${server}`
-    if (invitee === undefined) {
-      const remedy = steps(
-        step('Get the current token.', sh`flannelette token`, FIRST_HOST),
-        step(
-          'If the shared token is disabled, get an invitation instead.',
-          sh`flannelette invite ${placeholder('NAME')}`,
-          FIRST_HOST,
-        ),
-      )
-      throw new FlanneletteError('store-refused', `${known}, but the token was replaced`, { remedy })
-    }
-    const remedy = step('Get a new invitation.', inviteAgain(invitee.name, ownSubnets), FIRST_HOST)
-    throw new FlanneletteError('store-refused', `${known}, but the invitation was withdrawn`, { remedy })
-  }
+export function identityOfToken(token: JoinToken): ClientIdentity {
+  if ('secret' in token) return sharedIdentity(token.seed)
+  return identityFrom(tokenFields(token.seed, token.expiresAtMs), Buffer.from(token.signature, 'hex'))
+}
+
+async function logIn(trust: Omit<NodeAccess, keyof Login>, token: JoinToken): Promise<Login> {
+  if ('signature' in token) return tokenLogin(token.seed)
+  if (token.invitee !== undefined) return { username: invitedUser(token.invitee), password: token.secret }
+  const login = { username: SHARED_USERS.join, password: token.secret }
+  const join = clientOptions({ ...trust, ...login })
+  // The role may read the trust only after the upgrade of the first host.
+  if (await withCalls(join, readTrustState).then(issuesLogins, () => false)) return login
+  return { username: SHARED_USERS.node, password: await withEtcd(join, readNodePassword) }
 }
 
 /** @throws FlanneletteError `usage` */
@@ -102,7 +104,7 @@ export function joinEndpoint(address: string): string {
     isIP(bare) === 0 ? `https://${bare}${hasPort ? '' : `:${DEFAULT_STORE_PORT}`}` : httpsUrl(bare, DEFAULT_STORE_PORT)
   try {
     // A token in the place of the address would be sent to the name server.
-    if (!/,|^FLT[12]_/i.test(bare)) return parseEndpoints(url)[0]!
+    if (!/,|^FLT\d_/i.test(bare)) return parseEndpoints(url)[0]!
   } catch {
     // The message of the parser is about the flags of `run`.
   }
@@ -110,14 +112,10 @@ export function joinEndpoint(address: string): string {
   throw usageError(`"${shown}" is not the address of a host`, 'Give HOST, HOST:PORT or [IPV6]:PORT.')
 }
 
-function refuseClockOffset(server: string, ownMs: number, serverMs: number): void {
+function clockOffset(server: string, ownMs: number, serverMs: number): string | null {
   const offsetMs = Math.abs(ownMs - serverMs)
-  if (offsetMs <= MAX_CLOCK_OFFSET_MS) return
+  if (offsetMs <= MAX_CLOCK_OFFSET_MS) return null
   const span = formatSpan(Math.round(offsetMs / 60_000) * 60_000)
-  const minute = (ms: number) => `${new Date(ms).toISOString().slice(0, 16).replace('T', ' ')} UTC`
-  const times = `${minute(ownMs)} here, ${minute(serverMs)} there`
-  const message = `the clock of this host is ${span} ${ownMs > serverMs ? 'ahead of' : 'behind'} the clock of ${server} (${times})`
-  throw new FlanneletteError('clock-offset', message, {
-    remedy: 'Correct the clock that is wrong, for example by turning on NTP.',
-  })
+  const times = `${formatMinute(ownMs)} here, ${formatMinute(serverMs)} there`
+  return `the clock of this host is ${span} ${ownMs > serverMs ? 'ahead of' : 'behind'} the clock of ${server} (${times})`
 }

@@ -1,35 +1,48 @@
-// The token of `join`: `FLT1_PIN_SEED_SECRET_CHECK`, in hexadecimal digits. PIN is the SHA-256 fingerprint of the CA's
-// certificate, SEED gives the client certificate, and SECRET is the password of etcd's user `join`. CHECK tells a token that was
-// copied wrongly from one that was replaced. Every host derives the client's key and certificate from SEED, so that derivation
-// is a part of the format.
+// The token of `join`: `FLT3_PIN_SEED_END_SIGNATURE_CHECK`, in hexadecimal digits. PIN is the SHA-256 fingerprint of the CA's
+// certificate. SEED gives the token's key, user and password. END is its expiry in seconds since 1970, or 0, and SIGNATURE
+// completes its certificate. CHECK tells a token that was copied wrongly from one that has ended. Every host derives the
+// certificate and the login, so that derivation is a part of the format.
 //
-// An invitation is `FLT2_PIN_SEED_SECRET_USER_CHECK`. USER is the etcd user of that one host, and SECRET is its password.
+// The tokens of 0.11.0 work until their store retires the shared certificate, which their SEED gives. `FLT1_PIN_SEED_SECRET_CHECK`
+// has the password of the user `join`, and `FLT2_PIN_SEED_SECRET_USER_CHECK` that of an invited host.
 
 import { createHash, randomBytes, X509Certificate } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { fileProblem } from '../../base/own-file.ts'
-import { FIRST_HOST, placeholder, sh, step, steps } from '../../base/remedy.ts'
+import { FIRST_HOST, sh, step } from '../../base/remedy.ts'
 import { readStandardInput, readTextFile } from '../../base/text-input.ts'
 import type { Environment } from '../../config/flag-values.ts'
-import { formatInvitee, type Invitee, parseInvitee } from '../../config/invited-user.ts'
+import { type Invitee, parseInvitee } from '../../config/invited-user.ts'
 import { GIVE_TOKEN } from '../changes/common-steps.ts'
 
-export interface JoinToken {
+export interface AdmissionToken {
+  readonly pin: string
+  readonly seed: string
+  /** In whole seconds. `null`: never. */
+  readonly expiresAtMs: number | null
+  readonly signature: string
+}
+
+export interface SharedToken {
   readonly pin: string
   readonly seed: string
   readonly secret: string
-  /** The host of an invitation; absent in the shared token. */
+  /** The host of an invitation. */
   readonly invitee?: Invitee
 }
 
-const COMMON_PARTS = '[0-9a-f]{64}_[0-9a-f]{32}_[0-9a-f]{32}'
-const TOKENS = new RegExp(`(?:FLT1_${COMMON_PARTS}|FLT2_${COMMON_PARTS}_[0-9a-f]+)_[0-9a-f]{8}`, 'g')
-const TOKEN_START = /FLT[12]_/
-const PRINT_AGAIN = steps(
-  step('Print the token, and copy it again.', sh`flannelette token`, FIRST_HOST),
-  step('For an invited host, print its invitation instead.', sh`flannelette invite ${placeholder('NAME')}`, FIRST_HOST),
-)
+export type JoinToken = AdmissionToken | SharedToken
+
+const PIN_AND_SEED = '[0-9a-f]{64}_[0-9a-f]{32}'
+const BODIES = [
+  `FLT1_${PIN_AND_SEED}_[0-9a-f]{32}`,
+  `FLT2_${PIN_AND_SEED}_[0-9a-f]{32}_[0-9a-f]+`,
+  `FLT3_${PIN_AND_SEED}_[0-9a-f]{1,9}_[0-9a-f]{128}`,
+]
+const TOKENS = new RegExp(`(?:${BODIES.join('|')})_[0-9a-f]{8}`, 'g')
+const TOKEN_START = /FLT[123]_/
+const PRINT_AGAIN = step('Print the token, and copy it again.', sh`flannelette token`, FIRST_HOST)
 
 /** Returns 128 random bits as hexadecimal digits, which need no quotes in a shell or in a unit's variables. */
 export function newPassword(): string {
@@ -41,20 +54,30 @@ export function pinOf(certificate: string | Buffer): string {
   return sha256(new X509Certificate(certificate).raw)
 }
 
-export function formatToken({ pin, seed, secret, invitee }: JoinToken): string {
-  const parts = `${pin}_${seed}_${secret}`
-  const user = invitee && Buffer.from(formatInvitee(invitee)).toString('hex')
-  const body = user === undefined ? `FLT1_${parts}` : `FLT2_${parts}_${user}`
+export function formatToken({ pin, seed, expiresAtMs, signature }: AdmissionToken): string {
+  const body = `FLT3_${pin}_${seed}_${((expiresAtMs ?? 0) / 1000).toString(16)}_${signature}`
   return `${body}_${checkOf(body)}`
 }
 
 /** @throws FlanneletteError `usage`, without any part of the text */
 export function parseToken(text: string): JoinToken {
-  const [version, pin = '', seed = '', secret = '', user = ''] = findToken(text).split('_')
-  if (version === 'FLT1') return { pin, seed, secret }
-  const invitee = parseInvitee(Buffer.from(user, 'hex').toString())
+  const [version, pin = '', seed = '', third = '', fourth = ''] = findToken(text).split('_')
+  if (version === 'FLT3')
+    return { pin, seed, expiresAtMs: Number.parseInt(third, 16) * 1000 || null, signature: fourth }
+  if (version === 'FLT1') return { pin, seed, secret: third }
+  const invitee = parseInvitee(Buffer.from(fourth, 'hex').toString())
   if (invitee === null) throw usageError('the invitation names no host', PRINT_AGAIN)
-  return { pin, seed, secret, invitee }
+  return { pin, seed, secret: third, invitee }
+}
+
+/** Returns the name of the token in the store, and its login. */
+export function tokenLogin(seed: string): { id: string; username: string; password: string } {
+  const id = sha256(`name ${seed}`).slice(0, 16)
+  return { id, username: tokenUser(id), password: sha256(`password ${seed}`).slice(0, 32) }
+}
+
+export function tokenUser(id: string): string {
+  return `token-${id}`
 }
 
 /**
@@ -68,7 +91,7 @@ function findToken(text: string): string {
   if (other !== undefined) throw usageError('several different tokens are given', 'Give only the token for this host.')
   if (token !== undefined) return token
   if (TOKEN_START.test(plain)) throw usageError('the token is incomplete, or has a wrong character', PRINT_AGAIN)
-  throw usageError('the token does not begin with FLT1_ or FLT2_', PRINT_AGAIN)
+  throw usageError('the token does not begin with FLT3_', PRINT_AGAIN)
 }
 
 function hasRightCheck(token: string): boolean {
@@ -94,7 +117,7 @@ export function readToken(
       GIVE_TOKEN,
     )
   }
-  return formatToken(parseToken(text))
+  return findToken(text)
 }
 
 function fileText(path: string): string {

@@ -7,18 +7,18 @@ import { fileProblem, kindAt } from '../../base/own-file.ts'
 import { type Command, placeholder, sh, step, steps } from '../../base/remedy.ts'
 import { identityInWords } from '../../model/lease/lease.ts'
 import { hostIn } from '../../model/state/store-members.ts'
+import { openDesk, upgradeStore } from '../admission/register.ts'
 import { retrying } from '../etcd/client.ts'
-import { clientIdentity } from '../etcd/client-identity.ts'
 import { readStoreRecord, STORE_DIRECTORY, storePaths, writePrivateFile } from '../etcd/layout.ts'
 import { clientUrlFor, memberConfig, peerUrl, readMemberConfig } from '../etcd/member-config.ts'
 import { deleteMemberUser, hexId, publishMembers } from '../etcd/member-keys.ts'
-import { upgradeStore } from '../logins/accounts.ts'
 import { certifyMember, LOOPBACK_NAMES } from '../logins/certificates.ts'
 import { createMemberUser, keyIdOf, readMemberCertificate } from '../logins/member-login.ts'
+import { asRoot, rootOptions } from '../logins/root-login.ts'
+import { installTrust, readTrustState } from '../logins/trust.ts'
 import { readSnapshot, withLeaseStore } from '../node-list.ts'
 import { actAsFirstMember, readCertificateAt } from './first-member.ts'
 import { SETTLE_MS } from './membership.ts'
-import { asRoot, rootOptions } from './provision.ts'
 
 const PROMOTE = sh`flannelette join --member ${placeholder('FOLDER')}`
 
@@ -38,7 +38,7 @@ export interface NewMember {
  * @throws FlanneletteError `usage`, `store-unreadable`, `store-refused`, `host-command`
  */
 export async function addMember({ directory, home, address, target }: NewMember): Promise<string> {
-  const { port, clientSeed } = readStoreRecord(directory)
+  const { port } = readStoreRecord(directory)
   const member = { directory: home, address, port }
   const url = peerUrl(member)
   const isRepeated = isEarlierTarget(target, address)
@@ -46,10 +46,10 @@ export async function addMember({ directory, home, address, target }: NewMember)
   try {
     if (!isRepeated) mkdirSync(storePaths(target).member, { mode: 0o700 })
     await certifyMember(directory, target, [address, ...LOOPBACK_NAMES])
-    writePrivateFile(storePaths(target).clientCertificate, clientIdentity(clientSeed).certPem)
+    await retrying(SETTLE_MS, undefined, () => upgradeStore(directory))
+    await installTrust(target, (await openDesk(directory, ({ calls }) => readTrustState(calls))).trust!)
     const root = rootOptions(directory)
     const add = async (etcd: Etcd3) => {
-      await upgradeStore(etcd)
       await actAsFirstMember(etcd, directory)
       const listed = await addLearner(etcd, url, directory)
       await admit(etcd, directory, hexId(listed.find(({ peerURLs }) => peerURLs.includes(url))!.ID), target)

@@ -1,14 +1,14 @@
 // What the first host does for the members, because it alone has the key of the CA: it gives each its login.
 import type { X509Certificate } from 'node:crypto'
 import type { Etcd3 } from 'etcd3'
-import { readOwnFile } from '../../base/own-file.ts'
+import { shakeHands } from '../../daemon/store/etcd/handshake.ts'
 import type { MemberEntry } from '../../model/state/store-members.ts'
-import { clientIdentity } from '../etcd/client-identity.ts'
-import { readStoreRecord, storePaths } from '../etcd/layout.ts'
+import { readTlsMaterial } from '../etcd/client.ts'
+import { readStoreRecord } from '../etcd/layout.ts'
 import { peerUrl } from '../etcd/member-config.ts'
-import { shakeHands } from '../etcd/member-http.ts'
 import { deleteMemberUser, publishMembers } from '../etcd/member-keys.ts'
 import { createMemberUser, keyIdOf, readMemberCertificate } from '../logins/member-login.ts'
+import { rootOptions } from '../logins/root-login.ts'
 import { respondingId, updatePeerUrl } from './membership.ts'
 
 /**
@@ -37,7 +37,5 @@ export async function actAsFirstMember(etcd: Etcd3, directory: string): Promise<
 
 /** Returns the verified certificate of a member; `null` while it does not run. */
 export async function readCertificateAt(url: string, directory: string): Promise<X509Certificate | null> {
-  const { certPem: cert, keyPem: key } = clientIdentity(readStoreRecord(directory).clientSeed)
-  const ca = readOwnFile(storePaths(directory).ca, 'certificate')
-  return (await shakeHands(url, { ca, cert, key }))?.certificate ?? null
+  return (await shakeHands(url, readTlsMaterial(rootOptions(directory))))?.certificate ?? null
 }

@@ -7,6 +7,7 @@ import { FIRST_HOST, placeholder, sh, step } from '../../base/remedy.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
 import { readTlsMaterial } from '../../daemon/store/etcd/credentials.ts'
 import { certificatesIn } from '../../daemon/store/tls-trust.ts'
+import type { Trust } from '../../model/state/store-trust.ts'
 import { setupError } from '../changes/record.ts'
 import { isWrongPassword, withEtcd } from '../etcd/client.ts'
 import { hasStore, httpsUrl, storePaths, writePrivateFile } from '../etcd/layout.ts'
@@ -14,10 +15,11 @@ import { type Member, memberConfig, peerUrl, readMemberConfig } from '../etcd/me
 import { hexId, type PublishedMember, publishMembers, readMembers } from '../etcd/member-keys.ts'
 import { readEtcdVersion, refuseOtherVersion } from '../etcd/version.ts'
 import { keyIdOf, memberOptions, readMemberCertificate } from '../logins/member-login.ts'
+import { installTrust, requireRevocationFile } from '../logins/trust.ts'
 import { removeMember } from './membership.ts'
 
 /** The key comes first, so that a removal that is killed leaves no secret. */
-const COPIED_FILES = ['memberKey', 'memberCa', 'memberChain', 'clientCertificate'] as const
+const COPIED_FILES = ['memberKey', 'memberCa', 'memberChain', 'trustedClients'] as const
 
 /** Returns whether the directory has a member without the secrets of the first host. */
 export function isFurtherMember(directory: string): boolean {
@@ -96,8 +98,11 @@ export function unknownMember({ address }: Member): FlanneletteError {
   return setupError('the store does not accept this folder any more', step('Write a new folder.', again, FIRST_HOST))
 }
 
-/** Creates `directory`, which appears whole or not at all. */
-export function installMember(folder: string, directory: string, member: Member): void {
+/**
+ * Creates `directory`, which appears whole or not at all.
+ * @param trust that of the store, which may have changed since `add-member`
+ */
+export async function installMember(folder: string, directory: string, member: Member, trust: Trust | null) {
   const work = `${directory}.installing`
   rmSync(work, { recursive: true, force: true })
   mkdirSync(work)
@@ -107,13 +112,15 @@ export function installMember(folder: string, directory: string, member: Member)
   for (const name of COPIED_FILES) {
     writePrivateFile(storePaths(work)[name], readOwnFile(storePaths(folder)[name], 'certificate'))
   }
+  await (trust === null ? requireRevocationFile(work) : installTrust(work, trust))
   writePrivateFile(storePaths(work).config, memberConfig({ ...member, directory }))
   renameSync(work, directory)
 }
 
 /** Removes the files that `add-member` has written. Anything else in the folder stays. */
 export function removeMemberFiles(folder: string): void {
-  for (const name of [...COPIED_FILES, 'config'] as const) rmSync(storePaths(folder)[name], { force: true })
+  for (const name of [...COPIED_FILES, 'revokedClients', 'appliedTrust', 'config'] as const)
+    rmSync(storePaths(folder)[name], { force: true })
 }
 
 /**

@@ -1,5 +1,6 @@
-// The keeper of a member: it gives the member the host's new address, and on the first host it serves the other members.
-// The daemon cannot do this, because its sandbox keeps it from the files of the store, and from restarting etcd.
+// The keeper of a member: it gives the member the host's new address and the trust of the store. On the first host it also
+// serves the other members, and the logins of the hosts. The daemon cannot do this, because its sandbox keeps it from the files
+// of the store, and from restarting etcd.
 //
 // Each step compares what is with what should be, so the keeper may be killed anywhere.
 //
@@ -9,20 +10,25 @@ import type { Etcd3 } from 'etcd3'
 import { delay, systemClock } from '../../base/clock.ts'
 import { inOneLine } from '../../base/errors.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
-import { withEtcd } from '../etcd/client.ts'
+import { type EtcdCalls, type KeyRange, keysUnder } from '../../daemon/store/etcd/calls.ts'
+import { TRUST_KEY } from '../../model/state/store-members.ts'
+import { doChores } from '../admission/chores.ts'
+import { upgradeStore } from '../admission/register.ts'
+import { withCalls, withEtcd } from '../etcd/client.ts'
 import { hasStore, httpsUrl, readStoreRecord, storePaths, writePrivateFile, writeStoreRecord } from '../etcd/layout.ts'
-import { memberConfig, peerUrl, readMemberConfig, takesCertificateAsLogin } from '../etcd/member-config.ts'
+import { memberConfig, peerUrl, readMemberConfig } from '../etcd/member-config.ts'
 import { publishMembers, readMembers } from '../etcd/member-keys.ts'
-import { upgradeStore } from '../logins/accounts.ts'
 import { certifyMember, hasName } from '../logins/certificates.ts'
 import { keyIdOf, memberOptions, readMemberCertificate } from '../logins/member-login.ts'
+import { asRoot, rootOptions } from '../logins/root-login.ts'
+import { requireRevocationFile } from '../logins/trust.ts'
+import { applyTrust } from './apply-trust.ts'
 import { requestCertificate, signRequests } from './certificate-requests.ts'
 import { actAsFirstMember } from './first-member.ts'
 import { noteLastHolders } from './last-holders.ts'
 import { repairLoginsAt } from './login-repair.ts'
 import { recordMemberHost, refuseClone } from './member-host.ts'
 import { listedMember, responds, updatePeerUrl } from './membership.ts'
-import { asRoot, rootOptions } from './provision.ts'
 
 export interface KeeperHost {
   readonly directory: string
@@ -39,6 +45,11 @@ export interface KeeperHost {
 
 const ADDRESS_CHECK_MS = 2000
 const MEMBER_CHECK_MS = 5000
+const RECONNECT_MS = 1000
+/** The longest time between two rounds without a change in the store, and so the delay of a token's revocation. */
+const LOGIN_CHECK_MS = 5000
+/** The shortest. */
+const LOGIN_REST_MS = 50
 
 /** Runs until the signal. It logs a failure once, and tries again. */
 export async function keepMember(host: KeeperHost): Promise<void> {
@@ -46,6 +57,7 @@ export async function keepMember(host: KeeperHost): Promise<void> {
   await Promise.all([
     repeat(host, ADDRESS_CHECK_MS, 'cannot bring the address of the store up to date', () => keeper.followAddress()),
     repeat(host, MEMBER_CHECK_MS, 'cannot serve the members of the store', () => keeper.serveMembers()),
+    repeat(host, RECONNECT_MS, 'cannot keep the logins up to date', () => keeper.keepLogins()),
   ])
 }
 
@@ -68,6 +80,30 @@ async function repeat({ signal, log }: KeeperHost, pauseMs: number, failure: str
   }
 }
 
+/** `next` resolves after a change or `LOGIN_CHECK_MS`; with false if the watch has ended. */
+async function watchChanges(calls: EtcdCalls, range: KeyRange, signal: AbortSignal) {
+  let change = new AbortController()
+  let hasEnded = false
+  await calls.watch(range, 0, {
+    onMessage: () => change.abort(),
+    onEnd: () => {
+      hasEnded = true
+      change.abort()
+    },
+  })
+  return {
+    async next(): Promise<boolean> {
+      const wake = () => change.abort()
+      signal.addEventListener('abort', wake)
+      await delay(systemClock(), LOGIN_CHECK_MS, signal.aborted ? signal : change.signal)
+      signal.removeEventListener('abort', wake)
+      await delay(systemClock(), LOGIN_REST_MS, signal)
+      change = new AbortController()
+      return !hasEnded && !signal.aborted
+    },
+  }
+}
+
 class Keeper {
   readonly #host: KeeperHost
   /** The address that the store is known to list for this member. */
@@ -86,7 +122,7 @@ class Keeper {
     const present = readMemberConfig(directory).address
     const address = await wantedAddress(present)
     if (address !== present) await refuseClone(directory)
-    if (address !== present || takesCertificateAsLogin(directory)) await this.#configure(address)
+    if (address !== present) await this.#configure(address)
     if (address !== present) this.#host.log(`gave the store the address ${address} in place of ${present}`)
     if (this.#announced !== address) await this.#announce(address)
   }
@@ -96,13 +132,30 @@ class Keeper {
     const { directory, signal, log } = this.#host
     if (!hasStore(directory)) return
     await asRoot(rootOptions(directory), async (etcd) => {
-      await upgradeStore(etcd)
+      await upgradeStore(directory)
       for (; !signal.aborted; await delay(systemClock(), MEMBER_CHECK_MS, signal)) {
         await actAsFirstMember(etcd, directory)
         for (const address of await signRequests(etcd, directory)) log(`signed a member's certificate for ${address}`)
         await noteLastHolders(etcd)
         await this.#checkLogins(etcd)
       }
+    })
+  }
+
+  /** Runs a round after each change that concerns this member, until its connection ends. */
+  async keepLogins(): Promise<void> {
+    const { directory, restartEtcd, signal, log } = this.#host
+    const isFirst = hasStore(directory)
+    // A first host that was replaced must not serve the store of its successor.
+    const login = () => (isFirst ? rootOptions(directory) : this.#login())
+    await withCalls(login(), async (calls) => {
+      const changes = await watchChanges(calls, isFirst ? keysUnder('/') : { from: TRUST_KEY, to: null }, signal)
+      do {
+        if (await applyTrust({ directory, login, restartEtcd, signal }, calls)) {
+          return log('restarted etcd, because the certificates that it trusts have changed')
+        }
+        if (isFirst) await doChores({ directory, calls, secrets: readStoreRecord(directory) }, log)
+      } while (await changes.next())
     })
   }
 
@@ -130,6 +183,7 @@ class Keeper {
         await certifyMember(directory, directory, [address])
         writeStoreRecord(directory, { ...readStoreRecord(directory), address })
       }
+      await requireRevocationFile(directory)
       writePrivateFile(storePaths(directory).config, memberConfig({ ...readMemberConfig(directory), address }))
       await this.#restart(address)
     })

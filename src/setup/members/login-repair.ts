@@ -5,29 +5,20 @@ import type { Etcd3 } from 'etcd3'
 import { remedyText, sh, step } from '../../base/remedy.ts'
 import { nameOperand } from '../../base/shell-command.ts'
 import { sanitize } from '../../base/text.ts'
-import type { EtcdOptions } from '../../config/etcd-options.ts'
 import { invitedUser } from '../../config/invited-user.ts'
-import { isWrongPassword, withCalls, withEtcd } from '../etcd/client.ts'
+import { openDesk, readRegister } from '../admission/register.ts'
+import { seedOf } from '../admission/tokens.ts'
+import { isWrongPassword } from '../etcd/client.ts'
 import { readStoreRecord } from '../etcd/layout.ts'
-import { deleteMemberUser, memberUser, otherEndpoints, publishMembers, readMembers } from '../etcd/member-keys.ts'
-import { hasNodePassword, readNodePassword, STORE_USERS } from '../logins/accounts.ts'
-import { invitationPassword, readInvitations } from '../logins/invitations.ts'
+import { deleteMemberUser, memberUser, publishMembers, readMembers } from '../etcd/member-keys.ts'
+import { deleteAccount, hasUser, ROOT_USER } from '../logins/accounts.ts'
+import { invitationPassword } from '../logins/invitations.ts'
 import { keyIdOf, memberPassword } from '../logins/member-login.ts'
 import { setPassword } from '../logins/passwords.ts'
-import { asRoot, rootOptions } from '../logins/root-login.ts'
+import { asRoot, rootOptions, withAccountsLock } from '../logins/root-login.ts'
+import { readNodePassword, SHARED_USERS } from '../logins/shared-accounts.ts'
+import { tokenLogin } from '../logins/token.ts'
 import { readCertificateAt } from './first-member.ts'
-import { replaceToken, withAccountsLock } from './provision.ts'
-
-/** Writes the password of an existing user again if a member refuses it. Call it with the lock of the accounts. */
-export async function repairLogin(root: EtcdOptions, username: string, password: string): Promise<void> {
-  const endpoints = [...root.endpoints, ...(await asRoot(root, otherEndpoints))]
-  const refusals = await Promise.all(
-    endpoints.map((url) =>
-      withEtcd({ ...root, endpoints: [url], username, password }, async () => false).catch(isWrongPassword),
-    ),
-  )
-  if (refusals.includes(true)) await setPassword(root, username, password)
-}
 
 /**
  * Checks every login at one member, and repairs the damaged ones on all. It creates no user.
@@ -55,11 +46,9 @@ export async function repairLoginsAt(url: string, directory: string, log: (sente
 /** Resolves with what was done, for the log. */
 async function repair(name: string, directory: string): Promise<string> {
   const root = rootOptions(directory)
-  // After a restore, store.json may have a token that was replaced, which must not become valid again.
-  const isTokenValid = () => asRoot(root, (etcd) => accepts(etcd, name, readStoreRecord(directory).joinPassword))
-  if (name === STORE_USERS.join && !(await isTokenValid())) {
-    await replaceToken(directory)
-    return 'replaced the token'
+  if (name === SHARED_USERS.join) {
+    await asRoot(root, (etcd) => deleteAccount(etcd, name))
+    return 'ended the token of 0.11.0'
   }
   return withAccountsLock(directory, async () => {
     // A command may have changed the password since the check.
@@ -78,16 +67,18 @@ async function repair(name: string, directory: string): Promise<string> {
 /** Resolves with the passwords by user. That of a member is known only while the member runs. */
 async function knownPasswords(directory: string): Promise<Map<string, string>> {
   const root = rootOptions(directory)
-  const { rootPassword, joinPassword } = readStoreRecord(directory)
-  const passwords = new Map<string, string>([
-    [STORE_USERS.root, rootPassword],
-    [STORE_USERS.join, joinPassword],
-  ])
-  for (const invitation of await withCalls(root, readInvitations)) {
-    passwords.set(invitedUser(invitation), invitationPassword(invitation, rootPassword))
+  const secrets = readStoreRecord(directory)
+  const passwords = new Map<string, string>([[ROOT_USER, secrets.rootPassword]])
+  if (secrets.shared !== undefined) passwords.set(SHARED_USERS.join, secrets.shared.joinPassword)
+  const { nodes, tokens } = await openDesk(directory, readRegister)
+  for (const { invitation } of nodes) {
+    if (invitation) passwords.set(invitedUser(invitation), invitationPassword(invitation, secrets.rootPassword))
+  }
+  for (const { username, password } of tokens.map((token) => tokenLogin(seedOf({ secrets }, token)))) {
+    passwords.set(username, password)
   }
   await asRoot(root, async (etcd) => {
-    if (await hasNodePassword(etcd)) passwords.set(STORE_USERS.node, await readNodePassword(etcd))
+    if (await hasUser(etcd, SHARED_USERS.node)) passwords.set(SHARED_USERS.node, await readNodePassword(etcd))
     for (const { url } of (await readMembers(etcd)).filter(({ isFirst }) => !isFirst)) {
       const certificate = await readCertificateAt(url, directory)
       if (certificate !== null) passwords.set(memberUser(keyIdOf(certificate)), memberPassword(directory, certificate))

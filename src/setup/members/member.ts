@@ -12,10 +12,12 @@ import { RESTORE_BACKUP } from '../changes/common-steps.ts'
 import { setupError } from '../changes/record.ts'
 import type { Report } from '../changes/report.ts'
 import { readPortFacts, refuseClosedStorePorts, requireConnectedMember, STORE_PORTS_CHECK } from '../closed-ports.ts'
-import { isWrongPassword, retrying, withEtcd } from '../etcd/client.ts'
+import { isWrongPassword, retrying, withCalls, withEtcd } from '../etcd/client.ts'
 import { hasStore, STORE_DIRECTORY, storePaths, storePorts } from '../etcd/layout.ts'
 import { readMembers } from '../etcd/member-keys.ts'
 import { keyIdOf, memberOptions, readMemberCertificate } from '../logins/member-login.ts'
+import { rootOptions } from '../logins/root-login.ts'
+import { readTrustState } from '../logins/trust.ts'
 import type { HostSetup } from '../node/host-setup.ts'
 import { refuseBusyPorts } from '../node/preflight.ts'
 import { STORE_SERVICE } from '../services/service.ts'
@@ -34,7 +36,6 @@ import {
 import { detectClone, recordMemberHost } from './member-host.ts'
 import { promoteMember, warnOfTwoMembers } from './membership.ts'
 import { findEtcd } from './prepare.ts'
-import { rootOptions } from './provision.ts'
 import { isOwnAddress, nodeEtcd, recordMember, startStoreServices } from './store-services.ts'
 
 /** Starts the member of a host that has one. The store need not answer. */
@@ -72,7 +73,7 @@ export async function becomeMember(setup: HostSetup, folder: string): Promise<vo
     await refuseNewMember(member, setup.options.run)
     if (checksPorts(setup)) refuseClosedStorePorts(await readPortFacts(setup.options.run.stateDirectory), member.port)
     setup.record.add({ kind: 'store', target: STORE_DIRECTORY })
-    installMember(folder, STORE_DIRECTORY, member)
+    await installMember(folder, STORE_DIRECTORY, member, (await withCalls(node, readTrustState)).trust)
     recordMemberHost(STORE_DIRECTORY)
     report.changed(`created the member in ${STORE_DIRECTORY}`)
   } else if (!setup.record.has('store')) {

@@ -7,12 +7,10 @@ import { makeDirectory } from '../../base/directories.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { readOwnFile } from '../../base/own-file.ts'
 import { sh, step, steps } from '../../base/remedy.ts'
-import { shellWord } from '../../base/text.ts'
 import { isInstalled, MissingProgramError } from '../../host/command.ts'
 import { installStep } from '../../host/packages.ts'
 import { RESTORE_BACKUP } from '../changes/common-steps.ts'
 import { clientOptions, retrying, withEtcd } from '../etcd/client.ts'
-import { clientIdentity } from '../etcd/client-identity.ts'
 import {
   hasStore,
   httpsUrl,
@@ -25,9 +23,12 @@ import {
 import { etcdArguments, firstStartConfig, memberConfig } from '../etcd/member-config.ts'
 import { startEtcd } from '../etcd/process.ts'
 import { readEtcdVersion } from '../etcd/version.ts'
-import { createAccounts, STORE_USERS } from '../logins/accounts.ts'
+import { createAccounts } from '../logins/accounts.ts'
+import { rootIdentity } from '../logins/authorities.ts'
 import { certifyMember, createCa, isCertifiable, LOOPBACK_NAMES } from '../logins/certificates.ts'
+import { writeEtcdctlFiles } from '../logins/root-login.ts'
 import { newPassword } from '../logins/token.ts'
+import { installTrust, newTrust, requireRevocationFile } from '../logins/trust.ts'
 
 export interface StorePlan {
   readonly directory: string
@@ -37,7 +38,7 @@ export interface StorePlan {
   readonly addresses: readonly string[]
   /** The port for clients. An existing store keeps its port. */
   readonly port: number
-  /** True if a new store gets no shared login. */
+  /** True if a new store admits hosts only by invitation. */
   readonly isInviteOnly?: boolean
   readonly signal?: AbortSignal | undefined
 }
@@ -69,12 +70,7 @@ export async function prepareStore(plan: StorePlan): Promise<void> {
   refuseIncomplete(directory, existing !== null)
   if (existing === null) await readEtcdVersion(plan.etcd)
   const record: StoreRecord = {
-    ...(existing ?? {
-      port: plan.port,
-      clientSeed: newPassword(),
-      rootPassword: newPassword(),
-      joinPassword: newPassword(),
-    }),
+    ...(existing ?? { port: plan.port, rootPassword: newPassword() }),
     address: addresses[0]!,
   }
   makeDirectory(directory)
@@ -83,11 +79,12 @@ export async function prepareStore(plan: StorePlan): Promise<void> {
   if (existing === null) await createCa(directory)
   const ownNames = [...LOOPBACK_NAMES, hostname()].filter(isCertifiable)
   await certifyMember(directory, directory, [...addresses, ...ownNames])
-  const { certPem, keyPem } = clientIdentity(record.clientSeed)
-  writePrivateFile(paths.clientCertificate, certPem)
-  writePrivateFile(paths.clientKey, keyPem)
+  if (existing === null || !existsSync(paths.trustedClients)) {
+    await installTrust(directory, newTrust(record, plan.isInviteOnly === true))
+  }
+  await requireRevocationFile(directory)
   writePrivateFile(paths.config, memberConfig({ directory, ...record }))
-  writePrivateFile(paths.etcdctlVariables, etcdctlVariables(directory, record))
+  writeEtcdctlFiles(directory, record)
   if (existing === null) await createData(plan, record)
   else writeStoreRecord(directory, record)
 }
@@ -110,31 +107,14 @@ function refuseIncomplete(directory: string, hasRecord: boolean): void {
   throw new FlanneletteError('store-unreadable', message, { remedy })
 }
 
-function etcdctlVariables(directory: string, { port, rootPassword }: StoreRecord): string {
-  const variables = {
-    ETCDCTL_API: '3',
-    ETCDCTL_ENDPOINTS: httpsUrl('127.0.0.1', port),
-    ETCDCTL_CACERT: storePaths(directory).ca,
-    ETCDCTL_CERT: storePaths(directory).clientCertificate,
-    ETCDCTL_KEY: storePaths(directory).clientKey,
-    ETCDCTL_USER: `${STORE_USERS.root}:${rootPassword}`,
-  }
-  return Object.entries(variables)
-    .map(([name, value]) => `export ${name}=${shellWord(value)}\n`)
-    .join('')
-}
-
 /** Runs etcd once to create the accounts. The data get their final name only with authentication on. */
-async function createData(
-  { directory, etcd, signal, isInviteOnly = false }: StorePlan,
-  record: StoreRecord,
-): Promise<void> {
+async function createData({ directory, etcd, signal }: StorePlan, record: StoreRecord): Promise<void> {
   const paths = storePaths(directory)
   const work = `${paths.member}/first-start`
   const options = clientOptions({
     endpoints: [httpsUrl('127.0.0.1', record.port)],
     caPem: readOwnFile(paths.ca, 'certificate'),
-    ...clientIdentity(record.clientSeed),
+    ...rootIdentity(record),
   })
   rmSync(work, { recursive: true, force: true })
   writePrivateFile(`${work}/etcd.yaml`, firstStartConfig({ directory, ...record }, `${work}/data`, newPassword()))
@@ -143,7 +123,7 @@ async function createData(
     await retrying(ETCD_START_MS, signal, () =>
       server.call(() => withEtcd(options, ({ kv }) => kv.range({ key: Buffer.from('/') }))),
     )
-    await withEtcd(options, (client) => createAccounts(client, record, isInviteOnly))
+    await withEtcd(options, (client) => createAccounts(client, record.rootPassword))
     await server.stop()
     writeStoreRecord(directory, record)
     renameSync(`${work}/data`, paths.data)

@@ -26,18 +26,11 @@ const SEE_UPGRADE = `See ${UPGRADE_STEPS}.`
 /** Earlier releases of 3.5 keep a stale list of members in the database, from which 3.6 starts. */
 const NEEDED_BEFORE_3_6 = '3.5.26'
 
-/**
- * @param local `null` on a host without a member
- * @param username that of this host's node
- */
-export function evaluateStore(
-  members: readonly MemberHealth[],
-  local: LocalEtcd | null,
-  username: string | null = null,
-): StoreHealth {
+/** @param local `null` on a host without a member */
+export function evaluateStore(members: readonly MemberHealth[], local: LocalEtcd | null): StoreHealth {
   const hasQuorum = quorumOf(members)
   const problems = [
-    memberProblem(members, hasQuorum, username),
+    memberProblem(members, hasQuorum),
     fullDatabase(members),
     local && installedProblem(members, local),
     mixedVersions(members),
@@ -53,11 +46,7 @@ function quorumOf(members: readonly MemberHealth[]): boolean | null {
 }
 
 /** Returns `null` also if no member can be reached: the fault may be on this host, and the daemon reports it. */
-function memberProblem(
-  members: readonly MemberHealth[],
-  hasQuorum: boolean | null,
-  username: string | null,
-): StoreProblem | null {
+function memberProblem(members: readonly MemberHealth[], hasQuorum: boolean | null): StoreProblem | null {
   const failed = members.filter((member) => !isServing(member))
   if (hasQuorum === null || failed.length === 0) return null
   const state = `${countInWords(members)}: ${membersInWords(failed)}`
@@ -66,7 +55,7 @@ function memberProblem(
     const message = `${replaced.address} ${RUNS_ANOTHER_STORE}; ${state}`
     const serving = members.find(isServing)
     if (serving === undefined) {
-      return { about: 'members', severity: 'error', message, remedy: joinNewStore(replaced.otherStore, username) }
+      return { about: 'members', severity: 'error', message, remedy: joinNewStore(replaced.otherStore) }
     }
     // All members of a store have one port.
     const other = new URL(replaced.otherStore)
@@ -84,7 +73,11 @@ function memberProblem(
   const remedy = steps(
     'Check from another member that this host is not just cut off.',
     'Start more than half of the members at the listed addresses, and make sure that they can reach each other.',
-    'To continue with one member instead, see docs/running-a-network.md#when-the-quorum-is-lost.',
+    step(
+      'If they are lost, continue with the first host as the only member.',
+      sh`flannelette init --only-member`,
+      FIRST_HOST,
+    ),
     REPLACE_FIRST_HOST,
   )
   return { about: 'members', severity: 'error', message: `the store has lost its quorum; ${state}`, remedy }
@@ -166,7 +159,7 @@ export function limitationOf(members: readonly MemberHealth[], packageVersion: s
     members.filter(({ version, isThisHost }) => {
       return version !== null && verdictOn(version, isThisHost ? packageVersion : null) === verdict
     })
-  const effect = 'has a bug that lets a host with any token, even a withdrawn one, change the whole store'
+  const effect = 'has a bug that lets any node, and any holder of a valid token, change the whole store'
   const source = 'CVE-2026-33343, see docs/security.md'
   const [affected] = withVerdict('affected')
   if (affected !== undefined) return `etcd ${affected.version} ${effect} (${source})`

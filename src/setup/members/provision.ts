@@ -1,86 +1,39 @@
-// What the first host does as etcd's user `root`: it writes the network config, and prints and replaces the token.
+// What `init` does in a running store as etcd's user `root`, and the token that it prints.
 
-import { FlanneletteError } from '../../base/errors.ts'
-import { holdFileLock } from '../../base/file-lock.ts'
 import { withPort } from '../../base/text.ts'
-import { type Login, type NodeAccess, otherEndpoints, putConfigIfAbsent, retrying, withEtcd } from '../etcd/client.ts'
-import { DEFAULT_STORE_PORT, readStoreRecord, writeStoreRecord } from '../etcd/layout.ts'
-import { readNodePassword, STORE_USERS, upgradeStore } from '../logins/accounts.ts'
-import { setPassword } from '../logins/passwords.ts'
-import { asRoot, readCa, rootOptions, tlsTexts } from '../logins/root-login.ts'
-import { formatToken, newPassword, pinOf } from '../logins/token.ts'
+import { openDesk, upgradeStore, withRegister } from '../admission/register.ts'
+import { type PrintedToken, provideToken } from '../admission/tokens.ts'
+import { putConfigIfAbsent, retrying, withCalls } from '../etcd/client.ts'
+import { DEFAULT_STORE_PORT, readStoreRecord } from '../etcd/layout.ts'
+import { asRoot, rootOptions } from '../logins/root-login.ts'
+import { DEFAULT_LIFETIME_MS } from '../logins/token-record.ts'
+import { applyTrust, type OwnMember } from './apply-trust.ts'
 import { actAsFirstMember } from './first-member.ts'
 import { ETCD_START_MS } from './prepare.ts'
 
-export { asRoot, rootOptions }
-
-export interface JoinLine {
-  /** With the port, unless that is the default. */
-  readonly address: string
-  readonly token: string
-}
-
-const LOCK_WAIT_MS = 20_000
-
-/** Waits for the etcd of `prepareStore`, and writes the network config unless it has one. Returns the config in force. */
-export async function provisionStore(request: {
-  readonly directory: string
-  readonly networkConfig: string
-  /** Resolves with the login of this host's node; with `null` if that is the shared one. */
-  readonly invitedLogin?: () => Promise<Login | null>
-  readonly signal?: AbortSignal | undefined
-}): Promise<JoinLine & { access: NodeAccess; networkConfig: string }> {
-  const { directory, signal } = request
-  const root = rootOptions(directory)
-  await retrying(ETCD_START_MS, signal, () =>
-    asRoot(root, async (etcd) => {
-      await upgradeStore(etcd)
-      await actAsFirstMember(etcd, directory)
-    }),
-  )
-  const networkConfig = await putConfigIfAbsent(root, request.networkConfig)
-  const invited = await request.invitedLogin?.()
-  const access = await retrying(ETCD_START_MS, signal, () =>
-    withEtcd(root, async (etcd) => ({
-      ...(invited ?? { username: STORE_USERS.node, password: await readNodePassword(etcd) }),
-      endpoints: [...root.endpoints, ...(await otherEndpoints(etcd))],
-      ...tlsTexts(directory),
-    })),
-  )
-  return { ...readJoinLine(directory), access, networkConfig }
-}
-
-/** Needs no running etcd. @throws FlanneletteError `usage` without a store, `not-permitted` */
-export function readJoinLine(directory: string): JoinLine {
-  const { address, port, clientSeed, joinPassword } = readStoreRecord(directory)
-  return {
-    address: port === DEFAULT_STORE_PORT ? address : withPort(address, port),
-    token: formatToken({ pin: pinOf(readCa(directory)), seed: clientSeed, secret: joinPassword }),
-  }
-}
-
-/** Gives the user `join` a new password. etcd gets it first: after any failure a repetition brings both in line. */
-export async function replaceToken(directory: string): Promise<void> {
-  const root = rootOptions(directory)
-  await withAccountsLock(directory, async () => {
-    const password = newPassword()
-    await setPassword(root, STORE_USERS.join, password)
-    writeStoreRecord(directory, { ...readStoreRecord(directory), joinPassword: password })
+/** Waits for the etcd of `prepareStore`, and writes the network config unless it has one. Resolves with the config in force. */
+export async function provisionStore(member: Omit<OwnMember, 'login'>, networkConfig: string): Promise<string> {
+  const { directory, signal } = member
+  const login = () => rootOptions(directory)
+  return retrying(ETCD_START_MS, signal, async () => {
+    await upgradeStore(directory)
+    await asRoot(login(), (etcd) => actAsFirstMember(etcd, directory))
+    await withCalls(login(), (calls) => applyTrust({ ...member, login }, calls))
+    return putConfigIfAbsent(login(), networkConfig)
   })
 }
 
-/** Runs `work` as the only command that changes users of the store. @throws FlanneletteError `device-busy` */
-export async function withAccountsLock<T>(directory: string, work: () => Promise<T>): Promise<T> {
-  const release = await holdFileLock(`${directory}/token.lock`, LOCK_WAIT_MS)
-  if (release === null) {
-    const message = 'another command is changing the token or an invitation'
-    throw new FlanneletteError('device-busy', message, {
-      remedy: 'Wait until it has finished, then repeat this command.',
-    })
-  }
-  try {
-    return await work()
-  } finally {
-    release()
-  }
+/** Returns the address for `join`, with the port unless that is the default. Needs no running etcd. */
+export function readJoinAddress(directory: string): string {
+  const { address, port } = readStoreRecord(directory)
+  return port === DEFAULT_STORE_PORT ? address : withPort(address, port)
+}
+
+/** Resolves with a token for any host; with `null` if only invitations admit hosts. */
+export function provideJoinToken(directory: string, lifetimeMs = DEFAULT_LIFETIME_MS): Promise<PrintedToken | null> {
+  return openDesk(directory, (desk) =>
+    withRegister(desk, async (register) =>
+      register.trust.isInviteOnly ? null : provideToken(desk, register, { lifetimeMs, invitee: null }),
+    ),
+  )
 }

@@ -4,14 +4,12 @@ import { FlanneletteError } from '../../base/errors.ts'
 import { orNull } from '../../base/or-null.ts'
 import { readOwnFile } from '../../base/own-file.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
-import { DEFAULT_ENVIRONMENT_FILE } from '../../config/flag-table.ts'
-import { parseUnitEnvironment } from '../../host/unit-environment.ts'
 import { NODE_TLS_FILES } from '../../model/state/setup-record.ts'
 import { hostIn, knownMembers } from '../../model/state/store-members.ts'
 import { lostQuorum, type StoreHealth } from '../../model/status/store-health.ts'
-import { readAroundBlock } from '../changes/options-block.ts'
 import type { Report } from '../changes/report.ts'
 import { readTlsMaterial, type TlsMaterial, withEtcd } from '../etcd/client.ts'
+import { isSharedCertificate } from '../etcd/client-identity.ts'
 import { httpsUrl, STORE_DIRECTORY, storePaths } from '../etcd/layout.ts'
 import { readMemberConfig } from '../etcd/member-config.ts'
 import { probeMember } from '../etcd/member-http.ts'
@@ -32,7 +30,13 @@ export async function readHealthAsNode(stateDirectory: string): Promise<StoreHea
   const urls = knownMembers(stateDirectory)?.read().members ?? []
   // The daemon reports files that it cannot use, and so does `findHostFault`.
   const tls = orNull(() => readTlsMaterial(NODE_TLS))
-  return tls === null ? null : probeStore(urls, tls, STORE_DIRECTORY)
+  return tls === null ? null : probeStore(urls, tls, STORE_DIRECTORY, mayBeRefused(stateDirectory))
+}
+
+/** Returns whether the node has its own certificate beside members of 0.11.0, whose refusal looks like that of another store. */
+export function mayBeRefused(stateDirectory: string): boolean {
+  if (!knownMembers(stateDirectory)?.read().trust?.sharedCertificate) return false
+  return orNull(() => isSharedCertificate(readOwnFile(NODE_TLS_FILES.cert, 'certificate'))) === false
 }
 
 /** Asks the members that the store lists now. Resolves with `null` if it does not list them. */
@@ -57,7 +61,12 @@ export async function explainLostQuorum(error: unknown, stateDirectory: string):
   return new FlanneletteError(error.code, problem.message, { remedy: problem.remedy, cause: error })
 }
 
-async function probeStore(urls: readonly string[], tls: TlsMaterial, directory: string): Promise<StoreHealth | null> {
+async function probeStore(
+  urls: readonly string[],
+  tls: TlsMaterial,
+  directory: string,
+  mayRefuse = false,
+): Promise<StoreHealth | null> {
   if (urls.length === 0) return null
   // Most hosts have no member.
   const ownUrl = orNull(() => findOwnUrl(urls, tls, directory))
@@ -66,16 +75,12 @@ async function probeStore(urls: readonly string[], tls: TlsMaterial, directory: 
       const isThisHost = url === ownUrl
       // A host that is behind NAT or has moved does not reach its member at the published address.
       const target = isThisHost ? httpsUrl('127.0.0.1', Number(new URL(url).port)) : url
-      return { address: hostIn(url), isThisHost, ...(await probeMember(target, tls, RESPONSE_MS)) }
+      const probe = await probeMember(target, tls, RESPONSE_MS)
+      const { state, version } = probe
+      return { address: hostIn(url), isThisHost, ...(mayRefuse ? { state, version } : probe) }
     }),
   )
-  return evaluateStore(members, ownUrl === null ? null : await readLocalEtcd(directory), readNodeUser())
-}
-
-function readNodeUser(): string | null {
-  // Another check reports options that cannot be read.
-  const options = orNull(() => readAroundBlock(DEFAULT_ENVIRONMENT_FILE).block) ?? ''
-  return parseUnitEnvironment(options).variables.get('FLANNELETTE_ETCD_USERNAME') ?? null
+  return evaluateStore(members, ownUrl === null ? null : await readLocalEtcd(directory))
 }
 
 /** The certificate of the first host also has its earlier addresses, of which a store without a quorum still lists one. */

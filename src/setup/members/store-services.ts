@@ -9,7 +9,7 @@ import { interfaceWith } from '../../host/underlay/own-address.ts'
 import { KnownMembers } from '../../model/state/store-members.ts'
 import { putFile } from '../changes/files.ts'
 import { NodeOptions, type ReadUnitStart } from '../changes/node-options.ts'
-import { exclusively, SetupRecord } from '../changes/record.ts'
+import { exclusively, inBackground, SetupRecord } from '../changes/record.ts'
 import { hasStore, STORE_DIRECTORY, storePaths } from '../etcd/layout.ts'
 import { etcdArguments } from '../etcd/member-config.ts'
 import type { HostSetup } from '../node/host-setup.ts'
@@ -24,6 +24,12 @@ import { MemberAddress } from './member-address.ts'
 /** Debian's etcd-server creates this user. */
 const STORE_USER = 'etcd'
 
+export function restartStore({ services }: HostSetup): Promise<void> {
+  return services instanceof Foreground
+    ? services.restart(STORE_SERVICE)
+    : new Systemd().restartIfRunning(STORE_SERVICE)
+}
+
 export async function startStoreServices(setup: HostSetup, etcd: string): Promise<void> {
   const { member, config } = storePaths(STORE_DIRECTORY)
   const user = await storeUser()
@@ -32,7 +38,7 @@ export async function startStoreServices(setup: HostSetup, etcd: string): Promis
   await setup.start(service, () => storeUnit(service, member))
   const { services, request } = setup
   if (services instanceof Foreground) {
-    const restartEtcd = () => services.restart(STORE_SERVICE)
+    const restartEtcd = () => restartStore(setup)
     const log = request.report.note
     services.accompany(STORE_SERVICE, (signal) => runKeeper(request.readUnitStart, { restartEtcd, log, signal }))
   } else {
@@ -61,7 +67,7 @@ export function runKeeper(
   return keepMember({
     ...parts,
     directory: STORE_DIRECTORY,
-    exclusively,
+    exclusively: inBackground,
     wantedAddress: (present) => address.wanted(present, options()),
     nodeEtcd: () => nodeEtcd(options()),
   })

@@ -22,7 +22,6 @@ import {
 import { sameTunnelEnd } from '../../model/lease/own-lease.ts'
 import { strandedSubnets } from '../../model/lease/stranded.ts'
 import { isVacant } from '../../model/lease/vacant-lease.ts'
-import { inviteAgain } from '../../model/status/setup-remedies.ts'
 import { THEN_REPEAT } from '../changes/common-steps.ts'
 import { setupError } from '../changes/record.ts'
 import { type ListedNode, nodeInWords } from '../node-list.ts'
@@ -45,7 +44,7 @@ export interface NewStore {
   readonly nodes: readonly ListedNode[]
   /** The node of the first host. */
   readonly first: ListedNode | null
-  /** `null` for the shared token. */
+  /** `null` unless the token is an invitation. */
   readonly invitee: Invitee | null
 }
 
@@ -69,7 +68,6 @@ function fixOnFirstHost(sentence: string, command: Command | null): Remedy {
 export function planStoreChange(remembered: RememberedNetwork, store: NewStore): StoreChange {
   refuseUnfitStore(remembered, store)
   refuseTakenSubnet(remembered, store)
-  refuseOtherInvitation(remembered, store)
   refuseWeakerConfig(remembered, store)
   const warnings: Remedy[] = []
   if (encryptionLoss(remembered.config, store.config) === 'psk') {
@@ -87,8 +85,7 @@ export function planStoreChange(remembered: RememberedNetwork, store: NewStore):
   const set = commandToSet(store.config, remembered.config)
   if (set !== null)
     warnings.push(step('The network used to have a different config. You can restore that config.', set, FIRST_HOST))
-  // An invited host may write only its own lease.
-  const peers = store.invitee === null ? remembered.peers.filter((peer) => isAvailable(peer, store)) : []
+  const peers = remembered.peers.filter((peer) => isAvailable(peer, store))
   return { peers, warnings }
 }
 
@@ -152,21 +149,6 @@ function refuseTakenSubnet(remembered: RememberedNetwork, store: NewStore): void
   }
   const remove = sh`flannelette remove-node ${subnetTexts(rival.lease)[0]!}`
   throw setupError(message, steps(fixOnFirstHost('If no host uses that lease, free it.', remove), GIVE_UP_SUBNET))
-}
-
-function refuseOtherInvitation({ own }: RememberedNetwork, { invitee, nodes }: NewStore): void {
-  if (invitee === null) return
-  const subnets = subnetTexts(own)
-  const reserved = nodes.find((node) => isReservedFor(invitee, node))
-  if (reserved !== undefined && subnets.every((subnet) => subnetTexts(reserved.lease).includes(subnet))) return
-  const replace = sh`flannelette remove-node ${invitee.name} && ${inviteAgain(invitee.name, subnets)}`
-  throw setupError(
-    `this node has ${subnets.join(' and ')}, and the invitation is for another subnet`,
-    steps(
-      step('Unless another host uses that invitation, replace it.', replace, FIRST_HOST),
-      'Then repeat this command with the new token.',
-    ),
-  )
 }
 
 function refuseWeakerConfig({ config }: RememberedNetwork, store: NewStore): void {

@@ -5,8 +5,7 @@ import { silentLog } from '../../base/log.ts'
 import { orNull } from '../../base/or-null.ts'
 import { readOwnFile } from '../../base/own-file.ts'
 import { FIRST_HOST, placeholder, sh, step, steps } from '../../base/remedy.ts'
-import { sanitize } from '../../base/text.ts'
-import { parseInvitedUser } from '../../config/invited-user.ts'
+import { namedFew, sanitize } from '../../base/text.ts'
 import { answersPing } from '../../host/address-in-use.ts'
 import { type RouteInfo, showJson } from '../../host/ip.ts'
 import { interfaceWith } from '../../host/underlay/own-address.ts'
@@ -22,6 +21,9 @@ import { undoChange } from '../changes/undo.ts'
 import { clientOptions, type NodeAccess, withEtcd } from '../etcd/client.ts'
 import { hasStore, STORE_DIRECTORY, storePaths } from '../etcd/layout.ts'
 import { readMembers } from '../etcd/member-keys.ts'
+import { admitterOfToken } from '../hosts/own-login.ts'
+import { newKey } from '../logins/certificates.ts'
+import type { TokenAccess } from '../logins/redeem-token.ts'
 import { pinOf } from '../logins/token.ts'
 import { isFurtherMember } from '../members/further-member.ts'
 import { recordMember } from '../members/store-services.ts'
@@ -31,16 +33,22 @@ import { followStoreAddress } from '../node/new-address.ts'
 import { listAdmittedNodes, nodeAddress } from '../node-list.ts'
 import { KEEPER_SERVICE, STORE_SERVICE } from '../services/service.ts'
 import { unitPath } from '../services/units.ts'
-import { acceptConfig, type ConfigWrite, copyLeases, readConfigWrite } from './carry-over.ts'
+import { acceptConfig, applicationWith, type ConfigWrite, readConfigWrite } from './carry-over.ts'
 import { type NewStore, planStoreChange, type RememberedNetwork, refuseUnfitStore } from './change-plan.ts'
 
+const UPGRADE_FIRST_HOST = step(
+  'Upgrade flannelette on its first host, and print a new token.',
+  sh`flannelette token`,
+  FIRST_HOST,
+)
+
 /** @throws FlanneletteError `setup-failed`, and those of the store; the node then keeps its previous store */
-export async function changeStore(setup: HostSetup, access: NodeAccess): Promise<ReadyNode> {
+export async function changeStore(setup: HostSetup, token: TokenAccess): Promise<ReadyNode> {
   const { report, flags } = setup.request
   const { stateDirectory } = setup.options.run
-  const login = clientOptions(access)
+  const login = clientOptions(token)
   const config = await readConfigWrite(login)
-  const store = await readNewStore(access, config.text)
+  const store = await readNewStore(token, config.text)
   const remembered = await readRememberedNetwork(stateDirectory, store.first?.lease ?? null)
   // A store that must be created again would lose the other corrections, so that advice comes first.
   refuseUnfitStore(remembered, store)
@@ -51,7 +59,11 @@ export async function changeStore(setup: HostSetup, access: NodeAccess): Promise
 
   // Once the store has these leases, a repetition of the command gives no advice.
   for (const warning of warnings) report.warn(warning)
-  await copyLeases(peers, stateDirectory, login, report)
+  if (!token.onlyAdmits) throw setupError('the new store runs flannelette 0.11.0', UPGRADE_FIRST_HOST)
+  const application = await applicationWith(remembered, peers, setup.options.run)
+  const access = await admitterOfToken(token, setup).admit(application, newKey())
+  const addresses = peers.map(({ attributes }) => identityInWords(attributes))
+  if (peers.length > 0) report.changed(`gave the new store the leases of ${namedFew(addresses)}`)
   followStoreAddress(setup.options, access.endpoints[0]!)
   const node = await restartWithStore(setup, access, config, 'joined')
   report.changed(`changed to the new store with the subnet ${nameOf(remembered.own)}`)
@@ -138,14 +150,14 @@ export async function retireMember(setup: HostSetup): Promise<void> {
   await undo([STORE_DIRECTORY])
 }
 
-async function readNewStore(access: NodeAccess, config: string): Promise<NewStore> {
+async function readNewStore(access: TokenAccess, config: string): Promise<NewStore> {
   const login = clientOptions(access)
   const nodes = await listAdmittedNodes(login)
   const firstMember = (await withEtcd(login, readMembers)).find(({ isFirst }) => isFirst)
   const atFirst = nodes.filter((node) => nodeAddress(node) === firstMember?.address)
   // The lease of the lost first host, which a node has brought along, has no name.
   const first = atFirst.find(({ name }) => name !== null) ?? atFirst[0] ?? null
-  return { config, nodes, first, invitee: parseInvitedUser(access.username) }
+  return { config, nodes, first, invitee: access.invitee }
 }
 
 /**

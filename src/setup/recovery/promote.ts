@@ -9,40 +9,40 @@ import { formatAddress } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { sh, step, steps } from '../../base/remedy.ts'
 import { namedFew } from '../../base/text.ts'
-import { parseInvitedUser } from '../../config/invited-user.ts'
 import type { RunOptions } from '../../config/options.ts'
 import { interfaceWith } from '../../host/underlay/own-address.ts'
-import { identityInWords, identityOf, type Lease, leaseKey } from '../../model/lease/lease.ts'
-import { recallHolder } from '../../model/state/lasting-holders.ts'
+import { identityInWords, identityOf, type Lease } from '../../model/lease/lease.ts'
 import { hostIn, KnownMembers } from '../../model/state/store-members.ts'
 import { joinNewStore, RUNS_ANOTHER_STORE, WHAT_A_BACKUP_ADDS } from '../../model/status/setup-remedies.ts'
 import { isServing } from '../../model/status/store-health.ts'
 import { RESTORE_BACKUP } from '../changes/common-steps.ts'
 import type { NodeOptions } from '../changes/node-options.ts'
 import { SetupRecord, setupError } from '../changes/record.ts'
-import { type Login, readTlsMaterial } from '../etcd/client.ts'
+import { readTlsMaterial } from '../etcd/client.ts'
 import { STORE_DIRECTORY, storePorts } from '../etcd/layout.ts'
-import { inviteHost } from '../hosts/invite.ts'
+import { forgetNewKey } from '../hosts/login-trade.ts'
+import { admitterOfRoot } from '../hosts/own-login.ts'
 import { askAddresses } from '../hosts/responses.ts'
-import { firstNodeInvitation, sharedTokenOf } from '../hosts/shared-login.ts'
 import {
   type FirstNode,
   type InitRequest,
+  provision,
+  readJoin,
   refuseOtherConfig,
   startStore,
   storeAddresses,
   warnOfReplacedHub,
 } from '../init.ts'
+import { newKey } from '../logins/certificates.ts'
+import { rootOptions } from '../logins/root-login.ts'
 import { RESPONSE_MS } from '../members/find-members.ts'
 import { findEtcd } from '../members/prepare.ts'
-import { provisionStore, rootOptions } from '../members/provision.ts'
 import { type HostSetup, setUpHost } from '../node/host-setup.ts'
 import { refuseBusyPorts } from '../node/preflight.ts'
 import { preferNetworkOf, preferOnlyInterface, selectNodeUnderlay } from '../node/underlay.ts'
 import { readAwaitedNodes } from '../node-list.ts'
 import { STORE_SERVICE } from '../services/service.ts'
-import { copyLeases, readConfigWrite } from './carry-over.ts'
-import type { RememberedNetwork } from './change-plan.ts'
+import { applicationWith, readConfigWrite } from './carry-over.ts'
 import { readRememberedNetwork, restartWithStore, retireMember } from './change-store.ts'
 import { acceptsConnection } from './open-port.ts'
 import { type StoreProbe, surveyStores } from './store-survey.ts'
@@ -67,7 +67,8 @@ export function promoteNode(request: InitRequest, agrees: Agrees): Promise<First
 async function promote(setup: HostSetup, request: InitRequest, agrees: Agrees): Promise<FirstNode> {
   const { options } = setup
   const { report } = request
-  const remembered = await readRememberedNetwork(options.run.stateDirectory, null)
+  const { stateDirectory } = options.run
+  const remembered = await readRememberedNetwork(stateDirectory, null)
   refuseOtherConfig(
     remembered.config,
     request,
@@ -83,21 +84,23 @@ async function promote(setup: HostSetup, request: InitRequest, agrees: Agrees): 
 
   if (existsSync(STORE_DIRECTORY) || setup.record.has('store')) await retireMember(setup)
   await refuseBusyPorts(storePorts(port), true)
-  const isInviteOnly = request.isInviteOnly === true || areAllInvited(remembered.peers, options.run)
+  const isInviteOnly =
+    request.isInviteOnly === true || new KnownMembers(stateDirectory).read().trust?.isInviteOnly === true
   await startStore(setup, { ...request, isInviteOnly }, { etcd, addresses, port }, true)
-  const store = await fillStore(setup, remembered)
-  const token = await sharedTokenOf(store, STORE_DIRECTORY, isInviteOnly)
+  await provision(setup, remembered.config)
+  const access = await admitterOfRoot().admit(
+    await applicationWith(remembered, remembered.peers, options.run),
+    newKey(),
+  )
+  const join = await readJoin(request, port)
   const config = await readConfigWrite(rootOptions(STORE_DIRECTORY))
 
-  const node = await restartWithStore(setup, store.access, config, 'first')
+  const node = await restartWithStore(setup, access, config, 'first')
+  await forgetNewKey(setup.record)
   report.changed('made this host the first host of the network')
   report.note(WHAT_A_BACKUP_ADDS)
   await warnOfReplacedHub(setup, node, remembered.config, formerAddress)
-  return {
-    ...node,
-    join: { address: store.address, token, port },
-    awaited: await readAwaitedNodes(rootOptions(STORE_DIRECTORY)),
-  }
+  return { ...node, join, awaited: await readAwaitedNodes(rootOptions(STORE_DIRECTORY)) }
 }
 
 /** Checks that the node's store is lost, and not replaced yet. A second store would split the network. */
@@ -109,10 +112,7 @@ async function refuseRunningStores(options: RunOptions): Promise<void> {
   if (newStore !== undefined && !found.some(isServing)) {
     throw setupError(
       `${hostIn(newStore.url)} ${RUNS_ANOTHER_STORE}`,
-      steps(
-        step('If that store is obsolete, stop it.', STOP_MEMBER, hostIn(newStore.url)),
-        joinNewStore(newStore.url, options.etcd.username),
-      ),
+      steps(step('If that store is obsolete, stop it.', STOP_MEMBER, hostIn(newStore.url)), joinNewStore(newStore.url)),
     )
   }
   const known = new KnownMembers(options.stateDirectory).endpoints(options.etcd.endpoints)
@@ -159,11 +159,6 @@ async function confirmIfCutOff(
   report.warn(steps(`this host ${risk}`, remedy))
 }
 
-function areAllInvited(peers: readonly Lease[], { etcd, stateDirectory }: RunOptions): boolean {
-  const { lasting } = new KnownMembers(stateDirectory).read()
-  return parseInvitedUser(etcd.username) !== null && peers.every((peer) => recallHolder(peer, lasting).isInvited)
-}
-
 /** `join` has chosen the interface by the route to the lost host. A mesh VPN deletes that route with the host. */
 async function keepInterface(options: NodeOptions): Promise<void> {
   // With a public address, neither function below names an interface.
@@ -172,20 +167,4 @@ async function keepInterface(options: NodeOptions): Promise<void> {
   options.unset('iface-can-reach')
   await preferNetworkOf(formatAddress(addresses[0]), options)
   await preferOnlyInterface(options)
-}
-
-async function fillStore(
-  setup: HostSetup,
-  { config, own, peers }: RememberedNetwork,
-): ReturnType<typeof provisionStore> {
-  const directory = STORE_DIRECTORY
-  const invitedLogin = async (): Promise<Login | null> => {
-    const invitee = parseInvitedUser(setup.options.run.etcd.username)
-    if (invitee !== null) await inviteHost({ directory, name: invitee.name, subnets: leaseKey(own) })
-    return firstNodeInvitation(directory, setup.options.run)
-  }
-  const provision = (signal: AbortSignal) => provisionStore({ directory, networkConfig: config, invitedLogin, signal })
-  const store = await setup.awaiting(STORE_SERVICE, provision, () => 'it does not answer')
-  await copyLeases(peers, setup.options.run.stateDirectory, rootOptions(directory), setup.request.report)
-  return store
 }

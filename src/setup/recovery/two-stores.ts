@@ -45,7 +45,7 @@ export async function findSecondStore(
   const url = findOtherCa(probes, health)
   if (url === undefined) return health.hasQuorum ? findOtherCluster(probes, options.etcd) : null
   if (ownStore !== null) return twoWorkingStores(ownStore, url, missing)
-  const remedy = joinNewStore(url, options.etcd.username)
+  const remedy = joinNewStore(url)
   return { about: 'members', severity: 'error', message: `${hostIn(url)} ${RUNS_ANOTHER_STORE}`, remedy }
 }
 

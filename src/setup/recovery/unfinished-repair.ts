@@ -1,16 +1,18 @@
 // Finds what the repair of a network has left to do: nodes that have yet to join the new store, and a second store.
 
-import { FIRST_HOST, placeholder, sh, step, steps } from '../../base/remedy.ts'
+import { FIRST_HOST, sh, step, steps } from '../../base/remedy.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
 import type { RunOptions } from '../../config/options.ts'
-import { identityInWords, subnetTexts } from '../../model/lease/lease.ts'
-import { inviteAgain, rejoinCommand } from '../../model/status/setup-remedies.ts'
+import { identityInWords } from '../../model/lease/lease.ts'
+import { rejoinCommand } from '../../model/status/setup-remedies.ts'
 import { isServing, type StoreHealth, type StoreProblem } from '../../model/status/store-health.ts'
 import { LIST_NODES } from '../changes/common-steps.ts'
 import { httpsUrl } from '../etcd/layout.ts'
 import { readAbsentHosts } from '../members/last-holders.ts'
 import { warningAbout } from '../members/problems.ts'
-import { type ListedNode, listAdmittedNodes, needsInvitation, nodeInWords } from '../node-list.ts'
+import { mayBeRefused } from '../members/read-health.ts'
+import { type ListedNode, listAdmittedNodes, nodeInWords } from '../node-list.ts'
+import { readSharedLoginProblems } from './shared-login-problems.ts'
 import { findSecondStore, type MissingHosts } from './two-stores.ts'
 
 const MAX_NAMED_NODES = 8
@@ -29,16 +31,19 @@ export async function withUnfinishedRepair(
   const port = Number(new URL(options.etcd.endpoints[0]!).port)
   let store: string | null = null
   let missing = NO_HOSTS
+  let ofLogins: StoreProblem[] = []
   if (serving !== undefined) {
     store = new URL(httpsUrl(serving.address, port)).host
     // A host behind NAT does not reach its own member at the published address.
     const endpoint = httpsUrl(serving.isThisHost ? '127.0.0.1' : serving.address, port)
     // The daemon reports a store that cannot be read.
+    if (asksHosts) ofLogins = await readSharedLoginProblems({ ...options.etcd, endpoints: [endpoint] }).catch(() => [])
     missing = await readMissingHosts({ ...options.etcd, endpoints: [endpoint] }, asksHosts).catch(() => NO_HOSTS)
   }
-  const second = asksHosts ? await findSecondStore(health, store, missing, options) : null
+  const second =
+    asksHosts && !mayBeRefused(options.stateDirectory) ? await findSecondStore(health, store, missing, options) : null
   const ofNodes = store === null ? [] : awaitedProblems(missing.awaited, store)
-  return { ...health, problems: [...(second === null ? [] : [second]), ...health.problems, ...ofNodes] }
+  return { ...health, problems: [...(second === null ? [] : [second]), ...health.problems, ...ofNodes, ...ofLogins] }
 }
 
 async function readMissingHosts(login: EtcdOptions, readsAbsent: boolean): Promise<MissingHosts> {
@@ -51,14 +56,11 @@ async function readMissingHosts(login: EtcdOptions, readsAbsent: boolean): Promi
 export function awaitedProblems(nodes: readonly ListedNode[], store: string): StoreProblem[] {
   const warning = warningAbout('members')
   const problems = nodes.slice(0, MAX_NAMED_NODES).map((node) => {
-    const { lease, invitation, awaited } = node
-    const name = invitation?.name ?? awaited?.name ?? placeholder('NAME')
-    const source = needsInvitation(node) ? inviteAgain(name, subnetTexts(lease)) : sh`flannelette token`
-    const address = identityInWords(lease.attributes)
+    const address = identityInWords(node.lease.attributes)
     return warning(
       `${nodeInWords(node)} has not joined this store yet: it keeps its subnet, but does not see changes in the network`,
       steps(
-        step('Get a token.', source, FIRST_HOST),
+        step('Get a token.', sh`flannelette token`, FIRST_HOST),
         step('Join with that token.', rejoinCommand(store), `${address} or its replacement`),
         step('If the node is lost for good, remove it instead.', sh`flannelette remove-node ${address}`, FIRST_HOST),
       ),

@@ -7,6 +7,8 @@ export const NODE_SERVICE = 'flannelette'
 export const BOOT_SERVICE = 'flannelette-boot'
 export const STORE_SERVICE = 'flannelette-etcd'
 export const KEEPER_SERVICE = 'flannelette-etcd-keeper'
+/** Exists only until a node of 0.11.0 has its own login. */
+export const LOGIN_SERVICE = 'flannelette-login'
 
 export interface Service {
   readonly name: string

@@ -82,7 +82,7 @@ WantedBy=multi-user.target
 /** The keeper is root, because it reads the key of the CA, writes files of etcd's user, and restarts etcd. */
 export function keeperUnit({ argv }: Service): string {
   return `${HEADER}[Unit]
-Description=Keeps the etcd of the flannelette network at the address of this host
+Description=Keeps the address and the logins of the etcd of the flannelette network up to date
 After=${STORE_SERVICE}.service
 StartLimitIntervalSec=0
 
@@ -103,6 +103,26 @@ ProtectControlGroups=yes
 RestrictSUIDSGID=yes
 RestrictAddressFamilies=AF_UNIX AF_INET AF_INET6 AF_NETLINK
 ${STORE_PROTECTIONS.join('\n')}
+
+[Install]
+WantedBy=multi-user.target
+`
+}
+
+/** This service is root, because it writes the node's options and reloads the daemon. It removes its own unit in the end. */
+export function loginUnit({ argv }: Service): string {
+  return `${HEADER}[Unit]
+Description=Trades the shared login of this flannelette node for one of its own
+After=network-online.target
+StartLimitIntervalSec=0
+
+[Service]
+Type=exec
+ExecStart=${argv.map(unitWord).join(' ')}
+Restart=on-failure
+RestartSec=30
+# After a rollback, flannelette does not know the option.
+RestartPreventExitStatus=2
 
 [Install]
 WantedBy=multi-user.target

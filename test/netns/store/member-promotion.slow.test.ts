@@ -2,8 +2,8 @@
 // @module-tag etcd
 import { expect, test } from 'vitest'
 import { withEtcd } from '../../../src/setup/etcd/client.ts'
+import { rootOptions } from '../../../src/setup/logins/root-login.ts'
 import { promoteMember, respondingId } from '../../../src/setup/members/membership.ts'
-import { rootOptions } from '../../../src/setup/members/provision.ts'
 import { createOwnStore } from '../../support/etcd/own-store.ts'
 
 test('it may try again while its user is missing, and while that user has no role', async () => {

@@ -18,7 +18,7 @@ const apiServer = serverUnderTest(modelServer)
 function commandsWith(...flags: string[]) {
   const all = [...flags, '--state-dir', temporaryDirectory()]
   return {
-    nodes: async () => (await jsonOfCommand((output) => nodesCommand(output), all)).nodes,
+    nodes: async () => (await jsonOfCommand((output, exit) => nodesCommand(output, exit), all)).nodes,
     removeNode: (word: string) => jsonOfCommand(removeNodeCommand, [word, '--yes', ...all]),
   }
 }

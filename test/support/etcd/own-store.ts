@@ -1,15 +1,19 @@
 // The store of `flannelette init` in a temporary directory, with its etcd as a child of the test.
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
 import { onTestFinished } from 'vitest'
 import { inNamespace } from '../../../src/host/command.ts'
+import type { NodeAccess } from '../../../src/setup/etcd/client.ts'
 import { storePaths } from '../../../src/setup/etcd/layout.ts'
 import { etcdArguments } from '../../../src/setup/etcd/member-config.ts'
+import { rootOptions } from '../../../src/setup/logins/root-login.ts'
 import { findEtcd, prepareStore } from '../../../src/setup/members/prepare.ts'
-import { provisionStore } from '../../../src/setup/members/provision.ts'
+import { provideJoinToken, provisionStore, readJoinAddress } from '../../../src/setup/members/provision.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { CONFIG } from './etcd-network.ts'
 import { COMMAND_LIMITS, freePort } from './etcd-server.ts'
+import { startKeeper } from './keeper.ts'
 
 /** The etcd of a store's directory, as its unit runs it. Call inside a test. */
 export class MemberProcess {
@@ -39,6 +43,13 @@ export class MemberProcess {
     })
   }
 
+  /** As `systemctl try-restart`. */
+  async restart(): Promise<void> {
+    if (this.#child!.killed) return
+    await this.stop()
+    this.start()
+  }
+
   async exitCode(): Promise<number | null> {
     await this.#ended
     return this.#child!.exitCode
@@ -58,14 +69,26 @@ export async function freePortPair(): Promise<number> {
   }
 }
 
-/** Does what `init` does for the store. Call inside a test. */
-export async function createOwnStore(address = '127.0.0.1', etcd = findEtcd()) {
-  const directory = `${temporaryDirectory()}/store`
-  const plan = { directory, etcd, addresses: [address], port: await freePortPair() }
-  await prepareStore(plan)
+/** Starts the member in `directory` with its keeper, and does what `init` does in a running store. Call inside a test. */
+export async function runOwnStore(directory: string, etcd = findEtcd(), wanted = CONFIG) {
   const member = new MemberProcess(directory, undefined, etcd)
-  const provision = (networkConfig = CONFIG) => provisionStore({ directory, networkConfig })
-  return { directory, plan, member, provision, ca: storePaths(directory).ca, ...(await provision()) }
+  const restartEtcd = () => member.restart()
+  const provision = async (config = wanted) => {
+    const networkConfig = await provisionStore({ directory, restartEtcd, signal: new AbortController().signal }, config)
+    const token = (await provideJoinToken(directory))?.text ?? ''
+    return { networkConfig, address: readJoinAddress(directory), token }
+  }
+  const provided = await provision()
+  const keep = () => startKeeper(directory, restartEtcd, () => rootOptions(directory))
+  return { directory, member, provision, keep, keeper: keep(), ca: storePaths(directory).ca, ...provided }
+}
+
+/** Does what `init` does for the store. Call inside a test. */
+export async function createOwnStore(address = '127.0.0.1', etcd = findEtcd(), isInviteOnly = false) {
+  const directory = `${temporaryDirectory()}/store`
+  const plan = { directory, etcd, addresses: [address], port: await freePortPair(), isInviteOnly }
+  await prepareStore(plan)
+  return { plan, ...(await runOwnStore(directory, etcd)) }
 }
 
 /** Runs a line of a shell, and returns its exit code and the text of both streams. */
@@ -78,8 +101,17 @@ const LIMITS = COMMAND_LIMITS.join(' ')
 
 /** Returns the flags with which etcdctl passes the TLS of a store, also on a busy machine. */
 export function tlsFlagsOf(directory: string): string {
-  const { ca, clientCertificate, clientKey } = storePaths(directory)
-  return `--cacert ${ca} --cert ${clientCertificate} --key ${clientKey} ${LIMITS}`
+  const { ca, rootCertificate, rootKey } = storePaths(directory)
+  return `--cacert ${ca} --cert ${rootCertificate} --key ${rootKey} ${LIMITS}`
+}
+
+/** Runs etcdctl with the certificate and the user of a host or a token. */
+export function etcdctlAs(access: NodeAccess, words: string, input = '') {
+  const folder = temporaryDirectory()
+  for (const name of ['caPem', 'certPem', 'keyPem'] as const) writeFileSync(`${folder}/${name}`, access[name])
+  const tls = `--cacert ${folder}/caPem --cert ${folder}/certPem --key ${folder}/keyPem`
+  const flags = `--endpoints ${access.endpoints[0]} ${tls} --user ${access.username}:${access.password} ${LIMITS}`
+  return shellLine(`printf '${input}' | etcdctl ${flags} ${words}`)
 }
 
 /** Runs etcdctl as the manual says for the first host. */

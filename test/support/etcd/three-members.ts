@@ -3,13 +3,15 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { expect } from 'vitest'
 import { retrying } from '../../../src/setup/etcd/client.ts'
 import { httpsUrl, storePaths } from '../../../src/setup/etcd/layout.ts'
+import { rootOptions } from '../../../src/setup/logins/root-login.ts'
 import { addMember } from '../../../src/setup/members/add-member.ts'
 import { promoteMember, responds } from '../../../src/setup/members/membership.ts'
 import { prepareStore } from '../../../src/setup/members/prepare.ts'
-import { provisionStore, rootOptions } from '../../../src/setup/members/provision.ts'
+import { provideJoinToken, provisionStore, readJoinAddress } from '../../../src/setup/members/provision.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { CONFIG } from './etcd-network.ts'
 import { type EtcdVersion, etcdFolder } from './etcd-versions.ts'
+import { startKeeper } from './keeper.ts'
 import { freePortPair, MemberProcess } from './own-store.ts'
 
 const PATIENCE = { timeout: 60_000, interval: 200 }
@@ -34,7 +36,13 @@ export async function threeMembers(version: EtcdVersion) {
       process.start(programOf(next))
       await serves()
     }
-    return { home, url, process, serves, restart }
+    const keep = () =>
+      startKeeper(
+        home,
+        () => process.restart(),
+        () => root,
+      )
+    return { home, url, process, serves, restart, keep }
   }
   const add = async (address: string) => {
     const home = `${files}/${address}`
@@ -42,12 +50,21 @@ export async function threeMembers(version: EtcdVersion) {
     const member = start(home, address)
     await retrying(PATIENCE.timeout, undefined, () => promoteMember(root, id))
     await member.serves()
-    return member
+    return { ...member, keeper: member.keep() }
   }
 
   const first = start(directory, '127.0.0.1')
-  const { access } = await provisionStore({ directory, networkConfig: CONFIG })
-  return { directory, root, access, first, second: await add('127.0.0.2'), third: await add('127.0.0.3') }
+  await provisionStore({ directory, restartEtcd: expect.unreachable, signal: new AbortController().signal }, CONFIG)
+  const line = { address: readJoinAddress(directory), token: (await provideJoinToken(directory))!.text }
+  const keeper = first.keep()
+  return {
+    directory,
+    root,
+    line,
+    first: { ...first, keeper },
+    second: await add('127.0.0.2'),
+    third: await add('127.0.0.3'),
+  }
 }
 
 /** Lets the member listen only on its address. Without the strict check, etcd does not wait 5 s before each new member. */

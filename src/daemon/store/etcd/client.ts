@@ -23,6 +23,9 @@ const STALE_TOKEN = /invalid auth token|revision of auth store is old/
 /** Replaces those responses, at the first of which etcd3 would repeat the call without end. */
 const TOKEN_REFUSED = 'etcd does not accept the token of the login'
 
+/** For one call. Each host that joins changes users and roles several times. */
+const MAX_LOGINS = 10
+
 /** A retry policy of etcd3 that runs a call once. */
 const ONCE = { execute: <T>(call: (context: object) => T) => Promise.resolve().then(() => call({})) }
 
@@ -54,18 +57,18 @@ export class EtcdClient {
     })
   }
 
-  /** Makes a call as the user, with one more login if the token has become stale. @throws Error of etcd3 */
+  /** Makes a call as the user, with another login if the token has become stale. @throws Error of etcd3 */
   async call<T>(perform: (etcd: Etcd3) => Promise<T>): Promise<T> {
     this.#login ??= this.#logIn()
-    const login = this.#login
-    await login
-    try {
-      return await perform(this.#etcd)
-    } catch (error) {
-      if (!String(error).includes(TOKEN_REFUSED)) throw error
-      if (this.#login === login) this.#login = this.#logIn()
-      await this.#login
-      return perform(this.#etcd)
+    for (let logins = 1; ; logins++) {
+      const login: Promise<void> = this.#login
+      await login
+      try {
+        return await perform(this.#etcd)
+      } catch (error) {
+        if (logins === MAX_LOGINS || !String(error).includes(TOKEN_REFUSED)) throw error
+        if (this.#login === login) this.#login = this.#logIn()
+      }
     }
   }
 

@@ -24,7 +24,7 @@ import {
 } from './calls.ts'
 import type { EtcdClient } from './client.ts'
 import { readTlsMaterial } from './credentials.ts'
-import { decisiveError, type EtcdFailure, failureOf, isWrongPassword, storeError } from './failure.ts'
+import { decisiveError, type EtcdFailure, failureOf, isRevoked, isWrongPassword, storeError } from './failure.ts'
 
 export class EtcdConnection implements EtcdCalls {
   readonly #options: EtcdOptions
@@ -161,15 +161,16 @@ export class EtcdConnection implements EtcdCalls {
         // Authentication is off for a while in a cluster that is set up again.
         else if (failure.kind === 'refused' && !this.#withAuth && left > 0) this.#withAuth = true
         else if (!failure.tryNext) throw storeError(failures, error)
-        else if (left <= 0) throw this.#failedEverywhere(failures, decisiveError(errors))
+        else if (left <= 0) throw await this.#failedEverywhere(failures, decisiveError(errors))
       }
     }
   }
 
-  /** The password of an invitation never changes, so a login that no member accepts means that its user is gone. */
-  #failedEverywhere(failures: readonly EtcdFailure[], error: unknown): FlanneletteError {
+  /** The password of a host never changes, so a login that no member accepts means that the host was removed. */
+  async #failedEverywhere(failures: readonly EtcdFailure[], error: unknown): Promise<FlanneletteError> {
     const invitee = parseInvitedUser(this.#options.username)
-    if (invitee === null || !isWrongPassword(error)) return storeError(failures, error)
+    if (invitee === null || !(isWrongPassword(error) || (await isRevoked(failures, this.#options))))
+      return storeError(failures, error)
     return new InvitationEndedError(invitee.name, error)
   }
 

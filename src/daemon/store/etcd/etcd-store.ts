@@ -19,7 +19,13 @@ import { step } from '../../../base/remedy.ts'
 import { nameOperand } from '../../../base/shell-command.ts'
 import { type EtcdOptions, etcdctlCommand, keyUnder } from '../../../config/etcd-options.ts'
 import { type Invitee, parseInvitedUser } from '../../../config/invited-user.ts'
-import { chooseSubnets, lowestSubnet, reportTakenSubnets, type SubnetChoice } from '../../../model/lease/allocate.ts'
+import {
+  chooseSubnets,
+  fitsNetwork,
+  lowestSubnet,
+  reportTakenSubnets,
+  type SubnetChoice,
+} from '../../../model/lease/allocate.ts'
 import { LEASE_TTL_MS, LeaseConflictError } from '../../../model/lease/allocations.ts'
 import { type ConfigOutcome, STARTING } from '../../../model/lease/config-outcome.ts'
 import { collide } from '../../../model/lease/diff.ts'
@@ -33,6 +39,8 @@ import type {
   LeaseStore,
   StoreOptions,
 } from '../../../model/lease/lease-store.ts'
+import { keepsSubnets } from '../../../model/lease/stranded.ts'
+import { isVacant } from '../../../model/lease/vacant-lease.ts'
 import type { KnownMembers } from '../../../model/state/store-members.ts'
 import {
   type ChangeResponse,
@@ -51,8 +59,9 @@ import { LeaseWatch } from './lease-watch.ts'
 import { learningMembers } from './member-list.ts'
 import { missingConfigError } from './missing-config.ts'
 import { NameKeys } from './name-keys.ts'
-import { findReservation, vacated } from './reservation.ts'
+import { findReservation, readAssignedKey, vacated } from './reservation.ts'
 import { type GuardedNode, RestoreGuard } from './restore-guard.ts'
+import { sharingStoreAddress } from './store-address.ts'
 import { StoreHistory } from './store-history.ts'
 import { WatchSession } from './watch-session.ts'
 
@@ -107,13 +116,13 @@ export class EtcdStore implements LeaseStore {
   readonly #etcd: EtcdOptions
   readonly #configKey: KeyRange
   readonly #calls: EtcdCalls
-  readonly #options: StoreOptions
+  readonly #options: EtcdStoreOptions
   readonly #members: KnownMembers | undefined
   readonly #keys: LeaseKeys
   readonly #names: NameKeys
   readonly #guard: RestoreGuard | undefined
   readonly #history: StoreHistory | undefined
-  /** `null` unless the user is that of an invited host. */
+  /** `null` unless the user is that of a single host. */
   readonly #invitee: Invitee | null
   /** The etcd lease of the last write of this process: it outlives a key that another program deletes. */
   #lastLeaseId: string | null = null
@@ -171,8 +180,10 @@ export class EtcdStore implements LeaseStore {
     return this.#names.readHolder(lease)
   }
 
-  recordDeparture(subnets: LeaseKey): Promise<void> {
-    return this.#names.recordDeparture(subnets)
+  async recordDeparture(subnets: LeaseKey): Promise<void> {
+    const reserved = await this.readReservation()
+    if (reserved === null) await this.#names.recordDeparture(subnets, 0)
+    else if (isVacant(reserved)) await this.#names.recordDeparture(leaseKey(reserved), reserved.revision)
   }
 
   askHolder(lease: Lease, signal: AbortSignal): Promise<HolderState> {
@@ -256,11 +267,14 @@ export class EtcdStore implements LeaseStore {
   }
 
   watch(signal: AbortSignal, own?: Lease): AsyncIterable<LeaseNews> {
-    const { clock, random, hostName } = this.#options
+    const { clock, random, hostName, node } = this.#options
     // Only the node's own watch counts: a second one may lag behind it.
     const history = own && this.#history
     const leases = new LeaseWatch({ calls: this.#calls, keys: this.#keys, clock, random, history }).run(signal)
-    const news = this.#members ? learningMembers(leases, this.#calls, this.#members, this.#options) : leases
+    let news = this.#members ? learningMembers(leases, this.#calls, this.#members, this.#options) : leases
+    if (history && node) {
+      news = sharingStoreAddress(news, { ...this.#options, etcd: this.#etcd, stateDirectory: node.stateDirectory })
+    }
     return hostName === undefined ? news : this.#names.following(news, own)
   }
 
@@ -305,6 +319,11 @@ export class EtcdStore implements LeaseStore {
 
   /** @throws FlanneletteError `out-of-subnets` */
   async #choose(request: AcquireRequest, table: LeaseTable): Promise<SubnetChoice> {
+    const { reserved, network } = request
+    if (this.#invitee && reserved && !fitsNetwork(network, reserved) && keepsSubnets(network, reserved)) {
+      const subnets = await readAssignedKey(this.#invitee, network, this.#calls)
+      return { action: 'create', subnets, discard: [reserved], note: null }
+    }
     const holders = new Map<Lease, Holder | null>()
     for (const lease of request.isForeign === undefined ? [] : table.leases) {
       if (identityOf(lease.attributes) === request.publicIp) holders.set(lease, await this.readHolder(lease))
@@ -362,7 +381,8 @@ export class EtcdStore implements LeaseStore {
     const isReplaced = discard.some((old) => collide(old, subnets))
     const free = isReplaced ? { from: this.#keys.keyOf(subnets), to: null } : this.#keys.rivalsOf(subnets)
     const attributes = request.attributes(discard[0] ?? null, table.leases)
-    return this.#write(makeLease(subnets, attributes, clock.wallMs() + LEASE_TTL_MS, 0), {
+    const expiresAtMs = this.#invitee === null ? clock.wallMs() + LEASE_TTL_MS : null
+    return this.#write(makeLease(subnets, attributes, expiresAtMs, 0), {
       when: [{ ...free, version: 0 }, ...discard.map((old) => this.#unchanged(old))],
       deletes: discard.map((old) => this.#keyOf(old)),
       absentAt: table.revision,

@@ -10,6 +10,7 @@ import {
   type StoreFault,
 } from '../../../model/status/setup-remedies.ts'
 import { hasOtherCa } from '../tls-trust.ts'
+import { readTlsMaterial } from './credentials.ts'
 
 /** `unreachable`: another endpoint, or this endpoint later, may answer. `refused`: the operator has to change a setting. */
 export interface EtcdFailure {
@@ -18,6 +19,8 @@ export interface EtcdFailure {
   readonly tryNext: boolean
   readonly endpoint: string
   readonly why: string
+  /** Present if the other end has closed the connection. */
+  readonly wasClosed?: true
   readonly remedy: Remedy
 }
 
@@ -43,7 +46,7 @@ export function failureOf(error: unknown, endpoint: string, options: EtcdOptions
   if (login !== null) return withRemedyFor('login', login)
   const tls = tlsFailure(text, base)
   if (tls !== null && options.setupRole === 'joined' && hasOtherCa(text)) {
-    return { ...tls, why: `it ${RUNS_ANOTHER_STORE}`, remedy: joinNewStore(endpoint, options.username) }
+    return { ...tls, why: `it ${RUNS_ANOTHER_STORE}`, remedy: joinNewStore(endpoint) }
   }
   if (tls !== null) return withRemedyFor('certificate', tls)
   const { fault = 'unreachable', ...connection } = connectionFailure(status, text, base, options, hasAnswered)
@@ -111,7 +114,7 @@ function connectionFailure(
   }
   // grpc-js has no last error for a connection that the other end closed before it sent anything.
   if (
-    /Last error: (?:null|undefined)|Connection dropped|ECONNRESET|Protocol error|Failed to connect|before secure TLS/i.test(
+    /Last error: (?:null|undefined)|Connection dropped|ECONNRESET|EPIPE|Protocol error|Failed to connect|before secure TLS/i.test(
       text,
     )
   ) {
@@ -119,11 +122,11 @@ function connectionFailure(
     if (hasAnswered) {
       const remedy =
         'Check that etcd is running at that address, and that no firewall or proxy on the path drops connections.'
-      return { ...unreachable, why: 'the connection broke', remedy }
+      return { ...unreachable, why: 'the connection broke', remedy, wasClosed: true }
     }
     const [other, uses] = base.endpoint.startsWith('https:') ? ['http', 'does not use'] : ['https', 'uses']
     const remedy = `Check that etcd is running at that address. If it ${uses} TLS, write ${other}:// in --etcd-endpoints.`
-    return { ...unreachable, why: 'it closed the connection', remedy }
+    return { ...unreachable, why: 'it closed the connection', remedy, wasClosed: true }
   }
   return { ...unreachable, why: lastReason(base.why) }
 }
@@ -154,6 +157,14 @@ export function storeError(failures: readonly EtcdFailure[], cause: unknown): Fl
 /** Returns the error that explains a call which failed at all endpoints: a refused login says more than a member that is away. */
 export function decisiveError(errors: readonly unknown[]): unknown {
   return errors.find(isWrongPassword) ?? errors.at(-1)
+}
+
+/** Resolves with whether a member of the store of `init` has closed a connection because of the client's certificate. */
+export async function isRevoked(failures: readonly EtcdFailure[], options: EtcdOptions): Promise<boolean> {
+  const closed = failures.findLast(({ wasClosed, endpoint }) => wasClosed && endpoint.startsWith('https:'))
+  if (closed === undefined) return false
+  const { isRevokedAt } = await import('./handshake.ts')
+  return isRevokedAt(closed.endpoint, readTlsMaterial(options))
 }
 
 /** Reads the response of etcd, which has one status code for this and for other invalid arguments. */

@@ -90,7 +90,8 @@ export async function restoreRecord(options: ResponderOptions, comparesOutcome =
   const { pairs, revision } = await calls.range({ from: nameKey, to: null, isOptional: true })
   const own = holder()
   const found = parseHolder(pairs[0]?.value ?? '')
-  const hasOtherOutcome = comparesOutcome && !isDeepStrictEqual(found?.outcome, own.outcome)
+  const hasOtherOutcome =
+    comparesOutcome && (!isDeepStrictEqual(found?.outcome, own.outcome) || found?.isInvited !== own.isInvited)
   if (found?.address === own.address && !found.isAsked && !hasOtherOutcome) return revision
   const leaseRange = { from: leaseKey, to: null }
   const [lease] = (await calls.range({ ...leaseRange, isOptional: true })).pairs

@@ -19,7 +19,7 @@ import {
 } from '../../../model/lease/holder.ts'
 import { identityInWords, type Lease, type LeaseKey, leaseKey } from '../../../model/lease/lease.ts'
 import type { HolderState, LeaseNews, StoreOptions } from '../../../model/lease/lease-store.ts'
-import { type LastingHolder, lastingHolder } from '../../../model/state/lasting-holders.ts'
+import type { LastingHolder } from '../../../model/state/lasting-holders.ts'
 import type { KnownMembers } from '../../../model/state/store-members.ts'
 import {
   type Change,
@@ -142,12 +142,12 @@ export class NameKeys {
     return pair !== undefined && pair.modRevision >= lease.revision && parseHolder(pair.value)?.awaited !== undefined
   }
 
-  /** See `LeaseStore.recordDeparture`. */
-  async recordDeparture(subnets: LeaseKey): Promise<void> {
+  /** See `LeaseStore.recordDeparture`. @param modRevision that of the vacant lease; 0 if the lease is gone */
+  async recordDeparture(subnets: LeaseKey, modRevision: number): Promise<void> {
     const key = formatSubnetKey(subnets)
     const lease = { from: this.#leasePrefix + key, to: null }
     const puts = [{ key: this.#range.from + key, value: DEPARTED_HOLDER, leaseId: null }]
-    await this.#calls.commit({ when: [{ ...lease, version: 0 }], puts, readOtherwise: lease })
+    await this.#calls.commit({ when: [{ ...lease, modRevision }], puts, readOtherwise: lease })
   }
 
   /** See `LeaseStore.askHolder`. */
@@ -265,7 +265,8 @@ export class NameKeys {
       if (leaseId !== null) return []
       const subnets = parseSubnetKey(key.slice(this.#range.from.length))
       const holder = parseHolder(value)
-      return subnets === null || holder === null ? [] : lastingHolder(formatPrefix(subnets[0]), holder)
+      if (subnets === null || holder === null) return []
+      return { subnet: formatPrefix(subnets[0]), address: holder.address, name: holder.name }
     })
   }
 

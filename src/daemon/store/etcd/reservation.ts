@@ -1,23 +1,40 @@
-// The one lease that an invited host may write. It stays in the store as long as the invitation exists: otherwise another node
-// could get a subnet whose key this host may overwrite.
+// The one lease that a host with its own login may write. It stays in the store as long as the login exists: otherwise another
+// node could get a subnet whose key this host may overwrite.
 import { formatPrefix, samePrefix } from '../../../../dataplane/index.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
-import { FIRST_HOST, sh, step } from '../../../base/remedy.ts'
-import type { Invitee } from '../../../config/invited-user.ts'
-import { makeLease } from '../../../model/lease/flannel-json.ts'
-import { type Lease, leaseKey } from '../../../model/lease/lease.ts'
+import { parseJsonObject } from '../../../base/json-object.ts'
+import { INVITATIONS_PREFIX, type Invitee } from '../../../config/invited-user.ts'
+import { fitsRange, type NetworkRanges } from '../../../model/lease/allocate.ts'
+import { makeLease, parseSubnetKey } from '../../../model/lease/flannel-json.ts'
+import { type Lease, type LeaseKey, leaseKey } from '../../../model/lease/lease.ts'
 import { VACANT_ATTRIBUTES } from '../../../model/lease/vacant-lease.ts'
+import { CHECK_KEEPER } from '../../../model/status/setup-remedies.ts'
+import type { EtcdCalls } from './calls.ts'
 
 /** @throws FlanneletteError `lease-conflict` (retryable) if the store lacks it */
-export function findReservation({ name, subnet }: Invitee, leases: readonly Lease[]): Lease {
+export function findReservation({ subnet }: Invitee, leases: readonly Lease[]): Lease {
   const found = leases.find(({ tunnels }) => samePrefix(tunnels[0].subnet, subnet))
   if (found !== undefined) return found
-  const message = `the store has no reservation of ${formatPrefix(subnet)} for this host`
-  const remedy = step('Invite this host again to restore the reservation.', sh`flannelette invite ${name}`, FIRST_HOST)
-  throw new FlanneletteError('lease-conflict', message, { remedy, retryable: true })
+  throw waitingForKeeper(`the store has no reservation of ${formatPrefix(subnet)} for this host`)
 }
 
-/** Returns what an invited host writes in the place of its lease when it leaves. */
+/**
+ * Resolves with the key that the reservation needs in a network that has gained or lost IPv6.
+ * @throws FlanneletteError `lease-conflict` (retryable) until the first host has assigned an IPv6 subnet
+ */
+export async function readAssignedKey(invitee: Invitee, { ipv6 }: NetworkRanges, calls: EtcdCalls): Promise<LeaseKey> {
+  if (ipv6 === null) return [invitee.subnet]
+  const [record] = (await calls.range({ from: INVITATIONS_PREFIX + invitee.name, to: null })).pairs
+  const [, assigned] = parseSubnetKey(String(parseJsonObject(record?.value ?? '')?.lease)) ?? []
+  if (assigned !== undefined && fitsRange(ipv6, assigned)) return [invitee.subnet, assigned]
+  throw waitingForKeeper('the first host has yet to assign an IPv6 subnet to this host')
+}
+
+function waitingForKeeper(message: string): FlanneletteError {
+  return new FlanneletteError('lease-conflict', message, { remedy: CHECK_KEEPER, retryable: true })
+}
+
+/** Returns what a host writes in the place of its lease when it leaves. */
 export function vacated(lease: Lease): Lease {
   return makeLease(leaseKey(lease), VACANT_ATTRIBUTES, null, lease.revision)
 }

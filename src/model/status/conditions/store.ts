@@ -3,7 +3,7 @@
 import { withRemedy } from '../../../base/errors.ts'
 import { FIRST_HOST, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { daemonStep } from '../launch.ts'
-import { inviteAgain, REMOVE_NODE } from '../setup-remedies.ts'
+import { REMOVE_NODE, STORE_REMEDIES } from '../setup-remedies.ts'
 import { type ConditionLines, deleteLease, type Failed, kind, type NoData } from './kind.ts'
 
 const NO_ETCD = {
@@ -54,19 +54,14 @@ export const STORE_CONDITIONS = {
     message: ({ cause }) => `${cause}, forwarding continues with the last known peers`,
     remedy: ({ remedy }) => remedy,
   }),
-  'node-removed': kind<{ readonly subnets: readonly string[] }>({
+  'node-removed': kind<NoData>({
     severity: 'not-ready',
     about: 'lease',
     deniesStore: true,
-    example: ['db1', { subnets: ['10.244.1.0/24'] }],
+    example: ['db1', {}],
     message: (_, name) =>
-      `this host (${name}) was removed from the network, or the store was restored from a backup without its invitation`,
-    remedy: ({ subnets }, name) =>
-      steps(
-        step('If the host should stay out of the network, clean it up.', sh`flannelette leave`),
-        step('Or, to bring this host back, invite it again.', inviteAgain(name, subnets), FIRST_HOST),
-        'Then run the printed join command on this host.',
-      ),
+      `this host (${name}) was removed from the network, or the store was restored from a backup without its login`,
+    remedy: () => STORE_REMEDIES.joined.login,
   }),
   'config-changed': kind<{ readonly changes: string; readonly remedy: Remedy }>({
     severity: 'notice',

@@ -28,7 +28,7 @@ export interface Backup {
   readonly networkConfig: string | null
   /** In ISO 8601. `null` for a backup that lacks it. */
   readonly createdAt: string | null
-  /** The invited hosts, with their IPv4 subnets. Empty for a backup that lacks the list. */
+  /** The hosts with a record, with their IPv4 subnets. Empty for a backup that lacks the list. */
   readonly invitations: readonly { readonly name: string; readonly subnet: string }[]
 }
 

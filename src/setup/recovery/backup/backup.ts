@@ -9,13 +9,13 @@ import { formatPrefix } from '../../../../dataplane/index.ts'
 import { usageError } from '../../../base/errors.ts'
 import { fileProblem, readOwnFile } from '../../../base/own-file.ts'
 import { type EtcdOptions, keyUnder } from '../../../config/etcd-options.ts'
+import { upgradeStore } from '../../admission/register.ts'
 import { withCalls } from '../../etcd/client.ts'
 import { storePaths } from '../../etcd/layout.ts'
 import { readMembers } from '../../etcd/member-keys.ts'
-import { upgradeStore } from '../../logins/accounts.ts'
 import { readInvitations } from '../../logins/invitations.ts'
+import { asRoot, rootOptions } from '../../logins/root-login.ts'
 import { actAsFirstMember } from '../../members/first-member.ts'
-import { asRoot, rootOptions } from '../../members/provision.ts'
 import { type BackupTarget, backupTarget } from './backup-file.ts'
 import { type Backup, encodeBackup } from './backup-format.ts'
 
@@ -51,8 +51,8 @@ export async function writeBackup(directory: string, given: string, signal?: Abo
 
 async function describeStore(directory: string, root: EtcdOptions): Promise<Backup> {
   const paths = storePaths(directory)
+  await upgradeStore(directory)
   const ofEtcd = await asRoot(root, async (etcd) => {
-    await upgradeStore(etcd)
     await actAsFirstMember(etcd, directory)
     const members = (await readMembers(etcd)).map(({ url }) => url)
     const { version: etcdVersion } = await etcd.maintenance.status()

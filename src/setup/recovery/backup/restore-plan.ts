@@ -4,10 +4,11 @@ import type { EtcdOptions } from '../../../config/etcd-options.ts'
 import { hostIn } from '../../../model/state/store-members.ts'
 import { setupError } from '../../changes/record.ts'
 import type { Report } from '../../changes/report.ts'
-import { clientOptions, readTlsMaterial } from '../../etcd/client.ts'
-import { clientIdentity } from '../../etcd/client-identity.ts'
-import { httpsUrl, parseStoreRecord, storePorts } from '../../etcd/layout.ts'
-import { STORE_USERS } from '../../logins/accounts.ts'
+import { readTlsMaterial } from '../../etcd/client.ts'
+import { sharedIdentity } from '../../etcd/client-identity.ts'
+import { parseStoreRecord, storePorts } from '../../etcd/layout.ts'
+import { rootIdentity } from '../../logins/authorities.ts'
+import { rootIdentityFor, rootOptionsOf } from '../../logins/root-login.ts'
 import { findMembers, listenForMembers } from '../../members/find-members.ts'
 import { responds } from '../../members/membership.ts'
 import type { Backup } from './backup-format.ts'
@@ -39,11 +40,17 @@ export interface RestorePlan extends UnpackedBackup {
   readonly signal?: AbortSignal | undefined
 }
 
-export function rootLoginIn(backup: Backup): EtcdOptions {
-  const { port, clientSeed, rootPassword } = parseStoreRecord(backup.record, 'the backup')
-  const login = { username: STORE_USERS.root, password: rootPassword }
-  const endpoints = [httpsUrl('127.0.0.1', port)]
-  return clientOptions({ endpoints, caPem: backup.ca, ...clientIdentity(clientSeed), ...login })
+/** Returns root's login for the member in `directory`. */
+export function rootLoginIn(backup: Backup, directory: string): EtcdOptions {
+  const record = parseStoreRecord(backup.record, 'the backup')
+  return rootOptionsOf(record, backup.ca, rootIdentityFor(record, directory))
+}
+
+/** The store may have retired the shared certificate since the backup, or may still know no other. */
+function possibleRootLogins(backup: Backup): EtcdOptions[] {
+  const record = parseStoreRecord(backup.record, 'the backup')
+  const shared = record.shared === undefined ? [] : [sharedIdentity(record.shared.clientSeed)]
+  return [rootIdentity(record), ...shared].map((identity) => rootOptionsOf(record, backup.ca, identity))
 }
 
 /**
@@ -51,13 +58,18 @@ export function rootLoginIn(backup: Backup): EtcdOptions {
  * Resolves with the URLs of the members that run without a quorum.
  */
 export async function refuseWorkingStore({ backup, knownEndpoints, nodeAddresses }: RestorePlan): Promise<string[]> {
-  const root = rootLoginIn(backup)
+  const roots = possibleRootLogins(backup)
   const { port } = parseStoreRecord(backup.record, 'the backup')
   // A new disk knows no host that has joined since the backup.
   const callers = knownEndpoints.length === 0 ? await listenForMembers(storePorts(port)[1]) : []
-  const found = await findMembers([...callers, ...nodeAddresses], port, readTlsMaterial(root))
+  const lists = await Promise.all(
+    roots.map((root) => findMembers([...callers, ...nodeAddresses], port, readTlsMaterial(root))),
+  )
+  const found = [...new Set(lists.flat())]
   const others = [...new Set([...knownEndpoints, ...backup.members, ...found])]
-  const answered = await Promise.all(others.map((url) => responds(root, [url])))
+  const respondsAt = async (url: string) =>
+    (await Promise.all(roots.map((root) => responds(root, [url])))).includes(true)
+  const answered = await Promise.all(others.map(respondsAt))
   const working = others.find((_, index) => answered[index])
   if (working === undefined) return found
   throw setupError(

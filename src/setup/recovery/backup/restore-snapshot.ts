@@ -1,17 +1,17 @@
 // Makes a store of one member from the snapshot in a backup. It is built in a temporary directory, and no other host can
-// reach it until it has the newer token and the encryption that this host knows of.
+// reach it until its tokens have ended, and it has the removals and the encryption that this host knows of.
 import { appendFileSync, chmodSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { makeDirectory } from '../../../base/directories.ts'
 import { orNull } from '../../../base/or-null.ts'
-import { fileProblem } from '../../../base/own-file.ts'
+import { fileProblem, readOwnBytes } from '../../../base/own-file.ts'
 import { namedFew } from '../../../base/text.ts'
-import { keyUnder } from '../../../config/etcd-options.ts'
 import { isInstalled, MissingProgramError, run } from '../../../host/command.ts'
 import { installStep } from '../../../host/packages.ts'
-import { hostIn } from '../../../model/state/store-members.ts'
+import { hostIn, KnownMembers } from '../../../model/state/store-members.ts'
+import type { Trust } from '../../../model/state/store-trust.ts'
 import { setupError } from '../../changes/record.ts'
-import { retrying, withEtcd } from '../../etcd/client.ts'
+import { retrying } from '../../etcd/client.ts'
 import {
   parseStoreRecord,
   readStoreRecord,
@@ -23,14 +23,16 @@ import {
 import { etcdArguments, firstStartConfig, memberConfig, peerUrl } from '../../etcd/member-config.ts'
 import { EtcdEndedError, startEtcd } from '../../etcd/process.ts'
 import { isAtLeast, minorsAhead, readEtcdVersion, refuseOtherVersion } from '../../etcd/version.ts'
-import { deleteNodePassword, deleteSharedUsers, hasSharedLogin, STORE_USERS } from '../../logins/accounts.ts'
+import { writeEtcdctlFiles } from '../../logins/root-login.ts'
 import { newPassword } from '../../logins/token.ts'
+import { installTrust, readAppliedTrust } from '../../logins/trust.ts'
 import { NodeAddressScanner } from '../../members/find-members.ts'
 import { ETCD_START_MS, prepareStore } from '../../members/prepare.ts'
 import { readBackup } from './backup-file.ts'
 import type { Backup } from './backup-format.ts'
 import { restoreEffects } from './restore-effects.ts'
-import { askToRestore, type RestorePlan, refuseWorkingStore, rootLoginIn, type UnpackedBackup } from './restore-plan.ts'
+import { type LaterKnowledge, protectRestoredStore } from './restore-logins.ts'
+import { askToRestore, type RestorePlan, refuseWorkingStore, type UnpackedBackup } from './restore-plan.ts'
 
 const RESTORE_TOOL_MS = 300_000
 
@@ -74,9 +76,10 @@ export async function restoreSnapshot(plan: RestorePlan): Promise<void> {
 
   const ofBackup = parseStoreRecord(backup.record, 'the backup')
   const ofHost = orNull(() => readStoreRecord(directory))
-  const { port, clientSeed, rootPassword } = ofBackup
-  const record = { ...ofBackup, ...ofHost, port, clientSeed, rootPassword }
-  const { warnings, keptConfig, readmitsHosts } = restoreEffects(backup, plan.stateDirectory, ofHost)
+  const record = { ...ofBackup, address: ofHost?.address ?? ofBackup.address }
+  const ofNode = plan.stateDirectory === null ? null : new KnownMembers(plan.stateDirectory).read().trust
+  const trusts = [readAppliedTrust(directory), ofNode].filter((trust) => trust !== null)
+  const { warnings, keptConfig, goneHosts } = restoreEffects(backup, plan.stateDirectory, trusts.length > 0)
   for (const warning of warnings) report.warn(warning)
   if (survivors.length > 0)
     report.warn(
@@ -85,27 +88,27 @@ export async function restoreSnapshot(plan: RestorePlan): Promise<void> {
   else if (backup.members.length > 1)
     report.warn('A member that has survived has newer data. To keep that data, restore on its host instead.')
   else if (plan.stateDirectory === null) report.warn(UNKNOWN_MEMBERS)
-  await askToRestore(plan, 'This will take the store back to the backup.', readmitsHosts ? 'required' : 'optional')
+  await askToRestore(plan, 'This will take the store back to the backup.', 'optional')
 
   const built = `${plan.work}/store`
   await createData(tool.program, `${plan.work}/snapshot`, built, record)
   writeSecrets(built, backup, record)
   if (existsSync(directory)) await plan.service.stop()
-  const hasNewerToken = record.joinPassword !== ofBackup.joinPassword
+  const knowledge = { trusts, goneHosts, config: keptConfig, isTokenDisabled: ofHost?.shared?.isTokenDisabled === true }
   // This start also shows whether etcd opens what another version has written.
-  if (hasNewerToken || record.isTokenDisabled || keptConfig !== null || !tool.matchesEtcd) {
-    await keepProtection(plan, built, record, keptConfig).catch((error: unknown) => {
-      if (tool.matchesEtcd || !(error instanceof EtcdEndedError)) throw error
-      throw setupError(
-        `etcd ${etcdVersion} cannot open what ${tool.program} has restored: ${error.message}`,
-        INSTALL_RESTORE_TOOL,
-      )
-    })
-  }
-  install(plan, built, record)
+  const { trust, removed } = await keepProtection(plan, built, record, knowledge).catch((error: unknown) => {
+    if (tool.matchesEtcd || !(error instanceof EtcdEndedError)) throw error
+    throw setupError(
+      `etcd ${etcdVersion} cannot open what ${tool.program} has restored: ${error.message}`,
+      INSTALL_RESTORE_TOOL,
+    )
+  })
+  const { shared: _, ...ownSecrets } = record
+  await install(plan, built, trust.sharedCertificate === null ? ownSecrets : record, trust)
   report.changed(`restored the store in ${directory}, as it was at the backup`)
-  if (record.isTokenDisabled) report.note('the shared token stays disabled')
-  else if (hasNewerToken) report.note('kept the token, which is newer than the backup')
+  if (removed.length > 0)
+    report.changed(`removed the hosts again that have gone since the backup: ${namedFew(removed)}`)
+  if (trust.isInviteOnly) report.note('the network still admits hosts only by invitation')
 }
 
 export function writeSecrets(directory: string, { ca, caKey }: Backup, record: StoreRecord): void {
@@ -131,44 +134,30 @@ async function createData(tool: string, snapshot: string, built: string, record:
   await run(['env', 'ETCDCTL_API=3', tool, 'snapshot', 'restore', snapshot, ...flags], { timeoutMs: RESTORE_TOOL_MS })
 }
 
-/** Runs the new store on loopback, and gives it the token of `record` and the raw config. */
-async function keepProtection(
-  plan: RestorePlan,
-  built: string,
-  record: StoreRecord,
-  config: string | null,
-): Promise<void> {
+/** Runs the new store on loopback, and gives it what this host knows. */
+async function keepProtection(plan: RestorePlan, built: string, record: StoreRecord, knowledge: LaterKnowledge) {
   const { etcd, signal } = plan
   const paths = storePaths(built)
-  const root = rootLoginIn(plan.backup)
   await prepareStore({ directory: built, etcd, addresses: [record.address], port: record.port, signal })
+  // A store of 0.11.0 gets its trust from its users, and not from this file.
+  rmSync(paths.appliedTrust)
   writePrivateFile(paths.config, firstStartConfig({ directory: built, ...record }, paths.data, newPassword()))
   const server = startEtcd(etcdArguments(etcd, paths.config))
-  const write = () =>
-    withEtcd(root, async (client) => {
-      if (config !== null) {
-        await client.put(keyUnder(root.prefix, 'config')).value(config)
-        await client.delete().key(keyUnder(root.prefix, 'config-undo'))
-      }
-      if (record.isTokenDisabled) {
-        await deleteSharedUsers(client)
-        await deleteNodePassword(client)
-      } else if (await hasSharedLogin(client)) {
-        await client.auth.userChangePassword({ name: STORE_USERS.join, password: record.joinPassword })
-      }
-    })
   try {
-    await retrying(ETCD_START_MS, signal, () => server.call(write))
+    return await retrying(ETCD_START_MS, signal, () => server.call(() => protectRestoredStore(built, knowledge)))
   } finally {
     await server.stop()
   }
 }
 
 /** An existing directory stays in place, because the sandbox of a running keeper has mounted it. */
-function install({ directory, backup, report }: RestorePlan, built: string, record: StoreRecord): void {
+async function install({ directory, backup, report }: RestorePlan, built: string, record: StoreRecord, trust: Trust) {
   const config = memberConfig({ directory, ...record })
+  await installTrust(built, trust)
   if (!existsSync(directory)) {
     writePrivateFile(storePaths(built).config, config)
+    writeStoreRecord(built, record)
+    writeEtcdctlFiles(built, record)
     chmodSync(built, 0o711)
     renameSync(built, directory)
     return
@@ -181,6 +170,9 @@ function install({ directory, backup, report }: RestorePlan, built: string, reco
     report.changed(`set the damaged data aside in ${aside}`)
   }
   mkdirSync(paths.member, { recursive: true, mode: 0o700 })
+  for (const name of ['trustedClients', 'revokedClients', 'appliedTrust'] as const) {
+    writePrivateFile(paths[name], readOwnBytes(storePaths(built)[name], 'certificate'))
+  }
   writePrivateFile(paths.config, config)
   writeSecrets(directory, backup, record)
   // The data come last, so that a command that is killed can be repeated.

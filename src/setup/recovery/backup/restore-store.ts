@@ -15,14 +15,13 @@ import { tlsTrust } from '../../../daemon/store/tls-trust.ts'
 import { setupError } from '../../changes/record.ts'
 import type { Report } from '../../changes/report.ts'
 import { retrying, withEtcd } from '../../etcd/client.ts'
-import { parseStoreRecord, readStoreRecord, storePaths, writePrivateFile, writeStoreRecord } from '../../etcd/layout.ts'
-import { etcdArguments, memberConfig, peerUrl, readMemberConfig } from '../../etcd/member-config.ts'
+import { parseStoreRecord, readStoreRecord, storePaths } from '../../etcd/layout.ts'
+import { etcdArguments, peerUrl, readMemberConfig } from '../../etcd/member-config.ts'
 import { publishMembers, readMembers } from '../../etcd/member-keys.ts'
 import { EtcdEndedError, type EtcdProcess, startEtcd } from '../../etcd/process.ts'
-import { hasSharedLogin, STORE_USERS } from '../../logins/accounts.ts'
 import { removeMember, respondingId, responds, warnOfTwoMembers } from '../../members/membership.ts'
+import { writeAloneConfig } from '../../members/only-member.ts'
 import { ETCD_START_MS } from '../../members/prepare.ts'
-import { replaceToken, rootOptions } from '../../members/provision.ts'
 import { backupAge } from './restore-effects.ts'
 import { askToRestore, type RestorePlan, refuseWorkingStore, rootLoginIn } from './restore-plan.ts'
 import { restoreSnapshot, writeSecrets } from './restore-snapshot.ts'
@@ -73,7 +72,7 @@ export async function restoreStore(plan: RestorePlan): Promise<void> {
 
 async function takeFirstPlace(plan: RestorePlan, copy: DatabaseCopy): Promise<void> {
   const { directory, backup, etcd, service, report, signal } = plan
-  const root = rootLoginIn(backup)
+  const root = rootLoginIn(backup, directory)
   const paths = storePaths(directory)
   const start = (config: string): EtcdProcess => {
     copy.take()
@@ -98,20 +97,19 @@ async function takeFirstPlace(plan: RestorePlan, copy: DatabaseCopy): Promise<vo
       await removeLostFirstMember(plan, root)
     } else {
       await refuseLearner(directory)
-      report.warn('changes that this member has missed are lost, so a host or a token that they removed may come back')
+      report.warn(
+        'changes that this member has missed are lost, so a host or a token that the others have removed may come back',
+      )
       const consequence = 'The store has no quorum. This will remove all other members, which must never start again.'
       await askToRestore(plan, consequence, 'required')
       await server?.stop()
       await service.stop()
-      // The setting is in a file of its own: in the member's file it would remove the members at each start.
-      writePrivateFile(paths.aloneConfig, `${memberConfig(readMemberConfig(directory))}force-new-cluster: true\n`)
-      server = start(paths.aloneConfig)
+      server = start(await writeAloneConfig(directory))
       await awaitResponse(ETCD_START_MS)
       await withEtcd(root, publishMembers)
       report.changed('made this host the only member of the store')
     }
     restoreSecrets(plan)
-    await replaceStaleToken(directory, report)
     report.note('the store keeps its data, which is newer than the backup')
   } finally {
     await server?.stop()
@@ -119,7 +117,7 @@ async function takeFirstPlace(plan: RestorePlan, copy: DatabaseCopy): Promise<vo
   }
 }
 
-/** Writes the secrets that the host lacks, or that are damaged. A sound record stays, because its token may be newer. */
+/** Writes the secrets that the host lacks, or that are damaged. A sound record stays, because it may be newer. */
 function restoreSecrets({ directory, backup, report }: RestorePlan): void {
   const paths = storePaths(directory)
   const read = (path: string): string => orNull(() => readOwnFile(path)) ?? ''
@@ -151,23 +149,6 @@ async function removeLostFirstMember(plan: RestorePlan, root: EtcdOptions): Prom
   const staying = await removeMember(root, lost.id)
   plan.report.changed(`removed the member ${lost.address}`)
   warnOfTwoMembers(staying, plan.report)
-}
-
-/** The token in the backup may have been replaced or disabled since, and must not come back. */
-async function replaceStaleToken(directory: string, report: Report): Promise<void> {
-  const root = rootOptions(directory)
-  if (!(await withEtcd(root, hasSharedLogin))) {
-    writeStoreRecord(directory, { ...readStoreRecord(directory), isTokenDisabled: true })
-    return
-  }
-  const join = { ...root, username: STORE_USERS.join, password: readStoreRecord(directory).joinPassword }
-  try {
-    await withEtcd(join, async () => {})
-  } catch (error) {
-    if (!(error instanceof FlanneletteError) || error.code !== 'store-refused') throw error
-    await replaceToken(directory)
-    report.changed('replaced the token, which is newer than the backup; nodes that have joined continue')
-  }
 }
 
 /**

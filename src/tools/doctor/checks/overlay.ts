@@ -323,7 +323,7 @@ function peerAddresses(facts: Facts): Finding[] {
     if (ofNode !== null) return [{ key: peer, peer, finding: ofNode }]
     if (facts.movedStoreAddress !== undefined) {
       const join = step(
-        'Join the first host at its new address.',
+        'If a firewall or NAT keeps the pings of this host from a node, tell that node the new address.',
         sh`flannelette join ${facts.movedStoreAddress}`,
         'each node that cannot reach the store',
       )

@@ -1,0 +1,43 @@
+// The leases that a new store gets from a node of the lost one. They do not expire, so those hosts stay reachable, and keep their
+// subnets until they join.
+import { keysUnder } from '../../daemon/store/etcd/calls.ts'
+import { holderKey } from '../../daemon/store/etcd/name-keys.ts'
+import { fitsNetwork } from '../../model/lease/allocate.ts'
+import { formatLeaseValue } from '../../model/lease/flannel-json.ts'
+import { formatHolder } from '../../model/lease/holder.ts'
+import { identityInWords, leaseKey } from '../../model/lease/lease.ts'
+import { NETWORK_PREFIX } from '../etcd/client.ts'
+import { leaseKeyOf } from '../logins/invitations.ts'
+import type { RememberedPeer } from '../logins/login-request.ts'
+import type { ListedNode } from '../node-list.ts'
+import { commit, configOf, type Desk, readRegister } from './register.ts'
+import { isFree } from './subnets.ts'
+
+/** Leaves out a lease whose subnet is taken, or does not fit the network. */
+export async function copyLeases(desk: Desk, peers: readonly RememberedPeer[]): Promise<void> {
+  if (peers.length === 0) return
+  const register = await readRegister(desk)
+  const nodes: ListedNode[] = [...register.nodes]
+  for (const { lease, name } of peers) {
+    const subnets = leaseKey(lease)
+    const isAvailable = subnets.every((subnet) => isFree(subnet, { ...register, nodes }))
+    if (!isAvailable || !fitsNetwork(configOf(register), lease)) continue
+    const address = identityInWords(lease.attributes)
+    const holder = formatHolder({
+      address,
+      name,
+      machine: null,
+      isInvited: false,
+      isAsked: false,
+      awaited: 'invitation',
+    })
+    await commit(desk, {
+      when: [{ ...keysUnder(leaseKeyOf([subnets[0]])), version: 0 }],
+      puts: [
+        { key: leaseKeyOf(subnets), value: formatLeaseValue(lease.attributes), leaseId: null },
+        { key: holderKey(NETWORK_PREFIX, subnets), value: holder, leaseId: null },
+      ],
+    })
+    nodes.push({ lease, name, invitation: null, admitted: null })
+  }
+}

@@ -1,0 +1,91 @@
+// Makes the members enforce a revocation, and waits until they do.
+import { setTimeout as pause } from 'node:timers/promises'
+import { sh, step } from '../../base/remedy.ts'
+import { namedFew } from '../../base/text.ts'
+import { shakeHands } from '../../daemon/store/etcd/handshake.ts'
+import type { Report } from '../changes/report.ts'
+import { readTlsMaterial, retrying } from '../etcd/client.ts'
+import { keyIdOf, readMemberCertificate } from '../logins/member-login.ts'
+import { rootOptions } from '../logins/root-login.ts'
+import { amendTrust, readTrustState, type TrustingMember, type TrustState } from '../logins/trust.ts'
+import { KEEPER_SERVICE } from '../services/service.ts'
+import { type Desk, openDesk } from './register.ts'
+
+/** For each member. systemd kills an etcd that does not stop within 15 s, and a small board starts it slowly. */
+const RESTART_MS = 45_000
+const POLL_MS = 250
+
+/**
+ * Runs `revoke`, and then has the members restart, one at a time, if a certificate was revoked since their last restart. etcd checks
+ * the rights of a watch only when it is opened, and has no call that ends the connection of another client.
+ */
+export async function revokeEverywhere<T>(desk: Desk, report: Report, revoke: () => Promise<T>): Promise<T> {
+  const before = await readTrustState(desk.calls)
+  const running = await runningMembers(desk, before.members)
+  const result = await revoke()
+  const trust = await retrying(RESTART_MS, undefined, () =>
+    openDesk(desk.directory, ({ calls }) =>
+      amendTrust(calls, ({ revoked, revokedAtRestart, restarts }) =>
+        revoked.length === revokedAtRestart ? {} : { restarts: restarts + 1, revokedAtRestart: revoked.length },
+      ),
+    ),
+  )
+  const isRestartDue =
+    trust.restarts !== before.trust?.restarts || trust.sharedCertificate !== before.trust.sharedCertificate
+  if (!isRestartDue) return result
+  const keepers = running.filter(({ applied }) => applied > 0 || trust.sharedCertificate === null)
+  const late = await awaitMembers(
+    desk.directory,
+    keepers.map(({ keyId }) => keyId),
+  )
+  const outdated = running.filter((member) => !keepers.includes(member))
+  if (late.length === 0 && keepers.length > 0)
+    report.changed('restarted the store, which has closed the revoked connections')
+  if (late.length > 0) {
+    const sentence = `the member at ${addressesOf(late)} still accepts the revoked certificate. Check its keeper.`
+    report.warn(step(sentence, sh`systemctl status ${KEEPER_SERVICE}`, 'that member'))
+  }
+  if (outdated.length > 0) {
+    report.warn(
+      `the member at ${addressesOf(outdated)} accepts every certificate until flannelette is upgraded on its host`,
+    )
+  }
+  return result
+}
+
+/** Resolves when the member of the first host accepts the tokens of the present trust, which needs a restart after an upgrade. */
+export async function awaitOwnMember(directory: string): Promise<void> {
+  const own = keyIdOf(readMemberCertificate(directory))
+  const { members } = await readState(directory)
+  if (members.some(({ keyId, applied }) => keyId === own && applied === 0)) await awaitMembers(directory, [own])
+}
+
+/** A member that is off has no connections, and applies the trust after its start. */
+async function runningMembers({ directory }: Desk, members: readonly TrustingMember[]): Promise<TrustingMember[]> {
+  const own = keyIdOf(readMemberCertificate(directory))
+  const tls = readTlsMaterial(rootOptions(directory))
+  const runs = await Promise.all(
+    members.map(async ({ url, keyId }) => keyId === own || (await shakeHands(url, tls)) !== null),
+  )
+  return members.filter(({ isLearner, applied }, index) => runs[index] && (!isLearner || applied > 0))
+}
+
+/** Resolves with those of these members that have not applied the present trust in time. */
+async function awaitMembers(directory: string, keyIds: readonly (string | null)[]): Promise<TrustingMember[]> {
+  const endMs = performance.now() + RESTART_MS * keyIds.length
+  const { revision } = await readState(directory)
+  for (; ; await pause(POLL_MS)) {
+    const { members } = await readState(directory)
+    const late = members.filter(({ keyId, applied }) => keyIds.includes(keyId) && applied < revision)
+    if (late.length === 0 || performance.now() > endMs) return late
+  }
+}
+
+/** Each call has its own connection, because root gets another certificate when the shared one is retired. */
+function readState(directory: string): Promise<TrustState> {
+  return retrying(RESTART_MS, undefined, () => openDesk(directory, ({ calls }) => readTrustState(calls)))
+}
+
+function addressesOf(members: readonly TrustingMember[]): string {
+  return namedFew(members.map(({ address }) => address))
+}

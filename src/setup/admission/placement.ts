@@ -1,0 +1,91 @@
+// Decides whose place a host takes that asks for a login, and under which name. It changes nothing.
+import type { Invitee } from '../../config/invited-user.ts'
+import { isVacant } from '../../model/lease/vacant-lease.ts'
+import { type Applicant, LoginRefusedError } from '../logins/login-request.ts'
+import { isNamed, type ListedNode, nodeInWords, nodeWithSubnet } from '../node-list.ts'
+import type { Register } from './register.ts'
+import { isFree } from './subnets.ts'
+
+/** With what a host asks. */
+export type Credential =
+  /** That of 0.11.0 has no ID. */
+  | { readonly kind: 'token'; readonly id?: string; readonly invitee: Invitee | null }
+  /** The first host, for its own node or for a flanneld. `name` is given if the host counts as invited. */
+  | { readonly kind: 'root'; readonly name?: string | undefined; readonly flanneld?: string }
+  /** The user `node` of 0.11.0. */
+  | { readonly kind: 'shared' }
+
+export interface Placement {
+  /** The node or the reservation whose subnet the host gets; `null` for a free subnet. */
+  readonly place: ListedNode | null
+  /** The records that end, because the host has another subnet now. */
+  readonly abandoned: readonly ListedNode[]
+  readonly name: string
+  readonly isUnnamed: boolean
+  /** True if `place` has another holder, which must not be running. */
+  readonly displaces: boolean
+}
+
+/** @throws LoginRefusedError */
+export function planPlacement(
+  applicant: Applicant,
+  credential: Credential,
+  register: Pick<Register, 'nodes' | 'config'>,
+): Placement {
+  const { nodes } = register
+  const own = nodes.find(({ invitation }) => invitation?.key === applicant.key) ?? null
+  const invitee = credential.kind === 'token' ? credential.invitee : null
+  const invited = invitee && nodeWithSubnet(invitee.subnet, nodes)
+  const place = choosePlace(applicant, credential, register, own, invited)
+  if (invited !== null && invited !== place && invited !== own && !isVacant(invited.lease)) {
+    throw new LoginRefusedError('not-confirmed', `the invitation is that of ${nodeInWords(invited)}`)
+  }
+  const isTakeover = place !== null && place !== own && !isVacant(place.lease) && credential.kind !== 'shared'
+  if (isTakeover && place === invited && !applicant.replaces) {
+    throw new LoginRefusedError('not-confirmed', `the invitation is that of ${nodeInWords(place)}`)
+  }
+  const abandoned = [...new Set([own, invited])].filter((node): node is ListedNode => node !== null && node !== place)
+  const others = nodes.filter((node) => node !== place && !abandoned.includes(node))
+  const earlier = place?.invitation ?? own?.invitation ?? null
+  const given = invitee?.name ?? (credential.kind === 'root' ? credential.name : undefined)
+  const wantedName = given ?? (place === own || isNamed(earlier) ? earlier?.name : undefined) ?? applicant.name
+  const isUnnamed = given === undefined && !isNamed(earlier)
+  return { place, abandoned, name: unusedName(wantedName, others), isUnnamed, displaces: isTakeover }
+}
+
+function choosePlace(
+  { subnets: [wanted], replaces }: Applicant,
+  credential: Credential,
+  register: Pick<Register, 'nodes' | 'config'>,
+  own: ListedNode | null,
+  invited: ListedNode | null,
+): ListedNode | null {
+  const holder = wanted === undefined ? null : nodeWithSubnet(wanted, register.nodes)
+  if (credential.kind === 'shared') return sharedLoginHolder(holder, own)
+  if (holder === null) return wanted !== undefined && isFree(wanted, register) ? null : (own ?? invited)
+  if (holder === own || holder === invited) return holder
+  if (!replaces) return own ?? invited
+  if (credential.kind === 'root') return holder
+  // An invitation is for one host, and an invited host is replaced only with its invitation.
+  const mayTake = invited === null ? !isNamed(holder.invitation) : holder.invitation === null
+  if (mayTake) return holder
+  throw new LoginRefusedError('invited', `this token may not take over the subnet of ${nodeInWords(holder)}`)
+}
+
+/** A node with the shared login gets a login only for a lease that no host with its own login has. */
+function sharedLoginHolder(holder: ListedNode | null, own: ListedNode | null): ListedNode {
+  if (holder !== null && (holder === own || holder.admitted === 'shared-token')) return holder
+  const why = holder === null ? 'has no lease' : `asks for the subnet of ${nodeInWords(holder)}`
+  throw new LoginRefusedError('other', `this host ${why}`)
+}
+
+/** Hosts from one image often have one name. */
+function unusedName(wanted: string, nodes: readonly ListedNode[]): string {
+  const taken = new Set(nodes.map(({ invitation }) => invitation?.name.toLowerCase()))
+  let name = wanted
+  for (let number = 2; taken.has(name.toLowerCase()); number++) name = `${wanted.slice(0, MAX_STEM)}-${number}`
+  return name
+}
+
+/** Leaves room for a number in a label of 63 characters. */
+const MAX_STEM = 56

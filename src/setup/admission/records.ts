@@ -1,0 +1,93 @@
+// Writes and ends the record of a host, together with its lease.
+import { parseIpAddress } from '../../../dataplane/index.ts'
+import { INVITATIONS_PREFIX, invitedUser } from '../../config/invited-user.ts'
+import { type Change, keysUnder } from '../../daemon/store/etcd/calls.ts'
+import { holderKey } from '../../daemon/store/etcd/name-keys.ts'
+import { formatLeaseValue } from '../../model/lease/flannel-json.ts'
+import { DEPARTED_HOLDER } from '../../model/lease/holder.ts'
+import { identityInWords, type LeaseAttributes, leaseKey } from '../../model/lease/lease.ts'
+import { isVacant, VACANT_ATTRIBUTES } from '../../model/lease/vacant-lease.ts'
+import { NETWORK_PREFIX } from '../etcd/client.ts'
+import { deleteAccount } from '../logins/accounts.ts'
+import { hostKeys, type Invitation, leaseKeyOf, recordPut, serialOf } from '../logins/invitations.ts'
+import { requestKeys } from '../logins/login-request.ts'
+import { revoke } from '../logins/trust.ts'
+import type { ListedNode } from '../node-list.ts'
+import { commit, type Desk, type Register, withAccounts } from './register.ts'
+import { endToken, isForSubnet } from './tokens.ts'
+
+/** Returns the transaction that writes the lease of a record, unless a key of that subnet exists. */
+export function reservation(invitation: Invitation, { config }: Pick<Register, 'config'>): Partial<Change> {
+  const { subnet } = invitation
+  const subnets = config?.ipv6 === null ? ([subnet] as const) : invitation.subnets
+  const attributes = attributesOf(invitation)
+  return {
+    when: [{ ...keysUnder(leaseKeyOf([subnet])), version: 0 }],
+    puts: [{ key: leaseKeyOf(subnets), value: formatLeaseValue(attributes), leaseId: null }],
+    deletes: [holderKey(NETWORK_PREFIX, subnets)],
+  }
+}
+
+function attributesOf({ flanneld }: Invitation): LeaseAttributes {
+  return { ...VACANT_ATTRIBUTES, publicIp: Number(parseIpAddress(flanneld ?? '') ?? 0) }
+}
+
+/**
+ * Writes a record, and takes the expiry from the lease: another node must never get a subnet that this host may write.
+ * Resolves with false if the lease has changed since it was listed.
+ * @param place the node that has the subnet; `null` if it is free
+ */
+export function writeRecord(desk: Desk, register: Register, invitation: Invitation, place: ListedNode | null) {
+  const renamed = place?.invitation && place.invitation.name !== invitation.name ? [place.invitation.name] : []
+  const change = leaseChange(register, invitation, place)
+  return commit(desk, {
+    when: change.when ?? [],
+    puts: [recordPut(invitation), ...(change.puts ?? [])],
+    deletes: [...renamed.map((name) => INVITATIONS_PREFIX + name), ...(change.deletes ?? [])],
+  })
+}
+
+function leaseChange(register: Register, invitation: Invitation, place: ListedNode | null): Partial<Change> {
+  if (place === null || place.lease.revision === 0) return reservation(invitation, register)
+  const { lease, published } = place
+  const key = leaseKeyOf(leaseKey(lease))
+  const nameKey = holderKey(NETWORK_PREFIX, leaseKey(lease))
+  const when = [{ from: key, to: null, modRevision: lease.revision }]
+  const isForFlanneld = invitation.flanneld !== undefined
+  if (isForFlanneld && identityInWords(lease.attributes) !== invitation.flanneld) {
+    const attributes = attributesOf(invitation)
+    return { when, puts: [{ key, value: formatLeaseValue(attributes), leaseId: null }], deletes: [nameKey] }
+  }
+  if (isVacant(lease)) return { when, deletes: [nameKey] }
+  // flanneld gives its lease an expiry again, and would take a lease without one for expired.
+  if (isForFlanneld || lease.expiresAtMs === null) return { when }
+  const names = published === undefined ? [] : [{ key: nameKey, value: published, leaseId: null }]
+  return { when, puts: [{ key, value: formatLeaseValue(lease.attributes), leaseId: null }, ...names] }
+}
+
+/** Revokes the certificate of a host, and deletes its user. */
+export async function endLogin(desk: Desk, invitation: Invitation): Promise<void> {
+  if (invitation.key === null) return
+  const user = invitedUser(invitation)
+  await revoke(desk.calls, serialOf(invitation))
+  await withAccounts(desk, async (etcd) => {
+    await deleteAccount(etcd, user)
+    await etcd.delete().prefix(requestKeys(user).from)
+  })
+}
+
+/** The login goes first, so that the host cannot write its lease again. The record goes last, so that a repetition finds it. */
+export async function withdraw(desk: Desk, { tokens }: Pick<Register, 'tokens'>, { invitation, lease }: ListedNode) {
+  if (invitation === null) return
+  await endLogin(desk, invitation)
+  for (const token of tokens.filter((one) => isForSubnet(one, invitation))) await endToken(desk, token)
+  // The mark tells this host from one whose lease has expired.
+  const departure = { key: holderKey(NETWORK_PREFIX, leaseKey(lease)), value: DEPARTED_HOLDER, leaseId: null }
+  const keys = new Set([...hostKeys(invitation), leaseKeyOf(leaseKey(lease))])
+  keys.delete(departure.key)
+  await commit(desk, { puts: [departure], deletes: [...keys, INVITATIONS_PREFIX + invitation.name] })
+}
+
+export function hasLeft({ invitation, lease, published }: ListedNode): boolean {
+  return invitation !== null && isVacant(lease) && lease.revision !== 0 && published === DEPARTED_HOLDER
+}

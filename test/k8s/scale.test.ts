@@ -4,6 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { WATCH_SILENCE_MS } from '../../src/daemon/store/kubernetes/node-api.ts'
 import { stateOf } from '../support/etcd/etcd-network.ts'
+import { withClock } from '../support/host/fake-clock.ts'
 import { ClusterNetwork } from '../support/kubernetes/cluster-network.ts'
 import { flannelNode, largeNode } from '../support/kubernetes/objects.ts'
 import { realServerUnderTest } from '../support/kubernetes/real-server.ts'
@@ -44,14 +45,7 @@ test('a clock that is a day ahead changes nothing; one before the certificate is
   const network = await ClusterNetwork.around(server())
   const startAt = async (last: number, offset: string) => {
     const host = await network.host(last)
-    const library = `/usr/$LIB/faketime/libfaketime.so.1`
-    const variables = [
-      `NODE_NAME=${host.name}`,
-      `LD_PRELOAD=${library}`,
-      `FAKETIME=${offset}`,
-      'DONT_FAKE_MONOTONIC=1',
-      'FAKETIME_DISABLE_SHM=1',
-    ]
+    const variables = [`NODE_NAME=${host.name}`, ...withClock(offset)]
     return new RunningDaemon(host, [
       'env',
       ...variables,

@@ -228,7 +228,7 @@ case $MODE in
   package) commands="$TEST_COMMANDS $PACKAGE_COMMANDS $MULTICAST_COMMANDS" ;;
   boards) commands="$TEST_COMMANDS $PACKAGE_COMMANDS $BOARD_COMMANDS $ARM64_COMMANDS $CARD_COMMANDS" ;;
   compat) commands="$TEST_COMMANDS git:git chromium:chromium" ;;
-  ci) commands="$TEST_COMMANDS $PACKAGE_COMMANDS git:git g++:g++ make:make $BROWSER_COMMANDS" ;;
+  ci) commands="$TEST_COMMANDS $PACKAGE_COMMANDS faketime:faketime git:git g++:g++ make:make $BROWSER_COMMANDS" ;;
   pictures) commands="$TEST_COMMANDS $BROWSER_COMMANDS pngquant:pngquant" ;;
   all) commands="$TEST_COMMANDS $PACKAGE_COMMANDS $K8S_COMMANDS $CLUSTER_COMMANDS $LONG_COMMANDS" ;;
   *) fail "unknown mode '$MODE'" 'use: setup.sh lab | unit | test | bench | uml | boards | k8s | cluster | compat | package | ci | pictures | all' ;;

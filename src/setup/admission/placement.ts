@@ -47,7 +47,8 @@ export function planPlacement(
   const abandoned = [...new Set([own, invited])].filter((node): node is ListedNode => node !== null && node !== place)
   const others = nodes.filter((node) => node !== place && !abandoned.includes(node))
   const earlier = place?.invitation ?? own?.invitation ?? null
-  const given = invitee?.name ?? (credential.kind === 'root' ? credential.name : undefined)
+  const kept = applicant.isNamed && earlier === null ? applicant.name : undefined
+  const given = invitee?.name ?? (credential.kind === 'root' ? credential.name : undefined) ?? kept
   const wantedName = given ?? (place === own || isNamed(earlier) ? earlier?.name : undefined) ?? applicant.name
   const isUnnamed = given === undefined && !isNamed(earlier)
   return { place, abandoned, name: unusedName(wantedName, others), isUnnamed, displaces: isTakeover }

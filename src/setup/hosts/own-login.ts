@@ -7,7 +7,7 @@ import { areOtherMachines } from '../../base/machine.ts'
 import { orNull } from '../../base/or-null.ts'
 import { readOwnFile } from '../../base/own-file.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
-import { invitedUser } from '../../config/invited-user.ts'
+import { invitedUser, parseInvitedUser } from '../../config/invited-user.ts'
 import type { RunOptions } from '../../config/options.ts'
 import { continuesLease } from '../../daemon/node/lease-claim.ts'
 import { withStore } from '../../daemon/with-store.ts'
@@ -75,9 +75,16 @@ function accessWith(
   return { ...login, keyPem, endpoints, caPem }
 }
 
-/** Returns the name under which this host asks for a login. */
+/** Returns the name under which this host asks for its first login. */
 export function loginNameOf({ hostName = hostname() }: RunOptions): string {
   return isHostName(hostName) ? hostName : 'host'
+}
+
+/** Returns the name under which a node asks a store that does not know it. A login that is not named after its host is invited. */
+export function keptNameOf(options: RunOptions): Pick<Application, 'name' | 'isNamed'> {
+  const own = loginNameOf(options)
+  const name = parseInvitedUser(options.etcd.username)?.name ?? own
+  return name === own || name.replace(/-\d+$/, '') === own ? { name: own } : { name, isNamed: true }
 }
 
 /**
@@ -97,7 +104,8 @@ export async function obtainLogin(setup: HostSetup, admitter: Admitter): Promise
     ? { subnets: succession.predecessor.subnets, replaces: isSameHost || isAfterRestore }
     : claimOfNode(isCopy ? null : persisted, nodes, setup.options.run)
   const keyPem = (isCopy ? null : presentKey) ?? newKey()
-  const access = await admitter.admit({ ...claim, name: loginNameOf(setup.options.run) }, keyPem)
+  const name = isCopy || persisted === null ? { name: loginNameOf(setup.options.run) } : keptNameOf(setup.options.run)
+  const access = await admitter.admit({ ...claim, ...name }, keyPem)
   setup.useStore(access)
 
   const subnets = await withStore({ ...setup.options.run, etcd: clientOptions(access) }, async (store) => {

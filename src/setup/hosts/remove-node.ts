@@ -129,7 +129,7 @@ async function endMember({ id, address }: PublishedMember, { network, report }: 
   report.changed(`removed the member ${address} of the store`)
   warnOfTwoMembers(staying, report)
   report.warn(
-    'That host still has a copy of the store and the key of a member. If you do not trust it, create a new network.',
+    'That host still has a copy of the store and the key of a member. If you do not trust it, replace the store and its CA.',
   )
 }
 

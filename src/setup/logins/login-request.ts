@@ -36,6 +36,8 @@ const VERSION = 1
 /** What a host asks for. */
 export interface Application {
   readonly name: string
+  /** True if `invite` has given it the name, in a store that is lost or has gone back. */
+  readonly isNamed?: boolean
   /** The subnets that it has, or whose holder it replaces. Empty: any. */
   readonly subnets: readonly Prefix[]
   /** True if it takes the place of the holder of those subnets. Otherwise it gets them only if they are free. */
@@ -98,10 +100,10 @@ export function requestPath(user: string, key: string): string {
   return requestKeys(user).from + createHash('sha256').update(key).digest('hex').slice(0, 16)
 }
 
-export function formatRequest({ name, subnets, replaces, peers = [] }: Application, user: string, keyPem: string) {
+export function formatRequest({ subnets, peers = [], ...wishes }: Application, user: string, keyPem: string) {
   const remembered = peers.map((peer) => ({ lease: toWritten(peer.lease), name: peer.name }))
   const key = publicKeyText(keyPem)
-  const request = JSON.stringify({ user, key, name, subnets: subnets.map(formatPrefix), replaces, peers: remembered })
+  const request = JSON.stringify({ ...wishes, user, key, subnets: subnets.map(formatPrefix), peers: remembered })
   const signature = sign('sha256', Buffer.from(request), keyPem).toString('base64')
   return JSON.stringify({ version: VERSION, request, signature })
 }
@@ -112,7 +114,7 @@ export function parseRequest({ key: path, value }: KeyValue): { user: string; ap
   if (version !== VERSION || typeof request !== 'string') return null
   // Any step may fail for outside text.
   return orNull(() => {
-    const { user, key, name, subnets, replaces, peers } = JSON.parse(request)
+    const { user, key, name, isNamed, subnets, replaces, peers } = JSON.parse(request)
     const publicKey = publicKeyIn(key)
     const isSigned = verify('sha256', Buffer.from(request), publicKey, Buffer.from(String(signature), 'base64'))
     const isOfCurve = publicKey.asymmetricKeyDetails?.namedCurve === 'prime256v1'
@@ -122,7 +124,8 @@ export function parseRequest({ key: path, value }: KeyValue): { user: string; ap
       lease: fromWritten(peer.lease),
       name: isName(peer.name) ? peer.name : null,
     }))
-    return { user, applicant: { key, name, subnets: wanted, replaces: replaces === true, peers: remembered } }
+    const applicant = { key, name, subnets: wanted, replaces: replaces === true, peers: remembered }
+    return { user, applicant: isNamed === true ? { ...applicant, isNamed } : applicant }
   })
 }
 

@@ -5,7 +5,7 @@ import type { RunOptions } from '../../config/options.ts'
 import { type ConfigWrite, RestoreGuard } from '../../daemon/store/etcd/restore-guard.ts'
 import { type Lease, leaseKey } from '../../model/lease/lease.ts'
 import { withCalls } from '../etcd/client.ts'
-import { loginNameOf } from '../hosts/own-login.ts'
+import { keptNameOf } from '../hosts/own-login.ts'
 import { readRememberedNames } from '../hosts/remembered-names.ts'
 import type { Application } from '../logins/login-request.ts'
 import type { RememberedNetwork } from './change-plan.ts'
@@ -33,5 +33,5 @@ export async function applicationWith(
 ): Promise<Application> {
   const nameOf = await readRememberedNames(options.stateDirectory)
   const remembered = peers.map((lease) => ({ lease, name: nameOf(lease) }))
-  return { name: loginNameOf(options), subnets: leaseKey(own), replaces: true, peers: remembered }
+  return { ...keptNameOf(options), subnets: leaseKey(own), replaces: true, peers: remembered }
 }

@@ -96,6 +96,7 @@ test('the advice leads from a mistaken `init` to the restore', async () => {
   const { first } = network
   await initNetwork(network)
   await perform({ kind: 'backup' }, network)
+  const ca = first.read('/etc/flannelette/ca.pem')
   const restore = `init --restore ${network.backups[0]} --yes`
   for (const keepsStore of [false, true]) {
     await first.switchOff()
@@ -107,7 +108,7 @@ test('the advice leads from a mistaken `init` to the restore', async () => {
       keepsStore ? first.machine.sh(line) : first.command(`${line.replace('flannelette ', '')} --yes`),
     )
     await first.boot(restore)
-    expect(await first.command('token -q')).toContain(network.token)
+    expect(first.read('/etc/flannelette/ca.pem')).toBe(ca)
   }
 })
 
@@ -130,7 +131,7 @@ test('a promotion that fails leaves a node of the old store, and one that succee
   const join = joinLineIn(await second.command('token'))
   for (const host of [first, network.hosts[2]!]) await host.boot(`${join} --same-host`)
   network.first = second
-  network.revoked.push(network.token)
+  network.endTokens()
   for (const host of network.hosts) host.isMember = host === second
   await network.checkAll()
   for (const host of network.hosts) {

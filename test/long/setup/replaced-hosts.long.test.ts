@@ -13,21 +13,21 @@ async function readdress(host: OwnedHost, last: number): Promise<void> {
   await host.setLink('up')
 }
 
-test('a subnet returns after leave and after the end of its lease, but is taken from no host that runs', async () => {
+test('a subnet returns after leave and after a removal, but is taken from no host that runs', async () => {
   const network = await createNetwork()
   const { first, spare } = network
   const host = network.hosts[1]!
   await initNetwork(network)
   await perform({ kind: 'join', host: 1, at: 0 }, network)
   await network.checkAll()
-  const join = `join ${first.address} --token ${network.token}`
+  const join = `join ${first.address} --token ${await network.token()}`
   await expect
     .poll(() => first.machine.sh(`${ETCDCTL} get --prefix /flannelette/last-holders/`), PATIENCE)
     .toContain('"host1"')
 
   await spare.machine.sh('sed -i s/host3/host1/ /etc/default/flannelette')
   await host.machine.sh('sysctl -qw net.ipv4.icmp_echo_ignore_all=1')
-  expect(await outputOf(spare, `${join} --same-host`)).toContain(`the host at ${host.address} still runs`)
+  expect(await outputOf(spare, `${join} --same-host`)).toMatch(`(${host.address}, ${host.subnet}) still runs`)
   await host.machine.sh('sysctl -qw net.ipv4.icmp_echo_ignore_all=0')
 
   await host.command('leave --yes')
@@ -39,7 +39,7 @@ test('a subnet returns after leave and after the end of its lease, but is taken 
   expect(await network.leasedSubnets()).toEqual([first.subnet])
   await host.installSystem()
   await readdress(host, 40)
-  await confirmReplacement(host, await host.boot(join))
+  await confirmReplacement(host, await host.boot(join), join)
   expect(await host.command('join --same-host')).toContain('Nothing was changed')
   await network.checkAll()
 
@@ -49,12 +49,12 @@ test('a subnet returns after leave and after the end of its lease, but is taken 
   await first.command('invite host1')
   await host.switchOff()
   await host.setLink('down')
-  expect(await outputOf(spare, `${join} --same-host`)).toContain('not allowed to use the subnet of host1')
+  expect(await outputOf(spare, `${join} --same-host`)).toContain('may not take over the subnet of host1')
 
   await host.setLink('up')
   await host.boot()
   await readdress(first, 41)
-  await expect.poll(() => outputOf(first, 'doctor'), PATIENCE).toContain(`flannelette join ${first.address}`)
+  await network.checkAll()
 })
 
 test.each(['', ' --invite-only'])('the first host of init%s keeps both subnets on a new disk', async (flag) => {
@@ -112,7 +112,7 @@ test('a member moves to other hardware only on request, and is replaced after th
   await host.switchOff()
   await host.installSystem()
   await readdress(host, 41)
-  const printed = await host.boot(`join ${first.address} --token ${network.token} --same-host`)
+  const printed = await host.boot(`join ${first.address} --token ${await network.token()} --same-host`)
   expect(printed).toContain(`flannelette remove-node ${lostAddress} && flannelette add-member ${host.address} member`)
   await first.command(`remove-node ${lostAddress} --yes`)
   await perform({ kind: 'add-member', host: 1 }, network)

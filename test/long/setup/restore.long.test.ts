@@ -71,7 +71,8 @@ test('a running node keeps its subnet when the backup is from before IPv6', asyn
 })
 
 test('a service that counts as running while its etcd crashes is stopped, and its store restored', async () => {
-  const { directory, member, provision, token } = await createOwnStore()
+  const { directory, member, provision, keeper, networkConfig } = await createOwnStore()
+  await keeper.stop()
   const file = `${temporaryDirectory()}/backup`
   await writeBackup(directory, file)
   await member.stop('SIGKILL')
@@ -79,11 +80,12 @@ test('a service that counts as running while its etcd crashes is stopped, and it
   const service = { isRunning: async () => true, stop: async () => {} }
   expect(await restoreFrom(file, directory, { service })).toMatch(/stopped etcd.*are damaged.*aside/s)
   member.start()
-  expect(await provision()).toMatchObject({ token })
+  expect(await provision()).toMatchObject({ networkConfig })
 })
 
 test.each(['record', 'caKey'] as const)('an empty file of secrets beside sound data is restored: %s', async (name) => {
-  const { directory, provision, token } = await createOwnStore()
+  const { directory, provision, token, keeper } = await createOwnStore()
+  await keeper.stop()
   const file = `${temporaryDirectory()}/backup`
   await writeBackup(directory, file)
   const path = storePaths(directory)[name]

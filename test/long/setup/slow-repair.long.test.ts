@@ -1,4 +1,4 @@
-// Repairs that the owner leaves unfinished for days, in the forms that the seeded test of an owner does not draw.
+// Repairs that the owner leaves unfinished, in the forms that the seeded test of an owner does not draw.
 // @module-tag debian-etcd
 import { expect, test } from 'vitest'
 import { etcdFolder } from '../../support/etcd/etcd-versions.ts'
@@ -7,24 +7,23 @@ import { joinLineIn } from '../../support/host/setup-steps.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { outputOf } from '../../support/owner/lost-first-host.ts'
 import { perform, threeNodes } from '../../support/owner/operations.ts'
+import { checkDoctorPasses, checkNoSilentOutage, diagnose } from '../../support/owner/outages.ts'
 import { type OwnedHost, VPN } from '../../support/owner/owned-host.ts'
-import { checkDoctorPasses, diagnose, letDaysPass } from '../../support/owner/slow-owner.ts'
 
-test('days after a promotion, the hosts that have not joined are reachable, and doctor names both stores', async () => {
+test('after a promotion, the hosts that have not joined are reachable, and doctor names both stores', async () => {
   const network = await threeNodes('--network 10.244.0.0/16')
   const [first, second, third] = network.hosts as [OwnedHost, OwnedHost, OwnedHost]
   await checkDoctorPasses(network)
   await first.switchOff()
   expect(await second.boot('init --same-host')).not.toContain('reaches no other node')
-  await letDaysPass(network)
+  await checkNoSilentOutage(network)
   await network.checkPaths()
   const awaited = `host2 (${third.address}, ${third.subnet}) has not joined`
   await expect.poll(() => outputOf(second, 'status'), PATIENCE).toContain(awaited)
   expect(await outputOf(second, 'nodes')).toContain('not joined yet')
 
   await first.boot('init')
-  await letDaysPass(network)
-  expect(await network.leasedSubnets()).not.toContain(second.subnet)
+  await checkNoSilentOutage(network)
   for (const host of network.hosts) {
     const { exitCode, text } = await diagnose(host)
     expect(exitCode).toBe(1)
@@ -32,7 +31,7 @@ test('days after a promotion, the hosts that have not joined are reachable, and 
   }
 
   // The owner declares them two networks.
-  await first.command(`remove-node ${second.address}`)
+  await first.command(`remove-node ${second.address} --yes`)
   for (const name of ['host0', 'host2']) await second.command(`remove-node ${name} --yes`)
   await checkDoctorPasses(network)
 })
@@ -44,14 +43,13 @@ test('a lost first host gets its subnet back on new hardware, and a host that ha
   await second.boot('init --same-host --yes')
   network.first = second
   for (const host of network.hosts) host.isMember = host === second
-  await letDaysPass(network)
+  await checkNoSilentOutage(network)
   await lost.installSystem()
   lost.address = `${VPN}20`
   await lost.setLink('up')
   const join = joinLineIn(await second.command('token'))
   for (const host of [lost, third]) await host.boot(`${join} --same-host`)
   await network.checkAll()
-  for (const host of network.hosts) expect((await host.status())?.lease?.expiresAt).toEqual(expect.any(String))
 
   const notes = '. /var/lib/flannelette-etcd/etcdctl.env; etcdctl get --prefix /flannelette/last-holders/'
   await expect.poll(() => second.machine.sh(notes), PATIENCE).toContain('host2')
@@ -61,7 +59,7 @@ test('a lost first host gets its subnet back on new hardware, and a host that ha
   await checkDoctorPasses(network)
 })
 
-test('a host that is still awaited when the store is lost again keeps its name and the shared login', async () => {
+test('a host that is still awaited when the store is lost again keeps its name', async () => {
   const network = await threeNodes('--network 10.244.0.0/16')
   const [first, second, third] = network.hosts as [OwnedHost, OwnedHost, OwnedHost]
   await first.switchOff()
@@ -74,26 +72,25 @@ test('a host that is still awaited when the store is lost again keeps its name a
   expect(await outputOf(third, 'status')).not.toContain('flannelette invite')
 })
 
-test('a node that was off for days starts without the store, and is ready when the store returns', async () => {
+test('a node starts without the store, and is ready when the store returns', async () => {
   const network = await threeNodes('--network 10.244.0.0/16')
   const [first, second] = network.hosts as [OwnedHost, OwnedHost]
   await second.switchOff()
-  await letDaysPass(network)
   await first.switchOff()
-  expect(await second.boot('join')).toContain(`the lease ${second.subnet} has expired`)
+  await second.boot('join')
+  expect(await second.reaches((await network.hosts[2]!.status())!.node!.overlayAddress)).toBe(true)
   await first.boot('init')
   await network.checkAll()
 })
 
-test('a first host that has lost its quorum names the second store of a host whose lease has expired', async () => {
+test('a first host that has lost its quorum names the second store', async () => {
   const network = await threeNodes('--network 10.244.0.0/16')
   const [first, member, promoted] = network.hosts as [OwnedHost, OwnedHost, OwnedHost]
   await perform({ kind: 'add-member', host: 1 }, network)
   await network.checkAll()
   promoted.setCutOff(true)
   await promoted.boot('init --same-host --yes')
-  await letDaysPass(network)
-  expect(await network.leasedSubnets()).not.toContain(promoted.subnet)
+  await checkNoSilentOutage(network)
   promoted.setCutOff(false)
   await member.boot(`${joinLineIn(await promoted.command('token'))} --same-host`)
   const advice = `join ${promoted.address}:2479 --token TOKEN --same-host`

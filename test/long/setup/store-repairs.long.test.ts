@@ -38,9 +38,11 @@ async function startMembers(first: PrivateHost, ...others: PrivateHost[]) {
 
 test('both members move: the lost quorum is named, and the second host stays a node', LONG, async () => {
   const [first, second] = await twoPrivateHosts()
-  const { init, backup } = await startMembers(first, second)
+  const { init } = await startMembers(first, second)
   const { lease, pid } = await statusOf(second)
   expect(await outputOf(first, 'leave --member-only --yes')).toContain('the first host must be a member')
+
+  expect(await outputOf(first, 'init --only-member --yes')).toContain('the store has its quorum')
 
   await Promise.all([move(first, '192.0.2.11'), move(second, '192.0.2.12')])
   const lost = 'the store has lost its quorum; 1 of 2 members answers'
@@ -52,7 +54,9 @@ test('both members move: the lost quorum is named, and the second host stays a n
   expect(await outputOf(second, 'leave --member-only --yes')).toContain('this host stays a member')
 
   await init.interrupt()
-  await first.startNode(`init --restore ${backup} --yes`)
+  expect(await outputOf(first, 'init --only-member')).toMatch(/no terminal.*--yes/)
+  const alone = await first.startNode('init --only-member --yes')
+  expect(alone.output.stderr).toMatch(/the only member.*leave --member-only --force/s)
   await expectSuccess(second, 'leave --member-only --force --yes')
   await expectSuccess(second, 'join 192.0.2.11')
   await expect.poll(async () => (await statusOf(first)).peers[0]?.publicIp, PATIENCE).toBe('192.0.2.12')
@@ -119,7 +123,7 @@ test('invited hosts keep their subnets on other hardware, and after a removal', 
   const line = joinLineIn(await expectSuccess(first, 'invite db1'))
   const join = await second.startNode(line)
   const subnet = await subnetOf(second)
-  expect(await outputOf(third, `${line} --same-host`)).toContain('the host at 192.0.2.2 still runs')
+  expect(await outputOf(third, `${line} --same-host`)).toMatch(/192\.0\.2\.2.* still runs/)
   await join.interrupt()
   await newMachine(second)
   await move(second, '192.0.2.12')
@@ -127,11 +131,10 @@ test('invited hosts keep their subnets on other hardware, and after a removal', 
   await expectPing(second, first)
 
   await expectSuccess(first, 'remove-node db1 --yes')
-  const invite = `invite db1 --subnet ${subnet}`
-  await expect.poll(() => outputOf(second, 'status'), PATIENCE).toContain(`flannelette ${invite}`)
+  await expect.poll(() => outputOf(second, 'status'), PATIENCE).toMatch(/removed.*flannelette join/)
   await spare.interrupt()
-  expect(await outputOf(second, line)).toContain(`flannelette ${invite}`)
-  await second.startNode(joinLineIn(await expectSuccess(first, invite)))
+  expect(await outputOf(second, line)).toContain('no longer accepts the token')
+  await second.startNode(joinLineIn(await expectSuccess(first, 'invite db1')))
   expect(await subnetOf(second)).toBe(subnet)
   await expectPing(second, first)
 })

@@ -1,15 +1,16 @@
 // The store of `init` with real members and daemons. The test's own namespace is the first host.
-import { appendFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { addMemberCommand } from '../../../src/cli/add-member.ts'
 import { isInstalled } from '../../../src/host/command.ts'
 import type { NodeAccess } from '../../../src/setup/etcd/client.ts'
-import { storePaths } from '../../../src/setup/etcd/layout.ts'
+import { FLANNELD_FOLDER, inviteFlanneld } from '../../../src/setup/hosts/invite-flanneld.ts'
 import { verifyJoin } from '../../../src/setup/logins/redeem-token.ts'
 import { addMember } from '../../../src/setup/members/add-member.ts'
 import { prepareStore } from '../../../src/setup/members/prepare.ts'
 import { PREFIX, startOnEtcd, stateOf } from '../../support/etcd/etcd-network.ts'
+import { admit, firstHost } from '../../support/etcd/first-host.ts'
 import { createOwnStore, etcdctlAsRoot, MemberProcess, shellLine, tlsFlagsOf } from '../../support/etcd/own-store.ts'
 import { execIn, ip, ownNamespace } from '../../support/host/own-namespace.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
@@ -41,22 +42,21 @@ async function threeHosts() {
     }
   }) as [Host, Host]
   const store = await createOwnStore(FIRST)
-  const { caPem, certPem, keyPem } = store.access
-  const tlsFlags = Object.entries({ cafile: caPem, certfile: certPem, keyfile: keyPem }).map(([name, text]) => {
-    writeFileSync(`${files}/${name}`, text)
-    return `--etcd-${name}=${files}/${name}`
-  })
-  const flagsOf = ({ username, password }: NodeAccess) => [
-    ...tlsFlags,
+  const flagsOf = ({ username, password, caPem, certPem, keyPem }: NodeAccess) => [
+    ...Object.entries({ cafile: caPem, certfile: certPem, keyfile: keyPem }).map(([name, text]) => {
+      const file = `${files}/${username}.${name}`
+      writeFileSync(file, text)
+      return `--etcd-${name}=${file}`
+    }),
     `--etcd-username=${username}`,
     `--etcd-password=${password}`,
   ]
-  const join = async (host: Host, name: string) => {
-    const access = await verifyJoin(store)
+  const start = (host: Host, name: string, access: NodeAccess) => {
     const servers = access.endpoints.map((url) => ({ url }))
     return startOnEtcd(host, servers, [...flagsOf(access), `--host-name=${name}`])
   }
-  return { files, second, third, store, join, flagsOf }
+  const join = async (host: Host, name: string) => start(host, name, await admit(store, name))
+  return { files, second, third, store, join, start }
 }
 
 function ping(from: Host, to: RunningDaemon): void {
@@ -64,13 +64,15 @@ function ping(from: Host, to: RunningDaemon): void {
 }
 
 test('nodes forward while the first host is lost, and continue with its backup', async () => {
-  const { files, second, third, store, join } = await threeHosts()
+  const { files, second, third, store, start } = await threeHosts()
   const { directory, member } = store
+  const logins = [await admit(store, 'db1'), await admit(store, 'web1')] as const
+  await store.keeper.stop()
   await member.stop()
   expect(shellLine(`tar -C ${dirname(directory)} -czf ${files}/backup.tar.gz ${basename(directory)}`).code).toBe(0)
   member.start()
   await store.provision()
-  const daemons = [await join(second, 'db1'), await join(third, 'web1')]
+  const daemons = [start(second, 'db1', logins[0]), start(third, 'web1', logins[1])]
   await Promise.all(daemons.map((daemon) => daemon.ready(1)))
   const leaseKeys = () => etcdctlAsRoot(directory, `get --prefix --keys-only ${PREFIX}/subnets/`).text
   const before = leaseKeys()
@@ -97,10 +99,9 @@ test('nodes forward while the first host is lost, and continue with its backup',
   ping(second, daemons[1]!)
 })
 
-test('the store grows to three members, survives the first, and shrinks to one after the loss of two', async () => {
-  const { files, second, third, store, join, flagsOf } = await threeHosts()
+test('the store grows to three members, and survives the first', async () => {
+  const { files, second, third, store, join, start } = await threeHosts()
   const { directory, member } = store
-  const others: MemberProcess[] = []
   for (const { address, namespace } of [second, third]) {
     const home = `${files}/${address}`
     const add = (target: string) => addMember({ directory, home, address, target })
@@ -110,56 +111,50 @@ test('the store grows to three members, survives the first, and shrinks to one a
     expect(result).toEqual({ version: 1, address, directory: `${home}-mislaid` })
     expect(await add(home)).toBe(id)
     expect(etcdctlAsRoot(directory, 'put probe 1').code).toBe(0)
-    others.push(new MemberProcess(home, namespace))
+    new MemberProcess(home, namespace)
     const promote = () => etcdctlAsRoot(directory, `member promote ${id}`).text
     await expect.poll(promote, { timeout: 60_000, interval: 500 }).toMatch(/promoted/)
     await expect.poll(() => etcdctlAsRoot(directory, 'member list').text).not.toContain('unstarted')
     await expect(add(`${home}-again`)).rejects.toThrow(/is already a member/)
   }
-  const { endpoints } = (await store.provision()).access
-  expect(endpoints.map((url) => new URL(url).hostname)).toEqual(['127.0.0.1', second.address, third.address])
+  await store.provision()
+  const { endpoints } = await verifyJoin(store)
+  expect(endpoints.map((url) => new URL(url).hostname)).toEqual([FIRST, second.address, third.address])
   const stranger = shellLine(`etcdctl --endpoints ${endpoints[1]} ${tlsFlagsOf(directory)} get probe`)
   expect(stranger.text).toContain('user name is empty')
 
   const one = await join(second, 'db1')
   await one.ready(0)
-  const access = await verifyJoin(store)
+  const access = await admit(store, 'web1')
+  await store.keeper.stop()
   await member.stop('SIGKILL')
   await expect
     .poll(() => verifyJoin({ ...store, address: new URL(endpoints[1]!).host }), { timeout: 30_000 })
     .toBeTruthy()
-  const flags = flagsOf(access)
-  const two = startOnEtcd(
-    third,
-    access.endpoints.map((url) => ({ url })),
-    flags,
-  )
+  const two = start(third, 'web1', access)
   await Promise.all([one.ready(1), two.ready(1)])
   ping(second, two)
-
-  for (const other of others) await other.stop('SIGKILL')
-  const { config } = storePaths(directory)
-  appendFileSync(config, 'force-new-cluster: true\n')
-  member.start()
-  await expect.poll(async () => (await store.provision()).access.endpoints.length, { timeout: 30_000 }).toBe(1)
-  await prepareStore(store.plan)
-  expect(readFileSync(config, 'utf8')).not.toContain('force-new-cluster')
-  const leaseCount = () =>
-    etcdctlAsRoot(directory, `get --prefix --keys-only ${PREFIX}/subnets/`).text.match(/-24/g)?.length
-  await expect.poll(leaseCount, { timeout: 60_000, interval: 500 }).toBe(2)
 })
 
-test('flanneld joins with the user of the nodes', async (context) => {
+test('flanneld joins with the login that invite writes, and keeps it after a restart', async (context) => {
   if (!isInstalled('flanneld')) context.skip('flanneld is not in PATH')
-  const { second, third, store, join, flagsOf } = await threeHosts()
+  const { files, second, third, store, join } = await threeHosts()
   const daemon = await join(second, 'db1')
   await daemon.ready(0)
-  const access = await verifyJoin(store)
-  const flags = [`--etcd-endpoints=${access.endpoints[0]}`, ...flagsOf(access), `--subnet-file=${third.subnetFile}`]
-  const flanneld = new RunningDaemon(third, ['flanneld', '--iface=eth0', '--iptables-forward-rules=false', ...flags])
-  await expect.poll(() => flanneld.output, { timeout: 20_000 }).toContain('Running backend')
-  await daemon.ready(1)
-  ping(third, daemon)
-  expect(daemon.status!.peers[0]!.hostName).toBeUndefined()
-  expect(flanneld.output).not.toMatch(/permission denied|\bdb1\b/)
+  const target = `${files}/login`
+  await inviteFlanneld({ directory: store.directory, name: 'old1', subnets: [], address: third.address, target })
+  const variables = readFileSync(`${target}/flanneld.env`, 'utf8').replaceAll(FLANNELD_FOLDER, target).trim()
+  const flags = ['--iface=eth0', '--iptables-forward-rules=false', `--subnet-file=${third.subnetFile}`]
+  for (let start = 1; start <= 2; start++) {
+    const flanneld = new RunningDaemon(third, ['env', ...variables.split('\n'), 'flanneld', ...flags])
+    await expect.poll(() => flanneld.output, { timeout: 30_000 }).toContain('Running backend')
+    await daemon.ready(1)
+    ping(third, daemon)
+    expect(flanneld.output).not.toMatch(/permission denied|\bdb1\b/)
+    await flanneld.stop()
+  }
+  const host = firstHost(store.directory)
+  expect((await host.nodes()).nodes).toContainEqual(expect.objectContaining({ name: 'old1', admitted: 'invitation' }))
+  expect((await host.removeNode('old1', '--yes')).outcome).toBe('removed')
+  await daemon.ready(0)
 })

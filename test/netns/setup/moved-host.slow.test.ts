@@ -3,6 +3,7 @@ import { expect, test } from 'vitest'
 import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
 import { ip, ownNamespace } from '../../support/host/own-namespace.ts'
 import { PrivateHost } from '../../support/host/private-host.ts'
+import { joinLineIn } from '../../support/host/setup-steps.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
 const WAIT = { timeout: 60_000, interval: 1000 }
@@ -38,7 +39,8 @@ test('a host keeps its lease at another address, and neither the start nor leave
   const copy = await connect(3)
   const readKeys = () => first.sh('. /var/lib/flannelette-etcd/etcdctl.env; etcdctl get --prefix /coreos.com/network/')
   const init = await first.startNode('init')
-  const joined = await host.startNode(/join \S+ --token \S+/.exec(init.output.stdout)![0])
+  const line = joinLineIn(init.output.stdout)
+  const joined = await host.startNode(line)
   const { subnet, vtepMac } = (await readStatus(host)).lease!
   await joined.interrupt()
 
@@ -59,7 +61,8 @@ test('a host keeps its lease at another address, and neither the start nor leave
   expect(left.exitCode).toBe(0)
 
   await copy.sh(`tar -C / -xf ${disk}`)
-  const clone = await copy.startNode('join')
+  expect((await copy.command('join')).stderr).toMatch(/flannelette join \S+ --token/)
+  const clone = await copy.startNode(line)
   const { lease } = await readStatus(copy)
   expect(lease!.subnet).not.toBe(subnet)
   expect(lease!.vtepMac).not.toBe(vtepMac)

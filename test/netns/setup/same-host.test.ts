@@ -17,7 +17,7 @@ test('a subnet stays with its running host, also when the store is lost', { time
   const init = await first.startNode('init')
   const line = joinLineIn(init.output.stdout)
   await first.sh('sysctl -qw net.ipv4.icmp_echo_ignore_all=1')
-  await expectRefusal(second, `${line} --same-host`, /the host at 192.0.2.1 still runs/)
+  await expectRefusal(second, `${line} --same-host`, /\(192.0.2.1, .*\) still runs/)
   await first.sh('sysctl -qw net.ipv4.icmp_echo_ignore_all=0')
   // A daemon that has stopped responds to no question in the store, but its host still has the containers.
   await first.sh(`kill ${(await statusOf(first)).pid}`)
@@ -55,7 +55,7 @@ test('a subnet stays with its running host, also when the store is lost', { time
   })
 })
 
-test('a network of invited hosts gets no shared token when its store is lost', { timeout: 400_000 }, async () => {
+test('a network of invited hosts gets no token for any host when its store is lost', { timeout: 400_000 }, async () => {
   const [first, second] = await twoPrivateHosts()
   const init = await first.startNode('init --invite-only')
   const { address, token } = JSON.parse((await first.command('invite db1 --json')).stdout)
@@ -70,5 +70,6 @@ test('a network of invited hosts gets no shared token when its store is lost', {
   expect(output.stdout).toContain('Run this here for each new host')
   const users = await second.sh(`. ${STORE_DIRECTORY}/etcdctl.env && etcdctl --command-timeout 20s user list`)
   expect(users).toContain('db1')
-  expect(users).not.toMatch(/^(join|node)$/m)
+  expect(users).not.toContain('token-')
+  expect((await second.command('nodes')).stdout).toMatch(/^\W*db1 /m)
 })

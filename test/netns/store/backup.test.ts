@@ -8,18 +8,16 @@ import { silentLog } from '../../../src/base/log.ts'
 import { backupCommand } from '../../../src/cli/backup.ts'
 import { StateDirectory } from '../../../src/model/state/state-directory.ts'
 import { withEtcd } from '../../../src/setup/etcd/client.ts'
-import { readStoreRecord, storePaths } from '../../../src/setup/etcd/layout.ts'
+import { storePaths } from '../../../src/setup/etcd/layout.ts'
 import { readMembers } from '../../../src/setup/etcd/member-keys.ts'
-import { upgradeStore } from '../../../src/setup/logins/accounts.ts'
 import { verifyJoin } from '../../../src/setup/logins/redeem-token.ts'
-import { repairLoginsAt } from '../../../src/setup/members/login-repair.ts'
+import { rootOptions } from '../../../src/setup/logins/root-login.ts'
 import { prepareStore } from '../../../src/setup/members/prepare.ts'
-import { provisionStore, replaceToken, rootOptions } from '../../../src/setup/members/provision.ts'
 import { writeBackup } from '../../../src/setup/recovery/backup/backup.ts'
 import { readBackup } from '../../../src/setup/recovery/backup/backup-file.ts'
 import { CONFIG } from '../../support/etcd/etcd-network.ts'
-import { firstHost, joinAs, jsonOfCommand } from '../../support/etcd/first-host.ts'
-import { createOwnStore, etcdctlAsRoot, MemberProcess } from '../../support/etcd/own-store.ts'
+import { admit, firstHost, joinAs, joinWith, jsonOfCommand, opensConnection } from '../../support/etcd/first-host.ts'
+import { createOwnStore, etcdctlAsRoot, runOwnStore } from '../../support/etcd/own-store.ts'
 import { restoreFrom } from '../../support/etcd/restore-from.ts'
 import { hostLease } from '../../support/host/peer-lease.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
@@ -32,11 +30,12 @@ function restoreSecrets(backup: string, directory: string): Promise<string> {
 
 test('a backup is private, and restores its store on another host, but not beside the original', async () => {
   const files = temporaryDirectory()
-  const { directory, member, plan, token, access } = await createOwnStore()
+  const store = await createOwnStore()
+  const { directory, member, plan, token } = store
   const file = `${files}/backup`
   await writeBackup(directory, file)
   expect(etcdctlAsRoot(directory, 'put probe kept').code).toBe(0)
-  await joinAs(access, 'db1', '127.0.0.1')
+  const { access } = await joinWith(store, 'db1', '127.0.0.1')
   const result = await jsonOfCommand((output) => backupCommand(output, directory), [file])
   expect(result).toEqual({ version: 1, file, bytes: statSync(file).size, exitCode: 0 })
   expect(await readBackup(file)).toMatchObject({ networkConfig: CONFIG })
@@ -47,25 +46,29 @@ test('a backup is private, and restores its store on another host, but not besid
   const withoutMembers = { ...(await readBackup(file)), members: [] }
   await expect(restoreFrom(file, restored, { backup: withoutMembers })).rejects.toThrow('works at https://127.0.0.1:')
   expect(readdirSync(files)).toEqual(['backup'])
+  await store.keeper.stop()
   await member.stop('SIGKILL')
-  expect(await restoreFrom(file, restored)).toMatch(
-    /is \w+ old.*remove-node, network set, token --replace, token --disable/s,
-  )
+  expect(await restoreFrom(file, restored)).toMatch(/is \w+ old.*remove-node/s)
   await prepareStore({ ...plan, directory: restored, addresses: ['127.0.0.2'] })
-  new MemberProcess(restored)
-  const again = await provisionStore({ directory: restored, networkConfig: '{}' })
-  expect(again).toMatchObject({ token, networkConfig: CONFIG })
-  expect(await verifyJoin(again)).toMatchObject({ password: access.password })
+  const again = await runOwnStore(restored, plan.etcd, '{}')
+  expect(again.networkConfig).toBe(CONFIG)
+  await expect(verifyJoin({ ...again, token })).rejects.toThrow(/no longer accepts the token/)
+  await admit(again, 'web1')
+  await joinAs({ ...access, endpoints: [`https://${again.address}`] }, 'db1', '127.0.0.1')
   expect(etcdctlAsRoot(restored, 'get probe').text).toContain('kept')
   expect(await withEtcd(rootOptions(restored), readMembers)).toMatchObject([{ address: '127.0.0.2', isFirst: true }])
 })
 
-test('only damaged data are set aside, and the restore keeps the newer token and the encryption', async () => {
-  const { directory, member, plan, provision, address, token: oldToken } = await createOwnStore()
+test('only damaged data are set aside, and the restore keeps the removals and the encryption', async () => {
+  const store = await createOwnStore()
+  const { directory, member, plan, provision, address, token: oldToken } = store
   const file = `${temporaryDirectory()}/backup`
-  await firstHost(directory).invite('db1')
+  const removed = (await joinWith(store, 'db1', '192.0.2.2')).access
+  const kept = (await joinWith(store, 'web1', '192.0.2.3')).access
   await writeBackup(directory, file)
   const { token } = await firstHost(directory).token('--replace')
+  await firstHost(directory).removeNode('db1', '--yes')
+  await store.keeper.stop()
   await member.stop('SIGKILL')
 
   const otherProgram = createServer((socket) => socket.destroy()).listen(plan.port + 1, '127.0.0.1')
@@ -73,7 +76,7 @@ test('only damaged data are set aside, and the restore keeps the newer token and
   await expect(restoreFrom(file, directory).finally(() => otherProgram.close())).rejects.toThrow(/already in use/)
   expect(readdirSync(directory).join()).not.toContain('damaged')
 
-  // The node of this host encrypts, and has seen the lease of db1 go.
+  // The node of this host encrypts.
   const stateDirectory = temporaryDirectory()
   const state = new StateDirectory(stateDirectory, silentLog)
   const config = JSON.stringify({ ...JSON.parse(CONFIG), Backend: { Type: 'wireguard' } })
@@ -87,41 +90,38 @@ test('only damaged data are set aside, and the restore keeps the newer token and
   writeFileSync(etcd, `#!/bin/sh\n[ "$1" = --version ] || echo written >>${database}\nexec ${plan.etcd} "$@"`, {
     mode: 0o755,
   })
-  const asScript = { etcd, stateDirectory, agrees: async (_: string, consent: string) => consent === 'optional' }
+  const asScript = { etcd, stateDirectory, agrees: async () => false }
   await expect(restoreFrom(file, directory, asScript)).rejects.toThrow('nothing was changed')
   expect(statSync(database).size).toBe(100)
 
   const printed = await restoreFrom(file, directory, { stateDirectory })
-  expect(printed).toMatch(/are damaged.*keeps the config of this node.*remove-node db1/s)
+  expect(printed).toMatch(/are damaged.*keeps the config of this node.*removed the hosts again .*: db1/s)
   expect(existsSync(`${/aside in (\S+)/.exec(printed)![1]}/data/member/snap/db`)).toBe(true)
   member.start()
-  expect(await provision()).toMatchObject({ token, networkConfig: config })
-  await verifyJoin({ address, token })
-  await expect(verifyJoin({ address, token: oldToken })).rejects.toThrow(/was replaced/)
+  const again = await provision()
+  expect(again.networkConfig).toBe(config)
+  await verifyJoin(again)
+  for (const ended of [token, oldToken]) {
+    await expect(verifyJoin({ address, token: ended })).rejects.toThrow(/no longer accepts the token/)
+  }
+  expect(await opensConnection(removed, kept.endpoints[0]!)).toBe(false)
+  expect(await opensConnection(kept, kept.endpoints[0]!)).toBe(true)
+  expect((await firstHost(directory).nodes()).nodes).toMatchObject([{ name: 'web1' }])
 })
 
 test('a token that was replaced or disabled after the backup stays invalid', async () => {
-  const { directory, member, address, token } = await createOwnStore()
+  const { directory, member, address, token, keeper, provision } = await createOwnStore()
   const file = `${temporaryDirectory()}/backup`
   await writeBackup(directory, file)
-  await replaceToken(directory)
-  expect(await restoreSecrets(file, directory)).toContain('replaced the token')
-  await expect(verifyJoin({ address, token })).rejects.toThrow(/was replaced/)
-
-  const { warnings } = await firstHost(directory).token('--disable', '--yes')
-  expect(warnings).toEqual([expect.stringMatching(/watch .* until etcd is restarted/)])
-  expect(readStoreRecord(directory).isTokenDisabled).toBe(true)
+  await firstHost(directory).token('--disable', '--yes')
+  await keeper.stop()
   await restoreSecrets(file, directory)
+  await expect(verifyJoin({ address, token })).rejects.toThrow(/no longer accepts the token/)
+
   await member.stop('SIGKILL')
   rmSync(storePaths(directory).data, { recursive: true })
-  expect(await restoreFrom(file, directory)).toContain('stays disabled')
+  expect(await restoreFrom(file, directory)).toContain('still admits hosts only by invitation')
   member.start()
-  const readUsers = () => withEtcd(rootOptions(directory), ({ auth }) => auth.userList())
-  await expect.poll(readUsers, { timeout: 30_000 }).toMatchObject({ users: ['root'] })
-
-  // The keeper does both at each of its starts.
-  const root = rootOptions(directory)
-  await withEtcd(root, upgradeStore)
-  await repairLoginsAt(root.endpoints[0]!, directory, expect.unreachable)
-  expect(await readUsers()).toMatchObject({ users: ['root'] })
+  expect((await provision()).token).toBe('')
+  expect(await withEtcd(rootOptions(directory), ({ auth }) => auth.userList())).toMatchObject({ users: ['root'] })
 })

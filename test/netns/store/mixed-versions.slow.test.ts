@@ -5,14 +5,13 @@ import { expect, test } from 'vitest'
 import type { EtcdOptions } from '../../../src/config/etcd-options.ts'
 import { InvitationEndedError } from '../../../src/model/lease/invitation-ended.ts'
 import { clientOptions, withCalls, withEtcd } from '../../../src/setup/etcd/client.ts'
-import { readStoreRecord } from '../../../src/setup/etcd/layout.ts'
 import { readInvitations } from '../../../src/setup/logins/invitations.ts'
 import { memberOptions } from '../../../src/setup/logins/member-login.ts'
 import { verifyJoin } from '../../../src/setup/logins/redeem-token.ts'
 import { addMember } from '../../../src/setup/members/add-member.ts'
 import { repairLoginsAt } from '../../../src/setup/members/login-repair.ts'
 import { readHealth } from '../../../src/setup/members/read-health.ts'
-import { firstHost } from '../../support/etcd/first-host.ts'
+import { admit, firstHost } from '../../support/etcd/first-host.ts'
 import { threeMembers } from '../../support/etcd/three-members.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
@@ -34,9 +33,8 @@ test('logins work at every member of a mixed store, and damaged ones are repaire
   expect(storeHealth.limitation).toContain('CVE-2026-33343')
 
   const { token } = await host.invite('db1')
-  const invited = clientOptions(await verifyJoin({ address: third.url, token }))
-  await host.token('--replace')
-  const join = { ...root, username: 'join', password: readStoreRecord(directory).joinPassword }
+  const invited = clientOptions(await admit({ address: third.url, token }, 'db1'))
+  const join = clientOptions(await verifyJoin(await host.token('--replace')))
   const target = `${temporaryDirectory()}/fourth`
   await addMember({ directory, home: target, address: '127.0.0.4', target })
   const unstarted = memberOptions(target, root)
@@ -49,10 +47,11 @@ test('logins work at every member of a mixed store, and damaged ones are repaire
     await withEtcd(root, ({ auth }) => auth.userChangePassword({ name: login.username!, password: login.password! }))
     expect(await logsIn(login, third.url)).toBe(false)
   }
+  await first.keeper.stop()
   await damage(invited)
   const node = { ...invited, endpoints: [third.url, first.url] }
   expect(await withCalls(node, readInvitations)).toMatchObject([{ name: 'db1' }])
-  expect((await host.invite('db1')).token).toBe(token)
+  await repairLoginsAt(third.url, directory, () => {})
   expect(await logsIn(invited, third.url)).toBe(true)
 
   const repairable = [invited, join, memberOptions(second.home, root)]
@@ -62,7 +61,7 @@ test('logins work at every member of a mixed store, and damaged ones are repaire
   const problems = async () => (await readHealth(root, directory))?.problems.map(({ message }) => message)
   await expect.poll(problems, PATIENCE).toContain('in the store, 2 of 3 members answer: 127.0.0.3 (does not answer)')
   await expect(host.invite('db2')).rejects.toThrow('member with etcd 3.4, but 127.0.0.3 serves no clients')
-  await expect(host.token('--replace')).rejects.toThrow('member with etcd 3.4')
+  await expect(host.token('--ttl', '1h')).rejects.toThrow('member with etcd 3.4')
 
   await third.restart('3.5')
   expect(await logsIn(invited, third.url)).toBe(false)
@@ -77,6 +76,7 @@ test('logins work at every member of a mixed store, and damaged ones are repaire
   expect(await repair()).toEqual([])
 
   // A removed host learns of its removal although the last member that it asks is away.
+  first.keep()
   await host.removeNode('db1', '--yes')
   const endpoints = [first.url, first.url.replace('127.0.0.1', '127.0.0.4')]
   await expect(withCalls({ ...invited, endpoints }, readInvitations)).rejects.toBeInstanceOf(InvitationEndedError)

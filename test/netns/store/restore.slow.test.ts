@@ -1,25 +1,26 @@
 // A restore on a further member, and the logins of members, with real etcds. A further member runs in a namespace of its own.
 import { existsSync, rmSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
+import { upgradeStore } from '../../../src/setup/admission/register.ts'
 import { clientOptions, retrying, withEtcd } from '../../../src/setup/etcd/client.ts'
 import { storePaths } from '../../../src/setup/etcd/layout.ts'
 import { readMembers } from '../../../src/setup/etcd/member-keys.ts'
-import { upgradeStore } from '../../../src/setup/logins/accounts.ts'
 import { memberOptions } from '../../../src/setup/logins/member-login.ts'
+import { asRoot, rootOptions } from '../../../src/setup/logins/root-login.ts'
 import { addMember } from '../../../src/setup/members/add-member.ts'
 import { actAsFirstMember } from '../../../src/setup/members/first-member.ts'
 import { promoteMember } from '../../../src/setup/members/membership.ts'
 import { prepareStore } from '../../../src/setup/members/prepare.ts'
-import { asRoot, provisionStore, rootOptions } from '../../../src/setup/members/provision.ts'
 import { writeBackup } from '../../../src/setup/recovery/backup/backup.ts'
-import { createOwnStore, etcdctlAsRoot, MemberProcess } from '../../support/etcd/own-store.ts'
+import { admit } from '../../support/etcd/first-host.ts'
+import { createOwnStore, etcdctlAsRoot, MemberProcess, runOwnStore } from '../../support/etcd/own-store.ts'
 import { restoreFrom } from '../../support/etcd/restore-from.ts'
 import { ip, ownNamespace } from '../../support/host/own-namespace.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
 const LIMIT = { timeout: 300_000 }
 
-test('a member of version 0.3.0 gains its login, and continues alone when the quorum is lost', LIMIT, async () => {
+test('a member gains a login that it lacks, and continues alone when the quorum is lost', LIMIT, async () => {
   const files = temporaryDirectory()
   const namespace = ownNamespace()
   ip('link', 'add', 'flx-restore', 'up', 'type', 'veth', 'peer', 'name', 'eth0', 'netns', namespace)
@@ -27,7 +28,10 @@ test('a member of version 0.3.0 gains its login, and continues alone when the qu
   ip('address', 'add', '198.18.9.2/24', 'dev', 'flx-restore')
   ip('-n', namespace, 'address', 'add', '198.18.9.1/24', 'dev', 'eth0')
   for (const name of ['lo', 'eth0']) ip('-n', namespace, 'link', 'set', name, 'up')
-  const { directory, member, access, plan } = await createOwnStore('198.18.9.2')
+  const store = await createOwnStore('198.18.9.2')
+  const { directory, member, plan } = store
+  const access = await admit(store, 'db1')
+  await store.keeper.stop()
   const home = `${files}/member`
   const id = await addMember({ directory, home, address: '198.18.9.1', target: home })
   const login = memberOptions(home, clientOptions(access))
@@ -37,16 +41,14 @@ test('a member of version 0.3.0 gains its login, and continues alone when the qu
   expect([await add('198.18.9.1', home), await add('198.18.9.1', home)]).toEqual([id, id])
   expect(memberOptions(home, clientOptions(access))).toEqual(login)
   for (const taken of [home, directory]) await expect(add('198.18.9.3', taken)).rejects.toThrow(/EEXIST/)
-  // Version 0.3.0 has neither keys nor users for members, and no right to read such keys.
-  const asOld = ['del --prefix /flannelette/members/', `user delete ${login.username}`]
-  for (const words of [...asOld, 'role revoke-permission node --prefix /flannelette/members/']) {
+  // A store of version 0.3.0 has neither keys nor users for members.
+  for (const words of ['del --prefix /flannelette/members/', `user delete ${login.username}`]) {
     expect(etcdctlAsRoot(directory, words).code).toBe(0)
   }
   const further = new MemberProcess(home, namespace)
-  await expect(withEtcd(clientOptions(access), readMembers)).rejects.toThrow(/permission denied/)
   const upgraded = () =>
     asRoot(rootOptions(directory), async (etcd) => {
-      await upgradeStore(etcd)
+      await upgradeStore(directory)
       await actAsFirstMember(etcd, directory)
       return (await readMembers(etcd)).every(({ keyId }) => keyId !== null)
     })
@@ -72,8 +74,7 @@ test('a member of version 0.3.0 gains its login, and continues alone when the qu
   await Promise.all([member.stop('SIGKILL'), further.stop('SIGKILL')])
   await restoreFrom(`${files}/backup`, home)
   await prepareStore({ ...plan, directory: home })
-  new MemberProcess(home)
-  expect((await provisionStore({ directory: home, networkConfig: '{}' })).access.endpoints).toHaveLength(1)
+  expect((await admit(await runOwnStore(home), 'web1')).endpoints).toHaveLength(1)
   expect(etcdctlAsRoot(home, 'get probe').text).toContain('newer')
   expect(etcdctlAsRoot(home, 'user list').text).not.toContain('member-')
   expect(await withEtcd(rootOptions(home), readMembers)).toMatchObject([{ id, isFirst: true }])

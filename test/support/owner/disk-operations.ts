@@ -8,19 +8,22 @@ import type { OwnedNetwork } from './owned-network.ts'
 const WAIT = { timeout: 90_000, interval: 200 }
 
 /** Types the command that a start has printed for a replacement, if it has printed one. Resolves with all output. */
-export async function confirmReplacement(host: OwnedHost, printed: string): Promise<string> {
-  const commands = commandsOfSteps(printedSteps(printed))
-  const line = ['init --same-host', 'join --same-host'].find((words) => commands.includes(`flannelette ${words}`))
-  return line === undefined ? printed : printed + (await host.boot(line))
+export async function confirmReplacement(host: OwnedHost, printed: string, join = ''): Promise<string> {
+  const advice = commandsOfSteps(printedSteps(printed)).find((command) => command.endsWith(' --same-host'))
+  if (advice === undefined) return printed
+  return printed + (await host.boot(advice.includes('--token') ? `${join} --same-host` : advice.replace(/^\S+ /, '')))
 }
 
 /** Resolves with what the commands have printed. */
 export async function joinWithFreshDisk(host: OwnedHost, network: OwnedNetwork): Promise<string> {
+  network.endLogin(host)
   await host.switchOff()
   await host.installSystem()
-  host.hasNewDisk = true
-  const token = host.invitation?.token ?? network.token
-  const printed = await confirmReplacement(host, await host.boot(`join ${network.first.address} --token ${token}`))
+  const join = `join ${network.first.address} --token ${await network.tokenFor(host)}`
+  const printed =
+    host.invitedAs === null
+      ? await confirmReplacement(host, await host.boot(join), join)
+      : await host.boot(`${join} --same-host`)
   await network.checkProtection()
   return printed
 }
@@ -54,14 +57,14 @@ export async function bootOlderImage(host: OwnedHost, network: OwnedNetwork): Pr
   await host.switchOff()
   await host.writeDisk(image)
   await host.boot()
-  if (await network.admits(token)) {
+  network.endTokens([token])
+  if (await network.opens(network.shutOut.at(-1)!.pem)) {
     for (const node of network.nodes.slice(1)) {
       const codes = async () => (await node.status())?.conditions?.map(({ code }) => code)
       await expect.poll(codes, WAIT).toContain('store-went-back')
     }
     await first.command(removal)
   }
-  network.revoked.push(token)
 }
 
 /** Freezes the members of the other hosts as soon as the starting daemon logs `event`. The start must end all the same. */
@@ -77,8 +80,7 @@ export async function bootWhileStoreStops(host: OwnedHost, event: string, networ
   const frozen = freeze()
   try {
     await Promise.all([frozen, host.boot('join --timeout 100s')])
-    // If days have passed before this boot, the peers have dropped the host, and only the store can tell them of it.
-    if (!network.expiredSubnets.has(host.subnet!)) await network.checkPaths()
+    await network.checkPaths()
   } finally {
     await Promise.allSettled([frozen])
     for (const pid of pids) process.kill(pid, 'SIGCONT')

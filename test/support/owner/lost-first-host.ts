@@ -11,8 +11,8 @@ import type { OwnedNetwork } from './owned-network.ts'
 import type { Operation } from './plan.ts'
 
 const WAIT = { timeout: 90_000, interval: 500 }
-/** Interface, pod network, subnet, invitation and encryption may each cause one. */
-const MAX_REFUSALS = 5
+/** Interface, pod network, subnet and encryption may each cause one. */
+const MAX_REFUSALS = 4
 
 async function loseFirstDisk({ first }: OwnedNetwork): Promise<void> {
   await first.switchOff()
@@ -34,16 +34,15 @@ export async function replaceStore(
   const [witness] = survivors
   const flags = forgetsFlags && witness ? [] : ['--iface vpn0']
   // A first host of an earlier release had a random subnet, so a node may have the one that a new first host gets.
-  if (takesSubnet && witness?.invitation === null) flags.push(`--subnet ${witness.subnet}`)
+  if (takesSubnet && witness) flags.push(`--subnet ${witness.subnet}`)
   await first.boot(['init', ...flags].join(' '))
-  network.revoked.push(network.token)
+  network.endTokens()
   for (const host of survivors) {
     const advice = moves ? 'flannelette init --same-host' : '--token TOKEN --same-host'
     await expect.poll(() => outputOf(host, 'doctor'), WAIT).toContain(advice)
     await joinNewStore(host, network)
     host.isMember = false
   }
-  network.token = (await first.command('token -q')).trim()
   if (witness === undefined) {
     network.backend = 'vxlan'
     return
@@ -56,8 +55,7 @@ async function joinNewStore(host: OwnedHost, network: OwnedNetwork): Promise<voi
   const { first } = network
   const refusals: string[] = []
   while (refusals.length <= MAX_REFUSALS) {
-    const source = host.invitation === null ? 'token' : `invite ${host.invitation.name} --subnet ${host.subnet}`
-    const printed = await host.tryToBoot(`${joinLineIn(await first.command(source))} --same-host`)
+    const printed = await host.tryToBoot(`${joinLineIn(await first.command('token'))} --same-host`)
     for (const step of printedSteps(printed)) {
       // A step that needs an address is optional, such as adding a member again.
       if (step.host === FIRST_HOST && !step.command!.includes('ADDRESS')) await typeOnFirstHost(step.command!, first)
@@ -80,7 +78,7 @@ async function typeOnFirstHost(commands: string, first: OwnedHost): Promise<void
       await first.switchOff()
       await first.boot(line)
     } else {
-      await first.command(line.startsWith('invite') ? line : `${line} --yes`)
+      await first.command(`${line} --yes`)
     }
   }
 }

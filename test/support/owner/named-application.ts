@@ -11,6 +11,7 @@ import { replicaOf } from '../names/inspected.ts'
 import { lookUp, NO_UPSTREAM } from '../names/look-up.ts'
 import { StandInEngine } from '../names/stand-in-engine.ts'
 import { until } from '../until.ts'
+import { perform } from './operations.ts'
 import type { OwnedHost } from './owned-host.ts'
 import type { OwnedNetwork } from './owned-network.ts'
 import type { NameEvent } from './plan.ts'
@@ -120,11 +121,9 @@ export class NamedApplications {
     if (kind === 'rename-project') application.project = `shop${network.nextSerial()}`
     if (kind === 'leave-and-join') {
       await application.stopService()
-      await host.command('leave --yes')
-      await host.switchOff()
-      await host.installSystem()
-      if (host.invitation === null) host.subnet = null
-      await host.boot(`join ${network.first.address} --token ${host.invitation?.token ?? network.token}`)
+      const way = host.invitedAs === null ? 'join' : 'invite'
+      await perform({ kind: 'leave', host: 1 }, network)
+      await perform({ kind: way, host: 1, at: 0 }, network)
       await network.checkAll()
     }
     await application.up()

@@ -3,7 +3,6 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { expect } from 'vitest'
 import { STORE_DIRECTORY, storePaths } from '../../../src/setup/etcd/layout.ts'
-import { parseToken } from '../../../src/setup/logins/token.ts'
 import {
   bootClone,
   bootOlderImage,
@@ -25,7 +24,6 @@ export async function initNetwork(network: OwnedNetwork): Promise<void> {
   await first.boot('init --iface vpn0 --network 10.244.0.0/16')
   first.isNode = true
   first.isMember = true
-  network.token = (await first.command('token -q')).trim()
 }
 
 export async function threeNodes(flags: string): Promise<OwnedNetwork> {
@@ -34,7 +32,6 @@ export async function threeNodes(flags: string): Promise<OwnedNetwork> {
   await first.boot(`init --iface vpn0 ${flags}`)
   first.isNode = true
   first.isMember = true
-  network.token = (await first.command('token -q')).trim()
   for (const host of [1, 2] as const) await perform({ kind: 'join', host, at: 0 }, network)
   await network.checkAll()
   return network
@@ -47,15 +44,17 @@ export async function perform(operation: Operation, network: OwnedNetwork): Prom
     case 'invite':
       return invite(host, hosts[operation.at]!, network)
     case 'join':
-      return join(host, hosts[operation.at]!, network.token)
+      return join(host, hosts[operation.at]!, await network.token())
     case 'remove':
       return remove(host, network)
+    case 'leave':
+      return leave(host, network)
     case 'add-member':
       return addMember(host, network)
     case 'upgrade':
       host.etcdVersion = '3.5'
       return reboot(host, network)
-    case 'member-down':
+    case 'reboot':
       return reboot(host, network)
     case 'set':
       return setConfig(operation.assignment, network)
@@ -81,8 +80,11 @@ export async function perform(operation: Operation, network: OwnedNetwork): Prom
       return host.reload()
     case 'replace-token':
       return replaceToken(network)
+    case 'token-expires':
+      return network.endTokens([(await first.command('token --ttl 3s -q')).trim()])
     case 'backup':
       network.backups.push(`${network.files}/backup${network.backups.length}`)
+      network.loginsInBackups.push(network.nodes.map(({ login }) => login))
       await first.command(`backup ${network.backups.at(-1)}`)
       return
     case 'restore':
@@ -101,14 +103,10 @@ export async function perform(operation: Operation, network: OwnedNetwork): Prom
   }
 }
 
-/** A new host gets a subnet that no backup has given to another. */
 async function invite(host: OwnedHost, at: OwnedHost, network: OwnedNetwork): Promise<void> {
-  const serial = network.nextSerial()
-  const name = host.invitation?.name ?? `guest${serial}`
-  const subnet = host.subnet ?? `10.244.${150 + serial}.0/24`
-  const token = (await network.first.command(`invite ${name} --subnet ${subnet} -q`)).trim()
-  host.invitation = { name, token }
-  await join(host, at, token)
+  host.invitedAs ??= `guest${network.nextSerial()}`
+  const subnet = host.subnet === null ? '' : ` --subnet ${host.subnet}`
+  await join(host, at, (await network.first.command(`invite ${host.invitedAs}${subnet} -q`)).trim())
 }
 
 async function join(host: OwnedHost, at: OwnedHost, token: string): Promise<void> {
@@ -117,13 +115,29 @@ async function join(host: OwnedHost, at: OwnedHost, token: string): Promise<void
   host.isNode = true
 }
 
+/** The host still runs when the others have dropped it. */
 async function remove(host: OwnedHost, network: OwnedNetwork): Promise<void> {
-  const { name, token } = host.invitation!
-  await network.first.command(`remove-node ${name} --yes`)
-  network.revoked.push(token)
+  const { first } = network
+  await first.command(`remove-node ${host.invitedAs ?? `host${host.number}`} --yes`)
+  expect(await network.opens(host.login), 'the certificate is refused when the command ends').toBe(false)
+  const subnetsOfPeers = async () => (await first.status())?.peers.map(({ subnet }) => subnet)
+  await expect.poll(subnetsOfPeers, { timeout: 90_000 }).not.toContain(host.subnet)
+  expect(await host.reaches((await first.status())!.node!.overlayAddress)).toBe(false)
+  network.endLogin(host)
+  await forget(host)
+}
+
+async function leave(host: OwnedHost, network: OwnedNetwork): Promise<void> {
+  network.endLogin(host)
+  await host.command('leave --yes')
+  expect(await network.leasedSubnets()).not.toContain(host.subnet)
+  await forget(host)
+}
+
+async function forget(host: OwnedHost): Promise<void> {
   host.isNode = false
   host.isMember = false
-  host.invitation = null
+  host.invitedAs = null
   host.subnet = null
   await host.switchOff()
   await host.installSystem()
@@ -170,8 +184,8 @@ async function setConfig(assignment: string, network: OwnedNetwork): Promise<voi
 }
 
 async function replaceToken(network: OwnedNetwork): Promise<void> {
-  network.revoked.push(network.token)
-  network.token = (await network.first.command('token --replace -q')).trim()
+  await network.first.command('token --replace')
+  network.endTokens()
 }
 
 async function move(host: OwnedHost, reboots: boolean, network: OwnedNetwork): Promise<void> {
@@ -179,12 +193,6 @@ async function move(host: OwnedHost, reboots: boolean, network: OwnedNetwork): P
   host.address = `${VPN}${10 + network.nextSerial()}`
   await host.setLink('up')
   if (reboots) await host.boot()
-  if (host !== network.first || network.members.length > 1) return
-  await expect.poll(() => host.knownMembers(), { timeout: 90_000 }).toContain(`//${host.address}:`)
-  for (const node of network.nodes.slice(1)) {
-    await node.switchOff()
-    await node.boot(`join ${host.address}`)
-  }
 }
 
 async function bootWithLateLink(host: OwnedHost, network: OwnedNetwork): Promise<void> {
@@ -227,12 +235,13 @@ async function restore(
 
   const printed = await first.boot(`init --restore ${network.backups[backup]} --yes`)
   await confirmReplacement(first, printed)
+  network.endTokens()
+  if (loss === 'disk') await removeAgain(printed, network)
   for (const host of network.nodes.slice(1)) {
-    if (host.invitation !== null && !(await network.admits(host.invitation.token))) await invite(host, first, network)
-    else if (!host.isOn) await joinRestoredStore(host, first)
+    if (!network.loginsInBackups[backup]!.includes(host.login)) await join(host, first, await network.token())
+    else if (!host.isOn) await host.boot()
   }
   await network.awaitConfig(network.nodes)
-  await revokeAgain(printed, network)
   const subnets = network.nodes.map(({ subnet }) => subnet)
   expect(subnets, 'no lease is left over').toEqual(expect.arrayContaining(await network.leasedSubnets()))
   if ((await first.status())?.lease?.backendType !== network.backend) {
@@ -240,34 +249,12 @@ async function restore(
   }
 }
 
-async function joinRestoredStore(host: OwnedHost, first: OwnedHost): Promise<void> {
-  const join = `join ${first.address}`
-  // With a new disk and a new address, only its name or its invitation relates the host to the lease in the backup.
-  if (host.hasNewDisk && host.invitation !== null) return joinOrConfirm(host, join)
-  const printed = await host.boot(join)
-  if (host.hasNewDisk) await confirmReplacement(host, printed)
-}
-
-/** An invited host cannot take another subnet, so it refuses to start until the owner confirms that it is no copy. */
-async function joinOrConfirm(host: OwnedHost, join: string): Promise<void> {
-  const printed = await host.tryToBoot(join)
-  if (printed.includes('running in the foreground')) return
-  expect(printed).toContain('join command again with --same-host')
-  await host.boot(`${join} --same-host`)
-}
-
-/** A login may have come back only if the restore has said so. */
-async function revokeAgain(printed: string, network: OwnedNetwork): Promise<void> {
-  const words = printed.replace(/\s+/g, ' ')
-  for (const token of [...network.revoked]) {
-    if (!(await network.admits(token))) continue
-    const { invitee } = parseToken(token)
-    if (invitee) {
-      expect(words, 'the restore names a removed host').toMatch(new RegExp(`can log in again .*${invitee.name}\\b`))
-      await network.first.command(`remove-node ${invitee.name} --yes`)
-    } else {
-      expect(words, 'the restore warns of a replaced token').toContain('token --replace')
-      await replaceToken(network)
-    }
+/** A new disk cannot know of the removals since the backup, and the restore must say so. */
+async function removeAgain(printed: string, network: OwnedNetwork): Promise<void> {
+  for (const { pem, subnet } of network.shutOut) {
+    const isGone = subnet !== null && network.nodes.every((host) => host.subnet !== subnet)
+    if (!isGone || !(await network.opens(pem))) continue
+    expect(printed).toContain('remove-node')
+    await network.first.command(`remove-node ${subnet} --yes`)
   }
 }

@@ -6,6 +6,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { get } from 'node:http'
 import { json } from 'node:stream/consumers'
 import { expect, onTestFinished } from 'vitest'
+import { NODE_TLS_FILES } from '../../../src/model/state/setup-record.ts'
 import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
 import { STORE_DIRECTORY } from '../../../src/setup/etcd/layout.ts'
 import { etcdFolder } from '../etcd/etcd-versions.ts'
@@ -31,12 +32,11 @@ export class OwnedHost {
   etcdVersion: '3.4' | '3.5' = '3.4'
   isNode = false
   isMember = false
-  hasNewDisk = false
   /** The subnet that the host must keep; `null` until it has one. */
   subnet: string | null = null
   /** True from when the node encrypts until the owner chooses another backend. */
   mustEncrypt = false
-  invitation: { readonly name: string; readonly token: string } | null = null
+  invitedAs: string | null = null
   /** Directories with programs that come before those of the machine. */
   readonly programs: string[] = []
   /** Runs before each command that the owner types to change something. */
@@ -53,7 +53,7 @@ export class OwnedHost {
   }
 
   /** @param switches the namespace with the bridges eth0 and vpn0 */
-  static async create(number: number, switches: string, program: string): Promise<OwnedHost> {
+  static async create(number: number, switches: string): Promise<OwnedHost> {
     const namespace = ownNamespace()
     for (const [link, network] of Object.entries({ eth0: OUTSIDE, vpn0: VPN })) {
       const peer = ['peer', 'name', link, 'netns', namespace]
@@ -62,7 +62,7 @@ export class OwnedHost {
       ip('-n', namespace, 'link', 'set', link, 'up')
     }
     const machine = await PrivateHost.inNamespace(namespace)
-    const host = new OwnedHost(machine.withProgram(program), number, switches)
+    const host = new OwnedHost(machine, number, switches)
     // wireguard-go outlives the daemon, and ends with its device.
     onTestFinished(() => host.switchOff())
     await machine.sh(`ip route add default via ${OUTSIDE}254; ${COUNT_LEAKS}`)
@@ -77,6 +77,11 @@ export class OwnedHost {
 
   get hasStore(): boolean {
     return existsSync(this.machine.pathOf(STORE_DIRECTORY))
+  }
+
+  /** The certificate of its node, with the key. */
+  get login(): string {
+    return this.read(NODE_TLS_FILES.cert) + this.read(NODE_TLS_FILES.key)
   }
 
   get log(): string {
@@ -111,7 +116,7 @@ export class OwnedHost {
     return this.commandAtOnce(line)
   }
 
-  /** The same, without the days that the owner may let pass. */
+  /** The same, without `beforeStep`. */
   async commandAtOnce(line: string): Promise<string> {
     const { exitCode, stdout, stderr } = await this.machine.command(line, this.#variables)
     expect(exitCode, `${line}: ${stderr}`).toBe(0)
@@ -182,12 +187,6 @@ export class OwnedHost {
   /** Separates vpn0 from the other hosts, or ends that. The link keeps its carrier and its address. */
   setCutOff(isCutOff: boolean): void {
     ip('-n', this.#switches, 'link', 'set', `vpn0-${this.number}`, ...(isCutOff ? ['nomaster'] : ['master', 'vpn0']))
-  }
-
-  /** Moves the expiry of the lease on the disk into the past. */
-  async ageLease(): Promise<void> {
-    const path = `${STATE_DIRECTORY}/lease.json`
-    await this.machine.sh(`[ ! -f ${path} ] || sed -i -E 's/(Expires[\\":]+)[0-9]{4}/\\12001/' ${path}`)
   }
 
   /** Resolves with `null` while no daemon answers. */

@@ -1,15 +1,14 @@
 // Three hosts with what their owner has decided, and the checks that the network holds to it.
+import { writeFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { expect, onTestFailed } from 'vitest'
 import { configChanges } from '../../../src/config/config-changes.ts'
-import { invitedUser } from '../../../src/config/invited-user.ts'
 import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
 import { STORE_DIRECTORY, storePaths } from '../../../src/setup/etcd/layout.ts'
+import { identityOfToken } from '../../../src/setup/logins/redeem-token.ts'
 import { parseToken } from '../../../src/setup/logins/token.ts'
-import { programOf } from '../compat/releases.ts'
 import { ip, ownNamespace } from '../host/own-namespace.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
-import { ROOT } from '../rules/source-tree.ts'
 import { OUTSIDE, OwnedHost, VPN } from './owned-host.ts'
 import { HOSTS } from './plan.ts'
 
@@ -18,6 +17,14 @@ const LOG_CHARACTERS = 4000
 const POLL_MS = 200
 const PATHS = storePaths(STORE_DIRECTORY)
 
+/** A certificate that must open no connection to the store. */
+export interface ShutOut {
+  /** With its key. */
+  readonly pem: string
+  /** That of a host; `null` for a token. */
+  readonly subnet: string | null
+}
+
 export class OwnedNetwork {
   readonly hosts: readonly OwnedHost[]
   first: OwnedHost
@@ -25,13 +32,12 @@ export class OwnedNetwork {
   readonly spare: OwnedHost
   readonly files = temporaryDirectory()
   readonly backups: string[] = []
-  /** The tokens of removed hosts, and shared tokens that were replaced. */
-  readonly revoked: string[] = []
-  /** The subnets whose leases have expired since all nodes last reached each other. */
-  readonly expiredSubnets = new Set<string>()
-  /** The shared token in force. */
-  token = ''
+  /** The certificates that the nodes had at each backup. */
+  readonly loginsInBackups: string[][] = []
+  readonly shutOut: ShutOut[] = []
   backend = 'vxlan'
+  /** Printed, and not ended yet. */
+  readonly #tokens = new Set<string>()
   #serial = 0
 
   private constructor(hosts: readonly OwnedHost[], spare: OwnedHost) {
@@ -40,10 +46,10 @@ export class OwnedNetwork {
     this.spare = spare
   }
 
-  static async create(program: string): Promise<OwnedNetwork> {
+  static async create(): Promise<OwnedNetwork> {
     const switches = ownNamespace()
     for (const name of ['eth0', 'vpn0']) ip('-n', switches, 'link', 'add', name, 'up', 'type', 'bridge')
-    const create = (number: number) => OwnedHost.create(number, switches, program)
+    const create = (number: number) => OwnedHost.create(number, switches)
     return new OwnedNetwork(await Promise.all(HOSTS.map(create)), await create(HOSTS.length))
   }
 
@@ -60,15 +66,39 @@ export class OwnedNetwork {
     return ++this.#serial
   }
 
-  /** Resolves with whether the store accepts the login in a token. */
-  async admits(token: string): Promise<boolean> {
-    const { invitee, secret } = parseToken(token)
-    const output = await this.#etcdctl(
-      'get /probe',
-      `ETCDCTL_USER=${invitee ? invitedUser(invitee) : 'join'}:${secret}`,
-    )
-    expect(output).toMatch(/permission denied|authentication failed/)
-    return output.includes('permission denied')
+  /** Resolves with a valid token for any host. */
+  async token(): Promise<string> {
+    const token = (await this.first.command('token -q')).trim()
+    this.#tokens.add(token)
+    return token
+  }
+
+  /** Resolves with a token for this host: an invitation if it was invited. */
+  async tokenFor({ invitedAs }: OwnedHost): Promise<string> {
+    return invitedAs === null ? this.token() : (await this.first.command(`invite ${invitedAs} -q`)).trim()
+  }
+
+  /** Expects from now on that these tokens are refused. Default: all that `token` has resolved with. */
+  endTokens(tokens: Iterable<string> = this.#tokens): void {
+    for (const token of tokens) {
+      const { certPem, keyPem } = identityOfToken(parseToken(token))
+      this.shutOut.push({ pem: certPem + keyPem, subnet: null })
+      this.#tokens.delete(token)
+    }
+  }
+
+  /** Expects from now on that the present certificate of the host is refused. */
+  endLogin({ login, subnet }: OwnedHost): void {
+    this.shutOut.push({ pem: login, subnet })
+  }
+
+  /** Resolves with whether a member answers a client that has this certificate, and no user. */
+  async opens(pem: string, member = this.first): Promise<boolean> {
+    const file = `${this.files}/client.pem`
+    writeFileSync(file, pem)
+    const client = `timeout 20 openssl s_client -quiet -connect 127.0.0.1:2479 -cert ${file} -key ${file}`
+    const answer = await member.machine.sh(`printf 'GET /version HTTP/1.0\\r\\n\\r\\n' | ${client} 2>&1 || true`)
+    return answer.includes('etcdserver')
   }
 
   async leasedSubnets(): Promise<string[]> {
@@ -94,13 +124,12 @@ export class OwnedNetwork {
     await this.awaitConfig(this.nodes)
     await this.#until(() => this.#whyOtherMembers())
     await this.#until(() => this.#whyNotForwarding())
-    this.expiredSubnets.clear()
     for (const host of this.nodes) {
       host.subnet ??= (await host.status())!.lease!.subnet
       host.mustEncrypt = this.backend === 'wireguard'
       expect(await host.leakedPackets(), `packets of host ${host.number} outside the VPN`).toBe(0)
     }
-    for (const token of this.revoked) expect(await this.admits(token), 'a revoked token is valid').toBe(false)
+    await this.#until(() => this.#whyOtherAccess())
   }
 
   /** Waits until each of these nodes has applied the config in the store, or has refused it as a restored one. */
@@ -131,6 +160,17 @@ export class OwnedNetwork {
     const listed = [...list.matchAll(/\/\/([\d.]+):2480/g)].map(([, address]) => address).sort()
     const wanted = this.members.map(({ address }) => address).sort()
     return listed.join() === wanted.join() ? null : `the store should have the members ${wanted}, and has: ${list}`
+  }
+
+  /** The certificate of a node shows that a member would answer. */
+  async #whyOtherAccess(): Promise<string | null> {
+    for (const member of this.members) {
+      if (!(await this.opens(this.nodes.at(-1)!.login, member))) return `the member ${member.number} refuses a node`
+      for (const { pem, subnet } of this.shutOut) {
+        if (await this.opens(pem, member)) return `the member ${member.number} admits ${subnet ?? 'an ended token'}`
+      }
+    }
+    return null
   }
 
   async #whyNotForwarding(): Promise<string | null> {
@@ -169,15 +209,15 @@ export class OwnedNetwork {
     }
   }
 
-  #etcdctl(words: string, variable = ''): Promise<string> {
+  #etcdctl(words: string): Promise<string> {
     const limits = '--dial-timeout 20s --command-timeout 20s'
-    return this.first.machine.sh(`. ${PATHS.etcdctlVariables}; ${variable} etcdctl ${limits} ${words} 2>&1 || true`)
+    return this.first.machine.sh(`. ${PATHS.etcdctlVariables}; etcdctl ${limits} ${words} 2>&1 || true`)
   }
 }
 
 /** A test that fails prints the end of each host's log. */
-export async function createNetwork(build = ROOT): Promise<OwnedNetwork> {
-  const network = await OwnedNetwork.create(programOf(build))
+export async function createNetwork(): Promise<OwnedNetwork> {
+  const network = await OwnedNetwork.create()
   onTestFailed(() => {
     for (const { number, log } of [...network.hosts, network.spare])
       console.error(`host ${number}:\n${log.slice(-LOG_CHARACTERS)}`)

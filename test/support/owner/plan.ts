@@ -30,7 +30,7 @@ export type Operation =
       /** The store that the owner prefers afterwards. */
       readonly keeps: 'old' | 'new'
     }
-  | { readonly kind: 'backup' | 'replace-token' | 'restore-beside-members' }
+  | { readonly kind: 'backup' | 'replace-token' | 'token-expires' | 'restore-beside-members' }
   | {
       readonly kind: 'new-store'
       readonly moves: boolean
@@ -40,7 +40,7 @@ export type Operation =
   | { readonly kind: 'set'; readonly assignment: string }
   | { readonly kind: 'invite' | 'join'; readonly host: HostNumber; readonly at: HostNumber }
   | {
-      readonly kind: 'remove' | 'add-member' | 'member-down' | 'upgrade' | 'late-link' | 'link-gone' | 'reload'
+      readonly kind: 'remove' | 'leave' | 'add-member' | 'reboot' | 'upgrade' | 'late-link' | 'link-gone' | 'reload'
       readonly host: HostNumber
     }
   | { readonly kind: 'fresh-disk' | 'clone' | 'older-image'; readonly host: HostNumber }
@@ -69,9 +69,15 @@ interface Model {
 type Picker = <T>(choices: readonly T[]) => T
 type Choice = readonly [weight: number, operations: readonly Operation[]]
 
-/** Each plan begins with a second node and a backup, and ends with a loss of the first disk, and then with a promotion. */
-export function planOperations(seed: number, count: number): Operation[] {
-  const random = randomOf(String(seed))
+/** Returns the seeds in FLANNELETTE_TEST_SEEDS, or else these. */
+export function seedsOr(defaults: string): number[] {
+  const seeds = (process.env.FLANNELETTE_TEST_SEEDS ?? defaults).trim().split(/\s+/).map(Number)
+  if (seeds.every(Number.isInteger)) return seeds
+  throw new Error('FLANNELETTE_TEST_SEEDS must have whole numbers, separated by blanks')
+}
+
+function startPlan(seed: string) {
+  const random = randomOf(seed)
   const pick: Picker = (choices) => choices[Math.floor(random() * choices.length)]!
   const model: Model = {
     nodes: new Set([0]),
@@ -86,12 +92,51 @@ export function planOperations(seed: number, count: number): Operation[] {
     plan.push(operation)
     update(model, operation)
   }
-  add({ kind: pick(['invite', 'join'] as const), host: 1, at: 0 })
-  add({ kind: 'backup' })
-  while (plan.length < count - 1) {
-    const possible = choicesIn(model, pick).filter(([, operations]) => operations.length > 0)
+  const addOneOf = (choices: readonly Choice[]): void => {
+    const possible = choices.filter(([, operations]) => operations.length > 0)
     add(pick(pick(possible.flatMap(([weight, operations]) => Array.from({ length: weight }, () => operations)))))
   }
+  return { plan, model, pick, add, addOneOf }
+}
+
+/** Draws only what gives, ends or must keep a login. The plan ends with a restore. */
+export function planLoginOperations(seed: number, count: number): Operation[] {
+  const { plan, model, pick, add, addOneOf } = startPlan(`logins of ${seed}`)
+  add({ kind: 'join', host: 1, at: 0 })
+  add({ kind: 'backup' })
+  while (plan.length < count - 1) {
+    const nodes = [...model.nodes]
+    const others = nodes.filter((host) => host !== 0)
+    const plainNodes = nodes.filter((host) => !model.members.has(host))
+    const absent = HOSTS.filter((host) => !model.nodes.has(host))
+    const at = pick([...model.members])
+    addOneOf([
+      [5, absent.map((host) => ({ kind: pick(['join', 'join', 'invite'] as const), host, at }))],
+      [2, others.map((host) => ({ kind: 'leave', host }))],
+      [3, others.map((host) => ({ kind: 'remove', host }))],
+      [2, [{ kind: 'token-expires' }]],
+      [2, nodes.map((host) => ({ kind: 'reboot', host }))],
+      [3, movableIn(model).map((host) => ({ kind: 'move', host, reboots: pick([true, false]) }))],
+      [1, plainNodes.map((host) => ({ kind: 'add-member', host }))],
+      [1, [{ kind: 'backup' }]],
+      [1, [drawRestore(model, pick)]],
+    ])
+  }
+  add(drawRestore(model, pick))
+  return plan
+}
+
+/** A store of two members has no quorum while one of them moves. */
+function movableIn({ nodes, members }: Model): HostNumber[] {
+  return [...nodes].filter((host) => members.size !== 2 || !members.has(host))
+}
+
+/** Each plan begins with a second node and a backup, and ends with a loss of the first disk, and then with a promotion. */
+export function planOperations(seed: number, count: number): Operation[] {
+  const { plan, model, pick, add, addOneOf } = startPlan(String(seed))
+  add({ kind: pick(['invite', 'join'] as const), host: 1, at: 0 })
+  add({ kind: 'backup' })
+  while (plan.length < count - 1) addOneOf(choicesIn(model, pick))
   const others = [1, 2] as const
   const ending = drawRestore(model, pick)
   if (pick([true, true, false])) {
@@ -117,10 +162,7 @@ export interface NameEvent {
   readonly host: number
 }
 
-/**
- * Returns a function that draws what happens to the application after the operation with this index. A host leaves only before
- * the first backup, because a restore could otherwise give its new subnet to another node.
- */
+/** Returns a function that draws what happens to the application after the operation with this index. */
 export function planNameEvents(seed: number): (index: number) => NameEvent[] {
   const random = randomOf(`names of ${seed}`)
   return (index) => {
@@ -130,8 +172,8 @@ export function planNameEvents(seed: number): (index: number) => NameEvent[] {
   }
 }
 
-/** Returns a function that decides before each step of the owner whether days pass first. */
-export function planDays(seed: number): () => boolean {
+/** Returns a function that decides before each step of the owner whether a pause comes first. */
+export function planPauses(seed: number): () => boolean {
   const random = randomOf(`days of ${seed}`)
   return () => random() < 0.5
 }
@@ -156,8 +198,7 @@ function choicesIn(model: Model, pick: Picker): Choice[] {
   const plainNodes = nodes.filter((host) => !model.members.has(host))
   const oldMembers = members.filter((host) => !model.upgraded.has(host))
   const isMixed = oldMembers.length > 0 && oldMembers.length < members.length
-  // A store of two members has no quorum while one of them moves.
-  const movable = members.length === 2 ? plainNodes : nodes
+  const movable = movableIn(model)
   const at = pick(isMixed ? oldMembers : members)
   const backend = model.isEncrypted ? 'vxlan' : 'wireguard'
   return [
@@ -166,7 +207,7 @@ function choicesIn(model: Model, pick: Picker): Choice[] {
     [2, [...model.invited].map((host) => ({ kind: 'remove', host }))],
     [4, plainNodes.map((host) => ({ kind: 'add-member', host }))],
     [members.length > 1 ? 8 : 1, oldMembers.map((host) => ({ kind: 'upgrade', host }))],
-    [1, members.map((host) => ({ kind: 'member-down', host }))],
+    [1, members.map((host) => ({ kind: 'reboot', host }))],
     [model.isEncrypted ? 1 : 3, [{ kind: 'set', assignment: `Backend.Type=${backend}` }]],
     [1, [{ kind: 'set', assignment: `Backend.MTU=${pick([1380, 1400])}` }]],
     [4, movable.map((host) => ({ kind: 'move', host, reboots: pick([true, false]) }))],
@@ -204,6 +245,7 @@ function update(model: Model, operation: Operation): void {
       nodes.add(operation.host)
       break
     case 'remove':
+    case 'leave':
       for (const hosts of [nodes, invited, members]) hosts.delete(operation.host)
       break
     case 'add-member':

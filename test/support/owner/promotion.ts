@@ -1,10 +1,10 @@
 // A node takes the place of a lost first host, which may return, or of one that it merely cannot reach. The owner types what is printed.
 import { expect, vi } from 'vitest'
 import { outputOf } from './lost-first-host.ts'
+import { checkNoSilentOutage, diagnose } from './outages.ts'
 import type { OwnedHost } from './owned-host.ts'
 import type { OwnedNetwork } from './owned-network.ts'
 import type { Operation } from './plan.ts'
-import { checkNoSilentOutage, diagnose } from './slow-owner.ts'
 
 const WAIT = { timeout: 90_000, interval: 500 }
 const PROMOTE = 'init --same-host'
@@ -29,7 +29,7 @@ export async function promote(
   await successor.boot(`${PROMOTE} --yes`)
   network.first = successor
   for (const host of network.hosts) host.isMember = host === successor
-  network.revoked.push(network.token)
+  network.endTokens()
   await network.checkPaths()
   expect(await other.tryToBoot(PROMOTE)).toContain(`flannelette join ${successor.address}`)
   const awaitedAdvice = `flannelette remove-node ${lost.address}`
@@ -73,22 +73,18 @@ export async function promoteDuringSplit(
     for (const host of [third, previous]) await joinAsAdvised(host, promoted, network)
     network.first = promoted
     for (const host of network.hosts) host.isMember = host === promoted
-    network.revoked.push(network.token)
+    network.endTokens()
   }
   await checkLeases(network)
 }
 
-/** Each node has its subnet and its kind of login, and only the lease of an invited host does not expire. */
+/** Each node has its subnet, and an invited one its name. */
 async function checkLeases(network: OwnedNetwork): Promise<void> {
   expect((await network.leasedSubnets()).sort()).toEqual(network.nodes.map(({ subnet }) => subnet).sort())
   const { nodes } = JSON.parse(await network.first.command('nodes --json'))
-  for (const { invitation, subnet } of network.nodes.filter((host) => host.invitation !== null)) {
-    expect(nodes).toContainEqual(expect.objectContaining({ name: invitation!.name, subnet, admitted: 'invitation' }))
-  }
-  for (const host of network.nodes) {
-    expect((await host.status())?.lease?.expiresAt === null, `host ${host.number} has a reservation`).toBe(
-      host.invitation !== null,
-    )
+  for (const { invitedAs, number, subnet } of network.nodes) {
+    const admitted = invitedAs === null ? 'token' : 'invitation'
+    expect(nodes).toContainEqual(expect.objectContaining({ name: invitedAs ?? `host${number}`, subnet, admitted }))
   }
 }
 
@@ -118,7 +114,6 @@ async function joinAsAdvised(
     expect(advice).toEqual({ exitCode: 1, text: expect.stringMatching(command) })
     return command.exec(advice.text)![0]
   }, WAIT)
-  const source = host.invitation === null ? 'token' : `invite ${host.invitation.name} --subnet ${host.subnet}`
-  const token = (await first.command(`${source} -q`)).trim()
+  const token = (await first.command('token -q')).trim()
   await host.boot(join.replace('TOKEN', token))
 }

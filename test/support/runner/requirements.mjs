@@ -13,6 +13,7 @@ const AS_ROOT = 'run the tests as root, and start a container with --privileged'
 const PACKAGES = {
   '/usr/lib/cni/host-local': 'containernetworking-plugins',
   dnsmasq: 'dnsmasq-base',
+  faketime: 'faketime',
   etcd: 'etcd-server',
   etcdctl: 'etcd-client',
   ethtool: 'ethtool',

@@ -22,6 +22,7 @@ import { type Invitee, parseInvitedUser } from '../../../config/invited-user.ts'
 import {
   chooseSubnets,
   fitsNetwork,
+  fitsRange,
   lowestSubnet,
   reportTakenSubnets,
   type SubnetChoice,
@@ -39,7 +40,6 @@ import type {
   LeaseStore,
   StoreOptions,
 } from '../../../model/lease/lease-store.ts'
-import { keepsSubnets } from '../../../model/lease/stranded.ts'
 import { isVacant } from '../../../model/lease/vacant-lease.ts'
 import type { KnownMembers } from '../../../model/state/store-members.ts'
 import {
@@ -320,7 +320,8 @@ export class EtcdStore implements LeaseStore {
   /** @throws FlanneletteError `out-of-subnets` */
   async #choose(request: AcquireRequest, table: LeaseTable): Promise<SubnetChoice> {
     const { reserved, network } = request
-    if (this.#invitee && reserved && !fitsNetwork(network, reserved) && keepsSubnets(network, reserved)) {
+    const keepsIpv4 = this.#invitee && network.ipv4 && fitsRange(network.ipv4, this.#invitee.subnet)
+    if (keepsIpv4 && reserved && !fitsNetwork(network, reserved)) {
       const subnets = await readAssignedKey(this.#invitee, network, this.#calls)
       return { action: 'create', subnets, discard: [reserved], note: null }
     }

@@ -61,7 +61,7 @@ test('a host keeps its lease at another address, and neither the start nor leave
   expect(left.exitCode).toBe(0)
 
   await copy.sh(`tar -C / -xf ${disk}`)
-  expect((await copy.command('join')).stderr).toMatch(/flannelette join \S+ --token/)
+  expect((await copy.command('join')).stderr).toMatch(/If this host is a copy.*flannelette token/)
   const clone = await copy.startNode(line)
   const { lease } = await readStatus(copy)
   expect(lease!.subnet).not.toBe(subnet)

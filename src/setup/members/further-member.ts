@@ -6,6 +6,7 @@ import { readOwnFile } from '../../base/own-file.ts'
 import { FIRST_HOST, placeholder, sh, step } from '../../base/remedy.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
 import { readTlsMaterial } from '../../daemon/store/etcd/credentials.ts'
+import { isRevokedAt, shakeHands } from '../../daemon/store/etcd/handshake.ts'
 import { certificatesIn } from '../../daemon/store/tls-trust.ts'
 import type { Trust } from '../../model/state/store-trust.ts'
 import { setupError } from '../changes/record.ts'
@@ -142,6 +143,13 @@ export async function leaveStore(directory: string, login: EtcdOptions): Promise
     if (!isWrongPassword(error)) throw error
   })
   return members.filter((member) => member !== own)
+}
+
+/** Resolves with whether `remove-node` has removed this host: the store refuses its certificate, and its etcd has ended. */
+export async function wasExpelled(directory: string, login: EtcdOptions): Promise<boolean> {
+  const tls = readTlsMaterial(login)
+  if ((await shakeHands(httpsUrl('127.0.0.1', readMemberConfig(directory).port), tls)) !== null) return false
+  return (await Promise.all(login.endpoints.map((url) => isRevokedAt(url, tls)))).includes(true)
 }
 
 /** A removed member has lost its user, and its etcd has ended. One whose user the first host has yet to create still runs. */

@@ -32,6 +32,7 @@ import {
   readMemberFolder,
   removeMemberFiles,
   unknownMember,
+  wasExpelled,
 } from './further-member.ts'
 import { detectClone, recordMemberHost } from './member-host.ts'
 import { promoteMember, warnOfTwoMembers } from './membership.ts'
@@ -174,6 +175,7 @@ export async function withdrawMember(node: RunOptions | null, isForced: boolean,
   const isFirst = hasStore(STORE_DIRECTORY)
   try {
     const login = loginToLeave(node)
+    if (!isFirst && (await wasExpelled(STORE_DIRECTORY, login))) return
     const cloneError = (await detectClone(STORE_DIRECTORY)) ?? (await detectCloneOfMovedMember(login))
     if (cloneError !== null) {
       report.note(`${cloneError.message}; the store keeps that member`)

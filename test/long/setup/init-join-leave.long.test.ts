@@ -37,7 +37,7 @@ test('an encrypted network outlives a stop, its first host, and leave without a 
   await again.interrupt()
 
   const left = await second.command('leave --yes')
-  expect(left).toMatchObject({ exitCode: 0, stderr: expect.stringContaining('flannelette remove-node') })
+  expect(left).toMatchObject({ exitCode: 0, stderr: expect.stringContaining('stays until remove-node frees it') })
   await first.command('leave --yes --force')
   await first.command('leave --yes --delete-store')
   expect([await first.state(), await second.state()]).toEqual(before)

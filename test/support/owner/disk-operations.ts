@@ -7,11 +7,14 @@ import type { OwnedNetwork } from './owned-network.ts'
 
 const WAIT = { timeout: 90_000, interval: 200 }
 
-/** Types the command that a start has printed for a replacement, if it has printed one. Resolves with all output. */
-export async function confirmReplacement(host: OwnedHost, printed: string, join = ''): Promise<string> {
-  const advice = commandsOfSteps(printedSteps(printed)).find((command) => command.endsWith(' --same-host'))
-  if (advice === undefined) return printed
-  return printed + (await host.boot(advice.includes('--token') ? `${join} --same-host` : advice.replace(/^\S+ /, '')))
+/**
+ * Types the command that a start has printed for a replacement, if it has printed one. Resolves with all output.
+ * @param join the command with a token that the host has run, unless it is the first host
+ */
+export async function confirmReplacement(host: OwnedHost, printed: string, join?: string): Promise<string> {
+  const commands = commandsOfSteps(printedSteps(printed))
+  const advice = join === undefined ? 'flannelette init --same-host' : 'flannelette token'
+  return commands.includes(advice) ? printed + (await host.boot(`${join ?? 'init'} --same-host`)) : printed
 }
 
 /** Resolves with what the commands have printed. */

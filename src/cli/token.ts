@@ -42,7 +42,6 @@ export function tokenCommand(output: Writers, directory = STORE_DIRECTORY): CliC
       'Run it as root on the first host. It prints the same token again while more than half of its lifetime is left.',
     )
     .example('flannelette token', 'print a join command that is valid for up to 24 hours')
-    .example('flannelette token --ttl 0', 'print one that never expires, for a script')
     .example('flannelette token --replace', 'end a token that has leaked')
     .example(
       'flannelette token -q | ssh root@192.0.2.11 flannelette join 192.0.2.10 --token-file -',

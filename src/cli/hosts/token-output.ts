@@ -17,7 +17,8 @@ export function lifetimeOption(): Option {
 
 function parseLifetime(text: string): number {
   const lifetimeMs = parseDuration(text)
-  if (lifetimeMs === 0 || (lifetimeMs >= 1000 && lifetimeMs <= MAX_LIFETIME_HOURS * 3_600_000)) return lifetimeMs
+  // Less than a millisecond is rounded to 0 too.
+  if (!/[1-9]/.test(text) || (lifetimeMs >= 1000 && lifetimeMs <= MAX_LIFETIME_HOURS * 3_600_000)) return lifetimeMs
   throw new InvalidArgumentError(`It must be 0, or from 1s to ${MAX_LIFETIME_HOURS}h.`)
 }
 

@@ -10,7 +10,7 @@ import { isIP } from 'node:net'
 import { connect, type DetailedPeerCertificate } from 'node:tls'
 import { parseIpAddress } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
-import { FIRST_HOST, placeholder, prefixed, type Remedy, sh, step, steps } from '../../base/remedy.ts'
+import { Command, FIRST_HOST, placeholder, prefixed, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { formatMinute, sanitize } from '../../base/text.ts'
 import { tlsTrust } from '../../daemon/store/tls-trust.ts'
 import { carriesAddress } from '../../host/interface.ts'
@@ -175,10 +175,11 @@ function openPortSteps(source: string | null, port: number): Remedy {
   const from = source ?? placeholder('ADDRESS')
   const number = String(port)
   const richRule = `rule family=ipv4 source address=${source ?? 'ADDRESS'} port port=${port} protocol=tcp accept`
+  const addRichRule = new Command(sh`firewall-cmd --add-rich-rule ${richRule}`.line, source === null)
   return steps(
     `Check that the firewalls of the first host admit TCP port ${port} from this host. Behind NAT, use the router's address.`,
     step('With ufw, add this rule.', sh`ufw allow from ${from} to any port ${number} proto tcp`, FIRST_HOST),
-    step('With firewalld, add this rule.', sh`firewall-cmd --add-rich-rule ${richRule}`, FIRST_HOST),
+    step('With firewalld, add this rule.', addRichRule, FIRST_HOST),
     step(
       'With iptables, add this rule.',
       sh`iptables -I INPUT -s ${from} -p tcp --dport ${number} -j ACCEPT`,

@@ -17,7 +17,6 @@ import type { RunOptions } from '../../../src/config/options.ts'
 import { Rollout } from '../../../src/daemon/rollout/rollout.ts'
 import { holderKey } from '../../../src/daemon/store/etcd/name-keys.ts'
 import { DOCKER, ENGINE_NETWORK, hasNetwork, OWN_LABEL } from '../../../src/host/container-engine.ts'
-import { formatSubnetKey } from '../../../src/model/lease/flannel-json.ts'
 import { formatHolder, LAST_HOLDERS_PREFIX } from '../../../src/model/lease/holder.ts'
 import { leaseKey } from '../../../src/model/lease/lease.ts'
 import { isVacant } from '../../../src/model/lease/vacant-lease.ts'
@@ -28,9 +27,9 @@ import { NETWORK_PREFIX } from '../../../src/setup/etcd/client.ts'
 import { parseStoreRecord, readStoreRecord } from '../../../src/setup/etcd/layout.ts'
 import { readMembers } from '../../../src/setup/etcd/member-keys.ts'
 import { hasName, installCertificate } from '../../../src/setup/logins/certificates.ts'
-import { invitationKeys, invitationPassword, readInvitations } from '../../../src/setup/logins/invitations.ts'
+import { invitationPassword, leaseKeyOf, readInvitations, recordPut } from '../../../src/setup/logins/invitations.ts'
 import { keyIdOf, readMemberCertificate } from '../../../src/setup/logins/member-login.ts'
-import { formatToken, parseToken, pinOf } from '../../../src/setup/logins/token.ts'
+import { parseToken, pinOf } from '../../../src/setup/logins/token.ts'
 import { signRequests } from '../../../src/setup/members/certificate-requests.ts'
 import { readHolders } from '../../../src/setup/members/last-holders.ts'
 import { MemberAddress } from '../../../src/setup/members/member-address.ts'
@@ -84,23 +83,21 @@ export const NETWORK_CHECKS = {
   invitation: async (files, directory) => {
     const token = parseToken(files.token!)
     const [invitation] = await readInvitations(storeWith(files).etcd)
-    const { clientSeed, rootPassword } = readStoreRecord(directory)
+    const { shared, rootPassword } = readStoreRecord(directory)
     expect(token).toEqual({
       pin: pinOf(files['ca.pem']!),
-      seed: clientSeed,
+      seed: shared!.clientSeed,
       secret: invitationPassword(invitation!, rootPassword),
       invitee: { name: 'db1', subnet: invitation!.subnet },
     })
-    expect(formatToken(token)).toBe(files.token)
   },
   'record of an invitation': async (files) => {
     const { keys, etcd, stored } = storeWith(files)
     const [invitation, ...others] = await readInvitations(etcd)
     expect(others).toEqual([])
-    const { record, lease } = invitationKeys(invitation!)
-    const subnets = formatSubnetKey(invitation!.subnets)
-    expect(JSON.parse(keys[record]!)).toMatchObject({ lease: subnets, nonce: invitation!.nonce })
-    expect(Object.keys(keys)).toContain(lease)
+    const { key, value } = recordPut(invitation!)
+    expect(JSON.parse(value)).toEqual(JSON.parse(keys[key]!))
+    expect(Object.keys(keys)).toContain(leaseKeyOf(invitation!.subnets))
     const reserved = (await stored.readLeases()).filter(isVacant)
     expect(reserved.map(leaseKey)).toEqual([invitation!.subnets])
   },
@@ -134,13 +131,9 @@ export const NETWORK_CHECKS = {
   'known members': (files, directory) => {
     const { Members, Former, Lasting = [] } = JSON.parse(files['store-members.json']!)
     expect(Members).toEqual(['https://192.0.2.1:2479'])
-    const lasting = Lasting.map(({ Subnet, Address, Name, Invited }) => ({
-      subnet: Subnet,
-      address: Address,
-      name: Name,
-      isInvited: Invited,
-    }))
-    expect(new KnownMembers(directory).read()).toEqual({ members: Members, former: Former, lasting })
+    // `Invited` told the kind of login that a host needs in a new store. All hosts get the same kind there.
+    const lasting = Lasting.map(({ Subnet, Address, Name }) => ({ subnet: Subnet, address: Address, name: Name }))
+    expect(new KnownMembers(directory).read()).toEqual({ members: Members, former: Former, lasting, trust: null })
   },
   backup: async (files, directory) => {
     const content = Buffer.from(files['backup in base64']!, 'base64')

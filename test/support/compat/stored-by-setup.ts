@@ -1,6 +1,7 @@
 // The checks that this build opens what `init`, `join` and `add-member` have stored. The keys of the samples belong to a
 // network that lived for one test. No check reads a clock, so the samples stay good when their certificates expire.
 import { createPrivateKey, X509Certificate } from 'node:crypto'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Etcd3 } from 'etcd3'
 import { expect } from 'vitest'
@@ -13,12 +14,16 @@ import { formatLeaseFile, parseLeaseFile } from '../../../src/model/lease/lease-
 import { NodeOptions } from '../../../src/setup/changes/node-options.ts'
 import { readAroundBlock } from '../../../src/setup/changes/options-block.ts'
 import { type HostChange, SetupRecord } from '../../../src/setup/changes/record.ts'
-import { clientIdentity } from '../../../src/setup/etcd/client-identity.ts'
-import { readStoreRecord, STORE_DIRECTORY, storePaths } from '../../../src/setup/etcd/layout.ts'
+import { sharedIdentity } from '../../../src/setup/etcd/client-identity.ts'
+import { readStoreRecord, STORE_DIRECTORY, storePaths, writeStoreRecord } from '../../../src/setup/etcd/layout.ts'
 import { memberConfig } from '../../../src/setup/etcd/member-config.ts'
-import { createAccounts, readNodePassword } from '../../../src/setup/logins/accounts.ts'
-import { parseToken, pinOf } from '../../../src/setup/logins/token.ts'
-import { readJoinLine } from '../../../src/setup/members/provision.ts'
+import { NETWORK_READS } from '../../../src/setup/logins/accounts.ts'
+import { identityOfToken } from '../../../src/setup/logins/redeem-token.ts'
+import { rootIdentityFor } from '../../../src/setup/logins/root-login.ts'
+import { readNodePassword } from '../../../src/setup/logins/shared-accounts.ts'
+import { parseToken, pinOf, type SharedToken } from '../../../src/setup/logins/token.ts'
+import { newTrust, trustedClients } from '../../../src/setup/logins/trust.ts'
+import { readJoinAddress } from '../../../src/setup/members/provision.ts'
 import type { Files, FormatCheck } from './format-check.ts'
 
 /** The line that the operator had in the environment file before `join`. */
@@ -27,21 +32,28 @@ export const OPERATOR_LINE = 'FLANNELETTE_OPTS="--source-ports 4"\n'
 export const SETUP_CHECKS = {
   'store of `init`': (files, directory) => {
     const record = readStoreRecord(directory)
-    expect({ version: 1, ...record }).toMatchObject(JSON.parse(files['store.json']!))
+    const { shared, ...own } = record
+    expect({ version: 1, ...own, ...shared }).toEqual(JSON.parse(files['store.json']!))
     expectMember(files, record.address, record.port)
-    expect(clientIdentity(record.clientSeed)).toEqual({
-      certPem: files['member/client.pem'],
-      keyPem: files['client.key'],
-    })
+    const identity = { certPem: files['member/client.pem'], keyPem: files['client.key'] }
+    expect([sharedIdentity(shared!.clientSeed), rootIdentityFor(record, directory)]).toEqual([identity, identity])
+    expect(trustedClients(newTrust(record, false))).toContain(identity.certPem)
     expect(new X509Certificate(files['ca.pem']!).checkPrivateKey(createPrivateKey(files['ca.key']!))).toBe(true)
-    const { address, token } = readJoinLine(directory)
-    expect(files['printed token']).toContain(`join ${address} --token ${token}`)
+    expect(files['printed token']).toContain(`join ${readJoinAddress(directory)} --token `)
+    expect(parseToken(files['printed token']!)).toEqual({
+      pin: pinOf(files['ca.pem']!),
+      seed: shared!.clientSeed,
+      secret: shared!.joinPassword,
+    })
+    // Until the shared login is retired, the first host may go back to the release.
+    writeStoreRecord(directory, record)
+    expect(JSON.parse(readFileSync(storePaths(directory).record, 'utf8'))).toEqual(JSON.parse(files['store.json']!))
   },
   token: (files) => {
-    const { pin, seed, secret } = parseToken(files.token!)
-    expect(pin).toBe(pinOf(files['ca.pem']!))
-    expect(clientIdentity(seed).certPem).toBe(files['client.pem'])
-    expect(secret).toBe(JSON.parse(files['store.json']!).joinPassword)
+    const token = parseToken(files.token!) as SharedToken
+    expect(token.pin).toBe(pinOf(files['ca.pem']!))
+    expect(identityOfToken(token).certPem).toBe(files['client.pem'])
+    expect(token.secret).toBe(JSON.parse(files['store.json']!).joinPassword)
   },
   'data of etcd': async (files) => {
     const { keys, roles } = JSON.parse(files['etcd.json']!) as { keys: Files; roles: Record<string, string[]> }
@@ -54,9 +66,11 @@ export const SETUP_CHECKS = {
     }
     const range = async ({ key }: { key: Buffer }) => ({ kvs: [{ value: Buffer.from(keys[`${key}`]!) }] })
     expect(Object.values(keys)).toContain(await readNodePassword({ kv: { range } } as unknown as Etcd3))
-    // `upgradeStore` adds rights to an existing store, and takes none away.
-    const granted = await rolesOfNewStore()
-    for (const [role, rights] of Object.entries(roles)) expect(granted[role]).toEqual(expect.arrayContaining(rights))
+    // With its own login a node reads all that it has read. test/compat shows that the shared roles keep their rights.
+    const reads = NETWORK_READS.map(([permType, { from, to }]) =>
+      permissionText({ permType, key: Buffer.from(from), range_end: Buffer.from(to ?? '') }),
+    )
+    expect(reads).toEqual(expect.arrayContaining(roles.node!.filter((right) => right.startsWith('READ '))))
   },
   'folder of `add-member`': (files) => expectMember(files, '192.0.2.3', 2479),
   'setup record': async (files, directory) => {
@@ -101,7 +115,7 @@ function expectMember(files: Files, address: string, port: number): void {
   expect(certificate.verify(new X509Certificate(fileAt(paths.memberCa)).publicKey)).toBe(true)
   expect(certificate.checkPrivateKey(createPrivateKey(fileAt(paths.memberKey)))).toBe(true)
   expect(certificate.checkIP(address)).toBe(address)
-  expect(fileAt(paths.clientCertificate)).toContain('BEGIN CERTIFICATE')
+  expect(fileAt(paths.trustedClients)).toContain('BEGIN CERTIFICATE')
 }
 
 interface Permission {
@@ -113,25 +127,4 @@ interface Permission {
 /** Returns a right as the sample has it. */
 export function permissionText({ permType, key, range_end }: Permission): string {
   return `${permType.toUpperCase()} ${key} ${range_end}`.trim()
-}
-
-/** Resolves with the rights that this build grants to a new store, sorted, by role. */
-async function rolesOfNewStore(): Promise<Record<string, string[]>> {
-  const roles: Record<string, string[]> = {}
-  const ignore = async () => {}
-  const roleGrantPermission = async ({ name, perm }: { name: string; perm: Permission }) => {
-    roles[name] = [...(roles[name] ?? []), permissionText(perm)].sort()
-  }
-  const withoutRoles = { roleList: async () => ({ roles: [] }), roleGet: async () => ({ perm: [] }) }
-  const auth = {
-    ...withoutRoles,
-    roleAdd: ignore,
-    userAdd: ignore,
-    userGrantRole: ignore,
-    authEnable: ignore,
-    roleGrantPermission,
-  }
-  const record = { address: '', port: 0, clientSeed: '', rootPassword: '', joinPassword: '' }
-  await createAccounts({ auth, kv: { put: ignore } } as unknown as Etcd3, record)
-  return roles
 }

@@ -242,7 +242,8 @@ export class StubEtcd implements EtcdCalls {
   #holds(condition: KeyCondition): boolean {
     const found = this.#within(condition)
     if ('version' in condition) return condition.version === 0 && found.length === 0
-    return found.length > 0 && found.every(({ modRevision }) => modRevision === condition.modRevision)
+    if (found.length === 0) return condition.modRevision === 0
+    return found.every(({ modRevision }) => modRevision === condition.modRevision)
   }
 
   #message(part: Partial<WatchMessage>): WatchMessage {

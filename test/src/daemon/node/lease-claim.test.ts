@@ -392,7 +392,7 @@ describe('an invited host', () => {
     const before = await network.keys('subnets')
     const refusal = {
       code: 'lease-conflict',
-      remedy: remedyWithCommands('flannelette init --same-host', 'flannelette leave', 'flannelette invite NAME'),
+      remedy: remedyWithCommands('flannelette join --same-host', 'flannelette init --same-host', 'flannelette token'),
     }
     await expect(network.boot(copy, 50, invited)).rejects.toMatchObject(refusal)
     await original.stop()

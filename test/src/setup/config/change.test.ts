@@ -111,13 +111,30 @@ test('a network may grow, and its undo is refused once a node uses the new part'
   await expect(undo()).rejects.toThrow('10.245.1.0/24 of 192.0.2.2')
 })
 
-test('only an undo takes IPv6 subnets away, and it needs consent', async () => {
-  const { set, undo, lease, etcd } = await network()
+test.each(['set', 'undo'])('%s takes IPv6 subnets away, and needs consent', async (kind) => {
+  let isAgreed = true
+  const { set, undo, lease, etcd, text } = await network({ agrees: async () => isAgreed })
   await set(...ADD_IPV6)
   etcd.delete('/net/subnets/10.244.1.0-24')
   lease('10.244.1.0-24&fd00:1:0:1::-64', 1)
-  await expect(set('EnableIPv6=false')).rejects.toThrow('strand 1 lease: fd00:1:0:1::/64')
-  expect(await undo()).toMatchObject({ outcome: 'changed', removesSubnets: true })
+  await expect(set('IPv6Network=fd00:2::/48')).rejects.toThrow('strand 1 lease: fd00:1:0:1::/64')
+  const drop = () => (kind === 'set' ? set('EnableIPv6=false') : undo())
+  const before = await text()
+  isAgreed = false
+  expect(await drop()).toMatchObject({ outcome: 'declined', removesSubnets: true })
+  expect(await text()).toBe(before)
+  isAgreed = true
+  expect(await drop()).toMatchObject({ outcome: 'changed', removesSubnets: true })
+})
+
+test('the lease of a host does not keep IPv6 off once that host has its own certificate', async () => {
+  const { set, lease, etcd } = await network()
+  lease('10.244.2.0-24', 2, null)
+  const record = { version: 1, lease: '10.244.2.0-24', nonce: 'n' }
+  etcd.put('/flannelette/hosts/db1', JSON.stringify(record))
+  await expect(set(...ADD_IPV6)).rejects.toThrow('strand 1 reservation')
+  etcd.put('/flannelette/hosts/db1', JSON.stringify({ ...record, key: 'a2V5' }))
+  expect((await set(...ADD_IPV6)).outcome).toBe('changed')
 })
 
 test('a config that is not valid can be repaired', async () => {

@@ -17,7 +17,8 @@ import { commandsOfSteps, remedyMatching } from '../../../support/commands/remed
 const OWN: ThisHost = { name: 'Pi', machine: 'new', addresses: ['192.0.2.1'], subnets: null }
 
 function known(number: number, name: string, address: string, machine = 'old'): KnownHost {
-  return { subnets: [parsePrefix(`10.244.${number}.0/24`)!], name, address, machine, lease: null, invitation: null }
+  const subnets = [parsePrefix(`10.244.${number}.0/24`)!] as const
+  return { subnets, name, address, machine, lease: null, login: null, invitation: null }
 }
 
 const byAddress = known(1, 'db', '192.0.2.1')
@@ -44,18 +45,15 @@ test('a disk on other hardware follows the host whose lease it has', () => {
   expect(findPredecessors({ ...OWN, subnets: namesake.subnets }, [byBoth, namesake])).toMatchObject([namesake])
 })
 
-test('the subnet of an invitation needs its login, which gets no other subnet', () => {
-  const invited = { ...byName, invitation: 'pi' }
+test('the subnet of a login needs that login, which gets no other subnet', () => {
+  const withLogin = { ...byName, login: 'pi' }
   const user = invitedUser({ name: 'pi', subnet: parsePrefix('10.244.2.0/24')! })
+  const commandsFor = (host: KnownHost, username: string) => commandsOfSteps(otherLoginRemedy(host, username))
   expect(otherLoginRemedy(byName, 'node')).toBeNull()
-  expect(otherLoginRemedy(invited, user)).toBeNull()
-  expect(commandsOfSteps(otherLoginRemedy(invited, 'node'))).toEqual([
-    'flannelette leave',
-    'flannelette invite pi --subnet 10.244.2.0/24',
-  ])
-  expect(commandsOfSteps(otherLoginRemedy(namesake, user))).toContain(
-    'flannelette remove-node pi && flannelette invite pi --subnet 10.244.3.0/24',
-  )
+  expect(otherLoginRemedy(withLogin, user)).toBeNull()
+  expect(commandsFor(withLogin, 'node')).toEqual(['flannelette token'])
+  expect(commandsFor({ ...withLogin, invitation: 'pi' }, 'node')).toEqual(['flannelette invite pi'])
+  expect(commandsFor(namesake, user)).toEqual(['flannelette token'])
 })
 
 describe('the plan of a succession', () => {

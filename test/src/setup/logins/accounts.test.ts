@@ -1,28 +1,46 @@
-// The rights of each role on each kind of key. test/netns/store/ shows that etcd enforces them.
+// The rights of a host on each kind of key. test/netns/store/ shows that etcd enforces them.
 import { expect, test } from 'vitest'
-import { GRANTS } from '../../../../src/setup/logins/accounts.ts'
+import { type Grant, NETWORK_READS } from '../../../../src/setup/logins/accounts.ts'
+import { hostGrants, newInvitation } from '../../../../src/setup/logins/invitations.ts'
+import { prefixes } from '../../../support/host/peer-lease.ts'
 
-/** Returns the roles with a grant of one of these types on the key. */
-function rolesWith(types: readonly string[], key: string): string[] {
-  const roles = Object.entries(GRANTS).filter(([, grants]) =>
-    grants.some(
-      ([type, { from, to }]) => types.includes(type) && (to === null ? key === from : from <= key && key < to),
-    ),
-  )
-  return roles.map(([role]) => role)
+const HOST = newInvitation({ name: 'db1', subnets: prefixes('10.244.1.0/24', 'fd00:1::/64'), nonce: 'n', key: 'a2V5' })
+const REQUESTS = '/flannelette/login-requests'
+const OWN_REQUEST = `${REQUESTS}/flannelette-host-db1@10.244.1.0-24/1f`
+
+function rightOn(key: string, grants: readonly Grant[]): string {
+  const fitting = grants.filter(([, { from, to }]) => (to === null ? key === from : from <= key && key < to))
+  if (fitting.length === 0) return 'none'
+  return fitting.some(([type]) => type === 'Readwrite') ? 'write' : 'read'
 }
 
 test.each([
-  ['/coreos.com/network/config', ['node', 'invited'], []],
-  ['/coreos.com/network/config-undo', [], []],
-  ['/coreos.com/network/subnets/10.244.1.0-24', ['node', 'invited'], ['node']],
-  ['/coreos.com/network/names/192.0.2.1', ['node', 'invited'], ['node']],
-  ['/flannelette/hosts/db1', ['node', 'invited'], []],
-  ['/flannelette/last-holders/10.244.1.0-24', ['node', 'invited'], []],
-  ['/flannelette/members/1f', ['node', 'invited'], []],
-  ['/flannelette/certificate-requests/1f', [], []],
-  ['/flannelette/node-password', ['join'], []],
-])('apart from root, %s is read by %j and written by %j', (key, readers, writers) => {
-  expect(rolesWith(['Read', 'Readwrite'], key)).toEqual(readers)
-  expect(rolesWith(['Readwrite'], key)).toEqual(writers)
+  ['/coreos.com/network/config', 'read'],
+  ['/coreos.com/network/config-undo', 'none'],
+  ['/coreos.com/network/subnets/10.244.1.0-24', 'write'],
+  ['/coreos.com/network/subnets/10.244.1.0-24&fd00:1::-64', 'write'],
+  ['/coreos.com/network/subnets/10.244.1.0-24&fd00:2::-64', 'read'],
+  ['/coreos.com/network/subnets/10.244.2.0-24', 'read'],
+  ['/coreos.com/network/names/10.244.1.0-24', 'write'],
+  ['/coreos.com/network/names/10.244.2.0-24', 'read'],
+  ['/flannelette/hosts/db1', 'read'],
+  ['/flannelette/last-holders/10.244.1.0-24', 'read'],
+  ['/flannelette/members/1f', 'read'],
+  ['/flannelette/members/trust', 'read'],
+  ['/flannelette/certificate-requests/1f', 'none'],
+  ['/flannelette/tokens/1f', 'none'],
+  [`${REQUESTS}/token-1f/1f`, 'none'],
+  [OWN_REQUEST, 'none'],
+  ['/flannelette/node-password', 'none'],
+])('the right of a host on %s is: %s', (key, right) => {
+  expect(rightOn(key, [...NETWORK_READS, ...hostGrants(HOST)])).toBe(right)
+})
+
+test('the role that hosts and tokens share writes nothing', () => {
+  expect(new Set(NETWORK_READS.map(([type]) => type))).toEqual(new Set(['Read']))
+})
+
+test('an invited host with the shared certificate may ask for its own, under its own name only', () => {
+  const grants = hostGrants({ ...HOST, key: undefined })
+  expect([OWN_REQUEST, `${REQUESTS}/node/1f`].map((key) => rightOn(key, grants))).toEqual(['write', 'none'])
 })

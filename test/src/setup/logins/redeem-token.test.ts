@@ -16,7 +16,7 @@ test.each([
   expect(joinEndpoint(address)).toBe(endpoint)
 })
 
-test.each(['', '10.1', 'a,b', 'a b', 'a:0', 'a:70000', 'ftp://a', 'a/b', 'u:hidden@a', 'FLT1_hidden', 'FLT2_hidden'])(
+test.each(['', '10.1', 'a,b', 'a b', 'a:0', 'a:70000', 'ftp://a', 'a/b', 'u:hidden@a', 'FLT1_hidden', 'FLT3_hidden'])(
   '"%s" is refused without its secret',
   (address) => {
     expect(() => joinEndpoint(address)).toThrow(/^(?!.*hidden).* is not the address of a host$/)

@@ -13,7 +13,7 @@ test.each([
   ['3.5.27', null],
   ['3.6.8', null],
 ])('etcd %s of the package %s lacks the fix', (version, packageVersion) => {
-  expect(limitationOf([own(version)], packageVersion)).toContain(`etcd ${version} has a bug that lets a host`)
+  expect(limitationOf([own(version)], packageVersion)).toContain(`etcd ${version} has a bug that lets any node`)
 })
 
 test.each([

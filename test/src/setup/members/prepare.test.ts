@@ -26,7 +26,9 @@ test('the data of a further member are not replaced', async () => {
 })
 
 test.each([
-  ['{"version": 2}', /has format version 2, but this flannelette reads version 1/],
+  ['{"version": 3}', /has format version 3, but this flannelette reads version 2/],
+  ['{"version": 2}', /store.json is damaged$/],
+  ['{"version": 1, "address": "192.0.2.1", "port": 2479, "rootPassword": "hidden"}', /store.json is damaged$/],
   ['{"version": 1, "rootPassword": "hidden"', /store.json is damaged$/],
 ])('the record %s is refused', (text, message) => {
   const directory = temporaryDirectory()

@@ -2,11 +2,9 @@
 
 import { expect, test } from 'vitest'
 import { remedyText } from '../../../../src/base/remedy.ts'
-import { invitedUser } from '../../../../src/config/invited-user.ts'
 import type { HealthState, MemberHealth } from '../../../../src/model/status/store-health.ts'
 import { evaluateStore } from '../../../../src/setup/members/problems.ts'
 import { commandsOfSteps, remedyMatching } from '../../../support/commands/remedy-steps.ts'
-import { prefixes } from '../../../support/host/peer-lease.ts'
 
 function member(index: number, state: HealthState, version: string | null): MemberHealth {
   return { address: `192.0.2.${index + 1}`, isThisHost: index === 0, state, version }
@@ -52,11 +50,17 @@ test.each([
   expect(problems).toMatchObject(remedies.map((remedy) => ({ remedy: remedyMatching(remedy) })))
 })
 
-test('an invited member is sent to a new store with its own invitation', () => {
+test('a member whose first host has a new store is sent there with a token', () => {
   const replaced = { ...member(1, 'unreachable', null), otherStore: 'https://192.0.2.2:2479' }
-  const username = invitedUser({ name: 'db1', subnet: prefixes('10.244.7.0/24')[0] })
-  const { problems } = evaluateStore([member(0, 'waiting', null), replaced], null, username)
-  expect(commandsOfSteps(problems[0])).toContain('flannelette invite db1 --subnet 10.244.7.0/24')
+  const { problems } = evaluateStore([member(0, 'waiting', null), replaced], null)
+  expect(commandsOfSteps(problems[0])).toEqual(
+    expect.arrayContaining(['flannelette token', 'flannelette join 192.0.2.2:2479 --token TOKEN --same-host']),
+  )
+})
+
+test('without a quorum the first host may continue as the only member', () => {
+  const { problems } = evaluateStore([member(0, 'waiting', null), member(1, 'unreachable', null)], null)
+  expect(commandsOfSteps(problems[0])).toContain('flannelette init --only-member')
 })
 
 test('if a former member runs another store beside one that works, the owner may keep either', () => {

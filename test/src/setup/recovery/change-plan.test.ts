@@ -67,21 +67,19 @@ test.each([
     { leases: [hostLease(1), vacant('10.244.2.0/24')] },
     /has the subnet of this node/,
   ],
-  [
-    'an invitation for another subnet',
-    { leases: [hostLease(1), vacant('10.244.8.0/24')], invited: '10.244.8.0/24' },
-    /invite db1 --subnet 10.244.2.0\/24`/,
-  ],
 ])('a node refuses a store with %s', async (_name, situation, remedy) => {
   const refusal = await Promise.resolve(situation).then(plan).catch(inOneLine)
   expect(refusal).toMatch(remedy)
   expect(refusal).not.toContain(keyOf(1))
 })
 
-test('only the first node with the shared login brings its peers along', () => {
+test('only the first node that changes brings its peers along', () => {
   expect(plan({})).toEqual({ peers: [hostLease(3)], warnings: [] })
   expect(plan({ leases: [hostLease(1), hostLease(2), hostLease(4)] }).peers).toEqual([])
-  expect(plan({ leases: [hostLease(1), vacant('10.244.2.0/24')], invited: '10.244.2.0/24' }).peers).toEqual([])
+})
+
+test.each(['10.244.2.0/24', '10.244.8.0/24'])('a node changes with an invitation for %s as with a token', (invited) => {
+  expect(plan({ leases: [hostLease(1), vacant(invited)], invited })).toEqual({ peers: [hostLease(3)], warnings: [] })
 })
 
 test.each([

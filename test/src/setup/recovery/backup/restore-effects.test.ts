@@ -1,4 +1,4 @@
-// Which network config a restore keeps when the node of its host has a newer one than the backup.
+// What a restore keeps when the node of its host knows more than the backup.
 import { expect, test } from 'vitest'
 import { silentLog } from '../../../../../src/base/log.ts'
 import { StateDirectory } from '../../../../../src/model/state/state-directory.ts'
@@ -20,5 +20,23 @@ test.each([
   const stateDirectory = temporaryDirectory()
   new StateDirectory(stateDirectory, silentLog).writeLease({ lease: hostLease(1), config: OF_NODE })
   const backup = { networkConfig: withBackend(backend), createdAt: null, invitations: [] } as unknown as Backup
-  expect(restoreEffects(backup, stateDirectory, null).keptConfig).toBe(kept)
+  expect(restoreEffects(backup, stateDirectory, false).keptConfig).toBe(kept)
+})
+
+const invitations = [2, 3].map((host) => ({ name: `host${host}`, subnet: `10.244.${host}.0/24` }))
+const backupOf = (createdAt: string) => ({ networkConfig: OF_NODE, createdAt, invitations }) as unknown as Backup
+const EARLIER = backupOf('2000-01-01T00:00:00Z')
+
+test('a host of the backup is gone if a node that has run since then no longer knows it', async () => {
+  const stateDirectory = temporaryDirectory()
+  expect(restoreEffects(EARLIER, stateDirectory, false).goneHosts).toEqual([])
+  await new StateDirectory(stateDirectory, silentLog).writeLeases([hostLease(1), hostLease(2)])
+  expect(restoreEffects(EARLIER, stateDirectory, false).goneHosts).toEqual(['host3'])
+  expect(restoreEffects(backupOf('2999-01-01T00:00:00Z'), stateDirectory, false).goneHosts).toEqual([])
+})
+
+test('only a host without the trust asks the owner to repeat removals', () => {
+  const [unknown, known] = [false, true].map((knowsTrust) => restoreEffects(EARLIER, null, knowsTrust).warnings)
+  expect(unknown).toEqual([expect.stringMatching(/^All tokens end.* remove-node, .* logins for host2.* host3\.$/)])
+  expect(known).toEqual([expect.stringMatching(/^All tokens end.* since the backup: network set\.$/)])
 })

@@ -5,7 +5,14 @@ import { LAST_HOLDERS_PREFIX } from '../../src/model/lease/holder.ts'
 import { STORE_DIRECTORY } from '../../src/setup/etcd/layout.ts'
 import { moduleExporting } from '../support/compat/built-module.ts'
 import type { Files } from '../support/compat/format-check.ts'
-import { askEtcd, filesBelow, keysBelow, withStandIn } from '../support/compat/host-samples.ts'
+import {
+  admissionsAt,
+  askEtcd,
+  filesBelow,
+  keysBelow,
+  untilSharedLoginEnds,
+  withStandIn,
+} from '../support/compat/host-samples.ts'
 import { jsonFacts } from '../support/compat/lab-script.ts'
 import { Manual } from '../support/compat/manual.ts'
 import { programOf, requireRelease } from '../support/compat/releases.ts'
@@ -13,7 +20,7 @@ import { filesIn, recordAndOpen } from '../support/compat/stored.ts'
 import { EMPTY_DOCKER, MOVED_ADDRESS } from '../support/compat/stored-by-network.ts'
 import { brokenPromises } from '../support/compat/upgrade-steps.ts'
 import type { PrivateHost } from '../support/host/private-host.ts'
-import { expectPing, twoPrivateHosts } from '../support/host/setup-steps.ts'
+import { expectPing, statusOf, twoPrivateHosts } from '../support/host/setup-steps.ts'
 import { temporaryDirectory } from '../support/host/temporary-directory.ts'
 
 const NETWORK = '/coreos.com/network'
@@ -78,7 +85,7 @@ test('this build continues a network of the last release with an invited host fr
   const init = await first.startNode('init')
   const { 'ca.pem': ca = '', 'ca.key': caKey = '', 'store.json': store = '' } = await filesBelow(first, STORE_DIRECTORY)
 
-  const { address, token } = JSON.parse(await resultOf(first, 'invite db1'))
+  const { address, token, subnet } = JSON.parse(await resultOf(first, 'invite db1'))
   const invited = await etcdFile(first, '/flannelette/hosts/', `${NETWORK}/subnets/`)
   await recordAndOpen('invitation', { token, 'ca.pem': ca, 'store.json': store, ...invited })
   await recordAndOpen('record of an invitation', invited)
@@ -121,14 +128,24 @@ test('this build continues a network of the last release with an invited host fr
 
   const promised = new Manual(root).promised(await factsOfCommands(first, `${files}/again`))
   expect(promised).toContain('nodes: .nodes[].address is a string')
-  expect(brokenPromises(promised, await factsOfCommands(hosts[0], `${files}/again`))).toEqual([])
+  const offered = await factsOfCommands(hosts[0], `${files}/again`)
+  // Only a warning with a command has steps. The release asked for a restart of etcd, which is now left to the keeper.
+  const ofWarnings = 'remove-node guest --yes: .warnings'
+  const due = promised.filter((fact) => !fact.startsWith(`${ofWarnings}Steps`))
+  expect(brokenPromises(due, offered)).toEqual([])
+  await resultOf(hosts[0], 'invite guest')
+  const { warnings } = JSON.parse(await resultOf(hosts[0], 'remove-node guest --yes'))
+  expect(warnings).toEqual([expect.stringMatching(/^[^`]+ until flannelette is upgraded on its host$/)])
 
   await join.interrupt()
   await init.interrupt()
   await first.sh(`rm -r ${STORE_DIRECTORY}`)
   await hosts[0].startNode(`init --restore ${files}/backup`)
-  expect(JSON.parse(await resultOf(hosts[0], 'invite db1')).token).toBe(token)
+  expect(JSON.parse(await resultOf(hosts[0], 'invite db1'))).toMatchObject({ name: 'db1', subnet })
   await hosts[1].startNode('join')
+  await untilSharedLoginEnds(hosts[0])
+  expect(await admissionsAt(hosts[0])).toEqual({ '192.0.2.1': 'token', '192.0.2.2': 'invitation' })
+  expect((await statusOf(hosts[1])).lease.subnet).toBe(subnet)
   await expectPing(hosts[1], hosts[0])
 })
 

@@ -1,15 +1,25 @@
-// A network that `init` and `join` of the last release have made: this build runs it, admits a host by its token, and leaves.
+// A network that `init` and `join` of the last release have made: this build runs it, admits a host by its token, gives
+// each host its own login, and leaves.
 import { expect, test } from 'vitest'
 import { STORE_DIRECTORY } from '../../src/setup/etcd/layout.ts'
-import { askEtcd, decoded, filesBelow, keysBelow, withStandIn } from '../support/compat/host-samples.ts'
+import {
+  admissionsAt,
+  askEtcd,
+  decoded,
+  filesBelow,
+  keysBelow,
+  untilSharedLoginEnds,
+  withStandIn,
+} from '../support/compat/host-samples.ts'
 import { jsonFacts } from '../support/compat/lab-script.ts'
 import { Manual } from '../support/compat/manual.ts'
 import { programOf, requireRelease } from '../support/compat/releases.ts'
 import { recordAndOpen } from '../support/compat/stored.ts'
 import { OPERATOR_LINE, permissionText } from '../support/compat/stored-by-setup.ts'
 import { brokenPromises } from '../support/compat/upgrade-steps.ts'
+import { expectSuccess, hostsOnBridge } from '../support/host/member-steps.ts'
 import type { PrivateHost } from '../support/host/private-host.ts'
-import { statusOf, twoPrivateHosts } from '../support/host/setup-steps.ts'
+import { expectPing, expectRefusal, joinLineIn, statusOf } from '../support/host/setup-steps.ts'
 import { temporaryDirectory } from '../support/host/temporary-directory.ts'
 
 /** Resolves with the keys of the store and the rights of its roles, as text. */
@@ -34,7 +44,7 @@ async function dumpOfEtcd(host: PrivateHost): Promise<string> {
 test('this build continues a network of the last release with its token and containers, and `leave` restores the hosts', async (context) => {
   const root = requireRelease(context)
   const program = programOf(root)
-  const [first, second] = await twoPrivateHosts()
+  const [first, second, third] = (await hostsOnBridge(3)) as [PrivateHost, PrivateHost, PrivateHost]
   await second.sh(`printf '${OPERATOR_LINE}' >/etc/default/flannelette; ip netns add blue`)
   const before = [await first.state(), await second.state()]
   const oldFirst = first.withProgram(program)
@@ -53,7 +63,8 @@ test('this build continues a network of the last release with its token and cont
   await recordAndOpen('store of `init`', { ...store, 'printed token': printed })
   const { 'ca.pem': ca = '', 'member/client.pem': client = '', 'store.json': storeRecord = '' } = store
   await recordAndOpen('token', { token, 'ca.pem': ca, 'client.pem': client, 'store.json': storeRecord })
-  await recordAndOpen('data of etcd', { 'etcd.json': await dumpOfEtcd(first) })
+  const dump = await dumpOfEtcd(first)
+  await recordAndOpen('data of etcd', { 'etcd.json': dump })
   const { 'setup.json': joinedRecord = '', ...credentials } = ofJoined
   await recordAndOpen('setup record', {
     'first/setup.json': await first.sh('cat /etc/flannelette/setup.json'),
@@ -84,8 +95,20 @@ test('this build continues a network of the last release with its token and cont
   await init.interrupt()
 
   const nextInit = await first.startNode('init')
-  expect(nextInit.output.stdout).toContain(line)
-  await second.startNode('join')
+  // The second host has yet to be upgraded, so the shared roles keep their rights, and the token still admits.
+  const { roles } = JSON.parse(await dumpOfEtcd(first))
+  for (const [role, rights] of Object.entries<string[]>(JSON.parse(dump).roles)) {
+    expect(roles[role]).toEqual(expect.arrayContaining(rights))
+  }
+  await third.startNode(line)
+  expect(await admissionsAt(first)).toEqual({ '192.0.2.1': 'token', '192.0.2.2': 'shared-token', '192.0.2.3': 'token' })
+  await expectSuccess(third, 'leave --yes')
+
+  const nextJoin = await second.startNode('join')
+  await untilSharedLoginEnds(first)
+  // A script may repeat its command after the token has ended.
+  await nextJoin.interrupt()
+  await second.startNode(line)
   expect((await statusOf(second)).lease.subnet).toBe(subnet)
   await second.sh(`ip netns exec blue ping -c1 -w30 ${(await statusOf(first)).node.overlayAddress}`)
   const offered = [
@@ -101,7 +124,9 @@ test('this build continues a network of the last release with its token and cont
   }
 
   expect(await second.command('leave --yes')).toMatchObject({ exitCode: 0 })
-  await second.startNode(line)
+  await expectRefusal(second, line, /accepts? the token/)
+  await second.startNode(joinLineIn(nextInit.output.stdout))
+  await expectPing(second, first)
   expect(await second.command('leave --yes')).toMatchObject({ exitCode: 0 })
   expect(await first.command('leave --yes --force --delete-store')).toMatchObject({ exitCode: 0 })
   await nextInit.ended

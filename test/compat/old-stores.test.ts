@@ -1,15 +1,17 @@
 // This build runs the oldest stores with a real etcd, from samples: whole hosts of version 0.3.0, and a backup of 0.4.0.
 import { writeFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
+import { formatPrefix } from '../../dataplane/index.ts'
 import { endProcesses, identify } from '../../src/host/process.ts'
 import { STORE_DIRECTORY, storePaths } from '../../src/setup/etcd/layout.ts'
-import { askEtcd } from '../support/compat/host-samples.ts'
+import { parseToken, type SharedToken } from '../../src/setup/logins/token.ts'
+import { admissionsAt, askEtcd, untilSharedLoginEnds } from '../support/compat/host-samples.ts'
 import { samplesOf } from '../support/compat/samples.ts'
 import { OPERATOR_LINE } from '../support/compat/stored-by-setup.ts'
 import { archiveOfHosts, printedIn, restoreCommand } from '../support/compat/whole-hosts.ts'
 import { expectSuccess, hostsOnBridge, membersAt, PATIENCE } from '../support/host/member-steps.ts'
 import type { PrivateHost } from '../support/host/private-host.ts'
-import { expectPing, OPTIONS_FILE, statusOf, twoPrivateHosts } from '../support/host/setup-steps.ts'
+import { expectPing, joinLineIn, OPTIONS_FILE, statusOf, twoPrivateHosts } from '../support/host/setup-steps.ts'
 import { temporaryDirectory } from '../support/host/temporary-directory.ts'
 
 const ARCHIVE = archiveOfHosts('without-systemd')
@@ -27,35 +29,56 @@ async function storedNetwork() {
   const init = await first.startNode('init')
   const users = async (): Promise<string[]> => (await askEtcd(first, 'user list')).users
   await expect.poll(users, PATIENCE).toContainEqual(expect.stringMatching(/^member-/))
-  return { first, second, third, init, before, ...(await printedIn(ARCHIVE)) }
+  return { first, second, third, etcd, init, before, ...(await printedIn(ARCHIVE)) }
 }
 
-test('hosts of 0.3.0 keep their subnets and their token, and an unused folder becomes a voting member', async () => {
-  const { first, second, third, init, join, subnets } = await storedNetwork()
-  expect(init.output.stdout).toContain(join)
-  await second.startNode('join')
-  expect([(await statusOf(first)).lease.subnet, (await statusOf(second)).lease.subnet]).toEqual(subnets)
-  await expectPing(second, first)
-  expect(await first.sh(`cat ${ETCD_CONFIG}`)).toMatch(/^client-transport.*"client-cert-auth":false/m)
-
+/** Joins with the folder that `add-member` of 0.3.0 has made. */
+async function joinAsMember(third: PrivateHost, join: string): Promise<void> {
   const directory = temporaryDirectory()
   await third.sh(`tar -xpf ${ARCHIVE} -C ${directory} folder`)
   await third.startNode(`${join} --member ${directory}/folder`)
+}
+
+const ALL_WITH_LOGINS = { '192.0.2.1': 'token', '192.0.2.2': 'token', '192.0.2.3': 'token' }
+
+test('hosts of 0.3.0 keep their subnets and their token, and an unused folder becomes a voting member', async () => {
+  const { first, second, third, etcd, join, subnets } = await storedNetwork()
+  await joinAsMember(third, join)
+  // A member that was started by hand has no keeper, until `join` runs it.
+  await endProcesses([etcd], PATIENCE.timeout)
+  await second.startNode(`join --member ${STORE_DIRECTORY}`)
+  await untilSharedLoginEnds(first)
+  expect(await admissionsAt(first)).toEqual(ALL_WITH_LOGINS)
+  expect([(await statusOf(first)).lease.subnet, (await statusOf(second)).lease.subnet]).toEqual(subnets)
+  await expectPing(second, first)
+  expect(await first.sh(`cat ${ETCD_CONFIG}`)).toMatch(/^client-transport.*"client-cert-auth":false/m)
   expect(await membersAt(first)).toEqual(['192.0.2.1', '192.0.2.2', '192.0.2.3'])
   await expectPing(third, second)
 
   // The role of invited hosts is newer than this store.
-  expect(await expectSuccess(first, 'invite db1')).toContain('FLT2_')
+  expect(await expectSuccess(first, 'invite db1')).toContain('FLT3_')
+})
+
+test("doctor's step ends the wait for a member that was started by hand, and an unused folder still works", async () => {
+  const { first, second, third, init } = await storedNetwork()
+  await second.startNode('join')
+  expect((await first.command('doctor --json')).stdout).toContain('"flannelette leave --member-only"')
+  await expectSuccess(second, 'leave --member-only --yes')
+  await untilSharedLoginEnds(first)
+  await joinAsMember(third, joinLineIn(init.output.stdout))
+  expect(await membersAt(first)).toEqual(['192.0.2.1', '192.0.2.3'])
+  expect(await admissionsAt(first)).toEqual(ALL_WITH_LOGINS)
+  await expectPing(third, second)
 })
 
 test('`leave` ends a member that was started by hand only with --delete-store, and restores the hosts', async () => {
-  const { first, second, init, join, before } = await storedNetwork()
+  const { first, second, init, before } = await storedNetwork()
   await second.startNode('join')
   expect(await expectSuccess(second, 'leave --yes')).toContain('kept the member')
   await second.sh(`test -d ${ETCD_DATA}/member/wal`)
   expect(await membersAt(first)).toContain('192.0.2.2')
 
-  await second.startNode(join)
+  await second.startNode(joinLineIn(init.output.stdout))
   await expectSuccess(second, 'leave --yes --delete-store')
   expect(await membersAt(first)).not.toContain('192.0.2.2')
   await expectSuccess(first, 'leave --yes --force --delete-store')
@@ -70,7 +93,11 @@ test('the oldest backup restores a store that admits its invited host', async ()
   const path = `${temporaryDirectory()}/backup`
   writeFileSync(path, backup!['backup in base64']!, 'base64')
   await first.startNode(`init --restore ${path}`)
-  expect(await expectSuccess(first, 'invite db1')).toContain(invitation!.token)
+  // Such an invitation is the login of its host, which a restore keeps.
   await second.startNode(`join 192.0.2.1 --token ${invitation!.token}`)
+  await untilSharedLoginEnds(first)
+  expect(await admissionsAt(first)).toEqual({ '192.0.2.1': 'token', '192.0.2.2': 'invitation' })
+  const { invitee } = parseToken(invitation!.token!) as SharedToken
+  expect((await statusOf(second)).lease.subnet).toBe(formatPrefix(invitee!.subnet))
   await expectPing(second, first)
 })

@@ -25,6 +25,12 @@ export function readSharedLoginProblems(login: EtcdOptions): Promise<StoreProble
     const message = `the shared login is still in use by ${namedFew(nodes.map(nodeInWords), MAX_NAMED)}, so ${RISK}`
     const remedy = steps(
       members.length > 0 && `First upgrade flannelette on the hosts with a member of the store: ${namedFew(members)}.`,
+      members.length > 0 &&
+        step(
+          'If such a member was started by hand, it cannot be upgraded. Remove it, and add it again with add-member.',
+          sh`flannelette leave --member-only`,
+          'that host',
+        ),
       'Upgrade flannelette on each of these nodes, which then gets its own login.',
       members.length === 0 &&
         step('If an upgraded node stays in this list, read why.', sh`journalctl -u ${LOGIN_SERVICE}`, 'that node'),

@@ -28,7 +28,7 @@ const OUTCOMES: Readonly<Record<DisableResult, string>> = {
 }
 
 export function tokenCommand(output: Writers, directory = STORE_DIRECTORY): CliCommand {
-  const disable = new Option('--disable', 'end all tokens for good; new hosts then need `invite`')
+  const disable = new Option('--disable', 'end all tokens but invitations, for good; new hosts then need `invite`')
   return new CliCommand('token')
     .description('print the command with which other hosts join the network of this host')
     .addOption(lifetimeOption())

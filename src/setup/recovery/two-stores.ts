@@ -1,5 +1,5 @@
 // Finds a second store in one network. A node that takes the place of the first host makes one with another CA. A restore makes
-// one with the same CA and logins if it cannot reach the members that have survived; only the cluster IDs tell those apart.
+// one with the same CA if it cannot reach the members that have survived; only the cluster IDs tell those apart.
 
 import { orNull } from '../../base/or-null.ts'
 import { FIRST_HOST, sh, step, steps } from '../../base/remedy.ts'
@@ -7,6 +7,7 @@ import { type EtcdOptions, keyUnder } from '../../config/etcd-options.ts'
 import type { RunOptions } from '../../config/options.ts'
 import { interfaceWith } from '../../host/underlay/own-address.ts'
 import { findStatus } from '../../model/instances/status-source.ts'
+import { InvitationEndedError } from '../../model/lease/invitation-ended.ts'
 import { identityInWords } from '../../model/lease/lease.ts'
 import { hostIn } from '../../model/state/store-members.ts'
 import { joinNewStore, keepEitherStore, RUNS_ANOTHER_STORE } from '../../model/status/setup-remedies.ts'
@@ -100,10 +101,15 @@ async function findOtherCluster(probes: readonly StoreProbe[], login: EtcdOption
   return stores.length < 2 ? null : twoStores(stores)
 }
 
-/** Resolves with `null` for a member without a quorum, which serves no node. */
+/**
+ * Resolves with `null` for a member without a quorum, which serves no node. A store that does not know this node tells it no ID,
+ * but differs from one that does.
+ */
 function readClusterId(login: EtcdOptions): Promise<string | null> {
   const key = { from: keyUnder(login.prefix, 'config'), to: null }
-  return withCalls(login, async (calls) => (await calls.range(key)).clusterId).catch(() => null)
+  return withCalls(login, async (calls) => (await calls.range(key)).clusterId).catch((error: unknown) =>
+    error instanceof InvitationEndedError ? 'refused' : null,
+  )
 }
 
 function twoStores(stores: readonly (readonly string[])[]): StoreProblem {

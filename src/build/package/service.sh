@@ -252,7 +252,11 @@ case $1 in
     replace_relay
     replace_keeper
     ;;
-  replacing) remove_drop_in $sandbox ;;
+  replacing)
+    remove_drop_in $sandbox
+    # It would go on after a rollback, and the first host would no longer wait for this one. `replace_keeper` starts it again.
+    ! has_systemd || systemctl stop flannelette-login 2>/dev/null || true
+    ;;
   pausing)
     pause
     # Without the routes and rules, the host would be a router, and its containers would send by the default route.

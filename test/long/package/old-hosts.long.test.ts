@@ -4,14 +4,14 @@ import { expect, test } from 'vitest'
 import { archiveOfHosts, printedIn, restoreCommand } from '../../support/compat/whole-hosts.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { CONTAINER_ROOTS, Switch } from '../../support/package/container-host.ts'
-import { expectAllAnswer, NetworkHost, UNTIL } from '../../support/package/network-host.ts'
+import { awaitOwnLogins, expectAllAnswer, NetworkHost, UNTIL } from '../../support/package/network-host.ts'
 import { packageObstacle, packDeb } from '../../support/package/release.ts'
 import { ROOT } from '../../support/rules/source-tree.ts'
 
 const ARCHIVE = archiveOfHosts('with-systemd')
 const MEMBER = '/var/lib/flannelette-etcd/member'
 
-test('hosts of 0.3.0 keep their subnets, get keepers, and keep a member that was started by hand', async (context) => {
+test('hosts of 0.3.0 keep their subnets, get keepers and logins, and keep a member that was started by hand', async (context) => {
   const root = CONTAINER_ROOTS[12]
   const obstacle = packageObstacle(root)
   if (obstacle !== null) context.skip(obstacle)
@@ -34,6 +34,7 @@ test('hosts of 0.3.0 keep their subnets, get keepers, and keep a member that was
       .toContain('"client-cert-auth":false')
     await host.startWeb(await host.run('flannelette podman-network'))
   }
+  await awaitOwnLogins(first)
   await expectAllAnswer(hosts)
 
   await second.reboot()

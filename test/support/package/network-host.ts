@@ -1,6 +1,7 @@
 // A host in the test of a network's life: Debian with systemd, the package, and a web server in a container of Podman.
 import { copyFileSync, mkdirSync, realpathSync, rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
+import { stripVTControlCharacters } from 'node:util'
 import { expect } from 'vitest'
 import { shellCommand } from '../../../src/base/shell-command.ts'
 import type { StatusReport } from '../../../src/cli/status/status-report.ts'
@@ -72,9 +73,11 @@ export class NetworkHost {
     return this.#machine.run(`cd homes/${this.name}\n${script}`)
   }
 
-  /** Runs a command on a terminal, and answers its question with yes. */
-  agree(command: string): Promise<string> {
-    return this.run(`echo y | ${shellCommand('script', '--quiet', '--return', '--command', command, '/dev/null')}`)
+  /** Runs a command on a terminal, and answers its question with yes. Resolves with the output, without its colours. */
+  async agree(command: string): Promise<string> {
+    const onTerminal = shellCommand('script', '--quiet', '--return', '--command', command, '/dev/null')
+    // The terminal has echoed the answer before the question.
+    return stripVTControlCharacters(await this.run(`echo y | ${onTerminal}`)).replaceAll('[y/N] ', '[y/N] y\n')
   }
 
   /** Also resolves for a node that is not ready. */
@@ -139,4 +142,10 @@ export async function expectAllAnswer(hosts: readonly NetworkHost[]): Promise<vo
   for (const client of hosts) {
     await expect.poll(() => client.answering(hosts), { ...UNTIL, message: `from ${client.name}` }).toEqual(names)
   }
+}
+
+/** Waits until the first host of an upgraded network has retired the shared login, and its member enforces that. */
+export async function awaitOwnLogins(first: NetworkHost): Promise<void> {
+  const log = () => first.run('journalctl --unit flannelette-etcd-keeper --output cat')
+  await expect.poll(log, UNTIL).toMatch(/retired the shared login.*restarted etcd/s)
 }

@@ -82,6 +82,7 @@ class Upgrade {
     const perform = async (): Promise<void> => {
       await host.run(install('release.deb'))
       expect(await host.run('flannelette --version')).toBe('0.11.0')
+      expect(await host.run('systemctl is-active flannelette-login || true')).toBe('inactive')
       await this.expectHealthy(host)
     }
     return this.step(`the rollback of ${host.name}`, perform, host)
@@ -186,6 +187,9 @@ test.for([
     await network.step('the retirement', () => network.expectSharedLoginRetired(hosts))
     await network.rollBack(second)
     await network.upgrade(second, [])
+    await network.rollBack(first)
+    expect(await first.run('flannelette token 2>&1 || true')).toContain('Install that version again')
+    await network.upgrade(first, [])
 
     const removed = '/mnt/removed-credentials'
     const expectExpelled = async (): Promise<void> => {

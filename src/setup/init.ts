@@ -10,7 +10,9 @@ import { type Remedy, sh, step, steps } from '../base/remedy.ts'
 import { parseNetworkConfig } from '../config/network-config.ts'
 import { readStoredConfig } from '../daemon/preflight.ts'
 import { isEngineBridge } from '../host/engine-bridges.ts'
+import type { DaemonStatus } from '../model/status/daemon-status.ts'
 import { WHAT_A_BACKUP_ADDS } from '../model/status/setup-remedies.ts'
+import { isForwarding } from '../model/status/status-line.ts'
 import { LEAVE_FIRST } from './changes/common-steps.ts'
 import { SECRET_MODE } from './changes/files.ts'
 import type { NodeFlags } from './changes/node-options.ts'
@@ -45,6 +47,8 @@ import {
 import { type ListedNode, listAdmittedNodes, readAwaitedNodes } from './node-list.ts'
 import { STORE_SERVICE } from './services/service.ts'
 import { isHiddenFromUnit } from './services/units.ts'
+
+const RECONNECT_MS = 15_000
 
 /** What is not given is chosen for a new network, and taken as it is from an existing one. */
 export interface InitRequest extends SetupRequest {
@@ -92,7 +96,7 @@ export function initWithOwnStore(request: InitRequest): Promise<FirstNode> {
     const join = await readJoin(request, port)
     const succession = await logInFirstNode(setup)
     if (!isNew) await setup.check(networkConfig)
-    const node = await setup.startNode()
+    const node = await setup.startNode(hasReconnected(request))
     reportSuccession(succession, node, setup)
     await tradeLater(setup)
     if (formerAddress === null) request.report.note(WHAT_A_BACKUP_ADDS)
@@ -100,6 +104,12 @@ export function initWithOwnStore(request: InitRequest): Promise<FirstNode> {
     const awaited = request.isSameHost ? await readAwaitedNodes(rootOptions(STORE_DIRECTORY)) : []
     return { ...node, join, awaited }
   })
+}
+
+/** A daemon that was running finds a restarted store a moment after this command. Until then its status has the outage. */
+function hasReconnected({ timeoutMs }: InitRequest): (status: DaemonStatus) => boolean {
+  const endMs = performance.now() + Math.min(RECONNECT_MS, timeoutMs / 2)
+  return (status) => isForwarding(status) && (status.store.reachable || performance.now() > endMs)
 }
 
 /** Waits for the store of this host, and resolves with the config in force. */

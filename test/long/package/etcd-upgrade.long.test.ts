@@ -3,6 +3,7 @@
 // @module-tag debian-etcd
 import { copyFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
+import { parseToken, tokenLogin } from '../../../src/setup/logins/token.ts'
 import { TaskPage } from '../../support/docs/task-page.ts'
 import { etcdFolder } from '../../support/etcd/etcd-versions.ts'
 import { joinLineIn } from '../../support/host/setup-steps.ts'
@@ -14,10 +15,8 @@ import { ROOT } from '../../support/rules/source-tree.ts'
 
 /** dpkg renames the new file over the old one. */
 const INSTALL_ETCD = 'cp /mnt/etcd /usr/bin/etcd.dpkg-new; mv /usr/bin/etcd.dpkg-new /usr/bin/etcd'
-/** Writes the token's password through the member of the first host, as earlier releases did. */
-const DAMAGE_TOKEN = `. /var/lib/flannelette-etcd/etcdctl.env
-grep joinPassword /var/lib/flannelette-etcd/store.json | cut -d '"' -f 4 |
-  /mnt/etcdctl --command-timeout 20s --dial-timeout 20s user passwd join --interactive=false`
+const ETCDCTL = '/mnt/etcdctl --command-timeout 20s --dial-timeout 20s'
+const AS_ROOT = '. /var/lib/flannelette-etcd/etcdctl.env'
 
 async function outputOf(host: NetworkHost, commands: string): Promise<string> {
   return (await host.run(`{ ${commands}\n} 2>&1 || true`)).replace(/\s+/g, ' ')
@@ -43,7 +42,8 @@ test('a store is upgraded member by member, and outlives its quorum', { timeout:
     await first.run(`flannelette add-member ${host.address} /mnt/member`)
     await host.run(`${join} --member /mnt/member`)
   }
-  for (const line of ['invite db1', 'remove-node db1 --yes', 'doctor']) {
+  await first.run('flannelette invite db1')
+  for (const line of ['remove-node db1 --yes', 'doctor']) {
     expect((await outputOf(first, `flannelette ${line}`)).match(/CVE-2026-33343/g), line).toHaveLength(1)
   }
 
@@ -56,25 +56,30 @@ test('a store is upgraded member by member, and outlives its quorum', { timeout:
   await first.run(upgrade(1))
   await upgradeMember(first)
   expect(await outputOf(third, 'flannelette doctor')).toContain('mixed versions')
-  await first.run(DAMAGE_TOKEN)
+  // The members with etcd 3.4 store an empty password.
+  const { username, password } = tokenLogin(parseToken(join).seed)
+  await first.run(`${AS_ROOT}; echo ${password} | ${ETCDCTL} user passwd ${username} --interactive=false`)
   for (const host of [second, third]) await upgradeMember(host)
   expect((await first.status()).storeHealth?.problems).toEqual([])
 
-  const joinAtThird = join.replace(first.address, third.address)
-  expect(await outputOf(second, joinAtThird)).toContain('the token was replaced')
+  const readAtThird = `${AS_ROOT}
+    ETCDCTL_ENDPOINTS=https://${third.address}:2479 ETCDCTL_USER=${username}:${password} ${ETCDCTL} get /coreos.com/network/config`
+  expect(await outputOf(first, readAtThird)).toContain('authentication failed')
   await first.run('dpkg -i /mnt/head.deb')
   await expect
     .poll(() => first.run('journalctl -u flannelette-etcd-keeper'), UNTIL)
     .toContain('wrote its password again')
-  await second.run(joinAtThird)
+  expect(await first.run(readAtThird)).toContain('"Network"')
 
   const repair = (number: number) => page.commands('When the quorum is lost', number)
   const { subnet } = (await second.status()).status.lease!
   for (const host of [second, third]) await host.run('systemctl stop flannelette-etcd')
   await expect.poll(() => outputOf(first, 'flannelette doctor'), UNTIL).toContain('lost its quorum')
   for (const host of [second, third]) await host.agree(repair(1))
-  await first.run(repair(2))
-  await second.run(`${repair(3)}\nflannelette status --wait --for healthy --timeout 2m`)
+  const printed = await first.agree(repair(2))
+  page.expectOutput('When the quorum is lost', 2, printed)
+  expect(printed).toContain('This node is ready')
+  await second.run('flannelette status --wait --for healthy --timeout 2m')
   expect((await second.status()).status.lease?.subnet).toBe(subnet)
   expect(await second.run('ls /etc/systemd/system /var/lib')).not.toContain('flannelette-etcd')
   expect(await first.run('cat /var/lib/flannelette-etcd/member/etcd.yaml')).not.toContain('force-new-cluster')

@@ -141,9 +141,11 @@ function claimOfNode(persisted: PersistedLease | null, nodes: readonly ListedNod
 
 /** @param mayAsk true if the login in the files works, so that its running holder can be asked */
 async function isCopiedDisk(persisted: PersistedLease, setup: HostSetup, mayAsk: boolean): Promise<boolean> {
-  if (persisted.isLost || areOtherMachines(persisted.machine, readMachineId())) return true
-  // The copy of a first host has its own store.
-  if (!mayAsk || setup.record.kind.role === 'first' || (await hasAddressOfLease(persisted))) return false
+  if (persisted.isLost) return true
+  // A first host on other hardware cannot become a further node. Its daemon asks for --same-host.
+  if (setup.record.kind.role === 'first') return false
+  if (areOtherMachines(persisted.machine, readMachineId())) return true
+  if (!mayAsk || (await hasAddressOfLease(persisted))) return false
   const options = { ...setup.options.run, etcd: nodeEtcd(setup.options.run) }
   const ask = async (store: LeaseStore) => {
     const stored = await store.read(persisted.lease)

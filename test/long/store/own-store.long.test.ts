@@ -151,7 +151,7 @@ test('flanneld joins with the login that invite writes, and keeps it after a res
     await daemon.ready(1)
     ping(third, daemon)
     expect(flanneld.output).not.toMatch(/permission denied|\bdb1\b/)
-    await flanneld.stop()
+    await flanneld.end('SIGTERM')
   }
   const host = firstHost(store.directory)
   expect((await host.nodes()).nodes).toContainEqual(expect.objectContaining({ name: 'old1', admitted: 'invitation' }))

@@ -8,7 +8,7 @@ import { requireRelease } from '../../support/compat/releases.ts'
 import { TaskPage } from '../../support/docs/task-page.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { CONTAINER_ROOTS, Switch } from '../../support/package/container-host.ts'
-import { expectAllAnswer, NetworkHost, UNTIL } from '../../support/package/network-host.ts'
+import { awaitOwnLogins, expectAllAnswer, NetworkHost, UNTIL } from '../../support/package/network-host.ts'
 import { packageObstacle, packDeb } from '../../support/package/release.ts'
 import { ROOT } from '../../support/rules/source-tree.ts'
 
@@ -93,6 +93,7 @@ class Life {
 
   async upgrade(): Promise<void> {
     await this.#onAll((host) => host.run(INSTALL_HEAD))
+    await awaitOwnLogins(this.#first)
     await expectReady(this.#nodes)
   }
 
@@ -119,13 +120,13 @@ class Life {
     await this.#runAsShown(this.#second, 'When a node gets a new address', 1)
   }
 
-  /** The first host gets the address that the second one has had. The third one has joined by name, and follows. */
+  /** The first host gets the address that the second one has had. The second follows its pings, and the third its name. */
   async moveFirstHost(): Promise<void> {
     await this.#first.reboot('192.0.2.20')
     await this.#resolveFirstHost()
     await expectReady([this.#first])
     await expect.poll(() => this.#first.run('flannelette token'), UNTIL).toContain('join 192.0.2.20')
-    await expect.poll(() => warningsOf(this.#second), UNTIL).toContain('flannelette join ADDRESS')
+    await expect.poll(async () => (await this.#second.status()).status.store.reachable, UNTIL).toBe(true)
     await this.#runAsShown(this.#second, 'When the first host gets a new address', 1)
     await expectReady(this.#nodes)
   }
@@ -193,8 +194,8 @@ class Life {
   }
 
   async expel(guest: NetworkHost): Promise<void> {
-    await this.#second.agree(this.#page.commands('Remove a host', 1))
-    await this.#third.run(this.#page.commands('Remove a host', 2))
+    const printed = await this.#second.agree(this.#page.commands('Remove a host', 1))
+    this.#page.expectOutput('Remove a host', 1, printed)
     const others = this.#nodes.filter((host) => host !== guest)
     await expect.poll(() => guest.answering(this.#nodes), UNTIL).toEqual([guest.name])
     await expect.poll(() => warningsOf(guest), UNTIL).toContain('flannelette leave')

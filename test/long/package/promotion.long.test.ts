@@ -15,7 +15,7 @@ const FIRST = 3
 const PROMOTE = 'flannelette init --same-host'
 
 const CASES = [
-  { name: 'the shared token', flags: '', cuts: [] },
+  { name: 'a token', flags: '', cuts: [] },
   { name: 'WireGuard and invitations', flags: '--backend wireguard --invite-only', cuts: [] },
   // The first cut comes before the host has changed its role, and the second after that.
   { name: 'power cuts', flags: '', cuts: ['started flannelette-etcd', 'wrote /etc/flannelette/ca.pem'] },
@@ -38,7 +38,7 @@ async function rejoinLine(printed: string, first: CleanMachine): Promise<string>
   const invite = commandsIn(printed).find((line) => line.endsWith('# 192.0.2.2'))
   if (invite === undefined)
     return commandsIn(printed).find((line) => JOIN_LINE.test(line) && line.endsWith('--same-host'))!
-  return `${await first.run(invite.replace('NAME', 'host2'))} --same-host`
+  return `${await first.run(invite)} --same-host`
 }
 
 test.for(CASES)(
@@ -71,7 +71,7 @@ test.for(CASES)(
       await site.expectNextVisit(`after a power cut at "${line}"`)
     }
     const printed = await runWithRules(successor, `${PROMOTE} --yes`)
-    expect(JOIN_LINE.test(printed), 'the network has a shared token').toBe(JOIN_LINE.test(ofInit))
+    expect(JOIN_LINE.test(printed), 'a token admits any host').toBe(JOIN_LINE.test(ofInit))
     await site.expectNextVisit('before the other node has joined')
     expect(commandsIn(printed)).toContain('flannelette remove-node ADDRESS')
     await successor.run('flannelette remove-node 192.0.2.3 --yes')

@@ -23,14 +23,14 @@ test('damaged data are set aside, and the running node keeps its subnet', async 
   const host = await NetworkHost.boot({ name: 'host1', port: 1, address: '192.0.2.10', root }, new Switch(), shared)
   await host.run('cp /mnt/etcdctl /usr/bin; dpkg -i /mnt/head.deb; flannelette init; flannelette backup network.backup')
   const { subnet } = (await host.status()).status.lease!
-  const token = await host.run('flannelette token --replace -q')
 
   for (const damage of DAMAGES) {
+    const token = await host.run('flannelette token --replace -q')
     await host.run(`systemctl stop flannelette-etcd; ${damage}; systemctl start --no-block flannelette-etcd`)
     expect(await host.agree('flannelette init --restore network.backup'), damage).toContain('damaged data aside')
     await host.run('flannelette status --wait --for healthy --timeout 2m')
     await host.run('systemctl is-active flannelette-etcd; systemctl is-active flannelette-etcd-keeper')
     expect((await host.status()).status.lease?.subnet).toBe(subnet)
-    expect(await host.run('flannelette token -q')).toBe(token)
+    expect(await host.run('flannelette token -q'), 'a restore ends all tokens').not.toBe(token)
   }
 })

@@ -3,8 +3,6 @@
 // In two further networks one host runs Docker, first 20.10 and then 26.1.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { writeFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { expectShown } from '../../support/docs/shown-output.ts'
 import { execIn, linesOf } from '../../support/host/own-namespace.ts'
@@ -56,12 +54,10 @@ async function stateOf(host: CleanMachine): Promise<string[]> {
 }
 
 /** Starts a daemon with flags that flanneld has too, and resolves with a function that stops it. */
-async function startThirdNode(namespace: string, first: CleanMachine): Promise<() => Promise<unknown>> {
-  const directory = temporaryDirectory()
-  for (const name of ['ca.pem', 'client.pem', 'client.key']) {
-    writeFileSync(join(directory, name), `${await first.run(`cat /etc/flannelette/${name}`)}\n`)
-  }
-  const variable = (name: string) => first.run(`. /etc/default/flannelette; echo "$FLANNELETTE_${name}"`)
+async function startThirdNode(namespace: string, first: CleanMachine, shared: string): Promise<() => Promise<unknown>> {
+  await first.run('flannelette invite host3 --flanneld 192.0.2.3')
+  const directory = `${shared}/host3-login`
+  const variable = (name: string) => first.run(`. host3-login/flanneld.env; echo "$FLANNELD_${name}"`)
   const flags = [
     '-etcd-endpoints=https://192.0.2.1:2479',
     `-etcd-cafile=${directory}/ca.pem`,
@@ -155,7 +151,7 @@ test('containers of two hosts see each other, also after reboots, until the host
   }
 
   const third = lan.connect(3)
-  const stopThird = await startThirdNode(third, first)
+  const stopThird = await startThirdNode(third, first, release)
   for (const web of podmanWebs) {
     const address = await web.address()
     await expect.poll(() => execIn(third, 'ping', '-c1', '-W1', address), HOST_POLL).toContain('1 received')

@@ -10,6 +10,7 @@ import { type Remedy, sh, step, steps } from '../base/remedy.ts'
 import { parseNetworkConfig } from '../config/network-config.ts'
 import { readStoredConfig } from '../daemon/preflight.ts'
 import { isEngineBridge } from '../host/engine-bridges.ts'
+import { KnownMembers } from '../model/state/store-members.ts'
 import type { DaemonStatus } from '../model/status/daemon-status.ts'
 import { WHAT_A_BACKUP_ADDS } from '../model/status/setup-remedies.ts'
 import { isForwarding } from '../model/status/status-line.ts'
@@ -98,6 +99,9 @@ export function initWithOwnStore(request: InitRequest): Promise<FirstNode> {
     if (!isNew) await setup.check(networkConfig)
     const node = await setup.startNode(hasReconnected(request))
     reportSuccession(succession, node, setup)
+    if (formerAddress !== null && formerAddress !== addresses[0]) {
+      new KnownMembers(setup.options.run.stateDirectory).write({ hasMoved: true })
+    }
     await tradeLater(setup)
     if (formerAddress === null) request.report.note(WHAT_A_BACKUP_ADDS)
     else await warnOfReplacedHub(setup, node, networkConfig, formerAddress)

@@ -55,6 +55,8 @@ interface KnownStore {
   readonly former: readonly string[]
   readonly lasting: readonly LastingHolder[]
   readonly trust: Trust | null
+  /** True on a first host to which `init` has brought the store from another address. */
+  readonly hasMoved: boolean
 }
 
 /** The file in a state directory. The daemon and `join` both write it. */
@@ -67,7 +69,8 @@ export class KnownMembers {
 
   read(): KnownStore {
     // Without the file the configured endpoints remain, and the daemon writes it again.
-    const { Version, Members, Former, Lasting, Trust } = orNull(() => parseJsonObject(readOwnFile(this.#path))) ?? {}
+    const { Version, Members, Former, Lasting, Trust, Moved } =
+      orNull(() => parseJsonObject(readOwnFile(this.#path))) ?? {}
     const urlsIn = (list: unknown): string[] =>
       Version === VERSION && Array.isArray(list) ? list.slice(0, MAX_ENDPOINTS).filter(isEndpoint) : []
     return {
@@ -75,12 +78,13 @@ export class KnownMembers {
       former: urlsIn(Former),
       lasting: Version === VERSION ? parseLastingHolders(Lasting) : [],
       trust: trustIn(Trust),
+      hasMoved: Moved === true,
     }
   }
 
   /** Returns false if the file has these lists already. @throws Error of the file system */
   write(change: Partial<KnownStore>): boolean {
-    const { members, former, lasting, trust } = { ...this.read(), ...change }
+    const { members, former, lasting, trust, hasMoved } = { ...this.read(), ...change }
     const bounded = (urls: readonly string[]): string[] => [...new Set(urls)].slice(0, MAX_ENDPOINTS)
     const content = {
       Version: VERSION,
@@ -88,6 +92,7 @@ export class KnownMembers {
       Former: bounded(former),
       ...(lasting.length > 0 && { Lasting: lasting.map(formatLastingHolder) }),
       ...(trust !== null && { Trust: writtenTrust(trust) }),
+      ...(hasMoved && { Moved: true }),
     }
     const text = `${JSON.stringify(content)}\n`
     if (holdsAlready(this.#path, text)) return false

@@ -133,7 +133,13 @@ export const NETWORK_CHECKS = {
     expect(Members).toEqual(['https://192.0.2.1:2479'])
     // `Invited` told the kind of login that a host needs in a new store. All hosts get the same kind there.
     const lasting = Lasting.map(({ Subnet, Address, Name }) => ({ subnet: Subnet, address: Address, name: Name }))
-    expect(new KnownMembers(directory).read()).toEqual({ members: Members, former: Former, lasting, trust: null })
+    expect(new KnownMembers(directory).read()).toEqual({
+      members: Members,
+      former: Former,
+      lasting,
+      trust: null,
+      hasMoved: false,
+    })
   },
   backup: async (files, directory) => {
     const content = Buffer.from(files['backup in base64']!, 'base64')

@@ -11,6 +11,7 @@ import type { EchoSocket } from '../../../host/echo-socket.native.ts'
 import { identityOf, type Lease, sameSubnet } from '../../../model/lease/lease.ts'
 import type { LeaseNews, StoreOptions } from '../../../model/lease/lease-store.ts'
 import { isVacant } from '../../../model/lease/vacant-lease.ts'
+import { hasFirstHostMoved } from '../../../model/state/moved-first-host.ts'
 import { StateDirectory } from '../../../model/state/state-directory.ts'
 import { KnownMembers } from '../../../model/state/store-members.ts'
 import { readTlsMaterial } from './credentials.ts'
@@ -76,7 +77,7 @@ class Announcer {
     this.#rounds = address === this.#address ? this.#rounds + 1 : 0
     this.#address = address
     const isDue = this.#rounds < EARLY_ROUNDS || this.#rounds % ROUNDS_BETWEEN_LATE === 0
-    if (!isDue || this.#state.readFormerAddresses(own).length === 0) return
+    if (!isDue || !hasFirstHostMoved(this.#state.path)) return
     const isPeer = (lease: Lease): boolean => !isVacant(lease) && !sameSubnet(lease, own)
     for (const { attributes } of this.#state.readLeases().filter(isPeer)) {
       // Requests that wait for ARP would fill the buffer of a single socket.

@@ -12,6 +12,7 @@ import { readAbsentHosts } from '../members/last-holders.ts'
 import { warningAbout } from '../members/problems.ts'
 import { mayBeRefused } from '../members/read-health.ts'
 import { type ListedNode, listAdmittedNodes, nodeInWords } from '../node-list.ts'
+import { readLaggingMemberProblems } from './lagging-members.ts'
 import { readSharedLoginProblems } from './shared-login-problems.ts'
 import { findSecondStore, type MissingHosts } from './two-stores.ts'
 
@@ -36,14 +37,20 @@ export async function withUnfinishedRepair(
     store = new URL(httpsUrl(serving.address, port)).host
     // A host behind NAT does not reach its own member at the published address.
     const endpoint = httpsUrl(serving.isThisHost ? '127.0.0.1' : serving.address, port)
+    const login = { ...options.etcd, endpoints: [endpoint] }
     // The daemon reports a store that cannot be read.
-    if (asksHosts) ofLogins = await readSharedLoginProblems({ ...options.etcd, endpoints: [endpoint] }).catch(() => [])
-    missing = await readMissingHosts({ ...options.etcd, endpoints: [endpoint] }, asksHosts).catch(() => NO_HOSTS)
+    if (asksHosts) ofLogins = await readLoginProblems(login, health).catch(() => [])
+    missing = await readMissingHosts(login, asksHosts).catch(() => NO_HOSTS)
   }
   const second =
     asksHosts && !mayBeRefused(options.stateDirectory) ? await findSecondStore(health, store, missing, options) : null
   const ofNodes = store === null ? [] : awaitedProblems(missing.awaited, store)
   return { ...health, problems: [...(second === null ? [] : [second]), ...health.problems, ...ofNodes, ...ofLogins] }
+}
+
+async function readLoginProblems(login: EtcdOptions, { members }: StoreHealth): Promise<StoreProblem[]> {
+  const serving = members.filter(isServing).map(({ address }) => address)
+  return [...(await readSharedLoginProblems(login)), ...(await readLaggingMemberProblems(login, serving))]
 }
 
 async function readMissingHosts(login: EtcdOptions, readsAbsent: boolean): Promise<MissingHosts> {

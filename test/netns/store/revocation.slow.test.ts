@@ -4,6 +4,7 @@ import { EventEmitter, once } from 'node:events'
 import { expect, test } from 'vitest'
 import { clientOptions, withEtcd } from '../../../src/setup/etcd/client.ts'
 import { verifyJoin } from '../../../src/setup/logins/redeem-token.ts'
+import { readLaggingMemberProblems } from '../../../src/setup/recovery/lagging-members.ts'
 import { PREFIX } from '../../support/etcd/etcd-network.ts'
 import { firstHost, joinWith, opensConnection } from '../../support/etcd/first-host.ts'
 import { threeMembers } from '../../support/etcd/three-members.ts'
@@ -14,7 +15,7 @@ test.each(['3.4', '3.5'] as const)(
   'each member with etcd %s shuts out a removed host and an ended token',
   { timeout: 300_000 },
   async (version) => {
-    const { directory, line, first, second, third } = await threeMembers(version)
+    const { directory, root, line, first, second, third } = await threeMembers(version)
     const members = [first, second, third]
     const kept = await joinWith(line, 'web1', '192.0.2.3')
     const { access } = await joinWith(line, 'db1', '192.0.2.2')
@@ -51,5 +52,14 @@ test.each(['3.4', '3.5'] as const)(
     third.process.start()
     await third.serves()
     await expect.poll(() => answers(token), PATIENCE).toEqual([false, false, false])
+
+    const readProblems = () => readLaggingMemberProblems(root, ['127.0.0.1', '127.0.0.2', '127.0.0.3'])
+    await expect.poll(readProblems, PATIENCE).toEqual([])
+    await second.keeper.stop()
+    await host.token('--ttl', '1s')
+    const lagging = { message: expect.stringMatching(/^the member at 127.0.0.2 may still accept/) }
+    await expect.poll(readProblems, PATIENCE).toMatchObject([lagging])
+    second.keep()
+    await expect.poll(readProblems, PATIENCE).toEqual([])
   },
 )

@@ -61,7 +61,7 @@ export const STORE_REMEDIES: Readonly<Record<'first' | 'joined', Readonly<Record
   first: {
     unreachable: steps(
       step('Check that the store is running on this host.', STORE_STATUS),
-      step('List the members of the store, and check its quorum.', sh`flannelette nodes`),
+      step('If it is stopped, start it.', sh`systemctl start flannelette-etcd`),
       'If init was interrupted, run the same init command again.',
     ),
     login: REPEAT_INIT,

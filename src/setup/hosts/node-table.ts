@@ -1,11 +1,12 @@
 // `flannelette nodes`: what the store says about each node, and whether the node answers.
 
+import { hostname } from 'node:os'
 import { parseIpAddress, parseIpPrefix, type UnderlayAddress } from '../../../dataplane/index.ts'
 import { silentLog } from '../../base/log.ts'
 import { backendNamed } from '../../config/backend-rows.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
 import { findStatus } from '../../model/instances/status-source.ts'
-import { identityOf, type Lease } from '../../model/lease/lease.ts'
+import { identityOf, type Lease, sameSubnet } from '../../model/lease/lease.ts'
 import { isVacant } from '../../model/lease/vacant-lease.ts'
 import { StateDirectory } from '../../model/state/state-directory.ts'
 import { hostIn, knownMembers } from '../../model/state/store-members.ts'
@@ -58,11 +59,16 @@ export async function readNodeTable(network: NetworkHandle, report: Report): Pro
 /** Resolves with the nodes that the daemon of this host has last seen. The store need not answer. */
 export async function readRememberedTable(network: NetworkHandle, report: Report): Promise<NodeRow[]> {
   const { stateDirectory } = network.options
-  const leases = new StateDirectory(stateDirectory, silentLog).readLeases().filter((lease) => !isVacant(lease))
+  const own = readOwnLease(stateDirectory)
+  // The daemon writes that list again only when a peer changes.
+  const leases = new StateDirectory(stateDirectory, silentLog)
+    .readLeases()
+    .filter((lease) => !isVacant(lease))
+    .map((lease) => (own !== null && sameSubnet(lease, own) ? own : lease))
   const names = await readRememberedNames(stateDirectory)
   const nodes = leases.map((lease) => ({
     lease,
-    name: lease.nodeName ?? names(lease),
+    name: lease.nodeName ?? (lease === own ? (network.options.hostName ?? hostname()) : names(lease)),
     invitation: null,
     admitted: null,
   }))

@@ -87,7 +87,7 @@ function withRemedyForRoot(cause: unknown): never {
   if (!(cause instanceof FlanneletteError) || !cause.code.startsWith('store-') || cause.cause === undefined) throw cause
   const remedy = cause.retryable
     ? step(
-        'Check that more than half of the members are running.',
+        'Check that the store is running. With several members, more than half of them must run.',
         sh`systemctl status flannelette-etcd`,
         'each member',
       )

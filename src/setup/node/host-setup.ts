@@ -18,7 +18,7 @@ import { NODE_TLS_FILES } from '../../model/state/setup-record.ts'
 import { StateDirectory } from '../../model/state/state-directory.ts'
 import { KnownMembers } from '../../model/state/store-members.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
-import { repeatedSetup } from '../../model/status/setup-remedies.ts'
+import { repeatedSetup, STORE_REMEDIES } from '../../model/status/setup-remedies.ts'
 import { isForwarding, statusLine } from '../../model/status/status-line.ts'
 import { LEAVE_FIRST } from '../changes/common-steps.ts'
 import { putFile, recordDirectories, SECRET_MODE } from '../changes/files.ts'
@@ -334,6 +334,9 @@ export class HostSetup {
         if (found?.isLive !== true) continue
         if (isStarted(found.status)) return found.status
         state = statusLine(found.status)
+        const removal = found.status.conditions.find(({ code }) => code === 'node-removed')
+        if (removal !== undefined)
+          throw new FlanneletteError('store-refused', removal.message, { remedy: STORE_REMEDIES.joined.login })
       }
     }
     return this.awaiting(NODE_SERVICE, poll, () => state)

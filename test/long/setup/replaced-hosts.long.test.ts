@@ -46,10 +46,10 @@ test('a subnet returns after leave and after a removal, but is taken from no hos
   await bootOlderImage(first, network)
   expect(await outputOf(host, 'doctor')).toContain('the store has gone back')
 
-  await first.command('invite host1')
+  await perform({ kind: 'invite', host: 1, at: 0 }, network)
   await host.switchOff()
   await host.setLink('down')
-  expect(await outputOf(spare, `${join} --same-host`)).toContain('may not take over the subnet of host1')
+  expect(await outputOf(spare, `${join} --same-host`)).toContain('may not take over the subnet of guest')
 
   await host.setLink('up')
   await host.boot()

@@ -131,7 +131,7 @@ test('invited hosts keep their subnets on other hardware, and after a removal', 
   await expectPing(second, first)
 
   await expectSuccess(first, 'remove-node db1 --yes')
-  await expect.poll(() => outputOf(second, 'status'), PATIENCE).toMatch(/removed.*flannelette join/)
+  await expect.poll(() => outputOf(second, 'status'), PATIENCE).toMatch(/removed.*flannelette token/)
   await spare.interrupt()
   expect(await outputOf(second, line)).toContain('no longer accepts the token')
   await second.startNode(joinLineIn(await expectSuccess(first, 'invite db1')))

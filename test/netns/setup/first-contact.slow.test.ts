@@ -21,6 +21,7 @@ test('a board whose clock says 1970 joins by any name of the first host, and lis
   const { exitCode, stdout, stderr } = await second.command('nodes')
   expect(exitCode).toBe(1)
   expect(stdout).toMatch(/192\.0\.2\.1 .*192\.0\.2\.2 |192\.0\.2\.2 .*192\.0\.2\.1 /s)
+  expect(stdout).not.toMatch(/^- /m)
   expect(stdout + stderr).toMatch(/may be out of date/)
 })
 

@@ -9,7 +9,7 @@ type HostNumber = (typeof HOSTS)[number]
 const START_EVENTS = ['', 'underlay-chosen', 'lease-acquired'] as const
 
 /** What `init --same-host` has printed when the power fails. */
-const PROMOTION_STEPS = ['created the store', 'gave the new store', 'ca.pem', 'wrote the options'] as const
+const PROMOTION_STEPS = ['created the store', 'started etcd', 'ca.pem', 'wrote the options'] as const
 
 export type Operation =
   | {

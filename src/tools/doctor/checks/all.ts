@@ -12,7 +12,7 @@ import {
   unreadable,
 } from '../../node/finding.ts'
 import { weighEvidence, withProbeResponses } from '../evidence.ts'
-import { type Check, type Facts, knownBackend } from '../facts.ts'
+import { type Check, conditionsWith, type Facts, knownBackend } from '../facts.ts'
 import { DAEMON_CHECKS } from './daemon.ts'
 import { checkForFlanneld } from './flanneld.ts'
 import { HOST_CHECKS } from './host.ts'
@@ -56,7 +56,7 @@ export function examine(gathered: Facts, { preflight = false } = {}): ReportedFi
         })),
       ),
   )
-  return explain(findings)
+  return explain(conditionsWith(facts, 'node-removed').length === 0 ? findings : findings.map(asEffectOfRemoval))
 }
 
 /** These need D-Bus or the mounts of process 1, which the unit hides from the daemon. */
@@ -86,6 +86,13 @@ function findingsOf({ id, evaluate }: Check, facts: Facts): readonly Finding[] {
       ),
     ]
   }
+}
+
+/** The store and the peers refuse a removed host, and no firewall is to blame. */
+const EFFECTS_OF_REMOVAL = ['store', 'store-members', 'silence', 'large-packets', 'peer-matrix', 'peer-steps']
+
+function asEffectOfRemoval(finding: ReportedFinding): ReportedFinding {
+  return EFFECTS_OF_REMOVAL.includes(finding.check) ? { ...finding, causes: ['daemon'], isEffect: true } : finding
 }
 
 /** In another network namespace doctor can read nothing of the daemon's network. */

@@ -55,6 +55,7 @@ function store({ view }: Facts): Finding[] {
     own === null ? 'the daemon cannot start until the store is back' : 'forwarding continues with the last leases'
   const message = `the store is ${outageInWords(view.status)}; ${then}`
   const remedy =
+    conditions.find(({ code }) => code === 'node-removed')?.remedy ??
     ofStore[0]?.remedy ??
     'Check that the store (etcd or the Kubernetes API server) is running, and that this host can reach it. The daemon reconnects by itself.'
   return [{ ...warning(message, remedy), ...effectOfWaiting(view.status) }]

@@ -238,7 +238,7 @@ async function restore(
   network.endTokens()
   if (loss === 'disk') await removeAgain(printed, network)
   for (const host of network.nodes.slice(1)) {
-    if (!network.loginsInBackups[backup]!.includes(host.login)) await join(host, first, await network.token())
+    if (!network.loginsInBackups[backup]!.includes(host.login)) await join(host, first, await network.tokenFor(host))
     else if (!host.isOn) await host.boot()
   }
   await network.awaitConfig(network.nodes)

@@ -322,7 +322,7 @@ export class EtcdStore implements LeaseStore {
     const { reserved, network } = request
     const keepsIpv4 = this.#invitee && network.ipv4 && fitsRange(network.ipv4, this.#invitee.subnet)
     if (keepsIpv4 && reserved && !fitsNetwork(network, reserved)) {
-      const subnets = await readAssignedKey(this.#invitee, network, this.#calls)
+      const subnets = await readAssignedKey(this.#invitee, reserved, network, this.#calls)
       return { action: 'create', subnets, discard: [reserved], note: null }
     }
     const holders = new Map<Lease, Holder | null>()

@@ -11,6 +11,8 @@ import { VACANT_ATTRIBUTES } from '../../../model/lease/vacant-lease.ts'
 import { CHECK_KEEPER } from '../../../model/status/setup-remedies.ts'
 import type { EtcdCalls } from './calls.ts'
 
+const NO_IPV6_SUBNET = 'the first host has yet to assign an IPv6 subnet to this host'
+
 /** @throws FlanneletteError `lease-conflict` (retryable) if the store lacks it */
 export function findReservation({ subnet }: Invitee, leases: readonly Lease[]): Lease {
   const found = leases.find(({ tunnels }) => samePrefix(tunnels[0].subnet, subnet))
@@ -22,12 +24,19 @@ export function findReservation({ subnet }: Invitee, leases: readonly Lease[]): 
  * Resolves with the key that the reservation needs in a network that has gained or lost IPv6.
  * @throws FlanneletteError `lease-conflict` (retryable) until the first host has assigned an IPv6 subnet
  */
-export async function readAssignedKey(invitee: Invitee, { ipv6 }: NetworkRanges, calls: EtcdCalls): Promise<LeaseKey> {
+export async function readAssignedKey(
+  invitee: Invitee,
+  reserved: Lease,
+  { ipv6 }: NetworkRanges,
+  calls: EtcdCalls,
+): Promise<LeaseKey> {
   if (ipv6 === null) return [invitee.subnet]
+  // The host loses the right to a key in another IPv6 network, so the first host moves that lease.
+  if (leaseKey(reserved).length > 1) throw waitingForKeeper(NO_IPV6_SUBNET)
   const [record] = (await calls.range({ from: INVITATIONS_PREFIX + invitee.name, to: null })).pairs
   const [, assigned] = parseSubnetKey(String(parseJsonObject(record?.value ?? '')?.lease)) ?? []
   if (assigned !== undefined && fitsRange(ipv6, assigned)) return [invitee.subnet, assigned]
-  throw waitingForKeeper('the first host has yet to assign an IPv6 subnet to this host')
+  throw waitingForKeeper(NO_IPV6_SUBNET)
 }
 
 function waitingForKeeper(message: string): FlanneletteError {

@@ -4,9 +4,10 @@
 import { delay, systemClock } from '../../base/clock.ts'
 import { inOneLine } from '../../base/errors.ts'
 import { mainProgram } from '../../base/own-program.ts'
-import { putFile, restoreFile } from '../changes/files.ts'
+import { restoreFile } from '../changes/files.ts'
 import { NodeOptions, type ReadUnitStart } from '../changes/node-options.ts'
 import { exclusively, inBackground, SetupRecord } from '../changes/record.ts'
+import { installUnit } from '../members/store-services.ts'
 import type { HostSetup } from '../node/host-setup.ts'
 import { Foreground } from '../services/foreground.ts'
 import { LOGIN_SERVICE, NODE_SERVICE, type Service } from '../services/service.ts'
@@ -68,13 +69,8 @@ export function upgradeLoginService(readUnitStart: ReadUnitStart): Promise<void>
     const record = SetupRecord.read()
     if (record?.kind.manager !== 'systemd' || record.kind.role === 'external' || !hasSystemd()) return
     if (!record.has('node') || !lacksOwnLogin(new NodeOptions(readUnitStart).run)) return
+    await installUnit(record, LOGIN_SERVICE, loginUnit(loginService()))
     const systemd = new Systemd()
-    putFile(record, unitPath(LOGIN_SERVICE), loginUnit(loginService()))
-    record.add({ kind: 'enabled', target: LOGIN_SERVICE })
-    record.add({ kind: 'started', target: LOGIN_SERVICE })
-    record.commit()
-    await systemd.reload()
-    await systemd.enable(LOGIN_SERVICE)
     await systemd.stop(LOGIN_SERVICE)
     await systemd.start({ name: LOGIN_SERVICE })
   })

@@ -106,6 +106,17 @@ async function renewUnit(name: string, record: SetupRecord, edit: (unit: string)
   if (hasChanged) await new Systemd().reload()
 }
 
+/** Writes and enables a unit outside of `init` and `join`, and records it for `leave`. The caller starts it. */
+export async function installUnit(record: SetupRecord, name: string, unit: string): Promise<void> {
+  putFile(record, unitPath(name), unit)
+  record.add({ kind: 'enabled', target: name })
+  record.add({ kind: 'started', target: name })
+  record.commit()
+  const systemd = new Systemd()
+  await systemd.reload()
+  await systemd.enable(name)
+}
+
 /** For the package: runs the installed version's keeper on a host with a member, also if its setup has no such unit yet. */
 export function upgradeKeeper(): Promise<void> {
   return exclusively(async () => {
@@ -115,12 +126,7 @@ export function upgradeKeeper(): Promise<void> {
     recordMember(record)
     const systemd = new Systemd()
     if (!(await systemd.knows(KEEPER_SERVICE))) {
-      putFile(record, unitPath(KEEPER_SERVICE), keeperUnit(keeperService()))
-      record.add({ kind: 'enabled', target: KEEPER_SERVICE })
-      record.add({ kind: 'started', target: KEEPER_SERVICE })
-      record.commit()
-      await systemd.reload()
-      await systemd.enable(KEEPER_SERVICE)
+      await installUnit(record, KEEPER_SERVICE, keeperUnit(keeperService()))
     } else {
       // The unit names Node by its path, which differs between the packages with and without Node.
       await renewUnit(KEEPER_SERVICE, record, (unit) => withStoreProtections(withCommandOf(keeperService(), unit)))

@@ -70,7 +70,7 @@ async function tryToAdmit(desk: Desk, register: Register, applicant: Applicant, 
   const ended = place === null || isInPlace ? abandoned : [...abandoned, place]
   const token = credential.kind === 'token' ? register.tokens.find(({ id }) => id === credential.id) : undefined
   if (token?.invitee && ended.length > 0) await writeToken(desk, { ...token, invitee: invitation })
-  for (const node of ended) await withdraw(desk, { tokens: register.tokens.filter((one) => one !== token) }, node)
+  for (const node of ended) await withdraw(desk, { tokens: register.tokens.filter((other) => other !== token) }, node)
 
   if (!isSame && earlier !== null && isInPlace) await endLogin(desk, earlier)
   const isRecorded = isSame && earlier.isUnnamed === isUnnamed

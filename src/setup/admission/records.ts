@@ -80,7 +80,7 @@ export async function endLogin(desk: Desk, invitation: Invitation): Promise<void
 export async function withdraw(desk: Desk, { tokens }: Pick<Register, 'tokens'>, { invitation, lease }: ListedNode) {
   if (invitation === null) return
   await endLogin(desk, invitation)
-  for (const token of tokens.filter((one) => isForSubnet(one, invitation))) await endToken(desk, token)
+  for (const token of tokens.filter((issued) => isForSubnet(issued, invitation))) await endToken(desk, token)
   // The mark tells this host from one whose lease has expired.
   const departure = { key: holderKey(NETWORK_PREFIX, leaseKey(lease)), value: DEPARTED_HOLDER, leaseId: null }
   const keys = new Set([...hostKeys(invitation), leaseKeyOf(leaseKey(lease))])

@@ -38,7 +38,7 @@ export async function chooseHostSubnets(
   const taken = register.nodes.flatMap(subnetsOf)
   const choose = (range: SubnetRange<Prefix>): Prefix => {
     const subnet =
-      wanted.find((one) => fitsRange(range, one) && isFree(one, register, own)) ??
+      wanted.find((wish) => fitsRange(range, wish) && isFree(wish, register, own)) ??
       allocateAvoiding(range, taken, former, taken.length === 0 ? lowestSubnet : Math.random)
     if (subnet !== null) return subnet
     throw new LoginRefusedError('out-of-subnets', `all subnets of ${formatPrefix(range.network)} are taken`)

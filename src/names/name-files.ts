@@ -5,6 +5,8 @@ import { orNull } from '../base/or-null.ts'
 import { readOwnFile } from '../base/own-file.ts'
 
 export const NAMES_UNIT = 'flannelette-names'
+/** The service's table in the family `inet` of nftables. */
+export const NAMES_TABLE = 'flannelette-names'
 export const NAMES_DIRECTORY = '/var/lib/flannelette-names'
 /** The last list of nodes, which also serves after a boot without the store. */
 export const NODES_FILE = `${NAMES_DIRECTORY}/nodes.json`

@@ -1,0 +1,44 @@
+// What the running name service knows. It writes this report to each client of its local socket.
+import { connect } from 'node:net'
+import { json } from 'node:stream/consumers'
+import { NAMES_RUN_DIRECTORY } from './name-files.ts'
+
+export const REPORT_SOCKET = `${NAMES_RUN_DIRECTORY}/report.sock`
+const REPORT_LIMIT_MS = 3000
+
+export interface ReportedHost {
+  /** The first address of its subnet. */
+  readonly address: string
+  readonly name: string | null
+  readonly isThisHost: boolean
+  /** False if its name service has not responded to the last question. */
+  readonly responds: boolean
+}
+
+export interface ReportedName {
+  /** With the suffix, as in `db.shop.any.internal`. */
+  readonly name: string
+  /** `null` until a client on this host has looked the name up. */
+  readonly stableAddress: string | null
+  /** `null` if no host has a container with the name, or if several have one and none had it first. */
+  readonly owner: ReportedHost | null
+  /** The addresses of the owner's running containers; empty if the owner does not respond. */
+  readonly targets: readonly string[]
+  /** The other hosts that have a container with the name. It gets no request. */
+  readonly rivals: readonly ReportedHost[]
+}
+
+export interface NameReport {
+  readonly pid: number
+  /** Why only containers with `dns:` reach the service, as a clause; `null` if the kernel diverts queries to it. */
+  readonly whyNotDiverted: string | null
+  /** The error of the last attempt to write the rules; `null` if that has worked. */
+  readonly rulesProblem: string | null
+  readonly names: readonly ReportedName[]
+}
+
+/** Resolves with `null` if the service does not run, or does not respond. */
+export async function askNameReport(): Promise<NameReport | null> {
+  const socket = connect({ path: REPORT_SOCKET, signal: AbortSignal.timeout(REPORT_LIMIT_MS) })
+  return (json(socket) as Promise<NameReport>).catch(() => null)
+}

@@ -9,24 +9,26 @@ import { addSnapToPath } from '../host/search-path.ts'
 /** @param findNode resolves with the node that the command is about */
 export function namesCommand(findNode: () => Promise<{ readonly stateDirectory: string }>): CliCommand {
   return new CliCommand('names')
-    .description('serve the containers of this host as NAME.HOST.internal, and forward the names of other hosts')
+    .description('let containers find those of all hosts as NAME.any.internal')
     .option('--restart', 'restart flannelette-names.service if it runs, and hold the queries meanwhile')
     .example('flannelette names', 'run it in the foreground, as flannelette-names.service does')
     .example('flannelette names --restart', 'replace the service without a failed lookup, as an upgrade does')
-    .note('It runs dnsmasq on the first address of the subnet. Give that to containers as their name server.')
+    .note(
+      'init and join start this service. A container that has the first address of the subnet as its name server also finds NAME.HOST.internal.',
+    )
     .exitCodes({
       ok: 'stopped, or restarted',
-      failed: 'another program has port 53, dnsmasq is missing or has exited, or the subnet has changed',
-      usage: 'the node has no tunnel or no name',
+      failed: 'the service runs already, its rules cannot be written, or the subnet has changed',
+      usage: 'the node has no subnet, or is not in the list of nodes',
       unreachable: 'no daemon has run',
       notPermitted: 'not run as root',
     })
     .action(async ({ restart }: { readonly restart?: true }, command: CliCommand) => {
       requireRootFor(command)
-      if (restart) return (await import('./restart.ts')).restartNames()
+      const { stateDirectory } = await findNode()
+      if (restart) return (await import('./restart.ts')).restartNames(stateDirectory)
       const { runNames } = await import('./run-names.ts')
       addSnapToPath()
-      const { stateDirectory } = await findNode()
       await runNames(stateDirectory, openServiceLog(), interruption())
     })
 }

@@ -14,6 +14,8 @@ export interface HostServers {
   /** Time after which a silent server no longer delays the next one. */
   readonly patienceMs: number
   readonly doubtsUnknownNames?: boolean
+  /** The address from which they are asked; default: the one that the route gives. */
+  readonly source?: string
 }
 
 export function readHostServers(ownAddress: string, { isDocker, doubtsUnknownNames }: EngineResolver): HostServers {

@@ -14,7 +14,7 @@ export const NODES_FILE = `${NAMES_DIRECTORY}/nodes.json`
 export const OWNERS_DIRECTORY = `${NAMES_DIRECTORY}/owners`
 /** Exists while the service leaves port 53 to another program. */
 export const PORT_HOLDER_FILE = `${NAMES_DIRECTORY}/port-holder.json`
-/** Holds the files of dnsmasq. A restart of the unit keeps it. */
+/** A restart of the unit keeps it. */
 export const NAMES_RUN_DIRECTORY = '/run/flannelette-names'
 export const DNSMASQ_PID_FILE = `${NAMES_RUN_DIRECTORY}/dnsmasq.pid`
 
@@ -22,8 +22,8 @@ export const DNSMASQ_PID_FILE = `${NAMES_RUN_DIRECTORY}/dnsmasq.pid`
 export const PROBE_NAME = 'flannelette'
 
 export interface NamedNode {
-  /** One DNS label. */
-  readonly name: string
+  /** One DNS label; `null` for a host without such a name, or without a lease. */
+  readonly name: string | null
   /** The first address of its subnet, where its name server listens. */
   readonly address: string
   readonly isThisHost?: boolean
@@ -34,7 +34,7 @@ export interface NamedNode {
 export function readNamedNodes(path = NODES_FILE): NamedNode[] {
   const stored: unknown = orNull(() => JSON.parse(readOwnFile(path)))
   const isNode = (node: unknown) =>
-    isJsonObject(node) && typeof node.name === 'string' && typeof node.address === 'string'
+    isJsonObject(node) && (typeof node.name === 'string' || node.name === null) && typeof node.address === 'string'
   return Array.isArray(stored) ? stored.filter(isNode) : []
 }
 

@@ -1,5 +1,5 @@
 // Decides which names a host serves, forwards and refuses. The service and `doctor` both ask this function, and
-// docs/containers.md#names-across-hosts has its rules.
+// docs/names.md has its rules.
 
 import { containsAddress, parseIpAddress, parseIpPrefix } from '../../dataplane/index.ts'
 import { FIRST_HOST, placeholder, type Remedy, sh, step, steps } from '../base/remedy.ts'
@@ -7,6 +7,7 @@ import { namedFew, sanitize } from '../base/text.ts'
 import type { DaemonStatus } from '../model/status/daemon-status.ts'
 import type { Container } from './containers.ts'
 import { type NamedNode, OWNERS_DIRECTORY } from './name-files.ts'
+import { SHARED_DOMAIN } from './shared/stable-range.ts'
 
 /** The owner of a short name that two projects had from the start. No encoded project contains a blank. */
 const SEVERAL_PROJECTS = 'several projects'
@@ -35,7 +36,10 @@ export interface Refusal {
 }
 
 export interface NamePlan {
+  /** The names below this host's domain. */
   readonly served: ServedName[]
+  /** The labels that this host claims below any.internal, also for stopped containers, and their addresses. */
+  readonly shared: { readonly labels: Set<string>; readonly served: ServedName[] }
   /** The name server for the domain of each host; `null` for this host. */
   readonly domains: Map<string, string | null>
   readonly refused: Refusal[]
@@ -45,26 +49,39 @@ export interface NamePlan {
 
 export interface NameServerPlace {
   readonly address: string
+  /** One for each family; the first has the address. */
   readonly subnets: readonly string[]
+  /** The pod network of that family. */
+  readonly network: string
 }
 
-/** Returns `null` for a node without a subnet. Only a node with a tunnel has the address on a device. */
-export function nameServerOf(status: DaemonStatus): NameServerPlace | null {
-  if (status.lease === null) return null
-  const { subnet, ipv6Subnet } = status.lease
-  return { address: subnet.split('/')[0]!, subnets: [subnet, ipv6Subnet ?? subnet] }
+/** Returns `null` for a node without a subnet. */
+export function nameServerOf({ lease, node }: DaemonStatus): NameServerPlace | null {
+  if (lease === null) return null
+  const { subnet, ipv6Subnet } = lease
+  const subnets = [...new Set([subnet, ipv6Subnet ?? subnet])]
+  return { address: subnet.split('/')[0]!, subnets, network: node?.network ?? subnet }
 }
 
-/** Other hosts and containers choose their names. Only one plain DNS label gets into a file of dnsmasq. */
+/** Returns the first address of each subnet. */
+export function serverAddresses({ address, subnets }: NameServerPlace): [string, ...string[]] {
+  return [address, ...subnets.slice(1).map((subnet) => subnet.split('/')[0]!)]
+}
+
+/** Other hosts and containers choose their names, and only one plain DNS label counts. */
 export function dnsLabel(text: string): string | null {
   return /^[a-z0-9][\w-]{0,62}$/i.test(text) ? text.toLowerCase() : null
 }
 
 export function planNames({ containers, nodes, owners, subnets }: NameInputs): NamePlan {
-  const plan: NamePlan = { served: [], domains: new Map(), refused: [], owners: new Map(owners) }
+  const plan: NamePlan = {
+    served: [],
+    shared: { labels: new Set(), served: [] },
+    domains: new Map(),
+    refused: [],
+    owners: new Map(owners),
+  }
   planDomains(nodes, plan)
-  const host = nodes.find(({ isThisHost }) => isThisHost)?.name
-  if (host === undefined) return plan
   const members = containers.filter(({ sharesNetworkOf }) => sharesNetworkOf === null)
   const isOwnAddress = addressTest(subnets)
   for (const container of containers) {
@@ -75,6 +92,21 @@ export function planNames({ containers, nodes, owners, subnets }: NameInputs): N
   const byName = groupBy(members, ({ name }) => dnsLabel(name))
   const byShortName = groupBy(members, ({ service }) => dnsLabel(service ?? ''))
   const byLongName = groupBy(members, longNameOf)
+  const servedAs = (name: string, holders: readonly Container[]): ServedName[] =>
+    holders.flatMap(({ addresses, pid }) =>
+      pid === 0 ? [] : addresses.filter(isOwnAddress).map((address) => ({ name, address, pid })),
+    )
+  for (const [label, holders] of [...byName, ...byLongName]) {
+    plan.shared.labels.add(label)
+    // Names that differ only in case belong to different containers.
+    const spellings = new Set(
+      holders.map((each) => (byName.has(label) ? each.name : `${each.service}.${each.project}`)),
+    )
+    if (spellings.size === 1) plan.shared.served.push(...servedAs(`${label}.${SHARED_DOMAIN}`, holders))
+  }
+
+  const host = nodes.find(({ isThisHost }) => isThisHost)?.name
+  if (!host || `${host}.internal` === SHARED_DOMAIN) return plan
   updateOwners(plan.owners, byName, byShortName)
   for (const label of new Set([...byName.keys(), ...byShortName.keys(), ...byLongName.keys()])) {
     const name = `${label}.${host}.internal`
@@ -82,9 +114,7 @@ export function planNames({ containers, nodes, owners, subnets }: NameInputs): N
     const replicas = byShortName.get(label) ?? byLongName.get(label) ?? []
     const { holders, refusal } = chooseHolders({ label, host, named, replicas, owner: plan.owners.get(label) })
     if (refusal !== undefined && [...named, ...replicas].some(({ pid }) => pid !== 0)) plan.refused.push(refusal)
-    for (const { addresses, pid } of holders.filter((holder) => holder.pid !== 0)) {
-      for (const address of addresses.filter(isOwnAddress)) plan.served.push({ name, address, pid })
-    }
+    plan.served.push(...servedAs(name, holders))
   }
   return plan
 }
@@ -92,8 +122,9 @@ export function planNames({ containers, nodes, owners, subnets }: NameInputs): N
 /** Any node can publish any name, so a name of several nodes leads only to the one that was invited with it. */
 function planDomains(nodes: readonly NamedNode[], { domains, refused }: NamePlan): void {
   const usable = nodes.filter(({ address }) => parseIpAddress(address) !== null)
-  for (const [name, rivals] of groupBy(usable, (node) => dnsLabel(node.name))) {
+  for (const [name, rivals] of groupBy(usable, (node) => dnsLabel(node.name ?? ''))) {
     const domain = `${name}.internal`
+    if (domain === SHARED_DOMAIN) continue
     const entitled = rivals.length === 1 ? rivals : rivals.filter(({ hasInvitation }) => hasInvitation)
     if (rivals.some(({ isThisHost }) => isThisHost)) domains.set(domain, null)
     else if (entitled.length === 1) domains.set(domain, entitled[0]!.address)
@@ -209,7 +240,7 @@ function projectsOf(containers: readonly Container[]): string[] {
   return [...new Set(replicas.map(({ project }) => encodeURIComponent(project!)))]
 }
 
-function addressTest(subnets: readonly string[]): (text: string) => boolean {
+export function addressTest(subnets: readonly string[]): (text: string) => boolean {
   const prefixes = subnets.flatMap((subnet) => parseIpPrefix(subnet) ?? [])
   return (text) => {
     const address = parseIpAddress(text)
@@ -218,7 +249,7 @@ function addressTest(subnets: readonly string[]): (text: string) => boolean {
 }
 
 /** Leaves out the items without a key. */
-function groupBy<Item>(items: readonly Item[], keyOf: (item: Item) => string | null): Map<string, Item[]> {
+export function groupBy<Item>(items: readonly Item[], keyOf: (item: Item) => string | null): Map<string, Item[]> {
   const groups = new Map<string, Item[]>()
   for (const item of items) {
     const key = keyOf(item)

@@ -14,7 +14,7 @@ const LIST_LIMIT = { timeoutMs: 60_000 }
 /** The fields that are read of `nodes --json`. */
 interface PrintedNode {
   readonly name: string | null
-  /** `null` for an unused invitation. */
+  /** `null` for an unused invitation, and for a host whose lease has expired. */
   readonly address: string | null
   readonly subnet: string
   readonly isThisHost: boolean
@@ -39,14 +39,17 @@ export async function refreshNodes(stateDirectory: string, last: readonly NamedN
   return nodes
 }
 
-/** A node that has yet to join a new store has no name there, and keeps its last one unless another node has it now. */
+/**
+ * A node that has yet to join a new store has no name there, and keeps its last one unless another node has it now. A host without
+ * a lease stays in the list, because it keeps the shared names of its containers.
+ */
 export function namedNodes(listed: readonly PrintedNode[], last: readonly NamedNode[]): NamedNode[] {
   const labelOf = (name: string) => dnsLabel(name.split('.')[0]!)
   const joined = listed.filter(({ address }) => address !== null)
   const taken = new Set(joined.map(({ name }) => labelOf(name ?? '')))
-  return joined.flatMap(({ name, subnet, isThisHost, hasInvitation }) => {
+  return listed.map(({ name, address: publicIp, subnet, isThisHost, hasInvitation }) => {
     const address = subnet.split('/')[0]!
-    const label = labelOf(name ?? last.find((node) => node.address === address && !taken.has(node.name))?.name ?? '')
-    return label === null ? [] : { name: label, address, isThisHost, hasInvitation }
+    const known = name ?? last.find((node) => node.address === address && !taken.has(node.name))?.name
+    return { name: publicIp === null ? null : labelOf(known ?? ''), address, isThisHost, hasInvitation }
   })
 }

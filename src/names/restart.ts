@@ -1,53 +1,82 @@
-// Restarts the unit without a failed lookup. While dnsmasq is away the kernel would refuse each query, and a resolver gives up
-// at once. So a second socket takes the queries meanwhile, and passes them on afterwards. That works because dnsmasq sets
-// SO_REUSEADDR, and Linux gives a datagram to the socket that was bound last.
+// Restarts the unit without a failed lookup. While the service is away a query would be lost, and a resolver waits seconds
+// before it repeats one. So other sockets take the queries meanwhile, and pass them on afterwards.
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram'
 import { once } from 'node:events'
-import { isIPv6 } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
-import { run } from '../host/command.ts'
-import { DNS_PORT } from './dns-transport.ts'
-import { NAMES_UNIT, readNamedNodes } from './name-files.ts'
+import { holdFileLock, isLocked } from '../base/file-lock.ts'
+import { silentLog } from '../base/log.ts'
+import { attempt, run } from '../host/command.ts'
+import { findStatus } from '../model/instances/status-source.ts'
+import { LOOPBACK_ADDRESSES, SERVICE_PORT, socketTypeOf } from './dns-transport.ts'
+import { NAMES_RUN_DIRECTORY, NAMES_UNIT } from './name-files.ts'
+import { type NameServerPlace, nameServerOf, serverAddresses } from './name-plan.ts'
+import { askNameReport } from './name-report.ts'
+import { bindDatagrams } from './responder.ts'
+import { NameRules, NO_RULES } from './rules/name-rules.ts'
 
 const RESTART = ['systemctl', 'try-restart', NAMES_UNIT]
+const RESTART_LOCK = `${NAMES_RUN_DIRECTORY}/restart`
 /** Each needs a socket of its own. A client repeats a further query after its timeout. */
 const MAX_HELD_QUERIES = 500
-/** Time in which the old dnsmasq finishes the queries that it has forwarded. */
+/** Time in which the old service finishes the queries that it has forwarded. */
 const DRAIN_MS = 200
-const RESPONSE_LIMIT_MS = 2000
+const RESPONSE_LIMIT_MS = 4000
+
+interface HeldQuery {
+  readonly query: Buffer
+  readonly client: RemoteInfo
+  readonly standIn: Socket
+}
+
+/** Resolves with whether a service that stops now must leave its rules to the next one. */
+export function isRestarting(): Promise<boolean> {
+  return isLocked(RESTART_LOCK)
+}
 
 /** Does nothing if the unit is stopped. @throws FlanneletteError `host-command` */
-export async function restartNames(): Promise<void> {
-  const address = readNamedNodes().find(({ isThisHost }) => isThisHost)?.address
-  if (address === undefined) return void (await run(RESTART))
-  const type = isIPv6(address) ? 'udp6' : 'udp4'
-  const standIn = createSocket({ type, reuseAddr: true })
-  const held: { query: Buffer; client: RemoteInfo }[] = []
-  standIn.on('message', (query, client) => {
-    if (held.length < MAX_HELD_QUERIES) held.push({ query, client })
-  })
-  standIn.on('error', () => {}) // without the address no client can ask, and the restart must happen all the same
-  standIn.bind(DNS_PORT, address)
+export async function restartNames(stateDirectory: string): Promise<void> {
+  const found = await findStatus({ stateDirectory }).catch(() => null)
+  const place = found && nameServerOf(found.status)
+  const isActive = (await attempt(['systemctl', 'is-active', '--quiet', NAMES_UNIT])).exitCode === 0
+  if (place === null || !isActive) return void (await run(RESTART))
+  const release = await holdFileLock(RESTART_LOCK, 0)
+  const held: HeldQuery[] = []
+  const standIns = await holdQueries(place, held)
   try {
     await pause(DRAIN_MS)
     await run(RESTART)
-    await Promise.allSettled(
-      held.map(({ query, client }) => passOn(query, createSocket(type), address, standIn, client)),
-    )
+    await Promise.allSettled(held.map(passOn))
   } finally {
-    standIn.close()
+    for (const standIn of standIns) standIn.close()
+    release?.()
   }
 }
 
-async function passOn(
-  query: Buffer,
-  socket: Socket,
-  server: string,
-  standIn: Socket,
-  client: RemoteInfo,
-): Promise<void> {
+async function holdQueries(place: NameServerPlace, held: HeldQuery[]): Promise<Socket[]> {
+  const isReporting = (await askNameReport()) !== null
+  // Without an address no client can ask there, and the restart must happen all the same.
+  const bound = await Promise.allSettled([...serverAddresses(place), ...LOOPBACK_ADDRESSES].map(bindDatagrams))
+  const standIns = bound.flatMap((result) => (result.status === 'fulfilled' ? result.value : []))
+  for (const standIn of standIns) {
+    standIn.on('message', (query, client) => {
+      if (query.length > 0 && held.length < MAX_HELD_QUERIES) held.push({ query, client, standIn })
+    })
+  }
+  // The service of 0.11.0 has port 53 itself, and no rules.
+  if (!isReporting) {
+    const rules = new NameRules(place, silentLog)
+    await rules.chooseProgram()
+    await rules.write(NO_RULES)
+    await rules.stop()
+  }
+  return standIns
+}
+
+async function passOn({ query, client, standIn }: HeldQuery): Promise<void> {
+  const { address } = standIn.address()
+  const socket = createSocket(socketTypeOf(address))
   try {
-    socket.send(query, DNS_PORT, server)
+    socket.send(query, SERVICE_PORT, address)
     const [response] = await once(socket, 'message', { signal: AbortSignal.timeout(RESPONSE_LIMIT_MS) })
     await new Promise((resolve) => standIn.send(response, client.port, client.address, resolve))
   } finally {

@@ -11,6 +11,7 @@ import { refuseContainersInUse, removeContainerNetworks } from '../cni/container
 import type { RunOptions } from '../config/options.ts'
 import type { SetupRole } from '../model/status/setup-role.ts'
 import { NAMES_DIRECTORY, NAMES_UNIT } from '../names/name-files.ts'
+import { removeNameRules } from '../names/rules/name-rules.ts'
 import { RESTORE_BACKUP } from './changes/common-steps.ts'
 import { NodeOptions, type ReadUnitStart } from './changes/node-options.ts'
 import { otherNodes } from './changes/node-removal.ts'
@@ -246,6 +247,7 @@ async function stopOptionalServices(report: Report): Promise<void> {
     await systemd.disable(service)
     report.changed(`stopped and disabled ${systemd.label(service)}`)
   }
+  if (existsSync(NAMES_DIRECTORY)) await removeNameRules()
   // It holds the nodes of this network, and the projects that own names in it.
   rmSync(NAMES_DIRECTORY, { recursive: true, force: true })
 }

@@ -1,7 +1,6 @@
 // `flannelette names` through hundreds of random events.
 // @module-tag root
 // @module-tag daemon
-// @module-tag dnsmasq
 import { test } from 'vitest'
 import { playRandomEvents } from '../support/names/random-events.ts'
 import { SEED } from '../support/seed.ts'

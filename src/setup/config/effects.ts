@@ -90,9 +90,6 @@ function hostEffects(before: BackendConfig, after: BackendConfig): string[] {
   if (isNewType && carrier !== 'tunnel') {
     const need = carrier === 'routes' ? 'all hosts must be on one link' : 'see docs/backends.md for what it needs'
     effects.push(`The backend ${type} has no tunnel: ${need}.`)
-    effects.push(
-      'The name server flannelette-names needs a tunnel device. Without one, containers that use it resolve no name at all.',
-    )
   }
   if (needsIpv6Hosts(after) && !needsIpv6Hosts(before))
     effects.push('Each host needs an IPv6 address that the other hosts can reach.')

@@ -1,13 +1,20 @@
 // The name server changes no other name, and takes no port from another program. glibc's resolver is the referee.
 // @module-tag root
 // @module-tag daemon
-// @module-tag dnsmasq
 import { readFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { endProcesses, identify } from '../../../src/host/process.ts'
-import { runSteps } from '../../support/commands/remedy-steps.ts'
+import { isStableAddress, PROBE_ADDRESS, PROBE_SHARED_NAME } from '../../../src/names/shared/stable-range.ts'
 import { ownNamespace } from '../../support/host/own-namespace.ts'
 import { twoPrivateHosts } from '../../support/host/setup-steps.ts'
+import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
+import {
+  ABSENT_SERVER,
+  Client,
+  hostsOnLink,
+  startBridged,
+  startNamedNetwork,
+} from '../../support/names/bridged-node.ts'
 import { lookUp } from '../../support/names/look-up.ts'
 import { NAMES_POLL, NamedNode, storeWith } from '../../support/names/named-node.ts'
 import {
@@ -76,37 +83,92 @@ test('a container gets the same responses with the name server as without, howev
   expect(await compare(['router']), 'the address on another device').toBe(ofRouter)
 })
 
-test("the name server leaves port 53 to the host's DNS server, until the commands of doctor have moved that", async () => {
-  const [machine, lan] = await twoPrivateHosts()
-  const node = await new NamedNode(machine, 'one').start(storeWith({ Type: 'vxlan' }), 'docker')
-  const web = node.engine.run({ name: 'web', address: node.addressAt(2) })
-  await machine.sh("printf 'no-resolv\\npid-file=/run/house.pid\\nhost-record=tv.test,192.0.2.70' >/etc/house.conf")
-  let house: ReturnType<typeof identify> = null
-  const stopHouse = () => endProcesses(house === null ? [] : [house], NAMES_POLL.timeout)
-  onTestFinished(stopHouse)
-  const startHouse = async (): Promise<void> => {
-    house = identify(Number(await machine.sh('dnsmasq -C /etc/house.conf; cat /run/house.pid')))
-    expect(await lookUp(lan.namespace, '192.0.2.1', ['tv.test'])).toEqual({ 'tv.test': '192.0.2.70' })
+/** Admits the tunnel, and port 53 within the pod network. */
+const FIREWALL = `iptables -A INPUT -i lo -j ACCEPT; iptables -A INPUT -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT
+  iptables -A INPUT -p udp --dport 8472 -j ACCEPT; iptables -A INPUT -p udp -s 192.0.2.254 --dport 53 -j ACCEPT
+  for protocol in udp tcp; do iptables -A INPUT -p $protocol -s 10.244.0.0/16 -d 10.244.0.0/16 --dport 53 -j ACCEPT; done
+  iptables -P INPUT DROP`
+
+/** Sends the names in turns from one socket, and prints the last four bytes of each response. */
+const ASK_FROM_ONE_SOCKET = `
+const [server, ...names] = process.argv.slice(1)
+const labels = (name) => name.split('.').flatMap((label) => [label.length, ...Buffer.from(label)])
+const ask = () => socket.send(Buffer.from([0, 1, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, ...labels(names.shift()), 0, 0, 1, 0, 1]))
+const socket = dgram.createSocket('udp4', (response) => {
+  console.log(response.subarray(-4).join('.'))
+  names.length > 0 ? ask() : socket.close()
+})
+socket.connect(53, server, ask)`
+
+test("the host's DNS server keeps port 53 and all other names, behind a firewall that allows only that port", {
+  tags: ['dnsmasq'],
+  timeout: 300_000,
+}, async () => {
+  const { nodes, router } = await startNamedNetwork(['one', 'two'])
+  const [one, two] = nodes
+  const others = ['nas.internal', 'company.internal', 'db.any.internal.lan', 'db.any.internals']
+  const records = others.map((name) => `--host-record=${name},192.0.2.70`).join(' ')
+  await Promise.all(nodes.map(({ machine }) => machine.sh(FIREWALL)))
+  await one.machine.sh('iptables -A INPUT -i docker-flannel -p udp --dport 53 -j ACCEPT')
+  const pid = await one.machine.sh(`dnsmasq -C /dev/null -R -x /run/house.pid ${records}; cat /run/house.pid`)
+  const house = identify(Number(pid))!
+  onTestFinished(() => endProcesses([house], NAMES_POLL.timeout))
+  const client = await one.run({ name: 'client' }, 130)
+  const web = await two.run({ name: 'web' }, 130)
+  // The list of these names needs TCP.
+  for (let count = 0; count < 60; count++) await two.engine.stop(two.engine.run({ name: crypto.randomUUID() }))
+  two.engine.run({ name: 'last', address: two.addressAt(140) })
+
+  await expect.poll(() => client.resolve('last.any.internal'), NAMES_POLL).toSatisfy(isStableAddress)
+  expect(await client.resolve('web.two.internal', one.address)).toBe(web.address)
+  expect(await client.resolve(`${'a'.repeat(63)}.b.${'c'.repeat(61)}.any.internal`), 'the longest name').toBe(
+    'ENOTFOUND',
+  )
+  const reverse = `const resolver = new dns.Resolver(); resolver.setServers(['${one.address}'])
+    resolver.reverse('${client.address}', (_, names) => console.log(names.join()))`
+  expect(await client.evaluate(reverse)).toBe('client.one.internal')
+  const turns = others.flatMap((name) => [PROBE_SHARED_NAME, name])
+  const expected = others.flatMap(() => [PROBE_ADDRESS, '192.0.2.70'])
+  for (const [asker, server] of [
+    [client, '192.0.2.1'],
+    [one.host, '127.0.0.1'],
+    [one.host, '192.0.2.1'],
+  ] as const) {
+    expect(await asker.evaluate(ASK_FROM_ONE_SOCKET, server, ...turns)).toBe(expected.join('\n'))
+    expect(await asker.evaluate(ASK_FROM_ONE_SOCKET, server, ...turns.toReversed())).toBe(
+      expected.toReversed().join('\n'),
+    )
   }
-  await startHouse()
-  const refused = await (await node.startNames()).ended
-  expect(refused).toMatchObject({ exitCode: 1, stderr: expect.stringContaining(`dnsmasq (process ${house!.pid})`) })
+  expect(await new Client(router).resolve(PROBE_SHARED_NAME, '192.0.2.1'), 'a machine of the LAN').toBe('EREFUSED')
 
-  // At a boot, the name server may come first.
-  await stopHouse()
-  expect((await node.startNames()).isRunning).toBe(false)
-  expect(await node.findings('name-server')).toMatchObject([{ severity: 'error' }])
-  await startHouse()
+  process.kill(one.service.pid, 'SIGKILL')
+  await one.service.ended
+  expect(await client.resolve('nas.internal', '192.0.2.1')).toBe('192.0.2.70')
+  await one.serve()
+  expect(await lookUp(router, '192.0.2.1', ['nas.internal'])).toEqual({ 'nas.internal': '192.0.2.70' })
+})
 
-  const [finding] = await node.findings('name-server')
-  expect(finding).toMatchObject({ severity: 'error', message: expect.stringMatching(/^dnsmasq .* port 53/) })
-  await runSteps(finding, (line) => machine.sh(line.replace('flannelette names', 'true')))
-  await stopHouse()
-  await startHouse()
-  await node.startNames()
-  await expect.poll(() => node.resolve('web.one'), NAMES_POLL).toBe(web.plan.address)
-  await stopHouse()
-  await startHouse()
+test('without nft, a container with dns: finds both kinds of names, behind a firewall that allows only port 53', {
+  timeout: 300_000,
+}, async () => {
+  const store = storeWith({ Type: 'vxlan' })
+  const { hosts } = await hostsOnLink(2)
+  const [one, two] = await Promise.all([startBridged(hosts[0]!, 'one', store), startBridged(hosts[1]!, 'two', store)])
+  const layer = temporaryDirectory()
+  await one.machine.sh(`${FIREWALL}; mount -t tmpfs tmpfs ${layer}; mkdir ${layer}/upper ${layer}/work
+    mount -t overlay overlay -o lowerdir=/usr/sbin,upperdir=${layer}/upper,workdir=${layer}/work /usr/sbin; rm /usr/sbin/nft`)
+  await Promise.all([one.serve(), two.serve()])
+  expect(one.service.output.stderr).toContain('nft is not installed')
+  const client = await one.run({ name: 'client' }, 130)
+  const web = await two.run({ name: 'web' }, 130)
+
+  await expect.poll(() => client.resolve('web.any.internal', one.address), NAMES_POLL).toBe(web.address)
+  expect(await client.resolve('web.two.internal', one.address)).toBe(web.address)
+  await expect.poll(() => web.resolve('client.any.internal', ABSENT_SERVER), NAMES_POLL).toSatisfy(isStableAddress)
+  await one.machine.sh('iptables -t nat -F')
+  await expect.poll(() => one.resolve('web.two'), NAMES_POLL).toBe(web.address)
+  await one.service.interrupt()
+  expect(await one.machine.sh('iptables-save')).not.toContain('FLANNELETTE-NAMES')
 })
 
 test('peers get their queries from the pod network, and a node without names may use the server of a peer', async () => {
@@ -124,19 +186,4 @@ test('peers get their queries from the pod network, and a node without names may
   await service.interrupt()
   one.engine.run({ name: 'client', address: one.addressAt(2), nameServer: two.address }, one.machine.namespace)
   expect(await one.findings('name-server')).toMatchObject([{ severity: 'ok' }])
-})
-
-test('the backend extension has names once a device has the first address of the subnet', async () => {
-  const [machine] = await twoPrivateHosts()
-  const node = await new NamedNode(machine, 'one').start(
-    storeWith({ Type: 'extension' }),
-    'docker',
-    '--allow-extension',
-  )
-  const web = node.engine.run({ name: 'web', address: node.addressAt(2) })
-  expect(await (await node.startNames()).ended).toMatchObject({ exitCode: 2 })
-  await machine.sh(`ip link add own0 up type bridge; ip address add ${node.address}/32 dev own0`)
-  await node.startNames()
-  await expect.poll(() => node.resolve('web.one'), NAMES_POLL).toBe(web.plan.address)
-  expect(await node.findings('name-server')).toMatchObject([{ severity: 'ok' }])
 })

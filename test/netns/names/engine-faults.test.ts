@@ -1,7 +1,6 @@
 // The name service and doctor beside an engine that is stopped, damaged, silent or hung. The engines are stand-ins.
 // @module-tag root
 // @module-tag daemon
-// @module-tag dnsmasq
 import { readFileSync, writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { twoPrivateHosts } from '../../support/host/setup-steps.ts'

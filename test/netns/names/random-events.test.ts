@@ -1,7 +1,6 @@
-// `flannelette names` with a real dnsmasq, against a model, and what doctor says of it. test/fuzz has the long form.
+// `flannelette names` against a model, and what doctor says of it. test/fuzz has the long form.
 // @module-tag root
 // @module-tag daemon
-// @module-tag dnsmasq
 import { expect, test } from 'vitest'
 import { lookUp } from '../../support/names/look-up.ts'
 import { playRandomEvents } from '../../support/names/random-events.ts'

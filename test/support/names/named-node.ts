@@ -9,9 +9,9 @@ import { StandInEngine } from './stand-in-engine.ts'
 
 export const NAMES_POLL = { timeout: 90_000, interval: 100 }
 
-export function storeWith(backend: object): string {
+export function storeWith(backend: object, networks: object = { Network: '10.244.0.0/16' }): string {
   const store = temporaryDirectory()
-  writeFileSync(`${store}/config`, JSON.stringify({ Network: '10.244.0.0/16', Backend: backend }))
+  writeFileSync(`${store}/config`, JSON.stringify({ ...networks, Backend: backend }))
   return store
 }
 
@@ -21,6 +21,7 @@ export class NamedNode {
   readonly name: string
   /** That of its name server. */
   address = ''
+  daemon!: Started
 
   constructor(machine: PrivateHost, name: string) {
     this.machine = machine
@@ -29,10 +30,13 @@ export class NamedNode {
   }
 
   async start(store: string, engine: 'docker' | 'podman', flags = ''): Promise<this> {
-    await this.machine.sh(`sysctl -qw net.ipv4.ip_forward=1; ${NO_UPSTREAM}; rm -rf /etc/docker`)
+    await this.machine.sh(
+      `sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1; ${NO_UPSTREAM}; rm -rf /etc/docker`,
+    )
     const daemon = this.machine.start(
       `run --store file:${store} --iface eth0 --workers 1 --host-name ${this.name} ${flags}`.trim(),
     )
+    this.daemon = daemon
     await expect.poll(() => statusOf(this.machine), NAMES_POLL).toMatchObject({ pid: daemon.pid, state: 'ready' })
     const { subnet } = (await statusOf(this.machine)).lease
     this.address = subnet.split('/')[0]
@@ -43,12 +47,12 @@ export class NamedNode {
 
   /** Returns an address of the node's subnet. */
   addressAt(index: number): string {
-    return this.address.replace(/0$/, `${index}`)
+    return this.address.replace(/0?$/, `${index}`)
   }
 
   /** Resolves when the service serves names, or has exited. */
-  async startNames(): Promise<Started> {
-    const service = this.machine.start('names', [this.engine.pathVariable])
+  async startNames(variables = [this.engine.pathVariable]): Promise<Started> {
+    const service = this.machine.start('names', variables)
     const isSettled = () => !service.isRunning || service.output.stderr.includes('serving the names')
     await expect.poll(isSettled, NAMES_POLL).toBe(true)
     return service

@@ -1,5 +1,5 @@
 // Draws events of containers, projects, engines and hosts on two real nodes, and restarts their name services in between. After
-// each event, the real dnsmasq of either host must resolve exactly the names of a simple model. The engines are stand-ins.
+// each event, the name server of either host must resolve exactly the names of a simple model. The engines are stand-ins.
 import { readdirSync, writeFileSync } from 'node:fs'
 import { expect, onTestFailed, onTestFinished } from 'vitest'
 import type { PrivateHost, Started } from '../host/private-host.ts'
@@ -47,7 +47,6 @@ class NamedHost {
     this.address = (await statusOf(this.machine)).node.overlayAddress
   }
 
-  /** Without systemd, dnsmasq outlives a service that is killed. */
   async startService(signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
     if (this.service !== undefined) {
       process.kill(this.service.pid, signal)

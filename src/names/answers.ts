@@ -1,0 +1,89 @@
+// Decides who responds to a query: this host, the name server of a peer, or the name servers of the host.
+import { networkInterfaces } from 'node:os'
+import { isDockerBridge, isPodmanBridge } from '../host/engine-bridges.ts'
+import { addressRecords, CODES, type Query, responseTo } from './dns-message.ts'
+import { exchangeOverTcp, exchangeOverUdp } from './dns-transport.ts'
+import type { HostServers } from './host-servers.ts'
+import type { LocalNames } from './local-names.ts'
+import { PROBE_NAME } from './name-files.ts'
+import { addressTest, type NamePlan, type NameServerPlace } from './name-plan.ts'
+import type { Client } from './responder.ts'
+import { parseListQuestion } from './shared/name-list.ts'
+import type { SharedNames } from './shared/shared-names.ts'
+import { PROBE_ADDRESS, PROBE_SHARED_NAME, SHARED_DOMAIN, sharedLabelOf } from './shared/stable-range.ts'
+import { askInOrder, SilentServers } from './upstream.ts'
+
+export interface NameSources {
+  readonly place: NameServerPlace
+  readonly local: LocalNames
+  readonly shared: SharedNames
+  readonly domains: () => NamePlan['domains']
+  readonly hostServers: () => HostServers
+}
+
+const isBelow = (name: string, domain: string): boolean => name === domain || name.endsWith(`.${domain}`)
+
+export class Answers {
+  readonly #sources: NameSources
+  readonly #silent = new SilentServers()
+  readonly #isOfSubnet: (address: string) => boolean
+
+  constructor(sources: NameSources) {
+    this.#sources = sources
+    this.#isOfSubnet = addressTest(sources.place.subnets)
+  }
+
+  async respond(query: Query, client: Client): Promise<Buffer> {
+    const { name } = query
+    if (isBelow(name, SHARED_DOMAIN)) return this.#ofSharedName(query, client)
+    // The rules have mistaken another name for ours, and would divert it again.
+    if (client.isOnLoopback) return responseTo(query, CODES.refused)
+    if (isBelow(name, PROBE_NAME)) return this.#ofService(query, client)
+    return this.#ofContainer(query) ?? this.#forward(query, client)
+  }
+
+  async #ofSharedName(query: Query, client: Client): Promise<Buffer> {
+    if (query.name === PROBE_SHARED_NAME) return responseTo(query, CODES.ok, addressRecords(query, [PROBE_ADDRESS]))
+    const label = sharedLabelOf(query.name)
+    if (label === null) return responseTo(query, CODES.noSuchName)
+    const found = await this.#sources.shared.resolve(label, this.#isOnThisHost(client))
+    if (found === 'unknown') return responseTo(query, CODES.noSuchName)
+    if (found === 'contested') return responseTo(query, CODES.serverFailure)
+    return responseTo(query, CODES.ok, addressRecords(query, found))
+  }
+
+  /** A stable address is of no use to a client elsewhere. */
+  #isOnThisHost({ address, isOnLoopback }: Client): boolean {
+    if (isOnLoopback || this.#isOfSubnet(address)) return true
+    const bridges = Object.entries(networkInterfaces()).filter(([name]) => isDockerBridge(name) || isPodmanBridge(name))
+    return addressTest(bridges.flatMap(([, addresses = []]) => addresses.map(({ cidr }) => cidr ?? '')))(address)
+  }
+
+  #ofService(query: Query, client: Client): Buffer {
+    const question = parseListQuestion(query.name)
+    if (question === null) return responseTo(query, CODES.noSuchName)
+    const data = this.#sources.shared.listFor(client.address, question)
+    return responseTo(query, CODES.ok, data === null ? [] : [{ type: 'NULL', name: query.name, data }])
+  }
+
+  /** Returns `null` unless the query is for a name or an address of a container of this host. */
+  #ofContainer(query: Query): Buffer | null {
+    const { local } = this.#sources
+    const addresses = local.addressesOf(query.name)
+    if (addresses.length > 0) return responseTo(query, CODES.ok, addressRecords(query, addresses))
+    const data = query.type === 'PTR' ? local.nameAt(query.name) : null
+    return data === null ? null : responseTo(query, CODES.ok, [{ type: 'PTR', name: query.name, ttl: 0, data }])
+  }
+
+  async #forward(query: Query, client: Client): Promise<Buffer> {
+    const { place, domains, hostServers } = this.#sources
+    const peer = domains().get(query.name.split('.').slice(-2).join('.'))
+    // While a host is renamed, two name servers may each take the other for the owner of a domain.
+    if (peer === null || peer === client.address) return responseTo(query, CODES.noSuchName)
+    const exchange = query.isOverTcp ? exchangeOverTcp : exchangeOverUdp
+    const response = await (peer === undefined
+      ? askInOrder(query.bytes, hostServers(), exchange, this.#silent)
+      : askInOrder(query.bytes, { addresses: [peer], patienceMs: 0, source: place.address }, exchange, this.#silent))
+    return response ?? responseTo(query, CODES.serverFailure)
+  }
+}

@@ -1,0 +1,92 @@
+// Reads queries and writes messages (RFC 1035 §4.1). The library dns-packet knows their layout.
+import { randomInt } from 'node:crypto'
+import {
+  type Answer,
+  AUTHORITATIVE_ANSWER,
+  decode,
+  encode,
+  encodingLength,
+  type Packet,
+  type Question,
+  RECURSION_AVAILABLE,
+  RECURSION_DESIRED,
+  type RecordType,
+  TRUNCATED_RESPONSE,
+} from 'dns-packet'
+import { orNull } from '../base/or-null.ts'
+
+export const CODES = { ok: 0, serverFailure: 2, noSuchName: 3, notImplemented: 4, refused: 5 } as const
+export type ResponseCode = (typeof CODES)[keyof typeof CODES]
+
+const FLAGS_OFFSET = 2
+const OPCODE_MASK = 0x7800
+const CODE_MASK = 0x000f
+/** Bytes of a message: over UDP without EDNS, over UDP without fragments on any path of IPv6, and over TCP. */
+export const MESSAGE_LIMITS = { plain: 512, extended: 1232, stream: 65_535 } as const
+
+export interface Query {
+  readonly bytes: Buffer
+  /** In lower case, without the last dot. */
+  readonly name: string
+  readonly type: RecordType
+  readonly isOverTcp: boolean
+  readonly packet: Packet & { readonly questions: [Question] }
+}
+
+/** Returns `null` for anything but a standard query with one question. */
+export function parseQuery(bytes: Buffer, isOverTcp: boolean): Query | null {
+  const packet = orNull(() => decode(bytes))
+  if (packet?.type !== 'query' || (packet.flags! & OPCODE_MASK) !== 0 || packet.questions?.length !== 1) return null
+  const question = packet.questions[0]!
+  return {
+    bytes,
+    name: question.name.toLowerCase(),
+    type: question.type,
+    isOverTcp,
+    packet: { ...packet, questions: [question] },
+  }
+}
+
+/** Reads no record, so a response passes on whatever its records are. */
+export function headerOf(message: Buffer): { readonly flags: number; readonly code: number } {
+  const flags = message.readUInt16BE(FLAGS_OFFSET)
+  return { flags, code: flags & CODE_MASK }
+}
+
+/** A response that is too long for its transport keeps the records that fit, for a client that does not repeat over TCP. */
+export function responseTo({ packet, isOverTcp }: Query, code: ResponseCode, answers: readonly Answer[] = []): Buffer {
+  const option = packet.additionals?.find((record) => record.type === 'OPT')
+  const offered = Math.max(option?.udpPayloadSize ?? 0, MESSAGE_LIMITS.plain)
+  const limit = isOverTcp ? MESSAGE_LIMITS.stream : Math.min(offered, MESSAGE_LIMITS.extended)
+  const authority = code === CODES.ok || code === CODES.noSuchName ? AUTHORITATIVE_ANSWER : 0
+  const response = {
+    type: 'response' as const,
+    id: packet.id,
+    flags: (packet.flags! & RECURSION_DESIRED) | RECURSION_AVAILABLE | authority | code,
+    questions: packet.questions,
+    answers: [...answers],
+    additionals: option === undefined ? [] : [extension()],
+  }
+  while (encodingLength(response) > limit && response.answers.pop() !== undefined) response.flags |= TRUNCATED_RESPONSE
+  return encode(response)
+}
+
+/** Returns the records of those addresses that the query asks for. The first one varies, so that clients use all replicas. */
+export function addressRecords({ packet, type }: Query, addresses: readonly string[]): Answer[] {
+  const [{ name }] = packet.questions
+  const records = addresses
+    .map((data) => ({ name, type: data.includes(':') ? ('AAAA' as const) : ('A' as const), ttl: 0, data }))
+    .filter((record) => record.type === type)
+  const first = records.length > 1 ? randomInt(records.length) : 0
+  return [...records.slice(first), ...records.slice(0, first)]
+}
+
+/** The query asks for no recursion, so that a server responds at once. */
+export function newQuery(name: string, type: RecordType): Buffer {
+  return encode({ type: 'query', id: randomInt(2 ** 16), questions: [{ name, type }], additionals: [extension()] })
+}
+
+/** RFC 6891. */
+function extension(): Answer {
+  return { type: 'OPT', name: '.', udpPayloadSize: MESSAGE_LIMITS.extended } as Answer
+}

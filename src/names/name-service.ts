@@ -1,0 +1,273 @@
+// The running name service: follows the node, the engine and the owners of short names, and passes what results to its parts.
+
+import { once } from 'node:events'
+import { rmSync } from 'node:fs'
+import { createServer } from 'node:net'
+import { overlaps, parseIpPrefix } from '../../dataplane/index.ts'
+import { writeFileAtomically } from '../base/atomic-file.ts'
+import { systemClock } from '../base/clock.ts'
+import { FlanneletteError, inOneLine, usageError, withRemedy } from '../base/errors.ts'
+import { familyOf } from '../base/ip-family.ts'
+import type { Log } from '../base/log.ts'
+import { type CheckResult, Reconciler, SAFETY_CHECK_MS } from '../base/reconciler.ts'
+import { sh, step } from '../base/remedy.ts'
+import type { ContainerEngine } from '../host/container-engine.ts'
+import { findStatus } from '../model/instances/status-source.ts'
+import { STATUS_FILE } from '../model/state/file-names.ts'
+import type { DaemonStatus } from '../model/status/daemon-status.ts'
+import { backendOf } from '../model/status/status-backend.ts'
+import { Answers } from './answers.ts'
+import { changeProbe } from './change-probe.ts'
+import type { Container } from './containers.ts'
+import { bareNamesOf, type EngineResolver, readEngineResolver } from './engine-resolver.ts'
+import { EngineWatch, findEngine } from './engine-watch.ts'
+import { readHostServers } from './host-servers.ts'
+import { LocalNames } from './local-names.ts'
+import { type NamedNode, OWNERS_DIRECTORY, readNamedNodes, readOwners } from './name-files.ts'
+import { type NamePlan, type NameServerPlace, nameServerOf, planNames, serverAddresses } from './name-plan.ts'
+import { type NameReport, REPORT_SOCKET } from './name-report.ts'
+import { nodesSignature, refreshNodes } from './node-list.ts'
+import { Responder } from './responder.ts'
+import { isRestarting } from './restart.ts'
+import { NameRules, removeFirewallRules } from './rules/name-rules.ts'
+import { findServerDevice, provideServerAddress, removeServerAddress } from './server-device.ts'
+import { SharedNames } from './shared/shared-names.ts'
+import { SHARED_DOMAIN, STABLE_RANGES } from './shared/stable-range.ts'
+
+const NODE_CHECKS = { restMs: 2000, retryMs: 5000, intervalMs: SAFETY_CHECK_MS }
+/** The removal of a host whose lease has expired changes no status. So while a name waits for one, the nodes are listed this often. */
+const WAITING_NAME_MS = 30_000
+/**
+ * Events report most exits. The sweep finds the others, as under live-restore while Docker is stopped. It rests longer where it
+ * has more to do.
+ */
+const SWEEP = { minMs: 250, msPerName: 2 }
+
+const hasTunnel = (status: DaemonStatus): boolean => backendOf(status).carrier === 'tunnel'
+
+/** @throws FlanneletteError `usage`, `port-busy`, `daemon-unreachable`, `host-command` */
+export async function startService(stateDirectory: string, log: Log): Promise<NameService> {
+  const { status } = await findStatus({ stateDirectory })
+  const place = nameServerOf(status)
+  if (place === null || (hasTunnel(status) && (await findServerDevice(place.address)) === null)) {
+    throw usageError(
+      'this node has no address for the name server',
+      step('Check that the daemon runs, and has a subnet.', sh`flannelette status`),
+    )
+  }
+  const service = new NameService(stateDirectory, place, await readEngineResolver(findEngine(stateDirectory)), log)
+  await service.start(status).catch(async (error: unknown) => {
+    await service.stop(true)
+    throw error
+  })
+  return service
+}
+
+class NameService {
+  readonly #stateDirectory: string
+  readonly #place: NameServerPlace
+  readonly #log: Log
+  readonly #local = new LocalNames()
+  readonly #rules: NameRules
+  readonly #shared: SharedNames
+  readonly #failure = new AbortController()
+  #resolver: EngineResolver
+  #nodes: readonly NamedNode[] = readNamedNodes()
+  #domains: NamePlan['domains'] = new Map()
+  #listed = { signature: '', atMs: 0 }
+  /** `null` until the engine has responded. */
+  #containers: readonly Container[] | null = null
+  #refusals = new Set<string>()
+  /** `null` until the address of the name server has its device. */
+  #hasTunnel: boolean | null = null
+
+  constructor(stateDirectory: string, place: NameServerPlace, resolver: EngineResolver, log: Log) {
+    this.#stateDirectory = stateDirectory
+    this.#place = place
+    this.#resolver = resolver
+    this.#log = log
+    this.#rules = new NameRules(place, log)
+    this.#shared = new SharedNames(place, this.#local, this.#rules, log)
+  }
+
+  /** The engines wait for this unit, so a boot waits for the store only if the stored nodes lack this one. */
+  async start(status: DaemonStatus): Promise<void> {
+    const { address, network } = this.#place
+    const isListed = () => this.#nodes.some((node) => node.isThisHost && node.address === address)
+    if (!isListed()) await this.#listNodes(status)
+    if (!isListed()) {
+      throw usageError('this host is not in the list of nodes', step('Check its lease.', sh`flannelette status`))
+    }
+    if (overlaps(parseIpPrefix(network)!, STABLE_RANGES[familyOf(address)])) {
+      this.#rules.whyNotDiverted = 'the pod network overlaps the range of stable addresses'
+    } else await this.#rules.chooseProgram()
+    await this.#followStatus(status)
+    this.#publish()
+    await Promise.all([this.#listen(), this.#shared.start()])
+    const { problem, whyNotDiverted } = this.#rules
+    if (problem !== null) throw new FlanneletteError('host-command', `cannot write the rules for names: ${problem}`)
+    await this.#serveReport()
+    this.#rules.watch()
+    const limit = whyNotDiverted === null ? '' : `, only to containers with that name server: ${whyNotDiverted}`
+    this.#log.info('names-started', `serving the names below ${SHARED_DOMAIN} at ${address}${limit}`)
+  }
+
+  /** A store that is away must not delay the names of containers, so each source has its own loop. */
+  async follow(signal: AbortSignal): Promise<void> {
+    const clock = systemClock()
+    const probe = changeProbe([`${this.#stateDirectory}/${STATUS_FILE}`, OWNERS_DIRECTORY])
+    const nodes = new Reconciler({ ...NODE_CHECKS, clock, probe, check: () => this.#checkNodes() })
+    const sweep = async (): Promise<CheckResult> => {
+      if (this.#shared.waitsForSilentOwner && this.#listAgeMs > WAITING_NAME_MS) nodes.kick()
+      return this.#sweep()
+    }
+    const sweeps = new Reconciler({ intervalMs: SWEEP.minMs, clock, check: sweep })
+    const onContainers = (containers: readonly Container[]): void => {
+      this.#containers = containers
+      this.#publish()
+    }
+    const onEngine = async (found: ContainerEngine): Promise<void> => {
+      this.#resolver = await readEngineResolver(found)
+    }
+    const listener = { onEngine, onEvent: () => sweeps.kick(), onContainers }
+    const engine = new EngineWatch(this.#stateDirectory, listener, this.#log)
+    nodes.kick()
+    const end = AbortSignal.any([signal, this.#failure.signal])
+    if (!end.aborted) await once(end, 'abort')
+    engine.stop()
+    for (const loop of [nodes, sweeps]) void loop.stop()
+    await this.stop(!(await isRestarting()))
+    if (!signal.aborted) this.#failure.signal.throwIfAborted()
+  }
+
+  /** @param isLast false if the next service takes the rules over */
+  async stop(isLast: boolean): Promise<void> {
+    await this.#shared.stop(isLast)
+    await this.#rules.stop()
+    if (!isLast) return
+    await removeFirewallRules()
+    await removeServerAddress(this.#place.address)
+  }
+
+  get #listAgeMs(): number {
+    return performance.now() - this.#listed.atMs
+  }
+
+  async #listen(): Promise<void> {
+    const answers = new Answers({
+      place: this.#place,
+      local: this.#local,
+      shared: this.#shared,
+      domains: () => this.#domains,
+      hostServers: () => readHostServers(this.#place.address, this.#resolver),
+    })
+    const responder = new Responder({
+      respond: (query, client) => answers.respond(query, client),
+      onHeartbeat: () => this.#rules.noteHeartbeat(),
+    })
+    await responder.listen(serverAddresses(this.#place))
+  }
+
+  async #serveReport(): Promise<void> {
+    const report = (): NameReport => ({
+      pid: process.pid,
+      whyNotDiverted: this.#rules.whyNotDiverted,
+      rulesProblem: this.#rules.problem,
+      names: this.#shared.report(),
+    })
+    const server = createServer((client) =>
+      client
+        .unref()
+        .on('error', () => {})
+        .end(JSON.stringify(report())),
+    )
+    rmSync(REPORT_SOCKET, { force: true })
+    await once(server.unref().listen({ path: REPORT_SOCKET, readableAll: true, writableAll: true }), 'listening')
+  }
+
+  async #checkNodes(): Promise<CheckResult> {
+    try {
+      const { status } = await findStatus({ stateDirectory: this.#stateDirectory })
+      await this.#followStatus(status)
+      this.#publish()
+      if (!status.store.reachable || this.#isListCurrent(status)) return 'in-sync'
+      await this.#listNodes(status)
+      this.#publish()
+      return 'in-sync'
+    } catch (error) {
+      this.#log.warn('names-nodes', `keeping the last list of nodes: ${inOneLine(error)}`)
+      return 'retry'
+    }
+  }
+
+  async #followStatus(status: DaemonStatus): Promise<void> {
+    const isRemoved = status.conditions.some(({ code }) => code === 'node-removed')
+    // A daemon that starts has no subnet yet, and has yet to learn whether it is still a node.
+    const place = nameServerOf(status)
+    if (isRemoved || (place !== null && status.store.reachable)) this.#shared.setRemoved(isRemoved)
+    if (place === null) return
+    if (place.subnets.join() !== this.#place.subnets.join()) return this.#fail('the subnet of this node has changed')
+    if (hasTunnel(status) === this.#hasTunnel) return
+    await (hasTunnel(status) ? removeServerAddress : provideServerAddress)(place.address)
+    this.#hasTunnel = hasTunnel(status)
+  }
+
+  /** An invitation settles a name that two nodes have, and the status does not show invitations. */
+  #isListCurrent(status: DaemonStatus): boolean {
+    const names = this.#nodes.flatMap(({ name }) => name ?? [])
+    if (new Set(names).size < names.length && this.#listAgeMs > SAFETY_CHECK_MS) return false
+    if (this.#shared.waitsForSilentOwner && this.#listAgeMs > WAITING_NAME_MS) return false
+    return nodesSignature(status) === this.#listed.signature
+  }
+
+  async #listNodes(status: DaemonStatus): Promise<void> {
+    this.#nodes = await refreshNodes(this.#stateDirectory, this.#nodes)
+    this.#listed = { signature: nodesSignature(status), atMs: performance.now() }
+  }
+
+  #sweep(): CheckResult {
+    if (this.#local.serve()) this.#shared.noteContainers()
+    return { retryInMs: Math.max(SWEEP.minMs, SWEEP.msPerName * this.#local.count) }
+  }
+
+  #fail(message: string): void {
+    this.#failure.abort(
+      new FlanneletteError('host-command', message, {
+        remedy: 'Start the service again. Its systemd unit does that automatically.',
+      }),
+    )
+  }
+
+  #publish(): void {
+    const owners = readOwners()
+    const plan = planNames({
+      containers: this.#containers ?? [],
+      nodes: this.#nodes,
+      owners,
+      subnets: this.#place.subnets,
+    })
+    this.#domains = plan.domains
+    this.#shared.setNodes(this.#nodes)
+    if (this.#containers === null) return
+    this.#storeOwners(owners, plan.owners)
+    const bare = this.#resolver.isBypassed ? bareNamesOf(this.#containers) : []
+    this.#local.serve([...plan.served, ...plan.shared.served, ...bare])
+    this.#shared.noteContainers(plan.shared.labels)
+    const refusals = new Set(plan.refused.map(({ message, remedy }) => withRemedy(message, remedy)))
+    for (const refusal of refusals) if (!this.#refusals.has(refusal)) this.#log.warn('name-refused', refusal)
+    this.#refusals = refusals
+  }
+
+  /** A full disk must not stop the names. The next change tries again. */
+  #storeOwners(stored: ReadonlyMap<string, string>, wanted: ReadonlyMap<string, string>): void {
+    try {
+      for (const name of stored.keys()) if (!wanted.has(name)) rmSync(`${OWNERS_DIRECTORY}/${name}`, { force: true })
+      for (const [name, project] of wanted) {
+        if (!stored.has(name))
+          writeFileAtomically(`${OWNERS_DIRECTORY}/${name}`, `${project}\n`, { mode: 0o644, durable: true })
+      }
+    } catch (error) {
+      this.#log.warn('names-owners', `cannot store the owners of short names: ${inOneLine(error)}`)
+    }
+  }
+}

@@ -1,0 +1,97 @@
+// The sockets of the name service. They pass each query to one function, and send its response back.
+import { createSocket, type Socket as Datagrams } from 'node:dgram'
+import { once } from 'node:events'
+import { createServer, type Socket } from 'node:net'
+import { FlanneletteError } from '../base/errors.ts'
+import { sh, step } from '../base/remedy.ts'
+import { parseQuery, type Query } from './dns-message.ts'
+import { LOOPBACK_ADDRESSES, onFramedMessages, SERVICE_PORT, socketTypeOf, withLengthPrefix } from './dns-transport.ts'
+
+/** As many as the resolver of Docker allows. A client repeats a further query. */
+const MAX_PENDING_QUERIES = 1024
+const MAX_CONNECTIONS = 256
+const IDLE_CONNECTION_MS = 15_000
+
+export interface Client {
+  readonly address: string
+  /** True for a program of the host, whose query the rules have diverted. */
+  readonly isOnLoopback: boolean
+}
+
+export interface ResponderListener {
+  readonly respond: (query: Query, client: Client) => Promise<Buffer>
+  /** Is called for an empty datagram, by which the service tests its rules. */
+  readonly onHeartbeat: () => void
+}
+
+/** Resolves with a bound socket. The one that was bound last gets the datagrams, which lets a restart hold the queries. */
+export async function bindDatagrams(address: string): Promise<Datagrams> {
+  const socket = createSocket({ type: socketTypeOf(address), reuseAddr: true })
+  try {
+    await once(socket.bind(SERVICE_PORT, address), 'listening')
+  } catch (error) {
+    socket.close()
+    throw error
+  }
+  return socket.on('error', () => {}) // one response is lost, and its client repeats the query
+}
+
+/** Its sockets end with the process, and do not keep that alive. */
+export class Responder {
+  readonly #listener: ResponderListener
+  #pending = 0
+
+  constructor(listener: ResponderListener) {
+    this.#listener = listener
+  }
+
+  /** Only the first address is needed, because a host may have IPv6 turned off. @throws FlanneletteError `port-busy` */
+  async listen([first, ...others]: readonly [string, ...string[]]): Promise<void> {
+    try {
+      await this.#listenAt(first)
+    } catch (cause) {
+      const message = `the name server cannot listen on port ${SERVICE_PORT} of ${first} (${(cause as NodeJS.ErrnoException).code})`
+      const remedy = step('Find the program that uses the port.', sh`ss -lntup sport = ${`:${SERVICE_PORT}`}`)
+      throw new FlanneletteError('port-busy', message, { remedy, cause })
+    }
+    await Promise.allSettled([...others, ...LOOPBACK_ADDRESSES].map((address) => this.#listenAt(address)))
+  }
+
+  async #listenAt(address: string): Promise<void> {
+    const isOnLoopback = LOOPBACK_ADDRESSES.some((loopback) => loopback === address)
+    const udp = (await bindDatagrams(address)).unref()
+    udp.on('message', (bytes, client) => {
+      if (bytes.length === 0) return this.#listener.onHeartbeat()
+      const send = (response: Buffer) => udp.send(response, client.port, client.address)
+      void this.#serve(parseQuery(bytes, false), { address: client.address, isOnLoopback }, send)
+    })
+    if (isOnLoopback) return
+    const tcp = createServer((connection) => this.#serveConnection(connection)).unref()
+    tcp.maxConnections = MAX_CONNECTIONS
+    await once(tcp.listen(SERVICE_PORT, address), 'listening')
+    tcp.on('error', () => {}) // one connection is lost
+  }
+
+  #serveConnection(connection: Socket): void {
+    const client = { address: connection.remoteAddress ?? '', isOnLoopback: false }
+    connection.unref().setTimeout(IDLE_CONNECTION_MS, () => connection.destroy())
+    connection.on('error', () => {}) // the client has given up
+    onFramedMessages(connection, (bytes) => {
+      // A client that does not read must not fill the memory.
+      if (connection.writableNeedDrain) return void connection.destroy()
+      void this.#serve(parseQuery(bytes, true), client, (response) => connection.write(withLengthPrefix(response)))
+    })
+  }
+
+  async #serve(query: Query | null, client: Client, send: (response: Buffer) => void): Promise<void> {
+    if (query === null || this.#pending >= MAX_PENDING_QUERIES) return
+    this.#pending++
+    try {
+      send(await this.#listener.respond(query, client))
+    } catch {
+      // The query has a name that cannot be written again, or the port 0.
+    } finally {
+      this.#pending--
+    }
+  }
+}

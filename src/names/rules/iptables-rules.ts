@@ -1,0 +1,57 @@
+// The rules of the name service where nft cannot divert queries: they only lead port 53 of the name server to the service.
+import { familyOf, IP_FAMILIES, type IpFamily } from '../../base/ip-family.ts'
+import { isInstalled } from '../../host/command.ts'
+import { Iptables } from '../../host/firewall/iptables.ts'
+import { runProgram } from '../../host/firewall/program-failure.ts'
+import { DNS_PORT, SERVICE_PORT } from '../dns-transport.ts'
+import type { NameServerPlace } from '../name-plan.ts'
+
+const CHAIN = 'FLANNELETTE-NAMES'
+const HOOKS = { nat: ['PREROUTING', 'OUTPUT'], filter: ['INPUT'] } as const
+type Table = keyof typeof HOOKS
+const TABLES = Object.keys(HOOKS) as Table[]
+
+/** Writes the chains unless they are in place. @throws FlanneletteError `host-command`, `not-permitted` */
+export async function writeIptablesRules({ address, network }: NameServerPlace): Promise<void> {
+  const toServer = (protocol: string, port: number) => `-d ${address} -p ${protocol} --dport ${port}`
+  const rules: Record<Table, (protocol: string) => string> = {
+    nat: (protocol) => `${toServer(protocol, DNS_PORT)} -j DNAT --to-destination :${SERVICE_PORT}`,
+    // The host's firewall sees the port of the service, and may allow only port 53.
+    filter: (protocol) => `-s ${network} ${toServer(protocol, SERVICE_PORT)} -j ACCEPT`,
+  }
+  await change(familyOf(address), (table, present) => {
+    const wanted = [
+      ...['udp', 'tcp'].map((protocol) => `-A ${CHAIN} ${rules[table](protocol)}`),
+      ...HOOKS[table].map((hook) => `-I ${hook} -j ${CHAIN}`),
+    ]
+    const isInPlace = present.length === wanted.length + 1 && present.some((line) => line.includes(` ${address}/`))
+    return isInPlace ? [] : [`:${CHAIN} - [0:0]`, ...jumpRemovals(present), ...wanted]
+  })
+}
+
+/** A kernel on which the program fails has no such chains. */
+export async function removeIptablesRules(): Promise<void> {
+  const removal = (_: Table, present: readonly string[]) =>
+    present.length === 0 ? [] : [`:${CHAIN} - [0:0]`, ...jumpRemovals(present), `-X ${CHAIN}`]
+  const families = IP_FAMILIES.filter((family) => isInstalled(new Iptables(family, {}).program))
+  await Promise.allSettled(families.map((family) => change(family, removal)))
+}
+
+function jumpRemovals(present: readonly string[]): string[] {
+  return present.filter((line) => line.endsWith(`-j ${CHAIN}`)).map((line) => line.replace(/^-A/, '-D'))
+}
+
+/** @param linesFor returns the input of iptables-restore for a table, from the lines of `-S` that name the chain */
+async function change(
+  family: IpFamily,
+  linesFor: (table: Table, present: readonly string[]) => string[],
+): Promise<void> {
+  const iptables = new Iptables(family, {})
+  let input = ''
+  for (const table of TABLES) {
+    const present = (await iptables.listTable(table)).filter((line) => line.split(' ').includes(CHAIN))
+    const lines = linesFor(table, present)
+    if (lines.length > 0) input += `*${table}\n${lines.join('\n')}\nCOMMIT\n`
+  }
+  if (input !== '') await runProgram(await iptables.restoreCommand(), { input })
+}

@@ -1,0 +1,137 @@
+// Keeps the rules of the name service in the kernel: with nft, or else the few that iptables can express.
+import { createSocket } from 'node:dgram'
+import { systemClock } from '../../base/clock.ts'
+import { inOneLine } from '../../base/errors.ts'
+import type { Log } from '../../base/log.ts'
+import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
+import { SerialQueue } from '../../base/serial-queue.ts'
+import { attempt, isInstalled, MissingProgramError } from '../../host/command.ts'
+import { loadRuleset } from '../../host/firewall/nftables.ts'
+import { runProgram } from '../../host/firewall/program-failure.ts'
+import { DNS_PORT, socketTypeOf } from '../dns-transport.ts'
+import { readNamedNodes } from '../name-files.ts'
+import { addressTest, type NameServerPlace } from '../name-plan.ts'
+import { removeServerAddress } from '../server-device.ts'
+import { addStableRoute, allowHairpins, readDockerBridges, removeStableRoutes } from './host-settings.ts'
+import { removeIptablesRules, writeIptablesRules } from './iptables-rules.ts'
+import { NO_NAMES_TABLE, namesTable, type WantedRules } from './nft-rules.ts'
+
+export const NO_RULES: WantedRules = { translations: [], holds: [] }
+
+const HEARTBEAT_MS = 1000
+/** Heartbeats without an echo after which the rules are written again. The number doubles, in case the firewall drops them. */
+const MISSES = { first: 2, most: 64 }
+const CHECKS = { retryMs: 1000, intervalMs: 60_000 }
+
+export class NameRules {
+  /** See `NameReport`. */
+  whyNotDiverted: string | null = null
+  problem: string | null = null
+  readonly #place: NameServerPlace
+  readonly #log: Log
+  readonly #queue = new SerialQueue()
+  readonly #checks = new Reconciler({ ...CHECKS, clock: systemClock(), queue: this.#queue, check: () => this.#check() })
+  #wanted = NO_RULES
+  /** The script that the kernel has; `null` if that is not known. */
+  #written: string | null = null
+  #heartbeat: NodeJS.Timeout | undefined
+  #misses = 0
+
+  constructor(place: NameServerPlace, log: Log) {
+    this.#place = place
+    this.#log = log
+  }
+
+  get diverts(): boolean {
+    return this.whyNotDiverted === null
+  }
+
+  /** Finds out whether nft and the kernel can divert queries. Changes nothing. */
+  async chooseProgram(): Promise<void> {
+    const sample = { translations: [{ address: this.#place.address, targets: [this.#place.address] }], holds: [] }
+    try {
+      await runProgram(['nft', '--check', '-f', '-'], { input: namesTable(this.#place, sample, []) })
+    } catch (error) {
+      this.whyNotDiverted =
+        error instanceof MissingProgramError
+          ? 'nft is not installed'
+          : `the kernel lacks NAT in nf_tables, or conntrack zones (${(error as Error).message})`
+    }
+  }
+
+  /** Resolves with whether the kernel has the rules; otherwise `problem` says why. */
+  write(wanted: WantedRules): Promise<boolean> {
+    this.#wanted = wanted
+    return this.#queue.run(() => this.#write())
+  }
+
+  /**
+   * Sends an empty datagram to port 53 of the name server each second. It tells the kernel that the service runs, and it
+   * arrives only while the rules exist, so no program has to list them.
+   */
+  watch(): void {
+    this.#checks.kick()
+    this.#heartbeat = setInterval(() => this.#beat(), HEARTBEAT_MS)
+  }
+
+  noteHeartbeat(): void {
+    this.#misses = 0
+  }
+
+  async stop(): Promise<void> {
+    clearInterval(this.#heartbeat)
+    await this.#checks.stop()
+  }
+
+  #beat(): void {
+    const misses = this.#misses++
+    const isDue = misses % MISSES.most === 0 || Number.isInteger(Math.log2(misses))
+    if (misses >= MISSES.first && isDue) {
+      this.#written = null
+      this.#checks.kick()
+    }
+    // With one socket, conntrack would go on translating after a flush of iptables.
+    const socket = createSocket(socketTypeOf(this.#place.address)).unref()
+    socket.on('error', () => socket.close()).send('', DNS_PORT, this.#place.address, () => socket.close())
+  }
+
+  /** systemd-networkd removes routes that it does not know, and a heartbeat does not pass the accept rule of iptables. */
+  async #check(): Promise<CheckResult> {
+    if (this.diverts)
+      await addStableRoute(this.#place.address).catch(() => {}) // the rules fail too, and report it
+    else this.#written = null
+    return (await this.#write()) ? 'in-sync' : 'retry'
+  }
+
+  async #write(): Promise<boolean> {
+    const isOwnAddress = addressTest(this.#place.subnets)
+    if (this.#wanted.translations.some(({ targets }) => targets.some(isOwnAddress))) allowHairpins()
+    const script = this.diverts ? namesTable(this.#place, this.#wanted, readDockerBridges()) : ''
+    if (script === this.#written) return true
+    try {
+      await (this.diverts ? loadRuleset(script) : writeIptablesRules(this.#place))
+      this.#written = script
+      this.problem = null
+    } catch (error) {
+      const problem = inOneLine(error)
+      if (problem !== this.problem) this.#log.warn('names-rules', `cannot write the rules for names: ${problem}`)
+      this.problem = problem
+    }
+    return this.problem === null
+  }
+}
+
+/** Gives port 53 of the name server's address back. The route stays, because clients may still have stable addresses. */
+export async function removeFirewallRules(): Promise<void> {
+  // nft fails only on a kernel that cannot have the table.
+  if (isInstalled('nft')) await attempt(['nft', '-f', '-'], { input: NO_NAMES_TABLE })
+  await removeIptablesRules()
+}
+
+/** Removes all that a name service has added to the kernel, also if it was killed. */
+export async function removeNameRules(): Promise<void> {
+  await removeFirewallRules()
+  await removeStableRoutes()
+  const own = readNamedNodes().find(({ isThisHost }) => isThisHost)
+  if (own !== undefined) await removeServerAddress(own.address)
+}

@@ -1,0 +1,79 @@
+// A name below any.internal belongs to one host at a time, whichever hosts are off.
+// @module-tag root
+// @module-tag daemon
+import { readdirSync, readFileSync, rmSync } from 'node:fs'
+import { expect, test } from 'vitest'
+import type { NameReport } from '../../../src/names/name-report.ts'
+import { REPORT_SOCKET } from '../../../src/names/name-report.ts'
+import { isStableAddress } from '../../../src/names/shared/stable-range.ts'
+import { ip } from '../../support/host/own-namespace.ts'
+import { type BridgedNode, hostsOnLink, startBridged } from '../../support/names/bridged-node.ts'
+import { NAMES_POLL, storeWith } from '../../support/names/named-node.ts'
+
+const DB = 'db.any.internal'
+
+/** Resolves with the owner of `db`, and then its rivals, as the node sees them. */
+async function hostsOfDb(node: BridgedNode): Promise<(string | null)[]> {
+  const script = 'net.connect(process.argv[1]).pipe(process.stdout)'
+  const { names }: NameReport = JSON.parse(await node.host.evaluate(script, node.machine.pathOf(REPORT_SOCKET)))
+  const db = names.find(({ name }) => name === DB)
+  return [db?.owner?.name ?? null, ...(db?.rivals.map(({ name }) => name).sort() ?? [])]
+}
+
+test('a host keeps its name while it is off, and loses it with its container or its node', {
+  timeout: 400_000,
+}, async () => {
+  const { hosts, router } = await hostsOnLink(3)
+  const store = storeWith({ Type: 'vxlan' })
+  const [one, two, three] = (await Promise.all(
+    ['one', 'two', 'three'].map((name, index) => startBridged(hosts[index]!, name, store)),
+  )) as [BridgedNode, BridgedNode, BridgedNode]
+  const expectHosts = (node: BridgedNode, ...names: (string | null)[]) =>
+    expect.poll(() => hostsOfDb(node), { ...NAMES_POLL, message: `on ${node.name}` }).toEqual(names)
+  const connect = (state: string) =>
+    ip('-n', router, 'link', 'set', 'port0', state === 'on' ? 'master' : 'nomaster', ...(state === 'on' ? ['lan'] : []))
+  await Promise.all([one.serve(), two.serve()])
+  const first = await one.run({ name: 'db' }, 130)
+  const client = await two.run({ name: 'client' }, 130)
+  await expect.poll(() => client.resolve(DB), NAMES_POLL).toSatisfy(isStableAddress)
+  const address = await client.resolve(DB)
+
+  // The third host has never heard from the first, and the second starts again without it.
+  connect('off')
+  await two.service.interrupt()
+  await two.serve()
+  expect(await client.resolve(DB)).toBe(address)
+  await three.run({ name: 'db' }, 130)
+  await three.serve()
+  await expectHosts(two, 'one', 'three')
+  await expectHosts(three, 'one', 'three')
+  expect(await client.connect(address)).toBe('ECONNREFUSED')
+  connect('on')
+  await expect.poll(() => client.connect(address), NAMES_POLL).toContain('db@one')
+
+  // A host that has lost its file learns from its peers that the name is its own.
+  await one.service.interrupt()
+  rmSync(one.machine.pathOf('/var/lib/flannelette-names/shared.json'))
+  await one.serve()
+  await expectHosts(three, 'one', 'three')
+  await expect.poll(() => client.connect(address), NAMES_POLL).toContain('db@one')
+
+  const second = await two.run({ name: 'db' }, 131)
+  await expectHosts(three, 'one', 'three', 'two')
+  await first.remove()
+  await expectHosts(two, null, 'three', 'two')
+  expect(await client.resolve(DB), 'two hosts, of which neither had the name').toBe('ESERVFAIL')
+  expect(await client.connect(address)).toBe('ECONNREFUSED')
+  await second.remove()
+  await expect.poll(() => client.connect(address), NAMES_POLL).toContain('db@three')
+
+  await one.run({ name: 'db' }, 131)
+  await expectHosts(one, 'three', 'one')
+  await Promise.all([three.service.interrupt(), three.daemon.interrupt()])
+  const leases = `${store}/subnets`
+  for (const file of readdirSync(leases).filter((name) =>
+    readFileSync(`${leases}/${name}`, 'utf8').includes('192.0.2.3'),
+  ))
+    rmSync(`${leases}/${file}`)
+  await expect.poll(() => client.connect(address), NAMES_POLL).toContain('db@one')
+})

@@ -15,7 +15,6 @@ import type { ContainerEngine } from '../host/container-engine.ts'
 import { findStatus } from '../model/instances/status-source.ts'
 import { STATUS_FILE } from '../model/state/file-names.ts'
 import type { DaemonStatus } from '../model/status/daemon-status.ts'
-import { backendOf } from '../model/status/status-backend.ts'
 import { Answers } from './answers.ts'
 import { changeProbe } from './change-probe.ts'
 import type { Container } from './containers.ts'
@@ -30,7 +29,7 @@ import { nodesSignature, refreshNodes } from './node-list.ts'
 import { Responder } from './responder.ts'
 import { isRestarting } from './restart.ts'
 import { NameRules, removeFirewallRules } from './rules/name-rules.ts'
-import { findServerDevice, provideServerAddress, removeServerAddress } from './server-device.ts'
+import { provideServerAddress, removeServerAddress } from './server-device.ts'
 import { SharedNames } from './shared/shared-names.ts'
 import { SHARED_DOMAIN, STABLE_RANGES } from './shared/stable-range.ts'
 
@@ -43,17 +42,12 @@ const WAITING_NAME_MS = 30_000
  */
 const SWEEP = { minMs: 250, msPerName: 2 }
 
-const hasTunnel = (status: DaemonStatus): boolean => backendOf(status).carrier === 'tunnel'
-
 /** @throws FlanneletteError `usage`, `port-busy`, `daemon-unreachable`, `host-command` */
 export async function startService(stateDirectory: string, log: Log): Promise<NameService> {
   const { status } = await findStatus({ stateDirectory })
   const place = nameServerOf(status)
-  if (place === null || (hasTunnel(status) && (await findServerDevice(place.address)) === null)) {
-    throw usageError(
-      'this node has no address for the name server',
-      step('Check that the daemon runs, and has a subnet.', sh`flannelette status`),
-    )
+  if (place === null) {
+    throw usageError('this node has no subnet', step('Check that the daemon runs.', sh`flannelette status`))
   }
   const service = new NameService(stateDirectory, place, await readEngineResolver(findEngine(stateDirectory)), log)
   await service.start(status).catch(async (error: unknown) => {
@@ -78,8 +72,6 @@ class NameService {
   /** `null` until the engine has responded. */
   #containers: readonly Container[] | null = null
   #refusals = new Set<string>()
-  /** `null` until the address of the name server has its device. */
-  #hasTunnel: boolean | null = null
 
   constructor(stateDirectory: string, place: NameServerPlace, resolver: EngineResolver, log: Log) {
     this.#stateDirectory = stateDirectory
@@ -205,11 +197,9 @@ class NameService {
     // A daemon that starts has no subnet yet, and has yet to learn whether it is still a node.
     const place = nameServerOf(status)
     if (isRemoved || (place !== null && status.store.reachable)) this.#shared.setRemoved(isRemoved)
-    if (place === null) return
-    if (place.subnets.join() !== this.#place.subnets.join()) return this.#fail('the subnet of this node has changed')
-    if (hasTunnel(status) === this.#hasTunnel) return
-    await (hasTunnel(status) ? removeServerAddress : provideServerAddress)(place.address)
-    this.#hasTunnel = hasTunnel(status)
+    const hasMoved = place !== null && place.subnets.join() !== this.#place.subnets.join()
+    if (hasMoved) this.#fail('the subnet of this node has changed')
+    else await provideServerAddress(this.#place.address)
   }
 
   /** An invitation settles a name that two nodes have, and the status does not show invitations. */

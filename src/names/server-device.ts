@@ -2,23 +2,31 @@
 import { attempt, run } from '../host/command.ts'
 import { type LinkInfo, showJson } from '../host/ip.ts'
 
-/** Resolves with `null` if no device has the address. @throws FlanneletteError `host-command` */
-export async function findServerDevice(address: string): Promise<string | null> {
+const onLoopback = (address: string): string[] => [`${address}/${address.includes(':') ? 128 : 32}`, 'dev', 'lo']
+
+async function devicesWith(address: string): Promise<string[]> {
   // Some versions of ip print an empty object for each other device.
   const links = await showJson<Partial<LinkInfo>>('ip', ['address', 'show', 'to', address])
-  return links.find(({ ifname }) => ifname !== undefined)?.ifname ?? null
+  return links.flatMap(({ ifname }) => ifname ?? [])
 }
 
-const hostPrefix = (address: string): string => `${address}/${address.includes(':') ? 128 : 32}`
+/** Resolves with `null` if no device has the address. @throws FlanneletteError `host-command` */
+export async function findServerDevice(address: string): Promise<string | null> {
+  return (await devicesWith(address))[0] ?? null
+}
 
-/** The name of the backend does not tell whether a device has the address: `extension` may make a tunnel. @throws FlanneletteError */
+/**
+ * Keeps the address on loopback while no other device has it: with a backend that has no tunnel, and while the daemon is stopped.
+ * @throws FlanneletteError `host-command`
+ */
 export async function provideServerAddress(address: string): Promise<void> {
-  if ((await findServerDevice(address)) !== null) return
+  const devices = await devicesWith(address)
   // With this scope, the kernel never chooses the address as the source for another program.
-  await run(['ip', 'address', 'replace', hostPrefix(address), 'dev', 'lo', 'scope', 'host'])
+  if (devices.length === 0) await run(['ip', 'address', 'replace', ...onLoopback(address), 'scope', 'host'])
+  else if (devices.length > 1 && devices.includes('lo')) await removeServerAddress(address)
 }
 
 /** Leaves the address of a tunnel alone. */
 export async function removeServerAddress(address: string): Promise<void> {
-  await attempt(['ip', 'address', 'del', hostPrefix(address), 'dev', 'lo'])
+  await attempt(['ip', 'address', 'del', ...onLoopback(address)])
 }

@@ -11,7 +11,7 @@ import { runProgram } from '../../host/firewall/program-failure.ts'
 import { DNS_PORT, socketTypeOf } from '../dns-transport.ts'
 import { readNamedNodes } from '../name-files.ts'
 import { addressTest, type NameServerPlace } from '../name-plan.ts'
-import { removeServerAddress } from '../server-device.ts'
+import { provideServerAddress, removeServerAddress } from '../server-device.ts'
 import { addStableRoute, allowHairpins, readDockerBridges, removeStableRoutes } from './host-settings.ts'
 import { removeIptablesRules, writeIptablesRules } from './iptables-rules.ts'
 import { NO_NAMES_TABLE, namesTable, type WantedRules } from './nft-rules.ts'
@@ -97,9 +97,10 @@ export class NameRules {
 
   /** systemd-networkd removes routes that it does not know, and a heartbeat does not pass the accept rule of iptables. */
   async #check(): Promise<CheckResult> {
-    if (this.diverts)
-      await addStableRoute(this.#place.address).catch(() => {}) // the rules fail too, and report it
-    else this.#written = null
+    const { address } = this.#place
+    // If ip cannot run, the rules fail too, and report it.
+    await Promise.allSettled([provideServerAddress(address), this.diverts && addStableRoute(address)])
+    if (!this.diverts) this.#written = null
     return (await this.#write()) ? 'in-sync' : 'retry'
   }
 

@@ -17,7 +17,7 @@ const socket = dgram.createSocket('udp4', (name) => console.log(String(name))).o
 socket.connect(80, process.argv[1], () => setInterval(() => socket.send('?', () => {}), 50))`
 
 test('a client follows its server through a restart and a move, by TCP and UDP', LIMIT, async () => {
-  const { nodes, router } = await startNamedNetwork(['one', 'two'])
+  const { nodes, router, store } = await startNamedNetwork(['one', 'two'])
   const [one, two] = nodes
   const client = await one.run({ name: 'client' }, 130)
   let db = await two.run(replicaOf('shop', 'db'), 130)
@@ -55,6 +55,19 @@ test('a client follows its server through a restart and a move, by TCP and UDP',
 
   await one.machine.sh('nft flush ruleset')
   await reached().toMatch(/^shop-db-.@one /)
+
+  await one.daemon.interrupt()
+  await one.machine.sh('ip link del flannel.1 || true')
+  await one.service.interrupt()
+  await one.serve()
+  expect(await client.resolve(DB), 'as after a boot at which the daemon has failed').toBe(address)
+  await reached().toMatch(/^shop-db-.@one /)
+  await one.startDaemon(store)
+  await two.run({ name: 'web' }, 140)
+  await expect
+    .poll(async () => client.connect(await client.resolve('web.any.internal')), NAMES_POLL)
+    .toContain('web@two')
+  await expect.poll(() => one.machine.sh('ip address show lo'), NAMES_POLL).not.toContain(one.address)
 })
 
 test("no connection reaches the next holder of an address, while the client's service is frozen", LIMIT, async () => {

@@ -202,3 +202,27 @@ test('an empty project label names no project, so no owner is stored that would 
   const nodes = [{ name: 'host', address: '10.244.1.0', isThisHost: true }]
   expect(planNames({ containers, nodes, owners: new Map(), subnets: ['10.244.1.0/24'] }).owners.size).toBe(0)
 })
+
+test('a host claims the shared names of all its containers, and serves those of the running ones', () => {
+  const containers = [
+    SHOP,
+    replicaOf('shop', 'db', 2),
+    { ...BLOG, isStopped: true as const },
+    { name: 'web' },
+    { name: 'Web' },
+    { name: 'my.app' },
+  ]
+  const { shared } = planOf({ containers }, [{ ...ONE, name: null }])
+  expect([...shared.labels].sort()).toEqual(['blog-db-1', 'db.blog', 'db.shop', 'shop-db-1', 'shop-db-2', 'web'])
+  expect(shared.served.map(({ name, address }) => `${name} ${address}`)).toEqual([
+    'shop-db-1.any.internal 10.244.1.1',
+    'shop-db-2.any.internal 10.244.1.2',
+    'db.shop.any.internal 10.244.1.1',
+    'db.shop.any.internal 10.244.1.2',
+  ])
+})
+
+test('a host called "any" has no domain of its own', () => {
+  const { served, domains } = planOf({ containers: [SHOP] }, [{ ...ONE, name: 'any' }])
+  expect([served, [...domains]]).toEqual([[], []])
+})

@@ -9,9 +9,21 @@ const LAST = [{ name: 'two', address: '10.244.2.0' }]
 
 test.each([
   ['the first label of its name', [listed('Two.example.org', 2)], ['two 10.244.2.0']],
-  ['none for an unused invitation, or a name that is no label', [listed('two', 2, null), listed('_x', 3)], []],
-  ['its last name while it has none in the store', [listed(null, 2), listed(null, 3)], ['two 10.244.2.0']],
-  ['none if another node has its last name', [listed(null, 2), listed('two', 3)], ['two 10.244.3.0']],
+  [
+    'none without a lease, or with a name that is no label',
+    [listed('two', 2, null), listed('_x', 3)],
+    ['null 10.244.2.0', 'null 10.244.3.0'],
+  ],
+  [
+    'its last name while it has none in the store',
+    [listed(null, 2), listed(null, 3)],
+    ['two 10.244.2.0', 'null 10.244.3.0'],
+  ],
+  [
+    'none if another node has its last name',
+    [listed(null, 2), listed('two', 3)],
+    ['null 10.244.2.0', 'two 10.244.3.0'],
+  ],
 ])('a node gets %s', (_name, nodes, expected) => {
   expect(namedNodes(nodes, LAST).map(({ name, address }) => `${name} ${address}`)).toEqual(expected)
 })

@@ -33,16 +33,20 @@ export class NamedNode {
     await this.machine.sh(
       `sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1; ${NO_UPSTREAM}; rm -rf /etc/docker`,
     )
-    const daemon = this.machine.start(
-      `run --store file:${store} --iface eth0 --workers 1 --host-name ${this.name} ${flags}`.trim(),
-    )
-    this.daemon = daemon
-    await expect.poll(() => statusOf(this.machine), NAMES_POLL).toMatchObject({ pid: daemon.pid, state: 'ready' })
+    await this.startDaemon(store, flags)
     const { subnet } = (await statusOf(this.machine)).lease
     this.address = subnet.split('/')[0]
     await this.machine.sh(`touch /var/lib/flannelette/${engine === 'docker' ? 'docker-network' : 'podman.nft'}
       ${this.engine.pathVariable} ${engine} network create --subnet ${subnet} --label flannelette=true flannelette`)
     return this
+  }
+
+  async startDaemon(store: string, flags = ''): Promise<void> {
+    const daemon = this.machine.start(
+      `run --store file:${store} --iface eth0 --workers 1 --host-name ${this.name} ${flags}`.trim(),
+    )
+    this.daemon = daemon
+    await expect.poll(() => statusOf(this.machine), NAMES_POLL).toMatchObject({ pid: daemon.pid, state: 'ready' })
   }
 
   /** Returns an address of the node's subnet. */

@@ -1,6 +1,6 @@
 // `npm run bench:part -- names`: how soon `flannelette names` serves 1,250 containers, and what it needs while nothing changes.
-// It runs in network and mount namespaces of its own, beside a real daemon and with a real dnsmasq. The engine is the stand-in of
-// the tests.
+// With the argument `lookups`: what its rules cost other lookups. It runs in network and mount namespaces of its own, beside a real
+// daemon. The engine is the stand-in of the tests.
 import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process'
 import { Resolver } from 'node:dns/promises'
 import { once } from 'node:events'
@@ -13,6 +13,7 @@ import { replicaOf } from '../../test/support/names/inspected.ts'
 import { StandInEngine } from '../../test/support/names/stand-in-engine.ts'
 import { until } from '../../test/support/until.ts'
 import { ROUNDS, summary } from '../rounds.ts'
+import { measureLookups } from './lookups.ts'
 
 const CONTAINERS = 1250
 const REPLICAS = 10
@@ -69,7 +70,6 @@ async function measureIdle(pid: number): Promise<void> {
 }
 
 async function measure(): Promise<void> {
-  execFileSync('sh', ['-ec', PREPARE])
   writeFileSync('/run/store/config', JSON.stringify(CONFIG))
   const daemon = start('run', '--store', 'file:/run/store', '--iface', 'eth0', '--host-name', 'bench')
   const engine = new StandInEngine('/run/engine')
@@ -105,7 +105,8 @@ async function measure(): Promise<void> {
 
 addSbinToPath()
 if (process.argv.includes(IN_NAMESPACE)) {
-  await measure()
+  execFileSync('sh', ['-ec', PREPARE])
+  await (process.argv.includes('lookups') ? measureLookups() : measure())
 } else {
   const { status } = spawnSync('unshare', ['--net', '--mount', ...process.argv, IN_NAMESPACE], { stdio: 'inherit' })
   process.exitCode = status ?? 1

@@ -169,7 +169,7 @@ export async function start(): Promise<void> {
   if (['run', 'multicast', 'names'].includes(argv[0] ?? '')) {
     const { limitHeapGrowth, returnCompilerMemory } = await import('./base/heap-limits.ts')
     limitHeapGrowth()
-    if (argv[0] === 'run') returnCompilerMemory()
+    if (argv[0] !== 'multicast') returnCompilerMemory()
   }
   const code = await main(argv, output)
   // A daemon writes only to standard error; `run --help` and `run --version` wait for their reader.

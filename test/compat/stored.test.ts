@@ -17,7 +17,6 @@ import { outputOfBuild, programOf, requireRelease } from '../support/compat/rele
 import { callPluginOf, filesIn, linkContent, recordAndOpen } from '../support/compat/stored.ts'
 import { ENDPOINTS } from '../support/compat/stored-by-node.ts'
 import { PAUSED_UNITS, runServiceScript } from '../support/compat/stored-by-package.ts'
-import { PORT_HOLDER } from '../support/compat/stored-names.ts'
 import { NamespaceSocket } from '../support/host/namespace-socket.ts'
 import { twoPrivateHosts } from '../support/host/setup-steps.ts'
 import { temporaryDirectory } from '../support/host/temporary-directory.ts'
@@ -224,7 +223,7 @@ test('a server of the last release records its peer behind NAT', { tags: ['wireg
   await recordAndOpen('endpoints of WireGuard peers', filesIn(`${files}/vps`, [ENDPOINTS]))
 })
 
-test('the name service of the last release records the DNS server of its host', {
+test('the name service starts beside a DNS server to which the last release has left port 53', {
   tags: ['dnsmasq'],
 }, async (context) => {
   const program = programOf(requireRelease(context))
@@ -235,7 +234,12 @@ test('the name service of the last release records the DNS server of its host', 
   onTestFinished(() => endProcesses([server], PATIENTLY.timeout))
 
   expect((await node.startNames()).isRunning).toBe(false)
-  await recordAndOpen('holder of port 53', filesIn(host.pathOf('/'), [PORT_HOLDER]))
+  const readRecord = () => host.sh('cat /var/lib/flannelette-names/port-holder.json')
+  const record = await readRecord()
+  const web = node.engine.run({ name: 'web', address: node.addressAt(2) })
+  host.start('names', [node.engine.pathVariable])
+  await expect.poll(() => node.resolve('web.one'), PATIENTLY).toBe(web.plan.address)
+  expect(await readRecord(), 'for a rollback').toBe(record)
 })
 
 // These tests do no more than open what they record.

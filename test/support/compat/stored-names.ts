@@ -1,20 +1,10 @@
 // The checks that this build opens what flannelette-names stores.
-import { join } from 'node:path'
 import { expect } from 'vitest'
 import { containerOf } from '../../../src/names/containers.ts'
-import {
-  NODES_FILE,
-  OWNERS_DIRECTORY,
-  PORT_HOLDER_FILE,
-  readNamedNodes,
-  readOwners,
-  readRecordedHolder,
-} from '../../../src/names/name-files.ts'
+import { NODES_FILE, OWNERS_DIRECTORY, readNamedNodes, readOwners } from '../../../src/names/name-files.ts'
 import { planNames } from '../../../src/names/name-plan.ts'
 import { inspected, replicaOf } from '../names/inspected.ts'
 import type { FormatCheck } from './format-check.ts'
-
-export const PORT_HOLDER = 'var/lib/flannelette-names/port-holder.json'
 
 /** Returns the names that this build serves for the service `db` of a project, with the files below `hostRoot`. */
 function namesPlanned(hostRoot: string, project: string): string[] {
@@ -28,10 +18,5 @@ export const NAMES_CHECKS = {
   'owners of names': (_, hostRoot) => {
     expect(namesPlanned(hostRoot, 'blog')).toEqual(['blog-db-1.one.internal', 'db.blog.one.internal'])
     expect(namesPlanned(hostRoot, 'shop')).toContain('db.one.internal')
-  },
-  'holder of port 53': (files, hostRoot) => {
-    const holder = readRecordedHolder(join(hostRoot, PORT_HOLDER_FILE))
-    expect(holder).toEqual(JSON.parse(files[PORT_HOLDER]!))
-    expect(holder).toMatchObject({ program: 'dnsmasq', isOnAllAddresses: true })
   },
 } satisfies Record<string, FormatCheck>

@@ -1,22 +1,17 @@
 // The files of `flannelette names`. They outlast an upgrade and a rollback, so their layout is fixed.
-import { existsSync, readdirSync } from 'node:fs'
-import { isJsonObject, parseJsonObject } from '../base/json-object.ts'
+import { readdirSync } from 'node:fs'
+import { isJsonObject } from '../base/json-object.ts'
 import { orNull } from '../base/or-null.ts'
 import { readOwnFile } from '../base/own-file.ts'
 
 export const NAMES_UNIT = 'flannelette-names'
-/** The service's table in the family `inet` of nftables. */
-export const NAMES_TABLE = 'flannelette-names'
 export const NAMES_DIRECTORY = '/var/lib/flannelette-names'
 /** The last list of nodes, which also serves after a boot without the store. */
 export const NODES_FILE = `${NAMES_DIRECTORY}/nodes.json`
 /** One file for each short name, with the Compose project that it belongs to. It outlasts the project's containers. */
 export const OWNERS_DIRECTORY = `${NAMES_DIRECTORY}/owners`
-/** Exists while the service leaves port 53 to another program. */
-export const PORT_HOLDER_FILE = `${NAMES_DIRECTORY}/port-holder.json`
 /** A restart of the unit keeps it. */
 export const NAMES_RUN_DIRECTORY = '/run/flannelette-names'
-export const DNSMASQ_PID_FILE = `${NAMES_RUN_DIRECTORY}/dnsmasq.pid`
 
 /** The name server responds to this name itself, in every version, so a test does not depend on the servers behind it. */
 export const PROBE_NAME = 'flannelette'
@@ -46,21 +41,4 @@ export function readOwners(directory = OWNERS_DIRECTORY): Map<string, string> {
     if (project) owners.set(name, project)
   }
   return owners
-}
-
-export interface RecordedHolder {
-  readonly program: string
-  readonly unit: string | null
-  readonly isOnAllAddresses: boolean
-}
-
-/** A damaged file still keeps the service off the port. */
-export function readRecordedHolder(path = PORT_HOLDER_FILE): RecordedHolder | null {
-  if (!existsSync(path)) return null
-  const { program, unit, isOnAllAddresses } = orNull(() => parseJsonObject(readOwnFile(path))) ?? {}
-  return {
-    program: typeof program === 'string' ? program : 'another program',
-    unit: typeof unit === 'string' ? unit : null,
-    isOnAllAddresses: isOnAllAddresses === true,
-  }
 }

@@ -10,11 +10,6 @@ async function devicesWith(address: string): Promise<string[]> {
   return links.flatMap(({ ifname }) => ifname ?? [])
 }
 
-/** Resolves with `null` if no device has the address. @throws FlanneletteError `host-command` */
-export async function findServerDevice(address: string): Promise<string | null> {
-  return (await devicesWith(address))[0] ?? null
-}
-
 /**
  * Keeps the address on loopback while no other device has it: with a backend that has no tunnel, and while the daemon is stopped.
  * @throws FlanneletteError `host-command`

@@ -3,10 +3,10 @@ import { familyOf, IP_FAMILIES, type IpFamily } from '../../base/ip-family.ts'
 import { isInstalled } from '../../host/command.ts'
 import { Iptables } from '../../host/firewall/iptables.ts'
 import { runProgram } from '../../host/firewall/program-failure.ts'
+import { NAMES_CHAIN as CHAIN } from '../../host/firewall/verdict/name-service.ts'
 import { DNS_PORT, SERVICE_PORT } from '../dns-transport.ts'
 import type { NameServerPlace } from '../name-plan.ts'
 
-const CHAIN = 'FLANNELETTE-NAMES'
 const HOOKS = { nat: ['PREROUTING', 'OUTPUT'], filter: ['INPUT'] } as const
 type Table = keyof typeof HOOKS
 const TABLES = Object.keys(HOOKS) as Table[]

@@ -203,9 +203,17 @@ function neededForNames(host: Host, paths: readonly Path[]) {
   )
   if (nameServer === undefined || carried?.subnet === undefined) return { localQueries: [], peerQueries: [] }
   const { family, network, subnet, device } = carried
+  // A query over the other family is diverted to the first address of that subnet.
   const localQueries = localPods(host)
-    .filter((pods) => pods.family === family && isEngineBridge(pods.bridge ?? ''))
-    .flatMap(({ pod, bridge }) => nameFlows(network, nameServer, { address: pod!, device: bridge! }, 'input'))
+    .filter((pods) => pods.network !== undefined && pods.subnet !== undefined && isEngineBridge(pods.bridge ?? ''))
+    .flatMap((pods) =>
+      nameFlows(
+        pods.network!,
+        formatAddress(pods.subnet!.address),
+        { address: pods.pod!, device: pods.bridge! },
+        'input',
+      ),
+    )
 
   const present = paths
     .filter((path) => path.family === family)

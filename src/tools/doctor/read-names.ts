@@ -1,4 +1,4 @@
-// Asks the name servers what the containers of this host would ask, and finds other programs on their port.
+// Asks the name servers what the containers of this host would ask.
 import { existsSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -6,34 +6,18 @@ import { containsAddress, parseIpAddress, parseIpPrefix } from '../../../datapla
 import { inOneLine } from '../../base/errors.ts'
 import { orNull } from '../../base/or-null.ts'
 import { kindAt, readRegularFile } from '../../base/own-file.ts'
-import type { Remedy } from '../../base/remedy.ts'
 import { isInstalled, run } from '../../host/command.ts'
-import { hasNetwork, PODMAN } from '../../host/container-engine.ts'
 import { inPodNamespace } from '../../host/pod-namespaces.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { nameOfNode } from '../../model/status/node-names.ts'
-import { backendOf } from '../../model/status/status-backend.ts'
 import type { Container } from '../../names/containers.ts'
-import {
-  type DnsListener,
-  isOnAllAddresses,
-  isOwnDnsmasq,
-  portHolderOf,
-  readDnsListeners,
-} from '../../names/dns-listeners.ts'
-import {
-  DNSMASQ_PID_FILE,
-  NAMES_UNIT,
-  PROBE_NAME,
-  type RecordedHolder,
-  readNamedNodes,
-  readOwners,
-  readRecordedHolder,
-} from '../../names/name-files.ts'
+import { LOOPBACK_ADDRESSES } from '../../names/dns-transport.ts'
+import { NAMES_UNIT, PROBE_NAME, readNamedNodes, readOwners } from '../../names/name-files.ts'
 import { type NameServerPlace, nameServerOf, planNames, type Refusal, type ServedName } from '../../names/name-plan.ts'
-import { freePortRemedy, portNeedsOf } from '../../names/port-conflict.ts'
-import { findServerDevice } from '../../names/server-device.ts'
+import { askNameReport, type NameReport, REPORT_SOCKET } from '../../names/name-report.ts'
+import { PROBE_SHARED_NAME } from '../../names/shared/stable-range.ts'
 import type { NodeView } from '../node/node-view.ts'
+import { type DnsListener, readWildcardListener } from './dns-listeners.ts'
 import { type EngineReading, readEngine } from './read-engine.ts'
 
 type DnsQuery = readonly [server: string, name: string, family: 4 | 6, source?: string]
@@ -73,8 +57,6 @@ export interface Question {
   /** The containers that use this server. The first has asked; without any, this host has. */
   readonly clients: readonly string[]
   readonly result: DnsResult
-  /** True if the packets of the container go to a resolver on the host, and not to the server. */
-  readonly isRelayedByHost?: boolean
   /** Present if the server is that of a peer. */
   readonly peer?: string | undefined
 }
@@ -85,27 +67,30 @@ export interface NameFacts {
   readonly isEnabled: boolean
   /** `null` on a host that uses no names, or whose daemon does not run. */
   readonly service: ServiceFacts | null
-  /** Present if another program has port 53 where the name server or Podman's resolver needs it. */
-  readonly conflict?: PortConflict | undefined
+  /** The program that keeps Podman's resolver from port 53. */
+  readonly portHolder?: DnsListener | null
   /** Present if the queries could not be sent. */
   readonly problem?: string
 }
 
-interface PortConflict {
-  readonly holder: DnsListener
-  readonly cure: Remedy
-  readonly blocksPodman: boolean
+/** A query for a name below any.internal that was not sent to the name server. */
+export interface DivertedQuestion {
+  /** A container without `dns:`; `null` if none runs, so that this host has asked. */
+  readonly client: string | null
+  readonly server: string
+  readonly result: DnsResult
 }
 
 export interface ServiceFacts {
-  /** That of this node's name server; `null` without a tunnel. */
-  readonly address: string | null
+  /** That of this node's name server. */
+  readonly address: string
   /** False if only containers ask for names, and the operator has not turned the service on. */
   readonly isExpected: boolean
-  readonly isListening: boolean
-  /** The program to which the service leaves the port. */
-  readonly recordedHolder: RecordedHolder | null
-  readonly hasDnsmasq: boolean
+  /** `null` if the service does not run, or does not respond. */
+  readonly report: NameReport | null
+  /** `null` unless the service says that queries are diverted. */
+  readonly diverted: DivertedQuestion | null
+  readonly hasNft: boolean
   readonly hasUnit: boolean
   readonly questions: readonly Question[]
   /** The names that the server should resolve to this address, and does not. */
@@ -134,9 +119,12 @@ export async function readContainerFacts(
     const place = view.alive ? nameServerOf(view.status!) : null
     if (place === null) return { ...reading, names: unit }
     try {
-      const host = await readServerHost(view, place, isEnabled)
-      const service = await testService(view.status!, host, reading.engine?.containers ?? [], asksPeers)
-      return { ...reading, names: { ...unit, service, conflict: findConflict(view.status!, host, reading) } }
+      const { network, containers = [] } = reading.engine ?? {}
+      const [service, portHolder] = await Promise.all([
+        testService(view.status!, place, isEnabled, containers, asksPeers),
+        network?.hasHostResolver && isInstalled('ss') ? readWildcardListener() : null,
+      ])
+      return { ...reading, names: { ...unit, service, portHolder } }
     } catch (error) {
       return { ...reading, names: { ...unit, problem: inOneLine(error) } }
     }
@@ -147,59 +135,19 @@ export async function readContainerFacts(
   return read(await readEngine(view))
 }
 
-interface ServerHost extends NameServerPlace {
-  readonly isExpected: boolean
-  readonly usesPodman: boolean
-  /** The device that has the address. */
-  readonly device: string | null
-  /** `null` if they cannot be seen, or do not matter. */
-  readonly listeners: readonly DnsListener[] | null
-}
-
-async function readServerHost(view: NodeView, place: NameServerPlace, isEnabled: boolean): Promise<ServerHost> {
-  // Without systemd, only the record shows that the operator has tried to start the service.
-  const hasBeenTried = !existsSync('/run/systemd/system') && readRecordedHolder() !== null
-  const isExpected = isEnabled || existsSync(DNSMASQ_PID_FILE) || hasBeenTried
-  const usesPodman = hasNetwork(PODMAN, view.stateDirectory)
-  const readsListeners = (isExpected || usesPodman) && isInstalled('ss')
-  const [device, listeners] = await Promise.all([
-    findServerDevice(place.address),
-    readsListeners ? readDnsListeners() : null,
-  ])
-  return { ...place, isExpected, usesPodman, device, listeners }
-}
-
-function findConflict(
-  status: DaemonStatus,
-  { address, device, listeners, usesPodman }: ServerHost,
-  { engine }: EngineReading,
-): PortConflict | undefined {
-  const holder = portHolderOf(listeners ?? [], address)
-  if (holder === null || status.node === null) return undefined
-  const cure = freePortRemedy(holder, portNeedsOf(status.node, device, usesPodman))
-  return { holder, cure, blocksPodman: engine?.network?.hasHostResolver === true && isOnAllAddresses(holder) }
-}
-
 async function testService(
   status: DaemonStatus,
-  { address, subnets, isExpected, device, listeners }: ServerHost,
+  { address, subnets }: NameServerPlace,
+  isEnabled: boolean,
   containers: readonly Container[],
   asksPeers: boolean,
 ): Promise<ServiceFacts | null> {
+  // Without systemd, only the socket shows that the operator has started the service.
+  const isExpected = isEnabled || existsSync(REPORT_SOCKET)
   const clientsByServer = findClients(status, containers)
   const isNeeded = isExpected || clientsByServer.has(address)
   if (!isNeeded && clientsByServer.size === 0) return null
-  const lacksTunnel = device === null && backendOf(status).carrier !== 'tunnel'
-  const host = {
-    address: lacksTunnel ? null : address,
-    isExpected,
-    isListening: listeners?.some(isOwnDnsmasq) ?? false,
-    recordedHolder: readRecordedHolder(),
-    hasDnsmasq: isInstalled('dnsmasq'),
-    hasUnit: existsSync('/run/systemd/system') && [COPIES[0]!, ...PACKAGED_UNITS].some((path) => existsSync(path)),
-  }
-  if (lacksTunnel) return { ...host, questions: [], missing: [], refused: [], peers: [] }
-
+  const reporting = askNameReport()
   // A service that is turned off may have left its list of nodes behind.
   const nodes = isExpected ? readNamedNodes() : []
   const { served, refused, domains } = planNames({ containers, nodes, owners: readOwners(), subnets })
@@ -215,7 +163,9 @@ async function testService(
       peer: peer && (nameOfNode(peer) ?? peer.publicIp),
     }
   }
-  const [[own, ...addresses], ofPeers, ofClients] = await Promise.all([
+  const [report, diverted, [own, ...addresses], ofPeers, ofClients] = await Promise.all([
+    reporting,
+    reporting.then((found) => (found?.whyNotDiverted === null ? askDiverted(containers) : null)),
     askNameServers([
       [address, PROBE_NAME, 4],
       ...sample.map((each): DnsQuery => [address, each.name, each.address.includes(':') ? 6 : 4]),
@@ -226,9 +176,14 @@ async function testService(
   const lacks = (result: DnsResult, wanted: string) =>
     typeof result !== 'string' && !result.some((found) => parseIpAddress(found) === parseIpAddress(wanted))
   return {
-    ...host,
+    address,
+    isExpected,
+    report,
+    diverted,
+    hasNft: isInstalled('nft'),
+    hasUnit: existsSync('/run/systemd/system') && [COPIES[0]!, ...PACKAGED_UNITS].some((path) => existsSync(path)),
     questions: [...(isNeeded ? [{ server: address, clients: [], result: own! }] : []), ...ofClients],
-    missing: sample.filter((each, index) => lacks(addresses[index]!, each.address)),
+    missing: report === null ? [] : sample.filter((each, index) => lacks(addresses[index]!, each.address)),
     refused,
     peers: named.map((peer, index) => ({ name: nameOfNode(peer)!, subnet: peer.subnet, result: ofPeers[index]! })),
   }
@@ -258,14 +213,30 @@ async function askAsClient(
   clients: readonly Container[],
   domain: string | undefined,
 ): Promise<Question> {
-  const [{ pid, resolverFile }] = clients as [Container]
+  const [first] = clients as [Container]
   const direct: DnsQuery = [server, PROBE_NAME, 4]
-  const resolver = /^nameserver\s+(\S+)/m.exec(orNull(() => readRegularFile(resolverFile)) ?? '')?.[1] ?? server
-  const query: DnsQuery =
-    domain === undefined || isIP(resolver) === 0 ? direct : [resolver, `${PROBE_NAME}.${domain}`, 4]
+  const resolver = resolverOf(first) ?? server
+  const query: DnsQuery = domain === undefined ? direct : [resolver, `${PROBE_NAME}.${domain}`, 4]
   // The container may have exited, and the sandbox of the daemon's page may not enter it.
-  const [result] = await askNameServers([query], pid).catch(() => askNameServers([direct]))
-  // Podman's resolver is a process of the host. That of Docker has an address of loopback, and asks from the container.
-  const isRelayedByHost = query[0] !== server && !query[0].startsWith('127.')
-  return { server, clients: clients.map(({ name }) => name), result: result!, isRelayedByHost }
+  const [result] = await askNameServers([query], first.pid).catch(() => askNameServers([direct]))
+  return { server, clients: clients.map(({ name }) => name), result: result! }
+}
+
+/** The kernel diverts a query whatever its server is, so the host asks at an address that no packet leaves for. */
+async function askDiverted(containers: readonly Container[]): Promise<DivertedQuestion> {
+  const ask = async (server: string, container?: Container): Promise<DivertedQuestion> => {
+    const [result] = await askNameServers([[server, PROBE_SHARED_NAME, 4]], container?.pid)
+    return { client: container?.name ?? null, server, result: result! }
+  }
+  const askAsHost = () => ask(LOOPBACK_ADDRESSES[0])
+  const client = containers.find(
+    (each) => each.pid !== 0 && each.addresses.length > 0 && each.nameServers.length === 0 && resolverOf(each) !== null,
+  )
+  return client === undefined ? askAsHost() : ask(resolverOf(client)!, client).catch(askAsHost)
+}
+
+/** Returns the first name server in the container's resolv.conf. */
+function resolverOf({ resolverFile }: Container): string | null {
+  const server = /^nameserver\s+(\S+)/m.exec(orNull(() => readRegularFile(resolverFile)) ?? '')?.[1] ?? ''
+  return isIP(server) === 0 ? null : server
 }

@@ -185,5 +185,7 @@ test('peers get their queries from the pod network, and a node without names may
   await two.machine.sh('ip rule del priority 0')
   await service.interrupt()
   one.engine.run({ name: 'client', address: one.addressAt(2), nameServer: two.address }, one.machine.namespace)
-  expect(await one.findings('name-server')).toMatchObject([{ severity: 'ok' }])
+  expect(await one.findings('name-server')).toMatchObject([
+    { severity: 'warning', message: expect.stringContaining('belongs to two') },
+  ])
 })

@@ -11,6 +11,7 @@ import { Iptables, type IptablesVersion } from '../iptables.ts'
 import { lacksNfTables, programFailure, runProgram } from '../program-failure.ts'
 import { NETFILTER_NAMES } from '../rules.ts'
 import { iptablesChains, parseIptablesSave, type SavedChain } from './iptables-save.ts'
+import { withNameServiceKnown } from './name-service.ts'
 import { nftChains } from './nft-listing.ts'
 import type { BaseChain, HostRuleset } from './ruleset.ts'
 import { savedFileOf } from './saved-chains.ts'
@@ -34,7 +35,7 @@ export async function readRuleset(where: InNamespace = {}): Promise<HostRuleset>
   ])
   // The units of a host load their files into the namespace of process 1.
   const isOfHost = where.namespace === undefined && sharesNetwork(1)
-  const chains = lists.flat().map((chain) => {
+  const chains = withNameServiceKnown(lists.flat()).map((chain) => {
     const savedIn = isOfHost ? savedFileOf(chain.name) : undefined
     return savedIn === undefined ? chain : { ...chain, savedIn }
   })

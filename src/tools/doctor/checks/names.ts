@@ -1,86 +1,101 @@
 // The checks of container names. A setup that may be intended gets a note, because a warning would fail `--strict`.
 
-import { type Command, prefixed, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
+import { type Command, prefixed, sh, step, steps } from '../../../base/remedy.ts'
 import { namedFew, pluralize, sanitize } from '../../../base/text.ts'
 import { installRemedy } from '../../../host/command.ts'
-import { describeHolder, describeRecordedHolder, takePortRemedy } from '../../../names/port-conflict.ts'
+import { groupBy } from '../../../names/name-plan.ts'
+import type { ReportedName } from '../../../names/name-report.ts'
+import { PROBE_ADDRESS, SHARED_DOMAIN } from '../../../names/shared/stable-range.ts'
+import { contestFault, silentOwnerFault } from '../../node/faults/shared-names.ts'
 import { error, type Finding, ok, shownNote, unreadable, warning } from '../../node/finding.ts'
 import { answersBy } from '../evidence.ts'
 import type { Facts } from '../facts.ts'
-import type { NameFacts, Question, ServiceFacts } from '../read-names.ts'
+import type { DivertedQuestion, Question, ServiceFacts } from '../read-names.ts'
+import { podmanResolver } from './podman-resolver.ts'
 
 const MAX_SHOWN_ALIASES = 5
+const MAX_SHOWN_HOST_GROUPS = 10
 const MAX_NAMES_CHARACTERS = 200
 const MAX_SHOWN_REFUSALS = 20
 const ENABLE = sh`systemctl enable --now flannelette-names`
 const RESTART = sh`systemctl restart flannelette-names`
 const SHOW_LOG = sh`journalctl -u flannelette-names`
-const PAGE = 'docs/containers.md#names-across-hosts'
+const PAGE = 'docs/names.md'
 const ADMIT = `Allow port 53 within the pod network (see ${PAGE}).`
 
 const namedClients = (clients: readonly string[]): string => namedFew(clients.map((name) => sanitize(name)))
 const hasFailed = ({ result }: Pick<Question, 'result'>): boolean => typeof result === 'string'
 
-export function nameServers({ names, engine }: Pick<Facts, 'names' | 'engine'>): Finding[] {
+export function nameServers(facts: Pick<Facts, 'names' | 'engine' | 'links' | 'view'>): Finding[] {
+  const { names, engine } = facts
   if (names?.problem !== undefined) return [unreadable(`the name servers could not be asked: ${names.problem}`)]
   const service = names?.service
-  const portFinding = names && findPortFault(names, engine)
-  if (!service) return portFinding ? [portFinding] : []
-  const { address, questions, missing } = service
-  if (address === null) {
-    const remedy =
-      'In the network config, set Backend.Type to a backend with a tunnel, and restart all daemons. The closest to "host-gw" is "vxlan" with Backend.DirectRouting set to true.'
-    return [error('names of containers need a tunnel device, and the backend of this network has none', remedy)]
-  }
-  if (portFinding?.severity === 'error') return [portFinding]
-  const failed = questions.filter(hasFailed)
-  const isDown = failed.some(({ clients }) => clients.length === 0)
-  const findings = failed
-    .filter(({ clients, server }) => clients.length > 0 && !(isDown && server === address))
-    .map((question) => clientFinding(question, service))
-  if (isDown) findings.unshift(deadServerFinding(service, names.isEnabled))
+  if (!service) return podmanResolver(facts)
+  const { address, questions, missing, report, diverted } = service
+  const fault = serviceFault(service, names.isEnabled)
+  const ofClients = questions
+    .filter(({ clients, server }) => clients.length > 0 && !(fault && server === address))
+    .flatMap((question) => clientFinding(question, service) ?? [])
   // A copy of an earlier script has other rules, and a finding of its own.
-  else if (missing.length > 0 && names.copies.length === 0) {
-    findings.push(missingNamesFinding(service, engine))
-  }
-  // A firewall may explain a failed query, but never a busy port.
-  const all = [
-    ...findings.map((finding) => ({ ...finding, causes: ['pods-dns'] })),
-    ...(portFinding ? [portFinding] : []),
-  ]
+  const lacksNames = missing.length > 0 && names.copies.length === 0
+  const own =
+    fault ??
+    (lacksNames ? ofFailedQuery(missingNamesFinding(service, engine)) : diverted && diversionFinding(diverted, address))
+  const all = [...(own ? [own] : []), ...ofClients, ...podmanResolver(facts)]
+  if (report?.whyNotDiverted != null) all.push(notDivertedNote(report.whyNotDiverted, service))
   return all.length > 0 ? all : [ok('the name server of the containers responds')]
 }
 
-/** The other program responds at the address of the name server, so a response alone proves nothing. */
-function findPortFault({ conflict, service, isEnabled }: NameFacts, engine: Facts['engine']): Finding | null {
-  const reload = conflict?.blocksPodman && resumePodman(engine)
-  if (service?.isExpected && (!service.isListening || service.missing.length > 0)) {
-    const start = startCommand(service, isEnabled)
-    const effect = 'no container name resolves through this host'
-    if (conflict !== undefined) {
-      const remedy = steps(conflict.cure, takePortRemedy(conflict.holder.program, start), reload)
-      return error(`${describeHolder(conflict.holder)}, so ${effect}`, remedy)
-    }
-    const { recordedHolder } = service
-    if (recordedHolder !== null) {
-      return error(
-        `${effect}: ${describeRecordedHolder(recordedHolder)}`,
-        takePortRemedy(recordedHolder.program, start),
-      )
-    }
+/** A firewall may explain such a finding. */
+const ofFailedQuery = (finding: Finding): Finding => ({ ...finding, causes: ['pods-dns'] })
+
+/** Another program may respond on port 53 while the service is away, so a response alone proves nothing. */
+function serviceFault(service: ServiceFacts, isEnabled: boolean): Finding | null {
+  const { address, questions, report, hasUnit } = service
+  const ofHost = questions.find(({ clients }) => clients.length === 0)
+  if (ofHost === undefined) return null
+  const clients = questions
+    .filter((each) => each.server === address && hasFailed(each))
+    .flatMap(({ clients }) => clients)
+  const ofClients = clients.length > 0 ? `, and ${namedClients(clients)} cannot resolve any name` : ''
+  const effect = `no name below ${SHARED_DOMAIN} works on this host${ofClients}`
+  const restart = hasUnit
+    ? step('Restart the name service.', RESTART)
+    : step('Stop the name service, and start it again.', sh`flannelette names`)
+  if (report === null) {
+    const start = step('Start the name service.', startCommand(service, isEnabled))
+    const showLog = hasUnit && isEnabled && step('Read the log to see why it stopped.', SHOW_LOG)
+    // The kernel refuses a query to a port that no program has.
+    const mayHang = !hasUnit && ofHost.result === 'silent'
+    const message = `the name service ${isEnabled ? 'is enabled, but ' : ''}does not run or does not respond, so ${effect}`
+    return error(message, steps(showLog, mayHang ? restart : start))
   }
-  if (!conflict?.blocksPodman) return null
-  const effect = "Podman's resolver cannot start, and at a boot it may take the port first"
-  return warning(`${describeHolder(conflict.holder)}, so ${effect}`, steps(conflict.cure, reload))
+  if (report.rulesProblem !== null) {
+    const message = `the name service cannot write its rules, so names may fail: ${sanitize(report.rulesProblem, MAX_NAMES_CHARACTERS)}`
+    return error(message, 'Remove the cause of that error. The service then writes its rules by itself.')
+  }
+  if (!hasFailed(ofHost)) return null
+  const remedy = steps(prefixed('If this host has a firewall, ', ADMIT), prefixed('Otherwise, ', restart))
+  return ofFailedQuery(error(`the name service runs, but queries to ${address} do not reach it, so ${effect}`, remedy))
 }
 
-/** Podman 4 runs a container without its resolver. Podman 5 fails to start the container. */
-function resumePodman(engine: Facts['engine']): Remedy {
-  const failed = (engine?.containers ?? []).filter(({ hasFailedToStart }) => hasFailedToStart).map(({ name }) => name)
-  return steps(
-    step("Start Podman's resolver.", sh`podman network reload --all`),
-    failed.length > 0 && step('Start the containers that Podman could not start.', sh`podman start ${failed}`),
+function diversionFinding({ client, server, result }: DivertedQuestion, address: string): Finding | null {
+  if (typeof result !== 'string' && result.includes(PROBE_ADDRESS)) return null
+  const message = `${sanitize(client ?? 'this host')} cannot resolve names below ${SHARED_DOMAIN} through ${server}, although the name server ${address} responds to this host`
+  const remedy = steps(
+    prefixed('If this host has a firewall, ', client === null ? 'Allow port 53 on loopback.' : ADMIT),
+    `Only plain queries over UDP are diverted. If a resolver encrypts them or blocks the domain, give the containers the name server ${address} with dns: or --dns.`,
   )
+  // A container may have a resolver of its own on purpose.
+  return ofFailedQuery(result === 'silent' ? error(message, remedy) : warning(message, remedy))
+}
+
+function notDivertedNote(why: string, { address, hasNft, hasUnit }: ServiceFacts): Finding {
+  const message = `only containers with the name server ${address} find names, and a name has no stable address, because ${sanitize(why, MAX_NAMES_CHARACTERS)}`
+  const setServer = `Set dns: [${address}] in the Compose file, or run the containers with --dns ${address}.`
+  if (hasNft) return shownNote(message, setServer)
+  const restart = hasUnit ? step('Then restart the name service.', RESTART) : 'Then restart the name service.'
+  return shownNote(message, steps(installRemedy('nft'), restart, prefixed('Or ', setServer)))
 }
 
 function startCommand({ hasUnit }: ServiceFacts, isEnabled: boolean): Command {
@@ -107,44 +122,58 @@ function missingNamesFinding({ address, missing, hasUnit }: ServiceFacts, found:
   )
 }
 
-function deadServerFinding(service: ServiceFacts, isEnabled: boolean): Finding {
-  const { address, questions, hasDnsmasq, hasUnit } = service
-  const own = questions.filter(({ server }) => server === address)
-  const clients = own.flatMap((question) => question.clients)
-  const effect =
-    clients.length > 0 ? `${namedClients(clients)} cannot resolve any name` : 'no container name on this host resolves'
-  const message = `the name server ${address} does not respond, so ${effect}`
-  // The kernel refuses a query to a port that no program has.
-  if (own.some(({ clients, result }) => clients.length === 0 && result === 'silent')) {
-    const restart = hasUnit
-      ? step('Restart the name server.', RESTART)
-      : step('Stop the name server, and start it again.', sh`flannelette names`)
-    return error(
-      message,
-      steps(prefixed('If this host has a firewall, ', ADMIT), prefixed('Otherwise, dnsmasq hangs. ', restart)),
-    )
+function clientFinding(question: Question, service: ServiceFacts): Finding | null {
+  const { server, clients, peer } = question
+  const { address, isExpected, report } = service
+  const message = `the name server ${sanitize(server)} does not respond to ${namedClients(clients)}`
+  if (server === address) {
+    return hasFailed(question) ? ofFailedQuery(error(`${message}, although it responds to this host`, ADMIT)) : null
   }
-  const start = step('Start the name server.', startCommand(service, isEnabled))
-  if (!hasDnsmasq) return error(`${message}; dnsmasq is missing`, steps(installRemedy('dnsmasq'), start))
-  return error(message, steps(hasUnit && isEnabled && step('Read the log to see why it stopped.', SHOW_LOG), start))
+  const setOwn = `Set dns: [${address}] for these containers in the Compose file, or run them with --dns ${address}.`
+  const remedy = steps(
+    !isExpected && step('Start the name service of this node.', startCommand(service, false)),
+    report?.whyNotDiverted == null
+      ? `Remove dns: from the Compose file, or --dns from the command: NAME.${SHARED_DOMAIN} needs neither. Only NAME.HOST.internal needs a name server, and on this host that is ${address}.`
+      : setOwn,
+    'Then create the containers again.',
+  )
+  const owner = peer === undefined ? 'is not that of this host' : `belongs to ${sanitize(peer)}`
+  if (!hasFailed(question)) {
+    const risk = `the name server ${sanitize(server)} of ${namedClients(clients)} ${owner}, so no name resolves there while that host is off`
+    return warning(risk, remedy)
+  }
+  const check = peer !== undefined && step('Or find out why it does not respond.', sh`flannelette doctor`, peer)
+  return ofFailedQuery(error(`${message}; that server ${owner}`, steps(remedy, check)))
 }
 
-function clientFinding({ server, clients, peer }: Question, service: ServiceFacts): Finding {
-  const { address, isExpected } = service
-  const message = `the name server ${sanitize(server)} does not respond to ${namedClients(clients)}`
-  if (server === address) return error(`${message}, although it responds to this host`, ADMIT)
-  if (peer !== undefined && !isExpected) {
-    const check = step('Find out why that name server does not respond.', sh`flannelette doctor`, peer)
-    return error(`${message}; that server belongs to ${sanitize(peer)}`, check)
-  }
-  const start = isExpected ? null : step('Start the name server of this node.', startCommand(service, false))
-  return error(
-    `${message}; this node's name server is ${address}`,
-    steps(
-      start,
-      `Set dns: [${address}] for these containers in the Compose file, or run them with --dns ${address}. Then create the containers again.`,
-    ),
-  )
+/** Hosts often run containers of one name, such as an agent, that no client looks up. So only a name in use gets a warning. */
+export function sharedNames({ names }: Pick<Facts, 'names'>): Finding[] {
+  const all = names?.service?.report?.names ?? []
+  const isInUse = ({ stableAddress }: ReportedName) => stableAddress !== null
+  const groups = (list: readonly ReportedName[], keyOf: (name: ReportedName) => unknown) =>
+    [...groupBy(list, (each) => JSON.stringify(keyOf(each))).values()].map((group) => ({
+      first: group[0]!,
+      names: group.map(({ name }) => name),
+    }))
+  const unreachable = all.filter((each) => isInUse(each) && each.owner?.responds === false)
+  const silent = groups(unreachable, ({ owner }) => owner).map(({ first, names }) => {
+    const { cause, remedy } = silentOwnerFault(names, first.owner!)
+    return warning(cause, remedy)
+  })
+  const isBroken = (each: ReportedName) => each.owner === null && isInUse(each)
+  const contested = all
+    .filter(({ rivals }) => rivals.length > 0)
+    .sort((a, b) => Number(isInUse(b)) - Number(isInUse(a)))
+  const contests = groups(contested, (each) => [each.owner, each.rivals, isBroken(each)]).map(({ first, names }) => {
+    const { cause, remedy } = contestFault(names, first)
+    return (isBroken(first) ? warning : shownNote)(cause, remedy)
+  })
+  const findings = [...silent, ...contests]
+  if (findings.length === 0) return all.length === 0 ? [] : [ok(`each name below ${SHARED_DOMAIN} belongs to one host`)]
+  const more = findings.length - MAX_SHOWN_HOST_GROUPS
+  const rest =
+    more > 0 ? [shownNote(`${pluralize(more, 'more finding')} about names will follow once these are gone`)] : []
+  return [...findings.slice(0, MAX_SHOWN_HOST_GROUPS), ...rest]
 }
 
 /** A host may run without names on purpose. Another check reports a peer that is silent altogether. */
@@ -194,7 +223,7 @@ export function sharedAliases({ engine }: Pick<Facts, 'engine'>): Finding[] {
     const owners = [...projects].map((project) => (project === null ? 'a container without one' : project)).sort()
     const list = sanitize(owners.join(', '), MAX_NAMES_CHARACTERS)
     const message = `on the network "flannelette", the name ${sanitize(alias)} resolves to containers of several Compose projects: ${list}`
-    const remedy = `Use SERVICE.PROJECT.HOST.internal in the clients (see ${PAGE}), or give the services different names.`
+    const remedy = `Use SERVICE.PROJECT.${SHARED_DOMAIN} in the clients (see ${PAGE}), or give the services different names.`
     return shownNote(message, remedy)
   })
 }

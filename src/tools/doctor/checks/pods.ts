@@ -45,7 +45,7 @@ import { type Check, type CniConfig, type Facts, overlayNames, ownSubnets, podBr
 import { connectionFindings } from './connections.ts'
 import { unreadEngine } from './container-engine.ts'
 import { podsDns, podsMasqueraded, podsOutside } from './flows.ts'
-import { nameServers, namesCopy, peerNameServers, refusedNames, sharedAliases } from './names.ts'
+import { nameServers, namesCopy, peerNameServers, refusedNames, sharedAliases, sharedNames } from './names.ts'
 
 export const POD_CHECKS: readonly Check[] = [
   { id: 'bridge-address', evaluate: bridgeAddress },
@@ -64,6 +64,7 @@ export const POD_CHECKS: readonly Check[] = [
   { id: 'engine-network', evaluate: engineNetwork },
   { id: 'name-server', evaluate: nameServers, causes: ['daemon', 'overlay-device', 'engine-network'] },
   { id: 'peer-name-servers', evaluate: peerNameServers },
+  { id: 'shared-names', evaluate: sharedNames },
   { id: 'refused-names', evaluate: refusedNames },
   { id: 'names-copy', evaluate: namesCopy },
   { id: 'shared-alias', evaluate: sharedAliases },

@@ -50,6 +50,7 @@ test('finds nothing on a healthy host, and looks at everything', () => {
     'engine-network',
     'name-server',
     'peer-name-servers',
+    'shared-names',
     'refused-names',
     'names-copy',
     'shared-alias',

@@ -1,13 +1,16 @@
 // What doctor says about name servers, copies of flannelette-names, and names that Compose projects share.
 import { expect, test } from 'vitest'
 import { DOCKER } from '../../../../../src/host/container-engine.ts'
-import { containerOf, type InspectedContainer } from '../../../../../src/names/containers.ts'
+import { containerOf } from '../../../../../src/names/containers.ts'
+import type { ReportedName } from '../../../../../src/names/name-report.ts'
+import { PROBE_ADDRESS } from '../../../../../src/names/shared/stable-range.ts'
 import {
   nameServers,
   namesCopy,
   peerNameServers,
   refusedNames,
   sharedAliases,
+  sharedNames,
 } from '../../../../../src/tools/doctor/checks/names.ts'
 import { POD_CHECKS } from '../../../../../src/tools/doctor/checks/pods.ts'
 import type { Facts } from '../../../../../src/tools/doctor/facts.ts'
@@ -19,6 +22,8 @@ const UNIT = '/etc/systemd/system/flannelette-names.service'
 const OWN = '10.244.1.0'
 const ENGINE = { engine: DOCKER, isRecorded: true, network: null, containers: [], damaged: [] }
 
+const REPORT = { pid: 7, whyNotDiverted: null, rulesProblem: null, names: [] }
+
 const asked = (result: ServiceFacts['questions'][0]['result'], clients: string[] = [], server = OWN) => ({
   server,
   clients,
@@ -29,9 +34,9 @@ function factsWith(service: Partial<ServiceFacts>, names: Partial<NameFacts> = {
   const healthy = {
     address: OWN,
     isExpected: true,
-    isListening: true,
-    recordedHolder: null,
-    hasDnsmasq: true,
+    report: REPORT,
+    diverted: { client: 'web', server: '127.0.0.11', result: [PROBE_ADDRESS] },
+    hasNft: true,
     hasUnit: true,
     questions: [asked([])],
     missing: [],
@@ -44,9 +49,10 @@ function factsWith(service: Partial<ServiceFacts>, names: Partial<NameFacts> = {
   } as unknown as Facts
 }
 
-const DEAD = { questions: [asked('refused'), asked('refused', ['web'])] }
-const HOLDER = { address: '0.0.0.0', program: 'unbound', pid: 7, commandLine: [], unit: 'unbound.service' }
-const CONFLICT = { holder: HOLDER, cure: 'Move it.', blocksPodman: false }
+const DEAD = { report: null, diverted: null, questions: [asked('refused'), asked('refused', ['web'])] }
+const UNDIVERTED = { report: { ...REPORT, whyNotDiverted: 'nft is not installed' }, diverted: null }
+const OF_PEER = { ...asked([], ['web'], '10.244.2.0'), peer: 'two' }
+const divertedWith = (result: 'silent' | []) => ({ diverted: { client: 'web', server: '127.0.0.11', result } })
 const MISSING = { missing: [{ name: 'db.one.internal', address: '10.244.1.130', pid: 1 }] }
 
 test.each<[string, Facts, RegExp]>([
@@ -56,11 +62,25 @@ test.each<[string, Facts, RegExp]>([
     factsWith(DEAD, { isEnabled: false }),
     /^error .* web cannot resolve .*`systemctl enable --now flannelette-names`/,
   ],
-  ['has failed', factsWith(DEAD), /^error .*`journalctl .*`systemctl restart flannelette-names`/],
+  ['has failed', factsWith(DEAD), /^error .* is enabled, but .*`journalctl .*`systemctl restart flannelette-names`/],
   [
-    'lacks dnsmasq',
-    factsWith({ ...DEAD, hasDnsmasq: false }),
-    /^error .* dnsmasq is missing; Install .*dnsmasq.*`systemctl restart/,
+    'is down, while another program responds on its port',
+    factsWith({ ...DEAD, questions: [asked([]), asked([], ['web'])] }),
+    /^error .* does not run .* on this host; /,
+  ],
+  [
+    'cannot write its rules',
+    factsWith({ report: { ...REPORT, rulesProblem: 'nft: out of memory' } }),
+    /^error .* nft: out of memory/,
+  ],
+  ['gets no diverted query', factsWith(divertedWith('silent')), /^error web cannot resolve .* allow port 53/],
+  ["is bypassed by a container's resolver", factsWith(divertedWith([])), /^warning web .* through 127.0.0.11/],
+  ['lacks nft', factsWith({ ...UNDIVERTED, hasNft: false }), /^note .*nftables.*restart flannelette-names.*dns: /],
+  ['runs on a kernel that cannot divert', factsWith(UNDIVERTED), /^note .*; Set dns: \[10.244.1.0\]/],
+  [
+    'belongs to another host, and responds',
+    factsWith({ questions: [asked([]), OF_PEER] }),
+    /^warning .* of web belongs to two, .*; Remove dns: .* 10.244.1.0/,
   ],
   ['is silent', factsWith({ questions: [asked('silent')] }), /^error .*a firewall, allow port 53/],
   ['has no unit', factsWith({ ...DEAD, hasUnit: false }), /^error .*`flannelette names`/],
@@ -72,62 +92,65 @@ test.each<[string, Facts, RegExp]>([
   [
     'is that of an earlier subnet',
     factsWith({ questions: [asked('silent', ['web'], '10.244.7.0')] }),
-    /^error .*10.244.7.0 .*; Set dns: \[10.244.1.0\]/,
+    /^error .*10.244.7.0 .*; Remove dns: .* 10.244.1.0/,
   ],
   ['lacks a name', factsWith(MISSING), /^error .* does not resolve db.one.internal .*`flannelette names --restart`/],
   ['lacks a name, and knows no engine', factsWith(MISSING, {}, false), /^error .*`flannelette docker-network`/],
   ['is a copy with other rules', factsWith(MISSING, { copies: [UNIT] }), /^ok /],
   ['cannot be asked', factsWith({}, { service: null, problem: 'too slow' }), /^unseen .*: too slow/],
   [
-    'has lost its port to a program that responds in its place',
-    factsWith({ isListening: false }, { conflict: CONFLICT }),
-    /^error unbound \(unbound.service\) has port 53 .*; Move it.*`rm -f \S+ && systemctl restart flannelette-names`/,
-  ],
-  ['shares its port without harm', factsWith({}, { conflict: CONFLICT }), /^ok /],
-  [
-    'leaves its port to a program that does not run now',
-    factsWith({ ...DEAD, isListening: false, recordedHolder: { ...HOLDER, isOnAllAddresses: true } }),
-    /^error .* leaves port 53 to unbound.*`rm -f /,
-  ],
-  [
-    "is off, while another program has the port of Podman's resolver",
-    factsWith({}, { service: null, conflict: { ...CONFLICT, blocksPodman: true } }),
-    /^warning unbound .*; Move it.*`podman network reload --all`/,
-  ],
-  [
     'is off, while that of a peer is silent',
-    factsWith({ isExpected: false, questions: [{ ...asked('silent', ['web'], '10.244.2.0'), peer: 'two' }] }),
+    factsWith({ isExpected: false, questions: [{ ...OF_PEER, result: 'silent' }] }),
     /^error .*\(on two\): `flannelette doctor`/,
   ],
-  ['has no tunnel', factsWith({ address: null }), /^error .* need a tunnel/],
 ])('a name server that %s', (_name, facts, pattern) => {
   const lines = nameServers(facts).map(({ severity, message, remedy }) => `${severity} ${message}; ${remedy}`)
   expect(lines).toEqual([expect.stringMatching(pattern)])
 })
 
-test('a closed firewall may hide the remedy for a failed query, but not that for a busy port', () => {
+test('a closed firewall may hide the remedy for a failed query, but not that for a stopped service', () => {
   const { causes: ofCheck = [] } = POD_CHECKS.find(({ id }) => id === 'name-server')!
   const causesOf = (facts: Facts) => [...ofCheck, ...(nameServers(facts)[0]!.causes ?? [])]
   expect(causesOf(factsWith({ questions: [asked([]), asked('silent', ['web'])] }))).toContain('pods-dns')
-  expect(causesOf(factsWith({ isListening: false }, { conflict: CONFLICT }))).not.toContain('pods-dns')
+  expect(causesOf(factsWith(DEAD))).not.toContain('pods-dns')
 })
 
-test('the remedy for a busy port starts the containers that Podman could not start, and no others', () => {
-  const inState = (name: string, State: InspectedContainer['State']) =>
-    containerOf({ ...inspected({ name }, State.Pid), State })!
-  const containers = [
-    inState('web', { Pid: 0, Error: 'aardvark-dns failed to start' }),
-    inState('stopped', { Pid: 0, Error: '' }),
-    inState('running', { Pid: 7, Error: 'aardvark-dns failed to start' }),
-  ]
-  const { names } = factsWith({ isListening: false }, { conflict: { ...CONFLICT, blocksPodman: true } })
-  const [finding] = nameServers({ names, engine: { ...ENGINE, containers } })
-  expect(commandsOfSteps(finding).at(-1)).toBe('podman start web')
+const hostNamed = (name: string, responds = true) => ({ name, address: OWN, isThisHost: name === 'one', responds })
+const DB = { name: 'db.any.internal', stableAddress: null, owner: hostNamed('one'), targets: [], rivals: [] }
+const IN_USE = { stableAddress: '244.1.2.3' }
+
+test.each<[string, Partial<ReportedName>, RegExp, string[]]>([
+  ['one host', IN_USE, /^ok /, []],
+  ['two hosts', { rivals: [hostNamed('two')] }, /^note .* on two claim db.*, web.*; one .this host. has the name/, []],
+  [
+    'two hosts, whose owner is off',
+    { owner: hostNamed('two', false), rivals: [hostNamed('one')] },
+    /^note .*; two has the name/,
+    ['flannelette remove-node two'],
+  ],
+  [
+    'neither host',
+    { ...IN_USE, owner: null, rivals: [hostNamed('two'), hostNamed('three')] },
+    /^warning containers on two.* three .* none of these hosts/,
+    [],
+  ],
+  [
+    'a silent host, in use here',
+    { ...IN_USE, owner: hostNamed('two', false) },
+    /^warning the name service of two does not respond/,
+    ['flannelette doctor', 'flannelette remove-node two'],
+  ],
+  ['a silent host, not in use here', { owner: hostNamed('two', false) }, /^ok /, []],
+])('names of %s', (_name, fields, pattern, commands) => {
+  const names = ['db', 'web'].map((label) => ({ ...DB, ...fields, name: `${label}.any.internal` }))
+  const findings = sharedNames(factsWith({ report: { ...REPORT, names } }))
+  expect(findings.map(({ severity, message }) => `${severity} ${message}`)).toEqual([expect.stringMatching(pattern)])
+  expect(commandsOfSteps(findings[0])).toEqual(commands)
 })
 
 test('a host that uses no names gets no finding', () => {
   const facts = factsWith({}, { service: null })
-  expect([nameServers, peerNameServers, refusedNames].flatMap((check) => check(facts))).toEqual([])
+  expect([nameServers, sharedNames, peerNameServers, refusedNames].flatMap((check) => check(facts))).toEqual([])
 })
 
 test('a peer without a name server, and a refused name, are notes that are always shown', () => {

@@ -36,7 +36,7 @@ MULTICAST_COMMANDS='ddsperf:cyclonedds-tools avahi-daemon:avahi-daemon avahi-bro
 LONG_COMMANDS="$BENCH_COMMANDS sshd:openssh-server curl:curl git:git nebula:nebula ovs-vswitchd:openvswitch-switch"
 LONG_COMMANDS+=' prometheus:prometheus promtool:prometheus zsh:zsh fish:fish'
 LONG_COMMANDS+=" $MULTICAST_COMMANDS $BROWSER_COMMANDS firefox-esr:firefox-esr"
-PACKAGE_COMMANDS='mmdebstrap:mmdebstrap systemd-nspawn:systemd-container readelf:binutils pgrep:procps'
+PACKAGE_COMMANDS='mmdebstrap:mmdebstrap systemd-nspawn:systemd-container readelf:binutils pgrep:procps nginx:nginx'
 # test/support/package/clean-machine.ts boots the roots in this folder and never writes to them.
 CACHE=/var/cache/flannelette-test
 # What docs/containers.md installs, and the program of its image.
@@ -120,12 +120,6 @@ make_manager_root() { # suite, further packages
   local units='docker.service docker.socket containerd.service etcd firewalld NetworkManager redis-server'
   make_root "$1-managers" "$1" --dpkgopt=force-unsafe-io --customize-hook="chroot \"\$1\" systemctl --quiet disable $units" \
     --include="$CONTAINER_HOST_PACKAGES $MANAGER_PACKAGES ${2:-}"
-}
-
-# test/support/package/names-recipe.ts copies these files to a host.
-unpack_name_servers() {
-  make_root bookworm-names bookworm --variant=extract --include=dnsmasq-base
-  make_root trixie-names trixie --variant=extract --include=dnsmasq-base
 }
 
 # test/support/pairs/site-host.ts installs these packages on hosts that reach no mirror.
@@ -263,7 +257,6 @@ case $MODE in uml | ci | all) [ "$(uname -m)" != "$GUEST_MACHINE" ] || unpack_gu
 case $MODE in boards | all) [ "$(uname -m)" != "$GUEST_MACHINE" ] || make_amd64_boards ;; esac
 [ "$MODE" != boards ] || make_arm64_board
 [ "$MODE" != boards ] || unpack_guest_kernel --with-cards
-case $MODE in package | all) unpack_name_servers ;; esac
 case $MODE in package | ci | all) download_services bookworm ;; esac
 case $MODE in package | all) download_services trixie ;; esac
 case $MODE in package | all) cache_dependencies ;; esac

@@ -4,7 +4,6 @@ import { ip } from '../../support/host/own-namespace.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import type { CleanMachine } from '../../support/package/clean-machine.ts'
 import { MANAGER_ROOTS, Switch, startDocker } from '../../support/package/container-host.ts'
-import { enableNames, NAME_SERVER_ROOTS, packNameServers } from '../../support/package/names-recipe.ts'
 import { packageObstacle, packInto } from '../../support/package/release.ts'
 import { BUSYBOX_IMAGE, HOST_POLL } from '../../support/package/web-container.ts'
 
@@ -13,10 +12,8 @@ const ENGINES = ['docker', 'podman-restart']
 const LONGEST_WAIT_S = 45
 
 const SET_UP = `
-systemctl disable --now etcd
 dpkg --install flannelette_*.deb
-flannelette init
-flannelette podman-network
+flannelette init --engine podman
 podman run -d --name web --restart always --stop-signal KILL --network flannelette ${BUSYBOX_IMAGE} httpd -f
 # As release 0.11.0 wrote it.
 sed -i '/^After=/a Before=podman-restart.service' /etc/systemd/system/flannelette-podman.service
@@ -44,15 +41,14 @@ async function expectEnginesStart(host: CleanMachine): Promise<void> {
 
 test.for([12, 13] as const)('on Debian %i, the engines wait for flannelette, with a limit', async (debian, context) => {
   const root = MANAGER_ROOTS[debian]
-  const obstacle = packageObstacle(root, ...Object.values(NAME_SERVER_ROOTS))
+  const obstacle = packageObstacle(root)
   if (obstacle !== null) context.skip(obstacle)
   const shared = temporaryDirectory()
-  await Promise.all([packInto(shared), packNameServers(shared)])
+  await packInto(shared)
   const lan = new Switch()
   const host = await lan.boot(1, root, shared)
   await startDocker(host)
   await host.run(SET_UP)
-  await enableNames(host)
   await host.run(RECORD_SHUTDOWN)
   // With a daemon that never starts, the boot does not reach its default target.
   host.waitOnlyFor('basic.target')

@@ -6,6 +6,7 @@ import { liveBehindFirewalls } from '../../support/package/compose-life.ts'
 import { type ComposeHostPlan, ComposeSite, runWithRules } from '../../support/package/compose-site.ts'
 import { MANAGER_ROOTS } from '../../support/package/container-host.ts'
 import { expectRefusal } from '../../support/package/docker-life.ts'
+import { nameServerOf } from '../../support/package/names-recipe.ts'
 import { packageObstacle, packInto } from '../../support/package/release.ts'
 import { BUSYBOX_IMAGE, HOST_POLL, JOIN_LINE } from '../../support/package/web-container.ts'
 
@@ -39,8 +40,6 @@ test.for([
     const onBoth = <Result>(step: (number: number) => Promise<Result>) => Promise.all([step(1), step(2)])
     await onBoth((number) => site.install(number))
     await runWithRules(site.host(2), JOIN_LINE.exec(await runWithRules(site.host(1), 'flannelette init'))![0])
-    const [fixedAddress] = await onBoth((number) => site.createNetwork(number))
-    site.writeComposeFile(fixedAddress)
 
     const startAnother = `${engine} run -d --network flannelette --restart always --stop-signal KILL ${BUSYBOX_IMAGE} httpd -f`
     await onBoth(async (number) => {
@@ -53,6 +52,8 @@ test.for([
     else await site.host(1).run('flannelette network set Backend.Type=wireguard')
 
     const first = site.host(1)
+    const fixedAddress = (await nameServerOf(first)).replace(/0$/, '192')
+    await first.run(startAnother.replace(' -d ', ` -d --ip ${fixedAddress} `))
     const containers = (await usedAddresses(first, engine)).length
     for (let reboot = 1; reboot <= REBOOTS; reboot++) {
       await onBoth(async (number) => {

@@ -12,9 +12,7 @@ import {
 import type { CleanMachine } from '../../support/package/clean-machine.ts'
 import { findingsOf, NamedProjects } from '../../support/package/named-projects.ts'
 import { packInto } from '../../support/package/release.ts'
-import { BUSYBOX_IMAGE, HOST_POLL } from '../../support/package/web-container.ts'
-
-type Engine = 'docker' | 'podman'
+import { BUSYBOX_IMAGE, type Engine, HOST_POLL } from '../../support/package/web-container.ts'
 
 const NAMES = { 'db.shop': 'shop' }
 /** Gives a container the host's getent. */
@@ -40,7 +38,9 @@ async function expectSameResponses(host: CleanMachine, engine: Engine, servers: 
   const without = await ask('plain')
   expect(without).toMatch(/^plain 10\./m)
   await expect.poll(() => ask('named'), { ...HOST_POLL, message: servers.join(', ') }).toBe(without)
-  await host.run(`${engine} rm --force plain named`)
+  await host.run('systemctl stop flannelette-names')
+  expect(await ask('plain'), 'without the name service').toBe(without)
+  await host.run(`systemctl start flannelette-names; ${engine} rm --force plain named`)
   return without
 }
 
@@ -97,26 +97,14 @@ test.for(['docker', 'podman'] as const)(
       expect
         .poll(() => first.run('busybox nslookup -type=a tv.test 192.0.2.2 || true'), { ...HOST_POLL, message })
         .toContain('192.0.2.70')
-    await second.run(`${engine} rm --force $(${engine} ps --all --quiet)
-      systemctl disable --now flannelette-names\n${START_HOUSE_DNS}`)
+    await hosts.installDnsmasq()
+    await second.run(`${engine} rm --force $(${engine} ps --all --quiet)\n${START_HOUSE_DNS}`)
     await expectHouseDns('at first')
-    expect((await second.attempt('systemctl enable --now flannelette-names')).exitCode).toBe(1)
+    if (engine === 'podman') await runSteps((await findingsOf(second, 'name-server'))[0], (line) => second.run(line))
+    await hosts.compose('shop', 'up -d')
+    await hosts.expectNames(NAMES, 'beside a DNS server')
     await hosts.site.reboot(2)
     await expectHouseDns('after a boot')
-    const [conflict] = await findingsOf(second, 'name-server')
-    expect(conflict).toMatchObject({ severity: 'error', message: expect.stringContaining('house.service') })
-    await runSteps(conflict, (line) => second.run(line))
-    await hosts.compose('shop', 'up -d')
-    await hosts.expectNames(NAMES, 'after the cure')
-    await hosts.site.reboot(2)
-    await expectHouseDns('after the cure and a boot')
-    await hosts.expectNames(NAMES, 'after the cure and a boot')
-
-    // The service is enabled, but has never run and so has seen no conflict.
-    await second.run(`${engine} rm --force $(${engine} ps --all --quiet); systemctl stop flannelette-names
-      rm -r /var/lib/flannelette-names\n${START_HOUSE_DNS}`)
-    await hosts.site.reboot(2)
-    await expect.poll(() => second.run('ls /var/lib/flannelette-names'), HOST_POLL).toContain('port-holder.json')
-    await expectHouseDns('after a first start in a boot')
+    await hosts.expectNames(NAMES, 'after a boot')
   },
 )

@@ -119,5 +119,7 @@ async function expectLeaveToStopNames(host: CleanMachine): Promise<void> {
   expect(await host.run('flannelette leave --yes 2>&1')).toContain('flannelette-names.service')
   const state = await host.run('systemctl show -p ActiveState -p UnitFileState flannelette-names')
   expect(state).toBe('ActiveState=inactive\nUnitFileState=disabled')
-  expect(await host.run('pgrep dnsmasq || true; find /run /var/lib -maxdepth 1 -name flannelette-names')).toBe('')
+  expect(
+    await host.run('nft list tables | grep names || true; find /run /var/lib -maxdepth 1 -name flannelette-names'),
+  ).toBe('')
 }

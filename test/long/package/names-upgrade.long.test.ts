@@ -7,7 +7,8 @@ import { requireRelease } from '../../support/compat/releases.ts'
 import { MANAGERS } from '../../support/package/managed-hosts.ts'
 import { findingsOf, NamedProjects } from '../../support/package/named-projects.ts'
 import { packDeb } from '../../support/package/release.ts'
-import { BUSYBOX_IMAGE, HOST_POLL } from '../../support/package/web-container.ts'
+import { containerOf } from '../../support/package/shop.ts'
+import { BUSYBOX_IMAGE, HOST_POLL, JOIN_LINE } from '../../support/package/web-container.ts'
 import { ROOT } from '../../support/rules/source-tree.ts'
 
 const OWNERS = '/var/lib/flannelette-names/owners'
@@ -25,6 +26,12 @@ async function startHosts(root: string, engine: 'docker' | 'podman', context: Te
   copyFileSync(await packDeb(root), `${hosts.shared}/flannelette_first.deb`)
   copyFileSync(await packDeb(ROOT), `${hosts.shared}/new.deb`)
   await hosts.start('.deb')
+  if (root !== ROOT) {
+    await hosts.installDnsmasq()
+    await hosts.onBoth((host) =>
+      host.run(`flannelette ${engine}-network --fixed-range; systemctl enable --now flannelette-names`),
+    )
+  }
   await hosts.compose('shop', 'up -d')
   return hosts
 }
@@ -42,31 +49,56 @@ ${engine} run -d --name client --network flannelette --dns $(cat /etc/name-serve
   while busybox sleep 0.05; do for name in db.shop.host1.internal db.shop.host2.internal outside.test; do
     busybox nslookup -type=a $name | busybox grep -q ^Name && echo ok || echo failed $name; done; done'`
 
+/** Prints the engine's networks, the state of the name service, and the firewall's rules. */
+const setUpOf = (engine: string): string => `
+${engine} network ls --format {{.Name}}
+systemctl show -p ActiveState -p UnitFileState flannelette-names
+nft list tables | grep names || true
+ufw status`
+
 test.for(['docker', 'podman'] as const)(
   'with %s behind ufw, no lookup fails in an upgrade from the last release, and a rollback keeps the names',
   LIMIT,
   async (engine, context) => {
     const hosts = await startHosts(requireRelease(context), engine, context)
     hosts.site.lan.serveOutside()
-    await hosts.onBoth((host) => host.run(`${MANAGERS.ufw.start()}\n${UFW_RULES}`))
+    const first = hosts.site.host(1)
+    // This host has an engine, but no names. While it runs the last release, the first host may roll back.
+    const unnamed = await hosts.site.install(3)
+    await unnamed.run(JOIN_LINE.exec(await first.run('flannelette token'))![0])
+    for (const host of [first, hosts.site.host(2), unnamed]) await host.run(`${MANAGERS.ufw.start()}\n${UFW_RULES}`)
+    await first.run(
+      `${engine} run -d --name hello -h hello --network flannelette --stop-signal KILL ${BUSYBOX_IMAGE} httpd -f`,
+    )
     await hosts.expectNames({ 'db.shop': 'shop' }, 'before the upgrade')
     const rules = await hosts.onBoth((host) => host.run('ufw status'))
     await hosts.onBoth((host) => host.run(`${lookUpInContainer(engine)}\n${LOOK_UP_ALL_THE_TIME}`))
-    const install = async (file: string): Promise<void> => {
-      for (const number of [1, 2]) {
-        const host = hosts.site.host(number)
-        await host.run(`dpkg --install ${file}`)
-        await hosts.expectNames({ 'db.shop': 'shop' }, `with ${file} on host ${number}`)
-      }
+    const install = async (file: string, number: number): Promise<void> => {
+      await hosts.site.host(number).run(`dpkg --install ${file}`)
+      await hosts.expectNames({ 'db.shop': 'shop' }, `with ${file} on host ${number}`)
     }
-    await install('new.deb')
+    for (const number of [1, 2]) {
+      await install('new.deb', number)
+      // The container has run since before the upgrade, and has no `dns:`.
+      const fetch = `${engine} exec ${containerOf('db', engine)} wget -qO- -T 5 http://hello.any.internal/etc/hostname`
+      await expect.poll(() => hosts.site.host(number).run(fetch), HOST_POLL).toBe('hello')
+    }
     await hosts.onBoth(async (host) => {
       expect(await host.run(`(cat /var/tmp/lookups; ${engine} logs client) | sort -u`)).toBe('ok')
     })
+    expect(await hosts.onBoth((host) => host.run('ufw status'))).toEqual(rules)
 
     // A rollback restarts the daemon, so lookups fail while the tunnel is away.
-    await install('flannelette_first.deb')
+    for (const number of [1, 2]) await install('flannelette_first.deb', number)
     expect(await hosts.onBoth((host) => host.run('ufw status'))).toEqual(rules)
+    await hosts.onBoth(async (host) => expect(await host.run('nft list tables')).not.toContain('names'))
+
+    const before = await unnamed.run(setUpOf(engine))
+    expect(before).not.toContain('flannelette')
+    await unnamed.run('dpkg --install new.deb')
+    await hosts.site.reboot(3)
+    await unnamed.run('flannelette status --wait --for ready --timeout 2m')
+    expect(await unnamed.run(setUpOf(engine))).toBe(before)
   },
 )
 
@@ -121,7 +153,9 @@ test(
 
     await first.run('dpkg --purge flannelette')
     expect(
-      await first.run(`pgrep dnsmasq || true; find /etc /run /usr /var/lib -xdev -name '*flannelette-names*'`),
+      await first.run(
+        `nft list tables | grep names || true; find /etc /run /usr /var/lib -xdev -name '*flannelette-names*'`,
+      ),
     ).toBe('')
   },
 )

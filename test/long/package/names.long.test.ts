@@ -1,4 +1,4 @@
-// The application of docs/containers.md finds redis by name, also after the first disk is lost without a backup.
+// The application of docs/containers.md finds its database by name, also after the first disk is lost without a backup.
 // @module-tag debian-etcd
 
 import { copyFileSync, realpathSync } from 'node:fs'
@@ -10,40 +10,29 @@ import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import type { CleanMachine } from '../../support/package/clean-machine.ts'
 import { type ComposeHostPlan, ComposeSite, runWithRules } from '../../support/package/compose-site.ts'
 import { MANAGER_ROOTS } from '../../support/package/container-host.ts'
-import {
-  exampleWithNames,
-  installNames,
-  NAME_SERVER_ROOTS,
-  nameServerOf,
-  packNameServers,
-} from '../../support/package/names-recipe.ts'
+import { nameServerOf } from '../../support/package/names-recipe.ts'
 import { packageObstacle, packInto } from '../../support/package/release.ts'
+import { containerOf } from '../../support/package/shop.ts'
 import { BUSYBOX_IMAGE, HOST_POLL, JOIN_LINE } from '../../support/package/web-container.ts'
 
 const LIMIT = { timeout: 2_700_000 }
 const HOSTS: readonly ComposeHostPlan[] = [
   { debian: 12, firewall: 'ufw' },
   { debian: 13, firewall: 'ufw' },
-  { debian: 12, firewall: 'ufw' },
+  { debian: 12, firewall: 'ufw', engine: 'podman' },
 ]
 
 async function startSite(engine: 'docker' | 'podman', context: TestContext): Promise<ComposeSite> {
-  const obstacle = packageObstacle(...Object.values(MANAGER_ROOTS), ...Object.values(NAME_SERVER_ROOTS))
+  const obstacle = packageObstacle(...Object.values(MANAGER_ROOTS))
   if (obstacle !== null) context.skip(obstacle)
   const shared = temporaryDirectory()
   await packInto(shared)
-  await packNameServers(shared)
   copyFileSync(realpathSync(`${etcdFolder('3.4')}/etcdctl`), `${shared}/etcdctl`)
   const site = new ComposeSite(engine, HOSTS, shared)
   site.lan.serveOutside()
   const [first, second] = await Promise.all([site.install(1), site.install(2)])
   // Earlier releases gave the first host a random subnet.
   await runWithRules(second, JOIN_LINE.exec(await runWithRules(first, 'flannelette init --subnet 10.244.200.0/24'))![0])
-  const fixedAddress = await site.createNetwork(1)
-  await site.createNetwork(2)
-  for (const host of [first, second]) await installNames(host)
-  const nameServer = await nameServerOf(second)
-  site.writeComposeFile(fixedAddress, exampleWithNames(nameServer))
   for (const number of [1, 2]) await site.startService(number)
   await site.expectNextVisit('at first')
   return site
@@ -71,27 +60,27 @@ async function followAdvice(host: CleanMachine, first: CleanMachine): Promise<vo
   }
 }
 
-/** Starts the redis of a second project on host 1, and removes it again. */
+/** Starts the db of a second project on host 1, and removes it again. */
 async function expectNoAmbiguousName(engine: string, host: CleanMachine): Promise<void> {
   const nameServer = await nameServerOf(host)
   const lookUp = async (name: string) =>
     (await host.attempt(`busybox nslookup -type=a ${name}.host1.internal ${nameServer}`)).stdout
   const start = (name: string, service: string) =>
     host.run(`${engine} run -d --name ${name} --network flannelette --stop-signal KILL \
-      -l com.docker.compose.project=shop -l com.docker.compose.service=${service} \
+      -l com.docker.compose.project=blog -l com.docker.compose.service=${service} \
       -l com.docker.compose.container-number=1 ${BUSYBOX_IMAGE} httpd -f`)
-  await start('shop-redis-1', 'redis')
-  for (const replica of ['shop-api-1', 'shop-api-2']) await start(replica, 'api')
+  await start('blog-db-1', 'db')
+  for (const replica of ['blog-api-1', 'blog-api-2']) await start(replica, 'api')
   await expect.poll(async () => (await lookUp('api')).match(/^Name:/gm), HOST_POLL).toHaveLength(2)
-  expect(await lookUp('redis')).toContain('NXDOMAIN')
-  expect(await lookUp('shop-redis-1')).toContain('Name:')
+  expect(await lookUp('db')).toContain('NXDOMAIN')
+  expect(await lookUp('blog-db-1')).toContain('Name:')
 
-  await host.run(`${engine} stop shop-redis-1`)
-  await expect.poll(() => lookUp('shop-redis-1'), HOST_POLL).toContain('NXDOMAIN')
-  expect(await lookUp('redis')).toContain('NXDOMAIN')
-  expect(await host.run('journalctl -u flannelette-names | grep -c "redis.host1.internal is not served"')).toBe('1')
-  await host.run(`${engine} rm shop-redis-1`)
-  await expect.poll(() => lookUp('redis'), HOST_POLL).toContain('Name:')
+  await host.run(`${engine} stop blog-db-1`)
+  await expect.poll(() => lookUp('blog-db-1'), HOST_POLL).toContain('NXDOMAIN')
+  expect(await lookUp('db')).toContain('NXDOMAIN')
+  expect(await host.run('journalctl -u flannelette-names | grep -c "db.host1.internal is not served"')).toBe('1')
+  await host.run(`${engine} rm blog-db-1`)
+  await expect.poll(() => lookUp('db'), HOST_POLL).toContain('Name:')
 }
 
 test('the recipe does no harm beside other projects of Docker', LIMIT, async (context) => {
@@ -100,10 +89,12 @@ test('the recipe does no harm beside other projects of Docker', LIMIT, async (co
   await expectNoAmbiguousName('docker', first)
   const publish = (address: string) =>
     first.attempt(`docker run --rm -p ${address}53:53/udp ${BUSYBOX_IMAGE} cat /page`)
-  expect((await publish('')).stderr).toContain('address already in use')
-  expect(await publish('192.0.2.1:')).toMatchObject({ exitCode: 0 })
+  for (const address of ['', '192.0.2.1:']) expect(await publish(address)).toMatchObject({ exitCode: 0 })
 
-  for (const host of [first, site.host(2)]) {
+  for (const [host, service] of [
+    [first, 'db'],
+    [site.host(2), 'app'],
+  ] as const) {
     // The event makes the service call Docker at about the time of the stop.
     for (const pause of [0, 0.02, 0.05, 0.1, 0.2]) {
       await host.run(
@@ -113,7 +104,8 @@ test('the recipe does no harm beside other projects of Docker', LIMIT, async (co
       await host.run('systemctl reset-failed docker; systemctl start docker')
     }
     await host.run('systemctl stop docker')
-    await expect.poll(() => host.run('cat /run/flannelette-names/hosts'), HOST_POLL).toBe('')
+    const lookUp = `busybox nslookup -type=a ${service}.shop.$(hostname).internal ${await nameServerOf(host)} || true`
+    await expect.poll(() => host.run(lookUp), HOST_POLL).toContain('NXDOMAIN')
     await host.run('systemctl restart flannelette-names; sleep 3')
     expect(await host.run('systemctl show --value -p ActiveState docker')).toBe('inactive')
     await host.run('systemctl start docker')
@@ -134,14 +126,16 @@ test('the recipe does no harm beside other projects of Docker', LIMIT, async (co
     echo '[{"name":"host1","address":"10.244.250.0"}]' >/var/lib/flannelette-names/nodes.json
     systemctl start flannelette-names`)
   await site.expectNextVisit('beside the lease of an earlier host1')
+  const lookUp = `busybox nslookup -type=a db.shop.host1.internal ${await nameServerOf(site.host(2))}`
+  await expect.poll(() => site.host(2).run(lookUp), HOST_POLL).toContain('Address: 10.244.200.')
 
   // A node publishes its name with a write of its lease, which otherwise stays the same.
   await first.run(`. /var/lib/flannelette-etcd/etcdctl.env
     ./etcdctl put /coreos.com/network/names/10.244.250.0-24 "$(./etcdctl get --print-value-only \
       /coreos.com/network/names/10.244.200.0-24 | sed 's/host1/late/; s/192.0.2.1/192.0.2.9/')"
     ./etcdctl put /coreos.com/network/subnets/10.244.250.0-24 '${lease}'`)
-  const servers = () => site.host(2).run('cat /run/flannelette-names/servers')
-  await expect.poll(servers, HOST_POLL).toContain('server=/late.internal/10.244.250.0')
+  const nodes = async () => JSON.parse(await site.host(2).run('cat /var/lib/flannelette-names/nodes.json'))
+  await expect.poll(nodes, HOST_POLL).toContainEqual(expect.objectContaining({ name: 'late', address: '10.244.250.0' }))
 })
 
 test('three hosts behind ufw lose the first disk, and no other host restarts a container', LIMIT, async (context) => {
@@ -149,10 +143,9 @@ test('three hosts behind ufw lose the first disk, and no other host restarts a c
   const second = site.host(2)
   const third = await site.install(3)
   await runWithRules(third, JOIN_LINE.exec(await site.host(1).run('flannelette invite host3'))![0])
-  await runWithRules(third, 'flannelette podman-network')
-  await installNames(third)
   await third.run(`podman run -d --name files --network flannelette --stop-signal KILL ${BUSYBOX_IMAGE} httpd -f`)
-  const fetchPage = () => second.run('docker exec $(docker ps -q) wget -qO- http://files.host3.internal/page | tail -1')
+  const fetchPage = () =>
+    second.run(`docker exec ${containerOf('app', 'docker')} wget -qO- http://files.any.internal/page | tail -1`)
   await expect.poll(fetchPage, HOST_POLL).toBe('5000')
   const containers = () =>
     Promise.all([
@@ -170,8 +163,6 @@ test('three hosts behind ufw lose the first disk, and no other host restarts a c
     await followAdvice(host, first)
     await expect.poll(fetchPage, HOST_POLL).toBe('5000')
   }
-  await site.createNetwork(1)
-  await installNames(first)
   await site.startService(1)
   await site.expectNextVisit('after the repair')
   expect({ containers: await containers(), addresses: await addresses() }).toEqual(before)
@@ -188,8 +179,7 @@ test(
     const nameServer = await nameServerOf(second)
     const lookUp = async (name: string) =>
       (await second.attempt(`busybox nslookup -type=a ${name} ${nameServer}`)).stdout
-    const sockets = await second.run(`ss -Hlntup | awk '/dnsmasq/ && $5 ~ /:53$/ { print $5 }' | sort -u`)
-    expect(sockets).toBe(`${nameServer}:53`)
+    expect(await second.run('ss -Hlntup sport = :53 | grep -v aardvark || true')).toBe('')
     expect(await lookUp('outside.test')).toContain('Address: 192.0.2.254')
 
     await expectNoAmbiguousName('podman', first)

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { MANAGER_ROOTS, Switch, startDocker } from '../../support/package/container-host.ts'
 import { packageObstacle, packInto } from '../../support/package/release.ts'
-import { BUSYBOX_IMAGE, containersStep } from '../../support/package/web-container.ts'
+import { BUSYBOX_IMAGE } from '../../support/package/web-container.ts'
 
 test('why knows containers by name, and the sandbox gives the page no false finding', async (context) => {
   const obstacle = packageObstacle(MANAGER_ROOTS[13])
@@ -11,9 +11,9 @@ test('why knows containers by name, and the sandbox gives the page no false find
   const release = temporaryDirectory()
   await packInto(release)
   const host = await new Switch().boot(1, MANAGER_ROOTS[13], release)
-  await host.run(containersStep('Install'))
+  await host.run('dpkg --install flannelette_*.deb')
   const server = `--stop-signal KILL ${BUSYBOX_IMAGE} httpd -f`
-  await host.run(`systemctl start NetworkManager; flannelette init; flannelette podman-network
+  await host.run(`systemctl start NetworkManager; flannelette init
     echo FLANNELETTE_WEB_LISTEN=:9402 >>/etc/default/flannelette; systemctl restart flannelette
     podman run -d --network flannelette --name web ${server}
     podman run -d --network flannelette --rm --name job ${server}

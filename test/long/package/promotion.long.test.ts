@@ -53,8 +53,6 @@ test.for(CASES)(
     const [successor, other, lost] = await Promise.all([site.install(1), site.install(2), site.install(FIRST)])
     const ofInit = await runWithRules(lost, `flannelette init ${flags}`)
     for (const number of [1, 2]) await runWithRules(site.host(number), await joinLine(ofInit, lost, number))
-    site.writeComposeFile(await site.createNetwork(1))
-    await site.createNetwork(2)
     for (const number of [1, 2]) await site.startService(number)
     await site.expectNextVisit('at first')
     const stayingOn = cuts.length === 0 ? [successor, other] : [other]

@@ -32,7 +32,7 @@ const PACKAGES = [
   },
 ]
 
-const START_WEB = containersStep('The first host').replace('flannelette init\n', '')
+const START_WEB = containersStep('Podman')
 const STOP_WEB = 'podman stop --time 0 web'
 
 const identityOf = (host: CleanMachine) =>

@@ -1,4 +1,4 @@
-// The commands of docs/containers.md, word for word, with the .deb on a fresh Debian 12 and a fresh Debian 13: Podman 4 with
+// The commands of docs/container-networks.md, word for word, with the .deb on a fresh Debian 12 and a fresh Debian 13: Podman 4 with
 // iptables, and Podman 5 with nftables. Then both hosts reboot, a third node joins with flanneld's flags, and all leave.
 // In two further networks one host runs Docker, first 20.10 and then 26.1.
 import { spawn } from 'node:child_process'
@@ -51,6 +51,11 @@ async function stateOf(host: CleanMachine): Promise<string[]> {
     .map((line) => line.replace(/^eth0@\S+/, 'eth0'))
     .map((line) => line.replace(/^docker0 .*/, 'docker0').replace(/ linkdown$/, ''))
     .sort()
+}
+
+/** Connects the hosts as if they had no engine yet. */
+async function connect(first: CleanMachine, second: CleanMachine): Promise<void> {
+  await second.run(`${JOIN_LINE.exec(await first.run('flannelette init --engine none'))![0]} --engine none`)
 }
 
 /** Starts a daemon with flags that flanneld has too, and resolves with a function that stops it. */
@@ -107,24 +112,12 @@ test('containers of two hosts see each other, also after reboots, until the host
   ])
   const [first, second] = hosts
   const podmanWebs = [new WebContainer(first, 'podman'), new WebContainer(second, 'podman')] as const
-  const installed = await Promise.all(hosts.map((host) => host.run(`exec 2>&1\n${step('Install')}`)))
-  for (const output of installed) expectShown(output, shown('Install'))
-  await first.run(step('Install', 1))
+  await Promise.all(hosts.map((host) => host.run('apt-get install -y ./flannelette_*.deb')))
   const fresh = await Promise.all(hosts.map(stateOf))
 
-  for (const title of ['The first host', 'The second host']) expect(linesOf(step(title))).toHaveLength(3)
-  const printed = await first.run(`exec 2>&1\n${step('The first host')}`)
-  for (const block of [0, 1]) expectShown(printed, shown('The first host', block))
-  expectShown(printed, shown('What podman-network does'))
-  const joinLine = JOIN_LINE.exec(printed)![0]
-  const server = /addresses from (\S+) on/.exec(printed)![1]!
-  const onSecond = step('The second host').replace(/flannelette join .*/, () => joinLine)
-  const answer = await second.run(onSecond.replace(EXAMPLE_SERVER, server))
-  expectShown(answer, shown('The second host'))
-  expect(answer).toMatch(/\nweb$/)
-  expect(await podmanWebs[0].lastClient()).toBe(/addresses from (\S+) on/.exec(answer)![1])
-
-  await second.run(step('The first host').replace(/^flannelette .*\n/gm, ''))
+  await connect(first, second)
+  for (const host of hosts) expectShown(await host.run(`exec 2>&1\n${step('Podman')}`), shown('Podman'))
+  const server = await podmanWebs[0].address()
   await expectTrueAddresses(...podmanWebs)
   const attached = await second.run(`exec 2>&1\n${step('Network namespaces').replace(EXAMPLE_SERVER, server)}`)
   expectShown(attached, shown('Network namespaces'))
@@ -174,8 +167,8 @@ test('containers of two hosts see each other, also after reboots, until the host
   // Docker 20.10 on the first host, Podman on the second.
   await Promise.all(hosts.map(startDocker))
   const freshWithDocker = await stateOf(first)
-  await second.run(JOIN_LINE.exec(await first.run('flannelette init'))![0])
-  await second.run(step('The first host').replace('flannelette init\n', ''))
+  await connect(first, second)
+  await second.run(step('Podman'))
   await tryDocker(lan, 1, first, podmanWebs[1])
   await second.run('podman rm --force --time 0 web; flannelette leave --yes')
   await expectRefusal(first, 'flannelette leave --yes --force --delete-store', 'containers use it: web')
@@ -193,7 +186,8 @@ test('containers of two hosts see each other, also after reboots, until the host
   expect(await first.run(remedy)).toBe('flannelette')
 
   // Podman on the first host, Docker 26.1 on the second.
-  await second.run(JOIN_LINE.exec(await first.run(step('The first host')))![0])
+  await connect(first, second)
+  await first.run(step('Podman'))
   await tryLowerMtu(await tryDocker(lan, 2, second, podmanWebs[0]), podmanWebs[0])
 
   // After a purge of the package nobody could repeat `leave`, so a container must not hold it up.

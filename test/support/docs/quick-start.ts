@@ -1,4 +1,4 @@
-// The quick start of the README, which test/long/package/quick-start.long.test.ts types.
+// The quick start of the README, which test/long/package/quick-start.long.test.ts types. The tutorial has the same commands.
 import { textOf } from '../rules/source-tree.ts'
 import { codeBlocks } from './code-blocks.ts'
 import { shownOutputs } from './shown-output.ts'

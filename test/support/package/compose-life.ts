@@ -13,7 +13,7 @@ const MEMBERS = 'Give the store three members'
 const AWAIT_HEALTH = page.commands('When a node gets a new address', 1)
 const NEW_ADDRESS = '192.0.2.20'
 
-/** The application must answer at its fixed address after each event. */
+/** The application must answer after each event. */
 export async function liveBehindFirewalls(site: ComposeSite): Promise<void> {
   for (const event of [addMembers, moveHosts, reinstallPackage, replaceFirstDisk, encrypt]) {
     await event(site)
@@ -100,7 +100,6 @@ async function replaceFirstDisk(site: ComposeSite): Promise<void> {
   await runWithRules(site.host(3), `${page.commands('Restore a backup', 1)} --yes`)
   await runWithRules(fresh, `${await joinLineOf(site.host(3))} --same-host`)
   await addMember(site.host(3), fresh, NEW_ADDRESS)
-  await site.createNetwork(1)
   await site.startService(1)
 }
 

@@ -1,20 +1,13 @@
 // Hosts that run the application of docs/containers.md. Their owner types the manual, and the firewall rules that are printed.
-import { copyFileSync, writeFileSync } from 'node:fs'
+import { copyFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'vitest'
+import { linesOf } from '../host/own-namespace.ts'
 import type { CleanMachine } from './clean-machine.ts'
 import { MANAGER_ROOTS, Switch, startDocker } from './container-host.ts'
 import { MANAGERS, typeRules } from './managed-hosts.ts'
-import { containersStep, containersYaml, HOST_POLL } from './web-container.ts'
-
-const SECTION = 'An application with Compose'
-const EXAMPLE_ADDRESS = '10.244.1.192'
-
-/** The hosts reach no registry, so Debian's redis gets the name of the official image. */
-export const importRedis = (engine: string): string => `
-mkdir -p /tmp/redis/data
-cp --parents --dereference /usr/bin/redis-server $(ldd /usr/bin/redis-server | grep -o '/\\S*') /tmp/redis
-tar -c -C /tmp/redis . | ${engine} import --change 'ENV PATH=/usr/bin' --change 'WORKDIR /data' - docker.io/library/redis`
+import { composeUp, packNginx, prepareShop, visitAt } from './shop.ts'
+import { type Engine, HOST_POLL } from './web-container.ts'
 
 /** Each installation has its own machine ID. */
 export const NEW_MACHINE = `
@@ -22,7 +15,6 @@ systemd-id128 new >/etc/machine-id
 systemctl restart systemd-journald`
 
 const PREPARE = `
-systemctl disable --now etcd
 install wireguard-go /usr/bin`
 
 export const INSTALLATIONS = {
@@ -33,6 +25,8 @@ export const INSTALLATIONS = {
 export interface ComposeHostPlan {
   readonly debian: keyof typeof MANAGER_ROOTS
   readonly firewall?: 'ufw' | 'firewalld'
+  /** Default: that of the site. */
+  readonly engine?: Engine
 }
 
 /** Runs a command, and the rules that it prints. Resolves with its output. */
@@ -42,29 +36,19 @@ export async function runWithRules(host: CleanMachine, command: string): Promise
   return printed
 }
 
-/** Returns the commands of the manual that start redis on host 1, or the web front on host 2. */
-export function composeUp(number: number, engine: string, debian: number, flags = ''): string {
-  const up = containersStep(SECTION, number).replace(' -d ', ` -d ${flags} `)
-  return engine === 'podman' && debian === 12 ? containersStep(SECTION, 0) + up : up.replace('docker', engine)
-}
-
-/** Returns a Compose file of the manual, with this address for redis. */
-export function composeFile(fixedAddress: string, example = containersYaml(SECTION)): string {
-  return example.replaceAll(EXAMPLE_ADDRESS, fixedAddress)
-}
-
-/** Hosts are numbered by their port on the switch. Host 1 runs redis, and host 2 the web front. */
+/** Hosts are numbered by their port on the switch. Host 1 runs the database, and host 2 the other services. */
 export class ComposeSite {
   readonly lan = new Switch()
-  readonly #engine: 'docker' | 'podman'
+  readonly #engine: Engine
   readonly #plans: readonly ComposeHostPlan[]
   readonly #shared: string
   readonly #machines = new Map<number, CleanMachine>()
   readonly #addresses = new Map<number, string | undefined>()
+  #images: Promise<void> | undefined
   #visits = 0
 
   /** @param shared holds the packages */
-  constructor(engine: 'docker' | 'podman', plans: readonly ComposeHostPlan[], shared: string) {
+  constructor(engine: Engine, plans: readonly ComposeHostPlan[], shared: string) {
     this.#engine = engine
     this.#plans = plans
     this.#shared = shared
@@ -77,16 +61,13 @@ export class ComposeSite {
 
   /** Boots a host from a fresh disk, and installs the package. */
   async install(number: number, installation = INSTALLATIONS['.deb']): Promise<CleanMachine> {
-    const { debian, firewall } = this.#plans[number - 1]!
+    const { debian, firewall, engine = this.#engine } = this.#plans[number - 1]!
     const host = await this.lan.boot(number, MANAGER_ROOTS[debian], this.#shared, this.#addresses.get(number))
     this.#machines.set(number, host)
     await host.run(`${NEW_MACHINE}\n${installation}`)
     if (firewall !== undefined) await host.run(MANAGERS[firewall].start())
-    if (this.#engine === 'docker' && number <= 2) await startDocker(host)
-    if (number === 1) {
-      await host.run(importRedis(this.#engine))
-      this.#visits = 0
-    }
+    if (engine === 'docker') await startDocker(host)
+    if (number === 1) this.#visits = 0
     return host
   }
 
@@ -99,23 +80,28 @@ export class ComposeSite {
     await this.host(number).cyclePower(() => this.lan.connect(number, this.#addresses.get(number)))
   }
 
-  /** Resolves with the first fixed address of the host. */
-  async createNetwork(number: number, flags = ''): Promise<string> {
-    const printed = await runWithRules(this.host(number), `flannelette ${this.#engine}-network ${flags}`)
-    return /^(\S+) to \S+ are kept/m.exec(printed)![1]!
+  packImages(): Promise<void> {
+    this.#images ??= packNginx(this.#shared)
+    return this.#images
   }
 
-  writeComposeFile(fixedAddress: string, example?: string): void {
-    writeFileSync(join(this.#shared, 'compose.yaml'), composeFile(fixedAddress, example))
+  /** Starts the database on host 1, or the other services on host 2. */
+  async startService(number: number): Promise<void> {
+    await this.packImages()
+    await prepareShop(this.host(number), this.#engine)
+    await this.host(number).run(composeUp(number, this.#engine))
   }
 
-  async startService(number: number, flags = ''): Promise<void> {
-    await this.host(number).run(composeUp(number, this.#engine, this.#plans[number - 1]!.debian, flags))
+  /** Resolves with a line for each running container, which changes if the container restarts. */
+  async processesOf(number: number): Promise<string[]> {
+    const inspect = `${this.#engine} inspect --format '{{.Name}} {{.State.Pid}} {{.State.StartedAt}}'`
+    return linesOf(await this.host(number).run(`${inspect} $(${this.#engine} ps --quiet)`)).sort()
   }
 
-  async expectNextVisit(when: string): Promise<void> {
+  /** @param address is that of the host with nginx */
+  async expectNextVisit(when: string, address = '192.0.2.2'): Promise<void> {
     const visit = async () =>
-      Number(/^visit (\d+)/.exec(await this.host(1).run(`timeout 5 busybox ${containersStep(SECTION, 3)}`))?.[1])
+      Number(/^visit (\d+)/.exec(await this.host(1).run(`timeout 5 busybox ${visitAt(address)}`))?.[1])
     await expect.poll(visit, { ...HOST_POLL, timeout: 180_000, message: when }).toBeGreaterThan(0)
     const count = await visit()
     expect(count, when).toBeGreaterThan(this.#visits)

@@ -1,13 +1,14 @@
 // Two hosts with Compose projects whose service `db` responds with its project and host, and a client on each host that keeps
 // asking all their names.
-import { readFileSync, writeFileSync } from 'node:fs'
+import { cpSync, readFileSync, writeFileSync } from 'node:fs'
 import { expect, type TestContext } from 'vitest'
 import { linesOf } from '../host/own-namespace.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
+import { SERVICE_PACKAGES } from '../pairs/site-host.ts'
 import type { CleanMachine } from './clean-machine.ts'
 import { ComposeSite, INSTALLATIONS } from './compose-site.ts'
 import { MANAGER_ROOTS } from './container-host.ts'
-import { installNames, NAME_SERVER_ROOTS, nameServerOf, packNameServers } from './names-recipe.ts'
+import { nameServerOf } from './names-recipe.ts'
 import { packageObstacle } from './release.ts'
 import { BUSYBOX_IMAGE, HOST_POLL, JOIN_LINE } from './web-container.ts'
 
@@ -45,17 +46,17 @@ networks:
   flannelette:
     external: true`
 
-/** Host 1 has Debian 12, and host 2 has Debian 13. */
+/** Host 1 has Debian 12, and host 2 has Debian 13. A test may add a host 3 to the site. */
 export class NamedProjects {
   readonly site: ComposeSite
   readonly shared = temporaryDirectory()
   readonly #engine: 'docker' | 'podman'
 
   constructor(engine: 'docker' | 'podman', context: TestContext) {
-    const obstacle = packageObstacle(...Object.values(MANAGER_ROOTS), ...Object.values(NAME_SERVER_ROOTS))
+    const obstacle = packageObstacle(...Object.values(MANAGER_ROOTS), ...Object.values(SERVICE_PACKAGES))
     if (obstacle !== null) context.skip(obstacle)
     this.#engine = engine
-    this.site = new ComposeSite(engine, [{ debian: 12 }, { debian: 13 }], this.shared)
+    this.site = new ComposeSite(engine, [{ debian: 12 }, { debian: 13 }, { debian: 12 }], this.shared)
     writeFileSync(`${this.shared}/ask`, ASK, { mode: 0o755 })
     writeFileSync(`${this.shared}/watch`, WATCH, { mode: 0o755 })
   }
@@ -64,19 +65,21 @@ export class NamedProjects {
     return Promise.all(HOST_NUMBERS.map((number) => step(this.site.host(number), number)))
   }
 
-  /** Installs a package of `shared`, and the names by the recipe of the manual. */
+  /** Installs a package of `shared`, and connects the hosts. */
   async start(kind: keyof typeof INSTALLATIONS): Promise<void> {
-    await packNameServers(this.shared)
     const install = (number: number) => this.site.install(number, INSTALLATIONS[kind])
     const [first, second] = await Promise.all([install(1), install(2)])
     await second.run(JOIN_LINE.exec(await first.run('flannelette init 2>&1'))![0])
-    await this.onBoth(async (host, number) => {
-      // The package may be that of the last release, which needs the flag.
-      await this.site.createNetwork(number, '--fixed-range')
-      expect((await host.attempt('systemctl is-enabled flannelette-names')).stdout.trim()).not.toBe('enabled')
-      await installNames(host)
-      await host.run(`echo ${await nameServerOf(host)} >/etc/name-server`)
-    })
+    await this.onBoth(async (host) => host.run(`echo ${await nameServerOf(host)} >/etc/name-server`))
+  }
+
+  /** Installs Debian's dnsmasq without its service. The hosts reach no mirror. */
+  async installDnsmasq(): Promise<void> {
+    for (const [debian, folder] of Object.entries(SERVICE_PACKAGES)) {
+      const filter = (path: string) => path === folder || /\/dnsmasq-base_[^/]*\.deb$/.test(path)
+      cpSync(folder, `${this.shared}/${debian}`, { recursive: true, filter })
+    }
+    await this.onBoth((host) => host.run('. /etc/os-release; dpkg --install $VERSION_ID/dnsmasq-base_*.deb'))
   }
 
   /** Runs a command of Compose in the directory of a project, on both hosts. */

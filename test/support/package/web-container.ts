@@ -1,4 +1,4 @@
-// The commands of docs/containers.md, and the container `web` that they start with Podman or Docker.
+// The commands of the manual's pages on containers, and the container `web` that they start with Podman or Docker.
 import { expect } from 'vitest'
 import { codeBlocks } from '../docs/code-blocks.ts'
 import { shownOutputs } from '../docs/shown-output.ts'
@@ -9,22 +9,31 @@ export const BUSYBOX_IMAGE = 'docker.io/library/busybox'
 export const JOIN_LINE = /flannelette join \S+ --token \S+/
 export const HOST_POLL = { timeout: 60_000, interval: 500 }
 
+const PAGES = ['docs/containers.md', 'docs/container-networks.md', 'docs/names.md']
+
+export type Engine = 'docker' | 'podman'
+
+/** Returns commands for Docker as the manual tells the user of this engine to type them. */
+export function withEngine(commands: string, engine: Engine): string {
+  return engine === 'docker' ? commands : commands.replace(/\bdocker(\.io(?!\/)|(?!\.io))/g, engine)
+}
+
 function sectionOf(title: string): string {
-  const sections = textOf('docs/containers.md').split(/^##+ /m)
+  const sections = PAGES.flatMap((page) => textOf(page).split(/^##+ /m))
   return sections.find((section) => section.startsWith(`${title}\n`))!
 }
 
-/** Returns the commands under a heading of the page. */
+/** Returns the commands under a heading of these pages. */
 export function containersStep(title: string, block = 0): string {
   return codeBlocks(sectionOf(title), 'sh')[block]!
 }
 
-/** Returns a sample of output under a heading of the page. */
+/** Returns a sample of output under a heading of these pages. */
 export function containersOutput(title: string, block = 0): string {
   return shownOutputs(sectionOf(title))[block]!
 }
 
-/** Returns the Compose file under a heading of the page. */
+/** Returns the Compose file under a heading of these pages. */
 export function containersYaml(title: string): string {
   return codeBlocks(sectionOf(title), 'yaml')[0]!
 }
@@ -33,7 +42,7 @@ export class WebContainer {
   readonly host: CleanMachine
   readonly #engine: string
 
-  constructor(host: CleanMachine, engine: 'podman' | 'docker') {
+  constructor(host: CleanMachine, engine: Engine) {
     this.host = host
     this.#engine = engine
   }

@@ -23,8 +23,8 @@ const OFFICE_PORT = 51900
 /** The public name server, which does not know the wiki, always answers first. */
 const OFFICE_DELAY_MS = 100
 
-/** Debian's dnsmasq listens on all addresses by default, as Pi-hole does. */
-function dnsServer(): Resident {
+/** Debian's dnsmasq listens on all addresses by default, as Pi-hole does. Only Podman's resolver needs that to change. */
+function dnsServer(engine: Choice['engine']): Resident {
   return {
     privateName: PRINTER,
     async install(host) {
@@ -39,6 +39,8 @@ function dnsServer(): Resident {
       const response = await host.askFromLan('nslookup', '-type=a', PRINTER.name, host.outlet.address)
       expect(response, `the DNS server of ${host.name}`).toContain(PRINTER.address)
       await host.machine.run(`getent ahostsv4 ${PRINTER.name}`)
+      if (engine === 'docker')
+        expect(await host.machine.run('ss -Hlnup sport = :53')).toMatch(/0\.0\.0\.0:53 .*dnsmasq/)
     },
   }
 }
@@ -119,9 +121,9 @@ async function vpnWithResolver(internet: Internet): Promise<Resident> {
 }
 
 /** Resolves with `null` if nothing runs on the hosts. 1:1 NAT is a matter of the underlay. */
-export async function residentOf(choice: Choice['alreadyThere'], internet: Internet): Promise<Resident | null> {
-  if (choice === 'a DNS server') return dnsServer()
-  if (choice === 'a VPN on port 51820') return vpn(internet, 51820)
-  if (choice === "a VPN's resolver") return vpnWithResolver(internet)
+export async function residentOf({ alreadyThere, engine }: Choice, internet: Internet): Promise<Resident | null> {
+  if (alreadyThere === 'a DNS server') return dnsServer(engine)
+  if (alreadyThere === 'a VPN on port 51820') return vpn(internet, 51820)
+  if (alreadyThere === "a VPN's resolver") return vpnWithResolver(internet)
   return null
 }

@@ -1,14 +1,14 @@
-// One network of the test of all pairs, set up as the manual says. host1 runs the database, and host2 the web server.
-import { copyFileSync, cpSync, writeFileSync } from 'node:fs'
+// One network of the test of all pairs, set up as the manual says. host1 runs the database, and host2 the other services.
+import { copyFileSync, cpSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { expect } from 'vitest'
 import { TaskPage } from '../docs/task-page.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
-import { composeFile, composeUp, importRedis } from '../package/compose-site.ts'
 import { GATEWAY, startDocker } from '../package/container-host.ts'
-import { exampleWithNames, nameServerOf } from '../package/names-recipe.ts'
+import { nameServerOf } from '../package/names-recipe.ts'
 import { packDeb } from '../package/release.ts'
-import { BUSYBOX_IMAGE, containersStep, HOST_POLL, JOIN_LINE } from '../package/web-container.ts'
+import { composeUp, containerOf, packNginx, prepareShop } from '../package/shop.ts'
+import { BUSYBOX_IMAGE, HOST_POLL, JOIN_LINE } from '../package/web-container.ts'
 import { ROOT } from '../rules/source-tree.ts'
 import { type Resident, residentOf } from './already-there.ts'
 import type { NetworkPlan } from './choices.ts'
@@ -17,8 +17,6 @@ import { Owner } from './owner.ts'
 import { SERVICE_PACKAGES, SiteHost } from './site-host.ts'
 import { captureAtRouter, Stranger } from './stranger.ts'
 
-const DATABASE = 'redis.mnt.host1.internal'
-const NAMES = 'Names across hosts'
 const IPV6_NETWORK = 'fd00:10:244::/48'
 const IPV4_NETWORK = '10.244.0.0/16'
 const UNLEASED = ['10.244.0.99', 'fd00:10:244::99']
@@ -43,6 +41,7 @@ async function shareFiles({ debian }: NetworkPlan): Promise<string> {
   const shared = temporaryDirectory()
   const deb = await packDeb(ROOT)
   copyFileSync(deb, join(shared, basename(deb)))
+  await packNginx(shared)
   for (const version of new Set(debian)) {
     const folder = SERVICE_PACKAGES[version]
     const filter = (path: string) => path === folder || /\/(dnsmasq|runit-helper|wireguard)[^/]*\.deb$/.test(path)
@@ -54,22 +53,23 @@ async function shareFiles({ debian }: NetworkPlan): Promise<string> {
 /** `apt-get` needs a mirror. */
 const withoutApt = (commands: string): string => commands.replace(/^apt-get .*\n?/gm, '')
 
+const lookUp = (type: string, name: string): string =>
+  `busybox nslookup -type=${type} ${name} | busybox sed -n "/^Name/,$ s/^Address: //p"`
+
 export class PairedNetwork {
   /** The first host first. */
   readonly hosts: readonly SiteHost[]
   readonly owner: Owner
   readonly #plan: NetworkPlan
-  readonly #shared: string
   readonly #resident: Resident | null
   /** The hosts of the database and of the web server. They have the resident. */
   readonly #workers: readonly [SiteHost, SiteHost]
   readonly #started = new Set<SiteHost>()
 
-  private constructor(plan: NetworkPlan, shared: string, hosts: SiteHost[], resident: Resident | null) {
+  private constructor(plan: NetworkPlan, hosts: SiteHost[], resident: Resident | null) {
     this.hosts = hosts
     this.owner = new Owner(hosts)
     this.#plan = plan
-    this.#shared = shared
     this.#resident = resident
     this.#workers = [hosts.at(-2)!, hosts.at(-1)!]
   }
@@ -78,17 +78,17 @@ export class PairedNetwork {
   static async boot(plan: NetworkPlan): Promise<PairedNetwork> {
     const shared = await shareFiles(plan)
     const internet = new Internet(plan.families !== 'IPv4')
-    const resident = await residentOf(plan.alreadyThere, internet)
+    const resident = await residentOf(plan, internet)
     const boots = Object.entries(outletsOf(plan, internet)).map(async ([name, outlet]) => {
       const debian = plan.debian[name === 'host1' ? 0 : 1]
       const host = await SiteHost.boot({ name, debian, firewall: plan.firewall, outlet }, shared)
       if (name === 'vps') return host
       await resident?.install(host)
       if (plan.engine === 'docker') await startDocker(host.machine)
-      if (name === 'host1') await host.machine.run(importRedis(plan.engine))
+      await prepareShop(host.machine, plan.engine)
       return host
     })
-    return new PairedNetwork(plan, shared, await Promise.all(boots), resident)
+    return new PairedNetwork(plan, await Promise.all(boots), resident)
   }
 
   get #hasIpv6(): boolean {
@@ -105,15 +105,9 @@ export class PairedNetwork {
 
   async setUp(): Promise<void> {
     const wireguard = this.#usesWireguard ? ['wireguard-tools', 'wireguard-go'] : []
-    await this.onAll((host) => host.install('flannelette', 'dnsmasq-base', ...wireguard))
+    await this.onAll((host) => host.install('flannelette', ...wireguard))
     const joinLine = await this.#createNetwork()
     for (const host of this.hosts.slice(1)) await this.owner.type(host, joinLine)
-    const { engine } = this.#plan
-    const [ranges] = await Promise.all(
-      this.#workers.map((host) => this.owner.type(host, `flannelette ${engine}-network`)),
-    )
-    await this.onAll((host) => this.#enableNames(host))
-    await this.#writeComposeFile(ranges!)
   }
 
   /** Resolves with the command for the other hosts. */
@@ -144,51 +138,47 @@ export class PairedNetwork {
     return JOIN_LINE.exec(printed)![0]
   }
 
-  /** If the service does not start, doctor has to say why. */
-  async #enableNames(host: SiteHost): Promise<void> {
-    await this.owner.attempt(host, withoutApt(containersStep(NAMES, 0)))
-    if (this.#plan.firewall === 'ufw') await this.owner.type(host, containersStep(NAMES, 1))
-  }
-
-  /** @param ranges the output of the command that has created the engine's network on host1 */
-  async #writeComposeFile(ranges: string): Promise<void> {
-    const [ipv4, ipv6] = [...ranges.matchAll(/^(\S+) to \S+ are kept/gm)].map(([, address]) => address)
-    const nameServer = await nameServerOf(this.#workers[1].machine)
-    const file = composeFile(ipv4!, exampleWithNames(nameServer))
-    const withIpv6 = file.replace(/^( +)ipv4_address.*/m, `$&\n$1ipv6_address: "${ipv6}"`)
-    writeFileSync(join(this.#shared, 'compose.yaml'), this.#hasIpv6 ? withIpv6 : file)
-  }
-
   /** Starts the containers that have not started yet. If one fails, doctor has to say why. */
   async startApplication(): Promise<void> {
     const starts = this.#workers.map(async (host, index) => {
       if (this.#started.has(host)) return
-      const { exitCode } = await this.owner.attempt(
-        host,
-        withoutApt(composeUp(index + 1, this.#plan.engine, host.debian)),
-      )
+      const { exitCode } = await this.owner.attempt(host, composeUp(index + 1, this.#plan.engine))
       if (exitCode === 0) this.#started.add(host)
     })
     await Promise.all(starts)
   }
 
-  /** A visitor on the LAN gets a count from the database, and the web server resolves all other names as its host does. */
+  /** A visitor on the LAN gets a count from the database, and a container resolves all other names as its host does. */
   async expectApplication(): Promise<void> {
     const [, web] = this.#workers
     expect(await web.askFromLan('wget', '-qO-', `http://${web.outlet.address}:8080/`)).toMatch(/^visit \d+/)
-    const { engine } = this.#plan
-    const inContainer = (script: string) =>
-      web.machine.run(`${engine} exec $(${engine} ps --quiet) busybox timeout 20 sh -ec '${script}' 2>&1 || true`)
-    const lookUp = (type: string, name: string) =>
-      `busybox nslookup -type=${type} ${name} | busybox sed -n "/^Name/,$ s/^Address: //p"`
+    // Only the name with a host has the container's own addresses.
+    const name = `db.shop.host1.internal ${await nameServerOf(web.machine)}`
     for (const type of this.#hasIpv6 ? ['a', 'aaaa'] : ['a']) {
-      const response = await inContainer(`printf "PING\\nQUIT\\n" | busybox nc $(${lookUp(type, DATABASE)}) 6379`)
-      expect(response, `the database at the address of its record ${type.toUpperCase()}`).toContain('NOAUTH')
+      const response = await this.#runInApp(`printf "PING\\nQUIT\\n" | busybox nc $(${lookUp(type, name)}) 6379`)
+      expect(response, `the database at the address of its record ${type.toUpperCase()}`).toContain('PONG')
     }
+    await this.#expectOutsideName('while the name service runs')
+  }
+
+  async expectOutsideNameWithoutService(): Promise<void> {
+    const [, { machine }] = this.#workers
+    await machine.run('systemctl stop flannelette-names')
+    await this.#expectOutsideName('while the name service is stopped')
+    await machine.run('systemctl start flannelette-names')
+  }
+
+  async #expectOutsideName(when: string): Promise<void> {
     const { name, address } = this.#resident?.privateName ?? { name: 'outside.test', address: GATEWAY }
     // A forwarder may try all its servers once, and only then settle on the wrong one.
-    const addresses = await inContainer(Array(3).fill(lookUp('a', name)).join('\n'))
-    expect(addresses.split('\n'), `${name} in the web server`).toEqual([address, address, address])
+    const addresses = await this.#runInApp(Array(3).fill(lookUp('a', name)).join('\n'))
+    expect(addresses.split('\n'), `${name} in a container ${when}`).toEqual([address, address, address])
+  }
+
+  #runInApp(script: string): Promise<string> {
+    const { engine } = this.#plan
+    const enter = `${engine} exec ${containerOf('app', engine)}`
+    return this.#workers[1].machine.run(`${enter} busybox timeout 20 sh -ec '${script}' 2>&1 || true`)
   }
 
   async expectResidents(): Promise<void> {
@@ -239,7 +229,7 @@ export class PairedNetwork {
     })
     // No lease has these addresses, so the host must not send them to its router either.
     const pings = UNLEASED.map((address) => `busybox ping -c 1 -W 1 ${address}`).join('; ')
-    await web.machine.attempt(`set +e; ${pings}; ${engine} exec $(${engine} ps --quiet) sh -c '${pings}'`)
+    await web.machine.attempt(`set +e; ${pings}; ${engine} exec ${containerOf('app', engine)} sh -c '${pings}'`)
   }
 
   /** No step may have switched the firewall off, or opened the host to its link. */

@@ -66,6 +66,8 @@ async function tryNetwork(network: PairedNetwork): Promise<void> {
   await cure(network)
   await eventually('the application, although doctor finds nothing', () => network.expectApplication())
   await eventually('what was already there, after the steps', () => network.expectResidents())
+  await network.expectOutsideNameWithoutService()
+  await eventually('the application, after a restart of the names', () => network.expectApplication())
   await network.startBystander()
   await network.expectClosed()
 

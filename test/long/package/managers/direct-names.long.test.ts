@@ -1,22 +1,16 @@
 // With DirectRouting, the queries of a peer arrive on the underlay interface, which the rules for the tunnel do not open.
 import { expect, test } from 'vitest'
 import { expectNamedPeer, startManagedHosts } from '../../../support/package/managed-hosts.ts'
-import { enableNames, NAME_SERVER_ROOTS, packNameServers } from '../../../support/package/names-recipe.ts'
-import { packageObstacle } from '../../../support/package/release.ts'
 import { HOST_POLL } from '../../../support/package/web-container.ts'
 
 test.for(['firewalld', 'ufw', 'nftables'] as const)(
   'under %s, one round of remedies cures names',
   async (firewall, context) => {
-    const obstacle = packageObstacle(...Object.values(NAME_SERVER_ROOTS))
-    if (obstacle !== null) context.skip(obstacle)
-    const { shared, first, onBoth } = await startManagedHosts(context, firewall, 'podman')
-    await packNameServers(shared)
+    const { first, onBoth } = await startManagedHosts(context, firewall, 'podman')
     await first.machine.run('flannelette network set Backend.DirectRouting=true')
     await onBoth(async (host, peer) => {
       await expect.poll(() => host.machine.run(`ip route get ${peer.webAddress}`), HOST_POLL).toContain('dev eth0')
       await host.machine.run('flannelette status --wait')
-      await enableNames(host.machine)
       expect(await host.follow('flannelette doctor || true')).toContain('other hosts need DNS')
     })
     await onBoth((host, peer) => expectNamedPeer(host, peer, 'after the remedies'))

@@ -49,6 +49,7 @@ const COMMANDS: Readonly<Record<string, LoadCommand>> = {
   explain: async (output, exit) => (await import('./trace/explain.ts')).explainCommand(output, exit),
   bench: async (output, exit) => (await import('../bench/command/bench.ts')).benchCommand(output, exit),
   'install-cni-config': async (output) => (await import('./install-cni-config.ts')).installCniConfigCommand(output),
+  'keep-firewall': async (output) => (await import('./setup/keep-firewall.ts')).keepFirewallCommand(output),
   'keep-store': async (output) => (await import('./setup/keep-store.ts')).keepStoreCommand(output),
   'upgrade-options': async (output) => (await import('./setup/upgrade-options.ts')).upgradeOptionsCommand(output),
   __complete: async (output) => (await import('./completion/commands.ts')).candidatesCommand(output),

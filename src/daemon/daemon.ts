@@ -1,4 +1,5 @@
 // `flannelette run` as a process: the only place that names concrete stores, and that handles signals.
+
 import { existsSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
@@ -15,6 +16,7 @@ import { readMachineId } from '../host/machine-id.ts'
 import { REGISTRY_DIRECTORY, sweepRegistry } from '../model/instances/registry.ts'
 import { type LeaseStore, withDeadline } from '../model/lease/lease-store.ts'
 import type { ServePage } from '../model/page-server.ts'
+import { hasKeptFirewall } from '../model/state/setup-choices.ts'
 import { StateDirectory } from '../model/state/state-directory.ts'
 import { knownMembers } from '../model/state/store-members.ts'
 import { LAB_HOST_VARIABLE } from '../model/status/launch.ts'
@@ -180,6 +182,7 @@ export async function openStore(
     log,
     random: Math.random,
     appliesConfig,
+    keepsFirewall: hasKeptFirewall(options.stateDirectory),
     hostName: isHostName(hostName) ? hostName : null,
     machine,
   }

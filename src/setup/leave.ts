@@ -3,22 +3,23 @@
 //
 // A step has its place and its condition in `planLeave`, and its code in `STEPS`.
 
-import { existsSync, rmSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { inOneLine } from '../base/errors.ts'
 import { placeholder, sh, step, steps } from '../base/remedy.ts'
 import { pluralize } from '../base/text.ts'
 import { refuseContainersInUse, removeContainerNetworks } from '../cni/containers/removal.ts'
 import type { RunOptions } from '../config/options.ts'
 import type { SetupRole } from '../model/status/setup-role.ts'
-import { NAMES_DIRECTORY, NAMES_UNIT } from '../names/name-files.ts'
-import { removeNameRules } from '../names/rules/name-rules.ts'
+import { NAMES_UNIT } from '../names/name-files.ts'
 import { RESTORE_BACKUP } from './changes/common-steps.ts'
+import { forgetNames } from './changes/names-removal.ts'
 import { NodeOptions, type ReadUnitStart } from './changes/node-options.ts'
 import { otherNodes } from './changes/node-removal.ts'
 import { exclusively, type HostChange, SetupRecord, setupError } from './changes/record.ts'
 import { firstNodes, type Report } from './changes/report.ts'
 import { undoChange } from './changes/undo.ts'
 import { hasStore, STORE_DIRECTORY } from './etcd/layout.ts'
+import { removeRules } from './firewall/keep-firewall.ts'
 import { isFurtherMember } from './members/further-member.ts'
 import { withdrawMember } from './members/member.ts'
 import { detectClone, findSuccessor } from './members/member-host.ts'
@@ -78,7 +79,7 @@ export function planLeave(host: LeaveFacts, request: Pick<LeaveRequest, 'deletes
   steps.push('ask')
   if (isMember) steps.push(host.isStartedByHand && !request.deletesStore ? 'keep-member' : 'withdraw-member')
   if (deletesStore && !host.isReplaced) steps.push('withdraw-first-member')
-  if (host.hasNode) steps.push('stop-optional-services', 'remove-container-networks')
+  if (host.hasNode) steps.push('stop-optional-services', 'remove-container-networks', 'remove-firewall-rules')
   if (host.role !== null) steps.push('undo-changes')
   steps.push(deletesStore ? 'delete-store' : 'note-kept-store')
   return steps
@@ -134,6 +135,8 @@ const STEPS = {
     for (const line of changes) report.changed(line)
     for (const failure of failures) report.warn(inOneLine(failure))
   },
+  'remove-firewall-rules': ({ report }) =>
+    removeRules(report).catch((error: unknown) => report.warn(`rules of the firewall stay: ${inOneLine(error)}`)),
   'undo-changes': (run) =>
     run.record!.undo('all', async (change) => {
       if (run.keepsMember && MEMBER_TARGETS.includes(change.target)) return
@@ -247,7 +250,8 @@ async function stopOptionalServices(report: Report): Promise<void> {
     await systemd.disable(service)
     report.changed(`stopped and disabled ${systemd.label(service)}`)
   }
-  if (existsSync(NAMES_DIRECTORY)) await removeNameRules()
-  // It holds the nodes of this network, and the projects that own names in it.
-  rmSync(NAMES_DIRECTORY, { recursive: true, force: true })
+  const foreground = new Foreground()
+  if (await foreground.isRunning(NAMES_UNIT)) report.changed(`stopped ${foreground.label(NAMES_UNIT)}`)
+  await foreground.stop(NAMES_UNIT)
+  await forgetNames()
 }

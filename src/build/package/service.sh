@@ -70,6 +70,9 @@ report_failed_takeover() { # time of its beginning
 # login gets the service that replaces it.
 replace_keeper() {
   has_systemd && [ -f /etc/flannelette/setup.json ] || return 0
+  if [ "$(systemctl is-enabled flannelette-firewall 2>/dev/null)" = enabled ]; then
+    systemctl restart --no-block flannelette-firewall
+  fi
   "$prefix/bin/flannelette" keep-store --upgrade ||
     echo 'flannelette: the services that keep the store and the login of this host do not run; repeat flannelette init or join' >&2
 }
@@ -152,7 +155,7 @@ clean_host() {
 
 # The units that `pause` has disabled, one on each line.
 paused_units=/var/lib/flannelette/paused-units
-pausable_units='flannelette flannelette-etcd-keeper flannelette-login flannelette-names flannelette-multicast'
+pausable_units='flannelette flannelette-etcd-keeper flannelette-login flannelette-firewall flannelette-names flannelette-multicast'
 
 # Lease, login, the store and the networks of the engines stay. etcd runs without this package.
 pause() {

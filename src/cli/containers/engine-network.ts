@@ -22,8 +22,13 @@ import { requireRootFor } from '../../command/require-root.ts'
 import { type OutputForm, resultText, type Writers } from '../../command/result.ts'
 import { DEFAULT_STATE_DIRECTORY, DEFAULT_SUBNET_FILE } from '../../config/flag-table.ts'
 import { podAddress } from '../../config/subnet-addresses.ts'
-import { type ContainerEngine, DOCKER, ENGINE_NETWORK, PODMAN } from '../../host/container-engine.ts'
+import { type ContainerEngine, DOCKER, ENGINE_NETWORK, hasNetwork, PODMAN } from '../../host/container-engine.ts'
+import { readChoices } from '../../model/state/setup-choices.ts'
+import { readSetupRole } from '../../model/state/setup-record.ts'
+import { removeUnaskedNetwork } from '../../setup/node/containers.ts'
+import { containerUsage } from '../setup/container-usage.ts'
 import { nodeFile } from '../subject.ts'
+import { finishNetwork, forgetNetwork } from './finish-network.ts'
 import { firewallWarnings } from './firewall-warnings.ts'
 
 interface Flags extends NetworkOptions {
@@ -74,7 +79,8 @@ export function dockerNetworkCommand(writers: Writers): CliCommand {
   })
 }
 
-function networkCommand({ out, err }: Writers, kind: EngineCommand): CliCommand {
+function networkCommand(writers: Writers, kind: EngineCommand): CliCommand {
+  const { out, err } = writers
   const { name, program } = kind.engine
   const run = shellCommand(program, 'run', '--network', ENGINE_NETWORK)
   const report = (changes: readonly string[]) => err(`${changes.join('\n') || 'nothing had to change'}\n`)
@@ -94,7 +100,8 @@ function networkCommand({ out, err }: Writers, kind: EngineCommand): CliCommand 
     .example(`flannelette ${program}-network --remove`, 'remove it after its last container')
     .note(
       "The network has the upper half of the node's subnet and the MTU of the pods. " +
-        'Pods of other nodes see the addresses of its containers. The command can be repeated.',
+        'Pods of other nodes see the addresses of its containers. ' +
+        'On a node of init or join, it also starts the names and updates the rules in ufw or firewalld. The command can be repeated.',
     )
     .exitCodes({
       failed: `the node has no subnet, ${kind.programs} is missing or fails, or containers still use the network`,
@@ -105,7 +112,9 @@ function networkCommand({ out, err }: Writers, kind: EngineCommand): CliCommand 
       const subnetFile = resolve(await nodeFile(command, 'subnetFile', (host) => host.subnetFile))
       const stateDirectory = resolve(await nodeFile(command, 'stateDir', (host) => host.stateDirectory))
       if (remove) {
-        const { changes, failure } = await kind.remove(stateDirectory)
+        const hadNetwork = hasNetwork(kind.engine, stateDirectory)
+        const { failure, ...removal } = await kind.remove(stateDirectory)
+        const changes = [...removal.changes, ...(hadNetwork ? await forgetNetwork(stateDirectory, writers) : [])]
         if (failure === null || changes.length > 0) report(changes)
         if (failure !== null) throw failure
         return out(resultText(output, { network: ENGINE_NETWORK, changes }))
@@ -114,6 +123,11 @@ function networkCommand({ out, err }: Writers, kind: EngineCommand): CliCommand 
         await awaitDaemonRestart(subnetFile)
         if (await kind.isNeedless?.({ subnetFile, stateDirectory })) return report([])
       }
+      const isTyped = !isInEngineUnit(kind.engine) && readSetupRole(stateDirectory) !== null
+      const choice = isTyped ? readChoices()?.engine : undefined
+      // A script of a host that 0.11.0 has set up may repeat this command at each boot.
+      const finishes = isTyped && (choice !== undefined || !hasNetwork(kind.engine, stateDirectory))
+      await removeUnaskedNetwork(kind.engine, stateDirectory, { changed: (line) => report([line]) }, choice)
       const setup = await kind.setUp({ subnetFile, stateDirectory }, options).catch((error: unknown) => {
         // An operator who types the command has asked for the new MTU. The unit only has to keep containers working.
         if (!(error instanceof OutdatedMtuError && isInEngineUnit(kind.engine))) throw error
@@ -125,9 +139,10 @@ function networkCommand({ out, err }: Writers, kind: EngineCommand): CliCommand 
         return null
       })
       if (setup === null) return
-      const { share, changes } = setup
+      const { share } = setup
+      const changes = [...setup.changes, ...(finishes ? await finishNetwork(kind.engine, stateDirectory, writers) : [])]
       report(changes)
-      if (changes.length > 0 && !setup.hasFixedRange) err(`${CHANGING_ADDRESSES}\n`)
+      if (setup.changes.length > 0 && !setup.hasFixedRange) err(`${CHANGING_ADDRESSES}\n`)
       for (const warning of kind.warnings(setup)) err(`${warning}\n`)
       err(await firewallWarnings(stateDirectory, share.ipMasq))
       const { subnets, mtuBytes } = share
@@ -137,6 +152,7 @@ function networkCommand({ out, err }: Writers, kind: EngineCommand): CliCommand 
         `${run} gives containers addresses from ${first} on\n`,
         ...fixedRanges.map((range) => `${range.first} to ${range.last} are kept for containers with a fixed address\n`),
       ].join('')
-      out(resultText(output, { network: ENGINE_NETWORK, subnets, fixedRanges, mtuBytes, changes }, text))
+      const usage = finishes ? await containerUsage(stateDirectory) : ''
+      out(resultText(output, { network: ENGINE_NETWORK, subnets, fixedRanges, mtuBytes, changes }, text + usage))
     })
 }

@@ -12,7 +12,7 @@ import { readSetupRole } from '../../model/state/setup-record.ts'
 import { ON_FIRST_HOST } from '../../model/status/setup-remedies.ts'
 import { readPortFacts } from '../../setup/closed-ports.ts'
 import type { ChangeRequest } from '../../setup/config/change.ts'
-import { checkNewTunnelPort } from '../../setup/config/new-tunnel-port.ts'
+import { checkNewTunnelPort, keptFirewalls } from '../../setup/config/new-tunnel-port.ts'
 import { StoredConfig } from '../../setup/config/stored-config.ts'
 import { withCalls } from '../../setup/etcd/client.ts'
 import { storeAccess } from '../../setup/logins/root-login.ts'
@@ -55,7 +55,13 @@ export async function withNetwork<Result>(
   const checkPorts: Network['checkPorts'] =
     role === null
       ? undefined
-      : async (backend) => checkNewTunnelPort(await readPortFacts(options.stateDirectory), backend)
+      : async (backend, nodes) =>
+          checkNewTunnelPort(
+            await readPortFacts(options.stateDirectory),
+            backend,
+            undefined,
+            keptFirewalls(options.stateDirectory, nodes),
+          )
   const applyingNode = role !== null && options.appliesConfig ? options.stateDirectory : null
   try {
     return await withCalls(etcd, (calls) =>

@@ -8,9 +8,12 @@ import type { CliCommand } from '../../command/command.ts'
 import { interruption, surviveLostOutput } from '../../command/interruption.ts'
 import { collect, parseDuration } from '../../command/option-values.ts'
 import { type OutputForm, resultText, type Writers } from '../../command/result.ts'
+import { ENGINE_CHOICES, type SetupChoices } from '../../model/state/setup-choices.ts'
 import { isForwarding } from '../../model/status/status-line.ts'
+import { NodeOptions } from '../../setup/changes/node-options.ts'
 import { type ReadyNode, type SetupRequest, serviceFailure } from '../../setup/node/host-setup.ts'
 import { unitStartOf } from '../start-flags.ts'
+import { containerUsage } from './container-usage.ts'
 import { type Progress, printedProgress } from './progress.ts'
 
 export interface NewNodeFlags {
@@ -18,6 +21,8 @@ export interface NewNodeFlags {
   readonly publicIp?: string
   readonly foreground?: boolean
   readonly sameHost?: boolean
+  readonly engine?: SetupChoices['engine']
+  readonly firewall?: boolean
   readonly timeout: number
   readonly ignoreCheck?: readonly string[]
   readonly output: OutputForm
@@ -42,6 +47,17 @@ export function addNewNodeFlags(command: CliCommand, defaultInterface: string, l
     })
     .option('--iface <name|address>', `underlay interface (default: ${defaultInterface})`)
     .option('--public-ip <address>', 'IPv4 address that other hosts send to (default: that of the interface)')
+    .addOption(
+      new Option(
+        '--engine <name>',
+        'container engine that gets a network and names; by default Docker if it runs, and otherwise Podman',
+      ).choices(ENGINE_CHOICES),
+    )
+    .option(
+      '--firewall',
+      'add the rules of this node to ufw or firewalld, and keep them current (default for a new node)',
+    )
+    .option('--no-firewall', 'leave the rules of ufw and firewalld to the operator')
     .option('--same-host', 'keep the subnet after a change of the disk, of the hardware, or of the store')
     .option('--foreground', 'run in the foreground until Ctrl-C, as on a host without systemd')
     .addOption(timeout.argParser(parseDuration).default(120_000, '2m'))
@@ -55,6 +71,8 @@ export function setupRequestOf(flags: NewNodeFlags, { err }: Writers): Request {
     flags: { ...(iface === undefined ? {} : { iface }), ...(publicIp === undefined ? {} : { 'public-ip': publicIp }) },
     foreground: flags.foreground === true,
     isSameHost: flags.sameHost === true,
+    engine: flags.engine,
+    firewall: flags.firewall,
     timeoutMs: flags.timeout,
     ignoredChecks: flags.ignoreCheck ?? [],
     signal: interruption(),
@@ -93,7 +111,8 @@ export async function finishSetup(node: ReadyNode, { report, signal }: Request, 
   const state = `${verdict}: it has ${result.subnet} of ${result.network} (${result.backend}), at ${result.publicIp}.`
   const sentence =
     changes.length > 0 ? `This node ${state}` : `Nothing was changed. This node already exists and ${state}`
-  out(resultText(form, result, paragraph(sentence, terminalOf(process.stdout)) + text))
+  const usage = await containerUsage(new NodeOptions(unitStartOf).run.stateDirectory)
+  out(resultText(form, result, paragraph(sentence, terminalOf(process.stdout)) + text + usage))
   if (node.foreground === null) return
   surviveLostOutput()
   report.note(

@@ -29,6 +29,8 @@ export interface Holder {
   readonly isAsked: boolean
   /** Present if the daemon applies a changed network config by itself. */
   readonly appliesConfig?: true
+  /** Present if the host opens a new port of the tunnel in its own firewall. */
+  readonly keepsFirewall?: true
   /** Present if the holder has yet to join this store. Until then its lease does not expire. */
   readonly awaited?: PreviousLogin
   /** Absent if the daemon is older than 0.12.0. */
@@ -36,7 +38,7 @@ export interface Holder {
 }
 
 export function formatHolder(holder: Holder): string {
-  const { address, name, machine, isInvited, isAsked, appliesConfig, awaited, outcome } = holder
+  const { address, name, machine, isInvited, isAsked, appliesConfig, keepsFirewall, awaited, outcome } = holder
   // JSON leaves out the fields that are undefined.
   return JSON.stringify({
     Version: HOLDER_VERSION,
@@ -46,6 +48,7 @@ export function formatHolder(holder: Holder): string {
     Invited: isInvited || undefined,
     Asked: isAsked || undefined,
     AppliesConfig: appliesConfig,
+    KeepsFirewall: keepsFirewall,
     Awaited: awaited,
     Config: outcome?.running,
     FailedConfig: outcome?.failed?.config,
@@ -57,7 +60,7 @@ export function formatHolder(holder: Holder): string {
 export function parseHolder(text: string): Holder | null {
   const fields = parseJsonObject(text) ?? {}
   const { Version, Name, Address, Machine, Cards, Invited, Asked, AppliesConfig, Awaited } = fields
-  const { Config, FailedConfig, Why } = fields
+  const { Config, FailedConfig, Why, KeepsFirewall } = fields
   if (Version !== HOLDER_VERSION || typeof Address !== 'string') return null
   const failed = typeof FailedConfig === 'string' && typeof Why === 'string' && { config: FailedConfig, why: Why }
   return {
@@ -67,6 +70,7 @@ export function parseHolder(text: string): Holder | null {
     isInvited: Invited === true,
     isAsked: Asked === true,
     ...(AppliesConfig === true && { appliesConfig: true }),
+    ...(KeepsFirewall === true && { keepsFirewall: true }),
     ...((Awaited === 'shared-token' || Awaited === 'invitation') && { awaited: Awaited }),
     ...(typeof Config === 'string' && { outcome: { running: Config, ...(failed && { failed }) } }),
   }

@@ -30,6 +30,8 @@ export interface StoreOptions {
   readonly machine?: string | null
   /** True to publish that this daemon applies a changed network config by itself. Default: false. */
   readonly appliesConfig?: boolean
+  /** True to publish that this host opens a new port of the tunnel in its own firewall. Default: false. */
+  readonly keepsFirewall?: boolean
 }
 
 export interface AcquireRequest {

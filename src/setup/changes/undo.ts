@@ -3,6 +3,7 @@ import { existsSync, rmSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
 import { removeEmptyDirectory } from '../../base/directories.ts'
 import { FORWARDING_FILE } from '../../host/own-forwarding.ts'
+import { NAMES_UNIT } from '../../names/name-files.ts'
 import type { ServiceManager } from '../services/service.ts'
 import { Systemd } from '../services/systemd.ts'
 import { removeSandboxFiles, UNIT_DIRECTORY } from '../services/units.ts'
@@ -36,6 +37,8 @@ export async function undoChange(change: HostChange, context: UndoContext): Prom
       return
     }
     case 'enabled':
+      // `leave` disables some services before it removes the networks.
+      if (target === NAMES_UNIT && !(await new Systemd().isEnabled(target))) return
       await new Systemd().disable(target)
       return report.changed(`disabled ${services.label(target)}`)
     case 'node':

@@ -52,7 +52,7 @@ export interface ChangeRequest {
   /** Tries a config on this host; `null` if the host is no node of the network. */
   readonly checkStart: ((rawConfig: string) => Promise<HostChoice>) | null
   /** Checks the ports of a backend; absent if the host is no node. */
-  readonly checkPorts?: ((backend: BackendConfig) => Promise<PortCheck>) | undefined
+  readonly checkPorts?: ((backend: BackendConfig, nodes: readonly StoredNode[]) => Promise<PortCheck>) | undefined
   /** Shows the plan, and resolves with whether it is to be written. */
   readonly agrees: (plan: ChangePlan) => Promise<boolean>
 }
@@ -131,7 +131,7 @@ async function change(
   const isNewHub = kind === 'set' && hub !== undefined && hub !== before?.backend.wireguard?.hub
   const nodes = await stored.readNodes(leases)
   if (isNewHub) requireOneHub(hub, nodes)
-  const { interfaceBytes, warnings, isClosedHere, predictsOutage } = await tryOnHost(text, kind, request)
+  const { interfaceBytes, warnings, isClosedHere, predictsOutage } = await tryOnHost(text, kind, nodes, request)
   const endsEncryption = !isEncrypted(text) && endEncryptionOf(text) > endEncryptionOf(read.text)
   const lagging = endsEncryption && !isEncrypted(read.text) ? leases.filter(isEncrypting).length : 0
   const removesKey = isEncrypted(text) && presharedKeyOf(read.text) !== null && presharedKeyOf(text) === null
@@ -195,10 +195,15 @@ function newNotices(before: string, after: string): string[] {
 }
 
 /** A blocker on this host does not rule out an undo, which the other nodes may need. */
-async function tryOnHost(rawConfig: string, kind: 'set' | 'undo', { checkStart, checkPorts }: ChangeRequest) {
+async function tryOnHost(
+  rawConfig: string,
+  kind: 'set' | 'undo',
+  nodes: readonly StoredNode[],
+  { checkStart, checkPorts }: ChangeRequest,
+) {
   try {
     const choice = await checkStart?.(rawConfig)
-    const ports = await checkPorts?.(decode(rawConfig).backend)
+    const ports = await checkPorts?.(decode(rawConfig).backend, nodes)
     const { warnings = [], isClosedHere = false, isClosedAtPeer = false, strandsPeer = false } = ports ?? {}
     // A peer that has not followed the last change still listens on the port of the undo, so that no probe is answered.
     const predictsOutage = isClosedHere || strandsPeer || (isClosedAtPeer && kind === 'set')

@@ -6,11 +6,14 @@ import type { BackendConfig } from '../../config/backend-config.ts'
 import { BACKENDS } from '../../config/backend-rows.ts'
 import { type Flow, tunnelFlows } from '../../host/flows.ts'
 import { askUdpPort } from '../../host/udp-refusal.ts'
+import { hasKeptFirewall } from '../../model/state/setup-choices.ts'
 import { isHidden } from '../../model/status/hub.ts'
+import { leaseStatus } from '../../model/status/lease-status.ts'
 import { isSilent } from '../../model/status/peer-watch.ts'
 import { checkedPaths, tunnelFlowsOf } from '../../tools/doctor/node-flows.ts'
 import { peerAt, senderOf } from '../../tools/node/node-view.ts'
 import { closedTo, type PortFacts } from '../closed-ports.ts'
+import type { StoredNode } from './stored-config.ts'
 
 const PROBE_WAIT_MS = 1000
 const MAX_NAMED_HOSTS = 8
@@ -25,16 +28,35 @@ export interface PortCheck {
   readonly strandsPeer: boolean
 }
 
+/** The hosts that open the new port by themselves, after the change. */
+export interface KeptFirewalls {
+  readonly isHere: boolean
+  /** Public addresses of both families. */
+  readonly peers: readonly string[]
+}
+
+export function keptFirewalls(stateDirectory: string, nodes: readonly StoredNode[]): KeptFirewalls {
+  const leases = nodes.filter(({ holder }) => holder?.keepsFirewall).map(({ lease }) => leaseStatus(lease))
+  const peers = leases.flatMap(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6 ?? publicIp])
+  return { isHere: hasKeptFirewall(stateDirectory), peers }
+}
+
 export async function checkNewTunnelPort(
   facts: PortFacts,
   backend: BackendConfig,
   ask = askUdpPort,
+  kept: KeptFirewalls = { isHere: false, peers: [] },
 ): Promise<PortCheck> {
   const flows = newFlows(facts, backend)
-  const closed = closedTo(flows, facts.ruleset).map(({ cause, remedy }) =>
-    steps(`The firewall of this host will cut its containers off: ${cause}`, remedy),
-  )
-  const unreached = await probePeers(needingOpenPort(flows, facts, backend), ask)
+  // ufw has no rule for IP in IP, so the rules may not follow such a change.
+  const isOpenedLater = ({ packet }: Flow) => kept.isHere && packet.direction === 'input' && packet.protocol === 'udp'
+  const closed = closedTo(
+    flows.filter((flow) => !isOpenedLater(flow)),
+    facts.ruleset,
+  ).map(({ cause, remedy }) => steps(`The firewall of this host will cut its containers off: ${cause}`, remedy))
+  const unanswered = await probePeers(needingOpenPort(flows, facts, backend), ask)
+  const unreached = unanswered.filter(({ host }) => !kept.peers.includes(host))
+  const opening = unanswered.filter(({ host }) => kept.peers.includes(host))
   const stranded = losingTheirPath(facts, backend)
   const warnings = [...closed]
   if (unreached.length > 0) {
@@ -42,6 +64,11 @@ export async function checkNewTunnelPort(
     const hosts = `${pluralize(unreached.length, 'host')}: ${named.join(', ')}`
     warnings.push(
       `A probe did not reach the new port on ${hosts}. Open it there first, or their containers may be cut off.`,
+    )
+  }
+  if (opening[0] !== undefined) {
+    warnings.push(
+      `The firewall of ${namedFew(opening.map(({ host }) => host))} gets its rule a few seconds after the change. If another firewall is between the hosts, open UDP port ${opening[0].port} there first.`,
     )
   }
   if (stranded.length > 0) {

@@ -18,6 +18,7 @@ import { readMembers } from '../etcd/member-keys.ts'
 import { keyIdOf, memberOptions, readMemberCertificate } from '../logins/member-login.ts'
 import { rootOptions } from '../logins/root-login.ts'
 import { readTrustState } from '../logins/trust.ts'
+import { openFirewall } from '../node/firewall.ts'
 import type { HostSetup } from '../node/host-setup.ts'
 import { refuseBusyPorts } from '../node/preflight.ts'
 import { STORE_SERVICE } from '../services/service.ts'
@@ -72,6 +73,7 @@ export async function becomeMember(setup: HostSetup, folder: string): Promise<vo
   const member = await checkMember(written, await loginToCheck(written, login, node), etcd)
   if (isNew) {
     await refuseNewMember(member, setup.options.run)
+    await openFirewall(setup, member.port)
     if (checksPorts(setup)) refuseClosedStorePorts(await readPortFacts(setup.options.run.stateDirectory), member.port)
     setup.record.add({ kind: 'store', target: STORE_DIRECTORY })
     await installMember(folder, STORE_DIRECTORY, member, (await withCalls(node, readTrustState)).trust)

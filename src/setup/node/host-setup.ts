@@ -14,6 +14,13 @@ import { parseNetworkConfig } from '../../config/network-config.ts'
 import { REGISTRY_DIRECTORY } from '../../model/instances/registry.ts'
 import { findStatus } from '../../model/instances/status-source.ts'
 import { type LeaseKey, nameOf } from '../../model/lease/lease.ts'
+import {
+  CHOICES_FILE,
+  choicesText,
+  keepsFirewall,
+  readChoices,
+  type SetupChoices,
+} from '../../model/state/setup-choices.ts'
 import { NODE_TLS_FILES } from '../../model/state/setup-record.ts'
 import { StateDirectory } from '../../model/state/state-directory.ts'
 import { KnownMembers } from '../../model/state/store-members.ts'
@@ -24,7 +31,7 @@ import { LEAVE_FIRST } from '../changes/common-steps.ts'
 import { putFile, recordDirectories, SECRET_MODE } from '../changes/files.ts'
 import { enableForwarding } from '../changes/forwarding.ts'
 import { readBuiltIns } from '../changes/netfilter.ts'
-import { type NodeFlags, NodeOptions, type ReadUnitStart } from '../changes/node-options.ts'
+import { type NodeFlags, NodeOptions } from '../changes/node-options.ts'
 import { endSuccessor } from '../changes/node-removal.ts'
 import { exclusively, type SetupKind, SetupRecord, setupError } from '../changes/record.ts'
 import type { Report } from '../changes/report.ts'
@@ -33,12 +40,16 @@ import { keepKeyOnDisk } from '../changes/wireguard-key.ts'
 import { closedPortsOf, closedPortText, readPortFacts } from '../closed-ports.ts'
 import type { NodeAccess } from '../etcd/client.ts'
 import { DEFAULT_STORE_PORT, readMemberPort } from '../etcd/layout.ts'
+import { findActiveFirewall } from '../firewall/keep-firewall.ts'
 import { readOwnLease } from '../node-list.ts'
 import { Foreground } from '../services/foreground.ts'
 import { BOOT_SERVICE, NODE_SERVICE, type Service, type ServiceManager } from '../services/service.ts'
 import { hasSystemd, Systemd } from '../services/systemd.ts'
 import { ENGINE_ORDER_UNITS, nodeUnit, packagedUnit, UNIT_DIRECTORY } from '../services/units.ts'
+import { provideNetwork, startContainerServices } from './containers.ts'
+import { manageFirewall } from './firewall.ts'
 import { checkHost, refuseOtherNode } from './preflight.ts'
+import type { RunRequest, SetupRun } from './setup-run.ts'
 import { nameInterfaceBehindNat, refuseUnusedInterface } from './underlay.ts'
 
 export const CA_FILE = NODE_TLS_FILES.ca
@@ -51,7 +62,7 @@ const ROLES: Readonly<Record<SetupKind['role'], string>> = {
   external: 'is already a node of a network in an external etcd',
 }
 
-export interface SetupRequest {
+export interface SetupRequest extends RunRequest {
   /** The flags of the underlay that the operator has given. */
   readonly flags: NodeFlags
   readonly foreground: boolean
@@ -66,9 +77,6 @@ export interface SetupRequest {
   /** Longest wait for each service, milliseconds. */
   readonly timeoutMs: number
   readonly ignoredChecks: readonly string[]
-  readonly signal: AbortSignal
-  readonly report: Report
-  readonly readUnitStart: ReadUnitStart
 }
 
 export interface ReadyNode {
@@ -77,19 +85,25 @@ export interface ReadyNode {
   readonly foreground: Foreground | null
 }
 
-export class HostSetup {
+export class HostSetup implements SetupRun {
   readonly record: SetupRecord
   readonly services: ServiceManager
   readonly options: NodeOptions
   readonly request: SetupRequest
   /** True if an earlier command has got as far as the start of the node. */
   readonly isRepeated: boolean
+  /** `null` on a new node, and on one that 0.11.0 has set up. */
+  readonly previousChoices: SetupChoices | null
+  #choices: SetupChoices
+  /** Undo the changes of this run that the record does not list, because they have a record of their own. */
+  readonly #undos: (() => Promise<void>)[] = []
+  #hasStartedNode = false
   readonly #started: string[] = []
   readonly #previousSubnet: string | null
   #wasRestarted = false
   /** Names a change of this command that no failure undoes. */
   #lasting: string | null
-  #printedRemedies: ReadonlySet<string> = new Set()
+  #printedRemedies = new Set<string>()
   /** The network config that this run has read from the store; `null` if it has not asked. */
   #rawConfig: string | null = null
 
@@ -108,12 +122,23 @@ export class HostSetup {
     this.request = request
     this.#lasting = request.isAfterRestore ? 'the restore' : null
     this.isRepeated = this.record.has('node')
+    this.previousChoices = this.isRepeated ? readChoices() : null
+    const usual = this.isRepeated ? 'none' : 'auto'
+    const { engine, firewall } = this.previousChoices ?? { engine: usual, firewall: usual }
+    this.#choices = {
+      engine: request.engine ?? engine,
+      firewall: (request.firewall ?? firewall !== 'none') ? 'auto' : 'none',
+    }
     this.services = kind.manager === 'systemd' ? new Systemd() : new Foreground()
     this.options = new NodeOptions(request.readUnitStart)
     if (!this.isRepeated) this.options.refuseOtherStore()
     this.options.set(request.flags)
     const lease = this.isRepeated ? readOwnLease(this.options.run.stateDirectory) : null
     this.#previousSubnet = lease && nameOf(lease)
+  }
+
+  get choices(): SetupChoices {
+    return this.#choices
   }
 
   /** Runs the steps of a command. If they fail, undoes what they have changed. */
@@ -124,7 +149,9 @@ export class HostSetup {
       if (!this.isRepeated) await refuseOtherNode(this.options.run, new Systemd())
       else await refuseUnusedInterface(this.request.flags.iface, this.options)
       await this.#acceptAddressOfNat()
+      await this.#findFirewall()
       const result = await steps()
+      if (this.#hasStartedNode) await this.#finishNode()
       signal.throwIfAborted()
       this.record.commit()
       return result
@@ -134,6 +161,39 @@ export class HostSetup {
       await this.#undo(cause)
       throw cause
     }
+  }
+
+  /** A firewall that is stopped for now keeps its rules, and gets them updated when it runs again. */
+  async #findFirewall(): Promise<void> {
+    if (this.#choices.firewall === 'none') return
+    const previous = keepsFirewall(this.previousChoices) ? this.previousChoices!.firewall : 'auto'
+    this.#choices = { ...this.#choices, firewall: (await findActiveFirewall())?.name ?? previous }
+  }
+
+  /** A host of 0.11.0 gets no file unless a flag asks for something. */
+  saveChoices(changes: Partial<SetupChoices> = {}): void {
+    this.#choices = { ...this.#choices, ...changes }
+    const { engine, firewall } = this.#choices
+    if (this.isRepeated && this.previousChoices === null && engine === 'none' && firewall === 'none') return
+    this.putFile(CHOICES_FILE, choicesText(this.#choices))
+  }
+
+  /** The rules come before the names, whose service asks its peers at once, and after the network, whose bridge they name. */
+  async #finishNode(): Promise<void> {
+    const engine = await provideNetwork(this)
+    const closed = await manageFirewall(this)
+    if (engine !== null) await startContainerServices(this, engine)
+    // The preflight knows no peers, and does not run for a node that gets a new address or role.
+    closed.push(...closedPortsOf(await readPortFacts(this.options.run.stateDirectory), readMemberPort()))
+    for (const port of closed) {
+      if (!this.#printedRemedies.has(remedyText(port.remedy))) this.request.report.warn(closedPortText(port))
+      this.#printedRemedies.add(remedyText(port.remedy))
+    }
+  }
+
+  /** Call it before the change is made. `undo` must also work if it was not made. */
+  onUndo(undo: () => Promise<void>): void {
+    this.#undos.push(undo)
   }
 
   /** Only a new `--public-ip` counts: an earlier one that no interface has may be an address that the host has lost. */
@@ -146,9 +206,10 @@ export class HostSetup {
 
   async #undo(cause: unknown): Promise<void> {
     const { report } = this.request
-    if (!this.record.hasNewChanges) return
+    if (!this.record.hasNewChanges && this.#undos.length === 0) return
     report.note('undoing these changes')
     try {
+      for (const undo of this.#undos.reverse()) await undo()
       await this.record.undo('new', (change) => undoChange(change, { ...this.request, services: this.services }))
       if (this.#wasRestarted) await this.#restartNode()
     } catch (error) {
@@ -166,6 +227,7 @@ export class HostSetup {
   /** Keeps the changes so far, also if the command fails. @param what names them in the report of that failure */
   commit(what: string): void {
     this.record.commit()
+    this.#undos.length = 0
     this.#lasting = what
   }
 
@@ -180,7 +242,7 @@ export class HostSetup {
     const storePort = readMemberPort() ?? newPort
     if (!this.isRepeated) {
       const check = { options: this.options.run, rawConfig, isStored, storePort, ignored, warn: report.warn }
-      this.#printedRemedies = await checkHost(check)
+      this.#printedRemedies = await checkHost({ ...check, opensFirewall: keepsFirewall(this.#choices) })
     }
     signal.throwIfAborted()
   }
@@ -224,7 +286,7 @@ export class HostSetup {
     if (services instanceof Systemd) await this.#enable(services, name, unit)
     if (await services.isRunning(name)) return
     record.add({ kind: 'started', target: name })
-    this.#started.push(name)
+    if (!service.isAuxiliary) this.#started.push(name)
     await services.start(service)
     report.changed(`started ${services.label(name)}`)
   }
@@ -234,6 +296,12 @@ export class HostSetup {
       this.putFile(`${UNIT_DIRECTORY}/${services.label(name)}`, unit())
       await services.reload()
     }
+    await this.enable(name)
+  }
+
+  /** Makes systemd start a service at each boot. */
+  async enable(name: string): Promise<void> {
+    const services = new Systemd()
     if (await services.isEnabled(name)) return
     this.record.add({ kind: 'enabled', target: name })
     await services.enable(name)
@@ -253,6 +321,7 @@ export class HostSetup {
       options.setDefault('ip-masq-fully-random-disable', 'true')
     }
     options.setDefault('apply-config', 'true')
+    this.saveChoices()
     keepKeyOnDisk(options, (path, text, mode) => this.putFile(path, text, mode))
     const { stateDirectory, subnetFile, wireguard } = options.run
     const rawConfig = this.#rawConfig ?? new StateDirectory(stateDirectory, silentLog).readLease()?.config
@@ -280,16 +349,9 @@ export class HostSetup {
       nodeUnit(process.execPath, mainProgram()),
     )
     const status = await this.#awaitReady(stateDirectory, isStarted)
-    await this.#warnOfClosedPorts(stateDirectory)
+    this.#hasStartedNode = true
     this.#warnOfNewSubnet(status)
     return { status, foreground: services instanceof Foreground && services.hasChildren ? services : null }
-  }
-
-  /** The preflight knows no peers, and does not run for a node that gets a new address or role. */
-  async #warnOfClosedPorts(stateDirectory: string): Promise<void> {
-    for (const port of closedPortsOf(await readPortFacts(stateDirectory), readMemberPort())) {
-      if (!this.#printedRemedies.has(remedyText(port.remedy))) this.request.report.warn(closedPortText(port))
-    }
   }
 
   #warnOfNewSubnet({ lease }: DaemonStatus): void {

@@ -19,6 +19,7 @@ import { DEFAULT_CNI_DIRECTORY } from '../../host/cni-config.ts'
 import { findFlanneld } from '../../host/ownership.ts'
 import { instanceOf } from '../../model/instances/registry.ts'
 import { examine } from '../../tools/doctor/checks/all.ts'
+import type { Facts } from '../../tools/doctor/facts.ts'
 import { gatherFacts } from '../../tools/doctor/gather.ts'
 import { onceForwarding } from '../changes/forwarding.ts'
 import { setupError } from '../changes/record.ts'
@@ -88,6 +89,8 @@ interface HostCheck {
   readonly storePort: number | null
   /** Checks of doctor whose errors count as warnings. */
   readonly ignored: readonly string[]
+  /** True if the command adds rules to the firewall, and checks it afterwards. */
+  readonly opensFirewall: boolean
   readonly warn: (sentence: Remedy) => void
 }
 
@@ -101,6 +104,7 @@ export async function checkHost({
   isStored,
   storePort,
   ignored,
+  opensFirewall,
   warn,
 }: HostCheck): Promise<Set<string>> {
   const start = await readStartFacts({ options, origin: 'these options', rawConfig }, null)
@@ -121,7 +125,8 @@ export async function checkHost({
     optionsFile: DEFAULT_ENVIRONMENT_FILE,
     readNextStart: async () => start,
   })
-  const findings = examine({ ...facts, settings: onceForwarding(facts.settings) }, { preflight: true })
+  const hostFlows = opensFirewall ? withoutRules(facts.hostFlows) : facts.hostFlows
+  const findings = examine({ ...facts, hostFlows, settings: onceForwarding(facts.settings) }, { preflight: true })
   const fatal = findings.find(({ severity, check }) => severity === 'error' && !ignored.includes(check))
   const problems = findings.filter(({ severity }) => severity === 'error' || severity === 'warning')
   for (const finding of problems) {
@@ -139,6 +144,11 @@ export async function checkHost({
     )
   }
   return new Set(problems.map(({ remedy }) => remedyText(remedy)))
+}
+
+function withoutRules(flows: Facts['hostFlows']): Facts['hostFlows'] {
+  if (!flows.readable) return flows
+  return { ...flows, value: { ...flows.value, ruleset: { ...flows.value.ruleset, chains: [] } } }
 }
 
 /** Resolves with the command after which the network needs no IPv6 address of this host; `null` unless that admits the host. */

@@ -2,6 +2,7 @@
 // by which `leave` in another terminal ends it.
 import { type ChildProcess, spawn } from 'node:child_process'
 import { addAbortListener } from 'node:events'
+import { existsSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { writeFileAtomically } from '../../base/atomic-file.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
@@ -13,6 +14,10 @@ import { MAX_LOG_LINES, NODE_SERVICE, type Service, type ServiceManager, STORE_S
 
 /** As `TimeoutStopSec` of the unit. */
 const STOP_LIMIT_MS = 10_000
+/** As `RestartSec` of the units. */
+const RESTART_MS = 1000
+
+const LABELS: Readonly<Record<string, string>> = { [NODE_SERVICE]: 'the daemon', [STORE_SERVICE]: 'etcd' }
 
 const processFile = (name: string): string => `/run/${name}.foreground`
 
@@ -31,6 +36,8 @@ type Task = (signal: AbortSignal) => Promise<void>
 export class Foreground implements ServiceManager {
   /** In the order of their starts. */
   readonly #children = new Map<string, Child>()
+  /** Children whose end stops nothing. */
+  readonly #auxiliaries = new Map<string, Child>()
   /** By the names of the children that they accompany. */
   readonly #tasks = new Map<string, Task>()
   /** Settles when the last restart has ended. */
@@ -42,7 +49,7 @@ export class Foreground implements ServiceManager {
   }
 
   label(name: string): string {
-    return name === NODE_SERVICE ? 'the daemon' : 'etcd'
+    return LABELS[name] ?? name
   }
 
   async isEnabled(): Promise<boolean> {
@@ -64,16 +71,30 @@ export class Foreground implements ServiceManager {
       cwd: '/',
       // Ctrl-C reaches only this process, which stops the daemon before its store.
       detached: true,
-      stdio: ['ignore', 'ignore', name === NODE_SERVICE ? 'inherit' : 'pipe'],
+      stdio: ['ignore', 'ignore', name === STORE_SERVICE ? 'pipe' : 'inherit'],
       ...(user === null ? {} : { uid: user.uid, gid: user.gid }),
     })
-    this.#children.set(name, follow(service, spawned))
+    const child = follow(service, spawned)
+    if (service.isAuxiliary) this.#keepRunning(child)
+    else this.#children.set(name, child)
     const identity = spawned.pid === undefined ? null : identify(spawned.pid)
     if (identity === null) return
     writeFileAtomically(processFile(name), `${JSON.stringify(identity)}\n`, { mode: 0o644, durable: false })
   }
 
+  /** A stop by another command removes the file of the process. */
+  #keepRunning(child: Child): void {
+    const { name } = child.service
+    this.#auxiliaries.set(name, child)
+    const restart = (): void => {
+      const isWanted = this.#auxiliaries.get(name) === child && existsSync(processFile(name))
+      if (isWanted && child.hasFailed) void this.start(child.service)
+    }
+    void child.ended.then(() => setTimeout(restart, RESTART_MS).unref())
+  }
+
   async stop(name: string): Promise<void> {
+    this.#auxiliaries.delete(name)
     const identity = processOf(name)
     if (identity !== null) await endProcesses([identity], STOP_LIMIT_MS)
     removeOwnFile(processFile(name))
@@ -95,7 +116,7 @@ export class Foreground implements ServiceManager {
   }
 
   async hasFailed(name: string): Promise<boolean> {
-    return this.#children.get(name)?.hasFailed === true
+    return (this.#children.get(name) ?? this.#auxiliaries.get(name))?.hasFailed === true
   }
 
   async lastLines(name: string): Promise<string[]> {
@@ -126,6 +147,7 @@ export class Foreground implements ServiceManager {
     }
     for (const { controller } of tasks) controller.abort()
     await Promise.all(tasks.map(({ ended }) => ended))
+    for (const name of [...this.#auxiliaries.keys()]) await this.stop(name)
     // The daemon ends before its store. A service whose child has ended may run under another command now.
     for (const name of [NODE_SERVICE, STORE_SERVICE]) {
       const child = this.#children.get(name)

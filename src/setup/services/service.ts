@@ -9,6 +9,7 @@ export const STORE_SERVICE = 'flannelette-etcd'
 export const KEEPER_SERVICE = 'flannelette-etcd-keeper'
 /** Exists only until a node of 0.11.0 has its own login. */
 export const LOGIN_SERVICE = 'flannelette-login'
+export const FIREWALL_SERVICE = 'flannelette-firewall'
 
 export interface Service {
   readonly name: string
@@ -17,6 +18,8 @@ export interface Service {
   readonly variables: Readonly<Record<string, string>>
   /** `null` for root. */
   readonly user: { readonly name: string; readonly uid: number; readonly gid: number } | null
+  /** True if the node works without it. Its failure ends no command, and it is started again. Default: false. */
+  readonly isAuxiliary?: boolean
 }
 
 /** systemd, or this process. Each call may be repeated. */

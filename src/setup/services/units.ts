@@ -129,6 +129,31 @@ WantedBy=multi-user.target
 `
 }
 
+/** This service is root without a sandbox, because it runs ufw or firewall-cmd. */
+export function firewallUnit({ argv }: Service): string {
+  return `${HEADER}[Unit]
+Description=Keeps the rules of flannelette in ufw or firewalld up to date
+After=ufw.service firewalld.service
+StartLimitIntervalSec=0
+
+[Service]
+Type=exec
+ExecStart=${argv.map(unitWord).join(' ')}
+Restart=on-failure
+RestartSec=5
+# After a rollback, flannelette does not know the command.
+RestartPreventExitStatus=2
+
+[Install]
+WantedBy=multi-user.target
+`
+}
+
+/** Returns the packaged unit with the paths of this Node and this program. */
+export function namesUnit(service: Service, program: string): string {
+  return withCommandOf(service, packagedUnit(`${service.name}.service`, program))
+}
+
 export function withCommandOf({ argv }: Service, unit: string): string {
   return unit.replace(/^ExecStart=.*$/m, () => `ExecStart=${argv.map(unitWord).join(' ')}`)
 }

@@ -41,7 +41,7 @@ test('two commands make a network, can be repeated, and leave restores both host
   expect((await second.command('doctor --preflight --environment-file /etc/default/flannelette')).exitCode).toBe(0)
 
   const password = /PASSWORD='(\w+)'/.exec(await second.sh(`cat ${OPTIONS_FILE}`))![1]!
-  const secrets = `${OPTIONS_FILE} /etc/flannelette/*.json /etc/flannelette/*.key`
+  const secrets = `${OPTIONS_FILE} /etc/flannelette/setup.json /etc/flannelette/*.key`
   expect(await second.sh(`stat -c %a ${secrets}`)).toBe('600\n'.repeat(3))
   expect(readFileSync(`/proc/${join.pid}/cmdline`, 'latin1')).not.toContain('FLT1')
   expect(await second.sh('ps -eww -o args')).not.toContain(password)

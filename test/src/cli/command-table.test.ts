@@ -61,5 +61,13 @@ test('the main help begins with the first steps, and gives each command for oper
   expect(listed).toEqual(root.listedCommands.map((command) => command.name()))
   expect(listed.slice(0, 4)).toEqual(['playground', 'lab', 'init', 'join'])
   const unlisted = root.commands.map((command) => command.name()).filter((name) => !listed.includes(name))
-  expect(unlisted).toEqual(['install-cni-config', 'keep-store', 'upgrade-options', '__complete', 'extcap', 'man-pages'])
+  expect(unlisted).toEqual([
+    'install-cni-config',
+    'keep-firewall',
+    'keep-store',
+    'upgrade-options',
+    '__complete',
+    'extcap',
+    'man-pages',
+  ])
 })

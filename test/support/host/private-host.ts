@@ -15,6 +15,10 @@ mkdir -m 755 "$1/upper/cni"
 mount -t overlay overlay -o "lowerdir=/etc,upperdir=$1/upper,workdir=$1/work" /etc
 for directory in /run /var/lib; do mount -t tmpfs -o mode=755 tmpfs $directory; done
 rm -rf /etc/flannelette /etc/default/flannelette
+# \`init\` and \`join\` must not find an engine or a firewall of the machine.
+for program in podman dockerd ufw firewall-cmd; do
+  if path=$(command -v $program); then mount --bind /dev/null "$path"; fi
+done
 echo 0 >/proc/sys/net/ipv4/ip_forward
 echo mounted
 exec sleep infinity`

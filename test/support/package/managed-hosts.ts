@@ -81,6 +81,9 @@ export async function typeRules(host: CleanMachine, printed: string): Promise<vo
   if (chosen.length > 0) await runSteps(chosen, (line) => host.run(line))
 }
 
+/** The flags of `init` and `join` for an operator who creates the network and types the rules. */
+export const BY_HAND = '--engine none --no-firewall'
+
 /** Serves /etc/hostname, as the containers do. */
 const SERVE = 'busybox httpd -f -h /'
 
@@ -89,9 +92,12 @@ export class ManagedHost {
   readonly port: number
   readonly address: string
   readonly #engine: Engine
+  readonly #typesRules: boolean
   webAddress = ''
 
-  constructor(machine: CleanMachine, port: number, engine: Engine) {
+  /** @param typesRules false if flannelette must manage the firewall and the network without the operator */
+  constructor(machine: CleanMachine, port: number, engine: Engine, typesRules = true) {
+    this.#typesRules = typesRules
     this.machine = machine
     this.port = port
     this.address = `192.0.2.${port}`
@@ -102,7 +108,8 @@ export class ManagedHost {
   async follow(command: string): Promise<string> {
     const printed = await this.machine.run(`exec 2>&1; ${command}`)
     expect.soft(printed).not.toContain('cni0')
-    await typeRules(this.machine, printed)
+    if (this.#typesRules) await typeRules(this.machine, printed)
+    else expect.soft(managerSteps(printed), printed).toEqual([])
     return printed
   }
 
@@ -112,7 +119,7 @@ export class ManagedHost {
       await this.#attach()
       return
     }
-    await this.follow(`flannelette ${engine}-network`)
+    if (this.#typesRules) await this.follow(`flannelette ${engine}-network`)
     const options = `--name web --hostname host${this.port} --restart always --stop-signal KILL -p 8080:80`
     await this.machine.run(`${engine} run -d --network flannelette ${options} ${BUSYBOX_IMAGE} httpd -f`)
     this.webAddress = await new WebContainer(this.machine, engine).address()
@@ -205,6 +212,8 @@ interface ManagedNetwork {
   /** The directory in which the commands of both hosts run. */
   readonly shared: string
   readonly first: ManagedHost
+  readonly second: ManagedHost
+  readonly joinLine: string
   readonly onBoth: (step: (host: ManagedHost, peer: ManagedHost) => Promise<unknown>) => Promise<unknown>
 }
 
@@ -214,6 +223,8 @@ interface Variant {
   readonly backend?: string
   /** Commands that change the defaults of the manager. */
   readonly settings?: string
+  /** True if `init` and `join` run with their defaults. Otherwise the operator creates the network and types the rules. */
+  readonly isAutomatic?: boolean
 }
 
 /** Boots two hosts, and starts a container on each. Types the commands that are printed on the way. */
@@ -221,7 +232,7 @@ export async function startManagedHosts(
   context: TestContext,
   name: Manager,
   engine: Engine,
-  { versions = [12, 13], backend = 'vxlan', settings = '' }: Variant = {},
+  { versions = [12, 13], backend = 'vxlan', settings = '', isAutomatic = false }: Variant = {},
 ): Promise<ManagedNetwork> {
   const roots = versions.map((version) => MANAGER_ROOTS[version])
   const obstacle = packageObstacle(...roots)
@@ -232,7 +243,7 @@ export async function startManagedHosts(
   const lan = new Switch()
   lan.serveOutside()
   const boot = async (port: number): Promise<ManagedHost> => {
-    const host = new ManagedHost(await lan.boot(port, roots[port - 1]!, release), port, engine)
+    const host = new ManagedHost(await lan.boot(port, roots[port - 1]!, release), port, engine, !isAutomatic)
     await host.machine.run(`${manager.start(host.address)}\n${settings}`)
     if (engine === 'docker') await startDocker(host.machine)
     await host.machine.run('dpkg --install flannelette_*.deb')
@@ -242,9 +253,11 @@ export async function startManagedHosts(
   const onBoth = (step: (host: ManagedHost, peer: ManagedHost) => Promise<unknown>) =>
     Promise.all([step(first, second), step(second, first)])
 
-  await second.follow(JOIN_LINE.exec(await first.follow(`flannelette init --backend ${backend}`))![0])
+  const flags = isAutomatic ? '' : BY_HAND
+  const joinLine = JOIN_LINE.exec(await first.follow(`flannelette init --backend ${backend} ${flags}`))![0]
+  await second.follow(`${joinLine} ${flags}`)
   await onBoth((host) => host.startWeb())
-  return { lan, shared: release, first, onBoth }
+  return { lan, shared: release, first, second, joinLine, onBoth }
 }
 
 export async function tryManager(

@@ -181,7 +181,7 @@ export class NameKeys {
   }
 
   #ownHolder(address: string): Holder {
-    const { hostName = null, machine = null, appliesConfig } = this.#options
+    const { hostName = null, machine = null, appliesConfig, keepsFirewall } = this.#options
     return {
       address,
       name: hostName,
@@ -189,6 +189,7 @@ export class NameKeys {
       isInvited: this.#isInvited,
       isAsked: false,
       ...(appliesConfig && { appliesConfig }),
+      ...(keepsFirewall && { keepsFirewall }),
       ...(this.#outcome && { outcome: this.#outcome }),
     }
   }

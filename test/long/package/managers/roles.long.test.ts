@@ -6,6 +6,7 @@ import { temporaryDirectory } from '../../../support/host/temporary-directory.ts
 import { NEW_MACHINE } from '../../../support/package/compose-site.ts'
 import { MANAGER_ROOTS, Switch, startDocker } from '../../../support/package/container-host.ts'
 import {
+  BY_HAND,
   expectClosedService,
   expectNamedPeer,
   MANAGERS,
@@ -59,9 +60,9 @@ test.for(FIREWALLS)('under %s, one round of remedies cures a hub and names', asy
     Promise.all([step(second, third), step(third, second)])
   lan.isolate(2, 3)
 
-  const join = JOIN_LINE.exec(await hub.follow('flannelette init --backend wireguard'))![0]
+  const join = JOIN_LINE.exec(await hub.follow(`flannelette init --backend wireguard ${BY_HAND}`))![0]
   await hub.machine.run('flannelette network set Backend.Hub=host1')
-  for (const host of [second, third]) await host.follow(join)
+  for (const host of [second, third]) await host.follow(`${join} ${BY_HAND}`)
   await onBoth(async (host) => {
     await host.startWeb()
     await enableNames(host.machine)

@@ -1,0 +1,19 @@
+// `flannelette keep-firewall`: the program of flannelette-firewall.service.
+
+import { CliCommand } from '../../command/command.ts'
+import { interruption } from '../../command/interruption.ts'
+import { requireRootFor } from '../../command/require-root.ts'
+import type { Writers } from '../../command/result.ts'
+import { NodeOptions } from '../../setup/changes/node-options.ts'
+import { keepFirewall } from '../../setup/firewall/keep-firewall.ts'
+import { unitStartOf } from '../start-flags.ts'
+
+export function keepFirewallCommand({ err }: Writers): CliCommand {
+  return new CliCommand('keep-firewall')
+    .description('keep the rules current that init or join has added to ufw or firewalld')
+    .example('flannelette keep-firewall', 'run it in the foreground, as flannelette-firewall.service does')
+    .action(async (_flags: object, command: CliCommand) => {
+      requireRootFor(command)
+      await keepFirewall(new NodeOptions(unitStartOf).run, (line) => err(`${line}\n`), interruption())
+    })
+}

@@ -3,12 +3,15 @@
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
-import { NO_NAMES_TABLE, namesTable, type WantedRules } from '../../src/names/rules/nft-rules.ts'
+import { replaceTable } from '../../src/host/firewall/nftables.ts'
+import { NAMES_TABLE } from '../../src/names/name-files.ts'
+import { namesTable, type WantedRules } from '../../src/names/rules/nft-rules.ts'
 import { summary } from '../rounds.ts'
 
 const SERVER = '198.51.100.53'
 const NAME = 'registry.packages.example.org'
 const PLACE = { address: '10.244.1.0', subnets: ['10.244.1.0/24'], network: '10.244.0.0/16' }
+const NO_NAMES_TABLE = replaceTable('inet', NAMES_TABLE, '')
 const NAMES_PER_HOST = 4
 /** Single rounds vary by more than the effect. */
 const PAIRS = 41

@@ -19,6 +19,8 @@ import {
 } from '../daemon/node/cleanup.ts'
 import { DEFAULT_CNI_DIRECTORY } from '../host/cni-config.ts'
 import { findFlanneld } from '../host/ownership.ts'
+import { askNameReport } from '../names/name-report.ts'
+import { nameRemovals } from '../names/rules/removal.ts'
 import { nodeFile } from './subject.ts'
 
 interface Flags {
@@ -69,19 +71,28 @@ export function cleanupCommand(): CliCommand {
         stateDirectory: await nodeFile(command, 'stateDir', ({ stateDirectory }) => stateDirectory),
         dockerOptsFile,
         wireguardSocketDirectory: flags.wireguardSocketDir,
-        ...(findCni === null ? {} : { planMore: async () => cniPlan(await findCni()) }),
+        planMore: async (): Promise<CleanupPlan> => {
+          const plans = [await namesPlan(), ...(findCni === null ? [] : [cniPlan(await findCni())])]
+          return { steps: plans.flatMap(({ steps }) => steps), kept: plans.flatMap(({ kept }) => kept) }
+        },
         state,
       }
       const plan = await planCleanup(options)
       for (const sentence of plan.kept) process.stderr.write(`${sentence}\n`)
       const dryRun = flags.dryRun === true
-      const done = dryRun ? [] : await remove(options, plan, flags.yes === true)
+      const done = dryRun ? [] : await remove(options, plan, flags)
       const steps = plan.steps.map((step) => ({ command: stepText(step), done: done.includes(step) }))
       const script = dryRun ? steps.map(({ command }) => `${command}\n`).join('') : ''
       process.stdout.write(resultText(flags.output, { dryRun, steps, kept: plan.kept }, script))
       if (!dryRun && findCni !== null) refuseAttachedPods(await findCni())
       if (plan.failure !== undefined) throw plan.failure
     })
+}
+
+async function namesPlan(): Promise<CleanupPlan> {
+  const steps = (await nameRemovals()).map((command) => ({ kind: 'command' as const, ...command }))
+  if (steps.length === 0 || (await askNameReport()) === null) return { steps, kept: [] }
+  return { steps: [], kept: ['the rules of the name service stay, because that service runs'] }
 }
 
 function cniPlan({ bridges, files, directories, kept }: CniRemoval): CleanupPlan {
@@ -110,17 +121,15 @@ function refuseAttachedPods({ pods }: CniRemoval): void {
 }
 
 /** Runs the plan if the operator agrees. Resolves with the steps that were done. */
-async function remove(options: CleanupOptions, plan: CleanupPlan, agreed: boolean): Promise<CleanupStep[]> {
+async function remove(options: CleanupOptions, plan: CleanupPlan, flags: Flags): Promise<CleanupStep[]> {
   if (plan.steps.length === 0) {
     const isClean =
-      plan.failure === undefined &&
-      (options.planMore === undefined || plan.kept.length === 0) &&
-      findFlanneld() === null
+      plan.failure === undefined && (flags.cniPlugin === undefined || plan.kept.length === 0) && findFlanneld() === null
     process.stderr.write(isClean ? 'nothing of flannelette is on this host\n' : 'nothing else is to be removed\n')
     return []
   }
   const remedy = 'Use --yes, or --dry-run to print the commands.'
-  const agrees = agreement('cleanup asks before it removes anything', agreed, remedy)
+  const agrees = agreement('cleanup asks before it removes anything', flags.yes === true, remedy)
   if (!(await agrees(`${plan.steps.map((step) => `  ${stepText(step)}\n`).join('')}Run these commands?`))) return []
   const skipped = await runCleanup(options, plan)
   const done = plan.steps.filter((step) => !skipped.includes(step))

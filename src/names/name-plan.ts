@@ -253,7 +253,8 @@ export function groupBy<Item>(items: readonly Item[], keyOf: (item: Item) => str
   const groups = new Map<string, Item[]>()
   for (const item of items) {
     const key = keyOf(item)
-    if (key !== null) groups.set(key, [...(groups.get(key) ?? []), item])
+    // A spread would reserve room for many more items in each group.
+    if (key !== null) groups.set(key, groups.get(key)?.concat([item]) ?? [item])
   }
   return groups
 }

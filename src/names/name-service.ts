@@ -28,8 +28,8 @@ import { type NameReport, REPORT_SOCKET } from './name-report.ts'
 import { nodesSignature, refreshNodes } from './node-list.ts'
 import { Responder } from './responder.ts'
 import { isRestarting } from './restart.ts'
-import { NameRules, removeFirewallRules } from './rules/name-rules.ts'
-import { provideServerAddress, removeServerAddress } from './server-device.ts'
+import { NameRules } from './rules/name-rules.ts'
+import { runRemovals, serviceRemovals } from './rules/removal.ts'
 import { SharedNames } from './shared/shared-names.ts'
 import { SHARED_DOMAIN, STABLE_RANGES } from './shared/stable-range.ts'
 
@@ -136,9 +136,7 @@ class NameService {
   async stop(isLast: boolean): Promise<void> {
     await this.#shared.stop(isLast)
     await this.#rules.stop()
-    if (!isLast) return
-    await removeFirewallRules()
-    await removeServerAddress(this.#place.address)
+    if (isLast) await runRemovals(await serviceRemovals(this.#place.address))
   }
 
   get #listAgeMs(): number {
@@ -199,7 +197,7 @@ class NameService {
     if (isRemoved || (place !== null && status.store.reachable)) this.#shared.setRemoved(isRemoved)
     const hasMoved = place !== null && place.subnets.join() !== this.#place.subnets.join()
     if (hasMoved) this.#fail('the subnet of this node has changed')
-    else await provideServerAddress(this.#place.address)
+    else await this.#rules.provideAddress()
   }
 
   /** An invitation settles a name that two nodes have, and the status does not show invitations. */

@@ -1,5 +1,6 @@
 // The device that has the address of the name server: the tunnel, or else loopback.
-import { attempt, run } from '../host/command.ts'
+import { run } from '../host/command.ts'
+import type { FirewallCommand } from '../host/firewall/rules.ts'
 import { type LinkInfo, showJson } from '../host/ip.ts'
 
 const onLoopback = (address: string): string[] => [`${address}/${address.includes(':') ? 128 : 32}`, 'dev', 'lo']
@@ -18,10 +19,10 @@ export async function provideServerAddress(address: string): Promise<void> {
   const devices = await devicesWith(address)
   // With this scope, the kernel never chooses the address as the source for another program.
   if (devices.length === 0) await run(['ip', 'address', 'replace', ...onLoopback(address), 'scope', 'host'])
-  else if (devices.length > 1 && devices.includes('lo')) await removeServerAddress(address)
+  else if (devices.length > 1 && devices.includes('lo')) await run(['ip', 'address', 'del', ...onLoopback(address)])
 }
 
 /** Leaves the address of a tunnel alone. */
-export async function removeServerAddress(address: string): Promise<void> {
-  await attempt(['ip', 'address', 'del', ...onLoopback(address)])
+export async function serverAddressRemovals(address: string): Promise<FirewallCommand[]> {
+  return (await devicesWith(address)).includes('lo') ? [{ argv: ['ip', 'address', 'del', ...onLoopback(address)] }] : []
 }

@@ -15,11 +15,6 @@ export async function addStableRoute(server: string): Promise<void> {
   await attempt(['ip', 'route', 'add', formatPrefix(STABLE_RANGES[familyOf(server)]), 'dev', 'lo'])
 }
 
-export async function removeStableRoutes(): Promise<void> {
-  for (const range of Object.values(STABLE_RANGES))
-    await attempt(['ip', 'route', 'del', formatPrefix(range), 'dev', 'lo'])
-}
-
 /** Returns the bridges that Docker has named itself. A pattern would also match the `br-lan` of a router. */
 export function readDockerBridges(): string[] {
   const devices = orNull(() => readFileSync('/proc/self/net/dev', 'latin1'))?.match(/br-[\da-f]+(?=:)/g) ?? []

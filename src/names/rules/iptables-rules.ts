@@ -1,9 +1,9 @@
 // The rules of the name service where nft cannot divert queries: they only lead port 53 of the name server to the service.
-import { familyOf, IP_FAMILIES, type IpFamily } from '../../base/ip-family.ts'
-import { isInstalled } from '../../host/command.ts'
+import { familyOf, type IpFamily } from '../../base/ip-family.ts'
 import { Iptables } from '../../host/firewall/iptables.ts'
 import { runProgram } from '../../host/firewall/program-failure.ts'
 import { NAMES_CHAIN as CHAIN } from '../../host/firewall/verdict/name-service.ts'
+import type { FirewallCommand } from '../../host/firewall/rules.ts'
 import { DNS_PORT, SERVICE_PORT } from '../dns-transport.ts'
 import type { NameServerPlace } from '../name-plan.ts'
 
@@ -19,7 +19,7 @@ export async function writeIptablesRules({ address, network }: NameServerPlace):
     // The host's firewall sees the port of the service, and may allow only port 53.
     filter: (protocol) => `-s ${network} ${toServer(protocol, SERVICE_PORT)} -j ACCEPT`,
   }
-  await change(familyOf(address), (table, present) => {
+  const commands = await changes(familyOf(address), (table, present) => {
     const wanted = [
       ...['udp', 'tcp'].map((protocol) => `-A ${CHAIN} ${rules[table](protocol)}`),
       ...HOOKS[table].map((hook) => `-I ${hook} -j ${CHAIN}`),
@@ -27,14 +27,14 @@ export async function writeIptablesRules({ address, network }: NameServerPlace):
     const isInPlace = present.length === wanted.length + 1 && present.some((line) => line.includes(` ${address}/`))
     return isInPlace ? [] : [`:${CHAIN} - [0:0]`, ...jumpRemovals(present), ...wanted]
   })
+  for (const { argv, input } of commands) await runProgram(argv, { input })
 }
 
-/** A kernel on which the program fails has no such chains. */
-export async function removeIptablesRules(): Promise<void> {
+/** A host on which the program is missing or fails has no such chains. */
+export function iptablesRemovals(family: IpFamily): Promise<FirewallCommand[]> {
   const removal = (_: Table, present: readonly string[]) =>
     present.length === 0 ? [] : [`:${CHAIN} - [0:0]`, ...jumpRemovals(present), `-X ${CHAIN}`]
-  const families = IP_FAMILIES.filter((family) => isInstalled(new Iptables(family, {}).program))
-  await Promise.allSettled(families.map((family) => change(family, removal)))
+  return changes(family, removal).catch(() => [])
 }
 
 function jumpRemovals(present: readonly string[]): string[] {
@@ -42,10 +42,10 @@ function jumpRemovals(present: readonly string[]): string[] {
 }
 
 /** @param linesFor returns the input of iptables-restore for a table, from the lines of `-S` that name the chain */
-async function change(
+async function changes(
   family: IpFamily,
   linesFor: (table: Table, present: readonly string[]) => string[],
-): Promise<void> {
+): Promise<FirewallCommand[]> {
   const iptables = new Iptables(family, {})
   let input = ''
   for (const table of TABLES) {
@@ -53,5 +53,5 @@ async function change(
     const lines = linesFor(table, present)
     if (lines.length > 0) input += `*${table}\n${lines.join('\n')}\nCOMMIT\n`
   }
-  if (input !== '') await runProgram(await iptables.restoreCommand(), { input })
+  return input === '' ? [] : [{ argv: await iptables.restoreCommand(), input }]
 }

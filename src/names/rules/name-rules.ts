@@ -5,16 +5,15 @@ import { inOneLine } from '../../base/errors.ts'
 import type { Log } from '../../base/log.ts'
 import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
-import { attempt, isInstalled, MissingProgramError } from '../../host/command.ts'
+import { MissingProgramError } from '../../host/command.ts'
 import { loadRuleset } from '../../host/firewall/nftables.ts'
 import { runProgram } from '../../host/firewall/program-failure.ts'
 import { DNS_PORT, socketTypeOf } from '../dns-transport.ts'
-import { readNamedNodes } from '../name-files.ts'
 import { addressTest, type NameServerPlace } from '../name-plan.ts'
-import { provideServerAddress, removeServerAddress } from '../server-device.ts'
-import { addStableRoute, allowHairpins, readDockerBridges, removeStableRoutes } from './host-settings.ts'
-import { removeIptablesRules, writeIptablesRules } from './iptables-rules.ts'
-import { NO_NAMES_TABLE, namesTable, type WantedRules } from './nft-rules.ts'
+import { provideServerAddress } from '../server-device.ts'
+import { addStableRoute, allowHairpins, readDockerBridges } from './host-settings.ts'
+import { writeIptablesRules } from './iptables-rules.ts'
+import { namesTable, type WantedRules } from './nft-rules.ts'
 
 export const NO_RULES: WantedRules = { translations: [], holds: [] }
 
@@ -36,6 +35,7 @@ export class NameRules {
   #written: string | null = null
   #heartbeat: NodeJS.Timeout | undefined
   #misses = 0
+  #isStopped = false
 
   constructor(place: NameServerPlace, log: Log) {
     this.#place = place
@@ -74,11 +74,17 @@ export class NameRules {
     this.#heartbeat = setInterval(() => this.#beat(), HEARTBEAT_MS)
   }
 
+  /** @throws FlanneletteError `host-command` */
+  async provideAddress(): Promise<void> {
+    await this.#queue.run(async () => this.#isStopped || provideServerAddress(this.#place.address))
+  }
+
   noteHeartbeat(): void {
     this.#misses = 0
   }
 
   async stop(): Promise<void> {
+    this.#isStopped = true
     clearInterval(this.#heartbeat)
     await this.#checks.stop()
   }
@@ -120,19 +126,4 @@ export class NameRules {
     }
     return this.problem === null
   }
-}
-
-/** Gives port 53 of the name server's address back. The route stays, because clients may still have stable addresses. */
-export async function removeFirewallRules(): Promise<void> {
-  // nft fails only on a kernel that cannot have the table.
-  if (isInstalled('nft')) await attempt(['nft', '-f', '-'], { input: NO_NAMES_TABLE })
-  await removeIptablesRules()
-}
-
-/** Removes all that a name service has added to the kernel, also if it was killed. */
-export async function removeNameRules(): Promise<void> {
-  await removeFirewallRules()
-  await removeStableRoutes()
-  const own = readNamedNodes().find(({ isThisHost }) => isThisHost)
-  if (own !== undefined) await removeServerAddress(own.address)
 }

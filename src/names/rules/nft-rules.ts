@@ -23,8 +23,6 @@ export interface WantedRules {
   readonly holds: readonly { readonly source: string; readonly addresses: readonly string[] }[]
 }
 
-export const NO_NAMES_TABLE = replaceTable('inet', NAMES_TABLE, '')
-
 /** NAT decides once for each flow, but a client may send several names from one socket. A conntrack zone splits that flow. */
 const QUERY_ZONE = 53
 const FIRST_TARGET_ZONE = 1024

@@ -18,7 +18,7 @@ export interface Ownership {
 export function chooseOwners(hosts: ClaimsByHost, previous: Ownership['owners']): Ownership {
   const claimants = new Map<string, string[]>()
   for (const [host, claims] of hosts) {
-    for (const label of claims.keys()) claimants.set(label, [...(claimants.get(label) ?? []), host])
+    for (const label of claims.keys()) claimants.set(label, claimants.get(label)?.concat(host) ?? [host])
   }
   const owners = new Map<string, string>()
   for (const [label, all] of claimants) {

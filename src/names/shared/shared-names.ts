@@ -236,7 +236,7 @@ export class SharedNames {
         : this.#local
             .addressesOf(`${label}.${SHARED_DOMAIN}`)
             .filter((address) => familyOf(address) === family)
-            .sort()
+            .toSorted()
     const claims = this.#own.claims(addressesOf)
     this.#ownership = chooseOwners(this.#claimsByHost(claims), this.#ownership.owners)
     const list = { ...this.#list, claims, owners: contestedOwners(this.#ownership) }

@@ -1,12 +1,12 @@
 // Removes what the name service leaves on a host.
 
-import { existsSync, rmSync } from 'node:fs'
+import { rmSync } from 'node:fs'
 import { NAMES_DIRECTORY } from '../../names/name-files.ts'
-import { removeNameRules } from '../../names/rules/name-rules.ts'
+import { removeNameRules } from '../../names/rules/removal.ts'
 
 /** Call it after the service has stopped. */
 export async function forgetNames(): Promise<void> {
-  if (existsSync(NAMES_DIRECTORY)) await removeNameRules()
+  await removeNameRules()
   // It holds the nodes of this network, and the projects that own names in it.
   rmSync(NAMES_DIRECTORY, { recursive: true, force: true })
 }

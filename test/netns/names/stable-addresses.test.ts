@@ -116,4 +116,12 @@ test.for([
   expect(await two.service.interrupt()).toMatchObject({ exitCode: 0 })
   await expect.poll(() => client.connect(address), NAMES_POLL).toMatch(/^ECONNREFUSED|^E\w+UNREACH/)
   expect(await two.machine.sh('nft list tables; ip address show lo')).not.toMatch(/flannelette-names|244/)
+
+  process.kill(one.service.pid, 'SIGKILL')
+  await Promise.all([one.service.ended, one.daemon.interrupt()])
+  expect(await one.machine.command('cleanup --yes')).toMatchObject({ exitCode: 0 })
+  const left = await one.machine.sh(
+    'nft list tables; ip address show lo; ip -4 route show dev lo; ip -6 route show dev lo',
+  )
+  expect(left, 'after a kill and a cleanup').not.toMatch(/flannelette-names|244|fd44/)
 })

@@ -1,0 +1,42 @@
+// The commands that remove what the name service has added to the kernel, also after it was killed.
+import { formatPrefix } from '../../../dataplane/index.ts'
+import { familyOf } from '../../base/ip-family.ts'
+import { attempt, isInstalled } from '../../host/command.ts'
+import { runProgram } from '../../host/firewall/program-failure.ts'
+import type { FirewallCommand } from '../../host/firewall/rules.ts'
+import { NAMES_TABLE, readNamedNodes } from '../name-files.ts'
+import { serverAddressRemovals } from '../server-device.ts'
+import { STABLE_RANGES } from '../shared/stable-range.ts'
+import { iptablesRemovals } from './iptables-rules.ts'
+
+/** Gives port 53 of the name server's address back. The route stays, because clients may still have stable addresses. */
+export async function serviceRemovals(server: string): Promise<FirewallCommand[]> {
+  const table = ['table', 'inet', NAMES_TABLE]
+  const hasTable = isInstalled('nft') && (await attempt(['nft', 'list', ...table])).exitCode === 0
+  return [
+    ...(hasTable ? [{ argv: ['nft', 'delete', ...table] }] : []),
+    ...(await iptablesRemovals(familyOf(server))),
+    ...(await serverAddressRemovals(server)),
+  ]
+}
+
+/** Includes the route. Starts no program on a host whose name service has never run. */
+export async function nameRemovals(): Promise<FirewallCommand[]> {
+  const server = readNamedNodes().find(({ isThisHost }) => isThisHost)?.address
+  if (server === undefined) return []
+  const family = familyOf(server)
+  const ip = ['ip', family === 'ipv4' ? '-4' : '-6', 'route']
+  const route = [formatPrefix(STABLE_RANGES[family]), 'dev', 'lo']
+  const hasRoute = (await attempt([...ip, 'show', ...route])).stdout !== ''
+  return [...(await serviceRemovals(server)), ...(hasRoute ? [{ argv: [...ip, 'del', ...route] }] : [])]
+}
+
+/** @throws FlanneletteError `host-command` */
+export async function removeNameRules(): Promise<void> {
+  await runRemovals(await nameRemovals())
+}
+
+/** @throws FlanneletteError `host-command` */
+export async function runRemovals(commands: readonly FirewallCommand[]): Promise<void> {
+  for (const { argv, input } of commands) await runProgram(argv, { input })
+}

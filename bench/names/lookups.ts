@@ -4,7 +4,7 @@ import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
 import { replaceTable } from '../../src/host/firewall/nftables.ts'
-import { NAMES_TABLE } from '../../src/names/name-files.ts'
+import { NAMES_TABLE } from '../../src/host/firewall/verdict/name-service.ts'
 import { namesTable, type WantedRules } from '../../src/names/rules/nft-rules.ts'
 import { summary } from '../rounds.ts'
 

@@ -136,7 +136,9 @@ class NameService {
   async stop(isLast: boolean): Promise<void> {
     await this.#shared.stop(isLast)
     await this.#rules.stop()
-    if (isLast) await runRemovals(await serviceRemovals(this.#place.address))
+    if (!isLast) return
+    rmSync(REPORT_SOCKET, { force: true })
+    await runRemovals(await serviceRemovals(this.#place.address))
   }
 
   get #listAgeMs(): number {

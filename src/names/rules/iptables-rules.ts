@@ -2,8 +2,8 @@
 import { familyOf, type IpFamily } from '../../base/ip-family.ts'
 import { Iptables } from '../../host/firewall/iptables.ts'
 import { runProgram } from '../../host/firewall/program-failure.ts'
-import { NAMES_CHAIN as CHAIN } from '../../host/firewall/verdict/name-service.ts'
 import type { FirewallCommand } from '../../host/firewall/rules.ts'
+import { NAMES_CHAIN as CHAIN } from '../../host/firewall/verdict/name-service.ts'
 import { DNS_PORT, SERVICE_PORT } from '../dns-transport.ts'
 import type { NameServerPlace } from '../name-plan.ts'
 

@@ -1,7 +1,7 @@
 // The table of the name service, as a script of nft. docs/design/names.md explains each part.
 import { createHash } from 'node:crypto'
 import { formatPrefix } from '../../../dataplane/index.ts'
-import { familyOf } from '../../base/ip-family.ts'
+import { familyOf, IP_FAMILIES } from '../../base/ip-family.ts'
 import { CONTAINER_BRIDGES } from '../../host/firewall/access/access-rules.ts'
 import { replaceTable } from '../../host/firewall/nftables.ts'
 import { NETFILTER_NAMES } from '../../host/firewall/rules.ts'
@@ -105,7 +105,7 @@ export function namesTable(place: NameServerPlace, wanted: WantedRules, bridges:
     'before-output': [
       hook('filter', 'output', -310),
       `th sport ${SERVICE_PORT} goto from-service`,
-      `udp dport ${DNS_PORT} udp length ${UDP_HEADER_BYTES} ${toServer(server)} meta skuid 0 update @alive { ipv4 } update @alive { ipv6 }`,
+      `udp dport ${DNS_PORT} udp length ${UDP_HEADER_BYTES} ${toServer(server)} meta skuid 0 update @alive { meta nfproto timeout ${ALIVE_SECONDS}s }`,
       `udp dport ${DNS_PORT} goto of-client`,
       `${toRange} goto of-client`,
     ],
@@ -129,8 +129,12 @@ export function namesTable(place: NameServerPlace, wanted: WantedRules, bridges:
     'after-input': [hook('filter', 'input', 200), `th dport ${DNS_PORT} ${IS_ALIVE} goto to-service`],
   }
   const addressType = `${familyOf(server)}_addr`
+  // The heartbeat has only the family of the stable addresses.
+  const alive = IP_FAMILIES.map((family) =>
+    family === familyOf(server) ? `${family} timeout ${ALIVE_SECONDS}s` : family,
+  )
   const lines = [
-    `set alive { type nf_proto; flags dynamic, timeout; timeout ${ALIVE_SECONDS}s; elements = { ipv4, ipv6 }; }`,
+    `set alive { type nf_proto; flags dynamic, timeout; elements = { ${alive.join(', ')} }; }`,
     `set targets { type ${addressType} . ${addressType};${pairs.length === 0 ? '' : ` elements = { ${pairs.join(', ')} };`} }`,
     ...Object.entries(chains).flatMap(([name, rules]) => [`chain ${name} {`, ...rules.map((rule) => `\t${rule}`), '}']),
   ]

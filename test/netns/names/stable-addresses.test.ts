@@ -53,6 +53,8 @@ test('a client follows its server through a restart and a move, by TCP and UDP',
   await expect.poll(async () => replicas.add(await client.connect(address)).size, NAMES_POLL).toBe(2)
   expect([...replicas].sort()).toEqual([1, 2].map((number) => `shop-db-${number}@one ${one.address}`))
 
+  // An operator who saves the ruleset must be able to load it at the next boot.
+  await one.machine.sh('nft list table inet flannelette-names >/run/saved.nft; unshare --net nft -f /run/saved.nft')
   await one.machine.sh('nft flush ruleset')
   await reached().toMatch(/^shop-db-.@one /)
 

@@ -14,10 +14,12 @@ import { memberNames } from '../../learn/lab/traced-daemons.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { nameOfNode } from '../../model/status/node-names.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
+import { askNameReport } from '../../names/name-report.ts'
 import { isWithin } from '../../tools/connections/capture-scope.ts'
 import type { ReadableNetwork } from '../../tools/connections/connection-report.ts'
 import type { CapturedNode } from '../../tools/live-capture/live-capture.ts'
 import { askNodeView, type NodeView } from '../../tools/node/node-view.ts'
+import { stableAddressOf } from '../../tools/node/stable-address.ts'
 import { askNode } from '../../tools/why/question.ts'
 import { askFlanneld } from '../flanneld.ts'
 import type { Subject } from '../subject.ts'
@@ -100,7 +102,8 @@ function nodeNetwork(view: NodeView, askView: () => Promise<NodeView>): TracedNe
       )
       return holder && (nameOfNode(holder) ?? holder.publicIp)
     },
-    readNames: async () => new Map([...nodeNames(view), ...(isHere ? await podNames() : [])]),
+    readNames: async () =>
+      new Map([...nodeNames(view), ...(isHere ? (await Promise.all([podNames(), sharedNames(view)])).flat() : [])]),
     why: async (from, to, flags) => askNode(await askView(), from, to, flags),
   }
 }
@@ -119,6 +122,12 @@ function nodeNames({ status, peers }: NodeView): [string, string][] {
     const addresses = distinct(lease.publicIp, lease.publicIpv6, lease.subnet, lease.ipv6Subnet)
     return addresses.map((address): [string, string] => [address.split('/')[0]!, name])
   })
+}
+
+async function sharedNames({ status }: NodeView): Promise<[string, string][]> {
+  const subnet = status?.lease?.subnet
+  if (subnet === undefined) return []
+  return ((await askNameReport())?.names ?? []).map((entry) => [stableAddressOf(entry, subnet), entry.name])
 }
 
 async function podNames(): Promise<[string, string][]> {

@@ -26,6 +26,7 @@ export function whyCommand({ out, err }: Writers, exit: (code: number) => void):
   const command = new CliCommand('why')
     .description('follow an imagined packet and its reply, and name the first obstacle; sends nothing')
     .example('flannelette why 10.244.1.2 10.244.2.7 --tcp 80', 'check what this node does with a connection')
+    .example('flannelette why web db.shop.any.internal --tcp 5432', 'follow a connection to the name of a container')
     .example('flannelette why pod1.1 pod2.1 --size 1450', 'follow a large ping through a whole lab')
     .exitCodes({
       ok: 'no obstacle was found',
@@ -33,8 +34,8 @@ export function whyCommand({ out, err }: Writers, exit: (code: number) => void):
       unreachable: 'the status of the daemon cannot be read',
       notPermitted: 'not permitted',
     })
-    .argument('<from>', 'source: an address, or the name of a node or of a pod of this node or lab')
-    .argument('<to>', 'destination: an address, a node, a pod, or a multicast group')
+    .argument('<from>', 'source: an address, a node, a pod of this node or lab, or NAME.any.internal')
+    .argument('<to>', 'destination: an address, a node, a pod, NAME.any.internal, or a multicast group')
     .option('--tcp <port>', 'a TCP connection to this port, in place of a ping', wholeNumber)
     .addOption(new Option('--udp <port>', 'a UDP datagram to this port').argParser(wholeNumber).conflicts('tcp'))
     .option('--size <bytes>', 'size of the IP packet including its headers, for both request and reply', wholeNumber)

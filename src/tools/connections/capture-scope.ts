@@ -1,13 +1,15 @@
 // What the trace knows of a node while it captures: its addresses, and where its rules send a packet.
+import { parseIpAddress, parseIpPrefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { ownerOf } from '../../host/firewall/remedy/owners.ts'
 import { firewallVerdict } from '../../host/firewall/verdict/verdict.ts'
 import { linkWithAddress } from '../../host/links.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { EMPTY_HOST, type HostSnapshot, readHost } from '../../host/snapshot.ts'
+import { isStableAddress } from '../../names/shared/stable-range.ts'
 import { destinationTargets } from '../why/destination-nat.ts'
 import { isRoutedUnicast } from '../why/rows.ts'
-import type { CaptureScope, Observation } from './observation.ts'
+import { type CaptureScope, type Observation, type PacketEnd, usesDnsPort } from './observation.ts'
 import { RecentMap } from './recent-map.ts'
 
 export interface ReadableNode {
@@ -34,7 +36,7 @@ export function isWithin(prefixes: readonly string[], address: string): boolean 
 
 /** Returns false for a group, for the usual broadcast address, and for an address that is not routed. */
 export function isUnicast(address: string): boolean {
-  return isRoutedUnicast(address) && !address.endsWith('.255')
+  return isStableAddress(address) || (isRoutedUnicast(address) && !address.endsWith('.255'))
 }
 
 /** What a node does with an arriving packet. */
@@ -89,6 +91,13 @@ async function readHandlings(node: ReadableNode): Promise<(packet: Observation) 
   }
 }
 
+/** Returns whether the address is the first of a subnet with the family and the size of the given one. */
+function beginsSubnet(address: string, subnet: string): boolean {
+  const [first = '', length] = subnet.split('/')
+  if (familyOf(first) !== familyOf(address)) return false
+  return parseIpPrefix(`${address}/${length}`)?.address === parseIpAddress(address)
+}
+
 /** @param isFiltered the operator's filter selects the packets. It may hide those that NAT has changed. */
 export async function readCaptureScope(
   nodes: readonly ReadableNode[],
@@ -98,8 +107,14 @@ export async function readCaptureScope(
   const byNode = new Map(await Promise.all(nodes.map(async (node) => [node.name, await readHandlings(node)] as const)))
   const handlingOf = (packet: Observation) => byNode.get(packet.node!)!(packet)
   const isPod = prefixTest(podNetworks)
+  const subnets = nodes[0]?.subnets ?? []
+  const isServer = ({ host }: PacketEnd) => isPod(host) && subnets.some((subnet) => beginsSubnet(host, subnet))
+  // The services ask each other all the time, also a host that runs none on purpose, and each sends itself a heartbeat.
+  const isOfNameServices = (packet: Observation) =>
+    usesDnsPort(packet) && isServer(packet.source) && isServer(packet.destination)
   return {
     includes(packet) {
+      if (!isFiltered && isOfNameServices(packet)) return false
       if (isFiltered || isPod(packet.source.host) || isPod(packet.destination.host)) return true
       return packet.direction === 'in' && packet.message.kind !== 'arp' && handlingOf(packet).isPublished
     },

@@ -1,5 +1,6 @@
 // Looks for the cause of a failure: the first drop on the path of `why` after the point where the capture last saw the packet.
 import { DROP_REASONS, type DropReason } from '../../../dataplane/index.ts'
+import { familyOf } from '../../base/ip-family.ts'
 import { prefixed, type Remedy, sh, step } from '../../base/remedy.ts'
 import { withPort } from '../../base/text.ts'
 import { addressTwiceFault } from '../node/faults/pod-addresses.ts'
@@ -10,6 +11,7 @@ import { likeliest } from '../why/verdict.ts'
 import type { WhyResult } from '../why/walk.ts'
 import type { ReadableNode } from './capture-scope.ts'
 import { lostEntryCause, readTracking, staleEntryCause } from './conntrack-cause.ts'
+import { isForSharedName, type PacketEnd } from './observation.ts'
 import type { FailurePlace } from './place.ts'
 import { readPod } from './pod-cause.ts'
 import { type AssessedConnection, type Cause, isFailure, isProblem } from './verdict.ts'
@@ -30,7 +32,7 @@ export async function findCause(
   if (packet.dropReason !== undefined) return { cause: daemonCause(packet.dropReason, node.name) }
   const tracking = await readTracking(connection, firstNode)
   const { from, to, ...question } = questionFor(connection, link?.mtu)
-  const { host, port } = tracking.endpoint ?? connection.server
+  const { host, port } = tracking.endpoint ?? divertedEnd(place) ?? connection.server
   const sourcePort = Number(connection.client.port ?? connection.clientPort ?? 0)
   const device = link?.ifname ?? packet.device!
   const sighting = {
@@ -54,6 +56,13 @@ export async function findCause(
   // Datagrams that need no response look like those that get none.
   const shown = isProblem(connection) || found?.isCertain ? found : null
   return { cause: lostEntryCause(connection, tracking, natTargets) ?? stale ?? shown, exit }
+}
+
+/** Without br_netfilter, no copy of a diverted query shows its new destination. */
+function divertedEnd({ packet, node }: FailurePlace): PacketEnd | null {
+  const servers = node.subnets.map((subnet) => subnet.split('/')[0]!)
+  const host = servers.find((server) => familyOf(server) === familyOf(packet.destination.host))
+  return host && packet.direction === 'in' && isForSharedName(packet) ? { ...packet.destination, host } : null
 }
 
 /** The daemon has reported the drop itself, so no prediction is needed. */

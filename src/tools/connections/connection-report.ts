@@ -17,6 +17,7 @@
 import { inOneLine } from '../../base/errors.ts'
 import { type Remedy, sh, step } from '../../base/remedy.ts'
 import type { Terminal } from '../../base/terminal.ts'
+import { isStableAddress } from '../../names/shared/stable-range.ts'
 import type { AddressNames } from '../trace/packet-trace.ts'
 import { isUnicast, isWithin } from './capture-scope.ts'
 import { type AskWhy, causeLines, findCause } from './cause.ts'
@@ -112,11 +113,11 @@ export class ConnectionReport {
 
   async #readNames({ nodes, readNames }: ReadableNetwork, connections: readonly AssessedConnection[]): Promise<void> {
     const addresses = new Set(
-      connections.flatMap(({ client, server, endpoint }) => [client.host, (endpoint ?? server).host]),
+      connections.flatMap(({ client, server, endpoint }) => [client.host, server.host, (endpoint ?? server).host]),
     )
     const newPods = [...addresses]
       .filter((address) => !this.#names.has(address) && !this.#namelessPods.has(address))
-      .filter((address) => nodes.some(({ subnets }) => isWithin(subnets, address)))
+      .filter((address) => isStableAddress(address) || nodes.some(({ subnets }) => isWithin(subnets, address)))
     if (newPods.length === 0 || this.#namelessPods.size >= MAX_NAMELESS_PODS) return
     for (const address of newPods) this.#namelessPods.add(address)
     // Pods whose names cannot be read keep their addresses.

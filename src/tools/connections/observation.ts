@@ -31,6 +31,8 @@ export interface ExchangeMessage {
   readonly digest?: number | undefined
   /** The code of a DNS response by which the server fails or refuses to look the name up. */
   readonly failure?: string | undefined
+  /** True for a DNS request below any.internal. The node diverts it, and holds it for 3 s if the name is unknown. */
+  readonly isForSharedName?: boolean
 }
 
 export interface IcmpErrorMessage {
@@ -118,6 +120,10 @@ export function opaqueUdpMessage(
   const isResponse = payloadBytes === HANDSHAKE_RESPONSE_BYTES && HANDSHAKE_PORTS.includes(source.port)
   if (isRequest || isResponse) return { kind: 'handshake', isResponse, id: '', digest }
   return { kind: 'datagram', bytes: payloadBytes, digest }
+}
+
+export function isForSharedName({ message }: Observation): boolean {
+  return message.kind === 'dns' && message.isForSharedName === true
 }
 
 export function usesDnsPort({ source, destination }: PacketEnds): boolean {

@@ -1,6 +1,8 @@
 // Reads from the bytes of a frame what the verdict of a connection needs.
+
 import { arp, icmpv4, icmpv6, link, tcp, udp } from '../../../dataplane/headers.ts'
 import { formatIpv4, type Layer } from '../../../dataplane/index.ts'
+import { SHARED_DOMAIN } from '../../names/shared/stable-range.ts'
 import { type CapturedPacket, recordedFields } from '../capture/capture-format.ts'
 import {
   destinationHost,
@@ -55,6 +57,11 @@ const MAX_PROBE_TTL = 30
 const DNS_PORT = 53
 /** A DNS message begins with 16 bits of ID and 16 bits of flags (RFC 1035 §4.1.1). */
 const DNS_ID_AND_FLAGS_BYTES = 4
+const DNS_HEADER_BYTES = 12
+const LOWER_CASE_BIT = 0x20
+const SHARED_SUFFIX = SHARED_DOMAIN.split('.')
+  .flatMap((label) => [label.length, ...new TextEncoder().encode(label)])
+  .map((code) => code | LOWER_CASE_BIT)
 const DNS_RESPONSE_FLAG = 0x8000
 const DNS_CODE_MASK = 0x000f
 const DNS_FAILURES: Readonly<Record<number, string>> = { 2: 'SERVFAIL', 5: 'REFUSED' }
@@ -188,13 +195,25 @@ function udpMessage(layout: FrameLayout, { transportAt: at, end }: IpLayout, end
   if (!isDns || Math.min(end, limit) - payloadAt < DNS_ID_AND_FLAGS_BYTES)
     return opaqueUdpMessage(ends, end - payloadAt, digest)
   const idAndFlags = view.getInt32(payloadAt)
+  const isResponse = (idAndFlags & DNS_RESPONSE_FLAG) !== 0
+  const isForSharedName = !isResponse && asksForSharedName(view, payloadAt + DNS_HEADER_BYTES, Math.min(end, limit))
   return {
     kind: 'dns',
-    isResponse: (idAndFlags & DNS_RESPONSE_FLAG) !== 0,
+    isResponse,
+    ...(isForSharedName && { isForSharedName }),
     id: `${idAndFlags >>> 16}`,
     failure: DNS_FAILURES[idAndFlags & DNS_CODE_MASK],
     digest,
   }
+}
+
+/** A name is a series of labels, each behind its length, and ends with an empty one (RFC 1035 §3.1). */
+function asksForSharedName(view: DataView, nameAt: number, end: number): boolean {
+  let at = nameAt
+  while (at < end && view.getUint8(at) !== 0) at += 1 + view.getUint8(at)
+  const suffixAt = at - SHARED_SUFFIX.length
+  if (at >= end || suffixAt < nameAt) return false
+  return SHARED_SUFFIX.every((code, index) => (view.getUint8(suffixAt + index) | LOWER_CASE_BIT) === code)
 }
 
 function icmpMessage(layout: FrameLayout, packet: IpLayout): PacketMessage {

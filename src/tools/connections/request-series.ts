@@ -2,7 +2,14 @@
 import { pluralize } from '../../base/text.ts'
 import { assessIcmpError, type CaptureContext, GAP_TEXT, RESPONSE_WAIT_MS } from './capture-context.ts'
 import type { RequestExchange } from './exchange.ts'
-import { type ExchangeMessage, elapsedMs, fromTo, hostAndPort, type Observation } from './observation.ts'
+import {
+  type ExchangeMessage,
+  elapsedMs,
+  fromTo,
+  hostAndPort,
+  isForSharedName,
+  type Observation,
+} from './observation.ts'
 import { RecentMap } from './recent-map.ts'
 import {
   type AssessedConnection,
@@ -27,6 +34,8 @@ const REQUESTS: Readonly<Record<RequestKind, { readonly noun: string; readonly w
   handshake: { noun: 'WireGuard handshake', waitMs: RESPONSE_WAIT_MS },
 }
 
+/** The name service responds to an unknown name after 3 s. */
+const SHARED_NAME_WAIT_MS = 3900
 /** So many requests in a row without a response are a failure, even if the capture is short or has no times. */
 const MIN_SERIES = 3
 /** A healthy DNS server also fails for some names. */
@@ -195,7 +204,8 @@ export class RequestSeries {
   #isOverdue({ request, response, bytes }: RequestExchange): boolean {
     if ((response ?? request).last.dropReason !== undefined || this.#context.errorAbout(request, bytes)) return true
     const ageMs = this.#context.ageMs(request.first)
-    return ageMs === null ? request.count >= MIN_SERIES : ageMs >= REQUESTS[this.#kind].waitMs
+    const waitMs = isForSharedName(request.first) ? SHARED_NAME_WAIT_MS : REQUESTS[this.#kind].waitMs
+    return ageMs === null ? request.count >= MIN_SERIES : ageMs >= waitMs
   }
 
   /** A client repeats a request only if no response reached it, whatever the capture hides. */
@@ -209,6 +219,8 @@ export class RequestSeries {
     if (!isAnswered) return request.count
     // Without times, copies of one transmission may have been counted.
     if (request.first.timeMs === null) return 0
+    // A client repeats a request that the name service holds.
+    if (isForSharedName(request.first)) return 0
     if (isAcknowledged || response === null) return request.count - 1
     // The response to the latest transmission may lie beyond the end of the capture.
     const isRecent = (this.#context.ageMs(request.last) ?? 0) < REQUESTS[this.#kind].waitMs

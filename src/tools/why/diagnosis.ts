@@ -5,6 +5,7 @@ import type { DropCause } from './hops/hop.ts'
 import type { Decision } from './path.ts'
 import { FLANNELD_STEP } from './routing.ts'
 import { SERVICE_STEP } from './services.ts'
+import { NAME_STEP } from './shared-names.ts'
 import { endpointsWith } from './verdict.ts'
 import type { WhyResult } from './walk.ts'
 import { affectedLeg, nextStepOf } from './wording.ts'
@@ -71,13 +72,13 @@ export function diagnoseWhy(result: WhyResult, from: string, to: string): Diagno
 }
 
 function doubtPhrase({ step, text }: Decision): Phrase {
-  if (step === SERVICE_STEP) return () => text
+  if (step === SERVICE_STEP || step === NAME_STEP) return () => text
   const reason = QUOTED_STEPS.includes(step) ? `, because ${text}` : ''
   return DOUBTS[step] ?? ((where, packet) => `${packet} may be lost at ${where}${reason}`)
 }
 
 function dropPhrase({ step, reason, cause, text }: Decision): Phrase {
-  if (step === FLANNELD_STEP || step === SERVICE_STEP) return () => text
+  if ([FLANNELD_STEP, SERVICE_STEP, NAME_STEP].includes(step)) return () => text
   const known = DROPS_BY_CAUSE[cause ?? (reason as DropCause)] ?? DROPS_BY_STEP[step]
   if (known !== undefined) return known
   if (QUOTED_STEPS.includes(step)) return (where, packet) => `${packet} is lost at ${where}, because ${text}`

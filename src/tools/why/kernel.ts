@@ -28,6 +28,7 @@ import { podWith } from './pods.ts'
 import { checkDetour, checkFlanneld, checkPeerPath, checkPodRoute, routingFault, takesWholeNetwork } from './routing.ts'
 import { deviceIn, routeRow } from './rows.ts'
 import { checkOtherPorts, checkUntranslated } from './services.ts'
+import { checkNames } from './shared-names.ts'
 import { enterStack, leaveStack } from './sighting.ts'
 import type { Departure, Position, Stack } from './stack.ts'
 
@@ -37,6 +38,7 @@ export async function passKernel(path: PacketPath, arrival: Position): Promise<D
   const { hopList } = path
   if (inputDevice !== undefined && !arrival.packet.isOuter) enterStack(path, stack, inputDevice)
   enterKernel(hopList, stack.pathNode)
+  checkNames(path, arrival)
   const routing = await lookUp(path, arrival)
   const { translated, query, hops, isLocal, verdict, routed } = routing
   const { packet, nat } = translated

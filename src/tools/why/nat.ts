@@ -12,6 +12,7 @@ import { globalAddresses, linkWithAddress } from '../../host/links.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
 import { podPortsOf } from '../../host/pod-bridge.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
+import { isStableAddress } from '../../names/shared/stable-range.ts'
 import { destinationTargets, type NatTarget } from './destination-nat.ts'
 import { type SourceChange, SPARE_PODS } from './firewall.ts'
 import { isInPodNetwork, missingLease } from './leases.ts'
@@ -163,6 +164,8 @@ export function checkSameBridge(path: PacketPath, { stack, packet }: Position, s
   const isFiltered = filtersBridged(stack, ifname, packet.family)
   // With br_netfilter the packet is bridged, and a bridge sends no frame back to its port except in hairpin mode.
   if (!isFiltered || sent.packet.destination !== packet.source || flags.includes('PROMISC')) return
+  // The name service turns that mode on when it translates the address.
+  if (isStableAddress(packet.destination)) return
   const ports = podPortsOf(sent.link, stack.links)
   const closed = ports.filter((port) => !port.linkinfo?.info_slave_data?.hairpin)
   if (closed.length === 0) return

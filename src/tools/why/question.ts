@@ -19,6 +19,8 @@ import { isHub } from '../../model/status/hub.ts'
 import { nodeNamed } from '../../model/status/node-names.ts'
 import { isGroup } from '../../multicast/flows.ts'
 import { askRelay } from '../../multicast/relay-report.ts'
+import { DNS_PORT } from '../../names/dns-transport.ts'
+import { askNameReport } from '../../names/name-report.ts'
 import { askNodeView, type NodeView, notSetUp } from '../node/node-view.ts'
 import { destinationTargets } from './destination-nat.ts'
 import { explainGroup } from './group.ts'
@@ -32,6 +34,7 @@ import { headerBytesOf, type ImaginedPacket } from './packet.ts'
 import { type LastSighting, PacketPath } from './path.ts'
 import { followRecording } from './recorded.ts'
 import { isRoutedUnicast } from './rows.ts'
+import { containerAddressOf, isShared, towardsShared } from './shared-names.ts'
 import { isDeparture, readGateways, type Stack, stackOf } from './stack.ts'
 import { isOverlayDevice } from './tunnel.ts'
 import { explainPath, type Observed, replyAlong, type SeenEndpoint, type WhyResult } from './walk.ts'
@@ -168,7 +171,37 @@ export function askStack(stack: Stack, packet: ImaginedPacket): Promise<WhyResul
   return explainPath(nodeScope({ ...stack, kernel }), packet)
 }
 
-/** `from` and `to` are addresses, or names of nodes and local pods. `name` is that of this node in the hops. @throws FlanneletteError */
+/** Returns the packet of a question, and this node. @throws FlanneletteError */
+async function readQuestion(view: NodeView, from: string, to: string, flags: PacketOptions, name?: string) {
+  const read = async (): Promise<Stack> => {
+    const needsNames = [from, to].some(isShared) || (flags.tcp ?? flags.udp) === DNS_PORT
+    const [stack, report] = await Promise.all([readNode(view, name), needsNames ? askNameReport() : undefined])
+    return report === undefined ? stack : { ...stack, names: { report } }
+  }
+  const isIpv6 = flags[6] === true || [from, to].some((word) => word.includes(':'))
+  if ([from, to].some(isShared)) {
+    const stack = await read()
+    // Names have addresses in the family of the node's first subnet.
+    const ofWord = (word: string) =>
+      isShared(word)
+        ? containerAddressOf(stack, word)
+        : addressOf(word, view, stack.podPorts, view.status!.lease?.subnet.includes(':') ?? isIpv6)
+    const source = ofWord(from)
+    const way = isShared(to) ? towardsShared(stack, source, to) : { stack, destination: ofWord(to) }
+    return { stack: way.stack, packet: packetOf(source, way.destination, flags) }
+  }
+  // A wrong question is refused before the host is read, unless it names a pod.
+  const namesPod = [from, to].some((word) => addressIn(word) === null && !addressOfNode(word, view, isIpv6))
+  const started = namesPod && view.status?.node != null ? await read() : null
+  const pods = started?.podPorts ?? []
+  const packet = packetOf(addressOf(from, view, pods, isIpv6), addressOf(to, view, pods, isIpv6), flags)
+  return { packet, stack: started ?? (await read()) }
+}
+
+/**
+ * `from` and `to` are addresses, names of nodes and local pods, or names below any.internal. `name` is that of this node in
+ * the hops. @throws FlanneletteError
+ */
 export async function askNode(
   view: NodeView,
   from: string,
@@ -182,13 +215,7 @@ export async function askNode(
     const sent = groupPacketOf(addressOf(from, view, host.podPorts, false), to, flags)
     return explainGroup(host, sent, await askRelay())
   }
-  const isIpv6 = flags[6] === true || [from, to].some((word) => word.includes(':'))
-  // A wrong question is refused before the host is read, unless it names a pod.
-  const namesPod = [from, to].some((word) => addressIn(word) === null && !addressOfNode(word, view, isIpv6))
-  const started = namesPod && view.status?.node != null ? await readNode(view, name) : null
-  const pods = started?.podPorts ?? []
-  const packet = packetOf(addressOf(from, view, pods, isIpv6), addressOf(to, view, pods, isIpv6), flags)
-  const stack = started ?? (await readNode(view, name))
+  const { stack, packet } = await readQuestion(view, from, to, flags, name)
   const ends = [packet.source, packet.destination]
   // This node may be the gateway between the pod of a peer and an address outside the pod network.
   const isGateway = ends.some((end) => peerHolding(stack, end)) && ends.some((end) => !isInPodNetwork(stack, end))
@@ -247,7 +274,7 @@ export function addressOfPod(
   const found = exact.length > 0 ? exact : pods.filter(({ name }) => name?.endsWith(`/${word}`))
   if (found.length === 0) {
     const known = namesOf(pods).length === 0 ? '' : ` This node has ${namedFew(namesOf(pods))}.`
-    const remedy = `Give an IP address, the name of a node, or the name of a pod or container on this node.${known}`
+    const remedy = `Give an IP address, the name of a node, the name of a pod or container on this node, or NAME.any.internal.${known}`
     throw usageError(`"${sanitize(word)}" is not an address or a known name`, remedy)
   }
   const names = namesOf(found)

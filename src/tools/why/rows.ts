@@ -6,6 +6,7 @@ import { neighbourEntry } from '../../host/links.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
+import { isStableAddress } from '../../names/shared/stable-range.ts'
 import type { Device, DeviceTunnel, NeighbourRow, RouteRow } from './hops/hop.ts'
 import type { TunnelEnd } from './hops/tunnels.ts'
 import type { Departure, Stack } from './stack.ts'
@@ -20,7 +21,7 @@ export function isOfLink(address: string): boolean {
 const NOT_ROUTED = ['0.0.0.0/8', '127.0.0.0/8', '224.0.0.0/3', '::/64', 'fe80::/10', 'ff00::/8']
 
 export function isRoutedUnicast(address: string): boolean {
-  return !NOT_ROUTED.some((prefix) => covers(prefix, address))
+  return isStableAddress(address) || !NOT_ROUTED.some((prefix) => covers(prefix, address))
 }
 
 export function deviceOf({ ifname: name, address, mtu, addr_info = [] }: LinkInfo, role: Device['role']): Device {

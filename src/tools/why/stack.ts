@@ -11,10 +11,18 @@ import type { HostSnapshot } from '../../host/snapshot.ts'
 import { askEngines, askHistory } from '../../model/api/daemon-tables.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
 import type { History } from '../../model/api/history.ts'
+import type { NameReport, ReportedName } from '../../names/name-report.ts'
 import { type NodeView, socketOfView } from '../node/node-view.ts'
 import type { PathNode } from './hops/hop-list.ts'
 import type { ImaginedPacket } from './packet.ts'
 import type { PacketPath } from './path.ts'
+
+export interface KnownNames {
+  /** `null` if the service does not run, or does not respond. */
+  readonly report: NameReport | null
+  /** The name that the question is about; absent for a stable address that no name has. */
+  readonly destination?: ReportedName | undefined
+}
 
 export interface Stack extends HostSnapshot {
   /** In decisions. */
@@ -33,6 +41,8 @@ export interface Stack extends HostSnapshot {
   readonly engines: readonly EngineState[]
   /** `null` unless a daemon answers. */
   readonly history: History | null
+  /** Present if the question is about a name, a stable address or port 53. */
+  readonly names?: KnownNames
 }
 
 /**

@@ -17,6 +17,7 @@ import { headerBytesOf, type ImaginedPacket, replyTo } from './packet.ts'
 import { type LastSighting, PacketPath, type SeenExit } from './path.ts'
 import { checkPodPort } from './pods.ts'
 import { otherAddressFault } from './services.ts'
+import { absentServiceFault, NAME_STEP, socketPortFor } from './shared-names.ts'
 import { leaveStack } from './sighting.ts'
 import { type Departure, type InTunnel, isDeparture, type Position, type Stack } from './stack.ts'
 import { enterTunnel, isOverlayDevice, withExit } from './tunnel.ts'
@@ -272,11 +273,12 @@ export async function checkReceiver(path: PacketPath, { stack, packet }: Positio
     const remedy = step('Let the kernel answer pings.', sh`sysctl -w ${`${setting}=0`}`)
     return record.drop('the kernel ignores echo requests', { remedy })
   }
-  const bound = await stack.kernel.listeners(protocol, port!)
+  const bound = await stack.kernel.listeners(protocol, socketPortFor(stack, packet))
   const accepting =
     family === 'ipv4' ? ['*', '0.0.0.0', destination, `[::ffff:${destination}]`] : ['*', '[::]', `[${destination}]`]
   const socket = bound.find((local) => accepting.includes(local.replace(/(%.*)?:\d+$/, '')))
   if (socket !== undefined) return accept(`a socket listens on ${socket}`)
+  path.at(stack.name, NAME_STEP, 'refused').fault('drop', absentServiceFault(stack, packet))
   if (holder !== undefined && peerHolding(stack, destination) !== undefined) {
     return path.at(stack.name, 'address', 'refused').fault('drop', peerPodAddressFault(destination, holder))
   }

@@ -8,6 +8,7 @@ export interface ContainerPlan {
   readonly address?: string
   readonly ipv6Address?: string
   readonly nameServer?: string
+  readonly resolverFile?: string
   readonly networkMode?: string
 }
 
@@ -24,6 +25,7 @@ export function inspected(plan: ContainerPlan, pid: number, id = `id-of-${plan.n
   return {
     Id: id,
     Name: `/${name}`,
+    ResolvConfPath: plan.resolverFile ?? '',
     State: { Pid: pid },
     Config: { Labels },
     HostConfig: { NetworkMode: networkMode ?? 'flannelette', Dns: nameServer === undefined ? null : [nameServer] },

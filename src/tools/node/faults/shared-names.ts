@@ -35,7 +35,7 @@ export function silentOwnerFault(names: readonly string[], owner: ReportedHost):
   return {
     cause: `the name service of ${host} does not respond, so connections to ${namedFew(names)} fail`,
     remedy: steps(
-      step(`Check that ${host} is up, and then check it.`, sh`flannelette doctor`, host),
+      step(`If ${host} is up, find out what is wrong there.`, sh`flannelette doctor`, host),
       removalStep(owner),
     ),
   }

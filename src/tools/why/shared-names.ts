@@ -1,0 +1,178 @@
+// Names below any.internal and their stable addresses. The report of the name service stands for its rules, so a name is followed
+// also before its first lookup has added them.
+
+import { usageError } from '../../base/errors.ts'
+import { IP_FAMILIES } from '../../base/ip-family.ts'
+import { sh, step, steps } from '../../base/remedy.ts'
+import { namedFew, sanitize } from '../../base/text.ts'
+import { isDockerBridge, isPodmanBridge } from '../../host/engine-bridges.ts'
+import type { HostFault } from '../../host/faults/fault.ts'
+import { CT_STATUS, numberOf, type PacketFields } from '../../host/firewall/verdict/fields.ts'
+import { NAMES_TABLE } from '../../host/firewall/verdict/name-service.ts'
+import { type BaseChain, matching, type Statement, translatingFrom } from '../../host/firewall/verdict/ruleset.ts'
+import { linkAround, linkWithAddress } from '../../host/links.ts'
+import { DNS_PORT, SERVICE_PORT } from '../../names/dns-transport.ts'
+import { nameServerOf, serverAddresses } from '../../names/name-plan.ts'
+import type { ReportedName } from '../../names/name-report.ts'
+import { isStableAddress, SHARED_DOMAIN } from '../../names/shared/stable-range.ts'
+import { contestFault, hostText, silentOwnerFault } from '../node/faults/shared-names.ts'
+import { stableAddressOf } from '../node/stable-address.ts'
+import { isInOwnSubnet, peerHolding, peerWithAddress } from './leases.ts'
+import type { ImaginedPacket } from './packet.ts'
+import type { PacketPath } from './path.ts'
+import type { KnownNames, Position, Stack } from './stack.ts'
+
+/** The step of a decision whose text is the whole cause. */
+export const NAME_STEP = 'name'
+
+const CHECK_SERVICE = step('Find out why, and how to start it.', sh`flannelette doctor`)
+
+const plainName = (word: string): string => word.toLowerCase().replace(/\.$/, '')
+
+/** Returns whether the word is a name below any.internal, or a stable address. */
+export function isShared(word: string): boolean {
+  return isStableAddress(word) || plainName(word).endsWith(`.${SHARED_DOMAIN}`)
+}
+
+function placeOf({ view }: Stack) {
+  const place = view?.status && nameServerOf(view.status)
+  if (place) return place
+  throw usageError('this node has no subnet, and so no names', step('Check the node.', sh`flannelette status`))
+}
+
+/** Returns an entry without an owner for an unknown name. */
+function entryOf(stack: Stack, word: string): ReportedName | undefined {
+  const all = stack.names?.report?.names ?? []
+  if (isStableAddress(word)) {
+    return all.find((entry) => numberOf(stableAddressOf(entry, placeOf(stack).address)) === numberOf(word))
+  }
+  const name = sanitize(plainName(word))
+  return all.find((entry) => entry.name === name) ?? { name, stableAddress: null, owner: null, targets: [], rivals: [] }
+}
+
+/** Returns why the name leads to no container; `null` if it leads to one. */
+function faultOf({ report, destination: entry }: KnownNames, word: string): HostFault | null {
+  if (report === null) {
+    const cause = `the name service of this node does not run or does not respond, so ${entry?.name ?? word} leads nowhere`
+    return { cause, remedy: CHECK_SERVICE }
+  }
+  if (entry === undefined) {
+    const remedy = 'Let the client look its server up by name, or give that name as the destination.'
+    return { cause: `no name has the stable address ${word} on this node`, remedy }
+  }
+  const { name, owner, rivals, targets } = entry
+  if (targets.length > 0) return null
+  if (owner === null && rivals.length > 0) return contestFault([name], entry)
+  if (owner === null) {
+    const known = report.names.filter((each) => each.owner !== null).map((each) => each.name)
+    const remedy = steps(
+      `Check the name: a container is NAME.${SHARED_DOMAIN}, and a Compose service is SERVICE.PROJECT.${SHARED_DOMAIN}.`,
+      known.length > 0 && `This node knows ${namedFew(known)}.`,
+      step(
+        'If the name is right, check that the container is on the network flannelette.',
+        sh`flannelette doctor`,
+        'its host',
+      ),
+    )
+    return { cause: `no container that this node knows of has the name ${name}`, remedy }
+  }
+  if (!owner.responds) return silentOwnerFault([name], owner)
+  return {
+    cause: `${name} belongs to a container on ${hostText(owner)} that does not run, so connections are refused`,
+    remedy:
+      rivals.length > 0 ? steps('Start that container.', contestFault([name], entry).remedy) : 'Start that container.',
+  }
+}
+
+/** Returns the address of a container that has the name. @throws FlanneletteError `usage` if none runs */
+export function containerAddressOf(stack: Stack, word: string): string {
+  const destination = entryOf(stack, word)
+  const fault = faultOf({ report: stack.names?.report ?? null, destination }, word)
+  if (fault !== null) throw usageError(fault.cause, fault.remedy)
+  return destination!.targets[0]!
+}
+
+/**
+ * Returns the address to which the source sends, and the stack with the rules that translate it. Any other host has
+ * translated the address before this node sees the packet. @throws FlanneletteError `usage`
+ */
+export function towardsShared(stack: Stack, source: string, word: string): { stack: Stack; destination: string } {
+  const device = linkAround(stack, source)?.ifname ?? ''
+  const isLocal =
+    isInOwnSubnet(stack, source) || linkWithAddress(stack, source) || isDockerBridge(device) || isPodmanBridge(device)
+  if (!isLocal && isStableAddress(word) && !peerHolding(stack, source) && !peerWithAddress(stack, source)) {
+    const remedy = 'Let that machine use a published port, or give a container or a node as the source.'
+    throw usageError(
+      `${source} cannot use ${word}, because stable addresses serve only nodes and their containers`,
+      remedy,
+    )
+  }
+  const report = stack.names?.report ?? null
+  const entry = entryOf(stack, word)
+  const isUntranslated = report?.whyNotDiverted != null && Boolean(entry?.targets.length)
+  if (isUntranslated && isLocal && isStableAddress(word)) {
+    throw usageError(`this node has no stable addresses, because ${report.whyNotDiverted}`, `Use ${entry!.name}.`)
+  }
+  if (!isLocal || isUntranslated) return { stack, destination: containerAddressOf(stack, word) }
+  const destination = entry === undefined ? word : stableAddressOf(entry, placeOf(stack).address)
+  const chains = entry?.targets.length ? translatingChains(stack, source, destination, entry) : []
+  const ruleset = { ...stack.ruleset, chains: [...stack.ruleset.chains, ...chains] }
+  return { stack: { ...stack, ruleset, names: { report, destination: entry } }, destination }
+}
+
+/** As names/rules/nft-rules.ts writes them. */
+function translatingChains(
+  stack: Stack,
+  source: string,
+  address: string,
+  { name, targets }: ReportedName,
+): BaseChain[] {
+  const chain = (hook: string, title: string, statements: Statement[]): BaseChain => {
+    const place = { program: 'nft', table: `inet ${NAMES_TABLE}`, chain: title }
+    const rules = [{ name: { ...place, position: null, text: name }, statements }]
+    const priority = hook === 'postrouting' ? 90 : -110
+    return { name: place, families: IP_FAMILIES, hook, devices: null, type: 'nat', priority, policy: 'accept', rules }
+  }
+  const choices = targets.map((target) => ({ kind: 'dnat', address: numberOf(target)!, port: undefined }) as const)
+  const toTarget = [matching(({ destination }) => destination === numberOf(address)), () => choices]
+  const keepsSource = isInOwnSubnet(stack, source) && !isInOwnSubnet(stack, targets[0]!)
+  const isTranslated = ({ ctStatus }: PacketFields) => (ctStatus & CT_STATUS.dnat) !== 0n
+  const fromServer = [matching(isTranslated), translatingFrom(placeOf(stack).address)]
+  return [
+    ...['prerouting', 'output'].map((hook) => chain(hook, 'translate', toTarget)),
+    ...(keepsSource ? [] : [chain('postrouting', 'nat-source', fromServer)]),
+  ]
+}
+
+/** For a packet that has entered the kernel. Connection tracking keeps the translation of an open connection. */
+export function checkNames(path: PacketPath, { stack, packet }: Position): void {
+  const { names } = stack
+  if (names === undefined || packet.state !== 'new' || packet.isOpen) return
+  const record = path.at(stack.name, NAME_STEP, 'unroutable')
+  // Without a tunnel, the address of the name server exists only while the service runs.
+  if (!linkWithAddress(stack, packet.destination)) record.fault('drop', absentServiceFault(stack, packet))
+  if (!isStableAddress(packet.destination)) return
+  record.fault('drop', faultOf(names, packet.destination))
+  const { report, destination: entry } = names
+  if (!report || !entry?.owner) return
+  record.pass(`${entry.name} has the stable address ${packet.destination}, and belongs to ${hostText(entry.owner)}`)
+  if (report.rulesProblem === null) return
+  const remedy = step('Check the name service.', sh`flannelette doctor`)
+  record.mayDrop(`the name service cannot write its rules: ${sanitize(report.rulesProblem)}`, { remedy })
+}
+
+function isQueryToNode({ view }: Stack, { destination, destinationPort }: ImaginedPacket): boolean {
+  const place = view?.status && !view.flanneld && nameServerOf(view.status)
+  return destinationPort === DNS_PORT && Boolean(place && serverAddresses(place).includes(destination))
+}
+
+/** Returns the port of the socket that gets the packet. The rules of the service lead port 53 to its own. */
+export function socketPortFor(stack: Stack, packet: ImaginedPacket): number {
+  return stack.names?.report && isQueryToNode(stack, packet) ? SERVICE_PORT : packet.destinationPort!
+}
+
+/** For a packet that no socket gets. */
+export function absentServiceFault(stack: Stack, packet: ImaginedPacket): HostFault | null {
+  if (stack.names?.report !== null || !isQueryToNode(stack, packet)) return null
+  return { cause: 'the name service of this node does not run or does not respond', remedy: CHECK_SERVICE }
+}

@@ -25,7 +25,10 @@ import type { KnownNames, Position, Stack } from './stack.ts'
 /** The step of a decision whose text is the whole cause. */
 export const NAME_STEP = 'name'
 
-const CHECK_SERVICE = step('Find out why, and how to start it.', sh`flannelette doctor`)
+const CHECK_SERVICE = steps(
+  step('If the name service is turned off, turn it on.', sh`systemctl enable --now flannelette-names`),
+  step('Otherwise, find out what is wrong with it.', sh`flannelette doctor`),
+)
 
 const plainName = (word: string): string => word.toLowerCase().replace(/\.$/, '')
 

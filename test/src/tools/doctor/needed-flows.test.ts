@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest'
 import type { DaemonStatus } from '../../../../src/model/status/daemon-status.ts'
 import type { Facts } from '../../../../src/tools/doctor/facts.ts'
+import { neededFlows } from '../../../../src/tools/doctor/needed-flows.ts'
 import {
   bridge,
   findingsOf,
@@ -23,7 +24,7 @@ const outcomeOf = (check: string, facts: Facts) =>
 
 function names(server = '10.244.1.0'): Partial<Facts> {
   const questions = [{ server, clients: [], result: [] }]
-  const host = { address: '10.244.1.0', hasDnsmasq: true, hasUnit: true }
+  const host = { address: '10.244.1.0', hasUnit: true }
   const service = { ...host, questions, missing: [], refused: [], peers: [] }
   return { names: { copies: [], isEnabled: true, service } }
 }
@@ -40,6 +41,21 @@ test('a name server gets the queries of containers and peers, before any contain
     ...links(bridge('docker-flannel', '10.244.1.129/25')),
   })
   expect(outcomeOf('pods-dns', facts)).toEqual([['error', ...queries('docker-flannel'), ...queries('flannel.1')]])
+})
+
+test('a container with both families may send its query over IPv6', () => {
+  const { node, lease } = status()
+  const docker = bridge('docker-flannel', '10.244.1.129/25')
+  const ipv6 = { family: 'inet6', local: 'fd00:1::81', prefixlen: 121, scope: 'global' } as const
+  const facts = withStatus(
+    {
+      node: { ...node!, ipv6Network: 'fd00::/16', ipv6Device: { ...node!, underlayAddress: '2001:db8::1' } },
+      lease: { ...lease!, ipv6Subnet: 'fd00:1::/120' },
+    },
+    links({ ...docker, addr_info: [...docker.addr_info!, ipv6] }),
+  )
+  const { localQueries } = neededFlows({ ...facts, nameServer: '10.244.1.0' })
+  expect(new Set(localQueries.map(({ packet }) => packet.destination))).toEqual(new Set(['10.244.1.0', 'fd00:1::']))
 })
 
 test('a peer with a direct route asks on the underlay', () => {

@@ -63,7 +63,7 @@ test.for(['docker', 'podman'] as const)(
   },
 )
 
-/** The second host loses dnsmasq, gets a firewall, and joins again with another subnet. */
+/** The second host loses its name service, gets a firewall, and joins again with another subnet. */
 async function expectClientToBeRepaired(hosts: NamedProjects, host: CleanMachine, engine: string): Promise<void> {
   const first = hosts.site.host(1)
   const startClient = (server: string) =>
@@ -79,19 +79,18 @@ async function expectClientToBeRepaired(hosts: NamedProjects, host: CleanMachine
   await startClient(oldServer)
   await expectPage('at first')
 
-  await host.run('mv /usr/sbin/dnsmasq /var/tmp; systemctl restart flannelette-names || true')
+  await host.run('systemctl stop flannelette-names')
   const [dead] = await findingsOf(host, 'name-server')
   expect(dead).toMatchObject({
     severity: 'error',
-    message: expect.stringMatching(/client cannot resolve any name; dnsmasq is missing/),
+    message: expect.stringMatching(/does not run.* client cannot resolve any name/),
   })
   expect(await findingsOf(first, 'peer-name-servers', '--peers')).toMatchObject([
     { severity: 'note', message: expect.stringContaining('host2') },
   ])
-  await host.run('mv /var/tmp/dnsmasq /usr/sbin')
-  // The first command would install dnsmasq.
+  // The first command only shows the log.
   await runSteps(dead, (line) => host.run(line), { only: (_, index) => index > 0 })
-  await expectPage('with dnsmasq')
+  await expectPage('with the service')
 
   await host.run('for link in lo eth0 flannel.1; do iptables -A INPUT -i $link -j ACCEPT; done; iptables -P INPUT DROP')
   expect(await findingsOf(host, 'name-server')).toMatchObject([{ severity: 'error' }])
@@ -102,16 +101,14 @@ async function expectClientToBeRepaired(hosts: NamedProjects, host: CleanMachine
     `${engine} rm --force $(${engine} ps --all --quiet); flannelette leave --yes; iptables -P INPUT ACCEPT`,
   )
   await first.run(`flannelette invite taken --subnet ${oldServer}/24`)
-  await host.run(`${JOIN_LINE.exec(await first.run('flannelette token'))![0]}; flannelette ${engine}-network`)
+  await host.run(JOIN_LINE.exec(await first.run('flannelette token'))![0])
   await startClient(oldServer)
   const newServer = await nameServerOf(host)
   expect(await findingsOf(host, 'name-server')).toMatchObject([
-    { severity: 'error', remedy: expect.stringContaining(`dns: [${newServer}]`) },
+    { severity: 'error', remedy: expect.stringContaining(`on this host that is ${newServer}`) },
   ])
   await host.run(`${engine} rm --force client`)
   await startClient(newServer)
-  const [disabled] = await findingsOf(host, 'name-server')
-  await runSteps(disabled, (line) => host.run(line))
   await expectPage('after leave and join')
   await hosts.compose('shop', 'up -d')
 }

@@ -80,7 +80,7 @@ test.for(['docker', 'podman'] as const)(
     for (const number of [1, 2]) {
       await install('new.deb', number)
       // The container has run since before the upgrade, and has no `dns:`.
-      const fetch = `${engine} exec ${containerOf('db', engine)} wget -qO- -T 5 http://hello.any.internal/etc/hostname`
+      const fetch = `${engine} exec ${containerOf('db', engine)} busybox timeout 9 wget -qO- http://hello.any.internal/etc/hostname`
       await expect.poll(() => hosts.site.host(number).run(fetch), HOST_POLL).toBe('hello')
     }
     await hosts.onBoth(async (host) => {

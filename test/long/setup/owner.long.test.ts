@@ -2,7 +2,6 @@
 // forward, names resolve or doctor repairs them, and no outage is silent,
 // however slow the owner is (test/README.md).
 // @module-tag debian-etcd
-// @module-tag dnsmasq
 import { onTestFailed, test } from 'vitest'
 import { NamedApplications } from '../../support/owner/named-application.ts'
 import { initNetwork, perform } from '../../support/owner/operations.ts'

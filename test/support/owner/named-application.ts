@@ -89,7 +89,7 @@ class Application {
     const finding = findings.find(({ check, remedy }) => CHECKS.includes(check) && remedy !== null)
     if (finding === undefined) return undefined
     const { message, remedy } = finding
-    const nameServer = /dns: \[(.*?)\]/.exec(remedy)?.[1]
+    const nameServer = /(?:dns: \[|on this host that is )([\d.]*\d)/.exec(remedy)?.[1]
     const needsRecreation = remedy.startsWith('Remove the containers')
     const commands = commandsOfSteps(finding)
     if (needsRecreation) await this.engine.removeAll()

@@ -10,7 +10,7 @@ import { addressTest, type NamePlan, type NameServerPlace } from './name-plan.ts
 import type { Client } from './responder.ts'
 import { parseListQuestion } from './shared/name-list.ts'
 import type { SharedNames } from './shared/shared-names.ts'
-import { PROBE_ADDRESS, PROBE_SHARED_NAME, SHARED_DOMAIN, sharedLabelOf } from './shared/stable-range.ts'
+import { PROBE_ADDRESS, PROBE_SHARED_NAME, SHARED_DOMAIN, sharedLabelOf } from './stable-range.ts'
 import { askInOrder, SilentServers } from './upstream.ts'
 
 export interface NameSources {

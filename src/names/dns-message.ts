@@ -22,7 +22,7 @@ const FLAGS_OFFSET = 2
 const OPCODE_MASK = 0x7800
 const CODE_MASK = 0x000f
 /** Bytes of a message: over UDP without EDNS, over UDP without fragments on any path of IPv6, and over TCP. */
-export const MESSAGE_LIMITS = { plain: 512, extended: 1232, stream: 65_535 } as const
+const MESSAGE_LIMITS = { plain: 512, extended: 1232, stream: 65_535 } as const
 
 export interface Query {
   readonly bytes: Buffer

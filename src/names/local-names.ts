@@ -5,7 +5,7 @@ import { holdsAlready, writeFileAtomically } from '../base/atomic-file.ts'
 import { orNull } from '../base/or-null.ts'
 import { NAMES_RUN_DIRECTORY } from './name-files.ts'
 import { groupBy, type ServedName } from './name-plan.ts'
-import { sharedLabelOf } from './shared/stable-range.ts'
+import { sharedLabelOf } from './stable-range.ts'
 
 /** Each line is `ADDRESS NAME # PID`. */
 const HOSTS_FILE = `${NAMES_RUN_DIRECTORY}/hosts`

@@ -7,7 +7,7 @@ import { namedFew, sanitize } from '../base/text.ts'
 import type { DaemonStatus } from '../model/status/daemon-status.ts'
 import type { Container } from './containers.ts'
 import { type NamedNode, OWNERS_DIRECTORY } from './name-files.ts'
-import { SHARED_DOMAIN } from './shared/stable-range.ts'
+import { SHARED_DOMAIN } from './stable-range.ts'
 
 /** The owner of a short name that two projects had from the start. No encoded project contains a blank. */
 const SEVERAL_PROJECTS = 'several projects'
@@ -204,7 +204,7 @@ function chooseHolders({ label, host, named, replicas, owner }: Claims): {
   refusal?: Refusal
 } {
   const name = `${label}.${host}.internal`
-  const longName = `SERVICE.PROJECT.${host}.internal`
+  const longName = `SERVICE.PROJECT.${SHARED_DOMAIN}`
   const listed = (containers: readonly Container[]) =>
     namedFew([...new Set(containers.map((each) => sanitize(each.name)))])
   const isOwnerPresent = owner !== undefined && projectsOf(replicas).includes(owner)

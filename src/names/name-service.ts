@@ -31,7 +31,7 @@ import { isRestarting } from './restart.ts'
 import { NameRules } from './rules/name-rules.ts'
 import { runRemovals, serviceRemovals } from './rules/removal.ts'
 import { SharedNames } from './shared/shared-names.ts'
-import { SHARED_DOMAIN, STABLE_RANGES } from './shared/stable-range.ts'
+import { SHARED_DOMAIN, STABLE_RANGES } from './stable-range.ts'
 
 const NODE_CHECKS = { restMs: 2000, retryMs: 5000, intervalMs: SAFETY_CHECK_MS }
 /** The removal of a host whose lease has expired changes no status. So while a name waits for one, the nodes are listed this often. */

@@ -5,7 +5,7 @@ import { familyOf } from '../../base/ip-family.ts'
 import { orNull } from '../../base/or-null.ts'
 import { attempt } from '../../host/command.ts'
 import { DOCKER_BRIDGE, isDockerBridge } from '../../host/engine-bridges.ts'
-import { STABLE_RANGES } from '../shared/stable-range.ts'
+import { STABLE_RANGES } from '../stable-range.ts'
 
 /**
  * Keeps packets to stable addresses on this host while the rules are flushed, and lets a host without a default route send

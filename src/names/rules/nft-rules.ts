@@ -8,9 +8,9 @@ import { NETFILTER_NAMES } from '../../host/firewall/rules.ts'
 import { NAMES_TABLE } from '../../host/firewall/verdict/name-service.ts'
 import { DNS_HEADER_BYTES, DNS_PORT, LOOPBACK_ADDRESSES, SERVICE_PORT } from '../dns-transport.ts'
 import { type NameServerPlace, serverAddresses } from '../name-plan.ts'
-import { SHARED_DOMAIN, STABLE_RANGES } from '../shared/stable-range.ts'
+import { SHARED_DOMAIN, STABLE_RANGES } from '../stable-range.ts'
 
-export interface Translation {
+interface Translation {
   /** A stable address. */
   readonly address: string
   /** The addresses of the containers; none refuses connections. */

@@ -7,7 +7,7 @@ import type { FirewallCommand } from '../../host/firewall/rules.ts'
 import { NAMES_TABLE } from '../../host/firewall/verdict/name-service.ts'
 import { readNamedNodes } from '../name-files.ts'
 import { serverAddressRemovals } from '../server-device.ts'
-import { STABLE_RANGES } from '../shared/stable-range.ts'
+import { STABLE_RANGES } from '../stable-range.ts'
 import { iptablesRemovals } from './iptables-rules.ts'
 
 /** Gives port 53 of the name server's address back. The route stays, because clients may still have stable addresses. */

@@ -4,7 +4,7 @@ import { containsAddress, formatAddress, type Prefix, parseIpAddress } from '../
 import { isJsonObject, parseJsonObject } from '../../base/json-object.ts'
 import { orNull } from '../../base/or-null.ts'
 import { PROBE_NAME } from '../name-files.ts'
-import { isSharedLabel } from './stable-range.ts'
+import { isSharedLabel } from '../stable-range.ts'
 
 /** Stands for a list that has yet to be read. */
 export const NO_VERSION = 'none'

@@ -8,7 +8,7 @@ import { NAMES_DIRECTORY } from '../name-files.ts'
 import { addressesIn, type Claims, claimsIn } from './name-list.ts'
 import type { ClaimsByHost } from './ownership.ts'
 
-export const SHARED_FILE = `${NAMES_DIRECTORY}/shared.json`
+const SHARED_FILE = `${NAMES_DIRECTORY}/shared.json`
 /** See docs/formats.md. */
 const VERSION = 1
 

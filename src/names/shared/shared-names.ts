@@ -14,6 +14,7 @@ import type { NamedNode } from '../name-files.ts'
 import type { NameServerPlace } from '../name-plan.ts'
 import type { ReportedHost, ReportedName } from '../name-report.ts'
 import type { NameRules } from '../rules/name-rules.ts'
+import { SHARED_DOMAIN, STABLE_RANGES } from '../stable-range.ts'
 import { EndedAddresses } from './ended-addresses.ts'
 import { formatList, type ListQuestion, MAX_LIST_BYTES, type NameList, NO_VERSION } from './name-list.ts'
 import { OwnClaims } from './own-claims.ts'
@@ -21,7 +22,6 @@ import { type ClaimsByHost, chooseOwners, contestedOwners, type Ownership } from
 import { PeerLink } from './peer-link.ts'
 import { readSharedState, writeSharedState } from './shared-file.ts'
 import { StableAddresses } from './stable-addresses.ts'
-import { SHARED_DOMAIN, STABLE_RANGES } from './stable-range.ts'
 
 /** nginx exits if a name is missing at its start, so a lookup waits for a container that starts beside it. Docker waits 4 s. */
 const UNKNOWN_NAME_MS = 3000

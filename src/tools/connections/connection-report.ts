@@ -17,7 +17,7 @@
 import { inOneLine } from '../../base/errors.ts'
 import { type Remedy, sh, step } from '../../base/remedy.ts'
 import type { Terminal } from '../../base/terminal.ts'
-import { isStableAddress } from '../../names/shared/stable-range.ts'
+import { isStableAddress } from '../../names/stable-range.ts'
 import type { AddressNames } from '../trace/packet-trace.ts'
 import { isUnicast, isWithin } from './capture-scope.ts'
 import { type AskWhy, causeLines, findCause } from './cause.ts'

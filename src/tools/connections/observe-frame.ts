@@ -2,7 +2,7 @@
 
 import { arp, icmpv4, icmpv6, link, tcp, udp } from '../../../dataplane/headers.ts'
 import { formatIpv4, type Layer } from '../../../dataplane/index.ts'
-import { SHARED_DOMAIN } from '../../names/shared/stable-range.ts'
+import { SHARED_DOMAIN } from '../../names/stable-range.ts'
 import { type CapturedPacket, recordedFields } from '../capture/capture-format.ts'
 import {
   destinationHost,

@@ -2,7 +2,7 @@
 import { familyOf } from '../../base/ip-family.ts'
 import type { ReportedName } from '../../names/name-report.ts'
 import { StableAddresses } from '../../names/shared/stable-addresses.ts'
-import { STABLE_RANGES, sharedLabelOf } from '../../names/shared/stable-range.ts'
+import { STABLE_RANGES, sharedLabelOf } from '../../names/stable-range.ts'
 
 /** @param subnet the node's first one */
 export function stableAddressOf({ name, stableAddress }: ReportedName, subnet: string): string {

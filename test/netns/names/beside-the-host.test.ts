@@ -4,7 +4,7 @@
 import { readFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { endProcesses, identify } from '../../../src/host/process.ts'
-import { isStableAddress, PROBE_ADDRESS, PROBE_SHARED_NAME } from '../../../src/names/shared/stable-range.ts'
+import { isStableAddress, PROBE_ADDRESS, PROBE_SHARED_NAME } from '../../../src/names/stable-range.ts'
 import { ownNamespace } from '../../support/host/own-namespace.ts'
 import { twoPrivateHosts } from '../../support/host/setup-steps.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'

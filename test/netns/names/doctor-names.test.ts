@@ -4,7 +4,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { endProcesses, identify } from '../../../src/host/process.ts'
-import { isStableAddress } from '../../../src/names/shared/stable-range.ts'
+import { isStableAddress } from '../../../src/names/stable-range.ts'
 import { runSteps, type stepsIn } from '../../support/commands/remedy-steps.ts'
 import { ip, ownNamespace } from '../../support/host/own-namespace.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'

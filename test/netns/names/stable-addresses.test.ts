@@ -2,7 +2,7 @@
 // @module-tag root
 // @module-tag daemon
 import { expect, test } from 'vitest'
-import { isStableAddress } from '../../../src/names/shared/stable-range.ts'
+import { isStableAddress } from '../../../src/names/stable-range.ts'
 import { ip } from '../../support/host/own-namespace.ts'
 import { Client, startNamedNetwork } from '../../support/names/bridged-node.ts'
 import { replicaOf } from '../../support/names/inspected.ts'

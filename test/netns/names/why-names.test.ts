@@ -2,7 +2,7 @@
 // @module-tag root
 // @module-tag daemon
 import { expect, test } from 'vitest'
-import { isStableAddress } from '../../../src/names/shared/stable-range.ts'
+import { isStableAddress } from '../../../src/names/stable-range.ts'
 import { startNamedNetwork } from '../../support/names/bridged-node.ts'
 import { replicaOf } from '../../support/names/inspected.ts'
 import { NAMES_POLL, storeWith } from '../../support/names/named-node.ts'

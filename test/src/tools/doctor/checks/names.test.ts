@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { DOCKER } from '../../../../../src/host/container-engine.ts'
 import { containerOf } from '../../../../../src/names/containers.ts'
 import type { ReportedName } from '../../../../../src/names/name-report.ts'
-import { PROBE_ADDRESS } from '../../../../../src/names/shared/stable-range.ts'
+import { PROBE_ADDRESS } from '../../../../../src/names/stable-range.ts'
 import {
   nameServers,
   namesCopy,

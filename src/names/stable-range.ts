@@ -1,6 +1,6 @@
 // The suffix of the names without a host, and the addresses that they resolve to.
-import { containsAddress, type Prefix, parseIpAddress, parseIpPrefix } from '../../../dataplane/index.ts'
-import { familyOf, type IpFamily } from '../../base/ip-family.ts'
+import { containsAddress, type Prefix, parseIpAddress, parseIpPrefix } from '../../dataplane/index.ts'
+import { familyOf, type IpFamily } from '../base/ip-family.ts'
 
 export const SHARED_DOMAIN = 'any.internal'
 /** No container can have this name, so it tests whether queries are diverted. */

@@ -28,7 +28,7 @@ const HOSTS = {
 } satisfies Record<string, LeaveFacts>
 
 const ASK = ['refuse-used-containers', 'ask']
-const UNDO = ['stop-optional-services', 'remove-container-networks', 'undo-changes']
+const UNDO = ['stop-optional-services', 'remove-container-networks', 'remove-firewall-rules', 'undo-changes']
 
 test.for<[keyof typeof HOSTS, string, string[]]>([
   ['a host without a setup', 'no flag', []],

@@ -36,3 +36,15 @@ test('a peer that drops the probe is named', async () => {
 test.each(['vxlan', 'host-gw'])('%s needs no new port', async (type) => {
   expect(await check(type)).toEqual({ warnings: [], isClosedHere: false, isClosedAtPeer: false, strandsPeer: false })
 })
+
+test('hosts that open the port by themselves predict no outage, and the others still do', async () => {
+  const config = parseNetworkConfig('{"Network":"10.244.0.0/16","Backend":{"Port":4789}}')
+  const checkWith = (...peers: string[]) =>
+    checkNewTunnelPort(portFacts(), decodeBackend(config), async () => 'silent', { isHere: true, peers })
+  expect(await checkWith('192.0.2.2', '192.0.2.3')).toMatchObject({
+    warnings: [expect.stringContaining('open UDP port 4789 there first')],
+    isClosedHere: false,
+    isClosedAtPeer: false,
+  })
+  expect(await checkWith('192.0.2.2')).toMatchObject({ isClosedAtPeer: true })
+})

@@ -1,0 +1,72 @@
+// The rules that the roles of a host get in ufw and firewalld.
+import { expect, test } from 'vitest'
+import type { DaemonStatus } from '../../../../src/model/status/daemon-status.ts'
+import { firewalldSettings } from '../../../../src/setup/firewall/firewalld.ts'
+import { ufwRules } from '../../../../src/setup/firewall/ufw.ts'
+import { wantedPassages } from '../../../../src/setup/firewall/wanted-passages.ts'
+import type { HostRoles } from '../../../../src/tools/doctor/needed-flows.ts'
+import { bridge, healthy, peer, withStatus } from '../../../support/commands/doctor-facts.ts'
+
+const PODS = '10.244.0.0/16'
+const UNDERLAY = { ifname: 'eth0', addr_info: [{ family: 'inet', local: '192.0.2.1', prefixlen: 24 }] }
+
+function passagesOf(status: Partial<DaemonStatus>, roles: Partial<HostRoles> = {}, bridgeName?: string) {
+  const { view } = withStatus({ setupRole: 'first', ...status })
+  const underlay = { ...healthy().links.find(({ ifname }) => ifname === 'eth0')!, ...UNDERLAY }
+  const links = [underlay, ...(bridgeName ? [bridge(bridgeName, '10.244.1.129/25')] : [])] as HostRoles['links']
+  return wantedPassages({ view, links, ...roles })
+}
+
+const rulesOf = (...args: Parameters<typeof passagesOf>) => [...ufwRules(passagesOf(...args))].sort()
+const tunnelFrom = (source: string) => `allow in on eth0 from ${source} to 0.0.0.0/0 port 8472 proto udp`
+
+test('a peer in the same network changes no rule, and one in another network gets a rule for its address', () => {
+  expect(rulesOf({ peers: [] })).toEqual([tunnelFrom('192.0.2.0/24')])
+  expect(rulesOf({ peers: [peer(2)] })).toEqual([tunnelFrom('192.0.2.0/24')])
+  expect(rulesOf({ peers: [peer(2, { publicIp: '198.51.100.7' })] })).toEqual(
+    ['192.0.2.0/24', '198.51.100.7'].map(tunnelFrom),
+  )
+})
+
+test('each of 300 distant peers gets its own rule, and no prefix admits a stranger', () => {
+  const addresses = Array.from({ length: 300 }, (_, index) => `10.9.${index >> 7}.${(index & 127) + 1}`)
+  const peers = addresses.map((publicIp) => peer(2, { publicIp }))
+  expect(rulesOf({ peers })).toEqual([...addresses, '192.0.2.0/24'].map(tunnelFrom).sort())
+})
+
+test('any host reaches the port for clients, and only nodes reach that of the members', () => {
+  const store = { storePorts: [2479, 2480], storeUrls: ['https://192.0.2.2:2479'] } as const
+  const rules = rulesOf({ peers: [peer(2), peer(3, { publicIp: '198.51.100.7' })] }, store)
+  expect(rules.filter((rule) => rule.endsWith('tcp'))).toEqual([
+    'allow in on eth0 from 0.0.0.0/0 to 0.0.0.0/0 port 2479 proto tcp',
+    'allow in on eth0 from 192.0.2.0/24 to 0.0.0.0/0 port 2480 proto tcp',
+    'allow in on eth0 from 198.51.100.7 to 0.0.0.0/0 port 2480 proto tcp',
+  ])
+})
+
+test('containers get forwarding and names, only for addresses of the pod network', () => {
+  const rules = rulesOf({}, { nameServer: '10.244.1.0', ipMasq: true }, 'docker-flannel')
+  expect(rules.filter((rule) => !rule.includes(` from ${PODS} `))).toEqual([tunnelFrom('192.0.2.0/24')])
+  expect(rules).toEqual(
+    expect.arrayContaining([
+      `route allow in on flannel.1 out on docker-flannel from ${PODS} to ${PODS}`,
+      `route allow in on docker-flannel out on eth0 from ${PODS} to 0.0.0.0/0`,
+      `allow in on docker-flannel from ${PODS} to 10.244.1.0 port 53 proto udp`,
+      `allow in on flannel.1 from ${PODS} to 10.244.1.0 port 53 proto tcp`,
+    ]),
+  )
+})
+
+test.each([
+  ['podman1', {}, ['flannel+', 'podman1'], ['flannelette']],
+  ['docker-flannel', {}, ['flannel+'], ['flannelette']],
+  ['podman1', { 'flannel+': 'mine' }, ['podman1'], ['flannelette', 'mine']],
+])('firewalld with %s and the zones %o forwards only from the devices of pods', (name, zones, devices, ingress) => {
+  const assigned = new Map(Object.entries({ eth0: 'work', ...zones }))
+  const settings = firewalldSettings(passagesOf({}, { ipMasq: true }, name), { defaultZone: 'public', assigned })
+  const valuesOf = (object: string, list: string) =>
+    settings.flatMap((one) => (one.object === object && one.list === list ? one.value : [])).sort()
+  expect(valuesOf('flannelette', 'interface')).toEqual(devices)
+  expect(valuesOf('flannelette-pods', 'ingress-zone')).toEqual(ingress)
+  expect(valuesOf('flannelette-host', 'ingress-zone')).toEqual(['work'])
+})

@@ -89,6 +89,10 @@ export function namesTable(place: NameServerPlace, wanted: WantedRules, bridges:
     ],
     hold: ['ct direction reply return', `${IS_CONNECTED} return`, 'drop'],
     'to-service': [
+      // After `udp dport set` of nft 1.1, the kernel discards a datagram whose checksum conntrack has verified in software.
+      ...servers
+        .filter((address) => ipOf(address) === 'ip')
+        .map((address) => `${toServer(address)} udp checksum set 0`),
       ...servers.flatMap((address) =>
         onBothProtocols((protocol) => `${toServer(address)} ${protocol} dport set ${SERVICE_PORT}`),
       ),

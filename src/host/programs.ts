@@ -33,7 +33,7 @@ const ROWS: readonly (readonly [debianPackage: string, neededBy: string, names: 
   ['kmod', 'the unit, to load modules that the daemon may not load itself', 'modprobe'],
   ['systemd', 'services, on a host with systemd', 'systemctl systemd-notify systemd-run journalctl networkctl'],
   ['ufw', 'init, join and leave, on a host with ufw', 'ufw'],
-  ['firewalld', 'init, join, leave and doctor, on a host with firewalld', 'firewall-cmd'],
+  ['firewalld', 'init, join, leave and doctor, on a host with firewalld', 'firewall-cmd firewall-offline-cmd'],
   ['network-manager', 'doctor, on a host with NetworkManager', 'nmcli'],
   ['util-linux', 'attach, the lab, and the checks of pods', 'nsenter unshare flock'],
   ['util-linux', 'nothing: without it a monitor ends a little later than a killed daemon', 'setpriv'],

@@ -1,4 +1,5 @@
-// Our rules in firewalld: one zone and three policies, so that no zone of the operator changes. Policies need version 0.9.
+// Our rules in firewalld. Those for this host are rich rules with our priority, in the zone of the device. Forwarded packets need
+// policies, and so version 0.9.
 
 import { existsSync, rmSync } from 'node:fs'
 import { ipv4 } from '../../../dataplane/index.ts'
@@ -15,22 +16,17 @@ import type { ManagedFirewall } from './managed-firewall.ts'
 /** A policy cannot match a device, so the devices of pods need a zone. Otherwise any neighbour could pose as a pod. */
 const ZONE = 'flannelette'
 const OVERLAY_DEVICES = 'flannel+'
-/** By the packets that they accept: those for this host, those from pods, and those of direct routes. */
-const POLICIES = { host: 'flannelette-host', pods: 'flannelette-pods', routes: 'flannelette-lan' } as const
-/** A policy with a positive priority follows the rules of the zones, so a rule of the operator that denies comes first. */
-const PRIORITY = 30_000
+/** With a positive priority, the operator's rules that deny come first. This one also marks a rule as ours. */
+const PRIORITY = 24_790
 
-const OBJECTS = [
-  { kind: 'zone', name: ZONE, file: `/etc/firewalld/zones/${ZONE}.xml`, lists: ['interface'] },
-  ...Object.values(POLICIES).map((name) => ({
-    kind: 'policy',
-    name,
-    file: `/etc/firewalld/policies/${name}.xml`,
-    lists: ['ingress-zone', 'rich-rule'],
-  })),
-]
+const OWN_ZONE = `zone ${ZONE}`
+const FROM_PODS = 'policy flannelette-pods'
+/** In firewalld 1, a policy for the default zone would miss an interface that no command has put into that zone. */
+const DIRECT_ROUTES = 'policy flannelette-lan'
+const OBJECTS = [OWN_ZONE, FROM_PODS, DIRECT_ROUTES]
+const OPEN_PORTS = ['service', 'port', 'source-port', 'protocol', 'rich-rule']
 
-/** One entry of a list of our zone or of a policy. */
+/** One entry of a list. `object` is `zone NAME` or `policy NAME`. */
 export interface Setting {
   readonly object: string
   readonly list: string
@@ -43,37 +39,44 @@ export interface Zones {
   readonly assigned: ReadonlyMap<string, string>
 }
 
-const firewallCmd = (...words: readonly string[]): Promise<string> => run(['firewall-cmd', ...words])
+/** Runs a command on one of the two configurations of firewalld. */
+type Configuration = (...words: readonly string[]) => Promise<string>
 
-/** A policy names the zones of our devices and not ANY, which would also admit a source that the operator has put into `drop`. */
+const running: Configuration = (...words) => run(['firewall-cmd', ...words])
+const permanent: Configuration = (...words) => running('--permanent', ...words)
+const offline: Configuration = (...words) => run(['firewall-offline-cmd', ...words])
+
+const keyOf = ({ object, list, value }: Setting): string => `${object} ${list} ${value}`
+const optionOf = (object: string, verb = ''): string => `--${verb}${object.replace(' ', '=')}`
+const fileOf = (object: string): string =>
+  `/etc/firewalld/${object.replace('zone ', 'zones/').replace('policy ', 'policies/')}.xml`
+
 export function firewalldSettings(passages: readonly Passage[], { defaultZone, assigned }: Zones): Setting[] {
-  const underlay = passages.filter(({ kind }) => kind === 'tunnel' || kind === 'store').map((one) => one.inputDevice)
-  const isDirect = ({ kind, inputDevice = '', outputDevice = '' }: Passage) =>
-    kind === 'pods' && !isFlannelDevice(inputDevice) && !isFlannelDevice(outputDevice)
-  const bridges = passages.filter(({ kind }) => kind === 'outside' || kind === 'dns' || kind === 'local')
-  const isOfPods = (device: string) =>
-    isFlannelDevice(device) || (!underlay.includes(device) && bridges.some((one) => one.inputDevice === device))
+  const ofBridges = passages.filter(({ kind }) => kind === 'outside' || kind === 'dns' || kind === 'local')
+  const isOfPods = (device: string) => isFlannelDevice(device) || ofBridges.some((one) => one.inputDevice === device)
   const settings = passages.flatMap((passage): Setting[] => {
     const { direction, inputDevice: device = '' } = passage
     // Docker puts its bridges into its own zone, which accepts everything, and does not start if another zone has one.
     if (isDockerBridge(device)) return []
     const member = isFlannelDevice(device) ? OVERLAY_DEVICES : device
     const zone = assigned.get(device) ?? assigned.get(member) ?? (isOfPods(device) ? ZONE : defaultZone)
-    const forwarding = isDirect(passage) && !isOfPods(device) ? POLICIES.routes : POLICIES.pods
-    const object = direction === 'input' ? POLICIES.host : forwarding
-    return [
-      ...(zone === ZONE ? [{ object: ZONE, list: 'interface', value: member }] : []),
-      { object, list: 'ingress-zone', value: zone },
-      { object, list: 'rich-rule', value: richRule(passage) },
-    ]
+    const ofDevice = zone === ZONE ? [{ object: OWN_ZONE, list: 'interface', value: member }] : []
+    const rule = { list: 'rich-rule', value: richRule(passage) }
+    if (direction === 'input') return [...ofDevice, { object: `zone ${zone}`, ...rule }]
+    if (!isOfPods(device)) return [{ object: DIRECT_ROUTES, ...rule }]
+    return [...ofDevice, { object: FROM_PODS, list: 'ingress-zone', value: zone }, { object: FROM_PODS, ...rule }]
   })
-  return [...new Map(settings.map((setting) => [JSON.stringify(setting), setting])).values()]
+  const always = [
+    { object: OWN_ZONE, list: 'interface', value: OVERLAY_DEVICES },
+    { object: FROM_PODS, list: 'ingress-zone', value: ZONE },
+  ].filter(() => (assigned.get(OVERLAY_DEVICES) ?? ZONE) === ZONE)
+  return [...new Map([...always, ...settings].map((setting) => [keyOf(setting), setting])).values()]
 }
 
 /** In the form in which firewalld lists it. */
 function richRule({ family, sources: [source], destinations: [destination], protocol, port }: Passage): string {
   const words = [
-    `rule family="${family}"`,
+    `rule priority="${PRIORITY}" family="${family}"`,
     source && `source address="${source}"`,
     destination && `destination address="${destination}"`,
     protocol === 'ipip'
@@ -84,65 +87,108 @@ function richRule({ family, sources: [source], destinations: [destination], prot
   return words.filter(Boolean).join(' ')
 }
 
-async function readZones(): Promise<Zones> {
-  const listed = await firewallCmd('--get-active-zones')
-  const zones = listed.matchAll(/^(\S+).*\n\s+interfaces: (.*)$/gm)
-  const assigned = [...zones].flatMap(([, zone, devices]) => devices!.split(' ').map((one) => [one, zone!] as const))
-  return { defaultZone: (await firewallCmd('--get-default-zone')).trim(), assigned: new Map(assigned) }
-}
-
-/** Returns the entries of one list in the output of `--list-all`. Each rich rule has a line. */
-function entriesIn(listing: string, list: string): string[] {
-  if (list === 'rich-rule') return [...listing.matchAll(/^\s+(rule .*?)\s*$/gm)].map(([, rule]) => rule!)
-  return (new RegExp(`^ +${list}s: (.*)$`, 'm').exec(listing)?.[1] ?? '').split(' ').filter(Boolean)
-}
-
-/** Returns whether a reload would discard a setting. Other programs assign interfaces and sources, and do so again. */
-export function losesSettings(running: string, permanent: string): boolean {
-  const settingsOf = (listing: string) =>
-    listing.split(/\n(?=\S)/).flatMap((block) => {
-      const lists = ['service', 'port', 'source-port', 'protocol', 'rich-rule']
-      const entries = lists.flatMap((list) => entriesIn(block, list))
-      const others = block.match(/masquerade: yes|^\s+port=.*/gm) ?? []
-      const name = /^\S+/.exec(block)?.[0] ?? ''
-      const sources = name === 'trusted' ? [] : entriesIn(block, 'source')
-      return /^(docker|libvirt|nm-shared)/.test(name)
-        ? []
-        : [...entries, ...sources, ...others].map((entry) => `${name} ${entry}`)
-    })
-  const kept = new Set(settingsOf(permanent))
-  return settingsOf(running).some((setting) => !kept.has(setting))
-}
-
-/** firewalld loads a new zone or policy only in a reload. Their lists change without one. */
-async function createObjects(defaultZone: string, report: Report): Promise<void> {
-  const loaded = (await firewallCmd('--get-policies')).split(/\s+/)
-  if (OBJECTS.every(({ kind, name, file }) => existsSync(file) && (kind === 'zone' || loaded.includes(name)))) return
-  for (const all of ['--list-all-zones', '--list-all-policies']) {
-    if (!losesSettings(await firewallCmd(all), await firewallCmd('--permanent', all))) continue
-    const remedy = steps(
-      step('To keep those settings, make them permanent.', sh`firewall-cmd --runtime-to-permanent`),
-      step('Or discard them.', sh`firewall-cmd --reload`),
+/** Reads the output of `--list-all-zones` or `--list-all-policies`. */
+export function parseSettings(kind: 'zone' | 'policy', listing: string): Setting[] {
+  return listing.split(/\n(?=\S)/).flatMap((block) => {
+    const object = `${kind} ${/^\S*/.exec(block)![0]}`
+    const inLists = [...block.matchAll(/^ +([\w-]+?)s?: (.*)$/gm)].flatMap(([, list = '', values = '']) =>
+      values.split(' ').map((value) => ({ object, list, value })),
     )
-    throw setupError('firewalld needs a reload, which would discard settings that are not permanent', remedy)
-  }
-  for (const { kind, name, file } of OBJECTS) {
-    if (!existsSync(file)) await firewallCmd('--permanent', `--new-${kind}=${name}`)
-    const change = (...words: readonly string[]) => firewallCmd('--permanent', `--${kind}=${name}`, ...words)
-    if (kind === 'policy') {
-      await change(`--set-priority=${PRIORITY}`)
-      await change(`--add-egress-zone=${name === POLICIES.host ? 'HOST' : 'ANY'}`)
-    } else {
+    // Each rich rule and each forwarded port has a line.
+    const inLines = [...block.matchAll(/^\t(.*?) *$/gm)].map(([, value = '']) => ({
+      object,
+      list: value.startsWith('rule ') ? 'rich-rule' : 'forward-port',
+      value,
+    }))
+    return [...inLists, ...inLines].filter(({ value }) => value !== '')
+  })
+}
+
+async function readSettings(configuration: Configuration): Promise<Setting[]> {
+  const [zones, policies] = await Promise.all([configuration('--list-all-zones'), configuration('--list-all-policies')])
+  return [...parseSettings('zone', zones), ...parseSettings('policy', policies)]
+}
+
+function isOurs({ object, list, value }: Setting): boolean {
+  if (list === 'rich-rule') return value.startsWith(`rule priority="${PRIORITY}" `)
+  return (object === OWN_ZONE && list === 'interface') || (object === FROM_PODS && list === 'ingress-zone')
+}
+
+/** Returns a setting that a reload would discard. The programs that assign interfaces, or trust their networks, do so again. */
+export function findUnsaved(now: readonly Setting[], saved: readonly Setting[]): Setting | undefined {
+  const keys = new Set(saved.map(keyOf))
+  const isRestored = ({ object, list }: Setting) =>
+    list === 'interface' ||
+    (object === 'zone trusted' && list === 'source') ||
+    /^\w+ (docker|libvirt|netavark|nm-)/.test(object)
+  return now.find((setting) => !keys.has(keyOf(setting)) && !isRestored(setting) && !OBJECTS.includes(setting.object))
+}
+
+async function createObjects(defaultZone: string, saved: readonly Setting[], report: Report): Promise<void> {
+  for (const object of OBJECTS) {
+    if (!existsSync(fileOf(object))) await permanent(optionOf(object, 'new-'))
+    const change = (...words: readonly string[]) => permanent(optionOf(object), ...words)
+    if (object === OWN_ZONE) {
       // The devices leave the default zone, whose open ports pods may use.
-      const listing = await firewallCmd('--permanent', `--zone=${defaultZone}`, '--list-all')
-      for (const list of ['service', 'port', 'source-port', 'protocol', 'rich-rule']) {
-        const options = entriesIn(listing, list).map((entry) => `--add-${list}=${entry}`)
-        if (options.length > 0) await change(...options)
+      const copied = saved.filter(
+        (one) => one.object === `zone ${defaultZone}` && OPEN_PORTS.includes(one.list) && !isOurs(one),
+      )
+      if (copied.length > 0) await change(...copied.map(({ list, value }) => `--add-${list}=${value}`))
+    } else {
+      const ingress = object === DIRECT_ROUTES ? ['--add-ingress-zone=ANY'] : []
+      await change(`--set-priority=${PRIORITY}`, '--add-egress-zone=ANY', ...ingress)
+    }
+    report.changed(`created the ${object} in firewalld`)
+  }
+}
+
+/** Adds what is missing, and then removes our other settings. Resolves with the changes. */
+async function applySettings(
+  configuration: Configuration,
+  present: readonly Setting[],
+  wanted: readonly Setting[],
+): Promise<string[]> {
+  const without = (all: readonly Setting[], others: readonly Setting[]) => {
+    const keys = new Set(others.map(keyOf))
+    return all.filter((setting) => !keys.has(keyOf(setting)))
+  }
+  const changes = [
+    ['add', 'added to', without(wanted, present)],
+    ['remove', 'removed from', without(present.filter(isOurs), wanted)],
+  ] as const
+  const lines: string[] = []
+  for (const [verb, done, settings] of changes) {
+    for (const key of new Set(settings.map(({ object, list }) => `${object} ${list}`))) {
+      const same = settings.filter(({ object, list }) => `${object} ${list}` === key)
+      await configuration(optionOf(same[0]!.object), ...same.map(({ list, value }) => `--${verb}-${list}=${value}`))
+      for (const { object, list, value } of same) {
+        const what = list === 'rich-rule' ? value.replace(/^rule \S+ |"/g, '') : `${list} ${value}`
+        lines.push(`${done} the ${object}: ${what}`)
       }
     }
-    report.changed(`created the ${kind} ${name} in firewalld`)
   }
-  await firewallCmd('--reload')
+  return lines
+}
+
+async function open(passages: readonly Passage[], report: Report, keepsOthers: boolean): Promise<void> {
+  const [now, saved] = [await readSettings(running), await readSettings(permanent)]
+  const defaultZone = (await running('--get-default-zone')).trim()
+  const interfaces = now.filter(({ list }) => list === 'interface')
+  const assigned = new Map(interfaces.map(({ object, value }) => [value, object.replace('zone ', '')]))
+  const wanted = [
+    ...firewalldSettings(passages, { defaultZone, assigned }),
+    ...(keepsOthers ? saved.filter(isOurs) : []),
+  ]
+  // firewalld loads a new zone or policy only in a reload. Their lists change without one.
+  const isNew = !OBJECTS.every((object) => existsSync(fileOf(object)) && now.some((one) => one.object === object))
+  if (isNew) {
+    refuseReload(findUnsaved(now, saved))
+    await createObjects(defaultZone, saved, report)
+  }
+  const unique = [...new Map(wanted.map((setting) => [keyOf(setting), setting])).values()]
+  for (const line of await applySettings(permanent, saved, unique)) report.changed(line)
+  if (!isNew) return void (await applySettings(running, now, unique))
+  await running('--reload')
   report.changed('reloaded firewalld')
   // The reload of firewalld 1 also removes the rules of published ports, and only Docker restores its own.
   if (isInstalled('podman') && existsSync('/run/containers')) {
@@ -150,46 +196,41 @@ async function createObjects(defaultZone: string, report: Report): Promise<void>
   }
 }
 
-async function applySettings(wanted: readonly Setting[], report: Report, keepsOthers: boolean): Promise<void> {
-  for (const { kind, name, lists } of OBJECTS) {
-    // The running settings come last, so a command that was killed in between finds its work unfinished.
-    const listing = await attempt(['firewall-cmd', `--${kind}=${name}`, '--list-all'])
-    for (const list of lists) {
-      const present = entriesIn(listing.stdout, list)
-      const values = wanted.filter((one) => one.object === name && one.list === list).map(({ value }) => value)
-      const changes = [
-        ['add', 'added to', values.filter((value) => !present.includes(value))],
-        ['remove', 'removed from', keepsOthers ? [] : present.filter((value) => !values.includes(value))],
-      ] as const
-      for (const [verb, done, entries] of changes) {
-        if (entries.length === 0) continue
-        const words = [`--${kind}=${name}`, ...entries.map((entry) => `--${verb}-${list}=${entry}`)]
-        await firewallCmd('--permanent', ...words)
-        await firewallCmd(...words)
-        const label = list === 'rich-rule' ? '' : `${list} `
-        for (const entry of entries) report.changed(`${done} the ${kind} ${name}: ${label}${entry.replaceAll('"', '')}`)
-      }
-    }
+function refuseReload(unsaved: Setting | undefined): void {
+  if (unsaved === undefined) return
+  const remedy = steps(
+    step('To keep such settings, make them permanent.', sh`firewall-cmd --runtime-to-permanent`),
+    step('Or discard them.', sh`firewall-cmd --reload`),
+  )
+  throw setupError(
+    `firewalld needs a reload, which would discard a setting that is not permanent (${keyOf(unsaved)})`,
+    remedy,
+  )
+}
+
+async function isActive(): Promise<boolean> {
+  return isInstalled('firewall-cmd') && (await attempt(['firewall-cmd', '--state'])).exitCode === 0
+}
+
+/** Needs no reload: until the next one, firewalld has the zone and the policies without any effect. */
+async function close(report: Report): Promise<void> {
+  const objects = OBJECTS.filter((object) => existsSync(fileOf(object)))
+  if (objects.length === 0 || !isInstalled('firewall-cmd')) return
+  const isRunning = await isActive()
+  const saved = isRunning ? permanent : offline
+  if (isRunning)
+    await applySettings(
+      running,
+      (await readSettings(running)).filter(({ list }) => list !== 'ingress-zone'),
+      [],
+    )
+  const inOtherZones = (await readSettings(saved)).filter(({ object }) => !OBJECTS.includes(object))
+  for (const line of await applySettings(saved, inOtherZones, [])) report.changed(line)
+  for (const object of objects.reverse()) {
+    await saved(optionOf(object, 'delete-'))
+    rmSync(`${fileOf(object)}.old`, { force: true })
+    report.changed(`removed the ${object} from firewalld`)
   }
 }
 
-export const FIREWALLD: ManagedFirewall = {
-  name: 'firewalld',
-  isActive: async () => isInstalled('firewall-cmd') && (await attempt(['firewall-cmd', '--state'])).exitCode === 0,
-  async open(passages, report, keepsOthers) {
-    const zones = await readZones()
-    await createObjects(zones.defaultZone, report)
-    await applySettings(firewalldSettings(passages, zones), report, keepsOthers)
-  },
-  /** Needs no reload: until the next one, firewalld has the zone and the policies without any effect. */
-  async close(report) {
-    const present = OBJECTS.filter(({ file }) => existsSync(file))
-    const isActive = present.length > 0 && (await this.isActive())
-    if (isActive) await applySettings([], { ...report, changed() {} }, false)
-    for (const { kind, name, file } of present.reverse()) {
-      if (isActive) await firewallCmd('--permanent', `--delete-${kind}=${name}`)
-      for (const path of [file, `${file}.old`]) rmSync(path, { force: true })
-      report.changed(`removed the ${kind} ${name} from firewalld`)
-    }
-  },
-}
+export const FIREWALLD: ManagedFirewall = { name: 'firewalld', isActive, open, close }

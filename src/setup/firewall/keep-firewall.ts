@@ -21,7 +21,7 @@ import { readOwnRoles, readRoles, wantedPassages } from './wanted-passages.ts'
 const FIREWALLS = [UFW, FIREWALLD]
 /** A new peer waits this long for its rule. */
 const POLL_MS = 1000
-const RETRY_MS = 5000
+const RETRY_MS = 15_000
 /** For what no cheap read shows, such as a new zone of the underlay. */
 const RECHECK_MS = 600_000
 
@@ -68,22 +68,30 @@ export async function keepFirewall(node: NodeFiles, log: (line: string) => void,
   let lastFailure = ''
   while (!signal.aborted) {
     let pauseMs = POLL_MS
+    let isWaitingForLock = false
     try {
       const firewall = chosenFirewall(readChoices())
       if (firewall === null) return
       const inputs = inputsOf(await askNodeView(node.stateDirectory))
       if (inputs !== applied.inputs || performance.now() > applied.untilMs) {
-        if (!(await firewall.isActive())) throw new Error(`${firewall.name} is not active`)
-        // `leave` may have run since the first read.
-        await inBackground(async () => chosenFirewall(readChoices()) && updateRules(firewall, node, report))
+        isWaitingForLock = true
+        await inBackground(async () => {
+          isWaitingForLock = false
+          // `leave` may have run since the first read.
+          if (chosenFirewall(readChoices()) === null) return
+          if (!(await firewall.isActive())) throw new Error(`${firewall.name} is not active`)
+          await updateRules(firewall, node, report)
+        })
         applied = { inputs, untilMs: performance.now() + RECHECK_MS }
         lastFailure = ''
       }
     } catch (error) {
       const failure = `cannot update the rules of the firewall yet: ${inOneLine(error)}`
-      if (failure !== lastFailure) log(failure)
-      lastFailure = failure
-      pauseMs = RETRY_MS
+      if (!isWaitingForLock) {
+        if (failure !== lastFailure) log(failure)
+        lastFailure = failure
+        pauseMs = RETRY_MS
+      }
     }
     await delay(systemClock(), pauseMs, signal)
   }

@@ -19,16 +19,16 @@ const FIREWALLS = {
   },
   firewalld: {
     settings: 'firewall-cmd --permanent --zone=drop --add-source=192.0.2.99; firewall-cmd --reload',
-    list: `find /etc/firewalld -name '*.xml*' | sort; firewall-cmd --list-all-policies; firewall-cmd --zone=drop --list-sources`,
+    list: `find /etc/firewalld -name '*.xml*' | sort; firewall-cmd --list-all-policies; firewall-cmd --zone=work --list-all; firewall-cmd --zone=drop --list-sources`,
     ofOwner: /192\.0\.2\.99$/,
   },
 }
 
 const CASES = [
-  ['ufw', 'docker'],
-  ['firewalld', 'podman'],
-  ['ufw', 'podman'],
   ['firewalld', 'docker'],
+  ['ufw', 'podman'],
+  ['firewalld', 'podman'],
+  ['ufw', 'docker'],
 ] as const
 
 test.for(CASES)('%s and %s need no further command, and leave undoes it', async ([firewall, engine], context) => {
@@ -82,7 +82,7 @@ test.for(CASES)('%s and %s need no further command, and leave undoes it', async 
     await machine.run(`${engine} rm -f web web${port}; flannelette leave --yes --force`)
     await machine.run(MANAGERS[firewall].reload)
     const rules = await machine.run(list)
-    expect(rules).not.toContain('flannelette')
+    expect(rules).not.toMatch(/flannelette|24790/)
     expect(rules).toMatch(ofOwner)
     expect(await machine.run(`${engine} network ls; ls /etc/systemd/system/*.wants /etc`)).not.toMatch(
       /flannelette(?!-boot)/,

@@ -1,6 +1,6 @@
 // Whether a reload of firewalld would discard a setting of the operator.
 import { expect, test } from 'vitest'
-import { losesSettings } from '../../../../src/setup/firewall/firewalld.ts'
+import { findUnsaved, parseSettings } from '../../../../src/setup/firewall/firewalld.ts'
 
 const zone = (title: string, { interfaces = '', sources = '', ports = '', rule = '' } = {}) =>
   `${title}\n  interfaces: ${interfaces}\n  sources: ${sources}\n  ports: ${ports}\n  rich rules: \n\t${rule}\n\n`
@@ -12,5 +12,6 @@ test.each([
   [zone('drop (active)', { sources: '192.0.2.99' }), true],
   [zone('public', { rule: 'rule family="ipv4" source address="192.0.2.99" drop' }), true],
 ])('%j', (running, isLost) => {
-  expect(losesSettings(running, zone('public') + zone('trusted') + zone('drop'))).toBe(isLost)
+  const saved = parseSettings('zone', zone('public') + zone('trusted') + zone('drop'))
+  expect(findUnsaved(parseSettings('zone', running), saved) !== undefined).toBe(isLost)
 })

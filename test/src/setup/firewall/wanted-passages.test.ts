@@ -66,7 +66,7 @@ test.each([
   const settings = firewalldSettings(passagesOf({}, { ipMasq: true }, name), { defaultZone: 'public', assigned })
   const valuesOf = (object: string, list: string) =>
     settings.flatMap((one) => (one.object === object && one.list === list ? one.value : [])).sort()
-  expect(valuesOf('flannelette', 'interface')).toEqual(devices)
-  expect(valuesOf('flannelette-pods', 'ingress-zone')).toEqual(ingress)
-  expect(valuesOf('flannelette-host', 'ingress-zone')).toEqual(['work'])
+  expect(valuesOf('zone flannelette', 'interface')).toEqual(devices)
+  expect(valuesOf('policy flannelette-pods', 'ingress-zone')).toEqual(ingress)
+  expect(valuesOf('zone work', 'rich-rule')).toEqual([expect.stringContaining('port="8472"')])
 })

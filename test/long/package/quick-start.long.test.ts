@@ -50,7 +50,6 @@ test.for([
       }
       expectShown(printed[index], shown)
     }
-    console.log(printed.join(''))
     expect(response).toBe('hello')
     expectShown(printed.join(''), containersOutput('Connect the hosts'))
     await first.run(`systemctl is-active etcd; ${engine} rm -f hello`)

@@ -25,8 +25,8 @@ dpkg --remove etcd-server; apt-get update`
  * from the state after the last one.
  */
 const FAULTS: readonly (readonly [string, string, string])[] = [
-  [UNINSTALL_ETCD, 'flannelette init', 'apt-get install'],
-  ['flannelette leave --yes; systemctl enable flannelette', 'flannelette init', 'systemctl disable'],
+  [UNINSTALL_ETCD, 'flannelette init --engine none', 'apt-get install'],
+  ['flannelette leave --yes; systemctl enable flannelette', 'flannelette init --engine none', 'systemctl disable'],
   ['true', 'flannelette cleanup --dry-run', 'kill'],
   ['systemctl stop flannelette', 'flannelette doctor', 'start flannelette'],
   ['systemctl stop docker.socket docker', 'flannelette docker-network', 'systemctl start'],

@@ -1,5 +1,5 @@
 // What the rules of the name service need of the host's routes and devices.
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { formatPrefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { orNull } from '../../base/or-null.ts'
@@ -25,9 +25,11 @@ export function readDockerBridges(): string[] {
  * With br_netfilter, a container that connects to its own name needs its frames back on the same port of the bridge. Podman
  * allows that by itself.
  */
-export function allowHairpins(): void {
+export async function allowHairpins(): Promise<void> {
   const ports = `/sys/class/net/${DOCKER_BRIDGE}/brif`
-  // A container may end meanwhile.
-  for (const port of orNull(() => readdirSync(ports)) ?? [])
-    orNull(() => writeFileSync(`${ports}/${port}/hairpin_mode`, '1'))
+  // A container may end meanwhile. /sys is read-only on a host that is itself a container.
+  for (const port of orNull(() => readdirSync(ports)) ?? []) {
+    if (orNull(() => readFileSync(`${ports}/${port}/hairpin_mode`, 'latin1').trim()) !== '0') continue
+    await attempt(['ip', 'link', 'set', 'dev', port, 'type', 'bridge_slave', 'hairpin', 'on']).catch(() => {})
+  }
 }

@@ -112,7 +112,7 @@ export class NameRules {
 
   async #write(): Promise<boolean> {
     const isOwnAddress = addressTest(this.#place.subnets)
-    if (this.#wanted.translations.some(({ targets }) => targets.some(isOwnAddress))) allowHairpins()
+    if (this.#wanted.translations.some(({ targets }) => targets.some(isOwnAddress))) await allowHairpins()
     const script = this.diverts ? namesTable(this.#place, this.#wanted, readDockerBridges()) : ''
     if (script === this.#written) return true
     try {

@@ -5,6 +5,7 @@ import { once } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
 import { replaceTable } from '../../src/host/firewall/nftables.ts'
 import { NAMES_TABLE } from '../../src/host/firewall/verdict/name-service.ts'
+import { readHostFacts } from '../../src/names/rules/host-settings.ts'
 import { namesTable, type WantedRules } from '../../src/names/rules/nft-rules.ts'
 import { summary } from '../rounds.ts'
 
@@ -53,7 +54,7 @@ async function compare(place: string, enter: readonly string[], hosts: number): 
     client.stdin.write('\n')
     return Number(String((await once(client.stdout, 'data'))[0]))
   }
-  const scripts = [NO_NAMES_TABLE, namesTable(PLACE, rulesFor(hosts), [])]
+  const scripts = [NO_NAMES_TABLE, namesTable(PLACE, rulesFor(hosts), readHostFacts())]
   await timeWith(NO_NAMES_TABLE)
   const pairs: number[][] = []
   for (let pair = 0; pair < PAIRS; pair++) {

@@ -6,6 +6,7 @@ import { orNull } from '../../base/or-null.ts'
 import { attempt } from '../../host/command.ts'
 import { DOCKER_BRIDGE, isDockerBridge } from '../../host/engine-bridges.ts'
 import { STABLE_RANGES } from '../stable-range.ts'
+import type { HostFacts } from './nft-rules.ts'
 
 /**
  * Keeps packets to stable addresses on this host while the rules are flushed, and lets a host without a default route send
@@ -15,10 +16,14 @@ export async function addStableRoute(server: string): Promise<void> {
   await attempt(['ip', 'route', 'add', formatPrefix(STABLE_RANGES[familyOf(server)]), 'dev', 'lo'])
 }
 
-/** Returns the bridges that Docker has named itself. A pattern would also match the `br-lan` of a router. */
-export function readDockerBridges(): string[] {
-  const devices = orNull(() => readFileSync('/proc/self/net/dev', 'latin1'))?.match(/br-[\da-f]+(?=:)/g) ?? []
-  return devices.filter(isDockerBridge).sort()
+export function readHostFacts(): HostFacts {
+  const read = (path: string) => orNull(() => readFileSync(path, 'latin1'))
+  // A pattern in the rules would also match the `br-lan` of a router.
+  const bridges = read('/proc/self/net/dev')?.match(/br-[\da-f]+(?=:)/g) ?? []
+  return {
+    bridges: bridges.filter(isDockerBridge).sort(),
+    verifiesChecksums: read('/proc/sys/net/netfilter/nf_conntrack_checksum') !== '0\n',
+  }
 }
 
 /**

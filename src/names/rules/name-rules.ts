@@ -11,7 +11,7 @@ import { runProgram } from '../../host/firewall/program-failure.ts'
 import { DNS_PORT, socketTypeOf } from '../dns-transport.ts'
 import { addressTest, type NameServerPlace } from '../name-plan.ts'
 import { provideServerAddress } from '../server-device.ts'
-import { addStableRoute, allowHairpins, readDockerBridges } from './host-settings.ts'
+import { addStableRoute, allowHairpins, readHostFacts } from './host-settings.ts'
 import { writeIptablesRules } from './iptables-rules.ts'
 import { namesTable, type WantedRules } from './nft-rules.ts'
 
@@ -50,7 +50,7 @@ export class NameRules {
   async chooseProgram(): Promise<void> {
     const sample = { translations: [{ address: this.#place.address, targets: [this.#place.address] }], holds: [] }
     try {
-      await runProgram(['nft', '--check', '-f', '-'], { input: namesTable(this.#place, sample, []) })
+      await runProgram(['nft', '--check', '-f', '-'], { input: namesTable(this.#place, sample, readHostFacts()) })
     } catch (error) {
       this.whyNotDiverted =
         error instanceof MissingProgramError
@@ -110,10 +110,16 @@ export class NameRules {
     return (await this.#write()) ? 'in-sync' : 'retry'
   }
 
+  /** The table comes first, because it may withdraw an address. */
   async #write(): Promise<boolean> {
+    const isWritten = await this.#writeFirewall()
     const isOwnAddress = addressTest(this.#place.subnets)
     if (this.#wanted.translations.some(({ targets }) => targets.some(isOwnAddress))) await allowHairpins()
-    const script = this.diverts ? namesTable(this.#place, this.#wanted, readDockerBridges()) : ''
+    return isWritten
+  }
+
+  async #writeFirewall(): Promise<boolean> {
+    const script = this.diverts ? namesTable(this.#place, this.#wanted, readHostFacts()) : ''
     if (script === this.#written) return true
     try {
       await (this.diverts ? loadRuleset(script) : writeIptablesRules(this.#place))

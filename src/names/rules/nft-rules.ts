@@ -23,6 +23,13 @@ export interface WantedRules {
   readonly holds: readonly { readonly source: string; readonly addresses: readonly string[] }[]
 }
 
+export interface HostFacts {
+  /** Those of containers that {@link CONTAINER_BRIDGES} does not cover. */
+  readonly bridges: readonly string[]
+  /** True if conntrack verifies the checksum of each packet, as it does by default. */
+  readonly verifiesChecksums: boolean
+}
+
 /** NAT decides once for each flow, but a client may send several names from one socket. A conntrack zone splits that flow. */
 const QUERY_ZONE = 53
 const FIRST_TARGET_ZONE = 1024
@@ -40,8 +47,7 @@ const PORT_BITS = 0x1fe
 
 const ipOf = (address: string): string => NETFILTER_NAMES[familyOf(address.split('/')[0]!)]
 
-/** @param bridges those of containers that {@link CONTAINER_BRIDGES} does not cover */
-export function namesTable(place: NameServerPlace, wanted: WantedRules, bridges: readonly string[]): string {
+export function namesTable(place: NameServerPlace, wanted: WantedRules, host: HostFacts): string {
   const { address: server, subnets } = place
   const subnet = subnets[0]!
   const ip = ipOf(server)
@@ -77,7 +83,7 @@ export function namesTable(place: NameServerPlace, wanted: WantedRules, bridges:
     'of-container': [
       'iif lo return',
       ...subnets.map((each) => `${ipOf(each)} saddr ${each} goto of-client`),
-      ...[...CONTAINER_BRIDGES, ...bridges].map((bridge) => `iifname "${bridge}" goto of-client`),
+      ...[...CONTAINER_BRIDGES, ...host.bridges].map((bridge) => `iifname "${bridge}" goto of-client`),
       `${toRange} drop`,
     ],
     translate: translations.flatMap((translation) => translationRules(ip, translation)),
@@ -89,13 +95,10 @@ export function namesTable(place: NameServerPlace, wanted: WantedRules, bridges:
     ],
     hold: ['ct direction reply return', `${IS_CONNECTED} return`, 'drop'],
     'to-service': [
-      // After `udp dport set` of nft 1.1, the kernel discards a datagram whose checksum conntrack has verified in software.
-      ...servers
-        .filter((address) => ipOf(address) === 'ip')
-        .map((address) => `${toServer(address)} udp checksum set 0`),
-      ...servers.flatMap((address) =>
-        onBothProtocols((protocol) => `${toServer(address)} ${protocol} dport set ${SERVICE_PORT}`),
-      ),
+      ...servers.flatMap((address) => [
+        `${toServer(address)} ${udpPortChange(address, host)}`,
+        `${toServer(address)} tcp dport set ${SERVICE_PORT}`,
+      ]),
       `ct original zone ${QUERY_ZONE} ct direction original udp dport set ${SERVICE_PORT}`,
     ],
     'from-service': [...servers, ...LOOPBACK_ADDRESSES].flatMap((address) =>
@@ -143,6 +146,16 @@ export function namesTable(place: NameServerPlace, wanted: WantedRules, bridges:
     ...Object.entries(chains).flatMap(([name, rules]) => [`chain ${name} {`, ...rules.map((rule) => `\t${rule}`), '}']),
   ]
   return replaceTable('inet', NAMES_TABLE, lines.map((line) => `\t${line}`).join('\n'))
+}
+
+/**
+ * `udp dport set` of nft 1.1 spoils the sum that the kernel keeps once conntrack has verified a checksum in software, and UDP then
+ * discards the datagram. IPv4 can do without the checksum. A raw write leaves that sum alone, and UDP trusts it.
+ */
+function udpPortChange(server: string, { verifiesChecksums }: HostFacts): string {
+  const change = `udp dport set ${SERVICE_PORT}`
+  if (familyOf(server) === 'ipv4') return `udp checksum set 0 ${change}`
+  return verifiesChecksums ? `meta l4proto udp @th,16,16 set ${SERVICE_PORT}` : change
 }
 
 function hook(type: string, name: string, priority: number): string {

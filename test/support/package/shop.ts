@@ -9,11 +9,12 @@ const SECTION = 'An application with Compose'
 const MOVE = 'Move the database'
 const SECOND_HOST = '192.0.2.11'
 
-/** Debian's redis gets the name of the official image. */
+/** All hosts import the redis of the first one that asks, because an older redis cannot read the data of a newer one. */
 const importRedis = (engine: Engine): string => `
 mkdir -p /tmp/redis/data
 cp --parents --dereference /usr/bin/redis-server $(ldd /usr/bin/redis-server | grep -o '/\\S*') /tmp/redis
-tar -c -C /tmp/redis . | ${engine} import --change 'ENV PATH=/usr/bin' --change 'WORKDIR /data' - docker.io/library/redis`
+flock /mnt sh -c '[ -e /mnt/redis.tar ] || tar -cf /mnt/redis.tar -C /tmp/redis .'
+${engine} import --change 'ENV PATH=/usr/bin' --change 'WORKDIR /data' /mnt/redis.tar docker.io/library/redis`
 
 /** Writes this machine's nginx, laid out as in the official image, into the archive in the argument. */
 const PACK_NGINX = `

@@ -133,16 +133,21 @@ async function createObjects(defaultZone: string, saved: readonly Setting[], rep
       const copied = saved.filter(
         (one) => one.object === `zone ${defaultZone}` && OPEN_PORTS.includes(one.list) && !isOurs(one),
       )
-      if (copied.length > 0) await change(...copied.map(({ list, value }) => `--add-${list}=${value}`))
+      await applySettings(
+        permanent,
+        [],
+        copied.map((setting) => ({ ...setting, object })),
+      )
     } else {
-      const ingress = object === DIRECT_ROUTES ? ['--add-ingress-zone=ANY'] : []
-      await change(`--set-priority=${PRIORITY}`, '--add-egress-zone=ANY', ...ingress)
+      await change(`--set-priority=${PRIORITY}`)
+      await change('--add-egress-zone=ANY')
+      if (object === DIRECT_ROUTES) await change('--add-ingress-zone=ANY')
     }
     report.changed(`created the ${object} in firewalld`)
   }
 }
 
-/** Adds what is missing, and then removes our other settings. Resolves with the changes. */
+/** Adds what is missing, and then removes our other settings. Resolves with the changes. One call can change only one list. */
 async function applySettings(
   configuration: Configuration,
   present: readonly Setting[],

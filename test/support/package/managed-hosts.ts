@@ -109,7 +109,7 @@ export class ManagedHost {
     const printed = await this.machine.run(`exec 2>&1; ${command}`)
     expect.soft(printed).not.toContain('cni0')
     if (this.#typesRules) await typeRules(this.machine, printed)
-    else expect.soft(managerSteps(printed), printed).toEqual([])
+    else expect(printed).not.toMatch(/^!/m)
     return printed
   }
 

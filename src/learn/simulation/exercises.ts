@@ -65,7 +65,10 @@ export function exerciseScript(scenario: Scenario): Script {
 
 const PING_BYTES = 84
 
-/** For each ordered pair of hosts: a ping, and a TCP segment as large as the MSS of both ends permits. */
+/**
+ * For each ordered pair of hosts: a ping, a TCP segment as large as the MSS of both ends permits, and a ping as large as the
+ * sender's MTU, which no MSS limits.
+ */
 export function exerciseProbes(state: ClusterState): Send[] {
   const between = (from: HostState, to: HostState): Send[] => {
     const pods = (index: 1 | 2) => ({ from: from.members[index].name, to: to.members[index].name })
@@ -73,6 +76,7 @@ export function exerciseProbes(state: ClusterState): Send[] {
     return [
       { kind: 'send', protocol: 'icmp', ...pods(1), sizeBytes: PING_BYTES },
       { kind: 'send', protocol: 'tcp', ...pods(2), sizeBytes },
+      { kind: 'send', protocol: 'icmp', ...pods(1), sizeBytes: from.settings.mtuBytes },
     ]
   }
   return state.flatMap((from) => state.flatMap((to) => (from === to ? [] : between(from, to))))

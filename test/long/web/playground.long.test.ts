@@ -193,7 +193,7 @@ test('a failed check shows its packets, and a link without Why names no cause', 
   await page.getByText('Send another failed probe').click()
   await page.getByRole('button', { name: /^TCP / }).last().click()
   await expectIn(page, 'Steps').toMatch(/TCP SYN.*lost between/)
-  await expectIn(page, 'Exercise').toContain('8 of 12 probes fail')
+  await expectIn(page, 'Exercise').toContain('12 of 18 probes fail')
   await expectAccessible(page)
 })
 

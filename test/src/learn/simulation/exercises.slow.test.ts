@@ -12,7 +12,7 @@ it.each(SIMULATED_EXERCISES)('%s fails until it is solved, and differs by seed',
   const solutions = [1, 2, 3, 4, 0xffff_ffff].map((seed) => {
     const simulation = new Simulation(exerciseScenario(name, seed))
     const failed = simulation.check().probes.filter(({ passed }) => !passed)
-    expect(failed).toHaveLength(name === 'mtu' || name === 'spoof' ? 4 : 8)
+    expect(failed).toHaveLength(name === 'mtu' ? 8 : name === 'spoof' ? 6 : 12)
     expect(simulation.snapshot().faults).toEqual([])
     expect(simulation.journeys().journeys).toEqual([])
     for (const action of exerciseScript(simulation.scenario).solution) simulation.apply(action)
@@ -40,5 +40,12 @@ it('does not list the hidden VNI when the learner changes another one', () => {
     simulation.apply({ kind: 'configure', host, vni: 9999 })
     expect(simulation.snapshot().faults).toEqual([])
     simulation.seek(0)
+  }
+})
+
+it('does not accept a lower MTU on one host alone', () => {
+  const scenario = exerciseScenario('mtu', 1)
+  for (const repair of exerciseScript(scenario).solution) {
+    expect(new Simulation({ ...scenario, actions: [repair] }).check().passed).toBe(false)
   }
 })

@@ -39,12 +39,13 @@ export async function serveLabPage(
 ): Promise<WebServer> {
   const demoTrip = demoPing && (await tripOfLatest(Lab.open(name), demoPing))
   const [leg] = demoTrip?.ways ?? []
+  const demoRun = leg && Lab.open(name).run
   const reader: ClusterReader = {
     demoTrip,
-    snapshot: async () => ({
-      ...(await snapshotOf(Lab.open(name))),
-      ...(leg && { demoPing: { from: leg.from, to: leg.to } }),
-    }),
+    async snapshot() {
+      const snapshot = await snapshotOf(Lab.open(name))
+      return leg && snapshot.run === demoRun ? { ...snapshot, demoPing: { from: leg.from, to: leg.to } } : snapshot
+    },
     trace: (filter, signal) => traceLab(name, filter, signal),
     why: async (...question) => askLab(Lab.open(name), ...question),
     way: async (recording) => followInLab(Lab.open(name), recording),
@@ -82,6 +83,7 @@ async function snapshotOf(lab: Lab): Promise<ClusterSnapshot> {
   return {
     kind: 'lab',
     name,
+    run: lab.run,
     timeMs: Date.now(),
     hosts: await Promise.all(hosts.map((host) => hostSnapshot(lab, host))),
     leases: leasesOf(hosts),

@@ -15,7 +15,7 @@ import { identify, isAlive, type ProcessIdentity } from '../../host/process.ts'
 import { isRoot, namespacesDirectory, userDirectory } from '../../host/user-namespace.ts'
 import { STATUS_FILE } from '../../model/state/file-names.ts'
 import type { ExerciseName } from '../../tools/web/texts/exercise-catalog.ts'
-import type { HostPlan, LabOptions, PodPlan } from './plan.ts'
+import { type HostPlan, type LabOptions, labFlag, type PodPlan } from './plan.ts'
 
 /** Holds one directory for each lab. A user without a lab sees those of root. */
 export function labsDirectory(): string {
@@ -216,13 +216,10 @@ export function requireLabState(name: string): LabState {
   if (state?.phase === 'up') return state
   refuseNewerLab(name)
   const others = labNames().filter((other) => other !== name)
-  const remedy =
-    others.length === 0
-      ? step('Start a lab.', sh`flannelette lab up`)
-      : steps(
-          step('Start the lab.', sh`flannelette lab up --name ${name}`),
-          `Or choose another lab: ${others.join(', ')}.`,
-        )
+  const remedy = steps(
+    step('Start the lab.', sh`flannelette lab up ${labFlag(name)}`),
+    others.length > 0 && `Or choose another lab: ${others.join(', ')}.`,
+  )
   const what = state === null ? `there is no lab "${name}"` : `the lab "${name}" is not up`
   throw new FlanneletteError('lab-state', what, { remedy })
 }

@@ -148,6 +148,11 @@ export class Lab {
     return this.#state.name
   }
 
+  /** Differs between two labs of one name. */
+  get run(): string {
+    return JSON.stringify(this.#state.starter)
+  }
+
   get pods(): readonly LabPod[] {
     return this.#state.pods
   }

@@ -19,16 +19,16 @@ function hostFields({ terms, playground: { host } }: Texts, { protocol, nextHop 
     }),
     ...(nextHop === 'vtep-mac' && {
       vni: { label: 'VNI', range: RANGES.vni },
-      mac: { label: terms.vtepMac, fillsRow: true },
+      mac: { label: terms.vtepMac, format: 'mac', fillsRow: true },
     }),
   }
 }
 
 function leaseFields({ terms }: Texts, { nextHop }: BackendRow): Fields<LeaseFields> {
   return {
-    subnet: { label: terms.subnet, fillsRow: true },
-    publicIp: { label: terms.publicAddress, fillsRow: true },
-    ...(nextHop === 'vtep-mac' && { mac: { label: terms.vtepMac, fillsRow: true } }),
+    subnet: { label: terms.subnet, format: 'subnet', fillsRow: true },
+    publicIp: { label: terms.publicAddress, format: 'address', fillsRow: true },
+    ...(nextHop === 'vtep-mac' && { mac: { label: terms.vtepMac, format: 'mac', fillsRow: true } }),
   }
 }
 
@@ -125,7 +125,7 @@ function PodForm({ session, pod }: { session: Session; pod: string }) {
     <>
       <Heading title={playground.pod.title(pod)} about={playground.pod.about} />
       <Form<{ address: string }>
-        fields={{ address: { label: playground.pod.source, fillsRow: true } }}
+        fields={{ address: { label: playground.pod.source, format: 'address', fillsRow: true } }}
         values={disclosed(session, { address: session.simulation.sourceOf(pod) })}
         onSubmit={(edits) => session.apply({ kind: 'pod-source', pod, address: edits.address! })}
       />

@@ -2,8 +2,9 @@
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { Button } from '../../tools/web/page/elements.tsx'
-import { setHash, useHash } from '../../tools/web/page/hooks.ts'
+import { useHash } from '../../tools/web/page/hooks.ts'
 import { useTexts } from '../../tools/web/page/language.tsx'
+import { goTo } from '../../tools/web/page/places.ts'
 import { Problem } from '../../tools/web/page/problem.tsx'
 import { revealView, ViewLinks } from '../../tools/web/page/view-links.tsx'
 import { EXERCISES } from '../../tools/web/texts/exercise-catalog.ts'
@@ -24,8 +25,8 @@ type Check = ReturnType<Simulation['check']>
 /** Starts a cluster with new addresses and another faulty host. `number` counts from 1, as in `lab exercise`. */
 export function startExercise(session: Session, number: number): void {
   const seed = crypto.getRandomValues(new Uint16Array(1))[0]!
-  session.load(exerciseScenario(SIMULATED_EXERCISES[number - 1]!, seed))
-  setHash({ view: 'map' })
+  session.start(exerciseScenario(SIMULATED_EXERCISES[number - 1]!, seed))
+  goTo({ view: 'map' })
   scrollTo(0, 0)
 }
 
@@ -94,7 +95,7 @@ function Progress({ session, name, predicted }: { session: Session; name: Simula
   const { problem, attempt } = useAttempt()
   const show = (probe: Send) => {
     session.apply(probe)
-    if (view !== 'journey') setHash({ view: 'map' })
+    if (view !== 'journey') goTo({ view: 'map' })
   }
   const reveal = (probe: Send) => {
     show(probe)

@@ -2,17 +2,21 @@
 
 import type { ComponentChildren } from 'preact'
 import { useId, useState } from 'preact/hooks'
+import { parseIpv4, parseMac, parsePrefix } from '../../../dataplane/index.ts'
 import { Button } from '../../tools/web/page/elements.tsx'
 import { useTexts } from '../../tools/web/page/language.tsx'
 import { Problem } from '../../tools/web/page/problem.tsx'
 
 type Value = string | number | boolean
 
-/** A drop-down with `options`, an integer with `range`, else text. */
+const FORMATS = { address: parseIpv4, subnet: parsePrefix, mac: parseMac }
+
+/** A drop-down with `options`, an integer with `range`, or text with `format`. */
 interface Field {
   readonly label: string
   readonly options?: readonly (readonly [value: Value, text: string])[]
   readonly range?: readonly [least: number, greatest: number]
+  readonly format?: keyof typeof FORMATS
   readonly fillsRow?: boolean
 }
 
@@ -66,6 +70,10 @@ export function Form<T>({ fields, values, submit, buttons = {}, children, onSubm
     const edits = entries.flatMap(([name, field]) => (texts[name] ? [[name, parseField(field, texts[name])]] : []))
     run(() => {
       if (submit === undefined && edits.length === 0) throw new Error(playground.nothingToApply)
+      for (const [name, { label, format }] of entries) {
+        const isWrong = format !== undefined && texts[name] && FORMATS[format](texts[name].trim()) === null
+        if (isWrong) throw new Error(terms.mustBe(label, terms.formats[format]))
+      }
       onSubmit(Object.fromEntries(edits))
     })
   }

@@ -1,6 +1,7 @@
 // Keeps the scenario in the URL hash, which browsers send to no server.
 
 import { hashParameters, setHash } from '../../tools/web/page/hooks.ts'
+import { NO_QUESTION } from '../../tools/web/page/question.tsx'
 import { decodeLink, encodeLink } from '../simulation/link-format.ts'
 import { isLargeAction } from '../simulation/work.ts'
 import type { Session } from './session.ts'
@@ -22,11 +23,14 @@ export function followAddressBar(session: Session): void {
     readLink(session)
   }
   open()
-  addEventListener('hashchange', open)
+  // Back and Forward within one link have set the hash themselves, and keep the scenario.
+  addEventListener('hashchange', () => location.hash !== knownHash && open())
   // The browser announces a new link some time after it is in the address bar. A write in between would destroy it.
   const write = () => {
     if (location.hash === knownHash) writeLink(session)
   }
+  // Why then opens on the new packet, and a lecturer's setting ends with its exercise.
+  session.onNew = (what) => setHash({ ...NO_QUESTION, ...(what === 'cluster' && { why: null }) })
   let timer = 0
   session.subscribe(() => {
     clearTimeout(timer)

@@ -6,6 +6,7 @@ import { App } from '../../tools/web/page/app.tsx'
 import { setHash } from '../../tools/web/page/hooks.ts'
 import { useTexts, WithLanguage } from '../../tools/web/page/language.tsx'
 import { MapView } from '../../tools/web/page/map/map-view.tsx'
+import { followHistory } from '../../tools/web/page/places.ts'
 import { Problem } from '../../tools/web/page/problem.tsx'
 import type { ViewProps } from '../../tools/web/source.ts'
 import { Backends } from './backends.tsx'
@@ -42,9 +43,9 @@ function Playground({ session }: { session: Session }) {
 
 function ownViews(session: Session) {
   const onExercise = () => {
+    startExercise(session, 1)
     // A link to the exercise must not open the tour at its end.
     setHash({ stop: 'pods' })
-    startExercise(session, 1)
   }
   const EditableMap = (props: ViewProps) => (
     <WithEditor session={session}>
@@ -67,6 +68,7 @@ function CannotStart({ error }: { error: unknown }) {
 function start() {
   try {
     const session = new Session()
+    followHistory()
     followAddressBar(session)
     return <Playground session={session} />
   } catch (error) {

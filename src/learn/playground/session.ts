@@ -26,6 +26,8 @@ export class Session implements ClusterSource {
   linkProblem: Phrase | undefined
   /** The position that the simulation has, or that a replay under way will reach. */
   goal = this.simulation.position
+  /** Is called when the user, and not a link or the timeline, has made one. */
+  onNew: (what: 'cluster' | 'packet') => void = () => {}
   readonly #listeners = new Set<() => void>()
   #replay: ReturnType<typeof setTimeout> | undefined
 
@@ -51,9 +53,16 @@ export class Session implements ClusterSource {
     this.seek(position)
   }
 
+  /** Loads a cluster that the user has asked for. */
+  start(scenario: Scenario): void {
+    this.load(scenario)
+    this.onNew('cluster')
+  }
+
   /** Ends a replay where it is. */
   apply(action: Action): void {
     this.simulation.apply(action)
+    if (action.kind === 'send') this.onNew('packet')
     this.seek(this.simulation.position)
   }
 

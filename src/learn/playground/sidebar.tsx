@@ -160,7 +160,7 @@ function SendForm({ session }: { session: Session }) {
       <h2>{playground.send.title}</h2>
       <Form<Send>
         fields={{
-          ...(isTyped && { to: { label: playground.send.destination, fillsRow: true } }),
+          ...(isTyped && { to: { label: playground.send.destination, format: 'address', fillsRow: true } }),
           ...packetFields(texts),
         }}
         values={{ count: 1, mayFragment: false, ...last }}
@@ -221,7 +221,7 @@ function ClusterPanel({ session }: { session: Session }) {
         fields={fieldsOf(texts)}
         values={values}
         submit={cluster.create}
-        onSubmit={(edits) => session.load({ setup: setupOf({ ...values, ...edits }), seed, actions: [FIRST_PING] })}
+        onSubmit={(edits) => session.start({ setup: setupOf({ ...values, ...edits }), seed, actions: [FIRST_PING] })}
       />
     </details>
   )

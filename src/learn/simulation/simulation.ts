@@ -119,6 +119,7 @@ export class Simulation {
       timeMs: cluster.clock.nowMs,
       hosts: cluster.hosts.map((host) => simulatedSnapshot(host, this.texts)),
       leases: cluster.state.flatMap(storedLease),
+      lastSent: this.#lastQuestion(),
       faults: this.#scenario.setup.exercise === undefined ? simulatedFaults(cluster.state, this.texts) : [],
     }
   }
@@ -150,12 +151,12 @@ export class Simulation {
   }
 
   /** Changes nothing. */
-  why({ from, to, protocol, port = '', sizeBytes }: WhyQuestion): WhyResult {
+  why({ from, to, protocol, port = '', sizeBytes, mayFragment = false }: WhyQuestion): WhyResult {
     const { cluster } = this.#run
     const send = { kind: 'send', from: findMember(cluster.state, from).member.name, to, protocol, sizeBytes } as const
     parseAction(send, cluster.state, 'the question')
     const destinationPort = protocol === 'icmp' ? undefined : parseQuestionPort(port)
-    return askCluster(cluster, this.#memoriesFor('copy'), { ...send, destinationPort }, this.texts)
+    return askCluster(cluster, this.#memoriesFor('copy'), { ...send, destinationPort, mayFragment }, this.texts)
   }
 
   /** Sends traffic between all hosts of a copy of the cluster. */
@@ -165,9 +166,20 @@ export class Simulation {
     return { passed: probes.every(({ passed }) => passed), probes }
   }
 
+  #lastSend(): Send | undefined {
+    return this.#scenario.actions.slice(0, this.position).findLast((action) => action.kind === 'send')
+  }
+
+  #lastQuestion(): WhyQuestion | undefined {
+    const send = this.#lastSend()
+    if (send === undefined) return undefined
+    const { from, to, protocol, sizeBytes, mayFragment = false } = send
+    return { from, to, protocol, sizeBytes, mayFragment }
+  }
+
   #resendInCopy(): Trip {
-    const { actions, seed } = this.#scenario
-    const send = actions.slice(0, this.position).findLast((action) => action.kind === 'send')!
+    const { seed } = this.#scenario
+    const send = this.#lastSend()!
     const copy = this.#run.cluster.copy(this.#memoriesFor('copy'), drawsOf(seed))
     return tripOfSend(copy.network, copy.send({ ...send, count: 1 }))
   }

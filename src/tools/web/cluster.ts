@@ -15,6 +15,8 @@ import type { TrafficStatus } from '../../model/status/daemon-status.ts'
 export interface ClusterSnapshot {
   readonly kind: 'lab' | 'node' | 'simulation'
   readonly name: string
+  /** Differs between two labs of one name. */
+  readonly run?: string
   /** Milliseconds since 1970; virtual in a simulation. */
   readonly timeMs: number
   readonly hosts: readonly ClusterHost[]
@@ -23,6 +25,8 @@ export interface ClusterSnapshot {
   readonly faults: readonly ActiveFault[]
   /** Only in the demo: the pods of the ping that its terminal has followed. */
   readonly demoPing?: Pick<WhyQuestion, 'from' | 'to'>
+  /** Only in a simulation: the packet that the user has sent last. */
+  readonly lastSent?: WhyQuestion | undefined
 }
 
 export interface ClusterHost {
@@ -125,4 +129,6 @@ export interface WhyQuestion {
   readonly sizeBytes: number
   /** `ADDRESS:PORT` to which a connection was seen to go. Without it, the rules choose among the endpoints of a Service. */
   readonly endpoint?: string
+  /** Only in a simulation: clears DF. Default: false. */
+  readonly mayFragment?: boolean
 }

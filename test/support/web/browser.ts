@@ -15,8 +15,9 @@ export const EXPLORE_URL = `${PLAYGROUND_URL}#view=map`
 /**
  * Runs one browser around the tests of a file, and returns the function that opens a page for one test. That test fails
  * on a console message (CSP violations among them), an uncaught error, or a request outside the folder of `url`.
+ * @param expected console messages that the tests cause on purpose
  */
-export function browserUnderTest(): (url: string, options?: BrowserContextOptions) => Promise<Page> {
+export function browserUnderTest(expected?: RegExp): (url: string, options?: BrowserContextOptions) => Promise<Page> {
   let browser: Browser
   beforeAll(async () => {
     browser = await launchChromium()
@@ -30,7 +31,7 @@ export function browserUnderTest(): (url: string, options?: BrowserContextOption
     page.on('request', (request) => {
       if (!allowed.some((prefix) => request.url().startsWith(prefix))) complaints.push(request.url())
     })
-    page.on('console', (message) => complaints.push(message.text()))
+    page.on('console', (message) => expected?.test(message.text()) || complaints.push(message.text()))
     page.on('pageerror', (error) => complaints.push(error.message))
     onTestFinished(async () => {
       await page.close()

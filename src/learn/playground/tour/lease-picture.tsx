@@ -3,11 +3,12 @@ import './lease-picture.css'
 import type { ComponentChildren } from 'preact'
 import { memoizeLast } from '../../../base/memoize.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
-import { setHash, useHash } from '../../../tools/web/page/hooks.ts'
+import { useHash } from '../../../tools/web/page/hooks.ts'
 import { Prose, useTexts } from '../../../tools/web/page/language.tsx'
 import { boxId } from '../../../tools/web/page/picture/box.ts'
 import { HostPicture } from '../../../tools/web/page/picture/host-picture.tsx'
 import { PartBox } from '../../../tools/web/page/picture/part-box.tsx'
+import { goTo } from '../../../tools/web/page/places.ts'
 import { DEFAULT_SCENARIO } from '../../simulation/scenario.ts'
 import { Guide } from './guide.tsx'
 import {
@@ -194,15 +195,17 @@ function compared<T>(before: readonly T[], now: readonly T[], keyOf: (item: T) =
 
 export function LeasesView() {
   const chapter = CHAPTERS[Number(useHash().get('step')) - 1] ?? CHAPTERS[0]
-  const turn = (index: number) => setHash({ step: `${index + 1}` })
+  const turn = (index: number) => goTo({ step: `${index + 1}` })
   const { subnet, hoursLeft } = leaseStory().lease.leases.find(({ host }) => host === 'host3')!
-  const chapters = useTexts().leases.chapters({ subnet, lifeHours: hoursLeft, marginHours: RENEW_MARGIN_HOURS })
+  const { leases } = useTexts()
+  const chapters = leases.chapters({ subnet, lifeHours: hoursLeft, marginHours: RENEW_MARGIN_HOURS })
   const titles = CHAPTERS.map((name) => chapters[name].title)
   return (
     <Guide titles={titles} index={CHAPTERS.indexOf(chapter)} picture={<LeasePicture chapter={chapter} />} onTurn={turn}>
       <p>
         <Prose text={chapters[chapter].text} />
       </p>
+      <p class="dim">{leases.isExample}</p>
     </Guide>
   )
 }

@@ -2,10 +2,11 @@
 
 import { useMemo, useState } from 'preact/hooks'
 import { Button, Slider } from '../../../tools/web/page/elements.tsx'
-import { setHash, useHash } from '../../../tools/web/page/hooks.ts'
+import { useHash } from '../../../tools/web/page/hooks.ts'
 import { Prose, useTexts } from '../../../tools/web/page/language.tsx'
 import { Envelopes } from '../../../tools/web/page/picture/envelopes.tsx'
 import { Mapping, Value, ValueHues } from '../../../tools/web/page/picture/value.tsx'
+import { goTo } from '../../../tools/web/page/places.ts'
 import { type Build, changed, NOTHING_BUILT, tryPing } from './build.ts'
 import { huesIn, plainFaces } from './built-plan.ts'
 import { Guide } from './guide.tsx'
@@ -48,7 +49,7 @@ export function TourView({ onExercise }: { onExercise(): void }) {
   }
   const turn = (index: number) => {
     save(undefined)
-    setHash({ stop: HOP_NAMES[index]! })
+    goTo({ stop: HOP_NAMES[index]! })
   }
 
   const allWords = tour.stops(values)

@@ -1,5 +1,6 @@
 // Reads a cluster from the server of the page. Paths are relative, because the page's own path holds the token.
 
+import type { Remedy } from '../../../base/remedy.ts'
 import { summarizePacket } from '../../capture/packet-summary.ts'
 import { millisecondsOfNs } from '../../connections/observation.ts'
 import { recordingOf } from '../../why/hops/recording.ts'
@@ -19,6 +20,9 @@ import {
 } from '../source.ts'
 
 const RETRY_MS = 1000
+/** A server sends a snapshot each second. One that is frozen or cut off does not close its connection. */
+const SILENCE_MS = 20_000
+const NO_ANSWER = 'the server does not answer; check that flannelette still runs'
 /** Time for which a hidden tab still traces, milliseconds: its user may be sending packets from a terminal. */
 const HIDDEN_TRACE_MS = 600_000
 
@@ -28,14 +32,24 @@ export function liveSource(): ClusterSource {
   let recentFilter = ''
   return {
     watchCluster(watcher) {
-      let lastMs = 0
+      let last: ClusterSnapshot | undefined
+      let silence = 0
+      const onProblem = (problem: Remedy) => {
+        clearTimeout(silence)
+        last = undefined
+        recent = NO_JOURNEYS
+        watcher.onProblem(problem)
+      }
       const onValue = (snapshots: ClusterSnapshot[]) => {
         const latest = snapshots.at(-1)!
+        clearTimeout(silence)
+        silence = window.setTimeout(() => document.hidden || onProblem(NO_ANSWER), SILENCE_MS)
+        if (latest.run !== last?.run) recent = NO_JOURNEYS
         // A daemon repeats a snapshot until it has a new status.
-        if (latest.timeMs !== lastMs) watcher.onValue(latest)
-        lastMs = latest.timeMs
+        if (latest.timeMs !== last?.timeMs) watcher.onValue(latest)
+        last = latest
       }
-      return whileVisible(0, (signal) => follow('cluster', { ...watcher, onValue }, signal))
+      return whileVisible(0, (signal) => follow('cluster', { onValue, onProblem }, signal))
     },
     watchJourneys(filter, watcher) {
       if (filter !== recentFilter) recent = NO_JOURNEYS
@@ -83,7 +97,7 @@ function withEvent(recent: RecentJourneys, added: RecentJourneys): RecentJourney
   return { ...withJourneys(recent, added), gaps }
 }
 
-function askWhy(question: WhyQuestion): Promise<WhyResult> {
+function askWhy({ mayFragment, ...question }: WhyQuestion): Promise<WhyResult> {
   return ask('why', { ...question, sizeBytes: String(question.sizeBytes) })
 }
 
@@ -103,7 +117,7 @@ async function ask<T>(path: string, query: Record<string, string>): Promise<T> {
 
 async function get(path: string, signal: AbortSignal | null = null): Promise<Response> {
   const response = await fetch(path, { signal }).catch(() => null)
-  if (response === null) throw new Error('the server does not answer; check that flannelette still runs')
+  if (response === null) throw new Error(NO_ANSWER)
   if (!response.ok) throw new Error((await response.text()).trim())
   return response
 }

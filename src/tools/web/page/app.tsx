@@ -8,12 +8,13 @@ import { type ClusterSnapshot, tunnelHolderOf } from '../cluster.ts'
 import type { ClusterSource, ViewProps } from '../source.ts'
 import { type Sample, withSample } from '../traffic-rates.ts'
 import { Button, KeyHint } from './elements.tsx'
-import { IsExercise, setHash, useHash, useKeys } from './hooks.ts'
+import { IsExercise, useHash, useKeys } from './hooks.ts'
 import { JourneyView } from './journey/journey-view.tsx'
 import { LanguageSwitch, useTexts } from './language.tsx'
 import { MapView } from './map/map-view.tsx'
 import { LatestOverview, useNodeOverview } from './node-overview.ts'
 import { OverviewTable } from './overview/overview-table.tsx'
+import { goTo } from './places.ts'
 import { Problem } from './problem.tsx'
 import { TablesView } from './tables.tsx'
 import { TopologyView } from './topology.tsx'
@@ -100,7 +101,7 @@ export function App({ source, sidebar, task, extraViews = [], tabs: givenTabs }:
               <div id="view" role="tabpanel" aria-labelledby={`tab-${tabId}`} data-shows={id} tabIndex={-1}>
                 {!hasTab && <Button text={frame.backToMap} class="link app-back" onClick={() => openView(MAP.id)} />}
                 <h2 class={hasOwnHeading ? 'visually-hidden' : 'app-question'}>{frame.views[id].question}</h2>
-                {cluster && <View source={source} cluster={cluster} samples={samples} />}
+                {cluster && <View key={cluster.run} source={source} cluster={cluster} samples={samples} />}
                 {!cluster && !problem && <p class="dim">{frame.reading}</p>}
               </div>
             </WithVerdict>
@@ -124,7 +125,10 @@ function hasContent(view: ViewName, cluster: ClusterSnapshot | undefined): boole
   return view === 'traffic' ? own.traffic !== null : view !== 'journey'
 }
 
-/** Collects samples in every view, so that the charts have a past when they are opened. */
+/**
+ * Collects samples in every view, so that the charts have a past when they are opened. A real cluster that cannot be read is
+ * not shown at all, because each of its values may be out of date.
+ */
 function useCluster(source: ClusterSource) {
   const [state, setState] = useState<{ cluster?: ClusterSnapshot; samples: readonly Sample[]; problem?: Remedy }>({
     samples: [],
@@ -133,8 +137,12 @@ function useCluster(source: ClusterSource) {
     () =>
       source.watchCluster({
         onValue: (cluster) =>
-          setState(({ samples }) => ({ cluster, samples: source.samples ?? withSample(samples, cluster) })),
-        onProblem: (problem) => setState((before) => ({ ...before, problem })),
+          setState((before) => {
+            const past = before.cluster?.run === cluster.run ? before.samples : []
+            return { cluster, samples: source.samples ?? withSample(past, cluster) }
+          }),
+        onProblem: (problem) =>
+          setState((before) => ({ ...(before.cluster?.kind === 'simulation' ? before : { samples: [] }), problem })),
       }),
     [source],
   )
@@ -144,14 +152,14 @@ function useCluster(source: ClusterSource) {
 /** Follows the tabs pattern of the ARIA Authoring Practices. */
 function Tabs({ tabs, selected }: { tabs: readonly Tab[]; selected: number }) {
   const { frame } = useTexts()
-  useKeys(Object.fromEntries(tabs.map(({ id }, index) => [index + 1, () => setHash({ view: id })])))
+  useKeys(Object.fromEntries(tabs.map(({ id }, index) => [index + 1, () => goTo({ view: id })])))
   const onKeyDown = (event: KeyboardEvent) => {
     const index = { ArrowLeft: selected - 1, ArrowRight: selected + 1, Home: 0, End: -1 }[event.key]
     if (index === undefined || event.altKey) return
     event.preventDefault()
     event.stopPropagation()
     const { id } = tabs.at(index % tabs.length)!
-    setHash({ view: id })
+    goTo({ view: id })
     document.getElementById(`tab-${id}`)!.focus()
   }
   // A click leaves no focus on the tab, so that the arrow keys go to the view afterwards.
@@ -169,7 +177,7 @@ function Tabs({ tabs, selected }: { tabs: readonly Tab[]; selected: number }) {
           aria-keyshortcuts={`${index + 1}`}
           tabIndex={index === selected ? 0 : -1}
           onClick={(event) => {
-            setHash({ view: id })
+            goTo({ view: id })
             if (event.detail > 0) event.currentTarget.blur()
           }}
         >

@@ -29,13 +29,19 @@ export function hashParameters(): URLSearchParams {
   return new URLSearchParams(hashParts().join('&'))
 }
 
+/** `null` removes a key. */
+export type HashValues = Readonly<Record<string, string | null>>
+
 /** Sets keys of the URL hash and keeps the other ones. Adds no entry to the browser's history. */
-export function setHash(values: Readonly<Record<string, string>>): void {
+export function setHash(values: HashValues): void {
   const parameters = hashParameters()
-  for (const [key, value] of Object.entries(values)) parameters.set(key, value)
+  for (const [key, value] of Object.entries(values)) {
+    if (value === null) parameters.delete(key)
+    else parameters.set(key, value)
+  }
   // In a hash that is full, the new keys take the place of the first ones.
   const kept = new URLSearchParams([...parameters].slice(-MAX_HASH_KEYS))
-  history.replaceState(null, '', `#${kept}`)
+  history.replaceState(history.state, '', `#${kept}`)
   dispatchEvent(new Event('hashset'))
 }
 
@@ -96,20 +102,36 @@ export function useKeys(actions: Readonly<Record<string, () => void>>): void {
   }, [actions])
 }
 
+interface Refresh<T> {
+  /** See {@link refreshOf}. */
+  readonly round: number
+  /** Returns what the view shows of a response. While that is unchanged, the view keeps its object, and so its state. */
+  readonly shown: (value: T) => unknown
+}
+
 /**
  * Calls `ask` whenever `question` or `revision` changes, with one call under way at most. A response stays while a later
- * revision loads, but is never returned for another question.
+ * revision loads, but is never returned for another question. A refresh does not count as loading.
  */
-export function useResponse<T>(ask: () => Promise<T>, question: string, revision: unknown) {
-  const [last, setLast] = useState<{ question: string; revision: unknown; value?: T; problem?: Remedy }>()
+export function useResponse<T>(ask: () => Promise<T>, question: string, revision: unknown, refresh?: Refresh<T>) {
+  const [last, setLast] = useState<{
+    question: string
+    revision: unknown
+    round: number | undefined
+    value?: T
+    problem?: Remedy
+  }>()
   const isLoading = last?.question !== question || last.revision !== revision
   const [call] = useState({ isPending: false })
   useEffect(() => {
-    if (!isLoading || call.isPending) return
+    if (call.isPending || (!isLoading && last.round === refresh?.round)) return
     call.isPending = true
     const settle = (outcome: { value: T } | { problem: Remedy }) => {
       call.isPending = false
-      setLast({ question, revision, ...outcome })
+      const shown = (value: T) => JSON.stringify(refresh?.shown(value))
+      const before = isLoading ? undefined : last.value
+      const isSame = before !== undefined && 'value' in outcome && shown(before) === shown(outcome.value)
+      setLast({ question, revision, round: refresh?.round, ...(isSame ? { value: before } : outcome) })
     }
     ask().then(
       (value) => settle({ value }),
@@ -128,4 +150,12 @@ export function revisionOf(cluster: ClusterSnapshot, round: number): unknown {
   if (cluster.kind === 'simulation') return cluster
   const leases = cluster.leases.map(({ subnet, publicIp, mac }) => [subnet, publicIp, mac])
   return JSON.stringify([round, leases, cluster.faults, cluster.hosts.map(({ state, settings }) => [state, settings])])
+}
+
+/** Milliseconds after which an answer is read again. A node may have large tables, and has other work to do. */
+const REFRESH_MS = { lab: 3000, node: 15_000, simulation: Number.POSITIVE_INFINITY } as const
+
+/** Returns a number that grows with time, because no snapshot shows a firewall rule or a route that someone adds by hand. */
+export function refreshOf({ kind, timeMs }: ClusterSnapshot): number {
+  return Math.floor(timeMs / REFRESH_MS[kind])
 }

@@ -22,10 +22,11 @@ export function useNodeOverview(source: ClusterSource, cluster: ClusterSnapshot 
   const [state, setState] = useState<OverviewState>({})
   const isNode = cluster?.kind === 'node'
   useEffect(() => {
+    setState({})
     if (!isNode) return
     return source.watchConnections?.({
       onValue: (overview) => setState({ overview }),
-      onProblem: (problem) => setState((before) => ({ ...before, problem })),
+      onProblem: (problem) => setState({ problem }),
     })
   }, [source, isNode])
   return state

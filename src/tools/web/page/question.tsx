@@ -10,25 +10,37 @@ import { useTexts } from './language.tsx'
 import { LatestOverview, PING_BYTES, questionOfFailure } from './node-overview.ts'
 import { LatestVerdict } from './verdict.tsx'
 
-const QUESTION_KEYS = ['from', 'to', 'protocol', 'port', 'size']
+const QUESTION_KEYS = ['from', 'to', 'protocol', 'port', 'size', 'df']
+/** For `setHash`. */
+export const NO_QUESTION = Object.fromEntries(QUESTION_KEYS.map((key) => [key, null]))
+const SIZES = [28, 65_535] as const
+const PORTS = [1, 65_535] as const
+/** `10.244.3.2:5201`, `pod2.1:80` or `[fd00::2]:80`. */
+const WITH_PORT = /^(?:([^:]+)|\[(.+)\]):(\d+)$/
 
 /** Stands inside an element of the class `controls`. */
 export function QuestionFields({ question, cluster }: { question: WhyQuestion; cluster: ClusterSnapshot }) {
-  const { why, terms } = useTexts()
+  const { why, terms, playground } = useTexts()
+  const hash = useHash()
   const { from, to, protocol, port, sizeBytes } = question
   const defaultPorts = cluster.kind === 'simulation' ? DEFAULT_SIMULATED_PORTS : DEFAULT_QUESTION_PORTS
   const change = (values: Readonly<Record<string, string>>) => {
-    // On a node the other fields may be those of a failure, which the link does not have yet.
-    if (cluster.kind === 'node') setQuestion(question)
+    // The other fields may be those of a failure, or of the last packet, which the link does not have yet.
+    if (cluster.kind !== 'lab' && !hasQuestion(hash)) setQuestion(question)
     // The endpoint belongs to the connection that was seen.
     const losesEndpoint = question.endpoint !== undefined && !('size' in values)
     setHash(losesEndpoint ? { ...values, endpoint: '' } : values)
+  }
+  const changeDestination = (text: string) => {
+    const [, plain, bracketed, typedPort] = WITH_PORT.exec(text) ?? []
+    if (typedPort === undefined) return change({ to: text })
+    change({ to: plain ?? bracketed!, port: typedPort, protocol: protocol === 'icmp' ? 'tcp' : protocol })
   }
   return (
     <>
       <Endpoint label={terms.from} value={from} cluster={cluster} onChange={(from) => change({ from })} />
       <Button text="⇄" aria-label={why.swap} title={why.swap} onClick={() => change({ from: to, to: from })} />
-      <Endpoint label={terms.to} value={to} cluster={cluster} onChange={(to) => change({ to })} />
+      <Endpoint label={terms.to} value={to} cluster={cluster} onChange={changeDestination} />
       <Choice
         label={terms.protocol}
         value={protocol}
@@ -43,20 +55,40 @@ export function QuestionFields({ question, cluster }: { question: WhyQuestion; c
           onChange={(port) => change({ port })}
         />
       )}
-      <TextField label={terms.size} size={5} value={`${sizeBytes}`} onChange={(size) => change({ size })} />
+      <TextField
+        label={terms.size}
+        size={5}
+        value={hash.get('size') ?? `${sizeBytes}`}
+        onChange={(size) => change({ size })}
+      />
+      {cluster.kind === 'simulation' && (
+        <Choice
+          label={playground.send.dontFragment}
+          value={question.mayFragment ? 'clear' : 'set'}
+          options={[
+            ['set', playground.send.set],
+            ['clear', playground.send.clear],
+          ]}
+          onChange={(df) => change({ df })}
+        />
+      )}
     </>
   )
 }
 
-export function setQuestion({ from, to, protocol, port, sizeBytes, endpoint = '' }: WhyQuestion): void {
-  setHash({ from, to, protocol, port: port ?? '', size: `${sizeBytes}`, endpoint })
+export function setQuestion({ from, to, protocol, port, sizeBytes, endpoint = '', mayFragment }: WhyQuestion): void {
+  setHash({ from, to, protocol, port: port ?? '', size: `${sizeBytes}`, endpoint, df: mayFragment ? 'clear' : null })
 }
 
-/** Without a question in the link, asks about what fails on a node, or else for a ping between the first two hosts' pods. */
+/**
+ * Without a question in the link, asks about what fails on a node, about the last packet of a simulation, or else for a ping
+ * between the first two hosts' pods.
+ */
 export function useQuestion(cluster: ClusterSnapshot): WhyQuestion {
   const hash = useHash()
   const failure = questionOfFailure(useContext(LatestOverview).overview, useContext(LatestVerdict))
-  if (failure !== null && !hasQuestion(hash)) return failure
+  const obvious = failure ?? cluster.lastSent
+  if (obvious !== undefined && !hasQuestion(hash)) return obvious
   const [first = '', second = ''] = cluster.hosts.flatMap((host) => endpointsOf(host, cluster)[0]?.[0] ?? [])
   const endpoint = cluster.kind === 'node' ? hash.get('endpoint') : null
   return {
@@ -64,9 +96,35 @@ export function useQuestion(cluster: ClusterSnapshot): WhyQuestion {
     to: hash.get('to') ?? cluster.demoPing?.to ?? second,
     protocol: PROTOCOL_OPTIONS.find(([name]) => name === hash.get('protocol'))?.[0] ?? 'icmp',
     port: hash.get('port') ?? '',
-    sizeBytes: Number.parseInt(hash.get('size') ?? '', 10) || PING_BYTES,
+    sizeBytes: wholeNumber(hash.get('size') ?? `${PING_BYTES}`),
     ...(endpoint && { endpoint }),
+    ...(hash.get('df') === 'clear' && { mayFragment: true }),
   }
+}
+
+function wholeNumber(text: string): number {
+  return /^\d+$/.test(text) ? Number(text) : Number.NaN
+}
+
+/** Returns why the question cannot be asked, with the label of its field; `undefined` if it can. */
+export function useQuestionProblem(question: WhyQuestion, { kind, hosts }: ClusterSnapshot): string | undefined {
+  const { terms } = useTexts()
+  const { from, to, protocol, port, sizeBytes } = question
+  const outside = (label: string, value: number, [least, most]: readonly [number, number]) =>
+    value >= least && value <= most ? undefined : terms.mustBe(label, terms.formats.wholeNumber(least, most))
+  // The snapshot of a node has only some of the names that its server knows.
+  const isKnown = (text: string) =>
+    text === '' ||
+    parseIpAddress(text) !== null ||
+    hosts.some((host) => [host, ...host.pods].some(({ name }) => name === text))
+  const unknown = (label: string, text: string) =>
+    kind === 'node' || isKnown(text) ? undefined : terms.mustBe(label, terms.formats.endpoint(text))
+  return (
+    unknown(terms.from, from) ??
+    unknown(terms.to, to) ??
+    (protocol === 'icmp' || !port ? undefined : outside(terms.port, wholeNumber(port), PORTS)) ??
+    outside(terms.size, sizeBytes, SIZES)
+  )
 }
 
 export function hasQuestion(hash: URLSearchParams): boolean {

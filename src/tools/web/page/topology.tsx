@@ -4,11 +4,12 @@ import { useContext } from 'preact/hooks'
 import { type ActiveFault, type ClusterHost, type ClusterSnapshot, tunnelHolderOf } from '../cluster.ts'
 import { wordFor } from '../texts/translation.ts'
 import { Button } from './elements.tsx'
-import { setHash, useHidesVni } from './hooks.ts'
+import { useHidesVni } from './hooks.ts'
 import { Reported, useTexts } from './language.tsx'
 import { type Box, boxId } from './picture/box.ts'
 import { HostPicture } from './picture/host-picture.tsx'
 import { PartBox } from './picture/part-box.tsx'
+import { goTo } from './places.ts'
 import { LatestVerdict } from './verdict.tsx'
 
 /** A daemon may have thousands of peers. */
@@ -92,7 +93,7 @@ function Dataplane({ host }: { host: ClusterHost }) {
           </div>
         ))}
       </dl>
-      <Button text={topology.tablesOf(host.name)} onClick={() => setHash({ view: 'tables', host: host.name })} />
+      <Button text={topology.tablesOf(host.name)} onClick={() => goTo({ view: 'tables', host: host.name })} />
     </PartBox>
   )
 }

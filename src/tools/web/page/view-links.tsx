@@ -2,14 +2,14 @@
 
 import type { Texts } from '../texts/languages.ts'
 import { Button } from './elements.tsx'
-import { setHash } from './hooks.ts'
 import { useTexts } from './language.tsx'
+import { goTo } from './places.ts'
 
 export type ViewName = keyof Texts['frame']['views']
 
 /** The link may disappear with its view, so the focus moves to the new one. `values` are further keys of the URL hash. */
 export function openView(view: ViewName, values: Readonly<Record<string, string>> = {}): void {
-  setHash({ view, ...values })
+  goTo({ view, ...values })
   const panel = document.getElementById('view')!
   panel.focus({ preventScroll: true })
   if (panel.getBoundingClientRect().top < 0) panel.scrollIntoView()

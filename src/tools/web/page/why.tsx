@@ -8,10 +8,10 @@ import { conclusionOf, decisionPlace, headingOf } from '../../why/wording.ts'
 import type { ViewProps } from '../source.ts'
 import { wordFor } from '../texts/translation.ts'
 import { Button, Card } from './elements.tsx'
-import { revisionOf, useIsWhyOff, useResponse } from './hooks.ts'
+import { refreshOf, revisionOf, useIsWhyOff, useResponse } from './hooks.ts'
 import { Reported, useTexts } from './language.tsx'
 import { Problem } from './problem.tsx'
-import { QuestionFields, useQuestion } from './question.tsx'
+import { QuestionFields, useQuestion, useQuestionProblem } from './question.tsx'
 import { RemedyText } from './remedy.tsx'
 import { Rechecks } from './verdict.tsx'
 
@@ -30,8 +30,12 @@ function Inquiry({ source, cluster }: ViewProps) {
   const { from, to } = question
   const [repeats, setRepeats] = useState(0)
   const round = repeats + useContext(Rechecks)
-  const ask = async () => (from === '' || to === '' ? null : source.why(question))
-  const { value, problem, isLoading } = useResponse(ask, JSON.stringify(question), revisionOf(cluster, round))
+  const mistake = useQuestionProblem(question, cluster)
+  const ask = async () => (from === '' || to === '' || mistake ? null : source.why(question))
+  const { value, problem, isLoading } = useResponse(ask, JSON.stringify(question), revisionOf(cluster, round), {
+    round: refreshOf(cluster),
+    shown: (answer) => answer && [answer.verdict, answer.legs.map(({ decisions }) => decisions)],
+  })
   return (
     <div class="stack">
       <div class="controls">
@@ -39,9 +43,9 @@ function Inquiry({ source, cluster }: ViewProps) {
         {cluster.kind !== 'simulation' && <Button text={why.askAgain} onClick={() => setRepeats(repeats + 1)} />}
         <p class="dim">{isLoading ? why.reading : why.nothingSent}</p>
       </div>
-      <Problem text={problem} />
+      <Problem text={mistake ?? problem} />
       <div role="status" aria-busy={isLoading}>
-        {value === null ? why.typeAddress : value && <Verdict answer={value} />}
+        {value === null ? !mistake && why.typeAddress : value && <Verdict answer={value} />}
       </div>
       {value?.legs.map((leg) => (
         <Leg key={leg.name} leg={leg} />

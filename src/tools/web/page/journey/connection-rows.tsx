@@ -10,20 +10,22 @@ import {
 } from '../../../connections/connection-text.ts'
 import { type AssessedConnection, OUTCOME_SIGNS } from '../../../connections/verdict.ts'
 import type { AddressNames } from '../../../trace/packet-trace.ts'
+import { LANGUAGES } from '../../texts/languages.ts'
 import { Button } from '../elements.tsx'
-import { Reported, useTexts } from '../language.tsx'
+import { Reported, useLanguage, useTexts } from '../language.tsx'
 import { LatestVerdict, VERDICT_SIGNS } from '../verdict.tsx'
-import type { ListedConnection } from './connections.ts'
+import type { Clock, ListedConnection } from './connections.ts'
 
 interface RowsProps {
   readonly connections: readonly ListedConnection[]
   readonly names: AddressNames
+  readonly clock: Clock
   readonly chosen: ListedConnection | undefined
   /** `null` asks for all packets again. */
   onChoose(key: string | null): void
 }
 
-export function ConnectionRows({ connections, names, chosen, onChoose }: RowsProps) {
+export function ConnectionRows({ connections, names, clock, chosen, onChoose }: RowsProps) {
   const texts = useTexts().journey
   if (connections.length === 0) return null
   return (
@@ -40,7 +42,7 @@ export function ConnectionRows({ connections, names, chosen, onChoose }: RowsPro
               aria-pressed={connection === chosen}
               onClick={() => onChoose(connection === chosen ? null : connection.key)}
             >
-              <Row verdict={connection.verdict} names={names} />
+              <Row verdict={connection.verdict} names={names} /> <Age lastMs={connection.lastMs} clock={clock} />
             </button>
           </li>
         ))}
@@ -57,6 +59,18 @@ export function ConnectionRows({ connections, names, chosen, onChoose }: RowsPro
       </p>
     </>
   )
+}
+
+/** A row outlasts its fault. Each action of a simulation begins a new second. */
+function Age({ lastMs, clock: { kind, timeMs } }: { lastMs: number; clock: Clock }) {
+  const texts = useTexts().journey
+  const relative = new Intl.RelativeTimeFormat(LANGUAGES[useLanguage()].tag, { numeric: 'auto' })
+  const seconds = Math.max(0, Math.floor(timeMs / 1000) - Math.floor(lastMs / 1000))
+  const age =
+    seconds < 60
+      ? relative.format(-seconds + (seconds % 5), 'second')
+      : relative.format(-Math.floor(seconds / 60), 'minute')
+  return <span class="dim">· {kind === 'simulation' ? texts.actionsAgo(seconds) : age}</span>
 }
 
 function evidenceOf(verdict: AssessedConnection): string {

@@ -2,7 +2,7 @@
 import { useState } from 'preact/hooks'
 import { tcp } from '../../../../../dataplane/index.ts'
 import { ConnectionTable } from '../../../connections/connection-table.ts'
-import { filterScope, type Observation } from '../../../connections/observation.ts'
+import { filterScope, millisecondsOfNs, type Observation } from '../../../connections/observation.ts'
 import { observeJourney } from '../../../connections/observe-journey.ts'
 import { type AssessedConnection, worstFirst } from '../../../connections/verdict.ts'
 import type { Journey } from '../../../trace/journey/journey.ts'
@@ -14,9 +14,11 @@ export interface ListedConnection {
   /** Stays the same while old packets leave the list. */
   readonly key: string
   readonly journeys: ReadonlySet<Journey>
+  /** The time of its last packet. */
+  readonly lastMs: number
 }
 
-type Clock = Pick<ClusterSnapshot, 'kind' | 'timeMs'>
+export type Clock = Pick<ClusterSnapshot, 'kind' | 'timeMs'>
 
 /** A packet reaches the page within this time. */
 const DELAY_MS = 2000
@@ -62,7 +64,9 @@ function connectionsOf(
     // A later connection may have the same ports.
     const ends = JSON.stringify([verdict.protocol, verdict.client, verdict.server])
     uses.set(ends, (uses.get(ends) ?? 0) + 1)
-    return { verdict, key: `${ends} ${uses.get(ends)}`, journeys: members.get(verdict.id)! }
+    const own = members.get(verdict.id)!
+    const lastMs = millisecondsOfNs([...own].at(-1)!.traces[0].timeNs)
+    return { verdict, key: `${ends} ${uses.get(ends)}`, journeys: own, lastMs }
   })
   return connections.sort((a, b) => worstFirst(a.verdict, b.verdict))
 }

@@ -89,7 +89,7 @@ export function JourneyView({ source, cluster }: ViewProps) {
             {texts.ofDemo} <PingCommand cluster={cluster} />
           </p>
         )}
-        <ConnectionRows {...rows} names={names} onChoose={chooseConnection} />
+        <ConnectionRows {...rows} names={names} clock={cluster} onChoose={chooseConnection} />
         {shown && recent !== ofDemo && (
           <PacketList journeys={listed} names={names} shown={shown} onChoose={setChosen} />
         )}
@@ -146,6 +146,7 @@ function NoPackets({ filter, cluster }: { filter: string; cluster: ClusterSnapsh
   return (
     <div class="journey-empty">
       <h3>{filter === '' ? texts.noPackets : texts.noMatch(filter)}</h3>
+      {filter !== '' && <p>{texts.filterSeesInner}</p>}
       <p>{texts.sendOne}</p>
       <PingCommand cluster={cluster} />
     </div>

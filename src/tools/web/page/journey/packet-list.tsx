@@ -30,6 +30,12 @@ export function PacketList({ journeys, ...list }: ListProps & { journeys: readon
   )
 }
 
+/** The map above the list has dozens of tab stops. */
+export function focusPacketList(): void {
+  const list = document.querySelector('.journey-list')!
+  list.querySelector<HTMLElement>(list.querySelector(':checked') ? ':checked' : 'input')?.focus()
+}
+
 /** Scrolls the list alone; `scrollIntoView` would also move the page with every new packet. */
 function revealChecked(list: HTMLElement): void {
   const row = list.querySelector<HTMLElement>('label:has(:checked)')

@@ -7,15 +7,15 @@ import type { PacketLeg, Trip } from '../../path/trip.ts'
 import type { ViewProps } from '../../source.ts'
 import { Button, Card } from '../elements.tsx'
 import { WithGlossary } from '../glossary/glossary.tsx'
-import { revisionOf, useHash, useResponse } from '../hooks.ts'
+import { refreshOf, revisionOf, useHash, useResponse } from '../hooks.ts'
 import { ConnectionRows } from '../journey/connection-rows.tsx'
 import { useConnections } from '../journey/connections.ts'
-import { journeyKey, PacketList } from '../journey/packet-list.tsx'
+import { EndMark, focusPacketList, journeyKey, PacketList } from '../journey/packet-list.tsx'
 import { PingCommand } from '../journey/ping-command.tsx'
 import { namesOf, useJourneys } from '../journey/recent.ts'
 import { useLanguage, useTexts } from '../language.tsx'
 import { Problem } from '../problem.tsx'
-import { hasQuestion, QuestionFields, useQuestion } from '../question.tsx'
+import { hasQuestion, QuestionFields, useQuestion, useQuestionProblem } from '../question.tsx'
 import { Rechecks } from '../verdict.tsx'
 import { END_SIGNS, useHopTitle } from './hop-card.tsx'
 import { PacketMap } from './packet-map.tsx'
@@ -67,6 +67,7 @@ function LiveMap({ source, cluster }: ViewProps) {
   const { map, why } = useTexts()
   const question = useQuestion(cluster)
   const asked = JSON.stringify(question)
+  const mistake = useQuestionProblem(question, cluster)
   // Recording slows the engine of a node that is in use, and the overview has its connections already.
   const [isRecording, setRecording] = useState(cluster.kind !== 'node')
   const { recent, problem: traceProblem, hasEngine } = useJourneys(source, cluster, '', isRecording)
@@ -83,12 +84,13 @@ function LiveMap({ source, cluster }: ViewProps) {
   const ask = async () => {
     if (showsDemo) return source.demoTrip!()
     if (journey !== null) return source.tripOf!(journey)
-    return question.from === '' || question.to === '' ? null : source.trip!(question)
+    return question.from === '' || question.to === '' || mistake ? null : source.trip!(question)
   }
   const { value, problem, isLoading } = useResponse(
     ask,
     journey ? journeyKey(journey) : `${showsDemo} ${asked}`,
     isRecorded ? null : revisionOf(cluster, repeats + rechecks),
+    { round: isRecorded ? 0 : refreshOf(cluster), shown: (trip) => trip?.ways.map(({ stops }) => stops) },
   )
   // The last picture keeps its room while the next one loads, so that the controls below it do not jump.
   const kept = useRef<Omit<TripMapProps, 'cluster'> | null>(null)
@@ -98,6 +100,11 @@ function LiveMap({ source, cluster }: ViewProps) {
     setChoice(null)
     setRepeats(repeats + 1)
   }
+  const slot = useRef<HTMLDivElement>(null)
+  const choose = (chosen: Journey) => {
+    setChoice({ journey: chosen, asked })
+    slot.current!.scrollIntoView()
+  }
   const listed = journey && recent.journeys.find((one) => journeyKey(one) === journeyKey(journey))
   return (
     <>
@@ -106,9 +113,10 @@ function LiveMap({ source, cluster }: ViewProps) {
         <QuestionFields question={question} cluster={cluster} />
         <Button text={map.show} onClick={imagine} />
         {!showsDemo && <p class="dim">{isRecorded ? map.recorded.isShown : why.nothingSent}</p>}
+        {recent.journeys.length > 0 && <Button text={map.recorded.goToList} class="link" onClick={focusPacketList} />}
       </div>
-      <Problem text={problem} />
-      <div class="map-slot stack" aria-busy={isOutdated}>
+      <Problem text={mistake ?? problem} />
+      <div class="map-slot stack" aria-busy={isOutdated} ref={slot}>
         {kept.current && <TripMap {...kept.current} cluster={cluster} />}
         {isOutdated && <p class="dim">{why.reading}</p>}
       </div>
@@ -121,14 +129,9 @@ function LiveMap({ source, cluster }: ViewProps) {
           <Problem text={traceProblem} />
           {!isRecording && <Button text={map.recorded.start} onClick={() => setRecording(true)} />}
           {isRecording && hasEngine && <PingCommand cluster={cluster} />}
-          <ConnectionRows {...rows} names={namesOf(cluster)} />
+          <ConnectionRows {...rows} names={namesOf(cluster)} clock={cluster} />
           {recent.journeys.length > 0 && (
-            <PacketList
-              journeys={journeys}
-              names={namesOf(cluster)}
-              shown={listed ?? null}
-              onChoose={(chosen) => setChoice({ journey: chosen, asked })}
-            />
+            <PacketList journeys={journeys} names={namesOf(cluster)} shown={listed ?? null} onChoose={choose} />
           )}
         </Card>
       </div>
@@ -165,10 +168,7 @@ function TripMap({ trip, cluster, autoplay }: TripMapProps) {
       <div class="map-legs row">
         {ways.map((leg, index) => (
           <button key={index} type="button" aria-pressed={leg === way} onClick={() => setChosen(leg)}>
-            <b class={{ delivered: 'good', dropped: 'bad', 'out-of-sight': '' }[leg.end]}>
-              {map.legs[leg.leg]} <span aria-hidden="true">{END_SIGNS[leg.end]}</span> {map.ends[leg.end]}
-            </b>{' '}
-            {leg.from} → {leg.to}
+            <LegEnd leg={leg} cluster={cluster} /> {leg.from} → {leg.to}
           </button>
         ))}
       </div>
@@ -176,6 +176,23 @@ function TripMap({ trip, cluster, autoplay }: TripMapProps) {
         {ways.map(outcomeOf).join(' ')}
       </p>
     </PacketMap>
+  )
+}
+
+/** Where the hosts no longer show the end of a real packet, the verdict of the list still holds. */
+function LegEnd({ leg: { leg, end, journey }, cluster }: { leg: PacketLeg; cluster: ClusterSnapshot }) {
+  const { map } = useTexts()
+  if (end === 'out-of-sight' && journey !== null) {
+    return (
+      <>
+        <b>{map.legs[leg]}</b> <EndMark journey={journey} names={namesOf(cluster)} />
+      </>
+    )
+  }
+  return (
+    <b class={{ delivered: 'good', dropped: 'bad', 'out-of-sight': '' }[end]}>
+      {map.legs[leg]} <span aria-hidden="true">{END_SIGNS[end]}</span> {map.ends[end]}
+    </b>
   )
 }
 

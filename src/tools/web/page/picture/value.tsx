@@ -6,10 +6,11 @@ import type { Hues } from './table-rows.ts'
 
 export const ValueHues = createContext<Hues>(new Map())
 
+/** A narrow box breaks it between its numbers. */
 export function Value({ text }: { text: string }) {
   return (
     <code class="picture-value" data-hue={useContext(ValueHues).get(text)}>
-      {text}
+      {text.split(/(?<=[.:/])/).flatMap((part, index) => (index === 0 ? part : [<wbr key={index} />, part]))}
     </code>
   )
 }

@@ -42,6 +42,7 @@ export const leases = {
       text: 'The store is back, but host3 was switched off and renews no more. Its lease runs out, and the store deletes it. The watches fire, the three rows go, and the subnet is free again. In Kubernetes a lease is part of the Node, and lasts as long as that.',
     },
   }),
+  isExample: 'This is a fixed example. It does not show the cluster that you have changed.',
   picture: {
     label: 'The store and the hosts',
     store: 'Leases in etcd',

@@ -163,6 +163,7 @@ export const map = {
     about:
       'Packets that pass a userspace engine appear here, with their bytes. The map derives the other steps from the hosts as they are now, so the path of a packet that is more than a few seconds old ends behind its last engine. “Lost between” two hosts means that the second engine did not get the packet. To send some:',
     start: 'Record real packets',
+    goToList: 'Go to the real packets',
     ofDemo: (from: string, to: string) =>
       `${from} has sent a real ping to ${to}, a pod (a container) on another host. Press Play to follow it.`,
     isShown: 'The map shows the real packet that is chosen below it.',

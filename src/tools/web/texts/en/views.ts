@@ -21,6 +21,14 @@ export const terms = {
   pause: 'Pause',
   list: (items: readonly string[]) => items.join(', '),
   labelled: (label: string, text: string) => `${label}: ${text}`,
+  mustBe: (label: string, format: string) => `“${label}” must be ${format}.`,
+  formats: {
+    address: 'an IPv4 address such as 10.244.1.2',
+    subnet: 'an IPv4 subnet such as 10.244.1.0/24',
+    mac: 'a MAC such as 0a:00:00:00:00:01',
+    wholeNumber: (least: number, most: number) => `a whole number from ${least} to ${most}, in digits only`,
+    endpoint: (typed: string) => `a pod, a host or an address, not “${typed}”`,
+  },
 }
 
 export const journey = {
@@ -28,6 +36,7 @@ export const journey = {
   outcomes: OUTCOME_WORDS,
   roundTrip: (time: string) => `round trip ${time}`,
   retransmitted: (share: string) => `${share} retransmitted`,
+  actionsAgo: (count: number) => (count === 0 ? 'last action' : `${pluralize(count, 'action')} ago`),
   chooseConnection: 'Choose a connection to see only its packets.',
   allPackets: 'Show all packets',
   packets: 'Packets',
@@ -40,6 +49,7 @@ export const journey = {
   filterExample: 'Filter as in tcpdump: icmp',
   noPackets: 'No packets yet',
   noMatch: (filter: string) => `No packet matches “${filter}” yet`,
+  filterSeesInner: 'A filter sees the packet of the pod, not the addresses and the port of the tunnel around it.',
   ofDemo: 'This is the ping that the terminal has followed. To see more packets, run in a second terminal:',
   sendOne:
     'Send one from a pod to a pod on another host. Each step that a userspace dataplane takes with it appears here.',

@@ -36,6 +36,7 @@ export const leases: TranslatedTexts['leases'] = {
       text: '存储恢复了，但 host3 已经关机，不再续约。它的租约到期后被存储删除。其他宿主机收到 watch 通知，三条表项随之删除，子网重新空闲。在 Kubernetes 中，租约是 Node 对象的一部分，Node 在，租约就在。',
     },
   }),
+  isExample: '这是一个固定的示例，显示的不是你修改过的集群。',
   picture: {
     label: '存储与宿主机',
     store: 'etcd 中的租约',

@@ -17,6 +17,14 @@ export const terms: TranslatedTexts['terms'] = {
   pause: '暂停',
   list: (items) => items.join('、'),
   labelled: (label, text) => `${label}：${text}`,
+  mustBe: (label, format) => `“${label}”必须是${format}。`,
+  formats: {
+    address: '形如 10.244.1.2 的 IPv4 地址',
+    subnet: '形如 10.244.1.0/24 的 IPv4 子网',
+    mac: '形如 0a:00:00:00:00:01 的 MAC 地址',
+    wholeNumber: (least, most) => `从 ${least} 到 ${most} 的整数，且只含数字`,
+    endpoint: (typed) => `某个 Pod、宿主机或地址，而不是“${typed}”`,
+  },
 }
 
 export const journey: TranslatedTexts['journey'] = {
@@ -39,6 +47,7 @@ export const journey: TranslatedTexts['journey'] = {
   },
   roundTrip: (time) => `往返 ${time}`,
   retransmitted: (share) => `重传 ${share}`,
+  actionsAgo: (count) => (count === 0 ? '最近一次操作' : `${count} 次操作之前`),
   chooseConnection: '选择一个连接，只看它的数据包。',
   allPackets: '显示所有数据包',
   packets: '数据包',
@@ -51,6 +60,7 @@ export const journey: TranslatedTexts['journey'] = {
   filterExample: '同 tcpdump 语法，如 icmp',
   noPackets: '还没有数据包',
   noMatch: (filter) => `还没有符合“${filter}”的数据包`,
+  filterSeesInner: '过滤器匹配的是 Pod 的数据包，而不是外层隧道的地址和端口。',
   ofDemo: '这是终端里跟踪过的那次 ping。要看更多数据包，请在另一个终端里运行：',
   sendOne: '从一个 Pod 向另一台宿主机上的 Pod 发包。用户态数据面处理它的每一步都会显示在这里。',
   noEngine:

@@ -3,8 +3,10 @@
 import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { mainProgram } from '../../base/own-program.ts'
 import { steps } from '../../base/remedy.ts'
+import { readSubnetEnv } from '../../cni/delegate-config.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
 import { keepsFirewall } from '../../model/state/setup-choices.ts'
+import { findContainerDropCauses } from '../../tools/doctor/container-firewall.ts'
 import type { HostRoles } from '../../tools/doctor/needed-flows.ts'
 import { type ClosedPort, closedTo } from '../closed-ports.ts'
 import { chosenFirewall, removeRules, updateRules } from '../firewall/keep-firewall.ts'
@@ -44,4 +46,15 @@ export async function manageFirewall(setup: SetupRun): Promise<ClosedPort[]> {
   // The daemon restores its own rules for forwarded packets a moment after a reload of the firewall.
   const ofHost = flowsToOpen(roles).filter(({ packet, isForLater }) => packet.direction !== 'forward' && !isForLater)
   return closedTo(ofHost, await readRuleset())
+}
+
+/** Prints the rules that containers need in a firewall that the operator manages. */
+export async function warnOfContainerRules({ options, request: { report } }: SetupRun): Promise<void> {
+  const { stateDirectory, subnetFile } = options.run
+  try {
+    const dropCauses = await findContainerDropCauses(stateDirectory, readSubnetEnv(subnetFile).ipMasq)
+    for (const { message, remedy } of dropCauses) report.warn(steps(message, remedy))
+  } catch (error) {
+    report.warn(`cannot check the firewall: ${inOneLine(error)}`)
+  }
 }

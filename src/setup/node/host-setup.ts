@@ -47,7 +47,7 @@ import { BOOT_SERVICE, NODE_SERVICE, type Service, type ServiceManager } from '.
 import { hasSystemd, Systemd } from '../services/systemd.ts'
 import { ENGINE_ORDER_UNITS, nodeUnit, packagedUnit, UNIT_DIRECTORY } from '../services/units.ts'
 import { provideNetwork, startContainerServices } from './containers.ts'
-import { manageFirewall } from './firewall.ts'
+import { manageFirewall, warnOfContainerRules } from './firewall.ts'
 import { checkHost, refuseOtherNode } from './preflight.ts'
 import type { RunRequest, SetupRun } from './setup-run.ts'
 import { nameInterfaceBehindNat, refuseUnusedInterface } from './underlay.ts'
@@ -183,6 +183,7 @@ export class HostSetup implements SetupRun {
     const engine = await provideNetwork(this)
     const closed = await manageFirewall(this)
     if (engine !== null) await startContainerServices(this, engine)
+    if (engine !== null && !keepsFirewall(this.#choices)) await warnOfContainerRules(this)
     // The preflight knows no peers, and does not run for a node that gets a new address or role.
     closed.push(...closedPortsOf(await readPortFacts(this.options.run.stateDirectory), readMemberPort()))
     for (const port of closed) {

@@ -11,7 +11,9 @@ test.for(['firewalld', 'ufw', 'nftables'] as const)(
     await onBoth(async (host, peer) => {
       await expect.poll(() => host.machine.run(`ip route get ${peer.webAddress}`), HOST_POLL).toContain('dev eth0')
       await host.machine.run('flannelette status --wait')
-      expect(await host.follow('flannelette doctor || true')).toContain('other hosts need DNS')
+      const printed = await host.follow('flannelette doctor || true')
+      // The policy that podman-network has printed for firewalld covers all devices.
+      if (firewall !== 'firewalld') expect(printed).toContain('other hosts need DNS')
     })
     await onBoth((host, peer) => expectNamedPeer(host, peer, 'after the remedies'))
     await onBoth(({ machine }) =>

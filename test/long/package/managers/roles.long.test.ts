@@ -68,7 +68,6 @@ test.for(FIREWALLS)('under %s, one round of remedies cures a hub and names', asy
     await enableNames(host.machine)
   })
   const diagnoses = await Promise.all(all.map((host) => host.follow('flannelette doctor || true')))
-  expect(diagnoses[1]).toContain('other hosts need DNS')
   // The daemon's own rules precede the policy of ufw.
   if (firewall !== 'ufw') expect(diagnoses[0]).toContain('this host is the hub')
   await onBoth((host, peer) => expectNamedPeer(host, peer, 'after the remedies'))

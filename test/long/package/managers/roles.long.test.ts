@@ -13,7 +13,6 @@ import {
   ManagedHost,
   managerSteps,
 } from '../../../support/package/managed-hosts.ts'
-import { enableNames, NAME_SERVER_ROOTS, packNameServers } from '../../../support/package/names-recipe.ts'
 import { packageObstacle, packInto } from '../../../support/package/release.ts'
 import { HOST_POLL, JOIN_LINE } from '../../../support/package/web-container.ts'
 
@@ -31,11 +30,10 @@ const HOSTS = [
 ] as const
 
 async function bootHosts(context: TestContext, firewall: (typeof FIREWALLS)[number], lan: Switch) {
-  const obstacle = packageObstacle(...[MANAGER_ROOTS, NAME_SERVER_ROOTS, SERVICE_PACKAGES].flatMap(Object.values))
+  const obstacle = packageObstacle(...[MANAGER_ROOTS, SERVICE_PACKAGES].flatMap(Object.values))
   if (obstacle !== null) context.skip(obstacle)
   const shared = temporaryDirectory()
   await packInto(shared)
-  await packNameServers(shared)
   for (const [debian, folder] of Object.entries(SERVICE_PACKAGES)) {
     for (const file of readdirSync(folder).filter((name) => name.startsWith('wireguard-'))) {
       cpSync(`${folder}/${file}`, `${shared}/${debian}/${file}`)
@@ -63,10 +61,7 @@ test.for(FIREWALLS)('under %s, one round of remedies cures a hub and names', asy
   const join = JOIN_LINE.exec(await hub.follow(`flannelette init --backend wireguard ${BY_HAND}`))![0]
   await hub.machine.run('flannelette network set Backend.Hub=host1')
   for (const host of [second, third]) await host.follow(`${join} ${BY_HAND}`)
-  await onBoth(async (host) => {
-    await host.startWeb()
-    await enableNames(host.machine)
-  })
+  await onBoth((host) => host.startWeb())
   const diagnoses = await Promise.all(all.map((host) => host.follow('flannelette doctor || true')))
   // The daemon's own rules precede the policy of ufw.
   if (firewall !== 'ufw') expect(diagnoses[0]).toContain('this host is the hub')

@@ -38,7 +38,7 @@ test.each(['vxlan', 'host-gw'])('%s needs no new port', async (type) => {
 })
 
 test('hosts that open the port by themselves predict no outage, and the others still do', async () => {
-  const config = parseNetworkConfig('{"Network":"10.244.0.0/16","Backend":{"Port":4789}}')
+  const config = parseNetworkConfig('{"Network":"10.244.0.0/16","Backend":{"Type":"vxlan","Port":4789}}')
   const checkWith = (...peers: string[]) =>
     checkNewTunnelPort(portFacts(), decodeBackend(config), async () => 'silent', { isHere: true, peers })
   expect(await checkWith('192.0.2.2', '192.0.2.3')).toMatchObject({

@@ -1,10 +1,11 @@
 // What the rules of the name service need of the host's routes and devices.
 import { readdirSync, readFileSync } from 'node:fs'
+import { networkInterfaces } from 'node:os'
 import { formatPrefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { orNull } from '../../base/or-null.ts'
 import { attempt } from '../../host/command.ts'
-import { DOCKER_BRIDGE, isDockerBridge } from '../../host/engine-bridges.ts'
+import { isDockerBridge, isEngineBridge } from '../../host/engine-bridges.ts'
 import { STABLE_RANGES } from '../stable-range.ts'
 import type { HostFacts } from './nft-rules.ts'
 
@@ -27,14 +28,16 @@ export function readHostFacts(): HostFacts {
 }
 
 /**
- * With br_netfilter, a container that connects to its own name needs its frames back on the same port of the bridge. Podman
- * allows that by itself.
+ * With br_netfilter, a container that connects to its own name needs its frames back on the same port of the bridge. Neither
+ * Docker nor the Podman of Debian 12 allows that by itself.
  */
-export async function allowHairpins(): Promise<void> {
-  const ports = `/sys/class/net/${DOCKER_BRIDGE}/brif`
+export async function allowHairpins(isOwnAddress: (address: string) => boolean): Promise<void> {
+  const ports = Object.entries(networkInterfaces())
+    .filter(([name, addresses = []]) => isEngineBridge(name) && addresses.some(({ address }) => isOwnAddress(address)))
+    .flatMap(([bridge]) => orNull(() => readdirSync(`/sys/class/net/${bridge}/brif`)) ?? [])
   // A container may end meanwhile. /sys is read-only on a host that is itself a container.
-  for (const port of orNull(() => readdirSync(ports)) ?? []) {
-    if (orNull(() => readFileSync(`${ports}/${port}/hairpin_mode`, 'latin1').trim()) !== '0') continue
+  for (const port of ports) {
+    if (orNull(() => readFileSync(`/sys/class/net/${port}/brport/hairpin_mode`, 'latin1')) !== '0\n') continue
     await attempt(['ip', 'link', 'set', 'dev', port, 'type', 'bridge_slave', 'hairpin', 'on']).catch(() => {})
   }
 }

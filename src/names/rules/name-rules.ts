@@ -114,7 +114,7 @@ export class NameRules {
   async #write(): Promise<boolean> {
     const isWritten = await this.#writeFirewall()
     const isOwnAddress = addressTest(this.#place.subnets)
-    if (this.#wanted.translations.some(({ targets }) => targets.some(isOwnAddress))) await allowHairpins()
+    if (this.#wanted.translations.some(({ targets }) => targets.some(isOwnAddress))) await allowHairpins(isOwnAddress)
     return isWritten
   }
 

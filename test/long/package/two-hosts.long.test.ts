@@ -113,6 +113,8 @@ test('containers of two hosts see each other, also after reboots, until the host
   const [first, second] = hosts
   const podmanWebs = [new WebContainer(first, 'podman'), new WebContainer(second, 'podman')] as const
   await Promise.all(hosts.map((host) => host.run('apt-get install -y ./flannelette_*.deb')))
+  // The installation leaves a short job running.
+  for (const host of hosts) await expect.poll(() => host.run('pgrep -ax node || true'), HOST_POLL).toBe('')
   const fresh = await Promise.all(hosts.map(stateOf))
 
   await connect(first, second)

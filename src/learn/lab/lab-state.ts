@@ -15,7 +15,7 @@ import { identify, isAlive, type ProcessIdentity } from '../../host/process.ts'
 import { isRoot, namespacesDirectory, userDirectory } from '../../host/user-namespace.ts'
 import { STATUS_FILE } from '../../model/state/file-names.ts'
 import type { ExerciseName } from '../../tools/web/texts/exercise-catalog.ts'
-import { type HostPlan, type LabOptions, labFlag, type PodPlan } from './plan.ts'
+import type { HostPlan, LabOptions, PodPlan } from './plan.ts'
 
 /** Holds one directory for each lab. A user without a lab sees those of root. */
 export function labsDirectory(): string {
@@ -217,7 +217,7 @@ export function requireLabState(name: string): LabState {
   refuseNewerLab(name)
   const others = labNames().filter((other) => other !== name)
   const remedy = steps(
-    step('Start the lab.', sh`flannelette lab up ${labFlag(name)}`),
+    step('Start the lab.', sh`flannelette lab up --name ${name}`),
     others.length > 0 && `Or choose another lab: ${others.join(', ')}.`,
   )
   const what = state === null ? `there is no lab "${name}"` : `the lab "${name}" is not up`

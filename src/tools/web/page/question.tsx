@@ -109,7 +109,7 @@ function wholeNumber(text: string): number {
 /** Returns why the question cannot be asked, with the label of its field; `undefined` if it can. */
 export function useQuestionProblem(question: WhyQuestion, { kind, hosts }: ClusterSnapshot): string | undefined {
   const { terms } = useTexts()
-  const { from, to, protocol, port, sizeBytes } = question
+  const { from, to, protocol, port = '', sizeBytes } = question
   const outside = (label: string, value: number, [least, most]: readonly [number, number]) =>
     value >= least && value <= most ? undefined : terms.mustBe(label, terms.formats.wholeNumber(least, most))
   // The snapshot of a node has only some of the names that its server knows.
@@ -122,7 +122,7 @@ export function useQuestionProblem(question: WhyQuestion, { kind, hosts }: Clust
   return (
     unknown(terms.from, from) ??
     unknown(terms.to, to) ??
-    (protocol === 'icmp' || !port ? undefined : outside(terms.port, wholeNumber(port), PORTS)) ??
+    (protocol === 'icmp' || port === '' ? undefined : outside(terms.port, wholeNumber(port), PORTS)) ??
     outside(terms.size, sizeBytes, SIZES)
   )
 }

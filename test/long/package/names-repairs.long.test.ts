@@ -10,7 +10,7 @@ import { BUSYBOX_IMAGE, HOST_POLL, JOIN_LINE } from '../../support/package/web-c
 
 const RECREATIONS = Number(process.env.FLANNELETTE_TEST_RECREATIONS ?? 5)
 const NAMES = { db: 'shop', 'db.shop': 'shop' }
-const STORED = `find /var/lib/flannelette-names -type f -printf '%P %s\\n' | sort`
+const STORED = `find /var/lib/flannelette-names -type f ! -name shared.json -printf '%P %s\\n' | sort`
 
 /** Prints the milliseconds from the return of the command that has started a container until its name resolves. */
 const timeNewName = (engine: string): string => `
@@ -40,6 +40,13 @@ test.for(['docker', 'podman'] as const)(
     for (let count = 1; count < RECREATIONS; count++) await hosts.compose('shop', 'up -d --force-recreate')
     await hosts.expectNames(NAMES, `after ${RECREATIONS} recreations`)
     expect(await hosts.onBoth((host) => host.run(STORED))).toEqual(stored)
+    // This file follows the containers with a delay. It must end with the container and the service of each host.
+    const claims = async (host: CleanMachine) => {
+      const { hosts } = JSON.parse(await host.run('cat /var/lib/flannelette-names/shared.json'))
+      return Object.values<object>(hosts).map((names) => Object.keys(names).sort())
+    }
+    const ofHost = ['db.shop', expect.stringMatching(/^shop.db.1$/)]
+    await hosts.onBoth((host) => expect.poll(() => claims(host), HOST_POLL).toEqual([ofHost, ofHost]))
 
     await hosts.compose('shop', 'down')
     await hosts.onBoth((host) => host.run(`${engine} network prune --force`))

@@ -100,7 +100,9 @@ async function expectClientToBeRepaired(hosts: NamedProjects, host: CleanMachine
   await expectPage('with the service')
 
   await host.run('for link in lo eth0 flannel.1; do iptables -A INPUT -i $link -j ACCEPT; done; iptables -P INPUT DROP')
-  expect(await findingsOf(host, 'name-server')).toMatchObject([{ severity: 'error' }])
+  // One finding is about the diverted queries, and one about the client with its own name server.
+  const blocked = { severity: 'error', explainedBy: 'pods-dns' }
+  expect(await findingsOf(host, 'name-server')).toMatchObject([blocked, blocked])
   for (const finding of await findingsOf(host, 'pods-dns')) await runSteps(finding, (line) => host.run(line))
   await expectPage('behind a firewall')
 

@@ -18,11 +18,14 @@ const NAMES = { 'db.shop': 'shop' }
 /** Gives a container the host's getent. */
 const WITH_GLIBC = '-v /usr:/usr:ro -v /usr/lib:/lib:ro -v /usr/lib64:/lib64:ro'
 
+/** doctor takes the addresses of the switch for public ones, and does not list them for a DNS server. */
+const HOUSE_ADDRESS = '192.168.1.2'
+
 /** It starts late, so that the name server comes first at a boot. */
 const START_HOUSE_DNS = `
 printf '%s\\n' no-resolv host-record=tv.test,192.0.2.70 >/etc/house.conf
 printf '%s\\n' '[Unit]' 'After=flannelette-names.service' '[Service]' 'ExecStart=/usr/sbin/dnsmasq -k -C /etc/house.conf' \\
-  '[Install]' 'WantedBy=multi-user.target' >/etc/systemd/system/house.service
+  'ExecStartPre=ip address replace ${HOUSE_ADDRESS} dev eth0' '[Install]' 'WantedBy=multi-user.target' >/etc/systemd/system/house.service
 systemctl enable --now house`
 
 const runOptions = (name: string): string => `-d --name ${name} --network flannelette --stop-signal KILL`
@@ -95,9 +98,10 @@ test.for(['docker', 'podman'] as const)(
     const second = hosts.site.host(2)
     const expectHouseDns = (message: string) =>
       expect
-        .poll(() => first.run('busybox nslookup -type=a tv.test 192.0.2.2 || true'), { ...HOST_POLL, message })
+        .poll(() => first.run(`busybox nslookup -type=a tv.test ${HOUSE_ADDRESS} || true`), { ...HOST_POLL, message })
         .toContain('192.0.2.70')
     await hosts.installDnsmasq()
+    await first.run(`ip route add ${HOUSE_ADDRESS} dev eth0`)
     await second.run(`${engine} rm --force $(${engine} ps --all --quiet)\n${START_HOUSE_DNS}`)
     await expectHouseDns('at first')
     if (engine === 'podman') await runSteps((await findingsOf(second, 'name-server'))[0], (line) => second.run(line))

@@ -25,6 +25,9 @@ export interface Container {
   readonly service: string | null
   /** On the network flannelette; empty while it is stopped. */
   readonly addresses: readonly string[]
+  /** Those of that network. */
+  readonly gateways: readonly string[]
+  readonly hasOtherNetwork: boolean
   readonly aliases: readonly string[]
   /** Those of `dns:` or `--dns`. */
   readonly nameServers: readonly string[]
@@ -37,6 +40,8 @@ export interface Container {
 interface Endpoint {
   readonly IPAddress?: string
   readonly GlobalIPv6Address?: string
+  readonly Gateway?: string
+  readonly IPv6Gateway?: string
   readonly Aliases?: readonly string[] | null
 }
 
@@ -115,6 +120,8 @@ export function containerOf(inspected: InspectedContainer): Container | null {
     project,
     service: project === null || isOneOff ? null : label('service'),
     addresses: [endpoint?.IPAddress ?? '', endpoint?.GlobalIPv6Address ?? ''].filter(Boolean),
+    gateways: [endpoint?.Gateway ?? '', endpoint?.IPv6Gateway ?? ''].filter(Boolean),
+    hasOtherNetwork: Object.keys(NetworkSettings.Networks ?? {}).length > 1,
     aliases: endpoint?.Aliases ?? [],
     nameServers: HostConfig?.Dns ?? [],
     resolverFile: ResolvConfPath ?? '',

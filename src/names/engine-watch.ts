@@ -45,7 +45,7 @@ export interface EngineListener {
   readonly onEngine: (engine: ContainerEngine) => Promise<void>
   /** Is called before the containers are read, which may take seconds. */
   readonly onEvent: () => void
-  readonly onContainers: (containers: readonly Container[]) => void
+  readonly onContainers: (containers: readonly Container[]) => Promise<void>
 }
 
 export class EngineWatch {
@@ -91,7 +91,7 @@ export class EngineWatch {
         await this.#listener.onEngine(engine)
       }
       const { containers } = await readContainers(engine)
-      this.#listener.onContainers(containers)
+      await this.#listener.onContainers(containers)
       this.#problem = ''
       return engine === PODMAN ? { retryInMs: PODMAN_CHECK_MS } : 'in-sync'
     } catch (error) {

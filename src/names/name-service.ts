@@ -17,6 +17,7 @@ import { STATUS_FILE } from '../model/state/file-names.ts'
 import type { DaemonStatus } from '../model/status/daemon-status.ts'
 import { Answers } from './answers.ts'
 import { changeProbe } from './change-probe.ts'
+import { ContainerRoutes } from './container-routes.ts'
 import type { Container } from './containers.ts'
 import { bareNamesOf, type EngineResolver, readEngineResolver } from './engine-resolver.ts'
 import { EngineWatch, findEngine } from './engine-watch.ts'
@@ -114,7 +115,9 @@ class NameService {
       return this.#sweep()
     }
     const sweeps = new Reconciler({ intervalMs: SWEEP.minMs, clock, check: sweep })
-    const onContainers = (containers: readonly Container[]): void => {
+    const routes = new ContainerRoutes(this.#place.network)
+    const onContainers = async (containers: readonly Container[]): Promise<void> => {
+      await routes.add(containers)
       this.#containers = containers
       this.#publish()
     }

@@ -3,6 +3,7 @@
 import { inOneLine } from '../../base/errors.ts'
 import { systemFileText } from '../../base/text-input.ts'
 import { attempt, isInstalled, run } from '../../host/command.ts'
+import { isEngineBridge, isPodmanBridge } from '../../host/engine-bridges.ts'
 import type { Passage } from '../../host/firewall/remedy/passage.ts'
 import type { Report } from '../changes/report.ts'
 import type { ManagedFirewall } from './managed-firewall.ts'
@@ -37,10 +38,19 @@ function ruleOf({ isRouted, inputDevice, outputDevice, source, destination, port
   return words.filter(Boolean).join(' ')
 }
 
+/** The other networks of an engine come and go. The access rules keep a LAN on a bridge such as `br-lan` from the name server. */
+function withOtherBridges(passage: Passage): Passage[] {
+  const { kind, protocol, inputDevice = '' } = passage
+  if (kind !== 'names' || protocol !== 'udp' || !isEngineBridge(inputDevice)) return [passage]
+  const bridges = isPodmanBridge(inputDevice) ? [inputDevice.replace(/\d+$/, '+')] : ['docker+', 'br-+']
+  return bridges.map((bridge) => ({ ...passage, inputDevice: bridge, sources: [] }))
+}
+
 /** The command has no name for IP in IP. */
 export function ufwRules(passages: readonly Passage[]): Set<Rule> {
   const rules = passages
     .filter(({ protocol }) => protocol !== 'ipip')
+    .flatMap(withOtherBridges)
     .map(({ family, direction, sources, destinations, port, protocol = 'any', ...devices }) =>
       ruleOf({
         ...devices,

@@ -47,6 +47,19 @@ test.for(CASES)('%s and %s need no further command, and leave undoes it', async 
     ),
   )
   await expectAllWorks('after join')
+  // Docker gives the default route to the network whose name comes first.
+  await second.machine.run(`${engine} network create aaa
+    ${engine} create --name both -h both --stop-signal KILL --network aaa busybox httpd -f
+    ${engine} network connect flannelette both; ${engine} start both`)
+  for (const [client, server, page] of [
+    ['both', 'web1', 'host1'],
+    ['both', 'web2', 'host2'],
+    ['web2', 'both', 'both'],
+  ]) {
+    const wget = `timeout 10 ${engine} exec ${client} busybox wget -qO- ${server}.any.internal/etc/hostname || true`
+    await expect.poll(() => second.machine.run(wget), { ...HOST_POLL, message: `${client} to ${server}` }).toBe(page)
+  }
+  await second.machine.run(`${engine} rm -f both; ${engine} network rm aaa`)
   await onBoth(expectClosedService)
   console.log(await first.machine.run(list))
   await onBoth(async ({ machine }) => {

@@ -44,14 +44,17 @@ test('any host reaches the port for clients, and only nodes reach that of the me
   ])
 })
 
-test('containers get forwarding and names, only for addresses of the pod network', () => {
+test("only the pod network gets forwarding, and the engine's other networks get only names", () => {
   const rules = rulesOf({}, { nameServer: '10.244.1.0', ipMasq: true }, 'docker-flannel')
-  expect(rules.filter((rule) => !rule.includes(` from ${PODS} `))).toEqual([tunnelFrom('192.0.2.0/24')])
+  expect(rules.filter((rule) => !rule.includes(` from ${PODS} `))).toEqual([
+    'allow in on br-+ from 0.0.0.0/0 to 10.244.1.0 port 53 proto udp',
+    'allow in on docker+ from 0.0.0.0/0 to 10.244.1.0 port 53 proto udp',
+    tunnelFrom('192.0.2.0/24'),
+  ])
   expect(rules).toEqual(
     expect.arrayContaining([
       `route allow in on flannel.1 out on docker-flannel from ${PODS} to ${PODS}`,
       `route allow in on docker-flannel out on eth0 from ${PODS} to 0.0.0.0/0`,
-      `allow in on docker-flannel from ${PODS} to 10.244.1.0 port 53 proto udp`,
       `allow in on flannel.1 from ${PODS} to 10.244.1.0 port 53 proto tcp`,
     ]),
   )

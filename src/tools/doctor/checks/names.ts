@@ -21,7 +21,7 @@ const ENABLE = sh`systemctl enable --now flannelette-names`
 const RESTART = sh`systemctl restart flannelette-names`
 const SHOW_LOG = sh`journalctl -u flannelette-names`
 const PAGE = 'docs/names.md'
-const ADMIT = `Allow port 53 within the pod network (see ${PAGE}).`
+const ADMIT = `Allow port 53 within the pod network, and to this node's name server from a container's other networks (see ${PAGE}).`
 
 const namedClients = (clients: readonly string[]): string => namedFew(clients.map((name) => sanitize(name)))
 const hasFailed = ({ result }: Pick<Question, 'result'>): boolean => typeof result === 'string'

@@ -1,5 +1,6 @@
 // A host in the test of all pairs, with the firewall that its owner had set up before flannelette came.
 import { attempt } from '../../../src/host/command.ts'
+import { ip } from '../host/own-namespace.ts'
 import type { CleanMachine } from '../package/clean-machine.ts'
 import { NEW_MACHINE } from '../package/compose-site.ts'
 import { bootContainerHost, MANAGER_ROOTS } from '../package/container-host.ts'
@@ -31,6 +32,26 @@ table inet filter {
 }
 END
 systemctl enable --now nftables`
+
+/**
+ * A real host brings its link up after network-pre.target, and so after its firewall. This one has its link from the start, and would
+ * forward a neighbour's packet as soon as sysctl.d has switched forwarding on. So a rule stands in for the link that is still down.
+ */
+const LINK_IS_DOWN = 'priority 53 iif eth0 blackhole'
+const NETWORK_SERVICE = `
+cat >/etc/systemd/system/link-up.service <<END
+[Unit]
+DefaultDependencies=no
+After=network-pre.target
+Before=network.target network-online.target
+[Service]
+Type=oneshot
+ExecStart=ip -4 rule del ${LINK_IS_DOWN}
+ExecStart=ip -6 rule del ${LINK_IS_DOWN}
+[Install]
+WantedBy=multi-user.target
+END
+systemctl --quiet enable link-up`
 
 /** A reload of the file would also flush the rules of the engine. */
 const openInNftables = (rule: string): string =>
@@ -84,7 +105,7 @@ export class SiteHost {
   static async boot(plan: SiteHostPlan, shared: string): Promise<SiteHost> {
     const machine = await bootContainerHost(plan.name, plan.outlet.connect(), MANAGER_ROOTS[plan.debian], shared)
     const host = new SiteHost(plan, machine)
-    await machine.run(`${NEW_MACHINE}\n${host.#firewall.start}`)
+    await machine.run(`${NEW_MACHINE}\n${NETWORK_SERVICE}\n${host.#firewall.start}`)
     return host
   }
 
@@ -99,7 +120,11 @@ export class SiteHost {
   }
 
   async reboot(): Promise<void> {
-    await this.machine.reboot(this.outlet.connect)
+    await this.machine.reboot(() => {
+      const namespace = this.outlet.connect()
+      for (const family of ['-4', '-6']) ip('-n', namespace, family, 'rule', 'add', ...LINK_IS_DOWN.split(' '))
+      return namespace
+    })
   }
 
   /** Runs an applet of BusyBox on another machine of the host's link. Resolves with all its output, also if it fails. */

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import type { CleanMachine } from '../../support/package/clean-machine.ts'
-import { liveBehindFirewalls } from '../../support/package/compose-life.ts'
+import { liveBehindFirewalls, OWN_FIREWALL } from '../../support/package/compose-life.ts'
 import { type ComposeHostPlan, ComposeSite, runWithRules } from '../../support/package/compose-site.ts'
 import { MANAGER_ROOTS } from '../../support/package/container-host.ts'
 import { expectRefusal } from '../../support/package/docker-life.ts'
@@ -39,7 +39,8 @@ test.for([
     const site = new ComposeSite(engine, plans, shared)
     const onBoth = <Result>(step: (number: number) => Promise<Result>) => Promise.all([step(1), step(2)])
     await onBoth((number) => site.install(number))
-    await runWithRules(site.host(2), JOIN_LINE.exec(await runWithRules(site.host(1), 'flannelette init'))![0])
+    const [joinLine] = JOIN_LINE.exec(await runWithRules(site.host(1), `flannelette init ${OWN_FIREWALL}`))!
+    await runWithRules(site.host(2), `${joinLine} ${OWN_FIREWALL}`)
 
     const startAnother = `${engine} run -d --network flannelette --restart always --stop-signal KILL ${BUSYBOX_IMAGE} httpd -f`
     await onBoth(async (number) => {

@@ -12,6 +12,8 @@ const page = new TaskPage('docs/running-a-network.md')
 const MEMBERS = 'Give the store three members'
 const AWAIT_HEALTH = page.commands('When a node gets a new address', 1)
 const NEW_ADDRESS = '192.0.2.20'
+/** These events test the rules that the commands print. */
+export const OWN_FIREWALL = '--no-firewall'
 
 /** The application must answer after each event. */
 export async function liveBehindFirewalls(site: ComposeSite): Promise<void> {
@@ -23,7 +25,7 @@ export async function liveBehindFirewalls(site: ComposeSite): Promise<void> {
 }
 
 async function joinLineOf(first: CleanMachine): Promise<string> {
-  return JOIN_LINE.exec(await first.run('flannelette token'))![0]
+  return `${JOIN_LINE.exec(await first.run('flannelette token'))![0]} ${OWN_FIREWALL}`
 }
 
 /** The command must fail and print rules, and succeed after them. Resolves with the refusal. */

@@ -213,6 +213,17 @@ export function neighbourFlows({ family, subnet, bridge, pod }: LocalPods): Flow
   )
 }
 
+/** RFC 4291 §2.7.1. */
+const SOLICITED_NODE = 'ff02::1:ff00:3'
+
+/** Returns the message by which an IPv6 pod finds another one on its bridge. It goes to no address of the pod network. */
+export function bridgedNeighbourFlows(pods: LocalPods, host: BridgeSettings): Flow[] {
+  const [solicitation] = neighbourFlows(pods)
+  if (solicitation === undefined || !filtersBridged(host, pods.bridge, 'ipv6')) return []
+  const bridged = { direction: 'forward', destination: SOLICITED_NODE, outputDevice: pods.bridge } as const
+  return [{ ...solicitation, packet: { ...solicitation.packet, ...bridged } }]
+}
+
 /** Addresses for documentation (RFC 5737, RFC 3849) stand for the internet. */
 export const OUTSIDE_ADDRESSES = { ipv4: '203.0.113.77', ipv6: '2001:db8:ffff::77' } as const
 

@@ -57,7 +57,7 @@ interface OriginalDestination {
 /** A packet that a node must pass to work. */
 export interface NeededPacket {
   /**
-   * `outside`: from a pod to an address outside the pod network. `neighbours`: between a pod and its bridge.
+   * `outside`: from a pod to an address outside the pod network. `neighbours`: on the bridge of a pod.
    * `store`: from another host to a server of this one, such as etcd. `dns`: from a pod to the name server on its bridge.
    * `names`: between the name server of this node and a container or the name server of a peer.
    * `local`: between two pods of this node. `service`: between a pod and an endpoint of a Service. `published`: between

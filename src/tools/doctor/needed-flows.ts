@@ -13,6 +13,7 @@ import { formatAddress, parseIpPrefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { isEngineBridge } from '../../host/engine-bridges.ts'
 import {
+  bridgedNeighbourFlows,
   dnsFlows,
   type Flow,
   localFlows,
@@ -100,7 +101,7 @@ export function neededFlows(roles: HostRoles): NeededFlows {
     toStore: toStoreFlows(host, paths),
     pods: [...betweenNodes, ...localFlows(bridges, host)],
     relayed: isHub(view.status, view.peers) ? hubFlows(view, paths) : [],
-    neighbours: bridges.flatMap(neighbourFlows),
+    neighbours: bridges.flatMap((pods) => [...neighbourFlows(pods), ...bridgedNeighbourFlows(pods, host)]),
     outside: host.ipMasq ? outsideFlows(host) : [],
     engineDns: bridges.flatMap(dnsFlows),
     ...neededForNames(host, paths),

@@ -10,16 +10,18 @@ case $part in
   access | additions) setup=bench ;;
   cluster) setup=cluster ;;
   scale) setup=k8s ;;
+  width) packages=(containernetworking-plugins) ;;
   hub) packages=(iperf3) ;;
   multicast) packages=(iperf) ;;
   trace) packages=(nginx-light wrk iperf3 tcpdump tshark time) ;;
   *)
     echo 'usage: npm run bench:part -- NAME [ARGUMENT…]' >&2
-    echo 'NAME is access, additions, cluster, engine, footprint, guard, hub, micro, multicast, names, scale or trace.' >&2
+    echo 'NAME is access, additions, cluster, engine, footprint, guard, hub, micro, multicast, names, scale, trace or width.' >&2
     exit 2
     ;;
 esac
 shift
 bash test/support/setup.sh "$setup"
 [ "${#packages[@]}" = 0 ] || bash src/build/debian-packages.sh "${packages[@]}"
+[ "$part" != width ] || bash test/support/compat/build-release.sh
 exec node "dist/bench/$part/main.js" "$@"

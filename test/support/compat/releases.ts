@@ -12,15 +12,15 @@ export const LAST_RELEASE = { version: '0.11.0', commit: '57b888a81a06a72311a7fb
 export const RECORDINGS = join(ROOT, 'test/golden/releases')
 
 /** build-release.sh fills this folder. */
-const BUILD = join('/var/cache/flannelette-test/releases', LAST_RELEASE.commit.slice(0, 8))
+export const RELEASE_BUILD = join('/var/cache/flannelette-test/releases', LAST_RELEASE.commit.slice(0, 8))
 
 /** Returns the root of the last release's build, with `dist` in it. Skips the test if it is not built. */
 export function requireRelease(context: TestContext): string {
   context.skip(
-    !existsSync(programOf(BUILD)),
+    !existsSync(programOf(RELEASE_BUILD)),
     `${LAST_RELEASE.version} is not built; npm run test:part -- compat builds it`,
   )
-  return BUILD
+  return RELEASE_BUILD
 }
 
 export function programOf(root: string): string {

@@ -53,7 +53,8 @@ const fileOf = (object: string): string =>
 
 export function firewalldSettings(passages: readonly Passage[], { defaultZone, assigned }: Zones): Setting[] {
   const ofBridges = passages.filter(({ kind }) => kind === 'outside' || kind === 'dns' || kind === 'local')
-  const isOfPods = (device: string) => isFlannelDevice(device) || ofBridges.some((one) => one.inputDevice === device)
+  const isOfPods = (device: string) =>
+    isFlannelDevice(device) || ofBridges.some(({ inputDevice }) => inputDevice === device)
   const settings = passages.flatMap((passage): Setting[] => {
     const { direction, inputDevice: device = '' } = passage
     // Docker puts its bridges into its own zone, which accepts everything, and does not start if another zone has one.
@@ -131,7 +132,7 @@ async function createObjects(defaultZone: string, saved: readonly Setting[], rep
     if (object === OWN_ZONE) {
       // The devices leave the default zone, whose open ports pods may use.
       const copied = saved.filter(
-        (one) => one.object === `zone ${defaultZone}` && OPEN_PORTS.includes(one.list) && !isOurs(one),
+        (setting) => setting.object === `zone ${defaultZone}` && OPEN_PORTS.includes(setting.list) && !isOurs(setting),
       )
       await applySettings(
         permanent,
@@ -185,7 +186,9 @@ async function open(passages: readonly Passage[], report: Report, keepsOthers: b
     ...(keepsOthers ? saved.filter(isOurs) : []),
   ]
   // firewalld loads a new zone or policy only in a reload. Their lists change without one.
-  const isNew = !OBJECTS.every((object) => existsSync(fileOf(object)) && now.some((one) => one.object === object))
+  const isNew = !OBJECTS.every(
+    (object) => existsSync(fileOf(object)) && now.some((setting) => setting.object === object),
+  )
   if (isNew) {
     refuseReload(findUnsaved(now, saved))
     await createObjects(defaultZone, saved, report)

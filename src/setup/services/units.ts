@@ -110,37 +110,28 @@ WantedBy=multi-user.target
 }
 
 /** This service is root, because it writes the node's options and reloads the daemon. It removes its own unit in the end. */
-export function loginUnit({ argv }: Service): string {
-  return `${HEADER}[Unit]
-Description=Trades the shared login of this flannelette node for one of its own
-After=network-online.target
-StartLimitIntervalSec=0
-
-[Service]
-Type=exec
-ExecStart=${argv.map(unitWord).join(' ')}
-Restart=on-failure
-RestartSec=30
-# After a rollback, flannelette does not know the option.
-RestartPreventExitStatus=2
-
-[Install]
-WantedBy=multi-user.target
-`
+export function loginUnit(service: Service): string {
+  const description = 'Trades the shared login of this flannelette node for one of its own'
+  return unitWithoutSandbox(service, description, 'network-online.target', 30)
 }
 
 /** This service is root without a sandbox, because it runs ufw or firewall-cmd. */
-export function firewallUnit({ argv }: Service): string {
+export function firewallUnit(service: Service): string {
+  const description = 'Keeps the rules of flannelette in ufw or firewalld up to date'
+  return unitWithoutSandbox(service, description, 'ufw.service firewalld.service', 5)
+}
+
+function unitWithoutSandbox({ argv }: Service, description: string, after: string, restartSeconds: number): string {
   return `${HEADER}[Unit]
-Description=Keeps the rules of flannelette in ufw or firewalld up to date
-After=ufw.service firewalld.service
+Description=${description}
+After=${after}
 StartLimitIntervalSec=0
 
 [Service]
 Type=exec
 ExecStart=${argv.map(unitWord).join(' ')}
 Restart=on-failure
-RestartSec=5
+RestartSec=${restartSeconds}
 # After a rollback, flannelette does not know the command.
 RestartPreventExitStatus=2
 

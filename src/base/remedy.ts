@@ -1,5 +1,6 @@
 // What the operator should do about a problem: a list of steps. A command is marked where it is written, with `sh`, and
 // no code looks for commands in text. docs/contributing.md has the conventions.
+import { isRebootNote, rebootNoteOf } from './reboot-notes.ts'
 import { shellCommand } from './shell-command.ts'
 import { escapeControls, shellWord } from './text.ts'
 
@@ -76,14 +77,27 @@ export type Remedy = string | Steps
 /** The `host` of a step for the host that runs the store of `init`, whose name other nodes may not know. */
 export const FIRST_HOST = 'the first host, where init ran'
 
-/** Returns a remedy of one sentence and its command. `host` is given if the command must run on another host. */
+/**
+ * Returns a remedy of one sentence and its command, and a note if a reboot undoes the command.
+ * @param host given if the command must run on another host
+ */
 export function step(text: string, { line, hasPlaceholder }: Command, host?: string): Steps {
-  return new Steps([{ text, command: line, ...(host && { host }), ...(hasPlaceholder && { hasPlaceholder }) }])
+  const action = { text, command: line, ...(host && { host }), ...(hasPlaceholder && { hasPlaceholder }) }
+  return new Steps([action, ...stepsOf(rebootNoteOf(line))])
 }
 
 /** Returns the parts as one remedy, without those that are empty. A message may be the first part. */
 export function steps(...parts: readonly (Remedy | null | undefined | false)[]): Remedy {
-  return remedyFrom(parts.flatMap((part) => stepsOf(part || null)))
+  const list = parts.flatMap((part) => stepsOf(part || null))
+  const isRepeatedNote = ({ text }: Step, index: number) =>
+    isRebootNote(text) && list.findLastIndex((later) => later.text === text) > index
+  return remedyFrom(list.filter((step, index) => !isRepeatedNote(step, index)))
+}
+
+/** Replaces the notes about a reboot with the steps that make the change last. Without such steps, the notes stay. */
+export function withLastingForm(change: Remedy, lasting: Remedy | null): Remedy {
+  if (!lasting) return change
+  return steps(remedyFrom(stepsOf(change).filter(({ text }) => !isRebootNote(text))), lasting)
 }
 
 export function remedyFrom(list: readonly Step[]): Remedy {

@@ -15,7 +15,7 @@ import { DEFAULT_BRIDGE, offsetAddress, podAddress } from '../config/subnet-addr
 import type { HostRuleset } from './firewall/verdict/ruleset.ts'
 import type { LinkInfo } from './ip.ts'
 import { linkNamed } from './links.ts'
-import type { DescribedPacket, NeededPacket, PortRange } from './packet.ts'
+import { type DescribedPacket, expectedReply, type NeededPacket, type PortRange, reversed } from './packet.ts'
 import { type BridgedPod, bridgedPods, type ConfiguredBridge } from './pod-bridge.ts'
 import type { Hop, PacketRoute, RouteDecision } from './routes/route-lookup.ts'
 import type { HostSnapshot } from './snapshot.ts'
@@ -240,6 +240,12 @@ export function outsideDnsFlow(flow: Flow): Flow {
   return { ...flow, packet: { ...flow.packet, protocol: 'udp', destinationPort: DNS_PORT, hasSamplePorts: false } }
 }
 
+/** Returns the reply to an {@link outsideFlow}. It arrives for the address with which the host has masqueraded the request. */
+export function outsideReplyFlow(flow: Flow, hostAddress: string): Flow {
+  const original = { destination: hostAddress, destinationPort: flow.packet.sourcePort, isLocal: true }
+  return { ...flow, packet: { ...expectedReply(flow.packet), original } }
+}
+
 /** Returns the queries of a pod to the name server on its bridge. A client repeats a query over TCP for a long response. */
 export function dnsFlows(pods: LocalPods): Flow[] {
   if (pods.nameServer === undefined) return []
@@ -332,20 +338,6 @@ function variantsOf(packet: DescribedPacket): DescribedPacket[] {
     return { ...first, state: 'established', sourcePort: first.destinationPort, destinationPort: first.sourcePort }
   })
   return [...firsts, ...replies]
-}
-
-/** Returns the packet that the receiver would send in the opposite direction, to the same port. */
-export function reversed(packet: DescribedPacket): DescribedPacket {
-  const { source, destination, inputDevice, outputDevice } = packet
-  const direction = ({ input: 'output', forward: 'forward', output: 'input' } as const)[packet.direction]
-  return {
-    ...packet,
-    direction,
-    source: destination,
-    destination: source,
-    inputDevice: outputDevice,
-    outputDevice: inputDevice,
-  }
 }
 
 /** The mark of a reply depends on its connection, so only first packets are routed. */

@@ -108,3 +108,24 @@ export function describePacket(packet: DescribedPacket): string {
     ...(destinationPort === undefined || packet.hasSamplePorts ? [] : ['port', destinationPort]),
   ].join(' ')
 }
+
+/** Returns the packet that the receiver would send in the opposite direction, to the same port. */
+export function reversed(packet: DescribedPacket): DescribedPacket {
+  const { source, destination, inputDevice, outputDevice } = packet
+  const direction = ({ input: 'output', forward: 'forward', output: 'input' } as const)[packet.direction]
+  return {
+    ...packet,
+    direction,
+    source: destination,
+    destination: source,
+    inputDevice: outputDevice,
+    outputDevice: inputDevice,
+  }
+}
+
+/** Returns the first reply to a request. */
+export function expectedReply({ original, ...request }: DescribedPacket): DescribedPacket {
+  const ports = { sourcePort: request.destinationPort, destinationPort: request.sourcePort }
+  const restored = original && { source: original.destination, sourcePort: original.destinationPort }
+  return { ...reversed(request), ...ports, state: 'established', restored }
+}

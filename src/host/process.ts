@@ -1,5 +1,5 @@
 // Processes as /proc shows them: identity, network namespace, and the right to change the network.
-import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { uptime } from 'node:os'
 import { setTimeout as pause } from 'node:timers/promises'
 import { FlanneletteError } from '../base/errors.ts'
@@ -109,6 +109,11 @@ export function networkNamespaceOf(process: number | 'self'): string {
 /** Returns whether a process is in the network namespace of this process; true if that cannot be read. */
 export function sharesNetwork(pid: number): boolean {
   return orNull(() => networkNamespaceOf(pid) === networkNamespaceOf('self')) ?? true
+}
+
+/** Returns whether the units of this host configure a network namespace at boot. Default: that of this process. */
+export function isNetworkOfSystemd(namespace?: string): boolean {
+  return namespace === undefined && existsSync('/run/systemd/system') && sharesNetwork(1)
 }
 
 /** Returns whether a process has ended, or is a zombie; false if that cannot be read. */

@@ -122,10 +122,11 @@ make_manager_root() { # suite, further packages
     --include="$CONTAINER_HOST_PACKAGES $MANAGER_PACKAGES ${2:-}"
 }
 
-# test/support/pairs/site-host.ts installs these packages on hosts that reach no mirror.
+# The tests install these packages on hosts that reach no mirror.
 download_services() { # suite
-  make_root "$1-services" "$1" --variant=extract --include="$SERVICE_PACKAGES" \
-    --extract-hook='cp "$1"/var/cache/apt/archives/*.deb "$1"'
+  local hook='--extract-hook=cp "$1"/var/cache/apt/archives/*.deb "$1"'
+  make_root "$1-services" "$1" --variant=extract --include="$SERVICE_PACKAGES" "$hook"
+  make_root "$1-persistent" "$1" --variant=extract --include=iptables-persistent "$hook"
 }
 
 unpack_guest_kernel() { # options of the script…

@@ -42,7 +42,7 @@ export function benchPortsText(controlPort: number): string {
 /** Returns a remedy for each range of closed ports. Rules whose effect is not known close none. */
 export function closedBenchPorts(ports: Ports, arrival: Arrival, ruleset: HostRuleset): Remedy[] {
   // The ports are needed for one run only, so no step saves a rule.
-  const unsaved = { ...ruleset, chains: ruleset.chains.map((chain) => ({ ...chain, savedIn: undefined })) }
+  const unsaved = { ...ruleset, chains: ruleset.chains.map((chain) => ({ ...chain, saved: undefined })) }
   const commandsIn = (opening: Remedy) => remedyFrom(stepsOf(opening).filter(({ command }) => command !== undefined))
   return (['tcp', 'udp'] as const).flatMap((protocol) => {
     const faultsOf = (first: number, last: number) =>

@@ -4,7 +4,7 @@
 import { existsSync } from 'node:fs'
 import { withRemedy } from '../../base/errors.ts'
 import type { IpFamily } from '../../base/ip-family.ts'
-import { type Remedy, sh, step, steps } from '../../base/remedy.ts'
+import { type Remedy, sh, step, steps, withLastingForm } from '../../base/remedy.ts'
 import { findDropCauses } from '../../host/firewall/remedy/drop-causes.ts'
 import { NETFILTER_NAMES } from '../../host/firewall/rules.ts'
 import type { HostRuleset } from '../../host/firewall/verdict/ruleset.ts'
@@ -26,8 +26,10 @@ export function bridgeNetfilterProblem(
   return {
     message: `the module br_netfilter is not loaded (there is no ${missing.join(', no ')}): iptables rules do not see packets between pods of one node`,
     remedy: steps(
-      step('If you use Kubernetes Services, load the module.', sh`modprobe br_netfilter`),
-      step('Load the module at every boot.', sh`echo br_netfilter > /etc/modules-load.d/br_netfilter.conf`),
+      withLastingForm(
+        step('If you use Kubernetes Services, load the module.', sh`modprobe br_netfilter`),
+        step('Load the module at every boot.', sh`echo br_netfilter > /etc/modules-load.d/br_netfilter.conf`),
+      ),
       `Note that ${AFFECTS_ALL_BRIDGES}.`,
     ),
   }

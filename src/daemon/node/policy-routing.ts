@@ -18,11 +18,11 @@ import {
   type LocalPods,
   MAX_CHECKED_PEERS,
   podFlows,
-  reversed,
   tunnelFlows,
 } from '../../host/flows.ts'
 import { type LinkInfo, showJson } from '../../host/ip.ts'
 import { kernelQueries, routeQueryOf } from '../../host/kernel-queries.ts'
+import { reversed } from '../../host/packet.ts'
 import { bridgedPods } from '../../host/pod-bridge.ts'
 import { isOrdinary, type PolicyRule, readPolicyRules } from '../../host/routes/policy-rules.ts'
 import { leadsTo, type PacketRoute } from '../../host/routes/route-lookup.ts'
@@ -136,7 +136,7 @@ function conflictOf(flow: Flow, routing: PacketRoute): [PolicyRule, HostFault] |
   // A detour of tunnel packets may be intended; the peer's state shows whether it works.
   const isDetour = flow.kind === 'tunnel' && reverse === null && hops.length > 0
   if (rule === null || isDetour || leadsTo(routing, flow.expected!)) return null
-  return [rule, misroutingFault(routing, flow.expected!, flow.network)]
+  return [rule, misroutingFault(routing, flow.expected!, flow)]
 }
 
 /** Returns the pods of one of the node's networks. */

@@ -63,7 +63,7 @@ export async function checkFirewallChange(
     'host-command',
     `with EnableNFTables the packets of pods would be dropped by ${describeRule(blocked[0].policy)}`,
     {
-      remedy: steps('Leave EnableNFTables off, or add these rules now and at every boot.', ...commands),
+      remedy: steps('Leave EnableNFTables off, or add these rules.', ...commands),
     },
   )
 }

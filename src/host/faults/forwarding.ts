@@ -99,10 +99,7 @@ export function bridgeNetfilterFault(
   const hasOtherBridge = links.some((link) => isBridge(link) && !podBridges.includes(link.ifname))
   if (!hasOtherBridge || podBridges.length === 0) return { cause, remedy: forAll }
   const forEach = podBridges.map((name) =>
-    step(
-      `Pass the packets of ${name} to ${tables}, now and after each boot.`,
-      sh`ip link set ${name} type bridge ${`nf_call_${tables}`} 1`,
-    ),
+    step(`Pass the packets of ${name} to ${tables}.`, sh`ip link set ${name} type bridge ${`nf_call_${tables}`} 1`),
   )
   return { cause, remedy: steps(...forEach, `Setting ${setting} to 1 also works, but ${AFFECTS_ALL_BRIDGES}.`) }
 }

@@ -1,11 +1,11 @@
 // Faults of routes and policy rules. A remedy never deletes a route that other traffic than that of the overlay may need.
 import { formatPrefix, parseIpPrefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
-import { type Command, type Remedy, sh, step, steps } from '../../base/remedy.ts'
+import { type Command, type Remedy, sh, step, steps, withLastingForm } from '../../base/remedy.ts'
 import { shellCommand } from '../../base/shell-command.ts'
 import type { LinkInfo, RouteInfo } from '../ip.ts'
 import { globalAddresses, isFlannelDevice } from '../links.ts'
-import { describePacket } from '../packet.ts'
+import { describePacket, type NeededPacket } from '../packet.ts'
 import { isConnected } from '../routes/network-overlap.ts'
 import { covers, type PolicyRule, type RouteQuery } from '../routes/policy-rules.ts'
 import { describeRoute, hasDefaultMetric, isOurRoute, LAST_RESORT_METRIC } from '../routes/route-entry.ts'
@@ -97,11 +97,17 @@ export function reversePathFault(
 }
 
 /** For a packet that the kernel discards, or routes wrongly. `expected` is the hop that it misses, if there is one. */
-export function misroutingFault(routing: PacketRoute, expected: Hop | null, podNetwork?: string): HostFault {
+export function misroutingFault(
+  routing: PacketRoute,
+  expected: Hop | null,
+  { network, underlayNetwork }: Pick<NeededPacket, 'network' | 'underlayNetwork'>,
+): HostFault {
   const instead = routing.hops.length === 0 || expected === null ? '' : `, not to ${describeHop(expected)}`
   return {
     cause: `${describePacket(routing.query.packet)} ${describeDecision(routing)}${instead}`,
-    remedy: otherInterfaceRemedy(routing, expected, podNetwork) ?? misroutingRemedy(routing, routing.query, podNetwork),
+    remedy:
+      otherInterfaceRemedy(routing, expected, network) ??
+      misroutingRemedy(routing, routing.query, network, underlayNetwork),
   }
 }
 
@@ -129,16 +135,17 @@ export function routeGetCommand({ packet, ...query }: RouteQuery, ...more: (stri
 /**
  * Returns the remedy for a packet that the kernel discards or sends to the wrong hop.
  * @param podNetwork present if the destination lies in it
+ * @param linkNetwork the network of one of the host's links; a rule that diverts one host of it diverts the next peer too
  */
-export function misroutingRemedy({ rule, entry }: RouteDecision, query: RouteQuery, podNetwork?: string): Remedy {
+export function misroutingRemedy(
+  { rule, entry }: RouteDecision,
+  query: RouteQuery,
+  podNetwork?: string,
+  linkNetwork?: string,
+): Remedy {
   const { destination } = query.packet
-  if (rule !== null) {
-    const exception = ['to', podNetwork ?? destination, 'lookup', 'main', 'priority', Math.max(0, rule.priority - 1)]
-    return step(
-      'Delete that policy rule, or add an exception in front of it. This command adds the exception.',
-      sh`${ipFor(destination)} rule add ${exception}`,
-    )
-  }
+  const isOnLink = linkNetwork !== undefined && covers(linkNetwork, destination)
+  if (rule !== null) return ruleException(rule, podNetwork ?? (isOnLink ? linkNetwork : destination))
   if (entry?.type === 'unreachable' && entry.metric === LAST_RESORT_METRIC) {
     const text =
       'That route keeps pod traffic off the default route. Check that the daemon runs, and that a peer has the subnet.'
@@ -152,6 +159,18 @@ export function misroutingRemedy({ rule, entry }: RouteDecision, query: RouteQue
       routeGetCommand(query),
     )
   )
+}
+
+function ruleException({ priority, hasUnits }: PolicyRule, range: string): Remedy {
+  const add = sh`${ipFor(range)} rule add to ${range} lookup main priority ${Math.max(0, priority - 1)}`
+  const now = step('Delete that policy rule, or add an exception in front of it. This command adds the exception.', add)
+  if (!hasUnits) return now
+  const unit = `route-exception-${range.replace('/', '-')}.service`
+  // A network manager may delete the rules that it finds at its start.
+  const order = ['[Unit]', 'Wants=network-online.target', 'After=network-online.target']
+  const lines = [...order, '[Service]', `ExecStart=${add.line}`, '[Install]', 'WantedBy=multi-user.target']
+  const install = sh`printf '%s\\n' ${lines} >${`/etc/systemd/system/${unit}`} && systemctl enable ${unit}`
+  return withLastingForm(now, step('Then add the exception at every boot.', install))
 }
 
 /** Returns `null` unless another program has added the route, and it leads to a single address or a part of `range`. */

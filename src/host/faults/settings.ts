@@ -1,5 +1,5 @@
 // The remedy for a wrong kernel setting: the command, and the file that decides its value after the next boot.
-import { type Remedy, sh, step, steps } from '../../base/remedy.ts'
+import { type Remedy, sh, step, withLastingForm } from '../../base/remedy.ts'
 import { sanitize, shellWord } from '../../base/text.ts'
 import { type BootSetting, settingPath } from '../boot-settings.ts'
 import type { HostSnapshot } from '../snapshot.ts'
@@ -10,7 +10,7 @@ export function sysctlRemedy(
   ...assignments: readonly string[]
 ): Remedy {
   const [name = '', value = ''] = assignments.at(-1)!.split('=')
-  return steps(
+  return withLastingForm(
     step(`Set ${name} to ${value}.`, sh`sysctl -w ${assignments}`),
     lastingAdvice(bootSettings.get(settingPath(name)) ?? {}, value),
   )

@@ -5,6 +5,7 @@ import type { IpFamily } from '../../base/ip-family.ts'
 import type { InNamespace } from '../command.ts'
 import { ipFamilies, showJson } from '../ip.ts'
 import type { DescribedPacket } from '../packet.ts'
+import { isNetworkOfSystemd } from '../process.ts'
 import { parseDestination } from './network-overlap.ts'
 import { isGuardTable } from './route-entry.ts'
 
@@ -13,6 +14,8 @@ type Range = 'sport' | 'dport' | 'uid'
 /** The used fields of `ip -json rule show`, and the family. */
 export interface PolicyRule extends Partial<Readonly<Record<`${Range}${'' | '_start' | '_end'}`, number>>> {
   readonly family: IpFamily
+  /** Present if a unit of systemd can add a rule beside this one at boot. */
+  readonly hasUnits?: true
   readonly priority: number
   /** Present if the selectors are negated. */
   readonly not?: null
@@ -46,12 +49,13 @@ export interface RouteQuery {
 
 /** Returns the rules of both families, each in the kernel's order. @throws FlanneletteError `host-command` */
 export async function readPolicyRules(where: InNamespace = {}): Promise<PolicyRule[]> {
+  const units = isNetworkOfSystemd(where.namespace) && ({ hasUnits: true } as const)
   const lists = ipFamilies().map(async (option) => {
     const rules = await showJson<PolicyRule>('ip', [option, 'rule', 'show'], where).catch((error: Error) => {
       if (/not supported/.test(String(error))) return [] // a kernel with a single table
       throw error
     })
-    return rules.map((rule): PolicyRule => ({ ...rule, family: option === '-4' ? 'ipv4' : 'ipv6' }))
+    return rules.map((rule): PolicyRule => ({ ...rule, ...units, family: option === '-4' ? 'ipv4' : 'ipv6' }))
   })
   return (await Promise.all(lists)).flat()
 }

@@ -150,6 +150,8 @@ export interface Facts extends PartlyReadHost {
   readonly cniPlugins: CniPlugins | null
   /** What the access rules have dropped; empty without such rules. */
   readonly accessDrops?: readonly AccessDrops[] | null
+  /** The units of the host's firewall that have failed. */
+  readonly failedFirewallUnits?: readonly string[] | null
   /** The folders in which host-local reserves the addresses of pods. */
   readonly reservations: Reading<readonly ReservationFolder[]>
 }

@@ -38,6 +38,7 @@ import { networkProbes, readPathOrigin } from './ping/network.ts'
 import { type PeerSurvey, surveyPeers, withFlows } from './ping/peer-survey.ts'
 import type { ConnectionRow } from './probes/connection-row.ts'
 import { readCniPlugins, readReservations } from './read-cni.ts'
+import { readFailedFirewallUnits } from './read-firewall-units.ts'
 import { readOptionsFile } from './read-options-file.ts'
 
 interface GatherOptions {
@@ -139,6 +140,7 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
     cniConfigs: await readFor('cni-order', 'CNI configs', () => readCniConfigs(options.cniDirectory)),
     cniPlugins: await readFor('cni-plugins', 'CNI plugins', () => readCniPlugins(firstCniConfig(options.cniDirectory))),
     accessDrops: await readFor('access-rules', 'counters of the access rules', () => readAccessDrops(host.ruleset)),
+    failedFirewallUnits: await readFor('firewall-unit', 'units of the firewall', readFailedFirewallUnits),
     reservations: await attemptRead(() => readReservations(options.cniDirectory)),
     ...(options.storePorts && { storePorts: options.storePorts }),
     storeUrls: knownMembers(options.stateDirectory)?.read().members,

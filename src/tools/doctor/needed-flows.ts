@@ -23,9 +23,11 @@ import {
   otherSubnets,
   outsideDnsFlow,
   outsideFlow,
+  outsideReplyFlow,
   relayedFlows,
   storeFlows,
 } from '../../host/flows.ts'
+import { globalAddresses, linkNamed } from '../../host/links.ts'
 import type { HostSnapshot } from '../../host/snapshot.ts'
 import { hostIn } from '../../model/state/store-members.ts'
 import { isHub } from '../../model/status/hub.ts'
@@ -72,7 +74,7 @@ export interface NeededFlows {
   /** On a hub: between the pods of two peers, from tunnel to tunnel. */
   readonly relayed: readonly Flow[]
   readonly neighbours: readonly Flow[]
-  /** From pods to other networks. */
+  /** From pods to other networks, and the replies. */
   readonly outside: readonly Flow[]
   /** From containers to the resolver of their engine. */
   readonly engineDns: readonly Flow[]
@@ -193,7 +195,12 @@ function outsideFlows(host: Host): Flow[] {
   const flows = localPods(host).map((pods) =>
     outsideFlow(pods, defaultDeviceIn(host.routes?.[pods.family] ?? []) ?? underlay),
   )
-  return [...flows, ...flows.map(outsideDnsFlow)]
+  return [...flows, ...flows.map(outsideDnsFlow)].flatMap((request) => {
+    const { family, outputDevice } = request.packet
+    const link = linkNamed(host, outputDevice)
+    const own = link && globalAddresses(link).find(({ local }) => familyOf(local) === family)
+    return own === undefined ? [request] : [request, outsideReplyFlow(request, own.local)]
+  })
 }
 
 /** Each name server asks the others from its own address, the first of its subnet. On a direct route, that needs no tunnel. */

@@ -17,13 +17,7 @@ const REMEDIES: readonly (readonly [RegExp, Remedy])[] = [
     /doesn't contain .* PodCIDR/,
     "In the ConfigMap kube-flannel-cfg, set Network in net-conf.json to the cluster's --cluster-cidr.",
   ],
-  [
-    /br_netfilter/,
-    steps(
-      step('Load the kernel module.', sh`modprobe br_netfilter`),
-      'To load it at every boot, list it in a file in /etc/modules-load.d.',
-    ),
-  ],
+  [/br_netfilter/, step('Load the kernel module.', sh`modprobe br_netfilter`)],
   [
     /Failed to find (any valid )?interface/,
     'Start flanneld with --iface, and name the interface that connects the nodes.',

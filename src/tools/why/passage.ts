@@ -7,9 +7,9 @@ import { misroutingFault, reversePathFault, routeGetCommand } from '../../host/f
 import { type FirewallCause, findDropCauses } from '../../host/firewall/remedy/drop-causes.ts'
 import type { HostRuleset, RuleName } from '../../host/firewall/verdict/ruleset.ts'
 import { evaluatePacket } from '../../host/firewall/verdict/verdict.ts'
-import { arrivalOf, type Flow, hasExpectedRoute, reversed } from '../../host/flows.ts'
+import { arrivalOf, type Flow, hasExpectedRoute } from '../../host/flows.ts'
 import { routeQueryOf } from '../../host/kernel-queries.ts'
-import { type DescribedPacket, describePacket } from '../../host/packet.ts'
+import { type DescribedPacket, describePacket, reversed } from '../../host/packet.ts'
 import type { PolicyRule } from '../../host/routes/policy-rules.ts'
 import { leadsTo, type PacketRoute, type RouteDecision } from '../../host/routes/route-lookup.ts'
 import { FAMILY_TOOLS } from '../node/family.ts'
@@ -77,7 +77,8 @@ export function arrivalFault(routing: PacketRoute, sender: 'a peer' | 'a pod', p
 }
 
 /** Returns `null` for a flow that takes the expected route, or that was not routed. */
-export function misroutingOf({ kind, packet, expected, routing, network, usesAnyUplink }: Flow): Misrouting | null {
+export function misroutingOf(flow: Flow): Misrouting | null {
+  const { kind, packet, expected, routing, network, usesAnyUplink } = flow
   if (routing === undefined || expected === undefined) return null
   const atArrival = arrivalFault(routing, kind === 'tunnel' ? 'a peer' : 'a pod', network)
   if (atArrival !== null) return atArrival
@@ -93,7 +94,7 @@ export function misroutingOf({ kind, packet, expected, routing, network, usesAny
   const leavesHost = kind === 'tunnel' && packet.direction === 'output' && hops.length > 0
   const isExpected = (leavesHost && usesAnyUplink) || leadsTo(routing, expected)
   if (isExpected && !(leavesHost && rule !== null)) return null
-  const fault = misroutingFault(routing, isExpected ? null : expected, network)
+  const fault = misroutingFault(routing, isExpected ? null : expected, flow)
   return { effect: leavesHost ? 'detour' : 'lost', rule, ...fault }
 }
 

@@ -9,6 +9,7 @@ import {
   missingLocalRouteFault,
   missingRuleFault,
 } from '../../host/faults/routes.ts'
+import { networkOfAddress } from '../../host/flows.ts'
 import type { LinkInfo } from '../../host/ip.ts'
 import { globalAddresses, linkAround, linkNamed, linkWithAddress } from '../../host/links.ts'
 import type { RouteQuery } from '../../host/routes/policy-rules.ts'
@@ -35,7 +36,8 @@ export function routingFault(
 ): HostFault {
   const missing = decision.rule === null ? missingEntry(stack, address) : null
   if (missing !== null) return missing
-  const remedy = misroutingRemedy(decision, query, podNetworkOf(stack, address))
+  const underlayNetwork = networkOfAddress(stack.view?.status?.node?.underlayAddress, stack.links)
+  const remedy = misroutingRemedy(decision, query, podNetworkOf(stack, address), underlayNetwork)
   const hasNone = decision.route === null && decision.rule === null
   return { cause: `${address} ${describeDecision(decision)}${hasNone ? expectedRoute(stack, address) : ''}`, remedy }
 }

@@ -11,7 +11,7 @@ import { commandsOfSteps, printedSteps, runSteps } from '../../support/commands/
 const PLAIN = { colour: false, unicode: true }
 const OPEN = step(
   'Accept the packets of the tunnel.',
-  sh`iptables -I INPUT 1 -s ${'192.0.2.0/24'} -p udp --dport ${8472} -j ACCEPT`,
+  sh`ufw allow in on eth0 from ${'192.0.2.0/24'} to any port ${8472} proto udp`,
 )
 const REMOVE = step(
   'If the node is gone for good, remove it to free its lease.',
@@ -46,8 +46,8 @@ describe('steps', () => {
   })
 
   test('follow their message in one line', () => {
-    expect(withRemedy('eth0 is down', step('Bring eth0 up.', sh`ip link set eth0 up`, 'host2'))).toBe(
-      'eth0 is down. Bring eth0 up (on host2): `ip link set eth0 up`.',
+    expect(withRemedy('eth0 is down', step('Bring eth0 up.', sh`ifup eth0`, 'host2'))).toBe(
+      'eth0 is down. Bring eth0 up (on host2): `ifup eth0`.',
     )
   })
 

@@ -1,6 +1,7 @@
 // Two hosts on which a real manager of the firewall or the network runs with its defaults. An operator types the commands
 // that flannelette prints, once. Containers must then work, also after a reload of the manager and after a reboot.
 
+import { copyFileSync, readdirSync } from 'node:fs'
 import { expect, type TestContext } from 'vitest'
 import type { Step } from '../../../src/base/remedy.ts'
 import { printedSteps, runSteps } from '../commands/remedy-steps.ts'
@@ -17,6 +18,7 @@ table inet filter {
   chain input {
     type filter hook input priority filter; policy drop;
     ct state invalid drop
+    ip saddr 192.0.2.99 drop
     ct state established,related accept
     iif lo accept
     meta l4proto { icmp, ipv6-icmp } accept
@@ -26,6 +28,26 @@ table inet filter {
     type filter hook forward priority filter; policy drop;
   }
 }`
+
+/** Written by hand, so the listing differs from the file. The first rule of each chain drops spoofed packets. */
+const RULES_V4 = `*filter
+:INPUT ACCEPT [0:0]
+:FORWARD ACCEPT [0:0]
+-A INPUT -i eth0 -s 192.0.2.99 -j DROP
+-A INPUT -m state --state ESTABLISHED,RELATED -j ACCEPT
+-A INPUT -i lo -j ACCEPT
+-A INPUT -p icmp -j ACCEPT
+-A INPUT -p tcp --dport 22 -j ACCEPT
+-A INPUT -j REJECT
+-A FORWARD -i eth0 -s 10.0.0.0/8 -j DROP
+-A FORWARD -j REJECT
+COMMIT`
+
+/** test/support/setup.sh downloads Debian's iptables-persistent into these folders. */
+const PERSISTENT_PACKAGES = {
+  12: '/var/cache/flannelette-test/bookworm-persistent',
+  13: '/var/cache/flannelette-test/trixie-persistent',
+} as const
 
 export const MANAGERS = {
   // The underlay gets a zone like the default one, so that a rule in the wrong zone has no effect.
@@ -39,6 +61,16 @@ export const MANAGERS = {
   nftables: {
     start: () => `printf %s '${NFTABLES_CONF}' >/etc/nftables.conf; systemctl enable --now nftables`,
     reload: 'systemctl reload nftables',
+    isFirewall: true,
+  },
+  'netfilter-persistent': {
+    start: () => `
+      dpkg --purge ufw
+      DEBIAN_FRONTEND=noninteractive dpkg --install /root/*-persistent_*.deb
+      echo '${RULES_V4}' >/etc/iptables/rules.v4; : >/etc/iptables/rules.v6
+      systemctl restart netfilter-persistent`,
+    // Only a start of Docker restores its rules.
+    reload: 'systemctl restart netfilter-persistent; systemctl try-restart docker',
     isFirewall: true,
   },
   NetworkManager: {
@@ -235,7 +267,8 @@ export async function startManagedHosts(
   { versions = [12, 13], backend = 'vxlan', settings = '', isAutomatic = false }: Variant = {},
 ): Promise<ManagedNetwork> {
   const roots = versions.map((version) => MANAGER_ROOTS[version])
-  const obstacle = packageObstacle(...roots)
+  const downloads = name === 'netfilter-persistent' ? versions.map((version) => PERSISTENT_PACKAGES[version]) : []
+  const obstacle = packageObstacle(...roots, ...downloads)
   if (obstacle !== null) context.skip(obstacle)
   const manager = MANAGERS[name]
   const release = temporaryDirectory()
@@ -244,6 +277,10 @@ export async function startManagedHosts(
   lan.serveOutside()
   const boot = async (port: number): Promise<ManagedHost> => {
     const host = new ManagedHost(await lan.boot(port, roots[port - 1]!, release), port, engine, !isAutomatic)
+    const folder = downloads[port - 1]
+    for (const file of folder ? readdirSync(folder).filter((file) => file.includes('-persistent_')) : []) {
+      copyFileSync(`${folder}/${file}`, host.machine.pathOf(`/root/${file}`))
+    }
     await host.machine.run(`${manager.start(host.address)}\n${settings}`)
     if (engine === 'docker') await startDocker(host.machine)
     await host.machine.run('dpkg --install flannelette_*.deb')

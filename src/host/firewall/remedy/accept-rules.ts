@@ -1,7 +1,7 @@
 // Commands of iptables and nft that accept passages in a base chain. Other chains may be shared by several hooks and
 // zones, so that a rule in them would open more.
 
-import { Command, type Remedy, step, steps } from '../../../base/remedy.ts'
+import { Command, type Remedy, step, steps, withLastingForm } from '../../../base/remedy.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
 import { shellWord } from '../../../base/text.ts'
 import { type TunnelTransport, tunnelTransport } from '../../tunnel-transport.ts'
@@ -9,7 +9,7 @@ import { NETFILTER_NAMES } from '../rules.ts'
 import { NEIGHBOUR_TYPES } from '../verdict/fields.ts'
 import type { ChainName } from '../verdict/ruleset.ts'
 import { allowingText, type Passage, portRangeText } from './passage.ts'
-import { type RulePosition, savingStep } from './saved-rules.ts'
+import { type RulePosition, savingSteps } from './saved-rules.ts'
 
 const BEFORE_ROUTING = ['ingress', 'prerouting']
 /** iptables refuses `-i` in POSTROUTING, but not in a chain that is called from there. */
@@ -39,9 +39,10 @@ export function acceptSteps(
   const texts = new Map(
     visible.flatMap((passage) => rulesOf(passage, position).map((rule) => [commandFor(name, rule), textOf(passage)])),
   )
-  const savedRules = (at: RulePosition) =>
-    isCalled ? null : [...new Set(visible.flatMap((passage) => rulesOf(passage, at).map((rule) => rule.join(' '))))]
-  return steps(...[...texts].map(([line, text]) => step(text, new Command(line))), savingStep(position, savedRules))
+  const running = steps(...[...texts].map(([line, text]) => step(text, new Command(line))))
+  const atEnd = { ...position, index: position.rules.length }
+  const appending = new Map(visible.flatMap((passage) => rulesOf(passage, atEnd).map((rule) => [rule.join(' '), rule])))
+  return withLastingForm(running, isCalled ? null : savingSteps(position, [...appending.values()]))
 }
 
 /** nft joins its arguments, so a rule with special characters is given as one. */
@@ -70,8 +71,9 @@ export function isNftLiteral({ table, chain }: ChainName): boolean {
   return /^\w+ [\w./-]+ [\w./-]+$/.test(`${table} ${chain}`)
 }
 
-function isDistinct({ kind, protocol, sources }: Passage, hook: string): boolean {
+function isDistinct({ kind, protocol, sources, isReply }: Passage, hook: string): boolean {
   if (protocol !== undefined || kind === 'neighbours' || hook === 'forward') return true
+  if (isReply && (hook === 'input' || hook === 'output')) return true
   return (kind === 'pods' || kind === 'local') && sources.length > 0 && hook !== 'egress'
 }
 

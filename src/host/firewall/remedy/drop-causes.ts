@@ -4,8 +4,7 @@
 import { formatAddress, lastAddress, parseIpPrefix } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
 import { type Remedy, sh, step, steps } from '../../../base/remedy.ts'
-import { describePacket, type NeededPacket } from '../../packet.ts'
-import { tunnelTransport } from '../../tunnel-transport.ts'
+import { describePacket, expectedReply, type NeededPacket } from '../../packet.ts'
 import { withoutAccessRules } from '../access/access-names.ts'
 import {
   always,
@@ -20,7 +19,7 @@ import { evaluatePacket, type FirewallVerdict, type RuleAction } from '../verdic
 import { needsKnownPeer } from './admitted-hosts.ts'
 import { isManager, openingFor, settingOf } from './managers.ts'
 import { guardedContainer, type Owner, ownerOf } from './owners.ts'
-import { passageKey, passagesOf, withoutOwnAddress } from './passage.ts'
+import { describePassage, passageKey, passagesOf, withoutOwnAddress } from './passage.ts'
 import { dropsOnlyUnusual, similarPackets } from './selective-rules.ts'
 
 /** In the order of their weight. `intended`: a rule drops some packets on purpose, and the node works. */
@@ -51,11 +50,17 @@ const MAX_ROUNDS = 64
 export function findDropCauses(flows: readonly NeededPacket[], allRules: HostRuleset): FirewallCause[] {
   const ruleset = withoutAccessRules(allRules)
   const search = new Search(ruleset)
-  const undecided = flows.filter((flow) => !acceptsUnderlayNetwork(ruleset, flow))
+  const undecided = [...flows, ...flows.flatMap(missingReply)].filter((flow) => !acceptsUnderlayNetwork(ruleset, flow))
   const all = [...undecided, ...fromInnerPorts(undecided, ruleset), ...toGuardedContainers(flows, ruleset)]
   let rounds = 0
   while (rounds < MAX_ROUNDS && search.round(all)) rounds++
   return search.dropCauses().sort((a, b) => KINDS.indexOf(a.kind) - KINDS.indexOf(b.kind))
+}
+
+/** The flows of other kinds come with their replies, or with a flow in the opposite direction. */
+function missingReply(flow: NeededPacket): NeededPacket[] {
+  const lacksReply = ['store', 'dns', 'names'].includes(flow.kind) && flow.packet.state === 'new'
+  return lacksReply ? [{ ...flow, packet: expectedReply(flow.packet) }] : []
 }
 
 /**
@@ -106,6 +111,8 @@ interface Opening {
   readonly rule: RuleName
   index: number
   readonly flows: Set<NeededPacket>
+  /** The rules that stop any of the flows. */
+  readonly rules: Set<RuleName>
   /** The results of {@link coverageKey} for the flows. */
   readonly covered: Set<string>
 }
@@ -186,7 +193,7 @@ class Search {
     this.#explain(describeRule(rule), flow, {
       rule,
       ...redirectionIn(verdict),
-      ...(explanation ?? { kind: kindOf(verdict), cause, remedy: remedyOf(owner, flow) }),
+      ...(explanation ?? { kind: kindOf(verdict), cause, remedy: remedyOf(owner, [flow]) }),
     })
     this.#skipped.set(flow, skipped.add(rule))
     return rule.position !== null
@@ -200,17 +207,18 @@ class Search {
   }
 
   /** The opening precedes the first rule that stops a flow, and no earlier one: those may enforce policies. */
-  #open(flow: NeededPacket, found: Omit<Opening, 'flows' | 'covered'>): true {
+  #open(flow: NeededPacket, found: Omit<Opening, 'flows' | 'rules' | 'covered'>): true {
     let opening = this.#openings.find(
       ({ chain, owner, verdict }) =>
         chain === found.chain && owner === found.owner && kindOf(verdict) === kindOf(found.verdict),
     )
     if (opening === undefined) {
-      opening = { ...found, flows: new Set(), covered: new Set() }
+      opening = { ...found, flows: new Set(), rules: new Set(), covered: new Set() }
       this.#openings.push(opening)
     }
     opening.index = Math.min(opening.index, found.index)
     opening.flows.add(flow)
+    opening.rules.add(found.rule)
     opening.covered.add(coverageKey(flow))
     return true
   }
@@ -303,33 +311,17 @@ const AWAIT_PEER = steps(
   step('After each peer has joined, get the rule for it.', sh`flannelette doctor`),
 )
 
-function remedyOf(owner: Owner | undefined, flow: NeededPacket): Remedy {
-  const { kind, network = 'the pod network', packet } = flow
-  if (flow.isBridgeAssumed) return AWAIT_BRIDGE
-  if (needsKnownPeer(flow)) return AWAIT_PEER
-  const packets = {
-    tunnel: `${tunnelTransport(packet, packet.destinationPort).name} between the nodes`,
-    store: `TCP port ${packet.destinationPort} ${packet.direction === 'output' ? 'to' : 'from'} the other hosts`,
-    pods: `packets within ${network} between ${packet.inputDevice} and ${packet.outputDevice}`,
-    local: `packets within ${network} from ${packet.inputDevice} to ${packet.outputDevice}`,
-    service: `connections from ${network} to the endpoints of Services`,
-    published: 'connections to published ports',
-    multicast:
-      packet.direction === 'forward'
-        ? `multicast from ${network} on ${packet.inputDevice}`
-        : `UDP port ${packet.destinationPort} within ${network}`,
-    neighbours: `the ICMPv6 types 135 and 136 on ${packet.inputDevice ?? packet.outputDevice}`,
-    dns: `UDP and TCP port ${packet.destinationPort} from ${packet.inputDevice} to ${packet.destination}`,
-    names: `UDP and TCP port ${packet.destinationPort} within ${network} on ${packet.inputDevice ?? packet.outputDevice}`,
-    outside: `connections from ${network} on ${packet.inputDevice} to ${packet.outputDevice}`,
-  }[kind]
+function remedyOf(owner: Owner | undefined, flows: readonly NeededPacket[]): Remedy {
+  if (flows[0]!.isBridgeAssumed) return AWAIT_BRIDGE
+  if (needsKnownPeer(flows[0]!)) return AWAIT_PEER
+  const packets = [...new Set(passagesOf(flows).map(describePassage))].join(', and ')
   return isManager(owner)
     ? `Allow ${packets} in the settings of ${owner!.name}.`
     : `Change that rule so that it allows ${packets}.`
 }
 
 function dropCauseOf(
-  { chain, owner, verdict, rule, index, flows: stopped }: Opening,
+  { chain, owner, verdict, rule, rules, index, flows: stopped }: Opening,
   ruleset: HostRuleset,
 ): FirewallCause {
   const flows = [...stopped]
@@ -338,21 +330,19 @@ function dropCauseOf(
   const dropCause = {
     kind: kindOf(verdict),
     cause: causeOf(first, verdict, owner) + sourcePortClause(first, ruleset),
-    remedy: remedyOf(owner, first),
+    remedy: remedyOf(owner, flows),
     rule,
     ...redirectionIn(verdict),
     flows,
   }
   if (known.length === 0) return { ...dropCause, opening: null }
-  const hasPodmanRules = ruleset.chains.some(({ rules }) =>
-    rules.some(({ name }) => name.jumpTarget?.startsWith('NETAVARK') || name.table === 'inet netavark'),
-  )
   const blockage = {
     passages: passagesOf(known).map((passage) => withoutOwnAddress(passage, chain.hook)),
     rule,
     position: { ...chain, index },
     packet: first.packet,
-    hasPodmanRules,
+    rules,
+    ruleset,
   }
   const setting = settingOf(owner, blockage)
   return {

@@ -1,11 +1,12 @@
 // Remedies in the commands of firewalld. Policies need its version 0.9.
 import { ipv4 } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
-import { Command, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
-import { shellCommand } from '../../../base/shell-command.ts'
+import { Command, type Remedy, sh, step, steps, withLastingForm } from '../../../base/remedy.ts'
 import { isDockerBridge, isPodmanBridge } from '../../engine-bridges.ts'
 import { isFlannelDevice } from '../../links.ts'
-import type { RuleName } from '../verdict/ruleset.ts'
+import type { DescribedPacket } from '../../packet.ts'
+import { reachableRules, ruleMatches } from '../verdict/reachable-rules.ts'
+import type { HostRuleset } from '../verdict/ruleset.ts'
 import { allowingText, type Passage, portRangeText } from './passage.ts'
 
 /** Holds the overlay devices and the bridges of pods. The zone `trusted` would open all services of this host to pods. */
@@ -13,20 +14,27 @@ const POD_ZONE = 'flannel'
 /** The devices of all backends, so that the zone outlasts a change of the backend. */
 const OVERLAY_DEVICES = 'flannel+'
 /** Without this option, firewalld 1 may print a hint before a list. */
-const DEFAULT_ZONE = '--zone="$(firewall-cmd --get-default-zone)"'
+const DEFAULT_ZONE = zoneFrom('--get-default-zone')
 
 const CREATE_ZONE = step(`Create the zone ${POD_ZONE} in firewalld.`, create(`--new-zone=${POD_ZONE}`))
 const RELOAD = step('Reload firewalld.', sh`firewall-cmd --reload`)
 
+interface Stopped {
+  readonly passages: readonly Passage[]
+  readonly packet: DescribedPacket
+  readonly ruleset: HostRuleset
+}
+
 /** Returns `null` if firewalld cannot tell the passages from other packets. The steps can be repeated, and run in any order with those of other passages. */
-export function firewalldSteps(passages: readonly Passage[], rule: RuleName, hasPodmanRules = false): Remedy | null {
+export function firewalldSteps(blockage: Stopped): Remedy | null {
+  const { passages, ruleset } = blockage
   if (passages.some(({ direction }) => direction === 'output')) return null
   const requests = passages.filter(({ isReply }) => !isReply)
   const ofNames = requests.filter(({ kind }) => kind === 'names')
   const ofPods = requests.filter(({ kind, direction }) => kind === 'dns' || direction === 'forward')
   const ofPorts = requests.filter((passage) => !ofNames.includes(passage) && !ofPods.includes(passage))
   if (ofPods.some(({ sources }) => sources.length === 0)) return null
-  const ports = ofPorts.length === 0 ? '' : portSteps(ofPorts, rule)
+  const ports = steps(...ofPorts.map((passage) => portSteps(passage, blockage)))
   if (ofNames.length + ofPods.length === 0) return ports || null
   const bridges = [...new Set(ofPods.flatMap(bridgesOf))].sort()
   const isOnlyForHub = ofPods.every(
@@ -35,6 +43,7 @@ export function firewalldSteps(passages: readonly Passage[], rule: RuleName, has
   const zone = isOnlyForHub
     ? hubSettings(sourcesOf(ofPods))
     : zoneSettings(bridges, sourcesOf(ofPods), sourcesOf(ofPods.filter(isRouted)))
+  const hasPodmanRules = reachableRules(ruleset).some(({ name }) => /netavark/i.test(name.jumpTarget ?? name.table))
   return steps(
     ports,
     ofPods.length > 0 && steps(CREATE_ZONE, copyDefaultZone(), zone),
@@ -64,7 +73,7 @@ function copyDefaultZone(): Remedy {
   const copies = ['service', 'port', 'source-port', 'protocol', 'rich-rule'].map((setting) => {
     // A rich rule takes a whole line. An empty list is an empty line.
     const split = setting === 'rich-rule' ? sh`grep . | xargs -rn1 -d '\\n'` : sh`xargs -rn1`
-    const list = sh`firewall-cmd ${new Command(DEFAULT_ZONE)} ${`--list-${setting}s`}`
+    const list = sh`firewall-cmd ${DEFAULT_ZONE} ${`--list-${setting}s`}`
     return step(
       `Copy the ${setting.replace('-', ' ')}s of the default zone to the zone ${POD_ZONE}.`,
       sh`${list} | ${split} ${permanent(`--zone=${POD_ZONE}`, `--add-${setting}`)}`,
@@ -73,36 +82,37 @@ function copyDefaultZone(): Remedy {
   return steps(...copies)
 }
 
-function portSteps(passages: readonly Passage[], rule: RuleName): Remedy {
-  const zone = zoneOption(rule).map((option) => new Command(option))
-  const all = passages.map((passage) => {
-    const { family, sources, protocol } = passage
-    const match =
-      protocol === 'ipip'
-        ? `protocol value=${ipv4.PROTOCOL_IPIP}`
-        : `port port=${portRangeText(passage, '-')} protocol=${protocol}`
-    const origins = sources.length === 0 ? [''] : sources.map((source) => ` source address=${source}`)
-    const rules = origins.map((origin) => `--add-rich-rule=rule priority=-1 family=${family}${origin} ${match} accept`)
-    return steps(
-      step(allowingText(passage), sh`firewall-cmd ${zone} ${rules}`),
-      step('Then make that rule permanent.', sh`firewall-cmd --permanent ${zone} ${rules}`),
-    )
-  })
-  return steps(...all)
+function portSteps(passage: Passage, { packet, ruleset }: Stopped): Remedy {
+  const { family, sources, protocol, inputDevice } = passage
+  const source = (packet.family === family ? packet.source : undefined) ?? sources[0]?.split('/')[0]
+  const zone = zoneOption({ ...packet, family, source, inputDevice }, ruleset)
+  const match =
+    protocol === 'ipip'
+      ? `protocol value=${ipv4.PROTOCOL_IPIP}`
+      : `port port=${portRangeText(passage, '-')} protocol=${protocol}`
+  const origins = sources.length === 0 ? [''] : sources.map((source) => ` source address=${source}`)
+  const rules = origins.map((origin) => `--add-rich-rule=rule priority=-1 family=${family}${origin} ${match} accept`)
+  return withLastingForm(
+    step(allowingText(passage), sh`firewall-cmd ${zone} ${rules}`),
+    step('Then make that rule permanent.', sh`firewall-cmd --permanent ${zone} ${rules}`),
+  )
 }
 
-/**
- * Returns the option, as text for a shell, that selects the zone of the rule; none for the default zone. firewalld 1
- * rejects in a chain of the zone, and firewalld 2 with a rule that names only the interface or the source.
- */
-function zoneOption({ program, chain, matches: [match] = [] }: RuleName): string[] {
-  const zone = /^(?:filter_)?IN_(?!policy_)(.+?)(?:_(?:pre|deny|post))?$/.exec(chain)?.[1]
-  if (zone !== undefined) return [shellCommand(`--zone=${zone}`)]
-  const value = program === 'nft' && match?.op === '==' && match.values.length === 1 ? match.values[0] : undefined
-  if (value === undefined || (match?.field !== 'inputDevice' && match?.field !== 'source')) return []
-  const query =
-    match.field === 'source' ? `--get-zone-of-source=${value}` : `--get-zone-of-interface=${value.replace('*', '+')}`
-  return [`--zone="$(${shellCommand('firewall-cmd', query)})"`]
+/** The chains in which firewalld selects the zone of a packet for this host, in its versions 1, 2.0 and 2.5. */
+const DISPATCH_CHAIN = /INPUT_(ZONES(_SOURCE)?|POLICIES|dispatch)$/
+
+/** Returns the option for the zone of the packet; none for the default zone. The rules show only what selects that zone. */
+function zoneOption(packet: DescribedPacket, ruleset: HostRuleset): Command[] {
+  const dispatch = reachableRules(ruleset).find(
+    (rule) => DISPATCH_CHAIN.test(rule.name.chain) && rule.name.matches?.length && ruleMatches(rule, packet),
+  )
+  const { field, values: [value = ''] = [] } = dispatch?.name.matches?.[0] ?? {}
+  if (field === 'source') return [zoneFrom(`--get-zone-of-source=${value.replace('@', 'ipset:')}`)]
+  return field === 'inputDevice' ? [zoneFrom(`--get-zone-of-interface=${value.replace('*', '+')}`)] : []
+}
+
+function zoneFrom(question: string): Command {
+  return new Command(`--zone="$(${sh`firewall-cmd ${question}`.line})"`)
 }
 
 /**

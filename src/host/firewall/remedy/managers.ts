@@ -2,9 +2,10 @@
 // place for the rules of the operator.
 
 import { type Remedy, sh, step, steps } from '../../../base/remedy.ts'
+import { DOCKER_BRIDGE, engineNetworkRemedy } from '../../engine-bridges.ts'
 import type { DescribedPacket } from '../../packet.ts'
 import { fieldsOf } from '../verdict/fields.ts'
-import type { RuleName } from '../verdict/ruleset.ts'
+import type { HostRuleset, RuleName } from '../verdict/ruleset.ts'
 import { acceptSteps, hasLiteralDevices } from './accept-rules.ts'
 import { firewalldSteps } from './firewalld.ts'
 import { guardedContainer, type Owner } from './owners.ts'
@@ -17,10 +18,11 @@ export interface Blockage {
   readonly rule: RuleName
   /** The rule of the base chain that leads to it. */
   readonly position: RulePosition
+  /** The rules that stop any of the packets. */
+  readonly rules: ReadonlySet<RuleName>
   /** One of the stopped packets. */
   readonly packet: DescribedPacket
-  /** True if Podman has rules in iptables, for any of its networks. */
-  readonly hasPodmanRules: boolean
+  readonly ruleset: HostRuleset
 }
 
 /** Returns the steps that open the passages in the manner of the rule's owner; `null` if there are none. */
@@ -28,7 +30,7 @@ export function openingFor(owner: Owner | undefined, blockage: Blockage): Remedy
   const { passages, position } = blockage
   if (owner?.name === 'Docker') return dockerSteps(blockage)
   const stepsOf = MANAGERS[owner?.name ?? '']
-  if (stepsOf === undefined) return acceptSteps(passages, position)
+  if (stepsOf === undefined) return acceptSteps(passages, inDockerUser(blockage, position.index) ?? position)
   // The settings of a manager would open more than these packets, or differ between its versions.
   if (passages.some(({ kind }) => kind === 'neighbours' || kind === 'published')) return null
   const isFilter = position.type === 'filter' && passages.every(({ direction }) => direction === position.hook)
@@ -42,7 +44,7 @@ export function isManager(owner: Owner | undefined): boolean {
 
 const MANAGERS: Readonly<Record<string, (blockage: Blockage) => Remedy | null>> = {
   fw4: () => null,
-  firewalld: ({ passages, rule, hasPodmanRules }) => firewalldSteps(passages, rule, hasPodmanRules),
+  firewalld: firewalldSteps,
   ufw: ufwSteps,
 }
 
@@ -77,7 +79,9 @@ function ufwSteps({ passages, rule }: Blockage): Remedy | null {
 }
 
 /** Docker keeps DOCKER-USER for the operator, and calls it before its other chains. */
-function dockerSteps({ passages, rule, position, packet }: Blockage): Remedy | null {
+function dockerSteps(blockage: Blockage): Remedy | null {
+  const { passages, rule, position } = blockage
+  if (isOfOutdatedNetwork(blockage)) return engineNetworkRemedy(DOCKER_BRIDGE)
   // Docker adds a rule for each container, in any order.
   if (guardedContainer(rule) !== null) {
     const index = position.rules.findIndex(({ name }) => guardedContainer(name) !== null)
@@ -87,23 +91,43 @@ function dockerSteps({ passages, rule, position, packet }: Blockage): Remedy | n
     })
   }
   const earlier = position.rules.slice(0, position.index)
-  const jump = earlier.findLast(({ name }) => !/^DOCKER-(?!USER)/.test(name.jumpTarget ?? ''))
+  const jump = earlier.findLastIndex(({ name }) => !/^DOCKER-(?!USER)/.test(name.jumpTarget ?? ''))
+  return acceptSteps(passages, inDockerUser(blockage, jump) ?? position)
+}
+
+/** Docker writes these rules for our network only if that lacks the gateway mode that `docker-network` now sets. */
+function isOfOutdatedNetwork({ passages, rule, packet }: Blockage): boolean {
+  const isGuard = guardedContainer(rule) !== null || rule.chain === 'DOCKER' || rule.comment === 'UNPUBLISHED PORT DROP'
+  return isGuard && packet.outputDevice === DOCKER_BRIDGE && passages.every(({ direction }) => direction === 'forward')
+}
+
+/**
+ * Returns the place in DOCKER-USER, if the rule of the base chain with this index jumps there. At each start Docker moves
+ * that jump to the top, so a rule in front of it would not last.
+ */
+function inDockerUser({ position, packet, rules: stopping }: Blockage, index: number): RulePosition | null {
+  const jump = position.rules[index]
   const takesAll = jump?.name.jumpTarget === 'DOCKER-USER' && jump.name.matches?.length === 0
   const [effect] = takesAll ? jump.statements.at(-1)!(fieldsOf(packet)) : []
-  if (effect?.kind !== 'jump') return acceptSteps(passages, position)
+  if (effect?.kind !== 'jump') return null
   const { rules } = effect
-  const end = rules.findIndex(({ name }) => name.actions?.includes('return'))
+  const stopsHere = index === position.index
+  const stopsBelow = stopsHere && [...stopping].some(({ chain }) => chain !== 'DOCKER-USER')
+  const found = rules.findIndex(({ name }) =>
+    stopsHere ? stopping.has(name) || (stopsBelow && name.jumpTarget !== undefined) : name.actions?.includes('return'),
+  )
   const name = { ...position.name, chain: 'DOCKER-USER' }
-  return acceptSteps(passages, { ...position, name, rules, savedIn: undefined, index: end < 0 ? rules.length : end })
+  return { ...position, name, rules, index: found < 0 ? rules.length : found }
 }
 
 /** Returns what the operator should know about the owner's settings, as a clause; `null` if the commands say it all. */
 export function settingOf(owner: Owner | undefined, blockage: Blockage): string | null {
-  const { passages, rule, packet } = blockage
-  if (owner?.name === 'firewalld' && packet.direction === 'forward' && firewalldSteps(passages, rule) !== null) {
+  const { rule, packet } = blockage
+  if (owner?.name === 'firewalld' && packet.direction === 'forward' && firewalldSteps(blockage) !== null) {
     return 'the remedy gives pods a separate zone with the open ports of the default zone, and reloads firewalld'
   }
   if (owner?.name !== 'Docker') return null
+  if (isOfOutdatedNetwork(blockage)) return 'Docker 28 and later close a network that an older version has created'
   if (guardedContainer(rule) !== null) {
     return `Docker 28 drops routed packets to containers, unless their network has the option com.docker.network.bridge.trusted_host_interfaces=${packet.inputDevice}`
   }

@@ -157,7 +157,7 @@ const OWNERS: readonly Owner[] = [
     pattern: /^(\S+ ){1,2}NETAVARK[-_]|^inet netavark /,
     purpose: {
       meaning: 'isolates a network of containers',
-      remedy: 'Create that Podman network again, without --internal and --opt isolate.',
+      remedy: 'Create the Podman networks at both ends again, with --opt isolate=false and without --internal.',
     },
     withoutMasquerading: steps(
       step('Create the Podman network flannelette.', sh`flannelette podman-network`),

@@ -33,27 +33,32 @@ export function portRangeText({ port, lastPort }: Pick<Passage, 'port' | 'lastPo
   return lastPort === undefined ? String(port) : `${port}${separator}${lastPort}`
 }
 
-/** Returns the sentence of the step that opens the passage. The operator may have closed most ports between pods on purpose. */
+/** Returns the sentence of the step that opens the passage. */
 export function allowingText(passage: Passage): string {
+  return `Allow ${describePassage(passage)}.`
+}
+
+/** Says that a passage between pods has all ports: the operator may have closed most of them on purpose. */
+export function describePassage(passage: Passage): string {
   const { kind, direction, inputDevice, outputDevice, protocol } = passage
   const route = `from ${inputDevice ?? 'any device'} to ${outputDevice ?? 'any device'}`
-  if (kind === 'neighbours') return `Allow IPv6 neighbour discovery on ${inputDevice ?? outputDevice}.`
+  if (kind === 'neighbours') return `IPv6 neighbour discovery on ${inputDevice ?? outputDevice}`
   const family = passage.family === 'ipv6' ? ', for IPv6' : ''
-  if (kind === 'pods' || kind === 'local') return `Allow all ports between pods, ${route}${family}.`
-  if (passage.isReply) return `Allow the replies ${route}${family}.`
-  if (passage.isTranslated) return `Allow the connections to published ports, ${route}${family}.`
-  if (protocol === undefined)
-    return `Allow ${kind === 'multicast' ? 'multicast' : 'connections'} of pods ${route}${family}.`
+  if (kind === 'pods' || kind === 'local') return `all ports between pods, ${route}${family}`
+  const way = direction === 'forward' ? route : `on ${inputDevice ?? outputDevice ?? 'any device'}`
+  if (passage.isReply) return `the replies ${way}${family}`
+  if (passage.isTranslated) return `the connections to published ports, ${route}${family}`
+  if (protocol === undefined) return `${kind === 'multicast' ? 'multicast' : 'connections'} of pods ${route}${family}`
   const ports = passage.lastPort === undefined ? 'port' : 'ports'
   const what =
     protocol === 'ipip' ? 'IP protocol 4' : `${protocol.toUpperCase()} ${ports} ${portRangeText(passage, '-')}`
-  if (direction === 'forward') return `Allow ${what} ${route}${family}.`
+  if (direction === 'forward') return `${what} ${route}${family}`
   const isSent = direction === 'output'
   const hosts =
     namedFew(isSent ? passage.destinations : passage.sources, 3) ||
     `any ${passage.family === 'ipv6' ? 'IPv6 ' : ''}address`
   const device = isSent ? outputDevice : inputDevice
-  return `Allow ${what} ${isSent ? 'to' : 'from'} ${hosts}${device === undefined ? '' : ` on ${device}`}.`
+  return `${what} ${isSent ? 'to' : 'from'} ${hosts}${device === undefined ? '' : ` on ${device}`}`
 }
 
 /** Returns a text that is equal for flows that take the same passage. */
@@ -61,7 +66,7 @@ export function passageKey({ kind, packet }: NeededPacket): string {
   const { family, direction, inputDevice, outputDevice, protocol } = packet
   const devices = [direction !== 'output' && inputDevice, direction !== 'input' && outputDevice]
   const isForOnePort = kind === 'dns' || kind === 'names' || kind === 'service'
-  const port = kind === 'store' && packet.destinationPort
+  const port = kind === 'store' && (packet.state === 'new' ? packet.destinationPort : 'reply')
   return [kind, family, direction, ...devices, port, isForOnePort && `${protocol} ${packet.state}`].join(' ')
 }
 
@@ -73,38 +78,42 @@ export function passagesOf(flows: readonly NeededPacket[]): Passage[] {
     const inputDevice = direction === 'output' ? undefined : packet.inputDevice
     const outputDevice = direction === 'input' ? undefined : packet.outputDevice
     const path = { kind, family, direction, inputDevice, outputDevice }
+    const isReply = packet.state === 'established'
+    const toPort = { protocol: packet.protocol, port: packet.destinationPort, lastPort }
+    // A reply goes to any port of its client.
+    const selector = isReply && kind !== 'tunnel' ? { isReply } : toPort
     if (kind === 'tunnel' || kind === 'store') {
       const isSent = direction === 'output'
       const address = same[0]!.underlayNetwork ?? (isSent ? packet.source : packet.destination)
       const own = address === undefined ? [] : [address]
       const others = admittedHosts(same)
       const ends = isSent ? { sources: own, destinations: others } : { sources: others, destinations: own }
-      return [{ ...path, ...ends, protocol: packet.protocol, port: packet.destinationPort, lastPort }]
+      return [{ ...path, ...ends, ...selector }]
     }
     if (kind === 'neighbours') return [{ ...path, sources: [], destinations: [] }]
     const pods = network === undefined ? [] : [network]
     if (kind === 'pods' || kind === 'local') return [{ ...path, sources: pods, destinations: pods }]
     if (kind === 'multicast') {
       if (direction === 'forward') return [{ ...path, sources: pods, destinations: [MULTICAST[family]] }]
-      return [{ ...path, sources: pods, destinations: pods, protocol: packet.protocol, port: packet.destinationPort }]
+      return [{ ...path, sources: pods, destinations: pods, ...toPort }]
     }
-    const isReply = packet.state === 'established'
     if (kind === 'published') {
       const ends = isReply ? { sources: pods, destinations: [] } : { sources: [], destinations: pods }
       return [{ ...path, ...ends, isTranslated: true }]
     }
+    if (isReply && (kind === 'service' || kind === 'outside'))
+      return [{ ...path, sources: [], destinations: pods, isReply }]
     if (kind === 'service') {
-      if (isReply) return [{ ...path, sources: [], destinations: pods, isReply }]
       // An endpoint that is a pod gets another address when it is replaced.
       const endpoints = same.map((flow) => flow.packet.destination!)
       const destinations = [...new Set(endpoints.map((address) => pods.find((all) => covers(all, address)) ?? address))]
-      return [{ ...path, sources: pods, destinations, protocol: packet.protocol, port: packet.destinationPort }]
+      return [{ ...path, sources: pods, destinations, ...toPort }]
     }
     if (kind === 'dns' || kind === 'names') {
-      const { source, destination, protocol, destinationPort: port } = packet
+      const { source, destination } = packet
       const isSent = direction === 'output'
       const ends = isSent ? { sources: [source!], destinations: pods } : { sources: pods, destinations: [destination!] }
-      return [{ ...path, ...ends, protocol, port }]
+      return [{ ...path, ...ends, ...selector }]
     }
     const back = { ...path, inputDevice: outputDevice, outputDevice: inputDevice }
     return [

@@ -44,21 +44,24 @@ export function dropsOnlyUnusual(rule: RuleName, undecided: RuleName): boolean {
 
 /** Returns packets of the same kind between neighbouring pods, on other ports. A query keeps its port and its end on this host. */
 export function similarPackets({ kind, packet }: NeededPacket): DescribedPacket[] {
-  const { direction, source, destination, destinationPort } = packet
+  const { direction, state, source, destination, sourcePort, destinationPort } = packet
   const ownEnd = direction === 'output' ? { source } : { destination }
-  const kept = kind === 'dns' || kind === 'names' ? { ...ownEnd, destinationPort } : {}
+  const serverPort = state === 'new' ? { destinationPort } : { sourcePort }
+  const kept = kind === 'dns' || kind === 'names' ? { ...ownEnd, ...serverPort } : {}
+  // The sample of an internet address is in a reserved range, which a host may drop as spoofed.
+  const sourceShift = kind === 'outside' && state === 'established' ? (packet.family === 'ipv4' ? 24 : 112) : 0
   return [0b0111, 0b1100].map((bits) => ({
     ...packet,
-    source: neighbourOf(packet.source, bits),
-    destination: neighbourOf(packet.destination, bits),
+    source: neighbourOf(packet.source, BigInt(bits) << BigInt(sourceShift)),
+    destination: neighbourOf(packet.destination, BigInt(bits)),
     sourcePort: packet.sourcePort && packet.sourcePort ^ (bits << 4),
     destinationPort: packet.destinationPort && packet.destinationPort ^ (bits << 4),
     ...kept,
   }))
 }
 
-function neighbourOf(text: string | undefined, bits: number): string | undefined {
+function neighbourOf(text: string | undefined, bits: bigint): string | undefined {
   const address = parseIpAddress(text ?? '')
   if (address === null) return text
-  return formatAddress(typeof address === 'number' ? (address ^ bits) >>> 0 : address ^ BigInt(bits))
+  return formatAddress(typeof address === 'number' ? (address ^ Number(bits)) >>> 0 : address ^ bits)
 }

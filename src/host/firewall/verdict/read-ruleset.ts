@@ -6,7 +6,7 @@ import { inOneLine } from '../../../base/errors.ts'
 import { IP_FAMILIES, type IpFamily } from '../../../base/ip-family.ts'
 import { attempt, type InNamespace, isInstalled, run } from '../../command.ts'
 import { type LinkInfo, showJson } from '../../ip.ts'
-import { isNetworkAdmin, sharesNetwork } from '../../process.ts'
+import { isNetworkAdmin, isNetworkOfSystemd } from '../../process.ts'
 import { Iptables, type IptablesVersion } from '../iptables.ts'
 import { lacksNfTables, programFailure, runProgram } from '../program-failure.ts'
 import { NETFILTER_NAMES } from '../rules.ts'
@@ -14,7 +14,7 @@ import { iptablesChains, parseIptablesSave, type SavedChain } from './iptables-s
 import { withNameServiceKnown } from './name-service.ts'
 import { nftChains } from './nft-listing.ts'
 import type { BaseChain, HostRuleset } from './ruleset.ts'
-import { savedFileOf } from './saved-chains.ts'
+import { readSavedRules } from './saved-chains.ts'
 
 const LIST_AS_JSON = ['nft', '--json', 'list', 'ruleset']
 
@@ -33,11 +33,10 @@ export async function readRuleset(where: InNamespace = {}): Promise<HostRuleset>
     ]),
     ...IP_FAMILIES.map((family) => readLegacy(family, where).catch((error) => failed(error, [family]))),
   ])
-  // The units of a host load their files into the namespace of process 1.
-  const isOfHost = where.namespace === undefined && sharesNetwork(1)
+  const hasUnits = isNetworkOfSystemd(where.namespace)
   const chains = withNameServiceKnown(lists.flat()).map((chain) => {
-    const savedIn = isOfHost ? savedFileOf(chain.name) : undefined
-    return savedIn === undefined ? chain : { ...chain, savedIn }
+    const saved = hasUnits ? readSavedRules(chain.name) : undefined
+    return saved === undefined ? chain : { ...chain, saved }
   })
   const filtersBridges = chains.some(({ hook }) => hook.startsWith('bridge-'))
   const bridges = filtersBridges

@@ -35,8 +35,24 @@ export interface BaseChain {
   readonly priority: number
   readonly policy: 'accept' | 'drop'
   readonly rules: readonly ParsedRule[]
-  /** The file from which the host loads the chain at boot; absent if that is not known. */
-  readonly savedIn?: string | undefined
+  /** What the host loads into the chain at boot; absent if that is not known. */
+  readonly saved?: SavedRules | undefined
+}
+
+export interface SavedLine {
+  readonly file: string
+  /** With its indentation, and without a comment. */
+  readonly text: string
+  /** All lines of the file, and the index of this one. */
+  readonly allLines: readonly string[]
+  readonly index: number
+}
+
+export interface SavedRules {
+  /** The file that the unit loads. */
+  readonly file: string
+  /** For nft, the lines of one chain. For iptables, the lines of its table, the last of which is COMMIT. */
+  readonly lines: readonly SavedLine[]
 }
 
 /** A rule or a policy, as an operator finds it. A policy has no terms. */

@@ -4,7 +4,7 @@ import { basename, dirname, join } from 'node:path'
 import { orNull } from '../../../base/or-null.ts'
 import { readRegularFile } from '../../../base/own-file.ts'
 import { namesIn } from '../../reservations.ts'
-import type { ChainName } from './ruleset.ts'
+import type { ChainName, SavedLine, SavedRules } from './ruleset.ts'
 
 /** By program: the file, and the unit that loads it. Those of iptables belong to Debian's iptables-persistent. */
 const SAVED_RULES: Readonly<Record<string, { readonly file: string; readonly unit: string }>> = {
@@ -14,16 +14,17 @@ const SAVED_RULES: Readonly<Record<string, { readonly file: string; readonly uni
 }
 
 /**
- * Returns the file that an enabled unit loads, if that file defines the chain. A rule for any other chain would make the
- * whole file fail to load.
+ * Returns `undefined` unless an enabled unit loads the chain of nft, or the table of iptables. A rule for any other would
+ * make the whole file fail to load.
  * @param root the directory that has `etc`
  */
-export function savedFileOf(name: ChainName, root = '/'): string | undefined {
+export function readSavedRules(name: ChainName, root = '/'): SavedRules | undefined {
   const saved = SAVED_RULES[name.program]
   if (saved === undefined || !isEnabled(saved.unit, root)) return undefined
-  const text = readWithoutComments(join(root, saved.file))
-  const isDefined = name.program === 'nft' ? nftDefines(withIncludes(text, root), name) : iptablesDefines(text, name)
-  return isDefined ? saved.file : undefined
+  const file = join(root, saved.file)
+  const all = readLines(file)
+  const lines = name.program === 'nft' ? linesOfChain(withIncludes(all, root), name) : linesOfTable(all, name)
+  return lines.length > 0 ? { file, lines } : undefined
 }
 
 function isEnabled(unit: string, root: string): boolean {
@@ -32,32 +33,43 @@ function isEnabled(unit: string, root: string): boolean {
   )
 }
 
-/** A file that cannot be read defines no chain. */
-function readWithoutComments(path: string): string {
-  return (orNull(() => readRegularFile(path)) ?? '').replace(/#.*/g, '')
+/** A file that cannot be read has no rules. */
+function readLines(file: string): SavedLine[] {
+  const allLines = (orNull(() => readRegularFile(file)) ?? '').split('\n')
+  const lines = allLines.map((line, index) => ({ file, text: line.replace(/#.*/, '').trimEnd(), allLines, index }))
+  // A line that continues another one is no rule.
+  return lines.filter(({ index }) => !allLines[index - 1]?.endsWith('\\'))
 }
 
 /** Follows one level of absolute includes, which may have one `*` in the name of the file. */
-function withIncludes(text: string, root: string): string {
-  return text.replace(/^\s*include\s+"(\/[^"]+)"/gm, (_, pattern: string) => {
+function withIncludes(lines: readonly SavedLine[], root: string): SavedLine[] {
+  return lines.flatMap((line) => {
+    const { text } = line
+    const pattern = /^\s*include\s+"(\/[^"]+)"/.exec(text)?.[1]
+    if (pattern === undefined) return line
     const directory = join(root, dirname(pattern))
     const [start = '', end] = basename(pattern).split('*')
     const fits = (name: string) =>
       end === undefined ? name === start : name.startsWith(start) && name.endsWith(end) && !name.startsWith('.')
     const names = (orNull(() => namesIn(directory)) ?? []).filter(fits)
-    return names.map((name) => `\n${readWithoutComments(join(directory, name))}\n`).join('')
+    return names.flatMap((name) => readLines(join(directory, name)))
   })
 }
 
-function nftDefines(text: string, { table, chain }: ChainName): boolean {
-  return text.split(/\btable\s+/).some((block) => {
+function linesOfChain(lines: readonly SavedLine[], name: ChainName): SavedLine[] {
+  let table = ''
+  let chain: string | undefined
+  return lines.filter(({ text }) => {
     // A table without a family is of the family `ip`.
-    const [, family = 'ip', name] = /^(?:(\w+)\s+)?([\w./-]+)\s*\{/.exec(block) ?? []
-    const chains = [...block.matchAll(/\bchain\s+([\w./-]+)\s*\{/g)].map(([, found]) => found)
-    return `${family} ${name}` === table && chains.includes(chain)
+    const [, family = 'ip', tableName] = /\btable\s+(?:(\w+)\s+)?([\w./-]+)\s*(?:\{|$)/.exec(text) ?? []
+    if (tableName !== undefined) [table, chain] = [`${family} ${tableName}`, undefined]
+    chain = /\bchain\s+([\w./-]+)\s*(?:\{|$)/.exec(text)?.[1] ?? chain
+    return table === name.table && chain === name.chain
   })
 }
 
-function iptablesDefines(text: string, { table, chain }: ChainName): boolean {
-  return text.split(/^\*/m).some((block) => block.startsWith(`${table}\n`) && block.includes(`\n:${chain} `))
+function linesOfTable(lines: readonly SavedLine[], { table }: ChainName): SavedLine[] {
+  const first = lines.findLastIndex(({ text }) => text === `*${table}`)
+  const last = lines.findIndex(({ text }, index) => index > first && text === 'COMMIT')
+  return first < 0 ? [] : lines.slice(first, last + 1)
 }

@@ -18,7 +18,7 @@ function forwardingRemedy({ family }: { readonly family: string }, setting: stri
     )
   return steps(
     step('Turn forwarding on.', sh`sysctl -w ${`${setting}=1`}`),
-    `To keep the setting after a reboot, add "${setting}=1" to a .conf file in /etc/sysctl.d, and make sure that no other file sets it to 0.`,
+    'Make sure that no other file sets it to 0.',
   )
 }
 

@@ -148,12 +148,13 @@ export function podsOutside(facts: Facts): Finding[] {
   const { view } = facts
   const flows = flowsOf(facts).outside
   if (flows.length === 0) return []
+  const requests = flows.filter(isRequest)
   const lacksRules = view.status?.conditions.some(({ code }) => code === 'masquerade-missing') ?? false
   const fine = 'packets of pods to other networks are forwarded and masqueraded'
   const found = evaluateFirewall(facts, fine, (ruleset) => {
     // The operator may have closed the outside on purpose.
-    const dropCauses = [...outsideFindings(flows, ruleset), ...discardedByRule(flows, facts, ruleset)]
-    const exempted = flows
+    const dropCauses = [...outsideFindings(flows, ruleset), ...discardedByRule(requests, facts, ruleset)]
+    const exempted = requests
       .filter(({ packet }) => packet.protocol === 'tcp')
       .flatMap((flow) => unmasqueraded(flow, ruleset, facts))
     if (!lacksRules || exempted.length === 0) return [...dropCauses, ...exempted]
@@ -162,9 +163,13 @@ export function podsOutside(facts: Facts): Finding[] {
   return found.map(explainOutsideAddress)
 }
 
+function isRequest({ packet }: Flow): boolean {
+  return packet.state === 'new'
+}
+
 /** A rule for a single pod or port is only a note, which is shown if packets are certain to be dropped. */
 function outsideFindings(flows: readonly Flow[], ruleset: HostRuleset): Finding[] {
-  const isDropped = flows.some(({ packet }) => blockOf(ruleset, [packet])?.kind === 'dropped')
+  const isDropped = flows.filter(isRequest).some(({ packet }) => blockOf(ruleset, [packet])?.kind === 'dropped')
   return firewallFindings(flows, ruleset).map((found) =>
     found.severity === 'note' && isDropped ? { ...found, isAlwaysShown: true } : atMostWarning(found),
   )

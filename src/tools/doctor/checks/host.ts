@@ -1,6 +1,7 @@
 // Checks of this host's forwarding of pod packets: forwarding settings, filters, programs that manage its devices.
 
 import type { IpFamily } from '../../../base/ip-family.ts'
+import { sh, step, steps } from '../../../base/remedy.ts'
 import { formatSpan, namedFew, pluralize } from '../../../base/text.ts'
 import { DOCKER_BRIDGE } from '../../../host/engine-bridges.ts'
 import {
@@ -27,6 +28,7 @@ export const HOST_CHECKS: readonly Check[] = [
   { id: 'ip-forward', preflight: true, evaluate: ipForward },
   { id: 'router-advertisements', evaluate: routerAdvertisements },
   { id: 'forward-policy', preflight: true, evaluate: forwardPolicy },
+  { id: 'firewall-unit', evaluate: firewallUnits },
   { id: 'access-rules', evaluate: accessRules },
   { id: 'br-netfilter', preflight: true, evaluate: bridgeNetfilter },
   { id: 'port-routes', evaluate: portRoutes },
@@ -65,6 +67,19 @@ function portRoutes(facts: Facts): Finding[] {
   const faults = portRouteFaults(facts)
   const worst = faults.find(({ isUsed }) => isUsed) ?? faults[0]
   return worst === undefined ? [] : [(worst.isUsed ? error : warning)(worst.cause, worst.remedy)]
+}
+
+/** Pods work without the host's firewall, so no other check notices that it is gone. */
+function firewallUnits({ failedFirewallUnits }: Facts): Finding[] {
+  return (failedFirewallUnits ?? []).map((unit) =>
+    warning(
+      `${unit} has failed, so this host may be running without its firewall`,
+      steps(
+        step('Find the error, and correct it.', sh`journalctl --boot --unit ${unit}`),
+        'Then reboot. Loading the saved rules now could delete those of Docker or Podman.',
+      ),
+    ),
+  )
 }
 
 /** A dropped packet is no fault of the node, but its sender may be a client that the operator wants. */

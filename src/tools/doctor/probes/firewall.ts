@@ -7,9 +7,9 @@ import { openingSteps } from '../../../host/firewall/remedy/drop-causes.ts'
 import { ownerOf } from '../../../host/firewall/remedy/owners.ts'
 import { reachableRules, ruleMatches } from '../../../host/firewall/verdict/reachable-rules.ts'
 import { describeRule, type RuleName } from '../../../host/firewall/verdict/ruleset.ts'
-import { CLIENT_PORT, POD_PORT, reversed } from '../../../host/flows.ts'
+import { CLIENT_PORT, POD_PORT } from '../../../host/flows.ts'
 import { linkWithAddress } from '../../../host/links.ts'
-import type { DescribedPacket, NeededPacket } from '../../../host/packet.ts'
+import { type DescribedPacket, expectedReply, type NeededPacket } from '../../../host/packet.ts'
 import { carriedNetworks } from '../../node/family.ts'
 import { blockOf, type FirewallBlock, firewallDropCauses } from '../../why/passage.ts'
 import { firewallPassages, packetOf } from '../../why/question.ts'
@@ -52,13 +52,6 @@ export async function roundTrips(node: TestedNode, ends: ConnectionEnds): Promis
     if (isToPod && request.original !== undefined) return [firstPacket(node, { ...ends, port }, request.inputDevice)]
     return [request, reply ?? expectedReply(request)]
   })
-}
-
-/** `why` follows no reply to a request that is dropped, but a remedy must let both pass. */
-function expectedReply({ original, ...request }: DescribedPacket): DescribedPacket {
-  const ports = { sourcePort: request.destinationPort, destinationPort: request.sourcePort }
-  const restored = original && { source: original.destination, sourcePort: original.destinationPort }
-  return { ...reversed(request), ...ports, state: 'established', restored }
 }
 
 /** Returns what stops the connection at each of its endpoints. */

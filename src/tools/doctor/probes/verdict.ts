@@ -226,11 +226,7 @@ function checksumFault(reason: string, { to }: TriedConnection, peer: Path): Pro
   const device = peer.kind === 'tunnel' ? peer.tunnel.device : peer.local.underlayInterface
   const place = peer.kind === 'tunnel' ? 'tunnel' : 'nic'
   const command = sh`ethtool -K ${device} tx-checksum-ip-generic off`
-  return fails(
-    reason,
-    step(`Turn off checksum offload on this host and on ${to}, and repeat that after each boot.`, command),
-    { device, place },
-  )
+  return fails(reason, step(`Turn off checksum offload on this host and on ${to}.`, command), { device, place })
 }
 
 function symptomOf({ tcp, source, destination, answersPing }: TriedConnection): string {

@@ -29,6 +29,10 @@ function names(server = '10.244.1.0'): Partial<Facts> {
   return { names: { copies: [], isEnabled: true, service } }
 }
 
+/** A policy that drops, behind the usual rule for replies. */
+const closed = (chain: string, ...rules: string[]) =>
+  iptables(`:${chain} DROP`, `-A ${chain} -m conntrack --ctstate ESTABLISHED -j ACCEPT`, ...rules)
+
 const queries = (device: string) =>
   ['udp', 'tcp'].map(
     (protocol) => `iptables -A INPUT -i ${device} -s ${PODS} -d 10.244.1.0 -p ${protocol} --dport 53 -j ACCEPT`,
@@ -36,7 +40,7 @@ const queries = (device: string) =>
 
 test('a name server gets the queries of containers and peers, before any container has asked', () => {
   const facts = healthy({
-    ...iptables(':INPUT DROP'),
+    ...closed('INPUT'),
     ...names(),
     ...links(bridge('docker-flannel', '10.244.1.129/25')),
   })
@@ -60,7 +64,7 @@ test('a container with both families may send its query over IPv6', () => {
 
 test('a peer with a direct route asks on the underlay', () => {
   const direct = peer(2, { ways: [{ subnet: '10.244.2.0/24', way: 'route', why: '' }] })
-  const facts = withStatus({ peers: [direct, peer(3)] }, { ...iptables(':INPUT DROP'), ...names() })
+  const facts = withStatus({ peers: [direct, peer(3)] }, { ...closed('INPUT'), ...names() })
   expect(outcomeOf('pods-dns', facts)).toEqual([['error', ...queries('eth0'), ...queries('flannel.1')]])
 })
 
@@ -125,7 +129,7 @@ test.each([
   [[1], 'note'],
   [[1, 2], 'error'],
 ])('on the first host of the members %j, their closed port is reported as %s', (members, severity) => {
-  const rules = iptables(':INPUT DROP', '-A INPUT -p tcp -m tcp --dport 2479 -j ACCEPT')
+  const rules = closed('INPUT', '-A INPUT -p tcp -m tcp --dport 2479 -j ACCEPT')
   expect(
     outcomeOf('store-ports', withStatus({ setupRole: 'first' }, { ...rules, ...STORE, ...urlsOf(...members) })),
   ).toEqual([[severity, 'iptables -A INPUT -i eth0 -s 192.0.2.0/24 -p tcp --dport 2480 -j ACCEPT']])
@@ -136,7 +140,18 @@ test.each([
   ['a member', STORE, [2479, 2480]],
 ])('%s must be allowed to connect to the store', (_, role, ports) => {
   const rules = ports.map((port) => `iptables -A OUTPUT -o eth0 -d 192.0.2.0/24 -p tcp --dport ${port} -j ACCEPT`)
-  expect(outcomeOf('store-ports', healthy({ ...iptables(':OUTPUT DROP'), ...role, ...urlsOf(2) }))).toEqual([
+  expect(outcomeOf('store-ports', healthy({ ...closed('OUTPUT'), ...role, ...urlsOf(2) }))).toEqual([
     ['error', ...rules],
+  ])
+})
+
+test.each([
+  ['store-ports', 'of the store to this host', 'INPUT', '--sport 2479', urlsOf(2), '-i eth0 -s 192.0.2.0/24'],
+  ['store-ports', 'of this member', 'OUTPUT', '--sport 2479', STORE, '-o eth0 -d 192.0.2.0/24'],
+  ['pods-dns', 'of this name server', 'OUTPUT', '--sport 53', names(), `-o flannel.1 -s 10.244.1.0 -d ${PODS}`],
+])('%s finds a rule that drops only the replies %s', (check, _, chain, match, role, ends) => {
+  const facts = healthy({ ...iptables(`-A ${chain} -p tcp -m tcp ${match} -j DROP`), ...role })
+  expect(outcomeOf(check, facts)).toEqual([
+    ['error', `iptables -I ${chain} ${ends} -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT`],
   ])
 })

@@ -195,3 +195,26 @@ test('the name of a device stays one word', () => {
     "-i 'a;b' -o flannel.1",
   )
 })
+
+test('after an upgrade to Docker 28, our network is created again instead of getting rules', () => {
+  const ruleset = rules(
+    ...called('FORWARD', 'DOCKER-USER', '-j RETURN'),
+    ...called('FORWARD', 'DOCKER', '! -i docker-flannel -o docker-flannel -j DROP'),
+    ...['*raw', ':PREROUTING ACCEPT', '-A PREROUTING -d 10.244.1.130/32 ! -i docker-flannel -j DROP'],
+  )
+  const recreation = { kind: 'fault', opening: remedyWithCommands('flannelette docker-network') }
+  expect(findDropCauses(pods('docker-flannel'), ruleset)).toMatchObject([recreation, recreation])
+})
+
+test('the isolation that Podman 6 has by default stops only packets to another network of Podman', () => {
+  const ruleset = rules(
+    ...called('FORWARD', 'NETAVARK_ISOLATION_1', '-i podman1 ! -o podman1 -j NETAVARK_ISOLATION_3'),
+    ':NETAVARK_ISOLATION_3 -',
+    ...['podman1', 'podman2'].map((bridge) => `-A NETAVARK_ISOLATION_3 -o ${bridge} -j DROP`),
+  )
+  expect(findDropCauses(pods('podman1'), ruleset)).toEqual([])
+  const [flow] = pods('podman1')
+  expect(findDropCauses([{ ...flow!, packet: { ...flow!.packet, outputDevice: 'podman2' } }], ruleset)).toMatchObject([
+    { opening: null, remedy: remedyMatching('--opt isolate=false') },
+  ])
+})

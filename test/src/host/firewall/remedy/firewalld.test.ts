@@ -3,15 +3,18 @@ import { expect, test } from 'vitest'
 import { parsePrefix } from '../../../../../dataplane/index.ts'
 import { firewalldSteps } from '../../../../../src/host/firewall/remedy/firewalld.ts'
 import { passagesOf } from '../../../../../src/host/firewall/remedy/passage.ts'
-import { outsideFlow, podFlows, relayedFlows } from '../../../../../src/host/flows.ts'
+import { type Flow, outsideFlow, podFlows, relayedFlows } from '../../../../../src/host/flows.ts'
 import { commandsOfSteps } from '../../../../support/commands/remedy-steps.ts'
+import { savedRules } from '../../../../support/firewall/described-host.ts'
 
-const RULE = { program: 'nft', table: 'inet firewalld', chain: 'filter_FWD_public', position: 1, text: 'reject' }
+function commandsFor(flows: readonly Flow[], ruleset = savedRules('ipv4')): string[] {
+  return commandsOfSteps(firewalldSteps({ passages: passagesOf(flows), packet: flows[0]!.packet, ruleset }))
+}
 
 function remedyFor(bridge: string, device: string): string {
   const pods = { family: 'ipv4', network: parsePrefix('10.244.0.0/16')!, bridge } as const
   const flows = [...podFlows(pods, { device, gateway: null }), outsideFlow(pods, 'eth0')]
-  return commandsOfSteps(firewalldSteps(passagesOf(flows), RULE)).join('\n')
+  return commandsFor(flows).join('\n')
 }
 
 test.each([
@@ -35,7 +38,7 @@ test("Docker's bridge is taken out of the zone", () => {
 
 test('a hub forwards only within the pod network', () => {
   const [network, from, to] = ['10.244.0.0/16', '10.244.2.0/24', '10.244.3.0/24'].map((text) => parsePrefix(text)!)
-  const commands = commandsOfSteps(firewalldSteps(passagesOf(relayedFlows(network!, 'flannel-wg', from!, to!)), RULE))
+  const commands = commandsFor(relayedFlows(network!, 'flannel-wg', from!, to!))
   expect(commands.filter((command) => command.endsWith(" accept'"))).toEqual([
     expect.stringContaining('source address=10.244.0.0/16 destination address=10.244.0.0/16 accept'),
   ])

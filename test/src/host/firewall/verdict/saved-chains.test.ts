@@ -2,7 +2,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { expect, test } from 'vitest'
-import { savedFileOf } from '../../../../../src/host/firewall/verdict/saved-chains.ts'
+import { readSavedRules } from '../../../../../src/host/firewall/verdict/saved-chains.ts'
 import { temporaryDirectory } from '../../../../support/host/temporary-directory.ts'
 
 const INPUT = { program: 'nft', table: 'inet filter', chain: 'input' }
@@ -28,20 +28,21 @@ test.each([
   ['has it in another table', `table inet filter {}\n${DEFINITION.replace('filter', 'other')}`, false],
 ])('a file of nft that %s', (_, text, isSaved) => {
   const root = rootWith({ ...NFTABLES_UNIT, 'nftables.conf': text, 'nftables.d/own.nft': DEFINITION })
-  expect(savedFileOf(INPUT, root)).toBe(isSaved ? '/etc/nftables.conf' : undefined)
+  expect(readSavedRules(INPUT, root)?.file).toBe(isSaved ? `${root}/etc/nftables.conf` : undefined)
 })
 
 test("Debian's file counts only if its unit is enabled", () => {
-  expect(savedFileOf(INPUT, rootWith({ 'nftables.conf': DEFINITION }))).toBeUndefined()
+  expect(readSavedRules(INPUT, rootWith({ 'nftables.conf': DEFINITION }))).toBeUndefined()
 })
 
-test('a file of iptables has the chains that it declares, in their tables', () => {
+test('a file of iptables has the rules of its tables, and of no other', () => {
   const root = rootWith({
     'systemd/system/multi-user.target.wants/netfilter-persistent.service': '',
     'iptables/rules.v4': '*nat\n:OUTPUT ACCEPT [0:0]\nCOMMIT\n*filter\n:INPUT DROP [0:0]\nCOMMIT\n',
   })
-  const fileOf = (program: string, chain: string) => savedFileOf({ program, table: 'filter', chain }, root)
-  expect(fileOf('iptables', 'INPUT')).toBe('/etc/iptables/rules.v4')
-  expect(fileOf('iptables', 'OUTPUT')).toBeUndefined()
-  expect(fileOf('ip6tables', 'INPUT')).toBeUndefined()
+  const linesOf = (program: string, table: string) =>
+    readSavedRules({ program, table, chain: 'OUTPUT' }, root)?.lines.map(({ text }) => text)
+  expect(linesOf('iptables', 'filter')).toEqual(['*filter', ':INPUT DROP [0:0]', 'COMMIT'])
+  expect(linesOf('iptables', 'raw')).toBeUndefined()
+  expect(linesOf('ip6tables', 'filter')).toBeUndefined()
 })

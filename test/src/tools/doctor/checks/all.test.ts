@@ -42,6 +42,7 @@ test('finds nothing on a healthy host, and looks at everything', () => {
     'wanted-port',
     'cloud-routes',
     ...ofTunnels,
+    'firewall-unit',
     'port-routes',
     'address-twice',
     'pods-outside',

@@ -171,6 +171,45 @@ testCheck('pods-outside', [
   ],
 ])
 
+const DOCKER_USER = [':DOCKER-USER -', '-A FORWARD -j DOCKER-USER']
+const masqueraded = (...lines: string[]) => ({
+  ...IP_MASQ,
+  ...iptables(...lines, '*nat', ':POSTROUTING ACCEPT', '-A POSTROUTING -j MASQUERADE'),
+})
+const inRaw = (rule: string) => masqueraded('*raw', ':PREROUTING ACCEPT', `-A PREROUTING -i eth0 ${rule} -j DROP`)
+const FROM_OUTSIDE = '-A DOCKER-USER -i eth0 -j DROP'
+
+testCheck('pods-outside', [
+  [
+    'DOCKER-USER drops the replies',
+    masqueraded(...DOCKER_USER, FROM_OUTSIDE),
+    'warning',
+    /reply from .* DOCKER-USER rule 1/,
+  ],
+  [
+    'DOCKER-USER spares the replies',
+    masqueraded(...DOCKER_USER, '-A DOCKER-USER -m conntrack --ctstate ESTABLISHED -j RETURN', FROM_OUTSIDE),
+    'ok',
+    'masqueraded',
+  ],
+  ['a rule before NAT drops packets for pod addresses', inRaw('-d 10.0.0.0/8'), 'ok', 'masqueraded'],
+  ['a rule drops reserved sources', inRaw('-s 203.0.113.0/24'), 'note', 'applies only to'],
+])
+
+test.each([
+  ['itself', [FROM_OUTSIDE]],
+  ['a chain that it calls', [':closed -', '-A DOCKER-USER -j closed', '-A closed -i eth0 -j DROP']],
+])('the remedy for replies goes into DOCKER-USER, which drops them in %s, and admits nothing else', (_, rules) => {
+  const facts = healthy(masqueraded(...DOCKER_USER, '-A DOCKER-USER -s 198.51.100.9/32 -j DROP', ...rules))
+  expect(findingsOf('pods-outside', facts).flatMap(commandsOfSteps)).toEqual([
+    'iptables -I DOCKER-USER 2 -i eth0 -o cni0 -d 10.244.0.0/16 -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT',
+  ])
+})
+
+testCheck('firewall-unit', [
+  ['a failed unit', { failedFirewallUnits: ['nftables.service'] }, 'warning', 'nftables.service has failed'],
+])
+
 test('a rule against outside DNS alone is a note that is shown', () => {
   const facts = healthy({ ...IP_MASQ, ...iptables('-A FORWARD -p udp -m udp --dport 53 -j DROP') })
   expect(findingsOf('pods-outside', facts)[0]).toMatchObject({ severity: 'note', isAlwaysShown: true })
@@ -236,6 +275,17 @@ testCheck('route-lookup', [
   ['a detour that was not probed', { ...routing('tunnel', VPN), survey: null }, 'warning', 'not to eth0'],
   ['no route to a peer', { ...routing('tunnel', {}), survey: null }, 'error', 'has no route'],
 ])
+
+test('the exception from a policy rule covers the whole link, and lasts or says that it does not', () => {
+  const remedyUnder = (rule: PolicyRule) =>
+    findingsOf('route-lookup', healthy({ ...routing('tunnel', { ...VPN, rule }), survey: null }))[0]!.remedy
+  const exception = 'ip rule add to 192.0.2.0/24 lookup main priority 5269'
+  expect(remedyUnder(VPN.rule)).toEqual(remedyWithCommands(exception))
+  expect(remedyUnder(VPN.rule)).toEqual(remedyMatching('only the running kernel'))
+  const lasting = remedyUnder({ ...VPN.rule, hasUnits: true })
+  expect(commandsOfSteps(lasting)).toEqual([exception, expect.stringMatching(`ExecStart=${exception}.* enable `)])
+  expect(lasting).not.toEqual(remedyMatching('only the running kernel'))
+})
 
 const UFW = [':INPUT DROP', ':FORWARD DROP', ':ufw-before-input -', '-A INPUT -j ufw-before-input']
 const STORE = { storePorts: [2479, 2480] } as const

@@ -37,6 +37,19 @@ export function memoizeByObject<Key extends object, Result>(compute: (key: Key) 
   }
 }
 
+/** Caches the result of `compute` (never `undefined`) per text, and starts anew once it has `capacity` of them. */
+export function memoizeByText<Result>(compute: (text: string) => Result, capacity: number): (text: string) => Result {
+  const known = new Map<string, Result>()
+  return (text) => {
+    const before = known.get(text)
+    if (before !== undefined) return before
+    if (known.size >= capacity) known.clear()
+    const result = compute(text)
+    known.set(text, result)
+    return result
+  }
+}
+
 /** Keeps an expensive reading for `lifetimeMs` after it has settled. */
 export function cached<T>(read: () => Promise<T>, lifetimeMs: number): () => Promise<T> {
   let reading: Promise<T> | null = null

@@ -21,6 +21,8 @@ export interface CommandOptions {
   readonly timeoutMs?: number | undefined
   /** The program gets SIGTERM once it has printed more characters than this. Default: no limit. */
   readonly maxOutput?: number | undefined
+  /** Only the lines of the output that match are kept. Default: all output. */
+  readonly onlyLines?: RegExp | undefined
   /** Kills the program when it fires. */
   readonly signal?: AbortSignal | undefined
 }
@@ -88,8 +90,9 @@ export function attempt(argv: readonly string[], options: CommandOptions = {}): 
     child.on('error', (cause) => reject(startFailure(program, argv, cause)))
     let stdout = ''
     let stderr = ''
+    const select = options.onlyLines === undefined ? (text: string) => text : lineSelector(options.onlyLines)
     child.stdout?.setEncoding('utf8').on('data', (text: string) => {
-      stdout += text
+      stdout += select(text)
       if (stdout.length > (options.maxOutput ?? Number.POSITIVE_INFINITY)) child.kill('SIGTERM')
     })
     child.stderr?.setEncoding('utf8').on('data', (text: string) => {
@@ -104,6 +107,16 @@ export function attempt(argv: readonly string[], options: CommandOptions = {}): 
     })
     child.stdin?.end(options.input)
   })
+}
+
+/** Returns a function that takes the pieces of a text, and returns the complete lines that match. */
+function lineSelector(pattern: RegExp): (piece: string) => string {
+  let unfinished = ''
+  return (piece) => {
+    const lines = (unfinished + piece).split('\n')
+    unfinished = lines.pop()!
+    return lines.flatMap((line) => (pattern.test(line) ? `${line}\n` : [])).join('')
+  }
 }
 
 /**

@@ -29,18 +29,29 @@ export async function readNetworkSettings(
   links: readonly LinkInfo[],
   where: InNamespace,
 ): Promise<Map<string, string>> {
+  if (where.namespace !== undefined) return readInNamespace(pathsFor(links), where)
+  const settings = new SettingsOnDemand()
+  for (const path of pathsFor(links.filter(({ linkinfo }) => linkinfo?.info_slave_kind !== 'bridge')))
+    settings.get(path)
+  return settings
+}
+
+function pathsFor(links: readonly LinkInfo[]): string[] {
   const paths = [...OF_HOST]
   for (const device of ['all', ...links.map(({ ifname }) => ifname)]) {
     for (const family of IP_FAMILIES)
       paths.push(...OF_DEVICE[family].map((name) => `net/${family}/conf/${device}/${name}`))
   }
-  if (where.namespace !== undefined) return readInNamespace(paths, where)
-  const settings = new Map<string, string>()
-  for (const path of paths) {
-    const value = orNull(() => readFileSync(`/proc/sys/${path}`, 'latin1'))
-    if (value !== null) settings.set(path, value.trim())
+  return paths
+}
+
+/** Reads a setting when it is first asked for. Each pod adds a port to a bridge, and the settings of a port rarely matter. */
+class SettingsOnDemand extends Map<string, string> {
+  override get(path: string): string | undefined {
+    const value = super.get(path) ?? orNull(() => readFileSync(`/proc/sys/${path}`, 'latin1').trim()) ?? undefined
+    if (value !== undefined) this.set(path, value)
+    return value
   }
-  return settings
 }
 
 /** grep prints `FILE:VALUE`, and the name of a device has no colon. */

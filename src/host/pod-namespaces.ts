@@ -13,6 +13,8 @@ interface PodEnd {
   readonly link: LinkInfo
 }
 
+type PodEnds = Map<LinkInfo, Partial<PodEnd>>
+
 /** An entry of `ip netns list`. */
 interface NamespaceId {
   readonly name: string
@@ -37,10 +39,40 @@ export function inPodNamespace(netns: string, argv: readonly string[]): string[]
 }
 
 /** An end lacks its link if the pod has ended, or if this process may not enter its namespace. Never rejects. */
-export async function readPodEnds(
-  ports: readonly LinkInfo[],
-  where: InNamespace,
-): Promise<Map<LinkInfo, Partial<PodEnd>>> {
+export async function readPodEnds(ports: readonly LinkInfo[], where: InNamespace): Promise<PodEnds> {
+  const asked = where.namespace === undefined ? await askKernelForEnds(ports).catch(() => null) : null
+  return asked ?? enterPods(ports, where)
+}
+
+/** Enters no pod. Rejects without koffi, without the right, and before Linux 4.20. */
+async function askKernelForEnds(ports: readonly LinkInfo[]): Promise<PodEnds> {
+  const { linksIn, namespaceId } = await import('./pod-links.native.ts')
+  const paths = new Map<number | null | undefined, string>()
+  const identify = (path: string): void => {
+    const id = orNull(() => namespaceId(path))
+    if (!paths.has(id)) paths.set(id, path)
+  }
+  pathsIn(NAMED_NAMESPACES).forEach(identify)
+  if (!ports.every((port) => paths.has(port.link_netnsid))) unnamedNamespaces().forEach(identify)
+  const ends: PodEnds = new Map()
+  for (const port of ports) {
+    const netns = paths.get(port.link_netnsid)
+    if (netns === undefined) continue
+    const link = linksIn(port.link_netnsid!).find((candidate) => arePair(port, candidate))
+    ends.set(port, link === undefined ? { netns } : { netns, link })
+  }
+  return ends
+}
+
+function arePair(port: LinkInfo, link: LinkInfo): boolean {
+  return link.ifindex === port.link_index && link.link_index === port.ifindex
+}
+
+function pathsIn(folder: string): string[] {
+  return (orNull(() => namesIn(folder)) ?? []).map((name) => join(folder, name))
+}
+
+async function enterPods(ports: readonly LinkInfo[], where: InNamespace): Promise<PodEnds> {
   const named = await showJson<NamespaceId>('ip', ['netns', 'list'], where).catch(() => [])
   const paths = new Map(named.map(({ id, name }) => [id, join(NAMED_NAMESPACES, name)]))
   const unnamed = ports.every((port) => paths.has(port.link_netnsid)) ? [] : unnamedNamespaces()
@@ -49,11 +81,11 @@ export async function readPodEnds(
     readLinks([...new Set(ports.flatMap((port) => paths.get(port.link_netnsid) ?? []))]),
     readLinks(unnamed.filter((path) => path.startsWith(DOCKER_NAMESPACES))),
   ])
-  const ends = new Map<LinkInfo, Partial<PodEnd>>()
+  const ends: PodEnds = new Map()
   for (const port of ports) {
     const path = paths.get(port.link_netnsid)
     const candidates = path === undefined ? ofDocker : identified.filter(({ netns }) => netns === path)
-    const end = candidates.find(({ link }) => link.ifindex === port.link_index && link.link_index === port.ifindex)
+    const end = candidates.find(({ link }) => arePair(port, link))
     if (end !== undefined) ends.set(port, end)
     else if (path !== undefined) ends.set(port, { netns: path })
   }
@@ -62,7 +94,6 @@ export async function readPodEnds(
 
 /** Returns one path for each namespace of Docker or of a process that `ip netns` does not list. */
 function unnamedNamespaces(): string[] {
-  const pathsIn = (folder: string) => (orNull(() => namesIn(folder)) ?? []).map((name) => join(folder, name))
   const inodeOf = (path: string) => orNull(() => statSync(path).ino)
   const processes = pathsIn('/proc').filter((folder) => /^\/proc\/\d+$/.test(folder))
   const seen = new Set(['/proc/self/ns/net', ...pathsIn(namespacesDirectory())].map(inodeOf))

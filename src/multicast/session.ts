@@ -6,6 +6,7 @@ import { FlanneletteError, withRemedy } from '../base/errors.ts'
 import type { Log } from '../base/log.ts'
 import { sh, step } from '../base/remedy.ts'
 import { findDropCauses } from '../host/firewall/remedy/drop-causes.ts'
+import { readBoundedRuleset } from '../host/firewall/verdict/read-ruleset.ts'
 import { filtersBridged } from '../host/flows.ts'
 import { bridgedPods } from '../host/pod-bridge.ts'
 import { readHost } from '../host/snapshot.ts'
@@ -100,7 +101,7 @@ export class RelaySession {
   }
 
   async #checkFirewall({ network, subnet, tunnel, links, peers }: RelayNode): Promise<void> {
-    const { ruleset, settings } = await readHost(['ruleset', 'settings'])
+    const [ruleset, { settings }] = await Promise.all([readBoundedRuleset(), readHost(['settings'])])
     const bridged = bridgedPods(subnet, links)
       .filter(({ bridge }) => filtersBridged({ links, settings }, bridge, 'ipv4'))
       .map(({ bridge, pod }) => groupFlow(formatPrefix(network), bridge, pod, SAMPLE_GROUP))

@@ -11,7 +11,7 @@ import type { ReadSetting } from '../../host/faults/forwarding.ts'
 import { ContainerRules } from '../../host/firewall/container-rules.ts'
 import { FirewallRules, usableMode } from '../../host/firewall/firewall-rules.ts'
 import type { FamilyNetworks, FirewallMode } from '../../host/firewall/rules.ts'
-import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
+import { readBoundedRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
 import { syncBlackholeRoutes } from '../../host/routes/blackhole-route.ts'
 import { liesWithin } from '../../host/routes/network-overlap.ts'
 import {
@@ -245,7 +245,7 @@ export class HostIntegration implements HostWork {
 
   /** The forward rules have no effect on earlier rules, nor on other base chains. The start does not wait for this. */
   async #warnOfDrops(node: LocalNode): Promise<void> {
-    const ruleset = await readRuleset()
+    const ruleset = await readBoundedRuleset()
     const flows = await readPodFlows(node)
     if (this.#isStopped) return
     const { log, stateDirectory } = this.#options

@@ -10,7 +10,7 @@ import { type CheckResult, Reconciler, SAFETY_CHECK_MS, type Watch } from '../..
 import { hostFailureOf } from '../../host/command.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
 import { misroutingFault, reversePathFault } from '../../host/faults/routes.ts'
-import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
+import { readBoundedRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
 import {
   arrivalOf,
   type Flow,
@@ -97,7 +97,7 @@ export class PolicyRoutingWatch {
     this.#generation = null
     if (rules.every(isOrdinary)) return []
     const readsMarks = rules.some(({ fwmark }) => fwmark !== undefined)
-    const ruleset = readsMarks ? await readRuleset() : { chains: [], bridges: [], unread: [] }
+    const ruleset = readsMarks ? await readBoundedRuleset() : { chains: [], bridges: [], unread: [] }
     const links = await showJson<LinkInfo>('ip', ['address', 'show'])
     const report = this.#options.report()
     this.#generation = report.peers.generation

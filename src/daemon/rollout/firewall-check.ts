@@ -8,7 +8,7 @@ import { type NetworkConfig, parseNetworkConfig } from '../../config/network-con
 import type { RunOptions } from '../../config/options.ts'
 import { isInstalled, MissingProgramError } from '../../host/command.ts'
 import { readConfiguredBridges } from '../../host/configured-bridges.ts'
-import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
+import { readBoundedRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
 import { describeRule, type HostRuleset, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
 import { firewallVerdict } from '../../host/firewall/verdict/verdict.ts'
 import { type Flow, outsideFlow, podFlows, podsOfBridges } from '../../host/flows.ts'
@@ -35,7 +35,7 @@ export async function checkFirewallChange(
   if (!hasUsedIptables || !(iptablesForwardRules || ipMasq)) return
   if (!isInstalled('nft')) throw new MissingProgramError('nft')
   if (!iptablesForwardRules) return
-  const ruleset = withoutForwardRules(await readRuleset())
+  const ruleset = withoutForwardRules(await readBoundedRuleset())
   const links = await showJson<LinkInfo>('ip', ['address', 'show'])
   const configured = readConfiguredBridges()
   const { tunnels, underlayInterface } = node

@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs'
 import type { IpFamily } from '../../base/ip-family.ts'
 import { orNull } from '../../base/or-null.ts'
-import { attempt, type InNamespace, isInstalled } from '../command.ts'
+import { attempt, type InNamespace, isInstalled, MissingProgramError } from '../command.ts'
 import {
   type Chain,
   type ChainListing,
@@ -19,6 +19,8 @@ import {
   printedForm,
   type Repair,
 } from './iptables-text.ts'
+import { readTableSizes } from './large-tables.ts'
+import type { NftChainHead } from './nft-census.native.ts'
 import { KernelRefusal, programFailure, runProgram } from './program-failure.ts'
 import {
   type Firewall,
@@ -33,6 +35,9 @@ import {
 const LOCK_WAIT_S = 5
 /** Exit code for a missing chain; other codes are failures (3: no such table, 4: the lock). */
 const NO_CHAIN = 1
+/** All our chains begin with this, and our rules in a base chain lead to one of them or have flanneld's comment. */
+const OWN_PREFIX = 'FLANNEL'
+const OWN_LINE = /FLANNEL|flanneld/
 const RULE_SETS: readonly RuleSetName[] = ['masquerade', 'forward']
 
 export type IptablesVariant = 'nft' | 'legacy'
@@ -95,11 +100,13 @@ export class Iptables implements Firewall {
   async instances(): Promise<readonly number[]> {
     const found = new Set<number>()
     for (const table of ['nat', 'filter']) {
-      if (!(await this.#mayList(table))) continue
-      const { exitCode, stdout } = await attempt(await this.#listCommand(table), this.#where)
-      // The chains of a table that cannot be listed as a whole may still be listed one by one.
-      if (exitCode !== 0) found.add(1)
-      for (const instance of instancesInListing(stdout)) found.add(instance)
+      const lines = await this.listOwnLines(table).catch((error: unknown) => {
+        if (error instanceof MissingProgramError) throw error
+        // The chains of a table that cannot be listed as a whole may still be listed one by one.
+        found.add(1)
+        return []
+      })
+      for (const instance of instancesInListing(lines.join('\n'))) found.add(instance)
     }
     return [...found]
   }
@@ -136,10 +143,19 @@ export class Iptables implements Firewall {
     return repairs.length === 0 ? [] : [await this.#command(repairs)]
   }
 
-  /** Returns the chains and rules of a table as `-S` prints them, and creates no table. @throws FlanneletteError */
-  async listTable(table: string): Promise<string[]> {
+  /**
+   * Returns the lines of `-S` that name flannel or flannelette, and creates no table. Of a large table it lists only our chains and
+   * the base chains, if the variant can. @throws FlanneletteError
+   */
+  async listOwnLines(table: string): Promise<string[]> {
     if (!(await this.#mayList(table))) return []
-    return (await runProgram(await this.#listCommand(table), this.#where)).split('\n')
+    const argv = await this.#listCommand(table)
+    const chains = await this.#chainsOfLargeTable(table)
+    let listing = ''
+    for (const command of chains?.map(({ name }) => [...argv, name]) ?? [argv]) {
+      listing += await runProgram(command, { ...this.#where, onlyLines: OWN_LINE })
+    }
+    return listing.split('\n')
   }
 
   /** Returns the command that adds the rules of its input, and waits for the lock. */
@@ -192,9 +208,20 @@ export class Iptables implements Firewall {
 
   /** Listing a table creates it in the legacy variant (and a nat table slows down every connection). */
   async #mayList(table: string): Promise<boolean> {
+    return !(await this.#isLegacy()) || (await legacyTables(this.#family, this.#where)).includes(table)
+  }
+
+  async #isLegacy(): Promise<boolean> {
     const { alternative } = this.#options
-    const isLegacy = alternative ? alternative === '-legacy' : (await this.variant()) === 'legacy'
-    return !isLegacy || (await legacyTables(this.#family, this.#where)).includes(table)
+    return alternative ? alternative === '-legacy' : (await this.variant()) === 'legacy'
+  }
+
+  /** The legacy variant reads a whole table for any of its chains, so nothing is gained there. */
+  async #chainsOfLargeTable(name: string): Promise<NftChainHead[] | undefined> {
+    if (await this.#isLegacy()) return undefined
+    const family = NETFILTER_NAMES[this.#family]
+    const [table] = (await readTableSizes(this.#where, (each) => each.family === family && each.name === name)) ?? []
+    return table?.hasManyRules ? table.chains(OWN_PREFIX) : undefined
   }
 
   async #listCommand(table: string): Promise<string[]> {

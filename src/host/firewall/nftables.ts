@@ -2,6 +2,7 @@
 
 import type { IpFamily } from '../../base/ip-family.ts'
 import { attempt, type InNamespace } from '../command.ts'
+import { readTableSizes } from './large-tables.ts'
 import { programFailure, runProgram } from './program-failure.ts'
 import {
   type AddressMatch,
@@ -45,7 +46,11 @@ export async function tableRemovals(
   where: InNamespace,
   isRemoved: (instance: number) => boolean,
 ): Promise<FirewallCommand[]> {
-  const listing = await runProgram(['nft', 'list', 'tables'], where)
+  // For `list tables`, nft 1.0.6 loads every rule of the host.
+  const tables = await readTableSizes(where, ({ name }) => name.startsWith('flannel-'))
+  const listing =
+    tables?.map(({ family, name }) => `table ${family} ${name}`).join('\n') ??
+    (await runProgram(['nft', 'list', 'tables'], where))
   return [...listing.matchAll(/^table (?:ip flannel-ipv4|ip6 flannel-ipv6)(?:-([2-9]|[1-9]\d+))?$/gm)]
     .filter(([, instance]) => isRemoved(Number(instance ?? 1)))
     .map(([table]) => ({ argv: ['nft', 'delete', ...table.split(' ')] }))

@@ -2,6 +2,7 @@
 // which rule has led there: the rules are read only to name that one.
 import { containsPrefix } from '../../../dataplane/index.ts'
 import type { IpFamily } from '../../base/ip-family.ts'
+import { memoizeByText } from '../../base/memoize.ts'
 import type { InNamespace } from '../command.ts'
 import { ipFamilies, showJson } from '../ip.ts'
 import type { DescribedPacket } from '../packet.ts'
@@ -104,10 +105,14 @@ function selects(rule: PolicyRule, { packet, mark = 0, boundDevice }: RouteQuery
   )
 }
 
+/** The tools compare each address with those of all pods and peers. */
+const parseKnownDestination = memoizeByText(parseDestination, 4096)
+
 /** Returns whether a prefix, as `ip` prints it, contains the address. */
 export function covers(prefix: string, address = ''): boolean {
   if (prefix === 'all' || prefix === 'default') return true
-  const [outer, inner] = [prefix, address].map((text) => parseDestination(text))
+  const outer = parseKnownDestination(prefix)
+  const inner = parseKnownDestination(address)
   return outer != null && inner != null && containsPrefix(outer, inner)
 }
 

@@ -60,7 +60,7 @@ function jumpRemovals(present: readonly string[]): string[] {
 async function changes(iptables: Iptables, linesFor: LinesFor): Promise<FirewallCommand[]> {
   let input = ''
   for (const table of TABLES) {
-    const present = (await iptables.listTable(table)).filter((line) => line.split(' ').includes(CHAIN))
+    const present = (await iptables.listOwnLines(table)).filter((line) => line.split(' ').includes(CHAIN))
     const lines = linesFor(table, present)
     if (lines.length > 0) input += `*${table}\n${lines.join('\n')}\nCOMMIT\n`
   }

@@ -78,7 +78,7 @@ export async function recordedStack(tables: Tables, live?: KernelQueries): Promi
     ...parts,
     routes: { ipv4: parts.routes, ipv6: [] },
     settings: new Map(parts.settings),
-    ruleset: { chains: nftChains({ json, text }), bridges: ['cni0', 'podman1'], unread: [] },
+    ruleset: { chains: nftChains([{ json, text }]), bridges: ['cni0', 'podman1'], unread: [] },
   }
   const respond = async <T>(query: string, ask: (kernel: KernelQueries) => Promise<T>): Promise<T> => {
     const known = responses.find(([recorded]) => recorded === query)

@@ -3,7 +3,7 @@
 import { release } from 'node:os'
 import { isKernelAtLeast } from '../../../../dataplane/internal.ts'
 import { unsupportedFeature } from '../../../../dataplane/linux.ts'
-import { readRuleset } from '../../../host/firewall/verdict/read-ruleset.ts'
+import { readBoundedRuleset } from '../../../host/firewall/verdict/read-ruleset.ts'
 import { readFeatures } from '../../../host/interface.ts'
 import { type TapVerdict, type TunnelGsoOptions, TunnelGsoSupervisor } from './tunnel-gso.ts'
 import {
@@ -49,7 +49,7 @@ async function evaluateRequested(options: TunnelGsoOptions, device: TunnelGsoTap
   if (slower !== null) return { blocker: slower }
   const name = await device.repair()
   const peers = peerAddressesOf(options.peers().slice(0, MAX_TAP_PEERS), node)
-  const blocker = await forwardingBlocker(name, node, peers, await readRuleset())
+  const blocker = await forwardingBlocker(name, node, peers, await readBoundedRuleset())
   return blocker === null ? { blocker, holds: () => !hasNewRules() } : { blocker }
 }
 
@@ -62,7 +62,7 @@ async function evaluateAutomatic(options: TunnelGsoOptions, device: TunnelGsoTap
   const gaining = await gainingPeers(node, options.peers())
   if (gaining === null) return { blocker: `on ${node.underlayInterface} it is faster only towards kernel hosts` }
   const hasNewRules = device.watchRules()
-  const ruleset = await readRuleset()
+  const ruleset = await readBoundedRuleset()
   const blocker =
     (await pathDifference(node, peers, ruleset)) ??
     (await forwardingBlocker(await device.repair(), node, peers, ruleset))

@@ -1,11 +1,8 @@
 // The connections that the kernel tracks in this network namespace (linux/netfilter/nfnetlink_conntrack.h). Few hosts have
 // conntrack(8), and many kernels lack /proc/net/nf_conntrack. Asking does not switch connection tracking on.
-import * as libc from '../../../../dataplane/io/linux/libc.ts'
-import { HEADER_BYTES, NLM_F_DUMP, sendRequest } from '../../../../dataplane/io/linux/netfilter-socket.ts'
-import { MSG_DONTWAIT } from '../../../../dataplane/io/linux/socket-constants.ts'
+import { askKernel, attribute, ipAddressIn, NETLINK_NETFILTER } from '../../../host/netlink.native.ts'
 
 // The high byte of a message type is NFNL_SUBSYS_CTNETLINK.
-const IPCTNL_MSG_CT_NEW = 0x0100
 const IPCTNL_MSG_CT_GET = 0x0101
 const CTA = { original: 1, status: 3 } as const
 const CTA_TUPLE = { addresses: 1, protocol: 2 } as const
@@ -13,11 +10,6 @@ const CTA_IP = { v4Source: 1, v4Destination: 2, v6Source: 3, v6Destination: 4 } 
 const CTA_PROTO = { number: 1, destinationPort: 3 } as const
 const IPS_SEEN_REPLY = 2
 const IPS_DST_NAT = 32
-/** The type of an attribute, without the flags in its upper bits. */
-const NLA_TYPE_MASK = 0x3fff
-const ATTRIBUTE_HEADER_BYTES = 4
-/** The kernel puts at most 32 KiB into one datagram of a dump. */
-const BUFFER_BYTES = 32_768
 
 /** The first packet of a connection, before NAT. */
 export interface TrackedConnection {
@@ -32,21 +24,12 @@ export interface TrackedConnection {
 
 /** Visits no connection without CAP_NET_ADMIN, or on a kernel without nf_conntrack_netlink. */
 export function dumpConnections(visit: (connection: TrackedConnection) => void): void {
-  const fd = sendRequest(IPCTNL_MSG_CT_GET, NLM_F_DUMP)
-  if (fd < 0) return
-  const buffer = Buffer.alloc(BUFFER_BYTES)
-  const sender = new Uint8Array(12)
-  // Each read makes the kernel queue the next datagram, so a read that would wait ends the dump.
-  const read = () => libc.recvfrom(fd, buffer, MSG_DONTWAIT, sender)
+  const request = { protocol: NETLINK_NETFILTER, type: IPCTNL_MSG_CT_GET, header: new Uint8Array(4) }
   try {
-    for (let length = read(); length > 0; length = read()) {
-      for (let at = 0; at < length; at += aligned(buffer.readUInt32LE(at))) {
-        if (buffer.readUInt16LE(at + 4) !== IPCTNL_MSG_CT_NEW) return
-        visit(connectionIn(buffer.subarray(at + HEADER_BYTES, at + buffer.readUInt32LE(at))))
-      }
-    }
-  } finally {
-    libc.close(fd)
+    for (const { attributes } of askKernel(request)) visit(connectionIn(attributes))
+  } catch (error) {
+    // Only a refusal of the kernel has a code.
+    if ((error as NodeJS.ErrnoException).code === undefined) throw error
   }
 }
 
@@ -55,7 +38,7 @@ function connectionIn(message: Buffer): TrackedConnection {
   const addresses = attribute(tuple, CTA_TUPLE.addresses)!
   const protocol = attribute(tuple, CTA_TUPLE.protocol)!
   const status = attribute(message, CTA.status)!.readUInt32BE()
-  const address = (v4: number, v6: number) => addressIn(attribute(addresses, v4) ?? attribute(addresses, v6)!)
+  const address = (v4: number, v6: number) => ipAddressIn(attribute(addresses, v4) ?? attribute(addresses, v6)!)
   return {
     source: address(CTA_IP.v4Source, CTA_IP.v6Source),
     destination: address(CTA_IP.v4Destination, CTA_IP.v6Destination),
@@ -64,20 +47,4 @@ function connectionIn(message: Buffer): TrackedConnection {
     hasReply: (status & IPS_SEEN_REPLY) !== 0,
     isRedirected: (status & IPS_DST_NAT) !== 0,
   }
-}
-
-function addressIn(bytes: Buffer): number | bigint {
-  return bytes.length === 4 ? bytes.readUInt32BE() : (bytes.readBigUInt64BE() << 64n) | bytes.readBigUInt64BE(8)
-}
-
-function attribute(attributes: Buffer, type: number): Buffer | undefined {
-  for (let at = 0; at < attributes.length; at += aligned(attributes.readUInt16LE(at))) {
-    if ((attributes.readUInt16LE(at + 2) & NLA_TYPE_MASK) !== type) continue
-    return attributes.subarray(at + ATTRIBUTE_HEADER_BYTES, at + attributes.readUInt16LE(at))
-  }
-  return undefined
-}
-
-function aligned(bytes: number): number {
-  return (bytes + 3) & ~3
 }

@@ -7,7 +7,7 @@ import { SAFETY_CHECK_MS } from '../../../base/reconciler.ts'
 import { steps } from '../../../base/remedy.ts'
 import { readConfiguredBridges } from '../../../host/configured-bridges.ts'
 import { findDropCauses } from '../../../host/firewall/remedy/drop-causes.ts'
-import { readRuleset } from '../../../host/firewall/verdict/read-ruleset.ts'
+import { readBoundedRuleset } from '../../../host/firewall/verdict/read-ruleset.ts'
 import { type Flow, podFlows, podsOfBridges } from '../../../host/flows.ts'
 import { type LinkInfo, showJson } from '../../../host/ip.ts'
 import { type Condition, condition } from '../../../model/status/conditions.ts'
@@ -47,7 +47,7 @@ export class ForwardPolicyCheck {
   }
 
   async #findDrops(): Promise<Condition[]> {
-    const ruleset = await readRuleset()
+    const ruleset = await readBoundedRuleset()
     const flows = await readPodFlows(this.#node)
     const dropped = flows.filter((flow) => !flow.isBridgeAssumed && findDroppingPolicy([flow], ruleset) !== undefined)
     const faults = findDropCauses(dropped, ruleset).filter(({ kind }) => kind === 'fault')

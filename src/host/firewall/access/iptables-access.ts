@@ -78,7 +78,7 @@ async function listAccessChains(
   }
   const lines: string[] = []
   for (const table of TABLES[variant]) {
-    const listed = await iptables.listTable(table)
+    const listed = await iptables.listOwnLines(table)
     for (const line of listed) if (line.split(' ').some(isOurs)) lines.push(`${table} ${line}`)
   }
   return lines.join('\n')

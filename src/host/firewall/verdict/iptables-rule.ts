@@ -20,7 +20,16 @@ import {
   untrack,
 } from './fields.ts'
 import { iptablesTerms, type RuleOption, type RuleTerms } from './rule-terms.ts'
-import { always, matching, type RulesOf, type Statement, setting, translatingFrom, translatingTo } from './ruleset.ts'
+import {
+  always,
+  jumping,
+  matching,
+  type RulesOf,
+  type Statement,
+  setting,
+  translatingFrom,
+  translatingTo,
+} from './ruleset.ts'
 
 /** @param text a line of iptables-save after `-A CHAIN` */
 export function parseIptablesRule(text: string, rulesOf: RulesOf): { statements: Statement[]; terms: RuleTerms } {
@@ -32,7 +41,7 @@ export function parseIptablesRule(text: string, rulesOf: RulesOf): { statements:
     if (flag !== '-j' && flag !== '-g') return [matching(testOf(flag, option))]
     const rules = rulesOf(name)
     if (rules === undefined) return [iptablesTarget(name, options)]
-    return [() => [{ kind: flag === '-j' ? 'jump' : 'goto', rules }]]
+    return [jumping(flag === '-j' ? 'jump' : 'goto', rules)]
   })
   return { statements, terms: iptablesTerms(all, (name) => rulesOf(name) !== undefined) }
 }

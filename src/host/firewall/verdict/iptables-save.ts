@@ -1,8 +1,9 @@
 // The tables and chains in the output of iptables-save and ip6tables-save, of either variant.
 
 import type { IpFamily } from '../../../base/ip-family.ts'
+import { memoizeLast } from '../../../base/memoize.ts'
 import { parseIptablesRule } from './iptables-rule.ts'
-import type { BaseChain, ChainName, ParsedRule } from './ruleset.ts'
+import type { BaseChain, ChainName, ChainRules, ParsedRule, RulesOf } from './ruleset.ts'
 
 export interface SavedChain {
   readonly name: ChainName
@@ -13,19 +14,35 @@ export interface SavedChain {
   readonly lines: string[]
 }
 
-/** @param program the program that changes these rules: `iptables`, `ip6tables-legacy`, … */
-export function parseIptablesSave(listing: string, program: string, family: IpFamily): SavedChain[] {
-  const chains = new Map<string, SavedChain>()
-  let table = ''
-  for (const line of listing.split('\n')) {
-    const [, sign, chain = '', rest = ''] = /^(\*|:|-A )(\S+) ?(.*)$/.exec(line) ?? []
-    if (sign === '*') table = chain
-    if (sign === '-A ') chains.get(`${table} ${chain}`)?.lines.push(rest.trim())
-    if (sign !== ':') continue
-    const [policy = '-'] = rest.split(' ')
-    chains.set(`${table} ${chain}`, { name: { program, table, chain }, family, policy, lines: [] })
+/**
+ * @param program the program that changes these rules: `iptables`, `ip6tables-legacy`, …
+ * @param onlyTable for the output of `iptables -S`, which does not name its table
+ */
+export function parseIptablesSave(listing: string, program: string, family: IpFamily, onlyTable = ''): SavedChain[] {
+  const all: SavedChain[] = []
+  const ofTable = new Map<string, SavedChain>()
+  let table = onlyTable
+  for (const [, sign, chain = '', rest = ''] of listing.matchAll(/^(\*|:|-[ANP] )(\S+) ?([^\n]*)/gm)) {
+    if (sign === '-A ') {
+      ofTable.get(chain)?.lines.push(rest.trim())
+    } else if (sign === '*') {
+      table = chain
+      ofTable.clear()
+    } else {
+      const saved = { name: { program, table, chain }, family, policy: rest.split(' ')[0] || '-', lines: [] }
+      ofTable.set(chain, saved)
+      all.push(saved)
+    }
   }
-  return [...chains.values()]
+  return all
+}
+
+export function savedRules({ name, lines }: SavedChain, rulesOf: RulesOf): ParsedRule[] {
+  const { program, table, chain } = name
+  return lines.map((text, index) => {
+    const { statements, terms } = parseIptablesRule(text, rulesOf)
+    return { name: { program, table, chain, position: index + 1, text, ...terms }, statements }
+  })
 }
 
 /** NF_IP_PRI_* of linux/netfilter_ipv4.h. */
@@ -38,14 +55,13 @@ export function natPriority(hook: string): number {
 
 /** Returns the built-in chains of one listing, whose rules lead to the other chains. */
 export function iptablesChains(saved: readonly SavedChain[]): BaseChain[] {
-  const all = new Map(saved.map(({ name }) => [`${name.table} ${name.chain}`, [] as ParsedRule[]]))
-  return saved.flatMap(({ name, family, policy, lines }): BaseChain[] => {
-    const rulesOf = (chain: string) => all.get(`${name.table} ${chain}`)
-    const rules = rulesOf(name.chain)!
-    for (const text of lines) {
-      const { statements, terms } = parseIptablesRule(text, rulesOf)
-      rules.push({ name: { ...name, ...terms, position: rules.length + 1, text }, statements })
-    }
+  const all = new Map<string, ChainRules>()
+  for (const chain of saved) {
+    const { table } = chain.name
+    const parse = () => savedRules(chain, (target) => all.get(`${table} ${target}`))
+    all.set(`${table} ${chain.name.chain}`, memoizeLast(parse))
+  }
+  return saved.flatMap(({ name, family, policy }): BaseChain[] => {
     if (policy === '-') return []
     const hook = name.chain.toLowerCase()
     const priority = PRIORITIES[name.table] ?? natPriority(hook)
@@ -59,7 +75,7 @@ export function iptablesChains(saved: readonly SavedChain[]): BaseChain[] {
         type,
         priority,
         policy: policy === 'DROP' ? 'drop' : 'accept',
-        rules,
+        rules: all.get(`${name.table} ${name.chain}`)!(),
       },
     ]
   })

@@ -2,26 +2,25 @@
 // iptables' extensions: these rules are taken from iptables-save.
 
 import { IP_FAMILIES, type IpFamily } from '../../../base/ip-family.ts'
+import { memoizeLast } from '../../../base/memoize.ts'
 import { parseToolJson } from '../../command.ts'
 import { NETFILTER_NAMES } from '../rules.ts'
-import { parseIptablesRule } from './iptables-rule.ts'
-import type { SavedChain } from './iptables-save.ts'
+import { type SavedChain, savedRules } from './iptables-save.ts'
 import type { NftExpression } from './nft-expression.ts'
 import { type NftStatement, parseNftStatement, type TableScope } from './nft-statement.ts'
 import { nftTerms } from './rule-terms.ts'
-import type { BaseChain, ChainName, ParsedRule } from './ruleset.ts'
+import { always, type BaseChain, type ChainName, type ChainRules, type ParsedRule } from './ruleset.ts'
 
 export interface NftListing {
-  /** Output of `nft -j list ruleset`. */
+  /** Output of `nft -j list`. */
   readonly json: string
-  /** Output of `nft -a list ruleset`. */
+  /** Output of `nft -a list`. */
   readonly text: string
 }
 
 interface InTable {
   readonly family: string
   readonly table: string
-  readonly handle: number
 }
 
 interface NftChain extends InTable, Partial<Pick<BaseChain, 'hook' | 'type' | 'policy'>> {
@@ -31,6 +30,7 @@ interface NftChain extends InTable, Partial<Pick<BaseChain, 'hook' | 'type' | 'p
 
 interface NftRule extends InTable {
   readonly chain: string
+  readonly handle: number
   readonly expr: readonly NftStatement[]
   readonly comment?: string
 }
@@ -51,47 +51,85 @@ const FAMILIES: Readonly<Record<string, readonly IpFamily[]>> = { ip: ['ipv4'], 
 
 /**
  * Returns the base chains, whose rules lead to the other chains.
+ * @param listings of the whole ruleset, or of some tables and chains
  * @param saved the chains of iptables-nft and ip6tables-nft
  * @throws SyntaxError
  */
-export function nftChains({ json, text }: NftListing, saved: readonly SavedChain[] = []): BaseChain[] {
-  const { nftables: items } = parseToolJson<{ nftables: readonly NftItem[] }>(json)
-  const texts = readText(text)
-  const ofIptables = new Map(
-    saved.map((one) => [`${NETFILTER_NAMES[one.family]} ${one.name.table} ${one.name.chain}`, one]),
-  )
-  const chains = new Map<string, { chain: NftChain; listed: NftRule[]; rules: ParsedRule[] }>()
+export function nftChains(listings: readonly NftListing[], saved: readonly SavedChain[] = []): BaseChain[] {
+  const items = listings.flatMap(({ json }) => parseToolJson<{ nftables: readonly NftItem[] }>(json).nftables)
+  const texts = readText(listings.map(({ text }) => text).join('\n'))
+  const listed = new Map<string, { chain: NftChain; rules: NftRule[] }>()
   const sets = new Map<string, NftExpression[]>()
   for (const { chain, map, set = map } of items) {
-    if (chain) chains.set(idOf(chain, chain.name), { chain, listed: [], rules: [] })
+    if (chain) listed.set(idOf(chain, chain.name), { chain, rules: [] })
     if (set && !texts.changingSets.has(idOf(set, set.name))) sets.set(idOf(set, set.name), set.elem ?? [])
   }
-  for (const { rule } of items) if (rule) chains.get(idOf(rule, rule.chain))?.listed.push(rule)
-  return [...chains].flatMap(([id, { chain, listed, rules }]): BaseChain[] => {
-    const scope: TableScope = {
-      rulesOf: (name) => chains.get(idOf(chain, name))?.rules,
-      elementsOf: (name) => sets.get(idOf(chain, name)),
+  for (const { rule } of items) if (rule) listed.get(idOf(rule, rule.chain))?.rules.push(rule)
+
+  const chains = new Map<string, ChainRules>()
+  const scopeOf = (table: InTable): TableScope => ({
+    rulesOf: (name) => chains.get(idOf(table, name)),
+    elementsOf: (name) => sets.get(idOf(table, name)),
+  })
+  const ofIptables = new Map<string, SavedChain>()
+  for (const one of saved) {
+    const table = { family: NETFILTER_NAMES[one.family], table: one.name.table }
+    const id = idOf(table, one.name.chain)
+    ofIptables.set(id, one)
+    chains.set(
+      id,
+      memoizeLast(() => savedRules(one, scopeOf(table).rulesOf)),
+    )
+  }
+  for (const [id, { chain, rules }] of listed) {
+    if (ofIptables.get(id)?.lines.length !== rules.length) ofIptables.delete(id)
+    chains.set(
+      id,
+      memoizeLast(() => listedRules(rules, ofIptables.get(id), scopeOf(chain), texts.rules)),
+    )
+    for (const target of rules.flatMap(({ expr }) => (expr.at(-1)?.jump ?? expr.at(-1)?.goto)?.target ?? [])) {
+      if (!chains.has(idOf(chain, target))) chains.set(idOf(chain, target), unlistedChain(chain, target))
     }
-    const table = `${chain.family} ${chain.table}`
-    const same = ofIptables.get(id)?.lines.length === listed.length ? ofIptables.get(id) : undefined
-    const name: ChainName = same?.name ?? { program: 'nft', table, chain: chain.name }
-    for (const [index, { handle, expr, comment }] of listed.entries()) {
-      const line = same?.lines[index]
-      const ofLine = line === undefined ? undefined : parseIptablesRule(line, scope.rulesOf)
-      const terms = ofLine?.terms ?? nftTerms(expr, comment)
-      const statements =
-        ofLine !== undefined && expr.some(({ xt }) => xt !== undefined)
-          ? ofLine.statements
-          : expr.flatMap((statement) => parseNftStatement(statement, scope))
-      const text = line ?? texts.rules.get(idOf(chain, handle)) ?? JSON.stringify(expr)
-      rules.push({ name: { ...name, ...terms, position: same ? index + 1 : handle, text }, statements })
-    }
-    if (chain.hook === undefined || texts.dormantTables.has(table)) return []
+  }
+  return [...listed].flatMap(([id, { chain }]): BaseChain[] => {
+    if (chain.hook === undefined || texts.dormantTables.has(`${chain.family} ${chain.table}`)) return []
     const { family, type = 'filter', prio: priority = 0, policy = 'accept' } = chain
+    const name = ofIptables.get(id)?.name ?? nftName(chain, chain.name)
     const hook = family === 'bridge' ? `bridge-${chain.hook}` : chain.hook
     const devices = texts.devices.get(id) ?? null
+    const rules = chains.get(id)!()
     return [{ name, families: FAMILIES[family] ?? IP_FAMILIES, hook, devices, type, priority, policy, rules }]
   })
+}
+
+/** @param same the chain as iptables lists it */
+function listedRules(
+  rules: readonly NftRule[],
+  same: SavedChain | undefined,
+  scope: TableScope,
+  texts: ReadonlyMap<string, string>,
+): ParsedRule[] {
+  const ofLines = same && savedRules(same, scope.rulesOf)
+  return rules.map((rule, index) => {
+    const { chain, handle, expr, comment } = rule
+    const ofLine = ofLines?.[index]
+    if (ofLine !== undefined && expr.some(({ xt }) => xt !== undefined)) return ofLine
+    const statements = expr.flatMap((statement) => parseNftStatement(statement, scope))
+    if (ofLine !== undefined) return { name: ofLine.name, statements }
+    const text = texts.get(idOf(rule, handle)) ?? JSON.stringify(expr)
+    return { name: { ...nftName(rule, chain), position: handle, text, ...nftTerms(expr, comment) }, statements }
+  })
+}
+
+/** A chain of a large table that was not listed may do anything. NAT is taken to leave the packets of the overlay alone. */
+function unlistedChain(caller: NftChain, chain: string): ChainRules {
+  const name = { ...nftName(caller, chain), position: null, text: 'too many rules to list' }
+  const rules = caller.type === 'nat' ? [] : [{ name, statements: [always('unknown')] }]
+  return () => rules
+}
+
+function nftName({ family, table }: InTable, chain: string): ChainName {
+  return { program: 'nft', table: `${family} ${table}`, chain }
 }
 
 function idOf({ family, table }: InTable, name: string | number): string {

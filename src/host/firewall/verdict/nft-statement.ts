@@ -18,6 +18,7 @@ import type { NftTerms } from './rule-terms.ts'
 import {
   always,
   type Effect,
+  jumping,
   matching,
   type RulesOf,
   type Statement,
@@ -93,7 +94,7 @@ export function parseNftStatement(statement: NftStatement, scope: TableScope): S
   if (xt?.type === 'match') return [matching(() => xt.name === 'comment' || undefined)]
   if (xt) return [iptablesTarget(xt.name)]
   const rules = scope.rulesOf((jump ?? goto)?.target ?? '')
-  if (rules !== undefined) return [() => [{ kind: jump ? 'jump' : 'goto', rules }]]
+  if (rules !== undefined) return [jumping(jump ? 'jump' : 'goto', rules)]
   return [PLAIN[Object.keys(statement)[0] ?? ''] ?? always('unknown')]
 }
 

@@ -85,8 +85,15 @@ export type Effect =
   | { readonly kind: 'source'; readonly address: bigint; readonly isStateless: boolean }
   | { readonly kind: 'set'; readonly fields: Partial<PacketFields> }
 
-/** Returns the rules of a chain of the same table; `undefined` if there is no such chain. */
-export type RulesOf = (chain: string) => readonly ParsedRule[] | undefined
+/** Returns the rules of a chain. The first call parses them: a packet meets few of the chains of a large firewall. */
+export type ChainRules = () => readonly ParsedRule[]
+
+/** Finds a chain of the same table; `undefined` if there is no such chain. */
+export type RulesOf = (chain: string) => ChainRules | undefined
+
+export function jumping(kind: 'jump' | 'goto', rules: ChainRules): Statement {
+  return () => [{ kind, rules: rules() }]
+}
 
 /** Returns a statement that has this effect on every packet. */
 export function always(kind: PlainEffect): Statement {

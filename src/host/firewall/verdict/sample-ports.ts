@@ -9,7 +9,10 @@ import { firewallVerdict } from './verdict.ts'
 const MAX_INNER_PORTS = 8
 
 const portsInRules = memoizeByObject((ruleset: HostRuleset): number[] => {
-  const matches = reachableRules(ruleset).flatMap(({ name }) => name.matches ?? [])
+  // The chains behind those of NAT choose by destination, and kube-proxy has thousands.
+  const ofNat = ruleset.chains.flatMap(({ type, rules }) => (type === 'nat' ? rules : []))
+  const others = reachableRules({ ...ruleset, chains: ruleset.chains.filter(({ type }) => type !== 'nat') })
+  const matches = [...others, ...ofNat].flatMap(({ name }) => name.matches ?? [])
   return matches.filter(({ field }) => field === 'sourcePort').flatMap(({ values }) => values.map(Number))
 })
 

@@ -106,7 +106,7 @@ function runRules(rules: readonly ParsedRule[], start: Branch, base?: ChainName)
     base === undefined ? branch : { ...branch, place: { chain: base, index, depth: (branch.place?.depth ?? 0) + 1 } }
   let branches: readonly Branch[] = [start]
   for (const [index, rule] of rules.entries()) {
-    // Most rules of a large chain end at their first match.
+    // Most rules of a large chain end at a match.
     if (branches.every((branch) => branch.at !== 'next' || endsAtOnce(rule, branch))) continue
     if (start.skipped.has(rule.name)) continue
     branches = advance(branches, (branch) => runRule(rule, placed(branch, index)))
@@ -115,8 +115,14 @@ function runRules(rules: readonly ParsedRule[], start: Branch, base?: ChainName)
   return branches.map((branch) => (branch.at === 'next' ? { ...placed(branch, rules.length), at: 'return' } : branch))
 }
 
-function endsAtOnce({ statements: [first] }: ParsedRule, { fields }: Branch): boolean {
-  return first === undefined || first(fields).every(({ kind }) => kind === 'break')
+/** Returns whether a match fails before any statement has acted. The undecided matches before that one then do not matter. */
+function endsAtOnce({ statements }: ParsedRule, { fields }: Branch): boolean {
+  for (const statement of statements) {
+    const effects = statement(fields)
+    if (effects.some(({ kind }) => kind !== 'break' && kind !== 'next')) return false
+    if (effects.every(({ kind }) => kind === 'break')) return true
+  }
+  return statements.length === 0
 }
 
 function runRule({ name, statements }: ParsedRule, start: Branch): readonly Branch[] {

@@ -19,7 +19,7 @@ const MODES = {
     ...iptablesChains(parseIptablesSave(recorded('v4'), 'iptables', 'ipv4')),
     ...iptablesChains(parseIptablesSave(recorded('v6'), 'ip6tables', 'ipv6')),
   ]),
-  nftables: hostWith(nftChains({ json: recorded('jsonl'), text: recorded('nft') })),
+  nftables: hostWith(nftChains([{ json: recorded('jsonl'), text: recorded('nft') }])),
 }
 
 function connection(source: string, destination: string, more: Partial<DescribedPacket> = {}): DescribedPacket {
@@ -124,7 +124,7 @@ describe('other destination NAT', () => {
       { chain: { ...place, name: 'in', type: 'nat', hook: 'prerouting', prio: -100 } },
       { rule: { ...place, chain: 'in', expr: [{ dnat }] } },
     ]
-    expect(targetsOf(hostWith(nftChains({ json: JSON.stringify({ nftables }), text: '' })), packet)).toEqual(targets)
+    expect(targetsOf(hostWith(nftChains([{ json: JSON.stringify({ nftables }), text: '' }])), packet)).toEqual(targets)
   })
 
   test('the filter sees a request and its reply with the address of the endpoint', () => {

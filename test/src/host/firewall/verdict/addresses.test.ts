@@ -28,7 +28,7 @@ function chainWith(hook: string, ...rules: object[][]): HostRuleset {
   const chain = { ...table, name: 'rules', handle: 1, type: 'filter', hook, prio: 0, policy: 'accept' }
   const listed = rules.map((expr, index) => ({ rule: { ...table, chain: 'rules', handle: index + 2, expr } }))
   const json = JSON.stringify({ nftables: [{ chain }, ...listed] })
-  return { chains: nftChains({ json, text: '' }), bridges: [], unread: [] }
+  return { chains: nftChains([{ json, text: '' }]), bridges: [], unread: [] }
 }
 
 test('a rule that sets the source names it, and later rules see it', () => {

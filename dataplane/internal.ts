@@ -17,12 +17,6 @@ export { BACKLOGS } from './settings.ts'
 export { RECORD_FORMAT } from './trace/step-record.ts'
 export { STALL_MS } from './worker/stall-detector.ts'
 
-/** Sends a probe of IP in IP to learn whether a peer refuses the protocol; see io/linux/ipip-open.ts. */
-export async function probeIpip(address: number, peer: number) {
-  const { sendIpipProbe } = await import('./io/linux/ipip-open.ts')
-  return sendIpipProbe(address, peer)
-}
-
 /** A number that changes with every change of nf_tables; `null` if the kernel cannot be asked, also without koffi. */
 export async function nftGeneration(): Promise<number | null> {
   const module = await import('./io/linux/nft-generation.ts').catch(() => null)

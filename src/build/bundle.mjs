@@ -101,6 +101,15 @@ await build({
   output: { file: `${DIRECTORY}/main-load.js`, ...SMALL_TEXT },
 })
 
+// So do the pings of a lab without root.
+await build({
+  input: `${DIRECTORY}/learn/lab/echo-main.js`,
+  platform: 'node',
+  external: INSTALLED,
+  treeshake: { moduleSideEffects: false },
+  output: { file: `${DIRECTORY}/main-echo.js`, codeSplitting: false, ...SMALL_TEXT },
+})
+
 // The CNI plugin is one file, which `flannelette install-cni` copies. CommonJS starts faster.
 await build({
   input: `${DIRECTORY}/cni/main.js`,

@@ -1,37 +1,28 @@
-// Runs `ping` of iputils as a probe: number of responses, round trip, and the ICMP errors of kernels and routers. The
+// A series of echo requests as a probe: number of responses, round trip, and the ICMP errors of kernels and routers. The
 // callers evaluate the result: `flannelette ping`, `flannelette doctor --peers` and the lab's pings.
+import { constants } from 'node:os'
+import { resolve } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
+import { getSystemErrorMap } from 'node:util'
+import { formatAddress } from '../../dataplane/index.ts'
 import { attempt, commandFailure, type InNamespace } from './command.ts'
-import { requireProgram } from './program-faults.ts'
+import { NAMED_NAMESPACES } from './pod-namespaces.ts'
+import type { ProbeOutcome, ProbeTarget } from './probe/probe.ts'
+import { endsOf, type Series, sendSeries } from './probe/prober.ts'
 
-export interface EchoOptions {
+export interface EchoOptions extends Pick<ProbeTarget, 'dontFragment' | 'ttl' | 'pattern'> {
   /** Echo requests, at least 1. */
   readonly count: number
   /** Length of the whole packet in bytes, from {@link echoHeaderBytes} to 65535; default 84 (IPv6: 104), as ping's own. */
   readonly packetBytes?: number
-  /**
-   * True: sets DF, so that no router fragments the packet. False: this kernel and, over IPv4, routers may fragment it.
-   * Absent: the kernel's default for programs, no fragmentation up to the known path MTU.
-   */
-  readonly dontFragment?: boolean
-  /**
-   * Milliseconds to wait for a response; default 1000. Without a response, a series ends this long after its last
-   * request. After a response, ping waits for the rest no longer than twice the longest round trip so far or one
-   * interval, whichever is larger (ping(8), `-W`; iputils' ping_common.c), so that a late last response would look lost.
-   * Requests for which ping did not wait this long are sent once more, unless `anyResponse`.
-   */
+  /** Milliseconds to wait after the last request; default 1000. */
   readonly waitMs?: number
   /** Milliseconds between requests; default 200. */
   readonly intervalMs?: number
-  /**
-   * True if one answer is enough: no request is repeated, and `received` may be too small, but never 0 for that reason.
-   */
+  /** True if the series ends at the first reply. */
   readonly anyResponse?: boolean
   /** Source address; default: the kernel chooses it. */
   readonly source?: string | undefined
-  /** TTL or hop limit, 1 to 255; default: the kernel's. */
-  readonly ttl?: number
-  /** Four bytes that fill the data; default: ping's own. */
-  readonly pattern?: number
   readonly signal?: AbortSignal | undefined
 }
 
@@ -51,6 +42,7 @@ export interface EchoResult {
 /** IP and ICMP headers without options. */
 const ECHO_HEADER_BYTES = 28
 const IPV6_ECHO_HEADER_BYTES = 48
+const DEFAULT_DATA_BYTES = 56
 const DEFAULT_WAIT_MS = 1000
 const DEFAULT_INTERVAL_MS = 200
 
@@ -59,114 +51,85 @@ export function echoHeaderBytes(address: string): number {
   return address.includes(':') ? IPV6_ECHO_HEADER_BYTES : ECHO_HEADER_BYTES
 }
 
-/** @throws FlanneletteError `host-command`, `not-permitted` when ping itself fails */
+export function longestSeriesMs({
+  count,
+  intervalMs = DEFAULT_INTERVAL_MS,
+  waitMs = DEFAULT_WAIT_MS,
+}: EchoOptions): number {
+  return (count - 1) * intervalMs + waitMs
+}
+
+/** @throws FlanneletteError `host-command`, `not-permitted` if neither a socket nor ping(8) can send; the reason of `signal` */
 export async function echo(address: string, options: EchoOptions, where: InNamespace = {}): Promise<EchoResult> {
-  let { result, unanswered } = await sendSeries(address, options, where)
-  // Each round receives at least one more answer, or waits for the whole time.
-  while (unanswered > 0 && options.anyResponse !== true) {
-    const again = await sendSeries(address, { ...options, count: unanswered }, where)
-    result = merged(result, again.result)
-    unanswered = again.unanswered
-  }
-  return result
+  const { count, waitMs = DEFAULT_WAIT_MS, intervalMs = DEFAULT_INTERVAL_MS, packetBytes, signal } = options
+  const { dontFragment, ttl, pattern } = options
+  const dataBytes = packetBytes === undefined ? DEFAULT_DATA_BYTES : packetBytes - echoHeaderBytes(address)
+  const netns = where.namespace === undefined ? undefined : resolve(NAMED_NAMESPACES, where.namespace)
+  const target = { ...endsOf(address, options.source), netns, dataBytes, dontFragment, ttl, pattern }
+  const isEnough = (outcome: ProbeOutcome) =>
+    outcome.kind === 'echo' ? options.anyResponse === true : hasNoRoute(outcome)
+  const series = { count, intervalMs, waitMs, isEnough, signal }
+  const outcomes = await sendSeries(target, series).catch(() => sendWithProgram(target, series))
+  signal?.throwIfAborted()
+  return resultOf(outcomes)
 }
 
-async function sendSeries(address: string, options: EchoOptions, where: InNamespace) {
-  const { count, waitMs = DEFAULT_WAIT_MS, intervalMs = DEFAULT_INTERVAL_MS, packetBytes, dontFragment } = options
-  const argv = [
-    ...['ping', '-n', '-c', String(count), '-W', String(waitMs / 1000), '-i', String(intervalMs / 1000)],
-    ...(packetBytes === undefined ? [] : ['-s', String(packetBytes - echoHeaderBytes(address))]),
-    ...(dontFragment === undefined ? [] : ['-M', dontFragment ? 'do' : 'dont']),
-    ...(options.source === undefined ? [] : ['-I', options.source]),
-    ...(options.ttl === undefined ? [] : ['-t', String(options.ttl)]),
-    ...(options.pattern === undefined ? [] : ['-p', options.pattern.toString(16).padStart(8, '0')]),
-    address,
-  ]
-  const timeoutMs = count * intervalMs + waitMs + 10_000
-  const response = await attempt(argv, { ...where, timeoutMs, signal: options.signal })
-  const output = `${response.stdout}\n${response.stderr}`
-  const result = parseEcho(output)
-  if (result === null) {
-    // BusyBox's ping accepts some of these options, and then prints other lines.
-    if (where.namespace === undefined) await requireProgram('ping')
-    throw commandFailure(argv, response, where.namespace)
-  }
-  return { result, unanswered: unawaitedRequests(output, result, waitMs, intervalMs) }
+/** The errors of a send by the type of the route (ip-route(8)). */
+const WITHOUT_ROUTE: Readonly<Record<number, string>> = {
+  [constants.errno.ENETUNREACH]: 'Network is unreachable',
+  [constants.errno.EHOSTUNREACH]: 'No route to host',
+  [constants.errno.EINVAL]: 'a blackhole route or rule discards it',
+  [constants.errno.EACCES]: 'a prohibit route or rule refuses it',
+  [constants.errno.EADDRNOTAVAIL]: 'this host does not have the source address',
 }
 
-/** A series, and the requests at its end that were sent once more. */
-function merged(first: EchoResult, again: EchoResult): EchoResult {
-  const received = first.received + again.received
-  const spentMs = (first.averageMs ?? 0) * first.received + (again.averageMs ?? 0) * again.received
+function hasNoRoute(outcome: ProbeOutcome | null | undefined): boolean {
+  return outcome?.kind === 'not-sent' && outcome.errno in WITHOUT_ROUTE
+}
+
+function resultOf(outcomes: readonly (ProbeOutcome | null)[]): EchoResult {
+  const times = outcomes.flatMap((outcome) => (outcome?.kind === 'echo' ? outcome.roundTripMs : []))
+  const meanMs = times.reduce((sum, time) => sum + time, 0) / times.length
+  const limit = outcomes.find((outcome) => outcome?.kind === 'too-big')
   return {
-    sent: first.sent,
-    received,
-    averageMs: received === 0 ? null : spentMs / received,
-    tooBig: first.tooBig ?? again.tooBig,
-    refusal: first.refusal === '' ? again.refusal : first.refusal,
+    sent: hasNoRoute(outcomes[0]) ? 0 : outcomes.length,
+    received: times.length,
+    averageMs: times.length === 0 ? null : Number(meanMs.toFixed(3)),
+    tooBig: limit ? { limitBytes: limit.limitBytes, by: limit.by === null ? null : formatAddress(limit.by) } : null,
+    refusal: outcomes.map(refusalText).find((text) => text !== '') ?? '',
   }
+}
+
+function refusalText(outcome: ProbeOutcome | null): string {
+  if (outcome !== null && 'text' in outcome) return `${outcome.text} from ${formatAddress(outcome.by)}`
+  if (outcome?.kind !== 'not-sent') return ''
+  const text = WITHOUT_ROUTE[outcome.errno] ?? getSystemErrorMap().get(-outcome.errno)?.[1] ?? `error ${outcome.errno}`
+  return hasNoRoute(outcome) ? text : text.replace(/^./, (letter) => letter.toUpperCase())
 }
 
 /**
- * Returns the number of requests at the end of a series for which ping may have stopped waiting early: neither they nor
- * a later request had a response, and ping may have waited one interval for the last. 0 for a series without a response,
- * for which ping waits the whole time.
+ * For a user who may open no ICMP socket, and for a host without koffi: ping(8) has the right, and its exit code tells whether a
+ * reply came. The round trip then includes the start of the program, and errors look like silence.
  */
-function unawaitedRequests(output: string, { sent, received }: EchoResult, waitMs: number, intervalMs: number): number {
-  if (received === 0) return 0
-  // Answers arrive in order: a missing response before an answered request is lost. A redirect is not a response.
-  let last = 0
-  for (const [, number] of output.matchAll(/icmp_seq=(\d+) (?!Redirect)/g)) last = Math.max(last, Number(number))
-  // ping prints no number for requests that this host refuses to send.
-  const errors = Number(/\+(\d+) errors/.exec(output)?.[1] ?? 0)
-  const cutShort = Math.ceil(waitMs / intervalMs) - 1
-  return Math.max(0, Math.min(sent - last, sent - received - errors, cutShort))
-}
-
-/** Matches `From 192.0.2.9: icmp_seq=1`, `From fd00:1:: icmp_seq=1`: a colon after an address that may end with two. */
-const FROM_ROUTER = 'From (\\S*?[^:]|\\S*?::):? icmp_seq=\\d+ '
-const ROUTER_LIMIT = new RegExp(`${FROM_ROUTER}(?:Frag needed and DF set \\(mtu = |Packet too big: mtu=)(\\d+)`)
-const ROUTER_REFUSAL = new RegExp(`${FROM_ROUTER}(?!Frag needed|Packet too big|Redirect)([A-Z][^\\n]*?)\\s*$`, 'm')
-
-/** The errors of connect(2) by type of route (ip-route(8)). Over IPv4 ping takes EACCES for a broadcast address. */
-const NOT_SENT: readonly (readonly [RegExp, string])[] = [
-  [/connect: Network is unreachable/, 'Network is unreachable'],
-  [/connect: No route to host/, 'No route to host'],
-  [/connect: Invalid argument/, 'a blackhole route or rule discards it'],
-  [/connect: Permission denied|want to ping broadcast/, 'a prohibit route or rule refuses it'],
-  [/bind.*: Cannot assign requested address/, 'this host does not have the source address'],
-]
-
-/** Reads ping's output, standard error included; `null` when ping could not start to send. */
-export function parseEcho(output: string): EchoResult | null {
-  // Printed before the first request if there is no route; no closing line follows.
-  const unreachable = NOT_SENT.find(([pattern]) => pattern.test(output))?.[1]
-  if (unreachable !== undefined) return { sent: 0, received: 0, averageMs: null, tooBig: null, refusal: unreachable }
-  const counts = /(\d+) packets transmitted, (\d+) received/.exec(output)
-  if (counts === null) return null
-  const times = /= [\d.]+\/([\d.]+)\//.exec(output)
-  return {
-    sent: Number(counts[1]),
-    received: Number(counts[2]),
-    averageMs: times === null ? null : Number(times[1]),
-    tooBig: limitIn(output),
-    refusal: refusalIn(output),
+async function sendWithProgram(target: ProbeTarget, series: Series): Promise<(ProbeOutcome | null)[]> {
+  const { address, source, netns: namespace, dataBytes, dontFragment, ttl, pattern } = target
+  const { count, intervalMs, waitMs, signal } = series
+  const argv = [
+    ...['ping', '-n', '-c', '1', '-W', String(waitMs / 1000), '-s', String(dataBytes)],
+    ...(dontFragment === undefined ? [] : ['-M', dontFragment ? 'do' : 'dont']),
+    ...(source === undefined ? [] : ['-I', formatAddress(source)]),
+    ...(ttl === undefined ? [] : ['-t', String(ttl)]),
+    ...(pattern === undefined ? [] : ['-p', pattern.toString(16).padStart(8, '0')]),
+    formatAddress(address),
+  ]
+  const sendOne = async (_: unknown, index: number): Promise<ProbeOutcome | null> => {
+    await pause(index * intervalMs)
+    const startMs = performance.now()
+    const result = await attempt(argv, { namespace, signal })
+    if (result.exitCode > 1) throw commandFailure(argv, result, namespace)
+    return result.exitCode === 0 ? { kind: 'echo', roundTripMs: performance.now() - startMs } : null
   }
-}
-
-function limitIn(output: string): EchoResult['tooBig'] {
-  const local = /message too long, mtu\s?[=:]\s?(\d+)/i.exec(output)
-  if (local !== null) return { limitBytes: Number(local[1]), by: null }
-  const router = ROUTER_LIMIT.exec(output)
-  return router === null ? null : { limitBytes: Number(router[2]), by: router[1] ?? null }
-}
-
-function refusalIn(output: string): string {
-  const router = ROUTER_REFUSAL.exec(output)
-  if (router !== null) return `${router[2]} from ${router[1]}`
-  const local = /sendmsg: ([^\n]+)/.exec(output)?.[1]
-  if (local === undefined || /too long/i.test(local)) return ''
-  return NOT_SENT.find(([pattern]) => pattern.test(`connect: ${local}`))?.[1] ?? local
+  return Promise.all(Array.from({ length: count }, sendOne))
 }
 
 /** Returns the host that tried to forward the request and so does not have its destination; `null` for other results. */

@@ -11,7 +11,7 @@ export interface ProgramFault {
 }
 
 /** The programs that every node uses, apart from those of the firewall. */
-const NODE_PROGRAMS = ['ip', 'bridge', 'ss', 'ping']
+const NODE_PROGRAMS = ['ip', 'bridge', 'ss']
 /** Before 5.8, `ip -V` prints the date of its release in place of the version. This is the date of 5.0. */
 const OLDEST_IPROUTE_DATE = 190319
 const VERSION_LIMIT_MS = 5000
@@ -33,10 +33,10 @@ async function findFault(program: string): Promise<ProgramFault | null> {
 }
 
 /**
- * For the programs of iproute2 and iputils, which all know `-V`. BusyBox's respond with their usage.
+ * For the programs of iproute2, which all know `-V`. BusyBox's respond with their usage.
  * @throws MissingProgramError also for one that is BusyBox's or too old
  */
-export async function requireProgram(program: string): Promise<void> {
+async function requireProgram(program: string): Promise<void> {
   if (!isInstalled(program)) throw new MissingProgramError(program)
   const { stdout } = await attempt([program, '-V'], { timeoutMs: VERSION_LIMIT_MS })
   const date = /^ip utility, iproute2-ss(\d{6})/.exec(stdout)?.[1]

@@ -14,7 +14,7 @@ const ROWS: readonly (readonly [debianPackage: string, neededBy: string, names: 
   ['iproute2', 'the kernel dataplane', 'bridge'],
   ['iproute2', 'the checks of ports in doctor and why', 'ss'],
   ['iproute2', 'why and the lab', 'tc nstat'],
-  ['iputils-ping', 'the probes of peers in doctor, ping and join', 'ping'],
+  ['iputils-ping', 'bench, and probes without root or koffi', 'ping'],
   ['iptables', 'firewall rules', 'iptables iptables-restore iptables-save ip6tables ip6tables-restore ip6tables-save'],
   ['iptables', 'the image', 'iptables-legacy-save'],
   ['iptables', 'the check of filters in a pod, without nft', 'iptables-nft-save ip6tables-nft-save'],

@@ -9,7 +9,6 @@ import { EADDRNOTAVAIL } from '../../driver/errno.ts'
 import type { BpfProgram } from '../../wire/bpf.ts'
 import * as ipv4 from '../../wire/ipv4.ts'
 import { ACCEPT_NOTHING, shareOfFlows } from './ipip-filter.ts'
-import { PROBE_BYTES } from './ipip-socket.ts'
 import * as libc from './libc.ts'
 import { AF_INET, SOCKADDR_BYTES, socketAddress } from './message-header.ts'
 import { SendErrors } from './send-errors.ts'
@@ -28,9 +27,7 @@ const SOL_IP = 0
 const IP_MTU_DISCOVER = 10
 const PMTUDISC_DONT = 0
 const PMTUDISC_DO = 2
-const SO_ERROR = 4
 const SO_RCVBUF = 8
-const ENOPROTOOPT = 92
 
 export interface IpipSockets {
   /** One for each worker. */
@@ -117,31 +114,4 @@ function attach(fd: number, filter: BpfProgram): void {
 function succeed(step: UdpFailure['step'], result: number): number {
   if (result < 0) throw new OpenFailure(step, -result)
   return result
-}
-
-/** A packet of IP in IP without an inner packet, sent to a peer. An engine counts it as a probe; the kernel ignores it. */
-export interface IpipProbe {
-  /** Closes the socket. Returns whether the peer has answered "protocol unreachable": nothing receives IP in IP there. */
-  end(): boolean
-}
-
-/** Sends the probe from `address`; `null` if that is not possible, as without CAP_NET_RAW or a route. */
-export function sendIpipProbe(address: number, peer: number): IpipProbe | null {
-  const opened: number[] = []
-  try {
-    const fd = openSilent(address, opened)
-    succeed('bind', libc.connect(fd, socketAddress(peer, 0)))
-    succeed('socket', libc.sendto(fd, new Uint8Array(PROBE_BYTES), 0, socketAddress(peer, 0)))
-    return {
-      end: () => {
-        const error = libc.getsockopt(fd, SOL_SOCKET, SO_ERROR)
-        libc.close(fd)
-        return error === ENOPROTOOPT
-      },
-    }
-  } catch (error) {
-    for (const fd of opened) libc.close(fd)
-    if (error instanceof OpenFailure) return null
-    throw error
-  }
 }

@@ -4,7 +4,8 @@ import { checkCount } from '../../base/check-count.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import type { IpFamily } from '../../base/ip-family.ts'
 import { mapConcurrently } from '../../base/serial-queue.ts'
-import { type EchoOptions, echo, echoHeaderBytes } from '../../host/echo.ts'
+import { type EchoOptions, echoHeaderBytes } from '../../host/echo.ts'
+import { echoFrom } from './member-echo.ts'
 
 /** A member of a lab with its namespace, and the address at which other members reach it. */
 export interface Endpoint {
@@ -56,7 +57,7 @@ export async function ping(from: Endpoint, to: Endpoint, options: PingOptions = 
     ...(sizeBytes === undefined ? {} : { packetBytes: sizeBytes + echoHeaderBytes(to.address) }),
     ...(dontFragment === true ? { dontFragment } : {}),
   }
-  const { sent, received, averageMs, refusal } = await echo(to.address, echoOptions, { namespace: from.namespace })
+  const { sent, received, averageMs, refusal } = await echoFrom(from.namespace, to.address, echoOptions)
   if (sent === 0) throw new FlanneletteError('host-command', `${from.name} cannot ping ${to.address}: ${refusal}`)
   return { from: from.name, to: to.name, sent, received, averageMs }
 }

@@ -5,7 +5,7 @@ import { namedFew, pluralize } from '../../base/text.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
 import { BACKENDS } from '../../config/backend-rows.ts'
 import { type Flow, tunnelFlows } from '../../host/flows.ts'
-import { askUdpPort } from '../../host/udp-refusal.ts'
+import { askTunnelPort } from '../../host/probe/prober.ts'
 import { hasKeptFirewall } from '../../model/state/setup-choices.ts'
 import { isHidden } from '../../model/status/hub.ts'
 import { leaseStatus } from '../../model/status/lease-status.ts'
@@ -44,7 +44,7 @@ export function keptFirewalls(stateDirectory: string, nodes: readonly StoredNode
 export async function checkNewTunnelPort(
   facts: PortFacts,
   backend: BackendConfig,
-  ask = askUdpPort,
+  ask = askTunnelPort,
   kept: KeptFirewalls = { isHere: false, peers: [] },
 ): Promise<PortCheck> {
   const flows = newFlows(facts, backend)
@@ -105,7 +105,10 @@ function needingOpenPort(flows: readonly Flow[], { view }: PortFacts, { wireguar
 }
 
 /** Resolves with the hosts and ports that a probe does not reach. */
-async function probePeers(flows: readonly Flow[], ask: typeof askUdpPort): Promise<{ host: string; port: number }[]> {
+async function probePeers(
+  flows: readonly Flow[],
+  ask: typeof askTunnelPort,
+): Promise<{ host: string; port: number }[]> {
   const sent = flows
     .map(({ packet }) => packet)
     .filter((packet) => packet.direction === 'output' && packet.protocol === 'udp')

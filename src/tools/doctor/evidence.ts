@@ -3,13 +3,13 @@
 import { familyOf } from '../../base/ip-family.ts'
 import { CLIENT_PORT, type Flow } from '../../host/flows.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
+import { DISCARD_PORT } from '../../host/probe/probe.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { type Finding, note } from '../node/finding.ts'
 import type { PeerView } from '../node/node-view.ts'
 import type { Facts } from './facts.ts'
 import { type TunnelRow, tunnelRows } from './ping/peer-survey.ts'
 import type { PodSide } from './ping/ping-run.ts'
-import { DISCARD_PORT } from './tcp-probe.ts'
 
 /** If the drop cause of a finding should also have stopped a probe that has passed, the finding becomes a note. */
 export function weighEvidence({ prediction, ...finding }: Finding, facts: Facts): Finding {

@@ -76,7 +76,7 @@ describe('on a host with pods of both families', () => {
     expect(failed).not.toContain('silence')
   })
 
-  test.each(['nft', 'ss', 'ping'])('a %s that crashes makes the report incomplete', async (program) => {
+  test.each(['nft', 'ss'])('a %s that crashes makes the report incomplete', async (program) => {
     const directory = temporaryDirectory()
     writeFileSync(`${directory}/${program}`, '#!/bin/sh\nexit 139\n', { mode: 0o755 })
     const argv = ['env', `PATH=${directory}:${process.env.PATH}`, ...flannelette('doctor')]

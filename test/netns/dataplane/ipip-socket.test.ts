@@ -1,16 +1,17 @@
 // The raw sockets of IP in IP on the real kernel, between two namespaces.
 import { existsSync } from 'node:fs'
-import { release } from 'node:os'
-import { expect, test } from 'vitest'
+import { constants, release } from 'node:os'
+import { expect, onTestFinished, test } from 'vitest'
 import { EMSGSIZE } from '../../../dataplane/driver/errno.ts'
 import { ReceiveSlots } from '../../../dataplane/driver/receive-slots.ts'
 import { SendBatch } from '../../../dataplane/driver/send-batch.ts'
 import { ENGINE_MEMORY_BYTES } from '../../../dataplane/engine/engine.ts'
-import { openIpipSockets, sendIpipProbe } from '../../../dataplane/io/linux/ipip-open.ts'
+import { openIpipSockets } from '../../../dataplane/io/linux/ipip-open.ts'
 import { IpipSocket } from '../../../dataplane/io/linux/ipip-socket.ts'
 import * as libc from '../../../dataplane/io/linux/libc.ts'
 import { PacketMemory } from '../../../dataplane/memory/packet-memory.ts'
 import * as ipv4 from '../../../dataplane/wire/ipv4.ts'
+import { openSockets } from '../../../src/host/probe/probe-sockets.native.ts'
 import { countingBytes, ip, udpPacket, viewOf } from '../../support/engine/packets.ts'
 import { closeAtEnd, inNetwork } from '../../support/host/namespace-socket.ts'
 import { execIn, joinedNamespaces } from '../../support/host/own-namespace.ts'
@@ -127,19 +128,35 @@ test('a full queue counts its losses and sends no ICMP error', async () => {
   expect(execIn(second, 'nstat', '-asz', 'IcmpOutDestUnreachs')).toMatch(/IcmpOutDestUnreachs\s+0\s/)
 })
 
+/** Sends the probe of `flannelette ping` from the first host. The returned function tells whether it was refused. */
+function sendProbe(namespace: string): () => boolean {
+  let isRefused = false
+  const sockets = inNetwork(namespace, () =>
+    openSockets({ protocol: 'ipip', address: THERE, source: HERE }, (_, outcome) => {
+      isRefused ||= outcome?.kind === 'rejected' && outcome.errno === constants.errno.ENOPROTOOPT
+    }),
+  )
+  onTestFinished(sockets.close)
+  sockets.send(0)
+  return () => {
+    sockets.poll()
+    return isRefused
+  }
+}
+
 test('a probe arrives as an empty datagram', async () => {
   const { first, receivers } = twoHosts()
-  const probe = inNetwork(first, () => sendIpipProbe(HERE, THERE))!
+  const isRefused = sendProbe(first)
   await expect.poll(receivers[0]!.receive).toMatchObject([{ packet: new Uint8Array(0), peer: HERE }])
-  expect(probe.end()).toBe(false)
+  expect(isRefused()).toBe(false)
 })
 
 test('an ICMP error of a peer fails no later send, and a probe reports it', async (context) => {
   if (existsSync('/sys/module/tunnel4')) context.skip('not applicable: this kernel has tunnel4, which answers no probe')
   const [first] = joinedNamespaces()
   const [sender] = workersIn(first, HERE)
-  const probe = inNetwork(first, () => sendIpipProbe(HERE, THERE))!
+  const isRefused = sendProbe(first)
   await expect.poll(() => execIn(first, 'nstat', '-asz', 'IcmpInDestUnreachs')).toMatch(/IcmpInDestUnreachs\s+1\s/)
-  expect(probe.end()).toBe(true)
+  expect(isRefused()).toBe(true)
   for (let round = 0; round < 3; round++) expect(sender!.send([udpPacket()]).errno[0]).toBe(0)
 })

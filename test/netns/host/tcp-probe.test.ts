@@ -7,7 +7,7 @@ import { ROOT } from '../../support/rules/source-tree.ts'
 function probeWithStall(namespace: string, awakeMs: number): boolean[] {
   const script = `
     import { execSync } from 'node:child_process'
-    import { probeTcp } from ${JSON.stringify(`${ROOT}/dist/src/tools/doctor/tcp-probe.js`)}
+    import { probeTcp } from ${JSON.stringify(`${ROOT}/dist/src/host/probe/prober.js`)}
     const responses = probeTcp('127.0.0.1', { count: 1 })
     const stall = () => execSync('nft flush ruleset; sleep 1.2')
     if (${awakeMs} === 0) process.nextTick(stall)

@@ -70,17 +70,13 @@ test("BusyBox's ip is named, with the package that replaces it", async (context)
   expect(daemon.messages).toEqual([expect.stringMatching(/`ip` is BusyBox's.*iproute2/)])
 })
 
-test("with BusyBox's ping, doctor --peers says that it could not probe, and not that there are no peers", async (context) => {
+test("with BusyBox's ping, doctor --peers still probes its peers", async (context) => {
   if (!isInstalled('busybox')) context.skip('busybox is not installed')
   const [a, b] = twoHosts()
   await Promise.all([startDaemon(a).ready(1), startDaemon(b).ready(1)])
   const doctor = [...withApplet('ping'), ...flannelette('doctor', '--peers', '--state-dir', a.stateDirectory)]
-  const named = /`ping` is BusyBox's.*iputils-ping/s
   const report = JSON.parse((await attempt([...doctor, '-o', 'json'], a)).stdout)
-  expect(report).toMatchObject({ healthy: false, peers: [], peersNotProbed: expect.stringMatching(named) })
-  expect(report.findings).toContainEqual(
-    expect.objectContaining({ check: 'programs', message: expect.stringContaining("`ping` is BusyBox's") }),
-  )
+  expect(report.peers).toMatchObject([{ vtepMs: expect.any(Number), whole: true }])
 })
 
 test('iproute2 4.20 is named with the version that is needed, by the preflight and by a daemon', async () => {

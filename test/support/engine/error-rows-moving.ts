@@ -16,7 +16,7 @@ import { openPathSockets } from '../../../dataplane/io/linux/udp-open.ts'
 import { UdpSocket } from '../../../dataplane/io/linux/udp-socket.ts'
 import { PacketMemory } from '../../../dataplane/memory/packet-memory.ts'
 import * as virtioNet from '../../../dataplane/wire/virtio-net.ts'
-import { sourceAddress } from '../../../src/tools/doctor/connection-probe.native.ts'
+import { sourceAddress } from '../../../src/host/probe/probe-sockets.native.ts'
 import { type ErrorRow, row, rowsOf } from './error-row.ts'
 import { closes, GRANTED_FD, grantAllBut, scripted } from './scripted-libc.ts'
 

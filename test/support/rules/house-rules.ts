@@ -76,7 +76,6 @@ const SENTENCE = /^(why|reasons?|message|notes?|about|detail|sentence|remedy|war
 /** Files that parse messages of other programs and of the kernel. */
 const READS_OTHER_PROGRAMS: readonly string[] = [
   'src/host/command.ts',
-  'src/host/echo.ts',
   'src/daemon/backend/kernel/vtep-device.ts',
   'src/daemon/backend/routes/peer-routes.ts',
   'src/daemon/store/etcd/failure.ts',

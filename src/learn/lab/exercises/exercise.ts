@@ -5,11 +5,11 @@ import { createInterface } from 'node:readline'
 import { FlanneletteError, usageError } from '../../../base/errors.ts'
 import { sh, step } from '../../../base/remedy.ts'
 import { inNamespace, run } from '../../../host/command.ts'
-import { echo } from '../../../host/echo.ts'
 import { EXERCISE_NAMES, EXERCISES, type ExerciseName } from '../../../tools/web/texts/exercise-catalog.ts'
 import { Lab } from '../lab.ts'
 import { type ExerciseState, ownsLabs, readLabState } from '../lab-state.ts'
 import type { UpContext } from '../lifecycle.ts'
+import { echoFrom } from '../member-echo.ts'
 import type { Endpoint } from '../ping.ts'
 import { checkLabName } from '../plan.ts'
 import { EXERCISE_HOSTS, SCENES, variantOf } from './scenes.ts'
@@ -84,10 +84,9 @@ export async function checkTraffic(lab: Lab): Promise<PairCheck[]> {
 async function checkPair(from: Endpoint, to: Endpoint): Promise<PairCheck> {
   // One response is enough: path MTU discovery may cost a request.
   const options = { count: 3, anyResponse: true, waitMs: WAIT_MS }
-  const where = { namespace: from.namespace }
   const [small, large, tcp] = await Promise.all([
-    echo(to.address, options, where),
-    echo(to.address, { ...options, packetBytes: LARGE_BYTES }, where),
+    echoFrom(from.namespace, to.address, options),
+    echoFrom(from.namespace, to.address, { ...options, packetBytes: LARGE_BYTES }),
     tcpEcho(from, to, LARGE_BYTES, WAIT_MS),
   ])
   return { from: from.name, to: to.name, ping: small.received > 0, largePing: large.received > 0, tcp }

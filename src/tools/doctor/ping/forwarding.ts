@@ -8,12 +8,11 @@ import { memoizeByObject } from '../../../base/memoize.ts'
 import { offsetAddress } from '../../../config/subnet-addresses.ts'
 import { reachableRules } from '../../../host/firewall/verdict/reachable-rules.ts'
 import type { HostRuleset } from '../../../host/firewall/verdict/ruleset.ts'
+import { DISCARD_PORT, isAnswer, type ProbeResponse, type ProbeTarget } from '../../../host/probe/probe.ts'
+import { askTunnelPort, sendProbe, sourceTowards } from '../../../host/probe/prober.ts'
 import { covers } from '../../../host/routes/policy-rules.ts'
-import { askUdpPort } from '../../../host/udp-refusal.ts'
 import { engineBridgeIp, hopsToPeer, type Path } from '../../node/path.ts'
-import type { ProbeResponse, ProbeTarget } from '../connection-probe.native.ts'
-import { DISCARD_PORT } from '../tcp-probe.ts'
-import { isAnswer, isFromPeer, sendProbe } from './send-probe.ts'
+import { isFromPeer } from './probe-sender.ts'
 
 const BLOCKING_CAUSES = {
   unrouted: 'it has no route to them',
@@ -50,6 +49,8 @@ export interface ForwardingQuestion {
   readonly source: string | null
   /** The rules of this host, in which kube-proxy names the endpoints of Services. */
   readonly ruleset: HostRuleset
+  /** True if only a few addresses are tried. */
+  readonly isBrief?: boolean
   readonly signal?: AbortSignal | undefined
 }
 
@@ -63,12 +64,16 @@ const SPREAD_INTERVAL_MS = 300
 /** ARP and neighbour discovery give up after 3 s. The kernel repeats the SYN meanwhile. */
 const NEIGHBOUR_ROUND = { waitMs: 3800, resendMs: 3800 }
 const CONTROL_ROUND = { waitMs: 700, resendMs: 700 }
+/** A search takes the addresses of a /24 in eight groups. Each unused one costs the peer an entry for a neighbour for 3 s. */
+const MAX_SEARCHED = 254
+const SEARCH_WIDTH = 32
+const SEARCH_ROUND = { waitMs: 400, resendMs: 400 }
 /** The ports that a selective firewall most likely admits. */
 const COMMON_PORTS = [53, 80, 443]
 /** Time for the other responses after the first. */
 const SETTLE_MS = 60
 
-/** Takes a round trip if a pod responds, 3 s if none does, and up to 13 s if the peer is silent. */
+/** Takes a round trip if a pod responds, 3 to 7 s if none does, and up to 13 s if the peer is silent. */
 export async function probeForwarding(question: ForwardingQuestion): Promise<PeerForwarding> {
   const { likely, spread } = addressesToTry(question)
   const responses = await collectResponses(question, likely, spread)
@@ -78,16 +83,35 @@ export async function probeForwarding(question: ForwardingQuestion): Promise<Pee
     return { result: 'unknown', text }
   }
   const [pod] = pods
-  if (pod !== undefined) return { result: 'works', text: `the pod ${pod} responds`, pod }
+  if (pod !== undefined) return works(pod)
   const errors = [...responses.values()].filter((response) => isFromPeer(response, question.path))
-  if (errors.some(({ kind }) => kind === 'no-host')) {
-    return { result: 'no-pod', text: 'the peer forwards to its bridge, but no pod was found there' }
-  }
+  if (errors.some(({ kind }) => kind === 'no-host')) return searchPod(question)
   const isRejected = errors.some(({ kind }) => kind === 'rejected')
   if (errors.length > 0 && !isRejected) return blocked('unrouted')
   const selective = await findSelectiveFilter(question, likely, spread[0]!)
   if (selective !== null) return selective
   return isRejected ? blocked('rejected') : explainSilence(question, spread[0]!)
+}
+
+function works(pod: string): PeerForwarding {
+  return { result: 'works', text: `the pod ${pod} responds`, pod }
+}
+
+/** IPAM gives out addresses in turn, so after a few restarts the pods of a host may be anywhere in its subnet. */
+async function searchPod(question: ForwardingQuestion): Promise<PeerForwarding> {
+  const { isBrief, signal } = question
+  const addresses = isBrief ? [] : addressesToSearch(question)
+  for (let start = 0; start < addresses.length; start += SEARCH_WIDTH) {
+    const group = addresses.slice(start, start + SEARCH_WIDTH)
+    const responses = await Promise.all(
+      group.map((address) => sendProbe(targetAt(address, question), { ...SEARCH_ROUND, signal })),
+    )
+    signal?.throwIfAborted()
+    const pod = group[responses.findIndex(isAnswer)]
+    if (pod !== undefined) return works(pod)
+  }
+  const tried = isBrief ? 'at the few addresses that were tried' : `at ${addresses.length} addresses`
+  return { result: 'no-pod', text: `the peer forwards to its bridge, but no pod responds ${tried}` }
 }
 
 /** Resolves with `null` unless the peer forwards other packets. Ports are tried at the unused address, to spare applications. */
@@ -127,21 +151,41 @@ const serviceEndpoints = memoizeByObject((ruleset: HostRuleset): string[] => [
 ])
 
 /** `spread` begins at the end of the subnet, which IPAM uses last. */
-export function addressesToTry({ path, bridgeIp, ruleset }: ForwardingQuestion): Record<'likely' | 'spread', string[]> {
-  const behind = (bridge: string, offset: number) => formatAddress(offsetAddress(parseIpAddress(bridge)!, offset))
-  const broadcast = lastAddress(parseIpPrefix(path.subnet)!)
-  const count = Math.min(Number(BigInt(broadcast) - BigInt(parseIpAddress(bridgeIp)!)) - 1, MAX_SPREAD)
-  const engineIp = engineBridgeIp(path)
+export function addressesToTry(question: ForwardingQuestion): Record<'likely' | 'spread', string[]> {
+  const { path, bridgeIp, ruleset } = question
+  const count = Math.min(addressesBehindBridge(question), MAX_SPREAD)
   const first = Array.from({ length: Math.min(LIKELY_PODS, count) }, (_, index) => behind(bridgeIp, index + 1))
   const endpoints = serviceEndpoints(ruleset).filter((address) => covers(path.subnet, address))
   const spread = Array.from({ length: SPREAD_ADDRESSES }, (_, index) =>
     behind(bridgeIp, count - Math.floor((index * count) / SPREAD_ADDRESSES)),
   )
-  // The peer responds for its own addresses without forwarding.
-  const own = [path.respondingIp, path.bridgeIp, engineIp]
-  const ofPods = (addresses: string[]) =>
-    [...new Set(addresses)].filter((address) => covers(path.subnet, address) && !own.includes(address))
-  return { likely: ofPods([...first, ...endpoints.slice(0, LIKELY_PODS), behind(engineIp, 1)]), spread: ofPods(spread) }
+  const likely = [...first, ...endpoints.slice(0, LIKELY_PODS), behind(engineBridgeIp(path), 1)]
+  return { likely: ofPods(likely, path), spread: ofPods(spread, path) }
+}
+
+/** The pods of a CNI plugin follow the first bridge, and those of an engine the second, so the search follows both in turns. */
+function addressesToSearch(question: ForwardingQuestion): string[] {
+  const { path, bridgeIp } = question
+  const bridges = [bridgeIp, engineBridgeIp(path)]
+  const last = BigInt(parseIpAddress(bridgeIp)!) + BigInt(addressesBehindBridge(question))
+  const inTurns = Array.from({ length: MAX_SEARCHED }, (_, index) => bridges.map((bridge) => behind(bridge, index + 1)))
+  const usable = inTurns.flat().filter((address) => BigInt(parseIpAddress(address)!) <= last)
+  return ofPods(usable, path).slice(0, MAX_SEARCHED)
+}
+
+function behind(bridge: string, offset: number): string {
+  return formatAddress(offsetAddress(parseIpAddress(bridge)!, offset))
+}
+
+function addressesBehindBridge({ path, bridgeIp }: ForwardingQuestion): number {
+  const broadcast = lastAddress(parseIpPrefix(path.subnet)!)
+  return Number(BigInt(broadcast) - BigInt(parseIpAddress(bridgeIp)!)) - 1
+}
+
+/** The peer responds for its own addresses without forwarding. */
+function ofPods(addresses: readonly string[], path: Path): string[] {
+  const own = [path.respondingIp, path.bridgeIp, engineBridgeIp(path)]
+  return [...new Set(addresses)].filter((address) => covers(path.subnet, address) && !own.includes(address))
 }
 
 function targetAt(address: string, { source }: ForwardingQuestion, ttl?: number): ProbeTarget {
@@ -202,10 +246,9 @@ async function holdsTwice(probe: () => Promise<boolean>): Promise<boolean> {
 }
 
 async function refusesUdp(target: ProbeTarget): Promise<boolean> {
-  const { sourceAddress } = await import('../connection-probe.native.ts')
-  const source = target.source ?? sourceAddress(target)
+  const source = target.source ?? (await sourceTowards(target))
   if (source === null) return false
   const address = formatAddress(target.address)
-  const response = await askUdpPort(address, DISCARD_PORT, formatAddress(source), CONTROL_ROUND.waitMs)
+  const response = await askTunnelPort(address, DISCARD_PORT, formatAddress(source), CONTROL_ROUND.waitMs)
   return response === 'refused'
 }

@@ -62,12 +62,12 @@ async function measurePingLoss(address: string, { echo }: LossProbes): Promise<P
 /** Replies that the usual limit of one ping per second allows during a short series. */
 const MAX_REFILL = 3
 /** Even if three of four probes are lost, only one such series in 100,000 gets no reply. */
-const LOSSY_SERIES: EchoOptions = { count: 40, intervalMs: 10, anyResponse: true }
+const LOSSY_SERIES: EchoOptions = { count: 40, intervalMs: 10 }
 
 /** Returns an `ask` that repeats its probe so often that the loss is not mistaken for a limit of the packet size. */
 export function despiteLoss(ask: Ask, loss: PacketLoss | null): Ask {
   if (loss === null) return ask
-  return (address, more) => ask(address, { ...more, ...LOSSY_SERIES })
+  return (address, more) => ask(address, { anyResponse: true, ...more, ...LOSSY_SERIES })
 }
 
 /** From this share of lost round trips on, TCP connections stall. */

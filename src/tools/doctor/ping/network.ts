@@ -1,4 +1,4 @@
-// The probes of the network along paths, and their implementation with programs. Tests provide a simulated network
+// The probes of the network along paths, and their implementation with sockets. Tests provide a simulated network
 // instead.
 
 import { icmpv4 } from '../../../../dataplane/index.ts'
@@ -10,19 +10,17 @@ import { type EchoOptions, type EchoResult, echo } from '../../../host/echo.ts'
 import type { HostFlows } from '../../../host/flows.ts'
 import { carriesAddress } from '../../../host/interface.ts'
 import { type LinkInfo, readLink, showJson } from '../../../host/ip.ts'
+import { askTunnelPort, probeTcp, type TcpProbeOptions, type UdpResponse } from '../../../host/probe/prober.ts'
 import { covers } from '../../../host/routes/policy-rules.ts'
 import { readHost } from '../../../host/snapshot.ts'
 import { type TunnelTransport, tunnelTransport } from '../../../host/tunnel-transport.ts'
-import { askUdpPort, type UdpResponse } from '../../../host/udp-refusal.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
 import { underlayAddressesOf } from '../../node/family.ts'
 import type { NodeView } from '../../node/node-view.ts'
 import { type Path, type PathOrigin, pathOriginOf } from '../../node/path.ts'
 import { FLOW_PARTS, routeHostFlows } from '../node-flows.ts'
-import { probeTcp, type TcpProbeOptions } from '../tcp-probe.ts'
 import { askBatches } from './batches.ts'
 import { type ForwardingQuestion, type PeerForwarding, probeForwarding } from './forwarding.ts'
-import { askIpip } from './ipip-refusal.ts'
 import { traceDrop } from './nft-trace.ts'
 import { findLargest, type LargestPacket, type SizeResult } from './sizes.ts'
 
@@ -115,7 +113,7 @@ export async function largestTo(address: string, most: number, ask: Ask): Promis
   const full = await askUntilResponse(address, ask, { packetBytes: most, dontFragment: true })
   if (full.received > 0) return { largestBytes: most, namedBytes: null }
   if (full.tooBig === null) {
-    const small = await ask(address, { ...SIZE_SERIES.patient, intervalMs: 50 })
+    const small = await ask(address, { ...SIZE_SERIES.patient, intervalMs: 50, anyResponse: false })
     if (small.received < 2) return null
   }
   return findLargest(most, (bytes, effort) => askSize(address, bytes, ask, SIZE_SERIES[effort]))
@@ -154,11 +152,7 @@ export function networkProbes(view: NodeView): Probes {
       const localAddress = ownFor(address)
       if (localAddress === undefined) return 'silent'
       // Without a route or the local address, ping reports the error.
-      const response =
-        port === undefined
-          ? askIpip(address, localAddress, REFUSAL_WAIT_MS)
-          : askUdpPort(address, port, localAddress, REFUSAL_WAIT_MS)
-      return response.catch(() => 'silent' as const)
+      return askTunnelPort(address, port, localAddress, REFUSAL_WAIT_MS).catch(() => 'silent' as const)
     },
     batches: (publicIp, signal) => askBatches(view, publicIp, signal),
     flowsAlong: memoizeByObject(async (path: Path) => routeHostFlows(view, await readHost(FLOW_PARTS), [path])),

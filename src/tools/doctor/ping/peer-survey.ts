@@ -28,8 +28,10 @@ export interface PeerSurvey {
   readonly reports: readonly PeerReport[]
 }
 
-/** Peers that are probed at the same time, and all that a brief survey probes. */
+/** All that a brief survey probes. */
 export const PEERS_ASKED = 16
+/** A silent peer holds about 50 sockets, and a process may be limited to 4,096. */
+const PEERS_AT_ONCE = 64
 /** Each trace takes seconds. A rule of this host that silences many peers is found with the first few. */
 const MAX_TRACES = 3
 /** Echo requests for each step, as `ping` sends by default. */
@@ -51,7 +53,7 @@ export async function surveyPeers(
 ): Promise<PeerSurvey> {
   const options = { count: COUNT, local, isBrief, probes: withTraceLimit(probes, isBrief ? 0 : MAX_TRACES) }
   const peers = (isBrief ? peersToAsk(view.peers) : view.peers).filter((peer) => probedPaths(peer, local).length > 0)
-  const reports = await mapConcurrently(peers, PEERS_ASKED, async (peer) => {
+  const reports = await mapConcurrently(peers, PEERS_AT_ONCE, async (peer) => {
     const ask = () => reportOn(peer, view, startRun(probedPaths(peer, local), view, options))
     const report = await ask()
     return !isBrief && mayHaveBeenLate(report) ? ask() : report

@@ -42,14 +42,18 @@ export async function askPodSide(path: Path, run: PingRun): Promise<PodSide> {
   return { path, source, forwarding, outcome: verdict }
 }
 
-async function askForwarding(path: Path, bridgeIp: string, { probes, signal }: PingRun): Promise<PeerForwarding> {
+async function askForwarding(
+  path: Path,
+  bridgeIp: string,
+  { probes, signal, isBrief }: PingRun,
+): Promise<PeerForwarding> {
   // A tunnel's device has an address in the pod network. A peer need not forward packets from any other source.
   const source = path.kind === 'route' ? await probes.podAddress(path.family) : null
   if (path.kind === 'route' && source === null) {
     return { result: 'not-checked', text: "the peer's pods were not tried: this host has no pod yet" }
   }
   const { ruleset } = await probes.flowsAlong(path)
-  return probes.forwarding({ path, bridgeIp, source, ruleset, signal })
+  return probes.forwarding({ path, bridgeIp, source, ruleset, isBrief, signal })
 }
 
 function withForwarding(ofBridge: StepVerdict, { result, text }: PeerForwarding, path: Path): StepVerdict {

@@ -10,10 +10,10 @@ import { describeRule, type RuleName } from '../../../host/firewall/verdict/rule
 import { CLIENT_PORT, POD_PORT } from '../../../host/flows.ts'
 import { linkWithAddress } from '../../../host/links.ts'
 import { type DescribedPacket, expectedReply, type NeededPacket } from '../../../host/packet.ts'
+import { DISCARD_PORT } from '../../../host/probe/probe.ts'
 import { carriedNetworks } from '../../node/family.ts'
 import { blockOf, type FirewallBlock, firewallDropCauses } from '../../why/passage.ts'
 import { firewallPassages, packetOf } from '../../why/question.ts'
-import { DISCARD_PORT } from '../tcp-probe.ts'
 import { fails, type ProbeVerdict, unknown } from './connection-row.ts'
 import type { PlannedConnection, TestedNode } from './plan.ts'
 

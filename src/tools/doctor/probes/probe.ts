@@ -1,9 +1,10 @@
 // Tries one connection. If it gets no response, further probes show whether the path or only a firewall at its end is at fault.
 import { formatAddress, parseIpAddress, parseIpPrefix } from '../../../../dataplane/index.ts'
 import { podAddress } from '../../../config/subnet-addresses.ts'
+import { isAnswer, type ProbeResponse, type ProbeTarget } from '../../../host/probe/probe.ts'
+import { sendProbe, sourceTowards } from '../../../host/probe/prober.ts'
 import { hopsToPeer, type Path } from '../../node/path.ts'
-import type { ProbeResponse, ProbeTarget } from '../connection-probe.native.ts'
-import { isAnswer, isFromPeer, sendProbe } from '../ping/send-probe.ts'
+import { isFromPeer } from '../ping/probe-sender.ts'
 import type { PlannedConnection } from './plan.ts'
 
 export interface ProbeResults {
@@ -34,8 +35,7 @@ export async function probeConnection(planned: PlannedConnection): Promise<Probe
   // A peer without a bridge would pass the probe on to its default gateway.
   const ttl = peer?.kind === 'route' ? hopsTo(peer, planned) : undefined
   const target: ProbeTarget = { netns: client?.netns, address: parseIpAddress(planned.destination)!, port, ttl }
-  const { sourceAddress } = await import('../connection-probe.native.ts')
-  const chosen = sourceAddress(target)
+  const chosen = await sourceTowards(target)
   const source = chosen === null ? null : formatAddress(chosen)
   if (client !== undefined && source !== client.address) return { source, tcp: null }
 

@@ -38,6 +38,8 @@ const REQUEUE_PACKETS = 1000
 const RECENT_PACKETS = 32
 /** The longest timeout of glibc's resolver. */
 const MAX_RETRY_MS = 30_000
+/** MAXNS of resolv.conf(5). */
+const MAX_SERVERS = 3
 
 /** Nothing reads these fields of an entry that has left the table. */
 const RELEASED = { state: null, settled: null, client: null, server: null, endpoint: null }
@@ -82,12 +84,11 @@ export class ConnectionTable {
   readonly #tcpSides = new EndsMap<Side>()
   readonly #udpSides = new EndsMap<Side>()
   readonly #series = new Map<string, Entry<RequestSeries>>()
-  readonly #requests = new RecentMap<string, KnownRequest>(MAX_OPEN_CONNECTIONS, ({ entry, exchange }) =>
-    entry.state.forget(exchange),
-  )
+  /** A client may send one request to several servers, as musl's resolver does. */
+  readonly #requests = new RecentMap<string, KnownRequest[]>(MAX_OPEN_CONNECTIONS, (group) => group.forEach(forget))
   /** By the fields that NAT does not change. */
   readonly #firstSegments = new RecentMap<string, Side & { readonly packet: Observation }>(MAX_FIRST_PACKETS)
-  readonly #latestRequests = new RecentMap<string, KnownRequest>(MAX_FIRST_PACKETS)
+  readonly #latestRequests = new RecentMap<string, KnownRequest[]>(MAX_FIRST_PACKETS)
   /** A ring of the latest packets of flows. */
   readonly #recent: Observation[] = []
   #nextRecent = 0
@@ -143,7 +144,10 @@ export class ConnectionTable {
   /** Returns whether this capture has the response to a request of another capture. */
   hasResponseTo(request: Observation): boolean {
     const { message, source, destination } = request
-    if ('id' in message) return Boolean(this.#requests.get(requestKey(message, source, destination))?.exchange.response)
+    if ('id' in message)
+      return Boolean(
+        requestTo(destination, this.#requests.get(requestKey(message, source, destination)))?.exchange.response,
+      )
     const side = this.#tcpSides.get(source, destination) ?? this.#firstSegments.get(segmentKey(request))
     const state = side?.entry.state
     return state instanceof TcpConnection && !state.isReplacedBy(request) && Boolean(state.opening?.response)
@@ -262,7 +266,7 @@ export class ConnectionTable {
   #addToSeries(packet: Observation, message: ExchangeMessage): Entry | null {
     const { source, destination } = packet
     if (message.isResponse) {
-      const known = this.#requests.get(requestKey(message, destination, source))
+      const known = requestTo(source, this.#requests.get(requestKey(message, destination, source)))
       if (known === undefined || isRetired(known.entry)) return null
       known.exchange.addResponse(packet)
       this.context.onArrival(known.exchange.request)
@@ -271,20 +275,25 @@ export class ConnectionTable {
     const key = requestKey(message, source, destination)
     const mark = message.kind === 'dns' ? message.id : (message.digest ?? message.id)
     const latestKey = `${message.kind} ${mark}`
-    let known = this.#requests.get(key)
-    const latest = this.#latestRequests.get(latestKey)
-    if (latest !== undefined && mark !== '' && mayLeaveAs(latest.exchange, packet)) known ??= latest
+    const latest = this.#latestRequests.get(latestKey) ?? []
+    const mayBeMasqueraded = mark !== '' && latest.some(({ exchange }) => mayLeaveAs(exchange, packet))
+    const group = this.#requests.get(key) ?? (mayBeMasqueraded ? latest : [])
+    let known = requestTo(destination, group)
     if (known !== undefined && !isRetired(known.entry) && !isForOtherHost(known.exchange.request.first, packet)) {
       known.exchange.addRequest(packet)
       if (packet.device === null || known.exchange.endpoint !== null) noteEndpoint(known.entry, destination)
     } else {
       if (packet.run.scope?.includes(packet) === false) return null
-      known?.entry.state.forget(known.exchange)
-      const isRetry = latest !== undefined && isNewAttempt(latest.exchange, packet)
-      known = this.#openExchange(packet, message, isRetry ? latest.exchange.firstAttempt : packet)
-      this.#latestRequests.set(latestKey, known)
+      const earlier = latest.at(-1)?.exchange
+      known = this.#openExchange(
+        packet,
+        message,
+        earlier && isNewAttempt(earlier, packet) ? earlier.firstAttempt : packet,
+      )
+      if (group.push(known) > MAX_SERVERS) forget(group.shift()!)
+      this.#latestRequests.set(latestKey, group)
     }
-    this.#requests.set(key, known)
+    this.#requests.set(key, group)
     return known.entry
   }
 
@@ -331,6 +340,17 @@ export class ConnectionTable {
 
 function isRetired({ ends }: Entry): boolean {
   return ends.length === 0
+}
+
+function forget({ entry, exchange }: KnownRequest): void {
+  entry.state.forget(exchange)
+}
+
+/** An unknown server is taken to be the endpoint to which NAT has sent the latest request. */
+function requestTo(server: PacketEnd, group: readonly KnownRequest[] = []): KnownRequest | undefined {
+  const asks = ({ exchange: { request, endpoint } }: KnownRequest) =>
+    isSameEnd(request.first.destination, server) || (endpoint !== null && isSameEnd(endpoint, server))
+  return group.findLast(asks) ?? group.at(-1)
 }
 
 function noteEndpoint(entry: Entry, destination: PacketEnd): void {
@@ -384,11 +404,17 @@ function isLeavingCopy(first: Observation, packet: Observation): boolean {
   return isSoon && !isOfReceiver && first.direction === 'in' && packet.direction === 'out'
 }
 
-/** Returns whether the client uses the ID of a request again for another server, as some ping programs and resolvers do. */
+/**
+ * Returns whether the client uses the ID of a request for another server too, as some ping programs and resolvers do. A packet
+ * passes a device once in each direction, so only a capture without directions needs the time to tell that from NAT.
+ */
 function isForOtherHost(first: Observation, packet: Observation): boolean {
-  const isLater = (elapsedMs(first, packet) ?? 0) >= MIN_RETRANSMISSION_GAP_MS
+  const isNoCopy = packet.direction !== null || (elapsedMs(first, packet) ?? 0) >= MIN_RETRANSMISSION_GAP_MS
   return (
-    isLater && packet.device !== null && isSamePoint(first, packet) && !isSameEnd(first.destination, packet.destination)
+    isNoCopy &&
+    packet.device !== null &&
+    isSamePoint(first, packet) &&
+    !isSameEnd(first.destination, packet.destination)
   )
 }
 

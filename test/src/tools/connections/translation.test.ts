@@ -48,13 +48,23 @@ test.each([
   ])
 })
 
-test('a resolver that asks all its servers at once gets its response from any', () => {
-  const packets = [
-    seen(0, dns(1), 'in veth', CLIENT, DEAD),
-    ...['in veth', 'out tunnel'].map((place) => seen(0, dns(1), place, CLIENT, SERVER)),
-    ...response(1, dns(1, true), SERVER),
+test.each([
+  ['one after the other', [0, 1, 2, 3]],
+  ['after both have entered', [0, 2, 1, 3]],
+])('a resolver that asks two servers at once has a row for each, if the requests leave %s', (_, order) => {
+  const masqueraded = { host: '192.0.2.1', port: '61000' }
+  const copies = [DEAD, SERVER].flatMap((server) => [
+    seen(0, dns(1), 'in veth', CLIENT, server),
+    seen(0, dns(1), 'out eth0', masqueraded, server),
+  ])
+  const reply = [
+    seen(1, dns(1, true), 'in eth0', SERVER, masqueraded),
+    seen(1, dns(1, true), 'out veth', SERVER, CLIENT),
   ]
-  expect(tableOf(packets).verdicts()).toMatchObject([{ outcome: 'ok' }])
+  expect(tableOf([...order.map((index) => copies[index]!), ...reply]).verdicts()).toMatchObject([
+    { server: DEAD, endpoint: null, outcome: 'no-response' },
+    { server: SERVER, endpoint: null, outcome: 'ok' },
+  ])
 })
 
 test('a healthy endpoint does not hide a dead one', () => {
@@ -167,5 +177,6 @@ test.each([
 
 test('a request to several servers at once is no translation', () => {
   const packets = [DEAD, SERVER].map((server) => seen(0, dns(1), 'in veth', CLIENT, server))
-  expect(tableOf([...packets, ...response(1, dns(1, true), SERVER)]).verdicts()).toMatchObject([{ endpoint: null }])
+  const verdicts = tableOf([...packets, ...response(1, dns(1, true), SERVER)]).verdicts()
+  expect(verdicts).toMatchObject([{ endpoint: null }, { endpoint: null }])
 })

@@ -17,6 +17,7 @@ import { ConnectionOverview } from '../../connections/overview.ts'
 import {
   type AssessedConnection,
   type ConnectionOutcome,
+  isHealthy,
   isProblem,
   isUndecided,
   isWait,
@@ -116,7 +117,10 @@ export class CaptureAnalysis {
       const more = others.length > 1 ? `, and ${pluralize(others.length - 1, 'more symptom')}` : ''
       hints.push(`Also: ${others[0]!.text} (packet ${others[0]!.packet})${more}.`)
     }
-    const [atEnd] = connections.filter(concernsProgram).sort(worstFirst)
+    // A browser opens a spare connection, and leaves it unused.
+    const served = new Set(connections.filter((one) => isHealthy(one) && one.data?.sentBytes).map(pathOf))
+    const used = connections.filter((one) => one.data?.sentBytes !== 0 || !served.has(pathOf(one)))
+    const [atEnd] = used.filter(concernsProgram).sort(worstFirst)
     if (atEnd === undefined) return { ...verdict, hints }
     if (verdict.kind === 'answered') {
       const { client, server, outcome } = atEnd
@@ -212,9 +216,12 @@ function symptomOf(connection: AssessedConnection, runs: readonly Run[]): Sympto
   return { ...symptom, kind: 'response-lost', hints: [...hints, between] }
 }
 
+function pathOf(connection: AssessedConnection): string {
+  return similarityKey({ ...connection, outcome: 'ok' })
+}
+
 /** Returns what the capture leaves undecided, so that other traffic does not make it look healthy. */
 function openQuestion(connections: readonly AssessedConnection[]): string | null {
-  const pathOf = (connection: AssessedConnection) => similarityKey({ ...connection, outcome: 'ok' })
   const workingPaths = new Set(
     connections.filter(({ responses, isPending }) => responses > 0 && !isPending).map(pathOf),
   )

@@ -42,3 +42,23 @@ test('the part of a long text that the remedy names is explained', async () => {
   const count = Number(/head -n (\d+)/.exec(remedy)![1])
   expect(await verdictOf(lines.slice(0, count))).toMatchObject({ kind: 'unanswered' })
 })
+
+test("a browser's spare connection is no slow server, although it is one if nothing else is answered", async () => {
+  const opened = (client) => [
+    segment(0, client, SERVER, '[S], seq 100'),
+    segment(0.001, SERVER, client, '[S.], seq 500, ack 101'),
+    segment(0.002, client, SERVER, '[.], ack 1'),
+  ]
+  const data = (at, from, to, range) => segment(at, from, to, `[P.], ${range}`).replace('length 0', 'length 2000')
+  const served = [
+    ...opened(CLIENT),
+    data(0.003, CLIENT, SERVER, 'seq 1:2001, ack 1'),
+    data(0.007, SERVER, CLIENT, 'seq 1:2001, ack 2001'),
+    segment(0.008, CLIENT, SERVER, '[.], ack 2001'),
+  ]
+  const SPARE = '10.244.1.2.40001'
+  const closed = [segment(5, SPARE, SERVER, '[F.], seq 1, ack 1'), segment(5.001, SERVER, SPARE, '[F.], seq 1, ack 2')]
+  expect((await verdictOf([...opened(SPARE), ...closed])).worstConnection).toMatchObject({ outcome: 'silent' })
+  const verdict = await verdictOf([...opened(SPARE), ...served, ...closed])
+  expect([verdict.kind, verdict.worstConnection]).toEqual(['answered', undefined])
+})

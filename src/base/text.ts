@@ -148,6 +148,12 @@ export function withPort(address: string, port: number | string | null = null): 
   return address.includes(':') ? `[${address}]:${port}` : `${address}:${port}`
 }
 
+/** Reverses {@link withPort}, also for a name. Returns `null` for a text without a port. */
+export function splitPort(text: string): { readonly host: string; readonly port: string } | null {
+  const [, plain, bracketed, port] = /^(?:([^:]+)|\[(.+)\]):(\d+)$/.exec(text) ?? []
+  return port === undefined ? null : { host: plain ?? bracketed!, port }
+}
+
 /** Returns the name of the first character that looks like a space, or like nothing, and is no blank of ASCII; else `null`. */
 export function nameOddBlank(text: string): string | null {
   const [blank] = /[^\S \t-\r]|[\u00ad\u200b-\u200f\u2060]/.exec(text) ?? []

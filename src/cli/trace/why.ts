@@ -1,9 +1,9 @@
 // `flannelette why FROM TO`: would a packet and its reply arrive, and if not, what stops them?
 
 import { Option } from 'commander'
-import { EXIT, FlanneletteError, inOneLine } from '../../base/errors.ts'
+import { EXIT, FlanneletteError, inOneLine, usageError } from '../../base/errors.ts'
 import { terminalOf } from '../../base/terminal.ts'
-import { escapeControls } from '../../base/text.ts'
+import { escapeControls, splitPort } from '../../base/text.ts'
 import { CliCommand } from '../../command/command.ts'
 import { wholeNumber } from '../../command/option-values.ts'
 import { resultText, type Writers } from '../../command/result.ts'
@@ -35,7 +35,10 @@ export function whyCommand({ out, err }: Writers, exit: (code: number) => void):
       notPermitted: 'not permitted',
     })
     .argument('<from>', 'source: an address, a node, a pod of this node or lab, or NAME.any.internal')
-    .argument('<to>', 'destination: an address, a node, a pod, NAME.any.internal, or a multicast group')
+    .argument(
+      '<to>',
+      'destination: an address, a node, a pod, NAME.any.internal, or a multicast group; may end with :PORT',
+    )
     .option('--tcp <port>', 'a TCP connection to this port, in place of a ping', wholeNumber)
     .addOption(new Option('--udp <port>', 'a UDP datagram to this port').argParser(wholeNumber).conflicts('tcp'))
     .option('--size <bytes>', 'size of the IP packet including its headers, for both request and reply', wholeNumber)
@@ -53,7 +56,8 @@ export function whyCommand({ out, err }: Writers, exit: (code: number) => void):
     .option('--html <file>', 'also write the answer as a self-contained web page')
     .addOption(flanneldOption())
     .outputForms()
-    .action(async (from: string, to: string, flags: Flags) => {
+    .action(async (from: string, destination: string, given: Flags) => {
+      const { to, flags } = withPortAsFlag(destination, given)
       const hasName = [from, to].some((word) => addressIn(word) === null)
       const wholeLab = hasName ? 'preferred' : undefined
       const subject = await chooseSubject({ ...flags, wholeLab, flanneldNode: 'allowed' }, (line) => err(`${line}\n`))
@@ -72,6 +76,16 @@ export function whyCommand({ out, err }: Writers, exit: (code: number) => void):
       if (lacksDaemon) exit(EXIT.unreachable)
       else exit(result.obstacle === null ? EXIT.ok : EXIT.failed)
     })
+}
+
+/** The tools print a server as `ADDRESS:PORT`, which means TCP unless `--udp` repeats the port. @throws FlanneletteError `usage` */
+function withPortAsFlag(destination: string, flags: Flags): { to: string; flags: Flags } {
+  const end = splitPort(destination)
+  if (end === null) return { to: destination, flags }
+  const port = Number(end.port)
+  if ((flags.tcp ?? flags.udp ?? port) !== port)
+    throw usageError('two different ports are given', 'Give the port once.')
+  return { to: end.host, flags: flags.udp === undefined ? { ...flags, tcp: port } : flags }
 }
 
 function readNode({ kind, stateDirectory, labHost }: NodeSubject): Promise<NodeView> {

@@ -61,11 +61,20 @@ export function askCluster(
       .filter(({ place }) => place !== 'veth')
       .map((stop) => ({
         ...decisionAt(stop, transit, texts),
+        ...refusedLeases(copy, stop, texts),
         ...(stop === firstLink && stop.decision.kind !== 'drop' && chance),
       }))
     return { name: transit.leg, packet: imaginedPacket(transit), decisions, frame, stops, end }
   })
   return { ...verdictOf(legs), legs }
+}
+
+/** A host drops the packets of a lease that it has refused, as if the store had none. */
+function refusedLeases(cluster: SimulatedCluster, { host, decision }: PathHop, texts: Texts): Partial<Decision> | null {
+  if (decision.kind !== 'drop' || !['no-route', 'unroutable', 'unknown-peer'].includes(decision.reason)) return null
+  const { leftOut = [] } = cluster.hosts.find(({ state }) => state.name === host)?.selection ?? {}
+  const notes = leftOut.map(({ subnet, detail }) => texts.simulation.conditions.leftOut(subnet, detail))
+  return notes.length > 0 ? { notes } : null
 }
 
 function imaginedPacket({ leg, message }: Transit): ImaginedPacket {

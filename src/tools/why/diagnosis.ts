@@ -31,10 +31,10 @@ const DROPS_BY_CAUSE: Readonly<Partial<Record<DropCause, Phrase>>> = {
   'reverse-path': (where, packet) => `the reverse path filter (rp_filter) of ${where} drops ${packet}`,
   ttl: (where, packet) => `the TTL of ${packet} runs out at ${where}`,
   unasked: () => 'the request arrives, but its reply is not translated back, so the sender does not accept it',
-  'no-route': (where, packet) => `${where} knows no node whose subnet contains the destination of ${packet}`,
+  'no-route': (where, packet) => `${where} has no usable lease for the destination of ${packet}`,
   'too-big': (where, packet) => `${packet} is too large for the tunnel of ${where}`,
   'vni-unknown': (where, packet) => `${where} drops ${packet}, because the two hosts use different VNIs`,
-  'unknown-peer': (where, packet) => `${where} drops ${packet}, because it knows no lease of the sending host`,
+  'unknown-peer': (where, packet) => `${where} drops ${packet}, because it has no usable lease of the sending host`,
   'inner-source-spoofed': (where, packet) =>
     `${where} drops ${packet}, because its source address is not in the subnet of the sending host`,
   'inner-destination-mac': (where, packet) =>

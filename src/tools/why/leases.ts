@@ -63,6 +63,14 @@ export function missingLease(stack: Stack, address: string): Pick<Decision, 'not
     ...leftOut.map(({ subnet, publicIp, detail }) => `${subnet} at ${publicIp} is left out: ${detail}`),
     ...(status.store.reachable ? [] : [`the table may be out of date: ${status.store.why}`]),
   ]
+  if (leftOut.length > 0)
+    return {
+      notes,
+      remedy: step(
+        `The lease for ${address} exists, but is refused. Find out how to correct it.`,
+        sh`flannelette doctor`,
+      ),
+    }
   const command = stack.view?.flanneld ? sh`flannelette doctor` : sh`flannelette status`
   const remedy = steps(
     `No node has a usable lease for ${address}, so first check that the address is right.`,

@@ -2,6 +2,7 @@
 
 import { useContext } from 'preact/hooks'
 import { formatAddress, parseIpAddress } from '../../../../dataplane/index.ts'
+import { splitPort } from '../../../base/text.ts'
 import { type ClusterHost, type ClusterSnapshot, tunnelHolderOf, type WhyQuestion } from '../cluster.ts'
 import { DEFAULT_QUESTION_PORTS, DEFAULT_SIMULATED_PORTS } from '../question-port.ts'
 import { Button, Choice, TextField } from './elements.tsx'
@@ -15,8 +16,6 @@ const QUESTION_KEYS = ['from', 'to', 'protocol', 'port', 'size', 'df']
 export const NO_QUESTION = Object.fromEntries(QUESTION_KEYS.map((key) => [key, null]))
 const SIZES = [28, 65_535] as const
 const PORTS = [1, 65_535] as const
-/** `10.244.3.2:5201`, `pod2.1:80` or `[fd00::2]:80`. */
-const WITH_PORT = /^(?:([^:]+)|\[(.+)\]):(\d+)$/
 
 /** Stands inside an element of the class `controls`. */
 export function QuestionFields({ question, cluster }: { question: WhyQuestion; cluster: ClusterSnapshot }) {
@@ -32,9 +31,9 @@ export function QuestionFields({ question, cluster }: { question: WhyQuestion; c
     setHash(losesEndpoint ? { ...values, endpoint: '' } : values)
   }
   const changeDestination = (text: string) => {
-    const [, plain, bracketed, typedPort] = WITH_PORT.exec(text) ?? []
-    if (typedPort === undefined) return change({ to: text })
-    change({ to: plain ?? bracketed!, port: typedPort, protocol: protocol === 'icmp' ? 'tcp' : protocol })
+    const typed = splitPort(text)
+    if (typed === null) return change({ to: text })
+    change({ to: typed.host, port: typed.port, protocol: protocol === 'icmp' ? 'tcp' : protocol })
   }
   return (
     <>

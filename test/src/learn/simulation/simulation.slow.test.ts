@@ -122,6 +122,11 @@ describe('faults', () => {
     expect(simulation.why(ping)).toMatchObject({ verdict: 'no', obstacle: { step } })
   })
 
+  it('says that a lease is refused, and not missing', () => {
+    const simulation = run({ kind: 'edit-lease', host: 'host2', publicIp: '192.168.56.11' })
+    expect(simulation.why(PING).obstacle!.notes).toEqual([expect.stringMatching(/^the lease for .* is left out: /)])
+  })
+
   it.each<[Action, boolean]>([
     [{ ...LINK, isBlocked: true }, true],
     [{ ...LINK, mtuBytes: 1000 }, true],

@@ -139,7 +139,7 @@ function findingText(finding: ReportedFinding, terminal: Terminal, verbose: bool
   const text = severity === 'unseen' ? `not checked: ${message}` : message
   const line = paragraph(text, terminal, `  ${markColumn(SIGNS[severity], terminal)} `)
   const arrow = (sentence: Remedy) => paragraph(sentence, terminal, '       → ')
-  const cause = explainedBy === undefined ? '' : arrow(`probably follows from the error of ${explainedBy}`)
+  const cause = explainedBy === undefined ? '' : arrow(`probably follows from the finding of ${explainedBy}`)
   if (cause !== '' && !verbose) return line + cause
   const advice = remedy === null ? '' : arrow(guesses.length === 0 ? remedy : steps(remedy, 'Other possible causes:'))
   const list = guesses.map((guess) => paragraph(guess, terminal, '         - ')).join('')
@@ -189,7 +189,8 @@ function closingLine(report: DoctorReport): string {
   const failed = countChecks(report.findings.filter(({ severity }) => severity === 'unseen'))
   const counts = `${pluralize(errors, 'error')}, ${pluralize(warnings, 'warning')}`
   if (failed > 0) return `incomplete: ${failed} of ${checks} checks could not run; ${counts} in the others`
-  return `${counts} in ${checks} checks`
+  const { length: silent } = report.silentHosts
+  return `${silent === 0 ? '' : `${pluralize(silent, 'peer')} silent; on this host, `}${counts} in ${checks} checks`
 }
 
 /** The contents of a bundle, so that the operator can read it before sending it. `path`: `null` for standard output. */

@@ -18,7 +18,7 @@ import { hubNameOf } from '../model/status/hub.ts'
 import { nameOfNode } from '../model/status/node-names.ts'
 import { storeTermsOf } from '../model/status/store-terms.ts'
 import { checkPaths } from '../tools/doctor/ping/check-paths.ts'
-import { diagnoseByFlanneld, diagnosePing } from '../tools/doctor/ping/diagnosis.ts'
+import { diagnoseByNode, diagnosePing } from '../tools/doctor/ping/diagnosis.ts'
 import { networkProbes, readPathOrigin } from '../tools/doctor/ping/network.ts'
 import type { StepName, StepResult } from '../tools/doctor/ping/step-verdict.ts'
 import { askNodeView, type NodeView } from '../tools/node/node-view.ts'
@@ -97,7 +97,7 @@ async function pingFrom({ labHost }: NodeSubject, view: NodeView, word: string, 
   const failed = results.find(({ verdict }) => verdict === 'bad')
   const result = timedOut ? 'timeout' : failed === undefined ? 'reached' : 'failed'
   const isUndecided = timedOut && failed === undefined
-  const known = failed === undefined ? null : diagnoseByFlanneld(word, target, view)
+  const known = failed === undefined ? null : diagnoseByNode(word, target, view)
   const report = isUndecided ? stepsText(results, null, terminal) : nodePingText(word, target, results, terminal, known)
   process.stdout.write(resultText(flags.output, { node: word, result, rungs: results }, report))
   if (text && timedOut) process.stderr.write(`no result within ${flags.timeout / 1000} s\n`)

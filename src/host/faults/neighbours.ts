@@ -2,7 +2,7 @@
 
 import { sh, step } from '../../base/remedy.ts'
 import { linkOperand } from '../../base/shell-command.ts'
-import type { LinkInfo } from '../ip.ts'
+import type { LinkInfo, NeighborInfo } from '../ip.ts'
 import { neighbourEntry } from '../links.ts'
 import { effectiveSetting, settingValue } from '../network-settings.ts'
 import type { PodPort } from '../pod-ports.ts'
@@ -41,6 +41,10 @@ export function arpSettingFault(host: HostSnapshot, device: string, name: 'arp_i
     cause: `${settings[0]} is ${value}: ${device} may not answer ARP requests`,
     remedy: sysctlRemedy(host, ...settings.map((setting) => `${setting}=0`)),
   }
+}
+
+export function isUnanswered(entry: NeighborInfo | undefined): boolean {
+  return entry?.state?.some((state) => state === 'FAILED' || state === 'INCOMPLETE') ?? false
 }
 
 /** Returns the MAC of an entry that the kernel never corrects. */

@@ -1,15 +1,17 @@
 // Notices, derived from counters and lists of a status: peers that do not answer or are not used, unreadable leases,
 // rejected packets, unused features. A notice never makes a node degraded.
+import { covers } from '../../host/routes/policy-rules.ts'
 import { type Condition, condition } from './conditions.ts'
 import type { DaemonStatus, PeerStatus } from './daemon-status.ts'
 import { hubNameOf, missingHubAdvice } from './hub.ts'
+import { hasPublicAddress } from './lease-status.ts'
 import { isSilent } from './peer-watch.ts'
 import { unreadableCondition } from './unreadable-leases.ts'
 
 export function noticesOf(status: DaemonStatus): Condition[] {
   const { peers, leftOut, unreadableLeases, counters, features } = status
   const unreadable = unreadableLeases === undefined ? null : unreadableCondition(unreadableLeases)
-  const [rejected] = status.offenders
+  const [rejected] = currentRejections(status)
   const ports = counters['downgrade.source-ports'] ?? 0
   const restarts = counters['worker.restarts'] ?? 0
   // Another VNI explains the silence of a peer.
@@ -57,6 +59,19 @@ export function vniNotice(
 ): Condition | null {
   if (vni === undefined || node === null) return null
   return condition('peer-vni-differs', subnet, { publicIp, vni, ownVni: node.vni })
+}
+
+/** The daemon remembers a rejection for longer than its cause may last, such as a lease that has arrived late. */
+export function currentRejections({ offenders, peers }: DaemonStatus): DaemonStatus['offenders'] {
+  return offenders.filter(({ outerSource, innerSource, reason }) => {
+    const sender = peers.find((peer) => hasPublicAddress(peer, outerSource))
+    if (sender === undefined || reason === 'inner-destination-foreign') return true
+    return reason !== 'unknown-peer' && !hasAddress(sender, innerSource)
+  })
+}
+
+export function hasAddress({ subnet, ipv6Subnet, publicIp, publicIpv6 }: PeerStatus, address: string): boolean {
+  return [subnet, ipv6Subnet, publicIp, publicIpv6].some((one) => one && covers(one, address))
 }
 
 function sourceRefused({ outerSource, innerSource, reason }: DaemonStatus['offenders'][number]): Condition {

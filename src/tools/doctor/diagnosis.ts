@@ -86,11 +86,16 @@ function diagnoseSilence(
   findings: readonly ReportedFinding[],
 ): DoctorDiagnosis {
   const effect = `${notAnswering(silent)} this host's probes.`
-  const errors = problems.filter(({ severity, check }) => severity === 'error' && !SILENCE_CHECKS.includes(check))
-  // Without its store a node does not learn that a peer has another address or MAC.
-  const store = problems[0]?.check === 'store' ? problems[0] : undefined
+  const causes = problems.filter(
+    ({ check, explainedBy }) => explainedBy === undefined && !SILENCE_CHECKS.includes(check),
+  )
+  const errors = causes.filter(({ severity }) => severity === 'error')
+  // A node whose view of the store is out of date does not learn that a peer has another address, port or MAC.
   const cause =
-    errors.find(({ check }) => PATH_CHECKS.includes(check)) ?? errors[0] ?? store ?? problems.find(isFailedConnection)
+    errors.find(({ check }) => PATH_CHECKS.includes(check)) ??
+    errors[0] ??
+    causes.find(({ check }) => check === 'peer-address' || check === 'store') ??
+    problems.find(isFailedConnection)
   if (cause === undefined) {
     const lead = findings.find(({ isSilence }) => isSilence) ?? null
     const next = lead?.remedy ?? pingRemedy(nameOperand(silent[0]!))

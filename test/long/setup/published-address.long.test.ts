@@ -22,7 +22,9 @@ test.for([
   const { output } = await second.startNode(line.replace('10.0.2.15', '192.0.2.1'))
   expect(output.stderr).toMatch(/publishes the wrong address.*flannelette init --iface NAME/s)
   const { stdout } = await second.command('doctor')
-  expect(stdout).toMatch(isShared ? /^next: .*init --iface NAME/ms : /may publish the wrong address\s.*init --iface/s)
+  expect(stdout).toMatch(
+    isShared ? /^next: .*init --iface NAME/ms : /^✗[^\n]*may publish the wrong address.*init --iface/s,
+  )
 
   await init.interrupt()
   await first.startNode('init --iface eth0')

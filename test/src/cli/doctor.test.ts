@@ -59,7 +59,7 @@ describe("doctor's report", () => {
       '       → look there; Other possible causes:\n         - NAT\n         - a firewall\n',
     )
     expect(doctorText(report([{ ...silent, explainedBy: 'ip-forward' }, BAD]), TERMINAL, false)).toMatch(
-      /ip_forward is 0.*no answer\n {7}→ probably follows from the error of ip-forward\n\n2 errors/s,
+      /ip_forward is 0.*no answer\n {7}→ probably follows from the finding of ip-forward\n\n2 errors/s,
     )
   })
 

@@ -99,12 +99,14 @@ function asEffectOfRemoval(finding: ReportedFinding): ReportedFinding {
 const BLINDING_CHECK = 'network-namespace'
 
 /**
- * Sets `explainedBy` where one of a finding's `causes` has found an error. An explained warning becomes a note. An
+ * Sets `explainedBy` where one of a finding's `causes` has found an error or a cause. An explained warning becomes a note. An
  * explained error stays one, because it may outlast its cause, unless it is marked as a mere effect.
  */
 function explain(findings: readonly ReportedFinding[]): ReportedFinding[] {
-  const failed = new Set(findings.filter(({ severity }) => severity === 'error').map(({ check }) => check))
-  return findings.map(({ causes = [], isEffect, ...finding }) => {
+  const failed = new Set(
+    findings.filter(({ severity, isCause }) => severity === 'error' || isCause).map(({ check }) => check),
+  )
+  return findings.map(({ causes = [], isEffect, isCause, ...finding }) => {
     const { severity } = finding
     if (severity === 'ok' || severity === 'note') return finding
     const explainedBy = (severity === 'unseen' ? [BLINDING_CHECK] : causes).find((check) => failed.has(check))

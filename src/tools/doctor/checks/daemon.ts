@@ -11,7 +11,7 @@ import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
 import { missingHubAdvice } from '../../../model/status/hub.ts'
 import { launchStep, logAndRestartSteps } from '../../../model/status/launch.ts'
 import { localStoreNote } from '../../../model/status/local-store.ts'
-import { vniNotice } from '../../../model/status/notices.ts'
+import { currentRejections, vniNotice } from '../../../model/status/notices.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
 import { REMOVE_NODE, repeatedSetup } from '../../../model/status/setup-remedies.ts'
 import type { SetupRole } from '../../../model/status/setup-role.ts'
@@ -22,11 +22,11 @@ import { sourceRemedy } from '../../node/faults/source-remedy.ts'
 import { error, type Finding, note, ok, oneForAllPeers, unreadable, warning } from '../../node/finding.ts'
 import type { PeerView } from '../../node/node-view.ts'
 import { crashFinding } from '../../node/pod-crash.ts'
-import { hasAnsweredProbe } from '../evidence.ts'
+import { hasAnsweredProbe, silentPeers } from '../evidence.ts'
 import { type Check, conditionsWith, type Facts, hasEngine, knownBackend, PATH_CHECKS, tunnelPort } from '../facts.ts'
 import { checksums, drops } from './drops.ts'
 import { duplicateIdentity } from './identity.ts'
-import { silentTunnel } from './peers.ts'
+import { probedSilence, silentTunnel } from './peers.ts'
 
 export const DAEMON_CHECKS: readonly Check[] = [
   { id: 'daemon', evaluate: daemon },
@@ -36,7 +36,7 @@ export const DAEMON_CHECKS: readonly Check[] = [
   { id: 'state-directory', preflight: true, evaluate: stateDirectory },
   { id: 'drops', appliesTo: hasEngine, evaluate: drops },
   { id: 'checksums', appliesTo: hasEngine, evaluate: checksums },
-  { id: 'silence', appliesTo: hasEngine, causes: [...PATH_CHECKS, 'peer-matrix'], evaluate: silence },
+  { id: 'silence', causes: [...PATH_CHECKS, 'peer-matrix'], evaluate: silence },
   { id: 'peers', evaluate: peers },
   { id: 'offenders', appliesTo: hasEngine, evaluate: rejectedSources },
   { id: 'duplicate-identity', evaluate: duplicateIdentity },
@@ -170,7 +170,16 @@ const ENOUGH_SENT = 100
 /** Time after the last response until a peer that is sent to counts as silent, milliseconds. */
 const SILENCE_MS = 30_000
 
+/** The probes say more about a peer than the daemon's counters, which also cover the peers that were not probed. */
 function silence(facts: Facts): Finding[] {
+  const probed = probedSilence(facts)
+  const counted = hasEngine(knownBackend(facts))
+    ? countedSilence(facts, probed.length > 0 ? silentPeers(facts) : [])
+    : []
+  return probed.length === 0 ? counted : [...probed, ...counted.filter(({ severity }) => severity === 'warning')]
+}
+
+function countedSilence(facts: Facts, reported: readonly PeerView[]): Finding[] {
   const { status, peers, alive } = facts.view
   const transport = tunnelTransport(knownBackend(facts), tunnelPort(facts))
   if (status === null || !alive || peers.length === 0) return []
@@ -181,17 +190,20 @@ function silence(facts: Facts): Finding[] {
     if (sent === undefined || received === undefined) return [unreadable('traffic: the daemon does not count it now')]
     if (received > 0) return [ok('packets are sent and received')]
     if (sent <= ENOUGH_SENT) return [ok(`no packet received yet, ${sent} packets sent`)]
+    if (reported.length > 0) return []
     if (hasAnsweredProbe(facts)) return [ok(`${sent} packets had no answer, but peers answer probes`)]
     const message = `${sent} packets were sent to peers and none received`
     return [silentTunnel('warning', message, transport, peers[0]!.publicIp)]
   }
-  const each = silent.map((peer) => {
-    const since = peer.traffic?.lastReceived ?? 'it was added'
-    const message = status.keepaliveSeconds
-      ? `${peer.publicIp} (${peer.subnet}) does not answer keepalives through the tunnel`
-      : `packets are sent to ${peer.publicIp} (${peer.subnet}, ${peer.traffic?.sentPackets} so far), and none received since ${since}`
-    return { key: '', peer: peer.publicIp, finding: silentTunnel('warning', message, transport, peer.publicIp) }
-  })
+  const each = silent
+    .filter((peer) => !reported.includes(peer))
+    .map((peer) => {
+      const since = peer.traffic?.lastReceived ?? 'it was added'
+      const message = status.keepaliveSeconds
+        ? `${peer.publicIp} (${peer.subnet}) does not answer keepalives through the tunnel`
+        : `packets are sent to ${peer.publicIp} (${peer.subnet}, ${peer.traffic?.sentPackets} so far), and none received since ${since}`
+      return { key: '', peer: peer.publicIp, finding: silentTunnel('warning', message, transport, peer.publicIp) }
+    })
   return oneForAllPeers(each)
 }
 
@@ -299,7 +311,8 @@ function peers({ view, survey }: Facts): Finding[] {
 
 function rejectedSources({ view }: Facts): Finding[] {
   if (view.status === null || !view.alive) return []
-  const { offenders: list, dataplane, peers, setupRole } = view.status
+  const { dataplane, peers, setupRole } = view.status
+  const list = currentRejections(view.status)
   if (dataplane === 'kernel') {
     const hasPort = backendOf(view.status).protocol === 'udp'
     const message = `the kernel dataplane checks no source: any host that reaches ${hasPort ? 'its UDP port' : 'it by IP protocol 4'} can send packets to pods`

@@ -4,6 +4,7 @@ import type { DropReason } from '../../../../dataplane/index.ts'
 import { placeholder, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { pluralize } from '../../../base/text.ts'
 import { type DropCount, dropCounts } from '../../../model/status/drop-counts.ts'
+import { staleMacRemedy } from '../../node/faults/peers.ts'
 import { type Finding, note, ok, unreadable, warning } from '../../node/finding.ts'
 import { type Facts, PATH_CHECKS } from '../facts.ts'
 
@@ -106,8 +107,10 @@ const DROP_REMEDIES: Readonly<Partial<Record<DropReason, Remedy>>> = {
     'Datagrams that are not VXLAN arrive at the tunnel port. Find their sender.',
     sh`tcpdump -ni any udp port ${placeholder('PORT')}`,
   ),
-  'inner-destination-mac':
-    "Peers use the wrong MAC for this node, because a cloned node or an edit has changed this node's lease. Restart the daemon.",
+  'inner-destination-mac': steps(
+    step('Find the sender.', sh`flannelette trace --last-drops`),
+    staleMacRemedy('this node'),
+  ),
   'inner-destination-foreign':
     'Peers send packets for a subnet that this node does not hold. Look for an old lease, or for two nodes with the same public address.',
   'unknown-peer': SEE_OFFENDERS,

@@ -335,9 +335,8 @@ function peerAddresses(facts: Facts): Finding[] {
     // The check `store` has the advice for a store that does not answer.
     const doubt = status.store.reachable ? firstHostDoubt(peer, status) : null
     if (doubt === null) return []
-    return [
-      { key: remedyText(doubt), peer, finding: warning(`the peer at ${peer} may publish the wrong address`, doubt) },
-    ]
+    const finding = warning(`the peer at ${peer} may publish the wrong address`, doubt)
+    return [{ key: remedyText(doubt), peer, finding: { ...finding, isCause: true } }]
   })
   const findings = [...oneForAllPeers(found), ...own]
   return findings.length > 0 ? findings : [ok('no peer is known to publish a wrong address')]

@@ -1,12 +1,14 @@
 // The checks of the survey of peers: one finding for each problem, however many peers have it. Scripts know the findings of a
-// path under `peer-matrix` with `--peers`, and under `large-packets` without it, where a fault of the peer is only a warning.
+// path under `peer-matrix` with `--peers`. Without it they are under `silence` and `large-packets`, and a fault of the peer is
+// only a warning.
 
 import { placeholder, prefixed, type Remedy, remedyText, sh, step, steps } from '../../../base/remedy.ts'
 import { withNetworkSet } from '../../../config/network-set-remedy.ts'
+import { isUnanswered } from '../../../host/faults/neighbours.ts'
 import { type TunnelTransport, tunnelTransport } from '../../../host/tunnel-transport.ts'
 import { silentPeerAdvice, silentThroughHubRemedy } from '../../../model/status/hub.ts'
 import { addressAndName } from '../../../model/status/node-names.ts'
-import { isSilent } from '../../../model/status/peer-watch.ts'
+import { absentPeerFault, refusedTunnelFault } from '../../node/faults/peers.ts'
 import {
   asShownNote,
   atMostWarning,
@@ -38,12 +40,17 @@ interface RowFinding extends PeerFinding {
   readonly row: TunnelRow
 }
 
-function rowFindings({ survey, view }: Facts): RowFinding[] {
+function rowFindings({ survey, view, neighbours }: Facts): RowFinding[] {
   const found = survey === null ? [] : survey.reports.flatMap((report) => evaluatePeer(report, survey.local))
+  const absent = neighbours.flatMap((entry) => (isUnanswered(entry) ? entry.dst : []))
   return found.map((one) => {
     const peer = one.finding.isSilence ? view.peers.find(({ subnet }) => subnet === one.row.subnet) : undefined
     const remedy = peer && silentPeerAdvice(peer, view.status)
-    if (remedy === undefined) return one
+    if (remedy === undefined) {
+      if (!peer || one.row.underlayMs !== null || !absent.includes(one.peer)) return one
+      const fault = absentPeerFault(addressAndName(peer), one.peer)
+      return { ...one, key: 'absent', finding: { ...one.finding, message: fault.cause, remedy: fault.remedy } }
+    }
     // Whatever answers at a private address need not be the peer.
     const message = `${addressAndName(peer!)}, with ${one.row.subnet}, does not answer through the tunnel`
     const { guesses: _guesses, ...finding } = one.finding
@@ -61,25 +68,29 @@ function peerMatrix(facts: Facts): Finding[] {
   return oneForAllPeers(rowFindings(facts).filter((found) => isOfMatrix(found, facts)))
 }
 
+/** Reports the peers that have not answered the probes of a run without `--peers`. */
+export function probedSilence(facts: Facts): Finding[] {
+  const found = rowFindings(facts).filter((one) => one.finding.isSilence && !isOfMatrix(one, facts))
+  return oneForAllPeers(found.map((one) => ({ ...one, finding: atMostWarning(one.finding) })))
+}
+
 export function largePackets(facts: Facts): Finding[] {
   if (!facts.survey?.isBrief) return []
   // Pods adapt to a limit that is reported to them.
   const found = rowFindings(facts)
-    .filter((one) => !isOfMatrix(one, facts) && one.finding.severity !== 'note' && !one.row.sizes?.namedBytes)
-    .map((one) => ({ ...one, finding: withBriefSeverity(one, facts) }))
+    .filter((one) => !isOfMatrix(one, facts) && !one.finding.isSilence)
+    .filter(({ finding, row }) => finding.severity !== 'note' && !row.sizes?.namedBytes)
+    .map((one) => ({ ...one, finding: withBriefSeverity(one) }))
   if (found.length > 0) return oneForAllPeers(found)
   const peers = probedTunnels(facts).flatMap(({ publicIp, whole, sizes }) => (whole || sizes ? publicIp : []))
   return peers.length === 0 ? [] : [ok(`no large packets are lost on the path to ${peers.join(', ')}`)]
 }
 
-function withBriefSeverity({ row, finding }: RowFinding, { view }: Facts): Finding {
+function withBriefSeverity({ row, finding }: RowFinding): Finding {
   if (isBlackHole(row)) return { ...finding, causes: ['mtu'] }
   // Pods work on a path that fragments packets or drops fragments, so only `--peers` warns of it.
   if (finding.severity === 'warning') return asShownNote(finding)
-  // The check `silence` warns of the peers that the daemon knows to be silent.
-  const silent = view.peers.filter(isSilent).flatMap(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6])
-  const isKnown = silent.includes(row.publicIp)
-  return { ...finding, severity: isKnown ? 'note' : 'warning', causes: PATH_CHECKS }
+  return { ...finding, severity: 'warning', causes: PATH_CHECKS }
 }
 
 function peerSteps({ survey }: Facts): Finding[] {
@@ -177,9 +188,11 @@ function evaluateTunnel(
   const { publicIp, sizes } = row
   const name = `${publicIp} (${row.subnet})`
   if (row.refused) {
-    const protocol = local.backend.protocol === 'udp' ? 'UDP' : local.backend.title
-    const remedy = step("Check that the peer's daemon is running.", sh`flannelette doctor`, publicIp)
-    const finding = error(`${name} refuses ${protocol}: no program listens there`, remedy)
+    const { cause, remedy } = refusedTunnelFault(
+      tunnelTransport(local.backend, tunnel.port ?? local.port).name,
+      publicIp,
+    )
+    const finding = error(`at ${name}, ${cause}`, remedy)
     return ['refused', { ...finding, causes: ['peer-address'] }]
   }
   // The check `packet-loss` reports a peer that responds to other probes than pings.

@@ -78,8 +78,10 @@ export function startRun(paths: readonly Path[], { alive, status }: NodeView, op
   const host = memoizeByObject((path: Path) => {
     // An open port does not respond, so its probe always takes the whole wait.
     const askTunnel: Probes['askTunnel'] = async (...given) => {
-      const isNeedless = isBrief && (path.kind === 'route' || (await run.vtep(path)).received > 0)
-      return isNeedless ? 'silent' : probes.askTunnel(...given)
+      if (isBrief && path.kind === 'route') return 'silent'
+      // It goes first, because the other probes use up the peer's rate of ICMP errors.
+      const response = probes.askTunnel(...given)
+      return isBrief && (await run.vtep(path)).received > 0 ? 'silent' : response
     }
     return askUnderlay(path, ask, { askTunnel })
   })

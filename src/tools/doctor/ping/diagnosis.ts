@@ -5,6 +5,7 @@ import type { Diagnosis } from '../../../base/diagnosis.ts'
 import { findingsThatBlock, type NodeView } from '../../node/node-view.ts'
 import { leaseSubnets } from '../../node/path.ts'
 import type { Target } from '../../node/target.ts'
+import { conditionsWith } from '../facts.ts'
 import { describeLoss } from './loss.ts'
 import type { StepName, StepResult } from './step-verdict.ts'
 
@@ -84,12 +85,15 @@ function warningSentence(host: string, { name, obstacle, batches, passesOnlyPing
   return `${host} answers, but some packets are lost.`
 }
 
-/** On a node of flanneld, returns the verdict for a failed ping whose cause is known; otherwise `null`. `word` is the target as it was given. */
-export function diagnoseByFlanneld(word: string, target: Target, { flanneld }: NodeView): Diagnosis | null {
+/** Returns the verdict for a failed ping whose cause the node knows; otherwise `null`. `word` is the target as it was given. */
+export function diagnoseByNode(word: string, target: Target, view: NodeView): Diagnosis | null {
   if (target.kind === 'self') return null
   const addresses =
     target.kind === 'peer' ? leaseSubnets(target.lease).map(({ address }) => formatAddress(address)) : [word]
-  const [cause] = addresses.flatMap((address) => findingsThatBlock(flanneld, address))
-  if (cause === undefined) return null
-  return { sign: 'bad', sentence: `Pods cannot reach ${word}: ${cause.message}.`, next: cause.remedy }
+  const [cause] = addresses.flatMap((address) => findingsThatBlock(view.flanneld, address))
+  if (cause !== undefined)
+    return { sign: 'bad', sentence: `Pods cannot reach ${word}: ${cause.message}.`, next: cause.remedy }
+  const [change] = target.kind === 'peer' ? conditionsWith({ view }, 'config-changed') : []
+  if (change === undefined) return null
+  return { sign: 'bad', sentence: `The path to ${word} fails, and ${change.message}.`, next: change.remedy ?? null }
 }

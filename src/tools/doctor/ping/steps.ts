@@ -7,6 +7,7 @@ import type { EchoOptions } from '../../../host/echo.ts'
 import type { Flow } from '../../../host/flows.ts'
 import { tunnelTransport } from '../../../host/tunnel-transport.ts'
 import { silentThroughHubRemedy } from '../../../model/status/hub.ts'
+import { absentPeerFault, refusedTunnelFault } from '../../node/faults/peers.ts'
 import type { Finding } from '../../node/finding.ts'
 import type { Path, StepKind } from '../../node/path.ts'
 import { handshakeInWords, natCause, silenceCauses } from '../../node/wireguard-session.ts'
@@ -73,30 +74,26 @@ async function egressDevice(path: Path, { probes }: PingRun): Promise<string> {
 }
 
 /** Returns the verdict on the response of a host on the underlay, if nothing else is known. */
-export function hostResult({ publicIp, port }: PeerHost, { echoes, udp, transport }: UnderlayResponse): StepVerdict {
+export function hostResult({ publicIp }: PeerHost, { echoes, udp, transport }: UnderlayResponse): StepVerdict {
   const text = `ICMP ${publicIp}: `
-  const showNeighbour = sh`ip neigh show to ${publicIp}`
   if (transport !== null && udp === 'refused') {
-    const refused = `${text}${transport.name} is refused: no program listens there`
-    const isUdp = transport.packet.protocol === 'udp'
+    const { cause, remedy } = refusedTunnelFault(transport.name, publicIp)
     const next = steps(
-      step('Check that the daemon runs.', sh`flannelette status`, publicIp),
-      isUdp && step('List the programs that listen on the port.', sh`ss -lunp sport = ${`:${port}`}`, publicIp),
+      remedy,
       step(
-        "If the daemon runs, another machine may have the same address. Compare the peer's MAC with this host's neighbour entry.",
-        showNeighbour,
+        "If that finds nothing, another machine may have the same address. Compare the peer's MAC with this host's neighbour entry.",
+        sh`ip neigh show to ${publicIp}`,
       ),
     )
-    return { ...outcome('bad', refused, next), averageMs: echoes.averageMs }
+    return { ...outcome('bad', text + cause, next), averageMs: echoes.averageMs }
   }
   if (echoes.received > 0) return answered(text, echoes, publicIp)
   if (echoes.refusal === '') return outcome('unproven', `${text}no answer (ICMP may be blocked: not proven)`)
   // The peer does not answer ARP (over IPv6 neighbour solicitation), on this link or at the last router.
   const isNeighbourSilent = /Host Unreachable|Address unreachable/.test(echoes.refusal)
-  const next = steps(
-    isNeighbourSilent && step(`Check that ${publicIp} is up and has a neighbour entry here.`, showNeighbour),
-    step(`Check the route to ${publicIp}.`, sh`ip route get ${publicIp}`),
-  )
+  const { cause, remedy } = absentPeerFault(publicIp, publicIp)
+  const route = step(`Check the route to ${publicIp}.`, sh`ip route get ${publicIp}`)
+  const next = isNeighbourSilent ? steps(`${cause}.`, remedy, prefixed('If it does, ', route)) : route
   return outcome('bad', text + echoes.refusal, next)
 }
 

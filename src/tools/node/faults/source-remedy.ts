@@ -2,9 +2,8 @@
 
 import { placeholder, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { shellCommand } from '../../../base/shell-command.ts'
-import { covers } from '../../../host/routes/policy-rules.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
-import { hasPublicAddress } from '../../../model/status/lease-status.ts'
+import { hasAddress } from '../../../model/status/notices.ts'
 import { setPeerPublicIp } from '../../../model/status/setup-remedies.ts'
 import type { SetupRole } from '../../../model/status/setup-role.ts'
 
@@ -19,19 +18,9 @@ export function sourceRemedy(
   peers: DaemonStatus['peers'],
   role?: SetupRole,
 ): Remedy {
-  const owner = peers.find(({ subnet, ipv6Subnet, publicIp, publicIpv6 }) =>
-    [subnet, ipv6Subnet, publicIp, publicIpv6].some((one) => one && covers(one, innerSource)),
-  )
+  const owner = peers.find((peer) => hasAddress(peer, innerSource))
   if (reason === 'inner-destination-foreign') {
     return `${outerSource} sends packets to addresses that this node neither owns nor forwards. Check ${outerSource} for an outdated lease or a wrong route.`
-  }
-  // The daemon remembers a rejection for longer than its cause may last.
-  const sender = peers.find((one) => hasPublicAddress(one, outerSource))
-  if (sender !== undefined && (reason === 'unknown-peer' || sender === owner)) {
-    return step(
-      `This node now knows the lease of ${outerSource}, so the cause is probably gone. If the count still grows, test the path.`,
-      sh`flannelette ping ${sender.publicIp}`,
-    )
   }
   if (reason !== 'unknown-peer') {
     const allow = shellCommand('--source-allow', `${innerSource}/${innerSource.includes(':') ? 128 : 32}`)

@@ -1,8 +1,10 @@
 // The cause stands out: doctor's findings on hosts where one fault has many effects, and where a check cannot run.
+
 import { expect, test } from 'vitest'
 import { conditionStatuses } from '../../../../src/model/status/condition-status.ts'
 import { type Condition, condition } from '../../../../src/model/status/conditions.ts'
 import { examine } from '../../../../src/tools/doctor/checks/all.ts'
+import { diagnoseHost } from '../../../../src/tools/doctor/diagnosis.ts'
 import type { Facts } from '../../../../src/tools/doctor/facts.ts'
 import {
   briefSurvey,
@@ -36,9 +38,40 @@ test('a rule that drops is the only problem of a host whose peers are silent', (
   )
 })
 
-test('silent peers share one warning', () => {
-  const message = expect.stringMatching(/192\.0\.2\.2 .*; the same for 192\.0\.2\.3, .*192\.0\.2\.6 and 2 more$/)
-  expect(problems(withSilentPeers())).toMatchObject([{ check: 'silence', message }])
+test('a probed peer gets the result of its probes, and the other silent peers share one warning', () => {
+  expect(problems(withSilentPeers())).toMatchObject([
+    { check: 'silence', message: '192.0.2.2 (10.244.2.0/24) answers ICMP, but not through the tunnel' },
+    {
+      check: 'silence',
+      message: expect.stringMatching(/192\.0\.2\.3 .*; the same for 192\.0\.2\.4, .*192\.0\.2\.7 and 1 more$/),
+    },
+  ])
+})
+
+test.each(['FAILED', 'INCOMPLETE'])('a peer that is switched off, and whose entry is %s, gets no guesses', (state) => {
+  const survey = briefSurvey(peerRow(2, { vtepMs: null, underlayMs: null }))
+  const neighbours = [{ dev: 'eth0', dst: '192.0.2.2', state: [state] }]
+  const [finding, ...others] = problems(
+    withStatus({ peers: [peer(2, { state: 'no-answer' })] }, { survey, neighbours }),
+  )
+  expect(others).toEqual([])
+  expect(finding).toMatchObject({
+    check: 'silence',
+    message: expect.stringMatching(/192\.0\.2\.2.* does not answer ARP$/),
+  })
+  expect(finding!.guesses).toBeUndefined()
+})
+
+test('a first host that publishes a blocked address comes before the missing route to that address', () => {
+  const finding = (check: string, severity: string, more = {}) => ({
+    check,
+    severity,
+    message: check,
+    remedy: check,
+    ...more,
+  })
+  const found = [finding('route-lookup', 'error', { explainedBy: 'peer-address' }), finding('peer-address', 'warning')]
+  expect(diagnoseHost(found, ['host1'], 50)).toMatchObject({ sign: 'bad', next: 'peer-address' })
 })
 
 test('a degraded daemon is no warning beside the error that says why, unless it has another fault', () => {

@@ -216,7 +216,7 @@ test('each reason of drops leads to its row in the docs, those with a cause outs
     )?.[1]
     expect(page).toContain(`<a id="${anchor}">`)
   }
-  expect(dropRemedy('inner-destination-mac')).toMatch(/wrong MAC .*Restart the daemon.* docs/)
+  expect(remedyText(dropRemedy('inner-destination-mac'))).toMatch(/outdated MAC .*Check the sender.* docs/)
 })
 
 test('the remedy for a lease with the own WireGuard key deletes no lease: it may be that of the original', () => {

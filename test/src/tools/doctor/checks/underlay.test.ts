@@ -126,11 +126,6 @@ testCheck('large-packets', [
     /^192\.0\.2\.2 .* up to 1350 bytes, but packets of 1351 to 1450 bytes are lost/,
   ],
   ['a reported limit', probed({ ...hole, sizes: { largestBytes: 1350, namedBytes: 1350 } }), 'ok', /no large packets/],
-  [
-    'one peer does not answer',
-    probed(peerRow(2, { vtepMs: null }), peerRow(3)),
-    'warning',
-    'answers ICMP, but not through the tunnel',
-  ],
+  ['one peer does not answer', probed(peerRow(2, { vtepMs: null }), peerRow(3)), 'ok', /no large packets/],
   ['ping is missing', { failures: new Map([['large-packets', 'no ping']]) }, 'unseen', /no ping/],
 ])

@@ -65,9 +65,9 @@ describe('ping', () => {
     [
       'no program listens',
       { answers: ALL.slice(0, 1), refused: true },
-      /ss -lunp.*another machine may have the same address/,
+      /daemon and firewall.*another machine may have the same address/,
     ],
-    ['a router refuses', { refusal }, /is up.*`ip neigh show to 192\.0\.2\.2`.*`ip route get/],
+    ['a router refuses', { refusal }, /does not answer ARP.*`ip route get/],
   ])('fails at the underlay if %s', async (_, network, next) => {
     const steps = await ping({ answers: [], limits: LIMITS, ...network })
     expect(verdictsOf(steps)).toBe('good bad bad skipped skipped')

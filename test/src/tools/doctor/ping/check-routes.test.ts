@@ -177,7 +177,7 @@ describe('IPv6 beside IPv4, both without a tunnel', () => {
       'neighbour discovery fails',
       { answers: without(IPV6.host, IPV6.bridge), refusal: 'Destination unreachable: Address unreachable' },
       ['underlay-ipv6 bad', 'route-ipv6 good', 'sizes-ipv6 skipped', 'pod-side-ipv6 bad'],
-      /is up.*`ip neigh show to 2001:db8::2`/,
+      /^2001:db8::2 does not answer neighbour solicitations/,
     ],
     [
       'ICMPv6 is dropped there',

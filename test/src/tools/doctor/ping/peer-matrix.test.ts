@@ -13,7 +13,12 @@ const judged = async (network: Network) => {
 test.each([
   ['all well', { answers: ALL }, null, /./],
   ['dead', { answers: [] }, 'error', /answers neither/],
-  ['no daemon', { answers: ALL.slice(0, 1), refused: true }, 'error', /refuses UDP/],
+  [
+    'no daemon',
+    { answers: ALL.slice(0, 1), refused: true },
+    'error',
+    /is refused: a firewall rejects it, or no program listens/,
+  ],
   ['blocked', { answers: ALL.slice(0, 1) }, 'error', /but not through the tunnel/],
   ['a hole', SMALL, 'error', /up to 1400 bytes, .* 1401 to 1450 bytes are lost: there is an MTU black hole/],
   [

@@ -66,7 +66,11 @@ test.each<[string, Network, unknown[]]>([
   ['late replies', { answers: ALL, late: 3 }, []],
   ['peers without a bridge', { answers: ALL.filter((address) => !address.endsWith('.1')) }, []],
   ['a closed port', { answers: ['192.0.2.2', '192.0.2.3'] }, finding('warning', /but not through the tunnel/)],
-  ['no daemon', { answers: ['192.0.2.2', '192.0.2.3'], refused: true }, finding('warning', /refuses UDP/)],
+  [
+    'no daemon',
+    { answers: ['192.0.2.2', '192.0.2.3'], refused: true },
+    finding('warning', /is refused: a firewall rejects it, or no program listens/),
+  ],
   ['an MTU black hole', { answers: ALL, limits: { '10.244.3.0': 1350 } }, finding('error', /up to 1350 bytes/)],
   ['an underlay that fragments', { answers: ALL, limits: limitsOf(1400) }, finding('note', /passes 1400 of 1500/)],
 ])('plain doctor with %s', async (_, network, expected) => {

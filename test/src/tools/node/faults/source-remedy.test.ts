@@ -1,6 +1,8 @@
 // The advice about a rejected source, while its cause lasts and after it has gone.
+
 import { expect, test } from 'vitest'
 import { remedyText } from '../../../../../src/base/remedy.ts'
+import { currentRejections } from '../../../../../src/model/status/notices.ts'
 import { sourceRemedy } from '../../../../../src/tools/node/faults/source-remedy.ts'
 import { peer } from '../../../../support/commands/doctor-facts.ts'
 
@@ -16,13 +18,11 @@ test.for([
   ['inner-source-spoofed', '192.0.2.12', '10.244.2.7'],
   ['inner-source-spoofed', '2001:db8::12', 'fd00:244:2::5'],
 ] as const)(
-  '%s from %s with %s inside needs no remedy once the lease is in use',
+  '%s from %s with %s inside is no warning once the lease is in use',
   ([reason, outerSource, innerSource]) => {
-    for (const role of [undefined, 'joined'] as const) {
-      const advice = remedyText(sourceRemedy({ reason, outerSource, innerSource }, PEERS, role))
-      expect(advice).toContain(`now knows the lease of ${outerSource}`)
-      expect(advice).not.toMatch(/--source-|--public-ip|block |flannelette (join|leave)/)
-    }
+    const offenders = [{ reason, outerSource, innerSource, packets: 3, lastSeen: 'now' }]
+    expect(currentRejections({ offenders, peers: PEERS })).toEqual([])
+    expect(currentRejections({ offenders, peers: [] })).toEqual(offenders)
   },
 )
 

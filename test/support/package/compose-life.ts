@@ -85,6 +85,8 @@ async function moveHosts(site: ComposeSite): Promise<void> {
   expect(commandsOfSteps(printedSteps(refusal))).toContain(
     'ufw allow in on eth0 from 192.0.2.0/24 to any port 2480 proto tcp',
   )
+  // The reset has also removed the rules for containers.
+  await typeRules(site.host(3), (await site.host(3).attempt('flannelette doctor')).stdout)
   await expectAllPeers(site.host(3))
 }
 

@@ -61,6 +61,7 @@ const SLL2_ETHERTYPE = offsetOf(SLL2_FIELDS, 'etherType')
 const SLL2_PACKET_TYPE = offsetOf(SLL2_FIELDS, 'packetType')
 const SLL2_INTERFACE_INDEX = offsetOf(SLL2_FIELDS, 'interfaceIndex')
 /** See packet(7). */
+const PACKET_OTHERHOST = 3
 const PACKET_OUTGOING = 4
 
 export function getVlanEtherType(view: DataView, at: number): number {
@@ -81,6 +82,10 @@ export function getSll2EtherType(view: DataView, at: number): number {
 
 export function isSll2Outgoing(view: DataView, at: number): boolean {
   return view.getUint8(at + SLL2_PACKET_TYPE) === PACKET_OUTGOING
+}
+
+export function isSll2ForOtherMac(view: DataView, at: number): boolean {
+  return view.getUint8(at + SLL2_PACKET_TYPE) === PACKET_OTHERHOST
 }
 
 export function getSll2InterfaceIndex(view: DataView, at: number): number {

@@ -13,7 +13,7 @@ import {
 } from './field.ts'
 import { type IpContext, transportChecksumProblem } from './internet-checksum.ts'
 import { PROTOCOL_TCP } from './ipv4.ts'
-import { describeOptions, numberIn, type OptionName } from './options.ts'
+import { describeOptions, numberIn, type OptionName, parseOptions } from './options.ts'
 
 export const FIELDS = [
   { name: 'sourcePort', bit: 0, bits: 16, about: 'port of the sender' },
@@ -189,8 +189,22 @@ export function emit(header: TcpHeader, buf: Uint8Array, at: number): void {
   buf.set(header.options, at + HEADER_LEN)
 }
 
+const OPTION_MSS = 2
+
+/** Returns the largest segment that the sender accepts; `undefined` if the header at `at` does not announce it. */
+export function getMss(view: DataView, at: number): number | undefined {
+  const buf = new Uint8Array(view.buffer, view.byteOffset, view.byteLength)
+  const options = parseOptions(buf, at + HEADER_LEN, at + getHeaderBytes(view, at))
+  const data = options.find(({ kind }) => kind === OPTION_MSS)?.data
+  return data?.length === 2 ? (data[0]! << 8) | data[1]! : undefined
+}
+
 const OPTION_NAMES: Readonly<Record<number, OptionName>> = {
-  2: { name: 'mss', about: 'largest segment the sender accepts, in bytes', show: (data) => numberIn(data, 0, 2) },
+  [OPTION_MSS]: {
+    name: 'mss',
+    about: 'largest segment the sender accepts, in bytes',
+    show: (data) => numberIn(data, 0, 2),
+  },
   3: { name: 'windowScale', about: 'shift for every later window', show: (data) => numberIn(data, 0, 1) },
   4: { name: 'sackPermitted', about: 'selective acknowledgments are supported (RFC 2018)' },
   5: { name: 'sack', about: 'blocks received beyond a gap (RFC 2018)' },

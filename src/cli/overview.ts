@@ -21,10 +21,10 @@ export const OVERVIEW: Readonly<Record<string, Readonly<Record<string, string>>>
     multicast: 'carry multicast between the pods of different hosts',
   },
   'Diagnose and measure': {
-    doctor: 'check this host, and print a remedy for each fault',
+    doctor: 'start here: check this host, and print a remedy for each fault',
+    trace: 'if doctor is clean, follow the request with "--connections"',
     ping: 'probe the path to another node, layer by layer',
     why: 'name what would stop a packet, without sending one',
-    trace: 'follow real packets through the dataplane',
     explain: 'decode a capture file or a pasted packet',
     history: 'list the last changes of the forwarding table',
     bench: "compare throughput and latency with the kernel's VXLAN",

@@ -1,7 +1,7 @@
 // The tools on a node that is laid out as one of k3s, with real pods, kube-proxy, and the entries and rules of the real flanneld.
 import { beforeEach, expect, onTestFinished, test } from 'vitest'
 import { isInstalled, run } from '../../src/host/command.ts'
-import type { DoctorJson } from '../../src/tools/web/node-verdict.ts'
+import type { DoctorJson } from '../../src/tools/doctor/doctor-json.ts'
 import { API_SERVICE, NODES, type NodeName, POD_NETWORK } from '../support/cluster/addresses.ts'
 import { clusterUnderTest } from '../support/cluster/cluster-under-test.ts'
 import { flannelObjects } from '../support/cluster/flannel-imitation.ts'

@@ -7,29 +7,20 @@ import { redrawScreen } from '../../base/standard-streams.ts'
 import { markColumn, terminalOf } from '../../base/terminal.ts'
 import { paragraph } from '../../base/wrap.ts'
 import { interruption } from '../../command/interruption.ts'
-import { ConnectionReport } from '../../tools/connections/connection-report.ts'
+import { ConnectionReport, doctorLines } from '../../tools/connections/connection-report.ts'
 import { ConnectionOverview } from '../../tools/connections/overview.ts'
 import { overviewOf } from '../../tools/connections/overview-data.ts'
 import { lineCount, overviewText } from '../../tools/connections/overview-text.ts'
+import { isProblem } from '../../tools/connections/verdict.ts'
 import { ConnectionLines } from './connection-lines.ts'
 import { openConnectionSource } from './connection-sources.ts'
 import { inform, noticeListeners, subjectToTrace, type TraceFlags } from './trace-input.ts'
-import { networkToTrace } from './traced-network.ts'
-import { findClosedTunnel } from './tunnel-entry.ts'
+import { networkToTrace, type TracedNetwork } from './traced-network.ts'
 
 const UPDATE_MS = 500
-const UNSEEN_FAILURE = steps(
-  'Traffic to a loopback address, such as localhost or 127.0.0.53, is not captured. In a pod, such traffic never leaves the pod.',
-  step(
-    'If a client on this node fails but is not listed, check its path.',
-    sh`flannelette why ${placeholder('CLIENT')} ${placeholder('SERVER')} --tcp ${placeholder('PORT')}`,
-  ),
-  step(
-    'If packets leave another node but do not arrive here, test the path to this node.',
-    sh`flannelette ping ${placeholder('NODE')}`,
-    'the other node',
-  ),
-  step('Then check whether the daemon on this node drops packets.', sh`flannelette status`),
+const UNSEEN_FAILURE = step(
+  'If a client fails but is not listed, its packets may stay in its pod, as those for a loopback address do. Follow them.',
+  sh`flannelette why ${placeholder('CLIENT')} ${placeholder('SERVER')} --tcp ${placeholder('PORT')}`,
 )
 
 /** Resolves with the exit code. @throws FlanneletteError */
@@ -52,7 +43,6 @@ export async function runConnections(expression: string, flags: TraceFlags): Pro
   })
   const isLive = flags.read === undefined
   if (isLive) inform(`tracing the connections of ${source.nodes.join(', ')}; press Ctrl-C to stop`)
-  const closedTunnel = network && findClosedTunnel(network).then((warning) => warning !== null && inform(warning))
   if (flags.for !== undefined) setTimeout(() => stop.abort(), flags.for).unref()
 
   const report = new ConnectionReport(network, source.names)
@@ -67,16 +57,25 @@ export async function runConnections(expression: string, flags: TraceFlags): Pro
     await pause(UPDATE_MS)
   }
   const wasStopped = stop.signal.aborted
+  // A script gets no probes and no delay that it has not asked for.
+  const asksDoctor = network !== null && flags.output === 'text' && !output.hasReachedCount
+  if (asksDoctor) await report.askDoctor(overview)
   await output.end(report)
-  await closedTunnel
-  const { connections, failures } = overview.snapshot()
+  const { connections, groups } = overview.snapshot()
   if (connections === 0)
     inform(`no connection ${expression.trim() === '' ? 'of a pod' : 'that matches the filter'} was seen`)
-  if (network !== null && failures === 0 && flags.output === 'text') inform(UNSEEN_FAILURE)
+  if (asksDoctor && !groups.some(({ worst }) => isProblem(worst))) await explainUnseenFailure(network)
   await source.ended
   if (!isLive || interrupted.aborted || output.hasReachedCount) return EXIT.ok
   if (!wasStopped) return EXIT.unreachable
   return flags.count === undefined ? EXIT.ok : EXIT.timeout
+}
+
+/** The packets of a failure may never get as far as the capture of one node, as when its daemon does not run. */
+async function explainUnseenFailure({ nodes: [node, ...others], doctor }: TracedNetwork): Promise<void> {
+  const diagnosis = others.length === 0 ? await doctor(node!).catch(() => null) : null
+  if (diagnosis !== null) for (const line of doctorLines(node!, diagnosis)) inform(line)
+  if (diagnosis?.sign !== 'bad') inform(UNSEEN_FAILURE)
 }
 
 function usesScreen({ output, count, read }: TraceFlags): boolean {

@@ -1,8 +1,9 @@
 // The nodes of this machine that `trace` can capture on and ask `why` about: this node, or the hosts of a lab.
 
+import type { Diagnosis } from '../../base/diagnosis.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { sh, step } from '../../base/remedy.ts'
-import { distinct } from '../../base/text.ts'
+import { distinct, sanitize } from '../../base/text.ts'
 import type { GivenFlags } from '../../config/flag-values.ts'
 import { sharesNetwork } from '../../host/process.ts'
 import { readHost } from '../../host/snapshot.ts'
@@ -15,8 +16,9 @@ import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { nameOfNode } from '../../model/status/node-names.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
 import { askNameReport } from '../../names/name-report.ts'
-import { isWithin } from '../../tools/connections/capture-scope.ts'
+import { isWithin, type ReadableNode } from '../../tools/connections/capture-scope.ts'
 import type { ReadableNetwork } from '../../tools/connections/connection-report.ts'
+import { askDoctor } from '../../tools/doctor/ask-doctor.ts'
 import type { CapturedNode } from '../../tools/live-capture/live-capture.ts'
 import { askNodeView, type NodeView } from '../../tools/node/node-view.ts'
 import { stableAddressOf } from '../../tools/node/stable-address.ts'
@@ -29,8 +31,6 @@ export interface TracedNetwork extends ReadableNetwork {
   readonly nodes: readonly CapturedNode[]
   /** Expressions of pcap-filter(7) for the outer packets. */
   readonly tunnels: readonly string[]
-  /** One subnet of each node that is not captured. */
-  readonly peerSubnets: readonly string[]
 }
 
 /** Takes any dataplane, and flanneld, whose flags `given` replaces. @throws FlanneletteError */
@@ -39,7 +39,17 @@ export async function networkToTrace(subject: Subject, given?: GivenFlags): Prom
   const { kind, labHost, isImplied, stateDirectory } = subject
   if (labHost !== null && isImplied) return labNetwork(labHost.lab, currentNamespace())
   const askView = () => (kind === 'flanneld' ? askFlanneld(given) : askNodeView(stateDirectory))
-  return nodeNetwork(await askView(), askView)
+  const flags = kind === 'flanneld' ? ['--flanneld'] : isImplied ? [] : [`--state-dir=${stateDirectory}`]
+  return { ...nodeNetwork(await askView(), askView), doctor: (node) => diagnose(node, flags) }
+}
+
+async function diagnose({ name, namespace }: ReadableNode, flags: readonly string[]): Promise<Diagnosis> {
+  if (process.stderr.isTTY) process.stderr.write(`running doctor on ${sanitize(name)} …\n`)
+  const { verdict, findings } = await askDoctor(flags, undefined, namespace)
+  const { sentence, finding, quotesFinding } = verdict
+  return finding === null || quotesFinding
+    ? verdict
+    : { ...verdict, sentence: `${sentence} Found: ${findings[finding]!.message}.` }
 }
 
 /** `namespace` selects one host. */
@@ -55,7 +65,6 @@ async function labNetwork(lab: string, namespace: string | null): Promise<Traced
       namespace: namespace === null ? host.namespace : undefined,
     })),
     ...(await overlayOfLab(state)),
-    peerSubnets: state.hosts.flatMap((host) => (hosts.includes(host) ? [] : (host.subnet ?? host.ipv6Subnet ?? []))),
     nodeWith: (address) =>
       state.hosts.find((host) =>
         isWithin(distinct(host.subnet, host.ipv6Subnet, host.underlayAddress, host.underlayIpv6), address),
@@ -64,6 +73,10 @@ async function labNetwork(lab: string, namespace: string | null): Promise<Traced
     async why(from, to, flags) {
       refuseWhyIfOff(lab)
       return namespace === null ? askNamedLab(lab, from, to, flags) : askNode(await askView(), from, to, flags)
+    },
+    async doctor(node) {
+      refuseWhyIfOff(lab)
+      return diagnose(node, [])
     },
   }
 }
@@ -85,7 +98,7 @@ function tunnelsOf(status: DaemonStatus): string[] {
   return [port, ipv6Device?.port ?? port].map((each) => tunnelTransport(backend, each).capture.join(' '))
 }
 
-function nodeNetwork(view: NodeView, askView: () => Promise<NodeView>): TracedNetwork {
+function nodeNetwork(view: NodeView, askView: () => Promise<NodeView>): Omit<TracedNetwork, 'doctor'> {
   const podNetworks = podNetworksOf(view)
   const { lease, pid } = view.status!
   const isHere = !view.alive || sharesNetwork(pid)
@@ -95,7 +108,6 @@ function nodeNetwork(view: NodeView, askView: () => Promise<NodeView>): TracedNe
     nodes: [{ name, subnets: distinct(lease?.subnet, lease?.ipv6Subnet), netns, namespace: netns }],
     podNetworks,
     tunnels: tunnelsOf(view.status!),
-    peerSubnets: view.peers.map(({ subnet }) => subnet),
     nodeWith(address) {
       const holder = [...(lease === null ? [] : [lease]), ...view.peers].find((node) =>
         isWithin(distinct(node.subnet, node.ipv6Subnet, node.publicIp, node.publicIpv6), address),

@@ -3,17 +3,18 @@ import { DROP_REASONS, type DropReason } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { prefixed, type Remedy, sh, step } from '../../base/remedy.ts'
 import { withPort } from '../../base/text.ts'
+import { staleMacRemedy } from '../node/faults/peers.ts'
 import { addressTwiceFault } from '../node/faults/pod-addresses.ts'
 import { podName } from '../why/inside-pod.ts'
 import type { Decision } from '../why/path.ts'
 import type { PacketOptions } from '../why/question.ts'
 import { likeliest } from '../why/verdict.ts'
 import type { WhyResult } from '../why/walk.ts'
-import type { ReadableNode } from './capture-scope.ts'
+import { isWithin } from './capture-scope.ts'
 import { lostEntryCause, readTracking, staleEntryCause } from './conntrack-cause.ts'
 import { isForSharedName, type PacketEnd } from './observation.ts'
-import type { FailurePlace } from './place.ts'
-import { readPod } from './pod-cause.ts'
+import type { FailurePlace, KnownNodes } from './place.ts'
+import { announcedMtuCause, readPod, wrongMacCause } from './pod-cause.ts'
 import { type AssessedConnection, type Cause, isFailure, isProblem } from './verdict.ts'
 import { questionFor } from './why-question.ts'
 
@@ -21,15 +22,16 @@ export type AskWhy = (from: string, to: string, flags: PacketOptions) => Promise
 
 const COUNTER_REMEDY = 'Check whether that rule is meant to match these packets, and whether its packet counter rises.'
 
-/** @param firstNode the node on which the packets of the client arrive first @throws FlanneletteError */
+/** @throws FlanneletteError */
 export async function findCause(
-  why: AskWhy,
+  { why, nodes, nodeWith }: Omit<KnownNodes, 'podNetworks'> & { readonly why: AskWhy },
   connection: AssessedConnection,
   place: FailurePlace,
-  firstNode: ReadableNode,
 ): Promise<{ cause: Cause | null; exit?: WhyResult['exit'] }> {
   const { packet, link, node } = place
-  if (packet.dropReason !== undefined) return { cause: daemonCause(packet.dropReason, node.name) }
+  const sender = nodeWith(packet.source.host)
+  if (packet.dropReason !== undefined) return { cause: daemonCause(packet.dropReason, node.name, sender) }
+  const firstNode = nodes.find(({ subnets }) => isWithin(subnets, connection.client.host)) ?? node
   const tracking = await readTracking(connection, firstNode)
   const { from, to, ...question } = questionFor(connection, link?.mtu)
   const { host, port } = tracking.endpoint ?? divertedEnd(place) ?? connection.server
@@ -44,18 +46,24 @@ export async function findCause(
   const flags = { ...question, endpoint: withPort(host, port), sourcePort, isOpen: tracking.isOpen, sighting }
   // Ctrl-C also kills the programs of a question that is under way.
   const result = await why(from, to, flags).catch(() => why(from, to, flags))
-  const { exit, natTargets = [] } = result
+  const { exit, natTargets = [], isMasqueraded = false } = result
   const obstacle = firstObstacle(result, connection, place)
   const where = `on ${obstacle?.where === 'link' ? 'the link' : obstacle?.where}`
   const onPath = obstacle && causeFrom(obstacle, connection, where)
-  const found = onPath ?? (place.kind === 'pod' ? await causeInPod(connection, place, tracking.isOpen) : null)
+  // The rules of a node never see a frame that it has not accepted.
+  const isLostOnNode = place.kind === 'node' && place.role === 'lost' && connection.protocol !== 'arp'
+  const found =
+    announcedMtuCause(connection, place) ??
+    (isLostOnNode ? await wrongMacCause(place, sender) : null) ??
+    onPath ??
+    (place.kind === 'pod' ? await causeInPod(connection, place, tracking.isOpen) : null)
   // A stale entry only sends the packets to a wrong endpoint. It does not explain why they are dropped on the way there.
-  const vanishes = place.kind === 'node' && place.role === 'lost' && host !== connection.server.host
+  const vanishes = isLostOnNode && host !== connection.server.host
   const isDroppedOnWay = !found?.lacksServer && (found?.isCertain || vanishes)
   const stale = isDroppedOnWay ? null : staleEntryCause(connection, tracking, natTargets, found)
   // Datagrams that need no response look like those that get none.
   const shown = isProblem(connection) || found?.isCertain ? found : null
-  return { cause: lostEntryCause(connection, tracking, natTargets) ?? stale ?? shown, exit }
+  return { cause: lostEntryCause(connection, tracking, isMasqueraded || natTargets.length > 0) ?? stale ?? shown, exit }
 }
 
 /** Without br_netfilter, no copy of a diverted query shows its new destination. */
@@ -66,13 +74,12 @@ function divertedEnd({ packet, node }: FailurePlace): PacketEnd | null {
 }
 
 /** The daemon has reported the drop itself, so no prediction is needed. */
-function daemonCause(reason: string, node: string): Cause {
+function daemonCause(reason: string, node: string, sender: string | undefined): Cause {
   const about = DROP_REASONS[reason as DropReason]?.about
-  const remedy = step(
-    'Show who has sent the packets, and which value is wrong.',
-    sh`flannelette trace --last-drops`,
-    node,
-  )
+  const remedy =
+    reason === 'inner-destination-mac'
+      ? staleMacRemedy(node, sender)
+      : step('Show who has sent the packets, and which value is wrong.', sh`flannelette trace --last-drops`, node)
   return { isCertain: true, where: `on ${node}`, text: about ? `${reason}: ${about}` : reason, remedy }
 }
 

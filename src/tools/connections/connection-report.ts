@@ -11,15 +11,18 @@
 // 4. Explain. The device of that copy is the place (place.ts). `why` follows the same packet, with its real interface,
 //    translation and size. No step before the place can be the cause, and the first drop after it is (cause.ts,
 //    why/sighting.ts). `why` reads neither conntrack nor the inside of a pod, so conntrack-cause.ts and pod-cause.ts do.
-//    Without a drop, the report gives the facts and the next command. A prediction never makes a failure of packets that arrived.
+//    Without a drop, the report gives the facts, the verdict of `doctor` and the next command.
+//    A prediction never makes a failure of packets that arrived.
 // 5. Show. overview.ts puts similar connections into one row, and the *-text.ts and *-data.ts files format the rows.
 
+import type { Diagnosis } from '../../base/diagnosis.ts'
 import { inOneLine } from '../../base/errors.ts'
-import { type Remedy, sh, step } from '../../base/remedy.ts'
+import { prefixed, type Remedy, sh, step } from '../../base/remedy.ts'
 import type { Terminal } from '../../base/terminal.ts'
+import { sanitize } from '../../base/text.ts'
 import { isStableAddress } from '../../names/stable-range.ts'
 import type { AddressNames } from '../trace/packet-trace.ts'
-import { isUnicast, isWithin } from './capture-scope.ts'
+import { isUnicast, isWithin, type ReadableNode } from './capture-scope.ts'
 import { type AskWhy, causeLines, findCause } from './cause.ts'
 import { connectionData, connectionText, evidenceSentence, lossPlace, similarityKey } from './connection-text.ts'
 import { type ConnectionOverview, type GroupedConnections, MAX_GROUPS, withWorstReplaced } from './overview.ts'
@@ -34,6 +37,8 @@ export interface ReadableNetwork extends KnownNodes {
   /** Runs a program for each pod of a node. */
   readNames(): Promise<AddressNames>
   readonly why: AskWhy
+  /** Resolves with the first lines of `doctor`, whose probes a running capture would list as connections. */
+  doctor(node: ReadableNode): Promise<Diagnosis>
 }
 
 interface Finding {
@@ -42,6 +47,8 @@ interface Finding {
   readonly place: string | null
   readonly cause: readonly Remedy[]
   readonly isCertain?: boolean
+  /** The node whose checks may find the cause; absent if the cause is certain, or lies in a program. */
+  readonly doubted?: ReadableNode | undefined
   /** Empty if the cause is certain. */
   readonly next: readonly Remedy[]
 }
@@ -50,6 +57,8 @@ interface Finding {
 const MAX_QUESTIONS = 5
 const PERIOD_MS = 10_000
 const MAX_NAMELESS_PODS = 1000
+/** A connection that has sent so much may have lost its packets only because of its own load. */
+const MIN_LOAD_BYTES = 500_000
 
 export class ConnectionReport {
   readonly #network: ReadableNetwork | null
@@ -57,6 +66,7 @@ export class ConnectionReport {
   readonly #findings = new RecentMap<string, Finding>(MAX_GROUPS)
   readonly #askedInPeriod = new Set<string>()
   readonly #namelessPods = new Set<string>()
+  readonly #diagnoses = new Map<ReadableNode | undefined, Diagnosis>()
   #periodEndMs = 0
   #preparing: Promise<void> | null = null
 
@@ -92,6 +102,18 @@ export class ConnectionReport {
     this.#askedInPeriod.clear()
     await this.prepare(worstOfRows(grouped))
     return this.#overviewOf(grouped)
+  }
+
+  /** Adds what `doctor` finds to the failures without a certain cause. Call it after the capture. Never rejects. */
+  async askDoctor(overview: ConnectionOverview): Promise<void> {
+    await this.finalOverview(overview)
+    const failed = worstOfRows(overview.snapshot())
+    const doubted = new Set(failed.flatMap((connection) => this.#findings.get(keyOf(connection))?.doubted ?? []))
+    for (const node of doubted) {
+      // The advice of the trace stands without it.
+      const diagnosis = await this.#network!.doctor(node).catch(() => null)
+      if (diagnosis !== null) this.#diagnoses.set(node, diagnosis)
+    }
   }
 
   text(captured: AssessedConnection, terminal: Terminal): string {
@@ -180,20 +202,45 @@ export class ConnectionReport {
 
   #adviceFor(connection: AssessedConnection): Remedy[] {
     const finding = this.#findings.get(keyOf(connection))
-    return finding === undefined ? this.#pathTest(connection) : [...finding.cause, ...finding.next]
+    if (finding === undefined) return this.#pathTest(connection)
+    const own = [...finding.cause, ...finding.next]
+    const diagnosis = this.#diagnoses.get(finding.doubted)
+    if (diagnosis === undefined || diagnosis.sign === 'good') return own
+    const ofDoctor = doctorLines(finding.doubted!, diagnosis)
+    if (diagnosis.sign !== 'bad') return [...own, ...ofDoctor]
+    return [...ofDoctor, ...(own.length > 0 ? ['If that is not the cause:', ...own] : [])]
   }
 
   /** The retransmissions of a connection that works show only whether its packets are lost before the receiver's node. */
   #pathTest(connection: AssessedConnection): Remedy[] {
-    const { outcome, client, server, endpoint, reachedNode } = connection
+    const { outcome, client, server, endpoint, reachedNode, data } = connection
     if (outcome !== 'slowed-by-loss' || placedPacket(connection) !== undefined) return []
     const [from, to] = [client, endpoint ?? server].map(({ host }) => this.#network?.nodeWith(host))
     if (from === undefined || to === undefined || from === to) return []
-    if (reachedNode !== from && reachedNode !== to)
-      return [step('Test the path between the nodes.', sh`flannelette ping ${to}`, from)]
+    if (reachedNode !== from && reachedNode !== to) {
+      const ping = step('Test the path between the nodes.', sh`flannelette ping ${to}`, from)
+      return (data?.sentBytes ?? 0) < MIN_LOAD_BYTES ? [ping] : comparisonUnderLoad(from, to, ping)
+    }
     const fact = `Most of the lost packets had reached ${reachedNode}, so they are dropped on that node or in its pod.`
     return [fact, step("Look for a queue that drops packets, such as on the pod's veth.", sh`tc -s qdisc`, reachedNode)]
   }
+}
+
+/** A path that limits the rate of UDP loses nothing while it is idle. */
+function comparisonUnderLoad(from: string, to: string, ping: Remedy): Remedy[] {
+  return [
+    step(
+      'The packets are lost under load, so compare the tunnel with plain TCP between the hosts.',
+      sh`flannelette bench serve`,
+      to,
+    ),
+    `Run the command that it prints on ${from}. If only the tunnels are slow, the network between the hosts limits UDP.`,
+    prefixed('If all are slower than the link should be, ', ping),
+  ]
+}
+
+export function doctorLines({ name }: ReadableNode, { sentence, next }: Diagnosis): Remedy[] {
+  return [`On ${sanitize(name)}, doctor says: ${sentence}`, ...(next === null ? [] : [prefixed('→ ', next)])]
 }
 
 /** Never rejects. */
@@ -201,9 +248,8 @@ async function findingFor(connection: AssessedConnection, network: ReadableNetwo
   const unplaced = { packet: placedPacket(connection)!.number, place: null, cause: [], next: [] }
   const place = await findPlace(connection, network)
   if (place === null) return unplaced
-  const firstNode = network.nodes.find(({ subnets }) => isWithin(subnets, connection.client.host)) ?? place.node
   const unread: string[] = []
-  const { cause, exit } = await findCause(network.why, connection, place, firstNode).catch((error) => {
+  const { cause, exit } = await findCause(network, connection, place).catch((error) => {
     unread.push(`Rules and routes were not read: ${inOneLine(error)}`)
     return { cause: null, exit: undefined }
   })
@@ -216,6 +262,7 @@ async function findingFor(connection: AssessedConnection, network: ReadableNetwo
     place: placeSentence(place, onward, connection.client.host, cause),
     cause: cause === null ? [] : causeLines(cause),
     isCertain: cause?.isCertain ?? false,
+    doubted: cause?.isCertain || (place.kind === 'pod' && place.role !== 'lost') ? undefined : place.node,
     next:
       isSettled || cause?.isCertain || !isProblem(connection)
         ? unread

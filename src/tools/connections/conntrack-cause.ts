@@ -56,15 +56,15 @@ export async function readTracking(
   }
 }
 
-/** @param targets the endpoints among which the rules of the node are certain to choose now */
+/** @param isTranslated whether the rules of the node change the source or the destination of such a connection */
 export function lostEntryCause(
   { server, data }: AssessedConnection,
   { where, entry }: Tracking,
-  targets: readonly string[],
+  isTranslated: boolean,
 ): Cause | null {
   const isRecent = Date.now() - (data?.lastMs ?? 0) < MAX_ENTRY_AGE_MS
   // An entry without a reply was made anew, in the middle of the connection.
-  if (targets.length === 0 || !data?.isEstablished || !isRecent || entry === null || entry?.hasReply) return null
+  if (!isTranslated || !data?.isEstablished || !isRecent || entry === null || entry?.hasReply) return null
   return {
     isCertain: true,
     where,
@@ -80,7 +80,10 @@ export function lostEntryCause(
   }
 }
 
-/** @param found the cause on the way to the old endpoint */
+/**
+ * @param targets the endpoints among which the rules of the node are certain to choose now
+ * @param found the cause on the way to the old endpoint
+ */
 export function staleEntryCause(
   connection: AssessedConnection,
   { where, entry, endpoint }: Tracking,

@@ -16,6 +16,8 @@ export interface TcpMessage {
   readonly acknowledgment: number | null
   readonly payloadBytes: number
   readonly headerBytes?: number
+  /** Of a SYN: the largest segment that its sender accepts. */
+  readonly mssBytes?: number | undefined
   /** The receive buffer of the sender is full. */
   readonly hasZeroWindow: boolean
 }
@@ -87,6 +89,8 @@ export interface Sighting {
   readonly direction: 'in' | 'out' | null
   /** Absent in a capture that does not name its nodes. */
   readonly node?: string | undefined
+  /** The frame has another destination MAC than the device. Only the port of a bridge accepts such a frame. */
+  readonly isForOtherMac?: boolean | undefined
   /** The reason for which the daemon of that node dropped the packet. */
   readonly dropReason?: string | undefined
 }

@@ -88,6 +88,7 @@ export function observeFrame(layout: FrameLayout, sighting: Sighting, number: nu
     node: sighting.node,
     device: sighting.device,
     direction: sighting.direction,
+    isForOtherMac: sighting.isForOtherMac,
     dropReason: sighting.dropReason,
     number,
     tunnel: packets.length > (arpAt === null ? 1 : 0) ? endsOf(view, packets[0]!) : null,
@@ -122,7 +123,8 @@ export function cookedSighting(timeMs: number | null, first: Layer, layout: Fram
   if ((first !== 'sll' && first !== 'sll2') || (packets.length === 0 && arpAt === null)) return null
   const device = first === 'sll2' ? deviceName(link.getSll2InterfaceIndex(view, start)) : null
   const isOutgoing = first === 'sll2' ? link.isSll2Outgoing(view, start) : link.isSllOutgoing(view, start)
-  return { run: ONLY_RUN, timeMs, device, direction: isOutgoing ? 'out' : 'in' }
+  const isForOtherMac = first === 'sll2' && link.isSll2ForOtherMac(view, start)
+  return { run: ONLY_RUN, timeMs, device, direction: isOutgoing ? 'out' : 'in', isForOtherMac }
 }
 
 export function deviceName(index: number): string {
@@ -174,6 +176,7 @@ export function tcpMessageAt(view: DataView, at: number, end: number): TcpMessag
     acknowledgment: (flags & tcp.FLAG_ACK) === 0 ? null : tcp.getAcknowledgment(view, at),
     payloadBytes: end - at - headerBytes,
     headerBytes,
+    mssBytes: (flags & tcp.FLAG_SYN) === 0 ? undefined : tcp.getMss(view, at),
     hasZeroWindow: tcp.getWindow(view, at) === 0,
   }
 }

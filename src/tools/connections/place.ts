@@ -158,24 +158,15 @@ export function nextStep(place: FailurePlace, onward: Onward, connection: Assess
   return steps(step('Check the other node.', command, peer), role === 'lost' && step(otherwise, ping, here))
 }
 
-function stepOnNode({ packet, host, role }: FailurePlace, here: string): Remedy {
-  if (packet.direction === 'out') {
-    const sender = host.podPorts.find(({ addresses }) => addresses.some(({ local }) => local === packet.source.host))
-    const list = sender?.netns ? sh`nsenter ${`--net=${sender.netns}`} ip neigh` : sh`ip neigh`
-    return steps(
-      step('A neighbour entry may point to a MAC address that no longer exists. List the entries.', list, here),
-      step('Compare them with the MAC addresses that the bridge knows.', sh`bridge fdb show`, here),
-    )
-  }
-  const next = packet.run.scope?.nextSighting(packet) ?? 'hidden'
+function stepOnNode({ packet, role }: FailurePlace, here: string): Remedy {
+  const next = packet.direction === 'out' ? 'due' : (packet.run.scope?.nextSighting(packet) ?? 'hidden')
   if (role !== 'origin' && next === 'hidden')
     return step('The filter may hide where the packets go next. To see all devices, trace without a filter.', TRACE)
   return steps(
     `No rule or route on ${here} was found to stop these packets.`,
-    next === 'none' && 'Check the program on that node.',
-    step('Look for an nftables rule whose counter rises.', sh`nft list ruleset`, here),
-    step('Look for an iptables rule whose counter rises.', sh`iptables-save -c`, here),
-    step('Look for a queue that drops packets.', sh`tc -s qdisc`, here),
+    next === 'none'
+      ? 'Check the program on that node.'
+      : step('Look for a queue that drops packets.', sh`tc -s qdisc`, here),
   )
 }
 

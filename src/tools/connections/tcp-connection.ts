@@ -6,10 +6,16 @@ import { RequestExchange } from './exchange.ts'
 import { elapsedMs, fromTo, isSamePoint, type Observation, type TcpMessage } from './observation.ts'
 import { ResponseTimer } from './response-timer.ts'
 import { TcpFlow } from './tcp-flow.ts'
+import type { Transmissions } from './transmissions.ts'
 import { type ConnectionFigures, type ConnectionVerdict, notKnown } from './verdict.ts'
 
 export function isSyn({ message }: Observation): boolean {
   return message.kind === 'tcp' && message.flags.includes('SYN') && !message.flags.includes('ACK')
+}
+
+/** A rule may lower the value on the way, so the last copy counts. Returns 0 if it is not known. */
+function mssOf(syn: Transmissions | null | undefined): number {
+  return (syn?.farthest.message as TcpMessage | undefined)?.mssBytes ?? 0
 }
 
 export class TcpConnection {
@@ -88,6 +94,7 @@ export class TcpConnection {
         retransmissions: fromClient.retransmissions + fromServer.retransmissions,
         isAcknowledged: fromClient.largestAcknowledgedBytes + fromServer.largestAcknowledgedBytes > 0,
         isEstablished: opening?.isAcknowledged ?? true,
+        mssBytes: Math.min(mssOf(opening?.request), mssOf(opening?.response)) || null,
         lastMs: this.last.timeMs,
       },
     }

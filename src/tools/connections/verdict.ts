@@ -92,6 +92,8 @@ export interface ConnectionFigures {
     readonly retransmissions: number
     readonly isAcknowledged: boolean
     readonly isEstablished: boolean
+    /** The MSS on which the handshake has agreed; `null` if the capture does not show it. */
+    readonly mssBytes: number | null
     /** The time of the latest packet. */
     readonly lastMs: number | null
   } | null

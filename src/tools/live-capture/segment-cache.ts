@@ -170,6 +170,7 @@ export class SegmentCache {
       node: this.#node,
       device: deviceName(link.getSll2InterfaceIndex(view, frameAt)),
       direction: isOutgoing ? 'out' : 'in',
+      isForOtherMac: link.isSll2ForOtherMac(view, frameAt),
       dropReason: undefined,
       number: 0,
       tunnel: null,

@@ -1,16 +1,10 @@
 // What the page of a node shows of doctor's report: the verdict, and the parts of the picture that are broken.
+
 import type { Diagnosis } from '../../base/diagnosis.ts'
 import type { OverviewRow } from '../connections/overview-data.ts'
+import type { DoctorJson } from '../doctor/doctor-json.ts'
 import type { ConnectionRow } from '../doctor/probes/connection-row.ts'
 import type { FaultPlace, ReportedFinding } from '../node/finding.ts'
-
-/** The used fields of `doctor -o json`. */
-export interface DoctorJson {
-  readonly at: string
-  readonly verdict: Diagnosis & { readonly finding: number | null; readonly quotesFinding: boolean }
-  readonly findings: readonly ReportedFinding[]
-  readonly connections?: readonly ConnectionRow[] | null
-}
 
 export type NodePart = FaultPlace | 'tunnelFirewall' | 'underlay' | 'connection' | 'daemon' | 'lease' | 'cni'
 

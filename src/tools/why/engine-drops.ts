@@ -1,9 +1,11 @@
 // Explains why an engine, or the kernel's VTEP for which it stands, drops a packet.
+
 import { DROP_REASONS, formatMac, type RemoteVtep } from '../../../dataplane/index.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { tunnelTransport, usesTransport } from '../../host/tunnel-transport.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
+import { staleMacRemedy } from '../node/faults/peers.ts'
 import { sourceRemedy } from '../node/faults/source-remedy.ts'
 import type { EngineResult } from '../trace/simulate.ts'
 import { stepSentence } from '../trace/view/step-text.ts'
@@ -59,7 +61,7 @@ function remedyFor({ stack, engine, simulation, inner, outer, vtep }: Drop): Pic
     case 'inner-destination-mac':
       return {
         notes: [`the frame is for ${formatMac(vtep!.mac)}, ${stack.name} has ${formatMac(mac)}`],
-        remedy: `The sender has the wrong MAC address for ${stack.name}, which it takes from that node's lease. Check that both nodes can reach the store.`,
+        remedy: staleMacRemedy(stack.name, outer!.source),
       }
     case 'unknown-peer':
     case 'inner-destination-foreign':

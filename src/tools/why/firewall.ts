@@ -49,14 +49,14 @@ export function recordVerdict(path: PacketPath, stack: Stack, packet: DescribedP
     return record.mayDrop(`cannot decide what ${rule} does to ${what}`, { remedy, undecidedRuleFor: packet.direction })
   }
   if (verdict.kind === 'redirected') {
+    path.destinationRule = verdict.rule
     return record.cannotFollow(`${what} is redirected by ${rule}`, {
       remedy: 'Repeat this command with the destination that the rule redirects to.',
     })
   }
   // The advice is about all packets between the two ends, of which others are not translated.
   const plain = { ...packet, original: undefined, restored: undefined }
-  const ofTunnel = 'isOuter' in packet && ({ dropsTunnel: true } as const)
-  return record.drop(`${what} is dropped by ${rule}`, { ...firewallRemedy(stack, plain, verdict.rule), ...ofTunnel })
+  return record.drop(`${what} is dropped by ${rule}`, firewallRemedy(stack, plain, verdict.rule))
 }
 
 /** Notes a rule of a base chain that hides a reply from connection tracking, which then does not translate it back. */

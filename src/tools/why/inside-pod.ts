@@ -4,8 +4,10 @@ import type { Diagnosis } from '../../base/diagnosis.ts'
 import { prefixed, sh, step, steps } from '../../base/remedy.ts'
 import { sanitize } from '../../base/text.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
+import { staticMacOf, wrongNeighbourFault } from '../../host/faults/neighbours.ts'
+import { podsWithin } from '../../host/faults/pod-links.ts'
 import type { AddressInfo } from '../../host/ip.ts'
-import { globalAddresses, linkNamed, neighbourEntry } from '../../host/links.ts'
+import { globalAddresses, linkNamed, linkWithAddress, neighbourEntry } from '../../host/links.ts'
 import type { PodPort } from '../../host/pod-ports.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { describeDecision } from '../../host/routes/route-lookup.ts'
@@ -29,23 +31,23 @@ export async function readPodStack({ netns, podLink }: PodPort, hostName: string
   return stackOf({ name: 'pod', pathNode, view: null }, { ...EMPTY_HOST, ...host }, where)
 }
 
-/**
- * Returns the fault of a pod whose routes do not bring a packet to its node.
- * @param mayUseOtherLink a client may choose among several networks, but a server must respond by the link of the request
- */
+/** Returns the fault of a pod whose routes and neighbour entries do not bring a packet to its node. */
 export async function podRouteFault(
-  host: Pick<HostSnapshot, 'links'>,
+  host: Pick<HostSnapshot, 'links' | 'podPorts'>,
   pod: PodPort,
   inside: Stack,
   sent: ImaginedPacket,
-  mayUseOtherLink: boolean,
 ): Promise<HostFault | null> {
   const { source, destination } = sent
   const device = pod.podLink!.ifname
   const onBridge = globalAddresses(linkNamed(host, pod.port.master))
   const gateway = onBridge.find((address) => isOnLinkOf(address, source))
   const isNeighbour = onBridge.some((address) => isOnLinkOf(address, destination))
-  const decision = await inside.kernel.route({ packet: { ...sent, direction: 'output' } })
+  const isResponse = sent.state === 'established'
+  // A client leaves its source to the routes, whereas a server responds from the address that was asked.
+  const decision = await inside.kernel.route({
+    packet: { ...sent, source: isResponse ? source : undefined, direction: 'output' },
+  })
   const [hop] = decision.hops
   const via = isNeighbour || gateway === undefined ? [] : ['via', gateway.local, 'onlink']
   const addRoute = step(
@@ -55,10 +57,17 @@ export async function podRouteFault(
   const remedy = steps('Correct the routes inside the pod.', decision.rule === null && addRoute)
   const route = `${destination} ${describeDecision(decision)}`
   if (hop?.device !== device) {
-    return mayUseOtherLink ? null : { cause: `the response does not return to the node by ${device}: ${route}`, remedy }
+    const cause = `the ${isResponse ? 'response' : 'request'} does not go to the node by ${device}: ${route}`
+    return { cause, remedy: prefixed(`Unless the pod should reach ${destination} in that way, `, remedy) }
   }
   // An unusual next hop may be meant, as with proxy ARP or a router on the bridge. So only one without a MAC is a fault.
   const nextHop = hop.gateway ?? destination
+  const rightMac = (linkWithAddress(host, nextHop) ?? podsWithin(host, nextHop)[0]?.podLink)?.address
+  const stale = staticMacOf(inside, device, nextHop) && wrongNeighbourFault(inside, device, nextHop, rightMac)
+  if (stale) {
+    const deletion = sh`nsenter ${`--net=${pod.netns}`} ip neighbour delete ${nextHop} dev ${device}`
+    return { cause: stale.cause, remedy: step('Delete the wrong entry.', deletion) }
+  }
   const entry = neighbourEntry(inside, device, nextHop)
   const isUsual = nextHop === gateway?.local || (isNeighbour && hop.gateway === null)
   if (isUsual || gateway === undefined || entry === undefined || entry.lladdr !== undefined) return null
@@ -78,21 +87,29 @@ function isOnLinkOf({ local, prefixlen }: AddressInfo, address: string): boolean
   return covers(`${local}/${prefixlen}`, address)
 }
 
-/** Resolves with `null` unless a pod of this node sends the packet, and drops it or its reply itself, or has a rule that may. */
-export async function diagnoseSender(node: Stack, packet: ImaginedPacket): Promise<Diagnosis | null> {
+/**
+ * Resolves with `null` unless a pod of this node sends the packet, and keeps it from the node or has a rule that may.
+ * @param isPassedByNode if not, only a fault before the node is reported
+ */
+export async function diagnoseSender(
+  node: Stack,
+  packet: ImaginedPacket,
+  isPassedByNode: boolean,
+): Promise<Diagnosis | null> {
   const pod = podWith(node, packet.source)
   const stack = pod && (await readPodStack(pod, node.name))
   if (!pod || !stack) return null
+  const inPod = `Not on this host itself, but in ${podName(pod)}`
+  // The rules of the pod would be asked about a packet that it never sends.
+  const fault = await podRouteFault(node, pod, stack, packet)
+  if (fault !== null) return { sign: '!', sentence: `${inPod}: ${fault.cause}.`, next: fault.remedy }
+  if (!isPassedByNode) return null
   const { verdict, obstacle } = await explainPath(nodeScope(stack), packet)
   if (verdict === 'unknown' && obstacle!.step === 'firewall') {
     const sentence = `Not on this host itself, but perhaps in ${podName(pod)}: ${obstacle!.text}.`
     return { sign: '?', sentence, next: 'Check that rule inside the pod, and any proxy that the rule redirects to.' }
   }
-  const fault =
-    verdict === 'no'
-      ? { cause: obstacle!.text, remedy: obstacle!.remedy }
-      : await podRouteFault(node, pod, stack, packet, true)
-  if (fault === null) return null
-  const sentence = `Not on this host itself, but in ${podName(pod)}: ${fault.cause}.`
-  return { sign: '!', sentence, next: fault.remedy ? prefixed('In that pod, ', fault.remedy) : null }
+  if (verdict !== 'no') return null
+  const { text, remedy } = obstacle!
+  return { sign: '!', sentence: `${inPod}: ${text}.`, next: remedy ? prefixed('In that pod, ', remedy) : null }
 }

@@ -283,7 +283,12 @@ function fitMtu(path: PacketPath, position: Position, link: LinkInfo, mtu: numbe
     return { ...packet, sizeBytes: mtu - ((mtu - IP_HEADER_BYTES[packet.family]) % 8) }
   }
   const error = isSender ? 'EMSGSIZE' : 'an ICMP error with this MTU'
-  const notes = [`the sender gets ${error}; TCP adapts its segments`]
-  record.drop(text, { notes, remedy: `Make the packet ${pluralize(packet.sizeBytes - mtu, 'byte')} smaller.` })
+  if (path.sighting !== undefined && packet.protocol === 'tcp') {
+    const remedy = `TCP has not adapted its segments, so let the ICMP errors of ${stack.name} through to ${packet.source}.`
+    record.drop(text, { remedy })
+  } else {
+    const notes = [`the sender gets ${error}; TCP adapts its segments`]
+    record.drop(text, { notes, remedy: `Make the packet ${pluralize(packet.sizeBytes - mtu, 'byte')} smaller.` })
+  }
   return packet
 }

@@ -9,6 +9,7 @@ import { DEFAULT_BRIDGE } from '../../config/subnet-addresses.ts'
 import {
   arpIgnoredFault,
   arpOffFault,
+  isUnanswered,
   staticMacOf,
   staticNeighbourFault,
   wrongNeighbourFault,
@@ -24,6 +25,7 @@ import { covers } from '../../host/routes/policy-rules.ts'
 import { hasPublicAddress } from '../../model/status/lease-status.ts'
 import { addressAndName, nameOfNode } from '../../model/status/node-names.ts'
 import { isSilent } from '../../model/status/peer-watch.ts'
+import { absentPeerFault } from '../node/faults/peers.ts'
 import { absentPodFault, addressTwiceFault } from '../node/faults/pod-addresses.ts'
 import type { PeerView } from '../node/node-view.ts'
 import { leaseSubnets } from '../node/path.ts'
@@ -40,7 +42,7 @@ import { checkIsolation, checkPodAddress, checkPodExists, checkPodGateway, passP
 import { checkFlanneld, checkPeerPath, checkPodRoute, routingFault } from './routing.ts'
 import { deviceIn, neighbourRow } from './rows.ts'
 import { isPodOrNode } from './services.ts'
-import { enterPort, leaveStack } from './sighting.ts'
+import { enterPort, enterStack, leaveStack } from './sighting.ts'
 import { type Departure, isDeparture, type Position, type Stack } from './stack.ts'
 import { isOverlayDevice, sentByPeer, withExit } from './tunnel.ts'
 import type { Scope } from './walk.ts'
@@ -131,6 +133,8 @@ async function receiveFrom(path: PacketPath, from: Departure, label = 'assumed: 
   path.at(stack.name, 'arrive').outOfSight(text, sender.details)
   enterPort(path, stack, link.ifname)
   passPodPort(path, stack, packet, 'source')
+  // A capture sees a frame before the filters of its device do.
+  enterStack(path, stack, link.ifname)
   checkDevice(path, stack, link)
   const device = deviceIn(stack, link)
   await checkPodGateway(path, stack, packet)
@@ -332,17 +336,20 @@ function checkNextHop(path: PacketPath, { stack, packet, link, nextHop }: Depart
 }
 
 function isNextHopSilent({ stack, link, nextHop }: Departure): boolean {
-  const states = neighbourEntry(stack, link.ifname, nextHop)?.state ?? []
-  return states.includes('FAILED') || states.includes('INCOMPLETE')
+  return isUnanswered(neighbourEntry(stack, link.ifname, nextHop))
 }
 
 /** A client whose request was captured exists, so its silence puts the route to it in doubt. */
 function checkNextHopAnswers(path: PacketPath, departure: Departure): void {
   if (!isNextHopSilent(departure)) return
   const { stack, packet, link, nextHop, route } = departure
+  // The entry may be older than the pod that has the address now.
+  if (path.sighting === undefined && podWith(stack, nextHop) !== undefined) return
   const request = packet.family === 'ipv4' ? 'ARP request' : 'solicitation'
   const silence = `did not answer the last ${request} on ${link.ifname}`
   const record = path.at(stack.name, 'neighbour')
+  const peer = peerWithAddress(stack, nextHop)
+  if (peer !== undefined) return void record.fault('mayDrop', absentPeerFault(addressAndName(peer), nextHop))
   const isSeenClient = path.sighting?.leg === 'reply' && nextHop === packet.destination
   if (!isSeenClient || route === undefined || isInOwnSubnet(stack, nextHop)) {
     const remedy = `Check that a pod or host has the address ${nextHop} and is up.`

@@ -58,8 +58,6 @@ export interface Decision {
   readonly isSuspect?: true
   /** Set if the effect of a firewall rule cannot be decided: the direction of the packet that meets the rule. */
   readonly undecidedRuleFor?: DescribedPacket['direction']
-  /** Set if a firewall rule drops the outer packet of a tunnel. */
-  readonly dropsTunnel?: true
   /** Set on a doubt that shows a loss, but not its cause. */
   readonly isSymptom?: true
   /** Set if the step lies between the last sighting of a real packet and the next capture point. */
@@ -89,7 +87,15 @@ const CAUSES_BY_SOURCE: readonly DropCause[] = [
 type PathOptions = Partial<
   Pick<
     PacketPath,
-    'hopList' | 'translations' | 'endpointIndex' | 'seenEndpoint' | 'isReal' | 'goal' | 'inputDevice' | 'sighting'
+    | 'hopList'
+    | 'translations'
+    | 'destinationRule'
+    | 'endpointIndex'
+    | 'seenEndpoint'
+    | 'isReal'
+    | 'goal'
+    | 'inputDevice'
+    | 'sighting'
   >
 > & {
   /** True for a request whose reply was seen, so that nothing has dropped the request. */
@@ -144,6 +150,7 @@ export class PacketPath {
     this.translations = options.translations ?? []
     this.endpointIndex = options.endpointIndex ?? 0
     this.seenEndpoint = options.seenEndpoint
+    this.destinationRule = options.destinationRule
     this.isReal = options.isReal ?? false
     this.goal = options.goal
     this.inputDevice = options.inputDevice

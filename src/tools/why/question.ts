@@ -5,7 +5,7 @@ import { checkCount } from '../../base/check-count.ts'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { placeholder, sh, step, steps } from '../../base/remedy.ts'
-import { namedFew, sanitize } from '../../base/text.ts'
+import { namedFew, sanitize, splitPort } from '../../base/text.ts'
 import { ownerOf } from '../../host/firewall/remedy/owners.ts'
 import { POD_PORT } from '../../host/flows.ts'
 import { kernelQueries } from '../../host/kernel-queries.ts'
@@ -113,7 +113,7 @@ export function observedIn(flags: PacketOptions, packet: ImaginedPacket): Observ
 function seenEndpointOf(packet: ImaginedPacket, { endpoint }: PacketOptions): SeenEndpoint | undefined {
   if (endpoint === undefined) return undefined
   const hasPort = packet.destinationPort !== undefined
-  const [, host = '', port] = hasPort ? (/^\[?([^\]]*)\]?:(\d+)$/.exec(endpoint) ?? []) : ['', endpoint]
+  const { host, port } = (hasPort && splitPort(endpoint)) || { host: endpoint, port: '' }
   const destination = addressIn(host)
   if (destination === null || familyOf(destination) !== packet.family || !isRoutedUnicast(destination))
     throw usageError(
@@ -234,9 +234,9 @@ export async function askNode(
   }
   const result = await explainPath(nodeScope(stack), packet, observedIn(flags, packet))
   // A packet that a trace has seen has left its pod.
-  if (result.verdict !== 'not-here' || flags.endpoint !== undefined) return result
+  if (result.verdict === 'yes' || flags.endpoint !== undefined) return result
   // The verdict is about the node, and stands also if the pod cannot be read.
-  const diagnosis = await diagnoseSender(stack, packet).catch(() => null)
+  const diagnosis = await diagnoseSender(stack, packet, result.verdict === 'not-here').catch(() => null)
   return diagnosis === null ? result : { ...result, diagnosis }
 }
 

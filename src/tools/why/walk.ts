@@ -4,10 +4,14 @@ import type { Diagnosis } from '../../base/diagnosis.ts'
 import { sh, step, steps } from '../../base/remedy.ts'
 import { withPort } from '../../base/text.ts'
 import { peerPodAddressFault } from '../../host/faults/devices.ts'
+import type { HostFault } from '../../host/faults/fault.ts'
+import { ownerOf } from '../../host/firewall/remedy/owners.ts'
+import { describeRule, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
 import { linkWithAddress } from '../../host/links.ts'
 import { settingValue } from '../../host/network-settings.ts'
 import { hasCarrier } from '../../host/underlay/topology.ts'
 import { checkDevice } from './devices.ts'
+import { SPARE_PODS } from './firewall.ts'
 import { imaginedHeaders, withTtlChanged } from './hops/headers.ts'
 import type { Followed } from './hops/hop.ts'
 import { HopList } from './hops/hop-list.ts'
@@ -41,6 +45,8 @@ export interface WhyResult extends WhyVerdict {
   readonly endpoints?: EndpointChoice
   /** Present if a real packet was seen: the destinations that the rules of the sender's node can give it now. */
   readonly natTargets?: readonly string[]
+  /** Present if a real packet was seen: whether the rules of the sender's node give it another source. */
+  readonly isMasqueraded?: boolean
   /** Present if a real packet was last seen to leave a node, by the device that the routes choose now. */
   readonly exit?: SeenExit
   /** Present for a packet to a multicast group, which has no reply, and if the sender's pod drops the packet. */
@@ -56,6 +62,8 @@ export interface Observed {
   /** The device on which the request arrives at a single node. */
   readonly inputDevice?: string | undefined
   readonly sighting?: LastSighting | undefined
+  /** The rule that has given the request its destination, if the path begins behind that rule. */
+  readonly destinationRule?: RuleName | undefined
 }
 
 export interface WhyLeg extends Followed, Pick<PacketPath, 'decisions' | 'frame'> {
@@ -87,14 +95,17 @@ async function explainSeenPath(
 ): Promise<WhyResult> {
   const seenEndpoint = withPort(seen.destination, seen.destinationPort)
   const path = requestPath(request, observed, { seenEndpoint })
-  const answer = await followRoundTrip(path, scope, request, observed)
+  const followed = await followRoundTrip(path, scope, request, observed)
+  const isMasqueraded = path.translations.some(({ before, after }) => before.source !== after.source)
+  const answer = { ...followed, isMasqueraded }
   const natTargets = path.natTargets ?? []
   // A Service that has lost all its endpoints rejects the request.
   const isRejected = natTargets.length === 0 && answer.verdict === 'no' && answer.obstacle?.step === 'firewall'
   if (path.hasChosenSeenEndpoint || (isRejected && !request.isOpen)) return { ...answer, natTargets }
   const isUntranslated = seenEndpoint === withPort(request.destination, request.destinationPort)
   if (isUntranslated && path.endpoints.length === 0) return { ...answer, natTargets }
-  return { ...(await explainPath(scope, { ...request, ...seen }, { ...observed, endpoint: undefined })), natTargets }
+  const behindRule = { ...observed, endpoint: undefined, destinationRule: path.destinationRule }
+  return { ...(await explainPath(scope, { ...request, ...seen }, behindRule)), natTargets }
 }
 
 /** Returns what a sighting says about the path of one leg. */
@@ -111,6 +122,7 @@ function requestPath(
   return new PacketPath({
     hopList: new HopList(imaginedHeaders(request)),
     inputDevice: observed.inputDevice,
+    destinationRule: observed.destinationRule,
     hasArrived: observed.sighting?.leg === 'reply',
     ...sightedOn('request', observed),
     ...choice,
@@ -277,6 +289,8 @@ export async function checkReceiver(path: PacketPath, { stack, packet }: Positio
   const accepting =
     family === 'ipv4' ? ['*', '0.0.0.0', destination, `[::ffff:${destination}]`] : ['*', '[::]', `[${destination}]`]
   const socket = bound.find((local) => accepting.includes(local.replace(/(%.*)?:\d+$/, '')))
+  const diversion = diversionFault(path, stack, withPort(destination, port), socket !== undefined)
+  path.at(stack.name, 'nat', 'refused').fault(socket === undefined ? 'drop' : 'suspect', diversion)
   if (socket !== undefined) return accept(`a socket listens on ${socket}`)
   path.at(stack.name, NAME_STEP, 'refused').fault('drop', absentServiceFault(stack, packet))
   if (holder !== undefined && peerHolding(stack, destination) !== undefined) {
@@ -288,4 +302,18 @@ export async function checkReceiver(path: PacketPath, { stack, packet }: Positio
     notes: bound.map((local) => `a socket listens on ${local} only`),
     remedy: `${bound.length === 0 ? 'Start the server, and make it' : 'Make the server'} listen on ${destination}.`,
   })
+}
+
+/** For a request that a rule of the operator has sent to the node itself. A server there would answer in place of the real one. */
+function diversionFault(
+  { destinationRule: rule }: PacketPath,
+  stack: Stack,
+  end: string,
+  isServed: boolean,
+): HostFault | null {
+  if (rule === undefined || stack.view === null || ownerOf(rule) !== undefined) return null
+  return {
+    cause: `${describeRule(rule)} diverts the request to ${end} on ${stack.name}${isServed ? '' : ', where no socket listens'}`,
+    remedy: `${SPARE_PODS} If the rule is meant for pods, check the proxy that should take these requests.`,
+  }
 }

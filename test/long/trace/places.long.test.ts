@@ -1,6 +1,8 @@
 // Single situations in which the place of a failure is easy to mistake. advice.long.test.ts draws the usual ones.
+import { readFileSync, writeFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { beforeAll, expect, onTestFinished, test } from 'vitest'
+import { hostFiles } from '../../../src/learn/lab/lab-state.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { labUnderTest, NO_KEEPALIVES, outputOn } from '../../support/lab/lab-under-test.ts'
 import { connectOutside } from '../../support/trace/advice-cases.ts'
@@ -241,9 +243,11 @@ test('a rule that drops the tunnel is named, although no connection gets past it
   const input = (rule: string) => `chain i { type filter hook input priority 0; ${rule}; }`
   const act = () => curl('pod1.1', '10.244.2.2')
   await withRules('host2', input('iifname flannel.1 ip protocol icmp drop'))
-  expect(await traced('host2', act)).not.toContain('can arrive')
+  expect(await traced('host2', act)).not.toContain('port 8472')
   await outputOn(lab(), 'host2', 'nft', `table ip case { ${input('udp dport 8472 drop')}; }`)
-  expect(await traced('host2', act)).toMatch(/no connection from host1 can arrive.*port 8472 is dropped by nft ip case/)
+  expect(await traced('host2', act)).toMatch(
+    /doctor says: A firewall rule .* drops the packets of the tunnel: nft ip case/,
+  )
 })
 
 test('a client whose own pod drops its packets leads to why, which names that rule', async () => {
@@ -263,7 +267,7 @@ test('a rule that exempts a server outside from masquerading is named', async ()
   onTestFinished(async () => void (await shell('host1', `iptables -w -D ${exemption}`)))
   const output = await traced('host1', () => curl('pod1.1', '203.0.113.9'))
   expect(output).toContain('from NAT: iptables nat POSTROUTING rule 1 (-d 203.0.113.0/24 -j ACCEPT)')
-  expect(output).not.toContain('--ip-masq')
+  expect(output).not.toContain('start the daemon with --ip-masq')
 })
 
 test('datagrams that a stale conntrack entry misdirects get that cause, but are no failure while they arrive', async () => {
@@ -276,4 +280,41 @@ test('datagrams that a stale conntrack entry misdirects get that cause, but are 
   const output = await traced('host1', send)
   expect(output).toMatch(/\? UDP \S+ → host1:5300 .*a stale conntrack entry.*conntrack -D/)
   expect(output).not.toContain('✗')
+})
+
+test('why follows the routes of a pod that sends everything into a VPN, and does not blame its kill switch', async () => {
+  const vpn = 'ip tuntap add tun0 mode tun; ip link set tun0 up; ip address add 10.8.0.2/24 dev tun0'
+  await new CaseScene(lab()).change('pod1.1', `${vpn}; ip route add 10.244.2.0/24 dev tun0`, 'ip link delete tun0')
+  await withRules('pod1.1', 'chain o { type filter hook output priority 0; ip saddr 10.244.1.2 tcp dport 80 drop; }')
+  const output = (await outputOn(lab(), 'host1', ...flannelette('why', '10.244.1.2', '10.244.2.2:80'))).replace(
+    /\s+/g,
+    ' ',
+  )
+  expect(output).toMatch(/^! .*in the pod pod1\.1: the request does not go to the node by eth0: .*tun0/)
+  expect(output).not.toContain('nft ip case')
+})
+
+test.for([
+  ['SIGSTOP', /doctor says: .*the daemon does not answer/],
+  ['SIGKILL', /doctor says: .*the daemon .*is gone/],
+] as const)('the trace names the daemon of the server after %s', async ([signal, verdict]) => {
+  const { pid } = JSON.parse(readFileSync(hostFiles(lab().name, 'host2').statusFile, 'utf8'))
+  process.kill(pid, signal)
+  onTestFinished(async () => {
+    if (signal === 'SIGSTOP') process.kill(pid, 'SIGCONT')
+    await lab().heal()
+  })
+  expect(await traced('host2', () => curl('pod1.1', '10.244.2.2'))).toMatch(verdict)
+})
+
+test('a port that has changed on one node is named before any guess', async () => {
+  const config = `${hostFiles(lab().name, 'host1').store}/config`
+  const changed = JSON.parse(readFileSync(config, 'utf8'))
+  changed.Backend.Port = 4789
+  writeFileSync(config, JSON.stringify(changed))
+  await lab().stopAndStart('host2')
+  const firstLine = async (...words: string[]) =>
+    (await lab().exec('host1', flannelette(...words))).stdout.split('\n')[0]
+  await expect.poll(() => firstLine('doctor'), { timeout: 60_000 }).toMatch(/config in the store has changed/)
+  expect(await firstLine('ping', 'host2')).toMatch(/config in the store has changed/)
 })

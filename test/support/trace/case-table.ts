@@ -1,10 +1,12 @@
 // Every fault and every healthy case that `trace --connections` is known to get right, with its place and its cause. A case
 // that a user reports becomes a row here. test/long/trace/cases.long.test.ts runs the rows, and test/trace-cases.test.ts checks
 // that each fault of the lab and each exercise has one, and that the tests exist to which other rows refer.
+
 import { existsSync, statSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { expect } from 'vitest'
 import type { FaultKind } from '../../../src/learn/lab/faults/fault.ts'
+import { SWITCHES } from '../../../src/learn/lab/plan.ts'
 import type { ExerciseName } from '../../../src/tools/web/texts/exercise-catalog.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { flannelette } from '../lab/daemon-under-test.ts'
@@ -626,11 +628,105 @@ for n in range(5): s.sendto(request, ('eth0', 0x806, 0, 0, bytes([255] * 6))); t
     traces: { host1: 'no row' },
   },
   {
+    name: 'a rule redirects the requests for port 80 to a proxy that does not run',
+    port: 80,
+    async arrange(scene) {
+      await scene.serveWeb('switch')
+      await scene.rules('host1', translate('tcp dport 80 redirect to :3129'))
+      return () => scene.curl('pod1.1', '203.0.113.9')
+    },
+    works: false,
+    traces: {
+      host1: {
+        outcome: 'refused',
+        place: /reach the kernel of host1/,
+        advice: /^Cause on this node: nft ip case n .* diverts the request to 10\.244\.1\.1:3129.*\n→ Change that rule/,
+      },
+    },
+  },
+  {
+    name: 'a container inside a pod has a larger MTU than the pod, and the server ignores ICMP',
+    port: 8082,
+    async arrange(scene) {
+      await scene.serveWeb('switch', 8082)
+      await scene.rules(
+        'switch',
+        'chain i { type filter hook input priority 0; icmp type destination-unreachable drop; }',
+      )
+      const route = '203.0.113.0/24 via 10.244.1.1'
+      await scene.change('pod1.1', `ip route add ${route} advmss 1460`, `ip route delete ${route}`)
+      return () => scene.curl('pod1.1', '203.0.113.9:8082')
+    },
+    works: false,
+    traces: {
+      host1: stalled(/host1/, /^Cause in the pod pod1\.1: .*MTU of at least 1500 .*has 1450\n→ Set the MTU to 1450/),
+    },
+  },
+  {
+    name: 'the entry that masquerades an open connection is gone',
+    port: 80,
+    async arrange(scene) {
+      const file = `${temporaryDirectory()}/failed`
+      await scene.rules(
+        'host1',
+        'chain s { type nat hook postrouting priority 90; tcp dport 80 masquerade fully-random; }',
+      )
+      await scene.start('switch', ECHO_SERVER)
+      await scene.start('pod1.1', steadyClient('203.0.113.9', file))
+      return async () => {
+        await pause(1000)
+        await scene.shell('host1', 'conntrack -D -d 203.0.113.9')
+        await expect.poll(() => existsSync(file), { timeout: 60_000 }).toBe(true)
+        return false
+      }
+    },
+    works: false,
+    traces: { host1: { outcome: 'reset', place: /host1/, advice: /^Cause on host1: conntrack has lost the entry/ } },
+  },
+  {
+    name: 'a pod has a static entry with a wrong MAC for its gateway',
+    port: 80,
+    async arrange(scene) {
+      const entry = '10.244.1.1 dev eth0'
+      await scene.change(
+        'pod1.1',
+        `ip neighbour replace ${entry} lladdr 02:00:00:00:00:77`,
+        `ip neighbour delete ${entry}`,
+      )
+      return () => scene.curl('pod1.1', '10.244.2.2')
+    },
+    works: false,
+    traces: { host1: lost(/host1/, /^Cause in the pod pod1\.1: .*has 02:00:00:00:00:77.*ip neighbour delete/s) },
+  },
+  {
+    name: 'a router sends the responses to a MAC that the node does not have',
+    port: 30_080,
+    async arrange(scene) {
+      await addSecondInterface(scene)
+      await scene.rules('host1', translate('tcp dport 30080 dnat to 10.244.1.3:80'))
+      await scene.shell('switch', 'ip neighbour replace 172.31.0.11 dev second lladdr 02:00:00:00:00:77')
+      return () => scene.curl('switch', '172.31.0.11:30080')
+    },
+    works: false,
+    traces: { host1: lost(IN_KERNEL('host1'), /^Cause on the sender: the frames are not addressed to .* of eth1/) },
+  },
+  {
+    name: 'the node of the server is switched off',
+    port: 80,
+    async arrange(scene) {
+      await scene.change('switch', 'ip link set host2 nomaster', `ip link set host2 master ${SWITCHES[0]}`)
+      await scene.change('host1', 'ip neighbour flush to 192.168.56.12', 'ip neighbour flush to 192.168.56.12')
+      return () => scene.curl('pod1.1', '10.244.2.2')
+    },
+    works: false,
+    traces: { host1: lost(IN_TUNNEL, /^Possible cause on this node: .*host2.* does not answer ARP(?!.*on host2)/s) },
+  },
+  {
     name: 'a pod asks a server on its own loopback',
     port: 53,
     async arrange(scene) {
       const { stderr } = await traceResult('--connections --for 1s', undefined, scene.lab.namespace('host1'))
-      expect(stderr.replace(/\s+/g, ' ')).toMatch(/no connection of a pod was seen.*loopback .*is not captured/)
+      expect(stderr.replace(/\s+/g, ' ')).toMatch(/no connection of a pod was seen.*doctor says.*loopback/)
       return () => scene.curl('pod1.1', '127.0.0.53:53')
     },
     works: false,
@@ -655,6 +751,12 @@ export const FILES = {
   table: 'test/src/tools/connections/connection-table.test.ts',
   overview: 'test/src/tools/connections/overview.test.ts',
   lab: 'test/netns/lab/trace.test.ts',
+  cause: 'test/src/tools/connections/cause.test.ts',
+  translation: 'test/src/tools/connections/translation.test.ts',
+  doctor: 'test/src/tools/doctor/explain.test.ts',
+  ping: 'test/src/tools/doctor/ping/check-paths.test.ts',
+  why: 'test/src/tools/why/node-scope.test.ts',
+  explain: 'test/src/tools/explain/advice.test.ts',
 } as const
 
 const NONE = '-'
@@ -709,5 +811,15 @@ export const HELD_CASES: readonly HeldCase[] = [
   ["a pod's prefix covers the other nodes", 'that pod', 'its prefix', 'places', 'whose prefix covers the other nodes'],
   ['a rule drops the tunnel', 'the receiving node', 'the rule', 'places', 'a rule that drops the tunnel'],
   ['one-way datagrams follow a stale conntrack entry', 'the old endpoint', 'the entry, without a failure', 'places', 'a stale conntrack entry misdirects'],
+  ["the daemon on the server's node is stopped or frozen", 'that node', 'the daemon, by doctor', 'places', 'the daemon of the server'],
+  ['a pod sends everything into a VPN', 'that pod', 'its route and device', 'places', 'into a VPN'],
+  ['musl asks two servers, of which the first is dead', 'that of the dead one', 'a row for each', 'translation', 'asks two servers at once'],
+  ['the provider throttles UDP', NONE, 'a comparison under load', 'cause', 'lost under load'],
+  ['the first host publishes a blocked address', 'the first host', 'its address, before the route', 'doctor', 'publishes a blocked address'],
+  ['a peer is switched off', 'that peer', 'no answer to ARP', 'doctor', 'switched off'],
+  ['the port has changed on one node', 'both nodes', 'the changed config', 'places', 'a port that has changed'],
+  ['fail2ban rejects a peer', 'that peer', 'its daemon or its firewall', 'ping', 'daemon and firewall'],
+  ["a browser's spare connection", NONE, 'healthy', 'explain', 'spare connection'],
+  ['a container has just started', NONE, 'healthy', 'why', 'has just started'],
   ["flanneld's routes are lost", 'the default gateway', 'the missing route', 'flanneld', 'the real next hop'],
 ]

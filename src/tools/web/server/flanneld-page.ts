@@ -4,11 +4,12 @@ import { usageError } from '../../../base/errors.ts'
 import { cached } from '../../../base/memoize.ts'
 import type { GivenFlags } from '../../../config/flag-values.ts'
 import type { ListenAddress } from '../../../config/options.ts'
+import { askDoctor } from '../../doctor/ask-doctor.ts'
 import type { FlanneldView } from '../../flanneld/view.ts'
 import { connectionsRemedy } from '../../trace/journey/live.ts'
 import { askNode } from '../../why/question.ts'
 import type { ClusterSnapshot } from '../cluster.ts'
-import { askDoctor } from './ask-doctor.ts'
+import { nodeVerdict } from '../node-verdict.ts'
 import type { ClusterReader } from './cluster-reader.ts'
 import { followConnections } from './follow-connections.ts'
 import { nameOnPage, nodeSnapshot, readNodeNetwork, readOwnTables } from './node-page.ts'
@@ -32,7 +33,7 @@ export function serveFlanneldPage(
   }
   const reader: ClusterReader = {
     snapshot: async () => snapshotOf(await readView(), await readPods()),
-    verdict: (signal) => askDoctor(doctorFlags, signal),
+    verdict: (signal) => askDoctor(doctorFlags, signal).then(nodeVerdict),
     connections: (signal) => followConnections({ flanneldFlags: [...given] }, signal),
     trace: refuseRecording,
     way: refuseRecording,

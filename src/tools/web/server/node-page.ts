@@ -12,6 +12,7 @@ import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
 import type { LeaseStatus } from '../../../model/status/lease-status.ts'
 import { uniqueNames } from '../../../model/status/node-names.ts'
 import { backendOf } from '../../../model/status/status-backend.ts'
+import { askDoctor } from '../../doctor/ask-doctor.ts'
 import { askNodeView } from '../../node/node-view.ts'
 import { BASIC_SYNTAX, compileBasicExpression } from '../../trace/filter/basic-expression.ts'
 import { type Journey, journeyOf } from '../../trace/journey/journey.ts'
@@ -21,9 +22,9 @@ import { StepJoiner } from '../../trace/step-joiner.ts'
 import { openTrace, type TraceStream } from '../../trace/trace-stream.ts'
 import { askNode, followOnNode } from '../../why/question.ts'
 import type { ClusterSnapshot, HostTables } from '../cluster.ts'
+import { nodeVerdict } from '../node-verdict.ts'
 import { addressesOf, isInSubnet } from '../path/lookup.ts'
 import type { Network } from '../path/network.ts'
-import { askDoctor } from './ask-doctor.ts'
 import type { ClusterReader } from './cluster-reader.ts'
 import { followConnections } from './follow-connections.ts'
 import { readNetworkHost, unreadHost, withFewerRows } from './host-network.ts'
@@ -61,7 +62,8 @@ function nodeReader({ run, status }: PageSources): ClusterReader {
   const readPods = cached(readPodTables, PODS_LIFETIME_MS)
   return {
     snapshot: async () => nodeSnapshot(status(), await readPods()),
-    verdict: (signal) => askDoctor([`--state-dir=${stateDirectory}`, `--subnet-file=${subnetFile}`], signal),
+    verdict: (signal) =>
+      askDoctor([`--state-dir=${stateDirectory}`, `--subnet-file=${subnetFile}`], signal).then(nodeVerdict),
     connections: (signal) => followConnections({ stateDir: stateDirectory }, signal),
     async trace(expression, signal) {
       // libpcap resolves names in a blocking call, which would stall the daemon.

@@ -39,9 +39,9 @@ import { packetData } from '../../why/packet.ts'
 import { addressIn, type PacketOptions } from '../../why/question.ts'
 import { encodeEvent, problemEvent } from '../events.ts'
 import { DEFAULT_QUESTION_PORTS, parseQuestionPort } from '../question-port.ts'
-import { oneAtATime } from './ask-doctor.ts'
 import type { ClusterReader } from './cluster-reader.ts'
 import { Feed, journeys, overviews, type Producer, snapshots } from './feeds.ts'
+import { oneAtATime } from './one-at-a-time.ts'
 import { parseRecording } from './parse-recording.ts'
 
 /** Half of the traces that a daemon allows. */

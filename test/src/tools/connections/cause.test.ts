@@ -3,7 +3,7 @@ import { expect, test, vi } from 'vitest'
 import { isWithin } from '../../../../src/tools/connections/capture-scope.ts'
 import { ConnectionReport } from '../../../../src/tools/connections/connection-report.ts'
 import { ConnectionOverview } from '../../../../src/tools/connections/overview.ts'
-import { client, type Packet, server, tcp } from '../../../support/trace/observations.ts'
+import { client, handshake, type Packet, server, tcp } from '../../../support/trace/observations.ts'
 
 const HOST1 = { name: 'host1', subnets: ['10.244.1.0/24'], namespace: undefined }
 const UNDECIDED = { step: 'firewall', result: 'unknown', text: 'cannot decide', undecidedRuleFor: 'forward' }
@@ -22,7 +22,15 @@ function traced(packets: Packet[], direction: 'in' | 'out', legs: object[][], ne
     })),
   })
   const nodeWith = (address: string) => (isWithin(HOST1.subnets, address) ? 'host1' : 'host2')
-  const network = { nodes: [HOST1], podNetworks: ['10.244.0.0/16'], nodeWith, readNames: async () => new Map(), why }
+  const doctor = vi.fn()
+  const network = {
+    doctor,
+    nodes: [HOST1],
+    podNetworks: ['10.244.0.0/16'],
+    nodeWith,
+    readNames: async () => new Map(),
+    why,
+  }
   const scope = { includes: () => true, nextSighting: () => nextSighting, isAtPod: () => false }
   const overview = new ConnectionOverview()
   for (const [number, packet] of packets.entries()) {
@@ -30,7 +38,7 @@ function traced(packets: Packet[], direction: 'in' | 'out', legs: object[][], ne
     overview.table.add({ ...packet, direction, run, number, node: 'host1', device: 'flannel.1' })
   }
   overview.table.context.advance(5000)
-  return { report: new ConnectionReport(network, new Map()), overview, why }
+  return { report: new ConnectionReport(network, new Map()), overview, why, doctor }
 }
 
 async function rowOf(...scene: Parameters<typeof traced>) {
@@ -88,4 +96,36 @@ test('a live overview does not wait for the cause, and keeps it', async () => {
     device: 'flannel.1',
     direction: 'in',
   })
+})
+
+test.each([
+  ['bad', /^On host1, doctor says: Found\.\n→ Mend it\.\nIf that is not the cause:\nNo rule or route/],
+  ['!', /^No rule or route.*\nOn host1, doctor says: Found\.\n→ Mend it\.$/s],
+  ['good', /^No rule or route(?!.*doctor)/s],
+])('without a cause the trace asks doctor, whose verdict is %s', async (sign, advice) => {
+  const { report, overview, doctor } = traced(SYNS, 'in', [[], []])
+  doctor.mockResolvedValue({ sign, sentence: 'Found.', next: 'Mend it.' })
+  await report.askDoctor(overview)
+  expect((await report.finalOverview(overview)).rows[0]!.details.slice(2).join('\n')).toMatch(advice)
+})
+
+test('with a certain cause the trace does not ask doctor', async () => {
+  const { report, overview, doctor } = traced(SYNS, 'in', [[next(DROP)]])
+  await report.askDoctor(overview)
+  expect(doctor).not.toHaveBeenCalled()
+})
+
+test.each([
+  [100, /^Test the path between the nodes/],
+  [1000, /^The packets are lost under load, so compare .*`flannelette bench serve`/],
+])('loss in a download of %i segments leads to the test that can show it', async (count, advice) => {
+  const segment = (n: number, ms: number) => server(ms, tcp('ACK', 1000 + 1000 * n, 101, 1000))
+  const packets = Array.from({ length: count }, (_, n) => [
+    segment(n, 300 * n + 10),
+    ...(n % 10 === 5 ? [segment(n, 300 * n + 250)] : []),
+    client(300 * n + 260, tcp('ACK', 101, 2000 + 1000 * n)),
+  ])
+  const { report, overview } = traced([...handshake(), ...packets.flat()], 'out', [[], []])
+  const [row] = (await report.finalOverview(overview)).rows
+  expect(row!.details.slice(1).join('\n')).toMatch(advice)
 })

@@ -120,3 +120,9 @@ test("a host that has the address of a peer's pod is not told to start a server"
   await checkReceiver(path, { stack, packet: packetOf(POD, '10.244.2.2', { tcp: 80 }) })
   expect(commandsOfSteps(path.decisions.at(-1))).toContain('ip address delete 10.244.2.2/32 dev lo')
 })
+
+test('a failed ARP request from before a container has just started is no obstacle', async () => {
+  const neighbours = [{ dev: 'cni0', dst: POD, state: ['FAILED'] }]
+  const stack = await withDefaultRoute(POD, { neighbours })
+  expect((await diagnose(stack, POD, '198.51.100.7')).sentence).toMatch(/^Not here/)
+})

@@ -1,6 +1,6 @@
 // How viewers share the runs of doctor.
 import { expect, test, vi } from 'vitest'
-import { oneAtATime } from '../../../../../src/tools/web/server/ask-doctor.ts'
+import { oneAtATime } from '../../../../../src/tools/web/server/one-at-a-time.ts'
 
 test('callers share a run, and a later caller gets a new one, also after a failure', async () => {
   const run = vi.fn().mockRejectedValueOnce(new Error('no report')).mockResolvedValue('report')

@@ -256,7 +256,8 @@ async function findingFor(connection: AssessedConnection, network: ReadableNetwo
   if (cause === null && !isProblem(connection)) return unplaced
   const onward = onwardFrom(place, exit, network)
   // Within a node or a pod, the next step presumes that its rules were read, and that they show no drop.
-  const isSettled = unread.length > 0 ? place.kind !== 'exit' : cause !== null && place.kind === 'node'
+  const endsHere = place.kind === 'node' || (place.kind === 'exit' && cause?.lacksServer === true)
+  const isSettled = unread.length > 0 ? place.kind !== 'exit' : cause !== null && endsHere
   return {
     ...unplaced,
     place: placeSentence(place, onward, connection.client.host, cause),

@@ -349,7 +349,11 @@ function checkNextHopAnswers(path: PacketPath, departure: Departure): void {
   const silence = `did not answer the last ${request} on ${link.ifname}`
   const record = path.at(stack.name, 'neighbour')
   const peer = peerWithAddress(stack, nextHop)
-  if (peer !== undefined) return void record.fault('mayDrop', absentPeerFault(addressAndName(peer), nextHop))
+  if (peer !== undefined) {
+    const { cause, remedy } = absentPeerFault(addressAndName(peer), nextHop)
+    record.mayDrop(cause, { remedy, cause: 'no-neighbour' })
+    return
+  }
   const isSeenClient = path.sighting?.leg === 'reply' && nextHop === packet.destination
   if (!isSeenClient || route === undefined || isInOwnSubnet(stack, nextHop)) {
     const remedy = `Check that a pod or host has the address ${nextHop} and is up.`

@@ -5,7 +5,6 @@ import type { Diagnosis } from '../../../base/diagnosis.ts'
 import { findingsThatBlock, type NodeView } from '../../node/node-view.ts'
 import { leaseSubnets } from '../../node/path.ts'
 import type { Target } from '../../node/target.ts'
-import { conditionsWith } from '../facts.ts'
 import { describeLoss } from './loss.ts'
 import type { StepName, StepResult } from './step-verdict.ts'
 
@@ -93,7 +92,7 @@ export function diagnoseByNode(word: string, target: Target, view: NodeView): Di
   const [cause] = addresses.flatMap((address) => findingsThatBlock(view.flanneld, address))
   if (cause !== undefined)
     return { sign: 'bad', sentence: `Pods cannot reach ${word}: ${cause.message}.`, next: cause.remedy }
-  const [change] = target.kind === 'peer' ? conditionsWith({ view }, 'config-changed') : []
-  if (change === undefined) return null
+  const change = view.status?.conditions.find(({ code }) => code === 'config-changed')
+  if (change === undefined || !view.alive || target.kind !== 'peer') return null
   return { sign: 'bad', sentence: `The path to ${word} fails, and ${change.message}.`, next: change.remedy ?? null }
 }

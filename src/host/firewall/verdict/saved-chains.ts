@@ -41,9 +41,12 @@ function readLines(file: string): SavedLine[] {
   return lines.filter(({ index }) => !allLines[index - 1]?.endsWith('\\'))
 }
 
-/** Follows one level of absolute includes, which may have one `*` in the name of the file. */
+/**
+ * Follows one level of absolute includes, which may have one `*` in the name of the file. Leaves out a file that is included
+ * twice, because a rule in it would also land in another chain.
+ */
 function withIncludes(lines: readonly SavedLine[], root: string): SavedLine[] {
-  return lines.flatMap((line) => {
+  const all = lines.flatMap((line) => {
     const { text } = line
     const pattern = /^\s*include\s+"(\/[^"]+)"/.exec(text)?.[1]
     if (pattern === undefined) return line
@@ -54,6 +57,8 @@ function withIncludes(lines: readonly SavedLine[], root: string): SavedLine[] {
     const names = (orNull(() => namesIn(directory)) ?? []).filter(fits)
     return names.flatMap((name) => readLines(join(directory, name)))
   })
+  const files = all.filter(({ index }) => index === 0).map(({ file }) => file)
+  return all.filter(({ file }) => files.indexOf(file) === files.lastIndexOf(file))
 }
 
 function linesOfChain(lines: readonly SavedLine[], name: ChainName): SavedLine[] {

@@ -15,9 +15,10 @@ import { HOST_POLL } from '../../../support/package/web-container.ts'
 
 const FIREWALL = 'netfilter-persistent'
 
-/** The owner admits only the web server from outside, and forgets the replies. */
-const CLOSE_DOCKER = `
+/** The owner admits only the web server from outside, and forgets the replies. Another rule masquerades too much. */
+const CHANGE_RULES = `
 sed -i 's/^COMMIT/:DOCKER-USER - [0:0]\\n-A DOCKER-USER -i eth0 -p tcp --dport 80 -j RETURN\\n-A DOCKER-USER -i eth0 -j DROP\\n&/' /etc/iptables/rules.v4
+printf '%s\\n' '*nat' '-A POSTROUTING -o flannel.1 -j MASQUERADE' COMMIT >>/etc/iptables/rules.v4
 ${MANAGERS[FIREWALL].reload}`
 
 /** Like Tailscale when it accepts a route to the host's own LAN. */
@@ -36,17 +37,36 @@ systemctl enable --now mesh`
 
 const doctorOf = ({ machine }: ManagedHost) => machine.run('flannelette doctor --strict 2>&1 || echo failed')
 
-test('remedies for saved rules of iptables, for DOCKER-USER and for a policy rule outlast a reboot', async (context) => {
+test('remedies for saved rules of iptables, for DOCKER-USER and for routes outlast a reboot', async (context) => {
   const { lan, first, second, onBoth } = await startManagedHosts(context, FIREWALL, 'docker')
   await onBoth((host, peer) => expectTraffic(host, peer, 'docker', 'after the remedies'))
 
-  await first.machine.run(CLOSE_DOCKER)
+  await first.machine.run(CHANGE_RULES)
   await first.resumeWeb()
   await expect.poll(() => first.machine.run('iptables -S FORWARD'), HOST_POLL).toContain('FLANNEL-FWD')
   expect(await first.fetchInContainer(GATEWAY)).not.toBe('outside')
   const ofReplies = await doctorOf(first)
   expect(ofReplies).toMatch(/reply from .* is dropped by iptables filter DOCKER-USER rule 2.*failed$/s)
+  expect(ofReplies).toContain('is masqueraded by')
   await runSteps(managerSteps(ofReplies), (line) => first.machine.run(line))
+
+  for (const damage of [
+    `route add blackhole ${second.webAddress}`,
+    'route delete 192.0.2.0/24',
+    // The kernel ignores its standard rules until it has another one.
+    'rule add priority 9 lookup 9; ip rule delete lookup local',
+  ]) {
+    await first.machine.run(`ip ${damage}`)
+    const printed = await first.machine.run(
+      `flannelette why ${first.webAddress} ${second.webAddress} || true; flannelette doctor || true`,
+    )
+    const [repair] = printedSteps(printed).filter(({ command }) =>
+      /^ip (route|rule) (add|delete|replace) /.test(command!),
+    )
+    expect(repair, `${damage}\n${printed}`).toBeDefined()
+    expect(printed).toContain('That changes only the running kernel')
+    await first.machine.run(repair!.command!)
+  }
 
   await second.machine.run(START_VPN)
   const ofRoutes = await doctorOf(second)

@@ -31,6 +31,19 @@ test.each([
   expect(readSavedRules(INPUT, root)?.file).toBe(isSaved ? `${root}/etc/nftables.conf` : undefined)
 })
 
+test.each([
+  [['input'], true],
+  [['input', 'forward'], false],
+])('a file that the chains %j include is a place for a rule: %s', (chains, isPlace) => {
+  const blocks = chains.map((chain) => `chain ${chain} {\ninclude "/etc/end.nft"\n}\n`)
+  const root = rootWith({
+    ...NFTABLES_UNIT,
+    'nftables.conf': `table inet filter {\n${blocks.join('')}}`,
+    'end.nft': 'drop',
+  })
+  expect(readSavedRules(INPUT, root)!.lines.some(({ text }) => text === 'drop')).toBe(isPlace)
+})
+
 test("Debian's file counts only if its unit is enabled", () => {
   expect(readSavedRules(INPUT, rootWith({ 'nftables.conf': DEFINITION }))).toBeUndefined()
 })

@@ -66,7 +66,8 @@ export async function readRelayNode(given: NodeFiles): Promise<NodeReading> {
   // The status of our daemon has all that the routes would tell.
   const routes = status === null ? await showJson<RouteInfo>('ip', ['-4', 'route', 'show']) : []
   const address = formatAddress(subnet.address)
-  const tunnel = linkWithAddress({ links }, address)
+  // Without a tunnel, the name service puts that address on the loopback device.
+  const tunnel = linkWithAddress({ links: links.filter(({ flags }) => !flags.includes('LOOPBACK')) }, address)
   if (tunnel === undefined) {
     // Pods have the full MTU of the underlay only where there is no tunnel. Routes into a tunnel are `onlink`.
     const podMtu = Number(parseDotenv(subnetText!).get('FLANNEL_MTU'))

@@ -268,6 +268,8 @@ test('a tunnel that is blocked in one direction is reported at once, and the rem
 test('with host-gw it says why it cannot run', async () => {
   downAtEnd('routed')
   const routed = await Lab.up({ name: 'routed', hosts: 1, pods: 1, backend: 'host-gw' })
+  // As the name service does.
+  await routed.exec('host1', ['ip', 'address', 'add', '10.244.1.0/32', 'dev', 'lo'])
   const { exitCode, stderr } = await routed.exec('host1', flannelette('multicast'), { timeoutMs: WAIT.timeout })
   expect(stderr).toContain('vxlan, udp or wireguard backend')
   expect(exitCode).toBe(2)

@@ -26,7 +26,7 @@ const SYSTEM_REMEDIES: Readonly<Record<string, Remedy>> = {
   EDQUOT: 'Free some space on that file system, or raise the quota.',
   EROFS: 'Mount the file system writable, or choose another path.',
   EMFILE: 'Raise the limit of open files (RLIMIT_NOFILE).',
-  ENFILE: 'Raise the sysctl fs.file-max.',
+  ENFILE: 'Raise the sysctl fs.file-max, and save it in /etc/sysctl.d.',
   EIO: step('Look for disk errors in the kernel log.', sh`dmesg`),
 }
 

@@ -189,5 +189,5 @@ function firewallBlocker(ruleset: HostRuleset, packet: DescribedPacket): string 
   // Only the base chain is sure to serve no other hook.
   const accept = acceptDevicesCommand(stop?.place?.chain ?? verdict.rule, TAP_PREFIX)
   const stops = verdict.kind === 'unknown' ? 'may stop' : 'stops'
-  return `${describeRule(verdict.rule)} ${stops} its packets; accept them: ${accept ?? `exempt the devices ${TAP_PREFIX}* from that rule`}`
+  return `${describeRule(verdict.rule)} ${stops} its packets; now and at every boot, accept them: ${accept ?? `exempt the devices ${TAP_PREFIX}* from that rule`}`
 }

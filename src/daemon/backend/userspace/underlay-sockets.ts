@@ -196,7 +196,7 @@ export function offerSockets(deviceName: string, current: () => OpenSockets | nu
 export function smallBufferRemedy(grantedBytes: number): string | null {
   if (grantedBytes === 0 || grantedBytes >= LEAST_RECEIVE_BUFFER) return null
   const lost = 'bursts overflow it, and are dropped as rx-queue-full'
-  return `the receive buffer has ${grantedBytes} of ${LEAST_RECEIVE_BUFFER} bytes: ${lost}. Raise the sysctl net.core.rmem_max on the host to ${LEAST_RECEIVE_BUFFER}, then restart the daemon.`
+  return `the receive buffer has ${grantedBytes} of ${LEAST_RECEIVE_BUFFER} bytes: ${lost}. Raise the sysctl net.core.rmem_max on the host to ${LEAST_RECEIVE_BUFFER}, save it in /etc/sysctl.d, and restart the daemon.`
 }
 
 /** Opens a pair for each worker where DF is set. If that fails, closes `receiving`: senders would get no ICMP errors. */

@@ -81,7 +81,7 @@ const DROP_REMEDIES: Readonly<Partial<Record<DropReason, Remedy>>> = {
   'tx-unreachable': step('The underlay has no route to a peer. Find that peer.', sh`flannelette doctor --peers`),
   'tx-queue-full': steps(
     'Pods send faster than the link can carry, or packets are waiting for hosts that are down.',
-    'If the daemon runs in a user namespace, raise the sysctl net.core.wmem_max on the host to at least 4194304, and restart the daemon.',
+    'If the daemon runs in a user namespace, raise the sysctl net.core.wmem_max on the host to at least 4194304, save it in /etc/sysctl.d, and restart the daemon.',
   ),
   'card-full': steps(
     'Pods send UDP faster than the network card can carry. Lower their rate.',

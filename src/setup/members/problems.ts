@@ -21,7 +21,7 @@ import { isAtLeast, minorsAhead } from '../etcd/version.ts'
 import { STORE_SERVICE } from '../services/service.ts'
 import type { LocalEtcd } from './local-etcd.ts'
 
-const UPGRADE_STEPS = 'docs/running-a-network.md#upgrade-etcd'
+const UPGRADE_STEPS = 'docs/store.md#upgrade-etcd'
 const SEE_UPGRADE = `See ${UPGRADE_STEPS}.`
 /** Earlier releases of 3.5 keep a stale list of members in the database, from which 3.6 starts. */
 const NEEDED_BEFORE_3_6 = '3.5.26'

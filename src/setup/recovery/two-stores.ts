@@ -120,7 +120,7 @@ function twoStores(stores: readonly (readonly string[])[]): StoreProblem {
     message: `two stores run in this network, ${places}; the nodes of one store do not see changes in the other`,
     remedy: steps(
       'If the lost first host has come back since the restore, keep the restored store. In that case, skip the steps below, and ' +
-        'see docs/running-a-network.md#if-the-lost-first-host-comes-back.',
+        'see docs/repairs.md#if-the-lost-first-host-comes-back.',
       'If members of the old store kept running during the restore, keep the old store, because its data is newer.',
       step('Delete the restored store.', sh`flannelette leave --force --delete-store`, 'the restored host'),
       step('Make a surviving member the first host.', RESTORE_BACKUP, 'a surviving member'),

@@ -1,4 +1,4 @@
-// The procedures of docs/running-a-network.md, with systemd: three members go from the etcd of Debian 12 to that of Debian 13, and the
+// The procedures of docs/store.md, with systemd: three members go from the etcd of Debian 12 to that of Debian 13, and the
 // first host then continues alone.
 // @module-tag debian-etcd
 import { copyFileSync } from 'node:fs'
@@ -26,7 +26,7 @@ test('a store is upgraded member by member, and outlives its quorum', { timeout:
   const root = CONTAINER_ROOTS[12]
   const obstacle = packageObstacle(root)
   if (obstacle !== null) context.skip(obstacle)
-  const page = new TaskPage('docs/running-a-network.md')
+  const page = new TaskPage('docs/store.md', 'docs/repairs.md')
   const upgrade = (number: number) => page.commands('Upgrade etcd', number)
   const shared = temporaryDirectory()
   copyFileSync(await packDeb(ROOT), `${shared}/head.deb`)

@@ -48,7 +48,7 @@ function withJoinLine(commands: string, printed: string): string {
 }
 
 class Life {
-  readonly #page = new TaskPage('docs/running-a-network.md')
+  readonly #page = new TaskPage('docs/running-a-network.md', 'docs/repairs.md', 'docs/store.md')
   /** The hosts whose containers must answer. */
   #nodes: NetworkHost[]
   readonly #first: NetworkHost
@@ -65,8 +65,7 @@ class Life {
   get unusedSteps(): string[] {
     // etcd-upgrade.long.test.ts, promotion.long.test.ts, owner.long.test.ts and wireguard-hub.long.test.ts do these tasks.
     return this.#page.unused.filter(
-      (step) =>
-        !/^(Upgrade etcd|When the quorum is lost|Replace the first host|Two stores|Hosts behind NAT) /.test(step),
+      (step) => !/^(Upgrade etcd|When the quorum is lost|Replace the first host|Two stores) /.test(step),
     )
   }
 

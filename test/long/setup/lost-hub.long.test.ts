@@ -9,7 +9,7 @@ import { untilAnswered } from '../../support/lab/answered.ts'
 import { type HostName, makeHomes } from '../../support/lab/homes.ts'
 
 const PATIENTLY = { timeout: 120_000, interval: 500 }
-const MANUAL = readFileSync(new URL('../../../docs/running-a-network.md', import.meta.url), 'utf8')
+const MANUAL = readFileSync(new URL('../../../docs/two-homes.md', import.meta.url), 'utf8')
 const SET_HUB = /^ *flannelette (network set Backend\.Hub=vps.*)$/m.exec(MANUAL)![1]!
 
 const setName = (host: PrivateHost, name: string) =>

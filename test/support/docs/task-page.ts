@@ -1,4 +1,4 @@
-// The commands in the numbered steps of a page, for a test that follows the page.
+// The commands in the numbered steps of pages, for a test that follows them.
 
 import { textOf } from '../rules/source-tree.ts'
 import { codeBlocks } from './code-blocks.ts'
@@ -11,8 +11,8 @@ export class TaskPage {
   readonly #samples = new Map<string, string>()
   readonly #used = new Set<string>()
 
-  constructor(path: string) {
-    for (const section of textOf(path).split(/^## /m).slice(1)) {
+  constructor(...paths: string[]) {
+    for (const section of paths.flatMap((path) => textOf(path).split(/^## /m).slice(1))) {
       const [title] = section.split('\n')
       for (const step of section.split(/^(?=\d+\. )/m).slice(1)) {
         const [commands] = codeBlocks(step.replace(/^ {3}/gm, ''), 'sh')

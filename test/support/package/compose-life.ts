@@ -8,7 +8,7 @@ import { type ComposeSite, runWithRules } from './compose-site.ts'
 import { managerSteps, typeRules } from './managed-hosts.ts'
 import { HOST_POLL, JOIN_LINE } from './web-container.ts'
 
-const page = new TaskPage('docs/running-a-network.md')
+const page = new TaskPage('docs/running-a-network.md', 'docs/repairs.md', 'docs/store.md')
 const MEMBERS = 'Give the store three members'
 const AWAIT_HEALTH = page.commands('When a node gets a new address', 1)
 const NEW_ADDRESS = '192.0.2.20'

@@ -126,7 +126,7 @@ export class PairedNetwork {
       vxlan: 'flannelette init',
       DirectRouting: 'flannelette init\nflannelette network set Backend.DirectRouting=true',
       wireguard: 'flannelette init --backend wireguard',
-      hub: withoutApt(new TaskPage('docs/running-a-network.md').commands('Hosts behind NAT', 2)),
+      hub: withoutApt(new TaskPage('docs/two-homes.md').commands('Hosts behind NAT', 2)),
     }
     const [init, ...changes] = commands[backend].split('\n')
     const flags = [

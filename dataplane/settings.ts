@@ -99,6 +99,11 @@ export interface EngineSettings
    * DNS responses. Default: false.
    */
   readonly mergeOnlyUdpFloods?: boolean
+  /**
+   * If set, peers outside this prefix of the underlay get a pod's datagrams one by one, as from the kernel's VXLAN. That is for a
+   * path with a queue that the worker cannot see, and which would count a batch as one packet. Default: all peers get batches.
+   */
+  readonly datagramBatchesWithin?: Prefix | undefined
 }
 
 /** A node without addresses that checks sources strictly and coalesces: to be completed. */
@@ -157,5 +162,5 @@ export const DEFAULT_DATAPLANE_SETTINGS: Omit<DataplaneSettings, 'mac' | 'underl
 
 /** Holds what a TCP stream has in flight, which Linux limits to 4 MiB by default (tcp_wmem), twice over. */
 export const DEFAULT_BACKLOG_BYTES = 8 * 1024 * 1024
-/** A worker has a backlog for each direction, and one for the packets that wait for the network card. */
-export const BACKLOGS = 3
+/** A worker has a backlog for each direction. */
+export const BACKLOGS = 2

@@ -8,11 +8,6 @@ export interface PacketDevice {
    */
   read(at: number, capacity: number): number
   /**
-   * If not 0, the last read has left a super-packet at this offset, and not at `at`. Until the next read the engine may change
-   * it, and write a tunnel header in front of its IP header.
-   */
-  readonly borrowedAt?: number
-  /**
    * Writes one packet gathered from `count` iovecs at `iovecs`, the first of which holds the virtio-net header. Returns
    * bytes written or -errno. The caller owns the bytes again when the call returns.
    */

@@ -8,6 +8,7 @@ import { DropRecorder } from './flight-recorder/drop-recorder.ts'
 import { Inbound } from './inbound/inbound.ts'
 import { type EngineOptions, TURN_PACKETS } from './options.ts'
 import { Outbound } from './outbound/outbound.ts'
+import type { OutboundWait } from './outbound/wait.ts'
 import { IPV4_PEER_ADDRESSES, type PeerAddresses } from './source-check/peer-addresses.ts'
 import type { RejectedSources } from './source-check/rejected-sources.ts'
 
@@ -23,13 +24,14 @@ export class Engine {
   #table = new ForwardingTable(encodeForwardingTable([], 0))
   #movedPackets = 0
 
-  constructor(options: EngineOptions) {
+  /** `wait` lets outbound packets wait in a backlog. Without it they leave in the order of their arrival. */
+  constructor(options: EngineOptions, wait: OutboundWait | null = null) {
     const { nowMs, receiver = options.socket, peerAddresses = IPV4_PEER_ADDRESSES } = options
     this.#peerAddresses = peerAddresses
     this.#activity = new PeerActivity(nowMs, this.#table)
     const shared = { ...options, receiver, peerAddresses, table: this.#table, activity: this.#activity }
     this.#drops = new DropRecorder(options.dropLog ?? dropLogMemory(), shared)
-    this.#outbound = new Outbound({ ...shared, drops: this.#drops })
+    this.#outbound = new Outbound({ ...shared, drops: this.#drops }, wait)
     this.#inbound = new Inbound({ ...shared, drops: this.#drops })
   }
 

@@ -9,20 +9,9 @@ import type { Direction } from '../step.ts'
 import type { Counters } from './accounting/counters.ts'
 import type { PeerActivity } from './accounting/peer-activity.ts'
 import type { DropRecorder } from './flight-recorder/drop-recorder.ts'
-import type { Backlog } from './scheduler/backlog.ts'
+import type { VerdictSource } from './scheduler/congestion-signal.ts'
 import type { TrafficMeter } from './scheduler/traffic-meter.ts'
 import type { PeerAddresses } from './source-check/peer-addresses.ts'
-
-/** What the engine must do with a packet: forward it, give its sender a congestion signal, or drop it for lack of room. */
-export type CardVerdict = 'pass' | 'signal' | 'overflow'
-
-/** What an engine shares with a device that holds packets back for a slow card. */
-export interface CardHolding {
-  /** For the packet of the last read. */
-  readonly verdict: CardVerdict
-  /** Set by the engine. */
-  table: ForwardingTable | null
-}
 
 export interface EngineOptions {
   /** At least ENGINE_MEMORY_BYTES (engine.ts) of it must be free. */
@@ -32,9 +21,7 @@ export interface EngineOptions {
   /** Receives in place of `socket`, as a scheduler in front of it does. */
   readonly receiver?: Receiver
   /** The backlogs of such a scheduler. The engine marks or drops packets of the flows that fill them. */
-  readonly backlogs?: Readonly<Record<Direction, Backlog>>
-  /** Set if `device` holds packets back for a slow card. */
-  readonly cardBacklog?: CardHolding | undefined
+  readonly backlogs?: Readonly<Record<Direction, VerdictSource>>
   readonly encapsulation: Encapsulation
   readonly counters: Counters
   readonly settings: EngineSettings

@@ -58,7 +58,7 @@ const RAW_RETRY_MS = 10
 export function openDriver(options: DriverOptions): OpenDriver {
   const { memory, setup, addresses } = options
   const { driver, maxSegments, underlayAddress } = setup.settings
-  const { tunFd, socketFd, senderFds, pathFds, tap } = setup.descriptors
+  const { tunFd, socketFd, senderFds, pathFds, tap, sharedSends } = setup.descriptors
   const tun = new Tun(memory, tunFd)
   if (driver === 'dgram') return openDgram(tun, options)
   const errors = new SendErrors(addresses === null ? 4 : 6)
@@ -82,6 +82,7 @@ export function openDriver(options: DriverOptions): OpenDriver {
     tunnelGso,
     errors,
     followsQueues: !isPlain,
+    sharedSends,
     ...oneByOne,
   })
   return { ...polled, socket, discardErrors: (fd) => errors.discard(fd) }

@@ -1,5 +1,6 @@
 // Messages between the main thread and a worker. The main thread opens descriptors and passes them as numbers: all threads
 // of a process share them. Counters, tables and recorded steps are shared memory.
+import type { SharedSends } from '../driver/shared-sends.ts'
 import type { RejectedSource } from '../engine/source-check/rejected-sources.ts'
 import type { PathFds } from '../io/linux/udp-open.ts'
 import type { SharedTap } from '../io/tap/tunnel-tap.ts'
@@ -24,6 +25,8 @@ export interface WorkerDescriptors extends TunDescriptors {
   readonly pathFds: PathFds | null
   /** The TAP for tunnel GSO, if there is one: only with the driver `offload`, over IPv4, with outer DF clear. */
   readonly tap?: SharedTap | undefined
+  /** What the workers that use the same sending sockets know of each other. Default: this worker is the only one. */
+  readonly sharedSends?: SharedSends
   /** eventfd that the main thread writes to after each command. */
   readonly wakeUpFd: number
 }

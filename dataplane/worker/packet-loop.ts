@@ -6,11 +6,12 @@ import { basename } from 'node:path'
 import { EAGAIN, EINTR } from '../driver/errno.ts'
 import { encapsulationOf } from '../encap/choose.ts'
 import { Counters } from '../engine/accounting/counters.ts'
+import { Card } from '../engine/card/card.ts'
 import { ENGINE_MEMORY_BYTES, Engine } from '../engine/engine.ts'
 import { ScheduledReceiver } from '../engine/inbound/scheduled-receiver.ts'
-import { CardBacklog } from '../engine/outbound/card-backlog.ts'
-import { JoiningDevice } from '../engine/outbound/joining-device.ts'
-import { ScheduledDevice } from '../engine/outbound/scheduled-device.ts'
+import type { EngineOptions } from '../engine/options.ts'
+import { TunReader } from '../engine/outbound/tun-reader.ts'
+import { OutboundWait } from '../engine/outbound/wait.ts'
 import { Backlog } from '../engine/scheduler/backlog.ts'
 import { ReadyQueues } from '../engine/scheduler/ready-queues.ts'
 import { TrafficMeter } from '../engine/scheduler/traffic-meter.ts'
@@ -106,25 +107,22 @@ export class PacketLoop {
     this.waits = new PollSet(memory, polled)
     const { driver } = this
     const encapsulation = encapsulationOf(settings)
-    const newBacklog = () => new Backlog(memory, backlogBytesOf(settings))
-    const queues = new ReadyQueues(this.#tunFds.length, (queue) => driver.tun.readFrom(this.#tunFds[queue]!))
-    const socketQueue = new ReadyQueues(1)
-    const device = new ScheduledDevice(memory, driver.device, queues, newBacklog())
-    const receiver = new ScheduledReceiver(memory, driver.socket, socketQueue, newBacklog(), encapsulation.headerBytes)
-    this.#wakeUpBytes = memory.reserve(EVENTFD_BYTES)
     const counters = new Counters(setup.counters)
     this.#idleness = new IdleDetector(counters)
     const meter = new TrafficMeter(memory.view)
-    const joining = new JoiningDevice(memory, device, counters)
-    const cardOptions = { memory, device: joining, counters, meter, maxBytes: backlogBytesOf(settings) }
-    const cardBacklog = driver.socket.queues && new CardBacklog({ ...cardOptions, queues: driver.socket.queues })
-    this.#engine = new Engine({
+    const newBacklog = () => new Backlog(memory, backlogBytesOf(settings), meter)
+    const queues = new ReadyQueues(this.#tunFds.length, (queue) => driver.tun.readFrom(this.#tunFds[queue]!))
+    const device = new TunReader(memory, driver.device, queues, counters)
+    const wait = new OutboundWait(memory, new Card(newBacklog(), driver.socket.queues, meter), counters)
+    const socketQueue = new ReadyQueues(1)
+    const receiver = new ScheduledReceiver(memory, driver.socket, socketQueue, newBacklog(), encapsulation.headerBytes)
+    this.#wakeUpBytes = memory.reserve(EVENTFD_BYTES)
+    const options: EngineOptions = {
       memory,
-      device: cardBacklog ?? joining,
-      cardBacklog,
+      device,
       socket: driver.socket,
       receiver,
-      backlogs: { outbound: device.backlog, inbound: receiver.backlog },
+      backlogs: { outbound: wait.backlog, inbound: receiver.backlog },
       encapsulation,
       counters,
       settings,
@@ -133,13 +131,14 @@ export class PacketLoop {
       countsRequests: false,
       meter,
       ...(addresses === null ? {} : { peerAddresses: addresses }),
-    })
+    }
+    this.#engine = new Engine(options, wait)
     this.#turns = new Turns({
       engine: this.#engine,
       meter,
       device,
       receiver,
-      cardBacklog,
+      wait,
       onDeviceFailed: (errno) => this.#loseTun(errno),
       onSocketFailed: (errno) => this.#restSocket(errno),
     })

@@ -2,9 +2,9 @@
 
 import type { Engine } from '../engine/engine.ts'
 import type { ScheduledReceiver } from '../engine/inbound/scheduled-receiver.ts'
-import type { CardBacklog } from '../engine/outbound/card-backlog.ts'
-import type { ScheduledDevice } from '../engine/outbound/scheduled-device.ts'
-import { QUANTUM_BYTES, SUPER_PACKET_BYTES } from '../engine/scheduler/backlog.ts'
+import type { TunReader } from '../engine/outbound/tun-reader.ts'
+import type { OutboundWait } from '../engine/outbound/wait.ts'
+import { QUANTUM_BYTES, SUPER_PACKET_BYTES } from '../engine/scheduler/lane.ts'
 import { INTERACTIVE_MS, type TrafficMeter } from '../engine/scheduler/traffic-meter.ts'
 
 /** The backlog ends a turn, and not the engine. */
@@ -12,22 +12,21 @@ const ALL_PACKETS = 2 ** 20
 
 interface TurnsOptions {
   readonly engine: Engine
-  /** The meter, the device and the receiver of `engine`. */
+  /** The meter, the device, the receiver and the step "wait" of `engine`. */
   readonly meter: TrafficMeter
-  readonly device: ScheduledDevice
+  readonly device: TunReader
   readonly receiver: ScheduledReceiver
-  /** Absent where the socket cannot tell what waits below it. */
-  readonly cardBacklog?: CardBacklog | undefined
+  readonly wait: OutboundWait
   onDeviceFailed(errno: number): void
   onSocketFailed(errno: number): void
 }
 
 export class Turns {
   readonly meter: TrafficMeter
-  readonly device: ScheduledDevice
+  readonly device: TunReader
   readonly receiver: ScheduledReceiver
   readonly #engine: Engine
-  readonly #card: CardBacklog | null
+  readonly #wait: OutboundWait
   readonly #options: TurnsOptions
   #outboundDataMs = Number.NEGATIVE_INFINITY
   #inboundDataMs = Number.NEGATIVE_INFINITY
@@ -37,18 +36,18 @@ export class Turns {
     this.device = options.device
     this.receiver = options.receiver
     this.#engine = options.engine
-    this.#card = options.cardBacklog ?? null
+    this.#wait = options.wait
     this.#options = options
   }
 
   /** True while this worker has packets that it can move at once, so that it must not sleep. */
   get hasBacklog(): boolean {
-    return !this.device.backlog.isEmpty || !this.receiver.backlog.isEmpty || this.#card?.mayRelease === true
+    return this.#wait.card.hasRoomLeft || this.device.hasReadAhead || !this.receiver.backlog.isEmpty
   }
 
   /** True while packets wait for the card. It wakes no worker when it has room, so the worker must sleep only briefly. */
   get waitsForCard(): boolean {
-    return this.#card !== null && !this.#card.isEmpty
+    return !this.#wait.backlog.isEmpty
   }
 
   /** True while data crosses in both directions. */
@@ -62,14 +61,16 @@ export class Turns {
 
   /** Returns the number of packets and super-packets that have moved. */
   outbound(): number {
-    const { queues, backlog } = this.device
-    if (queues.isEmpty && backlog.isEmpty && !this.waitsForCard) return 0
+    const { queues } = this.device
+    const { backlog, card } = this.#wait
+    if (queues.isEmpty && backlog.isEmpty && !this.device.hasReadAhead) return 0
     backlog.beginTurn(this.#quantumBytes())
-    this.#card?.beginTurn()
+    card.beginTurn()
     // The last segments of a super-packet share the send of the next one, if that already waits.
     const reads = this.#engine.outbound(ALL_PACKETS, true)
     if (this.#engine.hasMovedData('outbound')) this.#outboundDataMs = this.meter.nowMs
-    if (backlog.isEmpty) this.flush()
+    card.endTurn()
+    if (!card.hasRoomLeft) this.flush()
     if (reads >= 0) return reads
     queues.setAll(false)
     this.#options.onDeviceFailed(-reads)
@@ -80,7 +81,7 @@ export class Turns {
   inbound(): number {
     const { queues, backlog } = this.receiver
     if (queues.isEmpty && backlog.isEmpty) return 0
-    backlog.beginTurn(this.#quantumBytes())
+    this.receiver.beginTurn(this.#quantumBytes())
     const result = this.#engine.inbound(ALL_PACKETS)
     if (this.#engine.hasMovedData('inbound')) this.#inboundDataMs = this.meter.nowMs
     if (result < 0) this.#options.onSocketFailed(-result)
@@ -96,19 +97,24 @@ export class Turns {
   drain(): void {
     this.device.queues.setAll(false)
     this.receiver.queues.setAll(false)
-    this.#card?.setDraining(true)
+    this.#setDraining(true)
     while (this.hasBacklog || this.waitsForCard) {
       this.outbound()
       this.inbound()
     }
-    this.#card?.setDraining(false)
+    this.#setDraining(false)
   }
 
   /** Moves the packets of the device until it is empty, or `maxPackets` have moved. */
   emptyDevice(maxPackets: number): void {
     this.device.queues.setAll(true)
-    this.#card?.setDraining(true)
+    this.#setDraining(true)
     for (let left = maxPackets; left > 0 && !this.device.queues.isEmpty; ) left -= this.outbound()
     this.drain()
+  }
+
+  #setDraining(isDraining: boolean): void {
+    this.#wait.card.setDraining(isDraining)
+    this.receiver.backlog.isDraining = isDraining
   }
 }

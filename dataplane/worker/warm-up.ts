@@ -14,14 +14,14 @@ import { encodeForwardingTable } from '../forwarding/forwarding-table.ts'
 import * as libc from '../io/linux/libc.ts'
 import { localPort, openSenders, openUdpSockets } from '../io/linux/udp-open.ts'
 import { sampleBursts } from '../io/memory/sample-bursts.ts'
+import { BLOCK_BYTES } from '../memory/block-pool.ts'
 import type { PacketMemory } from '../memory/packet-memory.ts'
-import { CHUNK_BYTES } from '../memory/record-queue.ts'
 import { BACKLOGS, type DataplaneSettings } from '../settings.ts'
 import type { WorkerSetup } from './messages.ts'
 import { PacketLoop } from './packet-loop.ts'
 
 /** Small, because the warm-up touches all of its memory. */
-const BACKLOG_BYTES = 2 * CHUNK_BYTES
+const BACKLOG_BYTES = 12 * BLOCK_BYTES
 /** Packet memory that {@link warmUp} needs, bytes. */
 export const WARM_UP_MEMORY_BYTES = 2 * (ENGINE_MEMORY_BYTES + BACKLOGS * BACKLOG_BYTES)
 /** Less than the time that a worker has to stop, milliseconds. */

@@ -1,6 +1,7 @@
 // All workers of a dataplane: each owns some queues of the TUN and some sockets of the port. They share the forwarding table,
 // which is encoded once, and the sending sockets, so that a flow's source port does not depend on the worker. Each has its
 // own counters, which are summed here.
+import { sharedSendsOf } from '../driver/shared-sends.ts'
 import { Counters, cellOf } from '../engine/accounting/counters.ts'
 import { mergeTraffic, type PeerTraffic } from '../engine/accounting/peer-activity.ts'
 import { encodeForwardingTable } from '../forwarding/forwarding-table.ts'
@@ -58,9 +59,11 @@ export class WorkerGroup {
    */
   static async start({ queues, senderFds, generation = 0, ...shared }: WorkerGroupOptions): Promise<WorkerGroup> {
     const workers: DataplaneWorker[] = []
+    const sharedSends = sharedSendsOf(queues.length, senderFds.length)
     try {
-      for (const { pathFds = null, ...queue } of queues) {
-        workers.push(await DataplaneWorker.start({ ...shared, descriptors: { ...queue, senderFds, pathFds } }))
+      for (const [index, { pathFds = null, ...queue }] of queues.entries()) {
+        const descriptors = { ...queue, senderFds, pathFds, sharedSends: sharedSends[index]! }
+        workers.push(await DataplaneWorker.start({ ...shared, descriptors }))
       }
     } catch (error) {
       for (const worker of workers) await worker.stop()

@@ -18,7 +18,8 @@ const LAST_RECEIVED = 5
 const PATH_LIMIT = 6
 const ANSWERS = 7
 const BATCHED_BYTES = 8
-const CELLS = 9
+const TIMEOUTS = 9
+const CELLS = 10
 /** Result of a lookup for an ID that belongs to no peer. */
 const NONE = -1
 
@@ -35,6 +36,8 @@ export interface PeerTraffic {
   readonly answers?: number
   /** Bytes that the engine has put into batches for the peer, whether or not they left; absent while there are none. */
   readonly batchedBytes?: number
+  /** Timeouts of TCP connections to the peer (outbound/connection-table.ts); absent while there are none. */
+  readonly timeouts?: number
 }
 
 /** Memory for the cells of a table's peers. */
@@ -90,6 +93,11 @@ export class PeerActivity {
   batched(peer: number, bytes: number): void {
     const cell = this.#cellOf(peer)
     if (cell !== NONE) this.#cells[cell + BATCHED_BYTES]! += bytes
+  }
+
+  timedOut(peer: number): void {
+    const cell = this.#cellOf(peer)
+    if (cell !== NONE) this.#cells[cell + TIMEOUTS]! += 1
   }
 
   received(peer: number, packets: number, bytes: number, answers = 0): void {
@@ -186,17 +194,14 @@ function trafficAt(cells: Float64Array, at: number): PeerTraffic {
     receivedPackets: cells[at + RECEIVED_PACKETS]!,
     receivedBytes: cells[at + RECEIVED_BYTES]!,
     lastReceivedMs: cells[at + LAST_RECEIVED]!,
-    ...answersField(cells[at + ANSWERS]!),
-    ...batchedField(cells[at + BATCHED_BYTES]!),
+    ...unlessZero('answers', cells[at + ANSWERS]!),
+    ...unlessZero('batchedBytes', cells[at + BATCHED_BYTES]!),
+    ...unlessZero('timeouts', cells[at + TIMEOUTS]!),
   }
 }
 
-function answersField(answers: number): Pick<PeerTraffic, 'answers'> | null {
-  return answers === 0 ? null : { answers }
-}
-
-function batchedField(batchedBytes: number): Pick<PeerTraffic, 'batchedBytes'> | null {
-  return batchedBytes === 0 ? null : { batchedBytes }
+function unlessZero(field: keyof PeerTraffic, count: number): Partial<PeerTraffic> | null {
+  return count === 0 ? null : { [field]: count }
 }
 
 function add(total: Map<UnderlayAddress, PeerTraffic>, address: UnderlayAddress, more: PeerTraffic): void {
@@ -214,7 +219,8 @@ export function sumTraffic(one: PeerTraffic, other: PeerTraffic): PeerTraffic {
     receivedPackets: one.receivedPackets + other.receivedPackets,
     receivedBytes: one.receivedBytes + other.receivedBytes,
     lastReceivedMs: Math.max(one.lastReceivedMs, other.lastReceivedMs),
-    ...answersField((one.answers ?? 0) + (other.answers ?? 0)),
-    ...batchedField((one.batchedBytes ?? 0) + (other.batchedBytes ?? 0)),
+    ...unlessZero('answers', (one.answers ?? 0) + (other.answers ?? 0)),
+    ...unlessZero('batchedBytes', (one.batchedBytes ?? 0) + (other.batchedBytes ?? 0)),
+    ...unlessZero('timeouts', (one.timeouts ?? 0) + (other.timeouts ?? 0)),
   }
 }

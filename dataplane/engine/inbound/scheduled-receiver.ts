@@ -5,6 +5,7 @@ import type { Receiver } from '../../driver/underlay-socket.ts'
 import type { PacketMemory } from '../../memory/packet-memory.ts'
 import { InnerPacket } from '../inner/inner-packet.ts'
 import type { Backlog } from '../scheduler/backlog.ts'
+import { type Flow, Lane, UNLIMITED_BYTES } from '../scheduler/lane.ts'
 import type { ReadyQueues } from '../scheduler/ready-queues.ts'
 
 /** Offsets in a record of the backlog: what the socket has said of the frames, and then the frames. */
@@ -17,6 +18,7 @@ export class ScheduledReceiver implements Receiver {
   readonly #socket: Receiver
   readonly #encapBytes: number
   readonly #packet = new InnerPacket()
+  readonly #lane = new Lane()
 
   constructor(memory: PacketMemory, socket: Receiver, queues: ReadyQueues, backlog: Backlog, encapBytes: number) {
     this.queues = queues
@@ -24,6 +26,15 @@ export class ScheduledReceiver implements Receiver {
     this.#memory = memory
     this.#socket = socket
     this.#encapBytes = encapBytes
+  }
+
+  /** Only the worker limits this direction, so there is always room. */
+  beginTurn(quantumBytes?: number): void {
+    this.backlog.beginTurn(quantumBytes)
+    this.backlog.sharedRoom = UNLIMITED_BYTES
+    this.#lane.room = UNLIMITED_BYTES
+    this.#lane.sparseRoom = UNLIMITED_BYTES
+    this.#lane.refill()
   }
 
   receive(slots: ReceiveSlots): number {
@@ -37,9 +48,10 @@ export class ScheduledReceiver implements Receiver {
       const passing = this.#sort(slots, received)
       if (passing > 0) return passing
     }
-    let released = 0
-    for (; released < slots.room && backlog.mayRelease; released++) this.#release(slots, slots.first + released)
-    return released
+    const flow = backlog.next()
+    if (flow === null) return 0
+    this.#release(flow, slots, slots.first)
+    return 1
   }
 
   /** Moves the frames that must wait to the backlog, and closes the gaps. Returns how many slots are still filled. */
@@ -49,7 +61,7 @@ export class ScheduledReceiver implements Receiver {
       const length = slots.length[slot]!
       slots.borrowedAt[slot] = 0
       this.backlog.countRead(length)
-      if (this.backlog.isSorting && length > 0 && slots.truncated[slot] === 0) {
+      if (this.backlog.isBehind && length > 0 && slots.truncated[slot] === 0) {
         this.#sortFrames(slots, slot)
         if (slots.length[slot] === 0) continue
       }
@@ -67,13 +79,17 @@ export class ScheduledReceiver implements Receiver {
     const step = isOneFrame || slots.segmentSize[slot] === 0 ? length : slots.segmentSize[slot]!
     let keptBytes = 0
     for (let start = 0, end = 0; start < length; start = end) {
-      const flow = this.#flowOf(at + start, Math.min(step, length - start))
+      const hash = this.#hashOf(at + start, Math.min(step, length - start))
       do end += this.#bytesOfSameFlow(at + end, step, length - end)
-      while (end < length && this.#flowOf(at + end, Math.min(step, length - end)) === flow)
-      if (this.backlog.tryToPass(flow, end - start)) {
+      while (end < length && this.#hashOf(at + end, Math.min(step, length - end)) === hash)
+      const flow = this.backlog.flowToWaitIn(this.#lane, hash, end - start)
+      if (flow === null) {
         if (keptBytes < start) this.#memory.move(at + keptBytes, at + start, end - start)
         keptBytes += end - start
-      } else this.#hold(slots, slot, flow, at + start, end - start)
+      } else {
+        this.#parse(at + start, Math.min(step, end - start))
+        this.#hold(slots, slot, flow, at + start, end - start)
+      }
     }
     slots.length[slot] = keptBytes
   }
@@ -82,19 +98,23 @@ export class ScheduledReceiver implements Receiver {
   #bytesOfSameFlow(at: number, frameBytes: number, leftBytes: number): number {
     if (leftBytes < 2 * frameBytes) return Math.min(frameBytes, leftBytes)
     const packet = this.#packet
-    const flaw = packet.read(this.#memory.view, at + this.#encapBytes, frameBytes - this.#encapBytes)
-    if (flaw !== null || packet.headerBytes === 0) return frameBytes
+    if (!this.#parse(at, frameBytes) || packet.headerBytes === 0) return frameBytes
     const following = ((leftBytes / frameBytes) | 0) - 1
     return frameBytes * (1 + this.#memory.countSameFlow(packet.at, frameBytes, following, packet.ipBytes))
   }
 
-  #flowOf(frameAt: number, frameBytes: number): number {
-    return this.backlog.flowOf(frameAt + this.#encapBytes, frameBytes - this.#encapBytes)
+  /** Malformed frames count as one flow. */
+  #hashOf(frameAt: number, frameBytes: number): number {
+    return this.#parse(frameAt, frameBytes) ? this.backlog.hashOf(this.#packet) : 0
   }
 
-  #hold(slots: ReceiveSlots, slot: number, flow: number, at: number, length: number): void {
+  #parse(frameAt: number, frameBytes: number): boolean {
+    return this.#packet.read(this.#memory.view, frameAt + this.#encapBytes, frameBytes - this.#encapBytes) === null
+  }
+
+  #hold(slots: ReceiveSlots, slot: number, flow: Flow, at: number, length: number): void {
     const { view } = this.#memory
-    const record = this.backlog.push(flow, RECORD.frames + length)
+    const record = this.backlog.push(this.#lane, flow, this.#packet, RECORD.frames + length)
     view.setInt32(record + RECORD.peer, slots.peer[slot]!)
     view.setUint16(record + RECORD.port, slots.port[slot]!)
     view.setUint16(record + RECORD.segmentSize, slots.segmentSize[slot]!)
@@ -102,10 +122,10 @@ export class ScheduledReceiver implements Receiver {
     this.#memory.move(record + RECORD.frames, at, length)
   }
 
-  #release(slots: ReceiveSlots, slot: number): void {
+  #release(flow: Flow, slots: ReceiveSlots, slot: number): void {
     const { view } = this.#memory
-    const record = this.backlog.firstAt
-    const length = this.backlog.firstLength - RECORD.frames
+    const record = this.backlog.firstAt(flow)
+    const length = this.backlog.firstLength(flow) - RECORD.frames
     slots.length[slot] = length
     slots.peer[slot] = view.getInt32(record + RECORD.peer)
     slots.port[slot] = view.getUint16(record + RECORD.port)
@@ -113,6 +133,6 @@ export class ScheduledReceiver implements Receiver {
     slots.tos[slot] = view.getUint8(record + RECORD.tos)
     slots.truncated[slot] = 0
     slots.borrowedAt[slot] = record + RECORD.frames
-    this.backlog.shift()
+    this.backlog.release(flow)
   }
 }

@@ -58,6 +58,12 @@ export class InnerPacket {
     return gsoSize === 0 ? 1 : Math.ceil((this.length - this.headerBytes) / gsoSize)
   }
 
+  /** Follows a packet with the same headers, or a copy of this one, at `at`. */
+  moveTo(at: number): void {
+    this.addressesAt += at - this.at
+    this.at = at
+  }
+
   /** Copies all fields, to keep them longer than the next read. */
   copy(other: InnerPacket): void {
     this.at = other.at

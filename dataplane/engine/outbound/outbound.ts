@@ -1,6 +1,7 @@
 // TUN → underlay. The steps of a packet, in their order; those with a name in step.ts can be traced:
 //
-//   read      one packet, or a super-packet that stands for many, with its virtio-net header
+//   read      one packet, or a super-packet that stands for many, with its virtio-net header (tun-reader.ts)
+//   wait      the only place where a packet waits: in the queue of its flow, while the worker or the card is busy (wait.ts)
 //   check     version, lengths, and the virtio-net header against the packet behind it (check.ts)
 //   lookup    longest prefix → remote VTEP; a miss is answered with ICMP
 //   fit       larger than the MTU or the path: answered with ICMP (DF), or sent alone for the underlay to fragment
@@ -13,13 +14,14 @@
 import type { PacketDevice } from '../../driver/packet-device.ts'
 import type { SendBatch } from '../../driver/send-batch.ts'
 import type { UnderlaySocket } from '../../driver/underlay-socket.ts'
-import type { CongestionReason, DropReason } from '../../drop-reason.ts'
+import type { DropReason } from '../../drop-reason.ts'
 import type { Encapsulation } from '../../encap/encapsulation.ts'
 import { choiceOf } from '../../encap/flow-hash.ts'
 import { type ForwardingTable, NO_ENTRY } from '../../forwarding/forwarding-table.ts'
 import type { PacketMemory } from '../../memory/packet-memory.ts'
 import { holdsForFlow, isTraced, SKIP_FLOW, type StepSink, TRACE_PACKET } from '../../step.ts'
 import * as ipv4 from '../../wire/ipv4.ts'
+import { containsAddress, type Prefix } from '../../wire/prefix.ts'
 import * as virtioNet from '../../wire/virtio-net.ts'
 import { type Counters, cellOf } from '../accounting/counters.ts'
 import type { PeerActivity } from '../accounting/peer-activity.ts'
@@ -31,7 +33,7 @@ import { InnerPacket } from '../inner/inner-packet.ts'
 import { OwnSubnets } from '../inner/own-subnets.ts'
 import { isProbe } from '../inner/probe.ts'
 import { decrementTtl } from '../inner/ttl.ts'
-import type { CardHolding, CardVerdict, DirectionOptions } from '../options.ts'
+import type { DirectionOptions } from '../options.ts'
 import { CongestionSignal } from '../scheduler/congestion-signal.ts'
 import type { TrafficMeter } from '../scheduler/traffic-meter.ts'
 import { checkOutbound, entryOf, gsoSizeOf, isTunnelDatagram } from './check.ts'
@@ -43,6 +45,7 @@ import { RequestCounter } from './request-counter.ts'
 import { BatchSender } from './send.ts'
 import { SourcePorts } from './source-ports.ts'
 import { lookupStep, partialChecksumOffset, traceRead } from './trace.ts'
+import type { OutboundWait } from './wait.ts'
 
 const READ_PACKETS = cellOf('outbound.packets.read')
 const READ_BYTES_CELL = cellOf('outbound.bytes.read')
@@ -59,7 +62,7 @@ export class Outbound {
   readonly requests: RequestCounter | null
   readonly #congestion: CongestionSignal
   readonly #device: PacketDevice
-  readonly #card: CardHolding | null
+  readonly #wait: OutboundWait | null
   readonly #socket: UnderlaySocket
   readonly #encapsulation: Encapsulation
   readonly #memory: PacketMemory
@@ -81,6 +84,9 @@ export class Outbound {
   readonly #lastFlow = new FlowCache()
   readonly #own: OwnSubnets
   readonly #activity: PeerActivity
+  readonly #datagramBatchesWithin: Prefix | undefined
+  /** The signed IDs of the peers outside that prefix. */
+  #distantPeers: ReadonlySet<number> = new Set()
   #table: ForwardingTable
   #sink: StepSink | null = null
 
@@ -90,6 +96,7 @@ export class Outbound {
   #id = 0
   /** Bytes that were read behind the virtio-net header. */
   #length = 0
+  #flaw: DropReason | null = null
   #gsoSize = 0
   #entry = NO_ENTRY
   /** Bytes of its largest segment. */
@@ -97,10 +104,10 @@ export class Outbound {
   /** Bytes that reach its peer unfragmented. */
   #limit = 0
 
-  constructor(options: DirectionOptions) {
+  constructor(options: DirectionOptions, wait: OutboundWait | null) {
     const { memory, socket, encapsulation, settings, activity } = options
     this.#device = options.device
-    this.#card = options.cardBacklog ?? null
+    this.#wait = wait
     this.#socket = socket
     this.#encapsulation = encapsulation
     this.#activity = activity
@@ -124,14 +131,16 @@ export class Outbound {
     this.#limits = new PathLimits({ ...options, paths, encapBytes })
     this.#refusals = paths === null ? null : new PathRefusals(memory, this.#icmp, this.#limits, paths, encapBytes)
     this.#table = options.table
+    this.#datagramBatchesWithin = settings.datagramBatchesWithin
     this.#own = new OwnSubnets(settings.subnet, settings.ipv6Subnet)
   }
 
   replaceTable(table: ForwardingTable): void {
     this.#table = table
     this.#frames.table = table
-    if (this.#card !== null) this.#card.table = table
+    this.#wait?.card.forgetIdlePeers()
     this.#limits.replaceTable(table)
+    if (this.#datagramBatchesWithin) this.#distantPeers = peersOutside(table, this.#datagramBatchesWithin)
     this.#lastFlow.clear()
   }
 
@@ -155,76 +164,126 @@ export class Outbound {
 
   /**
    * Moves packets until the TUN is empty, or without another read once `maxPackets` have moved. A super-packet counts as
-   * its segments. Returns the number of reads, or -errno when the TUN failed.
+   * its segments. Returns the number of reads and releases, or -errno when the TUN failed.
    *
    * With `holdsTail`, the last segments of a super-packet that did not fit into its send wait for the next turn, where the
    * next super-packet fills their message. A turn that reads nothing sends them.
    */
   run(maxPackets: number, holdsTail: boolean): number {
+    const wait = this.#wait
     let reads = 0
     let error = 0
     this.movedPackets = 0
     this.hasMovedData = false
-    this.#lastFlow.clear() // traces and congestion signals depend on the turn
-    while (this.movedPackets < maxPackets) {
-      const readAt = this.#frames.makeRoom() - virtioNet.HEADER_LEN
+    this.#lastFlow.clear() // traces depend on the turn
+    while (this.movedPackets < maxPackets && (wait === null || wait.mayRead)) {
+      const freeAt = this.#frames.makeRoom() - virtioNet.HEADER_LEN
+      const readAt = wait === null ? freeAt : wait.placeToRead(freeAt)
       const read = this.#device.read(readAt, READ_BYTES)
       if (read <= 0) {
         error = read
         break
       }
       if (reads++ === 0) this.#activity.readClock()
-      this.movedPackets += 1
-      const at = (this.#device.borrowedAt || readAt) + virtioNet.HEADER_LEN
-      const length = read - virtioNet.HEADER_LEN
-      if (this.#cardVerdict() !== 'pass' || !this.#lastFlow.matches(this.#view, at, length)) this.#forward(at, length)
-      else if (this.#id === 0) this.#repeat(at)
-      else this.#repeatTraced(at, length)
+      this.#take(readAt + virtioNet.HEADER_LEN, read - virtioNet.HEADER_LEN, freeAt + virtioNet.HEADER_LEN)
     }
     this.#counters.add(READ_CALLS, reads)
-    if (!holdsTail || reads === 0 || !this.#frames.hasTail) this.#frames.flush()
-    return reads > 0 ? reads : error
+    const moves = reads + (wait === null ? 0 : this.#release(wait, maxPackets))
+    if (!holdsTail || moves === 0 || !this.#frames.hasTail) this.#frames.flush()
+    return error < 0 && reads === 0 ? error : moves
   }
 
   get isHolding(): boolean {
     return this.#frames.hasTail
   }
 
-  /** Takes the `length` bytes at `at` through the steps. A step that returns false has dropped the packet. */
-  #forward(at: number, length: number): void {
+  /** Takes the `length` bytes that were read at `at`. A frame must be built at `freeAt`. */
+  #take(at: number, length: number, freeAt: number): void {
+    const wait = this.#wait
+    const mayHaveToWait = wait?.countRead(length) === true
+    if (!mayHaveToWait) {
+      if (this.#isRepeat(at, length)) this.#repeat(at, length)
+      else {
+        this.#parse(at, length)
+        this.#forward()
+      }
+      return
+    }
+    const packet = this.#packet
+    this.#parse(at, length)
+    const isRoutable = this.#entry !== NO_ENTRY
+    if (isRoutable && wait.hold(packet, length, this.#table.peer(this.#entry) | 0)) return
+    packet.moveTo(wait.lendOrCopy(at, length, freeAt))
+    this.#proceed()
+  }
+
+  /** Forwards the part of the backlog that this turn releases. Returns the number of packets and super-packets. */
+  #release(wait: OutboundWait, maxPackets: number): number {
+    let released = 0
+    while (this.movedPackets < maxPackets && wait.selectNext()) {
+      if (released++ === 0) this.#activity.readClock()
+      const length = wait.release(this.#frames.makeRoom())
+      this.#parse(wait.releasedAt, length)
+      this.#proceed()
+    }
+    return released
+  }
+
+  /** Parses the packet, and finds its entry. The steps "check" and "lookup" act on the results. */
+  #parse(at: number, length: number): void {
+    const view = this.#view
+    const packet = this.#packet
+    const table = this.#table
+    this.#flaw = checkOutbound(view, packet, at, length)
+    this.#length = Math.max(length, 0)
+    this.#gsoSize = gsoSizeOf(view, packet, length)
+    const entry = this.#flaw === null ? entryOf(view, packet, table) : NO_ENTRY
+    const isCircular = entry >= table.leased && isTunnelDatagram(view, packet, table, entry, this.#encapsulation)
+    this.#entry = isCircular ? NO_ENTRY : entry
+  }
+
+  #isRepeat(at: number, length: number): boolean {
+    return !this.#congestion.isActive && this.#lastFlow.matches(this.#view, at, length)
+  }
+
+  /** Continues with the parsed packet, which need not wait any longer. */
+  #proceed(): void {
+    const { at } = this.#packet
+    if (this.#isRepeat(at, this.#length)) this.#repeat(at, this.#length)
+    else this.#forward()
+  }
+
+  /** Takes the parsed packet through the steps. A step that returns false has dropped it. */
+  #forward(): void {
+    const { at } = this.#packet
+    const length = this.#length
     const sink = this.#sink
     const selection = sink === null ? SKIP_FLOW : (sink.select?.(at, length) ?? TRACE_PACKET)
     this.#id = sink !== null && isTraced(selection) ? traceRead(sink, this.#view, at, length) : 0
     this.#lastFlow.clear()
-    if (!this.#check(at, length)) return
+    this.movedPackets += 1
+    if (!this.#check()) return
     if (!this.#lookup()) return
     if (!this.#fit()) return
     if (!this.#hop()) return
+    const isUntouched = !this.#congestion.isActive
     if (!this.#admit()) return
-    if (holdsForFlow(selection) && this.#mayRepeat()) this.#lastFlow.remember(this.#view, at, length)
+    if (isUntouched && holdsForFlow(selection) && this.#mayRepeat()) this.#lastFlow.remember(this.#view, at, length)
     this.#count()
     this.#enqueue()
   }
 
-  #check(at: number, length: number): boolean {
-    const reason = checkOutbound(this.#view, this.#packet, at, length)
-    this.#length = Math.max(length, 0)
-    this.#gsoSize = gsoSizeOf(this.#view, this.#packet, length)
+  #check(): boolean {
+    const flaw = this.#flaw
     this.#size = 0
     this.#limit = 0
-    if (reason !== null) this.#drops.malformed(reason, at, this.#length, this.#drop(reason))
-    return reason === null
+    if (flaw !== null) this.#drops.malformed(flaw, this.#packet.at, this.#length, this.#drop(flaw))
+    return flaw === null
   }
 
   #lookup(): boolean {
-    const view = this.#view
-    const packet = this.#packet
-    const table = this.#table
-    let entry = entryOf(view, packet, table)
-    if (entry >= table.leased && isTunnelDatagram(view, packet, table, entry, this.#encapsulation)) entry = NO_ENTRY
-    this.#entry = entry
-    if (this.#id !== 0) this.#sink?.step(lookupStep(this.#id, view, packet, table, entry))
-    if (entry === NO_ENTRY) return this.#refuse('no-route')
+    if (this.#id !== 0) this.#sink?.step(lookupStep(this.#id, this.#view, this.#packet, this.#table, this.#entry))
+    if (this.#entry === NO_ENTRY) return this.#refuse('no-route')
     return true
   }
 
@@ -244,15 +303,8 @@ export class Outbound {
     return isAlive ? true : this.#refuse('ttl-expired')
   }
 
-  #cardVerdict(): CardVerdict {
-    return this.#card === null ? 'pass' : this.#card.verdict
-  }
-
   #admit(): boolean {
-    const verdict = this.#cardVerdict()
-    let reason: CongestionReason | null = 'card-full'
-    if (verdict === 'pass') reason = this.#congestion.markOrDrop(this.#packet)
-    else if (verdict === 'signal') reason = this.#congestion.signal(this.#packet)
+    const reason = this.#congestion.markOrDrop(this.#packet)
     if (reason === null) return true
     this.#drops.congested(reason, this.#packet.at, this.#length, this.#drop(reason), this.#size, this.#limit)
     return false
@@ -274,8 +326,13 @@ export class Outbound {
     const { paths } = this.#socket
     const isOversized = this.#size > this.#limit
     this.#packet.sender = isOversized && paths !== undefined ? paths.fragmentingSender : this.#chooseSourcePort()
-    if (this.#gsoSize === 0) this.#frames.add(this.#id, this.#entry, isOversized)
+    if (this.#gsoSize === 0) this.#frames.add(this.#id, this.#entry, isOversized || this.#leavesAlone())
     else this.#frames.addSuperPacket(this.#id, this.#gsoSize, this.#entry, isOversized)
+  }
+
+  #leavesAlone(): boolean {
+    if (this.#distantPeers.size === 0 || this.#packet.protocol === ipv4.PROTOCOL_TCP) return false
+    return this.#distantPeers.has(this.#table.peer(this.#entry))
   }
 
   #chooseSourcePort(): number {
@@ -288,6 +345,7 @@ export class Outbound {
     const mayShare = isShared && !isBulk(this.#view, this.#packet, this.#gsoSize !== 0)
     const sender = this.#ports.choose(this.#packet, hash, mayShare)
     if (this.#ports.hasMoved) this.#frames.flush()
+    if (this.#ports.hasTimedOut) this.#activity.timedOut(this.#table.peer(this.#entry))
     return sender
   }
 
@@ -296,27 +354,24 @@ export class Outbound {
     const packet = this.#packet
     if (this.#ports !== null && packet.protocol === ipv4.PROTOCOL_TCP) return false
     if (this.#gsoSize !== 0 || packet.isFragment || this.#size > this.#limit) return false
-    if (this.#encapsulation.countsHop || this.#congestion.isActive) return false
+    if (this.#encapsulation.countsHop || this.#leavesAlone()) return false
     // The next frame overwrites bytes behind the packet's own length before a sink has copied them.
     if (this.#id !== 0 && this.#length !== packet.length) return false
     return this.#own.containsSource(this.#view, packet)
   }
 
   /** Enqueues the packet at `at`, which has the headers of the last one. */
-  #repeat(at: number): void {
+  #repeat(at: number, length: number): void {
     const packet = this.#packet
-    packet.addressesAt += at - packet.at
-    packet.at = at
+    const hasTrace = this.#id !== 0
+    const checksumOffset = hasTrace ? partialChecksumOffset(this.#view, at) : 0
+    const checksumAsRead = hasTrace ? this.#view.getUint16(at + checksumOffset) : 0
+    packet.moveTo(at)
+    this.movedPackets += 1
     this.requests?.add(this.#view, packet)
     this.#meter?.add(packet, 1, 'outbound')
     this.#frames.repeat(this.#entry)
-  }
-
-  #repeatTraced(at: number, length: number): void {
-    const checksumOffset = partialChecksumOffset(this.#view, at)
-    const checksumAsRead = this.#view.getUint16(at + checksumOffset)
-    this.#repeat(at)
-    this.#sink?.repeatOutbound?.(at, length, this.#sender.traceMessage(), checksumOffset, checksumAsRead)
+    if (hasTrace) this.#sink?.repeatOutbound?.(at, length, this.#sender.traceMessage(), checksumOffset, checksumAsRead)
   }
 
   /** The MTU that ICMP errors about the path to the present peer name. */
@@ -358,4 +413,12 @@ export class Outbound {
       this.#sink?.step({ kind: 'drop', id, direction: 'outbound', reason, packets, at, length: this.#length })
     return packets
   }
+}
+
+function peersOutside(table: ForwardingTable, prefix: Prefix): Set<number> {
+  const peers = new Set<number>()
+  for (let entry = 0; entry < table.size; entry++) {
+    if (!containsAddress(prefix, table.underlayAddress(entry))) peers.add(table.peer(entry))
+  }
+  return peers
 }

@@ -16,6 +16,8 @@ const ICMP_SHARE = 1 / 16
 export class SourcePorts {
   /** True if the flow of the last packet has changed its port. Its earlier packets must be sent first. */
   hasMoved = false
+  /** True if the last packet has shown that its TCP connection has timed out. */
+  hasTimedOut = false
   readonly #view: DataView
   readonly #count: number
   readonly #tcpPorts: number
@@ -40,6 +42,7 @@ export class SourcePorts {
   choose(packet: InnerPacket, hash: number, mayShare: boolean): number {
     const { protocol } = packet
     this.hasMoved = false
+    this.hasTimedOut = false
     if (protocol === ipv4.PROTOCOL_TCP && packet.headerBytes > 0) return this.#chooseForTcp(packet, hash, mayShare)
     const isIcmp = protocol === ipv4.PROTOCOL_ICMP || protocol === ipv6.PROTOCOL_ICMPV6
     if (isIcmp) return this.#tcpPorts + (((hash >>> 16) + this.#pingIdentifier(packet)) % this.#icmpPorts)
@@ -61,6 +64,7 @@ export class SourcePorts {
     const { slot } = this.#connections
     const previous = port[slot]!
 
+    this.hasTimedOut = event === 'timeout'
     if (event === 'timeout' && previous === this.#common) this.#common = this.#nextPort()
     if (event === 'new' || event === 'timeout') {
       port[slot] = this.#common

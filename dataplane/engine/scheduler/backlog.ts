@@ -1,115 +1,128 @@
-// The scheduler of one direction. In a turn the worker empties the kernel's queue. Each flow may move one quantum at once, and
-// the rest of it waits in the backlog, of which the turn then moves a part. So a request overtakes a download, and no packet
-// overtakes its own flow. While the backlog is full, all packets wait in the kernel; heavy-flows.ts prevents that.
+// The one place where the packets of a direction wait: for the worker, and outbound also for the network card (card/card.ts).
+//
+// In a turn the worker first empties the kernel's queue. The packets of sparse flows pass at once, and the others join the queue
+// of their flow. The turn then releases a part of what waits, for which the flows take turns (lane.ts). So a request overtakes a
+// download, and no packet overtakes its own flow.
+//
+// As in fq_codel, each flow pays for its own queue, with the packet at its head:
+//
+// 1. A flow whose packets wait for TARGET_MS gets a congestion signal. So does a long flow when memory runs low.
+// 2. Datagrams may ignore signals. If their queue still grows when a FIFO would long have delivered a burst, they are a flood, and
+//    those that have waited for TARGET_MS are dropped.
+// 3. When the memory is full, the longest flow loses packets. If only the worker is too slow, it stops reading instead, and the
+//    packets wait in the kernel, unless the longest flow is a flood.
+//
 // A worker empties its backlog before it stops, changes its MTU, or hands over to a successor.
-
+import { MAX_SEND_QUEUE_BYTES } from '../../driver/send-queues.ts'
+import { BLOCK_BYTES, BlockPool } from '../../memory/block-pool.ts'
 import type { PacketMemory } from '../../memory/packet-memory.ts'
-import { ChunkPool, RecordQueue } from '../../memory/record-queue.ts'
+import { PROTOCOL_TCP } from '../../wire/ipv4.ts'
 import { FlowHasher } from '../inner/flow-hasher.ts'
-import { InnerPacket } from '../inner/inner-packet.ts'
+import type { InnerPacket } from '../inner/inner-packet.ts'
+import { Chain } from './chain.ts'
+import { canCarrySignal, type Verdict } from './congestion-signal.ts'
+import { FlowTable } from './flow-table.ts'
+import { type Flow, type Lane, QUANTUM_BYTES, UNLIMITED_BYTES } from './lane.ts'
+import type { TrafficMeter } from './traffic-meter.ts'
 
-/** The unit of the scheduler, a little less than a full super-packet. It is also the quantum while requests pass. */
-export const SUPER_PACKET_BYTES = 60_000
-/** A request waits for so much of a download; with less, the download needs more system calls. */
-export const QUANTUM_BYTES = 3 * SUPER_PACKET_BYTES
 /** A turn reads no more than this, so that the other direction runs as well. */
 const TURN_BYTES = 1_500_000
 const TURN_READS = 1024
-/** Flows are told apart by so many values of their hash. A power of two. */
-export const FLOWS = 4096
-/** Each record begins with the number of its flow, in room that a tunnel header needs beyond the virtio-net header. */
-const PREFIX_BYTES = 12
-/** The shares of the memory from which heavy flows are slowed down, and from which a flood is dropped. */
-const CROWDED_SHARE = 0.6
-const FLOODED_SHARE = 0.8
-/** A backlog that is crowded for so many turns holds no burst, but a flood. */
-export const FLOOD_TURNS = 200
 /** A turn drops no more than this, so that reading a flood leaves time to forward. */
-const MAX_SHED_BYTES = 4 * QUANTUM_BYTES
+const MAX_DROPPED_BYTES = 4 * QUANTUM_BYTES
+/** The waiting flows leave this much of {@link Backlog.sharedRoom} to the sparse ones. */
+export const RESERVED_BYTES = 100_000
+
+/** With this much queue, CUBIC still fills a path with 200 ms of round trip. */
+export const TARGET_MS = 100
+/** A sender's reaction shows only after its waiting packets have left, so it is spared for this multiple of their wait. */
+const SPARED_WAITS = 4
+/** Three more segments must follow a dropped one, so that TCP repairs the loss without a timeout (RFC 5681 §3.2). */
+const SIGNAL_BYTES = 4 * 1500
+/** A flow counts as a flood for this time after its last drop. */
+const FLOOD_MS = 1000
+/** The shares of the memory from which it runs low, from which it is full, and from which a turn stops reading. */
+const LOW_SHARE = 0.6
+const FULL_SHARE = 0.8
+const MAX_SHARE = 0.92
+/** The frames of one GRO batch may belong to many flows, and then need so many blocks. */
+const BLOCKS_PER_READ = 3
+
+/** Offsets in a record. The engine may write a tunnel header over the fields of a record that it has been given. */
+const RECORD = { next: 0, length: 4, arrivalMs: 8, canCarrySignal: 16, content: 24 } as const
 
 export class Backlog {
-  waitingBytes = 0
-  /** All bytes that have ever left the backlog. */
-  totalReleasedBytes = 0
-  readonly #hasher: FlowHasher
-  readonly #chunks: number
-  #quantumBytes = QUANTUM_BYTES
-  #crowdedTurns = 0
+  /** What the engine must do with the packet of the last {@link next}. */
+  verdict: Verdict = 'pass'
+  /** What all lanes together may still send in this turn. Set by the owner. */
+  sharedRoom = UNLIMITED_BYTES
+  /** What a full FIFO would hold of this worker's packets. Set by the owner. */
+  fifoBytes = MAX_SEND_QUEUE_BYTES
+  /** While this is set, a turn releases packets whatever the room, and drops none. */
+  isDraining = false
   readonly #view: DataView
-  readonly #pool: ChunkPool
-  readonly #records: RecordQueue
-  readonly #packet = new InnerPacket()
-  /** For each flow: its waiting bytes, the last turn in which it has moved bytes at once, and how many. */
-  readonly #waitingOf = new Int32Array(FLOWS)
-  readonly #turnOf = new Uint16Array(FLOWS)
-  readonly #bytesOf = new Int32Array(FLOWS)
-  #turn = 0
-  /** True if records are left from an earlier turn. Otherwise their flows have had their quantum in this one. */
-  #hasWaited = false
-  /** What this turn has read, added to the backlog, taken from it, and dropped. */
+  readonly #clock: TrafficMeter
+  readonly #pool: BlockPool
+  readonly #hasher: FlowHasher
+  readonly #table = new FlowTable()
+  /** The lanes in which flows wait. They take turns too. */
+  readonly #lanes = new Chain<Lane>()
+  #waitingFlows = 0
+  #waitingBytes = 0
+  #totalReleasedBytes = 0
+  /** The flow that pays for a full memory, and the bytes that it keeps before the longest flow is searched again. */
+  #longest: Flow | null = null
+  #longestKeepsBytes = 0
+
+  // The present turn.
+  #quantumBytes = QUANTUM_BYTES
+  #beganEmpty = true
   #reads = 0
   #readBytes = 0
   #addedBytes = 0
   #releasedBytes = 0
-  #shedBytes = 0
+  #droppedBytes = 0
 
-  /** With a `maxBytes` of 0, all packets move in the order of their arrival. */
-  constructor(memory: PacketMemory, maxBytes: number) {
+  /** `clock` has the time of the turn. With a `maxBytes` of 0, all packets move in the order of their arrival. */
+  constructor(memory: PacketMemory, maxBytes: number, clock: TrafficMeter) {
     this.#view = memory.view
-    this.#pool = new ChunkPool(memory, maxBytes)
-    this.#records = new RecordQueue(this.#pool)
+    this.#clock = clock
+    this.#pool = new BlockPool(memory, maxBytes < 2 * BLOCKS_PER_READ * BLOCK_BYTES ? 0 : maxBytes)
     this.#hasher = new FlowHasher(memory.view)
-    this.#chunks = this.#pool.freeChunks
   }
 
   get isEmpty(): boolean {
-    return this.#records.count === 0
+    return this.#waitingFlows === 0
   }
 
-  /** As of the beginning of the turn. */
-  get isCrowded(): boolean {
-    return this.#crowdedTurns > 0
+  get waitingFlows(): number {
+    return this.#waitingFlows
   }
 
-  get isFlooded(): boolean {
-    return (
-      this.#crowdedTurns === FLOOD_TURNS &&
-      this.#shedBytes < MAX_SHED_BYTES &&
-      this.#usedChunks() >= FLOODED_SHARE * this.#chunks
-    )
+  /** True if packets can wait here at all. */
+  get hasMemory(): boolean {
+    return this.#pool.blocks > 0
   }
 
-  #usedChunks(): number {
-    return this.#chunks - this.#pool.freeChunks
-  }
-
-  waitingBytesOf(flow: number): number {
-    return this.#waitingOf[flow]!
-  }
-
+  /** A turn releases `quantumBytes`, or as much as has overtaken the backlog, so that many short flows cannot starve it. */
   beginTurn(quantumBytes = QUANTUM_BYTES): void {
-    const isCrowded = !this.isEmpty && this.#usedChunks() >= CROWDED_SHARE * this.#chunks
-    this.#crowdedTurns = isCrowded ? Math.min(this.#crowdedTurns + 1, FLOOD_TURNS) : 0
+    this.verdict = 'pass'
     this.#quantumBytes = quantumBytes
-    this.#shedBytes = 0
-    this.#turn = (this.#turn + 1) & 0xffff
-    this.#hasWaited = !this.isEmpty
+    this.#beganEmpty = this.isEmpty
+    this.#longest = null
     this.#reads = 0
     this.#readBytes = 0
     this.#addedBytes = 0
     this.#releasedBytes = 0
+    this.#droppedBytes = 0
   }
 
   /** How many more super-packets or GRO batches the turn may read at once. */
   get readsLeft(): number {
-    if (this.#readBytes >= TURN_BYTES || this.#releasedBytes > 0) return 0
+    if (this.#readBytes >= TURN_BYTES || this.#releasedBytes + this.#droppedBytes > 0) return 0
     const left = TURN_READS - this.#reads
-    return this.#chunks > 0 ? Math.min(left, this.#pool.freeChunks) : left
-  }
-
-  /** False while no packet can have to wait, so that a worker that keeps up does not look at flows. */
-  get isSorting(): boolean {
-    return !this.isEmpty || (this.#chunks > 0 && this.#readBytes > QUANTUM_BYTES)
+    if (!this.hasMemory) return left
+    return this.#usesShare(MAX_SHARE) ? 0 : Math.min(left, (this.#pool.freeBlocks / BLOCKS_PER_READ) | 0)
   }
 
   countRead(bytes: number): void {
@@ -117,62 +130,182 @@ export class Backlog {
     this.#readBytes += bytes
   }
 
-  /** Released bytes that are dropped do not use up the quantum. */
-  countShed(bytes: number): void {
-    this.#shedBytes += bytes
+  /** False while no packet can have to wait for the worker, so that a worker that keeps up does not look at flows. */
+  get isBehind(): boolean {
+    return !this.isEmpty || this.#readBytes > QUANTUM_BYTES
   }
 
-  /** Returns the number of the flow of the IP packet at `at`. Malformed packets count as one flow. */
-  flowOf(at: number, length: number): number {
-    const flaw = this.#packet.read(this.#view, at, length)
-    return flaw === null ? this.#hasher.hashOf(this.#packet) & (FLOWS - 1) : 0
+  /** Returns a signed number. It must see each first fragment, also one that passes, to know the flow of the others. */
+  hashOf(packet: InnerPacket): number {
+    return this.#hasher.hashOf(packet)
   }
 
-  /** Charges `bytes` to the flow's quantum and returns true, or returns false if they must wait. */
-  tryToPass(flow: number, bytes: number): boolean {
-    const usedBytes = this.#turnOf[flow] === this.#turn ? this.#bytesOf[flow]! : 0
-    if (this.#waitingOf[flow]! > 0 || usedBytes >= QUANTUM_BYTES) return false
-    this.#turnOf[flow] = this.#turn
-    this.#bytesOf[flow] = usedBytes + bytes
-    return true
+  /** Returns `null` if `bytes` of the flow with that hash may pass now. Otherwise returns the flow, for {@link push}. */
+  flowToWaitIn(lane: Lane, hash: number, bytes: number): Flow | null {
+    const flow = this.#pool.freeBlocks > 0 ? this.#table.find(hash) : null
+    if (flow !== null && !lane.tryToPass(flow, bytes, this.sharedRoom)) return flow
+    this.sharedRoom -= bytes
+    return null
   }
 
-  /** Where {@link push} would put a record of that length. */
-  nextAt(length: number): number {
-    return this.#records.nextAt(PREFIX_BYTES + length) + PREFIX_BYTES
+  /** Where the next {@link push} puts a record of more than half a block. Such a packet need not be copied if it is read there. */
+  get nextLargeAt(): number {
+    return this.#pool.nextBlockAt + RECORD.content
   }
 
-  /** Appends a record of that flow, and returns its offset for the caller to fill. */
-  push(flow: number, length: number): number {
-    const at = this.#records.push(PREFIX_BYTES + length)
-    this.#view.setInt32(at, flow, true)
-    this.#waitingOf[flow]! += length
-    this.waitingBytes += length
+  /** Appends a record that begins with `packet` to the flow's queue. Returns the offset of its `length` bytes, for the caller to fill. */
+  push(lane: Lane, flow: Flow, packet: InnerPacket, length: number): number {
+    const view = this.#view
+    const record = this.#pool.take(RECORD.content + length)
+    view.setInt32(record + RECORD.length, length, true)
+    view.setFloat64(record + RECORD.arrivalMs, this.#clock.nowMs, true)
+    view.setUint8(record + RECORD.canCarrySignal, canCarrySignal(packet) ? 1 : 0)
+    if (flow.lane === null) this.#beginToWait(lane, flow, record)
+    else view.setInt32(flow.lastRecord + RECORD.next, record, true)
+    flow.isTcp = packet.protocol === PROTOCOL_TCP
+    flow.lastRecord = record
+    flow.bytes += length
+    this.#waitingBytes += length
     this.#addedBytes += length
-    return at + PREFIX_BYTES
+    if (flow.bytes > flow.maxBytes && this.#hasOutlastedBurst(flow)) flow.floodsUntilMs = this.#clock.nowMs + FLOOD_MS
+    flow.maxBytes = Math.max(flow.maxBytes, flow.bytes)
+    return record + RECORD.content
   }
 
-  /** A turn releases one quantum, or as much as has overtaken the backlog, so that many short flows cannot starve it. */
-  get mayRelease(): boolean {
-    if (this.isEmpty || !this.#hasWaited) return false
-    return this.#releasedBytes - this.#shedBytes < Math.max(this.#quantumBytes, this.#readBytes - this.#addedBytes)
+  /** Returns the flow whose first record the turn releases next, and sets the {@link verdict}. Returns `null` at the end of the turn. */
+  next(): Flow | null {
+    this.verdict = 'pass'
+    if (this.isEmpty) return null
+    if (this.#droppedBytes < MAX_DROPPED_BYTES && this.#usesShare(FULL_SHARE) && !this.isDraining) {
+      const longest = this.#longestFlow()
+      const isFlood = !longest.isTcp && this.#clock.nowMs - longest.emptyMs >= TARGET_MS
+      if (isFlood || this.hasWaitedForCard(longest)) return this.#toDrop(longest)
+    }
+    const passedBytes = this.#readBytes - this.#addedBytes
+    const allowed = this.#beganEmpty ? this.#quantumBytes - passedBytes : Math.max(this.#quantumBytes, passedBytes)
+    if (this.#releasedBytes >= allowed) return null
+    for (let left = this.#lanes.length; left > 0; left--) {
+      const lane = this.#lanes.first!
+      const flow = lane.nextFlow()
+      if (this.roomOf(lane) > 0) return this.isDraining ? flow : this.#check(flow)
+      this.#lanes.rotate()
+    }
+    return null
   }
 
-  get firstAt(): number {
-    return this.#records.firstAt + PREFIX_BYTES
+  /** Returns what the next flow of the lane may still send in this turn. */
+  roomOf(lane: Lane): number {
+    if (this.isDraining) return UNLIMITED_BYTES
+    const isSparse = lane.newFlows.length > 0
+    const room = isSparse
+      ? Math.min(lane.sparseRoom, this.sharedRoom)
+      : Math.min(lane.room, this.sharedRoom - RESERVED_BYTES)
+    return Math.max(room, lane.leastRoom)
   }
 
-  get firstLength(): number {
-    return this.#records.firstLength - PREFIX_BYTES
+  firstAt(flow: Flow): number {
+    return flow.firstRecord + RECORD.content
   }
 
-  /** Removes the first record. Its bytes stay until the next turn, because a turn reads nothing once it releases. */
-  shift(): void {
-    const length = this.firstLength
-    this.#waitingOf[this.#view.getInt32(this.#records.firstAt, true)]! -= length
-    this.waitingBytes -= length
-    this.totalReleasedBytes += length
-    this.#releasedBytes += length
-    this.#records.shift()
+  firstLength(flow: Flow): number {
+    return this.#view.getInt32(flow.firstRecord + RECORD.length, true)
+  }
+
+  /** Returns whether the card has held the flow back since its first record arrived. */
+  hasWaitedForCard(flow: Flow): boolean {
+    return flow.lane!.heldMs >= this.#view.getFloat64(flow.firstRecord + RECORD.arrivalMs, true)
+  }
+
+  /** Releases `bytes` of the flow's first record, but not its last ones. */
+  releasePart(flow: Flow, bytes: number): void {
+    const lane = flow.lane!
+    flow.sentBytes += bytes
+    flow.bytes -= bytes
+    this.#waitingBytes -= bytes
+    if (this.verdict !== 'pass' && this.verdict !== 'signal') {
+      this.#droppedBytes += bytes
+      return
+    }
+    lane.countReleased(flow, bytes)
+    lane.releasedMs = this.#clock.nowMs
+    this.sharedRoom -= bytes
+    this.#releasedBytes += bytes
+    this.#totalReleasedBytes += bytes
+    if (flow.credit > 0) return
+    flow.hasUsedTurn = lane.newFlows.first !== flow
+    this.#lanes.rotate()
+  }
+
+  /** Releases the rest of the flow's first record. Its bytes stay until the next turn, because a turn reads nothing once it releases. */
+  release(flow: Flow): void {
+    const record = flow.firstRecord
+    const length = this.firstLength(flow)
+    this.releasePart(flow, length - flow.sentBytes)
+    flow.sentBytes = 0
+    flow.sentSegments = 0
+    this.#pool.giveBack(record, RECORD.content + length)
+    if (record === flow.lastRecord) this.#endWait(flow)
+    else flow.firstRecord = this.#view.getInt32(record + RECORD.next, true)
+  }
+
+  #beginToWait(lane: Lane, flow: Flow, record: number): void {
+    if (lane.flows === 0) this.#lanes.push(lane)
+    lane.add(flow)
+    flow.firstRecord = record
+    flow.emptyMs = this.#clock.nowMs
+    flow.emptyAtBytes = this.#totalReleasedBytes
+    flow.maxBytes = 0
+    flow.hasUsedTurn = false
+    this.#waitingFlows += 1
+  }
+
+  #endWait(flow: Flow): void {
+    const lane = flow.lane!
+    lane.remove(flow)
+    if (lane.flows === 0) this.#lanes.remove(lane)
+    this.#waitingFlows -= 1
+  }
+
+  /** Returns whether datagrams still wait after their flow has had a turn, and after a full FIFO would have emptied. */
+  #hasOutlastedBurst(flow: Flow): boolean {
+    return !flow.isTcp && flow.hasUsedTurn && this.#totalReleasedBytes - flow.emptyAtBytes > this.fifoBytes
+  }
+
+  /** Applies rules 1 and 2 to the flow's first record. */
+  #check(flow: Flow): Flow {
+    const { nowMs } = this.#clock
+    const waitedMs = nowMs - this.#view.getFloat64(flow.firstRecord + RECORD.arrivalMs, true)
+    if (waitedMs >= TARGET_MS && nowMs < flow.floodsUntilMs && flow.firstRecord !== flow.lastRecord) {
+      flow.floodsUntilMs = nowMs + FLOOD_MS
+      return this.#toDrop(flow)
+    }
+    const isLate = waitedMs >= TARGET_MS && !flow.lane!.needsWholeWindows
+    const isLong = this.#usesShare(LOW_SHARE) && flow.bytes * this.#waitingFlows >= this.#waitingBytes
+    const mayPay = flow.bytes > SIGNAL_BYTES && nowMs > flow.sparedUntilMs
+    if ((isLate || isLong) && mayPay && this.#view.getUint8(flow.firstRecord + RECORD.canCarrySignal) === 1) {
+      this.verdict = 'signal'
+      flow.sparedUntilMs = nowMs + SPARED_WAITS * waitedMs
+    }
+    return flow
+  }
+
+  #toDrop(flow: Flow): Flow {
+    this.verdict = this.hasWaitedForCard(flow) ? 'card-full' : 'backlog-full'
+    return flow
+  }
+
+  #usesShare(share: number): boolean {
+    const { blocks, freeBlocks, usedBytes } = this.#pool
+    return freeBlocks < BLOCKS_PER_READ || usedBytes > share * (blocks - BLOCKS_PER_READ) * BLOCK_BYTES
+  }
+
+  /** The search visits all flows, so its result serves until that flow has lost a part of its bytes. */
+  #longestFlow(): Flow {
+    if (this.#longest !== null && this.#longest.bytes > this.#longestKeepsBytes) return this.#longest
+    let longest = this.#lanes.first!.nextFlow()
+    for (let lane = this.#lanes.first; lane !== null; lane = lane.next) longest = lane.longestFlow(longest)
+    this.#longest = longest
+    this.#longestKeepsBytes = longest.bytes - (longest.bytes >> 3) - 1
+    return longest
   }
 }

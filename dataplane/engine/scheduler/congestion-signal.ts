@@ -7,17 +7,28 @@ import { type Counters, cellOf } from '../accounting/counters.ts'
 import { LARGE_PACKET_BYTES } from '../inner/bulk.ts'
 import { CE, ECN_MASK, setEcn } from '../inner/ecn.ts'
 import type { InnerPacket } from '../inner/inner-packet.ts'
-import type { Backlog } from './backlog.ts'
-import { HeavyFlows } from './heavy-flows.ts'
+
+/** What the engine must do with a packet that leaves a backlog: forward it, signal congestion to its sender, or drop it. */
+export type Verdict = 'pass' | 'signal' | 'backlog-full' | 'card-full'
+
+/** The part of a backlog that the step "admit" uses. */
+export interface VerdictSource {
+  verdict: Verdict
+}
 
 export class CongestionSignal {
   readonly #memory: PacketMemory
   readonly #counters: Counters
   readonly #markedCell: number
-  readonly #heavyFlows: HeavyFlows | null
+  readonly #source: VerdictSource
 
-  constructor(memory: PacketMemory, counters: Counters, direction: Direction, backlog?: Backlog) {
-    this.#heavyFlows = backlog === undefined ? null : new HeavyFlows(memory.view, backlog)
+  constructor(
+    memory: PacketMemory,
+    counters: Counters,
+    direction: Direction,
+    source: VerdictSource = { verdict: 'pass' },
+  ) {
+    this.#source = source
     this.#memory = memory
     this.#counters = counters
     this.#markedCell = cellOf(`${direction}.congestion-marks`)
@@ -25,19 +36,15 @@ export class CongestionSignal {
 
   /** True while {@link markOrDrop} must see every packet. */
   get isActive(): boolean {
-    return this.#heavyFlows?.backlog.isCrowded === true
+    return this.#source.verdict !== 'pass'
   }
 
-  /** Gives a signal that is due, if `packet` can carry it. Returns the reason if the packet is to be dropped. */
+  /** Returns the reason if the packet is to be dropped. Of the frames of a GRO batch, only one gets a signal. */
   markOrDrop(packet: InnerPacket): CongestionReason | null {
-    if (!this.isActive) return null
-    const verdict = this.#heavyFlows?.evaluate(packet, canCarrySignal(packet))
-    if (verdict !== 'signal') return verdict === 'shed' ? 'backlog-full' : null
-    return this.signal(packet)
-  }
-
-  /** Marks the packet, or returns the reason for dropping it. */
-  signal(packet: InnerPacket): CongestionReason | null {
+    const { verdict } = this.#source
+    if (verdict !== 'signal') return verdict === 'pass' ? null : verdict
+    if (!canCarrySignal(packet)) return null
+    this.#source.verdict = 'pass'
     if (!hasEcn(packet)) return 'standing-queue'
     setEcn(this.#memory, packet, CE)
     this.#counters.add(this.#markedCell, 1)

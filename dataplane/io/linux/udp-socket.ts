@@ -4,6 +4,7 @@ import { EAGAIN, ECONNREFUSED, EINTR, EINVAL, EIO, EMSGSIZE, mayBeIcmpError } fr
 import { type ReceiveSlots, SLOT_BYTES } from '../../driver/receive-slots.ts'
 import type { SendBatch } from '../../driver/send-batch.ts'
 import { SendQueues } from '../../driver/send-queues.ts'
+import type { SharedSends } from '../../driver/shared-sends.ts'
 import type { SocketAddresses } from '../../driver/socket-addresses.ts'
 import type { TunnelGsoDevice } from '../../driver/tunnel-gso.ts'
 import type { UnderlayPaths, UnderlaySocket } from '../../driver/underlay-socket.ts'
@@ -43,6 +44,7 @@ interface UdpSocketOptions {
   readonly errors?: SendErrors
   /** Provides {@link UdpSocket.queues}. */
   readonly followsQueues?: boolean
+  readonly sharedSends?: SharedSends | undefined
   /** For IPv6 sockets. */
   readonly addresses?: SocketAddresses | null
 }
@@ -95,7 +97,7 @@ export class UdpSocket implements UnderlaySocket {
     this.#singles = new SingleSends(memory, this.#addresses)
     const { pathFds = null } = options
     this.#sendingFds = pathFds === null ? senderFds : [...senderFds, pathFds.fragmentingFd]
-    this.queues = options.followsQueues ? sendQueuesOf(memory, this.#sendingFds) : undefined
+    this.queues = options.followsQueues ? sendQueuesOf(memory, this.#sendingFds, options.sharedSends) : undefined
     if (pathFds === null) return
     const probe = new PathProbe(pathFds.probeFd, this.#addresses)
     this.paths = {
@@ -154,14 +156,14 @@ export class UdpSocket implements UnderlaySocket {
       headers.setIovecs(place, batch.iovecAt(message), batch.iovecCount[message]!)
       headers.setSendControl(place, batch.segmentSize(message), batch.tos[message]!)
     }
-    this.#watching = this.queues?.watches(bytes) ? this.queues : null
+    this.#watching = this.queues?.beginBatch(bytes) ? this.queues : null
     for (let place = 0; place < batch.count; ) {
       const first = order[place]!
       const socket = this.#socketFor(batch, first)
       const peer = batch.peer[first]! | 0
-      this.#watching?.beforeSend(socket, peer)
+      this.queues?.beforeSend(socket, peer)
       place = this.#sendNext(batch, order, place)
-      this.#watching?.afterSend(socket, peer)
+      this.queues?.afterSend(socket, peer)
     }
   }
 
@@ -322,10 +324,10 @@ export class UdpSocket implements UnderlaySocket {
   }
 }
 
-function sendQueuesOf(memory: PacketMemory, fds: readonly number[]): SendQueues {
+function sendQueuesOf(memory: PacketMemory, fds: readonly number[], shared?: SharedSends): SendQueues {
   const at = memory.reserve(Int32Array.BYTES_PER_ELEMENT)
   const address = memory.addressAt(at)
   const read = (socket: number): number =>
     libc.ioctlAddress(fds[socket]!, SIOCOUTQ, address) < 0 ? 0 : memory.words[at >> 2]! | 0
-  return new SendQueues(fds.length, read)
+  return new SendQueues(fds.length, read, shared)
 }

@@ -2,15 +2,18 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { EIO } from '../../../dataplane/driver/errno.ts'
+import { Counters } from '../../../dataplane/engine/accounting/counters.ts'
+import { Card } from '../../../dataplane/engine/card/card.ts'
 import { ENGINE_MEMORY_BYTES } from '../../../dataplane/engine/engine.ts'
 import { ScheduledReceiver } from '../../../dataplane/engine/inbound/scheduled-receiver.ts'
-import { ScheduledDevice } from '../../../dataplane/engine/outbound/scheduled-device.ts'
-import { Backlog, FLOOD_TURNS, QUANTUM_BYTES } from '../../../dataplane/engine/scheduler/backlog.ts'
+import { TunReader } from '../../../dataplane/engine/outbound/tun-reader.ts'
+import { OutboundWait } from '../../../dataplane/engine/outbound/wait.ts'
+import { Backlog, TARGET_MS } from '../../../dataplane/engine/scheduler/backlog.ts'
+import { QUANTUM_BYTES } from '../../../dataplane/engine/scheduler/lane.ts'
 import { ReadyQueues } from '../../../dataplane/engine/scheduler/ready-queues.ts'
 import { TrafficMeter } from '../../../dataplane/engine/scheduler/traffic-meter.ts'
 import { MemoryUnderlay } from '../../../dataplane/io/memory/memory-socket.ts'
 import { PacketMemory } from '../../../dataplane/memory/packet-memory.ts'
-import { CHUNK_BYTES } from '../../../dataplane/memory/record-queue.ts'
 import { FLAG_ACK, FLAG_PSH } from '../../../dataplane/wire/tcp.ts'
 import { Turns } from '../../../dataplane/worker/turns.ts'
 import { entryFor, MemoryNode, NODE_A, NODE_B, PORT } from '../../support/engine/engine-pair.ts'
@@ -42,7 +45,7 @@ const memory = new PacketMemory(2 * ENGINE_MEMORY_BYTES + 48 * 2 ** 20)
 const download = (superPackets) => Array(superPackets).fill([DOWNLOAD, FULL])
 
 /** Node A and its peer, with TCP flows in one direction. Each packet that arrives is checked for its order and bytes. */
-function worker(direction, chunks = 16, { signals = false } = {}) {
+function worker(direction, mebibytes = 6, { signals = false } = {}) {
   memory.reset()
   const underlay = new MemoryUnderlay(memory)
   const queues = Array.from({ length: QUEUES }, () => [])
@@ -52,7 +55,8 @@ function worker(direction, chunks = 16, { signals = false } = {}) {
   )
   const state = { queue: 0, errno: 0, failures: [] }
   const ready = () => new ReadyQueues(QUEUES, (queue) => Object.assign(state, { queue }))
-  const backlog = () => new Backlog(memory, chunks * CHUNK_BYTES)
+  const meter = new TrafficMeter(memory.view)
+  const backlog = () => new Backlog(memory, mebibytes * 2 ** 20, meter)
   const read = (at) => {
     if (state.errno !== 0) return -state.errno
     const packet = queues[state.queue].shift() ?? new Uint8Array()
@@ -61,12 +65,13 @@ function worker(direction, chunks = 16, { signals = false } = {}) {
   }
   const receive = (slots) => (state.errno === 0 ? sockets[state.queue].receive(slots) : -state.errno)
   const write = (iovecs, count) => node.device.write(iovecs, count)
-  const device = new ScheduledDevice(memory, { read, write }, ready(), backlog())
+  const device = new TunReader(memory, { read, write }, ready(), new Counters())
+  const wait = new OutboundWait(memory, new Card(backlog(), undefined, meter), new Counters())
   const receiver = new ScheduledReceiver(memory, { receive }, ready(), backlog(), TUNNEL_BYTES)
-  const meter = new TrafficMeter(memory.view)
   const node = new MemoryNode(underlay, NODE_A, {
     meter,
-    backlogs: signals ? { outbound: device.backlog, inbound: receiver.backlog } : undefined,
+    backlogs: signals ? { outbound: wait.backlog, inbound: receiver.backlog } : undefined,
+    wait,
     wrapDevice: () => device,
     wrapSocket: (own) => ({
       maxSegments: own.maxSegments,
@@ -82,6 +87,7 @@ function worker(direction, chunks = 16, { signals = false } = {}) {
     meter,
     device,
     receiver,
+    wait,
     onDeviceFailed: onFailed,
     onSocketFailed: onFailed,
   })
@@ -160,13 +166,13 @@ describe.for(['outbound', 'inbound'])('%s', (direction) => {
   test('the backlog gets as much of a turn as the flows that overtake it', () => {
     const { queue, turn, arrived } = downloading()
     const before = arrived[DOWNLOAD]
-    queue(Array.from({ length: 12 }, (_, flow) => [REQUEST + flow, FULL]))
+    queue(Array.from({ length: 8 }, (_, flow) => [REQUEST + flow, FULL]))
     turn()
-    expect(arrived[DOWNLOAD] - before).toBeGreaterThanOrEqual(11 * FULL)
+    expect(arrived[DOWNLOAD] - before).toBeGreaterThanOrEqual(7 * FULL)
   })
 
   test('a full backlog leaves packets in the kernel, and loses none', () => {
-    const { queue, turn, isKernelEmpty, untilAsleep, sent, arrived } = worker(direction, 2)
+    const { queue, turn, isKernelEmpty, untilAsleep, sent, arrived } = worker(direction, 0.5)
     queue(download(20))
     turn()
     expect(isKernelEmpty()).toBe(false)
@@ -178,7 +184,7 @@ describe.for(['outbound', 'inbound'])('%s', (direction) => {
     ['a drop', 0],
     ['a mark', ECT0],
   ])('a download that crowds the backlog gets %s, but not at its tail, and short transfers get none', ([, tos]) => {
-    const { node, gaps, queue, untilAsleep, sent, arrived } = worker(direction, 8, { signals: true })
+    const { node, gaps, queue, untilAsleep, sent, arrived } = worker(direction, 2, { signals: true })
     queue(Array(30).fill([DOWNLOAD, FULL, tos]))
     for (let flow = 0; flow < 10; flow++) queue(Array(2).fill([REQUEST + flow, 50_000, tos]))
     untilAsleep()
@@ -188,22 +194,23 @@ describe.for(['outbound', 'inbound'])('%s', (direction) => {
   })
 
   test('a download that leaves room in the backlog loses nothing', () => {
-    const { gaps, queue, untilAsleep } = worker(direction, 16, { signals: true })
+    const { gaps, queue, untilAsleep } = worker(direction, 4, { signals: true })
     queue(download(25))
     untilAsleep()
     expect(gaps).toEqual([])
   })
 
   test('a burst of UDP waits in the kernel, and a flood is dropped so that requests do not', () => {
-    const { node, queue, turn, untilAsleep, isKernelEmpty } = worker(direction, 8, { signals: true })
+    const { node, turns, queue, turn, untilAsleep, isKernelEmpty } = worker(direction, 2, { signals: true })
     const dropped = () => node.counters.dropped(direction, 'backlog-full').packets
     const flood = (count) => queue(Array(count).fill([FLOOD]))
     flood(60)
     untilAsleep()
     expect(dropped()).toBe(0)
     flood(60)
-    for (let turns = 0; turns < FLOOD_TURNS + 50; turns++) {
-      flood(turns < FLOOD_TURNS ? 3 : 4)
+    for (let elapsedMs = 0; elapsedMs < TARGET_MS + 50; elapsedMs++) {
+      turns.meter.nowMs += 1
+      flood(elapsedMs < TARGET_MS ? 3 : 4)
       turn()
     }
     expect(dropped()).toBeGreaterThan(0)
@@ -240,8 +247,8 @@ describe.for(['outbound', 'inbound'])('%s', (direction) => {
     const bytes = fc.oneof(fc.constant(FULL), fc.constant(FULL), fc.constantFrom(1, MSS, 3 * MSS), fc.nat(FULL))
     const burst = fc.array(fc.tuple(fc.constantFrom(1, 1, 1, 2, 2, 3, 4), bytes), { minLength: 15, maxLength: 20 })
     fc.assert(
-      fc.property(fc.constantFrom(0, 1, 3, 16), fc.tuple(burst, burst, burst), (chunks, bursts) => {
-        const { queue, turn, untilAsleep, sent, arrived } = worker(direction, chunks)
+      fc.property(fc.constantFrom(0, 0.4, 1, 4), fc.tuple(burst, burst, burst), (mebibytes, bursts) => {
+        const { queue, turn, untilAsleep, sent, arrived } = worker(direction, mebibytes)
         for (const packets of bursts) {
           queue(packets)
           turn()
@@ -255,7 +262,7 @@ describe.for(['outbound', 'inbound'])('%s', (direction) => {
 })
 
 test('emptying the device moves every queue and the backlog', () => {
-  const { queue, turns, collect, sent, arrived } = worker('outbound', 2)
+  const { queue, turns, collect, sent, arrived } = worker('outbound', 0.5)
   queue(download(40), 0)
   queue([[REQUEST, 1]], 1)
   turns.emptyDevice(4096)

@@ -2,7 +2,7 @@
 // @module-tag tun
 // @module-tag root
 import { describe, expect, test } from 'vitest'
-import { CHUNK_BYTES } from '../../../dataplane/memory/record-queue.ts'
+import { BLOCK_BYTES } from '../../../dataplane/memory/block-pool.ts'
 import { entryFor } from '../../support/engine/engine-pair.ts'
 import { tcpPacket, udpPacket, viewOf } from '../../support/engine/packets.ts'
 import { FAR_POD, HERE, POD, runningWorker, THERE, TUN_NAME } from '../../support/engine/running-worker.ts'
@@ -58,7 +58,7 @@ describe.for(['outbound', 'inbound'])('%s', (direction) => {
     ['a mark', ECT0, { marks: 1, drops: 0 }],
     ['a drop', 0, { marks: 0, drops: 1 }],
   ])('a connection that crowds the backlog gets %s', async ([, tos, expected]) => {
-    const { group, worker, queue } = await inStandby({ backlogBytes: 4 * CHUNK_BYTES })
+    const { group, worker, queue } = await inStandby({ backlogBytes: 16 * BLOCK_BYTES })
     const { counters } = worker
     for (let sent = 0; sent < BULK; sent++) await queue(tcpPacket, { tos, payload: new Uint8Array(BULK_BYTES) })
     await group.setStandby(false)

@@ -1,23 +1,14 @@
-// A stand-in for the backlog of a worker, with which a test decides when the engine gives a congestion signal.
-import type { Backlog } from '../../../dataplane/engine/scheduler/backlog.ts'
+// A stand-in for the backlogs of a worker, with which a test decides when the engine gives a congestion signal.
+import type { VerdictSource } from '../../../dataplane/engine/scheduler/congestion-signal.ts'
 import type { Direction } from '../../../dataplane/step.ts'
 
-const WAITING_BYTES = 2 ** 20
-
-/** After `crowd`, each flow of that direction is heavy. The backlog never turns over, so a flow gets one signal. */
+/** After `crowd`, the next packet of that direction that can carry a signal gets one. */
 export function crowdableBacklogs() {
-  const empty = () => ({
-    isCrowded: false,
-    isFlooded: false,
-    totalReleasedBytes: 0,
-    waitingBytes: WAITING_BYTES,
-    waitingBytesOf: () => WAITING_BYTES,
-  })
-  const backlogs = { outbound: empty(), inbound: empty() }
+  const backlogs: Record<Direction, VerdictSource> = { outbound: { verdict: 'pass' }, inbound: { verdict: 'pass' } }
   return {
-    backlogs: backlogs as unknown as Record<Direction, Backlog>,
+    backlogs,
     crowd(direction: Direction): void {
-      backlogs[direction].isCrowded = true
+      backlogs[direction].verdict = 'signal'
     },
   }
 }

@@ -10,6 +10,7 @@ import { Counters } from '../../../dataplane/engine/accounting/counters.ts'
 import { ENGINE_MEMORY_BYTES, Engine } from '../../../dataplane/engine/engine.ts'
 import { dropLogMemory } from '../../../dataplane/engine/flight-recorder/drop-log.ts'
 import type { EngineOptions } from '../../../dataplane/engine/options.ts'
+import type { OutboundWait } from '../../../dataplane/engine/outbound/wait.ts'
 import { encodeForwardingTable } from '../../../dataplane/forwarding/forwarding-table.ts'
 import type { ForwardingEntry } from '../../../dataplane/forwarding/remote-vtep.ts'
 import { gather, MemoryDevice } from '../../../dataplane/io/memory/memory-device.ts'
@@ -87,6 +88,7 @@ export interface NodeOptions {
   readonly wrapSocket?: (socket: UnderlaySocket, memory: PacketMemory) => UnderlaySocket
   readonly meter?: EngineOptions['meter']
   readonly backlogs?: EngineOptions['backlogs']
+  readonly wait?: OutboundWait
   readonly dropLog?: SharedArrayBuffer
   readonly nowMs?: () => number
   /** Errno with which the TUN refuses a write, 0 to accept it. */
@@ -117,7 +119,7 @@ export class MemoryNode {
     const port = PORTS[encapsulation]
     this.socket = underlay.open({ address: ip(facts.underlay), port, receivesMerged, queueLength })
     this.dropLog = options.dropLog ?? dropLogMemory()
-    this.engine = new Engine({
+    const engineOptions: EngineOptions = {
       memory,
       device: options.wrapDevice?.(this.device) ?? this.device,
       socket: options.wrapSocket?.(this.socket, memory) ?? this.socket,
@@ -136,7 +138,8 @@ export class MemoryNode {
         ...options.settings,
       },
       nowMs: options.nowMs ?? (() => 0),
-    })
+    }
+    this.engine = new Engine(engineOptions, options.wait)
   }
 
   /** Forwards by these entries from here on. */

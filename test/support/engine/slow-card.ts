@@ -1,12 +1,14 @@
-// A worker's outbound direction in front of simulated links, on a clock of its own. Each link is a FIFO with a rate, which
-// charges a message to its socket until the message has left. Pods are senders with a fixed window, or with a fixed rate.
+// The outbound direction of a node's workers in front of simulated links (links.ts), on a clock of their own. A link charges a
+// message to its socket until the message has left. Pods are senders with a fixed window, or with a fixed rate.
 import { SendQueues } from '../../../dataplane/driver/send-queues.ts'
+import { sharedSendsOf } from '../../../dataplane/driver/shared-sends.ts'
 import { encapsulationOf } from '../../../dataplane/encap/choose.ts'
 import { Counters } from '../../../dataplane/engine/accounting/counters.ts'
+import { Card } from '../../../dataplane/engine/card/card.ts'
 import { ENGINE_MEMORY_BYTES, Engine } from '../../../dataplane/engine/engine.ts'
 import { ScheduledReceiver } from '../../../dataplane/engine/inbound/scheduled-receiver.ts'
-import { CardBacklog } from '../../../dataplane/engine/outbound/card-backlog.ts'
-import { ScheduledDevice } from '../../../dataplane/engine/outbound/scheduled-device.ts'
+import { TunReader } from '../../../dataplane/engine/outbound/tun-reader.ts'
+import { OutboundWait } from '../../../dataplane/engine/outbound/wait.ts'
 import { Backlog } from '../../../dataplane/engine/scheduler/backlog.ts'
 import { ReadyQueues } from '../../../dataplane/engine/scheduler/ready-queues.ts'
 import { TrafficMeter } from '../../../dataplane/engine/scheduler/traffic-meter.ts'
@@ -17,68 +19,28 @@ import { DEFAULT_BACKLOG_BYTES, DEFAULT_ENGINE_SETTINGS } from '../../../datapla
 import * as tcp from '../../../dataplane/wire/tcp.ts'
 import * as virtioNet from '../../../dataplane/wire/virtio-net.ts'
 import { Turns } from '../../../dataplane/worker/turns.ts'
-import { entryFor, MTU, NODE_A, VNI } from './engine-pair.ts'
-import { fromTun, ip, superFromTun, tcpPacket, udpPacket, viewOf } from './packets.ts'
+import { entryFor, NODE_A, VNI } from './engine-pair.ts'
+import { STEP_MS } from './links.ts'
+import { fromTun, superFromTun, tcpPacket, udpPacket, viewOf } from './packets.ts'
 
 export const MSS = 1398
-const SUPER_PACKET_PAYLOAD = 46 * MSS
 const TUNNEL_BYTES = 22
 const IP_BYTES = 20
 /** TCP's sequence number, and the serial that the pods here write into a datagram's payload. */
 const SERIAL_OFFSET = { tcp: IP_BYTES + 4, udp: IP_BYTES + 8 }
-const STEP_MS = 0.25
-const SOCKETS = 64
-const PEERS = [2, 3].map((host) => ({ underlay: `192.0.2.${host}`, subnet: `10.244.${host}.0`, mac: host }))
+const MAX_WORKERS = 2
+/** Peers are numbered from 0, and the last byte of their underlay address is this much higher. */
+const FIRST_HOST = 2
+/** A sender takes its bytes in flight for lost after this time without an arrival. */
+const TIMEOUT_MS = 3000
 
-const memory = new PacketMemory(ENGINE_MEMORY_BYTES + 2 * DEFAULT_BACKLOG_BYTES)
+const memory = new PacketMemory(MAX_WORKERS * (ENGINE_MEMORY_BYTES + DEFAULT_BACKLOG_BYTES))
 
-export class Link {
-  /** Messages, the oldest first. */
-  queue = []
-  queuedBytes = 0
-  maxQueuedBytes = 0
-  #credit = 0
-
-  /** A message stays charged for `latencyMs` after it has had its turn, as on Wi-Fi. */
-  constructor(megabits, latencyMs = 0) {
-    this.megabits = megabits
-    this.latencyMs = latencyMs
-  }
-
-  push(message) {
-    this.queue.push(message)
-    this.queuedBytes += message.bytes
-    this.maxQueuedBytes = Math.max(this.maxQueuedBytes, this.queuedBytes)
-  }
-
-  /** Returns the messages that leave in one step. */
-  step() {
-    const sent = []
-    this.#credit += 125 * this.megabits * STEP_MS
-    while (this.queue.length > 0 && this.#credit >= this.queue[0].bytes) {
-      sent.push(this.queue.shift())
-      this.#credit -= sent.at(-1).bytes
-      this.queuedBytes -= sent.at(-1).bytes
-    }
-    if (this.queue.length === 0) this.#credit = 0
-    return sent
-  }
-}
-
-/** `links` has the link of each peer. With `sockets: 1` all flows share one socket. */
-export function slowCard(links, { sockets = SOCKETS, backlogBytes = DEFAULT_BACKLOG_BYTES } = {}) {
-  memory.reset()
+/** A worker that reads the packets of its `tun`, and passes each message to `transmit`. `charged` has the bytes of each socket. */
+function startWorker({ table, charged, shared, backlogBytes, counters, transmit }) {
   const meter = new TrafficMeter(memory.view)
-  const counters = new Counters()
   const tun = []
-  const charged = Array(sockets).fill(0)
-  const queues = new SendQueues(sockets, (socket) => charged[socket])
-  const flows = new Map()
-  const tasks = []
-  let completing = []
-  let lastTurnMs = 0
-  meter.nowMs = 1_000_000
-
+  const queues = new SendQueues(charged.length, (socket) => charged[socket], shared)
   const send = (batch) => {
     for (let message = 0; message < batch.count; message++) {
       const peer = batch.peer[message] | 0
@@ -87,16 +49,11 @@ export function slowCard(links, { sockets = SOCKETS, backlogBytes = DEFAULT_BACK
       for (let at = 0; at < data.length; at += batch.frameBytes[message]) {
         packets.push(data.subarray(at + TUNNEL_BYTES, at + batch.frameBytes[message]))
       }
-      const socket = portOf(packets[0]) % sockets
-      const isWatched = queues.watches(data.length)
-      if (isWatched) queues.beforeSend(socket, peer)
-      charged[socket] += data.length
-      links[PEERS.findIndex(({ underlay }) => (ip(underlay) | 0) === peer)].push({
-        socket,
-        bytes: data.length,
-        packets,
-      })
-      if (isWatched) queues.afterSend(socket, peer)
+      const socket = portOf(packets[0]) % charged.length
+      queues.beginBatch(data.length)
+      queues.beforeSend(socket, peer)
+      transmit((peer & 0xff) - FIRST_HOST, { socket, bytes: data.length, packets })
+      queues.afterSend(socket, peer)
     }
   }
   const read = (at) => {
@@ -105,47 +62,82 @@ export function slowCard(links, { sockets = SOCKETS, backlogBytes = DEFAULT_BACK
     return packet.length
   }
   const socket = { maxSegments: 63, senders: 4096, queues, receive: () => 0, send }
-  const ready = () => new ReadyQueues(1, () => undefined)
-  const device = new ScheduledDevice(memory, { read, write: () => 0 }, ready(), new Backlog(memory, 0))
-  const receiver = new ScheduledReceiver(memory, socket, ready(), new Backlog(memory, 0), TUNNEL_BYTES)
-  const cardBacklog = new CardBacklog({ memory, device, queues, counters, meter, maxBytes: backlogBytes })
-  const engine = new Engine({
+  const device = new TunReader(memory, { read, write: () => 0 }, new ReadyQueues(1), counters)
+  const wait = new OutboundWait(memory, new Card(new Backlog(memory, backlogBytes, meter), queues, meter), counters)
+  const receiver = new ScheduledReceiver(
     memory,
-    device: cardBacklog,
-    cardBacklog,
+    socket,
+    new ReadyQueues(1),
+    new Backlog(memory, 0, meter),
+    TUNNEL_BYTES,
+  )
+  const options = {
+    memory,
+    device,
+    backlogs: { outbound: wait.backlog, inbound: receiver.backlog },
     socket,
     encapsulation: encapsulationOf({ encapsulation: 'vxlan', vni: VNI, mac: NODE_A.mac }),
     counters,
-    settings: {
-      ...DEFAULT_ENGINE_SETTINGS,
-      mtuBytes: MTU,
-      overlayAddress: null,
-      overlayIpv6: null,
-      subnet: null,
-      ipv6Subnet: null,
-    },
+    settings: DEFAULT_ENGINE_SETTINGS,
     nowMs: () => meter.nowMs,
-  })
-  engine.replaceTable(
-    encodeForwardingTable(
-      PEERS.map((peer) => entryFor(peer)),
-      1,
-    ),
-  )
+  }
+  const engine = new Engine(options, wait)
+  engine.replaceTable(table)
   const fail = (errno) => {
     throw new Error(`errno ${errno}`)
   }
-  const turns = new Turns({ engine, meter, device, receiver, cardBacklog, onDeviceFailed: fail, onSocketFailed: fail })
+  const turns = new Turns({ engine, meter, device, receiver, wait, onDeviceFailed: fail, onSocketFailed: fail })
+  /** Takes turns until it would sleep, if it has packets or has slept for a millisecond. */
+  const wake = (nowMs) => {
+    if (tun.length === 0 && nowMs - meter.nowMs < 1) return
+    meter.nowMs = nowMs
+    do {
+      device.queues.setAll(tun.length > 0)
+      turns.outbound()
+    } while (tun.length > 0 || turns.hasBacklog)
+  }
+  return { tun, turns, wake }
+}
+
+/** `links` has the link of each peer. Flows take the `sockets` in turn, and so the `workers`. */
+export function slowCard(links, { sockets = 64, workers = 1, backlogBytes = DEFAULT_BACKLOG_BYTES } = {}) {
+  memory.reset()
+  const counters = new Counters()
+  const charged = Array(sockets).fill(0)
+  const hosts = links.map((_, peer) => peer + FIRST_HOST)
+  const entries = hosts.map((host) => entryFor({ underlay: `192.0.2.${host}`, subnet: `10.244.${host}.0`, mac: host }))
+  const transmit = (peer, message) => {
+    charged[message.socket] += message.bytes
+    links[peer].push(message)
+  }
+  const common = { table: encodeForwardingTable(entries, 1), charged, backlogBytes, counters, transmit }
+  const running = sharedSendsOf(workers, sockets).map((shared) => startWorker({ ...common, shared }))
+  const distinctLinks = new Set(links)
+  const flows = new Map()
+  const tasks = []
+  let completing = []
+  let nowMs = 1_000_000
 
   /** A flow counts in units: bytes of TCP, or datagrams. `lost` has the size of each gap. */
   const addFlow = (protocol, peer, packet) => {
     const port = 1000 + flows.size
-    const flow = { protocol, sent: 0, next: 0, arrived: 0, lost: [], marks: 0, sentMs: [], delaysMs: [] }
-    const template = packet({ sourcePort: port, destination: PEERS[peer].subnet.replace(/0$/, '9') })
+    const { tun } = running[flows.size % workers]
+    const flow = {
+      protocol,
+      sent: 0,
+      next: 0,
+      arrived: 0,
+      arrivedMs: nowMs,
+      lost: [],
+      marks: 0,
+      sentMs: [],
+      delaysMs: [],
+    }
+    const template = packet({ sourcePort: port, destination: `10.244.${hosts[peer]}.9` })
     flow.send = (units) => {
       const copy = template.slice()
       viewOf(copy).setUint32(virtioNet.HEADER_LEN + SERIAL_OFFSET[protocol], flow.sent)
-      if (protocol === 'udp') flow.sentMs.push(meter.nowMs)
+      if (protocol === 'udp') flow.sentMs.push(nowMs)
       flow.sent += units
       tun.push(copy)
     }
@@ -158,59 +150,64 @@ export function slowCard(links, { sockets = SOCKETS, backlogBytes = DEFAULT_BACK
     const units = flow.protocol === 'udp' ? 1 : packet.length - IP_BYTES - tcp.HEADER_LEN
     if (serial < flow.next) throw new Error(`flow ${portOf(packet)} is reordered`)
     if (serial > flow.next) flow.lost.push(serial - flow.next)
-    if (flow.protocol === 'udp') flow.delaysMs.push(meter.nowMs - flow.sentMs[serial])
+    if (flow.protocol === 'udp') flow.delaysMs.push(nowMs - flow.sentMs[serial])
     if ((packet[1] & 3) === 3) flow.marks += 1
     flow.next = serial + units
     flow.arrived += units
+    flow.arrivedMs = nowMs
   }
 
   const step = () => {
-    meter.nowMs += STEP_MS
-    for (const link of new Set(links)) {
-      for (const message of link.step()) completing.push({ ...message, dueMs: meter.nowMs + link.latencyMs })
+    nowMs += STEP_MS
+    for (const link of distinctLinks) {
+      for (const message of link.step()) completing.push({ ...message, dueMs: nowMs + link.latencyMs })
     }
-    for (const message of completing.filter(({ dueMs }) => dueMs <= meter.nowMs)) {
+    for (const message of completing.filter(({ dueMs }) => dueMs <= nowMs)) {
       if (message.onSent) message.onSent()
       else charged[message.socket] -= message.bytes
       for (const packet of message.packets ?? []) arrive(packet)
     }
-    completing = completing.filter(({ dueMs }) => dueMs > meter.nowMs)
+    completing = completing.filter(({ dueMs }) => dueMs > nowMs)
     for (const task of tasks) task()
-    if (tun.length === 0 && meter.nowMs - lastTurnMs < 1) return
-    lastTurnMs = meter.nowMs
-    do {
-      device.queues.setAll(tun.length > 0)
-      turns.outbound()
-    } while (tun.length > 0 || turns.hasBacklog)
+    for (const { wake } of running) wake(nowMs)
   }
 
   return {
     counters,
-    turns,
+    turns: running[0].turns,
     run(milliseconds) {
       for (let left = milliseconds; left > 0; left -= STEP_MS) step()
     },
-    /** Runs, and returns the Mbit/s of payload that a flow of TCP has delivered in that time. */
-    rateOf(flow, milliseconds) {
-      const before = flow.arrived
+    /** Runs, and returns the Mbit/s of payload that each of these flows of TCP has delivered in that time. */
+    ratesOf(uploads, milliseconds) {
+      const before = uploads.map(({ arrived }) => arrived)
       this.run(milliseconds)
-      return (flow.arrived - before) / 125 / milliseconds
+      return uploads.map(({ arrived }, index) => (arrived - before[index]) / 125 / milliseconds)
     },
-    /** A transfer that keeps `windowBytes` in flight, and ignores losses. */
-    upload({ peer = 0, windowBytes = 1_000_000, tos = 0 } = {}) {
-      const payload = new Uint8Array(SUPER_PACKET_PAYLOAD)
+    rateOf(upload, milliseconds) {
+      return this.ratesOf([upload], milliseconds)[0]
+    },
+    /** A transfer that keeps `windowBytes` in flight, and ignores losses. With 0, it sends only by `flow.send(segments * MSS)`. */
+    upload({ peer = 0, windowBytes = 1_000_000, tos = 0, segments = 46 } = {}) {
+      const payload = new Uint8Array(segments * MSS)
       const flow = addFlow('tcp', peer, (path) => superFromTun(tcpPacket({ ...path, tos, payload }), MSS))
+      let givenUp = 0
       tasks.push(() => {
-        while (flow.sent - flow.next < windowBytes) flow.send(SUPER_PACKET_PAYLOAD)
+        if (nowMs - flow.arrivedMs >= TIMEOUT_MS) {
+          givenUp = flow.sent
+          flow.arrivedMs = nowMs
+        }
+        while (flow.sent - Math.max(flow.next, givenUp) < windowBytes) flow.send(payload.length)
       })
       return flow
     },
-    /** Sends `perSecond` datagrams; with 0, only those of `flow.send(1)`. */
-    datagrams({ peer = 0, perSecond = 0, bytes = 1380 } = {}) {
+    /** Sends `perSecond` datagrams, in bursts of `together`; with 0, only those of `flow.send(1)`. */
+    datagrams({ peer = 0, perSecond = 0, bytes = 1380, together = 1 } = {}) {
       const flow = addFlow('udp', peer, (path) => fromTun(udpPacket({ ...path, payload: new Uint8Array(bytes) })))
-      const startMs = meter.nowMs
+      const startMs = nowMs
       tasks.push(() => {
-        while (flow.sent < ((meter.nowMs - startMs) * perSecond) / 1000) flow.send(1)
+        const due = together * Math.ceil(((nowMs - startMs) * perSecond) / 1000 / together)
+        while (flow.sent < due) flow.send(1)
       })
       return flow
     },

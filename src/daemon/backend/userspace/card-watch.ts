@@ -1,4 +1,4 @@
-// Raises `card-limited` while the workers hold packets back for the network card (dataplane/engine/scheduler/card-limit.ts).
+// Raises `card-limited` while the workers hold packets back for the network card (dataplane/engine/card/card.ts).
 import { type Condition, condition } from '../../../model/status/conditions.ts'
 
 /** The counters are compared over at least this time, which is a little less than the period of the status. */

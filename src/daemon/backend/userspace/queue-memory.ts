@@ -48,11 +48,11 @@ export function maxReceiveBytes({ queueMemoryBytes = Number.POSITIVE_INFINITY }:
 }
 
 /**
- * Each backlog of so many `workers`, bytes. A worker's share also covers what it leaves waiting for the network card. On the
- * smallest hosts that queue would take all of the share, so it counts for no more than a backlog.
+ * Each backlog of so many `workers`, bytes. Their share also covers what they leave waiting for the network card. On the smallest
+ * hosts that queue would take all of the share, so it counts for no more than a third.
  */
 export function maxBacklogBytes({ queueMemoryBytes = Number.POSITIVE_INFINITY }: QueueMemory, workers: number): number {
-  const bytesOfWorker = (queueMemoryBytes * SHARE_OF_BACKLOGS) / workers
-  const sendQueueBytes = Math.min(MAX_SEND_QUEUE_BYTES, bytesOfWorker / (BACKLOGS + 1))
-  return Math.min(Math.floor((bytesOfWorker - sendQueueBytes) / BACKLOGS), DEFAULT_BACKLOG_BYTES)
+  const bytes = queueMemoryBytes * SHARE_OF_BACKLOGS
+  const sendQueueBytes = Math.min(MAX_SEND_QUEUE_BYTES, bytes / 3)
+  return Math.min(Math.floor((bytes - sendQueueBytes) / (workers * BACKLOGS)), DEFAULT_BACKLOG_BYTES)
 }

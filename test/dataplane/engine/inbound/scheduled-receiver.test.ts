@@ -4,8 +4,9 @@ import { ReceiveSlots } from '../../../../dataplane/driver/receive-slots.ts'
 import { ScheduledReceiver } from '../../../../dataplane/engine/inbound/scheduled-receiver.ts'
 import { Backlog } from '../../../../dataplane/engine/scheduler/backlog.ts'
 import { ReadyQueues } from '../../../../dataplane/engine/scheduler/ready-queues.ts'
+import { TrafficMeter } from '../../../../dataplane/engine/scheduler/traffic-meter.ts'
+import { BLOCK_BYTES } from '../../../../dataplane/memory/block-pool.ts'
 import { PacketMemory } from '../../../../dataplane/memory/packet-memory.ts'
-import { CHUNK_BYTES } from '../../../../dataplane/memory/record-queue.ts'
 import { udpPacket } from '../../../support/engine/packets.ts'
 
 const FIELDS = ['length', 'segmentSize', 'peer', 'port', 'tos', 'truncated'] as const
@@ -31,7 +32,7 @@ function datagram(id: number) {
 }
 
 test('a datagram keeps its sender, its outer TOS and its sizes, whether it waits in the backlog or overtakes it', () => {
-  const memory = new PacketMemory(32 * CHUNK_BYTES)
+  const memory = new PacketMemory(128 * BLOCK_BYTES)
   const slots = new ReceiveSlots(memory, 4)
   const sent = Array.from({ length: DATAGRAMS }, (_, id) => datagram(id))
   const inKernel = [...sent]
@@ -44,7 +45,7 @@ test('a datagram keeps its sender, its outer TOS and its sizes, whether it waits
     return batch.length
   }
   const queues = new ReadyQueues(1, () => {})
-  const backlog = new Backlog(memory, 16 * CHUNK_BYTES)
+  const backlog = new Backlog(memory, 64 * BLOCK_BYTES, new TrafficMeter(memory.view))
   const receiver = new ScheduledReceiver(memory, { receive }, queues, backlog, 0)
   const readSlot = (slot: number) => {
     const end = (slots.borrowedAt[slot] || slots.at(slot)) + slots.length[slot]!
@@ -54,7 +55,7 @@ test('a datagram keeps its sender, its outer TOS and its sizes, whether it waits
   const received: { id: number }[] = []
   for (let turn = 0; turn < DATAGRAMS; turn++) {
     queues.setAll(true)
-    backlog.beginTurn()
+    receiver.beginTurn()
     for (let count = receiver.receive(slots); count > 0; count = receiver.receive(slots)) {
       for (let slot = 0; slot < count; slot++) received.push(readSlot(slot))
     }

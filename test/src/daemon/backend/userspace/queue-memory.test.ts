@@ -25,9 +25,9 @@ function sizes(memoryMiB: number, devices = 1, workers = 1, queues = workers) {
 }
 
 test.for([
-  [128, 2082, 0.7],
-  [256, 4000, 1.5],
-  [512, 4000, 3.4],
+  [128, 2082, 1],
+  [256, 4000, 2.2],
+  [512, 4000, 5.1],
   [2048, 4000, 8],
   [4096, 2775, 8],
   [8192, 4000, 8],
@@ -51,8 +51,8 @@ test('full queues of all devices hold less than a tenth of the memory', () => {
       const queues = areInherited ? 16 : workers
       const { packets, packetBytes, receiveBytes, backlogBytes } = sizes(memoryMiB, devices, workers, queues)
       const heldBytes = queues * (packets * packetBytes + receiveBytes) + workers * BACKLOGS * backlogBytes
-      // Below 128 MiB for each worker, the workers' own memory is the larger problem.
-      const sendQueueBytes = memoryMiB >= 128 * devices * workers ? workers * MAX_SEND_QUEUE_BYTES : 0
+      // Below 128 MiB for each device, the workers' own memory is the larger problem.
+      const sendQueueBytes = memoryMiB >= 128 * devices ? MAX_SEND_QUEUE_BYTES : 0
       expect(devices * (heldBytes + sendQueueBytes)).toBeLessThan((memoryMiB * MIB) / 10)
     }),
   )

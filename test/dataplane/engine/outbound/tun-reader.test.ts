@@ -3,7 +3,8 @@ import { describe, expect, test } from 'vitest'
 import { EIO } from '../../../../dataplane/driver/errno.ts'
 import { Counters } from '../../../../dataplane/engine/accounting/counters.ts'
 import { READ_BYTES } from '../../../../dataplane/engine/outbound/frames.ts'
-import { JoiningDevice, SMALL_BYTES } from '../../../../dataplane/engine/outbound/joining-device.ts'
+import { SMALL_BYTES, TunReader } from '../../../../dataplane/engine/outbound/tun-reader.ts'
+import { ReadyQueues } from '../../../../dataplane/engine/scheduler/ready-queues.ts'
 import { PacketMemory } from '../../../../dataplane/memory/packet-memory.ts'
 import { FLAG_ACK, FLAG_FIN, FLAG_PSH } from '../../../../dataplane/wire/tcp.ts'
 import { FAMILIES } from '../../../support/engine/families.ts'
@@ -25,7 +26,8 @@ function readAll(given, counters = new Counters()) {
     memory.bytes.set(next, to)
     return next.length
   }
-  const device = new JoiningDevice(memory, { read }, counters)
+  const device = new TunReader(memory, { read }, new ReadyQueues(1), counters)
+  device.queues.setAll(true)
   const at = memory.reserve(READ_BYTES)
   const results = []
   for (let bytes = device.read(at, READ_BYTES); bytes !== 0; bytes = device.read(at, READ_BYTES)) {

@@ -1,7 +1,8 @@
 // A worker in front of a slow card: what waits where, what is lost, and who gets which rate. The links and the clock are simulated.
 import { describe, expect, test } from 'vitest'
 import { MAX_SEND_QUEUE_BYTES } from '../../../../dataplane/driver/send-queues.ts'
-import { Link, MSS, slowCard } from '../../../support/engine/slow-card.ts'
+import { Link } from '../../../support/engine/links.ts'
+import { MSS, slowCard } from '../../../support/engine/slow-card.ts'
 
 const ECT0 = 2
 /** The share of a frame that is payload of TCP. */
@@ -79,13 +80,13 @@ describe('a card that is the bottleneck', () => {
 })
 
 describe('datagrams', () => {
-  test('a flood is cut to the rate of the card, waits behind 1,000 frames as in a FIFO, and delays no ping', () => {
+  test('a flood is cut to the rate of the card, waits for 100 ms, and delays no ping', () => {
     const { node } = oneCard(20)
     const ping = pingOf(node)
     const flood = node.datagrams({ perSecond: 3500 })
     node.run(3000)
     expect(flood.arrived / 3).toBeGreaterThan((0.97 * 2_500_000) / 1430)
-    expect(flood.delaysMs.at(-1)).toBeCloseTo((1000 * 1430) / 2500, -2)
+    expect(flood.delaysMs.at(-1)).toBeCloseTo(100, -1.5)
     expect(node.counters.dropped('outbound', 'card-full').packets).toBeGreaterThan(3000)
     expect(ping.lost).toEqual([])
     expect(delayOf(ping)).toBeLessThan(15)
@@ -117,7 +118,7 @@ describe('datagrams', () => {
       const { card, node } = oneCard(0.5)
       for (let flow = 0; flow < flows; flow++) node.datagrams({ peer: flow % 2, perSecond: 3000 / flows })
       node.run(2000)
-      expect(card.maxQueuedBytes).toBeLessThan(1.05 * MAX_SEND_QUEUE_BYTES)
+      expect(card.maxQueuedBytes).toBeLessThan(1.2 * MAX_SEND_QUEUE_BYTES)
     },
   )
 })

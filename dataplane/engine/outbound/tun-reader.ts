@@ -1,4 +1,4 @@
-// A TUN whose small TCP super-packets are joined with those that follow them directly.
+// The step "read": reads the queues of the TUN that are ready, and joins small TCP super-packets with those that follow directly.
 //
 // Where the round trip is long, Linux sends super-packets of two segments, and sets PSH on each. A kernel peer ends its GRO at
 // every PSH, so each pair would cost a send, a pass through the peer's stack, and an ACK. No packet waits for a successor.
@@ -12,6 +12,7 @@ import { type Counters, cellOf } from '../accounting/counters.ts'
 import { InnerPacket, sameHosts } from '../inner/inner-packet.ts'
 import { pseudoHeaderSum, setHeaderChecksum } from '../inner/transport-checksum.ts'
 import { continuesTcp, hasSameIpHeader } from '../offload/same-headers.ts'
+import type { ReadyQueues } from '../scheduler/ready-queues.ts'
 import { gsoSizeOf } from './check.ts'
 import { READ_BYTES } from './frames.ts'
 
@@ -19,9 +20,8 @@ import { READ_BYTES } from './frames.ts'
 export const SMALL_BYTES = 32_000
 const READ_CALLS = cellOf('outbound.calls.read')
 
-/** It reads one packet ahead, so its user must read on until the device is empty. That device may lend only large packets. */
-export class JoiningDevice implements PacketDevice {
-  borrowedAt = 0
+export class TunReader implements PacketDevice {
+  readonly queues: ReadyQueues
   readonly #memory: PacketMemory
   readonly #device: PacketDevice
   readonly #counters: Counters
@@ -31,25 +31,41 @@ export class JoiningDevice implements PacketDevice {
   readonly #aheadAt: number
   #ahead = 0
 
-  constructor(memory: PacketMemory, device: PacketDevice, counters: Counters) {
+  constructor(memory: PacketMemory, device: PacketDevice, queues: ReadyQueues, counters: Counters) {
+    this.queues = queues
     this.#memory = memory
     this.#device = device
     this.#counters = counters
     this.#aheadAt = memory.reserve(READ_BYTES)
   }
 
+  /** True if a packet has been read ahead, which the next read returns. */
+  get hasReadAhead(): boolean {
+    return this.#ahead !== 0
+  }
+
   read(at: number, capacity: number): number {
     let bytes = this.#ahead
     this.#ahead = 0
-    if (bytes === 0) bytes = this.#device.read(at, capacity)
-    else if (bytes > 0 && !this.#device.borrowedAt) this.#memory.move(at, this.#aheadAt, bytes)
-    this.borrowedAt = this.#device.borrowedAt ?? 0
+    if (bytes === 0) bytes = this.#readQueues(at, capacity)
+    else if (bytes > 0) this.#memory.move(at, this.#aheadAt, bytes)
     const gsoSize = this.#parse(this.#head, at, bytes)
     return gsoSize === 0 ? bytes : virtioNet.HEADER_LEN + this.#join(gsoSize)
   }
 
   write(iovecs: number, count: number): number {
     return this.#device.write(iovecs, count)
+  }
+
+  #readQueues(at: number, capacity: number): number {
+    const { queues } = this
+    let bytes = 0
+    while (bytes === 0 && !queues.isEmpty) {
+      const queue = queues.selectNext()
+      bytes = this.#device.read(at, capacity)
+      if (bytes <= 0) queues.set(queue, false)
+    }
+    return bytes
   }
 
   /** Parses a read into `packet`. Returns its segment size if it is a small super-packet of plain TCP data, else 0. */
@@ -71,7 +87,7 @@ export class JoiningDevice implements PacketDevice {
     const next = this.#next
     let { length } = head
     while (length < SMALL_BYTES && (length - head.headerBytes) % gsoSize === 0) {
-      this.#ahead = this.#device.read(this.#aheadAt, READ_BYTES)
+      this.#ahead = this.#readQueues(this.#aheadAt, READ_BYTES)
       if (this.#parse(next, this.#aheadAt, this.#ahead) !== gsoSize) break
       if (!this.#continues(length - head.headerBytes, gsoSize)) break
       this.#memory.move(head.at + length, next.at + next.headerBytes, next.length - next.headerBytes)

@@ -87,6 +87,17 @@ describe('VXLAN over both families, with two workers', () => {
   })
 })
 
+describe('a peer that filters pings', () => {
+  const lab = labUnderTest({ name: 'nopings', hosts: 2, pods: 1, kernel: ['host2'], underlay: 'uso' })
+
+  test('a transfer gets through by single datagrams', async () => {
+    await dropOnWire(lab(), TOO_LONG)
+    const filter = 'chain in { type filter hook input priority 0; icmp type echo-request drop; }'
+    await outputOn(lab(), 'host2', 'nft', `table ip pings { ${filter}; }`)
+    await transferTo(lab(), 'pod2.1')
+  })
+})
+
 describe('the backend udp', () => {
   const lab = labUnderTest({ name: 'lostbatchesudp', hosts: 2, pods: 1, backend: 'udp', underlay: 'uso' })
 

@@ -3,7 +3,7 @@
 //
 // A fault must be found within a second or so: BBR takes longer loss for a policer, and then stays slow for half a minute.
 // So a probe comes early when a transfer starts after a pause, or when the rate collapses. It then uses up the turn of a later
-// probe, which keeps the average at one in ten seconds.
+// probe, which keeps the average at one in ten seconds. Where probes give no verdict, TCP's timeouts decide (singles-trial.ts).
 import { formatAddress, type PeerTraffic, type UnderlayAddress } from '../../../../dataplane/index.ts'
 import { backoffMs } from '../../../base/backoff.ts'
 import type { Clock } from '../../../base/clock.ts'
@@ -13,6 +13,7 @@ import type { BatchVerdict } from '../../../host/batch-probe.ts'
 import { type Condition, condition } from '../../../model/status/conditions.ts'
 import { ConditionLog } from '../../condition-log.ts'
 import type { LocalVtep } from '../node.ts'
+import { SinglesTrial } from './singles-trial.ts'
 
 /** Bytes in batches that count as bulk traffic. TCP sends little more than its initial window while batches are lost. */
 const BULK_BYTES = 10_000
@@ -50,6 +51,8 @@ interface PeerState {
   /** Probes in a row in which no batch has arrived. */
   failures: number
   isLost: boolean
+  /** Set from a probe without a verdict until the next verdict. */
+  trial: SinglesTrial | null
 }
 
 const NEW_PEER: Readonly<PeerState> = {
@@ -59,6 +62,7 @@ const NEW_PEER: Readonly<PeerState> = {
   dueMs: 0,
   failures: 0,
   isLost: false,
+  trial: null,
 }
 
 export class LostBatches {
@@ -86,13 +90,16 @@ export class LostBatches {
   sample(traffic: ReadonlyMap<UnderlayAddress, PeerTraffic>): void {
     const nowMs = this.#options.clock.bootMs()
     const due: [UnderlayAddress, PeerState][] = []
-    for (const [address, { batchedBytes = 0 }] of traffic) {
+    let hasTrialChanged = false
+    for (const [address, { batchedBytes = 0, timeouts = 0 }] of traffic) {
       if (batchedBytes === (this.#peers.get(address)?.last.bytes ?? 0)) continue
       const peer = this.#peers.get(address) ?? { ...NEW_PEER }
       this.#peers.set(address, peer)
       addSample(peer, batchedBytes, nowMs)
+      if (peer.trial?.sample({ nowMs, bytes: batchedBytes, timeouts })) hasTrialChanged = true
       if (isDue(peer, nowMs) && !this.#running.has(address)) due.push([address, peer])
     }
+    if (hasTrialChanged) this.#publish()
     due.sort(([, one], [, other]) => one.dueMs - other.dueMs)
     for (const [address, peer] of due.slice(0, MAX_RUNNING - this.#running.size)) void this.#probe(address, peer)
   }
@@ -120,18 +127,22 @@ export class LostBatches {
     if (verdict === 'arrive') peer.dueMs = Math.max(peer.dueMs, clock.bootMs()) + INTERVAL_MS
     else peer.dueMs = clock.bootMs() + backoffMs(RETRIES, peer.failures)
     if (verdict !== 'unknown') peer.isLost = verdict === 'lost'
+    peer.trial = verdict === 'unknown' ? (peer.trial ?? new SinglesTrial()) : null
     this.#publish()
   }
 
   #publish(): void {
-    const unbatched = [...this.#peers].flatMap(([address, { isLost }]) => (isLost ? [address] : []))
+    const peersWhere = (holds: (peer: PeerState) => boolean) =>
+      [...this.#peers].flatMap(([address, peer]) => (holds(peer) ? [address] : []))
+    const unbatched = peersWhere(({ isLost, trial }) => isLost || trial?.isRunning === true)
+    const proven = peersWhere(({ isLost, trial }) => isLost || trial?.isProven === true)
     if (unbatched.join() !== this.#unbatched.join()) {
       this.#unbatched = unbatched
       this.#options.onChange(unbatched)
     }
     const { deviceName, underlayInterface } = this.#options.node()
-    const data = { peers: namedFew(unbatched.map(formatAddress)), underlayInterface }
-    this.#conditionLog.replace(unbatched.length === 0 ? [] : [condition('batches-lost', deviceName, data)])
+    const data = { peers: namedFew(proven.map(formatAddress)), underlayInterface }
+    this.#conditionLog.replace(proven.length === 0 ? [] : [condition('batches-lost', deviceName, data)])
   }
 }
 

@@ -24,6 +24,7 @@ import { maxBacklogBytes, type QueueMemory } from './queue-memory.ts'
 import { mayUseRealtime } from './realtime.ts'
 import type { TunnelGsoSupervisor } from './tunnel-gso.ts'
 import { senderFdsOf, socketsOfWorker, type UnderlaySockets } from './underlay-sockets.ts'
+import { visibleNetwork } from './visible-network.ts'
 import { RecentRejections, WorkerCounters } from './worker-counters.ts'
 
 /** Time that a worker must run after repeated deaths until the node is ready again, milliseconds. */
@@ -110,6 +111,7 @@ export class WorkerPool {
         ...nodeSettings(node, features),
         maxSegments,
         warmUp,
+        datagramBatchesWithin: await visibleNetwork(node),
         rawPorts: sockets.rawPorts,
         backlogBytes: maxBacklogBytes(settings, settings.workers),
       },

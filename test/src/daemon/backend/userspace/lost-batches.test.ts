@@ -37,7 +37,17 @@ function watched() {
       await clock.advance(1000)
     }
   }
-  return { batches, log, verdicts, probed, lists, send }
+  /** Each second, TCP to PEER either moves 2 MB or times out twice, as `stalls` says. */
+  async function upload(seconds: number, stalls: (isBatched: boolean) => boolean): Promise<void> {
+    for (let second = 0; second < seconds; second++) {
+      const { batchedBytes = 0, timeouts = 0 } = traffic.get(PEER) ?? {}
+      const [bytes, more] = stalls(batches.unbatched.length === 0) ? [15_000, 2] : [2_000_000, 0]
+      traffic.set(PEER, { batchedBytes: batchedBytes + bytes, timeouts: timeouts + more } as PeerTraffic)
+      batches.sample(traffic)
+      await clock.advance(1000)
+    }
+  }
+  return { batches, log, verdicts, probed, lists, send, upload }
 }
 
 test('a peer is probed with its first bulk traffic, and then every ten seconds while that goes on', async () => {
@@ -122,4 +132,32 @@ test('a peer that leaves takes its condition with it', async () => {
   batches.retain(() => false)
   expect(lists).toEqual([[PEER], []])
   expect(batches.condition).toBeNull()
+})
+
+test('without a verdict, timeouts lead to single datagrams, which are reported once they have helped twice', async () => {
+  const { batches, verdicts, upload } = watched()
+  verdicts.set(PEER, 'unknown')
+  await upload(5, (isBatched) => isBatched)
+  expect(batches).toMatchObject({ unbatched: [PEER], condition: null })
+  await upload(15, (isBatched) => isBatched)
+  expect(batches).toMatchObject({ unbatched: [PEER], condition: { code: 'batches-lost' } })
+  await upload(25, () => false)
+  expect(batches).toMatchObject({ unbatched: [], condition: null })
+})
+
+test('timeouts that go on with single datagrams are never reported as lost batches', async () => {
+  const { log, verdicts, upload } = watched()
+  verdicts.set(PEER, 'unknown')
+  await upload(120, () => true)
+  expect(log.lines).toEqual([])
+})
+
+test.for([
+  ['a healthy transfer without a verdict', 'unknown', false],
+  ['timeouts on a path whose batches arrive', 'arrive', true],
+] as const)('%s keeps its batches', async ([, verdict, stalls]) => {
+  const { lists, verdicts, upload } = watched()
+  verdicts.set(PEER, verdict)
+  await upload(60, () => stalls)
+  expect(lists).toEqual([])
 })

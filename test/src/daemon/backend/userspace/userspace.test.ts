@@ -51,6 +51,9 @@ vi.mock('../../../../../src/host/routes/network-overlap.ts', async (original) =>
 vi.mock('../../../../../src/daemon/backend/userspace/driver-features.ts', () => ({
   findFeatures: async () => ({ maxSegments: 1, features: [] }),
 }))
+vi.mock('../../../../../src/daemon/backend/userspace/visible-network.ts', () => ({
+  visibleNetwork: async () => undefined,
+}))
 vi.mock('../../../../../src/daemon/backend/userspace/overlay-device.ts', () => ({
   findOwnVtep: async () => false,
   refuseGroupPolicy: () => {},

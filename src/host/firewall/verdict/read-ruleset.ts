@@ -45,9 +45,10 @@ async function read(where: InNamespace, isBounded: boolean): Promise<HostRuleset
       saveLegacyTables(family, reading).then(iptablesChains, (error) => failed(error, [family])),
     ),
   ])
-  const hasUnits = isNetworkOfSystemd(where.namespace)
+  // A saved file may be as large as the running rules.
+  const readsFiles = !isBounded && isNetworkOfSystemd(where.namespace)
   const chains = withNameServiceKnown(lists.flat()).map((chain) => {
-    const saved = hasUnits ? readSavedRules(chain.name) : undefined
+    const saved = readsFiles ? readSavedRules(chain.name) : undefined
     return saved === undefined ? chain : { ...chain, saved }
   })
   const filtersBridges = chains.some(({ hook }) => hook.startsWith('bridge-'))

@@ -8,8 +8,10 @@
 //    the single ones out, which is all that a healthy path needs.
 // 3. One batch that arrives ends the test. A round counts against batches only if all of its single requests are answered,
 //    and the verdict needs six such rounds.
+// 4. Three rounds in a row with at most one reply each end the test. A peer that limits the rate of pings looks like that, and
+//    more requests would prove nothing. The daemon then waits longer and longer before the next test.
 //
-// The last rule tells the fault from ordinary loss. Random loss at any rate gives a false verdict in fewer than two of a
+// The third rule tells the fault from ordinary loss. Random loss at any rate gives a false verdict in fewer than two of a
 // million tests. A full queue or a rate limit that has no room for the batch has none for the same bytes right behind it.
 // Both kinds leave from one socket, so they take the same path, and the batch is answered first however long the delay is.
 
@@ -26,6 +28,7 @@ const ROUNDS_FOR_VERDICT = 6
 const MAX_ROUNDS = 20
 /** Longest wait for the replies of a round. */
 const ROUND_MS = 100
+const MAX_POOR_ROUNDS = 3
 const MAX_PINGS = 4
 const PING_MS = 250
 /** Time for late replies after the last ping and after the last round. */
@@ -46,7 +49,8 @@ export async function probeBatches(
   if (sockets === null) return 'unknown'
   try {
     const probe = new BatchProbe(sockets, clock, signal)
-    return (await probe.isPeerAnswering()) ? await probe.compare() : 'unknown'
+    const startMs = clock.bootMs()
+    return (await probe.isPeerAnswering()) ? await probe.compare(clock.bootMs() - startMs) : 'unknown'
   } finally {
     sockets.close()
   }
@@ -54,6 +58,8 @@ export async function probeBatches(
 
 /** The sequence numbers of the requests of one round. */
 interface Round {
+  /** Boot time at which its replies should have arrived. */
+  readonly dueMs: number
   readonly batch: readonly number[]
   readonly singles: readonly number[]
 }
@@ -82,10 +88,13 @@ class BatchProbe {
     return hasReply()
   }
 
-  async compare(): Promise<BatchVerdict> {
+  /** @param roundTripMs the longest that the ping can have taken */
+  async compare(roundTripMs: number): Promise<BatchVerdict> {
     const isDecided = () => this.#verdict() !== 'unknown'
-    while (this.#rounds.length < MAX_ROUNDS && !isDecided() && !this.#signal?.aborted) {
-      const round = { batch: this.#nextSequences(), singles: this.#rounds.length === 0 ? [] : this.#nextSequences() }
+    while (this.#rounds.length < MAX_ROUNDS && !isDecided() && !this.#isFutile() && !this.#signal?.aborted) {
+      const batch = this.#nextSequences()
+      const singles = this.#rounds.length === 0 ? [] : this.#nextSequences()
+      const round = { batch, singles, dueMs: this.#clock.bootMs() + 2 * roundTripMs }
       this.#rounds.push(round)
       const failure = this.#sockets.sendBatch(round.batch)
       if (REFUSALS.includes(failure)) return 'unknown'
@@ -102,6 +111,13 @@ class BatchProbe {
     if (this.#rounds.some(({ batch }) => batch.slice(1).some(isAnswered))) return 'arrive'
     const against = this.#rounds.filter((round) => this.#hasAllSingles(round))
     return against.length >= ROUNDS_FOR_VERDICT ? 'lost' : 'unknown'
+  }
+
+  #isFutile(): boolean {
+    const latest = this.#rounds.filter(({ dueMs }) => dueMs <= this.#clock.bootMs()).slice(-MAX_POOR_ROUNDS)
+    const isPoor = ({ batch, singles }: Round) =>
+      [...batch, ...singles].filter((sequence) => this.#answered.has(sequence)).length <= 1
+    return latest.length === MAX_POOR_ROUNDS && latest.every(isPoor)
   }
 
   #hasAllSingles({ singles }: Round): boolean {

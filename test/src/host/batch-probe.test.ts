@@ -87,6 +87,13 @@ test('a peer that answers no ping gets no large requests', async () => {
   expect(await probe({ ping: none })).toMatchObject({ verdict: 'unknown', requests: 4 })
 })
 
+test.each<[string, SimulatedPath]>([
+  ['allows one ping at a time', { batch: (sequences) => sequences.slice(0, 1), singles: none }],
+  ['has used up its limit of pings', { batch: none, singles: none }],
+])('a peer that %s gets three rounds', async (_, path) => {
+  expect(await probe(path)).toMatchObject({ verdict: 'unknown', requests: 1 + 4 + 8 + 8 })
+})
+
 test.each([0.02, 0.1, 0.3, 0.5, 0.8])('random loss of %d never counts as lost batches', async (share) => {
   const isLost = chance(share)
   const each = (sequences: readonly number[]) => sequences.filter(() => !isLost())

@@ -2,8 +2,8 @@
 // command, and the exit code. The format of `-o json` is stable: docs/status.schema.json.
 
 import { EXIT } from '../../base/errors.ts'
-import { type Remedy, steps } from '../../base/remedy.ts'
-import { shellCommand } from '../../base/shell-command.ts'
+import { type Remedy, sh, step, steps } from '../../base/remedy.ts'
+import { pathOperand, shellCommand } from '../../base/shell-command.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
 import { type ConditionCode, condition, messageOf, remedyOf } from '../../model/status/conditions.ts'
 import type { DaemonStatus, StatusFound } from '../../model/status/daemon-status.ts'
@@ -34,6 +34,8 @@ export interface StatusReport {
   readonly storeHealth?: StoreHealth
   /** Present on a node of `init` or `join` whose host has a fault that a start of the daemon would meet. */
   readonly hostFault?: Pick<HostFault, 'cause' | 'remedy'>
+  /** Present if the file system of the state directory is full. */
+  readonly stateProblem?: string
 }
 
 /** @param flags arguments by which commands find the same daemon; empty for the default daemon */
@@ -61,6 +63,18 @@ export function withStoreHealth(report: StatusReport, storeHealth: StoreHealth):
 
 export function withHostFault(report: StatusReport, { cause, remedy }: HostFault): StatusReport {
   return { ...report, warnings: [steps(cause, remedy), ...report.warnings], hostFault: { cause, remedy } }
+}
+
+/** The daemon forwards packets all the same, so `ready` stays. */
+export function withStateProblem(report: StatusReport, directory: string, stateProblem: string): StatusReport {
+  const warning = steps(
+    `${directory}: ${stateProblem}, so the daemon cannot save its lease and its peers for the next start`,
+    step(
+      'Check the free space and the free inodes, and free some.',
+      sh`df --output=avail,iavail ${pathOperand(directory)}`,
+    ),
+  )
+  return { ...report, warnings: [warning, ...report.warnings], stateProblem }
 }
 
 export function exitCodeOf(report: StatusReport): number {

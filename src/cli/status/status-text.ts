@@ -250,6 +250,9 @@ function diagnoseStatus(report: StatusReport): Diagnosis {
   if (!ready) return { sign: '!', sentence: `${subject} forwards packets, but has a fault${causeText(status)}.`, next }
   const silent = status.peers.filter(isSilent).map(uniqueNames(status.peers))
   if (silent.length > 0) return { sign: '!', sentence: `${subject} is ready, but ${notAnswering(silent)}.`, next }
+  if (report.stateProblem !== undefined) {
+    return { sign: '!', sentence: `${subject} is ready, but cannot save its state: ${report.stateProblem}.`, next }
+  }
   const { length: peers } = status.peers
   const known = `${subject} is ready, and knows ${peers === 0 ? 'no other host' : pluralize(peers, 'other host')}.`
   if (report.warnings.length === 0) return { sign: 'good', sentence: known, next }

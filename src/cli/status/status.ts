@@ -12,13 +12,21 @@ import { drain, interruption } from '../../command/interruption.ts'
 import { parseDuration } from '../../command/option-values.ts'
 import { type OutputForm, resultText, type Writers } from '../../command/result.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../../config/flag-table.ts'
+import { storageProblem } from '../../host/storage-problem.ts'
 import { findStatus, type StatusLocation } from '../../model/instances/status-source.ts'
 import { readSetupRole } from '../../model/state/setup-record.ts'
 import { isForwarding } from '../../model/status/status-line.ts'
 import type { StoreHealth } from '../../model/status/store-health.ts'
 import { withFlanneldRemedy } from '../flanneld.ts'
 import { chooseSubject } from '../subject.ts'
-import { exitCodeOf, reportOf, type StatusReport, withHostFault, withStoreHealth } from './status-report.ts'
+import {
+  exitCodeOf,
+  reportOf,
+  type StatusReport,
+  withHostFault,
+  withStateProblem,
+  withStoreHealth,
+} from './status-report.ts'
 import { peerNames, statusText } from './status-text.ts'
 
 const WATCH_MS = 1000
@@ -156,7 +164,9 @@ async function readReport(location: NodeLocation): Promise<StatusReport> {
   const found = await findStatus(location).catch((error: unknown) => {
     throw isDefault ? withFlanneldRemedy(error, 'doctor') : error
   })
-  return reportOf(found, isDefault ? [] : ['--state-dir', stateDirectory])
+  const report = reportOf(found, isDefault ? [] : ['--state-dir', stateDirectory])
+  const stateProblem = found.isLive ? storageProblem(stateDirectory, false) : null
+  return stateProblem === null ? report : withStateProblem(report, stateDirectory, stateProblem)
 }
 
 /** Returns whether the goal of `--for` is reached; a pending peer does not count. */

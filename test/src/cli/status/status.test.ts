@@ -8,7 +8,7 @@ import { Ajv2020 } from 'ajv/dist/2020.js'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { parse } from 'yaml'
 import { statusCommand } from '../../../../src/cli/status/status.ts'
-import { exitCodeOf, reportOf } from '../../../../src/cli/status/status-report.ts'
+import { exitCodeOf, reportOf, withStateProblem } from '../../../../src/cli/status/status-report.ts'
 import { statusText } from '../../../../src/cli/status/status-text.ts'
 import { parseDuration } from '../../../../src/command/option-values.ts'
 import { ApiServer } from '../../../../src/daemon/observe/api-server.ts'
@@ -53,6 +53,14 @@ async function daemonWith(current: () => DaemonStatus): Promise<string> {
   onTestFinished(() => server.stop())
   return directory
 }
+
+test('a full disk is in the headline, and the node stays ready', () => {
+  const report = withStateProblem(live(HEALTHY), '/var/lib/flannelette', 'its disk is full')
+  expect(statusText(report, PLAIN, TAKEN_MS, false)).toMatch(
+    /^! \S.* is ready, but cannot save its state: its disk is full\./,
+  )
+  expect(exitCodeOf(report)).toBe(0)
+})
 
 test.each([
   ['none', 'no dataplane'],

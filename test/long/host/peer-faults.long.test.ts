@@ -4,7 +4,7 @@ import { attempt } from '../../../src/host/command.ts'
 import { PREFIX, startOnEtcd, Underlay } from '../../support/etcd/etcd-network.ts'
 import { enableForwarding, flannelette } from '../../support/lab/daemon-under-test.ts'
 import { ClusterNode, type DoctorRun } from '../../support/probes/cluster-node.ts'
-import { leaseEntry, networkConfig } from '../../support/probes/node-layout.ts'
+import { leaseEntry, networkConfig, podCommands } from '../../support/probes/node-layout.ts'
 import { TruePaths } from '../../support/probes/true-paths.ts'
 import { admitOnly, PINGS, secondCard } from '../../support/probes/unusual-hosts.ts'
 
@@ -49,6 +49,16 @@ describe.each(['vxlan', 'host-gw'] as const)('with %s', (backend) => {
       expect.soft(report.problems, script).toEqual([])
       expect.soft(peerResults(report), script).toMatch(results)
     }
+  })
+
+  test('a pod is found wherever its address lies: by doctor near a bridge, and with --peers anywhere', async () => {
+    const node = await ClusterNode.start('flanneld', { backend, hasIpv6: false })
+    const movePod = (last: number) => `${NO_POD}; ${podCommands(node.layout, node.peer.pod.namespace, [2, last])}`
+    expect(peerResults(await doctorAfter(node, movePod(134)))).toBe('works')
+    await node.shell('ip link delete veth133', node.peer.host.namespace)
+    await node.shell(movePod(77), node.peer.host.namespace)
+    expect(peerResults(await node.doctor())).toBe('not-checked')
+    expect(peerResults(JSON.parse((await node.runDoctor(node.own, '--peers', '-o', 'json')).stdout))).toBe('works')
   })
 
   test('a peer that does not forward is named, with the node on which to ask', async () => {

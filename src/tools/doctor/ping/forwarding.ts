@@ -49,7 +49,7 @@ export interface ForwardingQuestion {
   readonly source: string | null
   /** The rules of this host, in which kube-proxy names the endpoints of Services. */
   readonly ruleset: HostRuleset
-  /** True if only a few addresses are tried. */
+  /** True if the search for a pod ends after its first group of addresses. */
   readonly isBrief?: boolean
   readonly signal?: AbortSignal | undefined
 }
@@ -100,7 +100,7 @@ function works(pod: string): PeerForwarding {
 /** IPAM gives out addresses in turn, so after a few restarts the pods of a host may be anywhere in its subnet. */
 async function searchPod(question: ForwardingQuestion): Promise<PeerForwarding> {
   const { isBrief, signal } = question
-  const addresses = isBrief ? [] : addressesToSearch(question)
+  const addresses = addressesToSearch(question).slice(0, isBrief ? SEARCH_WIDTH : MAX_SEARCHED)
   for (let start = 0; start < addresses.length; start += SEARCH_WIDTH) {
     const group = addresses.slice(start, start + SEARCH_WIDTH)
     const responses = await Promise.all(
@@ -110,8 +110,8 @@ async function searchPod(question: ForwardingQuestion): Promise<PeerForwarding> 
     const pod = group[responses.findIndex(isAnswer)]
     if (pod !== undefined) return works(pod)
   }
-  const tried = isBrief ? 'at the few addresses that were tried' : `at ${addresses.length} addresses`
-  return { result: 'no-pod', text: `the peer forwards to its bridge, but no pod responds ${tried}` }
+  const text = `the peer forwards to its bridge, but no pod responds at the ${addresses.length} addresses that were tried`
+  return { result: 'no-pod', text }
 }
 
 /** Resolves with `null` unless the peer forwards other packets. Ports are tried at the unused address, to spare applications. */
@@ -170,7 +170,7 @@ function addressesToSearch(question: ForwardingQuestion): string[] {
   const last = BigInt(parseIpAddress(bridgeIp)!) + BigInt(addressesBehindBridge(question))
   const inTurns = Array.from({ length: MAX_SEARCHED }, (_, index) => bridges.map((bridge) => behind(bridge, index + 1)))
   const usable = inTurns.flat().filter((address) => BigInt(parseIpAddress(address)!) <= last)
-  return ofPods(usable, path).slice(0, MAX_SEARCHED)
+  return ofPods(usable, path)
 }
 
 function behind(bridge: string, offset: number): string {

@@ -30,6 +30,11 @@ export function returnCompilerMemory(): void {
   setTimeout(() => orNull(() => loadLibc().trimHeap()), COMPILED_MS).unref()
 }
 
+/** For a command that runs much code for a second or two: V8's optimising compiler would take a quarter of its CPU time. */
+export function limitOptimisation(): void {
+  setFlagsFromString('--no-turbo-inlining')
+}
+
 /** For a command that keeps replacing the entries of a large table. */
 export function limitOldSpaceGrowth(): void {
   setFlagsFromString(`--heap-growing-percent=${HEAP_GROWTH_PERCENT}`)

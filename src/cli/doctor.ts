@@ -2,6 +2,7 @@
 
 import { once } from 'node:events'
 import { EXIT, usageError } from '../base/errors.ts'
+import { limitOptimisation } from '../base/heap-limits.ts'
 import { orNull } from '../base/or-null.ts'
 import { terminalOf } from '../base/terminal.ts'
 import { CliCommand } from '../command/command.ts'
@@ -156,6 +157,7 @@ async function readUnitStart(daemon: number | null): Promise<StartFacts> {
 }
 
 async function doctor(flags: Flags, given: GivenFlags): Promise<number> {
+  limitOptimisation()
   const { preflight } = flags
   const subject = await chooseSubject({ ...flags, flanneldNode: preflight ? undefined : 'allowed' })
   const { stateDirectory, labHost } = subject

@@ -18,6 +18,11 @@ export function carriesAddress(address: number | bigint, interfaceName?: string)
   return lists.some((addresses = []) => addresses.some((info) => info.address === text))
 }
 
+/** Returns the addresses of the working interfaces; none if they cannot be read. */
+export function readOwnAddresses(): Set<string> {
+  return new Set(Object.values(listed() ?? {}).flatMap((addresses = []) => addresses.map(({ address }) => address)))
+}
+
 /**
  * Interfaces with their addresses, `null` if they cannot be read. Read once per turn of the event loop: a status asks
  * many times, and the kernel lists the links of all pods each time.

@@ -19,6 +19,8 @@ const NLA_TYPE_MASK = 0x3fff
 /** The kernel puts at most 32 KiB into one datagram of a dump. */
 const BUFFER_BYTES = 32_768
 const KERNEL = new Uint8Array(Uint32Array.of(AF_NETLINK, 0, 0).buffer)
+/** A tool asks three times for each pod. */
+const spareBuffers: Buffer[] = []
 
 export interface NetlinkRequest {
   readonly protocol: number
@@ -42,7 +44,7 @@ export interface NetlinkReply {
 /** Yields the replies one by one, so a dump of any length needs one buffer. @throws Error with the errno as its code */
 export function* askKernel(request: NetlinkRequest): Generator<NetlinkReply> {
   const fd = checkedCall('socket', libc.socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, request.protocol))
-  const buffer = Buffer.allocUnsafe(BUFFER_BYTES)
+  const buffer = spareBuffers.pop() ?? Buffer.alloc(BUFFER_BYTES)
   const sender = new Uint8Array(KERNEL.length)
   // Each read makes the kernel queue the next datagram, so a read that would wait ends the replies.
   const read = () => libc.recvfrom(fd, buffer, MSG_DONTWAIT, sender)
@@ -62,6 +64,7 @@ export function* askKernel(request: NetlinkRequest): Generator<NetlinkReply> {
     }
   } finally {
     libc.close(fd)
+    spareBuffers.push(buffer)
   }
 }
 

@@ -26,8 +26,8 @@ export function namespaceId(path: string): number {
   const fd = openSync(path, 'r')
   try {
     const request = { protocol: NETLINK_ROUTE, type: RTM_GETNSID, header: new Uint8Array(ID_HEADER_BYTES) }
-    const [reply] = askKernel({ ...request, attributes: { [NETNSA.fd]: fd }, isSingle: true })
-    return attribute(reply!.attributes, NETNSA.id)!.readInt32LE()
+    const replies = askKernel({ ...request, attributes: { [NETNSA.fd]: fd }, isSingle: true })
+    return Array.from(replies, ({ attributes }) => attribute(attributes, NETNSA.id)!.readInt32LE())[0]!
   } finally {
     closeSync(fd)
   }

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { orNull } from '../base/or-null.ts'
 import { attempt, type InNamespace } from './command.ts'
 import { type LinkInfo, parseIpJson, showJson } from './ip.ts'
+import { nativeCode } from './native-code.ts'
 import { namesIn } from './reservations.ts'
 import { namespacesDirectory, withOwnNamespaces } from './user-namespace.ts'
 
@@ -46,7 +47,7 @@ export async function readPodEnds(ports: readonly LinkInfo[], where: InNamespace
 
 /** Enters no pod. Rejects without koffi, without the right, and before Linux 4.20. */
 async function askKernelForEnds(ports: readonly LinkInfo[]): Promise<PodEnds> {
-  const { linksIn, namespaceId } = await import('./pod-links.native.ts')
+  const { linksIn, namespaceId } = await nativeCode.use(() => import('./pod-links.native.ts'))
   const paths = new Map<number | null | undefined, string>()
   const identify = (path: string): void => {
     const id = orNull(() => namespaceId(path))

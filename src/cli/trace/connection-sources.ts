@@ -1,6 +1,6 @@
 // Where `trace --connections` gets its packets: from a capture on each node, or from the journeys of daemons and files.
 import { inOneLine } from '../../base/errors.ts'
-import { shareRulesetReadings } from '../../host/firewall/verdict/read-ruleset.ts'
+import { ownListing } from '../../host/firewall/verdict/read-ruleset.ts'
 import { readCaptureScope } from '../../tools/connections/capture-scope.ts'
 import type { ConnectionTable } from '../../tools/connections/connection-table.ts'
 import { LiveCapture } from '../../tools/live-capture/live-capture.ts'
@@ -40,7 +40,7 @@ export async function openConnectionSource(options: SourceOptions): Promise<Conn
   // Only a daemon can take a sample.
   if (subject === null || network === null || flags.sample !== undefined) return readJourneysInto(options)
   const { nodes, podNetworks, tunnels } = network
-  shareRulesetReadings()
+  ownListing.share()
   const names = await network.readNames()
   const filter = withAddresses(expression, names)
   // This explains a wrong filter better than a capture that fails.

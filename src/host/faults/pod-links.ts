@@ -2,11 +2,12 @@
 
 import { formatPrefix, overlaps, type Prefix, parseIpPrefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
+import { memoizeByObject } from '../../base/memoize.ts'
 import { prefixed, sh, step, steps } from '../../base/remedy.ts'
 import { namedFew } from '../../base/text.ts'
 import { DEFAULT_BRIDGE } from '../../config/subnet-addresses.ts'
 import { engineNetworkRemedy, isEngineBridge } from '../engine-bridges.ts'
-import type { AddressInfo, LinkInfo } from '../ip.ts'
+import type { AddressInfo, LinkInfo, RouteInfo } from '../ip.ts'
 import { globalAddresses, linkNamed, linkWithAddress } from '../links.ts'
 import { bridgesIn } from '../pod-bridge.ts'
 import { type PodPort, podAddressIn } from '../pod-ports.ts'
@@ -23,10 +24,12 @@ export interface AddressedPod extends PodPort {
 
 /** `range` is a prefix or a single address. */
 export function podsWithin({ podPorts }: Pick<HostSnapshot, 'podPorts'>, range: string): AddressedPod[] {
-  return podPorts.flatMap((pod) => {
+  const found: AddressedPod[] = []
+  for (const pod of podPorts) {
     const address = podAddressIn(range, pod)
-    return address === undefined ? [] : [{ ...pod, address }]
-  })
+    if (address !== undefined) found.push({ ...pod, address })
+  }
+  return found
 }
 
 function prefixOf({ address }: AddressedPod): BridgeRange['range'] {
@@ -35,10 +38,11 @@ function prefixOf({ address }: AddressedPod): BridgeRange['range'] {
 
 /** Returns the pods that have addresses of the subnet's family, and none in the subnet. */
 function podsOutside({ podPorts }: Pick<HostSnapshot, 'podPorts'>, subnet: Prefix): AddressedPod[] {
+  const range = formatPrefix(subnet)
   return podPorts.flatMap((pod) => {
     const ofFamily = pod.addresses.filter(({ local }) => familyOf(local) === familyOf(subnet.address))
     const [address] = ofFamily
-    const isInside = ofFamily.some(({ local }) => covers(formatPrefix(subnet), local))
+    const isInside = ofFamily.some(({ local }) => covers(range, local))
     return address === undefined || isInside ? [] : [{ ...pod, address }]
   })
 }
@@ -125,13 +129,17 @@ export function podBridgeFaults(
   return faults
 }
 
+/** Each pod is compared with these, and a host may have thousands of other routes. */
+const linkRoutes = memoizeByObject((routes: readonly RouteInfo[]) =>
+  routes.filter(({ gateway }) => gateway === undefined),
+)
+
 function faultBehindPort(host: HostSnapshot, pod: AddressedPod): HostFault | null {
   const { local } = pod.address
   const bridge = linkNamed(host, pod.port.master)
   if (bridge === undefined) return goneBridgeFault(host, pod)
   const routes = host.routes[familyOf(local)]
-  if (routes.some(({ dst, dev, gateway }) => dev === bridge.ifname && gateway === undefined && covers(dst, local)))
-    return null
+  if (linkRoutes(routes).some(({ dst, dev }) => dev === bridge.ifname && covers(dst, local))) return null
   return missingLinkRouteFault(bridge, routes, local) ?? narrowPrefixFault(bridge, pod)
 }
 

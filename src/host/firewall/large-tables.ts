@@ -1,6 +1,8 @@
 // Tells the tables of nf_tables that can be listed as a whole from those that cost too much time and memory for that.
+
 import { orNull } from '../../base/or-null.ts'
 import type { InNamespace } from '../command.ts'
+import { nativeCode } from '../native-code.ts'
 import type { NftChainHead, NftTable } from './nft-census.native.ts'
 
 /** nft lists this many rules, or this many elements of sets, in about 15 MiB. */
@@ -24,7 +26,8 @@ export async function readTableSizes(
   where: InNamespace,
   isWanted: (table: NftTable) => boolean = () => true,
 ): Promise<SizedTable[] | null> {
-  const census = where.namespace === undefined ? await import('./nft-census.native.ts').catch(() => null) : null
+  if (where.namespace !== undefined) return null
+  const census = await nativeCode.use(() => import('./nft-census.native.ts')).catch(() => null)
   if (census === null) return null
   const sized = (table: NftTable): SizedTable => ({
     ...table,

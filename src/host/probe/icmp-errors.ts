@@ -1,7 +1,5 @@
 // What an ICMP error means for a probe (RFC 792, RFC 4443 §3), with the words that operators know from ping(8).
 import { constants } from 'node:os'
-import * as icmpv4 from '../../../dataplane/wire/icmpv4.ts'
-import * as icmpv6 from '../../../dataplane/wire/icmpv6.ts'
 import type { ProbeOutcome } from './probe.ts'
 import type { SocketError } from './socket-messages.native.ts'
 
@@ -24,18 +22,22 @@ const UNREACHABLE_IPV6: Readonly<Record<number, Meaning>> = {
   3: ['no-host', 'Destination unreachable: Address unreachable'],
   4: ['rejected', 'Destination unreachable: Port unreachable'],
 }
-const IPV4 = { icmp: icmpv4, unreachable: UNREACHABLE_IPV4, expired: 'Time to live exceeded' }
-const IPV6 = { icmp: icmpv6, unreachable: UNREACHABLE_IPV6, expired: 'Time exceeded: Hop limit' }
+const IPV4 = { types: { unreachable: 3, expired: 11 }, unreachable: UNREACHABLE_IPV4, expired: 'Time to live exceeded' }
+const IPV6 = {
+  types: { unreachable: 1, expired: 3 },
+  unreachable: UNREACHABLE_IPV6,
+  expired: 'Time exceeded: Hop limit',
+}
 
 /** Returns `null` for a message that does not end the probe, such as a redirect. */
 export function outcomeOfError({ errno, by, type, code, mtuBytes }: SocketError): ProbeOutcome | null {
   if (errno === constants.errno.EMSGSIZE) return { kind: 'too-big', limitBytes: mtuBytes, by }
   if (by === null) return null
-  const { icmp, unreachable, expired } = typeof by === 'number' ? IPV4 : IPV6
-  if (type === icmp.TYPE_TIME_EXCEEDED) {
+  const { types, unreachable, expired } = typeof by === 'number' ? IPV4 : IPV6
+  if (type === types.expired) {
     return { kind: 'unrouted', by, errno, text: code === 0 ? expired : 'Frag reassembly time exceeded' }
   }
-  if (type !== icmp.TYPE_UNREACHABLE) return null
+  if (type !== types.unreachable) return null
   const [kind, text] = unreachable[code] ?? ['rejected', `Destination unreachable, code ${code}`]
   return { kind, by, errno, text }
 }

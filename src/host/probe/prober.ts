@@ -3,6 +3,7 @@
 import { constants } from 'node:os'
 import { setTimeout as pause } from 'node:timers/promises'
 import { parseIpAddress } from '../../../dataplane/index.ts'
+import { nativeCode } from '../native-code.ts'
 import { DISCARD_PORT, type ProbeOutcome, type ProbeResponse, type ProbeTarget } from './probe.ts'
 
 export interface Series {
@@ -19,13 +20,15 @@ export interface Series {
 /** The sockets are read less and less often while nothing is sent. A round trip is timed by the kernel, and not by the read. */
 const MAX_POLL_MS = 50
 
+const loadSockets = () => nativeCode.use(() => import('./probe-sockets.native.ts'))
+
 /**
  * Resolves with the outcome of each probe that was sent; `null` for silence.
  * @throws Error without koffi, or with the errno as its code if this process may not enter the namespace or open the sockets
  */
 export async function sendSeries(target: ProbeTarget, series: Series): Promise<(ProbeOutcome | null)[]> {
   const { count, intervalMs, waitMs, isEnough, signal } = series
-  const { openSockets } = await import('./probe-sockets.native.ts')
+  const { openSockets } = await loadSockets()
   const outcomes: (ProbeOutcome | null)[] = []
   let isDecided = false
   const sockets = openSockets(target, (index, outcome) => {
@@ -76,7 +79,7 @@ function isResponse(outcome: ProbeOutcome | null): outcome is ProbeOutcome & Pro
 
 /** Resolves with `null` if no route leads to the target. Sends nothing. @throws Error as {@link sendSeries} */
 export async function sourceTowards(target: ProbeTarget): Promise<number | bigint | null> {
-  const { sourceAddress } = await import('./probe-sockets.native.ts')
+  const { sourceAddress } = await loadSockets()
   return sourceAddress(target)
 }
 

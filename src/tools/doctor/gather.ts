@@ -1,10 +1,10 @@
 // Collects the facts that doctor evaluates. Only reads and probes: nothing on the host is changed. A value that cannot be
 // read (no root, a program that is not installed) is a fact with its reason and does not affect other facts.
 
-import { accessSync, closeSync, constants, existsSync, openSync, readdirSync, readFileSync, statfsSync } from 'node:fs'
+import { closeSync, constants, existsSync, openSync, readdirSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { release } from 'node:os'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Prefix } from '../../../dataplane/index.ts'
 import { inOneLine } from '../../base/errors.ts'
@@ -15,9 +15,11 @@ import { attempt, firstLine, isInstalled, MissingProgramError, run, TimeLimitErr
 import { cpuLimitReader } from '../../host/cpu-limits.ts'
 import type { HostFlows } from '../../host/flows.ts'
 import { readFeatures } from '../../host/interface.ts'
+import { nativeCode } from '../../host/native-code.ts'
 import { mayConfigureNetwork, mayOpenRawSockets, sharesNetwork } from '../../host/process.ts'
 import { readProgramFaults } from '../../host/program-faults.ts'
 import { HOST_PARTS, type PartlyReadHost, tryReadHost, unreadableHost } from '../../host/snapshot.ts'
+import { storageProblem } from '../../host/storage-problem.ts'
 import { readUdpSockets } from '../../host/udp-ports.ts'
 import { apiSocketOf, optionOf, wordsOf } from '../../model/instances/daemon-arguments.ts'
 import { readPodCrash } from '../../model/instances/pod-log.ts'
@@ -87,11 +89,14 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
   const inOtherNamespace = pid !== null && !sharesNetwork(pid)
   const daemonArguments =
     pid === null ? unread<string[]>('the daemon does not run') : await attemptRead(() => wordsOf(pid))
+  // A daemon that forwards in userspace has loaded koffi.
+  const koffi = pid !== null && view.status?.driver === 'offload' ? '' : await koffiProblem()
+  if (koffi) nativeCode.avoid()
   const parts = options.preflight ? PREFLIGHT_PARTS : HOST_PARTS
   const host = inOtherNamespace ? unreadableHost(OTHER_NAMESPACE) : await tryReadHost(parts)
   const { network, system, apiAnswers, laterCounters } = await awaitAll({
     network: readNetwork(view, host, inOtherNamespace, options.askEveryPeer),
-    system: readSystem(pid, view),
+    system: readSystem(pid),
     // On a small board, a second request would wait for the CPU behind the programs that these readers start.
     apiAnswers: attemptRead(async () => view.answers === true || socketAnswers(apiSocket)),
     laterCounters: sampleAgain(view),
@@ -115,6 +120,7 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
     ...host,
     ...system,
     ...network,
+    koffiProblem: view.flanneld ? '' : koffi,
     now: Date.now(),
     isPreflight: options.preflight ?? false,
     view,
@@ -209,14 +215,13 @@ async function sampleAgain({ status, alive, stateDirectory }: NodeView): Promise
 // The kernel, Node and permissions.
 
 /** `daemon`: its process; `null` if no daemon runs, then the rights of doctor itself are read. */
-async function readSystem(daemon: number | null, view: NodeView) {
+async function readSystem(daemon: number | null) {
   const readProcess = <T>(file: string, parse: (text: string) => T) =>
     attemptRead(() => parse(readFileSync(`/proc/${daemon ?? 'self'}/${file}`, 'latin1')))
   return {
     root: process.geteuid?.() === 0,
     kernelRelease: release(),
     nodeVersion: process.versions.node,
-    koffiProblem: view.flanneld ? '' : await koffiProblem(),
     installed: { ip: isInstalled('ip'), iptables: isInstalled('iptables'), nft: isInstalled('nft') },
     programFaults: await readProgramFaults(),
     tunProblem: tunProblem(),
@@ -254,25 +259,6 @@ function tunProblem(): string | null {
     return null
   } catch (error) {
     return (error as NodeJS.ErrnoException).code ?? 'unknown'
-  }
-}
-
-/** Free space, bytes, below which a state directory counts as full. */
-const LEAST_FREE = 1024 * 1024
-
-/** The reason for which the daemon cannot write to a directory, as far as its file system shows it. */
-function storageProblem(directory: string, root: boolean): string | null {
-  try {
-    if (root) accessSync(directory, constants.W_OK)
-    const { bavail, bsize, ffree, files } = statfsSync(directory)
-    if (bavail * bsize < LEAST_FREE) return 'its disk is full'
-    return files > 0 && ffree === 0 ? 'its file system has no inode left' : null
-  } catch (error) {
-    const { code } = error as NodeJS.ErrnoException
-    // A start creates the directory in the nearest one that exists.
-    if (code === 'ENOENT') return dirname(directory) === directory ? null : storageProblem(dirname(directory), root)
-    if (code === 'EACCES' && !root) return null
-    return code === 'EROFS' ? 'it is on a read-only file system' : `it is not writable (${code})`
   }
 }
 

@@ -1,6 +1,7 @@
 // What a node's leases say about an address: its peer, or the nearest subnets and what happened to its own.
 
 import { formatPrefix } from '../../../dataplane/index.ts'
+import { memoizeByObject } from '../../base/memoize.ts'
 import { sh, step, steps } from '../../base/remedy.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
 import { podBridgeFaults, podsWithin } from '../../host/faults/pod-links.ts'
@@ -44,10 +45,15 @@ export function isInPodNetwork(stack: Stack, address: string): boolean {
 /** Returns the fault of the bridge behind which an address of this node's subnet lies. */
 export function bridgeFaultFor(stack: Stack, address: string): HostFault | undefined {
   if (!isInOwnSubnet(stack, address)) return undefined
-  const subnets = leaseSubnets(stack.view!.status!.lease!).map((subnet) => ({ subnet }))
   const bridge = podsWithin(stack, address)[0]?.port.master
-  return podBridgeFaults(stack, subnets).find(({ device }) => bridge === undefined || device === bridge)
+  return bridgeFaultsOf(stack).find(({ device }) => bridge === undefined || device === bridge)
 }
+
+/** doctor follows many packets through one host, and these faults depend on all of its pods. */
+const bridgeFaultsOf = memoizeByObject((stack: Stack): HostFault[] => {
+  const subnets = leaseSubnets(stack.view!.status!.lease!).map((subnet) => ({ subnet }))
+  return podBridgeFaults(stack, subnets)
+})
 
 /** Returns `undefined` unless the address lies in the pod network and in no lease that the node uses. */
 export function missingLease(stack: Stack, address: string): Pick<Decision, 'notes' | 'remedy'> | undefined {

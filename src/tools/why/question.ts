@@ -4,6 +4,7 @@ import { formatAddress, parseIpAddress } from '../../../dataplane/index.ts'
 import { checkCount } from '../../base/check-count.ts'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
+import { memoizeByObject } from '../../base/memoize.ts'
 import { placeholder, sh, step, steps } from '../../base/remedy.ts'
 import { namedFew, sanitize, splitPort } from '../../base/text.ts'
 import { ownerOf } from '../../host/firewall/remedy/owners.ts'
@@ -323,9 +324,11 @@ export async function firewallPassages(stack: Stack, request: ImaginedPacket): P
   return passages
 }
 
+/** The gateway of a pod has no effect on the firewall, and reading it takes a program for each connection. */
+const withoutGateways = memoizeByObject((stack: Stack): Stack => ({ ...stack, gatewaysOf: async () => [] }))
+
 async function passNode(outward: PacketPath, stack: Stack, request: ImaginedPacket): Promise<FirewallPassage> {
-  // The gateway of a pod has no effect on the firewall, and reading it takes a program for each connection.
-  const scope = nodeScope({ ...stack, gatewaysOf: async () => [] })
+  const scope = nodeScope(withoutGateways(stack))
   const arrival = await scope.start(outward, request)
   const next = arrival && (await passKernel(outward, arrival))
   const back = new PacketPath({ translations: outward.translations })

@@ -1,4 +1,5 @@
 // The names of the tables and chains that hold access rules, for the code that writes them and the tools that explain them.
+import { memoizeByObject } from '../../../base/memoize.ts'
 import type { HostRuleset, ParsedRule, RuleName } from '../verdict/ruleset.ts'
 import { ACCESS_CHAINS, type AccessChainName } from './access-rules.ts'
 
@@ -29,7 +30,7 @@ export function accessChainOf({ table, chain }: Pick<RuleName, 'table' | 'chain'
 }
 
 /** Returns the same ruleset if it has no access rules. */
-export function withoutAccessRules(ruleset: HostRuleset): HostRuleset {
+export const withoutAccessRules = memoizeByObject((ruleset: HostRuleset): HostRuleset => {
   const isOurs = ({ name }: ParsedRule) => accessChainOf({ ...name, chain: name.jumpTarget ?? name.chain }) !== null
   if (!ruleset.chains.some(({ rules }) => rules.some(isOurs))) return ruleset
   // The positions of the other rules stay, because a remedy inserts its rule by them.
@@ -38,4 +39,4 @@ export function withoutAccessRules(ruleset: HostRuleset): HostRuleset {
     chain.rules.some(isOurs) ? { ...chain, rules: chain.rules.map(emptied) } : chain,
   )
   return { ...ruleset, chains }
-}
+})

@@ -156,6 +156,7 @@ class Search {
   }
 
   #withOpenings(key: string): HostRuleset {
+    if (this.#openings.length === 0) return this.#ruleset
     const chains = this.#ruleset.chains.map((chain) => {
       const indexes = this.#openings.flatMap((one) => (one.chain === chain && one.covered.has(key) ? one.index : []))
       if (indexes.length === 0) return chain

@@ -3,6 +3,7 @@
 
 import { type Remedy, sh, step } from '../../../base/remedy.ts'
 import { describePacket, type NeededPacket } from '../../packet.ts'
+import { withoutAccessRules } from '../access/access-names.ts'
 import { describeRule, type HostRuleset } from '../verdict/ruleset.ts'
 import { evaluatePacket, type RuleAction } from '../verdict/verdict.ts'
 import { acceptSteps } from './accept-rules.ts'
@@ -20,7 +21,7 @@ export interface Masquerading {
 /** Returns one entry for each rule. A pure function. */
 export function findMasquerading(flows: readonly NeededPacket[], ruleset: HostRuleset): Masquerading[] {
   const evaluated = flows.flatMap((flow) => {
-    const { verdict, translation } = evaluatePacket(ruleset, flow.packet)
+    const { verdict, translation } = evaluatePacket(withoutAccessRules(ruleset), flow.packet)
     if (verdict.kind !== 'accepted' || verdict.source.kind === 'kept') return []
     const rule = describeRule(verdict.source.rule)
     const to = verdict.source.kind === 'translated' ? verdict.source.to : undefined

@@ -2,6 +2,7 @@
 
 import type { IpFamily } from '../../../base/ip-family.ts'
 import { memoizeLast } from '../../../base/memoize.ts'
+import { numberOf } from './fields.ts'
 import { parseIptablesRule } from './iptables-rule.ts'
 import type { BaseChain, ChainName, ChainRules, ParsedRule, RulesOf } from './ruleset.ts'
 
@@ -37,11 +38,16 @@ export function parseIptablesSave(listing: string, program: string, family: IpFa
   return all
 }
 
+/** iptables prints the addresses of a rule first, and the destination after the source. */
+const SINGLE_DESTINATION = /^-d ([\d.]+(?=\/32 )|[\da-f:]+(?=\/128 ))/
+
 export function savedRules({ name, lines }: SavedChain, rulesOf: RulesOf): ParsedRule[] {
   const { program, table, chain } = name
   return lines.map((text, index) => {
     const { statements, terms } = parseIptablesRule(text, rulesOf)
-    return { name: { program, table, chain, position: index + 1, text, ...terms }, statements }
+    const [, address = ''] = SINGLE_DESTINATION.exec(text) ?? []
+    const onlyDestination = address === '' ? undefined : numberOf(address)
+    return { name: { program, table, chain, position: index + 1, text, ...terms }, statements, onlyDestination }
   })
 }
 

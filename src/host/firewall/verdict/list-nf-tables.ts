@@ -11,7 +11,7 @@ import { lacksNfTables, programFailure, runProgram } from '../program-failure.ts
 import { NETFILTER_NAMES } from '../rules.ts'
 import type { SavedChain } from './iptables-save.ts'
 import { listWithIptables, type Reading, saveNfTables } from './list-iptables.ts'
-import { type NftListing, nftChains } from './nft-listing.ts'
+import { jumpTargetsIn, type NftListing, nftChains } from './nft-listing.ts'
 import type { BaseChain } from './ruleset.ts'
 
 interface Listed {
@@ -89,9 +89,7 @@ async function listChainsWithinLimit(table: SizedTable, { onTooLarge }: Reading)
     const listing = await listWithNft(table, chain)
     parts.push({ listing, saved: await savedChainsOf(table, chain) })
     if (type === 'nat') continue
-    for (const [, target = ''] of listing.text.matchAll(/\b(?:jump|goto) ([^\s,]+)/g)) {
-      if (!typeByChain.has(target)) typeByChain.set(target, '')
-    }
+    for (const target of jumpTargetsIn(listing)) if (!typeByChain.has(target)) typeByChain.set(target, '')
   }
   return parts
 }

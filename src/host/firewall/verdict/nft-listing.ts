@@ -56,7 +56,7 @@ const FAMILIES: Readonly<Record<string, readonly IpFamily[]>> = { ip: ['ipv4'], 
  * @throws SyntaxError
  */
 export function nftChains(listings: readonly NftListing[], saved: readonly SavedChain[] = []): BaseChain[] {
-  const items = listings.flatMap(({ json }) => parseToolJson<{ nftables: readonly NftItem[] }>(json).nftables)
+  const items = listings.flatMap(itemsOf)
   const texts = readText(listings.map(({ text }) => text).join('\n'))
   const listed = new Map<string, { chain: NftChain; rules: NftRule[] }>()
   const sets = new Map<string, NftExpression[]>()
@@ -87,7 +87,7 @@ export function nftChains(listings: readonly NftListing[], saved: readonly Saved
       id,
       memoizeLast(() => listedRules(rules, ofIptables.get(id), scopeOf(chain), texts.rules)),
     )
-    for (const target of rules.flatMap(({ expr }) => (expr.at(-1)?.jump ?? expr.at(-1)?.goto)?.target ?? [])) {
+    for (const target of rules.flatMap(jumpTargetOf)) {
       if (!chains.has(idOf(chain, target))) chains.set(idOf(chain, target), unlistedChain(chain, target))
     }
   }
@@ -100,6 +100,20 @@ export function nftChains(listings: readonly NftListing[], saved: readonly Saved
     const rules = chains.get(id)!()
     return [{ name, families: FAMILIES[family] ?? IP_FAMILIES, hook, devices, type, priority, policy, rules }]
   })
+}
+
+/** Returns the chains to which the listed rules lead directly. @throws SyntaxError */
+export function jumpTargetsIn(listing: NftListing): string[] {
+  return itemsOf(listing).flatMap(({ rule }) => (rule ? jumpTargetOf(rule) : []))
+}
+
+function itemsOf({ json }: NftListing): readonly NftItem[] {
+  return parseToolJson<{ nftables: readonly NftItem[] }>(json).nftables
+}
+
+function jumpTargetOf({ expr }: NftRule): string[] {
+  const target = (expr.at(-1)?.jump ?? expr.at(-1)?.goto)?.target
+  return target === undefined ? [] : [target]
 }
 
 /** @param same the chain as iptables lists it */

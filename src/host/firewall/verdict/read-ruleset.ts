@@ -1,11 +1,13 @@
 // Reads the firewall rules of a host: nf_tables and the legacy tables of both families, which the kernel applies side by
 // side whichever variant `iptables` is. Reading creates no table.
+
 import { nftGeneration } from '../../../../dataplane/internal.ts'
 import { inOneLine } from '../../../base/errors.ts'
 import { IP_FAMILIES, type IpFamily } from '../../../base/ip-family.ts'
 import { memoizeLast } from '../../../base/memoize.ts'
 import { type InNamespace, isInstalled } from '../../command.ts'
 import { type LinkInfo, showJson } from '../../ip.ts'
+import { nativeCode } from '../../native-code.ts'
 import { isNetworkAdmin, isNetworkOfSystemd } from '../../process.ts'
 import { iptablesChains } from './iptables-save.ts'
 import { type Reading, saveLegacyTables, saveNfTables } from './list-iptables.ts'
@@ -60,16 +62,24 @@ async function read(where: InNamespace, isBounded: boolean): Promise<HostRuleset
 
 async function readExistingNfTables(reading: Reading): Promise<BaseChain[]> {
   if (reading.where.namespace !== undefined) return readNfTables(reading)
-  const generation = await nftGeneration()
+  const generation = await nativeCode.use(nftGeneration).catch(() => null)
   // Without nft, the kernel's silence shows that it has no nf_tables. It answers only an administrator.
   if (generation === null && !isInstalled('nft') && isNetworkAdmin()) return []
-  return generation === null || reading.isBounded || listAt === null ? readNfTables(reading) : listAt(generation)
+  return generation === null || reading.isBounded ? readNfTables(reading) : ownListing.at(generation)
 }
 
-/** Returns the listing of a generation of nf_tables; `null` unless readings are shared. */
-let listAt: ((generation: number) => Promise<BaseChain[]>) | null = null
+/** The complete listing of nf_tables in the namespace of this process. */
+class OwnListing {
+  #list = (_generation: number) => readNfTables({ where: {}, isBounded: false, onTooLarge() {} })
 
-/** For a tool that asks for the rules again and again: from now on they are listed only after the kernel reports a change. */
-export function shareRulesetReadings(): void {
-  listAt ??= memoizeLast((_generation: number) => readNfTables({ where: {}, isBounded: false, onTooLarge() {} }))
+  /** For a tool that asks for the rules again and again: from now on they are listed only after the kernel reports a change. */
+  share(): void {
+    this.#list = memoizeLast(this.#list)
+  }
+
+  at(generation: number): Promise<BaseChain[]> {
+    return this.#list(generation)
+  }
 }
+
+export const ownListing = new OwnListing()

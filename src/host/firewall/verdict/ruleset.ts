@@ -66,6 +66,8 @@ export interface RuleName extends ChainName, Partial<RuleTerms> {
 export interface ParsedRule {
   readonly name: RuleName
   readonly statements: readonly Statement[]
+  /** Present if the rule does nothing to packets for any other address. */
+  readonly onlyDestination?: bigint | undefined
 }
 
 /** Returns each effect that the statement may have on the packet. */
@@ -116,9 +118,10 @@ export function translatingFrom(addressText: unknown, portText?: unknown): State
   return address === undefined ? always('snat') : () => [{ kind: 'source', address, isStateless: false }]
 }
 
-const MATCHES: readonly Effect[] = [{ kind: 'next' }]
-const DIFFERS: readonly Effect[] = [{ kind: 'break' }]
-const EITHER = [...MATCHES, ...DIFFERS]
+/** The results of a match. */
+export const MATCHES: readonly Effect[] = [{ kind: 'next' }]
+export const DIFFERS: readonly Effect[] = [{ kind: 'break' }]
+export const EITHER = [...MATCHES, ...DIFFERS]
 
 /** Returns a statement that ends its rule unless the test holds. */
 export function matching(test: (fields: PacketFields) => Truth): Statement {

@@ -1,7 +1,16 @@
 // Runs a packet through a chain, rule by rule, with jumps of any depth. Where a statement has several possible effects,
 // the packet takes all of them as separate branches; branches in the same state merge again.
 import { CT_STATUS, type DestinationFields, type PacketFields } from './fields.ts'
-import type { BaseChain, ChainName, Effect, ParsedRule, RuleName } from './ruleset.ts'
+import {
+  type BaseChain,
+  type ChainName,
+  DIFFERS,
+  type Effect,
+  EITHER,
+  MATCHES,
+  type ParsedRule,
+  type RuleName,
+} from './ruleset.ts'
 
 /** One possible path of the packet. */
 export interface Branch {
@@ -105,22 +114,29 @@ function runRules(rules: readonly ParsedRule[], start: Branch, base?: ChainName)
   const placed = (branch: Branch, index: number): Branch =>
     base === undefined ? branch : { ...branch, place: { chain: base, index, depth: (branch.place?.depth ?? 0) + 1 } }
   let branches: readonly Branch[] = [start]
-  for (const [index, rule] of rules.entries()) {
+  for (let index = 0; index < rules.length; index++) {
+    const rule = rules[index]!
     // Most rules of a large chain end at a match.
-    if (branches.every((branch) => branch.at !== 'next' || endsAtOnce(rule, branch))) continue
-    if (start.skipped.has(rule.name)) continue
+    if (!isEntered(rule, branches) || start.skipped.has(rule.name)) continue
     branches = advance(branches, (branch) => runRule(rule, placed(branch, index)))
     if (branches.length > MAX_BRANCHES) return [{ ...placed(start, index), at: 'unknown', decidedBy: rule.name }]
   }
   return branches.map((branch) => (branch.at === 'next' ? { ...placed(branch, rules.length), at: 'return' } : branch))
 }
 
+function isEntered(rule: ParsedRule, branches: readonly Branch[]): boolean {
+  for (const branch of branches) if (branch.at === 'next' && !endsAtOnce(rule, branch)) return true
+  return false
+}
+
 /** Returns whether a match fails before any statement has acted. The undecided matches before that one then do not matter. */
-function endsAtOnce({ statements }: ParsedRule, { fields }: Branch): boolean {
+function endsAtOnce({ statements, onlyDestination }: ParsedRule, { fields }: Branch): boolean {
+  const { destination } = fields
+  if (onlyDestination !== undefined && destination !== undefined && onlyDestination !== destination) return true
   for (const statement of statements) {
     const effects = statement(fields)
-    if (effects.some(({ kind }) => kind !== 'break' && kind !== 'next')) return false
-    if (effects.every(({ kind }) => kind === 'break')) return true
+    if (effects === DIFFERS) return true
+    if (effects !== MATCHES && effects !== EITHER) return false
   }
   return statements.length === 0
 }
@@ -130,7 +146,8 @@ function runRule({ name, statements }: ParsedRule, start: Branch): readonly Bran
   for (const statement of statements) {
     branches = advance(branches, (branch) => {
       const effects = statement(branch.fields)
-      return effects.flatMap((effect) => apply(effect, name, effects.length === 1 ? branch : choose(branch, name)))
+      if (effects.length === 1) return apply(effects[0]!, name, branch)
+      return effects.flatMap((effect) => apply(effect, name, choose(branch, name)))
     })
   }
   return moved(branches, 'break', 'next')
@@ -144,6 +161,7 @@ export function choose(branch: Branch, rule: RuleName): Branch {
 function apply(effect: Effect, rule: RuleName, branch: Branch): readonly Branch[] {
   switch (effect.kind) {
     case 'next':
+      return [branch]
     case 'break':
     case 'return':
       return [{ ...branch, at: effect.kind }]

@@ -1,5 +1,6 @@
 // The verdict of a host's firewall on a described packet: the packet passes the hooks of its direction, and in each hook
 // the base chains of all programs by priority. A verdict is known if every possible path of the packet ends in it.
+import { memoizeByObject } from '../../../base/memoize.ts'
 import type { DescribedPacket } from '../../packet.ts'
 import { addressText, CT_STATES, CT_STATUS, destinationFields, fieldsOf, type PacketFields } from './fields.ts'
 import { natPriority } from './iptables-save.ts'
@@ -63,6 +64,15 @@ export interface PacketVerdict {
 
 /** Returns the verdict with the places at which it can be changed. The packet passes over the `skipped` rules. */
 export function evaluatePacket(ruleset: HostRuleset, packet: DescribedPacket, skipped = NO_RULES): PacketVerdict {
+  return skipped.size === 0 ? verdictsUnder(ruleset)(packet) : evaluate(ruleset, packet, skipped)
+}
+
+/** Several checks of doctor ask about the same packets, a dozen for each peer. */
+const verdictsUnder = memoizeByObject((ruleset: HostRuleset) =>
+  memoizeByObject((packet: DescribedPacket) => evaluate(ruleset, packet, NO_RULES)),
+)
+
+function evaluate(ruleset: HostRuleset, packet: DescribedPacket, skipped: ReadonlySet<RuleName>): PacketVerdict {
   const branches = runHooks(HOOKS[packet.direction], ruleset, packet, fieldsOf(packet), skipped)
   const stopped = branches.filter(({ at }) => at !== 'next')
   const last = stopped.length === 0 ? null : furthest(stopped)
@@ -191,16 +201,17 @@ function runHooks(
     const device = isRouted ? packet.outputDevice : packet.inputDevice
     const isBridge = hook.startsWith('bridge-')
     if (isBridge && device !== undefined && !ruleset.bridges.includes(device)) continue
-    const chains = ruleset.chains.filter((chain) => {
-      const isOnDevice = chain.devices === null || device === undefined || chain.devices.includes(device)
-      return chain.hook === hook && chain.families.includes(packet.family) && isOnDevice
+    const chains = ruleset.chains.filter(({ hook: own, families, devices }) => {
+      if (own !== hook || !families.includes(packet.family)) return false
+      return devices === null || device === undefined || devices.includes(device)
     })
+    const stages = stagesOf(hook, chains, packet)
+    if (stages.length === 0) continue
     // Chains of a bridge see its ports, which the packet does not name.
     const inputDevice = isBridge || hook === 'egress' ? undefined : fields.inputDevice
     // All chains of the output hook see the device of the route that was chosen before NAT.
     const routedDevice = (hook === 'output' ? original?.outputDevice : undefined) ?? packet.outputDevice
     const outputDevice = isBridge ? undefined : isRouted ? routedDevice : ''
-    const stages = stagesOf(hook, chains, packet)
     branches = advance(branches, (branch) => runStages(stages, changed(branch, { inputDevice, outputDevice })))
   }
   return branches

@@ -1,14 +1,14 @@
 // The probes of the network along paths, and their implementation with sockets. Tests provide a simulated network
 // instead.
 
-import { icmpv4 } from '../../../../dataplane/index.ts'
+import { formatAddress, icmpv4 } from '../../../../dataplane/index.ts'
 import { inOneLine } from '../../../base/errors.ts'
 import { familyOf, type IpFamily } from '../../../base/ip-family.ts'
-import { memoizeByObject } from '../../../base/memoize.ts'
+import { memoizeByObject, memoizeLast } from '../../../base/memoize.ts'
 import type { BatchVerdict } from '../../../host/batch-probe.ts'
 import { type EchoOptions, type EchoResult, echo } from '../../../host/echo.ts'
 import type { HostFlows } from '../../../host/flows.ts'
-import { carriesAddress } from '../../../host/interface.ts'
+import { readOwnAddresses } from '../../../host/interface.ts'
 import { type LinkInfo, readLink, showJson } from '../../../host/ip.ts'
 import { askTunnelPort, probeTcp, type TcpProbeOptions, type UdpResponse } from '../../../host/probe/prober.ts'
 import { covers } from '../../../host/routes/policy-rules.ts'
@@ -137,6 +137,8 @@ export function networkProbes(view: NodeView): Probes {
   const hosts = new Set(peers.flatMap(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6]))
   // Policy rules may route the source address of the tunnel differently than the one that the kernel would choose.
   const sourceFor = (address: string) => (hosts.has(address) ? ownFor(address) : undefined)
+  // With many pods, each listing of the interfaces takes milliseconds.
+  const ownAddresses = memoizeLast(readOwnAddresses)
   return {
     connect: (address, options) => probeTcp(address, { ...options, source: sourceFor(address) }),
     echo: (address, options) =>
@@ -147,7 +149,7 @@ export function networkProbes(view: NodeView): Probes {
         return { result: 'not-checked', text: `the peer's pods were not tried: ${why}` }
       }),
     podAddress: async (family) => (await podAddresses(view)).find((address) => familyOf(address) === family) ?? null,
-    isOwnAddress: carriesAddress,
+    isOwnAddress: (address) => ownAddresses().has(formatAddress(address)),
     askTunnel: async (address, { packet: { destinationPort: port } }) => {
       const localAddress = ownFor(address)
       if (localAddress === undefined) return 'silent'

@@ -1,4 +1,6 @@
 // The commands whose cost may grow with the host, and how one run of them is measured.
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { attempt } from '../../src/host/command.ts'
 import { programOf } from '../../test/support/compat/releases.ts'
 import { clusterIp } from '../../test/support/firewall/service-rules.ts'
@@ -7,7 +9,9 @@ import { readUsage } from '../usage.ts'
 import { STATE_DIRECTORY } from './daemon.ts'
 import { ownPod, podOfPeer } from './host.ts'
 
-const LIMIT_MS = 180_000
+const LIMIT_MS = 600_000
+/** This command is measured until it says that it traces. */
+export const TRACE_START = 'trace --connections, start'
 const CNI_CONFIG = { cniVersion: '1.0.0', name: 'cbr0', type: 'flannel', dataDir: '/run/cni/flannel' }
 const CNI_SCRIPT = `export CNI_CONTAINERID=bench CNI_NETNS=/run/netns/bench CNI_IFNAME=eth0 CNI_PATH=/usr/lib/cni
   ip netns add bench
@@ -28,6 +32,7 @@ export const COMMANDS: Readonly<Record<string, (build: string) => string[]>> = {
   ping: ofNode('ping', numberedPeer(1).publicIp),
   why: ofNode('why', ownPod(1), podOfPeer(1), '--tcp=80'),
   'why, to a Service': ofNode('why', ownPod(1), clusterIp(50), '--tcp=80'),
+  [TRACE_START]: ofNode('trace', '--connections'),
   trace: ofNode('trace', '--for=1s'),
   'trace --connections': ofNode('trace', '--connections', '--for=1s'),
   'CNI ADD and DEL': (build) => {
@@ -36,8 +41,14 @@ export const COMMANDS: Readonly<Record<string, (build: string) => string[]>> = {
   },
 }
 
-/** The CPU time includes that of all child processes. @throws Error if the command fails */
-export async function measureCommand(argv: readonly string[]): Promise<{ cpuSeconds: number; seconds: number }> {
+interface Cost {
+  /** With that of all child processes. */
+  readonly cpuSeconds: number
+  readonly seconds: number
+}
+
+/** @throws Error if the command fails */
+export async function measureCommand(argv: readonly string[]): Promise<Cost> {
   const before = { cpuMs: readUsage(process.pid).cpuMs, ms: performance.now() }
   const { exitCode, stdout, stderr } = await attempt(argv, { timeoutMs: LIMIT_MS })
   if (exitCode !== 0) throw new Error(`${argv.join(' ')}: exit code ${exitCode}\n${stdout}${stderr}`)
@@ -45,4 +56,17 @@ export async function measureCommand(argv: readonly string[]): Promise<{ cpuSeco
     cpuSeconds: (readUsage(process.pid).cpuMs - before.cpuMs) / 1000,
     seconds: (performance.now() - before.ms) / 1000,
   }
+}
+
+/** Measures a command until its first message, and kills it then. */
+export async function measureStart([program = '', ...words]: readonly string[]): Promise<Cost> {
+  const startMs = performance.now()
+  const command = spawn(program, words, { stdio: ['ignore', 'ignore', 'pipe'] })
+  const exited = once(command, 'exit')
+  const [message] = await once(command.stderr, 'data')
+  const cost = { cpuSeconds: readUsage(command.pid!).cpuMs / 1000, seconds: (performance.now() - startMs) / 1000 }
+  command.kill('SIGKILL')
+  await exited
+  if (!String(message).startsWith('tracing')) throw new Error(String(message))
+  return cost
 }

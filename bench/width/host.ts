@@ -15,13 +15,14 @@ export interface HostSize {
   readonly connections: number
 }
 
-const USUAL = { pods: 25, peers: 50, services: 92, routes: 1000, connections: 13_000 }
+const EMPTY = { pods: 0, peers: 0, services: 0, routes: 0, connections: 0 }
 const LARGE = { pods: 250, peers: 500, services: 920, routes: 10_000, connections: 130_000 }
 export const HOSTS: Readonly<Record<string, HostSize>> = {
-  empty: { pods: 0, peers: 0, services: 0, routes: 0, connections: 0 },
-  usual: USUAL,
+  empty: EMPTY,
+  '30000-rules': { ...EMPTY, services: 2728 },
+  usual: { pods: 25, peers: 50, services: 92, routes: 1000, connections: 13_000 },
   large: LARGE,
-  '30000-rules': { ...LARGE, services: 2728 },
+  'large-30000-rules': { ...LARGE, services: 2728 },
 }
 
 export const STORE = '/run/store'
@@ -68,7 +69,7 @@ export async function buildHost(size: HostSize, restore: string): Promise<void> 
   for (const peer of numbers(size.peers)) addPeer(peer)
   addPods(size.pods)
   if (size.connections > 0) await addConnections(size.connections, restore)
-  const endpoint = (index: number) => podOfPeer((index % size.peers) + 1)
+  const endpoint = (index: number) => podOfPeer((index % Math.max(size.peers, 1)) + 1)
   if (size.services > 0) execFileSync(restore, { input: serviceRules({ ...size, podNetwork: NETWORK, endpoint }) })
 }
 
@@ -136,7 +137,7 @@ function addPods(pods: number): void {
   }
 }
 
-/** Each datagram to another address of loopback leaves an entry in conntrack. */
+/** Each datagram between two addresses of loopback leaves an entry in conntrack. None gets a reply. */
 async function addConnections(count: number, restore: string): Promise<void> {
   execFileSync(restore, { input: '*filter\n-A OUTPUT -m conntrack --ctstate NEW\nCOMMIT\n' })
   writeFileSync('/proc/sys/net/netfilter/nf_conntrack_udp_timeout', '86400')

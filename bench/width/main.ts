@@ -10,7 +10,7 @@ import { addSbinToPath } from '../../src/host/search-path.ts'
 import { LAST_RELEASE, outputOfBuild, RELEASE_BUILD } from '../../test/support/compat/releases.ts'
 import { median } from '../median.ts'
 import { ROUNDS, summary } from '../rounds.ts'
-import { COMMANDS, measureCommand } from './commands.ts'
+import { COMMANDS, measureCommand, measureStart, TRACE_START } from './commands.ts'
 import { STATE_DIRECTORY, startDaemon } from './daemon.ts'
 import { announceVtep, buildHost, HOSTS, type HostSize } from './host.ts'
 
@@ -39,7 +39,8 @@ async function measureBuild(build: string, size: HostSize, commands: readonly st
     const { node } = JSON.parse(readFileSync(`${STATE_DIRECTORY}/status.json`, 'utf8'))
     if (commands.length > 0) announceVtep(node.mac, size)
     for (const name of commands) {
-      const { cpuSeconds, seconds } = await measureCommand(COMMANDS[name]!(build))
+      const measure = name === TRACE_START ? measureStart : measureCommand
+      const { cpuSeconds, seconds } = await measure(COMMANDS[name]!(build))
       figures.set(`${name}, CPU s`, cpuSeconds)
       if (name.startsWith('doctor')) figures.set(`${name}, elapsed s`, seconds)
     }
@@ -51,10 +52,15 @@ async function measureBuild(build: string, size: HostSize, commands: readonly st
   return figures
 }
 
+/** The last release takes minutes to probe the 500 peers of the large host. */
+function isMeasured(command: string, host: string): boolean {
+  return command in COMMANDS && (command !== 'doctor --peers' || host === 'usual')
+}
+
 async function compareOn(host: string): Promise<void> {
   const size = HOSTS[host]!
   await buildHost(size, 'iptables-restore')
-  const commands = HOSTS_WITH_COMMANDS.includes(host) ? flags.command.filter((name) => name in COMMANDS) : []
+  const commands = HOSTS_WITH_COMMANDS.includes(host) ? flags.command.filter((name) => isMeasured(name, host)) : []
   const runs: Figures[][] = BUILDS.map(() => [])
   for (let round = 0; round < Number(flags.rounds); round++) {
     for (const [index, build] of BUILDS.entries()) runs[index]!.push(await measureBuild(build, size, commands))

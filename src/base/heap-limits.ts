@@ -21,7 +21,10 @@ const COMPILED_MS = 20_000
  * objects several times. The size of that space can only be limited on Node's command line, but its growth also later.
  */
 export function limitHeapGrowth(): void {
-  setFlagsFromString('--semi-space-growth-factor=1')
+  const stopGrowth = () => setFlagsFromString('--semi-space-growth-factor=1')
+  stopGrowth()
+  // V8 resets the flag when it sets up the heap of a worker. Large listings would then grow that space to 32 MB.
+  process.on('worker', (worker) => worker.once('online', stopGrowth))
   setTimeout(limitOldSpaceGrowth, START_MS).unref()
 }
 

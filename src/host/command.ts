@@ -6,6 +6,7 @@ import { existsSync } from 'node:fs'
 import { constants } from 'node:os'
 import { FlanneletteError } from '../base/errors.ts'
 import { memoizeLast } from '../base/memoize.ts'
+import { orNull } from '../base/or-null.ts'
 import type { Remedy } from '../base/remedy.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { installStep } from './packages.ts'
@@ -192,6 +193,9 @@ class BusyBoxAppletError extends MissingProgramError {
 
 /** Parses the JSON of iproute2 or nft, which copy most control characters of names and aliases without escaping them. */
 export function parseToolJson<T>(text: string): T {
+  // Most listings need no repair, and some are megabytes long.
+  const plain = orNull((): T => JSON.parse(text))
+  if (plain !== null) return plain
   const escaped = (character: string) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
   // Line feeds stand between values only. Older versions also write \' for an apostrophe, which JSON does not have.
   return JSON.parse(

@@ -1,8 +1,10 @@
 // The routes of all tables and the policy rules that select the tables: what decides which packets enter an overlay device,
 // and for which next hop.
+import type { Prefix } from '../../../dataplane/index.ts'
 import { namedFew } from '../../base/text.ts'
 import type { InNamespace } from '../command.ts'
 import { ipFamilies, type RouteInfo, showJson } from '../ip.ts'
+import { liesWithin } from './network-overlap.ts'
 import { type PolicyRule, readPolicyRules } from './policy-rules.ts'
 import { isOurRoute } from './route-entry.ts'
 import { LONG_LISTING, listFirstRoutes } from './route-listing.ts'
@@ -28,13 +30,18 @@ export interface HostRouting {
 const NAMED_ROUTES = 20
 
 /**
- * On a host with very many routes, only those into the device are read.
+ * Unless another program has a route into the device, only the routes inside the pod networks matter, and only they are kept. On
+ * a host with very many routes, only those into the device are read.
  * @throws FlanneletteError `host-command`
  */
-export async function readHostRouting(device: string, where: InNamespace = {}): Promise<HostRouting> {
+export async function readHostRouting(
+  device: string,
+  networks: readonly Prefix[],
+  where: InNamespace = {},
+): Promise<HostRouting> {
   const routes = await readRoutes(device, where)
-  const hasAdded = routes.some((route) => isAddedInto(device, route))
-  return { routes, rules: hasAdded ? await readPolicyRules(where) : [] }
+  if (routes.some((route) => isAddedInto(device, route))) return { routes, rules: await readPolicyRules(where) }
+  return { routes: routes.filter(({ dst }) => liesWithin(networks, dst)), rules: [] }
 }
 
 async function readRoutes(device: string, where: InNamespace): Promise<TableRoute[]> {
@@ -45,11 +52,10 @@ async function readRoutes(device: string, where: InNamespace): Promise<TableRout
     // With this filter `ip` omits the name of the device, and older versions omit multipath routes.
     const routes = isLarge ? await showJson<TableRoute>('ip', [...args, 'dev', device], where) : first.routes
     const everything = family === '-4' ? '0.0.0.0/0' : '::/0'
-    return routes.map((route) => ({
-      ...route,
-      ...(isLarge ? { dev: device } : {}),
-      dst: route.dst === 'default' ? everything : route.dst,
-    }))
+    return routes.map((route) => {
+      if (!isLarge && route.dst !== 'default') return route
+      return { ...route, ...(isLarge && { dev: device }), dst: route.dst === 'default' ? everything : route.dst }
+    })
   })
   return (await Promise.all(lists)).flat()
 }

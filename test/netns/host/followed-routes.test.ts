@@ -54,7 +54,7 @@ test('the table chooses the peer that the kernel chooses, or a condition is rais
   for (let round = 0; round < ROUNDS; round++) {
     const commands = randomHost(random)
     await batchEach('ip', commands, where)
-    const routing = await readHostRouting('flannel.1', where)
+    const routing = await readHostRouting('flannel.1', [IPV4_NETWORK.network], where)
     const { entries, additions, conditions } = planTable(PEERS, localVtep({ networks: [IPV4_NETWORK] }), routing)
     if (conditions.length > 0) continue
     const table = new ForwardingTable(encodeForwardingTable(entries, 1, undefined, additions))

@@ -16,7 +16,7 @@ export interface RouteTable {
   /** Routes of the main table into these networks. @throws FlanneletteError `host-command` */
   read(networks: readonly Prefix[]): Promise<readonly RouteInfo[]>
   /** Routes of all tables, and the rules that may lead packets into the device. @throws FlanneletteError `host-command` */
-  readAll(device: string): Promise<HostRouting>
+  readAll(device: string, networks: readonly Prefix[]): Promise<HostRouting>
   /** Runs every command of `ip`, even after a failure. @throws FlanneletteError `host-command` */
   apply(commands: readonly string[]): Promise<readonly BatchFailure[]>
   /**
@@ -37,7 +37,7 @@ export function routeTable(where: InNamespace = {}): RouteTable {
       })
       return (await Promise.all(lists)).flat()
     },
-    readAll: (device) => readHostRouting(device, where),
+    readAll: (device, networks) => readHostRouting(device, networks, where),
     apply: (commands) => batchEach('ip', commands, where),
     routesTo: async (addresses) => {
       const unique = [...new Set(addresses)]

@@ -30,6 +30,7 @@ export class TableSupervisor {
   readonly #policy: TablePolicy
   readonly #conditionLog: ConditionLog
   #routing = NO_ROUTING
+  #networks: readonly Prefix[] = []
   #followed: readonly Prefix[] = []
   /** `null` until the first peers are known. */
   #last: { readonly peers: readonly Lease[]; readonly local: TableOwner; readonly table: PlannedTable } | null = null
@@ -53,9 +54,10 @@ export class TableSupervisor {
   }
 
   /** Reads the routes. Never rejects: routes that cannot be read are taken to be as they were. */
-  async read(device: string): Promise<void> {
+  async read(device: string, networks: readonly Prefix[]): Promise<void> {
+    this.#networks = networks
     try {
-      this.#routing = await this.#tools.table.readAll(device)
+      this.#routing = await this.#tools.table.readAll(device, networks)
       const followed = followedDestinations(this.#routing, device)
       // A route that has replaced or hidden a new one during the read was not watched yet.
       if (!isDeepStrictEqual(followed, this.#followed)) this.#loop?.kick()
@@ -109,7 +111,7 @@ export class TableSupervisor {
 
   async #check(device: string, replaceTable: () => Promise<unknown>): Promise<CheckResult> {
     const before = this.#routing
-    await this.read(device)
+    await this.read(device, this.#networks)
     if (this.#last === null || isDeepStrictEqual(before, this.#routing))
       return this.#unreadable === null ? 'in-sync' : 'retry'
     const { peers, local, table } = this.#last

@@ -175,7 +175,13 @@ export class UserspaceBackend implements TunnelBackend {
     await this.#device.configure(node)
     if (this.#settings.tunnelGso !== 'off') started.tunnelGso = await this.#openTunnelGso(started)
     // The first table has the routes that the device has kept, so that a restart or takeover loses none of their packets.
-    const [maxSegments] = await Promise.all([this.#startWorkers(started, sockets), this.#table.read(node.deviceName)])
+    const [maxSegments] = await Promise.all([
+      this.#startWorkers(started, sockets),
+      this.#table.read(
+        node.deviceName,
+        node.networks.map(({ network }) => network),
+      ),
+    ])
     await this.#device.keep(node)
     const { receivesMerged, receiveBufferBytes } = sockets.receiving[0]!
     this.#log.info('dataplane-started', `userspace dataplane on ${node.deviceName}`, {

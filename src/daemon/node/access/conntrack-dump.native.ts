@@ -4,7 +4,7 @@ import { askKernel, attribute, ipAddressIn, NETLINK_NETFILTER } from '../../../h
 
 // The high byte of a message type is NFNL_SUBSYS_CTNETLINK.
 const IPCTNL_MSG_CT_GET = 0x0101
-const CTA = { original: 1, status: 3 } as const
+const CTA = { original: 1, status: 3, statusMask: 26 } as const
 const CTA_TUPLE = { addresses: 1, protocol: 2 } as const
 const CTA_IP = { v4Source: 1, v4Destination: 2, v6Source: 3, v6Destination: 4 } as const
 const CTA_PROTO = { number: 1, destinationPort: 3 } as const
@@ -22,15 +22,26 @@ export interface TrackedConnection {
   readonly isRedirected: boolean
 }
 
-/** Visits no connection without CAP_NET_ADMIN, or on a kernel without nf_conntrack_netlink. */
-export function dumpConnections(visit: (connection: TrackedConnection) => void): void {
-  const request = { protocol: NETLINK_NETFILTER, type: IPCTNL_MSG_CT_GET, header: new Uint8Array(4) }
+/**
+ * Visits no connection without CAP_NET_ADMIN, or on a kernel without nf_conntrack_netlink.
+ * @param needsReply true if connections without a reply do not matter. Since Linux 5.15 the kernel leaves those out, and
+ * also those that NAT has redirected.
+ */
+export function dumpConnections(needsReply: boolean, visit: (connection: TrackedConnection) => void): void {
+  const wanted = needsReply ? IPS_SEEN_REPLY : 0
+  const attributes = { [CTA.status]: bigEndian(wanted), [CTA.statusMask]: bigEndian(wanted | IPS_DST_NAT) }
+  const request = { protocol: NETLINK_NETFILTER, type: IPCTNL_MSG_CT_GET, header: new Uint8Array(4), attributes }
   try {
-    for (const { attributes } of askKernel(request)) visit(connectionIn(attributes))
+    for (const reply of askKernel(request)) visit(connectionIn(reply.attributes))
   } catch (error) {
     // Only a refusal of the kernel has a code.
     if ((error as NodeJS.ErrnoException).code === undefined) throw error
   }
+}
+
+/** Netfilter takes its numbers in network byte order. */
+function bigEndian(word: number): number {
+  return Buffer.from(Int32Array.of(word).buffer).readInt32BE()
 }
 
 function connectionIn(message: Buffer): TrackedConnection {

@@ -94,7 +94,7 @@ async function findCutOff(plan: PlannedStart, { options, hasKernelTunnel }: Clie
   if (subnets.length === 0 && !hasPodAddress) return found
   // Without koffi the table cannot be read, which is no reason to refuse a start.
   const conntrack = await import('./conntrack-dump.native.ts').catch(() => null)
-  conntrack?.dumpConnections((connection) => {
+  conntrack?.dumpConnections(!checksTunnel, (connection) => {
     const { source, destination, hasReply, isRedirected } = connection
     const isFromPod = isIn(networks, source)
     if (isOfNode(source) || isRedirected) return

@@ -44,18 +44,21 @@ export async function saveLegacyTables(family: IpFamily, reading: Reading): Prom
   throw programFailure([`${NETFILTER_NAMES[family]}tables-legacy-save`], { exitCode: 0, stdout: '', stderr })
 }
 
-/** The legacy variant reads only whole tables. Its table `nat` cannot drop a packet. */
+/**
+ * The legacy variant loads only whole tables, and its table `nat` cannot drop a packet. Unlike iptables-save, `-S` waits for the
+ * lock, so two programs of a service never hold a large table at the same time.
+ */
 async function saveSmallTables(family: IpFamily, tables: readonly string[], reading: Reading): Promise<SavedChain[]> {
   const program = await programOfVariant(family, 'legacy')
   const saved: SavedChain[] = []
   for (const table of tables) {
-    const argv = [`${program}-save`, '-t', table]
+    const argv = [program, '-w', '-t', table, '-S']
     const result = await attempt(argv, { maxOutput: MAX_LISTING_CHARACTERS })
     const isTooLarge = result.stdout.length > MAX_LISTING_CHARACTERS
     if (isTooLarge && table !== 'nat') reading.onTooLarge(`${table} of ${program}`)
     if (isTooLarge) continue
     if (result.exitCode !== 0) throw programFailure(argv, result)
-    saved.push(...parseIptablesSave(result.stdout, program, family))
+    saved.push(...parseIptablesSave(result.stdout, program, family, table))
   }
   return saved
 }

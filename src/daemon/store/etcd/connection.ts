@@ -49,7 +49,8 @@ export class EtcdConnection implements EtcdCalls {
     this.#endpoints = listEndpoints()
     this.#options = options
     this.#log = log
-    if (options.endpoints[0]?.startsWith('https:')) readTlsMaterial(options)
+    // The operator has not chosen the files of `init` and `join`, so their faults are those of a connection.
+    if (options.endpoints[0]?.startsWith('https:') && options.setupRole === undefined) readTlsMaterial(options)
   }
 
   get lastEndpoint(): string | undefined {

@@ -22,7 +22,8 @@ type TlsFiles = Pick<EtcdOptions, 'keyFile' | 'certFile' | 'caFile' | 'pem' | 's
 /**
  * Reads the files again for each connection, since certificates are renewed in place. They are checked here, since an
  * error inside TLS would contain neither flag nor file.
- * @throws FlanneletteError `usage` when a given file cannot be read, or key and certificate are not a pair; `input-too-large`
+ * @throws FlanneletteError `usage` when a given file cannot be read, or key and certificate are not a pair; `input-too-large`;
+ * `store-unreadable` for such a pair on a node of `init` or `join`
  */
 export function readTlsMaterial({ keyFile, certFile, caFile, pem, setupRole }: TlsFiles): TlsMaterial {
   if (pem !== undefined) return pem
@@ -32,10 +33,9 @@ export function readTlsMaterial({ keyFile, certFile, caFile, pem, setupRole }: T
   const cert = readCertificates(certFile, '--etcd-certfile')
   if (new X509Certificate(cert).checkPrivateKey(parseKey(key, keyFile))) return { ca, key, cert }
   const message = `--etcd-keyfile ${keyFile} is not the key of the certificate in --etcd-certfile ${certFile}`
-  throw usageError(
-    message,
-    setupRole === undefined ? 'Use the key that belongs to this certificate.' : WRITE_TLS_FILES[setupRole],
-  )
+  if (setupRole === undefined) throw usageError(message, 'Use the key that belongs to this certificate.')
+  // A power cut during `init` or `join` leaves such a pair. The node goes on forwarding, as it does without its store.
+  throw new FlanneletteError('store-unreadable', message, { remedy: WRITE_TLS_FILES[setupRole], retryable: true })
 }
 
 function readCertificates(path: string, flag: string): string {

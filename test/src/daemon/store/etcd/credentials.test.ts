@@ -1,9 +1,12 @@
 // TLS files are checked before a connection is made; an error names flag and file.
 // @module-tag openssl
+
 import { createPrivateKey } from 'node:crypto'
 import { copyFileSync, cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { beforeAll, expect, test } from 'vitest'
+import { silentLog } from '../../../../../src/base/log.ts'
+import { EtcdConnection } from '../../../../../src/daemon/store/etcd/connection.ts'
 import { readTlsMaterial } from '../../../../../src/daemon/store/etcd/credentials.ts'
 import { makeCertificates } from '../../../../support/etcd/certificates.ts'
 import { etcdOptionsFor } from '../../../../support/etcd/etcd-harness.ts'
@@ -86,4 +89,14 @@ test('a key with a passphrase is named', () => {
 test('a file without an end is refused at the limit', () => {
   const { cert, key } = files().client
   expect(() => read('/dev/zero', cert, key)).toThrow(/^\/dev\/zero has more than 4 MiB/)
+})
+
+test('on a node of join, the key of another certificate only keeps the store away', async () => {
+  const { client, unknown } = files()
+  const tls = { caFile: client.ca, certFile: client.cert, keyFile: unknown.key, setupRole: 'joined' } as const
+  const connection = new EtcdConnection({ ...etcdOptionsFor(['https://127.0.0.1:1'], '/x'), ...tls }, silentLog)
+  await expect(connection.range({ from: '/x', to: null })).rejects.toMatchObject({
+    code: 'store-unreadable',
+    retryable: true,
+  })
 })

@@ -256,7 +256,8 @@ export class HostSetup implements SetupRun {
 
   /** Makes the store of `init` that of the node. */
   useStore({ endpoints, caPem, certPem, keyPem, username, password }: NodeAccess): void {
-    this.useEndpoints(endpoints)
+    // Until the options are saved, the daemon has its old login, with which that store would take it for a removed host.
+    this.useEndpoints(endpoints, [])
     this.options.set({
       'etcd-cafile': CA_FILE,
       'etcd-certfile': NODE_TLS_FILES.cert,
@@ -270,10 +271,10 @@ export class HostSetup implements SetupRun {
   }
 
   /** Gives the node verified endpoints of its store. It keeps its state, which names the previous ones. */
-  useEndpoints(endpoints: readonly string[]): void {
+  useEndpoints(endpoints: readonly string[], members = endpoints): void {
     if (this.isRepeated) {
       const { etcd, stateDirectory } = this.options.run
-      if (isDirectory(stateDirectory)) new KnownMembers(stateDirectory).replaceEndpoints(etcd.endpoints, endpoints)
+      if (isDirectory(stateDirectory)) new KnownMembers(stateDirectory).replaceEndpoints(etcd.endpoints, endpoints, members)
     }
     this.options.set({ 'etcd-endpoints': endpoints.join(',') })
   }

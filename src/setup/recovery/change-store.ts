@@ -113,7 +113,7 @@ export async function restartWithStore(
     setup.useStore(access)
     // Surviving members of the old store would make the running daemon write both files again.
     await setup.stopNode()
-    members.write({ members: access.endpoints })
+    members.write({ members: [] })
     acceptConfig(config, stateDirectory)
     return await setup.startNode()
   } catch (error) {

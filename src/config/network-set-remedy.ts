@@ -8,7 +8,10 @@ import { type Command, type Remedy, sh, step, steps } from '../base/remedy.ts'
 export function withNetworkSet(remedy: Remedy, ...assignments: readonly (string | Command)[]): Remedy {
   return steps(
     remedy,
-    step('If the store is etcd, this command changes the config.', sh`flannelette network set ${assignments}`),
+    step(
+      'If the store is etcd, this command changes the config. In a network of init, run it on the first host.',
+      sh`flannelette network set ${assignments}`,
+    ),
   )
 }
 

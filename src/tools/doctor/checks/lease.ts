@@ -2,7 +2,7 @@
 
 import { containsPrefix, formatPrefix, parseIpPrefix, samePrefix } from '../../../../dataplane/index.ts'
 import { Command, FIRST_HOST, placeholder, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
-import { nameOperand, pathOperand } from '../../../base/shell-command.ts'
+import { linkOperand, nameOperand, pathOperand } from '../../../base/shell-command.ts'
 import { formatSpan, sanitize } from '../../../base/text.ts'
 import { DEFAULT_ENVIRONMENT_FILE } from '../../../config/flag-table.ts'
 import { linkWithAddress } from '../../../host/links.ts'
@@ -46,7 +46,7 @@ export const LEASE_CHECKS: readonly Check[] = [
   { id: 'subnet-file', evaluate: subnetFile },
 ]
 
-function store({ view }: Facts): Finding[] {
+function store({ view, survey }: Facts): Finding[] {
   if (view.status === null || !view.alive) return []
   const { store, lease: own, conditions = [] } = view.status
   const ofStore = conditions.filter(({ about }) => about === 'store')
@@ -56,9 +56,21 @@ function store({ view }: Facts): Finding[] {
   const message = `the store is ${outageInWords(view.status)}; ${then}`
   const remedy =
     conditions.find(({ code }) => code === 'node-removed')?.remedy ??
+    smallPathRemedy(store.name, survey) ??
     ofStore[0]?.remedy ??
     'Check that the store (etcd or the Kubernetes API server) is running, and that this host can reach it. The daemon reconnects by itself.'
   return [{ ...warning(message, remedy), ...effectOfWaiting(view.status) }]
+}
+
+/** `Backend.MTU` shrinks only the packets of the tunnel, so the store's own connection stalls on such a path. */
+function smallPathRemedy(storeName: string, survey: Facts['survey']): Remedy | undefined {
+  const report = survey?.reports.find(({ row }) => storeName.includes(`//${row.publicIp}:`))
+  const bytes = report?.steps.find(({ pathMtuBytes }) => pathMtuBytes !== undefined)?.pathMtuBytes
+  if (bytes === undefined) return undefined
+  return step(
+    `The store's host answers, but the path to it carries only ${bytes} bytes. Lower the MTU of this host's interface.`,
+    sh`ip link set ${linkOperand(survey!.local.underlayInterface)} mtu ${bytes}`,
+  )
 }
 
 /** While a start waits for the store, the finding about the daemon has the cause and the remedy. */

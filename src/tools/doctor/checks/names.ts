@@ -3,6 +3,7 @@
 import { type Command, prefixed, sh, step, steps } from '../../../base/remedy.ts'
 import { namedFew, pluralize, sanitize } from '../../../base/text.ts'
 import { installRemedy } from '../../../host/command.ts'
+import { covers } from '../../../host/routes/policy-rules.ts'
 import { groupBy } from '../../../names/name-plan.ts'
 import type { ReportedName } from '../../../names/name-report.ts'
 import { PROBE_ADDRESS, SHARED_DOMAIN } from '../../../names/stable-range.ts'
@@ -46,8 +47,11 @@ export function nameServers(facts: Pick<Facts, 'names' | 'engine' | 'links' | 'v
   return all.length > 0 ? all : [ok('the name server of the containers responds')]
 }
 
-/** A firewall may explain such a finding. */
-const ofFailedQuery = (finding: Finding): Finding => ({ ...finding, causes: ['pods-dns'] })
+/** Whatever cuts a container off from its node also stops its queries. */
+const ofFailedQuery = (finding: Finding): Finding => ({
+  ...finding,
+  causes: ['pods-dns', 'bridge-ports', 'bridge-address', 'route-lookup'],
+})
 
 /** Another program may respond on port 53 while the service is away, so a response alone proves nothing. */
 function serviceFault(service: ServiceFacts, isEnabled: boolean): Finding | null {
@@ -147,8 +151,8 @@ function clientFinding(question: Question, service: ServiceFacts): Finding | nul
 }
 
 /** Hosts often run containers of one name, such as an agent, that no client looks up. So only a name in use gets a warning. */
-export function sharedNames({ names }: Pick<Facts, 'names'>): Finding[] {
-  const all = names?.service?.report?.names ?? []
+export function sharedNames(facts: Facts): Finding[] {
+  const all = facts.names?.service?.report?.names ?? []
   const isInUse = ({ stableAddress }: ReportedName) => stableAddress !== null
   const groups = (list: readonly ReportedName[], keyOf: (name: ReportedName) => unknown) =>
     [...groupBy(list, (each) => JSON.stringify(keyOf(each))).values()].map((group) => ({
@@ -158,7 +162,11 @@ export function sharedNames({ names }: Pick<Facts, 'names'>): Finding[] {
   const unreachable = all.filter((each) => isInUse(each) && each.owner?.responds === false)
   const silent = groups(unreachable, ({ owner }) => owner).map(({ first, names }) => {
     const { cause, remedy } = silentOwnerFault(names, first.owner!)
-    return warning(cause, remedy)
+    const isEffect = [...answersBy('subnet', facts)].some(
+      ([subnet, responds]) => !responds && covers(subnet, first.owner!.address),
+    )
+    // Other checks report a peer that is silent altogether, and removing it is no cure for a broken path.
+    return isEffect ? shownNote(cause) : warning(cause, remedy)
   })
   const isBroken = (each: ReportedName) => each.owner === null && isInUse(each)
   const contested = all

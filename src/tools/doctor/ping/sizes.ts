@@ -99,8 +99,10 @@ export function evaluateTunnelSizes(
       const next = smallPathRemedy(tunnel, local, largest + overheadBytes)
       return outcome('warning', `${text}; pods learn the limit by ICMP and adapt`, next)
     }
-    if (isPathSmaller)
-      return outcome('bad', text, steps(smallPathRemedy(tunnel, local, path), icmpRemedy(tunnel, local)))
+    if (isPathSmaller) {
+      const next = steps(smallPathRemedy(tunnel, local, path), icmpRemedy(tunnel, local))
+      return { ...outcome('bad', text, next), pathMtuBytes: path }
+    }
     const next =
       largest === 0
         ? step(
@@ -120,7 +122,10 @@ export function evaluateTunnelSizes(
   if (isPathSmaller) {
     const where = tunnel.underlayFamily === 'ipv6' ? 'before they leave' : 'on the path'
     const next = smallPathRemedy(tunnel, local, path)
-    return outcome('warning', `${text} of ${whole}: large packets are fragmented ${where}`, next)
+    return {
+      ...outcome('warning', `${text} of ${whole}: large packets are fragmented ${where}`, next),
+      pathMtuBytes: path,
+    }
   }
   return outcome('good', text)
 }

@@ -33,6 +33,8 @@ export interface StepVerdict {
   readonly obstacle?: 'judged' | 'traced'
   /** Present if some probes pass and others do not. */
   readonly loss?: PacketLoss
+  /** Present for the step `sizes` if the underlay passes only smaller packets than its interface sends. */
+  readonly pathMtuBytes?: number
   /** Present for the step `sizes` if the test of batches has reached a verdict. */
   readonly batches?: 'arrive' | 'lost'
   /** Set for the step `pod-side` if pings reach the peer's pods, and no TCP port that was tried. */

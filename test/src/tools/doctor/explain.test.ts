@@ -93,3 +93,16 @@ test('a check that fails on a damaged status has not passed, and the others stil
     'error ip-forward',
   ])
 })
+
+test('a store behind a path that loses large packets is not taken for lost', () => {
+  const survey = briefSurvey(peerRow(2))
+  const reports = survey.reports.map((report) => ({
+    ...report,
+    steps: [{ name: 'sizes', verdict: 'warning', pathMtuBytes: 1406 }],
+  }))
+  const store = { ...HEALTHY.store, name: 'etcd:https://192.0.2.2:2479/x', reachable: false }
+  const finding = problems(withStatus({ store }, { survey: { ...survey, reports } })).find(
+    ({ check }) => check === 'store',
+  )
+  expect(String(finding!.remedy)).toContain('ip link set eth0 mtu 1406')
+})

@@ -1,4 +1,5 @@
 // What doctor says about name servers, copies of flannelette-names, and names that Compose projects share.
+
 import { expect, test } from 'vitest'
 import { DOCKER } from '../../../../../src/host/container-engine.ts'
 import { containerOf } from '../../../../../src/names/containers.ts'
@@ -15,6 +16,7 @@ import {
 import { POD_CHECKS } from '../../../../../src/tools/doctor/checks/pods.ts'
 import type { Facts } from '../../../../../src/tools/doctor/facts.ts'
 import type { NameFacts, ServiceFacts } from '../../../../../src/tools/doctor/read-names.ts'
+import { briefSurvey, peerRow } from '../../../../support/commands/doctor-facts.ts'
 import { commandsOfSteps, remedyWithCommands } from '../../../../support/commands/remedy-steps.ts'
 import { type ContainerPlan, inspected, replicaOf } from '../../../../support/names/inspected.ts'
 
@@ -187,4 +189,11 @@ test('the remedy for a copy starts the packaged service only in place of an enab
   const reenable = 'systemctl reenable flannelette-names && systemctl restart flannelette-names'
   expect(remedies([UNIT], true)).toEqual([remedyWithCommands(`rm ${UNIT}`, reenable)])
   expect(remedies([UNIT], false)).toEqual([remedyWithCommands(`rm ${UNIT}`, 'systemctl daemon-reload')])
+})
+
+test('the names of a peer that is silent altogether are no reason to remove it', () => {
+  const owner = { ...hostNamed('two', false), address: '10.244.2.0' }
+  const facts = factsWith({ report: { ...REPORT, names: [{ ...DB, ...IN_USE, owner }] } })
+  const survey = briefSurvey(peerRow(2, { vtepMs: null }))
+  expect(sharedNames({ ...facts, survey })).toMatchObject([{ severity: 'note', remedy: null }])
 })

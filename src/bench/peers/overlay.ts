@@ -64,9 +64,9 @@ export const NEBULA: PeerOverlay = {
     const config = {
       pki: { ca: file('ca.crt'), cert: file(`${name}.crt`), key: file(`${name}.key`) },
       static_host_map: { [via]: [`${other.underlayAddress}:${PEER_PORT}`] },
-      // The buffer sizes are those that Nebula's example suggests.
-      listen: { host: '0.0.0.0', port: PEER_PORT, read_buffer: 10 << 20, write_buffer: 10 << 20 },
-      tun: { dev: 'nebula1', mtu, unsafe_routes: [{ route: other.subnet, via, mtu }] },
+      // The buffer sizes are those that Nebula's example suggests. Releases without offloads ignore their two settings.
+      listen: { host: '0.0.0.0', port: PEER_PORT, read_buffer: 10 << 20, write_buffer: 10 << 20, udp_offloads: true },
+      tun: { dev: 'nebula1', mtu, use_offloads: true, unsafe_routes: [{ route: other.subnet, via, mtu }] },
       firewall: { inbound: any, outbound: any },
     }
     writeFileSync(file(`${name}.yml`), JSON.stringify(config))

@@ -4,6 +4,7 @@ import { sharedMemory } from '../memory/shared-memory.ts'
 /** The shared memory, and the number of the worker that gets it. It survives the transfer to a thread. */
 export interface SharedSends {
   readonly worker: number
+  readonly workers: number
   /** For each shared socket, in the cells of {@link SOCKET}. */
   readonly sockets: Int32Array
   /** One cell: the bytes that the card has sent for all workers, modulo 2^32. */
@@ -36,5 +37,5 @@ export function sharedSendsOf(workers: number, sockets: number): SharedSends[] {
     heldMs: times(workers),
     heldFlows: integers(workers),
   }
-  return Array.from({ length: workers }, (_, worker) => ({ ...shared, worker }))
+  return Array.from({ length: workers }, (_, worker) => ({ ...shared, worker, workers }))
 }

@@ -67,7 +67,9 @@ export class Card {
   /** The workers that compete for the card, this one included, and their waiting flows, at least one for each peer. */
   #workers = 1
   #flows = 1
-  /** True if a peer has a limit, and the card's FIFO is slow all the same. */
+  /** True if bytes have recently left for a peer with a limit. */
+  #isMoving = false
+  /** True if the card's FIFO moves, but is slow in spite of the limits. */
   #isBackedUp = false
 
   /** Without `queues` the card always has room. `clock` has the time of the turn. */
@@ -100,7 +102,8 @@ export class Card {
     const queues = this.#queues
     queues.nowMs = this.#clock.nowMs
     queues.refresh()
-    this.#isBackedUp = this.isLimiting && queues.bytes > 0 && queues.nowMs - queues.oldestMs >= SLOW_MS
+    this.#isBackedUp = this.#isMoving && queues.bytes > 0 && queues.nowMs - queues.oldestMs >= SLOW_MS
+    this.#isMoving = false
     this.isLimiting = false
     this.backlog.sharedRoom = MAX_SEND_QUEUE_BYTES
     if (this.#activeCount > 0) {
@@ -163,6 +166,7 @@ export class Card {
       isHolding ||= isLimitHolding
       isSlow ||= isLimitHolding && queue.bytes > 0 && nowMs - queue.oldestMs >= SLOW_MS
       rate.update(queue, peer.isHeld)
+      this.#isMoving ||= rate.isWorthKeeping
       if (rate.isKnown) ownDrainedBytes += queue.drainedBytes
       queue.drainedBytes = 0
       queue.isGuess = false
@@ -195,7 +199,8 @@ export class Card {
     const { lane, queue, rate } = peer
     // Behind a long queue, a measurement would come too late.
     if (!rate.isKnown && this.#isBackedUp) rate.bytesPerMs = 0
-    const baseBytes = (BASE_BYTES * Math.max(lane.flows, 1)) / this.#flows
+    const flows = Math.max(lane.flows, 1)
+    const baseBytes = (BASE_BYTES * flows) / this.#flows
     const shortBytes = this.#depth.factor * (baseBytes + this.#depth.milliseconds * rate.bytesPerMs)
     const limitBytes = this.#otherTraffic.liftsLimits
       ? MAX_SEND_QUEUE_BYTES
@@ -207,14 +212,10 @@ export class Card {
     else lane.room = room < portion ? 0 : portion
     peer.hasMoreRoom = room - Math.max(lane.room, FRAME_BYTES) >= portion
     lane.sparseRoom = room + Math.max(limitBytes, 2 * FRAME_BYTES)
-    // So neither sparse flows nor other peers can starve a lane, and its frame may overtake bytes that are stuck.
+    // A lane may always have one frame below the sockets. So nothing starves it, and the frame can overtake bytes that are stuck.
     const hasLastReleaseLeft = queue.bytes === 0 || queue.oldestMs > lane.releasedMs
     lane.leastRoom = hasLastReleaseLeft ? LARGE_PACKET_BYTES : 0
-    const quantumBytes = Math.min(
-      shortBytes / PORTIONS,
-      (ROUND_MS * rate.bytesPerMs) / Math.max(lane.flows, 1),
-      QUANTUM_BYTES,
-    )
+    const quantumBytes = Math.min(shortBytes / PORTIONS, (ROUND_MS * rate.bytesPerMs) / flows, QUANTUM_BYTES)
     lane.quantumBytes = Math.max(Math.ceil(quantumBytes), FRAME_BYTES)
     lane.needsWholeWindows = this.#otherTraffic.isSuspected
     if (!peer.isHeld && room > 0) lane.refill()
@@ -222,10 +223,10 @@ export class Card {
   }
 
   #countCompetitors(): void {
-    const { heldMs, heldFlows, worker } = this.#queues.shared
+    const { heldMs, heldFlows, worker, workers } = this.#queues.shared
     this.#workers = 1
     this.#flows = Math.max(this.backlog.waitingFlows, this.#activeCount)
-    for (let other = 0; other < heldMs.length; other++) {
+    for (let other = 0; other < workers; other++) {
       if (other === worker || this.#clock.nowMs - heldMs[other]! >= HOLDING_MS) continue
       this.#workers += 1
       this.#flows += heldFlows[other]!

@@ -121,7 +121,9 @@ export class Outbound {
     this.#sharesSourcePort = settings.sharesSourcePort === true
     this.#hasher = new FlowHasher(memory.view)
     const { senders = 1 } = socket
-    this.#ports = settings.adaptiveSourcePorts && senders > 2 ? new SourcePorts(memory.view, senders, activity) : null
+    const shared = socket.queues?.shared
+    const isAdaptive = settings.adaptiveSourcePorts && senders > 2
+    this.#ports = isAdaptive ? new SourcePorts(memory.view, senders, activity, shared?.worker, shared?.workers) : null
     this.requests = options.countsRequests === false ? null : new RequestCounter()
     this.#sender = new BatchSender(options, (batch) => this.#onSent(batch))
     this.#frames = new OutboundFrames(options, this.#packet, this.#sender)

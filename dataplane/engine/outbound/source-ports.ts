@@ -12,6 +12,8 @@ import { type CachedClock, ConnectionTable } from './connection-table.ts'
 /** The parts of the pool, in this order. Other protocols have the rest, so a flood of UDP shares no port with TCP or a ping. */
 const TCP_SHARE = 1 / 2
 const ICMP_SHARE = 1 / 16
+/** A worker needs so many ports of TCP to move a connection to another path. */
+const MIN_OWN_PORTS = 8
 
 export class SourcePorts {
   /** True if the flow of the last packet has changed its port. Its earlier packets must be sent first. */
@@ -22,19 +24,23 @@ export class SourcePorts {
   readonly #count: number
   readonly #tcpPorts: number
   readonly #icmpPorts: number
+  /** The distance between two of this worker's ports of TCP. */
+  readonly #stride: number
   readonly #connections: ConnectionTable
   #common: number
   #lastGiven: number
 
-  /** `count` is the number of ports, 3 to 256. */
-  constructor(view: DataView, count: number, clock: CachedClock) {
+  /** `count` is the number of ports, 3 to 256. `worker` is one of so many `workers` that share them. */
+  constructor(view: DataView, count: number, clock: CachedClock, worker = 0, workers = 1) {
     this.#view = view
     this.#count = count
     this.#tcpPorts = Math.floor(count * TCP_SHARE)
     this.#icmpPorts = Math.ceil(count * ICMP_SHARE)
     this.#connections = new ConnectionTable(view, clock)
-    // The workers of a node must not give out the same ports in the same order.
-    this.#common = Math.floor(Math.random() * this.#tcpPorts)
+    // The queues of two peers are hard to tell apart on one socket, so the workers give out different ports.
+    this.#stride = Math.max(Math.min(workers, Math.floor(this.#tcpPorts / MIN_OWN_PORTS)), 1)
+    const row = Math.floor(Math.random() * Math.floor(this.#tcpPorts / this.#stride))
+    this.#common = row * this.#stride + (worker % this.#stride)
     this.#lastGiven = this.#common
   }
 
@@ -79,8 +85,12 @@ export class SourcePorts {
 
   /** Returns the port of TCP that was given out longest ago. */
   #nextPort(): number {
-    this.#lastGiven = (this.#lastGiven + 1) % this.#tcpPorts
-    if (this.#lastGiven === this.#common) this.#lastGiven = (this.#lastGiven + 1) % this.#tcpPorts
+    this.#lastGiven = this.#portAfter(this.#lastGiven)
+    if (this.#lastGiven === this.#common) this.#lastGiven = this.#portAfter(this.#lastGiven)
     return this.#lastGiven
+  }
+
+  #portAfter(port: number): number {
+    return port + this.#stride < this.#tcpPorts ? port + this.#stride : port % this.#stride
   }
 }

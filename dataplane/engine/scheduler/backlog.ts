@@ -8,9 +8,9 @@
 //
 // 1. A flow whose packets wait for TARGET_MS gets a congestion signal. So does a long flow when memory runs low.
 // 2. Datagrams may ignore signals. If their queue still grows when a FIFO would long have delivered a burst, they are a flood, and
-//    those that have waited for TARGET_MS are dropped.
+//    those that the card has kept waiting for TARGET_MS are dropped.
 // 3. When the memory is full, the longest flow loses packets. If only the worker is too slow, it stops reading instead, and the
-//    packets wait in the kernel, unless the longest flow is a flood.
+//    packets wait in the kernel, unless the longest flow has been sending datagrams too fast for TARGET_MS.
 //
 // A worker empties its backlog before it stops, changes its MTU, or hands over to a successor.
 import { MAX_SEND_QUEUE_BYTES } from '../../driver/send-queues.ts'
@@ -275,7 +275,8 @@ export class Backlog {
   #check(flow: Flow): Flow {
     const { nowMs } = this.#clock
     const waitedMs = nowMs - this.#view.getFloat64(flow.firstRecord + RECORD.arrivalMs, true)
-    if (waitedMs >= TARGET_MS && nowMs < flow.floodsUntilMs && flow.firstRecord !== flow.lastRecord) {
+    const isFlood = nowMs < flow.floodsUntilMs && flow.firstRecord !== flow.lastRecord
+    if (isFlood && waitedMs >= TARGET_MS && this.hasWaitedForCard(flow)) {
       flow.floodsUntilMs = nowMs + FLOOD_MS
       return this.#toDrop(flow)
     }

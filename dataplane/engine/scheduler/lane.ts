@@ -68,9 +68,9 @@ export class Lane {
     return this.newFlows.length + this.oldFlows.length
   }
 
-  /** Gives all sparse flows their full credit. */
+  /** Gives the sparse flows credit for a turn with room to spare. Beside waiting flows it is little, or a download would overtake them. */
   refill(): void {
-    this.#share += QUANTUM_BYTES
+    this.#share += this.flows === 0 ? QUANTUM_BYTES : INITIAL_WINDOW_BYTES
   }
 
   /** Returns whether a packet of `bytes` need not wait, and charges it to its flow if so. */

@@ -1,6 +1,9 @@
 // The source ports of flows, on an engine in memory with a virtual clock.
 import { describe, expect, test } from 'vitest'
+import { InnerPacket } from '../../../../dataplane/engine/inner/inner-packet.ts'
+import { SourcePorts } from '../../../../dataplane/engine/outbound/source-ports.ts'
 import { FLAG_ACK, FLAG_FIN, FLAG_PSH, FLAG_SYN, PROBE_PORT } from '../../../../dataplane/wire/tcp.ts'
+import { HEADER_LEN } from '../../../../dataplane/wire/virtio-net.ts'
 import { enginePair, entriesFor, NODE_B } from '../../../support/engine/engine-pair.ts'
 import {
   countingBytes,
@@ -210,4 +213,24 @@ test.for([1, 2, 3, 4, 16, 256])('a pool of %i ports is not exceeded', (count) =>
   const { portsOf, open } = sender('kernel', count)
   const used = portsOf(PING, ...flows(900, datagram), ...flows(20, open).map(({ superPacket }) => superPacket()))
   expect(Math.max(...used)).toBe(count - 1)
+})
+
+test.for([2, 3, 8])('%i workers give their transfers different ports, and use all 64 of TCP', (workers) => {
+  const portsOf = (worker) => {
+    const packet = new InnerPacket()
+    const bytes = new Uint8Array(2000)
+    const ports = new SourcePorts(viewOf(bytes), PORTS, { nowMs: 1 }, worker, workers)
+    const choose = (read, hash) => {
+      bytes.set(read)
+      packet.read(viewOf(bytes), HEADER_LEN, read.length - HEADER_LEN)
+      return ports.choose(packet, hash, false)
+    }
+    const used = flows(64, (port) => {
+      const { syn, fullSegment } = connection(port)
+      return [choose(syn(), 8 * port), choose(fullSegment(), 8 * port)]
+    })
+    return [...new Set(used.flat())]
+  }
+  const all = Array.from({ length: workers }, (_, worker) => portsOf(worker)).flat()
+  expect(all.toSorted((one, other) => one - other)).toEqual([...Array(64).keys()])
 })

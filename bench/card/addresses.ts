@@ -7,3 +7,5 @@ export const POD_ADDRESS = '10.244.1.2'
 export const underlayOf = (peer: number): string => `192.0.2.${peer + 2}`
 export const subnetOf = (peer: number): string => `10.244.${peer + 2}.0`
 export const macOf = (peer: number): string => `02:00:00:00:00:${(peer + 2).toString(16).padStart(2, '0')}`
+/** The MAC of the one card that all peers share. */
+export const PEERS_MAC = macOf(MAX_PEERS)

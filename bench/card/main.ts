@@ -4,7 +4,7 @@
 //   --build NAME=CLONE[,FLAG…]  another contestant: a built clone, and flags for its daemon
 //   --only NAME,…               the contestants that run. Default: kernel, ours, two-workers, and each --build.
 //   --qdisc TEXT                the queue of the card. Default: "pfifo limit 1000". Repeat the option to measure several.
-//   --guest                     runs in a QEMU guest, whose kernel has fq_codel
+//   --guest                     runs each node in a QEMU guest, whose kernel has fq_codel
 //   --together                  runs the contestants at the same time, which is fair while the machine has CPU time to spare
 //   --rounds N, --seconds N     Default: 5 rounds, in which 8 s count after a lead of 4 s.
 import { join, resolve } from 'node:path'
@@ -12,14 +12,11 @@ import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { addSbinToPath } from '../../src/host/search-path.ts'
 import { ROUNDS, summary } from '../rounds.ts'
-import { runInGuest } from './guest.ts'
 import { LOADS, type Load, loadOf } from './loads.ts'
-import { type Contestant, Site } from './site.ts'
+import type { Contestant } from './node.ts'
+import { Site } from './site.ts'
 
 const MAIN = fileURLToPath(new URL('../../src/main.js', import.meta.url))
-/** The time in which the programs of a load start, and in which the transfers then fill the queues. */
-const START_MS = 1500
-const LEAD_MS = 4000
 
 const { values: options, positionals } = parseArgs({
   allowPositionals: true,
@@ -46,16 +43,14 @@ function contestants(): Contestant[] {
     { name: 'two-workers', main: MAIN, flags: ['--workers=2'] },
     ...builds,
   ]
-  return all.filter(({ name }) => options.only?.split(',').includes(name) ?? true)
+  return all
+    .filter(({ name }) => options.only?.split(',').includes(name) ?? true)
+    .map((one) => ({ ...one, isInGuest: options.guest === true }))
 }
 
 /** Returns the figures of each site. */
 async function round(sites: readonly Site[], load: Load, qdisc: string): Promise<Record<string, number>[]> {
-  const measure = (site: Site) => {
-    const startMs = Number(process.hrtime.bigint()) / 1e6 + START_MS
-    const fromMs = startMs + LEAD_MS
-    return site.measure({ ...load, startMs, fromMs, endMs: fromMs + 1000 * Number(options.seconds) }, qdisc.split(' '))
-  }
+  const measure = (site: Site) => site.measure(load, qdisc, 1000 * Number(options.seconds))
   if (options.together) return Promise.all(sites.map(measure))
   const figures = []
   for (const site of sites) figures.push(await measure(site))
@@ -87,5 +82,4 @@ async function measureAll(): Promise<void> {
 }
 
 addSbinToPath()
-if (options.guest) process.exitCode = await runInGuest(process.argv.filter((argument) => argument !== '--guest'))
-else await measureAll()
+await measureAll()

@@ -19,7 +19,8 @@ const CONTROL_TAP = 'tap-control'
 const CONTROL_OUTSIDE = '198.51.100.1'
 const CONTROL_GUEST = '198.51.100.2'
 const AGENT_PORT = 7100
-const FOLDER = join(ROOT, 'test/support/guests')
+/** A benchmark runs the built copy of this file, in dist/. */
+const FOLDER = join(ROOT.replace(/\/dist$/, ''), 'test/support/guests')
 const AGENT = [process.execPath, join(FOLDER, 'guest-agent.mjs'), CONTROL_GUEST, String(AGENT_PORT)]
 /** The client of the agent in the guest, which ends with its connection: bash connects, cat reads. */
 const CLIENT = `exec 3<>/dev/tcp/${CONTROL_GUEST}/${AGENT_PORT} && printf '%s\\n' "$1" >&3 && exec cat <&3`

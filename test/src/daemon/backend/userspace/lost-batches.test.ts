@@ -134,7 +134,7 @@ test('a peer that leaves takes its condition with it', async () => {
   expect(batches.condition).toBeNull()
 })
 
-test('without a verdict, timeouts lead to single datagrams, which are reported once they have helped twice', async () => {
+test('without a verdict, timeouts lead to single datagrams, and to a report when they return with the batches', async () => {
   const { batches, verdicts, upload } = watched()
   verdicts.set(PEER, 'unknown')
   await upload(5, (isBatched) => isBatched)

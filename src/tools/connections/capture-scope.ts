@@ -1,5 +1,5 @@
 // What the trace knows of a node while it captures: its addresses, and where its rules send a packet.
-import { parseIpAddress, parseIpPrefix } from '../../../dataplane/index.ts'
+import { parseIpAddress, parseIpPrefix, tcp } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { ownerOf } from '../../host/firewall/remedy/owners.ts'
 import { firewallVerdict } from '../../host/firewall/verdict/verdict.ts'
@@ -98,6 +98,11 @@ function beginsSubnet(address: string, subnet: string): boolean {
   return parseIpPrefix(`${address}/${length}`)?.address === parseIpAddress(address)
 }
 
+/** `doctor` and `ping` send these, also from another node. */
+function isProbe({ message, source, destination }: Observation): boolean {
+  return message.kind === 'tcp' && [source, destination].some(({ port }) => port === `${tcp.PROBE_PORT}`)
+}
+
 /** @param isFiltered the operator's filter selects the packets. It may hide those that NAT has changed. */
 export async function readCaptureScope(
   nodes: readonly ReadableNode[],
@@ -114,7 +119,7 @@ export async function readCaptureScope(
     usesDnsPort(packet) && isServer(packet.source) && isServer(packet.destination)
   return {
     includes(packet) {
-      if (!isFiltered && isOfNameServices(packet)) return false
+      if (!isFiltered && (isOfNameServices(packet) || isProbe(packet))) return false
       if (isFiltered || isPod(packet.source.host) || isPod(packet.destination.host)) return true
       return packet.direction === 'in' && packet.message.kind !== 'arp' && handlingOf(packet).isPublished
     },

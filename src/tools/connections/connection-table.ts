@@ -8,11 +8,11 @@ import {
   type ExchangeMessage,
   elapsedMs,
   hostAndPort,
+  isForSharedName,
   isSameEnd,
   isSamePoint,
   type Observation,
   type PacketEnd,
-  type PacketEnds,
 } from './observation.ts'
 import { RecentMap } from './recent-map.ts'
 import { RequestSeries } from './request-series.ts'
@@ -48,8 +48,8 @@ interface Entry<State = TcpConnection | UdpFlow | RequestSeries>
   extends Pick<AssessedConnection, 'id' | 'protocol' | 'client' | 'startMs'> {
   server: PacketEnd
   readonly state: State
-  /** The ends by which the table finds it; empty after it has left the table. */
-  readonly ends: PacketEnds[]
+  /** The packets by whose ends the table finds it; empty after it has left the table. */
+  readonly ends: Observation[]
   packets: number
   queue: Map<number, Entry> | null
   /** The number of the packet that put it at the end of the queue. */
@@ -174,8 +174,9 @@ export class ConnectionTable {
 
   #retire(entry: Entry): void {
     const sides = entry.protocol === 'tcp' ? this.#tcpSides : this.#udpSides
-    for (const { source, destination } of entry.ends.splice(0)) {
-      if (entry.state instanceof RequestSeries) this.#series.delete(seriesKey(entry.protocol, source, destination))
+    for (const packet of entry.ends.splice(0)) {
+      const { source, destination } = packet
+      if (entry.state instanceof RequestSeries) this.#series.delete(seriesKey(packet))
       if (sides.get(source, destination)?.entry === entry) sides.delete(source, destination)
       if (sides.get(destination, source)?.entry === entry) sides.delete(destination, source)
     }
@@ -300,7 +301,7 @@ export class ConnectionTable {
   #openExchange(packet: Observation, { kind }: ExchangeMessage, firstAttempt: Observation): KnownRequest {
     const exchange = new RequestExchange(packet, firstAttempt)
     const client = { host: packet.source.host, port: null }
-    const key = seriesKey(kind, client, packet.destination)
+    const key = seriesKey(packet)
     let entry = this.#series.get(key)
     if (entry === undefined) {
       entry = this.#newEntry(packet, kind, client, packet.destination, new RequestSeries(kind, exchange, this.context))
@@ -418,8 +419,10 @@ function isForOtherHost(first: Observation, packet: Observation): boolean {
   )
 }
 
-function seriesKey(protocol: Entry['protocol'], client: PacketEnd, server: PacketEnd): string {
-  return `${protocol} ${client.host} ${hostAndPort(server)}`
+/** The node answers the queries for its names in place of the server, so they say nothing about that server. */
+function seriesKey(request: Observation): string {
+  const { message, source, destination } = request
+  return `${message.kind} ${source.host} ${hostAndPort(destination)} ${isForSharedName(request)}`
 }
 
 function segmentKey({ message }: Observation): string {

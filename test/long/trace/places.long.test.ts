@@ -282,6 +282,10 @@ test('datagrams that a stale conntrack entry misdirects get that cause, but are 
   expect(output).not.toContain('✗')
 })
 
+test("the probes of another node's doctor are no rows", async () => {
+  expect(await traced('host1', () => lab().exec('host2', flannelette('doctor')))).not.toMatch(/TCP \S+ → \S+:9\b/)
+})
+
 test('why follows the routes of a pod that sends everything into a VPN, and does not blame its kill switch', async () => {
   const vpn = 'ip tuntap add tun0 mode tun; ip link set tun0 up; ip address add 10.8.0.2/24 dev tun0'
   await new CaseScene(lab()).change('pod1.1', `${vpn}; ip route add 10.244.2.0/24 dev tun0`, 'ip link delete tun0')

@@ -49,6 +49,8 @@ test('the page follows a firewall rule, a lab that ends, a new lab, and the end 
   await showView(page, 'Map')
   await pingUntilListed(page)
   await poll(() => page.locator('.journey-connections li').first().innerText()).toContain('seconds ago')
+  // Without a map, the page is too short to scroll.
+  await poll(() => page.locator('.map-slot[aria-busy=false] .map-legs').count()).toBe(1)
   await expectAccessibleAtBothWidths(page, 'lab-map')
   await page.getByRole('button', { name: 'Go to the real packets' }).click()
   await page.keyboard.press('Space')

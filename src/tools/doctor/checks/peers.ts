@@ -246,7 +246,7 @@ function evaluateSmallPath(
     return note(`${limit}; pods learn the limit by ICMP`, ping)
   }
   const message = `${name} answers packets of pods up to ${largest} bytes, but packets of ${sizeRange(largest + 1, full)} bytes are lost: there is an MTU black hole in one direction or both`
-  return error(message, steps(DIRECTION_REMEDY, advice ?? holeRemedy(tunnel, local, largest), ping))
+  return error(message, steps(advice ?? holeRemedy(tunnel, local, largest), DIRECTION_REMEDY, ping))
 }
 
 /** Returns the finding of a tunnel without a response: its usual reasons, and how to tell them apart. */

@@ -187,6 +187,7 @@ function smallPathRemedy({ overheadBytes }: TunnelDevice, local: PathOrigin, lim
     takes,
     lowerMtuRemedy(local, limit),
     `That gives the overlay an MTU of ${limit - overheadBytes}. Or raise the MTU of the path.`,
+    `If other connections between the hosts stall too, such as that to the store, lower the MTU of their interfaces to ${limit}.`,
   )
 }
 

@@ -180,3 +180,12 @@ test('a request to several servers at once is no translation', () => {
   const verdicts = tableOf([...packets, ...response(1, dns(1, true), SERVER)]).verdicts()
   expect(verdicts).toMatchObject([{ endpoint: null }, { endpoint: null }])
 })
+
+test('the names that the node answers do not turn the refusals of a dead server into loss', () => {
+  const answered = [1, 2, 3, 4].flatMap((id) => [
+    seen(id, { ...dns(id), isForSharedName: true }, 'in veth', CLIENT, DEAD),
+    seen(id, dns(id, true), 'out veth', DEAD, CLIENT),
+  ])
+  const verdicts = tableOf([...answered, seen(9, dns(9), 'in veth', CLIENT, DEAD)]).verdicts()
+  expect(verdicts).toMatchObject([{ outcome: 'ok' }, { outcome: 'no-response' }])
+})

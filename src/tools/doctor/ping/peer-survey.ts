@@ -61,9 +61,9 @@ export async function surveyPeers(
   return { local, isBrief, reports }
 }
 
-/** On a busy host a reply may come too late, so a second run decides. */
+/** On a busy host a reply may come too late, so a second run decides. Loss and a filter for TCP were measured twice already. */
 function mayHaveBeenLate({ steps }: PeerReport): boolean {
-  if (steps.some(({ loss }) => loss !== undefined)) return false
+  if (steps.some(({ loss, passesOnlyPings }) => loss !== undefined || passesOnlyPings)) return false
   return steps.some(({ verdict, averageMs, obstacle }) => verdict === 'warning' && averageMs !== null && !obstacle)
 }
 

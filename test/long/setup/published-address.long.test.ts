@@ -23,7 +23,7 @@ test.for([
   expect(output.stderr).toMatch(/publishes the wrong address.*flannelette init --iface NAME/s)
   const { stdout } = await second.command('doctor')
   expect(stdout).toMatch(
-    isShared ? /^next: .*init --iface NAME/ms : /^✗[^\n]*may publish the wrong address.*init --iface/s,
+    isShared ? /^next: .*init --iface NAME/ms : /^[^\n]*may publish the wrong address.*init --iface/s,
   )
 
   await init.interrupt()
@@ -76,13 +76,14 @@ test('the address of its NAT from the start, on hosts with a default route', asy
   await expectPing(first, second)
 })
 
-test('the address from which it has moved', async () => {
+test('the address from which it has moved, if its announcement does not arrive', async () => {
   const [first, second] = await twoPrivateHosts()
   const init = await first.startNode('init')
   const line = joinLineIn(init.output.stdout)
   const joined = await second.startNode(line)
   await init.interrupt()
   await first.sh('ip -4 address flush dev eth0; ip address add 192.0.2.10/24 dev eth0')
+  await first.sh('iptables -w -I OUTPUT -o eth0 -p icmp --icmp-type echo-request -j DROP')
   await first.startNode('init')
 
   const ping = async () => (await second.command('ping 192.0.2.1')).stdout

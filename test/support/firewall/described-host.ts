@@ -8,7 +8,9 @@ import type { RouteDecision } from '../../../src/host/routes/route-lookup.ts'
 
 /** Parses lines of iptables-save that follow the accepting built-in chains of the table filter. */
 export function savedRules(family: IpFamily, ...lines: string[]): HostRuleset {
-  const listing = ['*filter', ':INPUT ACCEPT', ':FORWARD ACCEPT', ':OUTPUT ACCEPT', ...lines].join('\n')
+  const ofFilter = lines.join('\n').split(/^\*/m)[0]!
+  const undeclared = ['INPUT', 'FORWARD', 'OUTPUT'].filter((chain) => !ofFilter.includes(`:${chain} `))
+  const listing = ['*filter', ...undeclared.map((chain) => `:${chain} ACCEPT`), ...lines].join('\n')
   const saved = parseIptablesSave(listing, family === 'ipv4' ? 'iptables' : 'ip6tables', family)
   return { chains: iptablesChains(saved), bridges: [], unread: [] }
 }

@@ -36,7 +36,7 @@ const EMFILE = 24
 test('a group that replaces another continues its table version', async () => {
   scripted.otherwise(() => 0)
   const queues = [{ tunFd: 10, socketFd: 15 }]
-  const options = { queues, settings: {}, generation: 7, onReport: () => {}, onWorkerDeath: () => {} }
+  const options = { queues, senderFds: [], settings: {}, generation: 7, onReport: () => {}, onWorkerDeath: () => {} }
   const group = await WorkerGroup.start(options as unknown as WorkerGroupOptions)
   const replaced = group.replaceTable([])
   await group.stop()
@@ -45,7 +45,13 @@ test('a group that replaces another continues its table version', async () => {
 
 test('a thread that replaces a dead one knows the unbatched peers', async () => {
   scripted.otherwise(() => 0)
-  const options = { queues: [{ tunFd: 10, socketFd: 15 }], settings: {}, onReport: () => {}, onWorkerDeath: () => {} }
+  const options = {
+    queues: [{ tunFd: 10, socketFd: 15 }],
+    senderFds: [],
+    settings: {},
+    onReport: () => {},
+    onWorkerDeath: () => {},
+  }
   const group = await WorkerGroup.start(options as unknown as WorkerGroupOptions)
   void group.replaceTable([])
   group.setUnbatchedPeers([0xc0000202])
@@ -64,7 +70,13 @@ test('a group whose last worker gets no wake-up eventfd is not started, and noth
     if (name === 'close') closed.push(fd!)
   })
   const queues = [0, 1, 2].map((index) => ({ tunFd: 10 + index, socketFd: 15 + index }))
-  const options = { queues, settings: {}, onReport: () => {}, onWorkerDeath: () => {} } as unknown as WorkerGroupOptions
+  const options = {
+    queues,
+    senderFds: [],
+    settings: {},
+    onReport: () => {},
+    onWorkerDeath: () => {},
+  } as unknown as WorkerGroupOptions
   await expect(WorkerGroup.start(options)).rejects.toThrow(`errno ${EMFILE}`)
   expect(Thread.alive.size).toBe(0)
   expect(closed).toEqual([20, 21])

@@ -159,10 +159,11 @@ const SEND_ROWS: readonly ErrorRow[] = [
   ...rowsOf('ioctlAddress', 'SIOCOUTQ', { EINVAL }, 'counts as an empty queue, so nothing is held back', (error) => {
     const { queues } = new UdpSocket(memory, { fd: 7, maxSegments: 63, followsQueues: true })
     scripted.give('ioctlAddress', -error, -error)
+    queues.beginBatch(100_000)
     queues.beforeSend(0, 1)
     queues.afterSend(0, 1)
     expect(scripted.made).toEqual(['ioctlAddress', 'ioctlAddress'])
-    expect([queues.of(1), queues.isOverfull]).toEqual([null, false])
+    expect([queues.bytes, queues.isOverfull]).toEqual([0, false])
   }),
   ...rowsOf('sendmmsg', 'a full queue', { ENOBUFS }, 'tx-nobufs for that message, and the next is offered', (error) => {
     const { passed, dropped } = send(2, 1, -error, 1)

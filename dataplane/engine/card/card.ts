@@ -102,9 +102,6 @@ export class Card {
     const queues = this.#queues
     queues.nowMs = this.#clock.nowMs
     queues.refresh()
-    this.#isBackedUp = this.#isMoving && queues.bytes > 0 && queues.nowMs - queues.oldestMs >= SLOW_MS
-    this.#isMoving = false
-    this.isLimiting = false
     this.backlog.sharedRoom = MAX_SEND_QUEUE_BYTES
     if (this.#activeCount > 0) {
       this.#countCompetitors()
@@ -153,9 +150,12 @@ export class Card {
   }
 
   #updatePeers(): void {
-    const drainedOfAllBytes = this.#exchangeDrainedBytes()
     const { nowMs } = this.#clock
-    const { liftsLimits } = this.#otherTraffic
+    const wasLimiting = this.isLimiting
+    const drainedOfAllBytes = wasLimiting ? this.#exchangeDrainedBytes() : 0
+    this.#isBackedUp = this.#isMoving && this.#queues.bytes > 0 && nowMs - this.#queues.oldestMs >= SLOW_MS
+    this.#isMoving = false
+    this.isLimiting = false
     let ownDrainedBytes = 0
     let isHolding = false
     let isSlow = false
@@ -173,7 +173,8 @@ export class Card {
       if (queue.bytes === 0 && lane.flows === 0 && !rate.isWorthKeeping) this.#deactivate(index)
       else this.#setRoom(peer)
     }
-    this.#depth.update(Math.max(drainedOfAllBytes, ownDrainedBytes), isHolding && !liftsLimits)
+    if (!wasLimiting) return
+    this.#depth.update(Math.max(drainedOfAllBytes, ownDrainedBytes), isHolding && !this.#otherTraffic.liftsLimits)
     this.#otherTraffic.update(drainedOfAllBytes, isHolding, isSlow)
   }
 

@@ -190,7 +190,7 @@ export class Outbound {
       this.#take(readAt + virtioNet.HEADER_LEN, read - virtioNet.HEADER_LEN, freeAt + virtioNet.HEADER_LEN)
     }
     this.#counters.add(READ_CALLS, reads)
-    const moves = reads + (wait === null ? 0 : this.#release(wait, maxPackets))
+    const moves = reads + (wait === null || wait.backlog.isEmpty ? 0 : this.#release(wait, maxPackets))
     if (!holdsTail || moves === 0 || !this.#frames.hasTail) this.#frames.flush()
     return error < 0 && reads === 0 ? error : moves
   }

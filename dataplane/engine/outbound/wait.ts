@@ -39,7 +39,7 @@ export class OutboundWait {
 
   /** Returns the offset for the next read, which is `otherwise` unless its packet is likely to wait. */
   placeToRead(otherwise: number): number {
-    const isLikely = this.backlog.hasMemory && (!this.backlog.isEmpty || this.card.isLimiting)
+    const isLikely = !this.backlog.isEmpty || (this.card.isLimiting && this.backlog.hasMemory)
     return isLikely ? this.backlog.nextLargeAt : otherwise
   }
 

@@ -122,7 +122,9 @@ export class Backlog {
     if (this.#readBytes >= TURN_BYTES || this.#releasedBytes + this.#droppedBytes > 0) return 0
     const left = TURN_READS - this.#reads
     if (!this.hasMemory) return left
-    return this.#usesShare(MAX_SHARE) ? 0 : Math.min(left, (this.#pool.freeBlocks / BLOCKS_PER_READ) | 0)
+    return !this.isEmpty && this.#usesShare(MAX_SHARE)
+      ? 0
+      : Math.min(left, (this.#pool.freeBlocks / BLOCKS_PER_READ) | 0)
   }
 
   countRead(bytes: number): void {

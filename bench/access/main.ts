@@ -24,7 +24,7 @@ const SECONDS = 1
 /** Keeps the work that a change of the rules causes out of the round. */
 const SETTLE_MS = 300
 /** The daemons must not restore the rules while they are off. */
-const FLAGS = ['--ip-masq', '--iptables-resync=86400', '--peer-keepalive=0']
+const FLAGS = ['--iptables-resync=86400', '--peer-keepalive=0']
 
 interface Case {
   readonly contestant: 'ours' | 'kernel' | 'host-gw'

@@ -68,6 +68,9 @@ export interface OpenContestant extends TestPath, Pick<BenchEntry, 'about' | 'li
   close(): Promise<unknown>
 }
 
+/** As on a host of `init` or `join`. The rules make the kernel track every connection, whichever dataplane carries it. */
+const HOST_ARGUMENTS = ['--ip-masq']
+
 /** What two daemons need under load, beside the pages of Node that all share. */
 const LAB_BYTES = 160 * 2 ** 20
 /** For the programs of a load and their socket buffers. */
@@ -88,7 +91,8 @@ export async function openInLab(
   const { about, onHosts, overlay, forwarder, ...shape } = contestant
   const { underlay, family, mtuBytes, congestion } = setting
   const options = { ...shape, name, hosts: 2, pods: 1, direct: true, underlay, family, directMtuBytes: mtuBytes }
-  const lab = await Lab.up(options, { owned: true, signal })
+  const daemonArguments = [...HOST_ARGUMENTS, ...(shape.daemonArguments ?? [])]
+  const lab = await Lab.up({ ...options, daemonArguments }, { owned: true, signal })
   try {
     const path: LabPath = {
       sender: lab.endpoint(onHosts ? 'host1' : 'pod1.1'),

@@ -116,6 +116,21 @@ test('both ends use the chosen congestion control, and the limit of the link end
   expect(await qdiscs()).toEqual(before)
 })
 
+test.for(['kernel', 'ours'] as const)('the hosts of %s masquerade, and track the load', async (name, { signal }) => {
+  const path = await openInLab(
+    'bench1',
+    CONTESTANTS[name],
+    { underlay: 'wire', family: 'ipv4', mtuBytes: 1500 },
+    signal,
+  )
+  onTestFinished(async () => void (await path.close()))
+  await run(['ping', '-c1', path.address], { namespace: path.namespace })
+  for (const namespace of path.lab!.hostNamespaces) {
+    expect(await run(['iptables-save', '-t', 'nat'], { namespace })).toContain('MASQUERADE')
+    expect(await run(['conntrack', '-L', '-p', 'icmp'], { namespace })).toContain(`dst=${path.address} `)
+  }
+})
+
 test('a contestant that does not start is reported; the files of the others can be compared', async () => {
   const directory = mkdtempSync(`${tmpdir()}/flx-bench-`)
   onTestFinished(() => rmSync(directory, { recursive: true }))

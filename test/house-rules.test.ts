@@ -94,13 +94,6 @@ describe('the documents agree with the code', () => {
     expect(handWritten).toEqual([...compared, expect.stringMatching(/^```text\ndataplane\//)])
   })
 
-  test('the tutorial begins with the quick start of the README', () => {
-    const [first, second] = quickStart().map(({ commands }) => commands.join('\n'))
-    expect(textOf('docs/containers.md')).toContain(
-      `# on the first host\n${first}\n# on the second host\n${second}\n\`\`\``,
-    )
-  })
-
   test('npm scripts named in docs exist', () => {
     const { scripts } = JSON.parse(textOf('package.json')) as { scripts: Record<string, string> }
     expect(unknownScripts(FILES, Object.keys(scripts))).toEqual([])

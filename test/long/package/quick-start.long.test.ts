@@ -1,4 +1,4 @@
-// The quick start and the rest of docs/containers.md, word for word. The owner types no firewall rule, and no other command.
+// The quick start of the README, and docs/containers.md, word for word. The owner types no firewall rule, and no other command.
 // The hosts reach no mirror, so they have Debian's packages and the images already.
 import { expect, test } from 'vitest'
 import { quickStart } from '../../support/docs/quick-start.ts'
@@ -8,7 +8,7 @@ import { ComposeSite } from '../../support/package/compose-site.ts'
 import { MANAGER_ROOTS } from '../../support/package/container-host.ts'
 import { packageObstacle, packInto } from '../../support/package/release.ts'
 import { moveDatabase } from '../../support/package/shop.ts'
-import { containersOutput, HOST_POLL, JOIN_LINE, withEngine } from '../../support/package/web-container.ts'
+import { HOST_POLL, JOIN_LINE, withEngine } from '../../support/package/web-container.ts'
 
 /** The roots have both engines, and a user has only one. Debian 13 does not enable podman-restart. */
 const REMOVE_OTHER_ENGINE = {
@@ -51,7 +51,6 @@ test.for([
       expectShown(printed[index], shown)
     }
     expect(response).toBe('hello')
-    expectShown(printed.join(''), containersOutput('Connect the hosts'))
     await first.run(`systemctl is-active etcd; ${engine} rm -f hello`)
 
     for (const number of [1, 2]) await site.startService(number)

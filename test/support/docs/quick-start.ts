@@ -1,4 +1,4 @@
-// The quick start of the README, which test/long/package/quick-start.long.test.ts types. The tutorial has the same commands.
+// The quick start of the README, which test/long/package/quick-start.long.test.ts types.
 import { textOf } from '../rules/source-tree.ts'
 import { codeBlocks } from './code-blocks.ts'
 import { shownOutputs } from './shown-output.ts'

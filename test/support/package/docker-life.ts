@@ -22,7 +22,7 @@ const DOCKER_ITSELF =
 
 /** Installs the drop-in of the manual. */
 export async function addDockerDropIn(host: CleanMachine): Promise<void> {
-  const dropIn = codeBlocks(textOf('docs/operations.md'), 'ini').find((block) => block.includes('dockerd'))!
+  const dropIn = codeBlocks(textOf('docs/container-networks.md'), 'ini').find((block) => block.includes('dockerd'))!
   const path = /^# (\S+)/.exec(dropIn)![1]!
   await host.run(`mkdir -p $(dirname ${path}); cat >${path} <<'END'\n${dropIn}END`)
 }

@@ -6,10 +6,11 @@ import { LAB_STATE_VERSION } from '../src/learn/lab/lab-state.ts'
 import { STATE_VERSION } from '../src/model/state/state-directory.ts'
 import type { Files } from './support/compat/format-check.ts'
 import { OFFERED_LIST, offeredByThisTree } from './support/compat/offered.ts'
-import { LAST_RELEASE, RECORDINGS } from './support/compat/releases.ts'
+import { isReleased, LAST_RELEASE, RECORDINGS } from './support/compat/releases.ts'
 import { folderOf, redundantAmong, samplesOf } from './support/compat/samples.ts'
 import { expectOpens, filesIn, STORED_FORMATS } from './support/compat/stored.ts'
 import { PAUSED_UNITS, runServiceScript } from './support/compat/stored-by-package.ts'
+import { WRITTEN_FORMATS, writtenBy } from './support/compat/stored-by-writer.ts'
 import { brokenPromises } from './support/compat/upgrade-steps.ts'
 import { temporaryDirectory } from './support/host/temporary-directory.ts'
 import { ROOT, textOf } from './support/rules/source-tree.ts'
@@ -54,8 +55,12 @@ From 0.1.0, also check these points:\n| ${ofEarlier} | then |`
   })
 })
 
-describe.for(STORED_FORMATS)('this build opens the %s', (format) => {
+describe.for(STORED_FORMATS.filter((format) => samplesOf(format).length > 0))('this build opens the %s', (format) => {
   for (const { version, files } of samplesOf(format)) test(`of ${version}`, () => expectOpens(format, files))
+})
+
+test.for(WRITTEN_FORMATS)('this build opens the %s that it has written', async (format) => {
+  await expectOpens(format, await writtenBy(ROOT, format))
 })
 
 test('this build enables the units again that it has paused', async () => {
@@ -99,7 +104,12 @@ describe('the manual', () => {
 
   test('lists each format, and the release that it gives as the first has a sample', () => {
     const listed = STORED_FORMATS.map((format) => [format, rows.get(format)?.since])
-    expect(STORED_FORMATS.map((format) => [format, samplesOf(format)[0]?.version])).toEqual(listed)
     expect(listed.flat()).not.toContain(undefined)
+    const sampled = STORED_FORMATS.flatMap((format) =>
+      samplesOf(format)
+        .slice(0, 1)
+        .map(({ version }) => [format, version]),
+    )
+    expect(sampled).toEqual(listed.filter(([, since]) => isReleased(since!)))
   })
 })

@@ -13,10 +13,11 @@ import type { Action } from '../../src/learn/simulation/scenario.ts'
 import { EXERCISES } from '../../src/tools/web/texts/exercise-catalog.ts'
 import { moduleExporting } from '../support/compat/built-module.ts'
 import { labOfBuild, whilePinging } from '../support/compat/lab-script.ts'
-import { outputOfBuild, programOf, requireRelease } from '../support/compat/releases.ts'
+import { isReleased, outputOfBuild, programOf, requireRelease } from '../support/compat/releases.ts'
 import { callPluginOf, filesIn, linkContent, recordAndOpen } from '../support/compat/stored.ts'
 import { ENDPOINTS } from '../support/compat/stored-by-node.ts'
 import { PAUSED_UNITS, runServiceScript } from '../support/compat/stored-by-package.ts'
+import { WRITERS_SINCE, WRITTEN_FORMATS, writtenBy } from '../support/compat/stored-by-writer.ts'
 import { NamespaceSocket } from '../support/host/namespace-socket.ts'
 import { twoPrivateHosts } from '../support/host/setup-steps.ts'
 import { temporaryDirectory } from '../support/host/temporary-directory.ts'
@@ -249,6 +250,10 @@ describe('what the last release has just written', () => {
     callPluginOf(requireRelease(context), 'ADD', dataDir)
     await recordAndOpen('CNI data', filesIn(dataDir, ['pod1']))
   })
+
+  for (const format of isReleased(WRITERS_SINCE) ? WRITTEN_FORMATS : []) {
+    test(format, async (context) => recordAndOpen(format, await writtenBy(requireRelease(context), format)))
+  }
 
   test('paused units', async (context) => {
     const hostRoot = temporaryDirectory()

@@ -8,6 +8,11 @@ import { ROOT } from '../rules/source-tree.ts'
 /** build-release.sh and the workflow read the commit from this file. A server hands out a commit only by its whole hash. */
 export const LAST_RELEASE = { version: '0.11.0', commit: '57b888a81a06a72311a7fbaa03b8e60df0516de1' } as const
 
+/** Returns whether a version is the last release or an earlier one. A format of a later version has no sample yet. */
+export function isReleased(version: string): boolean {
+  return version.localeCompare(LAST_RELEASE.version, 'en', { numeric: true }) <= 0
+}
+
 /** The list of what the last release offers, and the samples of the stored formats. */
 export const RECORDINGS = join(ROOT, 'test/golden/releases')
 

@@ -27,6 +27,7 @@ import { NETWORK_CHECKS } from './stored-by-network.ts'
 import { NODE_CHECKS } from './stored-by-node.ts'
 import { PACKAGE_CHECKS } from './stored-by-package.ts'
 import { SETUP_CHECKS } from './stored-by-setup.ts'
+import { WRITTEN_CHECKS } from './stored-by-writer.ts'
 import { MESSAGE_CHECKS } from './stored-messages.ts'
 import { NAMES_CHECKS } from './stored-names.ts'
 
@@ -107,6 +108,7 @@ const CHECKS = {
   ...PACKAGE_CHECKS,
   ...NAMES_CHECKS,
   ...MESSAGE_CHECKS,
+  ...WRITTEN_CHECKS,
 } satisfies Record<string, FormatCheck>
 
 function expectLinkOpens(hash: string, scenario: Scenario): void {

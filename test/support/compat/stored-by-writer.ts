@@ -1,0 +1,94 @@
+// The formats that one function writes, so that a sample needs no running node. Each has a writer, which calls that function in
+// any build, and a check that this build opens the result.
+import { generateKeyPairSync } from 'node:crypto'
+import { mkdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect } from 'vitest'
+import { FORWARDING_FILE, readForwardedBefore } from '../../../src/host/own-forwarding.ts'
+import { readChoices } from '../../../src/model/state/setup-choices.ts'
+import { type Trust, trustIn } from '../../../src/model/state/store-trust.ts'
+import { readSharedState, type SharedState } from '../../../src/names/shared/shared-file.ts'
+import { parseRequest } from '../../../src/setup/logins/login-request.ts'
+import { parseTokenRecord, type TokenRecord } from '../../../src/setup/logins/token-record.ts'
+import { readAppliedTrust } from '../../../src/setup/logins/trust.ts'
+import { temporaryDirectory } from '../host/temporary-directory.ts'
+import { moduleExporting } from './built-module.ts'
+import type { Files, FormatCheck } from './format-check.ts'
+
+/** The first release that has these functions. */
+export const WRITERS_SINCE = '0.12.0'
+
+// The samples of all releases hold these values, so never change them.
+const CHOICES = { engine: 'podman', firewall: 'ufw' }
+const FORWARDED = [{ inputDevice: 'eth1', outputDevice: 'wg0' }]
+const TOKEN: TokenRecord = { nonce: '0a1b', lifetimeMs: 86_400_000, expiresAtMs: 1_800_000_000_000, invitee: null }
+const APPLICATION = { name: 'db1', isNamed: true, subnets: [], replaces: true, peers: [] }
+const TRUST: Trust = {
+  authorities: 'the authorities',
+  tokenEpoch: '2c3d',
+  sharedCertificate: null,
+  revoked: ['4e5f', '6a7b'],
+  restarts: 3,
+  revokedAtRestart: 1,
+  isInviteOnly: true,
+}
+const NAMES: SharedState = {
+  hosts: new Map([['10.244.1.0', new Map([['db.shop', { isHeld: true, addresses: [] }]])]]),
+  owners: new Map([['db.shop', '10.244.1.0']]),
+  stableAddresses: new Map([['db.shop', '244.1.2.3']]),
+}
+
+export const WRITTEN_CHECKS = {
+  'choices of the setup': (_, directory) => expect(readChoices(join(directory, 'choices.json'))).toEqual(CHOICES),
+  'what the host forwarded before': (_, hostRoot) => {
+    expect(readForwardedBefore('ipv4', () => false, hostRoot)).toEqual(FORWARDED)
+  },
+  'shared names': (_, directory) => expect(readSharedState(join(directory, 'shared.json'))).toEqual(NAMES),
+  'record of a token': ({ value }) => expect(parseTokenRecord(value!)).toEqual(TOKEN),
+  'request for a login': ({ key, value }) => {
+    const request = parseRequest({ key, value } as Parameters<typeof parseRequest>[0])
+    expect(request).toMatchObject({ user: 'token-1', applicant: APPLICATION })
+  },
+  trust: ({ value }) => expect(trustIn(JSON.parse(value!))).toEqual(TRUST),
+  'trust of a member': (_, directory) => expect(readAppliedTrust(directory)).toEqual(TRUST),
+} satisfies Record<string, FormatCheck>
+
+type WrittenFormat = keyof typeof WRITTEN_CHECKS
+
+/** Calls an exported function of a build. */
+type Call = (name: string, ...values: unknown[]) => Promise<string>
+
+const WRITERS: Record<WrittenFormat, (call: Call, directory: string) => Promise<Files>> = {
+  'choices of the setup': async (call) => ({ 'choices.json': await call('choicesText', CHOICES) }),
+  'what the host forwarded before': async (call) => ({
+    [FORWARDING_FILE.slice(1)]: `${await call('forwardedBeforeLine', 'ipv4', FORWARDED)}\nnet.ipv4.ip_forward = 1\n`,
+  }),
+  'shared names': async (call, directory) => {
+    const path = join(directory, 'shared.json')
+    await call('writeSharedState', NAMES, path)
+    return { 'shared.json': readFileSync(path, 'utf8') }
+  },
+  'record of a token': async (call) => ({ value: await call('formatTokenRecord', TOKEN) }),
+  'request for a login': async (call) => {
+    const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'prime256v1' })
+    const keyPem = privateKey.export({ type: 'pkcs8', format: 'pem' })
+    return {
+      key: await call('requestPath', 'token-1', await call('publicKeyText', keyPem)),
+      value: await call('formatRequest', APPLICATION, 'token-1', keyPem),
+    }
+  },
+  trust: async (call) => ({ value: JSON.stringify(await call('writtenTrust', TRUST)) }),
+  'trust of a member': async (call, directory) => {
+    mkdirSync(join(directory, 'member'))
+    await call('recordAppliedTrust', directory, TRUST)
+    return { 'member/trust.json': readFileSync(join(directory, 'member/trust.json'), 'utf8') }
+  },
+}
+
+export const WRITTEN_FORMATS = Object.keys(WRITERS) as WrittenFormat[]
+
+/** Resolves with the files that the build in `root` writes for a format. */
+export function writtenBy(root: string, format: WrittenFormat): Promise<Files> {
+  const call: Call = async (name, ...values) => (await import(moduleExporting(root, name)))[name](...values)
+  return WRITERS[format](call, temporaryDirectory())
+}

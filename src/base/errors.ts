@@ -98,6 +98,11 @@ export function inOneLine(error: unknown): string {
   return error instanceof Error && error.name === 'Error' ? error.message : String(error)
 }
 
+/** Returns the two parts of any error. Only a `FlanneletteError` has a remedy. */
+export function messageAndRemedy(error: unknown): Pick<FlanneletteError, 'message' | 'remedy'> {
+  return error instanceof FlanneletteError ? error : { message: inOneLine(error), remedy: '' }
+}
+
 /** Returns the error for a wrong flag, argument or variable (exit code 2). */
 export function usageError(message: string, remedy: Remedy): FlanneletteError {
   return new FlanneletteError('usage', message, { remedy })

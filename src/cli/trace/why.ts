@@ -1,7 +1,7 @@
 // `flannelette why FROM TO`: would a packet and its reply arrive, and if not, what stops them?
 
 import { Option } from 'commander'
-import { EXIT, FlanneletteError, inOneLine, usageError } from '../../base/errors.ts'
+import { EXIT, FlanneletteError, messageAndRemedy, usageError } from '../../base/errors.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { escapeControls, splitPort } from '../../base/text.ts'
 import { CliCommand } from '../../command/command.ts'
@@ -95,7 +95,7 @@ function readNode({ kind, stateDirectory, labHost }: NodeSubject): Promise<NodeV
 
 /** Keeps the exit code by which a script learns that our daemon is absent. */
 function failAsUnreachable(cause: unknown): never {
-  const { message, remedy } = cause instanceof FlanneletteError ? cause : { message: inOneLine(cause), remedy: '' }
+  const { message, remedy } = messageAndRemedy(cause)
   throw new FlanneletteError('daemon-unreachable', message, { remedy, cause })
 }
 

@@ -3,7 +3,7 @@
 
 import { existsSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
-import { FlanneletteError, inOneLine } from '../../base/errors.ts'
+import { inOneLine, messageAndRemedy } from '../../base/errors.ts'
 import { mainProgram } from '../../base/own-program.ts'
 import { type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { maskSecrets } from '../../base/secrets.ts'
@@ -58,7 +58,7 @@ export async function provideNetwork(setup: SetupRun): Promise<ContainerEngine |
     const what = isNew
       ? `this node has no ${engine.name} network and no names`
       : `cannot check the ${engine.name} network`
-    const [message, remedy] = error instanceof FlanneletteError ? [error.message, error.remedy] : [inOneLine(error), '']
+    const { message, remedy } = messageAndRemedy(error)
     report.warn(steps(`${what}: ${message}`, remedy, setUpLater(engine, 'When the cause is gone')))
     return isNew ? null : engine
   }

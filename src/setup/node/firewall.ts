@@ -1,6 +1,6 @@
 // The steps of `init` and `join` for a host with ufw or firewalld. A firewall that refuses a rule fails no command.
 
-import { FlanneletteError, inOneLine } from '../../base/errors.ts'
+import { inOneLine, messageAndRemedy } from '../../base/errors.ts'
 import { mainProgram } from '../../base/own-program.ts'
 import { steps } from '../../base/remedy.ts'
 import { readSubnetEnv } from '../../cni/delegate-config.ts'
@@ -24,7 +24,7 @@ export async function openFirewall(setup: SetupRun, memberPort?: number): Promis
   if (!keepsFirewall(setup.previousChoices)) setup.onUndo(() => removeRules(report))
   return updateRules(firewall, setup.options.run, report, memberPort).catch((error: unknown) => {
     signal.throwIfAborted()
-    const [message, remedy] = error instanceof FlanneletteError ? [error.message, error.remedy] : [inOneLine(error), '']
+    const { message, remedy } = messageAndRemedy(error)
     report.warn(
       steps(`cannot add the rules to ${firewall.name}: ${message}`, remedy, 'The rules then follow by themselves.'),
     )

@@ -37,6 +37,8 @@ export interface EchoResult {
   readonly tooBig: { readonly limitBytes: number; readonly by: string | null } | null
   /** The ICMP error in place of a response: `Destination Host Unreachable from 192.0.2.9`; empty for silence. */
   readonly refusal: string
+  /** Set if that error says that the address does not answer ARP or neighbour solicitation, on this link or at the last router. */
+  readonly isNeighbourSilent?: boolean
 }
 
 /** IP and ICMP headers without options. */
@@ -91,12 +93,14 @@ function resultOf(outcomes: readonly (ProbeOutcome | null)[]): EchoResult {
   const times = outcomes.flatMap((outcome) => (outcome?.kind === 'echo' ? outcome.roundTripMs : []))
   const meanMs = times.reduce((sum, time) => sum + time, 0) / times.length
   const limit = outcomes.find((outcome) => outcome?.kind === 'too-big')
+  const refused = outcomes.find((outcome) => refusalText(outcome) !== '') ?? null
   return {
     sent: hasNoRoute(outcomes[0]) ? 0 : outcomes.length,
     received: times.length,
     averageMs: times.length === 0 ? null : Number(meanMs.toFixed(3)),
     tooBig: limit ? { limitBytes: limit.limitBytes, by: limit.by === null ? null : formatAddress(limit.by) } : null,
-    refusal: outcomes.map(refusalText).find((text) => text !== '') ?? '',
+    refusal: refusalText(refused),
+    ...(refused?.kind === 'no-host' && { isNeighbourSilent: true }),
   }
 }
 

@@ -99,6 +99,13 @@ describe.each([
     expect(await ask(client, of.unrouted)).toMatchObject({ sent: 0, refusal: 'a prohibit route or rule refuses it' })
   })
 
+  test('an address without a host is told from a missing route', async () => {
+    const { client } = network()
+    const unused = of.server.replace(/\d+$/, '99')
+    expect(await ask(client, unused, { waitMs: 10_000 })).toMatchObject({ received: 0, isNeighbourSilent: true })
+    expect((await ask(client, of.unrouted)).isNeighbourSilent).toBeUndefined()
+  })
+
   test("a reset is told from a firewall's refusal, from an expired TTL and from silence", async () => {
     const { client, server } = network()
     filter(server, 'tcp dport 10 reject; tcp dport 11 drop')

@@ -73,6 +73,8 @@ export interface Network {
   readonly refused?: boolean
   /** The ICMP error in place of an answer. */
   readonly refusal?: string
+  /** True if that error says that the address has no host. */
+  readonly isNeighbourSilent?: boolean
   /** Answers to each series of echoes. */
   readonly received?: number
   /** Series of large packets at the start that nothing answers in time. */
@@ -104,6 +106,7 @@ export function probesOf(network: Network) {
         averageMs: answered > 0 ? 0.25 : null,
         tooBig: isTooBig && reportsLimit ? { limitBytes: limits[address]!, by: null } : null,
         refusal: answered > 0 || answers.includes(address) ? '' : refusal,
+        isNeighbourSilent: !answers.includes(address) && network.isNeighbourSilent === true,
       }
     },
     connect: async (address, { count }) => Array.from({ length: count }, () => answers.includes(address)),

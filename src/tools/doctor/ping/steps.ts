@@ -89,11 +89,9 @@ export function hostResult({ publicIp }: PeerHost, { echoes, udp, transport }: U
   }
   if (echoes.received > 0) return answered(text, echoes, publicIp)
   if (echoes.refusal === '') return outcome('unproven', `${text}no answer (ICMP may be blocked: not proven)`)
-  // The peer does not answer ARP (over IPv6 neighbour solicitation), on this link or at the last router.
-  const isNeighbourSilent = /Host Unreachable|Address unreachable/.test(echoes.refusal)
   const { cause, remedy } = absentPeerFault(publicIp, publicIp)
   const route = step(`Check the route to ${publicIp}.`, sh`ip route get ${publicIp}`)
-  const next = isNeighbourSilent ? steps(`${cause}.`, remedy, prefixed('If it does, ', route)) : route
+  const next = echoes.isNeighbourSilent ? steps(`${cause}.`, remedy, prefixed('If it does, ', route)) : route
   return outcome('bad', text + echoes.refusal, next)
 }
 

@@ -67,7 +67,8 @@ describe('ping', () => {
       { answers: ALL.slice(0, 1), refused: true },
       /daemon and firewall.*another machine may have the same address/,
     ],
-    ['a router refuses', { refusal }, /does not answer ARP.*`ip route get/],
+    ['a router finds no host', { refusal, isNeighbourSilent: true }, /does not answer ARP.*`ip route get/],
+    ['a router has no route', { refusal: 'Destination Net Unreachable from 192.0.2.9' }, /^Check the route to/],
   ])('fails at the underlay if %s', async (_, network, next) => {
     const steps = await ping({ answers: [], limits: LIMITS, ...network })
     expect(verdictsOf(steps)).toBe('good bad bad skipped skipped')

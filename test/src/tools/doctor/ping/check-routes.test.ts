@@ -43,6 +43,7 @@ type Way = 'direct' | 'tunnel' | 'none'
 interface Situation {
   readonly answers?: readonly string[]
   readonly refusal?: string
+  readonly isNeighbourSilent?: boolean
   /** MTUs of the paths to the host's IPv4 address and to its IPv6 address. */
   readonly limitBytes?: number
   readonly ipv6LimitBytes?: number
@@ -66,6 +67,7 @@ async function ping(situation: Situation = {}, local = HOST_GW) {
   const probes = probesOf({
     answers,
     refusal,
+    isNeighbourSilent: situation.isNeighbourSilent ?? false,
     limits: { [HOST]: limitBytes, [IPV6.host]: ipv6LimitBytes },
     hopTo: (address) => (address.includes(':') ? ipv6Hop : hop),
   })
@@ -175,7 +177,7 @@ describe('IPv6 beside IPv4, both without a tunnel', () => {
   test.each<[string, Situation, string[], RegExp]>([
     [
       'neighbour discovery fails',
-      { answers: without(IPV6.host, IPV6.bridge), refusal: 'Destination unreachable: Address unreachable' },
+      { answers: without(IPV6.host, IPV6.bridge), refusal: 'Destination unreachable: Address unreachable', isNeighbourSilent: true },
       ['underlay-ipv6 bad', 'route-ipv6 good', 'sizes-ipv6 skipped', 'pod-side-ipv6 bad'],
       /^2001:db8::2 does not answer neighbour solicitations/,
     ],

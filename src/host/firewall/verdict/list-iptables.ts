@@ -1,6 +1,7 @@
 // Lists rules with the programs of iptables, of either variant. Listing creates no table.
 import { existsSync, readFileSync } from 'node:fs'
 import type { IpFamily } from '../../../base/ip-family.ts'
+import { memoizeByObject, memoizeLast } from '../../../base/memoize.ts'
 import { attempt, type InNamespace, run } from '../../command.ts'
 import { Iptables, type IptablesVariant } from '../iptables.ts'
 import { MAX_RULES } from '../large-tables.ts'
@@ -24,8 +25,13 @@ export function saveNfTables(families: readonly IpFamily[], where: InNamespace):
 }
 
 /** Lists one table or chain of iptables-nft, for which iptables-save would read all tables. @throws FlanneletteError */
-export async function listWithIptables(family: IpFamily, table: string, chain?: string): Promise<SavedChain[]> {
-  const program = await programOfVariant(family, 'nft')
+export async function listWithIptables(
+  reading: Reading,
+  family: IpFamily,
+  table: string,
+  chain?: string,
+): Promise<SavedChain[]> {
+  const program = await nftProgramsOf(reading)[family]()
   const listing = await runProgram([program, '-t', table, '-S', ...(chain === undefined ? [] : [chain])])
   return parseIptablesSave(listing, program, family, table)
 }
@@ -67,6 +73,12 @@ async function save(family: IpFamily, variant: IptablesVariant, where: InNamespa
   const program = await programOfVariant(family, variant)
   return parseIptablesSave(await runProgram([`${program}-save`], where), program, family)
 }
+
+/** A reading lists many tables and chains, and asks for the variant once. */
+const nftProgramsOf = memoizeByObject((_: Reading) => ({
+  ipv4: memoizeLast(() => programOfVariant('ipv4', 'nft')),
+  ipv6: memoizeLast(() => programOfVariant('ipv6', 'nft')),
+}))
 
 /** Resolves with `iptables` if that is the wanted variant, else with `iptables-nft` or `iptables-legacy`. */
 async function programOfVariant(family: IpFamily, variant: IptablesVariant): Promise<string> {

@@ -63,7 +63,7 @@ async function listRuleset(where: InNamespace): Promise<Listed> {
 
 async function listTable(table: SizedTable, reading: Reading): Promise<Listed[]> {
   if (reading.isBounded && isLarge(table)) return listChainsWithinLimit(table, reading)
-  const saved = await savedChainsOf(table)
+  const saved = await savedChainsOf(table, reading)
   const isSavedEnough = table.hasManyRules && saved.length > 0
   const baseChains = isSavedEnough ? table.chains().map(({ name }) => name) : []
   const listings = await Promise.all(
@@ -74,7 +74,7 @@ async function listTable(table: SizedTable, reading: Reading): Promise<Listed[]>
   return [{ saved }, ...listings.map((listing) => ({ listing }))]
 }
 
-async function listChainsWithinLimit(table: SizedTable, { onTooLarge }: Reading): Promise<Listed[]> {
+async function listChainsWithinLimit(table: SizedTable, reading: Reading): Promise<Listed[]> {
   const parts: Listed[] = []
   const typeByChain = new Map(table.chains().map(({ name, type }) => [name, type]))
   let budget = MAX_RULES
@@ -82,12 +82,12 @@ async function listChainsWithinLimit(table: SizedTable, { onTooLarge }: Reading)
     const cost = table.countRules(chain) + CHAIN_COST
     // nft 1.0.6 loads all sets of a table to list one chain.
     if (cost > budget || table.hasLargeSets || !PLAIN_NAME.test(chain)) {
-      if (type === 'filter' || type === 'route') onTooLarge(`${table.family} ${table.name}`)
+      if (type === 'filter' || type === 'route') reading.onTooLarge(`${table.family} ${table.name}`)
       continue
     }
     budget -= cost
     const listing = await listWithNft(table, chain)
-    parts.push({ listing, saved: await savedChainsOf(table, chain) })
+    parts.push({ listing, saved: await savedChainsOf(table, reading, chain) })
     if (type === 'nat') continue
     for (const target of jumpTargetsIn(listing)) if (!typeByChain.has(target)) typeByChain.set(target, '')
   }
@@ -95,10 +95,10 @@ async function listChainsWithinLimit(table: SizedTable, { onTooLarge }: Reading)
 }
 
 /** Resolves with no chain unless iptables can list the table. */
-async function savedChainsOf({ family, name }: SizedTable, chain?: string): Promise<SavedChain[]> {
+async function savedChainsOf({ family, name }: SizedTable, reading: Reading, chain?: string): Promise<SavedChain[]> {
   const ipFamily = IP_FAMILIES.find((each) => NETFILTER_NAMES[each] === family)
   if (ipFamily === undefined || !IPTABLES_TABLES.includes(name)) return []
-  return listWithIptables(ipFamily, name, chain).catch(() => [])
+  return listWithIptables(reading, ipFamily, name, chain).catch(() => [])
 }
 
 async function listWithNft({ family, name }: SizedTable, chain?: string): Promise<NftListing> {

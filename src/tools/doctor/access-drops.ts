@@ -16,9 +16,9 @@ export interface AccessDrops {
 /** Returns an entry for each chain and family. @throws FlanneletteError `host-command`, `not-permitted` */
 export async function readAccessDrops(ruleset: HostRuleset, where: InNamespace = {}): Promise<AccessDrops[]> {
   const lastRules = new Map<string, Omit<AccessDrops, 'packets'>>()
-  for (const { name: rule } of reachableRules(ruleset)) {
+  for (const { name: rule } of reachableRules(ruleset, ({ actions = [] }) => actions.includes('drop'))) {
     const chain = accessChainOf(rule)
-    if (chain === null || !rule.actions?.includes('drop')) continue
+    if (chain === null) continue
     lastRules.set(`${rule.program} ${rule.table} ${chain}`, { chain, rule })
   }
   return Promise.all([...lastRules.values()].map(async (last) => ({ ...last, packets: await countDrops(last, where) })))

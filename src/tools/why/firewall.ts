@@ -5,7 +5,7 @@ import { sh, step, steps } from '../../base/remedy.ts'
 import { accessChainOf } from '../../host/firewall/access/access-names.ts'
 import { openingSteps } from '../../host/firewall/remedy/drop-causes.ts'
 import { ownerOf } from '../../host/firewall/remedy/owners.ts'
-import { always, describeRule, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
+import { always, describeRule, type RuleName, withStatements } from '../../host/firewall/verdict/ruleset.ts'
 import { type FirewallVerdict, firewallVerdict, type NewSource } from '../../host/firewall/verdict/verdict.ts'
 import { type Flow, flowsBetween, networkOfAddress } from '../../host/flows.ts'
 import { type DescribedPacket, describePacket } from '../../host/packet.ts'
@@ -65,7 +65,7 @@ function checkTracking(path: PacketPath, { name, ruleset }: Stack, packet: Descr
   for (const chain of ruleset.chains) {
     for (const rule of chain.rules.filter((candidate) => candidate.name.actions?.at(-1) === 'notrack')) {
       // The rule matches the packet if it drops the packet with that verdict in place of its last statement.
-      const dropping = { ...rule, statements: [...rule.statements.slice(0, -1), always('drop')] }
+      const dropping = withStatements(rule, [...rule.statements.slice(0, -1), always('drop')])
       const chains = [{ ...chain, policy: 'accept' as const, rules: [dropping] }]
       if (firewallVerdict({ ...ruleset, chains }, packet).kind === 'accepted') continue
       const text = `${describeRule(rule.name)} keeps the reply from being translated back`

@@ -218,7 +218,7 @@ export function sentByPeer(path: PacketPath, arrival: Departure, behind: string)
 
 /** Returns whether an access rule drops the tunnel packets of the host behind which an address lies, because it has no lease. */
 function isStranger(stack: Stack, behind: string): boolean {
-  const admitsOnlyPeers = reachableRules(stack.ruleset).some(({ name }) => accessChainOf(name) === 'tunnel')
+  const admitsOnlyPeers = reachableRules(stack.ruleset, (rule) => accessChainOf(rule) === 'tunnel').length > 0
   return admitsOnlyPeers && peerHolding(stack, behind) === undefined
 }
 

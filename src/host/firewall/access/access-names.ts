@@ -1,6 +1,6 @@
 // The names of the tables and chains that hold access rules, for the code that writes them and the tools that explain them.
 import { memoizeByObject } from '../../../base/memoize.ts'
-import type { HostRuleset, ParsedRule, RuleName } from '../verdict/ruleset.ts'
+import { type HostRuleset, type ParsedRule, type RuleName, withStatements } from '../verdict/ruleset.ts'
 import { ACCESS_CHAINS, type AccessChainName } from './access-rules.ts'
 
 /**
@@ -34,7 +34,7 @@ export const withoutAccessRules = memoizeByObject((ruleset: HostRuleset): HostRu
   const isOurs = ({ name }: ParsedRule) => accessChainOf({ ...name, chain: name.jumpTarget ?? name.chain }) !== null
   if (!ruleset.chains.some(({ rules }) => rules.some(isOurs))) return ruleset
   // The positions of the other rules stay, because a remedy inserts its rule by them.
-  const emptied = (rule: ParsedRule) => (isOurs(rule) ? { ...rule, statements: [] } : rule)
+  const emptied = (rule: ParsedRule) => (isOurs(rule) ? withStatements(rule, []) : rule)
   const chains = ruleset.chains.map((chain) =>
     chain.rules.some(isOurs) ? { ...chain, rules: chain.rules.map(emptied) } : chain,
   )

@@ -43,7 +43,8 @@ export function firewalldSteps(blockage: Stopped): Remedy | null {
   const zone = isOnlyForHub
     ? hubSettings(sourcesOf(ofPods))
     : zoneSettings(bridges, sourcesOf(ofPods), sourcesOf(ofPods.filter(isRouted)))
-  const hasPodmanRules = reachableRules(ruleset).some(({ name }) => /netavark/i.test(name.jumpTarget ?? name.table))
+  const hasPodmanRules =
+    reachableRules(ruleset, ({ jumpTarget, table }) => /netavark/i.test(jumpTarget ?? table)).length > 0
   return steps(
     ports,
     ofPods.length > 0 && steps(CREATE_ZONE, copyDefaultZone(), zone),
@@ -103,8 +104,8 @@ const DISPATCH_CHAIN = /INPUT_(ZONES(_SOURCE)?|POLICIES|dispatch)$/
 
 /** Returns the option for the zone of the packet; none for the default zone. The rules show only what selects that zone. */
 function zoneOption(packet: DescribedPacket, ruleset: HostRuleset): Command[] {
-  const dispatch = reachableRules(ruleset).find(
-    (rule) => DISPATCH_CHAIN.test(rule.name.chain) && rule.name.matches?.length && ruleMatches(rule, packet),
+  const dispatch = reachableRules(ruleset, ({ chain }) => DISPATCH_CHAIN.test(chain)).find(
+    (rule) => rule.name.matches?.length && ruleMatches(rule, packet),
   )
   const { field, values: [value = ''] = [] } = dispatch?.name.matches?.[0] ?? {}
   if (field === 'source') return [zoneFrom(`--get-zone-of-source=${value.replace('@', 'ipset:')}`)]

@@ -75,12 +75,21 @@ export function fieldsOf(packet: DescribedPacket): PacketFields {
   const isNew = packet.state === 'new'
   const firstFlags = isNew ? TCP_FLAGS.syn : TCP_FLAGS.syn | TCP_FLAGS.ack
   const echoType = ECHO_TYPES[family][isNew ? 'echo-request' : 'echo-reply']
+  const { destination, destinationPort, destinationType } = destinationFields(
+    original ?? {
+      destination: packet.destination,
+      destinationPort: packet.destinationPort,
+      isLocal: direction === 'input',
+    },
+  )
   return {
     family: NETFILTER_FAMILIES[family],
     protocol:
       PROTOCOLS[protocol === 'ipip' ? 'ipencap' : protocol === 'icmp' && family === 'ipv6' ? 'icmpv6' : protocol],
     source: numberOf(packet.source ?? ''),
-    ...destinationFields(original ?? { ...packet, isLocal: direction === 'input' }),
+    destination,
+    destinationPort,
+    destinationType,
     sourceType: ADDRESS_TYPES[direction === 'output' ? 'local' : 'unicast'],
     sourcePort: sourcePort === undefined ? undefined : BigInt(sourcePort),
     tcpFlags: packet.isOpen ? TCP_FLAGS.ack : firstFlags,

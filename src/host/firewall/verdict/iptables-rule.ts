@@ -32,9 +32,8 @@ import {
 } from './ruleset.ts'
 
 /** @param text a line of iptables-save after `-A CHAIN` */
-export function parseIptablesRule(text: string, rulesOf: RulesOf): { statements: Statement[]; terms: RuleTerms } {
-  const all = optionsIn(text)
-  const statements = all.flatMap((option): Statement[] => {
+export function parseIptablesStatements(text: string, rulesOf: RulesOf): Statement[] {
+  return optionsIn(text).flatMap((option): Statement[] => {
     const { flag, values, options } = option
     const [name = ''] = values
     if (flag === '-m') return moduleTests(name, options).map(matching)
@@ -43,7 +42,11 @@ export function parseIptablesRule(text: string, rulesOf: RulesOf): { statements:
     if (rules === undefined) return [iptablesTarget(name, options)]
     return [jumping(flag === '-j' ? 'jump' : 'goto', rules)]
   })
-  return { statements, terms: iptablesTerms(all, (name) => rulesOf(name) !== undefined) }
+}
+
+/** @param text a line of iptables-save after `-A CHAIN` */
+export function parseIptablesTerms(text: string, rulesOf: RulesOf): RuleTerms {
+  return iptablesTerms(optionsIn(text), (name) => rulesOf(name) !== undefined)
 }
 
 /** Options whose value is free text, which is not quoted if it is one word such as `-j`. */

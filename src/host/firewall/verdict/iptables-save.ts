@@ -2,9 +2,8 @@
 
 import type { IpFamily } from '../../../base/ip-family.ts'
 import { memoizeLast } from '../../../base/memoize.ts'
-import { numberOf } from './fields.ts'
-import { parseIptablesRule } from './iptables-rule.ts'
-import type { BaseChain, ChainName, ChainRules, ParsedRule, RulesOf } from './ruleset.ts'
+import type { BaseChain, ChainName, ChainRules } from './ruleset.ts'
+import { savedRules } from './saved-rule.ts'
 
 export interface SavedChain {
   readonly name: ChainName
@@ -36,19 +35,6 @@ export function parseIptablesSave(listing: string, program: string, family: IpFa
     }
   }
   return all
-}
-
-/** iptables prints the addresses of a rule first, and the destination after the source. */
-const SINGLE_DESTINATION = /^-d ([\d.]+(?=\/32 )|[\da-f:]+(?=\/128 ))/
-
-export function savedRules({ name, lines }: SavedChain, rulesOf: RulesOf): ParsedRule[] {
-  const { program, table, chain } = name
-  return lines.map((text, index) => {
-    const { statements, terms } = parseIptablesRule(text, rulesOf)
-    const [, address = ''] = SINGLE_DESTINATION.exec(text) ?? []
-    const onlyDestination = address === '' ? undefined : numberOf(address)
-    return { name: { program, table, chain, position: index + 1, text, ...terms }, statements, onlyDestination }
-  })
 }
 
 /** NF_IP_PRI_* of linux/netfilter_ipv4.h. */

@@ -2,7 +2,7 @@
 // on port 53. `why` adds the translation of a stable address from the report of the service.
 import { numberOf, type PacketFields } from './fields.ts'
 import { matchedValues } from './rule-terms.ts'
-import { always, type BaseChain, matching, type ParsedRule } from './ruleset.ts'
+import { always, type BaseChain, matching, type ParsedRule, withStatements } from './ruleset.ts'
 
 /** The service's table in the family `inet` of nftables. */
 export const NAMES_TABLE = 'flannelette-names'
@@ -17,10 +17,8 @@ export function withNameServiceKnown(chains: readonly BaseChain[]): BaseChain[] 
   const ownRules = chains.filter((chain) => isOwn(chain) && translatesDestination(chain)).flatMap(({ rules }) => rules)
   const isQuery = queryTest(ownRules)
   // The service takes these queries before other NAT rules, such as those of a container that publishes port 53.
-  const sparing = (rule: ParsedRule) => ({
-    ...rule,
-    statements: [matching((fields) => !isQuery(fields)), ...rule.statements],
-  })
+  const sparing = (rule: ParsedRule) =>
+    withStatements(rule, [matching((fields) => !isQuery(fields)), ...rule.statements])
   return chains
     .filter((chain) => !isOwn(chain))
     .map((chain) => {
@@ -46,5 +44,5 @@ function acceptingQueries(jump: ParsedRule): ParsedRule {
     jump.statements
       .flatMap((statement) => statement(fields))
       .flatMap((effect) => ('rules' in effect ? effect.rules : []))
-  return { ...jump, statements: [matching((fields) => queryTest(rulesBehind(fields))(fields)), always('accept')] }
+  return withStatements(jump, [matching((fields) => queryTest(rulesBehind(fields))(fields)), always('accept')])
 }

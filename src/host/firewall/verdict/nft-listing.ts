@@ -5,11 +5,12 @@ import { IP_FAMILIES, type IpFamily } from '../../../base/ip-family.ts'
 import { memoizeLast } from '../../../base/memoize.ts'
 import { parseToolJson } from '../../command.ts'
 import { NETFILTER_NAMES } from '../rules.ts'
-import { type SavedChain, savedRules } from './iptables-save.ts'
+import type { SavedChain } from './iptables-save.ts'
 import type { NftExpression } from './nft-expression.ts'
 import { type NftStatement, parseNftStatement, type TableScope } from './nft-statement.ts'
 import { nftTerms } from './rule-terms.ts'
 import { always, type BaseChain, type ChainName, type ChainRules, type ParsedRule } from './ruleset.ts'
+import { savedRules } from './saved-rule.ts'
 
 export interface NftListing {
   /** Output of `nft -j list`. */

@@ -87,18 +87,23 @@ export function iptablesTerms(options: readonly RuleOption[], isChain: (name: st
   const jumpTarget = isChain(name) ? name : undefined
   const longOptions = options.flatMap((option) => option.options)
   const argumentOf = (wanted: string) => longOptions.find(({ flag }) => flag === wanted)?.values[0]
-  let action = longOptions.some(({ flag }) => flag === '--notrack') ? 'notrack' : name.toLowerCase()
-  if (jumpTarget !== undefined) action = target!.flag === '-j' ? 'jump' : 'goto'
+  const untracks = longOptions.some(({ flag }) => flag === '--notrack')
   // `10.0.0.1-10.0.0.5:80`, `[fd00::1]:80`, `fd00::1`
   const dnatAddress = /\d+\.[\d.]+|[\da-f]*:[\da-f]*:[\da-f:]*/.exec(argumentOf('--to-destination') ?? '')?.[0]
   return {
     matches: options.filter((option) => option !== target).flatMap(iptablesMatches),
-    actions: target === undefined ? [] : [action],
+    actions: target === undefined ? [] : [untracks ? 'notrack' : iptablesAction(target.flag, name, isChain(name))],
     jumpTarget,
     dnatAddress,
     rejectsWithReset: argumentOf('--reject-with') === 'tcp-reset',
     comment: argumentOf('--comment')?.replace(/^"|"$|\\(.)/g, '$1'),
   }
+}
+
+/** @param flag `-j` or `-g` */
+export function iptablesAction(flag: string, target: string, isChain: boolean): string {
+  if (!isChain) return target.toLowerCase()
+  return flag === '-j' ? 'jump' : 'goto'
 }
 
 function iptablesMatches({ flag, values: [value = ''], isNegated, options }: RuleOption): RuleMatch[] {

@@ -63,11 +63,20 @@ export interface RuleName extends ChainName, Partial<RuleTerms> {
   readonly text: string
 }
 
+/** The fields may be getters, which a spread leaves out. So copy a rule with {@link withStatements}. */
 export interface ParsedRule {
   readonly name: RuleName
   readonly statements: readonly Statement[]
   /** Present if the rule does nothing to packets for any other address. */
   readonly onlyDestination?: bigint | undefined
+  /** Present if this much is known without `name` and `statements`, whose first use parses the rule. */
+  readonly outline?: RuleOutline | undefined
+}
+
+/** Enough of a rule to follow its jump, and to tell whether a search needs the rest. */
+export interface RuleOutline extends Pick<RuleName, 'table' | 'chain' | 'actions' | 'jumpTarget'> {
+  /** The rules of `jumpTarget`. */
+  readonly targetRules?: ChainRules | undefined
 }
 
 /** Returns each effect that the statement may have on the packet. */
@@ -92,6 +101,11 @@ export type ChainRules = () => readonly ParsedRule[]
 
 /** Finds a chain of the same table; `undefined` if there is no such chain. */
 export type RulesOf = (chain: string) => ChainRules | undefined
+
+/** Returns a copy of the rule that has other statements. */
+export function withStatements({ name }: ParsedRule, statements: readonly Statement[]): ParsedRule {
+  return { name, statements }
+}
 
 export function jumping(kind: 'jump' | 'goto', rules: ChainRules): Statement {
   return () => [{ kind, rules: rules() }]

@@ -1,5 +1,6 @@
 // Runs a packet through a chain, rule by rule, with jumps of any depth. Where a statement has several possible effects,
 // the packet takes all of them as separate branches; branches in the same state merge again.
+import { memoizeByObject } from '../../../base/memoize.ts'
 import { CT_STATUS, type DestinationFields, type PacketFields } from './fields.ts'
 import {
   type BaseChain,
@@ -102,7 +103,7 @@ export function runChain(
     if (branch.at === 'return' && policy === 'drop') {
       return { ...branch, at: 'drop', decidedBy: { ...name, position: null, text: 'policy drop' } }
     }
-    return branch.at === 'return' || branch.at === 'accept' ? { ...branch, at: 'next' } : branch
+    return branch.at === 'return' || branch.at === 'accept' ? withProgress(branch, 'next') : branch
   })
 }
 
@@ -112,16 +113,52 @@ export function runChain(
  */
 function runRules(rules: readonly ParsedRule[], start: Branch, base?: ChainName): readonly Branch[] {
   const placed = (branch: Branch, index: number): Branch =>
-    base === undefined ? branch : { ...branch, place: { chain: base, index, depth: (branch.place?.depth ?? 0) + 1 } }
+    base === undefined
+      ? branch
+      : withProgress(branch, branch.at, { chain: base, index, depth: (branch.place?.depth ?? 0) + 1 })
   let branches: readonly Branch[] = [start]
+  const runs = destinationRuns(rules)
   for (let index = 0; index < rules.length; index++) {
+    const run = runs.get(index)
+    if (run !== undefined && !branches.some((branch) => mayEnter(run, branch))) {
+      index = run.lastIndex
+      continue
+    }
     const rule = rules[index]!
     // Most rules of a large chain end at a match.
     if (!isEntered(rule, branches) || start.skipped.has(rule.name)) continue
     branches = advance(branches, (branch) => runRule(rule, placed(branch, index)))
     if (branches.length > MAX_BRANCHES) return [{ ...placed(start, index), at: 'unknown', decidedBy: rule.name }]
   }
-  return branches.map((branch) => (branch.at === 'next' ? { ...placed(branch, rules.length), at: 'return' } : branch))
+  return branches.map((branch) =>
+    branch.at === 'next' ? withProgress(placed(branch, rules.length), 'return') : branch,
+  )
+}
+
+/** Consecutive rules that each apply to a single destination, such as those for the Services of a cluster. */
+interface DestinationRun {
+  readonly destinations: Set<bigint>
+  lastIndex: number
+}
+
+/** Returns the runs by the index of their first rule. A packet to another address passes a run in one step. */
+const destinationRuns = memoizeByObject((rules: readonly ParsedRule[]): Map<number, DestinationRun> => {
+  const runs = new Map<number, DestinationRun>()
+  let run: DestinationRun | undefined
+  for (const [index, { onlyDestination }] of rules.entries()) {
+    if (onlyDestination === undefined) continue
+    if (run?.lastIndex !== index - 1) {
+      run = { destinations: new Set(), lastIndex: index }
+      runs.set(index, run)
+    }
+    run.destinations.add(onlyDestination)
+    run.lastIndex = index
+  }
+  return runs
+})
+
+function mayEnter({ destinations }: DestinationRun, { at, fields: { destination } }: Branch): boolean {
+  return at === 'next' && (destination === undefined || destinations.has(destination))
 }
 
 function isEntered(rule: ParsedRule, branches: readonly Branch[]): boolean {
@@ -130,9 +167,11 @@ function isEntered(rule: ParsedRule, branches: readonly Branch[]): boolean {
 }
 
 /** Returns whether a match fails before any statement has acted. The undecided matches before that one then do not matter. */
-function endsAtOnce({ statements, onlyDestination }: ParsedRule, { fields }: Branch): boolean {
+function endsAtOnce(rule: ParsedRule, { fields }: Branch): boolean {
+  const { onlyDestination } = rule
   const { destination } = fields
   if (onlyDestination !== undefined && destination !== undefined && onlyDestination !== destination) return true
+  const { statements } = rule
   for (const statement of statements) {
     const effects = statement(fields)
     if (effects === DIFFERS) return true
@@ -164,7 +203,7 @@ function apply(effect: Effect, rule: RuleName, branch: Branch): readonly Branch[
       return [branch]
     case 'break':
     case 'return':
-      return [{ ...branch, at: effect.kind }]
+      return [withProgress(branch, effect.kind)]
     case 'set':
       return [{ ...branch, fields: { ...branch.fields, ...effect.fields } }]
     case 'jump':
@@ -217,6 +256,24 @@ function translateDestination(effect: Dnat, rule: RuleName, branch: Branch): Bra
   return [{ ...branch, at: 'accept', fields: changed, choices: [] }]
 }
 
+/** Nearly every step of a packet makes this copy. V8 builds a literal several times as fast as a spread of varying objects. */
+function withProgress(branch: Branch, at: Branch['at'], place = branch.place): Branch {
+  return {
+    at,
+    fields: branch.fields,
+    decidedBy: branch.decidedBy,
+    translatedBy: branch.translatedBy,
+    isMasqueraded: branch.isMasqueraded,
+    isStateless: branch.isStateless,
+    followed: branch.followed,
+    targets: branch.targets,
+    choices: branch.choices,
+    place,
+    translatedAt: branch.translatedAt,
+    skipped: branch.skipped,
+  }
+}
+
 function moved(branches: readonly Branch[], from: Branch['at'], to: Branch['at']): Branch[] {
-  return branches.map((branch) => (branch.at === from ? { ...branch, at: to } : branch))
+  return branches.map((branch) => (branch.at === from ? withProgress(branch, to) : branch))
 }

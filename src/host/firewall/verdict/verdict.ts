@@ -191,11 +191,22 @@ function runHooks(
   fields = fieldsOf(packet),
   skipped = NO_RULES,
 ): readonly Branch[] {
-  const untouched = { decidedBy: null, translatedBy: null, translatedAt: null, place: null, choices: [] }
   const { original } = packet
-  const followed = original ? destinationFields({ ...packet, isLocal: packet.direction === 'input' }) : null
-  const nat = { isMasqueraded: false, isStateless: false, followed, targets: [] }
-  let branches: readonly Branch[] = [{ ...untouched, ...nat, at: 'next', fields, skipped }]
+  const start: Branch = {
+    at: 'next',
+    fields,
+    decidedBy: null,
+    translatedBy: null,
+    isMasqueraded: false,
+    isStateless: false,
+    followed: original ? destinationFields({ ...packet, isLocal: packet.direction === 'input' }) : null,
+    targets: [],
+    choices: [],
+    place: null,
+    translatedAt: null,
+    skipped,
+  }
+  let branches: readonly Branch[] = [start]
   for (const hook of hooks) {
     const isRouted = !HOOKS.input.includes(hook)
     const device = isRouted ? packet.outputDevice : packet.inputDevice
@@ -212,9 +223,15 @@ function runHooks(
     // All chains of the output hook see the device of the route that was chosen before NAT.
     const routedDevice = (hook === 'output' ? original?.outputDevice : undefined) ?? packet.outputDevice
     const outputDevice = isBridge ? undefined : isRouted ? routedDevice : ''
-    branches = advance(branches, (branch) => runStages(stages, changed(branch, { inputDevice, outputDevice })))
+    branches = advance(branches, (branch) => runStages(stages, withDevices(branch, inputDevice, outputDevice)))
   }
   return branches
+}
+
+/** Most hooks see the same devices as the hook before. */
+function withDevices(branch: Branch, inputDevice: string | undefined, outputDevice: string | undefined): Branch {
+  const isSame = branch.fields.inputDevice === inputDevice && branch.fields.outputDevice === outputDevice
+  return isSame ? branch : changed(branch, { inputDevice, outputDevice })
 }
 
 function changed(branch: Branch, fields: Partial<PacketFields>): Branch {

@@ -212,10 +212,11 @@ function explainOutsideAddress(finding: Finding): Finding {
 /** The chains of kube-proxy and portmap masquerade only the packets that those programs send there. */
 function hasMasqueradeRule(packet: Flow['packet'], ruleset: HostRuleset): boolean {
   const chains = ruleset.chains.filter(({ families }) => families.includes(packet.family))
-  return reachableRules({ ...ruleset, chains }).some((rule) => {
-    const { chain, actions = [] } = rule.name
-    return /^(flannel|post)/i.test(chain) && actions.includes('masquerade') && ruleMatches(rule, packet) !== false
-  })
+  const masquerading = reachableRules(
+    { ...ruleset, chains },
+    ({ chain, actions = [] }) => /^(flannel|post)/i.test(chain) && actions.includes('masquerade'),
+  )
+  return masquerading.some((rule) => ruleMatches(rule, packet) !== false)
 }
 
 function unmasqueraded({ packet }: Flow, ruleset: HostRuleset, { view }: Facts): Finding[] {

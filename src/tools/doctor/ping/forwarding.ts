@@ -146,9 +146,10 @@ function blocked(cause: keyof typeof BLOCKING_CAUSES): PeerForwarding {
   return { result: 'blocked', cause, text: `the peer does not forward packets to its pods: ${BLOCKING_CAUSES[cause]}` }
 }
 
-const serviceEndpoints = memoizeByObject((ruleset: HostRuleset): string[] => [
-  ...new Set(reachableRules(ruleset).flatMap(({ name }) => name.dnatAddress ?? [])),
-])
+const serviceEndpoints = memoizeByObject((ruleset: HostRuleset): string[] => {
+  const translating = reachableRules(ruleset, ({ actions = [] }) => actions.includes('dnat'))
+  return [...new Set(translating.flatMap(({ name }) => name.dnatAddress ?? []))]
+})
 
 /** `spread` begins at the end of the subnet, which IPAM uses last. */
 export function addressesToTry(question: ForwardingQuestion): Record<'likely' | 'spread', string[]> {

@@ -67,12 +67,13 @@ export function bypassVerdict(
   packets: readonly DescribedPacket[],
   certainty: 'certain' | 'possible' = 'certain',
 ): ProbeVerdict | null {
-  const rule = reachableRules(ruleset).find((candidate) => {
-    const { table, chain, actions = [] } = candidate.name
+  const bypassing = reachableRules(ruleset, ({ table, chain, actions = [] }) => {
     const bypassesNat = actions.includes('notrack') || (table === 'nat' && actions.includes('accept'))
-    if (/INPUT|OUTPUT|POST/i.test(chain) || !bypassesNat) return false
-    return packets.some((packet) => ruleMatches(candidate, packet) ?? certainty === 'possible')
-  })?.name
+    return bypassesNat && !/INPUT|OUTPUT|POST/i.test(chain)
+  })
+  const rule = bypassing.find((candidate) =>
+    packets.some((packet) => ruleMatches(candidate, packet) ?? certainty === 'possible'),
+  )?.name
   if (rule === undefined) return null
   const reason = `${describeRule(rule)} ${certainty === 'certain' ? 'exempts' : 'may exempt'} its packets from NAT`
   const verdict = fails(reason, ruleRemedy(rule), { severity: 'warning' })

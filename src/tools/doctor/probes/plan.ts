@@ -148,7 +148,7 @@ type ServiceAddresses = Partial<Record<'dns' | 'api', string | undefined>>
 /** Returns none outside a cluster. `namespaces` has the paths of the pods' network namespaces. */
 export function findServices(ruleset: HostRuleset, namespaces: readonly string[]): ClusterService[] {
   if (namespaces.length === 0) return []
-  const rules = reachableRules(ruleset).map(({ name }) => name)
+  const rules = reachableRules(ruleset, ({ chain }) => /^(KUBE-SERVICES|service-)/.test(chain)).map(({ name }) => name)
   const inRules = SERVICES.map(({ name }) => clusterIpIn(rules, name))
   // With IPVS, or without kube-proxy, no rule names them.
   const inPods = inRules.includes(undefined) ? readFromPods(namespaces) : {}
@@ -159,9 +159,7 @@ export function findServices(ruleset: HostRuleset, namespaces: readonly string[]
 }
 
 function clusterIpIn(rules: readonly RuleName[], name: RegExp): string | undefined {
-  const named = rules.filter(
-    ({ chain, comment = '' }) => /^(KUBE-SERVICES|service-)/.test(chain) && (name.test(chain) || name.test(comment)),
-  )
+  const named = rules.filter(({ chain, comment = '' }) => name.test(chain) || name.test(comment))
   return named.flatMap((rule) => matchedValues(rule, 'destination'))[0]
 }
 

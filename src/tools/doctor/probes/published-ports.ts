@@ -61,9 +61,9 @@ async function deviceOfArrival(node: TestedNode, source: string, destination: st
 /** Returns a pod for each port. It reads the rules one by one, because a packet may be stopped before it reaches them. */
 function findPorts(node: TestedNode, packet: DescribedPacket, subnet: string): Map<number, string> {
   const ports = new Map<number, string>()
-  for (const rule of reachableRules(node.ruleset)) {
+  for (const rule of reachableRules(node.ruleset, ({ actions = [] }) => actions.includes('dnat'))) {
     const port = Number(matchedValues(rule.name, 'destinationPort')[0])
-    if (Number.isNaN(port) || !rule.name.actions?.includes('dnat') || ruleMatches(rule, packet) === false) continue
+    if (Number.isNaN(port) || ruleMatches(rule, packet) === false) continue
     const [effect] = rule.statements.at(-1)!(fieldsOf(packet))
     const pod = effect?.kind === 'dnat' ? addressText(effect.address, packet.family) : null
     if (pod !== null && covers(subnet, pod) && !ports.has(port)) ports.set(port, pod)

@@ -6,7 +6,7 @@ import { routingMark } from './firewall/verdict/verdict.ts'
 import type { RouteInfo } from './ip.ts'
 import type { DescribedPacket } from './packet.ts'
 import type { PolicyRule, RouteQuery } from './routes/policy-rules.ts'
-import { lookUpRouteDetails, lookUpRoutes, type RouteDecision } from './routes/route-lookup.ts'
+import { lookUpRouteDetails, lookUpRoutes, queryWords, type RouteDecision } from './routes/route-lookup.ts'
 import type { HostSnapshot } from './snapshot.ts'
 
 export interface KernelQueries {
@@ -27,6 +27,18 @@ export function kernelQueries(rules: readonly PolicyRule[], where: InNamespace =
       return listing.split('\n').flatMap((line) => line.split(/\s+/)[3] ?? [])
     },
   }
+}
+
+/** Returns queries that remember each route. They are for one question, because the routes of a host change. */
+export function askingOnce(kernel: KernelQueries): KernelQueries {
+  const known = new Map<string, Promise<RouteDecision>>()
+  const route = (query: RouteQuery): Promise<RouteDecision> => {
+    const key = `${query.packet.direction} ${queryWords(query).join(' ')}`
+    const decision = known.get(key) ?? kernel.route(query)
+    known.set(key, decision)
+    return decision
+  }
+  return { ...kernel, route }
 }
 
 /** Returns the query for the route of a packet, with the mark that the firewall gives it if a policy rule reads marks. */

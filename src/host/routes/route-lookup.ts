@@ -92,8 +92,9 @@ export function queryWords({ packet, mark, boundDevice }: RouteQuery): string[] 
     sport: packet.sourcePort,
     dport: packet.destinationPort,
   }
-  const given = Object.entries(parts).filter(([, value]) => value)
-  return [destination ?? '', ...given.flat().map(String)]
+  const words = [destination ?? '']
+  for (const [name, value] of Object.entries(parts)) if (value) words.push(name, String(value))
+  return words
 }
 
 /** Returns the route for each command; `undefined` where the kernel answers with an error. */
@@ -104,7 +105,8 @@ async function askKernel(commands: readonly string[], where: InNamespace): Promi
   const failed = new Set(explainFailures(result.stderr).map(({ index }) => index))
   const lines = result.stdout.split('\n').filter((line) => line.startsWith('[{'))
   if (lines.length + failed.size !== commands.length) throw commandFailure(argv, result)
-  return commands.map((_, index) => (failed.has(index) ? undefined : parseIpJson<RouteInfo>(lines.shift()!)[0]))
+  let next = 0
+  return commands.map((_, index) => (failed.has(index) ? undefined : parseIpJson<RouteInfo>(lines[next++]!)[0]))
 }
 
 /**

@@ -8,7 +8,7 @@ import { type FirewallCause, findDropCauses } from '../../host/firewall/remedy/d
 import type { HostRuleset, RuleName } from '../../host/firewall/verdict/ruleset.ts'
 import { evaluatePacket } from '../../host/firewall/verdict/verdict.ts'
 import { arrivalOf, type Flow, hasExpectedRoute } from '../../host/flows.ts'
-import { routeQueryOf } from '../../host/kernel-queries.ts'
+import { askingOnce, routeQueryOf } from '../../host/kernel-queries.ts'
 import { type DescribedPacket, describePacket, reversed } from '../../host/packet.ts'
 import type { PolicyRule } from '../../host/routes/policy-rules.ts'
 import { leadsTo, type PacketRoute, type RouteDecision } from '../../host/routes/route-lookup.ts'
@@ -40,7 +40,9 @@ export async function routeOnHost<Packet extends DescribedPacket>(
  * Routes each flow that has an expected route. The flows run concurrently, so any number of them needs two batches of `ip`.
  * @throws FlanneletteError `host-command`
  */
-export function routeFlows(host: RoutingHost, flows: readonly Flow[]): Promise<Flow[]> {
+export function routeFlows({ rules, ruleset, kernel }: RoutingHost, flows: readonly Flow[]): Promise<Flow[]> {
+  // The route back to the source of one flow is the route of the opposite flow.
+  const host = { rules, ruleset, kernel: askingOnce(kernel) }
   const routeFlow = async (flow: Flow): Promise<Flow> => {
     const reverse = flow.packet.direction === 'output' ? null : (await routeOnHost(host, reversed(flow.packet))).routing
     return { ...flow, ...(await routeOnHost(host, arrivalOf(flow, reverse), { reverse })) }

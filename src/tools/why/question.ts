@@ -9,7 +9,7 @@ import { placeholder, sh, step, steps } from '../../base/remedy.ts'
 import { namedFew, sanitize, splitPort } from '../../base/text.ts'
 import { ownerOf } from '../../host/firewall/remedy/owners.ts'
 import { POD_PORT } from '../../host/flows.ts'
-import { kernelQueries } from '../../host/kernel-queries.ts'
+import { askingOnce, kernelQueries } from '../../host/kernel-queries.ts'
 import { linkNamed, linkWithAddress } from '../../host/links.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
 import type { PodPort } from '../../host/pod-ports.ts'
@@ -133,7 +133,7 @@ function addressOf(word: string, view: NodeView, pods: readonly PodPort[], isIpv
   return addressIn(word) ?? addressOfNode(word, view, isIpv6) ?? addressOfPod(word, pods, subnets, isIpv6)
 }
 
-/** Reads this node, whose hops get the name. @throws FlanneletteError */
+/** Reads this node for one question. Its hops get the name. @throws FlanneletteError */
 async function readNode(view: NodeView, name = THIS_NODE): Promise<Stack> {
   const { status, stateDirectory } = view
   if (view.flanneld && !view.alive) throw notSetUp(view.flanneld)
@@ -151,7 +151,8 @@ async function readNode(view: NodeView, name = THIS_NODE): Promise<Stack> {
     )
     throw usageError(`the daemon (pid ${status.pid}) runs in another network namespace`, remedy)
   }
-  return nodeStack(view, await readHost(HOST_PARTS), name)
+  const stack = await nodeStack(view, await readHost(HOST_PARTS), name)
+  return { ...stack, kernel: askingOnce(stack.kernel) }
 }
 
 /** `view` must have the status of a started node. @throws FlanneletteError `daemon-unreachable` */
@@ -159,10 +160,10 @@ export function nodeStack(view: NodeView, host: HostSnapshot, name = THIS_NODE):
   return stackOf({ name: THIS_NODE, pathNode: { kind: 'host', name, host: name }, view }, host)
 }
 
-/** Returns this node without the tables of its daemon. */
+/** Returns this node without the tables of its daemon, for one run of doctor. */
 export function kernelStack(view: NodeView, host: HostSnapshot): Stack & { readonly view: NodeView } {
   const pathNode = { kind: 'host', name: THIS_NODE, host: THIS_NODE } as const
-  const readers = { kernel: kernelQueries(host.rules), gatewaysOf: readGateways }
+  const readers = { kernel: askingOnce(kernelQueries(host.rules)), gatewaysOf: readGateways }
   return { ...host, ...readers, name: THIS_NODE, pathNode, view, engines: [], history: null }
 }
 

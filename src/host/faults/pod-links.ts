@@ -2,7 +2,7 @@
 
 import { formatPrefix, overlaps, type Prefix, parseIpPrefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
-import { memoizeByObject } from '../../base/memoize.ts'
+import { memoizeByObject, memoizeByText } from '../../base/memoize.ts'
 import { prefixed, sh, step, steps } from '../../base/remedy.ts'
 import { namedFew } from '../../base/text.ts'
 import { DEFAULT_BRIDGE } from '../../config/subnet-addresses.ts'
@@ -23,14 +23,23 @@ export interface AddressedPod extends PodPort {
 }
 
 /** `range` is a prefix or a single address. */
-export function podsWithin({ podPorts }: Pick<HostSnapshot, 'podPorts'>, range: string): AddressedPod[] {
-  const found: AddressedPod[] = []
-  for (const pod of podPorts) {
-    const address = podAddressIn(range, pod)
-    if (address !== undefined) found.push({ ...pod, address })
-  }
-  return found
+export function podsWithin({ podPorts }: Pick<HostSnapshot, 'podPorts'>, range: string): readonly AddressedPod[] {
+  return podsByRange(podPorts)(range)
 }
+
+const MAX_KNOWN_RANGES = 1024
+
+/** doctor follows hundreds of packets between the same few addresses. */
+const podsByRange = memoizeByObject((podPorts: readonly PodPort[]) =>
+  memoizeByText((range) => {
+    const found: AddressedPod[] = []
+    for (const pod of podPorts) {
+      const address = podAddressIn(range, pod)
+      if (address !== undefined) found.push({ ...pod, address })
+    }
+    return found
+  }, MAX_KNOWN_RANGES),
+)
 
 function prefixOf({ address }: AddressedPod): BridgeRange['range'] {
   return parseIpPrefix(`${address.local}/${address.prefixlen}`)!

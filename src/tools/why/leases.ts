@@ -1,7 +1,7 @@
 // What a node's leases say about an address: its peer, or the nearest subnets and what happened to its own.
 
 import { formatPrefix } from '../../../dataplane/index.ts'
-import { memoizeByObject } from '../../base/memoize.ts'
+import { memoizeByObject, memoizeByText } from '../../base/memoize.ts'
 import { sh, step, steps } from '../../base/remedy.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
 import { podBridgeFaults, podsWithin } from '../../host/faults/pod-links.ts'
@@ -21,8 +21,15 @@ function holds({ subnet, ipv6Subnet }: LeaseStatus, address: string): boolean {
 }
 
 export function peerHolding({ view }: Stack, address: string): PeerView | undefined {
-  return view?.peers.find((peer) => holds(peer, address))
+  return (view && holderAmong(view.peers)(address)) ?? undefined
 }
+
+const MAX_KNOWN_ADDRESSES = 1024
+
+/** Each step of each packet asks for the same addresses again. */
+const holderAmong = memoizeByObject((peers: readonly PeerView[]) =>
+  memoizeByText((address) => peers.find((peer) => holds(peer, address)) ?? null, MAX_KNOWN_ADDRESSES),
+)
 
 export function peerWithAddress({ view }: Stack, publicAddress: string): PeerView | undefined {
   return view?.peers.find((peer) => hasPublicAddress(peer, publicAddress))

@@ -2,9 +2,10 @@
 // `doctor` knows of the paths to peers comes from here; checks/peers.ts makes the findings.
 
 import { parseIpAddress } from '../../../../dataplane/index.ts'
+import { memoizeByText } from '../../../base/memoize.ts'
 import { mapConcurrently, SerialQueue } from '../../../base/serial-queue.ts'
 import type { EchoResult } from '../../../host/echo.ts'
-import type { HostFlows } from '../../../host/flows.ts'
+import { type HostFlows, MAX_CHECKED_PEERS } from '../../../host/flows.ts'
 import type { NodeView, PeerView } from '../../node/node-view.ts'
 import { type Path, type PathOrigin, probedPaths } from '../../node/path.ts'
 import { startRun, storeStep, takeSteps } from './check-paths.ts'
@@ -89,11 +90,10 @@ function withTraceLimit(probes: Probes, maxTraces: number): Probes {
 
 /** Returns probes that take the flows of each path from one reading of the host. */
 export function withFlows(probes: Probes, all: HostFlows): Probes {
+  const flowsOfPeer = memoizeByText((publicIp) => all.flows.filter(({ peer }) => peer === publicIp), MAX_CHECKED_PEERS)
   const flowsAlong = async ({ publicIp, family }: Path) => ({
     ...all,
-    flows: all.flows.filter(
-      ({ peer, kind, packet }) => peer === publicIp && (kind === 'tunnel' || packet.family === family),
-    ),
+    flows: flowsOfPeer(publicIp).filter(({ kind, packet }) => kind === 'tunnel' || packet.family === family),
   })
   return { ...probes, flowsAlong }
 }

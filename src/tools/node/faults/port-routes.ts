@@ -1,18 +1,25 @@
 // Routes that leave by the veth of a pod, whose bridge takes all responses to ARP. A network manager such as ConnMan or dhcpcd
 // takes the veth for an uplink, gets no lease on it, and adds a link-local address with a default route.
+import { memoizeByObject } from '../../../base/memoize.ts'
 import { sh, step, steps } from '../../../base/remedy.ts'
 import { type HostFault, removalRemedy } from '../../../host/faults/fault.ts'
-import type { RouteInfo } from '../../../host/ip.ts'
+import type { LinkInfo, RouteInfo } from '../../../host/ip.ts'
 import { globalAddresses } from '../../../host/links.ts'
 import { describeRoute } from '../../../host/routes/route-entry.ts'
 import type { HostSnapshot } from '../../../host/snapshot.ts'
 import { defaultRoutes } from '../../../host/underlay/topology.ts'
 import { IGNORE_VETHS } from './network-managers.ts'
 
+/** Each route of the host is compared with these. */
+const portsByName = memoizeByObject(
+  (podPorts: HostSnapshot['podPorts']) =>
+    new Map<string | undefined, LinkInfo>(podPorts.map(({ port }) => [port.ifname, port])),
+)
+
 /** Returns `null` for any other route. The kernel gives each port a route to fe80::/64. */
 export function portRouteFault({ podPorts }: Pick<HostSnapshot, 'podPorts'>, route: RouteInfo): HostFault | null {
   const { dst, dev, table } = route
-  const port = podPorts.find((pod) => pod.port.ifname === dev)?.port
+  const port = portsByName(podPorts).get(dev)
   if (port?.linkinfo?.info_slave_kind !== 'bridge' || dst === 'fe80::/64') return null
   const { ifname: device, master } = port
   const cause = `the route "${describeRoute(route)}" leaves by ${device}, which is a port of the bridge ${master}`

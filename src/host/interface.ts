@@ -5,17 +5,42 @@ import { formatAddress } from '../../dataplane/index.ts'
 import { memoizeForTurn } from '../base/memoize.ts'
 import { orNull } from '../base/or-null.ts'
 import { type InNamespace, run } from './command.ts'
+import { nativeCode } from './native-code.ts'
 
 /**
  * Returns whether an interface that is up has the address; default: any interface. True also where the list cannot be
  * read: a process without free file descriptors has lost no address.
  */
 export function carriesAddress(address: number | bigint, interfaceName?: string): boolean {
+  const holders = addressHolders.of(address)
+  if (holders === null) return true
+  return interfaceName === undefined ? holders.length > 0 : holders.includes(interfaceName)
+}
+
+class AddressHolders {
+  #askKernel: ((address: number | bigint) => string[]) | null = null
+  readonly #ofTurn = memoizeForTurn(() => new Map<number | bigint, string[] | null>())
+
+  /** For a process that has loaded koffi, and asks every second: its cost then no longer grows with the pods. Never rejects. */
+  async useNetlink(): Promise<void> {
+    const native = await nativeCode.use(() => import('./address-holders.native.ts')).catch(() => null)
+    this.#askKernel = native?.holdersOf ?? null
+  }
+
+  /** Returns the names of the working interfaces that have the address; `null` if they cannot be read. */
+  of(address: number | bigint): string[] | null {
+    const known = this.#ofTurn()
+    if (!known.has(address)) known.set(address, orNull(() => this.#askKernel?.(address)) ?? listedHolders(address))
+    return known.get(address) ?? null
+  }
+}
+
+export const addressHolders = new AddressHolders()
+
+function listedHolders(address: number | bigint): string[] | null {
   const interfaces = listed()
-  if (interfaces === null) return true
   const text = formatAddress(address)
-  const lists = interfaceName === undefined ? Object.values(interfaces) : [interfaces[interfaceName]]
-  return lists.some((addresses = []) => addresses.some((info) => info.address === text))
+  return interfaces && Object.keys(interfaces).filter((name) => interfaces[name]?.some((info) => info.address === text))
 }
 
 /** Returns the addresses of the working interfaces; none if they cannot be read. */

@@ -3,17 +3,12 @@
 import { closeSync, openSync } from 'node:fs'
 import { formatAddress } from '../../dataplane/index.ts'
 import type { AddressInfo, LinkInfo } from './ip.ts'
-import { askKernel, attribute, ipAddressIn, NETLINK_ROUTE, textAttribute } from './netlink.native.ts'
+import { askKernel, attribute, NETLINK_ROUTE, type NetlinkReply, textAttribute } from './netlink.native.ts'
+import { ADDRESS_HEADER, IFA, IFLA, LINK_HEADER, localAddressIn, RTM_GETADDR, RTM_GETLINK } from './rtnetlink.native.ts'
 
-const RTM_GETLINK = 18
-const RTM_GETADDR = 22
 const RTM_GETNSID = 90
-/** `struct ifinfomsg`, `struct ifaddrmsg` and `struct rtgenmsg`. */
-const LINK_HEADER = { bytes: 16, index: 4, flags: 8 } as const
-const ADDRESS_HEADER = { bytes: 8, prefixLength: 1, flags: 2, scope: 3, index: 4 } as const
+/** `struct rtgenmsg`. */
 const ID_HEADER_BYTES = 4
-const IFLA = { address: 1, name: 3, mtu: 4, link: 5, master: 10, extendedMask: 29, targetId: 46 } as const
-const IFA = { address: 1, local: 2, targetId: 10 } as const
 const NETNSA = { id: 1, fd: 3 } as const
 const RTEXT_FILTER_SKIP_STATS = 8
 /** By their names in ip(8). */
@@ -37,7 +32,7 @@ export function namespaceId(path: string): number {
 export function linksIn(id: number): LinkInfo[] {
   const addresses = Array.from(dump(RTM_GETADDR, ADDRESS_HEADER.bytes, { [IFA.targetId]: id }), (reply) => ({
     index: reply.header.readInt32LE(ADDRESS_HEADER.index),
-    info: addressOf(reply.header, reply.attributes),
+    info: addressOf(reply),
   }))
   const selection = { [IFLA.targetId]: id, [IFLA.extendedMask]: RTEXT_FILTER_SKIP_STATS }
   const links = Array.from(dump(RTM_GETLINK, LINK_HEADER.bytes, selection), ({ header, attributes }) => {
@@ -64,8 +59,9 @@ function dump(type: number, headerBytes: number, attributes: Readonly<Record<num
   return askKernel({ protocol: NETLINK_ROUTE, type, header: new Uint8Array(headerBytes), attributes, isStrict: true })
 }
 
-function addressOf(header: Buffer, attributes: Buffer): AddressInfo {
-  const local = ipAddressIn(attribute(attributes, IFA.local) ?? attribute(attributes, IFA.address)!)
+function addressOf(reply: NetlinkReply): AddressInfo {
+  const { header } = reply
+  const local = localAddressIn(reply)
   const scope = header[ADDRESS_HEADER.scope]!
   return {
     family: typeof local === 'number' ? 'inet' : 'inet6',

@@ -1,9 +1,11 @@
 // The routes of all tables and the policy rules that select the tables: what decides which packets enter an overlay device,
 // and for which next hop.
-import type { Prefix } from '../../../dataplane/index.ts'
+import { formatPrefix, type Prefix } from '../../../dataplane/index.ts'
+import { orNull } from '../../base/or-null.ts'
 import { namedFew } from '../../base/text.ts'
 import type { InNamespace } from '../command.ts'
 import { ipFamilies, type RouteInfo, showJson } from '../ip.ts'
+import { nativeCode } from '../native-code.ts'
 import { liesWithin } from './network-overlap.ts'
 import { type PolicyRule, readPolicyRules } from './policy-rules.ts'
 import { isOurRoute } from './route-entry.ts'
@@ -39,9 +41,32 @@ export async function readHostRouting(
   networks: readonly Prefix[],
   where: InNamespace = {},
 ): Promise<HostRouting> {
+  if (await lacksAddedRoutes(device, where)) {
+    const inside = await readRoutesWithin(networks)
+    // Another program may have added a route since the kernel answered.
+    if (!inside.some((route) => isAddedInto(device, route))) return { routes: inside, rules: [] }
+  }
   const routes = await readRoutes(device, where)
   if (routes.some((route) => isAddedInto(device, route))) return { routes, rules: await readPolicyRules(where) }
   return { routes: routes.filter(({ dst }) => liesWithin(networks, dst)), rules: [] }
+}
+
+/** Resolves with `false` also if the kernel cannot be asked: in another namespace, without koffi, or before Linux 4.20. */
+async function lacksAddedRoutes(device: string, where: InNamespace): Promise<boolean> {
+  if (where.namespace !== undefined) return false
+  const native = await nativeCode.use(() => import('./device-routes.native.ts')).catch(() => null)
+  return ipFamilies().every((family) => orNull(() => native?.hasAddedRoute(device, family)) === false)
+}
+
+async function readRoutesWithin(networks: readonly Prefix[]): Promise<TableRoute[]> {
+  const lists = ipFamilies().flatMap((family) =>
+    networks
+      .filter(({ address }) => (typeof address === 'number' ? '-4' : '-6') === family)
+      .map((network) =>
+        showJson<TableRoute>('ip', [family, 'route', 'show', 'table', 'all', 'root', formatPrefix(network)]),
+      ),
+  )
+  return (await Promise.all(lists)).flat()
 }
 
 async function readRoutes(device: string, where: InNamespace): Promise<TableRoute[]> {

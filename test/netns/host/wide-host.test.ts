@@ -3,12 +3,15 @@
 import { execFileSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { parseIpAddress, parseIpPrefix } from '../../../dataplane/index.ts'
+import { holdersOf } from '../../../src/host/address-holders.native.ts'
 import { firewallRemovals } from '../../../src/host/firewall/firewall-rules.ts'
 import { reachableRules } from '../../../src/host/firewall/verdict/reachable-rules.ts'
 import { readBoundedRuleset, readRuleset } from '../../../src/host/firewall/verdict/read-ruleset.ts'
 import { firewallVerdict } from '../../../src/host/firewall/verdict/verdict.ts'
 import type { DescribedPacket } from '../../../src/host/packet.ts'
 import type { PodPort } from '../../../src/host/pod-ports.ts'
+import { readHostRouting } from '../../../src/host/routes/host-routing.ts'
 import { readHost } from '../../../src/host/snapshot.ts'
 import { clusterIp, serviceRules } from '../../support/firewall/service-rules.ts'
 import { enterNetwork } from '../../support/host/namespace-socket.ts'
@@ -177,4 +180,64 @@ test('the addresses of all pods are read without entering one, and are those tha
   expect((await readHost(['podPorts'])).podPorts.map(described)).toEqual(entered)
   expect(entered.map(({ addresses }) => addresses.length)).toEqual([2, 2, 2])
   expect(commands()).toEqual(['ip -json -details address show'])
+})
+
+describe('the routes of a host', () => {
+  const NETWORKS = ['10.244.0.0/16', 'fd00:10:244::/56'].map((text) => parseIpPrefix(text)!)
+
+  function routedHost(): string {
+    const host = enterHost()
+    ip(...'link add flannel.1 up type veth peer name eth0'.split(' '))
+    for (const command of [
+      'link set eth0 up',
+      'address add 192.0.2.1/24 dev eth0',
+      'address add 10.244.1.0/32 dev flannel.1',
+      'route add 10.244.0.0/16 dev flannel.1 proto 142',
+      'route add fd00:10:244::/56 dev flannel.1 proto 142',
+      'route add 10.244.7.0/24 via 192.0.2.2 table 7',
+      'route add 100.64.0.0/24 via 192.0.2.2',
+    ])
+      ip(...command.split(' '))
+    return host
+  }
+
+  test('are listed only inside the pod networks while no other program has a route into the device', async () => {
+    const namespace = routedHost()
+    const ofWholeListing = await readHostRouting('flannel.1', NETWORKS, { namespace })
+    const commands = logPrograms()
+    expect(await readHostRouting('flannel.1', NETWORKS)).toEqual(ofWholeListing)
+    expect(ofWholeListing.routes).toContainEqual(expect.objectContaining({ dst: '10.244.7.0/24', table: '7' }))
+    expect(commands().filter((command) => !command.includes(' root '))).toEqual([])
+  })
+
+  test.each([
+    '198.51.100.0/24 via 10.244.2.0 dev flannel.1 onlink table 9',
+    '198.51.100.0/24 nexthop via 192.0.2.2 nexthop via 10.244.2.0 dev flannel.1 onlink',
+    '2001:db8:7::/64 dev flannel.1',
+  ])('are all listed beside the route %s', async (route) => {
+    routedHost()
+    ip('route', 'add', ...route.split(' '))
+    const { routes, rules } = await readHostRouting('flannel.1', NETWORKS)
+    expect(routes.map(({ dst }) => dst)).toEqual(expect.arrayContaining([route.split(' ')[0], '100.64.0.0/24']))
+    expect(rules).not.toEqual([])
+  })
+})
+
+test('the kernel names the working interfaces that have an address', async () => {
+  enterHost()
+  for (const command of [
+    'link add eth0 up type veth peer name eth1',
+    'link set eth1 up',
+    'address add 192.0.2.1/24 dev eth0',
+    'address add 192.0.2.2/24 dev eth0 label eth0:1',
+    'address add 192.0.2.3 peer 192.0.2.4 dev eth0',
+    'address add 2001:db8::1/64 dev eth0 nodad',
+  ])
+    ip(...command.split(' '))
+  const holders = () =>
+    ['192.0.2.1', '192.0.2.2', '192.0.2.3', '192.0.2.4', '2001:db8::1'].map((text) => holdersOf(parseIpAddress(text)!))
+  await expect.poll(holders).toEqual([['eth0'], ['eth0:1'], ['eth0'], [], ['eth0']])
+  // eth0 stays up, and loses its carrier.
+  ip('link', 'set', 'eth1', 'down')
+  await expect.poll(() => holders().flat()).toEqual([])
 })

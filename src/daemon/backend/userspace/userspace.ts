@@ -9,6 +9,7 @@ import { type CheckResult, Reconciler, SAFETY_CHECK_MS } from '../../../base/rec
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import { SharedDescriptors } from '../../../base/shared-descriptors.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
+import { addressHolders } from '../../../host/interface.ts'
 import { removeOverlayLink } from '../../../host/overlay-link.ts'
 import { requireNetworkAdmin } from '../../../host/process.ts'
 import { refuseNetworkOverlap } from '../../../host/routes/network-overlap.ts'
@@ -160,6 +161,7 @@ export class UserspaceBackend implements TunnelBackend {
       await removeOwnVtep(node.deviceName, this.#log)
       await this.#open(node)
     }
+    await addressHolders.useNetlink()
     if (this.#phase.name !== 'open') throw new Error('the backend is not prepared')
     const { sockets } = this.#phase
     const batches = new BatchSupervisor({

@@ -177,7 +177,11 @@ describe('IPv6 beside IPv4, both without a tunnel', () => {
   test.each<[string, Situation, string[], RegExp]>([
     [
       'neighbour discovery fails',
-      { answers: without(IPV6.host, IPV6.bridge), refusal: 'Destination unreachable: Address unreachable', isNeighbourSilent: true },
+      {
+        answers: without(IPV6.host, IPV6.bridge),
+        refusal: 'Destination unreachable: Address unreachable',
+        isNeighbourSilent: true,
+      },
       ['underlay-ipv6 bad', 'route-ipv6 good', 'sizes-ipv6 skipped', 'pod-side-ipv6 bad'],
       /^2001:db8::2 does not answer neighbour solicitations/,
     ],

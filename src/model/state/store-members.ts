@@ -102,8 +102,7 @@ export class KnownMembers {
 
   /** Call it before the node's options get other endpoints. A daemon that runs takes `members` at its next connect. */
   replaceEndpoints(previous: readonly string[], current: readonly string[], members = current): void {
-    if (previous.join() !== current.join())
-      this.write({ members, former: [...previous, ...this.read().former] })
+    if (previous.join() !== current.join()) this.write({ members, former: [...previous, ...this.read().former] })
   }
 
   /** Returns the endpoints to try in turn. A configured address that is no member's any more comes last. */

@@ -274,7 +274,8 @@ export class HostSetup implements SetupRun {
   useEndpoints(endpoints: readonly string[], members = endpoints): void {
     if (this.isRepeated) {
       const { etcd, stateDirectory } = this.options.run
-      if (isDirectory(stateDirectory)) new KnownMembers(stateDirectory).replaceEndpoints(etcd.endpoints, endpoints, members)
+      if (isDirectory(stateDirectory))
+        new KnownMembers(stateDirectory).replaceEndpoints(etcd.endpoints, endpoints, members)
     }
     this.options.set({ 'etcd-endpoints': endpoints.join(',') })
   }

@@ -23,5 +23,5 @@ esac
 shift
 bash test/support/setup.sh "$setup"
 [ "${#packages[@]}" = 0 ] || bash src/build/debian-packages.sh "${packages[@]}"
-[ "$part" != width ] || bash test/support/compat/build-release.sh
+[ "$part" != width ] || bash test/support/compat/build-release.sh --all
 exec node "dist/bench/$part/main.js" "$@"

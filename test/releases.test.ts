@@ -6,7 +6,7 @@ import { LAB_STATE_VERSION } from '../src/learn/lab/lab-state.ts'
 import { STATE_VERSION } from '../src/model/state/state-directory.ts'
 import type { Files } from './support/compat/format-check.ts'
 import { OFFERED_LIST, offeredByThisTree } from './support/compat/offered.ts'
-import { isReleased, LAST_RELEASE, RECORDINGS } from './support/compat/releases.ts'
+import { isUpTo, LAST_RELEASE, RECORDINGS } from './support/compat/releases.ts'
 import { folderOf, redundantAmong, samplesOf } from './support/compat/samples.ts'
 import { expectOpens, filesIn, STORED_FORMATS } from './support/compat/stored.ts'
 import { PAUSED_UNITS, runServiceScript } from './support/compat/stored-by-package.ts'
@@ -18,7 +18,7 @@ import { ROOT, textOf } from './support/rules/source-tree.ts'
 test('this build offers what the manual of the last release shows, or an upgrade step names the change', async () => {
   const promised = readFileSync(OFFERED_LIST, 'utf8').trimEnd().split('\n')
   expect(promised).toContain('flag flannelette ping -c VALUE')
-  expect(brokenPromises(promised, await offeredByThisTree())).toEqual([])
+  expect(brokenPromises(promised, await offeredByThisTree(), LAST_RELEASE)).toEqual([])
 })
 
 describe('an upgrade step', () => {
@@ -42,14 +42,24 @@ From 0.1.0, also check these points:\n| ${ofEarlier} | then |`
     ['alert FlanneletteDown', 'alert FlanneletteDegraded', 'FlanneletteDown'],
   ] as const)('excuses "%s" only by its name, and only for the last release', ([fact, offered, name]) => {
     const complaints = [`${fact}: no upgrade step from ${LAST_RELEASE.version} names \`${name}\``]
-    expect(brokenPromises([fact], [offered], changelog(`use \`${name}=1\``))).toEqual([])
-    expect(brokenPromises([fact], [offered], changelog(`use ${name} or \`${name}-more\``))).toEqual(complaints)
-    expect(brokenPromises([fact], [offered], changelog('', `use \`${name}\``))).toEqual(complaints)
+    expect(brokenPromises([fact], [offered], LAST_RELEASE, changelog(`use \`${name}=1\``))).toEqual([])
+    expect(brokenPromises([fact], [offered], LAST_RELEASE, changelog(`use ${name} or \`${name}-more\``))).toEqual(
+      complaints,
+    )
+    expect(brokenPromises([fact], [offered], LAST_RELEASE, changelog('', `use \`${name}\``))).toEqual(complaints)
+  })
+
+  test('from the last release also applies to an earlier one', () => {
+    const earlier = { version: '0.2.0', commit: '' }
+    const steps = changelog('set `NEW`', 'set `OLD`')
+    expect(brokenPromises(['variable NEW', 'variable OLD'], ['variable OTHER'], earlier, steps)).toEqual([
+      expect.stringContaining('OLD'),
+    ])
   })
 
   test('excuses many names by their beginning', () => {
     const facts = ['variable OLD_IFACE', 'variable OLD_V', 'variable NEW_V']
-    expect(brokenPromises(facts, ['variable OTHER'], changelog('set `OLD_*`'))).toEqual([
+    expect(brokenPromises(facts, ['variable OTHER'], LAST_RELEASE, changelog('set `OLD_*`'))).toEqual([
       expect.stringContaining('NEW_V'),
     ])
   })
@@ -110,6 +120,6 @@ describe('the manual', () => {
         .slice(0, 1)
         .map(({ version }) => [format, version]),
     )
-    expect(sampled).toEqual(listed.filter(([, since]) => isReleased(since!)))
+    expect(sampled).toEqual(listed.filter(([, since]) => isUpTo(since!, LAST_RELEASE)))
   })
 })

@@ -26,9 +26,9 @@ jobs:
         with:
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      # The tests build the last release, and need nothing else of the history.
+      # The tests build two releases, and need nothing else of the history.
       - run: |
-          git fetch --depth 1 origin "$(grep -oP "commit: '\K[0-9a-f]+" test/support/compat/releases.ts)"
+          grep -oP "commit: '\K[0-9a-f]+" test/support/compat/releases.ts | uniq | xargs git fetch --depth 1 origin
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none

@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { mainProgram } from '../../src/base/own-program.ts'
 import { addSbinToPath } from '../../src/host/search-path.ts'
-import { LAST_RELEASE, outputOfBuild, RELEASE_BUILD } from '../../test/support/compat/releases.ts'
+import { buildOf, LAST_RELEASE, outputOfBuild } from '../../test/support/compat/releases.ts'
 import { median } from '../median.ts'
 import { ROUNDS, summary } from '../rounds.ts'
 import { COMMANDS, measureCommand, measureStart, TRACE_START } from './commands.ts'
@@ -24,7 +24,7 @@ const { values: flags } = parseArgs({
   },
 })
 
-const BUILDS = [join(dirname(mainProgram()), '../..'), RELEASE_BUILD]
+const BUILDS = [join(dirname(mainProgram()), '../..'), buildOf(LAST_RELEASE)]
 /** The other hosts only show how the daemon's start grows. */
 const HOSTS_WITH_COMMANDS = ['usual', 'large']
 

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import { STORE_DIRECTORY, storePaths } from '../../src/setup/etcd/layout.ts'
 import { askEtcd } from '../support/compat/host-samples.ts'
-import { LAST_RELEASE, programOf, requireRelease } from '../support/compat/releases.ts'
+import { OLDEST_PEER, programOf, requireRelease } from '../support/compat/releases.ts'
 import { brokenPromises } from '../support/compat/upgrade-steps.ts'
 import { linesOf } from '../support/host/own-namespace.ts'
 import type { PrivateHost } from '../support/host/private-host.ts'
@@ -76,7 +76,7 @@ async function effectsOfScript(root: string): Promise<Effects> {
   return effects
 }
 
-test(`the commands have the effects of version ${LAST_RELEASE.version}`, async (context) => {
+test(`the commands have the effects of version ${OLDEST_PEER.version}`, async (context) => {
   const scripts = [effectsOfScript(requireRelease(context)), effectsOfScript(ROOT)] as const
   // The hosts of both end with this test, so neither script may still run then.
   await Promise.allSettled(scripts)

@@ -6,7 +6,7 @@ import { describe, expect, test } from 'vitest'
 import { runScript } from '../support/compat/lab-script.ts'
 import { Manual } from '../support/compat/manual.ts'
 import { OFFERED_LIST, promisedBy } from '../support/compat/offered.ts'
-import { requireRelease, runBuild } from '../support/compat/releases.ts'
+import { LAST_RELEASE, requireRelease, runBuild } from '../support/compat/releases.ts'
 import { brokenPromises } from '../support/compat/upgrade-steps.ts'
 import { oneBenchmarkAtATime } from '../support/lab/one-benchmark.ts'
 import { ROOT, textOf } from '../support/rules/source-tree.ts'
@@ -21,7 +21,7 @@ async function factsOfRelease(root: string, offered: readonly string[]): Promise
   const path = `${root}/facts-${createHash('sha256').update(inputs.join()).digest('hex').slice(0, 16)}.txt`
   if (existsSync(path)) {
     const kept = manual.promised(readFileSync(path, 'utf8').split('\n'))
-    if (brokenPromises(kept, offered).length === 0) return kept
+    if (brokenPromises(kept, offered, LAST_RELEASE).length === 0) return kept
   }
   const facts = await runScript(root, 'then')
   writeFileSync(`${path}.part`, facts.join('\n'))
@@ -30,13 +30,13 @@ async function factsOfRelease(root: string, offered: readonly string[]): Promise
 }
 
 test('the list for the quick test has what the manual of the last release shows', async (context) => {
-  const list = `${(await promisedBy(requireRelease(context))).join('\n')}\n`
+  const list = `${(await promisedBy(requireRelease(context, LAST_RELEASE))).join('\n')}\n`
   if (!existsSync(OFFERED_LIST)) writeFileSync(OFFERED_LIST, list)
   expect(readFileSync(OFFERED_LIST, 'utf8')).toBe(list)
 })
 
 test('a script gets the same exit codes, JSON fields, routes and metrics from this build', async (context) => {
-  const root = requireRelease(context)
+  const root = requireRelease(context, LAST_RELEASE)
   const offered = await runScript(ROOT, 'now')
   const promised = await factsOfRelease(root, offered)
   expect(promised).toEqual(
@@ -47,13 +47,13 @@ test('a script gets the same exit codes, JSON fields, routes and metrics from th
       'GET socket /status: 200 application/json',
     ]),
   )
-  expect(brokenPromises(promised, offered)).toEqual([])
+  expect(brokenPromises(promised, offered, LAST_RELEASE)).toEqual([])
 })
 
 describe('the benchmark', () => {
   oneBenchmarkAtATime()
 
-  test('measures the daemons of the last release', async (context) => {
+  test('measures the daemons of the oldest peer', async (context) => {
     const root = requireRelease(context)
     const words = [...'--contestant ours --rounds 1 -t 1 --no-save -o json --build'.split(' '), `old=${root}`]
     const { exitCode, stdout, stderr } = await runBuild(ROOT, ['bench', ...words])

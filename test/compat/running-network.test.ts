@@ -1,6 +1,6 @@
-// What the hosts of a running network store. The last release writes it, and this build opens it and continues the network.
+// What the hosts of a running network store. A release writes it, and this build opens it and continues the network.
 import { readFileSync } from 'node:fs'
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { LAST_HOLDERS_PREFIX } from '../../src/model/lease/holder.ts'
 import { STORE_DIRECTORY } from '../../src/setup/etcd/layout.ts'
 import { moduleExporting } from '../support/compat/built-module.ts'
@@ -15,8 +15,8 @@ import {
 } from '../support/compat/host-samples.ts'
 import { jsonFacts } from '../support/compat/lab-script.ts'
 import { Manual } from '../support/compat/manual.ts'
-import { programOf, requireRelease } from '../support/compat/releases.ts'
-import { filesIn, recordAndOpen } from '../support/compat/stored.ts'
+import { programOf, RELEASES, requireRelease, sharesLogin } from '../support/compat/releases.ts'
+import { filesIn, recorderOf } from '../support/compat/stored.ts'
 import { EMPTY_DOCKER, MOVED_ADDRESS } from '../support/compat/stored-by-network.ts'
 import { brokenPromises } from '../support/compat/upgrade-steps.ts'
 import type { PrivateHost } from '../support/host/private-host.ts'
@@ -76,102 +76,114 @@ END`)
   return { 'request.json': request, 'answer.json': answer }
 }
 
-test('this build continues a network of the last release with an invited host from its backup', async (context) => {
-  const root = requireRelease(context)
-  const hosts = await twoPrivateHosts()
-  const first = hosts[0].withProgram(programOf(root))
-  const second = hosts[1].withProgram(programOf(root))
-  const files = temporaryDirectory()
-  const init = await first.startNode('init')
-  const { 'ca.pem': ca = '', 'ca.key': caKey = '', 'store.json': store = '' } = await filesBelow(first, STORE_DIRECTORY)
+describe.for(RELEASES)('$version', (release) => {
+  const recordAndOpen = recorderOf(release)
 
-  const { address, token, subnet } = JSON.parse(await resultOf(first, 'invite db1'))
-  const invited = await etcdFile(first, '/flannelette/hosts/', `${NETWORK}/subnets/`)
-  await recordAndOpen('invitation', { token, 'ca.pem': ca, 'store.json': store, ...invited })
-  await recordAndOpen('record of an invitation', invited)
-  const join = await second.startNode(`join ${address} --token ${token}`)
-  await recordAndOpen('holder in etcd', await etcdFile(first, `${NETWORK}/subnets/`, `${NETWORK}/names/`))
-  const knownMembers = () => second.sh('cat /var/lib/flannelette/store-members.json || true')
-  await expect.poll(knownMembers).toContain('https://')
-  await recordAndOpen('known members', { 'store-members.json': await knownMembers() })
+  test('this build continues a network of the release with an invited host from its backup', async (context) => {
+    const root = requireRelease(context, release)
+    const hosts = await twoPrivateHosts()
+    const first = hosts[0].withProgram(programOf(root))
+    const second = hosts[1].withProgram(programOf(root))
+    const files = temporaryDirectory()
+    const init = await first.startNode('init')
+    const {
+      'ca.pem': ca = '',
+      'ca.key': caKey = '',
+      'store.json': store = '',
+    } = await filesBelow(first, STORE_DIRECTORY)
 
-  await resultOf(first, `add-member 192.0.2.3 ${files}/member`)
-  const member = filesIn(`${files}/member`, ['member/server.pem', 'member/server.key', 'member/ca.pem'])
-  await recordAndOpen('members in etcd', {
-    ...(await etcdFile(first, '/flannelette/members/')),
-    'member/server.pem': member['member/server.pem']!,
-  })
-  const exchange = await requestAndAnswer(first, root, `${files}/member`)
-  await recordAndOpen('request of a member', { ...exchange, ...member, 'ca.pem': ca, 'ca.key': caKey })
+    const { address, token, subnet } = JSON.parse(await resultOf(first, 'invite db1'))
+    const invited = await etcdFile(first, '/flannelette/hosts/', `${NETWORK}/subnets/`)
+    // A later invitation is a token, which setup.test.ts records.
+    if (sharesLogin(release))
+      await recordAndOpen('invitation', { token, 'ca.pem': ca, 'store.json': store, ...invited })
+    await recordAndOpen('record of an invitation', invited)
+    const join = await second.startNode(`join ${address} --token ${token}`)
+    await recordAndOpen('holder in etcd', await etcdFile(first, `${NETWORK}/subnets/`, `${NETWORK}/names/`))
+    const knownMembers = () => second.sh('cat /var/lib/flannelette/store-members.json || true')
+    await expect.poll(knownMembers).toContain('https://')
+    await recordAndOpen('known members', { 'store-members.json': await knownMembers() })
 
-  await withStandIn(second, 'docker', EMPTY_DOCKER, async (variables) => {
-    await resultOf(second, 'docker-network', variables)
-    await recordAndOpen('Docker network', {
-      'docker-network': await second.sh('cat /var/lib/flannelette/docker-network'),
-      'flannelette-docker.service': await second.sh('cat /etc/systemd/system/flannelette-docker.service'),
-      'arguments of docker': await second.sh('cat /run/bin/arguments'),
-      'subnet.env': await second.sh('cat /run/flannel/subnet.env'),
+    await resultOf(first, `add-member 192.0.2.3 ${files}/member`)
+    const member = filesIn(`${files}/member`, ['member/server.pem', 'member/server.key', 'member/ca.pem'])
+    await recordAndOpen('members in etcd', {
+      ...(await etcdFile(first, '/flannelette/members/')),
+      'member/server.pem': member['member/server.pem']!,
     })
-    const removed = await resultOf(hosts[1], 'docker-network --remove', variables)
-    expect(JSON.parse(removed).changes).toEqual(['removed flannelette-docker.service'])
+    const exchange = await requestAndAnswer(first, root, `${files}/member`)
+    await recordAndOpen('request of a member', { ...exchange, ...member, 'ca.pem': ca, 'ca.key': caKey })
+
+    await withStandIn(second, 'docker', EMPTY_DOCKER, async (variables) => {
+      await resultOf(second, 'docker-network', variables)
+      await recordAndOpen('Docker network', {
+        'docker-network': await second.sh('cat /var/lib/flannelette/docker-network'),
+        'flannelette-docker.service': await second.sh('cat /etc/systemd/system/flannelette-docker.service'),
+        'arguments of docker': await second.sh('cat /run/bin/arguments'),
+        'subnet.env': await second.sh('cat /run/flannel/subnet.env'),
+      })
+      const removed = await resultOf(hosts[1], 'docker-network --remove', variables)
+      const ofChoice = sharesLogin(release) ? [] : ['wrote /etc/flannelette/choices.json']
+      expect(JSON.parse(removed).changes).toEqual(['removed flannelette-docker.service', ...ofChoice])
+    })
+
+    const before = (await keysBelow(first, `${NETWORK}/config`))[`${NETWORK}/config`]!
+    await resultOf(first, 'network set Backend.MTU=1400')
+    await recordAndOpen('last change of the config', {
+      ...(await etcdFile(first, `${NETWORK}/config`)),
+      'config before': before,
+    })
+
+    await resultOf(first, `backup ${files}/backup`)
+    await recordAndOpen('backup', { 'backup in base64': readFileSync(`${files}/backup`, 'base64') })
+
+    const promised = new Manual(root).promised(await factsOfCommands(first, `${files}/again`))
+    expect(promised).toContain('nodes: .nodes[].address is a string')
+    const offered = await factsOfCommands(hosts[0], `${files}/again`)
+    // Only a warning with a command has steps. 0.11.0 asked for a restart of etcd, which is now left to the keeper.
+    const isDue = (fact: string) => !sharesLogin(release) || !fact.startsWith('remove-node guest --yes: .warningsSteps')
+    expect(brokenPromises(promised.filter(isDue), offered, release)).toEqual([])
+    if (sharesLogin(release)) {
+      await resultOf(hosts[0], 'invite guest')
+      const { warnings } = JSON.parse(await resultOf(hosts[0], 'remove-node guest --yes'))
+      expect(warnings).toEqual([expect.stringMatching(/^[^`]+ until flannelette is upgraded on its host$/)])
+    }
+
+    await join.interrupt()
+    await init.interrupt()
+    await first.sh(`rm -r ${STORE_DIRECTORY}`)
+    await hosts[0].startNode(`init --restore ${files}/backup`)
+    expect(JSON.parse(await resultOf(hosts[0], 'invite db1'))).toMatchObject({ name: 'db1', subnet })
+    await hosts[1].startNode('join')
+    await untilSharedLoginEnds(hosts[0])
+    expect(await admissionsAt(hosts[0])).toEqual({ '192.0.2.1': 'token', '192.0.2.2': 'invitation' })
+    expect((await statusOf(hosts[1])).lease.subnet).toBe(subnet)
+    await expectPing(hosts[1], hosts[0])
   })
 
-  const before = (await keysBelow(first, `${NETWORK}/config`))[`${NETWORK}/config`]!
-  await resultOf(first, 'network set Backend.MTU=1400')
-  await recordAndOpen('last change of the config', {
-    ...(await etcdFile(first, `${NETWORK}/config`)),
-    'config before': before,
+  test('this build opens the decisions and identities that a first host of the release records', async (context) => {
+    const [host] = await twoPrivateHosts()
+    const released = host.withProgram(programOf(requireRelease(context, release)))
+    const stateFiles = (...names: string[]) => filesIn(host.pathOf('/var/lib/flannelette'), names)
+    await released.startNode('init --backend wireguard')
+    await recordAndOpen('last config seen', stateFiles('seen-config.json', 'lease.json'))
+
+    await expect.poll(() => JSON.parse(stateFiles('seen-leases.json')['seen-leases.json']!).Created).toHaveLength(1)
+    await recordAndOpen('last leases seen', stateFiles('seen-leases.json'))
+
+    const lastHolders = () => keysBelow(host, LAST_HOLDERS_PREFIX)
+    await expect.poll(lastHolders).not.toEqual({})
+    await recordAndOpen('last holder in etcd', { 'etcd.json': JSON.stringify(await lastHolders()) })
+    await recordAndOpen('host of a member', filesIn(host.pathOf(STORE_DIRECTORY), ['host.json']))
+
+    await withStandIn(host, 'docker', EMPTY_DOCKER, async (variables) => {
+      await resultOf(released, 'docker-network --fixed-range', variables)
+    })
+    await recordAndOpen('range for fixed addresses', stateFiles('fixed-range'))
+
+    await resultOf(released, 'network set Backend.Hub=192.0.2.1 --yes')
+    await recordAndOpen('hub of WireGuard', await etcdFile(host, `${NETWORK}/config`))
+
+    // wireguard-go outlives a daemon that is only stopped.
+    expect(await host.command('leave --yes --delete-store')).toMatchObject({ exitCode: 0 })
   })
-
-  await resultOf(first, `backup ${files}/backup`)
-  await recordAndOpen('backup', { 'backup in base64': readFileSync(`${files}/backup`, 'base64') })
-
-  const promised = new Manual(root).promised(await factsOfCommands(first, `${files}/again`))
-  expect(promised).toContain('nodes: .nodes[].address is a string')
-  const offered = await factsOfCommands(hosts[0], `${files}/again`)
-  // Only a warning with a command has steps. The release asked for a restart of etcd, which is now left to the keeper.
-  const ofWarnings = 'remove-node guest --yes: .warnings'
-  const due = promised.filter((fact) => !fact.startsWith(`${ofWarnings}Steps`))
-  expect(brokenPromises(due, offered)).toEqual([])
-  await resultOf(hosts[0], 'invite guest')
-  const { warnings } = JSON.parse(await resultOf(hosts[0], 'remove-node guest --yes'))
-  expect(warnings).toEqual([expect.stringMatching(/^[^`]+ until flannelette is upgraded on its host$/)])
-
-  await join.interrupt()
-  await init.interrupt()
-  await first.sh(`rm -r ${STORE_DIRECTORY}`)
-  await hosts[0].startNode(`init --restore ${files}/backup`)
-  expect(JSON.parse(await resultOf(hosts[0], 'invite db1'))).toMatchObject({ name: 'db1', subnet })
-  await hosts[1].startNode('join')
-  await untilSharedLoginEnds(hosts[0])
-  expect(await admissionsAt(hosts[0])).toEqual({ '192.0.2.1': 'token', '192.0.2.2': 'invitation' })
-  expect((await statusOf(hosts[1])).lease.subnet).toBe(subnet)
-  await expectPing(hosts[1], hosts[0])
-})
-
-test('this build opens the decisions and identities that a first host of the last release records', async (context) => {
-  const [host] = await twoPrivateHosts()
-  const released = host.withProgram(programOf(requireRelease(context)))
-  const stateFiles = (...names: string[]) => filesIn(host.pathOf('/var/lib/flannelette'), names)
-  await released.startNode('init --backend wireguard')
-  await recordAndOpen('last config seen', stateFiles('seen-config.json', 'lease.json'))
-
-  await expect.poll(() => JSON.parse(stateFiles('seen-leases.json')['seen-leases.json']!).Created).toHaveLength(1)
-  await recordAndOpen('last leases seen', stateFiles('seen-leases.json'))
-
-  const lastHolders = () => keysBelow(host, LAST_HOLDERS_PREFIX)
-  await expect.poll(lastHolders).not.toEqual({})
-  await recordAndOpen('last holder in etcd', { 'etcd.json': JSON.stringify(await lastHolders()) })
-  await recordAndOpen('host of a member', filesIn(host.pathOf(STORE_DIRECTORY), ['host.json']))
-
-  await withStandIn(host, 'docker', EMPTY_DOCKER, async (variables) => {
-    await resultOf(released, 'docker-network --fixed-range', variables)
-  })
-  await recordAndOpen('range for fixed addresses', stateFiles('fixed-range'))
-
-  await resultOf(released, 'network set Backend.Hub=192.0.2.1 --yes')
-  await recordAndOpen('hub of WireGuard', await etcdFile(host, `${NETWORK}/config`))
-
-  // wireguard-go outlives a daemon that is only stopped.
-  expect(await host.command('leave --yes --delete-store')).toMatchObject({ exitCode: 0 })
 })

@@ -1,7 +1,10 @@
-// A network that `init` and `join` of the last release have made: this build runs it, admits a host by its token, gives
-// each host its own login, and leaves.
-import { expect, test } from 'vitest'
+// A network that `init` and `join` of a release have made: this build runs it, admits a host by its token, gives
+// each host of 0.11.0 its own login, and leaves.
+import { describe, expect, test } from 'vitest'
+import { TRUST_KEY } from '../../src/model/state/store-members.ts'
 import { STORE_DIRECTORY } from '../../src/setup/etcd/layout.ts'
+import { moduleExporting } from '../support/compat/built-module.ts'
+import type { Files } from '../support/compat/format-check.ts'
 import {
   admissionsAt,
   askEtcd,
@@ -13,8 +16,8 @@ import {
 } from '../support/compat/host-samples.ts'
 import { jsonFacts } from '../support/compat/lab-script.ts'
 import { Manual } from '../support/compat/manual.ts'
-import { programOf, requireRelease } from '../support/compat/releases.ts'
-import { recordAndOpen } from '../support/compat/stored.ts'
+import { programOf, RELEASES, requireRelease, sharesLogin } from '../support/compat/releases.ts'
+import { recorderOf } from '../support/compat/stored.ts'
 import { OPERATOR_LINE, permissionText } from '../support/compat/stored-by-setup.ts'
 import { brokenPromises } from '../support/compat/upgrade-steps.ts'
 import { expectSuccess, hostsOnBridge } from '../support/host/member-steps.ts'
@@ -23,10 +26,10 @@ import { expectPing, expectRefusal, joinLineIn, statusOf } from '../support/host
 import { temporaryDirectory } from '../support/host/temporary-directory.ts'
 
 /** Resolves with the keys of the store and the rights of its roles, as text. */
-async function dumpOfEtcd(host: PrivateHost): Promise<string> {
+async function dumpOfEtcd(host: PrivateHost, roleNames: readonly string[]): Promise<string> {
   const keys = await keysBelow(host, '/')
   const roles: Record<string, string[]> = {}
-  for (const role of ['join', 'node']) {
+  for (const role of roleNames) {
     const rights: { permType?: number; key: string; range_end?: string }[] = (await askEtcd(host, `role get ${role}`))
       .perm
     const texts = rights.map(({ permType = 0, key, range_end }) =>
@@ -41,94 +44,131 @@ async function dumpOfEtcd(host: PrivateHost): Promise<string> {
   return JSON.stringify({ keys, roles })
 }
 
-test('this build continues a network of the last release with its token and containers, and `leave` restores the hosts', async (context) => {
-  const root = requireRelease(context)
-  const program = programOf(root)
-  const [first, second, third] = (await hostsOnBridge(3)) as [PrivateHost, PrivateHost, PrivateHost]
-  await second.sh(`printf '${OPERATOR_LINE}' >/etc/default/flannelette; ip netns add blue`)
-  const before = [await first.state(), await second.state()]
-  const oldFirst = first.withProgram(program)
-  const oldSecond = second.withProgram(program)
+/** Resolves with the token, a new invitation, the logins that the build derives from them, and their keys in the store. */
+async function tokenFiles(first: PrivateHost, root: string, token: string): Promise<Files> {
+  const invitation: string = JSON.parse((await first.command('invite db1 --json')).stdout).token
+  const { parseToken, tokenLogin } = await import(moduleExporting(root, 'tokenLogin'))
+  const logins = [token, invitation].map((text) => tokenLogin(parseToken(text).seed))
+  const keys = { ...(await keysBelow(first, '/flannelette/tokens/')), ...(await keysBelow(first, TRUST_KEY)) }
+  return { token, invitation, 'logins.json': JSON.stringify(logins), 'etcd.json': JSON.stringify(keys) }
+}
 
-  const init = await oldFirst.startNode('init')
-  const printed = (await oldFirst.command('token')).stdout
-  const [line = '', token = ''] = /join \S+ --token (\S+)/.exec(printed)!
-  const join = await oldSecond.startNode(line)
-  const { subnet } = (await statusOf(second)).lease
-  const attached = await oldSecond.command('attach blue --json')
-  expect(attached.exitCode, attached.stderr).toBe(0)
+/** Resolves with the folder that `invite --flanneld` writes into the current directory, and the record of that host. */
+async function flanneldFiles(first: PrivateHost, root: string): Promise<Files> {
+  const directory = temporaryDirectory()
+  await first.sh(`cd ${directory} && ${process.execPath} ${programOf(root)} invite old1 --flanneld 192.0.2.14`)
+  const keys = await keysBelow(first, '/flannelette/hosts/old1')
+  return { ...(await filesBelow(first, `${directory}/old1-login`)), 'etcd.json': JSON.stringify(keys) }
+}
 
-  const store = await filesBelow(first, STORE_DIRECTORY)
-  const ofJoined = await filesBelow(second, '/etc/flannelette')
-  await recordAndOpen('store of `init`', { ...store, 'printed token': printed })
-  const { 'ca.pem': ca = '', 'member/client.pem': client = '', 'store.json': storeRecord = '' } = store
-  await recordAndOpen('token', { token, 'ca.pem': ca, 'client.pem': client, 'store.json': storeRecord })
-  const dump = await dumpOfEtcd(first)
-  await recordAndOpen('data of etcd', { 'etcd.json': dump })
-  const { 'setup.json': joinedRecord = '', ...credentials } = ofJoined
-  await recordAndOpen('setup record', {
-    'first/setup.json': await first.sh('cat /etc/flannelette/setup.json'),
-    'joined/setup.json': joinedRecord,
-  })
-  await recordAndOpen('options block', { flannelette: await second.sh('cat /etc/default/flannelette'), ...credentials })
-  await recordAndOpen('attached namespaces', await filesBelow(second, '/run/flannel'))
+describe.for(RELEASES)('$version', (release) => {
+  const recordAndOpen = recorderOf(release)
 
-  const member = `${temporaryDirectory()}/member`
-  const added = await oldFirst.command(`add-member 192.0.2.3 ${member} --json`)
-  await recordAndOpen('folder of `add-member`', await filesBelow(first, member))
+  test('this build continues a network of the release with its token and containers, and `leave` restores the hosts', async (context) => {
+    const root = requireRelease(context, release)
+    const program = programOf(root)
+    const roleNames = sharesLogin(release) ? ['join', 'node'] : ['invited']
+    const [first, second, third] = (await hostsOnBridge(3)) as [PrivateHost, PrivateHost, PrivateHost]
+    await second.sh(`printf '${OPERATOR_LINE}' >/etc/default/flannelette; ip netns add blue`)
+    const before = [await first.state(), await second.state()]
+    const oldFirst = first.withProgram(program)
+    const oldSecond = second.withProgram(program)
 
-  await withStandIn(second, 'podman', '[ "$2" != exists ]', async (variables) => {
-    expect(await oldSecond.command('podman-network', variables)).toMatchObject({ exitCode: 0 })
-    await recordAndOpen('Podman network', {
-      'podman.nft': await second.sh('cat /var/lib/flannelette/podman.nft'),
-      'flannelette-podman.service': await second.sh('cat /etc/systemd/system/flannelette-podman.service'),
-      'subnet.env': await second.sh('cat /run/flannel/subnet.env'),
+    const init = await oldFirst.startNode('init')
+    const printed = (await oldFirst.command('token')).stdout
+    const [line = '', token = ''] = /join \S+ --token (\S+)/.exec(printed)!
+    const join = await oldSecond.startNode(line)
+    const { subnet } = (await statusOf(second)).lease
+    const attached = await oldSecond.command('attach blue --json')
+    expect(attached.exitCode, attached.stderr).toBe(0)
+
+    const store = await filesBelow(first, STORE_DIRECTORY)
+    const ofJoined = await filesBelow(second, '/etc/flannelette')
+    await recordAndOpen('store of `init`', { ...store, 'printed token': printed })
+    const { 'ca.pem': ca = '', 'member/client.pem': client = '', 'store.json': storeRecord = '' } = store
+    const dump = await dumpOfEtcd(first, roleNames)
+    await recordAndOpen('data of etcd', { 'etcd.json': dump })
+    const { 'setup.json': joinedRecord = '', ...credentials } = ofJoined
+    await recordAndOpen('setup record', {
+      'first/setup.json': await first.sh('cat /etc/flannelette/setup.json'),
+      'joined/setup.json': joinedRecord,
     })
-    const removed = await second.command('podman-network --remove', variables)
-    expect(removed.stdout + removed.stderr).toMatch(/removed flannelette-podman\.service.*podman\.nft/s)
+    await recordAndOpen('options block', {
+      flannelette: await second.sh('cat /etc/default/flannelette'),
+      ...credentials,
+    })
+    await recordAndOpen('attached namespaces', await filesBelow(second, '/run/flannel'))
+
+    const member = `${temporaryDirectory()}/member`
+    const added = await oldFirst.command(`add-member 192.0.2.3 ${member} --json`)
+    await recordAndOpen('folder of `add-member`', await filesBelow(first, member))
+
+    await withStandIn(second, 'podman', '[ "$2" != exists ]', async (variables) => {
+      expect(await oldSecond.command('podman-network', variables)).toMatchObject({ exitCode: 0 })
+      await recordAndOpen('Podman network', {
+        'podman.nft': await second.sh('cat /var/lib/flannelette/podman.nft'),
+        'flannelette-podman.service': await second.sh('cat /etc/systemd/system/flannelette-podman.service'),
+        'subnet.env': await second.sh('cat /run/flannel/subnet.env'),
+      })
+      const removed = await second.command('podman-network --remove', variables)
+      expect(removed.stdout + removed.stderr).toMatch(/removed flannelette-podman\.service.*podman\.nft/s)
+    })
+
+    const secrets = { 'ca.pem': ca, 'store.json': storeRecord }
+    if (sharesLogin(release)) {
+      await recordAndOpen('token', { token, ...secrets, 'client.pem': client })
+    } else {
+      await recordAndOpen('token', { ...secrets, ...(await tokenFiles(oldFirst, root, token)) })
+      await recordAndOpen('login of a flanneld', { ...secrets, ...(await flanneldFiles(oldFirst, root)) })
+      for (const name of ['db1', 'old1']) await expectSuccess(oldFirst, `remove-node ${name} --yes`)
+      const state = Object.entries(await filesBelow(second, '/var/lib/flannelette'))
+      const bootFiles = Object.fromEntries(state.filter(([name]) => name.startsWith('boot-')))
+      await recordAndOpen('rules and routes for the next boot', bootFiles)
+    }
+
+    const repeated = ['init --json', 'token --json']
+    const promised = [attached, added]
+    for (const words of repeated) promised.push(await oldFirst.command(words))
+    await join.interrupt()
+    await init.interrupt()
+
+    const nextInit = await first.startNode('init')
+    // The second host has yet to be upgraded, so the roles keep their rights, and the token still admits.
+    const { roles } = JSON.parse(await dumpOfEtcd(first, roleNames))
+    for (const [role, rights] of Object.entries<string[]>(JSON.parse(dump).roles)) {
+      expect(roles[role]).toEqual(expect.arrayContaining(rights))
+    }
+    await third.startNode(line)
+    const ofSecond = sharesLogin(release) ? 'shared-token' : 'token'
+    expect(await admissionsAt(first)).toEqual({ '192.0.2.1': 'token', '192.0.2.2': ofSecond, '192.0.2.3': 'token' })
+    await expectSuccess(third, 'leave --yes')
+
+    const nextJoin = await second.startNode('join')
+    await untilSharedLoginEnds(first)
+    // A script may repeat its command, also after the shared token has ended.
+    await nextJoin.interrupt()
+    await second.startNode(line)
+    expect((await statusOf(second)).lease.subnet).toBe(subnet)
+    await second.sh(`ip netns exec blue ping -c1 -w30 ${(await statusOf(first)).node.overlayAddress}`)
+    const offered = [
+      await second.command('attach blue --json'),
+      await first.command(`add-member 192.0.2.3 ${member}2 --json`),
+    ]
+    expect(JSON.parse(offered[0]!.stdout).addresses).toEqual(JSON.parse(attached.stdout).addresses)
+    for (const words of repeated) offered.push(await first.command(words))
+    const manual = new Manual(root)
+    for (const [index, { stdout }] of promised.entries()) {
+      expect(jsonFacts(stdout)).not.toEqual([])
+      expect(brokenPromises(manual.promised(jsonFacts(stdout)), jsonFacts(offered[index]!.stdout), release)).toEqual([])
+    }
+
+    expect(await second.command('leave --yes')).toMatchObject({ exitCode: 0 })
+    if (sharesLogin(release)) await expectRefusal(second, line, /accepts? the token/)
+    await second.startNode(joinLineIn(nextInit.output.stdout))
+    await expectPing(second, first)
+    expect(await second.command('leave --yes')).toMatchObject({ exitCode: 0 })
+    expect(await first.command('leave --yes --force --delete-store')).toMatchObject({ exitCode: 0 })
+    await nextInit.ended
+    expect([await first.state(), await second.state()]).toEqual(before)
   })
-
-  const repeated = ['init --json', 'token --json']
-  const promised = [attached, added]
-  for (const words of repeated) promised.push(await oldFirst.command(words))
-  await join.interrupt()
-  await init.interrupt()
-
-  const nextInit = await first.startNode('init')
-  // The second host has yet to be upgraded, so the shared roles keep their rights, and the token still admits.
-  const { roles } = JSON.parse(await dumpOfEtcd(first))
-  for (const [role, rights] of Object.entries<string[]>(JSON.parse(dump).roles)) {
-    expect(roles[role]).toEqual(expect.arrayContaining(rights))
-  }
-  await third.startNode(line)
-  expect(await admissionsAt(first)).toEqual({ '192.0.2.1': 'token', '192.0.2.2': 'shared-token', '192.0.2.3': 'token' })
-  await expectSuccess(third, 'leave --yes')
-
-  const nextJoin = await second.startNode('join')
-  await untilSharedLoginEnds(first)
-  // A script may repeat its command after the token has ended.
-  await nextJoin.interrupt()
-  await second.startNode(line)
-  expect((await statusOf(second)).lease.subnet).toBe(subnet)
-  await second.sh(`ip netns exec blue ping -c1 -w30 ${(await statusOf(first)).node.overlayAddress}`)
-  const offered = [
-    await second.command('attach blue --json'),
-    await first.command(`add-member 192.0.2.3 ${member}2 --json`),
-  ]
-  expect(JSON.parse(offered[0]!.stdout).addresses).toEqual(JSON.parse(attached.stdout).addresses)
-  for (const words of repeated) offered.push(await first.command(words))
-  const manual = new Manual(root)
-  for (const [index, { stdout }] of promised.entries()) {
-    expect(jsonFacts(stdout)).not.toEqual([])
-    expect(brokenPromises(manual.promised(jsonFacts(stdout)), jsonFacts(offered[index]!.stdout))).toEqual([])
-  }
-
-  expect(await second.command('leave --yes')).toMatchObject({ exitCode: 0 })
-  await expectRefusal(second, line, /accepts? the token/)
-  await second.startNode(joinLineIn(nextInit.output.stdout))
-  await expectPing(second, first)
-  expect(await second.command('leave --yes')).toMatchObject({ exitCode: 0 })
-  expect(await first.command('leave --yes --force --delete-store')).toMatchObject({ exitCode: 0 })
-  await nextInit.ended
-  expect([await first.state(), await second.state()]).toEqual(before)
 })

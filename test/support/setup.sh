@@ -246,7 +246,10 @@ case $MODE in
 esac
 [ "$MODE" = unit ] || try_raw_socket
 # This and the roots below each use one core.
-case $MODE in compat | ci | cluster | all) bash test/support/compat/build-release.sh ;; esac &
+case $MODE in
+  compat) bash test/support/compat/build-release.sh --all ;;
+  ci | cluster | all) bash test/support/compat/build-release.sh ;;
+esac &
 building_release=$!
 trap wait EXIT
 case $MODE in package | ci | all) unpack_debian_etcd ;; esac

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { packageVersion } from '../../../src/base/version.ts'
 import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
-import { LAST_RELEASE, requireRelease } from '../../support/compat/releases.ts'
+import { OLDEST_PEER, requireRelease } from '../../support/compat/releases.ts'
 import { codeBlocks } from '../../support/docs/code-blocks.ts'
 import { expectShown, shownOutputs } from '../../support/docs/shown-output.ts'
 import { EtcdServer } from '../../support/etcd/etcd-server.ts'
@@ -150,7 +150,7 @@ test('an upgrade from the .deb of the last release loses no ping', async (contex
   const { machine, peer } = await machineInNetwork()
   await machine.run(`dpkg -i last-release\n${step('Configure', 1)}${ENABLE_METRICS}${step('Start')}`)
   const daemon = await daemonOf(machine)
-  expect(daemon.version).toBe(LAST_RELEASE.version)
+  expect(daemon.version).toBe(OLDEST_PEER.version)
   const overlayAddress = daemon.subnet.split('/')[0]!
   setPlainPeer(peer, { ...daemon, overlayAddress, underlayAddress: '192.0.2.1' })
 
@@ -176,7 +176,7 @@ test('a host with FLANNELLETTE_OPTS keeps its flags over an upgrade and a rollba
   await machine.run(step('Install'))
   await expectFlagsIn(packageVersion())
   await machine.run('dpkg -i last-release')
-  await expectFlagsIn(LAST_RELEASE.version)
+  await expectFlagsIn(OLDEST_PEER.version)
 })
 
 test('the demo runs from the .deb, on a machine without Node and iperf3', async (context) => {

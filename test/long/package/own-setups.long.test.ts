@@ -1,7 +1,7 @@
 // Hosts whose operator has added commands or paths to the service: apt upgrades them, and they restart and boot.
 import { copyFileSync, writeFileSync } from 'node:fs'
 import { expect, type TestContext, test } from 'vitest'
-import { LAST_RELEASE, requireRelease } from '../../support/compat/releases.ts'
+import { OLDEST_PEER, requireRelease } from '../../support/compat/releases.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { CleanMachine } from '../../support/package/clean-machine.ts'
 import { CONTAINER_ROOTS, Switch } from '../../support/package/container-host.ts'
@@ -105,7 +105,7 @@ test('a host of the last release with commands of extension is upgraded once its
 
   // The upgrade stops before it changes anything.
   expect(await host.run(`(${install('new')}) 2>&1 || true`)).toContain('FLANNELETTE_ALLOW_EXTENSION=true')
-  expect(await host.run('flannelette --version')).toBe(LAST_RELEASE.version)
+  expect(await host.run('flannelette --version')).toBe(OLDEST_PEER.version)
   await expectForwarding(host, peer)
   await host.run(`${CONSENT}; ${install('new')}`)
   await expectForwarding(host, peer)

@@ -17,7 +17,7 @@ KEPT_ARCHIVES=4
 SELF=$(realpath "${BASH_SOURCE[0]}")
 cd "${SELF%/*}/../../.."
 
-RELEASE=$(grep -oP "commit: '\K[0-9a-f]{8}" test/support/compat/releases.ts)
+RELEASE=$(grep -oP "OLDEST_PEER.*commit: '\K[0-9a-f]{8}" test/support/compat/releases.ts)
 NODE_IMAGE=localhost/node:$(node -p process.versions.node)
 # The kubelet expands the manifests' flannelette:VERSION to this name.
 IMAGE=docker.io/library/flannelette:$(node -p 'require("./package.json").version')

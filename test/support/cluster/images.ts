@@ -6,7 +6,7 @@ import { isInstalled } from '../../../src/host/command.ts'
 
 const CACHE = '/var/cache/flannelette-test'
 /** The benchmark's copy of this file cannot import that of the tests. */
-const RELEASE = /commit: '(\w{8})/.exec(readFileSync('test/support/compat/releases.ts', 'utf8'))![1]!
+const RELEASE = /OLDEST_PEER.*commit: '(\w{8})/.exec(readFileSync('test/support/compat/releases.ts', 'utf8'))![1]!
 
 export const PROGRAMS = `${CACHE}/kubernetes/bin`
 

@@ -1,31 +1,52 @@
-// The last release, which is the only one that the tests build and run. Of earlier ones there are only samples.
+// The two releases that the tests build and run. Of the others there are only samples.
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { TestContext } from 'vitest'
 import { attempt, type CommandOptions } from '../../../src/host/command.ts'
-import { ROOT } from '../rules/source-tree.ts'
+import { ROOT, textOf } from '../rules/source-tree.ts'
 
-/** build-release.sh and the workflow read the commit from this file. A server hands out a commit only by its whole hash. */
-export const LAST_RELEASE = { version: '0.11.0', commit: '57b888a81a06a72311a7fbaa03b8e60df0516de1' } as const
+export interface Release {
+  readonly version: string
+  /** Scripts and the workflow read it from this file. A server hands out a commit only by its whole hash. */
+  readonly commit: string
+}
 
-/** Returns whether a version is the last release or an earlier one. A format of a later version has no sample yet. */
-export function isReleased(version: string): boolean {
-  return version.localeCompare(LAST_RELEASE.version, 'en', { numeric: true }) <= 0
+/** The oldest release that this build upgrades from, rolls back to, and runs beside. Its hosts share one login. */
+export const OLDEST_PEER: Release = { version: '0.11.0', commit: '57b888a81a06a72311a7fbaa03b8e60df0516de1' }
+
+/** The release whose manual and stored data are recorded. */
+export const LAST_RELEASE: Release = { version: '0.11.0', commit: '57b888a81a06a72311a7fbaa03b8e60df0516de1' }
+
+export const RELEASES = OLDEST_PEER.commit === LAST_RELEASE.commit ? [LAST_RELEASE] : [OLDEST_PEER, LAST_RELEASE]
+
+/** Returns whether a version is that release or an earlier one. */
+export function isUpTo(version: string, release: Pick<Release, 'version'>): boolean {
+  return version.localeCompare(release.version, 'en', { numeric: true }) <= 0
+}
+
+/** Returns whether all hosts of the release have the same login, which is so until 0.11.0. */
+export function sharesLogin({ version }: Release): boolean {
+  return isUpTo(version, { version: '0.11.0' })
 }
 
 /** The list of what the last release offers, and the samples of the stored formats. */
 export const RECORDINGS = join(ROOT, 'test/golden/releases')
 
-/** build-release.sh fills this folder. */
-export const RELEASE_BUILD = join('/var/cache/flannelette-test/releases', LAST_RELEASE.commit.slice(0, 8))
+/** Returns the folder that build-release.sh fills. */
+export function buildOf({ commit }: Release): string {
+  return join('/var/cache/flannelette-test/releases', commit.slice(0, 8))
+}
 
-/** Returns the root of the last release's build, with `dist` in it. Skips the test if it is not built. */
-export function requireRelease(context: TestContext): string {
+/** Returns the root of a release's build, with `dist` in it. Skips the test if it is not built. */
+export function requireRelease(context: TestContext, release = OLDEST_PEER): string {
+  const isThisTree = JSON.parse(textOf('package.json')).version === release.version
   context.skip(
-    !existsSync(programOf(RELEASE_BUILD)),
-    `${LAST_RELEASE.version} is not built; npm run test:part -- compat builds it`,
+    !existsSync(programOf(buildOf(release))),
+    isThisTree
+      ? `not applicable: this build is ${release.version} itself`
+      : `${release.version} is not built; npm run test:part -- compat builds it`,
   )
-  return RELEASE_BUILD
+  return buildOf(release)
 }
 
 export function programOf(root: string): string {

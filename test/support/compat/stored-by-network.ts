@@ -12,6 +12,7 @@ import { formatPrefix } from '../../../dataplane/index.ts'
 import { describePresent, describeWanted } from '../../../src/cni/containers/docker-settings.ts'
 import { readShare } from '../../../src/cni/containers/subnet-share.ts'
 import { decodeBackend } from '../../../src/config/decode-backend.ts'
+import { INVITATIONS_PREFIX } from '../../../src/config/invited-user.ts'
 import { parseNetworkConfig } from '../../../src/config/network-config.ts'
 import type { RunOptions } from '../../../src/config/options.ts'
 import { Rollout } from '../../../src/daemon/rollout/rollout.ts'
@@ -21,7 +22,8 @@ import { formatHolder, LAST_HOLDERS_PREFIX } from '../../../src/model/lease/hold
 import { leaseKey } from '../../../src/model/lease/lease.ts'
 import { isVacant } from '../../../src/model/lease/vacant-lease.ts'
 import { StateDirectory, toWritten } from '../../../src/model/state/state-directory.ts'
-import { KnownMembers, MEMBER_KEY_PREFIX } from '../../../src/model/state/store-members.ts'
+import { KnownMembers, MEMBER_KEY_PREFIX, TRUST_KEY } from '../../../src/model/state/store-members.ts'
+import { trustIn } from '../../../src/model/state/store-trust.ts'
 import { StoredConfig } from '../../../src/setup/config/stored-config.ts'
 import { NETWORK_PREFIX } from '../../../src/setup/etcd/client.ts'
 import { parseStoreRecord, readStoreRecord } from '../../../src/setup/etcd/layout.ts'
@@ -93,10 +95,12 @@ export const NETWORK_CHECKS = {
   },
   'record of an invitation': async (files) => {
     const { keys, etcd, stored } = storeWith(files)
-    const [invitation, ...others] = await readInvitations(etcd)
-    expect(others).toEqual([])
-    const { key, value } = recordPut(invitation!)
-    expect(JSON.parse(value)).toEqual(JSON.parse(keys[key]!))
+    // Since 0.12.0 the first host has a record too.
+    const invitations = await readInvitations(etcd)
+    const records = Object.entries(keys).filter(([key]) => key.startsWith(INVITATIONS_PREFIX))
+    const written = invitations.map(recordPut).map(({ key, value }) => [key, JSON.parse(value)])
+    expect(written).toEqual(records.map(([key, value]) => [key, JSON.parse(value)]))
+    const invitation = invitations.find(({ name }) => name === 'db1')
     expect(Object.keys(keys)).toContain(leaseKeyOf(invitation!.subnets))
     const reserved = (await stored.readLeases()).filter(isVacant)
     expect(reserved.map(leaseKey)).toEqual([invitation!.subnets])
@@ -104,7 +108,8 @@ export const NETWORK_CHECKS = {
   'members in etcd': async (files, directory) => {
     const keys: Files = JSON.parse(files['etcd.json']!)
     const members = await readMembers(clientWith(keys).client)
-    expect(members.map(({ id }) => MEMBER_KEY_PREFIX + id)).toEqual(Object.keys(keys))
+    const ofMembers = Object.keys(keys).filter((key) => !key.startsWith(TRUST_KEY))
+    expect(members.map(({ id }) => MEMBER_KEY_PREFIX + id)).toEqual(ofMembers)
     expect(members.toSorted((a, b) => a.address.localeCompare(b.address))).toMatchObject([
       { url: 'https://192.0.2.1:2479', isFirst: true, isLearner: false },
       {
@@ -129,7 +134,7 @@ export const NETWORK_CHECKS = {
     expect(hasName(readMemberCertificate(directory), MOVED_ADDRESS)).toBe(true)
   },
   'known members': (files, directory) => {
-    const { Members, Former, Lasting = [] } = JSON.parse(files['store-members.json']!)
+    const { Members, Former, Lasting = [], Trust } = JSON.parse(files['store-members.json']!)
     expect(Members).toEqual(['https://192.0.2.1:2479'])
     // `Invited` told the kind of login that a host needs in a new store. All hosts get the same kind there.
     const lasting = Lasting.map(({ Subnet, Address, Name }) => ({ subnet: Subnet, address: Address, name: Name }))
@@ -137,7 +142,7 @@ export const NETWORK_CHECKS = {
       members: Members,
       former: Former,
       lasting,
-      trust: null,
+      trust: Trust ? { ...trustIn(Trust) } : null,
       hasMoved: false,
     })
   },
@@ -204,7 +209,7 @@ export const NETWORK_CHECKS = {
 } satisfies Record<string, FormatCheck>
 
 /** Returns an etcd in memory with the keys of a sample, and the readers on it. */
-function storeWith(files: Files) {
+export function storeWith(files: Files) {
   const keys: Files = JSON.parse(files['etcd.json']!)
   const { etcd, store } = stubStore({ prefix: NETWORK_PREFIX })
   for (const [key, value] of Object.entries(keys)) etcd.put(key, value)

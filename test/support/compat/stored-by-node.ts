@@ -2,7 +2,7 @@
 import { chmodSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'vitest'
-import { formatAddress, formatPrefix, type Ipv4Prefix } from '../../../dataplane/index.ts'
+import { formatAddress, formatPrefix, type Ipv4Prefix, parseIpPrefix } from '../../../dataplane/index.ts'
 import { stepsOf } from '../../../src/base/remedy.ts'
 import { withSteps } from '../../../src/base/remedy-json.ts'
 import { needsFixedRange } from '../../../src/cni/containers/address-ranges.ts'
@@ -12,6 +12,7 @@ import { SavedConfigs } from '../../../src/cni/saved-configs.ts'
 import { RouteRecord } from '../../../src/daemon/backend/cloud/route-record.ts'
 import { KeyFile } from '../../../src/daemon/backend/wireguard/key-file.ts'
 import { EndpointsFile } from '../../../src/daemon/backend/wireguard/known-endpoints.ts'
+import { BOOT_FILES, hasBootRules, saveBootFiles } from '../../../src/daemon/state/boot-files.ts'
 import { readBusyPort } from '../../../src/daemon/state/busy-port.ts'
 import { claimsIn, SupervisorClaims } from '../../../src/daemon/state/supervisor-claims.ts'
 import { RestoreGuard } from '../../../src/daemon/store/etcd/restore-guard.ts'
@@ -26,6 +27,7 @@ import type { Lease } from '../../../src/model/lease/lease.ts'
 import { publicKeyOf } from '../../../src/model/lease/wireguard-lease.ts'
 import { StateDirectory } from '../../../src/model/state/state-directory.ts'
 import { RecordingLog } from '../host/recording-log.ts'
+import { temporaryDirectory } from '../host/temporary-directory.ts'
 import type { FormatCheck } from './format-check.ts'
 
 export const ENDPOINTS = 'endpoints-flannel-wg.json'
@@ -130,6 +132,14 @@ export const NODE_CHECKS = {
     }))
     expect({ Version: 1, Peers }).toEqual(JSON.parse(files[ENDPOINTS]!))
     expect([Peers.length, log.lines]).toEqual([1, []])
+  },
+  'rules and routes for the next boot': (files, directory) => {
+    // A file with another name would be neither replaced nor removed.
+    expect(BOOT_FILES).toEqual(expect.arrayContaining(Object.keys(files)))
+    expect(hasBootRules(directory)).toBe(true)
+    const saved = temporaryDirectory()
+    saveBootFiles(saved, [parseIpPrefix('10.244.0.0/16')!], [])
+    expect(readFileSync(join(saved, 'boot-networks'), 'utf8')).toBe(files['boot-networks'])
   },
   'Kubernetes state': (files) => {
     const node = JSON.parse(files['node.json']!)

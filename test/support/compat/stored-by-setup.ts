@@ -11,6 +11,7 @@ import { unitStartOf } from '../../../src/cli/start-flags.ts'
 import { parseNetworkConfig } from '../../../src/config/network-config.ts'
 import { parseSubnetKey } from '../../../src/model/lease/flannel-json.ts'
 import { formatLeaseFile, parseLeaseFile } from '../../../src/model/lease/lease-file.ts'
+import { writtenTrust } from '../../../src/model/state/store-trust.ts'
 import { NodeOptions } from '../../../src/setup/changes/node-options.ts'
 import { readAroundBlock } from '../../../src/setup/changes/options-block.ts'
 import { type HostChange, SetupRecord } from '../../../src/setup/changes/record.ts'
@@ -18,11 +19,11 @@ import { sharedIdentity } from '../../../src/setup/etcd/client-identity.ts'
 import { readStoreRecord, STORE_DIRECTORY, storePaths, writeStoreRecord } from '../../../src/setup/etcd/layout.ts'
 import { memberConfig } from '../../../src/setup/etcd/member-config.ts'
 import { NETWORK_READS } from '../../../src/setup/logins/accounts.ts'
-import { identityOfToken } from '../../../src/setup/logins/redeem-token.ts'
+import { authorityCertificates } from '../../../src/setup/logins/authorities.ts'
 import { rootIdentityFor } from '../../../src/setup/logins/root-login.ts'
 import { readNodePassword } from '../../../src/setup/logins/shared-accounts.ts'
-import { parseToken, pinOf, type SharedToken } from '../../../src/setup/logins/token.ts'
-import { newTrust, trustedClients } from '../../../src/setup/logins/trust.ts'
+import { parseToken, pinOf } from '../../../src/setup/logins/token.ts'
+import { newTrust, readAppliedTrust, trustedClients } from '../../../src/setup/logins/trust.ts'
 import { readJoinAddress } from '../../../src/setup/members/provision.ts'
 import type { Files, FormatCheck } from './format-check.ts'
 
@@ -33,27 +34,28 @@ export const SETUP_CHECKS = {
   'store of `init`': (files, directory) => {
     const record = readStoreRecord(directory)
     const { shared, ...own } = record
-    expect({ version: 1, ...own, ...shared }).toEqual(JSON.parse(files['store.json']!))
+    expect({ version: shared === undefined ? 2 : 1, ...own, ...shared }).toEqual(JSON.parse(files['store.json']!))
     expectMember(files, record.address, record.port)
-    const identity = { certPem: files['member/client.pem'], keyPem: files['client.key'] }
-    expect([sharedIdentity(shared!.clientSeed), rootIdentityFor(record, directory)]).toEqual([identity, identity])
-    expect(trustedClients(newTrust(record, false))).toContain(identity.certPem)
     expect(new X509Certificate(files['ca.pem']!).checkPrivateKey(createPrivateKey(files['ca.key']!))).toBe(true)
     expect(files['printed token']).toContain(`join ${readJoinAddress(directory)} --token `)
-    expect(parseToken(files['printed token']!)).toEqual({
-      pin: pinOf(files['ca.pem']!),
-      seed: shared!.clientSeed,
-      secret: shared!.joinPassword,
-    })
-    // Until the shared login is retired, the first host may go back to the release.
+    const token = parseToken(files['printed token']!)
+    const pin = pinOf(files['ca.pem']!)
+    if (shared === undefined) {
+      const trust = readAppliedTrust(directory)!
+      expect(writtenTrust(trust)).toEqual(JSON.parse(files['member/trust.json']!))
+      expect(trustedClients(trust)).toBe(files['member/client.pem'])
+      expect(authorityCertificates(record, trust.tokenEpoch)).toBe(trust.authorities)
+      expect(rootIdentityFor(record, directory)).toEqual({ certPem: files['client.pem'], keyPem: files['client.key'] })
+      expect(token.pin).toBe(pin)
+    } else {
+      const identity = { certPem: files['member/client.pem'], keyPem: files['client.key'] }
+      expect([sharedIdentity(shared.clientSeed), rootIdentityFor(record, directory)]).toEqual([identity, identity])
+      expect(trustedClients(newTrust(record, false))).toContain(identity.certPem)
+      expect(token).toEqual({ pin, seed: shared.clientSeed, secret: shared.joinPassword })
+    }
+    // The first host may go back to the release, so the record keeps its version.
     writeStoreRecord(directory, record)
     expect(JSON.parse(readFileSync(storePaths(directory).record, 'utf8'))).toEqual(JSON.parse(files['store.json']!))
-  },
-  token: (files) => {
-    const token = parseToken(files.token!) as SharedToken
-    expect(token.pin).toBe(pinOf(files['ca.pem']!))
-    expect(identityOfToken(token).certPem).toBe(files['client.pem'])
-    expect(token.secret).toBe(JSON.parse(files['store.json']!).joinPassword)
   },
   'data of etcd': async (files) => {
     const { keys, roles } = JSON.parse(files['etcd.json']!) as { keys: Files; roles: Record<string, string[]> }
@@ -65,12 +67,16 @@ export const SETUP_CHECKS = {
       expect(JSON.parse(formatLeaseFile(lease).split('\n')[0]!)).toEqual(JSON.parse(value))
     }
     const range = async ({ key }: { key: Buffer }) => ({ kvs: [{ value: Buffer.from(keys[`${key}`]!) }] })
-    expect(Object.values(keys)).toContain(await readNodePassword({ kv: { range } } as unknown as Etcd3))
+    // Only a store with the shared login has the role `node`.
+    if (roles.node !== undefined)
+      expect(Object.values(keys)).toContain(await readNodePassword({ kv: { range } } as unknown as Etcd3))
     // With its own login a node reads all that it has read. test/compat shows that the shared roles keep their rights.
     const reads = NETWORK_READS.map(([permType, { from, to }]) =>
       permissionText({ permType, key: Buffer.from(from), range_end: Buffer.from(to ?? '') }),
     )
-    expect(reads).toEqual(expect.arrayContaining(roles.node!.filter((right) => right.startsWith('READ '))))
+    expect(reads).toEqual(
+      expect.arrayContaining((roles.node ?? roles.invited!).filter((right) => right.startsWith('READ '))),
+    )
   },
   'folder of `add-member`': (files) => expectMember(files, '192.0.2.3', 2479),
   'setup record': async (files, directory) => {

@@ -1,4 +1,4 @@
-// The checks that this build opens each stored format whole. test/compat applies them to files that the last release has just
+// The checks that this build opens each stored format whole. test/compat applies them to files that a release has just
 // written, and test/releases.test.ts to the samples.
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -21,13 +21,14 @@ import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { SUBNET_ENV, stubDelegate } from '../kubernetes/cni-runtime.ts'
 import { ROOT } from '../rules/source-tree.ts'
 import type { Files, FormatCheck } from './format-check.ts'
-import { outputOfBuild } from './releases.ts'
+import { LAST_RELEASE, outputOfBuild, type Release } from './releases.ts'
 import { recordSample } from './samples.ts'
 import { NETWORK_CHECKS } from './stored-by-network.ts'
 import { NODE_CHECKS } from './stored-by-node.ts'
 import { PACKAGE_CHECKS } from './stored-by-package.ts'
 import { SETUP_CHECKS } from './stored-by-setup.ts'
 import { WRITTEN_CHECKS } from './stored-by-writer.ts'
+import { LOGIN_CHECKS } from './stored-logins.ts'
 import { MESSAGE_CHECKS } from './stored-messages.ts'
 import { NAMES_CHECKS } from './stored-names.ts'
 
@@ -105,6 +106,7 @@ const CHECKS = {
   ...NODE_CHECKS,
   ...SETUP_CHECKS,
   ...NETWORK_CHECKS,
+  ...LOGIN_CHECKS,
   ...PACKAGE_CHECKS,
   ...NAMES_CHECKS,
   ...MESSAGE_CHECKS,
@@ -131,10 +133,12 @@ export async function expectOpens(format: StoredFormat, files: Files): Promise<v
   await CHECKS[format](files, directory)
 }
 
-/** Records files that the last release has just written, unless they have a sample, and opens them. Call inside a test. */
-export async function recordAndOpen(format: StoredFormat, files: Files): Promise<void> {
-  recordSample(format, files)
-  await expectOpens(format, files)
+/** Returns a function that opens files which a release has just written. Those of the last release become its sample. */
+export function recorderOf(release: Release) {
+  return async (format: StoredFormat, files: Files): Promise<void> => {
+    if (release === LAST_RELEASE) recordSample(format, files)
+    await expectOpens(format, files)
+  }
 }
 
 export const STORED_FORMATS = Object.keys(CHECKS) as StoredFormat[]

@@ -1,8 +1,9 @@
-// What the last release offers may go, or change its default, if an upgrade step of the changelog says so. The step must stand
-// in the table "From VERSION" of that release, and name in backticks what has gone or changed. `PREFIX_*` stands for many names.
+// What a release offers may go, or change its default, if an upgrade step of the changelog says so. The step must stand
+// in the table "From VERSION" of that release or a later one, and name in backticks what has gone or changed.
+// `PREFIX_*` stands for many names.
 import { UPGRADE_STEPS } from '../docs/docs-rules.ts'
 import { textOf } from '../rules/source-tree.ts'
-import { LAST_RELEASE } from './releases.ts'
+import { isUpTo, OLDEST_PEER, type Release } from './releases.ts'
 
 /** The parts of a fact that are a value or a type. If they change, the step names what has them. */
 const VALUES: readonly RegExp[] = [
@@ -29,10 +30,11 @@ function changedName(fact: string, offered: readonly string[][]): string {
   return names.at(-1)!
 }
 
-/** Returns the names that stand in backticks in the steps for an upgrade from the last release. */
-function namesInSteps(changelog: string): string[] {
+/** Returns the names that stand in backticks in the steps for an upgrade from a release. */
+function namesInSteps(changelog: string, from: Release): string[] {
   const tables = (UPGRADE_STEPS.exec(changelog)?.[0] ?? '').split(/^(?=From \d)/m)
-  const steps = tables.find((table) => table.startsWith(`From ${LAST_RELEASE.version}`)) ?? ''
+  const applies = (table: string) => isUpTo(from.version, { version: /^From ([\d.]*\d)/.exec(table)?.[1] ?? '0' })
+  const steps = tables.filter(applies).join('')
   return (steps.match(/`[^`]+`/g) ?? []).flatMap((code) => code.match(/[\w-]+\*?/g) ?? [])
 }
 
@@ -40,9 +42,10 @@ function namesInSteps(changelog: string): string[] {
 export function brokenPromises(
   promised: readonly string[],
   offered: readonly string[],
+  from: Release = OLDEST_PEER,
   changelog: string = textOf('CHANGELOG.md'),
 ): string[] {
-  const explained = namesInSteps(changelog)
+  const explained = namesInSteps(changelog, from)
   const isExplained = (name: string): boolean =>
     explained.some((word) => (word.endsWith('*') ? name.startsWith(word.slice(0, -1)) : word === name))
   const present = new Set(offered)
@@ -51,5 +54,5 @@ export function brokenPromises(
     .filter((fact) => !present.has(fact))
     .map((fact) => ({ fact, name: changedName(fact, offeredNames) }))
     .filter(({ name }) => !isExplained(name))
-    .map(({ fact, name }) => `${fact}: no upgrade step from ${LAST_RELEASE.version} names \`${name}\``)
+    .map(({ fact, name }) => `${fact}: no upgrade step from ${from.version} names \`${name}\``)
 }

@@ -32,7 +32,7 @@ export function simulatedSnapshot(
     state: state.lease === null ? 'not-ready' : 'ready',
     conditions: [
       ...(state.lease === null ? [conditions.noLease] : []),
-      ...selection.leftOut.map(({ subnet, detail }) => conditions.leftOut(subnet, detail)),
+      ...selection.leftOut.map(conditions.leftOut),
       ...selection.conflicts.map(describeConflict),
       ...unreachable.map(({ prefix, vtep }) =>
         conditions.offLink(formatPrefix(prefix), formatAddress(vtep.underlayAddress)),

@@ -73,7 +73,7 @@ export function askCluster(
 function refusedLeases(cluster: SimulatedCluster, { host, decision }: PathHop, texts: Texts): Partial<Decision> | null {
   if (decision.kind !== 'drop' || !['no-route', 'unroutable', 'unknown-peer'].includes(decision.reason)) return null
   const { leftOut = [] } = cluster.hosts.find(({ state }) => state.name === host)?.selection ?? {}
-  const notes = leftOut.map(({ subnet, detail }) => texts.simulation.conditions.leftOut(subnet, detail))
+  const notes = leftOut.map(texts.simulation.conditions.leftOut)
   return notes.length > 0 ? { notes } : null
 }
 

@@ -1,4 +1,5 @@
 // The texts of the simulated cluster: its actions and their outcomes, its faults, and its responses to `why`.
+import type { LeftOutPeer } from '../../../../model/lease/peer-selection.ts'
 
 export const simulation = {
   settings: {
@@ -36,7 +37,7 @@ export const simulation = {
   },
   conditions: {
     noLease: 'the store holds no lease of this host',
-    leftOut: (subnet: string, cause: string) => `the lease for ${subnet} is left out: ${cause}`,
+    leftOut: ({ subnet, detail }: LeftOutPeer) => `the lease for ${subnet} is left out: ${detail}`,
     offLink: (subnet: string, address: string) => `no route to ${subnet}: ${address} is not on the link of eth0`,
   },
   faults: {

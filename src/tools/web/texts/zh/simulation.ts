@@ -1,5 +1,19 @@
 // The texts of the simulated cluster: its actions and their outcomes, its faults, and its responses to `why`.
+import type { LeftOutPeer } from '../../../../model/lease/peer-selection.ts'
 import type { TranslatedTexts } from '../translation.ts'
+
+const LEFT_OUT: Record<LeftOutPeer['reason'], string> = {
+  'incompatible-backend': '它使用另一种后端',
+  'undecodable-data': '它的后端数据无法使用',
+  'other-family': '它与本节点没有共同的地址族',
+  'outside-network': '它不在 Pod 网络之内',
+  'overlaps-own-subnet': '它与本节点的子网重叠',
+  'own-address': '它的地址与本节点相同',
+  'own-key': '它的 WireGuard 密钥与本节点相同',
+  'address-not-unicast': '它的地址不是单播地址',
+  'address-inside-overlay': '它的宿主机地址位于 Pod 网络之内',
+  superseded: '它已被另一个租约取代',
+}
 
 export const simulation: TranslatedTexts['simulation'] = {
   settings: {
@@ -36,7 +50,7 @@ export const simulation: TranslatedTexts['simulation'] = {
   },
   conditions: {
     noLease: '存储中没有这台宿主机的租约',
-    leftOut: (subnet, cause) => `${subnet} 的租约未被采用：${cause}`,
+    leftOut: ({ subnet, reason }) => `${subnet} 的租约未被采用：${LEFT_OUT[reason]}`,
     offLink: (subnet, address) => `没有到 ${subnet} 的路由：${address} 与 eth0 二层不通`,
   },
   faults: {

@@ -407,10 +407,12 @@ function isLeavingCopy(first: Observation, packet: Observation): boolean {
 
 /**
  * Returns whether the client uses the ID of a request for another server too, as some ping programs and resolvers do. A packet
- * passes a device once in each direction, so only a capture without directions needs the time to tell that from NAT.
+ * passes a device once in each direction, so the time is needed to tell that from NAT only if the capture lacks the direction, or
+ * if tcpdump has printed `?` for devices that it cannot name.
  */
 function isForOtherHost(first: Observation, packet: Observation): boolean {
-  const isNoCopy = packet.direction !== null || (elapsedMs(first, packet) ?? 0) >= MIN_RETRANSMISSION_GAP_MS
+  const isPointKnown = packet.direction !== null && packet.device !== '?'
+  const isNoCopy = isPointKnown || (elapsedMs(first, packet) ?? 0) >= MIN_RETRANSMISSION_GAP_MS
   return (
     isNoCopy &&
     packet.device !== null &&

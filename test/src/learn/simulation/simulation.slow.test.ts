@@ -123,7 +123,7 @@ describe('faults', () => {
   })
 
   it('says that a lease is refused, and not missing', () => {
-    const simulation = run({ kind: 'edit-lease', host: 'host2', publicIp: '192.168.56.11' })
+    const simulation = run({ kind: 'edit-lease', host: 'host2', publicIp: '192.168.56.1' })
     expect(simulation.why(PING).obstacle!.notes).toEqual([expect.stringMatching(/^the lease for .* is left out: /)])
   })
 

@@ -25,10 +25,13 @@ test.each(BOTH_DIRECTIONS)(
   },
 )
 
-test('a path MTU below the minimum that hosts must support is ignored: packets are fragmented until it is raised', async () => {
+test('a path MTU below the minimum that hosts must support is ignored: packets are fragmented until it is raised', async (context) => {
   const [ignored = 0, raised = 0] = ['ignored', 'raised'].map((what) => counter(lab(), 'host1', `path-mtu.${what}`))
   router().setMtu(600)
   for (const [from, to] of BOTH_DIRECTIONS) await pings(lab(), from, to, OVERLAY_MTU, 'do')
+  const { stdout: learnt } = await lab().exec('host1', ['ip', 'route', 'show', 'cache'])
+  const floor = /mtu lock (\d+)/.exec(learnt)?.[1]
+  context.skip(floor !== undefined, `not applicable: this kernel learns no path MTU below ${floor}`)
   await expectAnswered(lab(), 'pod1.1', 'pod2.1', OVERLAY_MTU, 'do')
   await eventually(() => expect(counter(lab(), 'host1', 'path-mtu.ignored')).toBe(ignored + 1))
   expect(pathMtu()).toBeNull()

@@ -9,7 +9,7 @@ export const ADDRESS_HEADER = { bytes: 8, prefixLength: 1, flags: 2, scope: 3, i
 export const IFLA = { address: 1, name: 3, mtu: 4, link: 5, master: 10, extendedMask: 29, targetId: 46 } as const
 export const IFA = { address: 1, local: 2, label: 3, targetId: 10 } as const
 
-/** Returns the interface's own address. On a point-to-point link, `IFA.address` is that of the other end. */
+/** Returns the interface's own address. On a point-to-point link, `IFA.address` is the address of the other end. */
 export function localAddressIn({ attributes }: NetlinkReply): number | bigint {
   return ipAddressIn(attribute(attributes, IFA.local) ?? attribute(attributes, IFA.address)!)
 }

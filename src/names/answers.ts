@@ -8,7 +8,7 @@ import type { LocalNames } from './local-names.ts'
 import { PROBE_NAME } from './name-files.ts'
 import { addressTest, type NamePlan, type NameServerPlace } from './name-plan.ts'
 import type { Client } from './responder.ts'
-import { parseListQuestion } from './shared/name-list.ts'
+import { listRecords, parseListQuestion } from './shared/name-list.ts'
 import type { SharedNames } from './shared/shared-names.ts'
 import { PROBE_ADDRESS, PROBE_SHARED_NAME, SHARED_DOMAIN, sharedLabelOf } from './stable-range.ts'
 import { askInOrder, SilentServers } from './upstream.ts'
@@ -62,8 +62,7 @@ export class Answers {
   #ofService(query: Query, client: Client): Buffer {
     const question = parseListQuestion(query.name)
     if (question === null) return responseTo(query, CODES.noSuchName)
-    const data = this.#sources.shared.listFor(client.address, question)
-    return responseTo(query, CODES.ok, data === null ? [] : [{ type: 'NULL', name: query.name, data }])
+    return responseTo(query, CODES.ok, listRecords(query.name, this.#sources.shared.listFor(client.address, question)))
   }
 
   /** Returns `null` unless the query is for a name or an address of a container of this host. */

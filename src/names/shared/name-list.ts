@@ -1,5 +1,6 @@
 // The list of the shared names of one host, and how name servers pass it to each other: docs/design/names.md.
 import { deflateRawSync, inflateRawSync } from 'node:zlib'
+import type { Answer } from 'dns-packet'
 import { containsAddress, formatAddress, type Prefix, parseIpAddress } from '../../../dataplane/index.ts'
 import { isJsonObject, parseJsonObject } from '../../base/json-object.ts'
 import { orNull } from '../../base/or-null.ts'
@@ -11,6 +12,7 @@ export const NO_VERSION = 'none'
 /** What a message over TCP has room for. */
 export const MAX_LIST_BYTES = 65_000
 const MAX_TEXT_BYTES = 2 ** 21
+const CONFIRMATION = 'read'
 
 /** A host claims a name for as long as it has a container with it, even a stopped one. */
 export interface Claim {
@@ -41,6 +43,13 @@ export interface ListQuestion {
   readonly isWatching: boolean
 }
 
+export interface ListResponse {
+  /** `null` if the asking host has applied the list already. */
+  readonly data: Buffer | null
+  /** True if the list takes the asking host's own list into account. */
+  readonly isConfirmed: boolean
+}
+
 export function formatListQuestion({ applied, own, isWatching }: ListQuestion): string {
   return `${applied}.${own}.${isWatching ? 'watch' : 'list'}.${PROBE_NAME}`
 }
@@ -49,6 +58,16 @@ export function parseListQuestion(name: string): ListQuestion | null {
   const [applied, own, purpose, ...rest] = name.split('.')
   if (rest.length !== 1 || (purpose !== 'watch' && purpose !== 'list')) return null
   return { applied: applied!, own: own!, isWatching: purpose === 'watch' }
+}
+
+export function listRecords(name: string, { data, isConfirmed }: ListResponse): Answer[] {
+  const records: Answer[] = data === null ? [] : [{ type: 'NULL', name, data }]
+  return isConfirmed ? [...records, { type: 'TXT', name, data: CONFIRMATION }] : records
+}
+
+export function listResponseIn(records: readonly Answer[]): ListResponse {
+  const [data = null] = records.flatMap((record) => (record.type === 'NULL' ? [record.data] : []))
+  return { data, isConfirmed: records.some(({ type }) => type === 'TXT') }
 }
 
 export function formatList({ version, claims, owners }: NameList): Buffer {

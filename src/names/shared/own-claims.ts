@@ -2,10 +2,15 @@
 import type { Claim, Claims } from './name-list.ts'
 import type { PeerLink } from './peer-link.ts'
 
-/** A silent peer may have the name. This is the time for the other peers to say so. */
-const OBJECTION_MS = 1000
+/** The time for a silent peer to respond after all. */
+const SILENCE_MS = 1000
+/** Longest wait for a peer that responds but does not read this host's list, as one that has yet to learn of this node. */
+const OBJECTION_MS = 30_000
 
-export type KnownPeer = Pick<PeerLink, 'list' | 'responds' | 'askedAtMs'>
+export type KnownPeer = Pick<PeerLink, 'list' | 'responds' | 'askedAtMs' | 'confirmedAtMs'>
+
+const mayObject = (confirmedAtMs: number, sinceMs: number, nowMs: number): boolean =>
+  confirmedAtMs < sinceMs && nowMs - sinceMs < OBJECTION_MS
 
 export class OwnClaims {
   readonly #held: Set<string>
@@ -36,16 +41,25 @@ export class OwnClaims {
     if (this.#waiting.delete(label)) this.#held.add(label)
   }
 
+  /** Returns whether a claim still waits for this peer to read it. */
+  awaitsObjectionOf({ confirmedAtMs }: KnownPeer, nowMs: number): boolean {
+    return [...this.#waiting.values()].some((sinceMs) => mayObject(confirmedAtMs, sinceMs, nowMs))
+  }
+
   /**
    * Takes each name that no peer claims, once all have been asked since the claim. Of two hosts that claim a name at the same
-   * time, at least one so sees the other's claim. Returns whether a name still waits for that.
+   * time, at least one so sees the other's claim. A silent peer may have the name, and the others say so only after they have
+   * read the claim. Returns whether a name still waits for that.
    */
   takeFreeNames(peers: readonly KnownPeer[], nowMs: number): boolean {
+    const isAnySilent = peers.some(({ responds }) => responds === false)
     let isWaiting = false
     for (const [label, sinceMs] of this.#waiting) {
       if (peers.some(({ list }) => list.claims.has(label))) continue
-      const hasAsked = ({ responds, askedAtMs }: KnownPeer) =>
-        responds === false ? nowMs - sinceMs >= OBJECTION_MS : askedAtMs >= sinceMs
+      const hasAsked = ({ responds, askedAtMs, confirmedAtMs }: KnownPeer): boolean => {
+        if (responds === false) return nowMs - sinceMs >= SILENCE_MS
+        return askedAtMs >= sinceMs && !(isAnySilent && mayObject(confirmedAtMs, sinceMs, nowMs))
+      }
       if (peers.every(hasAsked)) this.resume(label)
       else isWaiting = true
     }

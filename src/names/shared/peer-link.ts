@@ -7,11 +7,21 @@ import { orNull } from '../../base/or-null.ts'
 import { type CheckResult, Reconciler, SAFETY_CHECK_MS } from '../../base/reconciler.ts'
 import { CODES, headerOf, newQuery } from '../dns-message.ts'
 import { exchangeOverTcp, exchangeOverUdp } from '../dns-transport.ts'
-import { type Claims, formatListQuestion, type NameList, NO_VERSION, parseList } from './name-list.ts'
+import {
+  type Claims,
+  formatListQuestion,
+  type ListResponse,
+  listResponseIn,
+  type NameList,
+  NO_VERSION,
+  parseList,
+} from './name-list.ts'
 
 const CHECKS = { retryMs: 1000, intervalMs: 60_000, idleMs: SAFETY_CHECK_MS }
 /** A watched peer is asked this often. */
 const WATCH_MS = { responding: 2000, silent: 500 }
+/** A peer that has yet to read a new claim of this host is asked this often. */
+const OBJECTION_CHECK_MS = 250
 /** The addresses of a peer's containers are used for this time after a question, and until the next question has failed. */
 const TRUST_MS = 6000
 /** When a question is sent, and when its response no longer counts. */
@@ -22,6 +32,7 @@ export interface LinkOwner {
   /** The address of this host's name server. A direct route would otherwise use one that the peer's firewall does not know. */
   readonly source: string
   readonly ownVersion: () => string
+  readonly awaitsObjection: (peer: PeerLink) => boolean
   /** Is called after each question. @param isChanged false if the response has only confirmed what was known */
   readonly onAsked: (isChanged: boolean) => void
 }
@@ -36,6 +47,10 @@ export class PeerLink {
   isTrusted = false
   /** When the last question that has ended was sent. */
   askedAtMs = Number.NEGATIVE_INFINITY
+  /** When the last question was sent whose response took this host's list into account. */
+  confirmedAtMs = Number.NEGATIVE_INFINITY
+  /** The version of the peer's list that this host's list takes into account. */
+  considered = NO_VERSION
   readonly #owner: LinkOwner
   readonly #checks = new Reconciler({ ...CHECKS, clock: systemClock(), check: () => this.#check() })
   #trustedUntilMs = Number.NEGATIVE_INFINITY
@@ -82,20 +97,23 @@ export class PeerLink {
     const startMs = performance.now()
     const isWatching = this.#isWatched
     const applied = this.list.version === NO_VERSION ? NO_VERSION : this.#applied
-    const list = await this.#read(formatListQuestion({ applied, own: this.#owner.ownVersion(), isWatching }))
+    const response = await this.#read(formatListQuestion({ applied, own: this.#owner.ownVersion(), isWatching }))
+    const list = response && (response.data === null ? this.list : parseList(response.data, this.subnet))
     this.askedAtMs = startMs
     this.responds = list !== null
-    if (list !== null && list !== 'unchanged') this.list = list
+    this.list = list ?? this.list
+    if (list !== null && response?.isConfirmed) this.confirmedAtMs = startMs
     if (list !== null && isWatching) this.#trustedUntilMs = startMs + TRUST_MS
     this.isTrusted = this.#isWatched && performance.now() < this.#trustedUntilMs
     const isSame = before.list === this.list && before.responds === this.responds && before.isTrusted === this.isTrusted
     this.#owner.onAsked(!isSame)
+    if (this.responds && this.#owner.awaitsObjection(this)) return { retryInMs: OBJECTION_CHECK_MS }
     if (this.#isWatched) return { retryInMs: this.isTrusted && !this.responds ? WATCH_MS.silent : WATCH_MS.responding }
     return this.responds ? 'in-sync' : 'retry'
   }
 
   /** Resolves with `null` if the peer is silent, or has no list, as a name server of 0.11.0. */
-  async #read(question: string): Promise<NameList | 'unchanged' | null> {
+  async #read(question: string): Promise<ListResponse | null> {
     const query = newQuery(question, 'NULL')
     const { source } = this.#owner
     const done = new AbortController()
@@ -109,10 +127,7 @@ export class PeerLink {
     if (response?.flag_tc) response = decoded(await exchangeOverTcp(query, this.address, signal, source))
     clearTimeout(limit)
     done.abort()
-    if (response === null || response.flag_tc) return null
-    const [record] = response.answers ?? []
-    if (record === undefined) return 'unchanged'
-    return record.type === 'NULL' ? parseList(record.data, this.subnet) : null
+    return response === null || response.flag_tc ? null : listResponseIn(response.answers ?? [])
   }
 }
 

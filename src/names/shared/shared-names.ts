@@ -16,7 +16,14 @@ import type { ReportedHost, ReportedName } from '../name-report.ts'
 import type { NameRules } from '../rules/name-rules.ts'
 import { SHARED_DOMAIN, STABLE_RANGES } from '../stable-range.ts'
 import { EndedAddresses } from './ended-addresses.ts'
-import { formatList, type ListQuestion, MAX_LIST_BYTES, type NameList, NO_VERSION } from './name-list.ts'
+import {
+  formatList,
+  type ListQuestion,
+  type ListResponse,
+  MAX_LIST_BYTES,
+  type NameList,
+  NO_VERSION,
+} from './name-list.ts'
 import { OwnClaims } from './own-claims.ts'
 import { type ClaimsByHost, chooseOwners, contestedOwners, type Ownership } from './ownership.ts'
 import { PeerLink } from './peer-link.ts'
@@ -145,14 +152,14 @@ export class SharedNames {
     return [address]
   }
 
-  /** Returns this host's list; `null` if the asking host has applied it already. */
-  listFor(address: string, question: ListQuestion): Buffer | null {
+  listFor(address: string, question: ListQuestion): ListResponse {
     const peer = this.#peers.get(address)
     if (peer !== undefined) {
       if (question.own !== peer.list.version || peer.responds === false) peer.ask()
       if (this.#ended.noteQuestion(address, question, this.#list.version, performance.now())) this.#updates.kick()
     }
-    return question.applied === this.#list.version ? null : this.#listData
+    const data = question.applied === this.#list.version ? null : this.#listData
+    return { data, isConfirmed: this.#listData !== null && question.own === peer?.considered }
   }
 
   report(): ReportedName[] {
@@ -182,6 +189,7 @@ export class SharedNames {
     const peer = new PeerLink(address, subnet, this.#stored?.get(address) ?? new Map(), {
       source: this.#place.address,
       ownVersion: () => this.#list.version,
+      awaitsObjection: (link) => this.#own.awaitsObjectionOf(link, performance.now()),
       onAsked: (isChanged) => {
         if (isChanged || this.#isTaking) this.#updates.kick()
       },
@@ -216,6 +224,7 @@ export class SharedNames {
     for (const { list } of peers.filter(({ responds }) => responds)) this.#learnOwners(list.owners)
     this.#isTaking = !this.#isRemoved && this.#own.takeFreeNames(peers, nowMs)
     this.#publish(nowMs)
+    for (const peer of peers) peer.considered = peer.list.version
   }
 
   /** A peer may know of a name that a silent host has taken while this one was off, or had yet to join. */

@@ -2,6 +2,7 @@
 // @module-tag root
 // @module-tag daemon
 import { readdirSync, readFileSync, rmSync } from 'node:fs'
+import { setTimeout as pause } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import type { NameReport } from '../../../src/names/name-report.ts'
 import { REPORT_SOCKET } from '../../../src/names/name-report.ts'
@@ -44,7 +45,12 @@ test('a host keeps its name while it is off, and loses it with its container or 
   await two.serve()
   expect(await client.resolve(DB)).toBe(address)
   await three.run({ name: 'db' }, 130)
+  // The second host is slow to read the list of the third, which must wait for its objection.
+  await two.machine.sh(`nft 'table ip slow { chain out { type filter hook output priority -500;
+    ip daddr ${three.address} th dport 53 drop; }; }'`)
   await three.serve()
+  await pause(5000)
+  await two.machine.sh('nft delete table ip slow')
   await expectHosts(two, 'one', 'three')
   await expectHosts(three, 'one', 'three')
   expect(await client.connect(address)).toBe('ECONNREFUSED')

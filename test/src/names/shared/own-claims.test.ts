@@ -9,6 +9,7 @@ const peerWith = (claims = new Map(), responds: boolean | null = null, askedAtMs
   list: { version: 'a', claims, owners: new Map() },
   responds,
   askedAtMs,
+  confirmedAtMs: -1,
 })
 
 test('two hosts that reach each other never hold a name at once, in any order of events', () => {
@@ -34,7 +35,21 @@ test('two hosts that reach each other never hold a name at once, in any order of
   expect(takes).toBeGreaterThan(0)
 })
 
-test('beside a silent peer, a host waits for objections', () => {
+test('beside a silent peer, a host waits until the others have read its claim, but not for ever', () => {
+  const silent = peerWith(new Map(), false)
+  const slow = peerWith(new Map(), true, 5)
+  const holdsAfter = (peer: KnownPeer, nowMs: number) => {
+    const own = new OwnClaims(new Map(), 0)
+    own.set(new Set(['db']), 0)
+    own.takeFreeNames([silent, peer], nowMs)
+    return holds(own)
+  }
+  expect(holdsAfter(slow, 29_999)).toBe(false)
+  expect(holdsAfter({ ...slow, confirmedAtMs: 5 }, 1000)).toBe(true)
+  expect(holdsAfter(slow, 30_000)).toBe(true)
+})
+
+test('a silent peer has a second to respond', () => {
   const own = new OwnClaims(new Map(), 0)
   own.set(new Set(['db']), 0)
   expect([own.takeFreeNames([peerWith(new Map(), false)], 999), holds(own)]).toEqual([true, false])

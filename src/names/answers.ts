@@ -62,7 +62,9 @@ export class Answers {
   #ofService(query: Query, client: Client): Buffer {
     const question = parseListQuestion(query.name)
     if (question === null) return responseTo(query, CODES.noSuchName)
-    return responseTo(query, CODES.ok, listRecords(query.name, this.#sources.shared.listFor(client.address, question)))
+    const list = this.#sources.shared.listFor(client.address, question)
+    if (list === null) return responseTo(query, CODES.serverFailure)
+    return responseTo(query, CODES.ok, listRecords(query.name, list))
   }
 
   /** Returns `null` unless the query is for a name or an address of a container of this host. */

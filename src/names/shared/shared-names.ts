@@ -66,6 +66,8 @@ export class SharedNames {
   /** By label, the targets that the rules have. */
   #applied: ReadonlyMap<string, readonly string[]> = new Map()
   #phase: 'starting' | 'running' | 'stopping' = 'starting'
+  /** False until the file or the engine has told them. Peers would take an empty list for the end of this host's names. */
+  #knowsOwnNames: boolean
   #isRemoved = false
   #isTaking = false
 
@@ -76,6 +78,7 @@ export class SharedNames {
     this.#rules = rules
     this.#log = log
     this.#stored = hosts
+    this.#knowsOwnNames = hosts.has(place.address)
     this.#own = new OwnClaims(hosts.get(place.address) ?? new Map(), performance.now())
     this.#stable = new StableAddresses(STABLE_RANGES[familyOf(place.address)], stableAddresses)
     this.#ownership = { claimants: new Map(), owners }
@@ -127,6 +130,10 @@ export class SharedNames {
     if (labels !== undefined) this.#own.set(labels, nowMs)
     // A claim counts from the moment at which the peers can read it.
     this.#publish(nowMs)
+    if (labels !== undefined && !this.#knowsOwnNames) {
+      this.#knowsOwnNames = true
+      this.#askPeers()
+    }
     this.#updates.kick()
   }
 
@@ -152,14 +159,16 @@ export class SharedNames {
     return [address]
   }
 
-  listFor(address: string, question: ListQuestion): ListResponse {
+  /** Returns `null` while this host has no list. */
+  listFor(address: string, question: ListQuestion): ListResponse | null {
     const peer = this.#peers.get(address)
     if (peer !== undefined) {
       if (question.own !== peer.list.version || peer.responds === false) peer.ask()
       if (this.#ended.noteQuestion(address, question, this.#list.version, performance.now())) this.#updates.kick()
     }
+    if (this.#listData === null || !this.#knowsOwnNames) return null
     const data = question.applied === this.#list.version ? null : this.#listData
-    return { data, isConfirmed: this.#listData !== null && question.own === peer?.considered }
+    return { data, isConfirmed: question.own === peer?.considered }
   }
 
   report(): ReportedName[] {
@@ -293,9 +302,11 @@ export class SharedNames {
   /** A full disk must not stop the names. The next change tries again. */
   #store(): CheckResult {
     if (this.#listData === null) return 'in-sync'
+    const hosts = new Map(this.#claimsByHost())
+    if (!this.#knowsOwnNames) hosts.delete(this.#place.address)
     try {
       writeSharedState({
-        hosts: this.#claimsByHost(),
+        hosts,
         owners: this.#list.owners,
         stableAddresses: this.#stable.byLabel,
       })

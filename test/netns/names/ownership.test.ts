@@ -57,10 +57,13 @@ test('a host keeps its name while it is off, and loses it with its container or 
   connect('on')
   await expect.poll(() => client.connect(address), NAMES_POLL).toContain('db@one')
 
-  // A host that has lost its file learns from its peers that the name is its own.
+  // A host that has lost its file learns from its peers that the name is its own, however late its engine starts.
   await one.service.interrupt()
   rmSync(one.machine.pathOf('/var/lib/flannelette-names/shared.json'))
+  await one.engine.stopDaemon()
   await one.serve()
+  await pause(2000)
+  one.engine.startDaemon()
   await expectHosts(three, 'one', 'three')
   await expect.poll(() => client.connect(address), NAMES_POLL).toContain('db@one')
 

@@ -1,6 +1,6 @@
 // The names that a node of `init` remembers of the hosts whose leases do not expire, for the time without its store.
 import { isHostName } from '../../base/host-name.ts'
-import { identityInWords, type Lease, nameOf } from '../lease/lease.ts'
+import { type HostNames, holdingKey } from '../lease/holder.ts'
 
 export interface LastingHolder {
   /** The first subnet of the lease. */
@@ -9,10 +9,10 @@ export interface LastingHolder {
   readonly name: string | null
 }
 
-export function recallName(lease: Lease, known: readonly LastingHolder[]): string | null {
-  const isHolder = ({ subnet, address }: LastingHolder) =>
-    subnet === nameOf(lease) && address === identityInWords(lease.attributes)
-  return known.find(isHolder)?.name ?? null
+export function recallNames(known: readonly LastingHolder[]): HostNames {
+  return new Map(
+    known.flatMap(({ subnet, address, name }) => (name === null ? [] : [[holdingKey(subnet, address), name]])),
+  )
 }
 
 export function formatLastingHolder({ subnet, address, name }: LastingHolder): object {

@@ -162,11 +162,13 @@ async function expectToolsKnowTheHub(homes: Homes): Promise<void> {
   execIn(homes.namespaces.vps, 'nft', 'delete table inet cut')
 }
 
-/** A board that boots without the store cannot find the hub by its name, so its twin stays out of reach. */
+/** A board that boots without the store knows the hub by its name. Its twin is out of reach while the hub is off. */
 async function expectTwinWithoutHub(homes: Homes): Promise<void> {
   await homes.switchOff('vps')
   await homes.switchOff('anna')
   await homes.switchOn('anna')
+  expect((await homes.status('anna')).peers!.map(({ hostName }) => hostName)).toContain('vps')
+  expect((await homes.status('anna')).conditions!.map(({ code }) => code)).not.toContain('hub-unknown')
   for (const line of [`why ${homes.pods.anna[0]} ${homes.pods.bert[0]}`, `ping ${homes.pods.bert[0]} --timeout 2m`]) {
     const output = await homes.say('anna', line)
     expect

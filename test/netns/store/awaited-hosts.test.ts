@@ -85,6 +85,9 @@ test('awaited hosts keep their names when the store is lost again', async () => 
   onTestFinished(() => store.close())
   const leases = (await readSnapshot(store)).leases.filter((lease) => !isVacant(lease))
   await expect.poll(() => known.read().lasting).toHaveLength(2)
+  const afterBoot = openEtcdStore(login, { ...TOOLS, node }, known)
+  onTestFinished(() => afterBoot.close())
+  expect([...afterBoot.hostNames!.values()], 'before any call').toEqual(['host1'])
 
   await bringAlong(next, leases, await readRememberedNames(stateDirectory))
   const awaited = await readAwaitedNodes(rootOptions(next.directory))

@@ -48,10 +48,11 @@ export function findHub(
     const { publicKey, publicIp } = node
     return publicKey === null ? { kind: 'this-node' } : { kind: 'peer', publicKey, name: nameOfNode(node) ?? publicIp }
   }
-  // A new daemon has its peers before their names. Until then, the device shows the hub of the previous daemon.
+  // A new daemon may have its peers before their names. Until then, the device shows the hub of the previous daemon.
   const hasMoreSubnets = (publicKey: string) =>
     (present.get(publicKey)?.subnets.length ?? 0) > peers.get(publicKey)!.subnets.length
-  const previous = node === undefined && hostNames?.size === 0 ? [...peers.keys()].find(hasMoreSubnets) : undefined
+  const nameless = nodes.flatMap((each) => (nameOfNode(each) === undefined ? (each.publicKey ?? []) : []))
+  const previous = node === undefined && hostNames !== undefined ? nameless.find(hasMoreSubnets) : undefined
   if (previous !== undefined) return { kind: 'peer', publicKey: previous, name: word }
   return { kind: 'unknown', candidates: candidates.map(addressAndName) }
 }

@@ -19,7 +19,7 @@ import {
 } from '../../../model/lease/holder.ts'
 import { identityInWords, type Lease, type LeaseKey, leaseKey } from '../../../model/lease/lease.ts'
 import type { HolderState, LeaseNews, StoreOptions } from '../../../model/lease/lease-store.ts'
-import type { LastingHolder } from '../../../model/state/lasting-holders.ts'
+import { type LastingHolder, recallNames } from '../../../model/state/lasting-holders.ts'
 import type { KnownMembers } from '../../../model/state/store-members.ts'
 import {
   type Change,
@@ -61,7 +61,7 @@ export class NameKeys {
   #outcome: ConfigOutcome | undefined
   /** `null` while this process does not watch the leases for its node. */
   #responder: ResponderOptions | null = null
-  #names: HostNames = new Map()
+  #names: HostNames
   #mayWrite = true
   /** The address in the last lease that this process has written. */
   #writtenAddress: string | null = null
@@ -69,10 +69,12 @@ export class NameKeys {
 
   /**
    * @param isInvited true if the user may write only one lease and its record
-   * @param known where a daemon of `init` remembers the holders of leases that do not expire
+   * @param known where a daemon of `init` remembers the holders of leases that do not expire. Their names count until the
+   * first listing, so that a boot without the store finds the hub.
    */
   constructor(prefix: string, calls: EtcdCalls, options: StoreOptions, isInvited = false, known?: KnownMembers) {
     this.#known = known
+    this.#names = recallNames(known?.read().lasting ?? [])
     this.#calls = calls
     this.#options = options
     this.#isInvited = isInvited

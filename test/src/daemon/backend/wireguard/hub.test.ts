@@ -59,6 +59,7 @@ test.each<[string, Record<number, string>, object]>([
   ['vps', { 2: 'vps', 4: 'vps' }, { kind: 'unknown', candidates: ['192.0.2.2 (vps)', '192.0.2.4 (vps)'] }],
   // The names have not been read yet, so the device decides.
   ['vps', {}, HUB],
+  ['vps', { 4: 'other' }, HUB],
 ])('the hub %s among the names %j', (word, names, expected) => {
   const device = deviceWithHub()
   const known = { own: wireguardLease(1), hostNames: namesOf(names) }

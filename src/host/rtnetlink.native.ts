@@ -1,6 +1,7 @@
 // The messages of rtnetlink(7) about links and addresses, for the files that ask the kernel about them.
 import { askKernel, attribute, ipAddressIn, NETLINK_ROUTE, type NetlinkReply, textAttribute } from './netlink.native.ts'
 
+export const ADDRESS_FAMILIES = { '-4': 2, '-6': 10 } as const
 export const RTM_GETLINK = 18
 export const RTM_GETADDR = 22
 /** `struct ifinfomsg` and `struct ifaddrmsg`. */

@@ -1,6 +1,6 @@
 // The formats that one function writes, so that a sample needs no running node. Each has a writer, which calls that function in
 // any build, and a check that this build opens the result.
-import { generateKeyPairSync } from 'node:crypto'
+import { createPublicKey } from 'node:crypto'
 import { mkdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'vitest'
@@ -8,9 +8,12 @@ import { FORWARDING_FILE, readForwardedBefore } from '../../../src/host/own-forw
 import { readChoices } from '../../../src/model/state/setup-choices.ts'
 import { type Trust, trustIn } from '../../../src/model/state/store-trust.ts'
 import { readSharedState, type SharedState } from '../../../src/names/shared/shared-file.ts'
-import { parseRequest } from '../../../src/setup/logins/login-request.ts'
+import { hostCertificate, serialFor } from '../../../src/setup/logins/authorities.ts'
+import { newKey } from '../../../src/setup/logins/certificates.ts'
+import { parseAnswer, parseRequest } from '../../../src/setup/logins/login-request.ts'
 import { parseTokenRecord, type TokenRecord } from '../../../src/setup/logins/token-record.ts'
 import { readAppliedTrust } from '../../../src/setup/logins/trust.ts'
+import { signCa } from '../../../src/setup/logins/x509.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { moduleExporting } from './built-module.ts'
 import type { Files, FormatCheck } from './format-check.ts'
@@ -23,6 +26,7 @@ const CHOICES = { engine: 'podman', firewall: 'ufw' }
 const FORWARDED = [{ inputDevice: 'eth1', outputDevice: 'wg0' }]
 const TOKEN: TokenRecord = { nonce: '0a1b', lifetimeMs: 86_400_000, expiresAtMs: 1_800_000_000_000, invitee: null }
 const APPLICATION = { name: 'db1', isNamed: true, subnets: [], replaces: true, peers: [] }
+const LOGIN = { username: 'flannelette-host-db1@10.244.1.0-24', password: 'ab'.repeat(16) }
 const TRUST: Trust = {
   authorities: 'the authorities',
   tokenEpoch: '2c3d',
@@ -45,9 +49,10 @@ export const WRITTEN_CHECKS = {
   },
   'shared names': (_, directory) => expect(readSharedState(join(directory, 'shared.json'))).toEqual(NAMES),
   'record of a token': ({ value }) => expect(parseTokenRecord(value!)).toEqual(TOKEN),
-  'request for a login': ({ key, value }) => {
+  'request for a login': ({ key, value, answer, ...pem }) => {
     const request = parseRequest({ key, value } as Parameters<typeof parseRequest>[0])
     expect(request).toMatchObject({ user: 'token-1', applicant: APPLICATION })
+    expect(parseAnswer(answer!, pem['client.key']!, pem['ca.pem']!)).toMatchObject(LOGIN)
   },
   trust: ({ value }) => expect(trustIn(JSON.parse(value!))).toEqual(TRUST),
   'trust of a member': (_, directory) => expect(readAppliedTrust(directory)).toEqual(TRUST),
@@ -70,11 +75,14 @@ const WRITERS: Record<WrittenFormat, (call: Call, directory: string) => Promise<
   },
   'record of a token': async (call) => ({ value: await call('formatTokenRecord', TOKEN) }),
   'request for a login': async (call) => {
-    const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'prime256v1' })
-    const keyPem = privateKey.export({ type: 'pkcs8', format: 'pem' })
+    const [keyPem, caKeyPem] = [newKey(), newKey()]
+    const certPem = hostCertificate({ rootPassword: 'sample' }, createPublicKey(keyPem), serialFor('db1'))
     return {
       key: await call('requestPath', 'token-1', await call('publicKeyText', keyPem)),
       value: await call('formatRequest', APPLICATION, 'token-1', keyPem),
+      answer: await call('formatAnswer', { ...LOGIN, certPem }, caKeyPem),
+      'client.key': keyPem,
+      'ca.pem': await signCa('sample', caKeyPem),
     }
   },
   trust: async (call) => ({ value: JSON.stringify(await call('writtenTrust', TRUST)) }),

@@ -8,11 +8,10 @@ import { readTlsMaterial, retrying } from '../etcd/client.ts'
 import { keyIdOf, readMemberCertificate } from '../logins/member-login.ts'
 import { rootOptions } from '../logins/root-login.ts'
 import { amendTrust, readTrustState, type TrustingMember, type TrustState } from '../logins/trust.ts'
+import { RESTART_MS } from '../members/planned-restart.ts'
 import { KEEPER_SERVICE } from '../services/service.ts'
 import { type Desk, openDesk } from './register.ts'
 
-/** For each member. systemd kills an etcd that does not stop within 15 s, and a small board starts it slowly. */
-const RESTART_MS = 45_000
 const POLL_MS = 250
 
 /**

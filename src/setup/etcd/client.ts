@@ -56,6 +56,8 @@ export async function withEtcd<T>(options: EtcdOptions, perform: (etcd: Etcd3) =
       client.close()
     }
   }
+  const pem = await options.recover?.(options)
+  if (pem) return withEtcd({ ...options, pem }, perform)
   throw storeError(failures, decisiveError(errors))
 }
 

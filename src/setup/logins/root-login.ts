@@ -21,6 +21,7 @@ import {
   storePaths,
   writePrivateFile,
 } from '../etcd/layout.ts'
+import { awaitRestart } from '../members/planned-restart.ts'
 import { ROOT_USER } from './accounts.ts'
 import { rootIdentity } from './authorities.ts'
 
@@ -28,7 +29,15 @@ const LOCK_WAIT_MS = 30_000
 
 export function rootOptions(directory: string): EtcdOptions {
   const record = readStoreRecord(directory)
-  return rootOptionsOf(record, readCa(directory), rootIdentityFor(record, directory))
+  const options = rootOptionsOf(record, readCa(directory), rootIdentityFor(record, directory))
+  return { ...options, recover: (failed) => outlastRestart(directory, failed) }
+}
+
+/** Root gets another certificate at the restart that retires the shared one. */
+async function outlastRestart(directory: string, failed: EtcdOptions): Promise<NonNullable<EtcdOptions['pem']> | null> {
+  const hasRestarted = await awaitRestart(directory)
+  const pem = orNull(() => rootOptions(directory).pem) ?? null
+  return hasRestarted || pem?.cert !== failed.pem?.cert ? pem : null
 }
 
 export function rootOptionsOf({ port, rootPassword }: StoreRecord, caPem: string, identity: ClientIdentity) {

@@ -17,6 +17,7 @@ import {
   trustedClients,
   writeTrustFiles,
 } from '../logins/trust.ts'
+import { announceRestart } from './planned-restart.ts'
 import { ETCD_START_MS } from './prepare.ts'
 
 /** Its value names the member that restarts now. */
@@ -87,12 +88,16 @@ async function restartInTurn({ directory, login, restartEtcd, signal }: OwnMembe
       await pause(TURN_POLL_MS, undefined, { signal })
     }
   }
-  await restartEtcd()
-  const own = { ...login(), endpoints: [httpsUrl('127.0.0.1', readMemberConfig(directory).port)] }
-  await retrying(ETCD_START_MS, signal, () =>
-    withCalls(own, async (fresh) => {
-      const [turn] = (await fresh.range(range)).pairs
-      if (turn?.value === keyId && turn.leaseId !== null) await fresh.revoke(turn.leaseId)
-    }),
-  )
+  await announceRestart(directory, async () => {
+    await restartEtcd()
+    // With `recover`, this process would wait for its own lock.
+    const { recover: _, ...options } = login()
+    const own = { ...options, endpoints: [httpsUrl('127.0.0.1', readMemberConfig(directory).port)] }
+    await retrying(ETCD_START_MS, signal, () =>
+      withCalls(own, async (fresh) => {
+        const [turn] = (await fresh.range(range)).pairs
+        if (turn?.value === keyId && turn.leaseId !== null) await fresh.revoke(turn.leaseId)
+      }),
+    )
+  })
 }

@@ -11,7 +11,6 @@ import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { Capture } from '../../support/lab/capture.ts'
 import { NEW_MACHINE } from '../../support/package/compose-site.ts'
 import { bootContainerHost, MANAGER_ROOTS, Switch, startDocker } from '../../support/package/container-host.ts'
-import { awaitOwnLogins } from '../../support/package/network-host.ts'
 import { packageObstacle, packDeb } from '../../support/package/release.ts'
 import {
   BUSYBOX_IMAGE,
@@ -141,7 +140,6 @@ test.for([
     await second.run(UPGRADE)
     await site.expectConnected()
     await expect.poll(site.exposed, HOST_POLL).toEqual(['pod', 'remote'])
-    await awaitOwnLogins(first)
     await first.run("flannelette network set 'AllowFrom=[]'")
     await expect.poll(site.exposed, HOST_POLL).toEqual([])
     await site.rebootFirst()

@@ -5,6 +5,7 @@ import { once } from 'node:events'
 import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { get, type RequestOptions } from 'node:https'
 import { createServer as createTcpServer, type Server } from 'node:net'
+import { setTimeout as pause } from 'node:timers/promises'
 import { createServer } from 'node:tls'
 import { expect, onTestFinished, test } from 'vitest'
 import { systemClock } from '../../../src/base/clock.ts'
@@ -19,6 +20,7 @@ import { certifyMember, createCa } from '../../../src/setup/logins/certificates.
 import { type JoinRequest, verifyJoin } from '../../../src/setup/logins/redeem-token.ts'
 import { rootOptions } from '../../../src/setup/logins/root-login.ts'
 import { formatToken, parseToken, pinOf } from '../../../src/setup/logins/token.ts'
+import { announceRestart } from '../../../src/setup/members/planned-restart.ts'
 import { findEtcd, prepareStore } from '../../../src/setup/members/prepare.ts'
 import { CONFIG, PREFIX } from '../../support/etcd/etcd-network.ts'
 import { freePort } from '../../support/etcd/etcd-server.ts'
@@ -141,6 +143,30 @@ test('a replaced token leaves the nodes alone, and no repair revives it', async 
   await expect.poll(() => logged.filter((line) => line.endsWith('wrote its password again')), PATIENCE).toHaveLength(2)
   for (const login of logins) await withEtcd(clientOptions(login), (etcd) => etcd.get(`${PREFIX}/config`).string())
   await expect(verifyJoin({ address, token })).rejects.toThrow('it was replaced')
+})
+
+test('the calls of root wait for a restart by the keeper, but not for a store that is down', async () => {
+  const { directory, member, keeper } = await createOwnStore()
+  await keeper.stop()
+  const root = rootOptions(directory)
+  const callAll = () =>
+    Promise.allSettled([
+      putConfigIfAbsent(root, CONFIG),
+      withEtcd(root, (etcd) => etcd.get(`${PREFIX}/config`).string()),
+    ])
+  let calls!: ReturnType<typeof callAll>
+  await announceRestart(directory, async () => {
+    await member.stop()
+    calls = callAll()
+    await pause(1000)
+    member.start()
+    await expect.poll(() => etcdctlAsRoot(directory, 'get none').code, PATIENCE).toBe(0)
+  })
+  expect(await calls).toMatchObject([{ status: 'fulfilled' }, { status: 'fulfilled' }])
+
+  await member.stop()
+  const failed = { reason: { code: 'store-unreadable' } }
+  expect(await callAll()).toMatchObject([failed, failed])
 })
 
 test('a server of another CA gets no byte, also if it sends the pinned CA along', async () => {

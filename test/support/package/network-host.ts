@@ -145,7 +145,7 @@ export async function expectAllAnswer(hosts: readonly NetworkHost[]): Promise<vo
 }
 
 /** Waits until the first host of an upgraded network has retired the shared login, and its member enforces that. */
-export async function awaitOwnLogins(first: Pick<NetworkHost, 'run'>): Promise<void> {
+export async function awaitOwnLogins(first: NetworkHost): Promise<void> {
   const log = () => first.run('journalctl --unit flannelette-etcd-keeper --output cat')
   await expect.poll(log, UNTIL).toMatch(/retired the shared login.*restarted etcd/s)
 }

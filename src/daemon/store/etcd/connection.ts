@@ -27,7 +27,7 @@ import { readTlsMaterial } from './credentials.ts'
 import { decisiveError, type EtcdFailure, failureOf, isRevoked, isWrongPassword, storeError } from './failure.ts'
 
 export class EtcdConnection implements EtcdCalls {
-  readonly #options: EtcdOptions
+  #options: EtcdOptions
   readonly #log: Log
   readonly #listEndpoints: () => readonly string[]
   /** The list as it was at the last connect. */
@@ -140,6 +140,7 @@ export class EtcdConnection implements EtcdCalls {
   }
 
   async #call<T>(perform: (client: Etcd3) => Promise<T>): Promise<T> {
+    const options = this.#options
     const failures: EtcdFailure[] = []
     const errors: unknown[] = []
     // A single endpoint is tried twice: its connection may have died unnoticed.
@@ -162,9 +163,13 @@ export class EtcdConnection implements EtcdCalls {
         // Authentication is off for a while in a cluster that is set up again.
         else if (failure.kind === 'refused' && !this.#withAuth && left > 0) this.#withAuth = true
         else if (!failure.tryNext) throw storeError(failures, error)
-        else if (left <= 0) throw await this.#failedEverywhere(failures, decisiveError(errors))
+        else if (left <= 0) break
       }
     }
+    const pem = await options.recover?.(options)
+    if (!pem) throw await this.#failedEverywhere(failures, decisiveError(errors))
+    this.#options = { ...this.#options, pem }
+    return this.#call(perform)
   }
 
   /** The password of a host never changes, so a login that no member accepts means that the host was removed. */

@@ -93,7 +93,7 @@ async function askWhy(node: TestedNode, ends: PortEnds): Promise<ProbeVerdict> {
   const answer = await askStack(node, packetOf(ends.source, ends.destination, { [ends.protocol]: ends.port }))
   // The client stands for any machine, so it does not count that this one is silent.
   const obstacle = answer.obstacle?.isSymptom ? null : answer.obstacle
-  if (obstacle === null) return { result: 'works', reason: 'according to the rules' }
+  if (obstacle === null) return { result: 'works', reason: `according to the rules for ${ends.destination}` }
   const [packets = []] = obstacle.step === 'firewall' ? await roundTrips(node, ends) : []
   const block = blockOf(node.ruleset, packets)
   if (block !== undefined) return verdictOfBlock(block, ends.protocol, openingCommand(node, 'published', packets))

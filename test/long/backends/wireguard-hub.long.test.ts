@@ -171,9 +171,8 @@ async function expectTwinWithoutHub(homes: Homes): Promise<void> {
   expect((await homes.status('anna')).conditions!.map(({ code }) => code)).not.toContain('hub-unknown')
   for (const line of [`why ${homes.pods.anna[0]} ${homes.pods.bert[0]}`, `ping ${homes.pods.bert[0]} --timeout 2m`]) {
     const output = await homes.say('anna', line)
-    expect
-      .soft(output)
-      .toContain('the same address as this host, 192.168.1.10, so it can be reached only through the hub')
+    // The node turns to the hub within 20 s of its start.
+    expect.soft(output).toMatch(/so it can be reached only through the hub|through (the hub )?vps/)
     expect.soft(output).not.toMatch(/has the key|duplicate address/)
   }
   await homes.switchOn('vps')

@@ -8,6 +8,7 @@ import { changeInWords, configChanges } from '../../../config/config-changes.ts'
 import { encryptionLoss } from '../../../config/encryption.ts'
 import { nameOf } from '../../../model/lease/lease.ts'
 import { StateDirectory } from '../../../model/state/state-directory.ts'
+import { parseStoreRecord } from '../../etcd/layout.ts'
 import type { Backup } from './backup-format.ts'
 
 export interface RestoreEffects {
@@ -70,8 +71,10 @@ function configWarnings(restored: string, nodeConfig: string | null, keepsConfig
 }
 
 /** Names the commands of which this host cannot know whether they were run since the backup. */
-function revertedCommands({ invitations }: Backup, nodeConfig: string | null, knowsTrust: boolean): string {
+function revertedCommands({ invitations, record }: Backup, nodeConfig: string | null, knowsTrust: boolean): string {
   const sentences = ['All tokens end, and a host that has joined since the backup must join again.']
+  if (parseStoreRecord(record, 'the backup').shared !== undefined)
+    sentences.push('So must each host that has traded the shared login of 0.11.0 for its own since then.')
   const commands = [
     ...(knowsTrust ? [] : ['remove-node', 'token --disable']),
     ...(nodeConfig === null ? ['network set'] : []),

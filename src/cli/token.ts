@@ -55,17 +55,19 @@ export function tokenCommand(output: Writers, directory = STORE_DIRECTORY): CliC
       const { refuseReplacedHost } = await import('../setup/members/member-host.ts')
       await refuseReplacedHost(directory)
       if (flags.disable) return disableTokens(flags, output, directory)
+      const report = printedProgress(output.err)
       if (flags.replace) {
         const { endJoinTokens } = await import('../setup/hosts/end-tokens.ts')
-        const report = printedProgress(output.err)
         await endJoinTokens(directory, report)
-        report.changed('replaced the token; nodes that have joined continue')
       }
       const { provideJoinToken } = await import('../setup/members/provision.ts')
       const token = await provideJoinToken(directory, flags.ttl)
-      if (token !== null) return printToken(token, {}, flags, directory, output)
-      const remedy = step('Invite each host instead.', sh`flannelette invite ${placeholder('NAME')}`)
-      throw new FlanneletteError('setup-failed', 'this network admits hosts only by invitation', { remedy })
+      if (token === null) {
+        const remedy = step('Invite each host instead.', sh`flannelette invite ${placeholder('NAME')}`)
+        throw new FlanneletteError('setup-failed', 'this network admits hosts only by invitation', { remedy })
+      }
+      if (flags.replace) report.changed('replaced the token; nodes that have joined continue')
+      return printToken(token, {}, flags, directory, output)
     })
 }
 

@@ -101,7 +101,7 @@ function networkCommand(writers: Writers, kind: EngineCommand): CliCommand {
     .note(
       "The network has the upper half of the node's subnet and the MTU of the pods. " +
         'Pods of other nodes see the addresses of its containers. ' +
-        'On a node of init or join, it also starts the names and updates the rules in ufw or firewalld. The command can be repeated.',
+        'When it creates the network on a node of init or join, it also starts the names and updates the rules in ufw or firewalld. The command can be repeated.',
     )
     .exitCodes({
       failed: `the node has no subnet, ${kind.programs} is missing or fails, or containers still use the network`,

@@ -44,7 +44,8 @@ test('a subnet returns after leave and after a removal, but is taken from no hos
   await network.checkAll()
 
   await bootOlderImage(first, network)
-  expect(await outputOf(host, 'doctor')).toContain('the store has gone back')
+  // The removal has restarted the store, and the daemon has yet to reconnect.
+  await expect.poll(() => outputOf(host, 'doctor'), PATIENCE).toContain('the store has gone back')
 
   await perform({ kind: 'invite', host: 1, at: 0 }, network)
   await host.switchOff()

@@ -21,7 +21,7 @@ import {
   storePaths,
   writePrivateFile,
 } from '../etcd/layout.ts'
-import { awaitRestart } from '../members/planned-restart.ts'
+import { awaitRestart } from '../etcd/planned-restart.ts'
 import { ROOT_USER } from './accounts.ts'
 import { rootIdentity } from './authorities.ts'
 

@@ -7,6 +7,7 @@ import { retrying, withCalls } from '../etcd/client.ts'
 import { hasStore, httpsUrl, readStoreRecord, storePaths, writePrivateFile, writeStoreRecord } from '../etcd/layout.ts'
 import { checksRevocations, memberConfig, readMemberConfig } from '../etcd/member-config.ts'
 import { appliedTrustKey } from '../etcd/member-keys.ts'
+import { announceRestart } from '../etcd/planned-restart.ts'
 import { keyIdOf, readMemberCertificate } from '../logins/member-login.ts'
 import { writeEtcdctlFiles } from '../logins/root-login.ts'
 import {
@@ -17,7 +18,6 @@ import {
   trustedClients,
   writeTrustFiles,
 } from '../logins/trust.ts'
-import { announceRestart } from './planned-restart.ts'
 import { ETCD_START_MS } from './prepare.ts'
 
 /** Its value names the member that restarts now. */

@@ -39,6 +39,8 @@ export interface EchoResult {
   readonly refusal: string
   /** Set if that error says that the address does not answer ARP or neighbour solicitation, on this link or at the last router. */
   readonly isNeighbourSilent?: boolean
+  /** The sender of that error, if it tried to forward the request and so does not have its destination. */
+  readonly forwardedBy?: string
 }
 
 /** IP and ICMP headers without options. */
@@ -101,6 +103,7 @@ function resultOf(outcomes: readonly (ProbeOutcome | null)[]): EchoResult {
     tooBig: limit ? { limitBytes: limit.limitBytes, by: limit.by === null ? null : formatAddress(limit.by) } : null,
     refusal: refusalText(refused),
     ...(refused?.kind === 'no-host' && { isNeighbourSilent: true }),
+    ...((refused?.kind === 'no-host' || refused?.kind === 'unrouted') && { forwardedBy: formatAddress(refused.by) }),
   }
 }
 
@@ -134,9 +137,4 @@ async function sendWithProgram(target: ProbeTarget, series: Series): Promise<(Pr
     return result.exitCode === 0 ? { kind: 'echo', roundTripMs: performance.now() - startMs } : null
   }
   return Promise.all(Array.from({ length: count }, sendOne))
-}
-
-/** Returns the host that tried to forward the request and so does not have its destination; `null` for other results. */
-export function forwardedBy({ refusal }: EchoResult): string | null {
-  return /^(?:Time .*|.*(?:Net Unreachable|Host Unreachable|No route)) from (\S+)$/.exec(refusal)?.[1] ?? null
 }

@@ -93,7 +93,12 @@ describe.each([
       echo(of.unrouted, PATIENT, { namespace: client }),
       echo(of.server, { ...PATIENT, count: 5, intervalMs: 5 }, { namespace: client }),
     ])
-    expect(lost).toMatchObject({ sent: 1, received: 0, refusal: `${of.noRoute} from ${of.router}` })
+    expect(lost).toMatchObject({
+      sent: 1,
+      received: 0,
+      refusal: `${of.noRoute} from ${of.router}`,
+      forwardedBy: of.router,
+    })
     expect(answered).toMatchObject({ received: 5, refusal: '' })
     ip('-n', client, 'route', 'add', 'prohibit', of.unrouted)
     expect(await ask(client, of.unrouted)).toMatchObject({ sent: 0, refusal: 'a prohibit route or rule refuses it' })
@@ -143,7 +148,7 @@ describe('without CAP_NET_RAW', () => {
     const series = (more: string) => `echo('${IPV4.server}', { count: 1, waitMs: 10000, ${more} })`
     expect(inUnprivileged(client, `Promise.all([${series('')}, ${series('ttl: 1')}])`)).toMatchObject([
       { received: 1 },
-      { refusal: `Time to live exceeded from ${IPV4.router}` },
+      { refusal: `Time to live exceeded from ${IPV4.router}`, forwardedBy: IPV4.router },
     ])
   })
 

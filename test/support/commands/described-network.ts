@@ -75,6 +75,7 @@ export interface Network {
   readonly refusal?: string
   /** True if that error says that the address has no host. */
   readonly isNeighbourSilent?: boolean
+  readonly forwardedBy?: string | undefined
   /** Answers to each series of echoes. */
   readonly received?: number
   /** Series of large packets at the start that nothing answers in time. */
@@ -107,6 +108,7 @@ export function probesOf(network: Network) {
         tooBig: isTooBig && reportsLimit ? { limitBytes: limits[address]!, by: null } : null,
         refusal: answered > 0 || answers.includes(address) ? '' : refusal,
         isNeighbourSilent: !answers.includes(address) && network.isNeighbourSilent === true,
+        ...(!answers.includes(address) && { forwardedBy: network.forwardedBy }),
       }
     },
     connect: async (address, { count }) => Array.from({ length: count }, () => answers.includes(address)),

@@ -2,7 +2,7 @@
 // the peer forwards packets to that bridge.
 
 import { sh, step, steps } from '../../../base/remedy.ts'
-import { type EchoResult, forwardedBy } from '../../../host/echo.ts'
+import type { EchoResult } from '../../../host/echo.ts'
 import { FAMILY_TOOLS } from '../../node/family.ts'
 import { askPeerRemedy, engineBridgeIp, hopsToPeer, type Path, peerHost } from '../../node/path.ts'
 import type { PeerForwarding } from './forwarding.ts'
@@ -125,7 +125,6 @@ async function lacksBridge(path: Path, run: PingRun): Promise<boolean> {
   return isForwardedByPeer(await askOnce(run)(path.bridgeIp, series), path)
 }
 
-function isForwardedByPeer(result: EchoResult, { respondingIp, publicIp }: Path): boolean {
-  const by = forwardedBy(result)
-  return by === respondingIp || by === publicIp
+function isForwardedByPeer({ forwardedBy }: EchoResult, { respondingIp, publicIp }: Path): boolean {
+  return forwardedBy !== undefined && (forwardedBy === respondingIp || forwardedBy === publicIp)
 }

@@ -6,7 +6,7 @@ import { parseIpPrefix } from '../../../../dataplane/index.ts'
 import { type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { configRemedy } from '../../../config/network-set-remedy.ts'
 import { podAddress } from '../../../config/subnet-addresses.ts'
-import { type EchoOptions, type EchoResult, forwardedBy } from '../../../host/echo.ts'
+import type { EchoOptions, EchoResult } from '../../../host/echo.ts'
 import { hopsToPeer, type Path } from '../../node/path.ts'
 import type { Probes } from './network.ts'
 
@@ -53,7 +53,7 @@ export async function probePodSource(
  * the peer on its way to a pod: the peer reports that from its own address.
  */
 async function askSubnet(path: Path, { echo }: SourceProbes, series: EchoOptions) {
-  const isFromPeer = (result: EchoResult) => result.received > 0 || forwardedBy(result) === path.publicIp
+  const isFromPeer = (result: EchoResult) => result.received > 0 || result.forwardedBy === path.publicIp
   const ofBridge = await echo(path.bridgeIp, series)
   if (isFromPeer(ofBridge)) return 'passes'
   const firstPod = podAddress(parseIpPrefix(path.subnet)!, 1)

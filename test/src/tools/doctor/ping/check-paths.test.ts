@@ -28,6 +28,8 @@ import { commandsOfSteps } from '../../../../support/commands/remedy-steps.ts'
 const ALL = ['192.0.2.2', '10.244.2.0', '10.244.2.1']
 const LIMITS = { '10.244.2.0': 1450, '192.0.2.2': 1500 }
 
+const expiredAt = (host: string) => ({ refusal: `Time to live exceeded from ${host}`, forwardedBy: host })
+
 const ping = (network: Network, word = '192.0.2.2', view: NodeView = healthy().view, local = LOCAL) => {
   return stepsTo(word, view, local, network)
 }
@@ -86,21 +88,20 @@ describe('ping', () => {
   })
 
   test.each([
-    ['Time to live exceeded from 10.244.2.0', 'skipped', /: no pod has run there yet$/],
-    ['Destination Net Unreachable from 10.244.2.0', 'skipped', /: no pod has run there yet$/],
-    ['', 'unproven', /no pod has run there yet, or its firewall drops ICMP$/],
-    ['Packet filtered from 10.244.2.1', 'bad', /Packet filtered/],
-    ['Time to live exceeded from 192.0.2.254', 'bad', /exceeded/],
-  ])('distinguishes a peer without pods from a fault by the answer "%s"', async (refusal, verdict, text) => {
-    const steps = await ping({ answers: ALL.slice(0, 2), limits: LIMITS, refusal })
+    [expiredAt('10.244.2.0'), 'skipped', /: no pod has run there yet$/],
+    [{ refusal: '' }, 'unproven', /no pod has run there yet, or its firewall drops ICMP$/],
+    [{ refusal: 'Packet filtered from 10.244.2.1' }, 'bad', /Packet filtered/],
+    [expiredAt('192.0.2.254'), 'bad', /exceeded/],
+  ])('distinguishes a peer without pods from a fault by the answer $refusal', async (answer, verdict, text) => {
+    const steps = await ping({ answers: ALL.slice(0, 2), limits: LIMITS, ...answer })
     expect(stepOf(steps, 'pod-side')).toMatchObject({ verdict, text: expect.stringMatching(text) })
   })
 
   test.each([
-    ['forwards requests for its other bridge', 'Time to live exceeded from 10.244.2.0'],
-    ['has a blackhole route', ''],
-  ])('finds the bridge of Podman on a peer that %s', async (_, refusal) => {
-    const steps = await ping({ answers: [...ALL.slice(0, 2), '10.244.2.129'], limits: LIMITS, refusal })
+    ['forwards requests for its other bridge', expiredAt('10.244.2.0')],
+    ['has a blackhole route', {}],
+  ])('finds the bridge of Podman on a peer that %s', async (_, answer) => {
+    const steps = await ping({ answers: [...ALL.slice(0, 2), '10.244.2.129'], limits: LIMITS, ...answer })
     const text =
       '10.244.2.129, the address for the bridge of Podman or Docker in 10.244.2.0/24: answers; a pod responds'
     expect(stepOf(steps, 'pod-side')).toMatchObject({ verdict: 'good', text })

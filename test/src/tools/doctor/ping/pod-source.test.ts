@@ -37,7 +37,9 @@ function networkOf(underlay: Underlay): Probes {
     const isFromPod = options.source === OWN_BRIDGE
     if (dropsDestinations || (isFromPod && (filtered.includes('own') || lost-- > 0))) return silence
     if (address === BRIDGE && peerHasPods) return filtered.includes('peer') ? silence : probes.echo(address, options)
-    return options.ttl === undefined ? silence : { ...silence, refusal: `Time to live exceeded from ${HOST}` }
+    return options.ttl === undefined
+      ? silence
+      : { ...silence, refusal: `Time to live exceeded from ${HOST}`, forwardedBy: HOST }
   }
   return { ...probes, echo, podAddress: async () => (hasOwnPods ? OWN_BRIDGE : null) }
 }

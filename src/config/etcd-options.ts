@@ -8,6 +8,12 @@ import { type Command, placeholder, type Remedy, sh } from '../base/remedy.ts'
 import { DEFAULT_ETCD_ENDPOINTS } from './flag-table.ts'
 import type { FlagValues } from './flag-values.ts'
 
+export interface PemTexts {
+  readonly ca: string
+  readonly cert: string
+  readonly key: string
+}
+
 export interface EtcdOptions {
   /** `http://host:port` or `https://host:port`, always with the port, tried in turn. */
   readonly endpoints: readonly string[]
@@ -18,14 +24,14 @@ export interface EtcdOptions {
   readonly certFile: string | null
   readonly caFile: string | null
   /** The texts in place of the three files: `join` has them before it may write a file. */
-  readonly pem?: { readonly ca: string; readonly cert: string; readonly key: string }
+  readonly pem?: PemTexts
   readonly username: string | null
   /** Never part of a message. */
   readonly password: string | null
   /** Present if this is the store that `init` runs: the role of the node, from which remedies follow. */
   readonly setupRole?: 'first' | 'joined'
   /** Is called when a call has failed at all endpoints. Resolves with the `pem` for another attempt, or `null` to give up. */
-  readonly recover?: (failed: EtcdOptions) => Promise<NonNullable<EtcdOptions['pem']> | null>
+  readonly recover?: (failed: EtcdOptions) => Promise<PemTexts | null>
 }
 
 /**

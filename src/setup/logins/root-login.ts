@@ -6,7 +6,7 @@ import { orNull } from '../../base/or-null.ts'
 import { readOwnFile } from '../../base/own-file.ts'
 import { sh, step } from '../../base/remedy.ts'
 import { shellWord } from '../../base/text.ts'
-import type { EtcdOptions } from '../../config/etcd-options.ts'
+import type { EtcdOptions, PemTexts } from '../../config/etcd-options.ts'
 import type { RunOptions } from '../../config/options.ts'
 import { readSetupRole } from '../../model/state/setup-record.ts'
 import { KnownMembers } from '../../model/state/store-members.ts'
@@ -34,7 +34,7 @@ export function rootOptions(directory: string): EtcdOptions {
 }
 
 /** Root gets another certificate at the restart that retires the shared one. */
-async function outlastRestart(directory: string, failed: EtcdOptions): Promise<NonNullable<EtcdOptions['pem']> | null> {
+async function outlastRestart(directory: string, failed: EtcdOptions): Promise<PemTexts | null> {
   const hasRestarted = await awaitRestart(directory)
   const pem = orNull(() => rootOptions(directory).pem) ?? null
   return hasRestarted || pem?.cert !== failed.pem?.cert ? pem : null

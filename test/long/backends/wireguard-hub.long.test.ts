@@ -162,6 +162,10 @@ async function expectToolsKnowTheHub(homes: Homes): Promise<void> {
   execIn(homes.namespaces.vps, 'nft', 'delete table inet cut')
 }
 
+async function annasHubTo(homes: Homes, peer: string): Promise<string | undefined> {
+  return hubNameOf((await homes.status('anna')).peers.find(({ hostName }) => hostName === peer)!)
+}
+
 /** A board that boots without the store knows the hub by its name. Its twin is out of reach while the hub is off. */
 async function expectTwinWithoutHub(homes: Homes): Promise<void> {
   await homes.switchOff('vps')
@@ -169,10 +173,10 @@ async function expectTwinWithoutHub(homes: Homes): Promise<void> {
   await homes.switchOn('anna')
   expect((await homes.status('anna')).peers!.map(({ hostName }) => hostName)).toContain('vps')
   expect((await homes.status('anna')).conditions!.map(({ code }) => code)).not.toContain('hub-unknown')
+  await expect.poll(() => annasHubTo(homes, 'bert'), PATIENTLY).toBe('vps')
   for (const line of [`why ${homes.pods.anna[0]} ${homes.pods.bert[0]}`, `ping ${homes.pods.bert[0]} --timeout 2m`]) {
     const output = await homes.say('anna', line)
-    // The node turns to the hub within 20 s of its start.
-    expect.soft(output).toMatch(/so it can be reached only through the hub|through (the hub )?vps/)
+    expect.soft(output).toMatch(/through (the hub )?vps/)
     expect.soft(output).not.toMatch(/has the key|duplicate address/)
   }
   await homes.switchOn('vps')
@@ -194,7 +198,7 @@ async function expectOutageOfTheHub(homes: Homes): Promise<void> {
 
 /** The LAN of two boards stops passing WireGuard, and their paths to a third one must not notice. */
 async function expectSwitchAndReturn(homes: Homes): Promise<void> {
-  const hubToArno = async () => hubNameOf((await homes.status('anna')).peers.find((peer) => peer.hostName === 'arno')!)
+  const hubToArno = () => annasHubTo(homes, 'arno')
   const bystander = new SteadyPing(homes.namespaces.anna, homes.pods.cleo[0]!, 56, ['-i', '0.02'])
   const rule = 'ip saddr 192.168.1.10 udp dport 51820 drop'
   execIn(homes.namespaces.arno, 'nft', `table ip cut { chain in { type filter hook input priority 0; ${rule}; }; }`)

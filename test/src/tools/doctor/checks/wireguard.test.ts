@@ -11,7 +11,7 @@ import { examine } from '../../../../../src/tools/doctor/checks/all.ts'
 import type { Facts } from '../../../../../src/tools/doctor/facts.ts'
 import { askPeerRemedy, pathOriginOf, pathsTo } from '../../../../../src/tools/node/path.ts'
 import { findTarget } from '../../../../../src/tools/node/target.ts'
-import { stepOf, stepsTo } from '../../../../support/commands/described-network.ts'
+import { probesOf, stepOf, stepsTo } from '../../../../support/commands/described-network.ts'
 import {
   findingsOf,
   iptables,
@@ -221,7 +221,11 @@ test('a lease with the private address of this node is first of all that of a ho
 test('until the daemon turns to the hub, ping asks for patience with a peer that has the address of this node', async () => {
   const twin = wireguardPeer(3, NEVER, { publicIp: '192.168.1.3', state: 'never-answered' })
   const { view } = board([wireguardPeer(2), twin], 'vps', '192.168.1.3')
-  const steps = await stepsTo('10.244.3.0/24', view, pathOriginOf(view.status, null), { answers: [] })
+  const probes = { ...probesOf({ answers: [] }), isOwnAddress: () => true }
+  const steps = await stepsTo('10.244.3.0/24', view, pathOriginOf(view.status, null), probes)
+  expect(stepOf(steps, 'underlay').text).toContain(
+    'the peer has the same address as this host, 192.168.1.3, so it can be reached only through the hub',
+  )
   expect(remedyText(stepOf(steps, 'underlay').next)).toMatch(/turn to the hub/)
   expect(remedyText(stepOf(steps, 'vtep').next)).toMatch(/turn to the hub/)
 })

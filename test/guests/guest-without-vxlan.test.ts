@@ -170,7 +170,11 @@ describe('without vxlan and without a userspace daemon', () => {
     expect(JSON.parse(stderr.trim().split('\n').at(-1)!)).toMatchObject({
       level: 'fatal',
       msg: 'this kernel has no vxlan device',
-      steps: [{ command: 'modprobe vxlan' }, { text: expect.stringContaining('--dataplane userspace') }],
+      steps: [
+        { command: 'modprobe vxlan' },
+        { text: expect.stringContaining('at every boot') },
+        { text: expect.stringContaining('--dataplane userspace') },
+      ],
     })
     expect(exitCode).toBe(1)
     expect(await mustRunIn(guest, ['ls', '/run/other/subnets'])).toBe('')

@@ -16,6 +16,7 @@ import { deleteWorkloads, startWorkloads } from './workloads.ts'
 type Installer = 'kustomize' | 'helm'
 
 const UNINSTALL = 'docs/deploy/uninstall'
+const STATUS_FILE = '/var/lib/flannelette/status.json'
 const PATIENT = { timeout: PATIENCE_MS / 2, interval: 1000 }
 
 const TITLES: Readonly<Record<Masquerade, string>> = {
@@ -107,7 +108,7 @@ export class LifeCycle {
       const old = await subnets()
       const prefixes = old.map((subnet) => subnet.replace(/0?\/\d+$/, ''))
       const mentions = async () => {
-        const search = ['grep', '-rlF', ...prefixes.map((prefix) => `-e${prefix}`)]
+        const search = ['grep', '-rlF', '--exclude=status.json', ...prefixes.map((prefix) => `-e${prefix}`)]
         const lines = await clusterInventory(cluster)
         const found = lines.filter((line) => prefixes.some((prefix) => line.includes(prefix)))
         for (const node of NODES) {
@@ -118,6 +119,9 @@ export class LifeCycle {
             '/var/lib/cni',
           ])
           if (stdout !== '') found.push(`${node}: ${stdout}`)
+          // A packet that was under way when its subnet ended stays in the record of rejected packets.
+          const { offenders: _, ...status } = JSON.parse(await cluster.on(node, ['cat', STATUS_FILE]))
+          if (prefixes.some((prefix) => JSON.stringify(status).includes(prefix))) found.push(`${node}: ${STATUS_FILE}`)
         }
         return found
       }

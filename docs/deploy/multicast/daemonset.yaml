@@ -27,7 +27,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: relay
-          image: flannelette:0.12.0-dev
+          image: flannelette:0.12.0
           command: [flannelette, multicast]
           resources:
             requests:

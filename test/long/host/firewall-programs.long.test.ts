@@ -17,6 +17,7 @@ import {
   twoHosts,
   writeConfig,
 } from '../../support/lab/daemon-under-test.ts'
+import { USER_LIMIT } from '../../support/lab/lab-user.ts'
 
 function pathOf(program: string): string {
   return process.env
@@ -157,7 +158,10 @@ test("doctor, why and the log give the same commands for Docker's drops, which a
   const ofDocker = { check: 'forward-policy', message: expect.stringContaining('a rule of Docker') }
   expect(errors).toMatchObject([ofDocker, ofDocker])
   const remote = other.overlayAddress.replace(/\d+$/, '2')
-  const why = await attempt(flannelette('why', remote, container, '--state-dir', host.stateDirectory, '--json'), host)
+  const why = await attempt(flannelette('why', remote, container, '--state-dir', host.stateDirectory, '--json'), {
+    ...host,
+    ...USER_LIMIT,
+  })
   for (const finding of errors) {
     for (const command of commandsOfSteps(finding)) {
       expect(why.stdout).toContain(command)

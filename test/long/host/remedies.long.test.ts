@@ -7,6 +7,7 @@ import { type Advice, commandsOfSteps, printedSteps, runSteps } from '../../supp
 import { askDoctor } from '../../support/lab/ask-in-host.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { expectState, labUnderTest, outputOn, statusOf } from '../../support/lab/lab-under-test.ts'
+import { USER_LIMIT } from '../../support/lab/lab-user.ts'
 
 const POLL = { timeout: 60_000, interval: 300 }
 
@@ -103,7 +104,8 @@ test.for([
   ['pod2.1', 'sysctl -w net.ipv4.icmp_echo_ignore_all=1'],
 ] as const)('the remedy of why cures %s of "%s"', async ([member, fault]) => {
   await shell(fault, member)
-  const why = (...flags: string[]) => attempt(flannelette('why', 'pod1.1', 'pod2.1', '--name', 'remedies', ...flags))
+  const why = (...flags: string[]) =>
+    attempt(flannelette('why', 'pod1.1', 'pod2.1', '--name', 'remedies', ...flags), USER_LIMIT)
   expect((await why()).stdout).toContain(`  flannelette lab shell ${member} --name remedies\n`)
   const { stdout } = await why('--json')
   await follow(JSON.parse(stdout).obstacle, (line) => shell(line, member))

@@ -16,6 +16,7 @@ import {
   startDaemon,
   twoHosts,
 } from '../../support/lab/daemon-under-test.ts'
+import { USER_LIMIT } from '../../support/lab/lab-user.ts'
 
 /** Returns the start of an argument vector that puts BusyBox's applet of that name first in PATH. */
 function withApplet(name: string): string[] {
@@ -46,7 +47,10 @@ test('control characters and invalid UTF-8 in names and aliases of links disturb
   withOddName(a, 'ip link add "$odd" up type bridge; ip address add 198.51.100.1/24 dev "$odd"')
   withOddName(a, 'ip link set eth0 alias "$odd"; ip route add default via 198.51.100.2')
   await startDaemon(a).ready(0)
-  const doctor = await attempt(flannelette('doctor', '--state-dir', a.stateDirectory, '-o', 'json'), a)
+  const doctor = await attempt(flannelette('doctor', '--state-dir', a.stateDirectory, '-o', 'json'), {
+    ...a,
+    ...USER_LIMIT,
+  })
   expect(doctor.stderr).toBe('')
   expect(doctor.stdout).toContain('eth0')
   expect(doctor.stdout).not.toMatch(/control character|in JSON/)

@@ -8,6 +8,7 @@ import { runMain } from '../../support/commands/command-line.ts'
 import { askDoctor, askInHost, askPing, findingsIn } from '../../support/lab/ask-in-host.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { eventually, killDaemon, labUnderTest, statusOf } from '../../support/lab/lab-under-test.ts'
+import { USER_LIMIT } from '../../support/lab/lab-user.ts'
 
 const LAYOUT = { hosts: 3, pods: 1, kernel: ['host2'] }
 const lab = labUnderTest({ name: 'doctor', ...LAYOUT })
@@ -80,7 +81,7 @@ describe('doctor', () => {
   test('makes no statement about the network from another network namespace than the daemon’s', async () => {
     const { stateDirectory, subnetFile } = hostFiles('doctor', 'host1')
     const files = ['--state-dir', stateDirectory, '--subnet-file', subnetFile]
-    const { stdout } = await attempt(flannelette('doctor', ...files, '-o', 'json'))
+    const { stdout } = await attempt(flannelette('doctor', ...files, '-o', 'json'), USER_LIMIT)
     expect(findingsIn(JSON.parse(stdout)).failed).toEqual(['network-namespace'])
   })
 })

@@ -53,3 +53,12 @@ export function namedNodes(listed: readonly PrintedNode[], last: readonly NamedN
     return { name: publicIp === null ? null : labelOf(known ?? ''), address, isThisHost, hasInvitation }
   })
 }
+
+/**
+ * Returns the name servers of the hosts that are only invited, have left, or whose lease has expired. The list gives them no name.
+ * It may be older than the status, which therefore has the last word.
+ */
+export function hostsWithoutLease(nodes: readonly NamedNode[], peers: readonly { subnet: string }[]): Set<string> {
+  const reached = new Set(peers.map(({ subnet }) => subnet.split('/')[0]))
+  return new Set(nodes.flatMap(({ name, address }) => (name === null && !reached.has(address) ? address : [])))
+}

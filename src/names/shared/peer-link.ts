@@ -1,4 +1,5 @@
 // Keeps the list of one peer's shared names current, and tells the peer when this host's list has changed.
+import { once } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
 import { type DecodedPacket, decode } from 'dns-packet'
 import type { Prefix } from '../../../dataplane/index.ts'
@@ -56,6 +57,7 @@ export class PeerLink {
   #trustedUntilMs = Number.NEGATIVE_INFINITY
   #applied = NO_VERSION
   #isWatched = false
+  #hasLease = true
 
   /** @param claims those that were stored */
   constructor(address: string, subnet: Prefix, claims: Claims, owner: LinkOwner) {
@@ -71,6 +73,12 @@ export class PeerLink {
 
   stop(): void {
     void this.#checks.stop()
+  }
+
+  /** A question to a host without a lease is not sent: the tunnel would drop it, and `doctor` would blame the pods. */
+  setLease(hasLease: boolean): void {
+    if (hasLease && !this.#hasLease) this.ask()
+    this.#hasLease = hasLease
   }
 
   /** A peer is watched while a stable address of this host leads to it. */
@@ -121,7 +129,8 @@ export class PeerLink {
     const limit = setTimeout(() => done.abort(), RESPONSE_LIMIT_MS).unref()
     const sendAfter = async (delayMs: number): Promise<Buffer | null> => {
       if (delayMs > 0) await pause(delayMs, null, { signal, ref: false })
-      return exchangeOverUdp(query, this.address, signal, source)
+      if (this.#hasLease) return exchangeOverUdp(query, this.address, signal, source)
+      return once(signal, 'abort').then(() => null)
     }
     let response = decoded(await Promise.race(SEND_AT_MS.map(sendAfter)).catch(() => null))
     if (response?.flag_tc) response = decoded(await exchangeOverTcp(query, this.address, signal, source))

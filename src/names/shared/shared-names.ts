@@ -124,6 +124,11 @@ export class SharedNames {
     this.#updates.kick()
   }
 
+  /** @param addresses of the name servers */
+  setHostsWithoutLease(addresses: ReadonlySet<string>): void {
+    for (const [address, peer] of this.#peers) peer.setLease(!addresses.has(address))
+  }
+
   /** Follows the containers. @param labels `undefined` if only their addresses have changed */
   noteContainers(labels?: ReadonlySet<string>): void {
     const nowMs = performance.now()

@@ -65,6 +65,7 @@ test.for(['docker', 'podman'] as const)(
 
     const second = hosts.site.host(2)
     await expectClientToBeRepaired(hosts, second, engine)
+    await expectNoQuestionToInvitedHost(hosts.site.host(1))
     await second.run('echo renamed >/etc/hostname; hostname renamed; systemctl restart flannelette')
     await expect.poll(() => hosts.site.host(1).run('./ask db.shop.renamed'), HOST_POLL).toBe('shop-on-host2')
   },
@@ -120,4 +121,13 @@ async function expectClientToBeRepaired(hosts: NamedProjects, host: CleanMachine
   await startClient(newServer)
   await expectPage('after leave and join')
   await hosts.compose('shop', 'up -d')
+}
+
+/** The network has an unused invitation. A name service asks its peers when it starts, and repeats that within 2 s. */
+async function expectNoQuestionToInvitedHost(host: CleanMachine): Promise<void> {
+  const dropped = async (): Promise<number> =>
+    JSON.parse(await host.run('flannelette status -o json')).status.counters['outbound.dropped.no-route']
+  const before = await dropped()
+  await host.run('systemctl restart flannelette-names; sleep 3')
+  expect((await dropped()) - before).toBe(0)
 }

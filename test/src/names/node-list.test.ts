@@ -1,6 +1,6 @@
 // Which name each node gets in the stored list.
 import { expect, test } from 'vitest'
-import { namedNodes } from '../../../src/names/node-list.ts'
+import { hostsWithoutLease, namedNodes } from '../../../src/names/node-list.ts'
 
 const listed = (name: string | null, number: number, address: string | null = `192.0.2.${number}`) => {
   return { name, address, subnet: `10.244.${number}.0/24`, isThisHost: false, hasInvitation: false }
@@ -26,4 +26,10 @@ test.each([
   ],
 ])('a node gets %s', (_name, nodes, expected) => {
   expect(namedNodes(nodes, LAST).map(({ name, address }) => `${name} ${address}`)).toEqual(expected)
+})
+
+test('a host lacks a lease if neither the list nor the daemon knows of one', () => {
+  const nodes = namedNodes([listed('two', 2), listed('three', 3, null), listed('four', 4, null), listed('_x', 5)], [])
+  const peers = [{ subnet: '10.244.4.0/24' }, { subnet: '10.244.5.0/24' }]
+  expect(hostsWithoutLease(nodes, peers)).toEqual(new Set(['10.244.3.0']))
 })

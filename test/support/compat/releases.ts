@@ -15,7 +15,7 @@ export interface Release {
 export const OLDEST_PEER: Release = { version: '0.11.0', commit: '57b888a81a06a72311a7fbaa03b8e60df0516de1' }
 
 /** The release whose manual and stored data are recorded. */
-export const LAST_RELEASE: Release = { version: '0.11.0', commit: '57b888a81a06a72311a7fbaa03b8e60df0516de1' }
+export const LAST_RELEASE: Release = { version: '0.12.0', commit: '6e9736b1381fcabbc0a27e4507df02b31f6d37d4' }
 
 export const RELEASES = OLDEST_PEER.commit === LAST_RELEASE.commit ? [LAST_RELEASE] : [OLDEST_PEER, LAST_RELEASE]
 

@@ -2,6 +2,7 @@
 // promises does not resolve, `doctor --peers` on the host of the client or of the server says why, and its advice repairs it.
 // The engines are stand-ins, and a container shares the network namespace of its host.
 import { expect, onTestFinished } from 'vitest'
+import { identify } from '../../../src/host/process.ts'
 import { NODES_FILE } from '../../../src/names/name-files.ts'
 import { commandsOfSteps, runSteps } from '../commands/remedy-steps.ts'
 import type { Started } from '../host/private-host.ts'
@@ -39,8 +40,10 @@ class Application {
     return this.engine.subnet!.replace(/\d+\/\d+$/, (last) => `${Number.parseInt(last, 10) + 2}`)
   }
 
+  /** After a boot, `init` or `join` runs the service. */
   get isServing(): boolean {
-    return this.#service?.isRunning === true
+    const record = this.host.read('/run/flannelette-names.foreground')
+    return this.#service?.isRunning === true || (record !== '' && identify(JSON.parse(record).pid) !== null)
   }
 
   /** Follows the manual. */
@@ -62,8 +65,9 @@ class Application {
 
   async startService(): Promise<void> {
     await this.stopService()
-    this.#service = this.host.startService('names')
-    await until(() => !this.isServing || this.#service!.output.stderr.includes('serving'), { limitMs: 120_000 })
+    const service = this.host.startService('names')
+    this.#service = service
+    await until(() => !service.isRunning || service.output.stderr.includes('serving'), { limitMs: 120_000 })
   }
 
   async stopService(): Promise<void> {

@@ -89,6 +89,11 @@ describe('ping', () => {
 
   test.each([
     [expiredAt('10.244.2.0'), 'skipped', /: no pod has run there yet$/],
+    [
+      { refusal: 'Destination Net Unreachable from 10.244.2.0', forwardedBy: '10.244.2.0' },
+      'skipped',
+      /: no pod has run there yet$/,
+    ],
     [{ refusal: '' }, 'unproven', /no pod has run there yet, or its firewall drops ICMP$/],
     [{ refusal: 'Packet filtered from 10.244.2.1' }, 'bad', /Packet filtered/],
     [expiredAt('192.0.2.254'), 'bad', /exceeded/],

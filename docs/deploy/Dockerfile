@@ -1,5 +1,5 @@
 # The image of the DaemonSet. From the top of a clone:
-#   docker build -f docs/deploy/Dockerfile -t flannelette:0.12.0 .
+#   docker build -f docs/deploy/Dockerfile -t flannelette:0.13.0-dev .
 # package-lock.json pins the npm packages, and the tag pins Node.js.
 ARG BUILD_IMAGE=docker.io/library/node:24.24.1-bookworm
 # The image's nft reads the rules that the host's nft wrote. Debian 12's nft 1.0.6 crashes on named sets of nft 1.1.

@@ -2,6 +2,6 @@ apiVersion: v2
 name: flannelette
 description: flannel with a userspace dataplane
 type: application
-version: 0.12.0
-appVersion: 0.12.0
+version: 0.13.0-dev
+appVersion: 0.13.0-dev
 kubeVersion: ">=1.25.0-0"

@@ -39,7 +39,7 @@ spec:
           type: RuntimeDefault
       initContainers:
         - name: install-cni-plugin
-          image: flannelette:0.12.0
+          image: flannelette:0.13.0-dev
           command: [flannelette, install-cni, /opt/cni/bin/flannel]
           securityContext:
             allowPrivilegeEscalation: false
@@ -52,7 +52,7 @@ spec:
             - name: cni-plugin
               mountPath: /opt/cni/bin
         - name: install-cni
-          image: flannelette:0.12.0
+          image: flannelette:0.13.0-dev
           command:
             [flannelette, install-cni-config, /etc/kube-flannel/cni-conf.json, /etc/cni/net.d/10-flannel.conflist]
           securityContext:
@@ -74,7 +74,7 @@ spec:
               readOnly: true
       containers:
         - name: kube-flannel
-          image: flannelette:0.12.0
+          image: flannelette:0.13.0-dev
           command: [flannelette, run]
           args:
             - --kube-subnet-mgr

@@ -27,7 +27,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: relay
-          image: flannelette:0.12.0
+          image: flannelette:0.13.0-dev
           command: [flannelette, multicast]
           resources:
             requests:

@@ -27,7 +27,7 @@ spec:
           type: RuntimeDefault
       initContainers:
         - name: cleanup
-          image: flannelette:0.12.0
+          image: flannelette:0.13.0-dev
           # The command fails while a daemon runs or a pod is attached, and its output says which.
           command:
             - sh
@@ -59,7 +59,7 @@ spec:
       containers:
         # A ready pod means a clean node.
         - name: done
-          image: flannelette:0.12.0
+          image: flannelette:0.13.0-dev
           command: [sleep, infinity]
           securityContext:
             allowPrivilegeEscalation: false

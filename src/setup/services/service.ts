@@ -3,8 +3,8 @@
 import { type Remedy, sh, step, steps } from '../../base/remedy.ts'
 
 export const NODE_SERVICE = 'flannelette'
-/** Debian's etcd-server has `etcd.service`, with other ports and data. */
 export const BOOT_SERVICE = 'flannelette-boot'
+/** Debian's etcd-server has `etcd.service`, with other ports and data. */
 export const STORE_SERVICE = 'flannelette-etcd'
 export const KEEPER_SERVICE = 'flannelette-etcd-keeper'
 /** Exists only until a node of 0.11.0 has its own login. */

@@ -49,8 +49,12 @@ describe('VXLAN over both families, with two workers', () => {
     expect(step?.next).toContain('ethtool -K eth0 tx-udp-segmentation off')
 
     const { report } = await askDoctor(lab(), 'host1')
-    const message = expect.stringMatching(/^batches of UDP datagrams to 192.168.56.* are lost/)
-    expect(report.findings).toContainEqual(expect.objectContaining({ severity: 'warning', message }))
+    const warnings = report.findings.filter(({ check, severity }) => check === 'udp-segments' && severity === 'warning')
+    expect(warnings).toHaveLength(1)
+    // The daemon has sent too little to host2 to know of its loss.
+    for (const address of ['192.168.56.12', '192.168.56.13', 'fd00:192:168:56::12', 'fd00:192:168:56::13']) {
+      expect(warnings[0].message).toContain(address)
+    }
     expect(JSON.stringify(report.findings)).not.toContain('fragmented packets')
   })
 

@@ -3,17 +3,26 @@ import { sh, step } from '../../../base/remedy.ts'
 import { namedFew } from '../../../base/text.ts'
 import { lostBatchesMessage, lostBatchesRemedy } from '../../../model/status/conditions/batches.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
-import { conditionWarning, type Finding, note, warning } from '../../node/finding.ts'
+import { conditionWarning, type Finding, note, shownNote, warning } from '../../node/finding.ts'
 import { conditionsWith, type Facts } from '../facts.ts'
+import type { PeerReport } from '../ping/peer-survey.ts'
 
-/** The daemon's condition comes first, because it also says what the daemon does about the fault. */
+/**
+ * The daemon knows only the peers to which it has sent much, so its conditions do not replace doctor's own probes. Beside those,
+ * they say what the daemon does about the fault.
+ */
 export function lostBatches({ view, survey }: Facts): Finding[] {
   const known = conditionsWith({ view }, 'batches-lost')
-  if (known.length > 0 || survey === null) return known.map(conditionWarning)
-  const peers = survey.reports.filter(({ steps }) => steps.some(({ batches }) => batches === 'lost'))
-  if (peers.length === 0) return []
-  const message = lostBatchesMessage(namedFew(peers.map(({ row }) => row.publicIp)))
-  return [warning(message, lostBatchesRemedy(survey.local))]
+  const addresses = survey?.reports.flatMap(addressesLosingBatches) ?? []
+  if (survey === null || addresses.length === 0) return known.map(conditionWarning)
+  const probed = warning(lostBatchesMessage(namedFew(addresses)), lostBatchesRemedy(survey.local))
+  return [probed, ...known.map(({ message }) => shownNote(message))]
+}
+
+/** A peer with two tunnels has an address for each, and a card may lose the batches of only one family. */
+function addressesLosingBatches({ row, steps }: PeerReport): string[] {
+  const lost = steps.filter(({ batches }) => batches === 'lost')
+  return lost.map(({ name }) => (name === 'sizes' ? row : (row.ipv6Tunnel ?? row)).publicIp)
 }
 
 /** @param offloads those of the underlay interface `name`, as `ethtool -k` lists them */

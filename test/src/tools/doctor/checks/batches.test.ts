@@ -4,8 +4,22 @@ import { conditionStatuses } from '../../../../../src/model/status/condition-sta
 import { condition } from '../../../../../src/model/status/conditions.ts'
 import { examine } from '../../../../../src/tools/doctor/checks/all.ts'
 import { diagnosePing } from '../../../../../src/tools/doctor/ping/diagnosis.ts'
-import { LOCAL, probesOf, stepOf, stepsTo, surveyed } from '../../../../support/commands/described-network.ts'
-import { findingsOf, peer, readable, withPeers, withStatus } from '../../../../support/commands/doctor-facts.ts'
+import {
+  LOCAL,
+  probesOf,
+  stepOf,
+  stepsTo,
+  surveyed,
+  TWO_TUNNELS,
+} from '../../../../support/commands/described-network.ts'
+import {
+  findingsOf,
+  peer,
+  readable,
+  withIpv6,
+  withPeers,
+  withStatus,
+} from '../../../../support/commands/doctor-facts.ts'
 
 const NETWORK = {
   answers: ['192.0.2.2', '10.244.2.0', '10.244.2.1'],
@@ -24,6 +38,26 @@ test("doctor reports the daemon's condition without a probe of its own", () => {
   const lost = condition('batches-lost', 'flannel.1', { peers: '192.0.2.2', underlayInterface: 'eth0' })
   const [finding] = findingsOf('udp-segments', withStatus(conditionStatuses([lost])))
   expect(finding).toMatchObject({ severity: 'warning', message: expect.stringContaining('one by one') })
+})
+
+test.each([
+  ['both families', /./, '192.0.2.2, 2001:db8::2'],
+  ['IPv4', /\./, '192.0.2.2'],
+  ['IPv6', /:/, '2001:db8::2'],
+])('doctor names each address that loses batches of %s, whatever the daemon knows', async (_, loses, addresses) => {
+  const known = condition('batches-lost', 'flannel-v6.1', { peers: '2001:db8::3', underlayInterface: 'eth0' })
+  const probes = {
+    ...probesOf({
+      answers: [...NETWORK.answers, '2001:db8::2', 'fd00:10:244:2::'],
+      limits: { ...NETWORK.limits, '2001:db8::2': 1500, 'fd00:10:244:2::': 1430 },
+    }),
+    batches: async (address: string) => (loses.test(address) ? 'lost' : 'arrive'),
+  }
+  const facts = await surveyed(withIpv6({}, conditionStatuses([known])), TWO_TUNNELS, probes)
+  expect(findingsOf('udp-segments', facts)).toMatchObject([
+    { severity: 'warning', message: expect.stringContaining(`datagrams to ${addresses} are lost`) },
+    { severity: 'note', isAlwaysShown: true, message: expect.stringMatching(/to 2001:db8::3 are lost.*one by one/) },
+  ])
 })
 
 test.each([

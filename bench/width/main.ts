@@ -1,5 +1,5 @@
 // `npm run bench:part -- width`: what the daemon's start, the commands and the CNI plugin cost on hosts with many pods, peers,
-// rules, routes and connections. This build and the last release take turns on the same host.
+// rules, routes and connections. This build and 0.11.0 take turns on the same host.
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { mainProgram } from '../../src/base/own-program.ts'
 import { addSbinToPath } from '../../src/host/search-path.ts'
-import { buildOf, LAST_RELEASE, outputOfBuild } from '../../test/support/compat/releases.ts'
+import { buildOf, OLDEST_PEER, outputOfBuild } from '../../test/support/compat/releases.ts'
 import { median } from '../median.ts'
 import { ROUNDS, summary } from '../rounds.ts'
 import { COMMANDS, measureCommand, measureStart, TRACE_START } from './commands.ts'
@@ -24,7 +24,7 @@ const { values: flags } = parseArgs({
   },
 })
 
-const BUILDS = [join(dirname(mainProgram()), '../..'), buildOf(LAST_RELEASE)]
+const BUILDS = [join(dirname(mainProgram()), '../..'), buildOf(OLDEST_PEER)]
 /** The other hosts only show how the daemon's start grows. */
 const HOSTS_WITH_COMMANDS = ['usual', 'large']
 
@@ -52,7 +52,7 @@ async function measureBuild(build: string, size: HostSize, commands: readonly st
   return figures
 }
 
-/** The last release takes minutes to probe the 500 peers of the large host. */
+/** 0.11.0 takes minutes to probe the 500 peers of the large host. */
 function isMeasured(command: string, host: string): boolean {
   return command in COMMANDS && (command !== 'doctor --peers' || host === 'usual')
 }
@@ -65,7 +65,7 @@ async function compareOn(host: string): Promise<void> {
   for (let round = 0; round < Number(flags.rounds); round++) {
     for (const [index, build] of BUILDS.entries()) runs[index]!.push(await measureBuild(build, size, commands))
   }
-  console.log(`\n| ${host} host | this build | ${LAST_RELEASE.version} | ratio |\n|---|---|---|---|`)
+  console.log(`\n| ${host} host | this build | ${OLDEST_PEER.version} | ratio |\n|---|---|---|---|`)
   for (const heading of runs[0]![0]!.keys()) {
     const [now = [], before = []] = runs.map((ofBuild) => ofBuild.map((figures) => figures.get(heading)!))
     console.log(`| ${heading} | ${summary(now)} | ${summary(before)} | ${(median(now) / median(before)).toFixed(2)} |`)

@@ -80,6 +80,7 @@ test('only a failed test is printed, with its log, line, difference and cause; -
   expect(output).not.toContain('good')
   expect(output).toMatch(/log of bad\nbad: AssertionError.*planted.test.mjs:2:.*- +2,.*caused by: Error: inner/s)
   expect(output).toContain('files 1/1, passed 1, failed 2\nfailed   planted.test.mjs: bad')
+  expect(output).toContain('failed   planted.test.mjs: bad (line 2): expected [ 1 ] to deeply equal [ 2 ]\n')
   expect(runSuite(suite, '--verbose').lines).toContain('log of good')
 })
 

@@ -15,6 +15,8 @@ const SETTINGS = [
   'FLANNELETTE_TEST_SOAK',
 ]
 
+const MAX_CAUSE_CHARACTERS = 300
+
 /** A reporter of Vitest. */
 export class Results {
   /** Files that have passed in an earlier run. */
@@ -96,15 +98,22 @@ function countTests(file) {
   const skips = []
   let passed = 0
   for (const suite of file.children.allSuites()) {
-    if (suite.errors().length > 0) failures.push(`a hook of ${suite.fullName}`)
+    if (suite.errors().length > 0) failures.push(withCause(`a hook of ${suite.fullName}`, suite.errors()))
   }
   for (const test of file.children.allTests()) {
-    const { state, note } = test.result()
+    const { state, note, errors } = test.result()
     const reason = note || unmetRequirement(test.tags)
     if (state === 'passed') passed += 1
-    else if (state === 'failed') failures.push(test.fullName)
+    else if (state === 'failed') failures.push(withCause(test.fullName, errors))
     else if (state === 'skipped' && reason) skips.push(reason)
     else failures.push(`${test.fullName}: ${state} without a reason`)
   }
   return { passed, skips, failures }
+}
+
+/** Services for CI may show only the end of a long output, so the summary repeats how and where each failure began. */
+function withCause(name, [{ message, stacks = [] }]) {
+  const frame = stacks.find(({ file }) => file.includes('.test.'))
+  const place = frame === undefined ? '' : ` (line ${frame.line})`
+  return `${name}${place}: ${String(message).split('\n')[0].slice(0, MAX_CAUSE_CHARACTERS)}`
 }

@@ -26,7 +26,7 @@ import { LocalNames } from './local-names.ts'
 import { type NamedNode, OWNERS_DIRECTORY, readNamedNodes, readOwners } from './name-files.ts'
 import { type NamePlan, type NameServerPlace, nameServerOf, planNames, serverAddresses } from './name-plan.ts'
 import { type NameReport, REPORT_SOCKET } from './name-report.ts'
-import { hostsWithoutLease, nodesSignature, refreshNodes } from './node-list.ts'
+import { hostsWithoutRoute, type KnownPeers, nodesSignature, refreshNodes } from './node-list.ts'
 import { Responder } from './responder.ts'
 import { isRestarting } from './restart.ts'
 import { NameRules } from './rules/name-rules.ts'
@@ -68,7 +68,7 @@ class NameService {
   readonly #failure = new AbortController()
   #resolver: EngineResolver
   #nodes: readonly NamedNode[] = readNamedNodes()
-  #peers: DaemonStatus['peers'] = []
+  #peers: KnownPeers = { peers: [], leftOut: [] }
   #domains: NamePlan['domains'] = new Map()
   #listed = { signature: '', atMs: 0 }
   /** `null` until the engine has responded. */
@@ -197,7 +197,7 @@ class NameService {
   }
 
   async #followStatus(status: DaemonStatus): Promise<void> {
-    this.#peers = status.peers
+    this.#peers = status
     const isRemoved = status.conditions.some(({ code }) => code === 'node-removed')
     // A daemon that starts has no subnet yet, and has yet to learn whether it is still a node.
     const place = nameServerOf(status)
@@ -243,7 +243,7 @@ class NameService {
     })
     this.#domains = plan.domains
     this.#shared.setNodes(this.#nodes)
-    this.#shared.setHostsWithoutLease(hostsWithoutLease(this.#nodes, this.#peers))
+    this.#shared.setHostsWithoutRoute(hostsWithoutRoute(this.#nodes, this.#peers))
     if (this.#containers === null) return
     this.#storeOwners(owners, plan.owners)
     const bare = this.#resolver.isBypassed ? bareNamesOf(this.#containers) : []

@@ -21,6 +21,8 @@ interface PrintedNode {
   readonly hasInvitation: boolean
 }
 
+export type KnownPeers = Pick<DaemonStatus, 'peers' | 'leftOut'>
+
 /** Returns a text that differs whenever the list must be read again. */
 export function nodesSignature({ lease, peers, leftOut }: DaemonStatus): string {
   const nodes = [...(lease === null ? [] : [lease]), ...peers, ...leftOut]
@@ -48,17 +50,24 @@ export function namedNodes(listed: readonly PrintedNode[], last: readonly NamedN
   const joined = listed.filter(({ address }) => address !== null)
   const taken = new Set(joined.map(({ name }) => labelOf(name ?? '')))
   return listed.map(({ name, address: publicIp, subnet, isThisHost, hasInvitation }) => {
-    const address = subnet.split('/')[0]!
+    const address = firstAddressOf(subnet)
     const known = name ?? last.find((node) => node.address === address && !taken.has(node.name))?.name
     return { name: publicIp === null ? null : labelOf(known ?? ''), address, isThisHost, hasInvitation }
   })
 }
 
 /**
- * Returns the name servers of the hosts that are only invited, have left, or whose lease has expired. The list gives them no name.
- * It may be older than the status, which therefore has the last word.
+ * Returns the name servers to which the daemon has no route: those of the hosts that it leaves out, and of those without a lease,
+ * which have no name in the list. A host that is merely missing from the status may have a route, because a daemon that starts
+ * lists no peers yet. The list may be older than the status, so a peer of the status always counts as routed.
  */
-export function hostsWithoutLease(nodes: readonly NamedNode[], peers: readonly { subnet: string }[]): Set<string> {
-  const reached = new Set(peers.map(({ subnet }) => subnet.split('/')[0]))
-  return new Set(nodes.flatMap(({ name, address }) => (name === null && !reached.has(address) ? address : [])))
+export function hostsWithoutRoute(nodes: readonly NamedNode[], { peers, leftOut }: KnownPeers): Set<string> {
+  const routed = new Set(peers.map(({ subnet }) => firstAddressOf(subnet)))
+  const nameless = nodes.filter(({ name }) => name === null).map(({ address }) => address)
+  const suspects = [...nameless, ...leftOut.map(({ subnet }) => firstAddressOf(subnet))]
+  return new Set(suspects.filter((address) => !routed.has(address)))
+}
+
+function firstAddressOf(subnet: string): string {
+  return subnet.split('/')[0]!
 }

@@ -57,7 +57,7 @@ export class PeerLink {
   #trustedUntilMs = Number.NEGATIVE_INFINITY
   #applied = NO_VERSION
   #isWatched = false
-  #hasLease = true
+  #hasRoute = true
 
   /** @param claims those that were stored */
   constructor(address: string, subnet: Prefix, claims: Claims, owner: LinkOwner) {
@@ -75,10 +75,10 @@ export class PeerLink {
     void this.#checks.stop()
   }
 
-  /** A question to a host without a lease is not sent: the tunnel would drop it, and `doctor` would blame the pods. */
-  setLease(hasLease: boolean): void {
-    if (hasLease && !this.#hasLease) this.ask()
-    this.#hasLease = hasLease
+  /** A question to a host without a route is not sent: the tunnel would drop it, and `doctor` would blame the pods. */
+  setRoute(hasRoute: boolean): void {
+    if (hasRoute && !this.#hasRoute) this.ask()
+    this.#hasRoute = hasRoute
   }
 
   /** A peer is watched while a stable address of this host leads to it. */
@@ -129,7 +129,7 @@ export class PeerLink {
     const limit = setTimeout(() => done.abort(), RESPONSE_LIMIT_MS).unref()
     const sendAfter = async (delayMs: number): Promise<Buffer | null> => {
       if (delayMs > 0) await pause(delayMs, null, { signal, ref: false })
-      if (this.#hasLease) return exchangeOverUdp(query, this.address, signal, source)
+      if (this.#hasRoute) return exchangeOverUdp(query, this.address, signal, source)
       return once(signal, 'abort').then(() => null)
     }
     let response = decoded(await Promise.race(SEND_AT_MS.map(sendAfter)).catch(() => null))

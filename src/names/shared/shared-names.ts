@@ -125,8 +125,8 @@ export class SharedNames {
   }
 
   /** @param addresses of the name servers */
-  setHostsWithoutLease(addresses: ReadonlySet<string>): void {
-    for (const [address, peer] of this.#peers) peer.setLease(!addresses.has(address))
+  setHostsWithoutRoute(addresses: ReadonlySet<string>): void {
+    for (const [address, peer] of this.#peers) peer.setRoute(!addresses.has(address))
   }
 
   /** Follows the containers. @param labels `undefined` if only their addresses have changed */

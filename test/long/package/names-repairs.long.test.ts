@@ -1,5 +1,6 @@
 // With Debian's docker-compose and podman-compose: recreations leave nothing behind, and for each way in which names break,
 // doctor says why, and its advice repairs them.
+import { copyFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { runSteps } from '../../support/commands/remedy-steps.ts'
 import type { CleanMachine } from '../../support/package/clean-machine.ts'
@@ -26,6 +27,7 @@ test.for(['docker', 'podman'] as const)(
   async (engine, context) => {
     const hosts = new NamedProjects(engine, context)
     await packInto(hosts.shared)
+    copyFileSync('/usr/bin/etcdctl', `${hosts.shared}/etcdctl`)
     hosts.site.lan.serveOutside()
     await hosts.start('.deb')
     await hosts.compose('shop', 'up -d')
@@ -65,7 +67,8 @@ test.for(['docker', 'podman'] as const)(
 
     const second = hosts.site.host(2)
     await expectClientToBeRepaired(hosts, second, engine)
-    await expectNoQuestionToInvitedHost(hosts.site.host(1))
+    await leaveOut(hosts.site.host(1), second)
+    await expectNoQuestionWithoutRoute(hosts.site.host(1))
     await second.run('echo renamed >/etc/hostname; hostname renamed; systemctl restart flannelette')
     await expect.poll(() => hosts.site.host(1).run('./ask db.shop.renamed'), HOST_POLL).toBe('shop-on-host2')
   },
@@ -123,8 +126,19 @@ async function expectClientToBeRepaired(hosts: NamedProjects, host: CleanMachine
   await hosts.compose('shop', 'up -d')
 }
 
-/** The network has an unused invitation. A name service asks its peers when it starts, and repeats that within 2 s. */
-async function expectNoQuestionToInvitedHost(host: CleanMachine): Promise<void> {
+/** Gives the lease of the peer another backend, until its daemon starts again. */
+async function leaveOut(first: CleanMachine, peer: CleanMachine): Promise<void> {
+  const statusOf = async (host: CleanMachine) => JSON.parse(await host.run('flannelette status -o json')).status
+  const key = `/coreos.com/network/subnets/${(await statusOf(peer)).lease.subnet.replace('/', '-')}`
+  await peer.run('systemctl stop flannelette')
+  await first.run(`. /var/lib/flannelette-etcd/etcdctl.env
+    /mnt/etcdctl get --print-value-only ${key} | sed 's/"vxlan"/"host-gw"/' | /mnt/etcdctl put ${key}`)
+  const leftOut = async () => (await statusOf(first)).leftOut
+  await expect.poll(leftOut, HOST_POLL).toMatchObject([{ reason: 'incompatible-backend' }])
+}
+
+/** The network also has an unused invitation. A name service asks its peers when it starts, and repeats that within 2 s. */
+async function expectNoQuestionWithoutRoute(host: CleanMachine): Promise<void> {
   const dropped = async (): Promise<number> =>
     JSON.parse(await host.run('flannelette status -o json')).status.counters['outbound.dropped.no-route']
   const before = await dropped()

@@ -1,6 +1,6 @@
 // Which name each node gets in the stored list.
 import { expect, test } from 'vitest'
-import { hostsWithoutLease, namedNodes } from '../../../src/names/node-list.ts'
+import { hostsWithoutRoute, namedNodes } from '../../../src/names/node-list.ts'
 
 const listed = (name: string | null, number: number, address: string | null = `192.0.2.${number}`) => {
   return { name, address, subnet: `10.244.${number}.0/24`, isThisHost: false, hasInvitation: false }
@@ -28,8 +28,16 @@ test.each([
   expect(namedNodes(nodes, LAST).map(({ name, address }) => `${name} ${address}`)).toEqual(expected)
 })
 
-test('a host lacks a lease if neither the list nor the daemon knows of one', () => {
-  const nodes = namedNodes([listed('two', 2), listed('three', 3, null), listed('four', 4, null), listed('_x', 5)], [])
-  const peers = [{ subnet: '10.244.4.0/24' }, { subnet: '10.244.5.0/24' }]
-  expect(hostsWithoutLease(nodes, peers)).toEqual(new Set(['10.244.3.0']))
+const subnets = (...numbers: number[]) => numbers.map((number) => ({ subnet: `10.244.${number}.0/24` }))
+
+test.each([
+  ['has no lease', listed('two', 2, null), [], [], true],
+  ['is left out by the daemon', listed('two', 2), [], [2], true],
+  ['has got a lease since the list was read', listed('two', 2, null), [2], [], false],
+  ['has a name that is no label', listed('_x', 2), [2], [], false],
+  ['has a subnet that a second, unusable lease claims too', listed('two', 2), [2], [2], false],
+  ['is not yet known to a daemon that starts', listed('two', 2), [], [], false],
+])('the route to a host that %s', (_name, node, peers, leftOut, isMissing) => {
+  const hosts = hostsWithoutRoute(namedNodes([node], []), { peers: subnets(...peers), leftOut: subnets(...leftOut) })
+  expect([...hosts]).toEqual(isMissing ? ['10.244.2.0'] : [])
 })

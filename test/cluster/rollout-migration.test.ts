@@ -12,7 +12,7 @@ import {
 } from '../support/cluster/flannel-imitation.ts'
 import { IMAGES, RELEASE_DEPLOY } from '../support/cluster/images.ts'
 import { applyKustomization, DAEMON_SET, daemonPods, NAMESPACE, rolledOut } from '../support/cluster/install.ts'
-import { enforcesPolicies, importNetpolImage, queueOf } from '../support/cluster/netpol-imitation.ts'
+import { enforcesPolicies, importNetpolImage, policyGapsDuring, queueOf } from '../support/cluster/netpol-imitation.ts'
 import { hurry, inNamespace, pingsLostDuring, readyPods, statusOn } from '../support/cluster/rollouts.ts'
 import { until } from '../support/cluster/until.ts'
 import { CHART } from '../support/kubernetes/helm.ts'
@@ -140,4 +140,25 @@ test('an update of the chart never suspends the network policies', async () => {
   await upgrade('args={--ip-masq,--v=1}')
   expect((await daemons()).filter((name) => before.daemons.includes(name))).toEqual([])
   expect(await queues()).toEqual(before.queues)
+})
+
+test('the policies resume after the upgrade from the chart of the last release, and after its rollback', async () => {
+  const helm = (...words: string[]) => cluster().helm([...words, `--namespace=${NAMESPACE}`])
+  const daemonSets = () => kubectl('get', 'daemonsets', '--output=jsonpath={.items[*].metadata.name}')
+  const change = async (what: string, ...words: string[]) => {
+    const gapsMs = await policyGapsDuring(cluster(), async () => {
+      await helm(...words)
+      await rolledOut(cluster())
+      await awaitPolicies()
+    })
+    console.log(`${what}: no policies for ${gapsMs.join(' and ')} ms`)
+  }
+  await helm('uninstall', 'flannel', '--cascade=foreground', '--wait')
+  const ofRelease = [`${RELEASE_DEPLOY}/helm`, `--set-string=image.tag=${IMAGES.release.split(':')[1]}`]
+  await change('installation', 'install', 'flannel', ...ofRelease, '--set=netpol.enabled=true')
+
+  await change('upgrade', 'upgrade', 'flannel', CHART, '--set=netpol.enabled=true')
+  expect(await daemonSets()).toBe('flannelette-netpol kube-flannel-ds')
+  await change('rollback', 'rollback', 'flannel')
+  expect(await daemonSets()).toBe('kube-flannel-ds')
 })

@@ -2,6 +2,7 @@
 // for its netfilter queue, and keeps running if another process has them. A TCP port stands for the queue.
 import { createHash } from 'node:crypto'
 import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
+import { setTimeout as pause } from 'node:timers/promises'
 import { run } from '../../../src/host/command.ts'
 import { NODES, type NodeName } from './addresses.ts'
 import type { Cluster } from './cluster.ts'
@@ -10,6 +11,7 @@ import type { Cluster } from './cluster.ts'
 export const NETPOL_IMAGE = 'registry.k8s.io/networking/kube-network-policies:v1.0.0'
 
 const QUEUE_PORT = 9081
+const SAMPLE_MS = 200
 const PROGRAM = `#!/bin/busybox sh
   case "$*" in *--help) exit 0 ;; esac
   trap exit TERM
@@ -45,6 +47,23 @@ export async function importNetpolImage(cluster: Cluster): Promise<void> {
 export async function enforcesPolicies(cluster: Cluster, node: NodeName): Promise<boolean> {
   const { exitCode } = await cluster.tryOn(node, ['busybox', 'wget', '-qO-', `http://127.0.0.1:${QUEUE_PORT}/`])
   return exitCode === 0
+}
+
+/** Resolves with the total time for which each node had no holder of the queue while `work` ran, in milliseconds. */
+export async function policyGapsDuring(cluster: Cluster, work: () => Promise<void>): Promise<number[]> {
+  let isWorking = true
+  const measure = async (node: NodeName): Promise<number> => {
+    let gapMs = 0
+    while (isWorking) {
+      const startMs = performance.now()
+      const [isEnforced] = await Promise.all([enforcesPolicies(cluster, node), pause(SAMPLE_MS)])
+      if (!isEnforced) gapMs += performance.now() - startMs
+    }
+    return Math.round(gapMs)
+  }
+  const gaps = Promise.all(NODES.map(measure))
+  await work().finally(() => (isWorking = false))
+  return gaps
 }
 
 /** Resolves with the inode of the socket that stands for the queue. It stays the same only while the queue is held without a gap. */

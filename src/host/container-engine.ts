@@ -1,9 +1,11 @@
 // The container engines that can have the network of this node, and how to call them.
+
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { FlanneletteError } from '../base/errors.ts'
 import { attempt, run } from './command.ts'
 import { containerRulesFile } from './firewall/container-rules.ts'
+import { hasSystemd } from './has-systemd.ts'
 
 export const ENGINE_NETWORK = 'flannelette'
 export const OWN_LABEL = 'flannelette'
@@ -79,7 +81,7 @@ const WHILE_DOCKER_RUNS = [
  */
 export async function nonWakingCommand(engine: ContainerEngine, ...args: string[]): Promise<[string, ...string[]]> {
   const command: [string, ...string[]] = [engine.program, ...engine.globalOptions, ...args]
-  if (engine !== DOCKER || !existsSync('/run/systemd/system')) return command
+  if (engine !== DOCKER || !hasSystemd()) return command
   const { stdout } = await attempt(['systemctl', 'is-active', 'docker.socket', 'docker.service'])
   const [socket, service = ''] = stdout.split('\n')
   if (socket !== 'active') return command

@@ -1,9 +1,11 @@
 // Processes as /proc shows them: identity, network namespace, and the right to change the network.
-import { existsSync, readdirSync, readFileSync, readlinkSync } from 'node:fs'
+
+import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { uptime } from 'node:os'
 import { setTimeout as pause } from 'node:timers/promises'
 import { FlanneletteError } from '../base/errors.ts'
 import { orNull } from '../base/or-null.ts'
+import { hasSystemd } from './has-systemd.ts'
 
 /** Identity of a process that differs from that of a later process with the same pid. */
 export interface ProcessIdentity {
@@ -113,7 +115,7 @@ export function sharesNetwork(pid: number): boolean {
 
 /** Returns whether the units of this host configure a network namespace at boot. Default: that of this process. */
 export function isNetworkOfSystemd(namespace?: string): boolean {
-  return namespace === undefined && existsSync('/run/systemd/system') && sharesNetwork(1)
+  return namespace === undefined && hasSystemd() && sharesNetwork(1)
 }
 
 /** Returns whether a process has ended, or is a zombie; false if that cannot be read. */

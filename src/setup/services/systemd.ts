@@ -1,13 +1,8 @@
 // Runs the services of a host as units of systemd.
 
-import { existsSync } from 'node:fs'
 import { attempt, isInstalled, run } from '../../host/command.ts'
+import { hasSystemd } from '../../host/has-systemd.ts'
 import { type EndCause, endCauseIn, MAX_LOG_LINES, type Service, type ServiceManager } from './service.ts'
-
-/** The test of sd_booted(3). */
-export function hasSystemd(): boolean {
-  return existsSync('/run/systemd/system')
-}
 
 /** Longer than the 90 s after which systemd kills a service that does not stop. */
 const STOP_LIMIT_MS = 120_000

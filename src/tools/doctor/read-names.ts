@@ -1,4 +1,5 @@
 // Asks the name servers what the containers of this host would ask.
+
 import { existsSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -7,6 +8,7 @@ import { inOneLine } from '../../base/errors.ts'
 import { orNull } from '../../base/or-null.ts'
 import { kindAt, readRegularFile } from '../../base/own-file.ts'
 import { isInstalled, run } from '../../host/command.ts'
+import { hasSystemd } from '../../host/has-systemd.ts'
 import { inPodNamespace } from '../../host/pod-namespaces.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { nameOfNode } from '../../model/status/node-names.ts'
@@ -181,7 +183,7 @@ async function testService(
     report,
     diverted,
     hasNft: isInstalled('nft'),
-    hasUnit: existsSync('/run/systemd/system') && [COPIES[0]!, ...PACKAGED_UNITS].some((path) => existsSync(path)),
+    hasUnit: hasSystemd() && [COPIES[0]!, ...PACKAGED_UNITS].some((path) => existsSync(path)),
     questions: [...(isNeeded ? [{ server: address, clients: [], result: own! }] : []), ...ofClients],
     missing: report === null ? [] : sample.filter((each, index) => lacks(addresses[index]!, each.address)),
     refused,

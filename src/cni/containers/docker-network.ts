@@ -18,6 +18,7 @@ import {
   runEngine,
 } from '../../host/container-engine.ts'
 import { DOCKER_BRIDGE } from '../../host/engine-bridges.ts'
+import { isDaemonService } from '../../host/engine-unit-state.ts'
 import type { SubnetEnv } from '../delegate-config.ts'
 import { forgetFixedRange, needsFixedRange, recordFixedRange } from './address-ranges.ts'
 import { creationOptions, describePresent, describeWanted, type InspectedNetwork } from './docker-settings.ts'
@@ -34,7 +35,7 @@ import {
   removeUnusedNetwork,
   whyOutdated,
 } from './engine-network.ts'
-import { installEngineUnit, isDaemonService, removeEngineUnit } from './engine-unit.ts'
+import { installEngineUnit, removeEngineUnit } from './engine-unit.ts'
 import { type ContainerHost, readShare, refuseSharedAddresses } from './subnet-share.ts'
 
 /** The fields that are read of the server in `docker version`. */

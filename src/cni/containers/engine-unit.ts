@@ -7,6 +7,8 @@ import { withOwnProgram } from '../../base/own-program.ts'
 import { systemFileText } from '../../base/text-input.ts'
 import { attempt, run } from '../../host/command.ts'
 import type { ContainerEngine } from '../../host/container-engine.ts'
+import { engineUnitName, isEngineUnitEnabled } from '../../host/engine-unit-state.ts'
+import { hasSystemd } from '../../host/has-systemd.ts'
 import type { ContainerHost } from './subnet-share.ts'
 
 const UNIT_DIRECTORY = '/etc/systemd/system'
@@ -24,13 +26,9 @@ const PREDECESSORS: Readonly<Record<ContainerEngine['name'], string>> = {
   Docker: 'flannelette.service docker.service',
 }
 
-function unitName({ program }: ContainerEngine): string {
-  return `flannelette-${program}.service`
-}
-
 /** Returns whether the unit runs this process. A flag would not reach the units that are already written. */
 export function isInEngineUnit(engine: ContainerEngine): boolean {
-  return systemFileText('/proc/self/cgroup').includes(`/${unitName(engine)}\n`)
+  return systemFileText('/proc/self/cgroup').includes(`/${engineUnitName(engine)}\n`)
 }
 
 /** systemd also starts the unit after a failed start of the daemon. Waits while it tries again, until the node has a subnet. */
@@ -43,23 +41,12 @@ export async function awaitDaemonRestart(subnetFile: string): Promise<void> {
   }
 }
 
-function hasSystemd(): boolean {
-  return existsSync('/run/systemd/system')
-}
-
-/** Resolves with whether systemd runs the daemon, now or at the next boot, and so can run the unit after it. */
-export async function isDaemonService(): Promise<boolean> {
-  if (!hasSystemd()) return false
-  if ((await attempt(['systemctl', 'is-active', '--quiet', 'flannelette.service'])).exitCode === 0) return true
-  return (await attempt(['systemctl', 'is-enabled', 'flannelette.service'])).stdout.trim() === 'enabled'
-}
-
 /** Resolves with the changes. @throws FlanneletteError `host-command`; Error of the file system */
 export async function installEngineUnit(engine: ContainerEngine, host: ContainerHost): Promise<string[]> {
-  const unit = unitName(engine)
+  const unit = engineUnitName(engine)
   const file = `${UNIT_DIRECTORY}/${unit}`
   const text = unitText(engine, host)
-  if (holdsAlready(file, text) && (await attempt(['systemctl', 'is-enabled', unit])).exitCode === 0) return []
+  if (holdsAlready(file, text) && (await isEngineUnitEnabled(engine))) return []
   writeFileAtomically(file, text, { mode: 0o644, durable: true })
   await run(['systemctl', 'enable', unit])
   return [`enabled ${unit}, which repeats this after a boot`]
@@ -67,7 +54,7 @@ export async function installEngineUnit(engine: ContainerEngine, host: Container
 
 /** Resolves with the changes. @throws FlanneletteError `host-command`; Error of the file system */
 export async function removeEngineUnit(engine: ContainerEngine): Promise<string[]> {
-  const unit = unitName(engine)
+  const unit = engineUnitName(engine)
   const file = `${UNIT_DIRECTORY}/${unit}`
   if (!existsSync(file)) return []
   await run(['systemctl', 'disable', '--no-reload', unit])

@@ -14,6 +14,7 @@ import {
   PODMAN,
   runEngine,
 } from '../../host/container-engine.ts'
+import { isDaemonService } from '../../host/engine-unit-state.ts'
 import { containerRulesFile, findLostTables } from '../../host/firewall/container-rules.ts'
 import { KernelRefusal, programFailure } from '../../host/firewall/program-failure.ts'
 import { KERNEL_FEATURES } from '../../host/kernel-features.ts'
@@ -31,7 +32,7 @@ import {
   removeUnusedNetwork,
   whyOutdated,
 } from './engine-network.ts'
-import { installEngineUnit, isDaemonService, removeEngineUnit } from './engine-unit.ts'
+import { installEngineUnit, removeEngineUnit } from './engine-unit.ts'
 import { removePodmanLeftovers } from './podman-leftovers.ts'
 import { NO_PODMAN_RULES, podmanRules } from './podman-rules.ts'
 import { type ContainerHost, readShare, refuseSharedAddresses } from './subnet-share.ts'

@@ -12,6 +12,7 @@ import {
   PODMAN,
   recordedEngine,
 } from '../../host/container-engine.ts'
+import { isDaemonService, isEngineUnitEnabled } from '../../host/engine-unit-state.ts'
 import { addSnapToPath } from '../../host/search-path.ts'
 import { type Container, type DamagedContainer, readContainers } from '../../names/containers.ts'
 import type { NodeView } from '../node/node-view.ts'
@@ -29,6 +30,8 @@ export interface EngineFacts {
   readonly engine: Pick<ContainerEngine, 'name' | 'program'>
   /** True if `docker-network` or `podman-network` has set the network up. */
   readonly isRecorded: boolean
+  /** True if systemd runs the daemon, but not the unit that repeats that command. Default: false. */
+  readonly lacksUnit?: boolean
   /** `null` if the engine has none of that name. Only Podman runs a resolver on the host, on port 53 of the bridge. */
   readonly network: {
     readonly hasOwnLabel: boolean
@@ -75,7 +78,8 @@ export async function readEngine({ stateDirectory, status }: NodeView): Promise<
   try {
     const network = await readNetwork(engine, signal)
     const listing = network === null ? { containers: [], damaged: [] } : await readContainers(engine, signal)
-    return { engine: { engine, isRecorded, network, ...listing }, engineFailure: null }
+    const lacksUnit = isRecorded && (await isDaemonService()) && !(await isEngineUnitEnabled(engine))
+    return { engine: { engine, isRecorded, lacksUnit, network, ...listing }, engineFailure: null }
   } catch (error) {
     const problem = signal.aborted ? `it did not respond within ${ENGINE_LIMIT_SECONDS} s` : inOneLine(error)
     const isUnexpected = isRecorded && !(error instanceof DormantEngineError)

@@ -50,6 +50,9 @@ test.for(['docker', 'podman'] as const)(
     const ofHost = ['db.shop', expect.stringMatching(/^shop.db.1$/)]
     await hosts.onBoth((host) => expect.poll(() => claims(host), HOST_POLL).toEqual([ofHost, ofHost]))
 
+    await expectUnitToBeRepaired(hosts.site.host(1), engine)
+    await hosts.expectNames(NAMES, 'after the repair of the unit')
+
     await hosts.compose('shop', 'down')
     await hosts.onBoth((host) => host.run(`${engine} network prune --force`))
     await hosts.onBoth(async (host) => {
@@ -73,6 +76,14 @@ test.for(['docker', 'podman'] as const)(
     await expect.poll(() => hosts.site.host(1).run('./ask db.shop.renamed'), HOST_POLL).toBe('shop-on-host2')
   },
 )
+
+async function expectUnitToBeRepaired(host: CleanMachine, engine: string): Promise<void> {
+  await host.run(`rm /etc/systemd/system/flannelette-${engine}.service; systemctl daemon-reload`)
+  const [finding] = await findingsOf(host, 'engine-network')
+  expect(finding).toMatchObject({ severity: 'warning', message: expect.stringContaining('is missing or disabled') })
+  await runSteps(finding, (line) => host.run(line))
+  expect(await findingsOf(host, 'engine-network')).toMatchObject([{ severity: 'ok' }])
+}
 
 /** The second host loses its name service, gets a firewall, and joins again with another subnet. */
 async function expectClientToBeRepaired(hosts: NamedProjects, host: CleanMachine, engine: string): Promise<void> {

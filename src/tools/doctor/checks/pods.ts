@@ -16,6 +16,7 @@ import { linkOperand } from '../../../base/shell-command.ts'
 import { sanitize } from '../../../base/text.ts'
 import { isFlannelPlugin } from '../../../host/cni-config.ts'
 import { ENGINE_NETWORK } from '../../../host/container-engine.ts'
+import { engineUnitName } from '../../../host/engine-unit-state.ts'
 import type { PodSubnet } from '../../../host/faults/bridges.ts'
 import { podBridgeFaults, strayPodFaults } from '../../../host/faults/pod-links.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
@@ -309,7 +310,7 @@ function evaluateUse(use: SubnetUse): Finding {
 export function engineNetwork({ engine: found, view }: Pick<Facts, 'engine' | 'view'>): Finding[] {
   const lease = view.status?.lease
   if (!found || !lease) return []
-  const { engine, network, isRecorded } = found
+  const { engine, network, isRecorded, lacksUnit } = found
   const subject = `the ${engine.name} network "${ENGINE_NETWORK}"`
   const setUp = sh`flannelette ${`${engine.program}-network`}`
   if (network === null) {
@@ -335,5 +336,9 @@ export function engineNetwork({ engine: found, view }: Pick<Facts, 'engine' | 'v
   }
   if (isRecorded && !network.hasOwnLabel)
     return [warning(`${maker} will not follow this node's subnet and MTU`, remedy)]
+  if (lacksUnit) {
+    const message = `${engineUnitName(engine)} is missing or disabled, so nothing sets up ${subject} after a boot`
+    return [warning(message, step('Enable the unit again. The containers keep running.', setUp))]
+  }
   return [ok(`${subject} has addresses of this node's subnet`)]
 }

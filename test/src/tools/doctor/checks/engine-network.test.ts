@@ -23,6 +23,14 @@ test.each([
   expect(findings).toMatchObject([{ severity, remedy: remedy && remedyWithCommands(...remedy) }])
 })
 
+test('a network whose unit is missing gets a warning', () => {
+  const found = { engine: DOCKER, network: network('10.244.1.128/25', true), isRecorded: true, containers: [] }
+  const message = expect.stringMatching(/^flannelette-docker.service is missing or disabled/)
+  expect(engineNetwork({ view, engine: { ...found, lacksUnit: true } })).toMatchObject([
+    { severity: 'warning', message, remedy: remedyWithCommands(SET_UP) },
+  ])
+})
+
 test('an engine that has never had the network is no finding', () => {
   expect(engineNetwork({ view, engine: { engine: DOCKER, network: null, isRecorded: false, containers: [] } })).toEqual(
     [],

@@ -26,7 +26,8 @@ export type Login = Pick<NodeAccess, 'username' | 'password'>
 /** flanneld's default, so that it needs no flag for it. */
 export const NETWORK_PREFIX = '/coreos.com/network'
 
-const RETRY_MS = 100
+/** The pause before a repetition grows with the time already waited, so that many waiting hosts do not keep the store busy. */
+const RETRY_PAUSE = { shareOfWait: 0.1, minMs: 100, maxMs: 2000 }
 
 export function clientOptions(access: Omit<NodeAccess, 'username' | 'password'> & Partial<NodeAccess>): EtcdOptions {
   const { endpoints, caPem, certPem, keyPem, username = null, password = null } = access
@@ -78,15 +79,17 @@ export async function retrying<T>(
   call: () => Promise<T>,
 ): Promise<T> {
   const clock = systemClock()
-  const endMs = clock.bootMs() + limitMs
+  const startMs = clock.bootMs()
+  const waitedMs = () => clock.bootMs() - startMs
   for (;;) {
     refuseInterrupted(signal)
     try {
       return await call()
     } catch (error) {
-      if (!(error instanceof FlanneletteError && error.retryable) || clock.bootMs() >= endMs) throw error
+      if (!(error instanceof FlanneletteError && error.retryable) || waitedMs() >= limitMs) throw error
     }
-    await delay(clock, RETRY_MS, signal)
+    const { shareOfWait, minMs, maxMs } = RETRY_PAUSE
+    await delay(clock, Math.min(Math.max(minMs, shareOfWait * waitedMs()), maxMs), signal)
   }
 }
 

@@ -2,6 +2,8 @@
 import { FlanneletteError } from '../../base/errors.ts'
 import { formatSpan } from '../../base/text.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
+import { INVITATIONS_PREFIX } from '../../config/invited-user.ts'
+import { type EtcdCalls, keysUnder } from '../../daemon/store/etcd/calls.ts'
 import { CHECK_KEEPER } from '../../model/status/setup-remedies.ts'
 import { readTlsMaterial, retrying, withCalls } from '../etcd/client.ts'
 import {
@@ -18,6 +20,13 @@ interface Patience {
   readonly signal?: AbortSignal | undefined
 }
 
+interface Request<T> {
+  readonly key: string
+  readonly value: string
+  /** Returns `null` for anything but an answer. */
+  readonly readAnswer: (text: string) => T | null
+}
+
 /**
  * Resolves with the login for that key. The request stays in the store until `deleteRequest`.
  * @param asker the login of a token, or one of 0.11.0
@@ -27,23 +36,51 @@ export function requestLogin(
   asker: EtcdOptions,
   application: Application,
   keyPem: string,
-  { timeoutMs, signal }: Patience,
+  patience: Patience,
 ): Promise<GrantedLogin> {
-  const range = { from: requestPath(asker.username!, publicKeyText(keyPem)), to: null }
-  const puts = [{ key: range.from, value: formatRequest(application, asker.username!, keyPem), leaseId: null }]
+  const key = requestPath(asker.username!, publicKeyText(keyPem))
+  const value = formatRequest(application, asker.username!, keyPem)
   const caPem = readTlsMaterial(asker).ca!
+  const readAnswer = (text: string) => parseAnswer(text, keyPem, caPem)
+  return withCalls(asker, (calls) => awaitAnswer(calls, { key, value, readAnswer }, patience))
+}
+
+/**
+ * Writes the request, and waits for its answer. The first host admits one host after the other, so the wait goes on for as long as it
+ * has admitted another host within each `timeoutMs`.
+ */
+export async function awaitAnswer<T>(
+  calls: EtcdCalls,
+  { key, value, readAnswer }: Request<T>,
+  { timeoutMs, signal }: Patience,
+): Promise<T> {
+  const range = { from: key, to: null }
   let isWritten = false
-  return withCalls(asker, (calls) =>
-    retrying(timeoutMs, signal, async () => {
-      if (!isWritten) await calls.commit({ when: [], puts, readOtherwise: range })
-      const [pair] = (await calls.range(range)).pairs
-      isWritten = pair !== undefined
-      const login = parseAnswer(pair?.value ?? '', keyPem, caPem)
-      if (login !== null) return login
-      const message = `the first host has not given this host a login within ${formatSpan(timeoutMs)}`
-      throw new FlanneletteError('setup-timeout', message, { remedy: CHECK_KEEPER, retryable: true })
-    }),
-  )
+  /** The revision of the store at the first read of this period. */
+  let since: number | undefined
+  const ask = async (): Promise<T> => {
+    if (!isWritten) await calls.commit({ when: [], puts: [{ key, value, leaseId: null }], readOtherwise: range })
+    const { pairs, revision } = await calls.range(range)
+    isWritten = pairs.length > 0
+    since ??= revision
+    const answer = readAnswer(pairs[0]?.value ?? '')
+    if (answer !== null) return answer
+    const message = `the first host has not given this host a login within ${formatSpan(timeoutMs)}`
+    throw new FlanneletteError('setup-timeout', message, { remedy: CHECK_KEEPER, retryable: true })
+  }
+  for (; ; since = undefined) {
+    try {
+      return await retrying(timeoutMs, signal, ask)
+    } catch (error) {
+      const isLate = error instanceof FlanneletteError && error.retryable
+      if (!isLate || since === undefined || !(await hasAdmittedAfter(calls, since))) throw error
+    }
+  }
+}
+
+async function hasAdmittedAfter(calls: EtcdCalls, revision: number): Promise<boolean> {
+  const { pairs } = await calls.range({ ...keysUnder(INVITATIONS_PREFIX), minModRevision: revision + 1, limit: 1 })
+  return pairs.length > 0
 }
 
 /** @throws FlanneletteError of the store */

@@ -15,7 +15,7 @@ import { formatRequest, publicKeyText, requestPath } from '../../../src/setup/lo
 import { verifyJoin } from '../../../src/setup/logins/redeem-token.ts'
 import { rootOptions } from '../../../src/setup/logins/root-login.ts'
 import { CONFIG, PREFIX } from '../../support/etcd/etcd-network.ts'
-import { admit, firstHost, joinWith, opensConnection } from '../../support/etcd/first-host.ts'
+import { admit, admitVerified, firstHost, joinAs, joinWith, opensConnection } from '../../support/etcd/first-host.ts'
 import { createOwnStore, etcdctlAs, etcdctlAsRoot } from '../../support/etcd/own-store.ts'
 import { request, startManager } from '../../support/etcd/store-harness.ts'
 import { RecordingLog } from '../../support/host/recording-log.ts'
@@ -139,9 +139,13 @@ test('fifty hosts of one name join at once with one token, and get distinct subn
   timeout: 300_000,
 }, async () => {
   const store = await createOwnStore()
-  const hosts = await Promise.all(
-    Array.from({ length: 50 }, (_, index) => joinWith(store, 'board', `192.0.2.${index + 1}`)),
-  )
+  // Fifty checks of the token would queue in this one process, and so exceed limits that real hosts do not share.
+  const token = await verifyJoin(store)
+  const join = async (address: string) => {
+    const access = await admitVerified(token, 'board')
+    return { access, ...(await joinAs(access, 'board', address)) }
+  }
+  const hosts = await Promise.all(Array.from({ length: 50 }, (_, index) => join(`192.0.2.${index + 1}`)))
   expect(new Set(hosts.map(({ lease }) => nameOf(lease))).size).toBe(50)
   expect(new Set(hosts.map(({ access }) => access.password)).size).toBe(50)
   expect(etcdctlAsRoot(store.directory, 'get --prefix /flannelette/login-requests/').text).toBe('')

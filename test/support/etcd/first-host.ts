@@ -16,7 +16,7 @@ import { readVersions } from '../../../src/setup/etcd/member-http.ts'
 import { admitterOfToken } from '../../../src/setup/hosts/own-login.ts'
 import { newKey } from '../../../src/setup/logins/certificates.ts'
 import type { Application } from '../../../src/setup/logins/login-request.ts'
-import { verifyJoin } from '../../../src/setup/logins/redeem-token.ts'
+import { type TokenAccess, verifyJoin } from '../../../src/setup/logins/redeem-token.ts'
 import { rootOptions } from '../../../src/setup/logins/root-login.ts'
 import type { SetupRequest } from '../../../src/setup/node/host-setup.ts'
 import { RecordingLog } from '../host/recording-log.ts'
@@ -67,9 +67,12 @@ interface JoinLine {
 
 /** Trades a token for a login as `join` does. */
 export async function admit(line: JoinLine, name: string, more: Partial<Application> = {}, keyPem = newKey()) {
+  return admitVerified(await verifyJoin({ address: line.address, token: line.token }), name, more, keyPem)
+}
+
+export function admitVerified(token: TokenAccess, name: string, more: Partial<Application> = {}, keyPem = newKey()) {
   const request = { timeoutMs: 120_000, signal: new AbortController().signal } as SetupRequest
-  const admitter = admitterOfToken(await verifyJoin({ address: line.address, token: line.token }), { request })
-  return admitter.admit({ name, subnets: [], replaces: false, ...more }, keyPem)
+  return admitterOfToken(token, { request }).admit({ name, subnets: [], replaces: false, ...more }, keyPem)
 }
 
 /** Admits a host, and acquires its lease. */

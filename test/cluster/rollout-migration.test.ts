@@ -142,7 +142,7 @@ test('an update of the chart never suspends the network policies', async () => {
   expect(await queues()).toEqual(before.queues)
 })
 
-test('the policies resume after the upgrade from the chart of the last release, and after its rollback', async () => {
+test('the policies resume after the upgrade from the chart of 0.11.0, and after its rollback', async () => {
   const helm = (...words: string[]) => cluster().helm([...words, `--namespace=${NAMESPACE}`])
   const daemonSets = () => kubectl('get', 'daemonsets', '--output=jsonpath={.items[*].metadata.name}')
   const change = async (what: string, ...words: string[]) => {

@@ -50,7 +50,9 @@ describe('VXLAN over both families, with two workers', () => {
 
     const { report } = await askDoctor(lab(), 'host1')
     const warnings = report.findings.filter(({ check, severity }) => check === 'udp-segments' && severity === 'warning')
-    expect(warnings).toHaveLength(1)
+    expect(warnings).toMatchObject([
+      { message: expect.stringMatching(/^batches of UDP datagrams to 192.168.56.* are lost/) },
+    ])
     // The daemon has sent too little to host2 to know of its loss.
     for (const address of ['192.168.56.12', '192.168.56.13', 'fd00:192:168:56::12', 'fd00:192:168:56::13']) {
       expect(warnings[0].message).toContain(address)

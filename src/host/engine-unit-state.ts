@@ -8,7 +8,7 @@ export function engineUnitName({ program }: Pick<ContainerEngine, 'program'>): s
 }
 
 export async function isEngineUnitEnabled(engine: ContainerEngine): Promise<boolean> {
-  return (await attempt(['systemctl', 'is-enabled', engineUnitName(engine)])).exitCode === 0
+  return hasSystemd() && (await attempt(['systemctl', 'is-enabled', engineUnitName(engine)])).exitCode === 0
 }
 
 /** Resolves with whether systemd runs the daemon, now or at the next boot, and so can run the unit after it. */

@@ -78,7 +78,7 @@ export async function readEngine({ stateDirectory, status }: NodeView): Promise<
   try {
     const network = await readNetwork(engine, signal)
     const listing = network === null ? { containers: [], damaged: [] } : await readContainers(engine, signal)
-    const lacksUnit = isRecorded && (await isDaemonService()) && !(await isEngineUnitEnabled(engine))
+    const lacksUnit = isRecorded && !(await isEngineUnitEnabled(engine)) && (await isDaemonService())
     return { engine: { engine, isRecorded, lacksUnit, network, ...listing }, engineFailure: null }
   } catch (error) {
     const problem = signal.aborted ? `it did not respond within ${ENGINE_LIMIT_SECONDS} s` : inOneLine(error)

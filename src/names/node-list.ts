@@ -57,9 +57,9 @@ export function namedNodes(listed: readonly PrintedNode[], last: readonly NamedN
 }
 
 /**
- * Returns the name servers to which the daemon has no route: those of the hosts that it leaves out, and of those without a lease,
- * which have no name in the list. A host that is merely missing from the status may have a route, because a daemon that starts
- * lists no peers yet. The list may be older than the status, so a peer of the status always counts as routed.
+ * Returns the addresses of the name servers that the daemon cannot reach. A host has no route if the daemon leaves it out, or if it
+ * has no lease, and so no name in the list. Its absence from the status proves nothing, because a daemon that starts lists no peers
+ * yet. The list may be older than the status, so a peer of the status always has a route.
  */
 export function hostsWithoutRoute(nodes: readonly NamedNode[], { peers, leftOut }: KnownPeers): Set<string> {
   const routed = new Set(peers.map(({ subnet }) => firstAddressOf(subnet)))

@@ -9,6 +9,7 @@ import { codeBlocks } from '../../support/docs/code-blocks.ts'
 import { execIn, ownNamespace } from '../../support/host/own-namespace.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { Capture } from '../../support/lab/capture.ts'
+import { SteadyPing } from '../../support/lab/steady-ping.ts'
 import { NEW_MACHINE } from '../../support/package/compose-site.ts'
 import { bootContainerHost, MANAGER_ROOTS, Switch, startDocker } from '../../support/package/container-host.ts'
 import { packageObstacle, packDeb } from '../../support/package/release.ts'
@@ -130,7 +131,10 @@ test.for([
     shell(stranger, route!)
     expect(await site.exposed()).toEqual(['unrelated', 'neighbour', 'pod', 'remote'])
 
+    // The kernel forgets a ping after 30 s, and a busy machine needs longer to unpack the package.
+    const client = new SteadyPing(stranger, await site.webs[0].address())
     const refused = await first.attempt(UPGRADE)
+    await client.end()
     expect(refused.exitCode).not.toBe(0)
     expect(refused.stdout).toMatch(/upgrade has stopped.*AllowFrom=192\.0\.2\.6\/32/s)
     await site.expectConnected()

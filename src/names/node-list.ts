@@ -23,10 +23,13 @@ interface PrintedNode {
 
 export type KnownPeers = Pick<DaemonStatus, 'peers' | 'leftOut'>
 
-/** Returns a text that differs whenever the list must be read again. */
-export function nodesSignature({ lease, peers, leftOut }: DaemonStatus): string {
+/**
+ * Returns a text that differs whenever the list must be read again. The list may have been read while a peer was away for a moment,
+ * so the same peers in a later table count as a change. Each process of the daemon numbers its tables anew.
+ */
+export function nodesSignature({ pid, generation, lease, peers, leftOut }: DaemonStatus): string {
   const nodes = [...(lease === null ? [] : [lease]), ...peers, ...leftOut]
-  return nodes.map((node) => `${node.subnet} ${node.publicIp} ${nameOfNode(node)}`).join()
+  return [pid, generation, ...nodes.map((node) => `${node.subnet} ${node.publicIp} ${nameOfNode(node)}`)].join()
 }
 
 /** Resolves with the nodes of the store, and stores them. @throws FlanneletteError `host-command` */

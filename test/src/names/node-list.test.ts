@@ -1,6 +1,7 @@
 // Which name each node gets in the stored list.
 import { expect, test } from 'vitest'
-import { hostsWithoutRoute, namedNodes } from '../../../src/names/node-list.ts'
+import { hostsWithoutRoute, namedNodes, nodesSignature } from '../../../src/names/node-list.ts'
+import { status } from '../../support/commands/doctor-facts.ts'
 
 const listed = (name: string | null, number: number, address: string | null = `192.0.2.${number}`) => {
   return { name, address, subnet: `10.244.${number}.0/24`, isThisHost: false, hasInvitation: false }
@@ -40,4 +41,13 @@ test.each([
 ])('the route to a host that %s', (_name, node, peers, leftOut, isMissing) => {
   const hosts = hostsWithoutRoute(namedNodes([node], []), { peers: subnets(...peers), leftOut: subnets(...leftOut) })
   expect([...hosts]).toEqual(isMissing ? ['10.244.2.0'] : [])
+})
+
+test.each([
+  ['a peer has left and come back', { generation: 6 }, true],
+  ['the daemon has restarted', { pid: 2 }, true],
+  ['only counters have changed', { counters: {} }, false],
+])('whether the list is read again if %s', (_name, change, isRead) => {
+  const before = status({ pid: 1, generation: 4 })
+  expect(nodesSignature({ ...before, ...change }) !== nodesSignature(before)).toBe(isRead)
 })

@@ -9,7 +9,7 @@ export interface Invitee {
 }
 
 /** The name of a host follows. The first host writes these records, and all hosts read them. */
-export const INVITATIONS_PREFIX = '/flannelette/hosts/'
+export const HOST_RECORDS_PREFIX = '/flannelette/hosts/'
 
 const USER_PREFIX = 'flannelette-host-'
 

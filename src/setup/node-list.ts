@@ -20,7 +20,7 @@ import { canonicalNodeWord } from '../model/lease/node-word.ts'
 import { isVacant, VACANT_ATTRIBUTES } from '../model/lease/vacant-lease.ts'
 import { StateDirectory } from '../model/state/state-directory.ts'
 import { NETWORK_PREFIX, withCalls } from './etcd/client.ts'
-import { type Invitation, readInvitations } from './logins/invitations.ts'
+import { type HostRecord, readHostRecords } from './logins/host-record.ts'
 import { readTrustState } from './logins/trust.ts'
 
 /** `invitation-unused`: the host has not joined yet. `shared-token`: it still uses the shared login of 0.11.0. */
@@ -31,7 +31,7 @@ export interface ListedNode {
   readonly lease: Lease
   /** The one that `invite` has given it, which only root can write; else the one that the node publishes. */
   readonly name: string | null
-  readonly invitation: Invitation | null
+  readonly record: HostRecord | null
   /** `null` in a store that `init` has not made. */
   readonly admitted: Admission | null
   /** Present for a node of a previous store that has yet to join this one. It has published no name. */
@@ -56,7 +56,7 @@ export function readNodes({ options, isMadeByInit }: NetworkHandle): Promise<Lis
   if (isMadeByInit) return listAdmittedNodes(options.etcd)
   return withStore(options, async (store) => {
     const named = await readNamedLeases(store)
-    return named.map(({ lease, name }) => ({ lease, name, invitation: null, admitted: null }))
+    return named.map(({ lease, name }) => ({ lease, name, record: null, admitted: null }))
   })
 }
 
@@ -81,29 +81,29 @@ export function listAdmittedNodes(etcd: EtcdOptions): Promise<ListedNode[]> {
 /** As `listAdmittedNodes`, over an open connection. */
 export async function listNodes(calls: EtcdCalls, hasSharedLogin: boolean): Promise<ListedNode[]> {
   const table = new LeaseTable(new LeaseKeys(NETWORK_PREFIX, systemClock()))
-  const invitations = (await readInvitations(calls).catch(nullIfRefused)) ?? []
+  const records = (await readHostRecords(calls).catch(nullIfRefused)) ?? []
   await table.list(calls)
   const { pairs } = await calls.range(keysUnder(keyUnder(NETWORK_PREFIX, 'names/')))
   const nameKeys = new Map(pairs.map((pair) => [pair.key, pair]))
-  const describe = (lease: Lease, invitation: Invitation | null): ListedNode => {
-    const record = nameKeys.get(holderKey(NETWORK_PREFIX, leaseKey(lease)))
-    const holder = (record && holderOfLease(lease, record)) ?? null
+  const describe = (lease: Lease, record: HostRecord | null): ListedNode => {
+    const nameKey = nameKeys.get(holderKey(NETWORK_PREFIX, leaseKey(lease)))
+    const holder = (nameKey && holderOfLease(lease, nameKey)) ?? null
     const published = holder?.awaited === undefined ? holder?.name : null
-    const usesSharedLogin = hasSharedLogin && !hasOwnLogin(lease, holder, invitation)
+    const usesSharedLogin = hasSharedLogin && !hasOwnLogin(lease, holder, record)
     return {
       lease,
-      name: (isNamed(invitation) ? null : published) ?? invitation?.name ?? null,
-      invitation,
-      admitted: admissionOf(lease, invitation, usesSharedLogin),
+      name: (isNamed(record) ? null : published) ?? record?.name ?? null,
+      record,
+      admitted: admissionOf(lease, record, usesSharedLogin),
       ...(holder?.awaited !== undefined && { awaited: holder }),
-      ...(record !== undefined && { published: record.value }),
+      ...(nameKey !== undefined && { published: nameKey.value }),
     }
   }
   const bySubnet = new Map(table.leases.map((lease) => [nameOf(lease), lease]))
-  const recorded = new Set(invitations.map(({ subnet }) => formatPrefix(subnet)))
-  const admitted = invitations.map((invitation) => {
-    const lease = bySubnet.get(formatPrefix(invitation.subnet))
-    return describe(lease ?? makeLease(invitation.subnets, VACANT_ATTRIBUTES, null, 0), invitation)
+  const recorded = new Set(records.map(({ subnet }) => formatPrefix(subnet)))
+  const admitted = records.map((record) => {
+    const lease = bySubnet.get(formatPrefix(record.subnet))
+    return describe(lease ?? makeLease(record.subnets, VACANT_ATTRIBUTES, null, 0), record)
   })
   const others = table.leases.filter((lease) => !recorded.has(nameOf(lease))).map((lease) => describe(lease, null))
   return [...admitted, ...others].sort((a, b) => inAddressOrder(a.lease, b.lease))
@@ -116,20 +116,20 @@ function nullIfRefused(error: unknown): null {
 }
 
 /** Returns whether `invite` has named the host. */
-export function isNamed(invitation: Invitation | null): invitation is Invitation {
-  return invitation !== null && !invitation.isUnnamed
+export function isNamed(record: HostRecord | null): record is HostRecord {
+  return record !== null && !record.isUnnamed
 }
 
 /** flanneld publishes no record, but writes its lease when it starts with the new login. */
-function hasOwnLogin(lease: Lease, holder: Holder | null, invitation: Invitation | null): boolean {
-  if (invitation === null) return false
-  return invitation.flanneld === undefined ? holder?.isInvited === true : lease.revision > invitation.revision
+function hasOwnLogin(lease: Lease, holder: Holder | null, record: HostRecord | null): boolean {
+  if (record === null) return false
+  return record.flanneld === undefined ? holder?.isInvited === true : lease.revision > record.revision
 }
 
-function admissionOf(lease: Lease, invitation: Invitation | null, usesSharedLogin: boolean): Admission {
-  if (isVacant(lease) && isNamed(invitation)) return 'invitation-unused'
+function admissionOf(lease: Lease, record: HostRecord | null, usesSharedLogin: boolean): Admission {
+  if (isVacant(lease) && isNamed(record)) return 'invitation-unused'
   if (usesSharedLogin && !isVacant(lease)) return 'shared-token'
-  return isNamed(invitation) ? 'invitation' : 'token'
+  return isNamed(record) ? 'invitation' : 'token'
 }
 
 async function readNamedLeases(store: LeaseStore): Promise<Pick<ListedNode, 'lease' | 'name'>[]> {
@@ -188,7 +188,7 @@ export function nodeInWords(node: ListedNode): string {
  */
 export function findNode(word: string, nodes: readonly ListedNode[]): ListedNode | null {
   const wanted = canonicalNodeWord(word)
-  const invited = nodes.find(({ invitation }) => isNamed(invitation) && invitation.name.toLowerCase() === wanted)
+  const invited = nodes.find(({ record }) => isNamed(record) && record.name.toLowerCase() === wanted)
   if (invited !== undefined) return invited
   const found = nodes.filter((node) => {
     const subnets = leaseKey(node.lease).map(formatPrefix)

@@ -52,10 +52,10 @@ export function inviteCommand(writers: Writers, directory = STORE_DIRECTORY): Cl
       if (flags.flanneld !== undefined)
         return writeFlanneldLogin({ ...request, address: flags.flanneld }, flags, writers)
       const { inviteHost } = await import('../../setup/hosts/invite.ts')
-      const { invitation, token, isNew } = await inviteHost(request, flags.ttl)
-      const [subnet, ipv6Subnet = null] = invitation.subnets.map(formatPrefix)
-      if (isNew) printedProgress(writers.err).changed(`invited ${invitation.name}, with the subnet ${subnet}`)
-      await printToken(token, { name: invitation.name, subnet, ipv6Subnet }, flags, directory, writers)
+      const { record, token, isNew } = await inviteHost(request, flags.ttl)
+      const [subnet, ipv6Subnet = null] = record.subnets.map(formatPrefix)
+      if (isNew) printedProgress(writers.err).changed(`invited ${record.name}, with the subnet ${subnet}`)
+      await printToken(token, { name: record.name, subnet, ipv6Subnet }, flags, directory, writers)
     })
 }
 

@@ -4,7 +4,7 @@ import { FlanneletteError } from '../../base/errors.ts'
 import { invitedUser } from '../../config/invited-user.ts'
 import { createAccount, hasAccount } from '../logins/accounts.ts'
 import { hostCertificate } from '../logins/authorities.ts'
-import { hostGrants, type Invitation, invitationPassword, newInvitation, serialOf } from '../logins/invitations.ts'
+import { type HostRecord, hostGrants, hostPassword, newHostRecord, serialOf } from '../logins/host-record.ts'
 import { type Applicant, type GrantedLogin, LoginRefusedError, publicKeyIn } from '../logins/login-request.ts'
 import { atOldestMember } from '../logins/passwords.ts'
 import { asRoot, rootOptions } from '../logins/root-login.ts'
@@ -13,7 +13,7 @@ import { type ListedNode, nodeInWords, withLeaseStore } from '../node-list.ts'
 import { copyLeases } from './awaited-leases.ts'
 import { type Credential, type Placement, planPlacement } from './placement.ts'
 import { endLogin, hasLeft, withdraw, writeRecord } from './records.ts'
-import { type Desk, type Register, readRegister, withAccounts } from './register.ts'
+import { type Register, type RootConnection, readRegister, withAccounts } from './register.ts'
 import { chooseHostSubnets, subnetsOf } from './subnets.ts'
 import { writeToken } from './tokens.ts'
 
@@ -24,78 +24,88 @@ const MAX_ATTEMPTS = 5
  * Call it with the lock of the register. A repetition with the same key changes nothing.
  * @throws LoginRefusedError; FlanneletteError `lease-conflict`, and those of the store
  */
-export async function admitHost(desk: Desk, applicant: Applicant, credential: Credential): Promise<GrantedLogin> {
+export async function admitHost(
+  connection: RootConnection,
+  applicant: Applicant,
+  credential: Credential,
+): Promise<GrantedLogin> {
   for (let attempt = 1; attempt <= MAX_ATTEMPTS; attempt++) {
-    const invitation = await tryToAdmit(desk, await withoutLeftHosts(desk), applicant, credential)
-    if (invitation !== null) return loginOf(desk, invitation, applicant.key)
+    const record = await tryToAdmit(connection, await withoutLeftHosts(connection), applicant, credential)
+    if (record !== null) return loginOf(connection, record, applicant.key)
   }
   const message = `other nodes changed the chosen lease ${MAX_ATTEMPTS} times in a row`
   throw new FlanneletteError('lease-conflict', message, { remedy: 'Repeat the command.' })
 }
 
-export function loginOf({ secrets }: Desk, invitation: Invitation, key: string): GrantedLogin {
+export function loginOf({ secrets }: RootConnection, record: HostRecord, key: string): GrantedLogin {
   return {
-    username: invitedUser(invitation),
-    password: invitationPassword(invitation, secrets.rootPassword),
-    certPem: hostCertificate(secrets, publicKeyIn(key), serialOf(invitation)),
+    username: invitedUser(record),
+    password: hostPassword(record, secrets.rootPassword),
+    certPem: hostCertificate(secrets, publicKeyIn(key), serialOf(record)),
   }
 }
 
 /** A host that leaves and joins at once may come before the keeper's round. */
-async function withoutLeftHosts(desk: Desk): Promise<Register> {
-  const register = await readRegister(desk)
+async function withoutLeftHosts(connection: RootConnection): Promise<Register> {
+  const register = await readRegister(connection)
   const left = register.nodes.filter(hasLeft)
-  for (const node of left) await withdraw(desk, register, node)
-  return left.length === 0 ? register : readRegister(desk)
+  for (const node of left) await withdraw(connection, register, node)
+  return left.length === 0 ? register : readRegister(connection)
 }
 
 /** Resolves with `null` if the lease has changed meanwhile. */
-async function tryToAdmit(desk: Desk, register: Register, applicant: Applicant, credential: Credential) {
+async function tryToAdmit(
+  connection: RootConnection,
+  register: Register,
+  applicant: Applicant,
+  credential: Credential,
+) {
   const placement = planPlacement(applicant, credential, register)
   const { place, abandoned, name, isUnnamed } = placement
-  const earlier = place?.invitation ?? null
+  const earlier = place?.record ?? null
   const isRevoked = earlier !== null && register.trust.revoked.includes(serialOf(earlier))
   const isSame = earlier?.key === applicant.key && earlier.name === name && !isRevoked
-  if (placement.displaces && credential.kind === 'token') await refuseRunningHolder(desk, place!)
+  if (placement.displaces && credential.kind === 'token') await refuseRunningHolder(connection, place!)
 
   const wanted = [...(place === null ? [] : subnetsOf(place)), ...applicant.subnets]
-  const subnets = isSame ? earlier.subnets : await chooseHostSubnets(desk, register, wanted, ownNodes(placement))
-  const invitation = newInvitation({
+  const subnets = isSame ? earlier.subnets : await chooseHostSubnets(connection, register, wanted, ownNodes(placement))
+  const record = newHostRecord({
     ...{ name, subnets, isUnnamed, key: applicant.key, nonce: isSame ? earlier.nonce : newPassword() },
     token: credential.kind === 'token' ? credential.id : undefined,
     flanneld: credential.kind === 'root' ? credential.flanneld : undefined,
   })
-  const isInPlace = place !== null && samePrefix(place.lease.tunnels[0].subnet, invitation.subnet)
+  const isInPlace = place !== null && samePrefix(place.lease.tunnels[0].subnet, record.subnet)
   // A subnet that no longer fits the network config is given up.
   const ended = place === null || isInPlace ? abandoned : [...abandoned, place]
   const token = credential.kind === 'token' ? register.tokens.find(({ id }) => id === credential.id) : undefined
-  if (token?.invitee && ended.length > 0) await writeToken(desk, { ...token, invitee: invitation })
-  for (const node of ended) await withdraw(desk, { tokens: register.tokens.filter((other) => other !== token) }, node)
+  if (token?.invitee && ended.length > 0) await writeToken(connection, { ...token, invitee: record })
+  for (const node of ended)
+    await withdraw(connection, { tokens: register.tokens.filter((other) => other !== token) }, node)
 
-  if (!isSame && earlier !== null && isInPlace) await endLogin(desk, earlier)
+  if (!isSame && earlier !== null && isInPlace) await endLogin(connection, earlier)
   const isRecorded = isSame && earlier.isUnnamed === isUnnamed
-  if (!isRecorded && !(await writeRecord(desk, register, invitation, isInPlace ? place : null))) return null
-  await provideAccount(desk, invitation, isSame)
+  if (!isRecorded && !(await writeRecord(connection, register, record, isInPlace ? place : null))) return null
+  await provideAccount(connection, record, isSame)
   // Only the first node that changes to a new store brings its peers along.
-  const others = register.nodes.filter((node) => !ownNodes(placement).includes(node) && node.invitation?.key !== null)
-  if (others.length <= 1) await copyLeases(desk, applicant.peers ?? [])
-  return invitation
+  const others = register.nodes.filter((node) => !ownNodes(placement).includes(node) && node.record?.key !== null)
+  if (others.length <= 1) await copyLeases(connection, applicant.peers ?? [])
+  return record
 }
 
 function ownNodes({ place, abandoned }: Placement): ListedNode[] {
   return place === null ? [...abandoned] : [place, ...abandoned]
 }
 
-async function provideAccount(desk: Desk, invitation: Invitation, mayExist: boolean): Promise<void> {
-  const user = invitedUser(invitation)
-  if (mayExist && (await withAccounts(desk, (etcd) => hasAccount(etcd, user)))) return
-  const password = invitationPassword(invitation, desk.secrets.rootPassword)
-  const root = await atOldestMember(rootOptions(desk.directory))
-  await asRoot(root, (etcd) => createAccount(etcd, user, password, hostGrants(invitation)))
+async function provideAccount(connection: RootConnection, record: HostRecord, mayExist: boolean): Promise<void> {
+  const user = invitedUser(record)
+  if (mayExist && (await withAccounts(connection, (etcd) => hasAccount(etcd, user)))) return
+  const password = hostPassword(record, connection.secrets.rootPassword)
+  const root = await atOldestMember(rootOptions(connection.directory))
+  await asRoot(root, (etcd) => createAccount(etcd, user, password, hostGrants(record)))
 }
 
 /** Takes ten seconds for a holder that is off. */
-async function refuseRunningHolder({ directory }: Desk, node: ListedNode): Promise<void> {
+async function refuseRunningHolder({ directory }: RootConnection, node: ListedNode): Promise<void> {
   const { signal } = new AbortController()
   const state = await withLeaseStore(rootOptions(directory), async (store) => store.askHolder?.(node.lease, signal))
   if (state === 'running') throw new LoginRefusedError('running', `${nodeInWords(node)} still runs`)

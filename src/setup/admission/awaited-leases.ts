@@ -7,16 +7,16 @@ import { formatLeaseValue } from '../../model/lease/flannel-json.ts'
 import { formatHolder } from '../../model/lease/holder.ts'
 import { identityInWords, leaseKey } from '../../model/lease/lease.ts'
 import { NETWORK_PREFIX } from '../etcd/client.ts'
-import { leaseKeyOf } from '../logins/invitations.ts'
+import { leaseKeyOf } from '../logins/host-record.ts'
 import type { RememberedPeer } from '../logins/login-request.ts'
 import type { ListedNode } from '../node-list.ts'
-import { commit, configOf, type Desk, readRegister } from './register.ts'
+import { commit, configOf, type RootConnection, readRegister } from './register.ts'
 import { isFree } from './subnets.ts'
 
 /** Leaves out a lease whose subnet is taken, or does not fit the network. */
-export async function copyLeases(desk: Desk, peers: readonly RememberedPeer[]): Promise<void> {
+export async function copyLeases(connection: RootConnection, peers: readonly RememberedPeer[]): Promise<void> {
   if (peers.length === 0) return
-  const register = await readRegister(desk)
+  const register = await readRegister(connection)
   const nodes: ListedNode[] = [...register.nodes]
   for (const { lease, name } of peers) {
     const subnets = leaseKey(lease)
@@ -31,13 +31,13 @@ export async function copyLeases(desk: Desk, peers: readonly RememberedPeer[]): 
       isAsked: false,
       awaited: 'invitation',
     })
-    await commit(desk, {
+    await commit(connection, {
       when: [{ ...keysUnder(leaseKeyOf([subnets[0]])), version: 0 }],
       puts: [
         { key: leaseKeyOf(subnets), value: formatLeaseValue(lease.attributes), leaseId: null },
         { key: holderKey(NETWORK_PREFIX, subnets), value: holder, leaseId: null },
       ],
     })
-    nodes.push({ lease, name, invitation: null, admitted: null })
+    nodes.push({ lease, name, record: null, admitted: null })
   }
 }

@@ -10,7 +10,7 @@ import { keyIdOf, readMemberCertificate } from '../logins/member-login.ts'
 import { rootOptions } from '../logins/root-login.ts'
 import { amendTrust, readTrustState, type TrustingMember, type TrustState } from '../logins/trust.ts'
 import { KEEPER_SERVICE } from '../services/service.ts'
-import { type Desk, openDesk } from './register.ts'
+import { type RootConnection, withRootConnection } from './register.ts'
 
 const POLL_MS = 250
 
@@ -18,12 +18,16 @@ const POLL_MS = 250
  * Runs `revoke`, and then has the members restart, one at a time, if a certificate was revoked since their last restart. etcd checks
  * the rights of a watch only when it is opened, and has no call that ends the connection of another client.
  */
-export async function revokeEverywhere<T>(desk: Desk, report: Report, revoke: () => Promise<T>): Promise<T> {
-  const before = await readTrustState(desk.calls)
-  const running = await runningMembers(desk, before.members)
+export async function revokeEverywhere<T>(
+  connection: RootConnection,
+  report: Report,
+  revoke: () => Promise<T>,
+): Promise<T> {
+  const before = await readTrustState(connection.calls)
+  const running = await runningMembers(connection, before.members)
   const result = await revoke()
   const trust = await retrying(RESTART_MS, undefined, () =>
-    openDesk(desk.directory, ({ calls }) =>
+    withRootConnection(connection.directory, ({ calls }) =>
       amendTrust(calls, ({ revoked, revokedAtRestart, restarts }) =>
         revoked.length === revokedAtRestart ? {} : { restarts: restarts + 1, revokedAtRestart: revoked.length },
       ),
@@ -34,7 +38,7 @@ export async function revokeEverywhere<T>(desk: Desk, report: Report, revoke: ()
   if (!isRestartDue) return result
   const keepers = running.filter(({ applied }) => applied > 0 || trust.sharedCertificate === null)
   const late = await awaitMembers(
-    desk.directory,
+    connection.directory,
     keepers.map(({ keyId }) => keyId),
   )
   const outdated = running.filter((member) => !keepers.includes(member))
@@ -60,7 +64,10 @@ export async function awaitOwnMember(directory: string): Promise<void> {
 }
 
 /** A member that is off has no connections, and applies the trust after its start. */
-async function runningMembers({ directory }: Desk, members: readonly TrustingMember[]): Promise<TrustingMember[]> {
+async function runningMembers(
+  { directory }: RootConnection,
+  members: readonly TrustingMember[],
+): Promise<TrustingMember[]> {
   const own = keyIdOf(readMemberCertificate(directory))
   const tls = readTlsMaterial(rootOptions(directory))
   const runs = await Promise.all(
@@ -82,7 +89,7 @@ async function awaitMembers(directory: string, keyIds: readonly (string | null)[
 
 /** Each call has its own connection, because root gets another certificate when the shared one is retired. */
 function readState(directory: string): Promise<TrustState> {
-  return retrying(RESTART_MS, undefined, () => openDesk(directory, ({ calls }) => readTrustState(calls)))
+  return retrying(RESTART_MS, undefined, () => withRootConnection(directory, ({ calls }) => readTrustState(calls)))
 }
 
 function addressesOf(members: readonly TrustingMember[]): string {

@@ -33,7 +33,7 @@ export function planPlacement(
   register: Pick<Register, 'nodes' | 'config'>,
 ): Placement {
   const { nodes } = register
-  const own = nodes.find(({ invitation }) => invitation?.key === applicant.key) ?? null
+  const own = nodes.find(({ record }) => record?.key === applicant.key) ?? null
   const invitee = credential.kind === 'token' ? credential.invitee : null
   const invited = invitee && nodeWithSubnet(invitee.subnet, nodes)
   const place = choosePlace(applicant, credential, register, own, invited)
@@ -46,7 +46,7 @@ export function planPlacement(
   }
   const abandoned = [...new Set([own, invited])].filter((node): node is ListedNode => node !== null && node !== place)
   const others = nodes.filter((node) => node !== place && !abandoned.includes(node))
-  const earlier = place?.invitation ?? own?.invitation ?? null
+  const earlier = place?.record ?? own?.record ?? null
   const kept = applicant.isNamed && earlier === null ? applicant.name : undefined
   const given = invitee?.name ?? (credential.kind === 'root' ? credential.name : undefined) ?? kept
   const wantedName = given ?? (place === own || isNamed(earlier) ? earlier?.name : undefined) ?? applicant.name
@@ -68,7 +68,7 @@ function choosePlace(
   if (!replaces) return own ?? invited
   if (credential.kind === 'root') return holder
   // An invitation is for one host, and an invited host is replaced only with its invitation.
-  const mayTake = invited === null ? !isNamed(holder.invitation) : holder.invitation === null
+  const mayTake = invited === null ? !isNamed(holder.record) : holder.record === null
   if (mayTake) return holder
   throw new LoginRefusedError('invited', `this token may not take over the subnet of ${nodeInWords(holder)}`)
 }
@@ -82,7 +82,7 @@ function sharedLoginHolder(holder: ListedNode | null, own: ListedNode | null): L
 
 /** Hosts from one image often have one name. */
 function unusedName(wanted: string, nodes: readonly ListedNode[]): string {
-  const taken = new Set(nodes.map(({ invitation }) => invitation?.name.toLowerCase()))
+  const taken = new Set(nodes.map(({ record }) => record?.name.toLowerCase()))
   let name = wanted
   for (let number = 2; taken.has(name.toLowerCase()); number++) name = `${wanted.slice(0, MAX_STEM)}-${number}`
   return name

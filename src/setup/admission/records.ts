@@ -1,6 +1,6 @@
 // Writes and ends the record of a host, together with its lease.
 import { parseIpAddress } from '../../../dataplane/index.ts'
-import { INVITATIONS_PREFIX, invitedUser } from '../../config/invited-user.ts'
+import { HOST_RECORDS_PREFIX, invitedUser } from '../../config/invited-user.ts'
 import { type Change, keysUnder } from '../../daemon/store/etcd/calls.ts'
 import { holderKey } from '../../daemon/store/etcd/name-keys.ts'
 import { formatLeaseValue } from '../../model/lease/flannel-json.ts'
@@ -9,18 +9,18 @@ import { identityInWords, type LeaseAttributes, leaseKey } from '../../model/lea
 import { isVacant, VACANT_ATTRIBUTES } from '../../model/lease/vacant-lease.ts'
 import { NETWORK_PREFIX } from '../etcd/client.ts'
 import { deleteAccount } from '../logins/accounts.ts'
-import { hostKeys, type Invitation, leaseKeyOf, recordPut, serialOf } from '../logins/invitations.ts'
+import { type HostRecord, hostKeys, leaseKeyOf, recordPut, serialOf } from '../logins/host-record.ts'
 import { requestKeys } from '../logins/login-request.ts'
 import { revoke } from '../logins/trust.ts'
 import type { ListedNode } from '../node-list.ts'
-import { commit, type Desk, type Register, withAccounts } from './register.ts'
+import { commit, type Register, type RootConnection, withAccounts } from './register.ts'
 import { endToken, isForSubnet } from './tokens.ts'
 
 /** Returns the transaction that writes the lease of a record, unless a key of that subnet exists. */
-export function reservation(invitation: Invitation, { config }: Pick<Register, 'config'>): Partial<Change> {
-  const { subnet } = invitation
-  const subnets = config?.ipv6 === null ? ([subnet] as const) : invitation.subnets
-  const attributes = attributesOf(invitation)
+export function reservation(record: HostRecord, { config }: Pick<Register, 'config'>): Partial<Change> {
+  const { subnet } = record
+  const subnets = config?.ipv6 === null ? ([subnet] as const) : record.subnets
+  const attributes = attributesOf(record)
   return {
     when: [{ ...keysUnder(leaseKeyOf([subnet])), version: 0 }],
     puts: [{ key: leaseKeyOf(subnets), value: formatLeaseValue(attributes), leaseId: null }],
@@ -28,7 +28,7 @@ export function reservation(invitation: Invitation, { config }: Pick<Register, '
   }
 }
 
-function attributesOf({ flanneld }: Invitation): LeaseAttributes {
+function attributesOf({ flanneld }: HostRecord): LeaseAttributes {
   return { ...VACANT_ATTRIBUTES, publicIp: Number(parseIpAddress(flanneld ?? '') ?? 0) }
 }
 
@@ -37,25 +37,30 @@ function attributesOf({ flanneld }: Invitation): LeaseAttributes {
  * Resolves with false if the lease has changed since it was listed.
  * @param place the node that has the subnet; `null` if it is free
  */
-export function writeRecord(desk: Desk, register: Register, invitation: Invitation, place: ListedNode | null) {
-  const renamed = place?.invitation && place.invitation.name !== invitation.name ? [place.invitation.name] : []
-  const change = leaseChange(register, invitation, place)
-  return commit(desk, {
+export function writeRecord(
+  connection: RootConnection,
+  register: Register,
+  record: HostRecord,
+  place: ListedNode | null,
+) {
+  const renamed = place?.record && place.record.name !== record.name ? [place.record.name] : []
+  const change = leaseChange(register, record, place)
+  return commit(connection, {
     when: change.when ?? [],
-    puts: [recordPut(invitation), ...(change.puts ?? [])],
-    deletes: [...renamed.map((name) => INVITATIONS_PREFIX + name), ...(change.deletes ?? [])],
+    puts: [recordPut(record), ...(change.puts ?? [])],
+    deletes: [...renamed.map((name) => HOST_RECORDS_PREFIX + name), ...(change.deletes ?? [])],
   })
 }
 
-function leaseChange(register: Register, invitation: Invitation, place: ListedNode | null): Partial<Change> {
-  if (place === null || place.lease.revision === 0) return reservation(invitation, register)
+function leaseChange(register: Register, record: HostRecord, place: ListedNode | null): Partial<Change> {
+  if (place === null || place.lease.revision === 0) return reservation(record, register)
   const { lease, published } = place
   const key = leaseKeyOf(leaseKey(lease))
   const nameKey = holderKey(NETWORK_PREFIX, leaseKey(lease))
   const when = [{ from: key, to: null, modRevision: lease.revision }]
-  const isForFlanneld = invitation.flanneld !== undefined
-  if (isForFlanneld && identityInWords(lease.attributes) !== invitation.flanneld) {
-    const attributes = attributesOf(invitation)
+  const isForFlanneld = record.flanneld !== undefined
+  if (isForFlanneld && identityInWords(lease.attributes) !== record.flanneld) {
+    const attributes = attributesOf(record)
     return { when, puts: [{ key, value: formatLeaseValue(attributes), leaseId: null }], deletes: [nameKey] }
   }
   if (isVacant(lease)) return { when, deletes: [nameKey] }
@@ -66,28 +71,32 @@ function leaseChange(register: Register, invitation: Invitation, place: ListedNo
 }
 
 /** Revokes the certificate of a host, and deletes its user. */
-export async function endLogin(desk: Desk, invitation: Invitation): Promise<void> {
-  if (invitation.key === null) return
-  const user = invitedUser(invitation)
-  await revoke(desk.calls, serialOf(invitation))
-  await withAccounts(desk, async (etcd) => {
+export async function endLogin(connection: RootConnection, record: HostRecord): Promise<void> {
+  if (record.key === null) return
+  const user = invitedUser(record)
+  await revoke(connection.calls, serialOf(record))
+  await withAccounts(connection, async (etcd) => {
     await deleteAccount(etcd, user)
     await etcd.delete().prefix(requestKeys(user).from)
   })
 }
 
 /** The login goes first, so that the host cannot write its lease again. The record goes last, so that a repetition finds it. */
-export async function withdraw(desk: Desk, { tokens }: Pick<Register, 'tokens'>, { invitation, lease }: ListedNode) {
-  if (invitation === null) return
-  await endLogin(desk, invitation)
-  for (const token of tokens.filter((issued) => isForSubnet(issued, invitation))) await endToken(desk, token)
+export async function withdraw(
+  connection: RootConnection,
+  { tokens }: Pick<Register, 'tokens'>,
+  { record, lease }: ListedNode,
+) {
+  if (record === null) return
+  await endLogin(connection, record)
+  for (const token of tokens.filter((issued) => isForSubnet(issued, record))) await endToken(connection, token)
   // The mark tells this host from one whose lease has expired.
   const departure = { key: holderKey(NETWORK_PREFIX, leaseKey(lease)), value: DEPARTED_HOLDER, leaseId: null }
-  const keys = new Set([...hostKeys(invitation), leaseKeyOf(leaseKey(lease))])
+  const keys = new Set([...hostKeys(record), leaseKeyOf(leaseKey(lease))])
   keys.delete(departure.key)
-  await commit(desk, { puts: [departure], deletes: [...keys, INVITATIONS_PREFIX + invitation.name] })
+  await commit(connection, { puts: [departure], deletes: [...keys, HOST_RECORDS_PREFIX + record.name] })
 }
 
-export function hasLeft({ invitation, lease, published }: ListedNode): boolean {
-  return invitation !== null && isVacant(lease) && lease.revision !== 0 && published === DEPARTED_HOLDER
+export function hasLeft({ record, lease, published }: ListedNode): boolean {
+  return record !== null && isVacant(lease) && lease.revision !== 0 && published === DEPARTED_HOLDER
 }

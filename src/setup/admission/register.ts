@@ -12,7 +12,7 @@ import { NETWORK_PREFIX } from '../etcd/client.ts'
 import { readStoreRecord, type StoreRecord } from '../etcd/layout.ts'
 import { publishMembers } from '../etcd/member-keys.ts'
 import { grantMissingRights, hasUser, NETWORK_READS, READER_ROLE } from '../logins/accounts.ts'
-import { hostGrants, readInvitations } from '../logins/invitations.ts'
+import { hostGrants, readHostRecords } from '../logins/host-record.ts'
 import { REQUESTS_PREFIX, requestKeys } from '../logins/login-request.ts'
 import { asRoot, asRootCalls, rootOptions, withAccountsLock } from '../logins/root-login.ts'
 import { SHARED_USERS } from '../logins/shared-accounts.ts'
@@ -21,7 +21,7 @@ import { changeTrust, newTrust, readAppliedTrust, readTrustState, type TrustStat
 import { type ListedNode, listNodes } from '../node-list.ts'
 
 /** Root's connection to the member of the first host. */
-export interface Desk {
+export interface RootConnection {
   /** The directory of the store. */
   readonly directory: string
   readonly secrets: StoreRecord
@@ -42,28 +42,28 @@ export interface Register extends TrustState {
   readonly config: NetworkConfig | null
 }
 
-export function openDesk<T>(directory: string, work: (desk: Desk) => Promise<T>): Promise<T> {
+export function withRootConnection<T>(directory: string, work: (connection: RootConnection) => Promise<T>): Promise<T> {
   return asRootCalls(rootOptions(directory), (calls) => work({ directory, secrets: readStoreRecord(directory), calls }))
 }
 
 /** Runs `work` as the only process that changes the register, with its present content. */
-export function withRegister<T>(desk: Desk, work: (register: Register) => Promise<T>): Promise<T> {
-  return withAccountsLock(desk.directory, async () => work(await readRegister(desk)))
+export function withRegister<T>(connection: RootConnection, work: (register: Register) => Promise<T>): Promise<T> {
+  return withAccountsLock(connection.directory, async () => work(await readRegister(connection)))
 }
 
-/** For the calls on users and roles, which the connection of the desk lacks. */
-export function withAccounts<T>({ directory }: Desk, perform: (etcd: Etcd3) => Promise<T>): Promise<T> {
+/** For the calls on users and roles, which `EtcdCalls` lacks. */
+export function withAccounts<T>({ directory }: RootConnection, perform: (etcd: Etcd3) => Promise<T>): Promise<T> {
   return asRoot(rootOptions(directory), perform)
 }
 
 /** Resolves with false if a condition does not hold. */
-export async function commit({ calls }: Desk, change: Partial<Change>): Promise<boolean> {
+export async function commit({ calls }: RootConnection, change: Partial<Change>): Promise<boolean> {
   return (await calls.commit({ when: [], readOtherwise: { from: TOKENS_PREFIX, to: null }, ...change })).done
 }
 
 /** @throws FlanneletteError of the store */
-export async function readRegister(desk: Desk): Promise<Register> {
-  const { calls, directory } = desk
+export async function readRegister(connection: RootConnection): Promise<Register> {
+  const { calls, directory } = connection
   let state = await readTrustState(calls)
   if (state.trust === null) {
     await upgradeStore(directory)
@@ -95,23 +95,22 @@ export function configOf({ config }: Pick<Register, 'config'>): NetworkConfig {
 
 /** Brings the roles of a stored store up to date, and gives it a trust. A repetition writes nothing. */
 export function upgradeStore(directory: string): Promise<void> {
-  return openDesk(directory, (desk) =>
-    withAccounts(desk, async (etcd) => {
+  return withRootConnection(directory, (connection) =>
+    withAccounts(connection, async (etcd) => {
       await grantMissingRights(etcd, READER_ROLE, NETWORK_READS)
       for (const user of Object.values(SHARED_USERS)) {
         if (await hasUser(etcd, user))
           await grantMissingRights(etcd, user, [...NETWORK_READS, ['Readwrite', requestKeys(user)]])
       }
       // A record that cannot be read is reported where the nodes are listed.
-      for (const invitation of await readInvitations(desk.calls).catch(() => [])) {
-        if (invitation.key === undefined)
-          await grantMissingRights(etcd, invitedUser(invitation), hostGrants(invitation))
+      for (const record of await readHostRecords(connection.calls).catch(() => [])) {
+        if (record.key === undefined) await grantMissingRights(etcd, invitedUser(record), hostGrants(record))
       }
       await publishMembers(etcd)
       const hasSharedToken = await hasUser(etcd, SHARED_USERS.join)
       await changeTrust(
-        desk.calls,
-        (trust) => trust ?? readAppliedTrust(directory) ?? newTrust(desk.secrets, !hasSharedToken),
+        connection.calls,
+        (trust) => trust ?? readAppliedTrust(directory) ?? newTrust(connection.secrets, !hasSharedToken),
       )
     }),
   )

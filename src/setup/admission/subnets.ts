@@ -8,10 +8,10 @@ import { LAST_HOLDERS_PREFIX } from '../../model/lease/holder.ts'
 import { type LeaseKey, leaseKey } from '../../model/lease/lease.ts'
 import { LoginRefusedError } from '../logins/login-request.ts'
 import type { ListedNode } from '../node-list.ts'
-import { configOf, type Desk, type Register } from './register.ts'
+import { configOf, type Register, type RootConnection } from './register.ts'
 
-export function subnetsOf({ lease, invitation }: ListedNode): Prefix[] {
-  return [...leaseKey(lease), ...(invitation?.subnets ?? [])]
+export function subnetsOf({ lease, record }: ListedNode): Prefix[] {
+  return [...leaseKey(lease), ...(record?.subnets ?? [])]
 }
 
 /** Returns whether the network could assign the subnet, and no node but `own` has any part of it. */
@@ -27,7 +27,7 @@ export function isFree(subnet: Prefix, register: Pick<Register, 'nodes' | 'confi
  * @throws LoginRefusedError if a range is full
  */
 export async function chooseHostSubnets(
-  { calls }: Desk,
+  { calls }: RootConnection,
   register: Register,
   wanted: readonly Prefix[],
   own: readonly ListedNode[],

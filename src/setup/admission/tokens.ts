@@ -10,13 +10,13 @@ import { asRoot, readCa, rootOptions } from '../logins/root-login.ts'
 import { formatToken, newPassword, pinOf, tokenLogin, tokenUser } from '../logins/token.ts'
 import { formatTokenRecord, TOKENS_PREFIX, type TokenRecord } from '../logins/token-record.ts'
 import { revoke } from '../logins/trust.ts'
-import { commit, type Desk, type IssuedToken, type Register, withAccounts } from './register.ts'
+import { commit, type IssuedToken, type Register, type RootConnection, withAccounts } from './register.ts'
 
 export interface PrintedToken extends IssuedToken {
   readonly text: string
 }
 
-export function seedOf({ secrets }: Pick<Desk, 'secrets'>, { nonce }: Pick<TokenRecord, 'nonce'>): string {
+export function seedOf({ secrets }: Pick<RootConnection, 'secrets'>, { nonce }: Pick<TokenRecord, 'nonce'>): string {
   return derivedSecret(secrets, `token ${nonce}`)
 }
 
@@ -25,18 +25,18 @@ export function isForSubnet({ invitee }: TokenRecord, { subnet }: Pick<Invitee, 
 }
 
 /** A token whose certificate is revoked has ended too, although a killed command may have left its record. */
-export function hasEnded(desk: Desk, token: TokenRecord, { trust }: Register): boolean {
+export function hasEnded(connection: RootConnection, token: TokenRecord, { trust }: Register): boolean {
   const isExpired = token.expiresAtMs !== null && token.expiresAtMs <= Date.now()
-  return isExpired || trust.revoked.includes(serialOfToken(desk, token))
+  return isExpired || trust.revoked.includes(serialOfToken(connection, token))
 }
 
-function serialOfToken(desk: Desk, token: TokenRecord): string {
-  return tokenFields(seedOf(desk, token), token.expiresAtMs).serial
+function serialOfToken(connection: RootConnection, token: TokenRecord): string {
+  return tokenFields(seedOf(connection, token), token.expiresAtMs).serial
 }
 
 /** Resolves with a token of that lifetime and for that host. One that has more than half of its lifetime left is printed again. */
 export async function provideToken(
-  desk: Desk,
+  connection: RootConnection,
   register: Register,
   { lifetimeMs, invitee }: Pick<TokenRecord, 'lifetimeMs' | 'invitee'>,
 ): Promise<PrintedToken> {
@@ -44,39 +44,46 @@ export async function provideToken(
     token.lifetimeMs === lifetimeMs &&
     (invitee === null ? token.invitee === null : isForSubnet(token, invitee) && token.invitee?.name === invitee.name) &&
     (token.expiresAtMs ?? Infinity) - Date.now() > lifetimeMs / 2 &&
-    !hasEnded(desk, token, register)
+    !hasEnded(connection, token, register)
   const expiresAtMs = lifetimeMs === 0 ? null : Math.ceil((Date.now() + lifetimeMs) / 1000) * 1000
   const record = register.tokens.find(fits) ?? { nonce: newPassword(), lifetimeMs, expiresAtMs, invitee }
-  const seed = seedOf(desk, record)
+  const seed = seedOf(connection, record)
   const { id, username, password } = tokenLogin(seed)
   // The record comes first, so that the keeper ends whatever a killed command has left.
-  if (!('id' in record)) await writeToken(desk, { ...record, id })
-  if (!(await withAccounts(desk, (etcd) => hasAccount(etcd, username)))) {
+  if (!('id' in record)) await writeToken(connection, { ...record, id })
+  if (!(await withAccounts(connection, (etcd) => hasAccount(etcd, username)))) {
     const own = { from: TOKENS_PREFIX + id, to: null }
-    await asRoot(await atOldestMember(rootOptions(desk.directory)), (etcd) =>
+    await asRoot(await atOldestMember(rootOptions(connection.directory)), (etcd) =>
       createAccount(etcd, username, password, [
         ['Readwrite', requestKeys(username)],
         ['Read', own],
       ]),
     )
   }
-  const authority = tokenAuthority(desk.secrets, register.trust.tokenEpoch)
+  const authority = tokenAuthority(connection.secrets, register.trust.tokenEpoch)
   const signature = signatureOf(tokenFields(seed, record.expiresAtMs), authority).toString('hex')
-  const text = formatToken({ pin: pinOf(readCa(desk.directory)), seed, expiresAtMs: record.expiresAtMs, signature })
+  const text = formatToken({
+    pin: pinOf(readCa(connection.directory)),
+    seed,
+    expiresAtMs: record.expiresAtMs,
+    signature,
+  })
   return { ...record, id, text }
 }
 
-export async function writeToken(desk: Desk, token: IssuedToken): Promise<void> {
-  await commit(desk, { puts: [{ key: TOKENS_PREFIX + token.id, value: formatTokenRecord(token), leaseId: null }] })
+export async function writeToken(connection: RootConnection, token: IssuedToken): Promise<void> {
+  await commit(connection, {
+    puts: [{ key: TOKENS_PREFIX + token.id, value: formatTokenRecord(token), leaseId: null }],
+  })
 }
 
 /** The record goes last, so that a repetition finds it. */
-export async function endToken(desk: Desk, token: IssuedToken): Promise<void> {
+export async function endToken(connection: RootConnection, token: IssuedToken): Promise<void> {
   const user = tokenUser(token.id)
-  await revoke(desk.calls, serialOfToken(desk, token))
-  await withAccounts(desk, async (etcd) => {
+  await revoke(connection.calls, serialOfToken(connection, token))
+  await withAccounts(connection, async (etcd) => {
     await deleteAccount(etcd, user)
     await etcd.delete().prefix(requestKeys(user).from)
   })
-  await commit(desk, { deletes: [TOKENS_PREFIX + token.id] })
+  await commit(connection, { deletes: [TOKENS_PREFIX + token.id] })
 }

@@ -1,7 +1,7 @@
 // Has the first host free the subnet and the login of this host. The host marks its name key, which is all that it may write.
 import { setTimeout as pause } from 'node:timers/promises'
 import { parseJsonObject } from '../../base/json-object.ts'
-import { INVITATIONS_PREFIX, parseInvitedUser } from '../../config/invited-user.ts'
+import { HOST_RECORDS_PREFIX, parseInvitedUser } from '../../config/invited-user.ts'
 import type { RunOptions } from '../../config/options.ts'
 import { withStore } from '../../daemon/with-store.ts'
 import { leaseKey } from '../../model/lease/lease.ts'
@@ -40,6 +40,6 @@ export async function giveUpLogin(options: RunOptions, isLeaving: boolean, repor
 }
 
 async function isUnnamed(name: string, { etcd }: RunOptions): Promise<boolean> {
-  const { pairs } = await withCalls(etcd, (calls) => calls.range({ from: INVITATIONS_PREFIX + name, to: null }))
+  const { pairs } = await withCalls(etcd, (calls) => calls.range({ from: HOST_RECORDS_PREFIX + name, to: null }))
   return parseJsonObject(pairs[0]?.value ?? '')?.isUnnamed === true
 }

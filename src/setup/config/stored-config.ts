@@ -17,7 +17,7 @@ import { identityInWords, type Lease, leaseKey } from '../../model/lease/lease.t
 import { isVacant } from '../../model/lease/vacant-lease.ts'
 import { SET_KEYS, SHOW_CONFIG, THEN_REPEAT } from '../changes/common-steps.ts'
 import { setupError } from '../changes/record.ts'
-import { readInvitations } from '../logins/invitations.ts'
+import { readHostRecords } from '../logins/host-record.ts'
 
 /** See docs/formats.md. */
 const UNDO_VERSION = 1
@@ -79,11 +79,11 @@ export class StoredConfig {
 
   /** Resolves with the IPv4 subnets of the hosts whose logins let them gain and lose IPv6. Only the store of `init` has any. */
   async readMovableSubnets(): Promise<ReadonlySet<string>> {
-    const invitations = await readInvitations(this.#calls).catch((error: unknown) => {
+    const records = await readHostRecords(this.#calls).catch((error: unknown) => {
       if (isRefusal(error)) return [] // a role in an operator's etcd
       throw error
     })
-    return new Set(invitations.flatMap(({ key, subnet }) => (key === undefined ? [] : formatPrefix(subnet))))
+    return new Set(records.flatMap(({ key, subnet }) => (key === undefined ? [] : formatPrefix(subnet))))
   }
 
   /** Resolves with the nodes that hold these leases, and what they have published. */

@@ -4,7 +4,14 @@ import { placeholder, sh, step, steps } from '../../base/remedy.ts'
 import { namedFew, pluralize } from '../../base/text.ts'
 import type { Lease } from '../../model/lease/lease.ts'
 import { revokeEverywhere } from '../admission/enforcement.ts'
-import { type Desk, openDesk, type Register, readRegister, withAccounts, withRegister } from '../admission/register.ts'
+import {
+  type Register,
+  type RootConnection,
+  readRegister,
+  withAccounts,
+  withRegister,
+  withRootConnection,
+} from '../admission/register.ts'
 import { needsSharedLogin, retireSharedLogin } from '../admission/shared-login.ts'
 import { endToken } from '../admission/tokens.ts'
 import { setupError } from '../changes/record.ts'
@@ -15,14 +22,14 @@ import { amendTrust, outdatedMembers } from '../logins/trust.ts'
 import { isOwnNode, type ListedNode, nodeInWords } from '../node-list.ts'
 
 export function endJoinTokens(directory: string, report: Report): Promise<void> {
-  return openDesk(directory, (desk) =>
-    revokeEverywhere(desk, report, () => withRegister(desk, (register) => endAll(desk, register))),
+  return withRootConnection(directory, (connection) =>
+    revokeEverywhere(connection, report, () => withRegister(connection, (register) => endAll(connection, register))),
   )
 }
 
-async function endAll(desk: Desk, { tokens }: Register): Promise<void> {
-  for (const token of tokens.filter(({ invitee }) => invitee === null)) await endToken(desk, token)
-  await withAccounts(desk, (etcd) => deleteAccount(etcd, SHARED_USERS.join))
+async function endAll(connection: RootConnection, { tokens }: Register): Promise<void> {
+  for (const token of tokens.filter(({ invitee }) => invitee === null)) await endToken(connection, token)
+  await withAccounts(connection, (etcd) => deleteAccount(etcd, SHARED_USERS.join))
 }
 
 interface DisableRequest {
@@ -40,8 +47,8 @@ export type DisableResult = 'disabled' | 'declined' | 'nothing-to-do'
 /** @throws FlanneletteError `setup-failed` while other nodes need the shared login, and those of the store */
 export function disableJoinTokens(request: DisableRequest): Promise<DisableResult> {
   const { directory, report, isForced } = request
-  return openDesk(directory, async (desk) => {
-    const register = await readRegister(desk)
+  return withRootConnection(directory, async (connection) => {
+    const register = await readRegister(connection)
     const { trust, nodes, requests } = register
     const dependent = trust.sharedCertificate === null ? [] : nodes.filter((node) => needsSharedLogin(node, requests))
     const cutOff = isForced ? dependent : []
@@ -50,12 +57,12 @@ export function disableJoinTokens(request: DisableRequest): Promise<DisableResul
     const loss = cutOff.length === 0 ? '' : `, and cut ${nodesInWords(cutOff)} off the store`
     if (!(await request.agrees(`This will permanently end all tokens that are not invitations${loss}. Go on?`)))
       return 'declined'
-    await revokeEverywhere(desk, report, () =>
-      withRegister(desk, async (present) => {
-        await endAll(desk, present)
-        await amendTrust(desk.calls, () => ({ isInviteOnly: true }))
+    await revokeEverywhere(connection, report, () =>
+      withRegister(connection, async (present) => {
+        await endAll(connection, present)
+        await amendTrust(connection.calls, () => ({ isInviteOnly: true }))
         report.changed('ended the tokens')
-        if (cutOff.length > 0) await retireSharedLogin(desk, present)
+        if (cutOff.length > 0) await retireSharedLogin(connection, present)
       }),
     )
     if (dependent.length > 0) report.warn(remainderWarning(dependent, isForced))

@@ -5,7 +5,7 @@ import { usageError } from '../../base/errors.ts'
 import { fileProblem } from '../../base/own-file.ts'
 import { leaseKey } from '../../model/lease/lease.ts'
 import { admitHost } from '../admission/admit.ts'
-import { openDesk, withRegister } from '../admission/register.ts'
+import { withRegister, withRootConnection } from '../admission/register.ts'
 import { httpsUrl } from '../etcd/layout.ts'
 import { newKey } from '../logins/certificates.ts'
 import { publicKeyText } from '../logins/login-request.ts'
@@ -42,8 +42,8 @@ export async function inviteFlanneld(request: FlanneldRequest): Promise<string> 
 function writeLogin(request: FlanneldRequest): Promise<string> {
   const { directory, name, address, target } = request
   const keyPem = newKey()
-  return openDesk(directory, (desk) =>
-    withRegister(desk, async (register) => {
+  return withRootConnection(directory, (connection) =>
+    withRegister(connection, async (register) => {
       const node = chooseInvitedNode(request, register) ?? register.nodes.find((one) => nodeAddress(one) === address)
       if (node?.published !== undefined && node.awaited === undefined && nodeAddress(node) !== null) {
         throw usageError(
@@ -53,12 +53,12 @@ function writeLogin(request: FlanneldRequest): Promise<string> {
       }
       const subnets = node === undefined ? request.subnets : leaseKey(node.lease)
       const applicant = { name, subnets, replaces: true, key: publicKeyText(keyPem) }
-      const { username, password, certPem } = await admitHost(desk, applicant, {
+      const { username, password, certPem } = await admitHost(connection, applicant, {
         kind: 'root',
         name,
         flanneld: address,
       })
-      const first = httpsUrl(desk.secrets.address, desk.secrets.port)
+      const first = httpsUrl(connection.secrets.address, connection.secrets.port)
       const voters = register.members.filter(({ isLearner }) => !isLearner).map(({ url }) => url)
       const variables = {
         ETCD_ENDPOINTS: [...new Set([first, ...voters])].join(),

@@ -7,11 +7,11 @@ import { formatLimit } from '../../base/input-limits.ts'
 import { placeholder, sh, step, steps } from '../../base/remedy.ts'
 import { sanitize } from '../../base/text.ts'
 import { writeRecord } from '../admission/records.ts'
-import { type Desk, openDesk, type Register, withRegister } from '../admission/register.ts'
+import { type Register, type RootConnection, withRegister, withRootConnection } from '../admission/register.ts'
 import { chooseHostSubnets, isFree, subnetsOf } from '../admission/subnets.ts'
 import { type PrintedToken, provideToken } from '../admission/tokens.ts'
 import { LIST_NODES } from '../changes/common-steps.ts'
-import { type Invitation, newInvitation } from '../logins/invitations.ts'
+import { type HostRecord, newHostRecord } from '../logins/host-record.ts'
 import { newPassword } from '../logins/token.ts'
 import { findNode, isNamed, type ListedNode, nodeInWords, nodeWithSubnet } from '../node-list.ts'
 
@@ -24,7 +24,7 @@ export interface InviteRequest {
 }
 
 export interface InvitedHost {
-  readonly invitation: Invitation
+  readonly record: HostRecord
   readonly token: PrintedToken
   /** False if the invitation existed. */
   readonly isNew: boolean
@@ -32,26 +32,31 @@ export interface InvitedHost {
 
 /** @throws FlanneletteError `usage`, `out-of-subnets`, `lease-conflict`, and those of the store */
 export function inviteHost(request: InviteRequest, lifetimeMs: number): Promise<InvitedHost> {
-  return openDesk(request.directory, (desk) =>
-    withRegister(desk, async (register) => {
+  return withRootConnection(request.directory, (connection) =>
+    withRegister(connection, async (register) => {
       const node = chooseInvitedNode(request, register)
-      const invitation = node?.invitation ?? (await newRecord(desk, register, request, node))
-      const name = invitation.name.toLowerCase() === request.name.toLowerCase() ? invitation.name : request.name
-      const token = await provideToken(desk, register, { lifetimeMs, invitee: { name, subnet: invitation.subnet } })
+      const record = node?.record ?? (await newRecord(connection, register, request, node))
+      const name = record.name.toLowerCase() === request.name.toLowerCase() ? record.name : request.name
+      const token = await provideToken(connection, register, { lifetimeMs, invitee: { name, subnet: record.subnet } })
       const isNew = !register.tokens.some(({ id }) => id === token.id)
-      if (node?.invitation || (await writeRecord(desk, register, { ...invitation, token: token.id }, node))) {
-        return { invitation: { ...invitation, name }, token, isNew }
+      if (node?.record || (await writeRecord(connection, register, { ...record, token: token.id }, node))) {
+        return { record: { ...record, name }, token, isNew }
       }
-      const message = `a node has changed the lease of ${formatPrefix(invitation.subnet)} meanwhile`
+      const message = `a node has changed the lease of ${formatPrefix(record.subnet)} meanwhile`
       throw new FlanneletteError('lease-conflict', message, { remedy: 'Repeat the command.' })
     }),
   )
 }
 
-async function newRecord(desk: Desk, register: Register, { name, subnets }: InviteRequest, node: ListedNode | null) {
+async function newRecord(
+  connection: RootConnection,
+  register: Register,
+  { name, subnets }: InviteRequest,
+  node: ListedNode | null,
+) {
   const own = node === null ? [] : [node]
-  const chosen = await chooseHostSubnets(desk, register, [...own.flatMap(subnetsOf), ...subnets], own)
-  return newInvitation({ name, subnets: chosen, nonce: newPassword(), key: null })
+  const chosen = await chooseHostSubnets(connection, register, [...own.flatMap(subnetsOf), ...subnets], own)
+  return newHostRecord({ name, subnets: chosen, nonce: newPassword(), key: null })
 }
 
 /** Returns the node or the earlier invitation that the request means; `null` for a new host. @throws FlanneletteError `usage` */
@@ -65,15 +70,15 @@ export function chooseInvitedNode(
   }
   const { nodes } = register
   const [subnet] = subnets
-  const namesake = nodes.find(({ invitation }) => invitation?.name.toLowerCase() === name.toLowerCase())
+  const namesake = nodes.find(({ record }) => record?.name.toLowerCase() === name.toLowerCase())
   if (subnet === undefined) return findNodeToInvite(name, nodes) ?? namesake ?? null
   const holder = nodeWithSubnet(subnet, nodes)
   if (namesake !== undefined && namesake !== holder) {
     const remedy = step('Use another name, or remove that host first.', sh`flannelette remove-node ${name}`)
     throw usageError(`${nodeInWords(namesake)} has this name and another subnet`, remedy)
   }
-  if (holder !== null && isNamed(holder.invitation) && holder !== namesake) {
-    const remedy = step('Print its invitation.', sh`flannelette invite ${holder.invitation.name}`)
+  if (holder !== null && isNamed(holder.record) && holder !== namesake) {
+    const remedy = step('Print its invitation.', sh`flannelette invite ${holder.record.name}`)
     throw usageError(`${formatPrefix(subnet)} is the subnet of the invited host ${holder.name}`, remedy)
   }
   const taken = holder === null ? subnets.find((one) => !isFree(one, register)) : undefined

@@ -26,8 +26,8 @@ export async function readKnownHosts(network: NetworkHandle): Promise<KnownHost[
         address,
         machine: record?.holder.machine ?? null,
         lease: address === null ? null : node.lease,
-        login: node.invitation?.name ?? null,
-        invitation: isNamed(node.invitation) ? node.invitation.name : null,
+        login: node.record?.name ?? null,
+        invitation: isNamed(node.record) ? node.record.name : null,
         ...(node.awaited && { isAwaited: true }),
       }
     })

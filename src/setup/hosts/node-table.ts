@@ -69,7 +69,7 @@ export async function readRememberedTable(network: NetworkHandle, report: Report
   const nodes = leases.map((lease) => ({
     lease,
     name: lease.nodeName ?? (lease === own ? (network.options.hostName ?? hostname()) : names(lease)),
-    invitation: null,
+    record: null,
     admitted: null,
   }))
   const members = knownMembers(stateDirectory)?.read().members.map(hostIn) ?? null
@@ -92,7 +92,7 @@ async function rowsOf(
     report.warn('the nodes were not probed, because that needs root or CAP_NET_RAW')
   const hubs = hasTunnel ? await readHubs(network) : null
   return nodes.map((node) => {
-    const { lease, name, admitted, invitation } = node
+    const { lease, name, admitted, record } = node
     const { subnet, ipv6Subnet } = leaseStatus(lease)
     const through = hubs?.get(subnet)
     const isThisHost = isOwnNode(node, own)
@@ -110,7 +110,7 @@ async function rowsOf(
       hostAnswers: through === undefined ? responseAt(hostOf(lease)) : null,
       ...(through !== undefined && { through }),
       admitted,
-      hasInvitation: isNamed(invitation),
+      hasInvitation: isNamed(record),
       ...(node.awaited && { isAwaited: true as const }),
       isMember: members === null ? null : isAmong(node, members),
       isThisHost,

@@ -18,7 +18,7 @@ import { isVacant } from '../../model/lease/vacant-lease.ts'
 import { NODE_TLS_FILES } from '../../model/state/setup-record.ts'
 import { type PersistedLease, StateDirectory } from '../../model/state/state-directory.ts'
 import { admitHost } from '../admission/admit.ts'
-import { openDesk, withRegister } from '../admission/register.ts'
+import { withRegister, withRootConnection } from '../admission/register.ts'
 import { hasAddressOfLease } from '../changes/node-removal.ts'
 import { clientOptions, type NodeAccess, otherEndpoints, retrying } from '../etcd/client.ts'
 import { STORE_DIRECTORY } from '../etcd/layout.ts'
@@ -58,8 +58,8 @@ export function admitterOfRoot(directory = STORE_DIRECTORY): Admitter {
   const admit: Admitter['admit'] = (application, keyPem) =>
     retrying(ETCD_START_MS, undefined, async () => {
       const applicant = { ...application, key: publicKeyText(keyPem) }
-      const login = await openDesk(directory, (desk) =>
-        withRegister(desk, () => admitHost(desk, applicant, { kind: 'root' })),
+      const login = await withRootConnection(directory, (connection) =>
+        withRegister(connection, () => admitHost(connection, applicant, { kind: 'root' })),
       )
       const endpoints = [...reader.endpoints, ...(await asRoot(rootOptions(directory), otherEndpoints))]
       return accessWith(login, keyPem, { endpoints, caPem: readCa(directory) })
@@ -123,7 +123,7 @@ function readPresentKey({ isRepeated }: HostSetup, nodes: readonly ListedNode[])
   // A file that is missing or damaged is replaced.
   const keyPem = isRepeated ? orNull(() => readOwnFile(NODE_TLS_FILES.key, 'certificate')) : null
   const key = keyPem === null ? null : orNull(() => publicKeyText(keyPem))
-  return key !== null && nodes.some(({ invitation }) => invitation?.key === key) ? keyPem : null
+  return key !== null && nodes.some(({ record }) => record?.key === key) ? keyPem : null
 }
 
 /** A node asks for the subnets that it has. It takes the place of their holder only if that is the node itself. */
@@ -135,7 +135,7 @@ function claimOfNode(persisted: PersistedLease | null, nodes: readonly ListedNod
   const formerAddresses = new StateDirectory(options.stateDirectory, silentLog).readFormerAddresses(own)
   const wasAtAddress = formerAddresses.includes(identityOf(holder.lease.attributes))
   // A restored store may have the login and the lease of an earlier disk.
-  const hasUser = holder.invitation !== null && invitedUser(holder.invitation) === options.etcd.username
+  const hasUser = holder.record !== null && invitedUser(holder.record) === options.etcd.username
   return { subnets: leaseKey(own), replaces: continuesLease(holder.lease, persisted) || wasAtAddress || hasUser }
 }
 

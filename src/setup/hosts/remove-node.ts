@@ -21,7 +21,7 @@ import { canonicalNodeWord } from '../../model/lease/node-word.ts'
 import { ON_FIRST_HOST, REPLACE_FIRST_HOST } from '../../model/status/setup-remedies.ts'
 import { revokeEverywhere } from '../admission/enforcement.ts'
 import { withdraw } from '../admission/records.ts'
-import { openDesk, readRegister, withRegister } from '../admission/register.ts'
+import { readRegister, withRegister, withRootConnection } from '../admission/register.ts'
 import { mayRetireSharedLogin, retireSharedLogin } from '../admission/shared-login.ts'
 import { hasEnded } from '../admission/tokens.ts'
 import { LIST_NODES } from '../changes/common-steps.ts'
@@ -95,7 +95,7 @@ export async function removeOtherNode(request: RemovalRequest): Promise<Removal>
   if (!(await agrees(question(node, member !== null)))) return { outcome: 'declined', node }
   if (member !== null) await endMember(member, request)
   const isExpelled = network.directory !== null && (await expel(network.directory, node, request))
-  if (node.invitation === null) {
+  if (node.record === null) {
     await deleteLease(node.lease, network)
     report.changed(`freed ${subnetsInWords(node.lease)}`)
     if (network.isMadeByInit) await recordDeparture(network.options.etcd, leaseKey(node.lease))
@@ -118,7 +118,7 @@ function refuseRemoval(node: ListedNode, { options, directory }: NetworkHandle):
     )
   }
   if (directory !== null) return
-  if (node.invitation !== null) throw setupError(`${nodeInWords(node)} has a login of its own`, ON_FIRST_HOST)
+  if (node.record !== null) throw setupError(`${nodeInWords(node)} has a login of its own`, ON_FIRST_HOST)
   if (parseInvitedUser(options.etcd.username) !== null) {
     throw setupError('this host cannot change the lease of another node', ON_FIRST_HOST)
   }
@@ -214,19 +214,19 @@ function question(node: ListedNode, isMember: boolean): string {
 
 /** Ends the login of a node, and the connections of all revoked certificates. Resolves with false if the node can still log in. */
 function expel(directory: string, listed: ListedNode | null, { report }: RemovalRequest): Promise<boolean> {
-  return openDesk(directory, (desk) =>
-    revokeEverywhere(desk, report, () =>
-      withRegister(desk, async (register) => {
+  return withRootConnection(directory, (connection) =>
+    revokeEverywhere(connection, report, () =>
+      withRegister(connection, async (register) => {
         const node = listed && nodeWithSubnet(listed.lease.tunnels[0].subnet, register.nodes)
         if (node === null) return true
-        if (node.invitation?.nonce !== listed?.invitation?.nonce) throw changedMeanwhile(node.lease)
-        if (node.invitation !== null) {
-          await withdraw(desk, register, node)
-          if (node.invitation.key !== null) report.changed(`revoked the login of ${node.name}`)
+        if (node.record?.nonce !== listed?.record?.nonce) throw changedMeanwhile(node.lease)
+        if (node.record !== null) {
+          await withdraw(connection, register, node)
+          if (node.record.key !== null) report.changed(`revoked the login of ${node.name}`)
           report.changed(`freed ${subnetsInWords(node.lease)}`)
         }
         if (!mayRetireSharedLogin(register, node)) return node.admitted !== 'shared-token'
-        await retireSharedLogin(desk, register)
+        await retireSharedLogin(connection, register)
         report.changed('retired the shared login, because all other hosts have their own')
         return true
       }),
@@ -235,9 +235,9 @@ function expel(directory: string, listed: ListedNode | null, { report }: Removal
 }
 
 async function noteWaysBack(directory: string, report: Report): Promise<void> {
-  const tokens = await openDesk(directory, async (desk) => {
-    const register = await readRegister(desk)
-    return register.tokens.filter((token) => token.invitee === null && !hasEnded(desk, token, register))
+  const tokens = await withRootConnection(directory, async (connection) => {
+    const register = await readRegister(connection)
+    return register.tokens.filter((token) => token.invitee === null && !hasEnded(connection, token, register))
   })
   if (tokens.length > 0) {
     const lastMs = Math.max(...tokens.map(({ expiresAtMs }) => expiresAtMs ?? Infinity))

@@ -2,7 +2,7 @@
 // own keys, and the role `invited`, which reads the network.
 import type { Etcd3 } from 'etcd3'
 import { keyUnder } from '../../config/etcd-options.ts'
-import { INVITATIONS_PREFIX } from '../../config/invited-user.ts'
+import { HOST_RECORDS_PREFIX } from '../../config/invited-user.ts'
 import { type KeyRange, keysUnder } from '../../daemon/store/etcd/calls.ts'
 import { LAST_HOLDERS_PREFIX } from '../../model/lease/holder.ts'
 import { NETWORK_PREFIX } from '../etcd/client.ts'
@@ -20,7 +20,7 @@ export const NETWORK_READS: readonly Grant[] = [
   // flanneld lists and watches the leases without the final slash.
   ['Read', keysUnder(keyUnder(NETWORK_PREFIX, 'subnets'))],
   ['Read', MEMBER_KEYS],
-  ['Read', keysUnder(INVITATIONS_PREFIX)],
+  ['Read', keysUnder(HOST_RECORDS_PREFIX)],
   ['Read', keysUnder(LAST_HOLDERS_PREFIX)],
   ['Read', keysUnder(keyUnder(NETWORK_PREFIX, 'names/'))],
 ]

@@ -2,7 +2,7 @@
 import { FlanneletteError } from '../../base/errors.ts'
 import { formatSpan } from '../../base/text.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
-import { INVITATIONS_PREFIX } from '../../config/invited-user.ts'
+import { HOST_RECORDS_PREFIX } from '../../config/invited-user.ts'
 import { type EtcdCalls, keysUnder } from '../../daemon/store/etcd/calls.ts'
 import { CHECK_KEEPER } from '../../model/status/setup-remedies.ts'
 import { readTlsMaterial, retrying, withCalls } from '../etcd/client.ts'
@@ -79,7 +79,7 @@ export async function awaitAnswer<T>(
 }
 
 async function hasAdmittedAfter(calls: EtcdCalls, revision: number): Promise<boolean> {
-  const { pairs } = await calls.range({ ...keysUnder(INVITATIONS_PREFIX), minModRevision: revision + 1, limit: 1 })
+  const { pairs } = await calls.range({ ...keysUnder(HOST_RECORDS_PREFIX), minModRevision: revision + 1, limit: 1 })
   return pairs.length > 0
 }
 

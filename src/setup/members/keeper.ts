@@ -12,8 +12,8 @@ import { inOneLine } from '../../base/errors.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
 import { type EtcdCalls, type KeyRange, keysUnder } from '../../daemon/store/etcd/calls.ts'
 import { TRUST_KEY } from '../../model/state/store-members.ts'
-import { doChores } from '../admission/chores.ts'
 import { upgradeStore } from '../admission/register.ts'
+import { reconcileRegister } from '../admission/steps.ts'
 import { withCalls, withEtcd } from '../etcd/client.ts'
 import { hasStore, httpsUrl, readStoreRecord, storePaths, writePrivateFile, writeStoreRecord } from '../etcd/layout.ts'
 import { memberConfig, peerUrl, readMemberConfig } from '../etcd/member-config.ts'
@@ -154,7 +154,7 @@ class Keeper {
         if (await applyTrust({ directory, login, restartEtcd, signal }, calls)) {
           return log('restarted etcd, because the certificates that it trusts have changed')
         }
-        if (isFirst) await doChores({ directory, calls, secrets: readStoreRecord(directory) }, log)
+        if (isFirst) await reconcileRegister({ directory, calls, secrets: readStoreRecord(directory) }, log)
       } while (await changes.next())
     })
   }

@@ -6,13 +6,13 @@ import { remedyText, sh, step } from '../../base/remedy.ts'
 import { nameOperand } from '../../base/shell-command.ts'
 import { sanitize } from '../../base/text.ts'
 import { invitedUser } from '../../config/invited-user.ts'
-import { openDesk, readRegister } from '../admission/register.ts'
+import { readRegister, withRootConnection } from '../admission/register.ts'
 import { seedOf } from '../admission/tokens.ts'
 import { isWrongPassword } from '../etcd/client.ts'
 import { readStoreRecord } from '../etcd/layout.ts'
 import { deleteMemberUser, memberUser, publishMembers, readMembers } from '../etcd/member-keys.ts'
 import { deleteAccount, hasUser, ROOT_USER } from '../logins/accounts.ts'
-import { invitationPassword } from '../logins/invitations.ts'
+import { hostPassword } from '../logins/host-record.ts'
 import { keyIdOf, memberPassword } from '../logins/member-login.ts'
 import { setPassword } from '../logins/passwords.ts'
 import { asRoot, rootOptions, withAccountsLock } from '../logins/root-login.ts'
@@ -70,9 +70,9 @@ async function knownPasswords(directory: string): Promise<Map<string, string>> {
   const secrets = readStoreRecord(directory)
   const passwords = new Map<string, string>([[ROOT_USER, secrets.rootPassword]])
   if (secrets.shared !== undefined) passwords.set(SHARED_USERS.join, secrets.shared.joinPassword)
-  const { nodes, tokens } = await openDesk(directory, readRegister)
-  for (const { invitation } of nodes) {
-    if (invitation) passwords.set(invitedUser(invitation), invitationPassword(invitation, secrets.rootPassword))
+  const { nodes, tokens } = await withRootConnection(directory, readRegister)
+  for (const { record } of nodes) {
+    if (record) passwords.set(invitedUser(record), hostPassword(record, secrets.rootPassword))
   }
   for (const { username, password } of tokens.map((token) => tokenLogin(seedOf({ secrets }, token)))) {
     passwords.set(username, password)

@@ -1,7 +1,7 @@
 // What `init` does in a running store as etcd's user `root`, and the token that it prints.
 
 import { withPort } from '../../base/text.ts'
-import { openDesk, upgradeStore, withRegister } from '../admission/register.ts'
+import { upgradeStore, withRegister, withRootConnection } from '../admission/register.ts'
 import { type PrintedToken, provideToken } from '../admission/tokens.ts'
 import { putConfigIfAbsent, retrying, withCalls } from '../etcd/client.ts'
 import { DEFAULT_STORE_PORT, readStoreRecord } from '../etcd/layout.ts'
@@ -31,9 +31,9 @@ export function readJoinAddress(directory: string): string {
 
 /** Resolves with a token for any host; with `null` if only invitations admit hosts. */
 export function provideJoinToken(directory: string, lifetimeMs = DEFAULT_LIFETIME_MS): Promise<PrintedToken | null> {
-  return openDesk(directory, (desk) =>
-    withRegister(desk, async (register) =>
-      register.trust.isInviteOnly ? null : provideToken(desk, register, { lifetimeMs, invitee: null }),
+  return withRootConnection(directory, (connection) =>
+    withRegister(connection, async (register) =>
+      register.trust.isInviteOnly ? null : provideToken(connection, register, { lifetimeMs, invitee: null }),
     ),
   )
 }

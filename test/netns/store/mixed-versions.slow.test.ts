@@ -5,7 +5,7 @@ import { expect, test } from 'vitest'
 import type { EtcdOptions } from '../../../src/config/etcd-options.ts'
 import { InvitationEndedError } from '../../../src/model/lease/invitation-ended.ts'
 import { clientOptions, withCalls, withEtcd } from '../../../src/setup/etcd/client.ts'
-import { readInvitations } from '../../../src/setup/logins/invitations.ts'
+import { readHostRecords } from '../../../src/setup/logins/host-record.ts'
 import { memberOptions } from '../../../src/setup/logins/member-login.ts'
 import { verifyJoin } from '../../../src/setup/logins/redeem-token.ts'
 import { addMember } from '../../../src/setup/members/add-member.ts'
@@ -50,7 +50,7 @@ test('logins work at every member of a mixed store, and damaged ones are repaire
   await first.keeper.stop()
   await damage(invited)
   const node = { ...invited, endpoints: [third.url, first.url] }
-  expect(await withCalls(node, readInvitations)).toMatchObject([{ name: 'db1' }])
+  expect(await withCalls(node, readHostRecords)).toMatchObject([{ name: 'db1' }])
   await repairLoginsAt(third.url, directory, () => {})
   expect(await logsIn(invited, third.url)).toBe(true)
 
@@ -79,5 +79,5 @@ test('logins work at every member of a mixed store, and damaged ones are repaire
   first.keep()
   await host.removeNode('db1', '--yes')
   const endpoints = [first.url, first.url.replace('127.0.0.1', '127.0.0.4')]
-  await expect(withCalls({ ...invited, endpoints }, readInvitations)).rejects.toBeInstanceOf(InvitationEndedError)
+  await expect(withCalls({ ...invited, endpoints }, readHostRecords)).rejects.toBeInstanceOf(InvitationEndedError)
 })

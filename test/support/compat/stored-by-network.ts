@@ -12,7 +12,7 @@ import { formatPrefix } from '../../../dataplane/index.ts'
 import { describePresent, describeWanted } from '../../../src/cni/containers/docker-settings.ts'
 import { readShare } from '../../../src/cni/containers/subnet-share.ts'
 import { decodeBackend } from '../../../src/config/decode-backend.ts'
-import { INVITATIONS_PREFIX } from '../../../src/config/invited-user.ts'
+import { HOST_RECORDS_PREFIX } from '../../../src/config/invited-user.ts'
 import { parseNetworkConfig } from '../../../src/config/network-config.ts'
 import type { RunOptions } from '../../../src/config/options.ts'
 import { Rollout } from '../../../src/daemon/rollout/rollout.ts'
@@ -29,7 +29,7 @@ import { NETWORK_PREFIX } from '../../../src/setup/etcd/client.ts'
 import { parseStoreRecord, readStoreRecord } from '../../../src/setup/etcd/layout.ts'
 import { readMembers } from '../../../src/setup/etcd/member-keys.ts'
 import { hasName, installCertificate } from '../../../src/setup/logins/certificates.ts'
-import { invitationPassword, leaseKeyOf, readInvitations, recordPut } from '../../../src/setup/logins/invitations.ts'
+import { hostPassword, leaseKeyOf, readHostRecords, recordPut } from '../../../src/setup/logins/host-record.ts'
 import { keyIdOf, readMemberCertificate } from '../../../src/setup/logins/member-login.ts'
 import { parseToken, pinOf } from '../../../src/setup/logins/token.ts'
 import { signRequests } from '../../../src/setup/members/certificate-requests.ts'
@@ -84,20 +84,20 @@ export const NETWORK_CHECKS = {
   },
   invitation: async (files, directory) => {
     const token = parseToken(files.token!)
-    const [invitation] = await readInvitations(storeWith(files).etcd)
+    const [invitation] = await readHostRecords(storeWith(files).etcd)
     const { shared, rootPassword } = readStoreRecord(directory)
     expect(token).toEqual({
       pin: pinOf(files['ca.pem']!),
       seed: shared!.clientSeed,
-      secret: invitationPassword(invitation!, rootPassword),
+      secret: hostPassword(invitation!, rootPassword),
       invitee: { name: 'db1', subnet: invitation!.subnet },
     })
   },
   'record of an invitation': async (files) => {
     const { keys, etcd, stored } = storeWith(files)
     // Since 0.12.0 the first host has a record too.
-    const invitations = await readInvitations(etcd)
-    const records = Object.entries(keys).filter(([key]) => key.startsWith(INVITATIONS_PREFIX))
+    const invitations = await readHostRecords(etcd)
+    const records = Object.entries(keys).filter(([key]) => key.startsWith(HOST_RECORDS_PREFIX))
     const written = invitations.map(recordPut).map(({ key, value }) => [key, JSON.parse(value)])
     expect(written).toEqual(records.map(([key, value]) => [key, JSON.parse(value)]))
     const invitation = invitations.find(({ name }) => name === 'db1')

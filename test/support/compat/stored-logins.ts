@@ -8,7 +8,7 @@ import { seedOf } from '../../../src/setup/admission/tokens.ts'
 import { readStoreRecord } from '../../../src/setup/etcd/layout.ts'
 import { FLANNELD_FOLDER } from '../../../src/setup/hosts/invite-flanneld.ts'
 import { authorityCertificates } from '../../../src/setup/logins/authorities.ts'
-import { invitationPassword, readInvitations, serialOf } from '../../../src/setup/logins/invitations.ts'
+import { hostPassword, readHostRecords, serialOf } from '../../../src/setup/logins/host-record.ts'
 import { publicKeyText } from '../../../src/setup/logins/login-request.ts'
 import { identityOfToken } from '../../../src/setup/logins/redeem-token.ts'
 import { type AdmissionToken, parseToken, pinOf, tokenLogin } from '../../../src/setup/logins/token.ts'
@@ -26,13 +26,13 @@ export const LOGIN_CHECKS = {
   },
   'login of a flanneld': async (files, directory) => {
     const record = readStoreRecord(directory)
-    const [host] = await readInvitations(storeWith(files).etcd)
+    const [host] = await readHostRecords(storeWith(files).etcd)
     expect(host).toMatchObject({ flanneld: '192.0.2.14', key: publicKeyText(files['client.key']!) })
     expect(files['flanneld.env']!.split('\n')).toEqual(
       expect.arrayContaining([
         `FLANNELD_ETCD_KEYFILE=${FLANNELD_FOLDER}/client.key`,
         `FLANNELD_ETCD_USERNAME=${invitedUser(host!)}`,
-        `FLANNELD_ETCD_PASSWORD=${invitationPassword(host!, record.rootPassword)}`,
+        `FLANNELD_ETCD_PASSWORD=${hostPassword(host!, record.rootPassword)}`,
       ]),
     )
     const certificate = new X509Certificate(files['client.pem']!)

@@ -3,7 +3,7 @@
 import { formatPrefix, samePrefix } from '../../../../dataplane/index.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
 import { parseJsonObject } from '../../../base/json-object.ts'
-import { INVITATIONS_PREFIX, type Invitee } from '../../../config/invited-user.ts'
+import { HOST_RECORDS_PREFIX, type Invitee } from '../../../config/invited-user.ts'
 import { fitsRange, type NetworkRanges } from '../../../model/lease/allocate.ts'
 import { makeLease, parseSubnetKey } from '../../../model/lease/flannel-json.ts'
 import { type Lease, type LeaseKey, leaseKey } from '../../../model/lease/lease.ts'
@@ -33,7 +33,7 @@ export async function readAssignedKey(
   if (ipv6 === null) return [invitee.subnet]
   // The host loses the right to a key in another IPv6 network, so the first host moves that lease.
   if (leaseKey(reserved).length > 1) throw waitingForKeeper(NO_IPV6_SUBNET)
-  const [record] = (await calls.range({ from: INVITATIONS_PREFIX + invitee.name, to: null })).pairs
+  const [record] = (await calls.range({ from: HOST_RECORDS_PREFIX + invitee.name, to: null })).pairs
   const [, assigned] = parseSubnetKey(String(parseJsonObject(record?.value ?? '')?.lease)) ?? []
   if (assigned !== undefined && fitsRange(ipv6, assigned)) return [invitee.subnet, assigned]
   throw waitingForKeeper(NO_IPV6_SUBNET)

@@ -13,7 +13,7 @@ import { upgradeStore } from '../../admission/register.ts'
 import { withCalls } from '../../etcd/client.ts'
 import { storePaths } from '../../etcd/layout.ts'
 import { readMembers } from '../../etcd/member-keys.ts'
-import { readInvitations } from '../../logins/invitations.ts'
+import { readHostRecords } from '../../logins/host-record.ts'
 import { asRoot, rootOptions } from '../../logins/root-login.ts'
 import { actAsFirstMember } from '../../members/first-member.ts'
 import { type BackupTarget, backupTarget } from './backup-file.ts'
@@ -60,7 +60,7 @@ async function describeStore(directory: string, root: EtcdOptions): Promise<Back
     return { etcdVersion, members, networkConfig }
   })
   // The names serve only a warning of the restore, so an unreadable invitation must not prevent the backup.
-  const invitations = await withCalls(root, readInvitations).catch(() => [])
+  const invitations = await withCalls(root, readHostRecords).catch(() => [])
   return {
     record: readOwnFile(paths.record, 'secret'),
     ca: readOwnFile(paths.ca, 'certificate'),

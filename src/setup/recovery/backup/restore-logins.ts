@@ -2,12 +2,12 @@
 import { keyUnder } from '../../../config/etcd-options.ts'
 import type { Trust } from '../../../model/state/store-trust.ts'
 import { withdraw } from '../../admission/records.ts'
-import { commit, openDesk, readRegister, upgradeStore, withAccounts } from '../../admission/register.ts'
+import { commit, readRegister, upgradeStore, withAccounts, withRootConnection } from '../../admission/register.ts'
 import { retireSharedLogin } from '../../admission/shared-login.ts'
 import { endToken } from '../../admission/tokens.ts'
 import { NETWORK_PREFIX } from '../../etcd/client.ts'
 import { deleteAccount } from '../../logins/accounts.ts'
-import { serialOf } from '../../logins/invitations.ts'
+import { serialOf } from '../../logins/host-record.ts'
 import { SHARED_USERS } from '../../logins/shared-accounts.ts'
 import { amendTrust, newTokenEpoch } from '../../logins/trust.ts'
 import type { ListedNode } from '../../node-list.ts'
@@ -27,31 +27,32 @@ export interface LaterKnowledge {
 export async function protectRestoredStore(directory: string, knowledge: LaterKnowledge) {
   const { trusts, goneHosts, config } = knowledge
   await upgradeStore(directory)
-  return openDesk(directory, async (desk): Promise<{ trust: Trust; removed: string[] }> => {
+  return withRootConnection(directory, async (connection): Promise<{ trust: Trust; removed: string[] }> => {
     if (config !== null) {
       const puts = [{ key: keyUnder(NETWORK_PREFIX, 'config'), value: config, leaseId: null }]
-      await commit(desk, { puts, deletes: [keyUnder(NETWORK_PREFIX, 'config-undo')] })
+      await commit(connection, { puts, deletes: [keyUnder(NETWORK_PREFIX, 'config-undo')] })
     }
     // Another authority also ends the tokens that were made after the backup.
-    await amendTrust(desk.calls, (restored) => ({
-      ...newTokenEpoch(desk.secrets),
+    await amendTrust(connection.calls, (restored) => ({
+      ...newTokenEpoch(connection.secrets),
       revoked: [...new Set([restored, ...trusts].flatMap(({ revoked }) => revoked))],
       isInviteOnly: knowledge.isTokenDisabled || [restored, ...trusts].some(({ isInviteOnly }) => isInviteOnly),
     }))
-    const register = await readRegister(desk)
-    for (const token of register.tokens) await endToken(desk, token)
-    await withAccounts(desk, (etcd) => deleteAccount(etcd, SHARED_USERS.join))
-    const isGone = ({ invitation }: ListedNode): boolean =>
-      invitation !== null &&
-      (register.trust.revoked.includes(serialOf(invitation)) ||
-        (invitation.key === undefined && goneHosts.includes(invitation.name)))
+    const register = await readRegister(connection)
+    for (const token of register.tokens) await endToken(connection, token)
+    await withAccounts(connection, (etcd) => deleteAccount(etcd, SHARED_USERS.join))
+    const isGone = ({ record }: ListedNode): boolean =>
+      record !== null &&
+      (register.trust.revoked.includes(serialOf(record)) ||
+        (record.key === undefined && goneHosts.includes(record.name)))
     const gone = register.nodes.filter(isGone)
-    for (const node of gone) await withdraw(desk, { tokens: [] }, node)
+    for (const node of gone) await withdraw(connection, { tokens: [] }, node)
     const wasRetired =
       register.trust.sharedCertificate !== null && trusts.some(({ sharedCertificate }) => sharedCertificate === null)
-    if (wasRetired) await retireSharedLogin(desk, { nodes: register.nodes.filter((node) => !gone.includes(node)) })
+    if (wasRetired)
+      await retireSharedLogin(connection, { nodes: register.nodes.filter((node) => !gone.includes(node)) })
     // No connection is open yet.
-    const trust = await amendTrust(desk.calls, ({ revoked }) => ({ revokedAtRestart: revoked.length }))
+    const trust = await amendTrust(connection.calls, ({ revoked }) => ({ revokedAtRestart: revoked.length }))
     return { trust, removed: gone.map(({ name }) => name!) }
   })
 }

@@ -5,7 +5,7 @@ import { parseNetworkConfig } from '../../../../src/config/network-config.ts'
 import { leaseKey } from '../../../../src/model/lease/lease.ts'
 import { VACANT_ATTRIBUTES } from '../../../../src/model/lease/vacant-lease.ts'
 import { type Credential, planPlacement } from '../../../../src/setup/admission/placement.ts'
-import { newInvitation } from '../../../../src/setup/logins/invitations.ts'
+import { newHostRecord } from '../../../../src/setup/logins/host-record.ts'
 import type { Applicant } from '../../../../src/setup/logins/login-request.ts'
 import type { Admission, ListedNode } from '../../../../src/setup/node-list.ts'
 import { alteredLease, hostLease, prefixes } from '../../../support/host/peer-lease.ts'
@@ -14,8 +14,8 @@ function nodeOf(host: number, name: string, admitted: Admission): ListedNode {
   const isUnused = admitted === 'invitation-unused'
   const lease = alteredLease(hostLease(host), isUnused ? VACANT_ATTRIBUTES : {})
   const key = isUnused ? null : `key of ${name}`
-  const record = newInvitation({ name, subnets: leaseKey(lease), nonce: 'n', key, isUnnamed: admitted === 'token' })
-  return { lease, name, admitted, invitation: admitted === 'shared-token' ? null : record }
+  const record = newHostRecord({ name, subnets: leaseKey(lease), nonce: 'n', key, isUnnamed: admitted === 'token' })
+  return { lease, name, admitted, record: admitted === 'shared-token' ? null : record }
 }
 
 const WEB = nodeOf(1, 'web', 'token')
@@ -26,11 +26,11 @@ const OLD = nodeOf(4, 'old', 'shared-token')
 const TOKEN: Credential = { kind: 'token', id: '1f', invitee: null }
 const ROOT: Credential = { kind: 'root' }
 const SHARED: Credential = { kind: 'shared' }
-const invitationOf = ({ invitation }: ListedNode): Credential => ({ kind: 'token', id: '2f', invitee: invitation })
+const invitationOf = ({ record }: ListedNode): Credential => ({ kind: 'token', id: '2f', invitee: record })
 
 const wanting = ({ lease }: ListedNode) => ({ subnets: leaseKey(lease) })
 const replacing = (node: ListedNode) => ({ ...wanting(node), replaces: true })
-const being = ({ invitation }: ListedNode) => ({ key: invitation!.key! })
+const being = ({ record }: ListedNode) => ({ key: record!.key! })
 
 function plan(credential: Credential, applicant: Partial<Applicant> = {}, nodes = [WEB, DB, GUEST, OLD]) {
   const config = parseNetworkConfig('{"Network":"10.244.0.0/16"}')

@@ -1,10 +1,10 @@
 // When a token has ended. test/netns/store/host-logins.test.ts shows that the members refuse it then.
 import { expect, onTestFinished, test, vi } from 'vitest'
-import type { Desk, Register } from '../../../../src/setup/admission/register.ts'
+import type { Register, RootConnection } from '../../../../src/setup/admission/register.ts'
 import { hasEnded, seedOf } from '../../../../src/setup/admission/tokens.ts'
 import { tokenFields } from '../../../../src/setup/logins/authorities.ts'
 
-const DESK = { secrets: { rootPassword: 'secret' } } as Desk
+const CONNECTION = { secrets: { rootPassword: 'secret' } } as RootConnection
 const NOW_MS = Date.UTC(2027, 0)
 const TOKEN = { nonce: 'first', lifetimeMs: 0, expiresAtMs: null, invitee: null }
 const revoking = (...revoked: string[]) => ({ trust: { revoked } }) as unknown as Register
@@ -16,16 +16,18 @@ test.each([
 ])('a token with the expiry %s has ended: %s', (expiresAtMs, expected) => {
   const now = vi.spyOn(Date, 'now').mockReturnValue(NOW_MS)
   onTestFinished(() => now.mockRestore())
-  expect(hasEnded(DESK, { ...TOKEN, expiresAtMs }, revoking())).toBe(expected)
+  expect(hasEnded(CONNECTION, { ...TOKEN, expiresAtMs }, revoking())).toBe(expected)
 })
 
 test('a revocation ends one token, although its record is left', () => {
-  const register = revoking(tokenFields(seedOf(DESK, TOKEN), null).serial)
-  expect(hasEnded(DESK, TOKEN, register)).toBe(true)
-  expect(hasEnded(DESK, { ...TOKEN, nonce: 'second' }, register)).toBe(false)
+  const register = revoking(tokenFields(seedOf(CONNECTION, TOKEN), null).serial)
+  expect(hasEnded(CONNECTION, TOKEN, register)).toBe(true)
+  expect(hasEnded(CONNECTION, { ...TOKEN, nonce: 'second' }, register)).toBe(false)
 })
 
 test("the seed of a token needs root's password, which its record lacks", () => {
-  expect(seedOf(DESK, TOKEN)).toMatch(/^[\da-f]{32}$/)
-  expect(seedOf({ secrets: { ...DESK.secrets, rootPassword: 'other' } }, TOKEN)).not.toBe(seedOf(DESK, TOKEN))
+  expect(seedOf(CONNECTION, TOKEN)).toMatch(/^[\da-f]{32}$/)
+  expect(seedOf({ secrets: { ...CONNECTION.secrets, rootPassword: 'other' } }, TOKEN)).not.toBe(
+    seedOf(CONNECTION, TOKEN),
+  )
 })

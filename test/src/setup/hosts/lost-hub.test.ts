@@ -6,7 +6,7 @@ import { wireguardLease } from '../../../support/host/wireguard-leases.ts'
 
 const OWN = { subnet: '10.244.3.0/24', name: 'spare', address: '192.0.2.3', formerAddress: '192.0.2.1' }
 const NODES = ['vps', 'other', null].map((name, index) => {
-  return { lease: wireguardLease(index + 1), name, invitation: null, admitted: null }
+  return { lease: wireguardLease(index + 1), name, record: null, admitted: null }
 })
 
 test.each([

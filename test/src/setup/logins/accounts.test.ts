@@ -1,10 +1,10 @@
 // The rights of a host on each kind of key. test/netns/store/ shows that etcd enforces them.
 import { expect, test } from 'vitest'
 import { type Grant, NETWORK_READS } from '../../../../src/setup/logins/accounts.ts'
-import { hostGrants, newInvitation } from '../../../../src/setup/logins/invitations.ts'
+import { hostGrants, newHostRecord } from '../../../../src/setup/logins/host-record.ts'
 import { prefixes } from '../../../support/host/peer-lease.ts'
 
-const HOST = newInvitation({ name: 'db1', subnets: prefixes('10.244.1.0/24', 'fd00:1::/64'), nonce: 'n', key: 'a2V5' })
+const HOST = newHostRecord({ name: 'db1', subnets: prefixes('10.244.1.0/24', 'fd00:1::/64'), nonce: 'n', key: 'a2V5' })
 const REQUESTS = '/flannelette/login-requests'
 const OWN_REQUEST = `${REQUESTS}/flannelette-host-db1@10.244.1.0-24/1f`
 

@@ -21,7 +21,7 @@ const LOST = peerLease('10.244.1.0/24', '192.0.2.1', '0a:00:00:00:01:01')
 /** Host 2 remembers the hosts 1 and 3. The first of `leases` is that of the new first host. */
 function plan({ before = VXLAN, now = VXLAN, leases = [hostLease(1)] as Lease[], invited = '', wasFirst = false }) {
   const own = hostLease(2)
-  const nodes = leases.map((lease) => ({ lease, name: null, invitation: null, admitted: null }))
+  const nodes = leases.map((lease) => ({ lease, name: null, record: null, admitted: null }))
   return planStoreChange(
     {
       config: before,

@@ -8,7 +8,7 @@ import { parseJsonObject } from '../../base/json-object.ts'
 import { sh, step, steps } from '../../base/remedy.ts'
 import { nameOperand } from '../../base/shell-command.ts'
 import { keyUnder } from '../../config/etcd-options.ts'
-import { INVITATIONS_PREFIX, type Invitee, invitedUser } from '../../config/invited-user.ts'
+import { HOST_RECORDS_PREFIX, type Invitee, invitedUser } from '../../config/invited-user.ts'
 import { type EtcdCalls, keysUnder } from '../../daemon/store/etcd/calls.ts'
 import { holderKey } from '../../daemon/store/etcd/name-keys.ts'
 import { formatSubnetKey, parseSubnetKey } from '../../model/lease/flannel-json.ts'
@@ -21,7 +21,7 @@ import { requestKeys } from './login-request.ts'
 /** 0.11.0 refuses another version, and its nodes list these records. It ignores the fields that it does not know. */
 const RECORD_VERSION = 1
 
-interface InvitationFields {
+interface HostRecordFields {
   readonly name: string
   /** The IPv4 subnet, and the IPv6 subnet if the host was ever assigned one. */
   readonly subnets: LeaseKey
@@ -37,12 +37,12 @@ interface InvitationFields {
   readonly flanneld?: string | undefined
 }
 
-export interface Invitation extends InvitationFields, Invitee {
+export interface HostRecord extends HostRecordFields, Invitee {
   /** That of the record's last write; 0 for a new one. */
   readonly revision: number
 }
 
-export function newInvitation(fields: InvitationFields, revision = 0): Invitation {
+export function newHostRecord(fields: HostRecordFields, revision = 0): HostRecord {
   const [{ address, length }] = fields.subnets
   if (typeof address !== 'number') {
     const remedy = 'Set Network in the network config.'
@@ -57,33 +57,33 @@ export function leaseKeyOf(subnets: LeaseKey): string {
 }
 
 /** Returns the keys that the host may write: those of its lease and its name, with and without IPv6. */
-export function hostKeys({ subnet, subnets }: Invitation): string[] {
+export function hostKeys({ subnet, subnets }: HostRecord): string[] {
   const keys = [subnets, [subnet] as const].flatMap((key) => [leaseKeyOf(key), holderKey(NETWORK_PREFIX, key)])
   return [...new Set(keys)]
 }
 
-export function hostGrants(invitation: Invitation): Grant[] {
-  const grants = hostKeys(invitation).map((key): Grant => ['Readwrite', { from: key, to: null }])
-  return invitation.key === undefined ? [...grants, ['Readwrite', requestKeys(invitedUser(invitation))]] : grants
+export function hostGrants(record: HostRecord): Grant[] {
+  const grants = hostKeys(record).map((key): Grant => ['Readwrite', { from: key, to: null }])
+  return record.key === undefined ? [...grants, ['Readwrite', requestKeys(invitedUser(record))]] : grants
 }
 
 /** Returns the write of the record, for a transaction. */
-export function recordPut({ name, subnets, nonce, key, isUnnamed, token, flanneld }: Invitation) {
+export function recordPut({ name, subnets, nonce, key, isUnnamed, token, flanneld }: HostRecord) {
   const later = { key, isUnnamed: isUnnamed || undefined, token, flanneld }
   const value = JSON.stringify({ version: RECORD_VERSION, lease: formatSubnetKey(subnets), nonce, ...later })
-  return { key: INVITATIONS_PREFIX + name, value, leaseId: null }
+  return { key: HOST_RECORDS_PREFIX + name, value, leaseId: null }
 }
 
 /** @throws FlanneletteError `store-unreadable` for a record that this version does not know, `store-refused` */
-export async function readInvitations(calls: EtcdCalls): Promise<Invitation[]> {
-  const { pairs } = await calls.range(keysUnder(INVITATIONS_PREFIX))
+export async function readHostRecords(calls: EtcdCalls): Promise<HostRecord[]> {
+  const { pairs } = await calls.range(keysUnder(HOST_RECORDS_PREFIX))
   return pairs.map(({ key: path, value, modRevision }) => {
-    const name = path.slice(INVITATIONS_PREFIX.length)
+    const name = path.slice(HOST_RECORDS_PREFIX.length)
     const { version, lease, nonce, key, isUnnamed, token, flanneld } = parseJsonObject(value) ?? {}
     const subnets = typeof lease === 'string' ? parseSubnetKey(lease) : null
     if (version === RECORD_VERSION && subnets !== null && typeof nonce === 'string' && isHostName(name)) {
       const texts = { key: key === null ? null : textOf(key), token: textOf(token), flanneld: textOf(flanneld) }
-      return newInvitation({ name, subnets, nonce, isUnnamed: isUnnamed === true, ...texts }, modRevision)
+      return newHostRecord({ name, subnets, nonce, isUnnamed: isUnnamed === true, ...texts }, modRevision)
     }
     const remedy = steps(
       'Install the version of flannelette that wrote the record.',
@@ -98,11 +98,11 @@ function textOf(value: unknown): string | undefined {
 }
 
 /** The password is derived, so that the first host can write it again although no key of etcd holds it. */
-export function invitationPassword(invitation: Invitation, rootPassword: string): string {
-  return derivedSecret({ rootPassword }, `${invitedUser(invitation)} ${invitation.nonce}`)
+export function hostPassword(record: HostRecord, rootPassword: string): string {
+  return derivedSecret({ rootPassword }, `${invitedUser(record)} ${record.nonce}`)
 }
 
 /** It does not depend on the key, so a host whose key a restored store does not know can be revoked too. */
-export function serialOf(invitation: Invitation): string {
-  return serialFor(`${invitedUser(invitation)} ${invitation.nonce}`)
+export function serialOf(record: HostRecord): string {
+  return serialFor(`${invitedUser(record)} ${record.nonce}`)
 }

@@ -1,0 +1,171 @@
+// What the keeper of the first host does for the logins. Each step compares what is with what should be, so the keeper may be
+// killed anywhere.
+import { formatPrefix } from '../../../dataplane/index.ts'
+import { FlanneletteError } from '../../base/errors.ts'
+import { readOwnFile } from '../../base/own-file.ts'
+import { invitedUser } from '../../config/invited-user.ts'
+import type { KeyValue } from '../../daemon/store/etcd/calls.ts'
+import { holderKey } from '../../daemon/store/etcd/name-keys.ts'
+import { fitsRange } from '../../model/lease/allocate.ts'
+import { formatLeaseValue } from '../../model/lease/flannel-json.ts'
+import { leaseKey } from '../../model/lease/lease.ts'
+import { isVacant } from '../../model/lease/vacant-lease.ts'
+import { NETWORK_PREFIX } from '../etcd/client.ts'
+import { storePaths } from '../etcd/layout.ts'
+import { setRights } from '../logins/accounts.ts'
+import { type HostRecord, hostGrants, leaseKeyOf, recordPut, serialOf } from '../logins/host-record.ts'
+import {
+  type Applicant,
+  formatAnswer,
+  type GrantedLogin,
+  LoginRefusedError,
+  parseRequest,
+} from '../logins/login-request.ts'
+import { SHARED_USERS } from '../logins/shared-accounts.ts'
+import { tokenUser } from '../logins/token.ts'
+import { type ListedNode, nodeInWords } from '../node-list.ts'
+import { admitHost, loginOf } from './admit.ts'
+import { hasLeft, reservation, withdraw } from './records.ts'
+import { commit, type Register, type RootConnection, readRegister, withAccounts, withRegister } from './register.ts'
+import { mayRetireSharedLogin, retireSharedLogin } from './shared-login.ts'
+import { chooseHostSubnets, subnetsOf } from './subnets.ts'
+import { endToken, hasEnded } from './tokens.ts'
+
+interface Step {
+  /** The same for the same work in a later register. */
+  readonly id: string
+  /** Resolves with a sentence for the log; with `null` if nothing has changed. */
+  readonly run: () => Promise<string | null>
+}
+
+/** Does each step that is due once. @throws the first error, after the other steps are done */
+export async function reconcileRegister(connection: RootConnection, log: (sentence: string) => void): Promise<void> {
+  const tried = new Set<string>()
+  const errors: unknown[] = []
+  const nextIn = (register: Register) => dueSteps(connection, register).find(({ id }) => !tried.has(id))
+  const doNext = async (register: Register): Promise<boolean> => {
+    const step = nextIn(register)
+    if (step === undefined) return false
+    tried.add(step.id)
+    const sentence = await step.run().catch((error: unknown) => void errors.push(error))
+    if (sentence) log(sentence)
+    return true
+  }
+  let isDue = nextIn(await readRegister(connection)) !== undefined
+  while (isDue) isDue = await withRegister(connection, doNext)
+  if (errors.length > 0) throw errors[0]
+}
+
+function dueSteps(connection: RootConnection, register: Register): Step[] {
+  const step = (id: string, run: Step['run']): Step[] => [{ id, run }]
+  const ofTokens = register.tokens.flatMap((token) =>
+    hasEnded(connection, token, register)
+      ? step(`end ${token.id}`, () =>
+          endToken(connection, token).then(() => `revoked the token ${token.id}, which has ended`),
+        )
+      : [],
+  )
+  const ofHosts = register.nodes.flatMap((node) => {
+    const { record, lease } = node
+    if (record === null) return []
+    const user = invitedUser(record)
+    const why = whyWithdrawn(node, record, register)
+    if (why !== null) {
+      return step(`free ${user}`, () =>
+        withdraw(connection, register, node).then(() => `freed ${nodeInWords(node)}: ${why}`),
+      )
+    }
+    if (lease.revision === 0) {
+      const reserve = async () =>
+        (await commit(connection, reservation(record, register))) ? `reserved the subnet of ${record.name} again` : null
+      return step(`reserve ${user}`, reserve)
+    }
+    return lacksIpv6(node, record, register)
+      ? step(`IPv6 ${user}`, () => assignIpv6(connection, register, node, record))
+      : []
+  })
+  const ofRequests = register.requests.flatMap((pair) => {
+    // An answer has no signature, which spares the check.
+    if (!pair.value.includes('"signature"')) return []
+    return step(`answer ${pair.key} ${pair.modRevision}`, () => answer(connection, register, pair))
+  })
+  const retire = () =>
+    retireSharedLogin(connection, register).then(() => 'retired the shared login, because all hosts have their own')
+  return [...ofTokens, ...ofHosts, ...ofRequests, ...(mayRetireSharedLogin(register) ? step('retire', retire) : [])]
+}
+
+function whyWithdrawn(node: ListedNode, record: HostRecord, { trust, tokens }: Register): string | null {
+  if (hasLeft(node)) return 'the host has left'
+  if (trust.revoked.includes(serialOf(record))) return 'its certificate is revoked'
+  const isUnused = isVacant(node.lease) && node.lease.revision !== 0 && node.published === undefined
+  if (!isUnused || record.token === undefined) return null
+  const hasToken = tokens.some(({ id, invitee }) => id === record.token || invitee?.name === record.name)
+  return hasToken ? null : 'no daemon has used it before its token ended'
+}
+
+/** A host keeps its IPv6 subnet while IPv6 is off, so that it can go back to the previous config by itself. */
+function lacksIpv6({ lease }: ListedNode, { subnet, subnets }: HostRecord, { config }: Register): boolean {
+  if (!config?.ipv6 || !config.ipv4 || !fitsRange(config.ipv4, subnet)) return false
+  const range = config.ipv6
+  return subnets[1] === undefined || [subnets[1], leaseKey(lease)[1]].some((held) => held && !fitsRange(range, held))
+}
+
+/** The daemon moves its lease to the new key when it applies the config. */
+async function assignIpv6(
+  connection: RootConnection,
+  register: Register,
+  node: ListedNode,
+  earlier: HostRecord,
+): Promise<string> {
+  const subnets = await chooseHostSubnets(connection, register, subnetsOf(node), [node])
+  const record = { ...earlier, subnets }
+  if (record.key !== null) {
+    await withAccounts(connection, (etcd) => setRights(etcd, invitedUser(record), hostGrants(record)))
+  }
+  const stored = leaseKey(node.lease)
+  // A host that has been off may have a lease in an earlier IPv6 network, whose key it may no longer write.
+  const isStale = stored.length > 1 && leaseKeyOf(stored) !== leaseKeyOf(subnets)
+  const moved = { key: leaseKeyOf([record.subnet]), value: formatLeaseValue(node.lease.attributes), leaseId: null }
+  const deletes = isStale ? [leaseKeyOf(stored), holderKey(NETWORK_PREFIX, stored)] : []
+  await commit(connection, { puts: [recordPut(record), ...(isStale ? [moved] : [])], deletes })
+  return `assigned ${formatPrefix(subnets[1]!)} to ${record.name}`
+}
+
+async function answer(connection: RootConnection, register: Register, pair: KeyValue): Promise<string | null> {
+  const when = [{ from: pair.key, to: null, modRevision: pair.modRevision }]
+  const request = parseRequest(pair)
+  if (request === null) return commit(connection, { when, deletes: [pair.key] }).then(() => null)
+  const { user, applicant } = request
+  const outcome = await decide(connection, register, user, applicant).catch((error: unknown) => {
+    if (error instanceof LoginRefusedError) return error
+    if (!(error instanceof FlanneletteError) || error.retryable) throw error
+    return new LoginRefusedError('other', `the first host cannot admit this host: ${error.message}`)
+  })
+  const value = formatAnswer(outcome, readOwnFile(storePaths(connection.directory).caKey, 'certificate'))
+  await commit(connection, { when, puts: [{ key: pair.key, value, leaseId: null }] })
+  if (outcome instanceof LoginRefusedError) return `refused ${applicant.name}: ${outcome.message}`
+  return `gave ${applicant.name} the login ${outcome.username}`
+}
+
+async function decide(
+  connection: RootConnection,
+  register: Register,
+  user: string,
+  applicant: Applicant,
+): Promise<GrantedLogin> {
+  const token = register.tokens.find(({ id }) => tokenUser(id) === user)
+  if (token !== undefined && !hasEnded(connection, token, register)) {
+    return admitHost(connection, applicant, { kind: 'token', id: token.id, invitee: token.invitee })
+  }
+  if (register.trust.sharedCertificate !== null) {
+    if (user === SHARED_USERS.join) return admitHost(connection, applicant, { kind: 'token', invitee: null })
+    if (user === SHARED_USERS.node) return admitHost(connection, { ...applicant, peers: [] }, { kind: 'shared' })
+    // An invited host of 0.11.0 lacks only the certificate.
+    const own = register.nodes.find(({ record }) => record && invitedUser(record) === user)?.record
+    if (own) {
+      await commit(connection, { puts: [recordPut({ ...own, key: applicant.key })] })
+      return loginOf(connection, own, applicant.key)
+    }
+  }
+  throw new LoginRefusedError('other', 'the token has ended')
+}

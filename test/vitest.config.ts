@@ -11,7 +11,7 @@ import { requirementTags } from './support/runner/requirements.mjs'
 import { isInSandbox } from './support/runner/sandbox.mjs'
 
 const LONG = ['test/long/**/*.test.ts', 'test/**/*.long.test.ts']
-const SLOW_UNIT = 'test/{src,dataplane}/**/*.slow.test.ts'
+const LINT = 'test/!(*.slow).test.ts'
 const NETNS = 'test/netns/**/*.test.ts'
 const SLOW = 'test/netns/**/*.slow.test.ts'
 const GUESTS = 'test/guests/**/*.test.ts'
@@ -23,7 +23,7 @@ const MEASURED = 'test/measured/**/*.test.ts'
 const LOSSLESS = ['test/measured/takeover.test.ts', 'test/measured/large-swap.test.ts']
 const COMPAT = 'test/compat/**/*.test.ts'
 const FUZZ = 'test/fuzz/**/*.test.ts'
-const NOT_UNIT = [NETNS, GUESTS, BOARDS, K8S, CLUSTER, COMPAT, MEASURED, FUZZ, ...LONG]
+const NOT_UNIT = [LINT, NETNS, GUESTS, BOARDS, K8S, CLUSTER, COMPAT, MEASURED, FUZZ, ...LONG]
 
 const TEST_FILES = readdirSync('test', { recursive: true, encoding: 'utf8' })
   .filter((path) => path.endsWith('.test.ts'))
@@ -32,10 +32,14 @@ const filesWith = (pattern: RegExp): string[] => TEST_FILES.filter((path) => pat
 
 /** Files that replace a module or one of its exports. Only Vitest's loader can do that, so they import the sources. */
 const MOCKED = filesWith(/\b(vi\.(mock|doMock|resetModules)|fakeKernel)\(/)
-/** Files that replace timers or measure memory, and one whose syntax trees would stay in a shared heap. */
-const ISOLATED = [...filesWith(/\b(vi\.useFakeTimers|memoryUsage)\(/), 'test/house-rules.test.ts']
+/** Files that replace timers or measure memory. */
+const ISOLATED = filesWith(/\b(vi\.useFakeTimers|memoryUsage)\(/)
 
-const SETUP = ['test/support/equal-bytes.ts', 'test/support/commands/refuse-steps-as-text.ts']
+const SETUP = [
+  'test/support/runner/count-cpu-time.mjs',
+  'test/support/equal-bytes.ts',
+  'test/support/commands/refuse-steps-as-text.ts',
+]
 
 /** A top-level bash whose input is a socket, as Node's pipes are, takes itself for a remote shell and reads ~/.bashrc. */
 const ENV = { SHLVL: '2' }
@@ -97,14 +101,14 @@ const PROJECTS: Record<string, Project> = {
     ...UNIT,
     isolate: false,
     include: ['test/**/*.test.ts'],
-    exclude: [...NOT_UNIT, ...ISOLATED, ...MOCKED, SLOW_UNIT],
+    exclude: [...NOT_UNIT, ...ISOLATED, ...MOCKED],
   },
-  // Unit tests of the second tier.
-  'slow-unit': { ...UNIT, isolate: false, include: [SLOW_UNIT], exclude: [...ISOLATED, ...MOCKED] },
+  // Rules for the documents and the sources.
+  lint: { ...UNIT, isolate: false, include: [LINT] },
   // Real devices and kernel peers in network namespaces. Files share their process, which saves a second for each.
   netns: { ...KERNEL, isolate: false, include: [NETNS], exclude: [SLOW, ...LONG] },
   // Tests in network namespaces of the second tier.
-  slow: { ...POOL, include: [SLOW] },
+  slow: { ...POOL, importsBuild: true, include: [SLOW] },
   // A second kernel in QEMU, which is slow.
   guests: { ...EMULATED, include: [GUESTS], testTimeout: 600_000 },
   // The life of a node on a host with a poor or old kernel.
@@ -158,16 +162,17 @@ const LONGEST = [
   'wireguard-kernel',
   'garbage',
   'init-join-leave',
-  'same-host',
-  'daemon-life',
-  'rollback',
-  'invitations',
+  'same-host.slow',
+  'host-logins.slow',
+  'stable-addresses.slow',
+  'why-names',
+  'interop',
   // These start many programs, which costs least while the heap of their process is small.
-  'doctor/bundle',
-  'kubernetes/kubeconfig',
+  'doctor/bundle.slow',
+  'kubernetes/kubeconfig.slow',
   'tls-trust',
   'printed-commands',
-  'releases',
+  'releases.slow',
 ]
 
 /** Vitest keeps a process only if the next file is of the same project, so the unit projects follow each other. */

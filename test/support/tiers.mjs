@@ -1,24 +1,44 @@
 // What each npm script runs: projects of test/vitest.config.ts, and of these only the files that match a filter, if the tier
 // has filters.
 
-const QUICK_UNIT = ['unit', 'isolated', 'mocked']
-/** The projects that need no privilege. */
-export const UNIT = [...QUICK_UNIT, 'slow-unit']
+const UNIT = ['unit', 'isolated', 'mocked']
+export const UNPRIVILEGED = [...UNIT, 'lint']
+
+/** The end of the names of the files that `npm test` leaves to `npm run test:ci`. */
+export const SLOW = '.slow.test.ts'
+
+/** The CPU time that a file of `npm test` may use, with the programs that it starts. It suits a core of 2 GHz. */
+const BUDGET_SECONDS = 5
+/** One real run of each main job has a larger budget. */
+const MAIN_JOBS = {
+  'test/netns/backends/interop.test.ts': 25,
+  'test/netns/store/etcd-daemon.test.ts': 12,
+  'test/netns/setup/init-join-leave.test.ts': 50,
+  'test/netns/names/why-names.test.ts': 25,
+  'test/netns/lab/trace.test.ts': 12,
+}
+
+/** @param {string} path */
+export function budgetSecondsOf(path) {
+  return MAIN_JOBS[path] ?? BUDGET_SECONDS
+}
 
 export const TIERS = {
-  // `npm test`. It has a test of every guard whose failure would harm a user.
+  // `npm test`. A quick tier has no slow files and fewer random rounds, and its files have a budget.
   test: {
-    projects: [...QUICK_UNIT, 'netns'],
-    hasFewRounds: true,
+    projects: [...UNIT, 'netns'],
+    isQuick: true,
     leavesOut: 'the slow and long tests: npm run test:all runs them',
   },
   // `npm run test:part -- unit`: the first part of `npm test`.
-  unit: { projects: QUICK_UNIT, hasFewRounds: true, leavesOut: 'the tests on the real kernel: npm test runs them' },
+  unit: { projects: UNIT, isQuick: true, leavesOut: 'the tests on the real kernel: npm test runs them' },
+  // The last step of `npm run check`.
+  lint: { projects: ['lint'] },
   // `npm run test:ci`: what .ci/run adds to `npm test`.
   ci: {
-    projects: ['slow-unit', 'slow', 'compat', 'long'],
+    projects: [...UNIT, 'slow', 'compat', 'long'],
     filters: [
-      '.slow.test.ts',
+      SLOW,
       'test/compat/',
       'test/long/support/test-runner.long.test.ts',
       'test/long/web/server.long.test.ts',
@@ -31,7 +51,7 @@ export const TIERS = {
   // `npm run test:all`.
   all: {
     projects: [
-      ...UNIT,
+      ...UNPRIVILEGED,
       'measured',
       'lossless',
       'netns',
@@ -46,6 +66,6 @@ export const TIERS = {
   },
   // `npm run test:boards`.
   boards: { projects: ['boards', 'slow-boards'] },
-  // `npm run test:part -- fuzz`: the randomised tests of `npm test`, and their long forms.
-  fuzz: { projects: [...UNIT, 'netns', 'fuzz'], hasFreshSeed: true },
+  // `npm run test:part -- fuzz`: the randomised tests, and their long forms.
+  fuzz: { projects: [...UNIT, 'netns', 'slow', 'fuzz'], hasFreshSeed: true },
 }

@@ -102,7 +102,7 @@ describe('hosts with a tunnel of each family', () => {
     expectPodsReachEachOther(lab(), 3, family),
   )
 
-  // To the kernel and back: forwarding-matrix.test.ts.
+  // To the kernel and back: forwarding-matrix.slow.test.ts.
   test('transfer bytes unharmed over IPv6 between userspace hosts', () =>
     expectTransfer(lab().endpoint('pod1.1'), lab().endpoint('pod2.1', 'ipv6'), 1))
 

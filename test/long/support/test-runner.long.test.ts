@@ -51,6 +51,20 @@ test('an ordinary user reaches a clone in a home that only root may enter, and t
   expect(statSync(home).mode & 0o777).toBe(0o700)
 })
 
+test('a file whose programs exceed the budget of CPU time is named, and one that only waits is not', () => {
+  const computing = `${run}test('a', () => { try { execSync('ulimit -t 6; while :; do :; done') } catch {} })`
+  const waiting = `test('b', () => new Promise((resolve) => setTimeout(resolve, 6000)))`
+  const { status, lines } = runFolder(suiteOf({ computing, waiting }))
+  expect(lines.filter((line) => line.startsWith('costly'))).toEqual([expect.stringContaining('computing.test.mjs')])
+  expect(status).toBe(0)
+})
+
+test('a slow file runs in the quick tier only if it is asked for', () => {
+  const folder = suiteOf({ quick: `test('a', () => {})`, 'other.slow': `test('b', () => {})` })
+  expect(runFolder(folder).lines.at(-1)).toBe('1 passed, 0 failed, 0 skipped')
+  expect(runFolder(folder, ['other']).lines.at(-1)).toBe('1 passed, 0 failed, 0 skipped')
+})
+
 test('a skip without a reason fails', () => {
   const { status, lines } = runSuite(`test('a', () => {}); test['skip']('b', () => {})`)
   expect(lines.slice(-1)).toEqual(['1 passed, 1 failed, 0 skipped'])

@@ -66,11 +66,11 @@ test('no command is missing here', async () => {
   // A trace is a stream: test/long/trace/trace-command.long.test.ts has its forms and a stalled reader.
   // test/long/lab/bench.long.test.ts has the results of bench, test/long/store/etcd-v2.long.test.ts those of migrate.
   // test/long/backends/cloud-faults.long.test.ts has those of a cloud's routes.
-  // test/netns/host/attach.test.ts has those of attach and detach.
+  // test/netns/host/attach.slow.test.ts has those of attach and detach.
   // test/long/package/two-hosts.long.test.ts has those of podman-network and docker-network.
   // test/long/setup/init-join-leave.long.test.ts has those of these three commands.
-  // test/netns/store/own-store.test.ts has those of token, test/long/store/own-store.long.test.ts of add-member.
-  // test/netns/store/invitations.test.ts has those of invite, nodes and remove-node.
+  // test/netns/store/own-store.slow.test.ts has those of token, test/long/store/own-store.long.test.ts of add-member.
+  // test/netns/store/invitations.slow.test.ts has those of invite, nodes and remove-node.
   // test/long/package/network-life.long.test.ts runs backup, and test/netns/setup/network-change.slow.test.ts network.
   const lines = [
     'backup',

@@ -1,5 +1,5 @@
 // `why` on one damaged node against real connections, and its remedies for real. With RECORD_HOSTS=1 the run writes the hosts
-// that test/src/tools/why/node-scope.test.ts reads.
+// that test/src/tools/why/node-scope.slow.test.ts reads.
 
 import { existsSync } from 'node:fs'
 import { afterAll, beforeEach, expect, test } from 'vitest'

@@ -1,5 +1,5 @@
 // The checks that this build opens each stored format whole. test/compat applies them to files that a release has just
-// written, and test/releases.test.ts to the samples.
+// written, and test/releases.slow.test.ts to the samples.
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'

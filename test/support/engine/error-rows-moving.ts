@@ -1,6 +1,6 @@
 // Errors of the calls that move packets (which calls are tried again, which packets are sent singly, and the reason under
 // which the rest is counted), of the calls that read the MTU of the path to a peer, and of opening the sockets for that.
-// Segmented sends and several ports: refused-segments.test.ts, udp-socket.test.ts.
+// Segmented sends and several ports: refused-segments.test.ts, udp-socket.slow.test.ts.
 import { constants } from 'node:os'
 import { expect } from 'vitest'
 import * as errno from '../../../dataplane/driver/errno.ts'

@@ -42,6 +42,7 @@ function parse(args) {
     filters: positionals.length > 0 ? positionals : (tier.filters ?? []),
     projects: values.project ?? tier.projects,
     leavesOut: isWholeTier ? tier.leavesOut : undefined,
+    isQuick: isWholeTier && tier.isQuick === true,
     seed: readSeed(values, tier),
     rounds: readRounds(tier),
     minutes: readMinutes(values.minutes),
@@ -59,7 +60,7 @@ function readSeed({ seed = process.env.FLANNELETTE_TEST_SEED, resume }, tier) {
 }
 
 function readRounds(tier) {
-  const rounds = process.env.FLANNELETTE_TEST_ROUNDS ?? (tier.hasFewRounds ? 'few' : 'all')
+  const rounds = process.env.FLANNELETTE_TEST_ROUNDS ?? (tier.isQuick ? 'few' : 'all')
   if (rounds === 'few' || rounds === 'all') return rounds
   throw new Error('FLANNELETTE_TEST_ROUNDS must be few or all')
 }

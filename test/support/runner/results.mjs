@@ -58,7 +58,8 @@ export class Results {
 
   onTestModuleEnd(file) {
     const seconds = (performance.now() - this.#startMs.get(file.moduleId)) / 1000
-    this.fresh.push({ path: file.relativeModuleId, commit: this.#commit, seconds, ...countTests(file) })
+    const { cpuSeconds = 0 } = file.meta()
+    this.fresh.push({ path: file.relativeModuleId, commit: this.#commit, seconds, cpuSeconds, ...countTests(file) })
     this.#save([...this.kept, ...this.fresh])
   }
 
@@ -70,7 +71,16 @@ export class Results {
   fail(path, failure) {
     const result = this.fresh.find((file) => file.path === path)
     if (result !== undefined) result.failures.push(failure)
-    else this.fresh.push({ path, commit: this.#commit, seconds: 0, passed: 0, skips: [], failures: [failure] })
+    else
+      this.fresh.push({
+        path,
+        commit: this.#commit,
+        seconds: 0,
+        cpuSeconds: 0,
+        passed: 0,
+        skips: [],
+        failures: [failure],
+      })
     this.#save([...this.kept, ...this.fresh])
   }
 

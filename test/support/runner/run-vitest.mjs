@@ -2,7 +2,7 @@
 import { relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { createVitest } from 'vitest/node'
-import { UNIT } from '../tiers.mjs'
+import { SLOW, UNPRIVILEGED } from '../tiers.mjs'
 import { WATCHED_POOL } from './hang-limit.mjs'
 import { watchLeftovers } from './leftovers.mjs'
 import { ProgressReporter } from './progress-reporter.mjs'
@@ -12,6 +12,7 @@ import { isInSandbox } from './sandbox.mjs'
 import { printOmissions, printSummary } from './summary.mjs'
 
 const CONFIG = fileURLToPath(new URL('../../vitest.config.ts', import.meta.url))
+const COUNT_CPU_TIME = fileURLToPath(new URL('count-cpu-time.mjs', import.meta.url))
 
 /** Resolves with the exit code. */
 export async function runVitest(options) {
@@ -21,14 +22,15 @@ export async function runVitest(options) {
   const vitest = await openVitest(options, results)
   const pathOf = (moduleId) => relative(vitest.config.root, moduleId)
 
-  const selected = await vitest.globTestSpecifications(options.filters)
+  const matching = await vitest.globTestSpecifications(options.filters)
+  const selected = matching.filter(({ moduleId }) => !(options.isQuick && moduleId.endsWith(SLOW)))
   if (options.resume) results.resume(selected.map(({ moduleId }) => pathOf(moduleId)))
   const isAmong = (files, { moduleId }) => files.some(({ path }) => path === pathOf(moduleId))
   const due = []
   for (const file of selected) {
     if (isAmong(results.kept, file)) continue
     // Outside the sandbox even the import of such a file could touch the machine's network.
-    const reason = UNIT.includes(file.project.name) ? null : checkSandbox()
+    const reason = UNPRIVILEGED.includes(file.project.name) ? null : checkSandbox()
     if (reason === null) due.push(file)
     else results.leaveOut(pathOf(file.moduleId), reason)
   }
@@ -64,7 +66,7 @@ async function openVitest({ root, projects, minutes, verbose }, results) {
 }
 
 function plainFolder(root) {
-  const settings = { pool: WATCHED_POOL, tags: requirementTags(), testTimeout: 120_000 }
+  const settings = { pool: WATCHED_POOL, tags: requirementTags(), setupFiles: [COUNT_CPU_TIME], testTimeout: 120_000 }
   return { ...settings, root, config: false, globals: true, include: ['*.test.mjs'] }
 }
 

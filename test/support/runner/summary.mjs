@@ -1,5 +1,7 @@
-// The first and last lines of a run. The first say what it leaves out. The last give the slowest files, the commits of resumed
-// results, skips by reason, failures, and the sums.
+// The first and last lines of a run. The first say what it leaves out. The last give the slowest files, those over their budget,
+// the commits of resumed results, skips by reason, failures, and the sums.
+import { budgetSecondsOf, SLOW } from '../tiers.mjs'
+
 const SLOWEST_FILES = 5
 /** A reason with this beginning names nothing that the machine lacks, so `--strict` accepts it. */
 const NOT_APPLICABLE = 'not applicable: '
@@ -18,9 +20,10 @@ export function printOmissions(wholeFiles, someTests, { leavesOut, verbose }) {
 }
 
 /** Prints the last lines, and returns the exit code. `otherFailures` belong to no file. */
-export function printSummary({ kept, fresh, leftOut }, otherFailures, { strict, verbose }) {
+export function printSummary({ kept, fresh, leftOut }, otherFailures, { isQuick, strict, verbose }) {
   const files = [...kept, ...fresh]
   printSlowest(fresh, verbose ? fresh.length : SLOWEST_FILES)
+  if (isQuick) printOverBudget(fresh)
   if (kept.length > 0) {
     printOrigins('kept    ', kept, verbose)
     printOrigins('ran now ', fresh, verbose)
@@ -54,6 +57,15 @@ function printSlowest(files, limit) {
   if (files.length < 2) return
   const slowest = files.toSorted((a, b) => b.seconds - a.seconds).slice(0, limit)
   for (const { path, seconds } of slowest) console.log(`slowest  ${seconds.toFixed(0).padStart(3)} s  ${path}`)
+}
+
+/** A slower or busier machine needs more CPU time for the same test, so this fails no run. */
+function printOverBudget(files) {
+  const costly = files.filter(({ path, cpuSeconds }) => cpuSeconds > budgetSecondsOf(path))
+  for (const { path, cpuSeconds } of costly) {
+    console.log(`costly   ${path}: ${cpuSeconds.toFixed(1)} s of CPU time, budget ${budgetSecondsOf(path)} s`)
+  }
+  if (costly.length > 0) console.log(`make a costly file cheaper, or let its name end in ${SLOW}`)
 }
 
 function printOrigins(label, files, verbose) {

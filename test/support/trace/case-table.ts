@@ -755,7 +755,7 @@ export const FILES = {
   translation: 'test/src/tools/connections/translation.test.ts',
   doctor: 'test/src/tools/doctor/explain.test.ts',
   ping: 'test/src/tools/doctor/ping/check-paths.test.ts',
-  why: 'test/src/tools/why/node-scope.test.ts',
+  why: 'test/src/tools/why/node-scope.slow.test.ts',
   explain: 'test/src/tools/explain/advice.test.ts',
 } as const
 

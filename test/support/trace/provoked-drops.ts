@@ -33,7 +33,7 @@ type Provocation = (pair: Tapped) => void
 
 /** Lost in the kernel's queues before they were read: counted by the kernel, never by the engine. */
 export const LOST_IN_KERNEL = ['tun-queue-full', 'rx-queue-full']
-/** Needs the turns of a worker: test/dataplane/worker/turns.test.ts, and card.test.ts for a slow card. */
+/** Needs the turns of a worker: test/dataplane/worker/turns.test.ts, and card.slow.test.ts for a slow card. */
 export const OF_BACKLOG = ['backlog-full', 'card-full']
 
 const read =

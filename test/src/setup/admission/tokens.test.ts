@@ -1,4 +1,4 @@
-// When a token has ended. test/netns/store/host-logins.test.ts shows that the members refuse it then.
+// When a token has ended. test/netns/store/host-logins.slow.test.ts shows that the members refuse it then.
 import { expect, onTestFinished, test, vi } from 'vitest'
 import type { Register, RootConnection } from '../../../../src/setup/admission/register.ts'
 import { hasEnded, seedOf } from '../../../../src/setup/admission/tokens.ts'

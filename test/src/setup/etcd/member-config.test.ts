@@ -1,4 +1,4 @@
-// The configuration of a member. test/netns/store/own-store.test.ts tries it with etcd.
+// The configuration of a member. test/netns/store/own-store.slow.test.ts tries it with etcd.
 import { expect, test } from 'vitest'
 import { parse } from 'yaml'
 import { storePaths, writePrivateFile } from '../../../../src/setup/etcd/layout.ts'

@@ -1,4 +1,4 @@
-// The address of `join`. test/netns/store/own-store.test.ts has the refusals that need a server.
+// The address of `join`. test/netns/store/own-store.slow.test.ts has the refusals that need a server.
 import { expect, test } from 'vitest'
 import { joinEndpoint } from '../../../../src/setup/logins/redeem-token.ts'
 

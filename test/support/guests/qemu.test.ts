@@ -1,8 +1,8 @@
 // Guests use KVM only where it boots their kernel. Scripts stand in for QEMU; test/guests/accelerator.test.ts has the real one.
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { ARCHITECTURES, type Architecture, canBoot, qemuCommand } from './support/guests/qemu.ts'
-import { temporaryDirectory } from './support/host/temporary-directory.ts'
+import { temporaryDirectory } from '../host/temporary-directory.ts'
+import { ARCHITECTURES, type Architecture, canBoot, qemuCommand } from './qemu.ts'
 
 const BOOTS = "echo 'Kernel panic - not syncing: VFS: Unable to mount root fs on unknown-block(0,0)'"
 const HANGS = "trap '' TERM; exec sleep 600"

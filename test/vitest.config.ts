@@ -1,4 +1,5 @@
 // How Vitest finds and runs the tests. support/tiers.mjs says which projects each npm script runs.
+
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
 import { defineConfig, type TestUserConfig } from 'vitest/config'
@@ -9,6 +10,7 @@ import { WATCHED_POOL } from './support/runner/hang-limit.mjs'
 import { PACED_POOL } from './support/runner/paced-pool.mjs'
 import { requirementTags } from './support/runner/requirements.mjs'
 import { isInSandbox } from './support/runner/sandbox.mjs'
+import { WAIT_LIMIT_MS } from './support/until.ts'
 
 const LONG = ['test/long/**/*.test.ts', 'test/**/*.long.test.ts']
 const LINT = 'test/!(*.slow).test.ts'
@@ -73,12 +75,11 @@ const KERNEL = {
 const POOL = {
   maxWorkers: 6,
   pool: PACED_POOL,
-  expect: { poll: { timeout: 60_000 } },
   group: 'pool',
 }
 
 /** An emulated processor needs a core for itself. */
-const EMULATED = { maxWorkers: 2, expect: POOL.expect, group: 'emulated' }
+const EMULATED = { maxWorkers: 2, group: 'emulated' }
 
 interface Project extends TestUserConfig {
   /** Projects of one group run at the same time. Default: the name of the project. */
@@ -137,8 +138,7 @@ const DEFAULTS = {
   env: ENV,
   testTimeout: 300_000,
   hookTimeout: 300_000,
-  // What a test polls for comes within milliseconds; a busy machine may take seconds.
-  expect: { poll: { timeout: 30_000 } },
+  expect: { poll: { timeout: WAIT_LIMIT_MS } },
   setupFiles: SETUP,
 }
 

@@ -1,5 +1,6 @@
 // During an upgrade, the relay of the last release and that of this build carry multicast to each other. The commands of this build
 // also work with the earlier relay, and print the fields of the release.
+
 import { expect, test } from 'vitest'
 import { Lab } from '../../src/learn/lab/lab.ts'
 import { jsonFacts, labOfBuild } from '../support/compat/lab-script.ts'
@@ -9,6 +10,7 @@ import { brokenPromises } from '../support/compat/upgrade-steps.ts'
 import { flannelette } from '../support/lab/daemon-under-test.ts'
 import { expectReceivers, listen, send, startRelay, WAIT } from '../support/multicast/relays.ts'
 import { ROOT } from '../support/rules/source-tree.ts'
+import { WAIT_LIMIT_MS } from '../support/until.ts'
 
 const EARLIER = { host: 'host1', pod: 'pod1.1', address: '10.244.1.2', subnet: '10.244.1.0/24', group: '239.255.0.1' }
 const CURRENT = { host: 'host2', pod: 'pod2.1', address: '10.244.2.2', subnet: '10.244.2.0/24', group: '239.255.0.2' }
@@ -31,7 +33,7 @@ async function factsOf(lab: Lab, program: readonly string[], from: Side, to: Sid
   const facts: string[] = []
   for (const [label, words] of Object.entries(commands)) {
     const { exitCode, stdout } = await lab.exec(from.host, [...program, ...words, '--json'], {
-      timeoutMs: WAIT.timeout,
+      timeoutMs: WAIT_LIMIT_MS,
     })
     facts.push(...[`exit code ${exitCode}`, ...jsonFacts(stdout)].map((fact) => `${label}: ${fact}`))
   }

@@ -1,12 +1,17 @@
 // The loop with which tests wait for something outside their process. It does not use Vitest, because a benchmark uses it too.
 import { setTimeout as pause } from 'node:timers/promises'
 
+/**
+ * The limit of a wait for a condition. It only catches a hang, so a busy machine must not reach it. It is below the interval of a
+ * reconciler's safety check, so a repair within it was caused by an event.
+ */
+export const WAIT_LIMIT_MS = 120_000
+
 export type Absent = false | '' | null | undefined
 
 interface Patience {
   /** What is waited for, for the message of a failure. */
   readonly what?: string
-  /** Catches hangs: a busy machine alone must not reach it. */
   readonly limitMs?: number
   readonly intervalMs?: number
 }
@@ -17,7 +22,7 @@ interface Patience {
  */
 export async function until<T>(
   check: () => T | Absent | Promise<T | Absent>,
-  { what, limitMs = 20_000, intervalMs = 2 }: Patience = {},
+  { what, limitMs = WAIT_LIMIT_MS, intervalMs = 2 }: Patience = {},
 ): Promise<T> {
   const deadline = performance.now() + limitMs
   for (;;) {

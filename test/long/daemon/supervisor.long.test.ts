@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { answered } from '../../support/lab/answered.ts'
 import { CONFIG, linkKindOf, readyDaemon, twoHosts, writeConfig } from '../../support/lab/daemon-under-test.ts'
-import { container, isZombie, PATIENTLY } from '../../support/lab/supervised-container.ts'
+import { container, isZombie } from '../../support/lab/supervised-container.ts'
 import { pingedNode } from '../../support/scenarios/takeover.ts'
 
 test('a daemon that is killed, is stopped or has a stuck worker is replaced, and zombies do not pile up', async () => {
@@ -39,7 +39,7 @@ test('settings that cannot be taken over are applied by a restart, and unusable 
   expect(await container(host, 'invalid').outer.exited()).toBe(2)
   writeConfig(host.store, CONFIG)
   const wrong = container(host, 'wrong', ['--workers=2', '--public-ip=10.244.0.1'])
-  await expect.poll(() => wrong.count('daemon-start-failed'), PATIENTLY).toBeGreaterThan(1)
+  await expect.poll(() => wrong.count('daemon-start-failed')).toBeGreaterThan(1)
   expect([wrong.isReady(), await wrong.signal('SIGTERM'), await lost()]).toEqual([false, 0, []])
 
   const { overlayAddress } = first

@@ -17,7 +17,7 @@ test('ping and doctor find no fault', async () => {
   }
   const [daemon] = await runDaemons(hosts)
   const ways = () => daemon!.status?.peers[0]?.ways?.map(({ way }) => way)
-  await expect.poll(ways, { timeout: 60_000 }).toEqual(['direct', 'direct'])
+  await expect.poll(ways).toEqual(['direct', 'direct'])
 
   // A command that fails rejects.
   const ask = async (...words: string[]) => {

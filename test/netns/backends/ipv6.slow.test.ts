@@ -36,7 +36,7 @@ const SUBNET = (host: number) => `fd00:10:244:${host}::`
 const FIRST_LABEL = 0x1000
 /** A status is written once a second: so many checks see two of them. */
 const QUIET_CHECKS = 7
-const CHECKS = { timeout: 30_000, interval: 300 }
+const CHECKS = { interval: 300 }
 /** Until an address or a route that another process deleted is restored. */
 const BACK_WITHIN_MS = 5000
 
@@ -200,7 +200,7 @@ describe('hosts that carry IPv6 of their pods', () => {
       }
       // The daemon checks the MTU of the device once a second, and may restore it before the ping.
       const ownAnswer = /From fd00:10:244:1:: .*Packet too big: mtu=1450/
-      await expect.poll(pingThroughLargerDevice, { timeout: 40_000, interval: 0 }).toMatch(ownAnswer)
+      await expect.poll(pingThroughLargerDevice, { interval: 0 }).toMatch(ownAnswer)
       expect(ipOn(lab(), 'pod1.1', '-6', 'route', 'get', address)).toMatch(/\bmtu 1450\b/)
       await expectTransfer(lab().endpoint('pod3.1'), lab().endpoint('pod1.1', 'ipv6'), 4)
     })

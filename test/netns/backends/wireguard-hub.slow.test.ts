@@ -1,6 +1,7 @@
 // `Backend.Hub` with wireguard-go: two boards in different homes, and a server.
 // @module-tag daemon
 // @module-tag wireguard-go
+
 import { expect, test } from 'vitest'
 import { attempt } from '../../../src/host/command.ts'
 import { hubNameOf } from '../../../src/model/status/hub.ts'
@@ -11,8 +12,9 @@ import { untilAnswered } from '../../support/lab/answered.ts'
 import { CONFIG, flannelette, startDaemon, writeConfig } from '../../support/lab/daemon-under-test.ts'
 import { HOSTS, type HostName, makeHomes, UPSTREAM } from '../../support/lab/homes.ts'
 import { wireguardFlags } from '../../support/lab/wireguard-hosts.ts'
+import { WAIT_LIMIT_MS } from '../../support/until.ts'
 
-const WAIT = { timeout: 60_000, interval: 200 }
+const WAIT = { interval: 200 }
 
 test('two homes reach each other through the hub, with the full MTU and their true addresses, also after its reboot', async () => {
   const namespaces = makeHomes()
@@ -30,7 +32,7 @@ test('two homes reach each other through the hub, with the full MTU and their tr
   await expect.poll(() => anna.status?.conditions?.map(({ code }) => code), WAIT).toContain('hub-unknown')
   const vps = start('vps')
   for (const daemon of [vps, anna, cleo]) await daemon.ready(2)
-  await untilAnswered(namespaces.anna, cleo.overlayAddress, WAIT.timeout)
+  await untilAnswered(namespaces.anna, cleo.overlayAddress)
 
   const rule = `ip saddr != ${anna.overlayAddress} icmp type echo-request drop`
   execIn(namespaces.cleo, 'nft', `table ip only { chain in { type filter hook input priority 0; ${rule}; }; }`)
@@ -59,7 +61,7 @@ test('two homes reach each other through the hub, with the full MTU and their tr
   await vps.end('SIGKILL')
   ip('-n', namespaces.vps, 'link', 'delete', 'flannel-wg')
   await start('vps').ready(2)
-  await untilAnswered(namespaces.vps, anna.overlayAddress, 30_000)
+  await untilAnswered(namespaces.vps, anna.overlayAddress)
 })
 
 /** The hub has no pod, and its firewall forwards nothing. */
@@ -71,7 +73,7 @@ async function expectCureOfClosedHub(
   const onHub = (...words: string[]) =>
     attempt(flannelette(...words, '--state-dir', stateDirectory, '--json'), {
       namespace: namespaces.vps,
-      timeoutMs: WAIT.timeout,
+      timeoutMs: WAIT_LIMIT_MS,
     })
   const why = async () => JSON.parse((await onHub('why', from, to)).stdout)
   execIn(
@@ -92,6 +94,6 @@ async function expectCureOfClosedHub(
   expect(commandsOfSteps(finding)).toEqual([rule])
 
   await runSteps(finding, (line) => execIn(namespaces.vps, 'sh', '-c', line))
-  await untilAnswered(namespaces.anna, to, WAIT.timeout)
+  await untilAnswered(namespaces.anna, to)
   expect((await why()).verdict).toBe('not-here')
 }

@@ -22,7 +22,6 @@ import {
 } from '../../support/lab/daemon-under-test.ts'
 import { PRESHARED_KEY, sessionsOf, wireguardFlags } from '../../support/lab/wireguard-hosts.ts'
 
-const WAIT = { timeout: 30_000, interval: 50 }
 const PROGRAM = ['--dataplane=userspace']
 
 /** Stands for boringtun, whose answer to `get` has `own_public_key` in place of `private_key`. It ends with its device. */
@@ -58,7 +57,7 @@ test('a session outlives the daemon; a program that dies is replaced, and ends w
     readyDaemon(peer, 1, [...PROGRAM, ...wireguardFlags(peer)]),
   ])
   // No pod has sent anything.
-  await expect.poll(() => first.status?.peers[0]?.state, WAIT).toBe('active')
+  await expect.poll(() => first.status?.peers[0]?.state).toBe('active')
   const { lastHandshake } = sessionsOf(first.status!)[0]!
   const text = await run(flannelette('status', '-o', 'wide', '--state-dir', stateDirectory), { namespace })
   expect(text).toMatch(/HANDSHAKE +SENT +RECEIVED[\s\S]* active +\d+s ago +\d+ B +\d+ B .*192\.0\.2\.2:51820/)
@@ -72,18 +71,18 @@ test('a session outlives the daemon; a program that dies is replaced, and ends w
   const { overlayAddress } = first
   const pid = programOf(first)!
   await first.end('SIGKILL')
-  await untilAnswered(peer.namespace, overlayAddress, WAIT.timeout)
+  await untilAnswered(peer.namespace, overlayAddress)
   const daemon = await readyDaemon(host, 1, [...flags, '--on-exit=remove'])
   expect([programOf(daemon), sessionsOf(daemon.status!)[0]!.lastHandshake]).toEqual([pid, lastHandshake])
 
   renameSync(program, `${program}.away`)
   process.kill(pid, 'SIGKILL')
-  await expect.poll(() => codesOf(daemon), WAIT).toContain('wireguard-failed')
+  await expect.poll(() => codesOf(daemon)).toContain('wireguard-failed')
   expect(daemon.status!.peers[0]!.state).toBe('pending')
   expect(ip('-n', namespace, 'route', 'get', other.overlayAddress)).toContain('dev flannel-wg')
   renameSync(`${program}.away`, program)
-  await expect.poll(() => codesOf(daemon), WAIT).toEqual(['wireguard-restarted'])
-  await untilAnswered(peer.namespace, overlayAddress, WAIT.timeout)
+  await expect.poll(() => codesOf(daemon)).toEqual(['wireguard-restarted'])
+  await untilAnswered(peer.namespace, overlayAddress)
 
   const secrets = [PRESHARED_KEY, readFileSync(`${stateDirectory}.key`, 'utf8')]
   const visible = first.output + daemon.output + JSON.stringify(daemon.status)
@@ -105,7 +104,7 @@ test('a copy of the disk makes a new key, and reaches the original, which keeps 
   cpSync(`${host.stateDirectory}.key`, `${copy.stateDirectory}.key`)
   cpSync(`${host.stateDirectory}/lease.json`, `${copy.stateDirectory}/lease.json`)
   const later = await readyDaemon(copy, 1, [...PROGRAM, ...wireguardFlags(copy)])
-  await untilAnswered(copy.namespace, original.overlayAddress, WAIT.timeout)
+  await untilAnswered(copy.namespace, original.overlayAddress)
   expect(keyOf(host)).toBe(key)
   expect(keyOf(copy)).not.toBe(key)
   expect(later.warnings).toContainEqual(expect.stringContaining('made a new WireGuard key: the lease of 192.0.2.1'))
@@ -122,7 +121,7 @@ test('cleanup ends the program, and removes the key beside subnet.env', async ()
   await daemon.end('SIGTERM')
   expect([isAlive(program), existsSync(keyFile)]).toEqual([true, true])
   await run(flannelette('cleanup', '--yes', '--state-dir', stateDirectory, '--subnet-file', subnetFile), { namespace })
-  await expect.poll(() => [isAlive(program), existsSync(keyFile)], WAIT).toEqual([false, false])
+  await expect.poll(() => [isAlive(program), existsSync(keyFile)]).toEqual([false, false])
 })
 
 test('a program that does not report its private key is refused, and the next start can use another', async () => {

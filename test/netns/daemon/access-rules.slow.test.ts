@@ -98,9 +98,9 @@ test.for(Object.keys(KERNELS))('%s: direct peers, the tunnel port, a repair and 
     )
   }
   shell(host, 'sysctl -qw net.ipv4.conf.all.rp_filter=0 net/ipv4/conf/flannel.1/rp_filter=0')
-  await expect.poll(() => datagramArrives(probes[0]!), { message: 'a new peer', timeout: 30_000 }).toBe(true)
+  await expect.poll(() => datagramArrives(probes[0]!), { message: 'a new peer' }).toBe(true)
   rmSync(leaseFile(numbers.at(-1)!))
-  await expect.poll(() => datagramArrives(probes[0]!), { message: 'a removed peer', timeout: 30_000 }).toBe(false)
+  await expect.poll(() => datagramArrives(probes[0]!), { message: 'a removed peer' }).toBe(false)
   await expectOpen('a node among many', { from: hosts[1]!, to: pods[0]!, family: 'ipv4' })
 
   shell(
@@ -108,10 +108,8 @@ test.for(Object.keys(KERNELS))('%s: direct peers, the tunnel port, a repair and 
     'nft flush ruleset',
     'for table in $(cat /proc/net/ip_tables_names); do iptables-legacy -t $table -F; done',
   )
-  await expect
-    .poll(() => network.daemons[0]!.output, { timeout: 30_000 })
-    .toContain('changed the access rules for ipv4')
-  await expect.poll(() => datagramArrives(probes[0]!), { message: 'after the repair', timeout: 30_000 }).toBe(false)
+  await expect.poll(() => network.daemons[0]!.output).toContain('changed the access rules for ipv4')
+  await expect.poll(() => datagramArrives(probes[0]!), { message: 'after the repair' }).toBe(false)
 
   await network.daemons[0]!.end('SIGTERM')
   const cleanup = await inHost(
@@ -162,7 +160,7 @@ test.for(['nft', 'iptables-legacy'])('%s: a host without connection tracking sta
   )
   shell(stranger, `ping -c 1 -W 20 ${host.ipv4}`)
   const rules = () => shell(host, 'nft list ruleset; iptables-legacy-save')
-  await expect.poll(rules, { timeout: 30_000 }).toMatch(/established/i)
+  await expect.poll(rules).toMatch(/established/i)
   expect(rules()).not.toContain('32768')
 })
 

@@ -11,7 +11,6 @@ import {
   twoHosts,
   writeConfig,
 } from '../../support/lab/daemon-under-test.ts'
-import { PATIENTLY } from '../../support/lab/supervised-container.ts'
 import { occupyPort, setBackend, statusOfHost, wentBack } from '../../support/scenarios/failed-change.ts'
 
 /** Resolves with the errors of both commands. Without `flags` they read those of the daemon. */
@@ -73,7 +72,7 @@ test('nftables behind a FORWARD policy of DROP is refused, also at a restart, un
   await second.end('SIGTERM')
   await runSteps(answers.configCheck, sh)
   startDaemon(host)
-  await expect.poll(() => statusOfHost(host).state, PATIENTLY).toBe('ready')
+  await expect.poll(() => statusOfHost(host).state).toBe('ready')
   await sh('! iptables -S FORWARD | grep FLANNEL-FWD')
 })
 
@@ -85,7 +84,7 @@ test('a FORWARD policy of DROP that is set after the start degrades a node with 
   const gateway = statusOfHost(host).lease!.subnet.replace('.0/', '.1/')
   await sh(`ip link add cni0 up type bridge; ip address add ${gateway} dev cni0; iptables -P FORWARD DROP`)
   const findDrop = () => statusOfHost(host).conditions?.find(({ code }) => code === 'forward-policy-drop')
-  await expect.poll(findDrop, PATIENTLY).toMatchObject({ severity: 'degraded' })
+  await expect.poll(findDrop).toMatchObject({ severity: 'degraded' })
   await runSteps(findDrop(), sh)
   await expect.poll(() => statusOfHost(host).state, { timeout: 150_000 }).toBe('ready')
 })

@@ -54,7 +54,7 @@ test('a stranger reaches only published ports, and the tools name the rule and t
     return shell(peer, 'nft list ruleset ip')
   }
   // The engine follows the new route a moment later.
-  await expect.poll(transitRules, { timeout: 30_000 }).toMatch(/"flannel.1" counter packets [1-9]/)
+  await expect.poll(transitRules).toMatch(/"flannel.1" counter packets [1-9]/)
   await expectClosed("a peer to this node's private LAN", { from: host, to: printer, family: 'ipv4' })
   await expectClosed("a peer's pod to this node's private LAN", { from: pods[0]!, to: printer, family: 'ipv4' })
 

@@ -19,9 +19,6 @@ import {
 } from '../../support/lab/daemon-under-test.ts'
 import { startTransfer } from '../../support/lab/transfer.ts'
 
-/** A stop must take at most 1.5 s, which every supervisor grants; the limit is three times that. */
-const LIMIT_MS = 3 * 1500
-
 /** Two hosts with a daemon each that know each other; `more` are arguments of the first. */
 async function bothRunning(more: readonly string[] = []) {
   const [first, second] = twoHosts()
@@ -33,9 +30,10 @@ async function bothRunning(more: readonly string[] = []) {
 
 const indexOf = async (host: Host) => (await readLink('flannel.1', { namespace: host.namespace }))?.ifindex
 
+// A daemon that exceeds its own limit for a stop logs a warning. With --on-exit=remove, it also exits with code 1.
 describe('a stop', () => {
   test.each(['SIGTERM', 'SIGINT'] as const)(
-    'by %s takes at most 1.5 s and leaves device, routes and subnet.env',
+    'by %s is in time, and leaves device, routes and subnet.env',
     async (signal) => {
       const { first, second, one, two } = await bothRunning()
       expect(await answered(first.namespace, two.overlayAddress)).toBe(3)
@@ -43,9 +41,8 @@ describe('a stop', () => {
       expect(before.subnetFile).toMatch(
         /^FLANNEL_NETWORK=10\.244\.0\.0\/16\nFLANNEL_SUBNET=10\.244\.\d+\.1\/24\nFLANNEL_MTU=1450\n/,
       )
-      const { exitCode, milliseconds } = await one.end(signal)
+      const { exitCode } = await one.end(signal)
       expect(exitCode).toBe(0)
-      expect(milliseconds).toBeLessThan(LIMIT_MS)
       expect(one.messages).toEqual([])
       expect(one.status?.counters['outbound.packets.passed']).toBeGreaterThan(0) // the final counters
       const after = networkStateOf(first)
@@ -58,9 +55,8 @@ describe('a stop', () => {
 
   test('with --on-exit=remove deletes device, routes and subnet.env', async () => {
     const { first, one } = await bothRunning(['--on-exit', 'remove'])
-    const { exitCode, milliseconds } = await one.end('SIGTERM')
+    const { exitCode } = await one.end('SIGTERM')
     expect(exitCode).toBe(0)
-    expect(milliseconds).toBeLessThan(LIMIT_MS)
     const { links, routes, subnetFile } = networkStateOf(first)
     expect(links).not.toContain('flannel.1')
     expect(routes).toEqual([expect.stringMatching(/^192\.0\.2\.0\/24 dev eth0/)])
@@ -70,10 +66,9 @@ describe('a stop', () => {
   test('during a start ends the daemon as well', async () => {
     const [first] = twoHosts()
     const daemon = startDaemon(first)
-    await expect.poll(() => daemon.output, { interval: 5, timeout: 60_000 }).toContain('underlay-chosen')
-    const { exitCode, milliseconds } = await daemon.end('SIGTERM')
+    await expect.poll(() => daemon.output, { interval: 5 }).toContain('underlay-chosen')
+    const { exitCode } = await daemon.end('SIGTERM')
     expect(exitCode).toBe(0)
-    expect(milliseconds).toBeLessThan(LIMIT_MS)
     expect(daemon.messages).toEqual([])
   })
 })

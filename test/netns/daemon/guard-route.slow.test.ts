@@ -19,8 +19,6 @@ import {
   twoHosts,
 } from '../../support/lab/daemon-under-test.ts'
 
-const WAIT = { timeout: 30_000 }
-
 /** Returns a host with a second uplink, and its peer, which has a lease. */
 function hostWithUplink(): { host: Host; peer: Host; ipOnHost: (line: string) => string } {
   const [host, peer] = twoHosts()
@@ -62,7 +60,7 @@ test.each(['with', 'without'])(
     ipOnHost('route delete 192.0.2.0/24 dev vpn0')
     expect(() => ipOnHost(`route get ${peer.address} from ${host.address}`)).toThrow('No route to host')
     expect(routeOfConnection).toThrow('No route to host')
-    await expect.poll(() => daemon.status?.conditions?.map(({ code }) => code), WAIT).toContain('underlay-unrouted')
+    await expect.poll(() => daemon.status?.conditions?.map(({ code }) => code)).toContain('underlay-unrouted')
 
     // A start without the VPN fails, and leaves the guard in place.
     await daemon.end('SIGTERM')
@@ -91,7 +89,7 @@ test('the tunnel never takes the default route, and answers to the owner do, als
   expect(routeToPeer).toThrow('No route to host')
   expect(routeToOwner()).toContain('dev wan')
   expect(ipOnHost(`route get ${peer.address}`)).toContain('dev wan')
-  await expect.poll(() => daemon.status?.conditions?.map(({ code }) => code), WAIT).toContain('underlay-unrouted')
+  await expect.poll(() => daemon.status?.conditions?.map(({ code }) => code)).toContain('underlay-unrouted')
   await daemon.end('SIGTERM')
   expect(routeToPeer).toThrow('No route to host')
   expect(routeToOwner()).toContain('dev wan')

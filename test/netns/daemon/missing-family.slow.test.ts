@@ -16,7 +16,7 @@ import {
 } from '../../support/lab/daemon-under-test.ts'
 import { wireguardFlags } from '../../support/lab/wireguard-hosts.ts'
 
-const WAIT = { timeout: 60_000, interval: 200 }
+const WAIT = { interval: 200 }
 
 async function startNetwork(Type: string, dataplane: string) {
   const hosts = twoHosts()
@@ -61,7 +61,7 @@ test.for([
   const { board, ipv4, ipv6, rebootWithout } = await startNetwork(type, dataplane)
   const daemon = await rebootWithout('2001:db8::1/64')
   await daemon.logged('ready')
-  await untilAnswered(board.namespace, ipv4, WAIT.timeout)
+  await untilAnswered(board.namespace, ipv4)
   const missing = () => faultsOf(daemon).find(({ code }) => code === 'underlay-family-missing')
   await expect.poll(missing, WAIT).toBeDefined()
   expect(remedyText(missing()!.remedy)).toContain('needs no restart')
@@ -69,16 +69,16 @@ test.for([
 
   ip('-n', board.namespace, 'address', 'add', `${address}/64`, 'dev', 'eth0')
   await daemon.ready(1)
-  await untilAnswered(board.namespace, ipv6, WAIT.timeout)
-  await untilAnswered(board.namespace, ipv4, WAIT.timeout)
+  await untilAnswered(board.namespace, ipv6)
+  await untilAnswered(board.namespace, ipv4)
 })
 
 test('a node starts without IPv4, and adds it later', async () => {
   const { board, ipv4, ipv6, rebootWithout } = await startNetwork('vxlan', 'userspace')
   const daemon = await rebootWithout('192.0.2.1/24')
   await daemon.logged('ready')
-  await untilAnswered(board.namespace, ipv6, WAIT.timeout)
+  await untilAnswered(board.namespace, ipv6)
   ip('-n', board.namespace, 'address', 'add', '192.0.2.1/24', 'dev', 'eth0')
   await daemon.ready(1)
-  await untilAnswered(board.namespace, ipv4, WAIT.timeout)
+  await untilAnswered(board.namespace, ipv4)
 })

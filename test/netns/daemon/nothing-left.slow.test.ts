@@ -65,7 +65,7 @@ function withOwnFiles(host: Host) {
 async function killProcessesOf({ namespace }: Host): Promise<void> {
   const processes = linesOf(ip('netns', 'pids', namespace)).flatMap((pid) => identify(Number(pid)) ?? [])
   for (const identity of processes) signal(identity, 'SIGKILL')
-  await expect.poll(() => processes.filter(isAlive), { timeout: 30_000 }).toEqual([])
+  await expect.poll(() => processes.filter(isAlive)).toEqual([])
 }
 
 function kernelState({ namespace }: Host): string[] {

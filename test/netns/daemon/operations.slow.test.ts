@@ -18,7 +18,6 @@ import {
   writeConfig,
 } from '../../support/lab/daemon-under-test.ts'
 
-const LIMIT_MS = 20_000
 const PORTS = ['--healthz-ip', '127.0.0.1', '--healthz-port', '8081', '--metrics-address', ':9401']
 
 /** Status code and body of a request on the host itself; the code is 0 when nothing answers. */
@@ -45,7 +44,7 @@ test('probes and status follow a node from waiting through ready to dead, and me
   const [a, b] = twoHosts()
   rmSync(join(a.store, 'config'))
   const daemon = startDaemon(a, PORTS)
-  await expect.poll(() => request(a, 'http://127.0.0.1:8081/healthz').code, { timeout: LIMIT_MS }).toBe(200)
+  await expect.poll(() => request(a, 'http://127.0.0.1:8081/healthz').code).toBe(200)
   expect(request(a, 'http://127.0.0.1:8081/readyz')).toMatchObject({
     code: 503,
     body: expect.stringContaining('[-] lease: this node has no lease yet'),
@@ -69,7 +68,7 @@ test('probes and status follow a node from waiting through ready to dead, and me
   execIn(a.namespace, 'ping', '-c', '3', '-i', '0.1', '-W', '5', other.overlayAddress)
   const traffic = { receivedPackets: 3, sentPackets: 3 }
   await expect
-    .poll(() => JSON.parse(status(a, '-o', 'json').out), { timeout: LIMIT_MS })
+    .poll(() => JSON.parse(status(a, '-o', 'json').out))
     .toMatchObject({
       daemon: 'running',
       ready: true,
@@ -106,10 +105,10 @@ test('systemd is notified of readiness, status, watchdog and stop; a reload ends
     notified.push(...received())
     return notified
   }
-  await expect.poll(all, { timeout: LIMIT_MS }).toContain('READY=1')
-  await expect.poll(all, { timeout: LIMIT_MS }).toContain('WATCHDOG=1')
+  await expect.poll(all).toContain('READY=1')
+  await expect.poll(all).toContain('WATCHDOG=1')
   process.kill(daemon.pid, 'SIGHUP')
-  await expect.poll(() => daemon.output, { timeout: LIMIT_MS }).toContain('"event":"reload"')
+  await expect.poll(() => daemon.output).toContain('"event":"reload"')
   expect((await daemon.end('SIGTERM')).exitCode).toBe(0)
   const lines = all().filter((line) => !line.startsWith('WATCHDOG'))
   expect(lines[0]).toMatch(/^STATUS=starting: no lease yet/)
@@ -138,7 +137,7 @@ test.each([
 test('a health port that is in use ends the start', async () => {
   const [host, other] = twoHosts()
   const first = startDaemon(other, PORTS)
-  await expect.poll(() => request(other, 'http://127.0.0.1:8081/healthz').code, { timeout: LIMIT_MS }).toBe(200)
+  await expect.poll(() => request(other, 'http://127.0.0.1:8081/healthz').code).toBe(200)
   const second = new RunningDaemon(other, daemonArguments({ ...host, namespace: other.namespace }, PORTS))
   expect(await second.exited()).toBe(1)
   expect(second.messages.join()).toMatch(/cannot listen on 127\.0\.0\.1:\d+.*--healthz-port/)

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { writeChange } from '../../../src/daemon/state/change-record.ts'
 import { answered } from '../../support/lab/answered.ts'
 import { networkStateOf, readyDaemon, startDaemon, twoHosts } from '../../support/lab/daemon-under-test.ts'
-import { container, PATIENTLY } from '../../support/lab/supervised-container.ts'
+import { container } from '../../support/lab/supervised-container.ts'
 import { occupyPort, setBackend, statusOfHost, wentBack } from '../../support/scenarios/failed-change.ts'
 import { signalAtLine } from '../../support/scenarios/self-signal.ts'
 
@@ -14,7 +14,7 @@ async function supervisedNode() {
   const old = container(host, 'old')
   await old.ready()
   const other = await readyDaemon(peer, 1)
-  const reachesPeer = () => expect.poll(() => answered(host.namespace, other.overlayAddress), PATIENTLY).toBe(3)
+  const reachesPeer = () => expect.poll(() => answered(host.namespace, other.overlayAddress)).toBe(3)
   return { host, old, reachesPeer }
 }
 
@@ -44,7 +44,7 @@ test('a version that dies after it has taken over gives the node back, and a cor
   await next.signal('SIGTERM')
   await container(host, 'corrected').ready()
   await old.outer.logged('supervisor-idle')
-  await expect.poll(() => statusOfHost(host).state, PATIENTLY).toBe('ready')
+  await expect.poll(() => statusOfHost(host).state).toBe('ready')
 })
 
 test('a backend that cannot work is refused before the running daemon stops, and leaves nothing', async () => {
@@ -62,7 +62,7 @@ test('a backend that cannot work is refused before the running daemon stops, and
   for (const [index, [backend, flags, cause]] of changes.entries()) {
     setBackend(host, backend)
     const next = container(host, `next${index}`, flags)
-    await expect.poll(() => next.outer.output, PATIENTLY).toContain(cause)
+    await expect.poll(() => next.outer.output).toContain(cause)
     await next.signal('SIGTERM').catch(() => {}) // it has ended by itself if only the operator can correct the cause
     await next.outer.exited()
   }
@@ -98,6 +98,6 @@ test('a reload of a node that has rolled back does not try the config again', as
   expect(successor.output).toContain('this node cannot start with it')
 
   setBackend(host, { Type: 'vxlan', Port: 4790 })
-  await expect.poll(() => statusOfHost(host), PATIENTLY).toMatchObject({ state: 'ready', node: { port: 4790 } })
+  await expect.poll(() => statusOfHost(host)).toMatchObject({ state: 'ready', node: { port: 4790 } })
   expect(successor.output.match(/"config-applying"/g)).toHaveLength(1)
 })

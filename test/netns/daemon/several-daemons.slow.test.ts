@@ -84,7 +84,7 @@ async function expectOwnRules({ here }: Networks): Promise<void> {
       ?.sort()
   await expect.poll(chains).toEqual([':FLANNEL-FWD', ':FLANNEL-FWD-2', ':FLANNEL-POSTRTG', ':FLANNEL-POSTRTG-2'])
   const blackholes = () => shows(here, 'route', 'show', 'type', 'blackhole').trim().split('\n').length
-  await expect.poll(blackholes, { timeout: 10_000 }).toBe(2)
+  await expect.poll(blackholes).toBe(2)
 }
 
 async function expectCleanupKeepsBlue({ hosts, red, blue, here }: Networks): Promise<void> {

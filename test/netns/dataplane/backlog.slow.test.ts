@@ -62,7 +62,7 @@ describe.for(['outbound', 'inbound'])('%s', (direction) => {
     const { counters } = worker
     for (let sent = 0; sent < BULK; sent++) await queue(tcpPacket, { tos, payload: new Uint8Array(BULK_BYTES) })
     await group.setStandby(false)
-    await expect.poll(() => counters.get(`${direction}.packets.read`), { timeout: 20_000 }).toBeGreaterThanOrEqual(BULK)
+    await expect.poll(() => counters.get(`${direction}.packets.read`)).toBeGreaterThanOrEqual(BULK)
     const marks = counters.get(`${direction}.congestion-marks`)
     expect({ marks, drops: counters.dropped(direction, 'standing-queue').packets }).toEqual(expected)
   })

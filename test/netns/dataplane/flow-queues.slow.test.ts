@@ -29,9 +29,7 @@ async function whileStopped({ pid }: RunningDaemon, fill: () => unknown): Promis
   const isStopped = (thread: string) =>
     readFileSync(`/proc/${pid}/task/${thread}/status`, 'latin1').includes('(stopped)')
   try {
-    await expect
-      .poll(() => readdirSync(`/proc/${pid}/task`).every(isStopped), { timeout: 20_000, interval: 5 })
-      .toBe(true)
+    await expect.poll(() => readdirSync(`/proc/${pid}/task`).every(isStopped), { interval: 5 }).toBe(true)
     await fill()
   } finally {
     process.kill(pid, 'SIGCONT')
@@ -91,7 +89,7 @@ test('the queues of a host with 512 MiB hold less than a tenth of it, also those
   const successor = await replace(large!, startSmall('--take-over'))
   await expectQueues()
   await attempt(['ip', 'link', 'delete', 'flannel.1'], host)
-  await expect.poll(() => successor.output, { timeout: 30_000 }).toContain('restored')
+  await expect.poll(() => successor.output).toContain('restored')
   await expectQueues()
   await successor.end('SIGTERM')
 

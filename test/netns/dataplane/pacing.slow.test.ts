@@ -8,7 +8,6 @@ import { pingArguments } from '../../support/lab/answered.ts'
 import { daemonArguments, RunningDaemon, twoHosts } from '../../support/lab/daemon-under-test.ts'
 
 const PRELOAD = new URL('../../support/lab/announce-pacing.mjs', import.meta.url)
-const PATIENT = { timeout: 60_000 }
 
 function announcingDaemon(host, flags) {
   return new RunningDaemon(host, ['env', `NODE_OPTIONS=--import=${PRELOAD}`, ...daemonArguments(host, flags)])
@@ -27,7 +26,7 @@ test('a worker does not poll with --busy-poll 0, and pauses only in a transfer',
     await run(pingArguments(auto.overlayAddress, 2000, ['-i', '0']), { ...host, timeoutMs: 60_000 })
     return auto.output
   }
-  await expect.poll(outputAfterRequests, PATIENT).toContain('a worker polls')
+  await expect.poll(outputAfterRequests).toContain('a worker polls')
   expect(sleeping.output).not.toContain('a worker polls')
   expect(sleeping.output + auto.output).not.toContain('a worker pauses')
 
@@ -40,5 +39,5 @@ test('a worker does not poll with --busy-poll 0, and pauses only in a transfer',
     await attempt(['iperf3', '-c', auto.overlayAddress, '-u', '-b', '80M', '-t', '1'], host)
     return [sleeping, auto].map(({ output }) => output.includes('a worker pauses'))
   }
-  await expect.poll(pausesAfterTransfer, PATIENT).toEqual([true, true])
+  await expect.poll(pausesAfterTransfer).toEqual([true, true])
 })

@@ -84,7 +84,7 @@ describe('a userspace host', () => {
     }
     // The daemon may restore the MTU of the device before the ping.
     const ownAnswer = /From 10\.244\.1\.0 .*Frag needed and DF set \(mtu = 1450\)/
-    await expect.poll(pingThroughLargerDevice, { timeout: 40_000 }).toMatch(ownAnswer)
+    await expect.poll(pingThroughLargerDevice).toMatch(ownAnswer)
     expect(ipOn(lab(), 'pod1.1', 'route', 'get', '10.244.3.2')).toMatch(/\bmtu 1450\b/)
     await eventually(() => expect(counter(lab(), 'host1', 'outbound.dropped.too-big')).toBe(1))
     expect(await pingFromPod('10.244.3.2', 1450)).toContain('1 received')

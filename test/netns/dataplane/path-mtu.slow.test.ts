@@ -49,13 +49,13 @@ describe('with DF set', () => {
       return output
     }
     const answer = new RegExp(`From 10\\.244\\.1\\.0 .*Frag needed and DF set \\(mtu = ${WHOLE}\\)`)
-    await expect.poll(ping, { timeout: 20_000 }).toMatch(answer)
+    await expect.poll(ping).toMatch(answer)
     expect(await routeOf(lab(), 'pod1.1', 'pod2.1')).toMatch(new RegExp(`\\bmtu ${WHOLE}\\b`))
     await eventually(() => expect(pathMtu()).toBe(WHOLE))
     await eventually(() => expect(counter(lab(), 'host1', 'path-mtu.lowered')).toBe(1))
     // The other direction has a separate limit to learn.
     const back = () => pings(lab(), 'pod2.1', 'pod1.1', OVERLAY_MTU, 'do', 3)
-    await expect.poll(back, { timeout: 20_000 }).toMatch(new RegExp(`mtu ?= ?${WHOLE}\\b`))
+    await expect.poll(back).toMatch(new RegExp(`mtu ?= ?${WHOLE}\\b`))
     const sizes = [28, 576, WHOLE - 9, WHOLE - 1, WHOLE, WHOLE + 1, WHOLE + 8, OVERLAY_MTU, OVERLAY_MTU + 1]
     await expectSizes(lab(), 'pod1.1', 'pod2.1', sizes, { limit: WHOLE })
     // Without a remembered MTU the pod's packets, and their fragments, are larger than the path MTU.

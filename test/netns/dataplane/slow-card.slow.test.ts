@@ -12,7 +12,7 @@ const FLOOD = `
   const burst = () => { for (let sent = 0; sent < 50; sent++) socket.send(Buffer.alloc(1380), 9, process.argv[1]) }
   setInterval(burst, 20)
   setTimeout(process.exit, 120_000)`
-const PATIENT = { timeout: 60_000, interval: 100 }
+const PATIENT = { interval: 100 }
 
 test('a flood leaves no more in the qdisc than the kernel would, the status says why, and a takeover loses no ping', async (context) => {
   const { host, first, successor, lost } = await pingedNode()

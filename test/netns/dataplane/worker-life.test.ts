@@ -1,7 +1,7 @@
 // A worker whose thread dies of a JavaScript error while it handles a packet: the next thread continues with the same device,
 // socket, table and counters, and no caller waits for the dead one.
 // @module-tag tun
-import { setTimeout as pause } from 'node:timers/promises'
+import { setImmediate as immediate } from 'node:timers/promises'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { entryFor } from '../../support/engine/engine-pair.ts'
 import { countingBytes } from '../../support/engine/packets.ts'
@@ -68,8 +68,7 @@ describe.each(['offload', 'dgram', 'raw'] as const)('a worker of the %s driver t
     for (let n = 0; n < 3; n++) await kill(running)
     expect(deaths.map(({ delayMs }) => delayMs)).toEqual([0, 100, 200])
     const waiting = group.replaceTable([])
-    const beforeTheNext = pause(150).then(() => 'late')
-    expect(await Promise.race([worker.stop().then(() => 'stopped'), beforeTheNext])).toBe('stopped')
+    expect(await Promise.race([worker.stop().then(() => 'stopped'), immediate('late')])).toBe('stopped')
     expect(await waiting).toBe(7)
     expect(await group.replaceTable([])).toBe(8)
     expect(worker.counters.get('worker.restarts')).toBe(3)

@@ -14,8 +14,6 @@ import {
 } from '../../support/lab/daemon-under-test.ts'
 
 const DEVICE = 'flannel.1'
-/** A stop must take at most 1.4 s; the limit is three times that. */
-const STOP_LIMIT_MS = 3 * 1400
 
 const queuesOf = async (namespace: string) =>
   (await readLink(DEVICE, { namespace }))?.linkinfo?.info_data?.numqueues ?? 1
@@ -34,12 +32,12 @@ test('the number of workers may change over a persistent device: one with a sing
   for (const workers of [1, 2, 3, 1]) {
     const daemon = await readyDaemon(first, 1, ['--workers', String(workers), '--log-format', 'json'])
     queues.push([await queuesOf(first.namespace), daemon.status?.features['flow-queues']?.on])
-    await expect.poll(() => answered(first.namespace, far.overlayAddress, 3, 1000), { timeout: 20_000 }).toBe(3)
+    await expect.poll(() => answered(first.namespace, far.overlayAddress, 3, 1000)).toBe(3)
     shapes.push(networkStateOf(first))
     recreated.push(events(daemon.warnings))
-    const { exitCode, milliseconds } = await daemon.end('SIGTERM')
+    const { exitCode } = await daemon.end('SIGTERM')
     expect(exitCode).toBe(0)
-    expect(milliseconds).toBeLessThan(STOP_LIMIT_MS)
+    expect(events(daemon.warnings)).not.toContain('stop-cut-off')
   }
   expect(queues).toEqual([
     [1, true],

@@ -20,8 +20,6 @@ import { seenSource } from '../../support/lab/seen-source.ts'
 const RESYNC_MS = 1000
 /** A stop with --on-exit=remove must take at most 5 s; the limit is three times that. */
 const STOPPED_MS = 15_000
-/** Until rules are restored; how soon is not tested here. */
-const BACK_MS = 20_000
 const MASQ = '-m comment --comment "flanneld masq"'
 const OPTIONS = { hosts: 2, pods: 1, kernel: ['host2'], ipv6: true }
 const ARGUMENTS = ['--ip-masq', '--iptables-resync=1']
@@ -32,8 +30,7 @@ describe('in iptables mode', () => {
   const onHost = (...argv: string[]) => outputOn(lab(), 'host1', ...argv)
   const nat = natListing(IPV4)
   const filter = filterListing(IPV4)
-  const listsNat = (expected: string[]) =>
-    expect.poll(() => list('iptables', 'nat'), { timeout: BACK_MS }).toEqual(expected)
+  const listsNat = (expected: string[]) => expect.poll(() => list('iptables', 'nat')).toEqual(expected)
 
   test('the tables of both families list our rules in their order, and nothing else', async () => {
     expect(await list('iptables', 'nat')).toEqual(nat)
@@ -130,7 +127,7 @@ describe('in nftables mode', () => {
     const right = await table(false)
     await onHost('nft', 'add table ip other { chain kept { counter accept; }; }')
     await onHost('nft', 'flush chain ip flannel-ipv4 forward; insert rule ip flannel-ipv4 postrtg masquerade')
-    await expect.poll(() => table(false), { timeout: BACK_MS }).toBe(right)
+    await expect.poll(() => table(false)).toBe(right)
     const before = await table(true)
     await pause(1.5 * RESYNC_MS)
     expect(await table(true)).toBe(before)
@@ -141,7 +138,7 @@ describe('in nftables mode', () => {
     const route = 'blackhole 10.244.1.0/24 proto 142'
     expect(await onHost('ip', 'route', 'show')).toContain(route)
     await onHost('ip', 'route', 'delete', 'blackhole', '10.244.1.0/24')
-    await expect.poll(() => onHost('ip', 'route', 'show'), { timeout: BACK_MS }).toContain(route)
+    await expect.poll(() => onHost('ip', 'route', 'show')).toContain(route)
     const { daemon } = lab().host('host1')
     signal(daemon!, 'SIGTERM')
     expect(await waitGone([daemon!], STOPPED_MS)).toBe(true)

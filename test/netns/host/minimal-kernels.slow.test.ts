@@ -244,9 +244,7 @@ test('the preflight names a state directory that cannot be created on a read-onl
   expect(finding?.message).toContain('/lib/state: it is on a read-only file system')
 })
 
-test('init on a kernel without netfilter warns before it changes anything, and reports a degraded node', {
-  timeout: 300_000,
-}, async () => {
+test('init on a kernel without netfilter warns before it changes anything, and reports a degraded node', async () => {
   const [host] = await twoPrivateHosts()
   const variables = [`PATH=${poorKernel(['nftables', 'legacy'])}:${REAL_PATH}`]
   const { output } = await host.startNode('init -o json', variables)

@@ -91,7 +91,7 @@ describe('measurements', () => {
     const [program, ...args] = flannelette('lab', 'iperf', 'pod1.1', 'pod2.1', '--name', 'busy', '--time', '60')
     const child = spawn(program!, args, { stdio: 'ignore' })
     const ended = once(child, 'exit')
-    await expect.poll(servers, { timeout: 20_000 }).toHaveLength(1)
+    await expect.poll(servers).toHaveLength(1)
     child.kill(name)
     expect((await ended)[0]).toBe(130)
     await expect.poll(() => programsIn(lab())).toEqual([])

@@ -6,7 +6,6 @@ import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { labUnderTest, NO_KEEPALIVES } from '../../support/lab/lab-under-test.ts'
 import { startTrace } from '../../support/trace/running-trace.ts'
 
-const PATIENT = { timeout: 60_000 }
 const lab = labUnderTest({ name: 'livecap', hosts: 2, pods: 2, daemonArguments: [NO_KEEPALIVES] })
 
 test('a trace whose buffer overflows says so while it runs, with a filter', async () => {
@@ -17,7 +16,7 @@ test('a trace whose buffer overflows says so while it runs, with a filter', asyn
   await run(['ping', '-qf', '-c60000', '-s200', server.address], { ...client, timeoutMs: 120_000 })
   child.kill('SIGCONT')
   await expect
-    .poll(() => output.stderr, PATIENT)
+    .poll(() => output.stderr)
     .toContain(`--connections 'not (host ${client.address} and host ${server.address})'`)
   child.kill('SIGINT')
   const { stdout, stderr } = await ended
@@ -36,5 +35,5 @@ test('a host that runs the tunnel of one file is traced', async () => {
   await lab().startTunnel('host1', await compileTunnel(exampleTunnelFile()))
   const { output } = await startTrace(`--connections --lab ${lab().name}`)
   await lab().ping('pod1.1', 'pod2.1')
-  await expect.poll(() => output.stdout + output.stderr, PATIENT).toContain('pod1.1 → pod2.1')
+  await expect.poll(() => output.stdout + output.stderr).toContain('pod1.1 → pod2.1')
 })

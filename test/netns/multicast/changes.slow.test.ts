@@ -1,5 +1,6 @@
 // The relay while listeners, bridges, peers, firewalls and daemons change, and what `why` says of each case.
 // @module-tag daemon
+
 import { symlinkSync, writeFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
@@ -19,6 +20,7 @@ import {
   startRelays,
   WAIT,
 } from '../../support/multicast/relays.ts'
+import { WAIT_LIMIT_MS } from '../../support/until.ts'
 
 const lab = labUnderTest({ name: 'changes', hosts: 2, pods: 2 })
 const pod = (name: string) => lab().namespace(name)
@@ -78,7 +80,7 @@ test('why follows the packet as relays start and a listener of IGMP 2 comes and 
 test('why does not take a relay that hangs for one that is not started', async () => {
   const relay = await startRelay(lab(), 'host1')
   process.kill(relay.pid, 'SIGSTOP')
-  const { stderr } = await lab().exec('host1', flannelette('why', 'pod1.1', GROUP), { timeoutMs: WAIT.timeout })
+  const { stderr } = await lab().exec('host1', flannelette('why', 'pod1.1', GROUP), { timeoutMs: WAIT_LIMIT_MS })
   expect(stderr).toMatch(/the multicast relay gives no report: .*Restart the relay/)
 })
 
@@ -270,9 +272,9 @@ test('with host-gw it says why it cannot run', async () => {
   const routed = await Lab.up({ name: 'routed', hosts: 1, pods: 1, backend: 'host-gw' })
   // As the name service does.
   await routed.exec('host1', ['ip', 'address', 'add', '10.244.1.0/32', 'dev', 'lo'])
-  const { exitCode, stderr } = await routed.exec('host1', flannelette('multicast'), { timeoutMs: WAIT.timeout })
+  const { exitCode, stderr } = await routed.exec('host1', flannelette('multicast'), { timeoutMs: WAIT_LIMIT_MS })
   expect(stderr).toContain('vxlan, udp or wireguard backend')
   expect(exitCode).toBe(2)
-  const asked = await routed.exec('host1', flannelette('why', '10.244.1.2', GROUP), { timeoutMs: WAIT.timeout })
+  const asked = await routed.exec('host1', flannelette('why', '10.244.1.2', GROUP), { timeoutMs: WAIT_LIMIT_MS })
   expect(asked.stdout).toContain('the backend host-gw cannot carry multicast')
 })

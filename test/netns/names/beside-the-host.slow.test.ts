@@ -1,6 +1,7 @@
 // The name server changes no other name, and takes no port from another program. glibc's resolver is the referee.
 // @module-tag root
 // @module-tag daemon
+
 import { readFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { endProcesses, identify } from '../../../src/host/process.ts'
@@ -26,6 +27,7 @@ import {
   type SiteServer,
   startSiteServers,
 } from '../../support/names/site-servers.ts'
+import { WAIT_LIMIT_MS } from '../../support/until.ts'
 
 /** Makes a container on a bridge of the node, and resolves with a function that asks from there with a given resolv.conf. */
 async function connectContainer(node: NamedNode): Promise<(resolvConf: string, names: string[]) => Promise<string>> {
@@ -102,7 +104,6 @@ socket.connect(53, server, ask)`
 
 test("the host's DNS server keeps port 53 and all other names, behind a firewall that allows only that port", {
   tags: ['dnsmasq'],
-  timeout: 300_000,
 }, async () => {
   const { nodes, router } = await startNamedNetwork(['one', 'two'])
   const [one, two] = nodes
@@ -112,7 +113,7 @@ test("the host's DNS server keeps port 53 and all other names, behind a firewall
   await one.machine.sh('iptables -A INPUT -i docker-flannel -p udp --dport 53 -j ACCEPT')
   const pid = await one.machine.sh(`dnsmasq -C /dev/null -R -x /run/house.pid ${records}; cat /run/house.pid`)
   const house = identify(Number(pid))!
-  onTestFinished(() => endProcesses([house], NAMES_POLL.timeout))
+  onTestFinished(() => endProcesses([house], WAIT_LIMIT_MS))
   const client = await one.run({ name: 'client' }, 130)
   const web = await two.run({ name: 'web' }, 130)
   // The list of these names needs TCP.
@@ -148,9 +149,7 @@ test("the host's DNS server keeps port 53 and all other names, behind a firewall
   expect(await lookUp(router, '192.0.2.1', ['nas.internal'])).toEqual({ 'nas.internal': '192.0.2.70' })
 })
 
-test('without nft, a container with dns: finds both kinds of names, behind a firewall that allows only port 53', {
-  timeout: 300_000,
-}, async () => {
+test('without nft, a container with dns: finds both kinds of names, behind a firewall that allows only port 53', async () => {
   const store = storeWith({ Type: 'vxlan' })
   const { hosts } = await hostsOnLink(2)
   const [one, two] = await Promise.all([startBridged(hosts[0]!, 'one', store), startBridged(hosts[1]!, 'two', store)])

@@ -1,6 +1,7 @@
 // What doctor says of the real name service, of the firewall in front of it, and of a real dnsmasq beside Podman.
 // @module-tag root
 // @module-tag daemon
+
 import { readFileSync, writeFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { endProcesses, identify } from '../../../src/host/process.ts'
@@ -17,8 +18,8 @@ import {
   startNamedNetwork,
 } from '../../support/names/bridged-node.ts'
 import { NAMES_POLL, NamedNode, storeWith } from '../../support/names/named-node.ts'
+import { WAIT_LIMIT_MS } from '../../support/until.ts'
 
-const LIMIT = { timeout: 300_000 }
 const CHECKS = ['name-server', 'shared-names', 'pods-dns']
 /** As Docker writes it for a container that publishes the port. */
 const PUBLISH_PORT_53 = `for chain in PREROUTING OUTPUT; do
@@ -32,7 +33,7 @@ async function problemsOf({ machine, engine }: BridgedNode): Promise<Found[]> {
   return findings.filter(({ check, severity }: Found) => CHECKS.includes(check) && severity !== 'ok')
 }
 
-test('doctor asks as a container without dns:, and names both hosts of one name', LIMIT, async () => {
+test('doctor asks as a container without dns:, and names both hosts of one name', async () => {
   const [one, two] = (await startNamedNetwork(['one', 'two'])).nodes
   const resolverFile = `${temporaryDirectory()}/resolv.conf`
   writeFileSync(resolverFile, `nameserver ${ABSENT_SERVER}\n`)
@@ -51,7 +52,7 @@ test('doctor asks as a container without dns:, and names both hosts of one name'
   ])
 })
 
-test('doctor finds no fault in the rules of a name service without nft', LIMIT, async () => {
+test('doctor finds no fault in the rules of a name service without nft', async () => {
   const [machine] = (await hostsOnLink(1)).hosts
   const node = await startBridged(machine!, 'one', storeWith({ Type: 'vxlan' }))
   const layer = temporaryDirectory()
@@ -67,7 +68,6 @@ test('doctor finds no fault in the rules of a name service without nft', LIMIT, 
 })
 
 test("the advice for dnsmasq frees Podman's bridge, keeps its clients, and keeps the Internet out", {
-  ...LIMIT,
   tags: ['dnsmasq'],
 }, async () => {
   const { hosts, router } = await hostsOnLink(1)
@@ -90,7 +90,7 @@ test("the advice for dnsmasq frees Podman's bridge, keeps its clients, and keeps
     echo host-record=nas.example,192.168.1.70 >/etc/dnsmasq.conf`)
   const startDnsmasq = async () => {
     const pid = await machine.sh('dnsmasq -R -x /run/house.pid --local-service; cat /run/house.pid')
-    const stop = endProcesses.bind(null, [identify(Number(pid))!], NAMES_POLL.timeout)
+    const stop = endProcesses.bind(null, [identify(Number(pid))!], WAIT_LIMIT_MS)
     onTestFinished(stop)
     return stop
   }

@@ -9,14 +9,13 @@ import { replicaOf } from '../../support/names/inspected.ts'
 import { NAMES_POLL, storeWith } from '../../support/names/named-node.ts'
 
 const DB = 'db.shop.any.internal'
-const LIMIT = { timeout: 300_000 }
 
 /** One socket, and so one flow, that prints who responds. */
 const SEND_DATAGRAMS = `
 const socket = dgram.createSocket('udp4', (name) => console.log(String(name))).on('error', () => {})
 socket.connect(80, process.argv[1], () => setInterval(() => socket.send('?', () => {}), 50))`
 
-test('a client follows its server through a restart and a move, by TCP and UDP', LIMIT, async () => {
+test('a client follows its server through a restart and a move, by TCP and UDP', async () => {
   const { nodes, router, store } = await startNamedNetwork(['one', 'two'])
   const [one, two] = nodes
   const client = await one.run({ name: 'client' }, 130)
@@ -72,7 +71,7 @@ test('a client follows its server through a restart and a move, by TCP and UDP',
   await expect.poll(() => one.machine.sh('ip address show lo'), NAMES_POLL).not.toContain(one.address)
 })
 
-test("no connection reaches the next holder of an address, while the client's service is frozen", LIMIT, async () => {
+test("no connection reaches the next holder of an address, while the client's service is frozen", async () => {
   const [one, two] = (await startNamedNetwork(['one', 'two'])).nodes
   const client = await one.run({ name: 'client' }, 130)
   const db = await two.run(replicaOf('shop', 'db'), 130)
@@ -105,7 +104,7 @@ test.for([
     6,
     () => storeWith({ Type: 'vxlan' }, { EnableIPv4: false, EnableIPv6: true, IPv6Network: 'fd00:10:244::/56' }),
   ],
-] as const)('names work %s, and a stop leaves port 53 to the host', LIMIT, async ([, family, store]) => {
+] as const)('names work %s, and a stop leaves port 53 to the host', async ([, family, store]) => {
   const [one, two] = (await startNamedNetwork(['one', 'two'], store())).nodes
   const client = await one.run({ name: 'client' }, 130)
   const web = await two.run({ name: 'web' }, 130)

@@ -10,7 +10,7 @@ import { NAMES_POLL, storeWith } from '../../support/names/named-node.ts'
 const DB = 'db.shop.any.internal'
 const OLD = 'old.any.internal'
 
-test('why and the trace follow names, on a network without a tunnel', { timeout: 300_000 }, async () => {
+test('why and the trace follow names, on a network without a tunnel', async () => {
   const [one, two] = (await startNamedNetwork(['one', 'two'], storeWith({ Type: 'host-gw' }))).nodes
   const [client, web] = await Promise.all([one.run({ name: 'client' }, 130), one.run({ name: 'web' }, 131)])
   const db = await two.run(replicaOf('shop', 'db'), 130)

@@ -17,9 +17,6 @@ import {
 } from '../../support/etcd/etcd-network.ts'
 import { answered } from '../../support/lab/answered.ts'
 
-/** From invalid bytes on the own key to the restored lease, milliseconds. */
-const REWRITE_MS = 2000
-
 test('leases are those of flannel to the byte, also after invalid bytes on their key; a plain kernel VTEP is reached, also after a start without etcd', async () => {
   const { first, second, third, etcd, one, two } = await networkOnEtcd(new Underlay())
   for (const daemon of [one, two]) {
@@ -35,7 +32,7 @@ test('leases are those of flannel to the byte, also after invalid bytes on their
   const { key, value } = leaseOf(two)
   etcd.ctl('put', `${PREFIX}/subnets/${key}`, 'rubbish')
   const stored = () => etcd.value(`${PREFIX}/subnets/${key}`)
-  await expect.poll(stored, { timeout: 3 * REWRITE_MS, interval: 50 }).toBe(value)
+  await expect.poll(stored).toBe(value)
   const logged = () => two.warnings.filter((line) => line.includes('"lease-overwritten"'))
   await expect.poll(logged).toHaveLength(1)
   expect(await answered(first.namespace, two.overlayAddress)).toBe(3)

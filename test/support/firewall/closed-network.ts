@@ -171,8 +171,8 @@ async function isRefused({ from }: Probe, address: string, port: number, limitMs
 export async function expectOpen(what: string, probe: Probe): Promise<void> {
   const { port, via, arrives } = openProbe(probe)
   const message = `${what}, ${probe.family}`
-  await expect.poll(arrives, { message: `UDP: ${message}`, timeout: 20_000 }).toBe(true)
-  await expect.poll(() => isRefused(probe, via, port, 1000), { message: `TCP: ${message}`, timeout: 20_000 }).toBe(true)
+  await expect.poll(arrives, { message: `UDP: ${message}` }).toBe(true)
+  await expect.poll(() => isRefused(probe, via, port, 1000), { message: `TCP: ${message}` }).toBe(true)
 }
 
 /** No datagram arrives, and neither TCP nor a ping gets a response. */

@@ -97,7 +97,7 @@ class Twin {
       twin
         .#send([...twin.#overlayPackets(), ...twin.#outsideProbes()])()
         .filter((one) => !one)
-    await expect.poll(lost, { timeout: 20_000 }).toEqual([])
+    await expect.poll(lost).toEqual([])
     return twin
   }
 

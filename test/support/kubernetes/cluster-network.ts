@@ -120,7 +120,7 @@ export class ClusterNetwork {
 /** Waits until `from` gets an answer from the address. */
 export async function expectPing(from: { readonly namespace: string }, address: string): Promise<void> {
   const ping = async () => (await attempt(['ping', '-c', '1', '-W', '1', address], from)).exitCode
-  await expect.poll(ping, { timeout: 15_000 }).toBe(0)
+  await expect.poll(ping).toBe(0)
 }
 
 /** Runs a command of our program for the daemon of a host. Resolves with its output in one line, and its exit code. */

@@ -1,7 +1,7 @@
 // Pings in a namespace whose late answers do not count as lost: ping(8) with a count does not wait for them.
 import { attempt } from '../../../src/host/command.ts'
 import { echo } from '../../../src/host/echo.ts'
-import { until } from '../until.ts'
+import { until, WAIT_LIMIT_MS } from '../until.ts'
 
 /** How long an answer may take on a busy machine. */
 const WAIT_MS = 5000
@@ -12,7 +12,7 @@ export async function answered(namespace: string, to: string, count = 3, waitMs 
 }
 
 /** Pings until an answer comes, at most so long; returns and prints the milliseconds since `since`. */
-export async function untilAnswered(namespace: string, to: string, limitMs: number, since = performance.now()) {
+export async function untilAnswered(namespace: string, to: string, limitMs = WAIT_LIMIT_MS, since = performance.now()) {
   const isAnswered = async () => (await answered(namespace, to, 1, 1000)) === 1
   await until(isAnswered, { what: `an answer of ${to}`, limitMs, intervalMs: 50 })
   const ms = performance.now() - since

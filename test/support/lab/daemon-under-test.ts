@@ -27,9 +27,6 @@ export function isAboutAddedFlag(line: string): boolean {
   return names.some((name) => line.includes(`"--${name} has no effect`) || line.includes(`"${name} is not used: `))
 }
 
-/** A start takes seconds on a busy machine. */
-const READY_LIMIT_MS = 60_000
-
 /** The argument vector of our program. */
 export function flannelette(...args: string[]): string[] {
   return [process.execPath, mainProgram(), ...args]
@@ -171,7 +168,7 @@ export class RunningDaemon {
       return this.status?.state === 'ready' ? this.status.peers.length : -1
     }
     await this.started()
-    await expect.poll(peersOfReady, { timeout: READY_LIMIT_MS }).toBe(peers)
+    await expect.poll(peersOfReady).toBe(peers)
     // The log records of this state are in the pipe; one turn of the event loop reads them.
     for (let phase = 0; phase < 2; phase++) await immediate()
   }
@@ -179,7 +176,7 @@ export class RunningDaemon {
   /** Waits for its first status. */
   async started(): Promise<void> {
     const isOver = () => this.status !== null || this.#child.exitCode !== null
-    await until(isOver, { what: 'the first status', limitMs: READY_LIMIT_MS, intervalMs: 50 })
+    await until(isOver, { what: 'the first status', intervalMs: 50 })
     expect(this.status, this.#output).not.toBeNull()
   }
 

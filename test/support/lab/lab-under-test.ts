@@ -10,11 +10,9 @@ import { hostFiles, labFiles } from '../../../src/learn/lab/lab-state.ts'
 import type { LabOptions } from '../../../src/learn/lab/plan.ts'
 import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
 import { ip, linesOf } from '../host/own-namespace.ts'
-import { until } from '../until.ts'
+import { until, WAIT_LIMIT_MS } from '../until.ts'
 import { DAEMON_FLAGS, isAboutAddedFlag } from './daemon-under-test.ts'
 
-/** Longest wait for something that a daemon writes once a second. */
-const STATUS_LIMIT_MS = 15_000
 /** How long an answer to a ping may take on a busy machine. */
 const PING_WAIT_MS = 10_000
 /** Time limit of a command in a host or pod. */
@@ -98,7 +96,7 @@ export function statusOf(lab: Lab, host: string): DaemonStatus {
 }
 
 /** Waits for the state of a daemon. */
-export async function expectState(lab: Lab, host: string, state: DaemonStatus['state'], limitMs = STATUS_LIMIT_MS) {
+export async function expectState(lab: Lab, host: string, state: DaemonStatus['state'], limitMs = WAIT_LIMIT_MS) {
   await expect.poll(() => lab.host(host).status?.state, { timeout: limitMs, interval: 50 }).toBe(state)
 }
 
@@ -114,7 +112,7 @@ export function counter(lab: Lab, host: string, name: string): number {
 }
 
 /** Waits until the daemon's status, rewritten once a second, satisfies `check` (which throws until then). */
-export async function eventually(check: () => void | Promise<void>, limitMs = STATUS_LIMIT_MS): Promise<void> {
+export async function eventually(check: () => void | Promise<void>, limitMs = WAIT_LIMIT_MS): Promise<void> {
   const passes = async () => {
     await check()
     return true

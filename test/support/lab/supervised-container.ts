@@ -4,7 +4,6 @@ import { expect } from 'vitest'
 import { activityOf } from '../../../src/host/process.ts'
 import { daemonArguments, type Host, RunningDaemon, withEmptyRegistry } from './daemon-under-test.ts'
 
-export const PATIENTLY = { timeout: 120_000 }
 const UNSHARE = ['unshare', '--pid', '--fork', '--kill-child', '--mount-proc']
 
 const childrenOf = (pid: number) => readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').match(/\d+/g) ?? []
@@ -30,7 +29,7 @@ export function container(
     children,
     count,
     isReady: () => existsSync(readyFile),
-    ready: () => expect.poll(() => existsSync(readyFile) || outer.output, PATIENTLY).toBe(true),
+    ready: () => expect.poll(() => existsSync(readyFile) || outer.output).toBe(true),
     signal: async (signal: NodeJS.Signals) => {
       process.kill(supervisor(), signal)
       return await outer.exited()
@@ -39,7 +38,7 @@ export function container(
     async fault(cause: (daemon: number) => void) {
       const starts = count('ready')
       cause(children().find((pid) => !isZombie(pid))!)
-      await expect.poll(() => count('ready'), PATIENTLY).toBe(starts + 1)
+      await expect.poll(() => count('ready')).toBe(starts + 1)
       await this.ready()
     },
   }

@@ -22,9 +22,7 @@ export async function openTunnelTerminal([program, ...words]: readonly string[])
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => chunks.push(chunk))
   const output = (): string => Buffer.concat(chunks).toString()
   const ended = once(child, 'close').then(([exitCode]) => exitCode)
-  await expect
-    .poll(() => output().includes('forwarding on') || child.exitCode !== null, { timeout: 120_000 })
-    .toBe(true)
+  await expect.poll(() => output().includes('forwarding on') || child.exitCode !== null).toBe(true)
   expect(output()).toContain('forwarding on')
   const pressCtrlC = (): Promise<number | null> => {
     process.kill(-child.pid!, 'SIGINT')

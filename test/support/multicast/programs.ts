@@ -5,7 +5,7 @@ import { isInstalled, run } from '../../../src/host/command.ts'
 import { startProgram } from './relays.ts'
 
 const PACKAGES = 'cyclonedds-tools avahi-daemon avahi-utils iperf'
-const PATIENCE = { timeout: 120_000, interval: 200 }
+const PATIENCE = { interval: 200 }
 const IPERF_GROUP = '239.1.2.3'
 
 interface Pod {

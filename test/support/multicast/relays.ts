@@ -10,7 +10,7 @@ import { flannelette } from '../lab/daemon-under-test.ts'
 import { until } from '../until.ts'
 
 const MEMBER = fileURLToPath(new URL('./group-member.mjs', import.meta.url))
-export const WAIT = { timeout: 60_000, interval: 100 }
+export const WAIT = { interval: 100 }
 
 /** `text` collects both outputs. */
 export function startProgram(namespace: string | undefined, argv: readonly string[]) {
@@ -53,7 +53,7 @@ export async function expectReceivers(lab: Lab, host: string, group: string, sub
     expect(groups.find((entry) => entry.group === group)?.peers ?? []).toEqual(subnets)
     return true
   }
-  await until(agrees, { limitMs: WAIT.timeout, intervalMs: 300 })
+  await until(agrees, { intervalMs: 300 })
 }
 
 /** `heard` has a line `SOURCE BYTES TEXT` for each datagram. With `source` it joins for that source only. */

@@ -7,7 +7,7 @@ import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { lookUp, NO_UPSTREAM } from './look-up.ts'
 import { StandInEngine } from './stand-in-engine.ts'
 
-export const NAMES_POLL = { timeout: 90_000, interval: 100 }
+export const NAMES_POLL = { interval: 100 }
 
 export function storeWith(backend: object, networks: object = { Network: '10.244.0.0/16' }): string {
   const store = temporaryDirectory()

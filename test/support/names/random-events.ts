@@ -15,7 +15,7 @@ const SERVICES = ['db', 'web']
 /** For `--name` and `container_name`. */
 const OWN_NAMES = ['db', 'cache', 'shop-db']
 const OWNERS = '/var/lib/flannelette-names/owners'
-const POLL = { timeout: 90_000, interval: 100 }
+const POLL = { interval: 100 }
 
 type Picker = <T>(choices: readonly T[]) => T
 

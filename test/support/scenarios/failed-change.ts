@@ -4,7 +4,6 @@ import { expect, onTestFinished } from 'vitest'
 import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
 import { NamespaceSocket } from '../host/namespace-socket.ts'
 import { CONFIG, type Host, writeConfig } from '../lab/daemon-under-test.ts'
-import { PATIENTLY } from '../lab/supervised-container.ts'
 
 export function setBackend(host: Host, Backend: object): void {
   writeConfig(host.store, { ...CONFIG, Backend })
@@ -24,7 +23,7 @@ export function statusOfHost(host: Host): DaemonStatus {
 /** Waits until the node forwards on the first port again, and names that cause. */
 export async function wentBack(host: Host, cause: string): Promise<void> {
   await expect
-    .poll(() => statusOfHost(host), PATIENTLY)
+    .poll(() => statusOfHost(host))
     .toMatchObject({
       state: 'degraded',
       health: { ready: true },

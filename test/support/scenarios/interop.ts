@@ -34,7 +34,7 @@ export const DIRECTIONS = [TO_KERNEL, FROM_KERNEL, TO_USERSPACE].flatMap(([from,
 const SECONDS = 1
 const PINGS = 20
 /** On a busy machine a process may get no time during a measurement, which is then repeated. */
-const REPEATED = { timeout: 30_000, interval: 0 }
+const REPEATED = { interval: 0 }
 /** How long datagrams may be in flight after the last one was sent. */
 const IN_FLIGHT_MS = 2000
 /** Bits per second. A tunnel that loses merged packets, or those with partial checksums, reaches a few Mbit/s. */

@@ -30,7 +30,7 @@ export const TIMING_FAULTS: readonly (readonly [string, (ping: Ping) => Promise<
     async (ping) => {
       const leastMs = async () => (await answers(ping, 5, '-i 0.05')).leastMs
       expect(await leastMs()).toBeGreaterThanOrEqual(200)
-      await expect.poll(leastMs, { timeout: 60_000 }).toBeLessThan(300)
+      await expect.poll(leastMs).toBeLessThan(300)
     },
   ],
   [

@@ -231,7 +231,7 @@ async function openConnection(scene: CaseScene, address: string): Promise<() => 
   await scene.start('pod2.1', ECHO_SERVER)
   await scene.start('pod1.1', steadyClient(address, file))
   return async () => {
-    await expect.poll(() => existsSync(file), { timeout: 60_000 }).toBe(true)
+    await expect.poll(() => existsSync(file)).toBe(true)
     // TCP doubles the time between its retransmissions.
     await pause(10_000)
     return false
@@ -316,7 +316,7 @@ while True: s.recv(99); open('${file}', 'a').write('.')`
       return async () => {
         const sizeBytes = () => statSync(file, { throwIfNoEntry: false })?.size ?? 0
         const before = sizeBytes()
-        await expect.poll(sizeBytes, { timeout: 60_000 }).toBeGreaterThan(before + 10)
+        await expect.poll(sizeBytes).toBeGreaterThan(before + 10)
         return true
       }
     },
@@ -676,7 +676,7 @@ for n in range(5): s.sendto(request, ('eth0', 0x806, 0, 0, bytes([255] * 6))); t
       return async () => {
         await pause(1000)
         await scene.shell('host1', 'conntrack -D -d 203.0.113.9')
-        await expect.poll(() => existsSync(file), { timeout: 60_000 }).toBe(true)
+        await expect.poll(() => existsSync(file)).toBe(true)
         return false
       }
     },

@@ -18,7 +18,7 @@ export async function startTrace(words: string, namespace?: string, encoding: Bu
   for (const name of ['stdout', 'stderr'] as const)
     child[name].setEncoding(encoding).on('data', (text) => (output[name] += text))
   const ended = once(child, 'close').then(([exitCode]) => ({ ...output, exitCode: exitCode as number }))
-  await expect.poll(() => /^tracing /m.test(output.stderr) || child.exitCode !== null, { timeout: 30_000 }).toBe(true)
+  await expect.poll(() => /^tracing /m.test(output.stderr) || child.exitCode !== null).toBe(true)
   return { child, output, ended }
 }
 

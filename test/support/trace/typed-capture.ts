@@ -8,8 +8,6 @@ import { inNamespace } from '../../../src/host/command.ts'
 import { printedSteps, runSteps } from '../commands/remedy-steps.ts'
 import { flannelette } from '../lab/daemon-under-test.ts'
 
-const WAIT = { timeout: 30_000, interval: 50 }
-
 /** Expects the command in `refusal` to show one ping, which `ping` sends, and a good verdict. Call inside a test. */
 export async function expectRemedyShowsPing(
   refusal: string,
@@ -47,9 +45,9 @@ export async function typeCapture(
       output += text
     })
   }
-  await expect.poll(() => output, WAIT).toContain(start)
+  await expect.poll(() => output).toContain(start)
   await send()
-  await expect.poll(() => output, WAIT).toContain(result)
+  await expect.poll(() => output).toContain(result)
   process.kill(-shell.pid!, 'SIGINT')
   await closed
   return { output, signal: shell.signalCode }

@@ -51,7 +51,7 @@ export async function expectTrueCommands(lab: Lab, { network, ways }: Trip, ping
       .map(({ command, stop, output }) => `${stop.host} ${stop.place}# ${command}\n${output().slice(-900)}`)
   }
   try {
-    await expect.poll(silentAfterPing, { timeout: 60_000, interval: 500 }).toEqual([])
+    await expect.poll(silentAfterPing, { interval: 500 }).toEqual([])
   } finally {
     await Promise.all(captures.map(({ end }) => end()))
   }

@@ -26,7 +26,7 @@ export async function pageOfFlanneld(node: FlanneldHost, ...flags: string[]): Pr
   linkTo(node.host)
   const serve = node.commandLine('doctor', '--flanneld', WEB_FLAG, ...flags)
   const server = new RunningDaemon(node.host, ['sh', '-c', 'exec "$@" >&2', 'sh', ...serve])
-  await expect.poll(() => server.output, { timeout: 60_000 }).toContain('Ctrl-C')
+  await expect.poll(() => server.output).toContain('Ctrl-C')
   return /http:\S+/.exec(server.output)![0]
 }
 

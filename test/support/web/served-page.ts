@@ -49,6 +49,6 @@ export async function servingProgram([program, ...args]: readonly string[]) {
   let output = ''
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (bytes) => (output += bytes))
   const pattern = /http:\/\/127\.0\.0\.1:\d+\/\w{32}\//
-  await expect.poll(() => output, { timeout: 60_000 }).toMatch(pattern)
+  await expect.poll(() => output).toMatch(pattern)
   return { url: pattern.exec(output)![0], interrupt }
 }

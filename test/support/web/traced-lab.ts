@@ -10,5 +10,5 @@ export async function untilAllTraced(page: Page, lab: Lab, pod: string): Promise
     await lab.exec(pod, ['ping', '-c1', '-W10', '-s22', '10.244.9.9'])
     return page.getByRole('radio', { name: 'no-route' }).count()
   }
-  await expect.poll(dropsAfterPing, { timeout: 30_000 }).toBeGreaterThan(0)
+  await expect.poll(dropsAfterPing).toBeGreaterThan(0)
 }

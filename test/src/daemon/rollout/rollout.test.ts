@@ -166,7 +166,7 @@ test('a change with which the node starts and does not forward fails at the time
   const node = boot(host)
   node.backend.reported.conditions = [condition('device-lost', 'flannel.1', {})]
   const outcome = node.start().catch((error: unknown) => error)
-  await expect.poll(() => node.agent.report().stage, { timeout: 30_000 }).toBe('running')
+  await expect.poll(() => node.agent.report().stage).toBe('running')
   await host.clock.advance(CHANGE_LIMIT_MS + 1000)
   expect(await outcome).toMatchObject({ code: 'change-failed', message: expect.stringContaining('flannel.1') })
 })

@@ -12,7 +12,6 @@ import { readAll } from '../../../support/trace/capture-tools.ts'
 
 const BLOCKED_SYNS = `${ROOT}/test/golden/captures/blocked-syn-any.pcap`
 const TCPDUMPS = [openTcpdumpAsRoot, openTcpdumpAsItsUser]
-const PATIENT = { timeout: 60_000 }
 const recorded = await readAll([readFileSync(BLOCKED_SYNS)])
 const recordedMs = Number(recorded[0]!.timeNs! / 1_000_000n)
 
@@ -33,7 +32,7 @@ async function startCapture(taps: readonly OpenTap[], names = ['host1']) {
   const ended = capture.follow(stop.signal)
   onTestFinished(() => stop.abort())
   const end = async () => {
-    await expect.poll(() => table.context.timeMs, PATIENT).toBeGreaterThan(recordedMs + 60_000)
+    await expect.poll(() => table.context.timeMs).toBeGreaterThan(recordedMs + 60_000)
     stop.abort()
     await ended
     return table.verdicts().flatMap(({ protocol, outcome }) => (protocol === 'tcp' ? outcome : []))
@@ -76,7 +75,7 @@ test('a tcpdump that crashes on -Z root runs without it', async () => {
 test('packets that the kernel dropped are reported while the trace runs, and their period is a gap', async () => {
   installTcpdump('', 7)
   const { table, added, end, warnings } = await startCapture(TCPDUMPS)
-  await expect.poll(() => table.context.isBehind && !table.context.isLagging, PATIENT).toBe(true)
+  await expect.poll(() => table.context.isBehind && !table.context.isLagging).toBe(true)
   await end()
   const [packet] = added.mock.lastCall!
   expect(table.context.hasGap(packet, packet, 0)).toBe(true)

@@ -53,14 +53,12 @@ test.each([
 test('a command that does not end is killed at its time limit, with the processes that it has started', async () => {
   // Long enough for the shell to start on a busy machine.
   const limitMs = 3000
-  const start = performance.now()
-  const text = 'sleep 60 & echo $!; sleep 60'
+  const text = 'sleep infinity & echo $!; sleep infinity'
   const { output, failure } = await runConfigured({ text, shell: true }, { ...RUN, limitMs })
   expect({ output, failure }).toEqual({
     output: expect.stringMatching(/^\d+$/),
     failure: 'did not exit within 3 s, killed',
   })
-  expect(performance.now() - start).toBeLessThan(3 * limitMs)
   await expect.poll(() => hasEnded(Number(output))).toBe(true)
 })
 

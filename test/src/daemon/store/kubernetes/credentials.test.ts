@@ -7,8 +7,6 @@ import { emptyContext, type KubeCluster, type KubeUser } from '../../../../../sr
 import { temporaryDirectory } from '../../../../support/host/temporary-directory.ts'
 import { VirtualClock } from '../../../../support/host/virtual-clock.ts'
 
-const PATIENT = { timeout: 10_000 }
-
 function credentialsOf(user: Partial<KubeUser>, cluster: Partial<KubeCluster> = {}) {
   const empty = emptyContext()
   const clock = new VirtualClock()
@@ -76,19 +74,19 @@ test('a plugin that hangs runs once for all requests, and is killed with its chi
   const { header, clock, pids } = withPlugin('sleep 300 & echo $$ $! >>pids; wait')
   for (let waitedMs = 0; waitedMs < PLUGIN_LIFETIME_MS - PLUGIN_WAIT_MS; waitedMs += PLUGIN_WAIT_MS) {
     const answers = Promise.all([header(), header()])
-    await expect.poll(pids, PATIENT).toHaveLength(2)
+    await expect.poll(pids).toHaveLength(2)
     await clock.advance(PLUGIN_WAIT_MS)
     expect(await answers).toEqual(Array(2).fill('the credential plugin sh has not answered within 10 s'))
   }
   expect(pids().filter(isRunning)).toHaveLength(2)
   await clock.advance(PLUGIN_WAIT_MS)
-  await expect.poll(() => pids().filter(isRunning), PATIENT).toEqual([])
+  await expect.poll(() => pids().filter(isRunning)).toEqual([])
 })
 
 test('a plugin ends with its connection', async () => {
   const { header, credentials, pids } = withPlugin('echo $$ >>pids; exec sleep 300')
   const answer = header()
-  await expect.poll(pids, PATIENT).toHaveLength(1)
+  await expect.poll(pids).toHaveLength(1)
   credentials.close()
   expect([await answer, pids().filter(isRunning)]).toEqual(['the credential plugin sh was stopped', []])
 })

@@ -215,7 +215,7 @@ test('a viewer that does not read is disconnected', async () => {
   const { open, reader, refusals } = await serve()
   reader.snapshot.mockResolvedValue({ name: 'a'.repeat(16 << 20) })
   const socket = open(request('GET /secret/cluster'))
-  await expect.poll(refusals, { timeout: 25_000 }).toEqual({ 'slow-reader': 1 })
+  await expect.poll(refusals).toEqual({ 'slow-reader': 1 })
   await once(socket.resume(), 'close')
 })
 
@@ -288,7 +288,7 @@ test('the viewers of connections share one capture, which stops with the last of
   const { reader, url } = await serve()
   expect(reader.connections).not.toHaveBeenCalled()
   const viewers = [await watch(`${url}connections`), await watch(`${url}connections`)]
-  for (const { values } of viewers) await expect.poll(() => values, { timeout: 20_000 }).toHaveLength(1)
+  for (const { values } of viewers) await expect.poll(() => values).toHaveLength(1)
   expect(reader.connections).toHaveBeenCalledOnce()
   const signal: AbortSignal = reader.connections.mock.lastCall![0]
   expect(signal.aborted).toBe(false)

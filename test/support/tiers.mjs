@@ -23,10 +23,12 @@ export function budgetSecondsOf(path) {
   return MAIN_JOBS[path] ?? BUDGET_SECONDS
 }
 
+const RANDOMISED_ON_KERNEL = ['dataplane/hostile-bytes', 'host/followed-routes', 'names/random-events']
+
 export const TIERS = {
-  // `npm test`. A quick tier has no slow files and fewer random rounds, and its files have a budget.
+  // `npm test`. A quick tier has fewer random rounds and a budget, and runs a slow file only if a path selects it.
   test: {
-    projects: [...UNIT, 'netns'],
+    projects: [...UNIT, 'netns', 'slow'],
     isQuick: true,
     leavesOut: 'the slow and long tests: npm run test:all runs them',
   },
@@ -67,5 +69,9 @@ export const TIERS = {
   // `npm run test:boards`.
   boards: { projects: ['boards', 'slow-boards'] },
   // `npm run test:part -- fuzz`: the randomised tests, and their long forms.
-  fuzz: { projects: [...UNIT, 'netns', 'slow', 'fuzz'], hasFreshSeed: true },
+  fuzz: {
+    projects: [...UNIT, 'netns', 'slow', 'fuzz'],
+    filters: ['test/src/', 'test/dataplane/', 'test/support/', 'test/fuzz/', ...RANDOMISED_ON_KERNEL],
+    hasFreshSeed: true,
+  },
 }

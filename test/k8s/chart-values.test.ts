@@ -17,6 +17,11 @@ const NETPOL = { 'netpol.enabled': true }
 const TOLERATION = { key: 'edge', operator: 'Exists' }
 const CNI_CONFIG = { name: 'other', cniVersion: '1.0.0', plugins: [{ type: 'flannel' }] }
 
+const NOT_AT_EDGE = { matchExpressions: [{ key: 'edge', operator: 'DoesNotExist' }] }
+const AFFINITY = {
+  nodeAffinity: { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: [NOT_AT_EDGE] } },
+}
+
 const render = (values: Values) => renderChart(nested(values))
 const names = (items: ApiObject[]) => items.map(({ name }) => name)
 const backend = ({ network }: Rendered) => network.Backend
@@ -25,7 +30,7 @@ const netpol = (chart: Rendered) => policySet(chart)!.spec.template.spec.contain
 const hostPath = (volume: string) => (chart: Rendered) =>
   chart.pod.volumes.find(({ name }: ApiObject) => name === volume).hostPath.path
 
-/** Every value that a template of flannel's chart reads, from v0.21.3 to v0.28.9, is in this list or in the next. */
+/** Every value that a template of flannel's chart reads, from v0.21.3 to v0.29.0, is in this list or in the next. */
 const EFFECTS: [name: string, value: unknown, read: (chart: Rendered) => unknown, effect: unknown, beside?: Values][] =
   [
     ['podCidr', '10.42.0.0/16', ({ network }) => network.Network, '10.42.0.0/16'],
@@ -72,6 +77,9 @@ const EFFECTS: [name: string, value: unknown, read: (chart: Rendered) => unknown
       ({ daemon }) => daemon.resources,
       { requests: { cpu: '1', memory: '180Mi' }, limits: { memory: '0.5Gi' } },
     ],
+    ['flannel.affinity', AFFINITY, ({ pod }) => pod.affinity, AFFINITY],
+    ['flannel.affinity', AFFINITY, (chart) => policySet(chart)!.spec.template.spec.affinity, AFFINITY, NETPOL],
+    ['flannel.affinity', null, ({ pod }) => pod.affinity, undefined],
     ['flannel.tolerations', [TOLERATION], ({ pod }) => pod.tolerations, [TOLERATION]],
     ['flannel.tolerations', [], ({ pod }) => pod.tolerations, []],
     ['flannel.nodeSelector', { zone: 'a' }, ({ pod }) => pod.nodeSelector, { 'kubernetes.io/os': 'linux', zone: 'a' }],
@@ -117,6 +125,7 @@ describe("a value of flannel's chart", () => {
     ['flannel.healthz.livenessProbe.httpGet', { path: '/' }, 'not supported'],
     ['flannel.resources.limits.memory', '50Mi', 'the daemon needs 180Mi'],
     ['flannel.resources.limit', { memory: '1Gi' }, 'has the keys requests, limits'],
+    ['flannel.affinity.nodeAfinity', {}, 'has the keys nodeAffinity'],
     ['flannel.backned', 'wireguard', "not a value of flannel's chart"],
     ['flannel', 'wireguard', 'must have keys'],
     ['netpol', true, 'must have keys: args, enabled, image'],
@@ -218,10 +227,16 @@ describe('multicast.enabled', () => {
 
   test('gives the relay the image and the nodes of the daemon', () => {
     const values = { 'image.tag': 'next', imagePullSecrets: [{ name: 'pull' }], tolerations: [TOLERATION] }
-    const { objects, pod, daemon } = render({ ...MULTICAST, ...values, 'nodeSelector.edge': 'yes', privileged: true })
-    const { imagePullSecrets, tolerations, nodeSelector } = pod
+    const { objects, pod, daemon } = render({
+      ...MULTICAST,
+      ...values,
+      'nodeSelector.edge': 'yes',
+      affinity: AFFINITY,
+      privileged: true,
+    })
+    const { imagePullSecrets, tolerations, nodeSelector, affinity } = pod
     const containers = [{ image: daemon.image, securityContext: daemon.securityContext }]
-    const expected = { imagePullSecrets, tolerations, nodeSelector, containers }
+    const expected = { imagePullSecrets, tolerations, nodeSelector, affinity, containers }
     expect(objects.find(isRelay)!.spec.template.spec).toMatchObject(expected)
   })
 

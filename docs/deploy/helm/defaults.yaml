@@ -51,6 +51,7 @@ resources:
     memory: 180Mi
 nodeSelector:
   kubernetes.io/os: linux
+affinity: {}
 tolerations:
   - operator: Exists
 multicast:

@@ -1,4 +1,4 @@
-# What becomes of each value of flannel's chart, from v0.21.3 to v0.28.9. templates/_flannel-values.tpl reads this table, and
+# What becomes of each value of flannel's chart, from v0.21.3 to v0.29.0. templates/_flannel-values.tpl reads this table, and
 # refuses a key below `flannel` or `netpol` that has no row. podCidr and podCidrv6 are the same in both charts, and
 # global.imagePullSecrets is added to imagePullSecrets.
 #
@@ -11,6 +11,7 @@
 #   needs     an item that its list must have
 #   refused   why it is refused, and what to do
 
+flannel.affinity: { kind: map, to: affinity, keys: [nodeAffinity, podAffinity, podAntiAffinity] }
 flannel.args: { kind: list, to: args, needs: --kube-subnet-mgr }
 flannel.cniBinDir: { kind: string, to: cni.binDir }
 flannel.cniConf: { kind: json, to: cni.config }

@@ -74,6 +74,7 @@ resources:
     memory: 180Mi
 nodeSelector:
   kubernetes.io/os: linux
+affinity: {}
 tolerations:
   - operator: Exists
 

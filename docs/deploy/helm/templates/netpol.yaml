@@ -32,6 +32,9 @@ spec:
       hostNetwork: true
       priorityClassName: system-node-critical
       nodeSelector: {{ toJson $values.nodeSelector }}
+      {{- with $values.affinity }}
+      affinity: {{ toJson . }}
+      {{- end }}
       tolerations: {{ toJson $values.tolerations }}
       {{- with $values.imagePullSecrets }}
       imagePullSecrets: {{ toJson . }}

@@ -5,12 +5,12 @@ import { orNull } from '../base/or-null.ts'
 import type { InNamespace } from './command.ts'
 import { batchEach, type LinkInfo, type NeighborInfo, type RouteInfo, readLink } from './ip.ts'
 import { hasEnded, sharesNetwork } from './process.ts'
-import { DEVICE_ALIAS, hasDefaultMetric, isOurRoute } from './routes/route-entry.ts'
+import { DEVICE_ALIAS, hasDefaultMetric, hasFlanneldTag, isOurRoute } from './routes/route-entry.ts'
 
 /** An entry of `flanneld` is taken over where the daemon needs the same one. An entry of `other` is never changed. */
 export type EntryOwner = 'flannelette' | 'flanneld' | 'other'
 
-/** RTPROT_BOOT is the default of `ip`, which flannel uses (rtnetlink(7)); the other names stand for 0. */
+/** RTPROT_BOOT is the default of `ip`, which flannel uses for neighbours, and before 0.29 for routes (rtnetlink(7)); the other names stand for 0. */
 const UNTAGGED: readonly string[] = ['boot', 'unspec', 'none', '0']
 
 export function isOurDevice(link: LinkInfo | null): boolean {
@@ -18,11 +18,12 @@ export function isOurDevice(link: LinkInfo | null): boolean {
 }
 
 /**
- * flanneld tags no route, so only its form shows it: it leads into the overlay device, and has no source address, metric
- * or MTU. On another device that form is also the operator's.
+ * Before 0.29 flanneld tags no route, so only its form shows it: it leads into the overlay device, and has no source address,
+ * metric or MTU. On another device that form is also the operator's.
  */
 export function routeOwner(route: RouteInfo, overlayDevice: string | null): EntryOwner {
   if (isOurRoute(route.protocol)) return 'flannelette'
+  if (hasFlanneldTag(route)) return 'flanneld'
   const isPlain = route.prefsrc === undefined && route.metrics === undefined && hasDefaultMetric(route)
   return route.dev === overlayDevice && isUntagged(route) && isPlain ? 'flanneld' : 'other'
 }

@@ -8,6 +8,9 @@ import type { RouteInfo } from '../ip.ts'
  */
 export const ROUTE_PROTOCOL = 142
 
+/** The protocol of the routes that flanneld adds since 0.29 (`RouteProtocol` in its pkg/backend/route_cleanup.go). */
+const FLANNELD_PROTOCOL = 77
+
 /**
  * The metric of the blackhole route and of the unreachable route. It is larger than those of other programs, because their
  * route to the same prefix must win, whichever of the two was added first.
@@ -36,6 +39,16 @@ export function isOurPeerRoute({ protocol, type }: { readonly protocol?: string;
   return isOurRoute(protocol) && type !== 'blackhole' && type !== 'unreachable'
 }
 
+/** Returns whether flanneld has tagged this route to a peer. */
+export function hasFlanneldTag({ protocol, gateway }: RouteInfo): boolean {
+  return protocol === String(FLANNELD_PROTOCOL) && gateway !== undefined
+}
+
+/** Returns whether the daemon may replace or delete a route in its pod network: it has our tag, or that of flanneld. */
+export function isManagedPeerRoute(route: RouteInfo): boolean {
+  return isOurPeerRoute(route) || hasFlanneldTag(route)
+}
+
 /** The metric of `ip route add` without one: 0 for IPv4, IP6_RT_PRIO_USER (net/ipv6_route.h) for IPv6. */
 export function defaultMetric(destination: string): number {
   return destination.includes(':') ? 1024 : 0
@@ -55,11 +68,11 @@ export function verbFor(isOursPresent: boolean): 'replace' | 'add' {
   return isOursPresent ? 'replace' : 'add'
 }
 
-/** Command that deletes exactly this route of the daemon. */
+/** Command that deletes exactly this route of the daemon, or of flanneld. */
 export function deleteRoute(route: RouteInfo): string {
   const device = route.dev === undefined ? '' : ` dev ${route.dev}`
   const via = route.gateway === undefined ? '' : ` via ${route.gateway}`
-  return `route delete ${route.dst}${via}${device} proto ${ROUTE_PROTOCOL}`
+  return `route delete ${route.dst}${via}${device} proto ${hasFlanneldTag(route) ? FLANNELD_PROTOCOL : ROUTE_PROTOCOL}`
 }
 
 /** Returns the route as `ip route` prints it. */

@@ -6,7 +6,7 @@ import { memoizeByObject } from '../../../base/memoize.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
 import type { FdbInfo, NeighborInfo, RouteInfo } from '../../../host/ip.ts'
 import { neighborOwner } from '../../../host/ownership.ts'
-import { deleteRoute, isOurPeerRoute, ROUTE_PROTOCOL } from '../../../host/routes/route-entry.ts'
+import { deleteRoute, hasFlanneldTag, isManagedPeerRoute, ROUTE_PROTOCOL } from '../../../host/routes/route-entry.ts'
 import type { Lease } from '../../../model/lease/lease.ts'
 import { type OwnTunnel, peerVtep } from '../../../model/lease/peer-vtep.ts'
 import { type Condition, condition } from '../../../model/status/conditions.ts'
@@ -180,11 +180,15 @@ export function planRemoval(
   const subnets = new Set(wanted.map((row) => row.subnet))
   const gateways = new Set(wanted.map((row) => row.gateway))
   const wantedMacs = new Set(rows.map((row) => row.mac))
-  const ownNeighbors = present.neighbors.filter((entry) => neighborOwner(entry) === 'flannelette' && isPermanent(entry))
-  const ownMacs = new Set([...macs, ...ownNeighbors.map(({ lladdr }) => lladdr)])
   const staleRoutes = present.routes.filter(
-    (route) => isOurPeerRoute(route) && route.dev === device && !subnets.has(route.dst),
+    (route) => isManagedPeerRoute(route) && route.dev === device && !subnets.has(route.dst),
   )
+  // flanneld tags its routes only, so they vouch for their neighbour entries.
+  const leftGateways = new Set(staleRoutes.filter(hasFlanneldTag).map(({ gateway }) => gateway))
+  const isOwn = (entry: NeighborInfo) =>
+    neighborOwner(entry) === 'flannelette' || (neighborOwner(entry) === 'flanneld' && leftGateways.has(entry.dst))
+  const ownNeighbors = present.neighbors.filter((entry) => isOwn(entry) && isPermanent(entry))
+  const ownMacs = new Set([...macs, ...ownNeighbors.map(({ lladdr }) => lladdr)])
   const staleFdb = present.fdb.filter(
     ({ dst, state, mac }) => dst !== undefined && state === 'permanent' && ownMacs.has(mac) && !wantedMacs.has(mac),
   )

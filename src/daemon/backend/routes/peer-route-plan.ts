@@ -8,7 +8,7 @@ import {
   deleteRoute,
   describeRoute,
   hasDefaultMetric,
-  isOurPeerRoute,
+  isManagedPeerRoute,
   metricOf,
   ROUTE_PROTOCOL,
   verbFor,
@@ -27,7 +27,7 @@ export interface PeerRoute {
   readonly gateway: string
   /** The underlay interface, or the tunnel's device. */
   readonly device: string
-  /** Into a tunnel, where no link has the gateway. An equal route that flannel left becomes the daemon's. */
+  /** Into a tunnel, where no link has the gateway. An equal route without a tag, as flanneld before 0.29 leaves it, becomes the daemon's. */
   readonly onlink?: boolean
 }
 
@@ -63,7 +63,7 @@ export type RouteStep =
 export interface RoutePlan {
   /** By subnet, for every route that is wanted. */
   readonly steps: ReadonlyMap<string, RouteStep>
-  /** Commands that delete the daemon's routes that are not wanted, and no other route. */
+  /** Commands that delete the unwanted routes with the tag of the daemon or of flanneld, and no other route. */
   readonly removals: readonly string[]
 }
 
@@ -88,21 +88,21 @@ export function planPeerRoutes(
     removals.push(...spare.map(removeRoute))
   }
   for (const routes of bySubnet.values()) {
-    removals.push(...routes.filter((route) => isOurPeerRoute(route) && mayDelete(route)).map(removeRoute))
+    removals.push(...routes.filter((route) => isManagedPeerRoute(route) && mayDelete(route)).map(removeRoute))
   }
   return { steps, removals }
 }
 
 /** Compares a wanted route with the routes to its subnet. `spare` lists those of the daemon that are not needed. */
 function planOne(wanted: PeerRoute, toSubnet: readonly RouteInfo[]): { step: RouteStep; spare: readonly RouteInfo[] } {
-  const ours = toSubnet.filter(isOurPeerRoute)
   const overlayDevice = wanted.onlink === true ? wanted.device : null
   const ofFlannel = toSubnet.find(
-    (route) => routeOwner(route, overlayDevice) === 'flanneld' && isTheSame(route, wanted),
+    (route) => routeOwner(route, overlayDevice) === 'flanneld' && isTheSame(route, wanted) && hasDefaultMetric(route),
   )
+  const ours = toSubnet.filter((route) => isManagedPeerRoute(route) && route !== ofFlannel)
   // A route with a higher metric does not compete: the kernel prefers the daemon's. One with a lower metric always wins.
   const rivals = toSubnet.filter(
-    (route) => !isOurPeerRoute(route) && route !== ofFlannel && metricOf(route) <= defaultMetric(wanted.subnet),
+    (route) => !isManagedPeerRoute(route) && route !== ofFlannel && metricOf(route) <= defaultMetric(wanted.subnet),
   )
   const preferred = rivals.find((route) => !hasDefaultMetric(route))
   const right = ours.find((route) => isTheSame(route, wanted) && hasDefaultMetric(route))

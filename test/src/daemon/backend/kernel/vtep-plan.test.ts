@@ -314,3 +314,19 @@ describe('of leases that need the same entry', () => {
     expect(judged(first, second)).toEqual({ programmed, refused: {} })
   })
 })
+
+test('the entries of a departed peer are removed if its route has the tag of flanneld, and stay without a tag', () => {
+  const { routes, neighbors, fdb } = programmed([HOST2])
+  const left = (protocol: string): PresentRows => ({
+    routes: routes.map((route) => ({ ...route, protocol })),
+    neighbors: neighbors.map(({ protocol: _, ...entry }) => entry),
+    fdb,
+  })
+  const ofOurs = removals([], programmed([HOST2]))
+  expect(removals([], left('77'))).toEqual({ ...ofOurs, routes: [ofOurs.routes[0]!.replace('proto 142', 'proto 77')] })
+  expect(removals([], left('boot'))).toEqual({ routes: [], fdb: [], neighbors: [] })
+  expect(removals([HOST2], left('77'))).toEqual({ routes: [], fdb: [], neighbors: [] })
+  expect(commands(additions([HOST2], left('77')).routes)).toEqual([
+    expect.stringMatching(/^route replace .* proto 142$/),
+  ])
+})

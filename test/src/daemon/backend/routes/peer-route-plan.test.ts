@@ -127,3 +127,25 @@ test('the pending subnets of all peers are those of the carried families', () =>
     ['fd00:0:0:2::/64', pending],
   ])
 })
+
+describe.each([
+  [WANTED, OURS, '192.0.2.9', ''],
+  [WANTED6, OURS6, '2001:db8::9', ' metric 1024'],
+])('a route with the tag of flanneld', (wanted, ours, otherGateway, metric) => {
+  const left = { ...ours, protocol: '77' }
+  const replacement = `route replace ${wanted.subnet} via ${wanted.gateway} dev eth0 proto 142`
+  const deletion = (gateway: string) => `route delete ${wanted.subnet} via ${gateway} dev eth0 proto 77${metric}`
+
+  test('gets our tag', () => {
+    expect(plan([wanted], left)).toEqual({ steps: [run(replacement)], removals: [] })
+  })
+
+  test('follows a peer that has moved', () => {
+    const steps = [run(replacement, deletion(otherGateway))]
+    expect(plan([wanted], { ...left, gateway: otherGateway })).toEqual({ steps, removals: [] })
+  })
+
+  test('is deleted without a lease', () => {
+    expect(plan([], left).removals).toEqual([deletion(wanted.gateway)])
+  })
+})

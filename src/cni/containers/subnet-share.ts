@@ -4,6 +4,7 @@
 import { formatPrefix, overlaps, type Prefix, parseIpPrefix, prefixBehind } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { sh, step, steps } from '../../base/remedy.ts'
+import { foreignRangeRemedy } from '../../host/foreign-bridges.ts'
 import { type LinkInfo, showJson } from '../../host/ip.ts'
 import { readSubnetEnv, type SubnetEnv } from '../delegate-config.ts'
 
@@ -60,7 +61,9 @@ export async function refuseSharedAddresses({ subnets }: SubnetEnv, ownBridge: s
       const share = shares.find((half) => prefix !== null && overlaps(half, prefix))
       if (share === undefined) continue
       const message = `the bridge ${ifname} has ${held}, so another program gives out the addresses of ${formatPrefix(share)}`
-      const remedy = 'Start the containers of this host with that program, or remove its network first.'
+      // A range that is wider than the node's subnet, which is twice the share, was not taken from that subnet.
+      const move = prefix!.length < share.length - 1 ? foreignRangeRemedy(ifname) : null
+      const remedy = move ?? 'Start the containers of this host with that program, or remove its network first.'
       throw new FlanneletteError('network-overlap', message, { remedy })
     }
   }

@@ -12,11 +12,14 @@ import { prefixed, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { linkOperand } from '../../base/shell-command.ts'
 import { bridgeCidr } from '../../config/subnet-addresses.ts'
 import { engineNetworkRemedy, isEngineBridge } from '../engine-bridges.ts'
+import { foreignRangeRemedy, isForeignBridge } from '../foreign-bridges.ts'
 import type { LinkInfo } from '../ip.ts'
 import { globalAddresses } from '../links.ts'
 import { bridgesIn, type ConfiguredBridge, isBridge } from '../pod-bridge.ts'
 import { deviceSysctl } from '../sysctl.ts'
 import { bringUp, type HostFault } from './fault.ts'
+
+const ETHERNET_MTU_BYTES = 1500
 
 /** A subnet of this node. */
 export interface PodSubnet {
@@ -80,13 +83,17 @@ export function bridgeFaults(
   { known = [], foreign = [], ranges = [], withUnreadPods = [], settings }: BridgeHints = {},
 ): BridgeFault[] {
   const holdersOf = (subnet: Prefix) => bridgesIn([subnet], links)
-  const current = subnets.flatMap(({ subnet }) => holdersOf(subnet))
+  const own = subnets.map(({ subnet }) => subnet)
+  const current = own.flatMap(holdersOf)
   const networks = subnets.flatMap(({ network }) => network ?? [])
   const inNetwork = bridgesIn(networks, links)
   const ofOtherDaemons = bridgesIn(foreign, links)
   return links.filter(isBridge).flatMap((link) => {
     const isNamed = known.includes(link.ifname) || isCniBridgeName(link.ifname)
-    const isLikely = current.length === 0 ? isNamed || inNetwork.includes(link) : isNamed && inNetwork.includes(link)
+    const isLikely =
+      current.length === 0
+        ? isNamed || (inNetwork.includes(link) && mayHaveEarlierSubnet(link, own))
+        : isNamed && inNetwork.includes(link)
     const isOurs = current.includes(link) || (isLikely && !ofOtherDaemons.includes(link))
     const missing = subnets.flatMap(({ subnet }) => {
       const isUnheld = isOurs && holdersOf(subnet).length === 0
@@ -98,6 +105,17 @@ export function bridgeFaults(
     const stale = isOurs ? staleFault(link, subnets, ranges, withUnreadPods.includes(link.ifname)) : null
     return stale ?? (hasPods ? unusableFault(link, missing, settings) : null) ?? []
   })
+}
+
+/** Tells a bridge in the pod network that has kept an earlier subnet of this node from one whose range only overlaps. */
+export function mayHaveEarlierSubnet(link: LinkInfo, subnets: readonly Prefix[]): boolean {
+  // flannel's options for Docker set both the address and the MTU of docker0.
+  const hasFlannelOptions = link.ifname === 'docker0' && link.mtu < ETHERNET_MTU_BYTES
+  if (isForeignBridge(link) && !hasFlannelOptions) return false
+  const addresses = (link.addr_info ?? []).filter(({ scope }) => scope !== 'link')
+  return addresses.some(({ local, prefixlen }) =>
+    subnets.some((subnet) => familyOf(local) === familyOf(subnet.address) && prefixlen >= subnet.length),
+  )
 }
 
 /** Returns the part of the subnet whose pods have lost their gateway on this bridge. */
@@ -149,10 +167,17 @@ function staleFault(
       remedy:
         engineNetworkRemedy(ifname) ??
         addressCorrection(ifname, wrong.text, subnet, ranges) ??
+        foreignBridgeRemedy(ifname) ??
         (hasUnreadPods ? checkFirst : recreation),
     }
   }
   return null
+}
+
+function foreignBridgeRemedy(bridge: string): Remedy | null {
+  const move = foreignRangeRemedy(bridge)
+  if (move === null || bridge !== 'docker0') return move
+  return steps("If Docker takes the node's subnet from the options that the daemon writes, only restart Docker.", move)
 }
 
 /** Returns `null` unless the pods on the bridge have the right subnet, so that the bridge can stay. */

@@ -10,6 +10,8 @@ interface UsedPrefix {
   readonly prefix: Prefix
   /** Such as `the route 10.8.0.0/16 dev tun0`. */
   readonly user: string
+  /** The interface, if the prefix is that of its address. */
+  readonly device?: string
 }
 
 /** The second file has the servers behind the stub of systemd-resolved. */
@@ -47,14 +49,18 @@ export function usedPrefixes(
   routes: readonly RouteInfo[],
   resolvers: string,
 ): UsedPrefix[] {
-  const used = (text: string, user: string): UsedPrefix[] => {
+  const used = (text: string, user: string, device?: string): UsedPrefix[] => {
     const prefix = parseDestination(text)
-    return prefix === null || prefix.length < MIN_ROUTE_LENGTH ? [] : [{ prefix, user }]
+    return prefix === null || prefix.length < MIN_ROUTE_LENGTH
+      ? []
+      : [{ prefix, user, ...(device !== undefined && { device }) }]
   }
   return [
     // An interface that is down has no routes.
     ...links.flatMap(({ ifname, addr_info = [] }) =>
-      addr_info.flatMap(({ local, prefixlen }) => used(`${local}/${prefixlen}`, `the address ${local} of ${ifname}`)),
+      addr_info.flatMap(({ local, prefixlen }) =>
+        used(`${local}/${prefixlen}`, `the address ${local} of ${ifname}`, ifname),
+      ),
     ),
     ...routes.flatMap(({ dst, dev }) => used(dst, `the route ${dst}${dev === undefined ? '' : ` dev ${dev}`}`)),
     ...routes.flatMap(({ gateway = '' }) => used(gateway, `the gateway ${gateway}`)),

@@ -16,6 +16,7 @@ import { openStore } from '../../daemon/daemon.ts'
 import { planCleanup } from '../../daemon/node/cleanup.ts'
 import { readStartFacts } from '../../daemon/preflight.ts'
 import { DEFAULT_CNI_DIRECTORY } from '../../host/cni-config.ts'
+import { foreignRangeRemedy } from '../../host/foreign-bridges.ts'
 import { findFlanneld } from '../../host/ownership.ts'
 import { instanceOf } from '../../model/instances/registry.ts'
 import { examine } from '../../tools/doctor/checks/all.ts'
@@ -139,9 +140,8 @@ export async function checkHost({
   const network = parseNetworkConfig(rawConfig).ipv4?.network
   const overlap = network === undefined ? undefined : findOverlap(network, await readUsedPrefixes())
   if (network !== undefined && overlap !== undefined) {
-    warn(
-      `the pod network ${formatPrefix(network)} overlaps ${overlap.user}, so some addresses in the overlap will be unreachable`,
-    )
+    const message = `the pod network ${formatPrefix(network)} overlaps ${overlap.user}, so some addresses in the overlap will be unreachable`
+    warn(steps(message, foreignRangeRemedy(overlap.device ?? '') ?? ''))
   }
   return new Set(problems.map(({ remedy }) => remedyText(remedy)))
 }

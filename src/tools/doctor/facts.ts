@@ -5,6 +5,7 @@ import type { Prefix } from '../../../dataplane/index.ts'
 import { BACKENDS, type BackendRow } from '../../config/backend-rows.ts'
 import type { LineProblem } from '../../config/environment-file.ts'
 import type { CpuLimit } from '../../host/cpu-limits.ts'
+import { mayHaveEarlierSubnet } from '../../host/faults/bridges.ts'
 import type { HostFlows } from '../../host/flows.ts'
 import type { LinkInfo } from '../../host/ip.ts'
 import { bridgesIn, isBridge } from '../../host/pod-bridge.ts'
@@ -221,7 +222,7 @@ export function podBridges(facts: Facts): LinkInfo[] {
   const current = bridgesIn(ownSubnets(facts), links)
   if (current.length > 0) return current
   const networks = carriedNetworks(facts).map(({ network }) => network)
-  const inNetwork = bridgesIn(networks, links)
+  const inNetwork = bridgesIn(networks, links).filter((link) => mayHaveEarlierSubnet(link, ownSubnets(facts)))
   return inNetwork.length > 0 ? inNetwork : links.filter((link) => isBridge(link) && /^cni\d/.test(link.ifname))
 }
 

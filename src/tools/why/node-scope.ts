@@ -18,6 +18,7 @@ import type { RuleMatch } from '../../host/firewall/verdict/rule-terms.ts'
 import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
 import { bridgeVerdict, firewallVerdict } from '../../host/firewall/verdict/verdict.ts'
 import { filtersBridged } from '../../host/flows.ts'
+import { foreignRangeRemedy } from '../../host/foreign-bridges.ts'
 import type { LinkInfo } from '../../host/ip.ts'
 import { linkAround, linkNamed, linkWithAddress, neighbourEntry } from '../../host/links.ts'
 import { isBridge } from '../../host/pod-bridge.ts'
@@ -247,7 +248,9 @@ function recordMisrouting(path: PacketPath, departure: Departure, holder: PeerVi
   const way = nextHop === destination ? `by ${ifname}` : `for ${nextHop}`
   const text = `${destination} belongs to ${addressAndName(holder)}, but leaves ${way} without a tunnel: ${cause}`
   const overlaps = isBridge(link) && ifname !== DEFAULT_BRIDGE && linkAround(stack, destination) === link
-  const otherRange = `Give ${ifname} an address range outside the pod network, or delete ${ifname} if it is not used.`
+  const otherRange =
+    foreignRangeRemedy(ifname) ??
+    `Give ${ifname} an address range outside the pod network, or delete ${ifname} if it is not used.`
   const details = { remedy: overlaps ? otherRange : remedy }
   // Without a MAC for the next hop, the packet is lost before a capture can see it leave.
   const onNode = path.at(stack.name, 'leave', 'no-neighbour')

@@ -13,6 +13,7 @@ import { remedyText, sh, step, steps } from '../../../base/remedy.ts'
 import { linkOperand } from '../../../base/shell-command.ts'
 import { overlayFault } from '../../../host/faults/devices.ts'
 import { routeRemoval } from '../../../host/faults/routes.ts'
+import { foreignRangeRemedy } from '../../../host/foreign-bridges.ts'
 import type { LinkInfo, RouteInfo } from '../../../host/ip.ts'
 import { linkNamed, linkWithAddress } from '../../../host/links.ts'
 import { evaluateOverlayDevice } from '../../../host/overlay-link.ts'
@@ -198,13 +199,15 @@ function partialRoutes(
     const via = gateway === undefined ? '' : ` via ${gateway}`
     const nextHop = dev === undefined ? `nowhere (${type ?? 'no device'})` : `${via} to ${dev}`.trim()
     const message = `${formatPrefix(prefix)} of the pod network leads ${nextHop}, not into ${device}`
-    const advice = steps(
-      step(
-        'Find out which program added the route, for example a container engine.',
-        sh`${FAMILY_TOOLS[family].showRoutes} ${dst}`,
-      ),
-      'Give that program a different address range.',
-    )
+    const advice =
+      foreignRangeRemedy(dev ?? '') ??
+      steps(
+        step(
+          'Find out which program added the route, for example a container engine.',
+          sh`${FAMILY_TOOLS[family].showRoutes} ${dst}`,
+        ),
+        'Give that program a different address range.',
+      )
     const hit = peers.filter((peer) => leaseSubnets(peer).some((subnet) => takesPacketsOf(subnet, route, routes)))
     // The overlap with the underlay has its own finding.
     if (hit.length === 0 && dev === status?.node?.underlayInterface && isConnected(route)) return []

@@ -19,6 +19,7 @@ import { ENGINE_NETWORK } from '../../../host/container-engine.ts'
 import { engineUnitName } from '../../../host/engine-unit-state.ts'
 import type { PodSubnet } from '../../../host/faults/bridges.ts'
 import { podBridgeFaults, strayPodFaults } from '../../../host/faults/pod-links.ts'
+import { foreignRangeRemedy } from '../../../host/foreign-bridges.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
 import { globalAddresses, linkNamed } from '../../../host/links.ts'
 import { bridgesIn, isBridge, podPortsOf } from '../../../host/pod-bridge.ts'
@@ -157,7 +158,9 @@ function subnetTwice(facts: Facts): Finding[] {
           'Then delete the bridge without pods, or give it addresses outside the pod network.',
         )
       : `Choose a different ${FAMILY_TOOLS[familyOf(subnet.address)].networkKey} in the network config, or give the interface without pods an address outside the pod network.`
-    return [error(`two interfaces cover this node's subnet ${formatPrefix(subnet)}: ${what}`, remedy)]
+    const wider = covering.filter(({ prefix }) => prefix.length < subnet.length)
+    const [move] = wider.flatMap(({ ifname }) => foreignRangeRemedy(ifname) ?? [])
+    return [error(`two interfaces cover this node's subnet ${formatPrefix(subnet)}: ${what}`, move ?? remedy)]
   })
   return found.length > 0 ? found : [ok("this node's subnet is on one interface at most")]
 }

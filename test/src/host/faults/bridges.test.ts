@@ -51,3 +51,30 @@ test('a bridge whose pods have the right subnet only gets its address back', () 
     },
   ])
 })
+
+const inNetwork = (subnet: string, network: string) => [
+  { subnet: parseIpPrefix(subnet)!, network: parseIpPrefix(network)! },
+]
+
+test.each([
+  ['docker0', '172.17.0.1/16', '172.0.5.0/24', '172.0.0.0/8'],
+  ['docker0', '172.17.0.1/16', '172.5.0.0/16', '172.0.0.0/8'],
+  ['docker0', '172.30.0.1/24', '172.0.5.0/24', '172.0.0.0/8'],
+  ['br-0123456789ab', '172.18.0.1/24', '172.0.5.0/24', '172.0.0.0/8'],
+  ['podman0', '10.88.0.1/16', '10.0.5.0/24', '10.0.0.0/8'],
+  ['podman1', '10.89.0.1/24', '10.0.5.0/24', '10.0.0.0/8'],
+  ['virbr0', '192.168.122.1/24', '192.168.5.0/24', '192.168.0.0/16'],
+  ['lan', '10.7.0.1/16', '10.0.5.0/24', '10.0.0.0/8'],
+])('%s with its own range %s is no bridge of the pods of %s in %s', (name, cidr, subnet, network) => {
+  const links = [bridge(name, cidr, 1500), link('veth1', { master: name })]
+  expect(bridgeFaults(inNetwork(subnet, network), links)).toEqual([])
+})
+
+test.each([
+  ["an earlier subnet from flannel's options", bridge('docker0', '172.0.7.1/24', 1450), '172.0.5.0/24'],
+  ["a range that covers the node's subnet", bridge('docker0', '172.17.0.1/16', 1500), '172.17.0.0/24'],
+])('docker0 with %s is moved, and not deleted', (_, docker0, subnet) => {
+  expect(bridgeFaults(inNetwork(subnet, '172.0.0.0/8'), [docker0])).toMatchObject([
+    { kind: 'stale', remedy: remedyWithCommands('systemctl restart docker') },
+  ])
+})

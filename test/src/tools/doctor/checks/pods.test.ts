@@ -1,8 +1,10 @@
 // What doctor finds between subnet.env and the pods: bridges, CNI, and a container engine.
 
 import { describe, expect, test } from 'vitest'
+import { remedyText } from '../../../../../src/base/remedy.ts'
 import type { LinkInfo } from '../../../../../src/host/ip.ts'
 import type { PodPort } from '../../../../../src/host/pod-ports.ts'
+import { examine } from '../../../../../src/tools/doctor/checks/all.ts'
 import {
   address,
   bridge,
@@ -11,7 +13,9 @@ import {
   iptables,
   link,
   links,
+  ROUTES,
   readable,
+  routesOf,
   sysctl,
   testCheck,
   withIpv6,
@@ -175,3 +179,13 @@ testCheck('mtu', [
 testCheck('br-netfilter', [
   ['off for IPv6 alone', withIpv6(sysctl('net/bridge/bridge-nf-call-ip6tables', '0')), 'note', 'ip6tables is 0'],
 ])
+
+test("a pod network that covers docker0 gets one warning, whose remedy moves Docker's range", () => {
+  const docker0 = bridge('docker0', '10.244.128.1/17', 1500)
+  const route = { dst: '10.244.128.0/17', dev: 'docker0', protocol: 'kernel' }
+  const others = healthy().links.filter(({ ifname, master }) => ifname !== 'cni0' && master !== 'cni0')
+  const facts = healthy({ links: [...others, docker0], ...routesOf('ipv4', [...ROUTES, route]), engineOptions: null })
+  const problems = examine(facts).filter(({ message }) => message.includes('docker0'))
+  expect(problems).toMatchObject([{ severity: 'warning', check: 'network-route' }])
+  expect(remedyText(problems[0]!.remedy)).toContain('"bip"')
+})

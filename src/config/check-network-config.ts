@@ -8,7 +8,7 @@ import type { Remedy } from '../base/remedy.ts'
 import { nearest, sanitize } from '../base/text.ts'
 import { decodeText } from '../base/text-input.ts'
 import type { BackendConfig, WireguardConfig } from './backend-config.ts'
-import { BACKENDS } from './backend-rows.ts'
+import { BACKENDS, type BackendType } from './backend-rows.ts'
 import { VXLAN_KEYS } from './backends/vxlan.ts'
 import { asConfigError, ConfigError } from './config-error.ts'
 import { BACKEND_DECODERS, decodeBackend } from './decode-backend.ts'
@@ -17,11 +17,13 @@ import { type JsonMember, type JsonNode, memberOf, parseJson, positionOf, type T
 import { type FieldKinds, JsonFields } from './json-fields.ts'
 import { overheadBytes } from './mtu.ts'
 import {
+  DEFAULT_BACKEND,
   KNOWN_BACKENDS,
   NETWORK_KEYS,
   type NetworkConfig,
   parseConfigDocument,
   readNetworkConfig,
+  withImpliedBackend,
 } from './network-config.ts'
 import { isRefused } from './refused-backends.ts'
 import type { SubnetRange } from './subnet-range.ts'
@@ -94,8 +96,11 @@ const MAX_ROUNDS = 40
 /** Number of keys of an object that are reported one by one; the rest is counted. */
 const MAX_IGNORED_KEYS = 20
 
-/** Reports all errors in the text of a network config, and its derived values. Never throws. */
-export function checkNetworkConfig(source: string): ConfigReport {
+/**
+ * Reports all errors in the text of a network config, and its derived values. Never throws.
+ * @param implied the backend for a config without `Backend`
+ */
+export function checkNetworkConfig(source: string, implied: BackendType = DEFAULT_BACKEND): ConfigReport {
   let document: JsonNode
   try {
     document = asConfigError(() => parseConfigDocument(source))
@@ -103,7 +108,7 @@ export function checkNetworkConfig(source: string): ConfigReport {
   } catch (error) {
     return { findings: [errorFinding(source, null, error as ConfigError)], derived: null }
   }
-  return new Check(source, document).run()
+  return new Check(source, document, implied).run()
 }
 
 /**
@@ -143,12 +148,14 @@ export interface DecodedConfig {
 class Check {
   readonly #source: string
   readonly #original: JsonNode
+  readonly #implied: BackendType
   readonly #findings: ConfigFinding[] = []
   /** The document without the fields that have errors. */
   #document: JsonNode
 
-  constructor(source: string, document: JsonNode) {
+  constructor(source: string, document: JsonNode, implied: BackendType) {
     this.#source = source
+    this.#implied = implied
     this.#original = document
     // Go reads `null` as an object without members.
     this.#document = document.kind === 'null' ? parseJson('{}') : document
@@ -195,7 +202,7 @@ class Check {
   /** Decodes the remaining fields; returns `null` after one more error. */
   #decode(): DecodedConfig | null {
     return this.#attempt(() => {
-      const config = readNetworkConfig(this.#source, this.#document)
+      const config = withImpliedBackend(readNetworkConfig(this.#source, this.#document), this.#implied)
       return { config, backend: decodeBackend(config) }
     }, '')
   }

@@ -11,7 +11,8 @@ import { UDP_KEYS, udpBackend } from './backends/udp.ts'
 import { VXLAN_KEYS, vxlanBackend } from './backends/vxlan.ts'
 import { DEFAULT_KEEPALIVE_SECONDS, WIREGUARD_KEYS, wireguardBackend } from './backends/wireguard.ts'
 import { asConfigError } from './config-error.ts'
-import type { FieldKinds, JsonFields } from './json-fields.ts'
+import { parseJson } from './json-document.ts'
+import { type FieldKinds, JsonFields } from './json-fields.ts'
 import type { NetworkConfig } from './network-config.ts'
 import { isRefused, unsupported } from './refused-backends.ts'
 
@@ -25,6 +26,7 @@ interface BackendDecoder {
 }
 
 const NO_KEYS = { Type: 'string' } as const
+const NO_FIELDS = new JsonFields('{}', parseJson('{}'), 'Backend')
 
 export const BACKEND_DECODERS: Readonly<Record<BackendType, BackendDecoder>> = {
   vxlan: { keys: VXLAN_KEYS, decode: vxlanBackend, keysOverIpv4: { IPv6OverIPv4: true } },
@@ -51,7 +53,7 @@ export function decodeBackend(config: NetworkConfig): BackendConfig {
   const { backendType: type, backend } = config
   if (isRefused(type)) throw unsupported(type)
   const row = BACKENDS[type]
-  const decode = () => (backend === null ? udpBackend(config) : BACKEND_DECODERS[type].decode(config, backend, row))
+  const decode = () => BACKEND_DECODERS[type].decode(config, backend ?? NO_FIELDS, row)
   const leaseType = row.isNamedInLeases ? type : ''
   return { type, encapsulation: row.encapsulation, leaseType, ...asConfigError(decode, 'Backend') }
 }

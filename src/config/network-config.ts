@@ -3,6 +3,7 @@
 
 import type { Ipv6Prefix, Prefix } from '../../dataplane/index.ts'
 import { INPUT_LIMITS, InputTooLargeError } from '../base/input-limits.ts'
+import { orNull } from '../base/or-null.ts'
 import { sanitize } from '../base/text.ts'
 import { BACKEND_TYPES, type BackendType } from './backend-rows.ts'
 import { asConfigError, ConfigError, invalid } from './config-error.ts'
@@ -13,6 +14,9 @@ import { IPV4_RULES, IPV6_RULES, type SubnetRange, subnetRange } from './subnet-
 
 /** Every backend that flannel has or had; spelling as in `Backend.Type`, which is matched regardless of case. */
 export const KNOWN_BACKENDS: readonly (BackendType | RefusedBackend)[] = [...BACKEND_TYPES, ...REFUSED_BACKENDS]
+
+/** The backend of a new network whose config has no `Backend`. For an existing one, see model/lease/implied-backend.ts. */
+export const DEFAULT_BACKEND: BackendType = 'vxlan'
 
 export const NETWORK_KEYS = {
   EnableIPv4: 'boolean',
@@ -62,6 +66,21 @@ export function parseNetworkConfig(text: string): NetworkConfig {
   return asConfigError(() => readNetworkConfig(text, parseConfigDocument(text)))
 }
 
+/** Returns the config with this backend, unless it has a `Backend`. */
+export function withImpliedBackend(config: NetworkConfig, backendType: BackendType): NetworkConfig {
+  return config.backend === null ? { ...config, backendType } : config
+}
+
+/** Returns false also for a text that cannot be decoded. */
+export function lacksBackend(text: string): boolean {
+  return orNull(() => parseNetworkConfig(text))?.backend === null
+}
+
+/** Returns a text that has a `Backend`, and so means the same to every node. */
+export function withExplicitBackend(text: string, backendType: BackendType): string {
+  return lacksBackend(text) ? JSON.stringify({ ...JSON.parse(text), Backend: { Type: backendType } }) : text
+}
+
 /** @throws JsonProblem, and ConfigError for a text past the limit */
 export function parseConfigDocument(text: string): JsonNode {
   if (text.length <= INPUT_LIMITS.networkConfig.most) return parseJson(text)
@@ -109,8 +128,8 @@ function noFamily({ Network, IPv6Network }: FieldValues<typeof NETWORK_KEYS>): C
 
 function readBackend(source: string, node: JsonNode | null) {
   if (node === null) {
-    const message = 'the network config has no Backend: taking "udp", flannel\'s default'
-    return { backendType: 'udp', backend: null, notices: [{ field: '', message }] } as const
+    const message = `the network config has no Backend, and the default depends on flannel's version: "vxlan" since 0.29, "udp" before. flannelette takes the backend of the existing leases, and "${DEFAULT_BACKEND}" if there are none. Set Backend.Type, so that all nodes agree`
+    return { backendType: DEFAULT_BACKEND, backend: null, notices: [{ field: '', message }] } as const
   }
   const backend = new JsonFields(source, node, 'Backend')
   const given = backend.get('Type', 'string') ?? ''

@@ -6,11 +6,13 @@ import { type Clock, systemClock } from '../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../base/errors.ts'
 import { type Log, silentLog } from '../base/log.ts'
 import { isSameConfig } from '../config/config-changes.ts'
+import { lacksBackend } from '../config/network-config.ts'
 import type { RunOptions } from '../config/options.ts'
 import { isNetworkAdmin, sharesNetwork } from '../host/process.ts'
 import { refuseNetworkOverlap } from '../host/routes/network-overlap.ts'
 import { selectUnderlay } from '../host/underlay/select.ts'
 import { assignedSubnets } from '../model/lease/assignment.ts'
+import { backendKeptBy } from '../model/lease/implied-backend.ts'
 import { identityInWords, identityOf } from '../model/lease/lease.ts'
 import type { LeaseStore } from '../model/lease/lease-store.ts'
 import { StateDirectory } from '../model/state/state-directory.ts'
@@ -20,9 +22,10 @@ import { podMtuBytes, vtepsOf } from './backend/node.ts'
 import { hostForCheck } from './create-agent.ts'
 import { refuseOutsideClients } from './node/access/outside-clients.ts'
 import { refusalOf, refuseUnencryptedStart } from './node/config-consent.ts'
+import type { BackendSearch } from './node/find-backend.ts'
 import { addsRoutes } from './node/own-addresses.ts'
 import { listLeases } from './node/previous-lease.ts'
-import { decodeStartConfig, persistedConfig } from './node/start-config.ts'
+import { decodeStartConfig, decodeWithLeases, persistedConfig, type StartConfig } from './node/start-config.ts'
 import { planOnHost, type StartPlan, subnetsIn } from './node/start-plan.ts'
 import { checkBackend } from './rollout/backend-check.ts'
 import { checkFirewallChange } from './rollout/firewall-check.ts'
@@ -85,9 +88,32 @@ function readRunningLease({ stateDirectory }: RunOptions): StartPlan['persisted'
   return new StateDirectory(stateDirectory, silentLog).readLease()
 }
 
+/** Decodes the config as a start would. The store is asked only for a config without `Backend`, and need not answer. */
+export async function decodeOnHost(rawConfig: string, options: RunOptions, store: LeaseStore): Promise<StartConfig> {
+  if (!lacksBackend(rawConfig)) return decodeStartConfig(rawConfig)
+  const persisted = new StateDirectory(options.stateDirectory, silentLog, store.locations).readLease()
+  try {
+    const assignment = (await store.readAssignment?.()) ?? null
+    return await decodeWithLeases(rawConfig, persisted, assignment, hostAccess(options, store, silentLog))
+  } catch (error) {
+    if (!(error instanceof FlanneletteError) || error.code === 'config-invalid') throw error
+    return decodeStartConfig(rawConfig, persisted === null ? undefined : backendKeptBy(persisted.lease))
+  }
+}
+
+function hostAccess(options: RunOptions, store: LeaseStore, log: Log): BackendSearch {
+  return {
+    store,
+    log,
+    clock: systemClock(),
+    selectUnderlay: (request) => selectUnderlay(options, request),
+    publicAddresses: [options.publicIp, options.publicIpv6].filter((address) => address !== undefined),
+  }
+}
+
 async function planWithStore(rawConfig: string, options: RunOptions, store: LeaseStore, log: Log): Promise<StartPlan> {
-  const start = decodeStartConfig(rawConfig)
   const persisted = new StateDirectory(options.stateDirectory, log, store.locations).readLease()
+  const start = await decodeOnHost(rawConfig, options, store)
   const refusal = refusalOf(start, persisted?.config, options.allowsExtension)
   if (refusal !== null) throw refusal
   const assignment = await store.readAssignment?.().catch((error: unknown) => {
@@ -98,13 +124,7 @@ async function planWithStore(rawConfig: string, options: RunOptions, store: Leas
   if (assignment) assignedSubnets(start.config, assignment)
   const file = readSubnetFile(options.subnetFile)
   const previous = { persisted, file, published: subnetsIn(file) }
-  const plan = await planOnHost({ ...start, assignment: assignment ?? null }, previous, {
-    store,
-    log,
-    clock: systemClock(),
-    selectUnderlay: (request) => selectUnderlay(options, request),
-    publicAddresses: [options.publicIp, options.publicIpv6].filter((address) => address !== undefined),
-  })
+  const plan = await planOnHost({ ...start, assignment: assignment ?? null }, previous, hostAccess(options, store, log))
   if (persisted === null && previous.file !== null) {
     // flanneld has run here. The plan has warned of a store that does not answer.
     const leases = await listLeases({ store, log, clock: systemClock() }).catch(() => [])

@@ -8,6 +8,7 @@ import { IP_FAMILIES } from '../base/ip-family.ts'
 import { silentLog } from '../base/log.ts'
 import { type Remedy, sh, step } from '../base/remedy.ts'
 import { withPort } from '../base/text.ts'
+import type { BackendConfig } from '../config/backend-config.ts'
 import { BACKENDS, type BackendType } from '../config/backend-rows.ts'
 import { decodeBackend } from '../config/decode-backend.ts'
 import { parseNetworkConfig } from '../config/network-config.ts'
@@ -16,7 +17,7 @@ import { attempt, isInstalled } from '../host/command.ts'
 import { isNetworkAdmin } from '../host/process.ts'
 import type { HostChoice, StartFacts } from '../model/status/start-facts.ts'
 import { chooseDataplane, KERNEL_PROBES } from './backend/open-backend.ts'
-import { changesRunningNode, checkStart } from './check-start.ts'
+import { changesRunningNode, checkStart, decodeOnHost } from './check-start.ts'
 import { openStore } from './daemon.ts'
 import { listenersOf } from './observe/probe-server.ts'
 import { withStore } from './with-store.ts'
@@ -44,7 +45,7 @@ export async function readStartFacts(request: StartRequest, daemon: number | nul
     const config = parseNetworkConfig(rawConfig)
     usesNftables = config.enableNftables
     const families = IP_FAMILIES.filter((family) => config[family] !== null)
-    const { type, port, ipv6Port } = decodeBackend(config)
+    const { type, port, ipv6Port } = await readBackend(rawConfig, options)
     network = { type, port, families, ...(ipv6Port === undefined ? {} : { ipv6Port }) }
     const isChange = changesRunningNode(rawConfig, options, daemon)
     // Doctor's own checks cover what the default dataplane and driver need.
@@ -85,6 +86,13 @@ async function chooseForwarder(type: BackendType, options: RunOptions): Promise<
   const { dataplane, isDataplaneSet } = options
   const chosen = await chooseDataplane({ type }, { ...KERNEL_PROBES, dataplane, isDataplaneSet, log: silentLog })
   return chosen.dataplane
+}
+
+/** Resolves with the backend that a start would take from this config. @throws FlanneletteError `config-invalid` */
+export async function readBackend(rawConfig: string, options: RunOptions): Promise<BackendConfig> {
+  const config = parseNetworkConfig(rawConfig)
+  if (config.backend !== null) return decodeBackend(config)
+  return (await withStore(options, (store) => decodeOnHost(rawConfig, options, store))).backend
 }
 
 /** @throws FlanneletteError of the store */

@@ -7,8 +7,8 @@ import { formatAddress, formatPrefix } from '../../dataplane/index.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import { readRegularFile } from '../base/own-file.ts'
 import { type Remedy, sh, step, steps } from '../base/remedy.ts'
-import { parseNetworkConfig } from '../config/network-config.ts'
-import { readStoredConfig } from '../daemon/preflight.ts'
+import { parseNetworkConfig, withExplicitBackend } from '../config/network-config.ts'
+import { readBackend, readStoredConfig } from '../daemon/preflight.ts'
 import { isEngineBridge } from '../host/engine-bridges.ts'
 import { KnownMembers } from '../model/state/store-members.ts'
 import type { DaemonStatus } from '../model/status/daemon-status.ts'
@@ -192,7 +192,8 @@ export function initWithEtcd(request: InitRequest, etcd: NodeFlags): Promise<Fir
     await setup.check(wanted, stored !== null)
     const inForce = stored ?? (await putConfigIfAbsent(options.run.etcd, wanted))
     if (stored === null) request.report.note('wrote the network config to etcd, where it stays')
-    refuseOtherConfig(inForce, request, 'Omit that flag, or start another network with --etcd-prefix.')
+    const inUse = withExplicitBackend(inForce, (await readBackend(inForce, options.run)).type)
+    refuseOtherConfig(inUse, request, 'Omit that flag, or start another network with --etcd-prefix.')
     options.set(reachableFiles(setup, etcd))
     const succession = await succeedPredecessor(setup, options.run.etcd)
     const node = await setup.startNode()

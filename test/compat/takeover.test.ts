@@ -1,6 +1,7 @@
 // Takeovers between this build and the last release.
 import { expect, type TestContext, test } from 'vitest'
 import { programOf, requireRelease } from '../support/compat/releases.ts'
+import { expectPing } from '../support/kubernetes/cluster-network.ts'
 import {
   daemonArguments,
   type Host,
@@ -8,6 +9,7 @@ import {
   readyDaemon,
   startDaemon,
   twoHosts,
+  writeConfig,
 } from '../support/lab/daemon-under-test.ts'
 import { NumberedFlows } from '../support/scenarios/numbered-flows.ts'
 import { pingedNode, replace } from '../support/scenarios/takeover.ts'
@@ -50,4 +52,21 @@ test('this build reads all queues and sockets that the last release has opened, 
     await inbound.settle()
   }
   expect(inbound.overtaken).toBe(0)
+})
+
+test('a network of the last release without Backend in its config stays on udp, host by host', async (context) => {
+  const start = released(context)
+  const hosts = twoHosts()
+  writeConfig(hosts[0].store, { Network: '10.244.0.0/16' })
+  const [first, second] = [start(hosts[0]), start(hosts[1])]
+  await Promise.all([first.ready(1), second.ready(1)])
+  const subnets = [first, second].map(({ status }) => status?.lease?.subnet)
+  const takenOver = await replace(first, startDaemon(hosts[0], ['--take-over']))
+  await second.end('SIGTERM')
+  const restarted = await readyDaemon(hosts[1], 1)
+  await takenOver.ready(1)
+  expect([takenOver, restarted].map(({ status }) => [status?.node?.backend, status?.lease?.subnet])).toEqual(
+    subnets.map((subnet) => ['udp', subnet]),
+  )
+  await expectPing(hosts[0], restarted.overlayAddress)
 })

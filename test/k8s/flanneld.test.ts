@@ -20,11 +20,12 @@ test.for([
   [{ Backend: { Type: 'vxlan' }, ...IPV6 }, []],
   [{ Backend: { Type: 'host-gw' }, ...IPV6 }, []],
   [{ Backend: { Type: 'udp' } }, []],
+  [{ Backend: undefined }, []],
 ] as const)(
   'with %j and %j a node changes to flannelette and back; its annotations stay byte for byte',
   async ([config, flags]) => {
     const isDual = 'EnableIPv6' in config
-    // With nftables flanneld does not need the module br_netfilter.
+    // With nftables a flanneld before 0.29 does not need the module br_netfilter.
     const network = await ClusterNetwork.around(
       server(),
       JSON.stringify({ Network: '10.244.0.0/16', EnableNFTables: true, ...config }),
@@ -72,7 +73,7 @@ test.for([
     await ours.ready(1)
     // flanneld gives pods an MTU that its device for IPv6 does not have.
     const subnetFile =
-      isDual && config.Backend.Type === 'vxlan'
+      isDual && config.Backend?.Type === 'vxlan'
         ? ofFlannel[2].replace('FLANNEL_MTU=1450', 'FLANNEL_MTU=1430')
         : ofFlannel[2]
     expect(await published()).toEqual([ofFlannel[0], ofFlannel[1], subnetFile])

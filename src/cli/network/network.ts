@@ -51,6 +51,7 @@ function showCommand({ out }: Writers): CliCommand {
     process.title = 'flannelette network show'
     const { withNetwork } = await import('./access.ts')
     const { isInForce, textAfterUndo } = await import('../../setup/config/change.ts')
+    const { backendKeptByMost } = await import('../../model/lease/implied-backend.ts')
     const { readOutcomes } = await import('../../setup/config/node-outcomes.ts')
     const data = await withNetwork(givenFlags(command), 'read', async ({ stored }) => {
       const { text } = await stored.read()
@@ -60,7 +61,7 @@ function showCommand({ out }: Writers): CliCommand {
         throw error
       })
       return {
-        ...configData(text),
+        ...configData(text, backendKeptByMost(await stored.readLeases())),
         nodes: await readOutcomes(stored, text),
         undo: last !== null && isInForce(last, text) ? configChanges(text, textAfterUndo(last, text)) : null,
       }

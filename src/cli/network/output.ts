@@ -7,6 +7,7 @@ import { table } from '../../base/table.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { namedFew, pluralize } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
+import type { BackendType } from '../../config/backend-rows.ts'
 import { checkNetworkConfig } from '../../config/check-network-config.ts'
 import { type ConfigChange, changeInWords, configChanges } from '../../config/config-changes.ts'
 import type { ChangePlan, ChangeResult } from '../../setup/config/change.ts'
@@ -20,9 +21,9 @@ interface ConfigData {
   readonly findings: readonly { readonly severity: string; readonly message: string }[]
 }
 
-export function configData(rawConfig: string): ConfigData {
+export function configData(rawConfig: string, implied?: BackendType): ConfigData {
   const config = parseJsonObject(rawConfig)
-  const { derived, findings } = checkNetworkConfig(rawConfig)
+  const { derived, findings } = checkNetworkConfig(rawConfig, implied)
   return { config: config && withoutPsk(config), derived, findings }
 }
 

@@ -7,11 +7,12 @@ import { placeholder, sh, step, steps } from '../../base/remedy.ts'
 import { BACKENDS } from '../../config/backend-rows.ts'
 import { decodeBackend } from '../../config/decode-backend.ts'
 import { overheadBytes } from '../../config/mtu.ts'
-import { parseNetworkConfig } from '../../config/network-config.ts'
+import { parseNetworkConfig, withImpliedBackend } from '../../config/network-config.ts'
 import { NO_ROUTING, planTable } from '../../daemon/backend/routes/table-additions.ts'
 import { podNetworks } from '../../daemon/node/node-plan.ts'
 import { askEngines } from '../../model/api/daemon-tables.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
+import { backendKeptBy } from '../../model/lease/implied-backend.ts'
 import { networkOf, type Tunnel } from '../../model/lease/lease.ts'
 import { selectPeers } from '../../model/lease/peer-selection.ts'
 import { StateDirectory } from '../../model/state/state-directory.ts'
@@ -47,7 +48,7 @@ function enginesFromLeases({ stateDirectory, status }: NodeView): EngineState[] 
       "Set --state-dir to a node's state directory, or to a copy of it.",
     )
   }
-  const config = parseNetworkConfig(own.config)
+  const config = withImpliedBackend(parseNetworkConfig(own.config), backendKeptBy(own.lease))
   const { type, underlay, vni, port, mtuBytes } = decodeBackend(config)
   const { carrier, engine: encapsulation, title } = BACKENDS[type]
   if (carrier !== 'tunnel') return []

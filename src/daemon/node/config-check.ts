@@ -7,6 +7,7 @@ import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
 import { prefixed, type Remedy, remedyText, steps } from '../../base/remedy.ts'
 import { sanitize } from '../../base/text.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
+import type { BackendType } from '../../config/backend-rows.ts'
 import { type ConfigChange, changeInWords, configChanges, hasKeys, isSameConfig } from '../../config/config-changes.ts'
 import { type ConfigOutcome, configDigest, STARTING } from '../../model/lease/config-outcome.ts'
 import { withDeadline } from '../../model/lease/lease-store.ts'
@@ -28,6 +29,8 @@ export interface ConfigCheckOptions
   extends Pick<AgentOptions, 'store' | 'state' | 'clock' | 'log' | 'resyncMs' | 'rollout' | 'allowsExtension'> {
   /** The config that this node runs with. */
   readonly rawConfig: string
+  /** The backend that this node takes if the store's config has no `Backend`. */
+  readonly impliedBackend: BackendType
   /** No call is made to a store that the watch has lost. */
   readonly isReachable: () => boolean
   /** @throws FlanneletteError for a config that contradicts the node's addresses or subnets */
@@ -41,7 +44,9 @@ export class ConfigCheck {
   readonly #loop: Reconciler
   readonly #conditionLog: ConditionLog
   readonly #compare = memoizeLast(compareConfigs)
-  readonly #backendOf = memoizeLast((rawConfig: string) => orNull(() => decodeStartConfig(rawConfig).backend))
+  readonly #backendOf = memoizeLast((rawConfig: string) =>
+    orNull(() => decodeStartConfig(rawConfig, this.#options.impliedBackend).backend),
+  )
   readonly #digestOfOwn: string
   /** The config in the store at the last check, with the `obstacle` of its comparison. */
   #stored: { readonly rawConfig: string; readonly obstacle: string } | null = null
@@ -120,7 +125,7 @@ function compareConfigs(stored: string, whyFailed: string, options: ConfigCheckO
   const { rawConfig, rollout, allowsExtension = false } = options
   const changed = configChanges(rawConfig, stored)
   if (changed.length === 0) return { conditions: [], isFollowed: false, obstacle: '' }
-  const start = orNull(() => decodeStartConfig(stored))
+  const start = orNull(() => decodeStartConfig(stored, options.impliedBackend))
   const refusal = start && refusalOf(start, rawConfig, allowsExtension)
   if (refusal !== null) {
     const refused = condition('config-refused', SUBJECT, { cause: refusal.message, remedy: refusal.remedy })
@@ -143,9 +148,9 @@ function compareConfigs(stored: string, whyFailed: string, options: ConfigCheckO
 }
 
 /** Returns an empty text for a valid config. The rollout asks `checkStart` whether that works on this host. */
-function validationError(stored: string, { validate }: ConfigCheckOptions): Remedy {
+function validationError(stored: string, { validate, impliedBackend }: ConfigCheckOptions): Remedy {
   try {
-    validate(decodeStartConfig(stored))
+    validate(decodeStartConfig(stored, impliedBackend))
     return ''
   } catch (error) {
     if (error instanceof FlanneletteError) return steps(error.message, error.remedy)

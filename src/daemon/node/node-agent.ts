@@ -25,6 +25,7 @@ import { formatMac } from '../../../dataplane/index.ts'
 import { type FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import type { RouteScope } from '../../host/routes/route-scope.ts'
+import { backendKeptBy } from '../../model/lease/implied-backend.ts'
 import { identityInWords, type Lease, nameOf, subnetsInWords } from '../../model/lease/lease.ts'
 import { type OnStore, withDeadline } from '../../model/lease/lease-store.ts'
 import type { PersistedLease } from '../../model/state/state-directory.ts'
@@ -316,6 +317,7 @@ export class NodeAgent {
       ...options,
       isReachable: () => this.#store.report().isReachable,
       rawConfig: plan.rawConfig,
+      impliedBackend: backendKeptBy(lease),
       validate: (start) => validateForNode(start, { ...plan, underlay: changes.underlay }, manager.lease),
       onStoredBackend: (stored) => followDirectRouting(plan.backend, stored, forwarder.backend, options.access),
     })

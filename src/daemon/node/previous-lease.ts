@@ -62,11 +62,17 @@ function readLeases(options: StoreAccess): Promise<readonly Lease[]> {
   })
 }
 
-/** @throws FlanneletteError if the store does not answer in time */
-export async function listLeases({ store, clock }: StoreAccess): Promise<readonly Lease[]> {
+/** @throws FlanneletteError if the store does not answer in time, and with `fail` also at its first failure */
+export async function listLeases(
+  { store, clock }: StoreAccess,
+  inOutage: 'wait' | 'fail' = 'wait',
+): Promise<readonly Lease[]> {
   const done = new AbortController()
   const firstLeases = async () => {
-    for await (const news of store.watch(done.signal)) if (news.type === 'snapshot') return news.leases
+    for await (const news of store.watch(done.signal)) {
+      if (news.type === 'snapshot') return news.leases
+      if (inOutage === 'fail') throw news.error
+    }
     return []
   }
   try {

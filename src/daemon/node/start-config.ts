@@ -6,13 +6,24 @@ import { delay } from '../../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { orNull } from '../../base/or-null.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
+import { BACKENDS, type BackendType } from '../../config/backend-rows.ts'
 import { decodeBackend } from '../../config/decode-backend.ts'
-import { type NetworkConfig, parseNetworkConfig } from '../../config/network-config.ts'
+import { endEncryptionOf } from '../../config/encryption.ts'
+import {
+  DEFAULT_BACKEND,
+  lacksBackend,
+  type NetworkConfig,
+  parseNetworkConfig,
+  withExplicitBackend,
+  withImpliedBackend,
+} from '../../config/network-config.ts'
 import { type Assignment, assignedSubnets, isAssigned } from '../../model/lease/assignment.ts'
+import { backendKeptBy } from '../../model/lease/implied-backend.ts'
 import { type LeaseStore, type OnStore, withDeadline } from '../../model/lease/lease-store.ts'
-import type { PersistedLease } from '../../model/state/state-directory.ts'
+import { fromWritten, type PersistedLease } from '../../model/state/state-directory.ts'
 import type { AgentOptions } from './agent-options.ts'
 import { refusalOf } from './config-consent.ts'
+import { type BackendSearch, findBackend } from './find-backend.ts'
 import { giveUpSubnet } from './lost-subnet.ts'
 
 export const START_RETRIES = { firstMs: 1000, maxMs: 30_000 }
@@ -49,7 +60,7 @@ export async function readConfig(
   onStore: OnStore,
 ): Promise<StartConfig> {
   const { store, clock, log, inherited, rollout } = options
-  if (inherited !== undefined) return decodeStartConfig(inherited.config)
+  if (inherited !== undefined) return decodeStartConfig(inherited.config, backendKeptBy(fromWritten(inherited.lease)))
   let known = persisted === null ? null : persistedConfig(persisted)
   // The cluster may give a subnet to another node as soon as it no longer assigns it to this one.
   const loseSubnet = () => {
@@ -62,12 +73,12 @@ export async function readConfig(
     try {
       if (store.readAssignment !== undefined) assignment = await withDeadline(clock, store.readAssignment(), store.name)
       if (assignment && persisted && !persisted.isLost && !isAssigned(persisted.lease, assignment)) loseSubnet()
-      const read = decodeStartConfig(await withDeadline(clock, store.readNetworkConfig(), store.name))
+      const stored = await withDeadline(clock, store.readNetworkConfig(), store.name)
+      const read = await decodeWithLeases(stored, persisted, assignment, options)
       // A config that has no room for the subnets of the running pods cannot be used.
       if (assignment && persisted && isAssigned(persisted.lease, assignment)) assignedSubnets(read.config, assignment)
       onStore(true, null)
-      const chosen = chooseConfig(read, persisted, options)
-      return { ...(chosen === read.rawConfig ? read : decodeStartConfig(chosen)), assignment }
+      return { ...chooseConfig(read, persisted, options), assignment }
     } catch (error) {
       if (!(error instanceof FlanneletteError)) throw error
       const { code } = error
@@ -95,15 +106,18 @@ export async function readConfig(
   }
 }
 
-/** Returns the raw config to start with. @throws FlanneletteError `config-invalid` if the node refuses its own config too */
-function chooseConfig(stored: StartConfig, persisted: PersistedLease | null, options: AgentOptions): string {
+/** Returns the config to start with. @throws FlanneletteError `config-invalid` if the node refuses its own config too */
+function chooseConfig(stored: StartConfig, persisted: PersistedLease | null, options: AgentOptions): StartConfig {
   const { rollout, allowsExtension = false } = options
   const refusal = refusalOf(stored, persisted?.config, allowsExtension)
-  if (refusal === null) return rollout?.choose(stored.rawConfig, persisted) ?? stored.rawConfig
-  const own = persisted && orNull(() => decodeStartConfig(persisted.config))
+  if (refusal === null) {
+    const chosen = rollout?.choose(stored.rawConfig, persisted) ?? stored.rawConfig
+    return persisted === null || chosen === stored.rawConfig ? stored : decodePersisted(persisted)
+  }
+  const own = persisted && orNull(() => decodePersisted(persisted))
   if (own === null || refusalOf(own, undefined, allowsExtension) !== null) throw refusal
   rollout?.dispatch({ type: 'config-invalid' })
-  return own.rawConfig
+  return own
 }
 
 /** Resolves after `longestMs`, or soon after `wait` of the store. */
@@ -120,16 +134,33 @@ async function awaitChange(
   done.abort()
 }
 
-/** @throws FlanneletteError `config-invalid` */
-export function decodeStartConfig(rawConfig: string): StartConfig {
-  const config = parseNetworkConfig(rawConfig)
+/** Reads the leases only for a config without `Backend`. @throws FlanneletteError `config-invalid`, and of the store */
+export async function decodeWithLeases(
+  rawConfig: string,
+  persisted: PersistedLease | null,
+  assignment: Assignment | null,
+  options: BackendSearch,
+): Promise<StartConfig> {
+  if (!lacksBackend(rawConfig)) return decodeStartConfig(rawConfig)
+  const implied = await findBackend(persisted, assignment, options)
+  if (BACKENDS[implied].nextHop !== 'key') return decodeStartConfig(rawConfig, implied)
+  // The peers have refused to give up encryption. This node joins them, and needs a config that says so to refuse as well.
+  return decodeStartConfig(endEncryptionOf(rawConfig) > 0 ? rawConfig : withExplicitBackend(rawConfig, implied))
+}
+
+/** @param implied the backend for a config without `Backend` @throws FlanneletteError `config-invalid` */
+export function decodeStartConfig(rawConfig: string, implied: BackendType = DEFAULT_BACKEND): StartConfig {
+  const config = withImpliedBackend(parseNetworkConfig(rawConfig), implied)
   return { rawConfig, config, backend: decodeBackend(config), assignment: null, outage: null }
 }
 
 /** Returns the config of an earlier run; `null` if it cannot be decoded, or the node cannot start from its lease. */
-export function persistedConfig({ config, isLost }: PersistedLease): StartConfig | null {
-  if (isLost) return null
-  return orNull(() => decodeStartConfig(config))
+export function persistedConfig(persisted: PersistedLease): StartConfig | null {
+  return persisted.isLost ? null : orNull(() => decodePersisted(persisted))
+}
+
+function decodePersisted({ config, lease }: PersistedLease): StartConfig {
+  return decodeStartConfig(config, backendKeptBy(lease))
 }
 
 /** Whether the store does not answer, or refuses every call: a node continues with what it has persisted. */

@@ -72,7 +72,8 @@ export async function planStart(
 ): Promise<StartPlan> {
   const start = await readConfig(options, previous.persisted, signal, onStore)
   const persisted = applyAssignment(start, previous.persisted, options)
-  for (const { message } of checkNetworkConfig(start.rawConfig).findings) options.log.warn('config-notice', message)
+  const { findings } = checkNetworkConfig(start.rawConfig, start.backend.type)
+  for (const { message } of findings) options.log.warn('config-notice', message)
   removeStaleFiles(podNetworks(start.config), options)
   const plan = await planOnHost(start, { ...previous, persisted }, options)
   if (options.rollout?.isOnTrial) await options.checkFirewallChange?.(plan)

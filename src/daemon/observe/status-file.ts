@@ -10,6 +10,7 @@ import type { ChangeSignal } from '../../base/change-signal.ts'
 import type { Clock } from '../../base/clock.ts'
 import { type CheckResult, Reconciler, type Watch } from '../../base/reconciler.ts'
 import { withSteps } from '../../base/remedy-json.ts'
+import { sanitize } from '../../base/text.ts'
 import { identityInWords } from '../../model/lease/lease.ts'
 import { describeConflict } from '../../model/lease/peer-selection.ts'
 import { STATUS_FILE } from '../../model/state/file-names.ts'
@@ -102,6 +103,7 @@ export function statusOf(
         subnet,
         publicIp: identityInWords(lease.attributes),
         ...nameField(lease, store.hostNames),
+        ...(reason === 'incompatible-backend' && { backendType: sanitize(lease.attributes.backendType, 40) }),
         reason,
         detail,
       }

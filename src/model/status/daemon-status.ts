@@ -119,6 +119,8 @@ export interface DaemonStatus {
     readonly publicIp: string
     readonly nodeName?: string
     readonly hostName?: string
+    /** For the reason `incompatible-backend`: the backend in its lease, which is empty for `udp`. */
+    readonly backendType?: string
     readonly reason: string
     readonly detail: string
   }[]

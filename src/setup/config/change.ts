@@ -10,9 +10,10 @@ import { checkNetworkConfig } from '../../config/check-network-config.ts'
 import { type ConfigChange, configChanges } from '../../config/config-changes.ts'
 import { decodeBackend } from '../../config/decode-backend.ts'
 import { endEncryptionOf, isEncrypted, presharedKeyOf } from '../../config/encryption.ts'
-import { parseNetworkConfig } from '../../config/network-config.ts'
+import { parseNetworkConfig, withExplicitBackend } from '../../config/network-config.ts'
 import { TunnelPortError } from '../../daemon/backend/tunnel-port.ts'
 import { fitsNetwork, type NetworkRanges } from '../../model/lease/allocate.ts'
+import { backendKeptByMost } from '../../model/lease/implied-backend.ts'
 import { holderOf, type Lease, nameOf } from '../../model/lease/lease.ts'
 import { keepsSubnets, strandedSubnets } from '../../model/lease/stranded.ts'
 import { isVacant } from '../../model/lease/vacant-lease.ts'
@@ -76,10 +77,11 @@ const NO_CHANGE: ChangePlan = {
 /** Writes nothing when it fails. @throws FlanneletteError `usage`, `config-invalid`, `setup-failed`, and of the store */
 export async function setKeys(assignments: readonly KeyAssignment[], request: ChangeRequest): Promise<ChangeResult> {
   const read = await request.stored.read()
-  const text = editConfig(read.text, assignments)
+  const leases = await request.stored.readLeases()
+  const text = editConfig(withExplicitBackend(read.text, backendKeptByMost(leases)), assignments)
   const namesBackend = assignments.some(({ isOfBackend, name }) => isOfBackend && name.toLowerCase() === 'type')
   // After a restore, nodes may encrypt although the config does not.
-  const isAimedAtNodes = namesBackend && (await request.stored.readLeases()).some(isEncrypting)
+  const isAimedAtNodes = namesBackend && leases.some(isEncrypting)
   return change(read, withEndEncryption(text, read.text, isAimedAtNodes), 'set', request)
 }
 
@@ -93,7 +95,8 @@ function withEndEncryption(text: string, present: string, doNodesEncrypt = false
 
 /** Returns the text that an undo of the last change writes. */
 export function textAfterUndo({ before }: LastChange, rawConfig: string): string {
-  return withEndEncryption(before, rawConfig)
+  // Only releases whose default was `udp` have recorded a config without `Backend`.
+  return withEndEncryption(withExplicitBackend(before, 'udp'), rawConfig)
 }
 
 /** Takes the last `network set` back, once. @throws FlanneletteError as {@link setKeys} */
@@ -123,9 +126,10 @@ async function change(
   const changes = configChanges(read.text, text)
   if (changes.length === 0) return { ...NO_CHANGE, outcome: 'unchanged', rawConfig: read.text }
   const after = decodeNew(text)
-  const before = checkNetworkConfig(read.text).derived === null ? null : decode(read.text)
-  const ranges = { before: before?.config ?? null, after: after.config, movable: await stored.readMovableSubnets() }
   const leases = await stored.readLeases()
+  const inUse = withExplicitBackend(read.text, backendKeptByMost(leases))
+  const before = checkNetworkConfig(inUse).derived === null ? null : decode(inUse)
+  const ranges = { before: before?.config ?? null, after: after.config, movable: await stored.readMovableSubnets() }
   refuseStranding(leases, ranges)
   const hub = after.backend.wireguard?.hub
   const isNewHub = kind === 'set' && hub !== undefined && hub !== before?.backend.wireguard?.hub
@@ -153,7 +157,7 @@ async function change(
   if (!(await agrees(plan))) return { ...plan, outcome: 'declined', rawConfig: read.text }
   // A host may have joined while the operator read the plan.
   refuseStranding(await stored.readLeases(), ranges)
-  await stored.replace(read, text, kind)
+  await stored.replace({ ...read, text: inUse }, text, kind)
   return { ...plan, outcome: 'changed', rawConfig: text }
 }
 

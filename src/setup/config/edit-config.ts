@@ -7,7 +7,7 @@ import { nearest } from '../../base/text.ts'
 import { backendNamed } from '../../config/backend-rows.ts'
 import { BACKEND_DECODERS } from '../../config/decode-backend.ts'
 import type { FieldKind, FieldKinds } from '../../config/json-fields.ts'
-import { NETWORK_KEYS } from '../../config/network-config.ts'
+import { DEFAULT_BACKEND, NETWORK_KEYS } from '../../config/network-config.ts'
 import type { RunOptions } from '../../config/options.ts'
 import { type LinkInfo, showJson } from '../../host/ip.ts'
 import { selectUnderlay } from '../../host/underlay/select.ts'
@@ -80,8 +80,7 @@ export function editConfig(rawConfig: string, assignments: readonly KeyAssignmen
 
 function editBackend(config: Fields, assignments: readonly KeyAssignment[]): void {
   const stored = read(config, 'Backend')
-  // flannel's default for a config without a Backend.
-  const backend: Fields = isJsonObject(stored) ? { ...stored } : { Type: 'udp' }
+  const backend: Fields = isJsonObject(stored) ? { ...stored } : { Type: DEFAULT_BACKEND }
   const isType = ({ name }: KeyAssignment) => name.toLowerCase() === 'type'
   const type = assignments.find(isType)?.text.toLowerCase() ?? typeOf(backend)
   const keys = Object.entries(BACKEND_DECODERS).find(([known]) => known === type)?.[1].keys

@@ -3,7 +3,7 @@ import { type Clock, delay } from '../../base/clock.ts'
 import { orNull } from '../../base/or-null.ts'
 import { sanitize } from '../../base/text.ts'
 import { decodeBackend } from '../../config/decode-backend.ts'
-import { parseNetworkConfig } from '../../config/network-config.ts'
+import { lacksBackend, parseNetworkConfig } from '../../config/network-config.ts'
 import { CHANGE_LIMIT_MS } from '../../daemon/rollout/rollout-state.ts'
 import { configDigest } from '../../model/lease/config-outcome.ts'
 import { identityInWords } from '../../model/lease/lease.ts'
@@ -69,6 +69,7 @@ function timedOut(outcome: NodeOutcome): NodeOutcome {
 function outcomeWith(rawConfig: string): (node: StoredNode) => NodeOutcome {
   const digest = configDigest(rawConfig)
   const leaseType = orNull(() => decodeBackend(parseNetworkConfig(rawConfig)).leaseType)
+  const fitsAnyLease = lacksBackend(rawConfig)
   return (stored) => {
     const { lease, holder } = stored
     const named = { node: storedNodeInWords(stored), backend: sanitize(lease.attributes.backendType) }
@@ -77,7 +78,8 @@ function outcomeWith(rawConfig: string): (node: StoredNode) => NodeOutcome {
     if (outcome?.failed?.config === digest) {
       return { ...named, state: 'failed', why: sanitize(outcome.failed.why, MAX_REASON_LENGTH) }
     }
-    if (outcome === undefined && lease.attributes.backendType === leaseType) return { ...named, state: 'unknown' }
+    const fits = fitsAnyLease || lease.attributes.backendType === leaseType
+    if (outcome === undefined && fits) return { ...named, state: 'unknown' }
     return { ...named, state: holder?.appliesConfig ? 'pending' : 'restart-needed' }
   }
 }

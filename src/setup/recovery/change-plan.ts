@@ -7,7 +7,7 @@ import { type Command, FIRST_HOST, placeholder, type Remedy, sh, step, steps } f
 import { configChanges } from '../../config/config-changes.ts'
 import { dropsEncryption, encryptionLoss, isEncrypted, presharedKeyOf } from '../../config/encryption.ts'
 import type { Invitee } from '../../config/invited-user.ts'
-import { parseNetworkConfig } from '../../config/network-config.ts'
+import { lacksBackend, parseNetworkConfig } from '../../config/network-config.ts'
 import { fitsNetwork } from '../../model/lease/allocate.ts'
 import { collide } from '../../model/lease/diff.ts'
 import {
@@ -199,7 +199,7 @@ function isAvailable(peer: Lease, { config, nodes }: NewStore): boolean {
  * weakens the encryption of `stored`. It makes a new PSK in place of the remembered one, which must not be printed.
  */
 function commandToSet(stored: string, remembered: string): Command | null {
-  const keepsBackend = encryptionLoss(stored, remembered) === 'encryption'
+  const keepsBackend = encryptionLoss(stored, remembered) === 'encryption' || lacksBackend(remembered)
   const hasOtherType = parseNetworkConfig(stored).backendType !== parseNetworkConfig(remembered).backendType
   const words = configChanges(stored, remembered).flatMap(({ key, after }) => {
     if (/^backend\./i.test(key)) {

@@ -8,13 +8,14 @@ import { decodeText } from '../../base/text-input.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
 import { BACKEND_TYPES, BACKENDS, type BackendRow, backendNamed } from '../../config/backend-rows.ts'
 import { decodeBackend } from '../../config/decode-backend.ts'
-import { type NetworkConfig, parseNetworkConfig } from '../../config/network-config.ts'
+import { type NetworkConfig, parseNetworkConfig, withImpliedBackend } from '../../config/network-config.ts'
 import type { LinkInfo } from '../../host/ip.ts'
 import { globalAddresses } from '../../host/links.ts'
 import { liesWithin } from '../../host/routes/network-overlap.ts'
 import { type HostSnapshot, readHost } from '../../host/snapshot.ts'
 import { type PodCrash, readPodCrash } from '../../model/instances/pod-log.ts'
 import { vniIn } from '../../model/lease/flannel-json.ts'
+import { backendKeptBy } from '../../model/lease/implied-backend.ts'
 import { identityInWords, type Lease, tunnelFor } from '../../model/lease/lease.ts'
 import type { UnreadableEntry } from '../../model/lease/lease-store.ts'
 import { parseDotenv, parseSubnetFile } from '../../model/state/subnet-file.ts'
@@ -102,7 +103,7 @@ export function inferNode(evidence: Evidence): FlanneldNode | null {
   const ranges = podRanges(evidence, lease)
   if (ranges.length === 0) return null
   const fileMtu = Number(parseDotenv(subnetText).get('FLANNEL_MTU'))
-  const configured = orNull(() => store.config && decodeBackend(store.config))
+  const configured = configuredBackend(store.config, lease)
   const used = backendOfLease(lease, configured, ranges) ?? guessBackend(evidence, ranges, fileMtu)
   const [first, ...others] = ranges.map((range): FamilyOverlay => {
     const device = (range.family === 'ipv6' && used.ipv6DeviceName) || used.deviceName
@@ -155,6 +156,12 @@ function podRanges({ subnetText, store: { config } }: Evidence, lease: Lease | n
     const subnet = (lease && tunnelFor(lease, family)?.subnet) ?? written
     return network === undefined || subnet === null ? [] : [{ family, network, subnet }]
   })
+}
+
+/** Without a `Backend` in the config, flanneld has taken the default of its version, which only its lease shows. */
+function configuredBackend(config: NetworkConfig | null, lease: Lease | null): BackendConfig | null {
+  if (config === null || (config.backend === null && lease === null)) return null
+  return orNull(() => decodeBackend(lease === null ? config : withImpliedBackend(config, backendKeptBy(lease))))
 }
 
 function backendOfLease(

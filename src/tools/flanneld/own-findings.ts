@@ -31,7 +31,7 @@ function processFinding({ settings, store, crash }: Evidence, node: FlanneldNode
   if (crash && (pid === null || node === null)) return { check, ...crashFinding(crash) }
   if (node === null) {
     const message = `${launch.program} ${pid === null ? 'does not run, and' : 'runs, but'} has written no subnet to ${subnetFile}`
-    const needs = `To start, ${launch.program} needs its store (etcd or the Kubernetes API), a network config and the module br_netfilter. On Kubernetes, it also needs a podCIDR inside Network.`
+    const needs = `To start, ${launch.program} needs its store (etcd or the Kubernetes API) and a network config, and before 0.29 the module br_netfilter. On Kubernetes, it also needs a podCIDR inside Network.`
     return { check, ...error(message, steps(needs, launchStep('Read its log to see what is missing.', 'log', launch))) }
   }
   if (pid !== null) return { check, ...ok(`${launch.program} (pid ${pid}) runs the backend ${node.backend.type}`) }

@@ -101,6 +101,20 @@ test('init refuses a host with flanneld, a busy port, or several interfaces', as
   await expectRefusal(host, 'init', /interfaces with --iface: eth0 .*lan/)
 })
 
+test("init enters a network of flannel that has no Backend and covers docker0, and says how to move Docker's range", async () => {
+  const [host, other] = await twoPrivateHosts()
+  const etcd = await EtcdServer.inTest({ namespace: other.namespace, address: '192.0.2.2', clientPort: 2379 })
+  const config = { Network: '172.0.0.0/8', SubnetMax: '172.15.0.0' }
+  etcd.ctl('put', '/coreos.com/network/config', JSON.stringify(config))
+  etcd.ctl('put', '/coreos.com/network/subnets/172.0.9.0-24', '{"PublicIP":"192.0.2.2"}')
+  await host.sh('ip link add docker0 up type bridge; ip address add 172.17.0.1/16 dev docker0')
+  await expectRefusal(host, 'init --etcd-endpoints http://192.0.2.2:2379 --backend vxlan', /exists with udp/)
+  const { output } = await host.startNode('init --etcd-endpoints http://192.0.2.2:2379 --backend udp')
+  expect(output.stderr).toContain('"bip"')
+  expect(output.stdout + output.stderr).not.toMatch(/degraded|link delete/)
+  expect(await statusOf(host)).toMatchObject({ state: 'ready', node: { backend: 'udp' } })
+})
+
 test('init --etcd-endpoints starts a network in an existing etcd, and enters it on the next host', async () => {
   const [first, second] = await twoPrivateHosts()
   const etcd = await EtcdServer.inTest({ namespace: second.namespace, address: '192.0.2.2', clientPort: 2379 })

@@ -79,8 +79,8 @@ describe('a good config', () => {
 
   test('without a backend gets a warning about the default', () => {
     const { findings, derived } = checkNetworkConfig('{"network":"10.244.0.0/28"}')
-    expect(findings).toMatchObject([{ severity: 'warning', message: expect.stringContaining('taking "udp"') }])
-    expect(derived).toMatchObject({ backend: 'udp', device: 'flannel0', capacity: '3 nodes, 1 pods each' })
+    expect(findings).toMatchObject([{ severity: 'warning', message: expect.stringContaining("flannel's version") }])
+    expect(derived).toMatchObject({ backend: 'vxlan', device: 'flannel.1', capacity: '3 nodes, 1 pods each' })
   })
 })
 
@@ -154,7 +154,7 @@ describe('EnableIPv4 and EnableIPv6', () => {
     [{ IPv6Network, Network }, [must]],
     [{ IPv6Network: 'fd00::/127' }, [must, 'IPv6Network fd00::/127 is too small for four subnets']],
     [{ Network }, ['EnableIPv4 is false and EnableIPv6 is not true: pods would have no addresses']],
-    [{ Backend: undefined }, [must, missing, `Backend is missing, and flannel's default ${udp}`]],
+    [{ Backend: undefined }, [must, missing]],
     [
       { EnableIPv6: true, IPv6Network, Backend: { Type: 'udp' } },
       [`EnableIPv6 without IPv4 needs another Backend: ${udp}`],

@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { vxlanDeviceName, vxlanIpv6DeviceName } from '../../../src/config/backends/vxlan.ts'
 import { decodeBackend } from '../../../src/config/decode-backend.ts'
-import { parseNetworkConfig } from '../../../src/config/network-config.ts'
+import { parseNetworkConfig, withImpliedBackend } from '../../../src/config/network-config.ts'
 import { refusalOf, resultOrError } from '../../support/commands/operator-input.ts'
 
 function backendOf(Backend: object, networks: object = { Network: '10.244.0.0/16' }) {
@@ -105,7 +105,7 @@ test('plain UDP has a port, the device flannel0 and no type in its leases', () =
   const expected = { encapsulation: 'udp', leaseType: '', ...devices, vni: 0, mtuBytes: null, notices: [] }
   expect(backendOf({ Type: 'udp' })).toEqual({ ...expected, port: 8285 })
   expect(backendOf({ Type: 'udp', Port: 9000 })).toEqual({ ...expected, port: 9000 })
-  const none = decodeBackend(parseNetworkConfig('{"Network": "10.244.0.0/16"}'))
+  const none = decodeBackend(withImpliedBackend(parseNetworkConfig('{"Network": "10.244.0.0/16"}'), 'udp'))
   expect(none).toMatchObject({ encapsulation: 'udp', port: 8285 })
 })
 

@@ -56,10 +56,10 @@ describe('defaults', () => {
     expect(parse({ Network: '10.5.72.1/16' }).ipv4!.network).toEqual(parsePrefix('10.5.0.0/16'))
   })
 
-  test('a missing backend is udp, with a notice', () => {
+  test('a missing backend is vxlan, with a notice', () => {
     const config = parse({ Network: '10.3.0.0/16' })
-    expect(config.backendType).toBe('udp')
-    expect(config.notices).toEqual([{ field: '', message: expect.stringContaining('"udp"') }])
+    expect(config.backendType).toBe('vxlan')
+    expect(config.notices).toEqual([{ field: '', message: expect.stringContaining('no Backend') }])
   })
 
   test('every backend that flannel knows is known, whatever its case', () => {

@@ -3,6 +3,7 @@
 import { FIRST_HOST, placeholder, type Remedy, remedyText, sh, step, steps } from '../../../base/remedy.ts'
 import { pathOperand } from '../../../base/shell-command.ts'
 import { pluralize } from '../../../base/text.ts'
+import { DEFAULT_BACKEND } from '../../../config/network-config.ts'
 import { tunnelTransport } from '../../../host/tunnel-transport.ts'
 import type { ConditionStatus } from '../../../model/status/condition-status.ts'
 import { SHARED_KEY_REMEDY } from '../../../model/status/conditions/wireguard.ts'
@@ -242,6 +243,13 @@ function ownAddressRemedy(subnet: string, role: SetupRole): Remedy {
   )
 }
 
+/** Returns whether one node uses `vxlan` and the other `udp`, whose leases name no backend. */
+function haveOtherDefaults({ backendType }: DaemonStatus['leftOut'][number], status: DaemonStatus): boolean {
+  const { type, isNamedInLeases } = backendOf(status)
+  const leaseTypes = [backendType, isNamedInLeases ? type : '']
+  return leaseTypes.includes('') && leaseTypes.includes(DEFAULT_BACKEND)
+}
+
 function leftOutRemedy(peer: DaemonStatus['leftOut'][number], status: DaemonStatus): Remedy {
   const { subnet, publicIp, reason } = peer
   const { setupRole, conditions = [] } = status
@@ -251,6 +259,16 @@ function leftOutRemedy(peer: DaemonStatus['leftOut'][number], status: DaemonStat
     conditions.some(({ code }) => code === 'config-changed' || code === 'config-refused')
   ) {
     return "This node does not use the store's current network config yet. Fix that finding first."
+  }
+  if (reason === 'incompatible-backend' && haveOtherDefaults(peer, status)) {
+    return steps(
+      step(
+        "If the network config has no Backend, name one, because the default depends on flannel's version.",
+        sh`flannelette network set ${sh`Backend.Type=${placeholder('NAME')}`}`,
+      ),
+      'With Kubernetes or a file store, set Backend.Type in the file of the network config instead.',
+      'Then restart the daemon on each node that still uses another backend.',
+    )
   }
   if (reason === 'incompatible-backend' && setupRole !== undefined) {
     return steps(
@@ -273,6 +291,7 @@ function leftOutRemedy(peer: DaemonStatus['leftOut'][number], status: DaemonStat
   if (advice !== undefined) return steps(advice, `If that host no longer exists, ${deletion}.`)
   const correction =
     publicIp === '0.0.0.0' ? 'Correct the configuration of that peer' : `Correct the configuration on ${publicIp}`
+  if (reason === 'incompatible-backend') return `${correction}. If that host no longer exists, ${deletion}.`
   return setupRole === undefined
     ? `${correction}, or ${deletion}.`
     : steps(`${correction}. On that host, doctor names the cause.`, REMOVE_NODE)

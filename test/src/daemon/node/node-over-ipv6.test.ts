@@ -7,7 +7,7 @@ import { ip, ip6 } from '../../../support/engine/packets.ts'
 import { DUAL_CONFIG } from '../../../support/etcd/store-harness.ts'
 import { ETH0, makeHost, running, started, stopped } from '../../../support/host/agent-host.ts'
 import { following, OLD_TEXT } from '../../../support/host/following-host.ts'
-import { ipv6TextOf } from '../../../support/host/peer-lease.ts'
+import { alteredLease, hostLease, ipv6TextOf } from '../../../support/host/peer-lease.ts'
 
 const BOTH = '{"Network":"10.244.0.0/16","EnableIPv6":true,"IPv6Network":"fd00:10:244::/48","Backend":{"Type":"vxlan"}}'
 const ALONE = '{"EnableIPv4":false,"EnableIPv6":true,"IPv6Network":"fd00:10:244::/48","Backend":{"Type":"vxlan"}}'
@@ -173,7 +173,8 @@ test.each([{ Type: 'udp' }, undefined])(
   'Backend %j with EnableIPv6 leases both families, tunnels IPv4 and warns',
   async (Backend) => {
     const config = JSON.stringify({ Network: '10.244.0.0/16', EnableIPv6: true, IPv6Network: 'fd00::/48', Backend })
-    const { host, backend, status } = await running({}, { config })
+    const peers = Backend === undefined ? [alteredLease(hostLease(2), { backendType: '' })] : []
+    const { host, backend, status } = await running({}, { config, peers })
     expect(host.env()).toMatch(/^FLANNEL_IPV6_SUBNET=fd00:.*\nFLANNEL_MTU=1472$/m)
     expect(backend.local?.tunnels).toMatchObject([{ networks: [{ family: 'ipv4' }] }])
     expect(host.log.messages('config-notice').at(-1)).toContain('"udp" carries IPv4 only')

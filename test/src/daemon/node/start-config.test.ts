@@ -103,11 +103,11 @@ describe('a start', () => {
     ])
   })
 
-  test('without a backend in the config takes plain UDP, as flannel does, and says that it is the default', async () => {
+  test('without a backend in the config takes vxlan, as flannel does, and warns of the default', async () => {
     const host = makeHost('{"Network":"10.244.0.0/16"}')
     const { backend } = await started(host)
-    expect(backend.local).toMatchObject({ encapsulation: 'udp', port: 8285 })
-    expect(host.log.messages('config-notice')).toEqual([expect.stringContaining('"udp"')])
+    expect(backend.local).toMatchObject({ encapsulation: 'vxlan', port: 8472 })
+    expect(host.log.messages('config-notice')).toHaveLength(1)
   })
 
   test('reports the store as reachable only after its first answer', async () => {

@@ -69,6 +69,7 @@ test('the status of a running node has node, lease, peers with their generation,
       {
         subnet: '10.244.3.0/24',
         publicIp: '192.0.2.3',
+        backendType: 'host-gw',
         reason: 'incompatible-backend',
         detail: 'incompatible: host-gw',
       },

@@ -218,3 +218,30 @@ test.each([
   expect((await set('Backend.Port=4789')).predictsOutage).toBe(true)
   expect((await undo()).predictsOutage).toBe(ofUndo)
 })
+
+test.each([
+  ['udp', '{"PublicIP":"192.0.2.1"}'],
+  ['vxlan', '{"PublicIP":"192.0.2.1","BackendType":"vxlan"}'],
+])(
+  'a change of a config without Backend keeps the backend %s of the leases, and so does an undo',
+  async (Type, lease) => {
+    const { set, undo, text, etcd } = await network()
+    etcd.put('/net/config', '{"Network":"10.244.0.0/16"}')
+    etcd.put('/net/subnets/10.244.1.0-24', lease, (await etcd.grant(86_400)).id)
+    await set('Backend.Port=4000')
+    expect(JSON.parse(await text()).Backend).toEqual({ Type, Port: 4000 })
+
+    etcd.put('/net/config', '{"Network":"10.244.0.0/16"}')
+    await set('Backend.Type=host-gw')
+    etcd.put('/net/subnets/10.244.1.0-24', '{"PublicIP":"192.0.2.1","BackendType":"host-gw"}')
+    await undo()
+    expect(JSON.parse(await text()).Backend).toEqual({ Type })
+  },
+)
+
+test('the undo of a change that 0.12.0 has made to a config without Backend returns to udp', async () => {
+  const { undo, text, etcd } = await network()
+  etcd.put('/net/config-undo', JSON.stringify({ version: 1, before: '{"Network":"10.244.0.0/16"}', after: CONFIG }))
+  await undo()
+  expect(JSON.parse(await text()).Backend).toEqual({ Type: 'udp' })
+})

@@ -46,7 +46,7 @@ test.each([
 })
 
 test("a config without a Backend has flannel's default", () => {
-  expect(edited({ Network }, 'Backend.Port=9000').Backend).toEqual({ Type: 'udp', Port: 9000 })
+  expect(edited({ Network }, 'Backend.Port=9000').Backend).toEqual({ Type: 'vxlan', Port: 9000 })
 })
 
 test('hosts without IPv6 addresses still need none after a change of the backend', () => {

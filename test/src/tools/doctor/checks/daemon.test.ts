@@ -250,3 +250,13 @@ test('a host with a new disk and its peers are told how it gets its old subnet b
   ])
   expect(remedyText(findingsOf('duplicate-identity', facts)[0]?.remedy)).toMatch(/join --same-host.*remove-node SUBNET/)
 })
+
+test.each([{}, { setupRole: 'joined' } as const])(
+  "a peer with the other default of flannel's versions keeps its lease (%j)",
+  (role) => {
+    const ofUdp = { ...peer(2), backendType: '', reason: 'incompatible-backend', detail: 'incompatible: udp or alloc' }
+    const remedy = remedyText(findingsOf('peers', withStatus({ ...role, leftOut: [ofUdp] }))[0]?.remedy)
+    expect(remedy).toContain('flannelette network set Backend.Type=')
+    expect(remedy).not.toMatch(/delete|remove/i)
+  },
+)

@@ -1,5 +1,5 @@
 // `npm run bench:part -- width`: what the daemon's start, the commands and the CNI plugin cost on hosts with many pods, peers,
-// rules, routes and connections. This build and 0.11.0 take turns on the same host.
+// rules, routes and connections. This build and the oldest peer take turns on the same host.
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -52,15 +52,10 @@ async function measureBuild(build: string, size: HostSize, commands: readonly st
   return figures
 }
 
-/** 0.11.0 takes minutes to probe the 500 peers of the large host. */
-function isMeasured(command: string, host: string): boolean {
-  return command in COMMANDS && (command !== 'doctor --peers' || host === 'usual')
-}
-
 async function compareOn(host: string): Promise<void> {
   const size = HOSTS[host]!
   await buildHost(size, 'iptables-restore')
-  const commands = HOSTS_WITH_COMMANDS.includes(host) ? flags.command.filter((name) => isMeasured(name, host)) : []
+  const commands = HOSTS_WITH_COMMANDS.includes(host) ? flags.command.filter((name) => name in COMMANDS) : []
   const runs: Figures[][] = BUILDS.map(() => [])
   for (let round = 0; round < Number(flags.rounds); round++) {
     for (const [index, build] of BUILDS.entries()) runs[index]!.push(await measureBuild(build, size, commands))

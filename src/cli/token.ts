@@ -1,7 +1,7 @@
 // `flannelette token`: prints the command with which hosts join, and replaces or disables the tokens.
 
 import { Option } from 'commander'
-import { FlanneletteError, usageError } from '../base/errors.ts'
+import { FlanneletteError } from '../base/errors.ts'
 import { placeholder, sh, step } from '../base/remedy.ts'
 import { CliCommand } from '../command/command.ts'
 import { agreement } from '../command/confirm.ts'
@@ -17,7 +17,6 @@ interface Flags {
   readonly replace?: true
   readonly quiet?: true
   readonly disable?: true
-  readonly force?: true
   readonly yes?: true
 }
 
@@ -35,7 +34,6 @@ export function tokenCommand(output: Writers, directory = STORE_DIRECTORY): CliC
     .option('--replace', 'end all tokens, and make a new one; invitations and hosts that have joined are not affected')
     .option('-q, --quiet', 'print only the token, for `join --token-file`')
     .addOption(disable.conflicts(['replace', 'quiet']))
-    .option('--force', 'with --disable: also cut off the nodes that still have the shared login of 0.11.0')
     .option('-y, --yes', 'do not ask')
     .outputForms()
     .note(
@@ -49,7 +47,6 @@ export function tokenCommand(output: Writers, directory = STORE_DIRECTORY): CliC
     )
     .exitCodes({ failed: 'etcd does not answer, or tokens are disabled', notPermitted: 'not run as root' })
     .action(async (flags: Flags) => {
-      if (flags.force && !flags.disable) throw usageError('--force has no effect without --disable', 'Omit --force.')
       // Refuses on a host without a store, and for a user who is not root.
       readStoreRecord(directory)
       const { refuseReplacedHost } = await import('../setup/members/member-host.ts')
@@ -71,14 +68,10 @@ export function tokenCommand(output: Writers, directory = STORE_DIRECTORY): CliC
     })
 }
 
-async function disableTokens({ output, force, yes }: Flags, { out, err }: Writers, directory: string): Promise<void> {
+async function disableTokens({ output, yes }: Flags, { out, err }: Writers, directory: string): Promise<void> {
   const { disableJoinTokens } = await import('../setup/hosts/end-tokens.ts')
-  const { SetupRecord } = await import('../setup/changes/record.ts')
-  const { readOwnLease } = await import('../setup/node-list.ts')
-  const stateDirectory = directory === STORE_DIRECTORY ? SetupRecord.read()?.find('node')?.target : undefined
-  const ownLease = stateDirectory === undefined ? null : readOwnLease(stateDirectory)
   const report = printedProgress(err)
   const agrees = agreement('token --disable asks before it removes anything', yes)
-  const outcome = await disableJoinTokens({ directory, ownLease, isForced: force === true, agrees, report })
+  const outcome = await disableJoinTokens({ directory, agrees, report })
   out(resultText(output, { outcome, changes: report.changes, warnings: report.warnings }, OUTCOMES[outcome]))
 }

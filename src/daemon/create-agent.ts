@@ -107,7 +107,6 @@ export function createAgent(context: Context): NodeAgent {
         store,
         clock,
         log,
-        takenInstance: inherited === undefined ? undefined : instance.number,
         hasKernelTunnel: dataplane === 'kernel',
       }),
     claimResources: (plan, backend) => instance.claimResources(resourcesOf(plan, backend)),

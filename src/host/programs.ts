@@ -26,7 +26,6 @@ const ROWS: readonly (readonly [debianPackage: string, neededBy: string, names: 
   ['etcd-server', 'a member of the store', 'etcd'],
   ['etcd-client', 'the restore of the store', 'etcdctl etcdutl'],
   ['dpkg', "nothing: without it the check of etcd's version knows no revision of Debian", 'dpkg-query'],
-  ['dpkg', 'the scripts of the .deb', 'dpkg'],
   ['podman', 'podman-network', 'podman'],
   ['docker.io', 'docker-network', 'docker'],
   ['docker.io', 'nothing: its presence shows that Docker has switched forwarding on', 'dockerd'],

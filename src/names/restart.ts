@@ -4,15 +4,12 @@ import { createSocket, type RemoteInfo, type Socket } from 'node:dgram'
 import { once } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
 import { holdFileLock, isLocked } from '../base/file-lock.ts'
-import { silentLog } from '../base/log.ts'
 import { attempt, run } from '../host/command.ts'
 import { findStatus } from '../model/instances/status-source.ts'
 import { LOOPBACK_ADDRESSES, SERVICE_PORT, socketTypeOf } from './dns-transport.ts'
 import { NAMES_RUN_DIRECTORY, NAMES_UNIT } from './name-files.ts'
 import { type NameServerPlace, nameServerOf, serverAddresses } from './name-plan.ts'
-import { askNameReport } from './name-report.ts'
 import { bindDatagrams } from './responder.ts'
-import { NameRules, NO_RULES } from './rules/name-rules.ts'
 
 const RESTART = ['systemctl', 'try-restart', NAMES_UNIT]
 const RESTART_LOCK = `${NAMES_RUN_DIRECTORY}/restart`
@@ -53,7 +50,6 @@ export async function restartNames(stateDirectory: string): Promise<void> {
 }
 
 async function holdQueries(place: NameServerPlace, held: HeldQuery[]): Promise<Socket[]> {
-  const isReporting = (await askNameReport()) !== null
   // Without an address no client can ask there, and the restart must happen all the same.
   const bound = await Promise.allSettled([...serverAddresses(place), ...LOOPBACK_ADDRESSES].map(bindDatagrams))
   const standIns = bound.flatMap((result) => (result.status === 'fulfilled' ? result.value : []))
@@ -61,13 +57,6 @@ async function holdQueries(place: NameServerPlace, held: HeldQuery[]): Promise<S
     standIn.on('message', (query, client) => {
       if (query.length > 0 && held.length < MAX_HELD_QUERIES) held.push({ query, client, standIn })
     })
-  }
-  // The service of 0.11.0 has port 53 itself, and no rules.
-  if (!isReporting) {
-    const rules = new NameRules(place, silentLog)
-    await rules.chooseProgram()
-    await rules.write(NO_RULES)
-    await rules.stop()
   }
   return standIns
 }

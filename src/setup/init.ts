@@ -20,15 +20,13 @@ import type { NodeFlags } from './changes/node-options.ts'
 import { SETUP_DIRECTORY, setupError } from './changes/record.ts'
 import { hasIpv6Underlay, keysOverIpv4, newConfigText } from './config/edit-config.ts'
 import { withFreePorts } from './config/free-tunnel-ports.ts'
-import { putConfigIfAbsent, withCalls } from './etcd/client.ts'
+import { putConfigIfAbsent } from './etcd/client.ts'
 import { DEFAULT_STORE_PORT, hasStore, readStoreRecord, STORE_DIRECTORY, storePorts } from './etcd/layout.ts'
-import { tradeLater } from './hosts/login-service.ts'
-import { forgetNewKey, lacksOwnLogin } from './hosts/login-trade.ts'
 import { replacedHubWarning } from './hosts/lost-hub.ts'
 import { admitterOfRoot, obtainLogin } from './hosts/own-login.ts'
-import { type HostSuccession, reportSuccession, succeedPredecessor } from './hosts/same-host.ts'
-import { rootOptions } from './logins/root-login.ts'
-import { issuesLogins, readTrustState } from './logins/trust.ts'
+import { reportSuccession, succeedPredecessor } from './hosts/same-host.ts'
+import { rootOptions, trustsSharedCertificate } from './logins/root-login.ts'
+import { SHARED_LOGIN, sharedLoginError } from './logins/shared-login.ts'
 import { recordMemberHost, refuseReplacedHost } from './members/member-host.ts'
 import { findEtcd, prepareStore, type StorePlan } from './members/prepare.ts'
 import { provideJoinToken, provisionStore, readJoinAddress } from './members/provision.ts'
@@ -51,6 +49,8 @@ import { isHiddenFromUnit } from './services/units.ts'
 
 const RECONNECT_MS = 15_000
 
+const END_SHARED_LOGIN = `This will end ${SHARED_LOGIN}. Each host that uses it must then join again. Go on?`
+
 /** What is not given is chosen for a new network, and taken as it is from an existing one. */
 export interface InitRequest extends SetupRequest {
   /** An IPv4 prefix in its usual form. */
@@ -60,6 +60,8 @@ export interface InitRequest extends SetupRequest {
   readonly backend: string | undefined
   /** True if the network must admit hosts only by invitation. */
   readonly isInviteOnly?: boolean
+  /** Asks the operator; resolves with false if nobody can be asked. */
+  readonly agrees: (question: string) => Promise<boolean>
 }
 
 export interface FirstNode extends ReadyNode {
@@ -70,7 +72,7 @@ export interface FirstNode extends ReadyNode {
     readonly expiresAt: string | null
     readonly port: number
   } | null
-  /** With `--same-host`: the nodes of a lost store that have yet to join this one. */
+  /** After a repair or a migration: the nodes that have yet to join this store. */
   readonly awaited?: readonly ListedNode[]
 }
 
@@ -79,6 +81,8 @@ export function initWithOwnStore(request: InitRequest): Promise<FirstNode> {
     const etcd = findEtcd()
     const isNew = !hasStore(STORE_DIRECTORY)
     if (!isNew) await refuseReplacedHost(STORE_DIRECTORY, request.isSameHost || request.isAfterRestore)
+    const endsSharedLogin = !isNew && trustsSharedCertificate(readStoreRecord(STORE_DIRECTORY), STORE_DIRECTORY)
+    if (endsSharedLogin && !(await request.agrees(END_SHARED_LOGIN))) throw sharedLoginError()
     const port = isNew ? newStorePort(setup, request) : keptStorePort(request)
     const formerAddress = isNew ? null : readStoreRecord(STORE_DIRECTORY).address
     await prepareFirstHost(setup, port, formerAddress)
@@ -89,23 +93,24 @@ export function initWithOwnStore(request: InitRequest): Promise<FirstNode> {
     const networkConfig = await provision(setup, wanted).catch(async (error: unknown) => {
       throw await explainLostQuorum(error, setup.options.run.stateDirectory)
     })
+    if (endsSharedLogin) request.report.changed(`ended ${SHARED_LOGIN}`)
     refuseOtherConfig(
       networkConfig,
       request,
       'Omit that flag. The addresses of containers depend on the existing value.',
     )
     const join = await readJoin(request, port)
-    const succession = await logInFirstNode(setup)
+    const succession = await obtainLogin(setup, admitterOfRoot())
     if (!isNew) await setup.check(networkConfig)
     const node = await setup.startNode(hasReconnected(request))
     reportSuccession(succession, node, setup)
     if (formerAddress !== null && formerAddress !== addresses[0]) {
       new KnownMembers(setup.options.run.stateDirectory).write({ hasMoved: true })
     }
-    await tradeLater(setup)
     if (formerAddress === null) request.report.note(WHAT_A_BACKUP_ADDS)
     else await warnOfReplacedHub(setup, node, networkConfig, formerAddress)
-    const awaited = request.isSameHost ? await readAwaitedNodes(rootOptions(STORE_DIRECTORY)) : []
+    const mayAwait = request.isSameHost || request.isAfterRestore || endsSharedLogin
+    const awaited = mayAwait ? await readAwaitedNodes(rootOptions(STORE_DIRECTORY)) : []
     return { ...node, join, awaited }
   })
 }
@@ -138,17 +143,6 @@ export async function readJoin({ isInviteOnly }: InitRequest, port: number): Pro
   }
   const expiresAt = token?.expiresAtMs ? new Date(token.expiresAtMs).toISOString() : null
   return { address: readJoinAddress(STORE_DIRECTORY), token: token?.text ?? null, expiresAt, port }
-}
-
-async function logInFirstNode(setup: HostSetup): Promise<HostSuccession | null> {
-  const root = rootOptions(STORE_DIRECTORY)
-  // The node keeps the shared login as long as a member of 0.11.0 would refuse its certificate.
-  if (setup.isRepeated && lacksOwnLogin(setup.options.run) && !issuesLogins(await withCalls(root, readTrustState))) {
-    return succeedPredecessor(setup, root)
-  }
-  const succession = await obtainLogin(setup, admitterOfRoot())
-  await forgetNewKey(setup.record)
-  return succession
 }
 
 export async function warnOfReplacedHub(

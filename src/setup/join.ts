@@ -11,8 +11,6 @@ import { GIVE_TOKEN, LEAVE_FIRST, PRINT_JOIN_COMMAND } from './changes/common-st
 import { giveUpLogin } from './changes/login-removal.ts'
 import { exclusively, SetupRecord, setupError } from './changes/record.ts'
 import { STORE_DIRECTORY } from './etcd/layout.ts'
-import { tradeLater, tradeNow } from './hosts/login-service.ts'
-import { forgetNewKey } from './hosts/login-trade.ts'
 import { admitterOfToken, obtainLogin } from './hosts/own-login.ts'
 import { type HostSuccession, reportSuccession, succeedPredecessor } from './hosts/same-host.ts'
 import { TokenEndedError, UnknownTokenError } from './logins/pinned-server.ts'
@@ -64,7 +62,6 @@ export function joinNetwork(
         const isBoot = server === null && memberFolder === undefined && setup.services instanceof Foreground
         const node = isBoot ? await setup.startNode(hasBooted) : await startNodeAndMember(setup, memberFolder)
         reportSuccession(succession, node, setup)
-        await tradeLater(setup)
         return node
       } catch (error) {
         // The undoing of a node does this too. A login that stays is freed with the end of its token.
@@ -119,7 +116,6 @@ async function joinOtherStore(setup: HostSetup, server: JoinLine, memberFolder?:
   }
   const wasFirst = setup.record.kind.role === 'first'
   const node = await changeStore(setup, access)
-  await forgetNewKey(setup.record)
   if (wasFirst || (await hasMemberOfOtherStore(setup))) {
     await retireMember(setup)
     const add = sh`flannelette add-member ${placeholder('ADDRESS')} ${placeholder('FOLDER')}`
@@ -138,7 +134,6 @@ async function verifyToken({ request }: HostSetup, server: JoinLine): Promise<To
 
 async function keepLogin(setup: HostSetup, address: string | undefined): Promise<HostSuccession | null> {
   if (address !== undefined) await useStoreAt(setup, address)
-  await tradeNow(setup)
   return succeedPredecessor(setup, nodeEtcd(setup.options.run))
 }
 
@@ -155,22 +150,5 @@ async function useToken(setup: HostSetup, server: JoinLine): Promise<HostSuccess
   }
   if (!setup.isRepeated) await preferInterfaceTo(access.endpoints[0]!, setup.options)
   await setup.check(access.networkConfig)
-  if (!access.onlyAdmits) {
-    // A token of 0.11.0 gives a node nothing that it lacks.
-    if (
-      setup.isRepeated &&
-      (await useStoreAt(setup, server.address).then(
-        () => true,
-        () => false,
-      ))
-    )
-      return keepLogin(setup, undefined)
-    setup.useStore(access)
-    return succeedPredecessor(setup, nodeEtcd(setup.options.run))
-  }
-  // The first host does not let a token take the place of a node that runs, so a node with the shared login trades that first.
-  if (setup.isRepeated) await tradeNow(setup)
-  const succession = await obtainLogin(setup, admitterOfToken(access, setup))
-  await forgetNewKey(setup.record)
-  return succession
+  return obtainLogin(setup, admitterOfToken(access, setup))
 }

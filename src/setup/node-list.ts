@@ -21,10 +21,9 @@ import { isVacant, VACANT_ATTRIBUTES } from '../model/lease/vacant-lease.ts'
 import { StateDirectory } from '../model/state/state-directory.ts'
 import { NETWORK_PREFIX, withCalls } from './etcd/client.ts'
 import { type HostRecord, readHostRecords } from './logins/host-record.ts'
-import { readTrustState } from './logins/trust.ts'
 
-/** `invitation-unused`: the host has not joined yet. `shared-token`: it still uses the shared login of 0.11.0. */
-export type Admission = 'token' | 'invitation' | 'invitation-unused' | 'shared-token'
+/** `invitation-unused`: the host has not joined yet. */
+export type Admission = 'token' | 'invitation' | 'invitation-unused'
 
 export interface ListedNode {
   /** Vacant for a host whose daemon has yet to start; at revision 0 if its key is gone or cannot be read. */
@@ -72,14 +71,11 @@ export async function withLeaseStore<T>(login: EtcdOptions, use: (store: LeaseSt
 
 /** Lists the nodes and the invitations of the store of `init`. @throws FlanneletteError of the store */
 export function listAdmittedNodes(etcd: EtcdOptions): Promise<ListedNode[]> {
-  return withCalls(etcd, async (calls) => {
-    const state = await readTrustState(calls).catch(nullIfRefused)
-    return listNodes(calls, state?.trust?.sharedCertificate !== null)
-  })
+  return withCalls(etcd, listNodes)
 }
 
 /** As `listAdmittedNodes`, over an open connection. */
-export async function listNodes(calls: EtcdCalls, hasSharedLogin: boolean): Promise<ListedNode[]> {
+export async function listNodes(calls: EtcdCalls): Promise<ListedNode[]> {
   const table = new LeaseTable(new LeaseKeys(NETWORK_PREFIX, systemClock()))
   const records = (await readHostRecords(calls).catch(nullIfRefused)) ?? []
   await table.list(calls)
@@ -89,12 +85,11 @@ export async function listNodes(calls: EtcdCalls, hasSharedLogin: boolean): Prom
     const nameKey = nameKeys.get(holderKey(NETWORK_PREFIX, leaseKey(lease)))
     const holder = (nameKey && holderOfLease(lease, nameKey)) ?? null
     const published = holder?.awaited === undefined ? holder?.name : null
-    const usesSharedLogin = hasSharedLogin && !hasOwnLogin(lease, holder, record)
     return {
       lease,
       name: (isNamed(record) ? null : published) ?? record?.name ?? null,
       record,
-      admitted: admissionOf(lease, record, usesSharedLogin),
+      admitted: admissionOf(lease, record),
       ...(holder?.awaited !== undefined && { awaited: holder }),
       ...(nameKey !== undefined && { published: nameKey.value }),
     }
@@ -120,15 +115,8 @@ export function isNamed(record: HostRecord | null): record is HostRecord {
   return record !== null && !record.isUnnamed
 }
 
-/** flanneld publishes no record, but writes its lease when it starts with the new login. */
-function hasOwnLogin(lease: Lease, holder: Holder | null, record: HostRecord | null): boolean {
-  if (record === null) return false
-  return record.flanneld === undefined ? holder?.isInvited === true : lease.revision > record.revision
-}
-
-function admissionOf(lease: Lease, record: HostRecord | null, usesSharedLogin: boolean): Admission {
+function admissionOf(lease: Lease, record: HostRecord | null): Admission {
   if (isVacant(lease) && isNamed(record)) return 'invitation-unused'
-  if (usesSharedLogin && !isVacant(lease)) return 'shared-token'
   return isNamed(record) ? 'invitation' : 'token'
 }
 

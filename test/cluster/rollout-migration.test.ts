@@ -142,7 +142,7 @@ test('an update of the chart never suspends the network policies', async () => {
   expect(await queues()).toEqual(before.queues)
 })
 
-test('the policies resume after the upgrade from the chart of 0.11.0, and after its rollback', async () => {
+test('the policies resume after the upgrade from the chart of the oldest peer, and after its rollback', async () => {
   const helm = (...words: string[]) => cluster().helm([...words, `--namespace=${NAMESPACE}`])
   const daemonSets = () => kubectl('get', 'daemonsets', '--output=jsonpath={.items[*].metadata.name}')
   const change = async (what: string, ...words: string[]) => {
@@ -160,5 +160,5 @@ test('the policies resume after the upgrade from the chart of 0.11.0, and after 
   await change('upgrade', 'upgrade', 'flannel', CHART, '--set=netpol.enabled=true')
   expect(await daemonSets()).toBe('flannelette-netpol kube-flannel-ds')
   await change('rollback', 'rollback', 'flannel')
-  expect(await daemonSets()).toBe('kube-flannel-ds')
+  expect(await daemonSets()).toBe('flannelette-netpol kube-flannel-ds')
 })

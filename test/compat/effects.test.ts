@@ -87,7 +87,7 @@ test(`the commands have the effects of version ${OLDEST_PEER.version}`, async (c
       `file ${storePaths(STORE_DIRECTORY).caKey} f 600 root on first`,
       'device flannel.1 on second',
       'member https://192.0.2.2:2480',
-      'user join',
+      'user token-ID',
     ]),
   )
   for (const [step, things] of promised) {

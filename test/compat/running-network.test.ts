@@ -5,17 +5,10 @@ import { LAST_HOLDERS_PREFIX } from '../../src/model/lease/holder.ts'
 import { STORE_DIRECTORY } from '../../src/setup/etcd/layout.ts'
 import { moduleExporting } from '../support/compat/built-module.ts'
 import type { Files } from '../support/compat/format-check.ts'
-import {
-  admissionsAt,
-  askEtcd,
-  filesBelow,
-  keysBelow,
-  untilSharedLoginEnds,
-  withStandIn,
-} from '../support/compat/host-samples.ts'
+import { admissionsAt, askEtcd, filesBelow, keysBelow, withStandIn } from '../support/compat/host-samples.ts'
 import { jsonFacts } from '../support/compat/lab-script.ts'
 import { Manual } from '../support/compat/manual.ts'
-import { programOf, RELEASES, requireRelease, sharesLogin } from '../support/compat/releases.ts'
+import { programOf, RELEASES, requireRelease } from '../support/compat/releases.ts'
 import { filesIn, recorderOf } from '../support/compat/stored.ts'
 import { EMPTY_DOCKER, MOVED_ADDRESS } from '../support/compat/stored-by-network.ts'
 import { brokenPromises } from '../support/compat/upgrade-steps.ts'
@@ -86,17 +79,10 @@ describe.for(RELEASES)('$version', (release) => {
     const second = hosts[1].withProgram(programOf(root))
     const files = temporaryDirectory()
     const init = await first.startNode('init')
-    const {
-      'ca.pem': ca = '',
-      'ca.key': caKey = '',
-      'store.json': store = '',
-    } = await filesBelow(first, STORE_DIRECTORY)
+    const { 'ca.pem': ca = '', 'ca.key': caKey = '' } = await filesBelow(first, STORE_DIRECTORY)
 
     const { address, token, subnet } = JSON.parse(await resultOf(first, 'invite db1'))
     const invited = await etcdFile(first, '/flannelette/hosts/', `${NETWORK}/subnets/`)
-    // A later invitation is a token, which setup.test.ts records.
-    if (sharesLogin(release))
-      await recordAndOpen('invitation', { token, 'ca.pem': ca, 'store.json': store, ...invited })
     await recordAndOpen('record of an invitation', invited)
     const join = await second.startNode(`join ${address} --token ${token}`)
     await recordAndOpen('holder in etcd', await etcdFile(first, `${NETWORK}/subnets/`, `${NETWORK}/names/`))
@@ -122,8 +108,10 @@ describe.for(RELEASES)('$version', (release) => {
         'subnet.env': await second.sh('cat /run/flannel/subnet.env'),
       })
       const removed = await resultOf(hosts[1], 'docker-network --remove', variables)
-      const ofChoice = sharesLogin(release) ? [] : ['wrote /etc/flannelette/choices.json']
-      expect(JSON.parse(removed).changes).toEqual(['removed flannelette-docker.service', ...ofChoice])
+      expect(JSON.parse(removed).changes).toEqual([
+        'removed flannelette-docker.service',
+        'wrote /etc/flannelette/choices.json',
+      ])
     })
 
     const before = (await keysBelow(first, `${NETWORK}/config`))[`${NETWORK}/config`]!
@@ -139,14 +127,7 @@ describe.for(RELEASES)('$version', (release) => {
     const promised = new Manual(root).promised(await factsOfCommands(first, `${files}/again`))
     expect(promised).toContain('nodes: .nodes[].address is a string')
     const offered = await factsOfCommands(hosts[0], `${files}/again`)
-    // Only a warning with a command has steps. 0.11.0 asked for a restart of etcd, which is now left to the keeper.
-    const isDue = (fact: string) => !sharesLogin(release) || !fact.startsWith('remove-node guest --yes: .warningsSteps')
-    expect(brokenPromises(promised.filter(isDue), offered, release)).toEqual([])
-    if (sharesLogin(release)) {
-      await resultOf(hosts[0], 'invite guest')
-      const { warnings } = JSON.parse(await resultOf(hosts[0], 'remove-node guest --yes'))
-      expect(warnings).toEqual([expect.stringMatching(/^[^`]+ until flannelette is upgraded on its host$/)])
-    }
+    expect(brokenPromises(promised, offered, release)).toEqual([])
 
     await join.interrupt()
     await init.interrupt()
@@ -154,7 +135,6 @@ describe.for(RELEASES)('$version', (release) => {
     await hosts[0].startNode(`init --restore ${files}/backup`)
     expect(JSON.parse(await resultOf(hosts[0], 'invite db1'))).toMatchObject({ name: 'db1', subnet })
     await hosts[1].startNode('join')
-    await untilSharedLoginEnds(hosts[0])
     expect(await admissionsAt(hosts[0])).toEqual({ '192.0.2.1': 'token', '192.0.2.2': 'invitation' })
     expect((await statusOf(hosts[1])).lease.subnet).toBe(subnet)
     await expectPing(hosts[1], hosts[0])

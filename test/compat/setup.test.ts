@@ -1,28 +1,19 @@
-// A network that `init` and `join` of a release have made: this build runs it, admits a host by its token, gives
-// each host of 0.11.0 its own login, and leaves.
+// A network that `init` and `join` of a release have made: this build runs it, admits a host by its token, and leaves.
 import { describe, expect, test } from 'vitest'
 import { TRUST_KEY } from '../../src/model/state/store-members.ts'
 import { STORE_DIRECTORY } from '../../src/setup/etcd/layout.ts'
 import { moduleExporting } from '../support/compat/built-module.ts'
 import type { Files } from '../support/compat/format-check.ts'
-import {
-  admissionsAt,
-  askEtcd,
-  decoded,
-  filesBelow,
-  keysBelow,
-  untilSharedLoginEnds,
-  withStandIn,
-} from '../support/compat/host-samples.ts'
+import { admissionsAt, askEtcd, decoded, filesBelow, keysBelow, withStandIn } from '../support/compat/host-samples.ts'
 import { jsonFacts } from '../support/compat/lab-script.ts'
 import { Manual } from '../support/compat/manual.ts'
-import { programOf, RELEASES, requireRelease, sharesLogin } from '../support/compat/releases.ts'
+import { programOf, RELEASES, requireRelease } from '../support/compat/releases.ts'
 import { recorderOf } from '../support/compat/stored.ts'
 import { OPERATOR_LINE, permissionText } from '../support/compat/stored-by-setup.ts'
 import { brokenPromises } from '../support/compat/upgrade-steps.ts'
 import { expectSuccess, hostsOnBridge } from '../support/host/member-steps.ts'
 import type { PrivateHost } from '../support/host/private-host.ts'
-import { expectPing, expectRefusal, joinLineIn, statusOf } from '../support/host/setup-steps.ts'
+import { expectPing, joinLineIn, statusOf } from '../support/host/setup-steps.ts'
 import { temporaryDirectory } from '../support/host/temporary-directory.ts'
 
 /** Resolves with the keys of the store and the rights of its roles, as text. */
@@ -67,7 +58,6 @@ describe.for(RELEASES)('$version', (release) => {
   test('this build continues a network of the release with its token and containers, and `leave` restores the hosts', async (context) => {
     const root = requireRelease(context, release)
     const program = programOf(root)
-    const roleNames = sharesLogin(release) ? ['join', 'node'] : ['invited']
     const [first, second, third] = (await hostsOnBridge(3)) as [PrivateHost, PrivateHost, PrivateHost]
     await second.sh(`printf '${OPERATOR_LINE}' >/etc/default/flannelette; ip netns add blue`)
     const before = [await first.state(), await second.state()]
@@ -85,8 +75,8 @@ describe.for(RELEASES)('$version', (release) => {
     const store = await filesBelow(first, STORE_DIRECTORY)
     const ofJoined = await filesBelow(second, '/etc/flannelette')
     await recordAndOpen('store of `init`', { ...store, 'printed token': printed })
-    const { 'ca.pem': ca = '', 'member/client.pem': client = '', 'store.json': storeRecord = '' } = store
-    const dump = await dumpOfEtcd(first, roleNames)
+    const { 'ca.pem': ca = '', 'store.json': storeRecord = '' } = store
+    const dump = await dumpOfEtcd(first, ['invited'])
     await recordAndOpen('data of etcd', { 'etcd.json': dump })
     const { 'setup.json': joinedRecord = '', ...credentials } = ofJoined
     await recordAndOpen('setup record', {
@@ -115,16 +105,12 @@ describe.for(RELEASES)('$version', (release) => {
     })
 
     const secrets = { 'ca.pem': ca, 'store.json': storeRecord }
-    if (sharesLogin(release)) {
-      await recordAndOpen('token', { token, ...secrets, 'client.pem': client })
-    } else {
-      await recordAndOpen('token', { ...secrets, ...(await tokenFiles(oldFirst, root, token)) })
-      await recordAndOpen('login of a flanneld', { ...secrets, ...(await flanneldFiles(oldFirst, root)) })
-      for (const name of ['db1', 'old1']) await expectSuccess(oldFirst, `remove-node ${name} --yes`)
-      const state = Object.entries(await filesBelow(second, '/var/lib/flannelette'))
-      const bootFiles = Object.fromEntries(state.filter(([name]) => name.startsWith('boot-')))
-      await recordAndOpen('rules and routes for the next boot', bootFiles)
-    }
+    await recordAndOpen('token', { ...secrets, ...(await tokenFiles(oldFirst, root, token)) })
+    await recordAndOpen('login of a flanneld', { ...secrets, ...(await flanneldFiles(oldFirst, root)) })
+    for (const name of ['db1', 'old1']) await expectSuccess(oldFirst, `remove-node ${name} --yes`)
+    const state = Object.entries(await filesBelow(second, '/var/lib/flannelette'))
+    const bootFiles = Object.fromEntries(state.filter(([name]) => name.startsWith('boot-')))
+    await recordAndOpen('rules and routes for the next boot', bootFiles)
 
     const repeated = ['init --json', 'token --json']
     const promised = [attached, added]
@@ -133,19 +119,17 @@ describe.for(RELEASES)('$version', (release) => {
     await init.interrupt()
 
     const nextInit = await first.startNode('init')
-    // The second host has yet to be upgraded, so the roles keep their rights, and the token still admits.
-    const { roles } = JSON.parse(await dumpOfEtcd(first, roleNames))
+    // The second host has yet to be upgraded, and the roles keep their rights.
+    const { roles } = JSON.parse(await dumpOfEtcd(first, ['invited']))
     for (const [role, rights] of Object.entries<string[]>(JSON.parse(dump).roles)) {
       expect(roles[role]).toEqual(expect.arrayContaining(rights))
     }
     await third.startNode(line)
-    const ofSecond = sharesLogin(release) ? 'shared-token' : 'token'
-    expect(await admissionsAt(first)).toEqual({ '192.0.2.1': 'token', '192.0.2.2': ofSecond, '192.0.2.3': 'token' })
+    expect(await admissionsAt(first)).toEqual({ '192.0.2.1': 'token', '192.0.2.2': 'token', '192.0.2.3': 'token' })
     await expectSuccess(third, 'leave --yes')
 
     const nextJoin = await second.startNode('join')
-    await untilSharedLoginEnds(first)
-    // A script may repeat its command, also after the shared token has ended.
+    // A script may repeat its command.
     await nextJoin.interrupt()
     await second.startNode(line)
     expect((await statusOf(second)).lease.subnet).toBe(subnet)
@@ -163,7 +147,6 @@ describe.for(RELEASES)('$version', (release) => {
     }
 
     expect(await second.command('leave --yes')).toMatchObject({ exitCode: 0 })
-    if (sharesLogin(release)) await expectRefusal(second, line, /accepts? the token/)
     await second.startNode(joinLineIn(nextInit.output.stdout))
     await expectPing(second, first)
     expect(await second.command('leave --yes')).toMatchObject({ exitCode: 0 })

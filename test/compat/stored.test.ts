@@ -4,22 +4,20 @@
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { JOURNAL_FILE } from '../../src/daemon/backend/extension/journal.ts'
-import { endProcesses, identify } from '../../src/host/process.ts'
 import { Lab } from '../../src/learn/lab/lab.ts'
 import { hostFiles, labFiles } from '../../src/learn/lab/lab-state.ts'
 import type { Action } from '../../src/learn/simulation/scenario.ts'
 import { EXERCISES } from '../../src/tools/web/texts/exercise-catalog.ts'
 import { moduleExporting } from '../support/compat/built-module.ts'
 import { labOfBuild, whilePinging } from '../support/compat/lab-script.ts'
-import { isUpTo, outputOfBuild, programOf, RELEASES, requireRelease } from '../support/compat/releases.ts'
+import { outputOfBuild, programOf, RELEASES, requireRelease } from '../support/compat/releases.ts'
 import { callPluginOf, filesIn, linkContent, recorderOf } from '../support/compat/stored.ts'
 import { ENDPOINTS } from '../support/compat/stored-by-node.ts'
 import { PAUSED_UNITS, runServiceScript } from '../support/compat/stored-by-package.ts'
-import { WRITERS_SINCE, WRITTEN_FORMATS, writtenBy } from '../support/compat/stored-by-writer.ts'
+import { WRITTEN_FORMATS, writtenBy } from '../support/compat/stored-by-writer.ts'
 import { NamespaceSocket } from '../support/host/namespace-socket.ts'
-import { twoPrivateHosts } from '../support/host/setup-steps.ts'
 import { temporaryDirectory } from '../support/host/temporary-directory.ts'
 import { untilAnswered } from '../support/lab/answered.ts'
 import {
@@ -35,11 +33,11 @@ import {
 import { HOSTS, type HostName, makeHomes } from '../support/lab/homes.ts'
 import { oneBenchmarkAtATime } from '../support/lab/one-benchmark.ts'
 import { wireguardFlags } from '../support/lab/wireguard-hosts.ts'
-import { NamedNode, storeWith } from '../support/names/named-node.ts'
 import { ROOT } from '../support/rules/source-tree.ts'
 import { browserUnderTest, PLAYGROUND_URL } from '../support/web/browser.ts'
 import { chooseExercise, perform, press } from '../support/web/playground-controls.ts'
 
+const ALLOW_EXTENSION = ['--allow-extension']
 const PATIENTLY = { timeout: 120_000, interval: 200 }
 
 /** Runs daemons of a build until each knows the other, stops them, and returns the last status of the first. */
@@ -53,7 +51,6 @@ async function runAndStop(root: string, hosts: readonly Host[], flags: string[] 
 
 describe.for(RELEASES)('$version', (release) => {
   const recordAndOpen = recorderOf(release)
-  const allowExtension = isUpTo('0.12.0', release) ? ['--allow-extension'] : []
 
   describe('a node of the release', () => {
     test('state directory and file store: the node keeps subnet, MAC and peers, also without its store', async (context) => {
@@ -91,10 +88,10 @@ describe.for(RELEASES)('$version', (release) => {
         ...CONFIG,
         Backend: { Type: 'extension', SubnetAddCommand: 'true', SubnetRemoveCommand: script },
       })
-      const [peer] = (await runAndStop(requireRelease(context, release), hosts, allowExtension)).peers
+      const [peer] = (await runAndStop(requireRelease(context, release), hosts, ALLOW_EXTENSION)).peers
       await recordAndOpen('extension journal', filesIn(host.stateDirectory, [JOURNAL_FILE]))
       rmSync(join(host.store, 'subnets', peer!.subnet.replace('/', '-')))
-      await readyDaemon(host, 0, ['--allow-extension'])
+      await readyDaemon(host, 0, ALLOW_EXTENSION)
       await expect
         .poll(() => filesIn(removed, readdirSync(removed)))
         .toEqual({ [hosts[1].address]: `${peer!.subnet}\n` })
@@ -185,7 +182,7 @@ describe.for(RELEASES)('$version', (release) => {
     const copies = temporaryDirectory()
     const runWith = async (PostStartupCommand: string) => {
       writeConfig(host.store, { ...CONFIG, Backend: { Type: 'extension', PostStartupCommand } })
-      const daemon = new RunningDaemon(host, daemonArguments(host, allowExtension).with(1, programOf(root)))
+      const daemon = new RunningDaemon(host, daemonArguments(host, ALLOW_EXTENSION).with(1, programOf(root)))
       await daemon.ready(0)
       await daemon.end('SIGTERM')
     }
@@ -238,7 +235,7 @@ describe.for(RELEASES)('$version', (release) => {
       await recordAndOpen('CNI data', filesIn(dataDir, ['pod1']))
     })
 
-    for (const format of isUpTo(WRITERS_SINCE, release) ? WRITTEN_FORMATS : []) {
+    for (const format of WRITTEN_FORMATS) {
       test(format, async (context) => recordAndOpen(format, await writtenBy(requireRelease(context, release), format)))
     }
 
@@ -290,23 +287,4 @@ describe.for(RELEASES)('$version', (release) => {
       })
     })
   })
-})
-
-test('the name service starts beside a DNS server to which 0.11.0 has left port 53', {
-  tags: ['dnsmasq'],
-}, async (context) => {
-  const program = programOf(requireRelease(context))
-  const [host] = await twoPrivateHosts()
-  const node = await new NamedNode(host.withProgram(program), 'one').start(storeWith({ Type: 'vxlan' }), 'docker')
-  const pid = await host.sh('dnsmasq --conf-file=/dev/null --no-resolv --pid-file=/run/own.pid; cat /run/own.pid')
-  const server = identify(Number(pid))!
-  onTestFinished(() => endProcesses([server], PATIENTLY.timeout))
-
-  expect((await node.startNames()).isRunning).toBe(false)
-  const readRecord = () => host.sh('cat /var/lib/flannelette-names/port-holder.json')
-  const record = await readRecord()
-  const web = node.engine.run({ name: 'web', address: node.addressAt(2) })
-  host.start('names', [node.engine.pathVariable])
-  await expect.poll(() => node.resolve('web.one'), PATIENTLY).toBe(web.plan.address)
-  expect(await readRecord(), 'for a rollback').toBe(record)
 })

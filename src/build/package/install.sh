@@ -62,6 +62,8 @@ if [ -f "$LIST" ]; then
   "$PREFIX/lib/flannelette/uninstall" --files-only
 elif other=$(PATH=$PREFIX/bin:/usr/bin command -v flannelette); then
   fail "$other belongs to another installation; remove that with apt-get or npm first"
+elif [ -d $PREFIX/lib/flannelette-removed ]; then
+  lib/flannelette/preinst install removed
 fi
 
 created=$(find bin lib share -depth | while read -r path; do [ -d "$PREFIX/$path" ] || echo "$PREFIX/$path"; done)

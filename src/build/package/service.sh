@@ -33,7 +33,7 @@ print_sandbox_exceptions() {
   [ ! -f $sandbox ] || sed -n 's/^# On this host/flannelette: on this host/p' $sandbox
 }
 
-# The daemon does not read variables with this spelling. Every release that a rollback may install reads the corrected file.
+# The daemon does not read variables with this spelling. A stored file may still have them.
 upgrade_options() {
   grep -qs FLANNELLETTE_ /etc/default/flannelette || return 0
   "$prefix/bin/flannelette" upgrade-options /etc/default/flannelette
@@ -50,31 +50,18 @@ replace_daemon() { # previous version
     restart
     return 0
   fi
-  begun=$(date +@%s)
-  systemctl reload flannelette || report_failed_takeover "$begun"
-}
-
-# Fails if the new version would cut clients off. A restart would not find them again, so the upgrade must not look complete.
-report_failed_takeover() { # time of its beginning
-  journalctl --sync 2>/dev/null || true
-  log=$(journalctl --quiet --unit flannelette --since "$1" --output cat 2>/dev/null) || true
-  if refusal=$(printf '%s\n' "$log" | grep -F AllowFrom); then
-    printf 'flannelette: the upgrade has stopped, and the previous daemon still runs:\n%s\n' "$refusal" >&2
-    return 1
-  fi
-  echo 'flannelette: the takeover failed, and the previous daemon still runs;' \
+  systemctl reload flannelette || echo 'flannelette: the takeover failed, and the previous daemon still runs;' \
     'read journalctl -u flannelette, then restart the service or roll back' >&2
 }
 
-# A host with a member of the store of `init` runs its keeper, also if its setup has no such unit yet. A node with the shared
-# login gets the service that replaces it.
+# A host with a member of the store of `init` runs its keeper, also if its setup has no such unit yet.
 replace_keeper() {
   has_systemd && [ -f /etc/flannelette/setup.json ] || return 0
   if [ "$(systemctl is-enabled flannelette-firewall 2>/dev/null)" = enabled ]; then
     systemctl restart --no-block flannelette-firewall
   fi
   "$prefix/bin/flannelette" keep-store --upgrade ||
-    echo 'flannelette: the services that keep the store and the login of this host do not run; repeat flannelette init or join' >&2
+    echo 'flannelette: the service that keeps the store of this host does not run; repeat flannelette init or join' >&2
 }
 
 # The operator may have copied this service, as an installation with npm requires. Such a copy does not change with the package.
@@ -155,7 +142,7 @@ clean_host() {
 
 # The units that `pause` has disabled, one on each line.
 paused_units=/var/lib/flannelette/paused-units
-pausable_units='flannelette flannelette-etcd-keeper flannelette-login flannelette-firewall flannelette-names flannelette-multicast'
+pausable_units='flannelette flannelette-etcd-keeper flannelette-firewall flannelette-names flannelette-multicast'
 
 # Lease, login, the store and the networks of the engines stay. etcd runs without this package.
 pause() {
@@ -255,11 +242,7 @@ case $1 in
     replace_relay
     replace_keeper
     ;;
-  replacing)
-    remove_drop_in $sandbox
-    # It would go on after a rollback, and the first host would no longer wait for this one. `replace_keeper` starts it again.
-    ! has_systemd || systemctl stop flannelette-login 2>/dev/null || true
-    ;;
+  replacing) remove_drop_in $sandbox ;;
   pausing)
     pause
     # Without the routes and rules, the host would be a router, and its containers would send by the default route.

@@ -117,7 +117,6 @@ function responseText({ isThisHost, answers, hostAnswers, through }: NodeRow): s
 
 function admissionText({ admitted, isAwaited }: NodeRow): string {
   if (isAwaited) return 'not joined yet'
-  if (admitted === 'shared-token') return 'shared token'
   if (admitted === 'invitation-unused') return 'invitation (unused)'
   return admitted ?? '-'
 }

@@ -1,7 +1,6 @@
 // `flannelette remove-node`: frees the lease of another node, and ends its login.
 
 import { EXIT } from '../../base/errors.ts'
-import { type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { sanitize } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
@@ -18,11 +17,6 @@ interface Flags {
   readonly force?: boolean
   readonly output: OutputForm
 }
-
-const TO_EXPEL = steps(
-  'It still has the shared login of 0.11.0. To keep it out, upgrade flannelette on all other nodes.',
-  'Then remove the node again.',
-)
 
 export function removeNodeCommand(
   { out, err }: Writers,
@@ -70,16 +64,13 @@ function outcomeText(
   word: string,
   admitted: Admission | null,
   isExpelled: boolean,
-): Remedy {
+): string {
   if (outcome === 'declined') return 'Nothing was changed.'
   if (outcome === 'nothing-to-do') return `Nothing was changed: no node has the name, address or subnet "${word}".`
   if (outcome === 'returned') {
-    const returned = `${word} is a node again: its daemon runs, and has written its lease.`
-    if (admitted === null) return `${returned} Stop that daemon first.`
-    return steps(returned, step('Take that host out of the network.', sh`flannelette leave`, word), TO_EXPEL)
+    return `${word} is a node again: its daemon runs, and has written its lease. Stop that daemon first.`
   }
   if (isExpelled) return `${word} is removed, and its login is no longer valid.`
-  if (admitted === 'shared-token') return `${word} is removed. It can return until all other nodes are upgraded.`
   return admitted === null
     ? `${word} is removed. It returns if its daemon reaches the store again.`
     : `${word} is removed.`

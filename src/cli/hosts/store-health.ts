@@ -8,9 +8,8 @@ import { unitStartOf } from '../start-flags.ts'
 
 /** @param asksHosts see `withUnfinishedRepair` */
 export async function readStoreHealth(stateDirectory: string, { asksHosts = true } = {}): Promise<StoreHealth | null> {
-  const health = await readHealthAsNode(stateDirectory)
-  if (health === null) return null
   // Another check reports options that cannot be read.
   const options = orNull(() => new NodeOptions(unitStartOf).run)
-  return options === null ? health : withUnfinishedRepair(health, options, asksHosts)
+  const health = await readHealthAsNode(stateDirectory, options?.etcd.endpoints)
+  return health === null || options === null ? health : withUnfinishedRepair(health, options, asksHosts)
 }

@@ -31,8 +31,6 @@ export async function printToken(
   { out, err }: Writers,
 ): Promise<void> {
   const { readJoinAddress } = await import('../../setup/members/provision.ts')
-  const { awaitOwnMember } = await import('../../setup/admission/enforcement.ts')
-  await awaitOwnMember(directory)
   const address = readJoinAddress(directory)
   const end = expiresAtMs === null ? 'never expires' : `expires at ${formatMinute(expiresAtMs)}`
   if (!quiet) printedProgress(err).note(`the token ${end}`)

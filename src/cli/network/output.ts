@@ -87,7 +87,7 @@ function laggingText(nodes: readonly NodeOutcome[], terminal: Terminal): string 
     lines.unshift(`The config is not in effect on ${lagging.length} of ${pluralize(nodes.length, 'node')}:\n`)
   const unknown = nodes.filter(({ state }) => state === 'unknown').map(({ node }) => node)
   if (unknown.length > 0) {
-    const cause = 'flanneld and releases before 0.12.0 do not report their config'
+    const cause = 'flanneld does not report its config'
     lines.push(paragraph(`Only the backend is confirmed for ${namedFew(unknown)}: ${cause}.`, terminal))
   }
   return lines.join('')

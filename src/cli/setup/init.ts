@@ -8,7 +8,7 @@ import { type Terminal, terminalOf } from '../../base/terminal.ts'
 import { formatMinute, namedFew } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
 import { CliCommand } from '../../command/command.ts'
-import { agreement } from '../../command/confirm.ts'
+import { agreement, confirm } from '../../command/confirm.ts'
 import { parseSubnetFlag, wholeNumber } from '../../command/option-values.ts'
 import type { Writers } from '../../command/result.ts'
 import { backendsWith } from '../../config/backend-rows.ts'
@@ -92,7 +92,7 @@ export function initCommand(writers: Writers): CliCommand {
         'on the first host, after the loss of the quorum: remove all other members',
       ).conflicts(['restore', 'etcdEndpoints']),
     )
-    .option('-y, --yes', 'with --restore, --same-host or --only-member: do not ask; this never turns encryption off')
+    .option('-y, --yes', 'do not ask before a repair or the migration of an old store; this never turns encryption off')
   addRunFlags(addNewNodeFlags(command, 'the interface of the default route', 'a restored store'), ETCD_FLAGS)
   // The default of `run` would read as if `init` used an etcd on port 2379.
   command.options.find(({ long }) => long === '--etcd-endpoints')?.default(undefined)
@@ -101,8 +101,11 @@ export function initCommand(writers: Writers): CliCommand {
     const etcd = etcdFlagsOf(command, flags)
     // Keeps a password on the command line out of the process list.
     process.title = 'flannelette init'
+    const ofSetup = setupRequestOf(flags, writers)
     const request = {
-      ...setupRequestOf(flags, writers),
+      ...ofSetup,
+      agrees: async (question: string) =>
+        flags.yes === true || (process.stdin.isTTY && confirm(question, ofSetup.signal)),
       network,
       ipv6Network,
       backend,

@@ -154,15 +154,7 @@ function refuseUnsuitable(offer: Offer, own: Successor): void {
       `the running version ${version} uses takeover protocol ${protocol}, but this version uses ${PROTOCOL}`,
     )
   }
-  refuseSurplusQueues(offer)
   refuseChanges(flags, own.flags)
-}
-
-/** A worker takes one queue and one socket. The kernel would still send packets to the others, which nobody would read. */
-function refuseSurplusQueues({ descriptors }: Offer): void {
-  if (descriptors.some(([name, count]) => count > 0 && / more( queues|-receiving)$/.test(name))) {
-    throw new RestartNeededError('the running daemon has more queues than workers')
-  }
 }
 
 /** systemd would stop the unit when the running daemon ends, or supervise a process without the unit's limits. */

@@ -10,7 +10,7 @@ export interface Trust {
   readonly authorities: string
   /** The authority of tokens is derived from it, so another value voids all tokens. */
   readonly tokenEpoch: string
-  /** The certificate that all hosts of a store of 0.11.0 have; `null` once it is retired, and in a later store. */
+  /** The certificate that all hosts of a store of 0.11.0 or older have; `null` once it is retired, and in a later store. */
   readonly sharedCertificate: string | null
   /** Serial numbers in hexadecimal digits. The list only grows. */
   readonly revoked: readonly string[]

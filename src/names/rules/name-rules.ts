@@ -15,7 +15,7 @@ import { addStableRoute, allowHairpins, readHostFacts } from './host-settings.ts
 import { writeIptablesRules } from './iptables-rules.ts'
 import { namesTable, type WantedRules } from './nft-rules.ts'
 
-export const NO_RULES: WantedRules = { translations: [], holds: [] }
+const NO_RULES: WantedRules = { translations: [], holds: [] }
 
 const HEARTBEAT_MS = 1000
 /** Heartbeats without an echo after which the rules are written again. The number doubles, in case the firewall drops them. */

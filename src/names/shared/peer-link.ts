@@ -120,7 +120,7 @@ export class PeerLink {
     return this.responds ? 'in-sync' : 'retry'
   }
 
-  /** Resolves with `null` if the peer is silent, or has no list, as a name server of 0.11.0. */
+  /** Resolves with `null` if the peer is silent, or its name server has no list. */
   async #read(question: string): Promise<ListResponse | null> {
     const query = newQuery(question, 'NULL')
     const { source } = this.#owner

@@ -37,7 +37,7 @@ export async function admitHost(
   throw new FlanneletteError('lease-conflict', message, { remedy: 'Repeat the command.' })
 }
 
-export function loginOf({ secrets }: RootConnection, record: HostRecord, key: string): GrantedLogin {
+function loginOf({ secrets }: RootConnection, record: HostRecord, key: string): GrantedLogin {
   return {
     username: invitedUser(record),
     password: hostPassword(record, secrets.rootPassword),

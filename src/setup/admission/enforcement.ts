@@ -33,34 +33,18 @@ export async function revokeEverywhere<T>(
       ),
     ),
   )
-  const isRestartDue =
-    trust.restarts !== before.trust?.restarts || trust.sharedCertificate !== before.trust.sharedCertificate
-  if (!isRestartDue) return result
-  const keepers = running.filter(({ applied }) => applied > 0 || trust.sharedCertificate === null)
+  if (trust.restarts === before.trust?.restarts) return result
   const late = await awaitMembers(
     connection.directory,
-    keepers.map(({ keyId }) => keyId),
+    running.map(({ keyId }) => keyId),
   )
-  const outdated = running.filter((member) => !keepers.includes(member))
-  if (late.length === 0 && keepers.length > 0)
+  if (late.length === 0 && running.length > 0)
     report.changed('restarted the store, which has closed the revoked connections')
   if (late.length > 0) {
     const sentence = `the member at ${addressesOf(late)} still accepts the revoked certificate. Check its keeper.`
     report.warn(step(sentence, sh`systemctl status ${KEEPER_SERVICE}`, 'that member'))
   }
-  if (outdated.length > 0) {
-    report.warn(
-      `the member at ${addressesOf(outdated)} accepts every certificate until flannelette is upgraded on its host`,
-    )
-  }
   return result
-}
-
-/** Resolves when the member of the first host accepts the tokens of the present trust, which needs a restart after an upgrade. */
-export async function awaitOwnMember(directory: string): Promise<void> {
-  const own = keyIdOf(readMemberCertificate(directory))
-  const { members } = await readState(directory)
-  if (members.some(({ keyId, applied }) => keyId === own && applied === 0)) await awaitMembers(directory, [own])
 }
 
 /** A member that is off has no connections, and applies the trust after its start. */
@@ -87,7 +71,7 @@ async function awaitMembers(directory: string, keyIds: readonly (string | null)[
   }
 }
 
-/** Each call has its own connection, because root gets another certificate when the shared one is retired. */
+/** Each call has its own connection, because the member of this host restarts. */
 function readState(directory: string): Promise<TrustState> {
   return retrying(RESTART_MS, undefined, () => withRootConnection(directory, ({ calls }) => readTrustState(calls)))
 }

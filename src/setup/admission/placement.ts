@@ -8,12 +8,9 @@ import { isFree } from './subnets.ts'
 
 /** With what a host asks. */
 export type Credential =
-  /** That of 0.11.0 has no ID. */
-  | { readonly kind: 'token'; readonly id?: string; readonly invitee: Invitee | null }
+  | { readonly kind: 'token'; readonly id: string; readonly invitee: Invitee | null }
   /** The first host, for its own node or for a flanneld. `name` is given if the host counts as invited. */
   | { readonly kind: 'root'; readonly name?: string | undefined; readonly flanneld?: string }
-  /** The user `node` of 0.11.0. */
-  | { readonly kind: 'shared' }
 
 export interface Placement {
   /** The node or the reservation whose subnet the host gets; `null` for a free subnet. */
@@ -40,7 +37,7 @@ export function planPlacement(
   if (invited !== null && invited !== place && invited !== own && !isVacant(invited.lease)) {
     throw new LoginRefusedError('not-confirmed', `the invitation is that of ${nodeInWords(invited)}`)
   }
-  const isTakeover = place !== null && place !== own && !isVacant(place.lease) && credential.kind !== 'shared'
+  const isTakeover = place !== null && place !== own && !isVacant(place.lease)
   if (isTakeover && place === invited && !applicant.replaces) {
     throw new LoginRefusedError('not-confirmed', `the invitation is that of ${nodeInWords(place)}`)
   }
@@ -62,7 +59,6 @@ function choosePlace(
   invited: ListedNode | null,
 ): ListedNode | null {
   const holder = wanted === undefined ? null : nodeWithSubnet(wanted, register.nodes)
-  if (credential.kind === 'shared') return sharedLoginHolder(holder, own)
   if (holder === null) return wanted !== undefined && isFree(wanted, register) ? null : (own ?? invited)
   if (holder === own || holder === invited) return holder
   if (!replaces) return own ?? invited
@@ -71,13 +67,6 @@ function choosePlace(
   const mayTake = invited === null ? !isNamed(holder.record) : holder.record === null
   if (mayTake) return holder
   throw new LoginRefusedError('invited', `this token may not take over the subnet of ${nodeInWords(holder)}`)
-}
-
-/** A node with the shared login gets a login only for a lease that no host with its own login has. */
-function sharedLoginHolder(holder: ListedNode | null, own: ListedNode | null): ListedNode {
-  if (holder !== null && (holder === own || holder.admitted === 'shared-token')) return holder
-  const why = holder === null ? 'has no lease' : `asks for the subnet of ${nodeInWords(holder)}`
-  throw new LoginRefusedError('other', `this host ${why}`)
 }
 
 /** Hosts from one image often have one name. */

@@ -4,20 +4,18 @@ import { FlanneletteError } from '../../base/errors.ts'
 import { orNull } from '../../base/or-null.ts'
 import { sh, step } from '../../base/remedy.ts'
 import { keyUnder } from '../../config/etcd-options.ts'
-import { invitedUser } from '../../config/invited-user.ts'
 import { type NetworkConfig, parseNetworkConfig } from '../../config/network-config.ts'
 import { type Change, type EtcdCalls, type KeyValue, keysUnder } from '../../daemon/store/etcd/calls.ts'
 import type { Trust } from '../../model/state/store-trust.ts'
 import { NETWORK_PREFIX } from '../etcd/client.ts'
 import { readStoreRecord, type StoreRecord } from '../etcd/layout.ts'
 import { publishMembers } from '../etcd/member-keys.ts'
-import { grantMissingRights, hasUser, NETWORK_READS, READER_ROLE } from '../logins/accounts.ts'
-import { hostGrants, readHostRecords } from '../logins/host-record.ts'
-import { REQUESTS_PREFIX, requestKeys } from '../logins/login-request.ts'
+import { grantMissingRights, NETWORK_READS, READER_ROLE } from '../logins/accounts.ts'
+import { REQUESTS_PREFIX } from '../logins/login-request.ts'
 import { asRoot, asRootCalls, rootOptions, withAccountsLock } from '../logins/root-login.ts'
-import { SHARED_USERS } from '../logins/shared-accounts.ts'
+import { sharedLoginError } from '../logins/shared-login.ts'
 import { parseTokenRecord, TOKENS_PREFIX, type TokenRecord } from '../logins/token-record.ts'
-import { changeTrust, newTrust, readAppliedTrust, readTrustState, type TrustState } from '../logins/trust.ts'
+import { changeTrust, readAppliedTrust, readTrustState, type TrustState } from '../logins/trust.ts'
 import { type ListedNode, listNodes } from '../node-list.ts'
 
 /** Root's connection to the member of the first host. */
@@ -61,7 +59,7 @@ export async function commit({ calls }: RootConnection, change: Partial<Change>)
   return (await calls.commit({ when: [], readOtherwise: { from: TOKENS_PREFIX, to: null }, ...change })).done
 }
 
-/** @throws FlanneletteError of the store */
+/** @throws FlanneletteError `setup-failed` while hosts share a login, and those of the store */
 export async function readRegister(connection: RootConnection): Promise<Register> {
   const { calls, directory } = connection
   let state = await readTrustState(calls)
@@ -69,7 +67,8 @@ export async function readRegister(connection: RootConnection): Promise<Register
     await upgradeStore(directory)
     state = await readTrustState(calls)
   }
-  const trust = state.trust!
+  const { trust } = state
+  if (trust?.sharedCertificate !== null) throw sharedLoginError()
   const [config] = (await calls.range({ from: keyUnder(NETWORK_PREFIX, 'config'), to: null })).pairs
   const tokens = (await calls.range(keysUnder(TOKENS_PREFIX))).pairs.flatMap(({ key, value }) => {
     const record = parseTokenRecord(value)
@@ -80,7 +79,7 @@ export async function readRegister(connection: RootConnection): Promise<Register
     trust,
     tokens,
     requests: (await calls.range(keysUnder(REQUESTS_PREFIX))).pairs,
-    nodes: await listNodes(calls, trust.sharedCertificate !== null),
+    nodes: await listNodes(calls),
     // The daemon reports a config that it cannot use.
     config: orNull(() => parseNetworkConfig(config?.value ?? '')),
   }
@@ -93,25 +92,14 @@ export function configOf({ config }: Pick<Register, 'config'>): NetworkConfig {
   throw new FlanneletteError('config-missing', 'the store has no valid network config', { remedy })
 }
 
-/** Brings the roles of a stored store up to date, and gives it a trust. A repetition writes nothing. */
+/** Brings the roles of a stored store up to date, and gives a new store the trust of its member. A repetition writes nothing. */
 export function upgradeStore(directory: string): Promise<void> {
   return withRootConnection(directory, (connection) =>
     withAccounts(connection, async (etcd) => {
       await grantMissingRights(etcd, READER_ROLE, NETWORK_READS)
-      for (const user of Object.values(SHARED_USERS)) {
-        if (await hasUser(etcd, user))
-          await grantMissingRights(etcd, user, [...NETWORK_READS, ['Readwrite', requestKeys(user)]])
-      }
-      // A record that cannot be read is reported where the nodes are listed.
-      for (const record of await readHostRecords(connection.calls).catch(() => [])) {
-        if (record.key === undefined) await grantMissingRights(etcd, invitedUser(record), hostGrants(record))
-      }
       await publishMembers(etcd)
-      const hasSharedToken = await hasUser(etcd, SHARED_USERS.join)
-      await changeTrust(
-        connection.calls,
-        (trust) => trust ?? readAppliedTrust(directory) ?? newTrust(connection.secrets, !hasSharedToken),
-      )
+      const applied = readAppliedTrust(directory)
+      if (applied !== null) await changeTrust(connection.calls, (trust) => trust ?? applied)
     }),
   )
 }

@@ -21,13 +21,11 @@ import {
   LoginRefusedError,
   parseRequest,
 } from '../logins/login-request.ts'
-import { SHARED_USERS } from '../logins/shared-accounts.ts'
 import { tokenUser } from '../logins/token.ts'
 import { type ListedNode, nodeInWords } from '../node-list.ts'
-import { admitHost, loginOf } from './admit.ts'
+import { admitHost } from './admit.ts'
 import { hasLeft, reservation, withdraw } from './records.ts'
 import { commit, type Register, type RootConnection, readRegister, withAccounts, withRegister } from './register.ts'
-import { mayRetireSharedLogin, retireSharedLogin } from './shared-login.ts'
 import { chooseHostSubnets, subnetsOf } from './subnets.ts'
 import { endToken, hasEnded } from './tokens.ts'
 
@@ -89,9 +87,7 @@ function dueSteps(connection: RootConnection, register: Register): Step[] {
     if (!pair.value.includes('"signature"')) return []
     return step(`answer ${pair.key} ${pair.modRevision}`, () => answer(connection, register, pair))
   })
-  const retire = () =>
-    retireSharedLogin(connection, register).then(() => 'retired the shared login, because all hosts have their own')
-  return [...ofTokens, ...ofHosts, ...ofRequests, ...(mayRetireSharedLogin(register) ? step('retire', retire) : [])]
+  return [...ofTokens, ...ofHosts, ...ofRequests]
 }
 
 function whyWithdrawn(node: ListedNode, record: HostRecord, { trust, tokens }: Register): string | null {
@@ -154,18 +150,8 @@ async function decide(
   applicant: Applicant,
 ): Promise<GrantedLogin> {
   const token = register.tokens.find(({ id }) => tokenUser(id) === user)
-  if (token !== undefined && !hasEnded(connection, token, register)) {
-    return admitHost(connection, applicant, { kind: 'token', id: token.id, invitee: token.invitee })
+  if (token === undefined || hasEnded(connection, token, register)) {
+    throw new LoginRefusedError('other', 'the token has ended')
   }
-  if (register.trust.sharedCertificate !== null) {
-    if (user === SHARED_USERS.join) return admitHost(connection, applicant, { kind: 'token', invitee: null })
-    if (user === SHARED_USERS.node) return admitHost(connection, { ...applicant, peers: [] }, { kind: 'shared' })
-    // An invited host of 0.11.0 lacks only the certificate.
-    const own = register.nodes.find(({ record }) => record && invitedUser(record) === user)?.record
-    if (own) {
-      await commit(connection, { puts: [recordPut({ ...own, key: applicant.key })] })
-      return loginOf(connection, own, applicant.key)
-    }
-  }
-  throw new LoginRefusedError('other', 'the token has ended')
+  return admitHost(connection, applicant, { kind: 'token', id: token.id, invitee: token.invitee })
 }

@@ -13,7 +13,7 @@ export const STORE_DIRECTORY = '/var/lib/flannelette-etcd'
 /** Not etcd's 2379: Debian's package starts a server there. */
 export const DEFAULT_STORE_PORT = 2479
 
-/** A store that still has the shared login keeps version 1, which 0.11.0 reads. */
+/** A store that still has the shared login keeps version 1. */
 const RECORD_VERSION = 2
 
 /** The content of `store.json`. */

@@ -76,7 +76,7 @@ function accessWith(
 }
 
 /** Returns the name under which this host asks for its first login. */
-export function loginNameOf({ hostName = hostname() }: RunOptions): string {
+function loginNameOf({ hostName = hostname() }: RunOptions): string {
   return isHostName(hostName) ? hostName : 'host'
 }
 

@@ -22,7 +22,6 @@ import { ON_FIRST_HOST, REPLACE_FIRST_HOST } from '../../model/status/setup-reme
 import { revokeEverywhere } from '../admission/enforcement.ts'
 import { withdraw } from '../admission/records.ts'
 import { readRegister, withRegister, withRootConnection } from '../admission/register.ts'
-import { mayRetireSharedLogin, retireSharedLogin } from '../admission/shared-login.ts'
 import { hasEnded } from '../admission/tokens.ts'
 import { LIST_NODES } from '../changes/common-steps.ts'
 import { setupError } from '../changes/record.ts'
@@ -94,13 +93,14 @@ export async function removeOtherNode(request: RemovalRequest): Promise<Removal>
   if (hubWarning !== null) report.warn(hubWarning)
   if (!(await agrees(question(node, member !== null)))) return { outcome: 'declined', node }
   if (member !== null) await endMember(member, request)
-  const isExpelled = network.directory !== null && (await expel(network.directory, node, request))
+  const isExpelled = network.directory !== null
+  if (isExpelled) await expel(network.directory, node, request)
   if (node.record === null) {
     await deleteLease(node.lease, network)
     report.changed(`freed ${subnetsInWords(node.lease)}`)
     if (network.isMadeByInit) await recordDeparture(network.options.etcd, leaseKey(node.lease))
   }
-  if (isExpelled) await noteWaysBack(network.directory!, report)
+  if (isExpelled) await noteWaysBack(network.directory, report)
   const hasReturned = !isExpelled && (await awaitReturn(node.lease, network))
   return { outcome: hasReturned ? 'returned' : 'removed', node, isExpelled }
 }
@@ -206,29 +206,24 @@ async function isLost({ url, isFirst }: PublishedMember, { directory }: NetworkH
 function question(node: ListedNode, isMember: boolean): string {
   const member = isMember ? ' It is a member of the store, which is removed too.' : ''
   const effect =
-    node.admitted === null || node.admitted === 'shared-token'
+    node.admitted === null
       ? 'If its daemon runs and can log in, it writes its lease again.'
       : 'Its login is revoked, and its containers are cut off.'
   return `This will remove ${nodeInWords(node)}.${member} ${effect} Go on?`
 }
 
-/** Ends the login of a node, and the connections of all revoked certificates. Resolves with false if the node can still log in. */
-function expel(directory: string, listed: ListedNode | null, { report }: RemovalRequest): Promise<boolean> {
+/** Ends the login of a node, and the connections of all revoked certificates. */
+function expel(directory: string, listed: ListedNode | null, { report }: RemovalRequest): Promise<void> {
   return withRootConnection(directory, (connection) =>
     revokeEverywhere(connection, report, () =>
       withRegister(connection, async (register) => {
         const node = listed && nodeWithSubnet(listed.lease.tunnels[0].subnet, register.nodes)
-        if (node === null) return true
+        if (node === null) return
         if (node.record?.nonce !== listed?.record?.nonce) throw changedMeanwhile(node.lease)
-        if (node.record !== null) {
-          await withdraw(connection, register, node)
-          if (node.record.key !== null) report.changed(`revoked the login of ${node.name}`)
-          report.changed(`freed ${subnetsInWords(node.lease)}`)
-        }
-        if (!mayRetireSharedLogin(register, node)) return node.admitted !== 'shared-token'
-        await retireSharedLogin(connection, register)
-        report.changed('retired the shared login, because all other hosts have their own')
-        return true
+        if (node.record === null) return
+        await withdraw(connection, register, node)
+        if (node.record.key !== null) report.changed(`revoked the login of ${node.name}`)
+        report.changed(`freed ${subnetsInWords(node.lease)}`)
       }),
     ),
   )

@@ -16,9 +16,8 @@ import type { LeaseKey } from '../../model/lease/lease.ts'
 import { NETWORK_PREFIX } from '../etcd/client.ts'
 import type { Grant } from './accounts.ts'
 import { derivedSecret, serialFor } from './authorities.ts'
-import { requestKeys } from './login-request.ts'
 
-/** 0.11.0 refuses another version, and its nodes list these records. It ignores the fields that it does not know. */
+/** See docs/formats.md. */
 const RECORD_VERSION = 1
 
 interface HostRecordFields {
@@ -27,7 +26,7 @@ interface HostRecordFields {
   readonly subnets: LeaseKey
   /** Makes password and serial number differ from those of an earlier host with this name. It is no secret. */
   readonly nonce: string
-  /** The host's public key, see `publicKeyText`. `null` until it has joined; absent while it has the shared certificate. */
+  /** The host's public key, see `publicKeyText`. `null` until it has joined; absent in a record of 0.11.0 or older. */
   readonly key?: string | null | undefined
   /** True unless `invite` has named the host. The name is then only that of its login. */
   readonly isUnnamed?: boolean | undefined
@@ -63,8 +62,7 @@ export function hostKeys({ subnet, subnets }: HostRecord): string[] {
 }
 
 export function hostGrants(record: HostRecord): Grant[] {
-  const grants = hostKeys(record).map((key): Grant => ['Readwrite', { from: key, to: null }])
-  return record.key === undefined ? [...grants, ['Readwrite', requestKeys(invitedUser(record))]] : grants
+  return hostKeys(record).map((key): Grant => ['Readwrite', { from: key, to: null }])
 }
 
 /** Returns the write of the record, for a transaction. */

@@ -20,7 +20,7 @@ import { PUBLISH_STORE_ADDRESS } from '../../model/status/setup-remedies.ts'
 import { PRINT_JOIN_COMMAND } from '../changes/common-steps.ts'
 import { refuseInterrupted } from '../etcd/client.ts'
 import type { ClientIdentity } from '../etcd/client-identity.ts'
-import { type JoinToken, pinOf } from './token.ts'
+import { type AdmissionToken, type JoinToken, pinOf } from './token.ts'
 
 export interface PinnedServer {
   readonly caPem: string
@@ -38,6 +38,7 @@ const CHECK_ADDRESS = steps('Check the address.', PRINT_JOIN_COMMAND)
 export class TokenEndedError extends FlanneletteError {
   constructor(server: string, token: JoinToken) {
     const remedy = steps(
+      !('signature' in token) && 'If the first host still runs such a version, upgrade its network to 0.12.0 first.',
       step('Get a new token.', sh`flannelette token`, FIRST_HOST),
       step(
         'For an invited host, get a new invitation instead.',
@@ -45,19 +46,22 @@ export class TokenEndedError extends FlanneletteError {
         FIRST_HOST,
       ),
     )
-    super('store-refused', `the store at ${server} no longer accepts the token: ${whyEnded(token)}`, { remedy })
+    const message =
+      'signature' in token
+        ? `the store at ${server} no longer accepts the token: ${whyEnded(token)}`
+        : 'the token comes from flannelette 0.11.0 or older, and no longer admits hosts'
+    super('store-refused', message, { remedy })
   }
 }
 
-function whyEnded(token: JoinToken): string {
-  if ('secret' in token) return 'it is of flannelette 0.11.0 or earlier, and was retired or withdrawn'
+function whyEnded(token: AdmissionToken): string {
   if (token.expiresAtMs === null) return 'it was replaced or withdrawn'
   const end = formatMinute(token.expiresAtMs)
   return hasExpired(token) ? `it has expired at ${end}` : `it was replaced or withdrawn, or has expired at ${end}`
 }
 
-function hasExpired(token: JoinToken): boolean {
-  return 'signature' in token && token.expiresAtMs !== null && token.expiresAtMs <= Date.now()
+function hasExpired(token: AdmissionToken): boolean {
+  return token.expiresAtMs !== null && token.expiresAtMs <= Date.now()
 }
 
 const CERTIFICATE_ALERT = /alert (bad certificate|unknown ca|certificate expired)/
@@ -70,7 +74,7 @@ const CLOSED = ['ECONNRESET', 'EPIPE']
  */
 export async function contactPinned(
   endpoint: string,
-  token: JoinToken,
+  token: AdmissionToken,
   { certPem: cert, keyPem: key }: ClientIdentity,
   signal?: AbortSignal,
 ): Promise<PinnedServer> {

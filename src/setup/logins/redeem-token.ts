@@ -7,25 +7,21 @@ import { FIRST_HOST, sh, step } from '../../base/remedy.ts'
 import { maskSecrets } from '../../base/secrets.ts'
 import { formatMinute, formatSpan, sanitize } from '../../base/text.ts'
 import { keyUnder, parseEndpoints } from '../../config/etcd-options.ts'
-import { type Invitee, invitedUser } from '../../config/invited-user.ts'
+import type { Invitee } from '../../config/invited-user.ts'
 import {
   clientOptions,
   isWrongPassword,
-  type Login,
   NETWORK_PREFIX,
   type NodeAccess,
   otherEndpoints,
-  withCalls,
   withEtcd,
 } from '../etcd/client.ts'
-import { type ClientIdentity, identityFrom, sharedIdentity } from '../etcd/client-identity.ts'
+import { type ClientIdentity, identityFrom } from '../etcd/client-identity.ts'
 import { DEFAULT_STORE_PORT, httpsUrl } from '../etcd/layout.ts'
 import { tokenFields } from './authorities.ts'
 import { contactPinned, TokenEndedError } from './pinned-server.ts'
-import { readNodePassword, SHARED_USERS } from './shared-accounts.ts'
-import { type JoinToken, parseToken, tokenLogin } from './token.ts'
+import { type AdmissionToken, parseToken, tokenLogin } from './token.ts'
 import { parseTokenRecord, TOKENS_PREFIX } from './token-record.ts'
-import { issuesLogins, readTrustState } from './trust.ts'
 
 export interface JoinRequest {
   /** `HOST` or `HOST:PORT`; an IPv6 address with a port has brackets. */
@@ -37,8 +33,6 @@ export interface JoinRequest {
 
 export interface TokenAccess extends NodeAccess {
   readonly networkConfig: string
-  /** True if the login may only read the network and ask for that of a host. A token of 0.11.0 may give that of a node. */
-  readonly onlyAdmits: boolean
   /** The host that an invitation is for. */
   readonly invitee: Invitee | null
   /** A sentence; `null` if the clock of this host is right. */
@@ -56,42 +50,31 @@ export async function verifyJoin(request: JoinRequest): Promise<TokenAccess> {
   const endpoint = joinEndpoint(request.address)
   const server = new URL(endpoint).host
   const token = parseToken(request.token)
+  if (!('signature' in token)) throw new TokenEndedError(server, token)
   const identity = identityOfToken(token)
   const { caPem, wallMs } = await contactPinned(endpoint, token, identity, request.signal)
   const clockWarning = wallMs === null ? null : clockOffset(server, (request.clock ?? systemClock()).wallMs(), wallMs)
-  const trust = { endpoints: [endpoint], caPem, ...identity }
+  const { id, ...login } = tokenLogin(token.seed)
+  const access = { endpoints: [endpoint], caPem, ...identity, ...login }
   try {
-    const access = { ...trust, ...(await logIn(trust, token)) }
-    const onlyAdmits = 'signature' in token || access.username === SHARED_USERS.join
     return await withEtcd(clientOptions(access), async (etcd) => {
       const networkConfig = await etcd.get(keyUnder(NETWORK_PREFIX, 'config')).string()
       if (networkConfig === null) {
         const remedy = step('Repeat init to write the config.', sh`flannelette init`, FIRST_HOST)
         throw new FlanneletteError('config-missing', `the store at ${server} has no network config`, { remedy })
       }
-      const record = 'signature' in token ? await etcd.get(TOKENS_PREFIX + tokenLogin(token.seed).id).string() : null
+      const record = await etcd.get(TOKENS_PREFIX + id).string()
       const invitee = parseTokenRecord(record ?? '')?.invitee ?? null
       const endpoints = [endpoint, ...(await otherEndpoints(etcd))]
-      return { ...access, endpoints, networkConfig, onlyAdmits, invitee, clockWarning }
+      return { ...access, endpoints, networkConfig, invitee, clockWarning }
     })
   } catch (error) {
     throw isWrongPassword(error) ? new TokenEndedError(server, token) : error
   }
 }
 
-export function identityOfToken(token: JoinToken): ClientIdentity {
-  if ('secret' in token) return sharedIdentity(token.seed)
+export function identityOfToken(token: AdmissionToken): ClientIdentity {
   return identityFrom(tokenFields(token.seed, token.expiresAtMs), Buffer.from(token.signature, 'hex'))
-}
-
-async function logIn(trust: Omit<NodeAccess, keyof Login>, token: JoinToken): Promise<Login> {
-  if ('signature' in token) return tokenLogin(token.seed)
-  if (token.invitee !== undefined) return { username: invitedUser(token.invitee), password: token.secret }
-  const login = { username: SHARED_USERS.join, password: token.secret }
-  const join = clientOptions({ ...trust, ...login })
-  // The role may read the trust only after the upgrade of the first host.
-  if (await withCalls(join, readTrustState).then(issuesLogins, () => false)) return login
-  return { username: SHARED_USERS.node, password: await withEtcd(join, readNodePassword) }
 }
 
 /** @throws FlanneletteError `usage` */

@@ -29,7 +29,7 @@ interface Request<T> {
 
 /**
  * Resolves with the login for that key. The request stays in the store until `deleteRequest`.
- * @param asker the login of a token, or one of 0.11.0
+ * @param asker the login of a token
  * @throws LoginRefusedError; FlanneletteError `setup-timeout`, `interrupted`, and those of the store
  */
 export function requestLogin(

@@ -47,11 +47,14 @@ export function rootOptionsOf({ port, rootPassword }: StoreRecord, caPem: string
 
 /** Returns the shared certificate as long as the member in `directory` trusts it: other members may trust nothing else. */
 export function rootIdentityFor(record: StoreRecord, directory: string): ClientIdentity {
-  if (record.shared === undefined) return rootIdentity(record)
-  const shared = sharedIdentity(record.shared.clientSeed)
-  // A store that is being restored has no such file yet.
-  const trusted = orNull(() => readOwnFile(storePaths(directory).trustedClients, 'certificate')) ?? shared.certPem
-  return trusted.includes(shared.certPem) ? shared : rootIdentity(record)
+  return trustsSharedCertificate(record, directory) ? sharedIdentity(record.shared!.clientSeed) : rootIdentity(record)
+}
+
+export function trustsSharedCertificate({ shared }: StoreRecord, directory: string): boolean {
+  if (shared === undefined) return false
+  // Without that file only the record tells.
+  const trusted = orNull(() => readOwnFile(storePaths(directory).trustedClients, 'certificate'))
+  return trusted?.includes(sharedIdentity(shared.clientSeed).certPem) ?? true
 }
 
 /** Writes the files with which the operator runs etcdctl as root. */

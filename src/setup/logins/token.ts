@@ -3,8 +3,7 @@
 // completes its certificate. CHECK tells a token that was copied wrongly from one that has ended. Every host derives the
 // certificate and the login, so that derivation is a part of the format.
 //
-// The tokens of 0.11.0 work until their store retires the shared certificate, which their SEED gives. `FLT1_PIN_SEED_SECRET_CHECK`
-// has the password of the user `join`, and `FLT2_PIN_SEED_SECRET_USER_CHECK` that of an invited host.
+// `FLT1_PIN_…` and `FLT2_PIN_…` are tokens of 0.11.0 or older. They admit no host, but their PIN still tells the network.
 
 import { createHash, randomBytes, X509Certificate } from 'node:crypto'
 import { existsSync } from 'node:fs'
@@ -13,7 +12,6 @@ import { fileProblem } from '../../base/own-file.ts'
 import { FIRST_HOST, sh, step } from '../../base/remedy.ts'
 import { readStandardInput, readTextFile } from '../../base/text-input.ts'
 import type { Environment } from '../../config/flag-values.ts'
-import { type Invitee, parseInvitee } from '../../config/invited-user.ts'
 import { GIVE_TOKEN } from '../changes/common-steps.ts'
 
 export interface AdmissionToken {
@@ -24,15 +22,11 @@ export interface AdmissionToken {
   readonly signature: string
 }
 
-export interface SharedToken {
+interface OutdatedToken {
   readonly pin: string
-  readonly seed: string
-  readonly secret: string
-  /** The host of an invitation. */
-  readonly invitee?: Invitee
 }
 
-export type JoinToken = AdmissionToken | SharedToken
+export type JoinToken = AdmissionToken | OutdatedToken
 
 const PIN_AND_SEED = '[0-9a-f]{64}_[0-9a-f]{32}'
 const BODIES = [
@@ -62,12 +56,8 @@ export function formatToken({ pin, seed, expiresAtMs, signature }: AdmissionToke
 /** @throws FlanneletteError `usage`, without any part of the text */
 export function parseToken(text: string): JoinToken {
   const [version, pin = '', seed = '', third = '', fourth = ''] = findToken(text).split('_')
-  if (version === 'FLT3')
-    return { pin, seed, expiresAtMs: Number.parseInt(third, 16) * 1000 || null, signature: fourth }
-  if (version === 'FLT1') return { pin, seed, secret: third }
-  const invitee = parseInvitee(Buffer.from(fourth, 'hex').toString())
-  if (invitee === null) throw usageError('the invitation names no host', PRINT_AGAIN)
-  return { pin, seed, secret: third, invitee }
+  if (version !== 'FLT3') return { pin }
+  return { pin, seed, expiresAtMs: Number.parseInt(third, 16) * 1000 || null, signature: fourth }
 }
 
 /** Returns the name of the token in the store, and its login. */

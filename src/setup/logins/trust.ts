@@ -8,7 +8,6 @@ import { jsonText } from '../../base/text.ts'
 import type { EtcdCalls } from '../../daemon/store/etcd/calls.ts'
 import { hostIn, parseMemberEntry, TRUST_KEY } from '../../model/state/store-members.ts'
 import { type Trust, trustIn, writtenTrust } from '../../model/state/store-trust.ts'
-import { sharedIdentity } from '../etcd/client-identity.ts'
 import { type StoreRecord, storePaths, writePrivateFile } from '../etcd/layout.ts'
 import { appliedTrustKey, MEMBER_KEYS } from '../etcd/member-keys.ts'
 import { authorityCertificates } from './authorities.ts'
@@ -19,12 +18,12 @@ export interface TrustingMember {
   readonly address: string
   readonly keyId: string | null
   readonly isLearner: boolean
-  /** The revision of the trust that its etcd enforces; 0 for a member whose keeper is that of 0.11.0. */
+  /** The revision of the trust that its etcd enforces; 0 until its keeper has applied one. */
   readonly applied: number
 }
 
 export interface TrustState {
-  /** `null` while the first host runs 0.11.0. */
+  /** `null` in a store of 0.11.0 or older, and until `init` has written the first. */
   readonly trust: Trust | null
   /** That of its last write. */
   readonly revision: number
@@ -34,7 +33,7 @@ export interface TrustState {
 export function newTrust(record: StoreRecord, isInviteOnly: boolean): Trust {
   return {
     ...newTokenEpoch(record),
-    sharedCertificate: record.shared === undefined ? null : sharedIdentity(record.shared.clientSeed).certPem,
+    sharedCertificate: null,
     revoked: [],
     restarts: 0,
     revokedAtRestart: 0,
@@ -78,7 +77,7 @@ export async function changeTrust(calls: EtcdCalls, change: (trust: Trust | null
   }
 }
 
-/** As `changeTrust`, for a store that `upgradeStore` has given a trust. */
+/** As `changeTrust`, for a store that has a trust. */
 export function amendTrust(calls: EtcdCalls, change: (trust: Trust) => Partial<Trust>): Promise<Trust> {
   return changeTrust(calls, (trust) => ({ ...trust!, ...change(trust!) }))
 }
@@ -89,16 +88,6 @@ export async function revoke(calls: EtcdCalls, serial: string): Promise<void> {
 
 export function isSameTrust(a: Trust, b: Trust): boolean {
   return JSON.stringify(writtenTrust(a)) === JSON.stringify(writtenTrust(b))
-}
-
-/** Returns the voters that would refuse the certificate of a single host. */
-export function outdatedMembers({ members }: TrustState): TrustingMember[] {
-  return members.filter(({ applied, isLearner }) => applied === 0 && !isLearner)
-}
-
-/** Returns whether the first host and all voters run a version that knows the certificates of single hosts. */
-export function issuesLogins(state: TrustState): boolean {
-  return state.trust?.sharedCertificate === null || (state.trust !== null && outdatedMembers(state).length === 0)
 }
 
 export function trustedClients({ authorities, sharedCertificate }: Trust): string {
@@ -124,7 +113,7 @@ async function writeRevocations(directory: string, revoked: readonly string[]): 
   writePrivateFile(revokedClients, await signRevocations(signer, revoked))
 }
 
-/** Returns the trust that the member's etcd enforces; `null` for a member that 0.11.0 has made. */
+/** Returns the trust that the member's etcd enforces; `null` for a member of 0.11.0 or older. */
 export function readAppliedTrust(directory: string): Trust | null {
   // Without the file the keeper applies the trust of the store again.
   return trustIn(orNull(() => parseJsonObject(readOwnFile(storePaths(directory).appliedTrust))))

@@ -7,7 +7,7 @@ import { fileProblem, kindAt } from '../../base/own-file.ts'
 import { type Command, placeholder, sh, step, steps } from '../../base/remedy.ts'
 import { identityInWords } from '../../model/lease/lease.ts'
 import { hostIn } from '../../model/state/store-members.ts'
-import { upgradeStore, withRootConnection } from '../admission/register.ts'
+import { readRegister, upgradeStore, withRootConnection } from '../admission/register.ts'
 import { retrying } from '../etcd/client.ts'
 import { readStoreRecord, STORE_DIRECTORY, storePaths, writePrivateFile } from '../etcd/layout.ts'
 import { clientUrlFor, memberConfig, peerUrl, readMemberConfig } from '../etcd/member-config.ts'
@@ -15,7 +15,7 @@ import { deleteMemberUser, hexId, publishMembers } from '../etcd/member-keys.ts'
 import { certifyMember, LOOPBACK_NAMES } from '../logins/certificates.ts'
 import { createMemberUser, keyIdOf, readMemberCertificate } from '../logins/member-login.ts'
 import { asRoot, rootOptions } from '../logins/root-login.ts'
-import { installTrust, readTrustState } from '../logins/trust.ts'
+import { installTrust } from '../logins/trust.ts'
 import { readSnapshot, withLeaseStore } from '../node-list.ts'
 import { actAsFirstMember, readCertificateAt } from './first-member.ts'
 import { SETTLE_MS } from './membership.ts'
@@ -47,7 +47,7 @@ export async function addMember({ directory, home, address, target }: NewMember)
     if (!isRepeated) mkdirSync(storePaths(target).member, { mode: 0o700 })
     await certifyMember(directory, target, [address, ...LOOPBACK_NAMES])
     await retrying(SETTLE_MS, undefined, () => upgradeStore(directory))
-    await installTrust(target, (await withRootConnection(directory, ({ calls }) => readTrustState(calls))).trust!)
+    await installTrust(target, (await withRootConnection(directory, readRegister)).trust)
     const root = rootOptions(directory)
     const add = async (etcd: Etcd3) => {
       await actAsFirstMember(etcd, directory)

@@ -21,6 +21,7 @@ import { publishMembers, readMembers } from '../etcd/member-keys.ts'
 import { certifyMember, hasName } from '../logins/certificates.ts'
 import { keyIdOf, memberOptions, readMemberCertificate } from '../logins/member-login.ts'
 import { asRoot, rootOptions } from '../logins/root-login.ts'
+import { hasSharedCertificate, SHARED_LOGIN } from '../logins/shared-login.ts'
 import { requireRevocationFile } from '../logins/trust.ts'
 import { applyTrust } from './apply-trust.ts'
 import { requestCertificate, signRequests } from './certificate-requests.ts'
@@ -146,6 +147,9 @@ class Keeper {
   async keepLogins(): Promise<void> {
     const { directory, restartEtcd, signal, log } = this.#host
     const isFirst = hasStore(directory)
+    // This keeper logs in with the node's certificate, so a new trust would lock it out halfway through a restart.
+    if (!isFirst && hasSharedCertificate())
+      throw new Error(`this host still has ${SHARED_LOGIN}; run flannelette doctor`)
     // A first host that was replaced must not serve the store of its successor.
     const login = () => (isFirst ? rootOptions(directory) : this.#login())
     await withCalls(login(), async (calls) => {

@@ -11,12 +11,11 @@ import { seedOf } from '../admission/tokens.ts'
 import { isWrongPassword } from '../etcd/client.ts'
 import { readStoreRecord } from '../etcd/layout.ts'
 import { deleteMemberUser, memberUser, publishMembers, readMembers } from '../etcd/member-keys.ts'
-import { deleteAccount, hasUser, ROOT_USER } from '../logins/accounts.ts'
+import { ROOT_USER } from '../logins/accounts.ts'
 import { hostPassword } from '../logins/host-record.ts'
 import { keyIdOf, memberPassword } from '../logins/member-login.ts'
 import { setPassword } from '../logins/passwords.ts'
 import { asRoot, rootOptions, withAccountsLock } from '../logins/root-login.ts'
-import { readNodePassword, SHARED_USERS } from '../logins/shared-accounts.ts'
 import { tokenLogin } from '../logins/token.ts'
 import { readCertificateAt } from './first-member.ts'
 
@@ -46,10 +45,6 @@ export async function repairLoginsAt(url: string, directory: string, log: (sente
 /** Resolves with what was done, for the log. */
 async function repair(name: string, directory: string): Promise<string> {
   const root = rootOptions(directory)
-  if (name === SHARED_USERS.join) {
-    await asRoot(root, (etcd) => deleteAccount(etcd, name))
-    return 'ended the token of 0.11.0'
-  }
   return withAccountsLock(directory, async () => {
     // A command may have changed the password since the check.
     const password = (await knownPasswords(directory)).get(name)
@@ -69,7 +64,6 @@ async function knownPasswords(directory: string): Promise<Map<string, string>> {
   const root = rootOptions(directory)
   const secrets = readStoreRecord(directory)
   const passwords = new Map<string, string>([[ROOT_USER, secrets.rootPassword]])
-  if (secrets.shared !== undefined) passwords.set(SHARED_USERS.join, secrets.shared.joinPassword)
   const { nodes, tokens } = await withRootConnection(directory, readRegister)
   for (const { record } of nodes) {
     if (record) passwords.set(invitedUser(record), hostPassword(record, secrets.rootPassword))
@@ -78,7 +72,6 @@ async function knownPasswords(directory: string): Promise<Map<string, string>> {
     passwords.set(username, password)
   }
   await asRoot(root, async (etcd) => {
-    if (await hasUser(etcd, SHARED_USERS.node)) passwords.set(SHARED_USERS.node, await readNodePassword(etcd))
     for (const { url } of (await readMembers(etcd)).filter(({ isFirst }) => !isFirst)) {
       const certificate = await readCertificateAt(url, directory)
       if (certificate !== null) passwords.set(memberUser(keyIdOf(certificate)), memberPassword(directory, certificate))

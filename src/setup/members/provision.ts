@@ -1,6 +1,7 @@
 // What `init` does in a running store as etcd's user `root`, and the token that it prints.
 
 import { withPort } from '../../base/text.ts'
+import { endSharedLogin } from '../admission/end-shared-login.ts'
 import { upgradeStore, withRegister, withRootConnection } from '../admission/register.ts'
 import { type PrintedToken, provideToken } from '../admission/tokens.ts'
 import { putConfigIfAbsent, retrying, withCalls } from '../etcd/client.ts'
@@ -18,6 +19,7 @@ export async function provisionStore(member: Omit<OwnMember, 'login'>, networkCo
   return retrying(ETCD_START_MS, signal, async () => {
     await upgradeStore(directory)
     await asRoot(login(), (etcd) => actAsFirstMember(etcd, directory))
+    await withRootConnection(directory, endSharedLogin)
     await withCalls(login(), (calls) => applyTrust({ ...member, login }, calls))
     return putConfigIfAbsent(login(), networkConfig)
   })

@@ -9,7 +9,6 @@ import { hostIn, knownMembers } from '../../model/state/store-members.ts'
 import { lostQuorum, type StoreHealth } from '../../model/status/store-health.ts'
 import type { Report } from '../changes/report.ts'
 import { readTlsMaterial, type TlsMaterial, withEtcd } from '../etcd/client.ts'
-import { isSharedCertificate } from '../etcd/client-identity.ts'
 import { httpsUrl, STORE_DIRECTORY, storePaths } from '../etcd/layout.ts'
 import { readMemberConfig } from '../etcd/member-config.ts'
 import { probeMember } from '../etcd/member-http.ts'
@@ -17,6 +16,7 @@ import { readMembers } from '../etcd/member-keys.ts'
 import { hasName } from '../logins/certificates.ts'
 import { readMemberCertificate } from '../logins/member-login.ts'
 import { rootOptions } from '../logins/root-login.ts'
+import { seesSharedLogin } from '../logins/shared-login.ts'
 import { readLocalEtcd } from './local-etcd.ts'
 import { evaluateStore } from './problems.ts'
 
@@ -25,18 +25,21 @@ const RESPONSE_MS = 3000
 
 export const NODE_TLS = { caFile: NODE_TLS_FILES.ca, certFile: NODE_TLS_FILES.cert, keyFile: NODE_TLS_FILES.key }
 
-/** Asks the members that a node has last learned. Resolves with `null` for another store, and for a user who is not root. */
-export async function readHealthAsNode(stateDirectory: string): Promise<StoreHealth | null> {
-  const urls = knownMembers(stateDirectory)?.read().members ?? []
+/**
+ * Asks the members that a node has last learned. Resolves with `null` for another store, and for a user who is not root.
+ * @param configured the node's endpoints, because a node with the shared login may never have learned a member
+ */
+export async function readHealthAsNode(
+  stateDirectory: string,
+  configured: readonly string[] = [],
+): Promise<StoreHealth | null> {
+  const learned = knownMembers(stateDirectory)?.read().members
+  if (learned === undefined) return null
+  const sharesLogin = seesSharedLogin(stateDirectory)
+  const urls = sharesLogin && learned.length === 0 ? configured : learned
   // The daemon reports files that it cannot use, and so does `findHostFault`.
   const tls = orNull(() => readTlsMaterial(NODE_TLS))
-  return tls === null ? null : probeStore(urls, tls, STORE_DIRECTORY, mayBeRefused(stateDirectory))
-}
-
-/** Returns whether the node has its own certificate beside members of 0.11.0, whose refusal looks like that of another store. */
-export function mayBeRefused(stateDirectory: string): boolean {
-  if (!knownMembers(stateDirectory)?.read().trust?.sharedCertificate) return false
-  return orNull(() => isSharedCertificate(readOwnFile(NODE_TLS_FILES.cert, 'certificate'))) === false
+  return tls === null ? null : probeStore(urls, tls, STORE_DIRECTORY, sharesLogin)
 }
 
 /** Asks the members that the store lists now. Resolves with `null` if it does not list them. */
@@ -61,6 +64,7 @@ export async function explainLostQuorum(error: unknown, stateDirectory: string):
   return new FlanneletteError(error.code, problem.message, { remedy: problem.remedy, cause: error })
 }
 
+/** @param mayRefuse true if a member of this store may refuse the node's certificate, which looks like another store */
 async function probeStore(
   urls: readonly string[],
   tls: TlsMaterial,

@@ -108,7 +108,7 @@ async function renewUnit(name: string, record: SetupRecord, edit: (unit: string)
 }
 
 /** Writes and enables a unit outside of `init` and `join`, and records it for `leave`. The caller starts it. */
-export async function installUnit(record: SetupRecord, name: string, unit: string): Promise<void> {
+async function installUnit(record: SetupRecord, name: string, unit: string): Promise<void> {
   putFile(record, unitPath(name), unit)
   record.add({ kind: 'enabled', target: name })
   record.add({ kind: 'started', target: name })

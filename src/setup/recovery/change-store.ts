@@ -36,12 +36,6 @@ import { unitPath } from '../services/units.ts'
 import { acceptConfig, applicationWith, type ConfigWrite, readConfigWrite } from './carry-over.ts'
 import { type NewStore, planStoreChange, type RememberedNetwork, refuseUnfitStore } from './change-plan.ts'
 
-const UPGRADE_FIRST_HOST = step(
-  'Upgrade flannelette on its first host, and print a new token.',
-  sh`flannelette token`,
-  FIRST_HOST,
-)
-
 /** @throws FlanneletteError `setup-failed`, and those of the store; the node then keeps its previous store */
 export async function changeStore(setup: HostSetup, token: TokenAccess): Promise<ReadyNode> {
   const { report, flags } = setup.request
@@ -59,7 +53,6 @@ export async function changeStore(setup: HostSetup, token: TokenAccess): Promise
 
   // Once the store has these leases, a repetition of the command gives no advice.
   for (const warning of warnings) report.warn(warning)
-  if (!token.onlyAdmits) throw setupError('the new store runs flannelette 0.11.0', UPGRADE_FIRST_HOST)
   const application = await applicationWith(remembered, peers, setup.options.run)
   const access = await admitterOfToken(token, setup).admit(application, newKey())
   const addresses = peers.map(({ attributes }) => identityInWords(attributes))

@@ -1,6 +1,6 @@
 // Finds the members that run, but do not enforce the latest revocations, for `doctor`.
 import { setTimeout as pause } from 'node:timers/promises'
-import { sh, step, steps } from '../../base/remedy.ts'
+import { sh, step } from '../../base/remedy.ts'
 import { namedFew } from '../../base/text.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
 import type { StoreProblem } from '../../model/status/store-health.ts'
@@ -18,17 +18,14 @@ export function readLaggingMemberProblems(login: EtcdOptions, serving: readonly 
     const { revision } = await readTrustState(calls)
     const readLagging = async (): Promise<string[]> => {
       const { members } = await readTrustState(calls)
-      // A member that has never applied a trust is reported with the shared login.
+      // A member that has never applied a trust is new, or refuses this node and so does not count as serving.
       const lagging = members.filter(({ applied }) => applied > 0 && applied < revision)
       return lagging.map(({ address }) => address).filter((address) => serving.includes(address))
     }
     if ((await readLagging()).length === 0) return []
     const lagging = await pause(GRACE_MS).then(readLagging)
     const message = `the member at ${namedFew(lagging)} may still accept removed hosts and ended tokens`
-    const remedy = steps(
-      step('Start its keeper.', sh`systemctl start ${KEEPER_SERVICE}`, 'that member'),
-      'If that host runs an earlier version of flannelette than the first host, upgrade it.',
-    )
+    const remedy = step('Start its keeper.', sh`systemctl start ${KEEPER_SERVICE}`, 'that member')
     return lagging.length === 0 ? [] : [warningAbout('members')(message, remedy)]
   })
 }

@@ -20,7 +20,6 @@ import type { NodeOptions } from '../changes/node-options.ts'
 import { SetupRecord, setupError } from '../changes/record.ts'
 import { readTlsMaterial } from '../etcd/client.ts'
 import { STORE_DIRECTORY, storePorts } from '../etcd/layout.ts'
-import { forgetNewKey } from '../hosts/login-trade.ts'
 import { admitterOfRoot } from '../hosts/own-login.ts'
 import { askAddresses } from '../hosts/responses.ts'
 import {
@@ -96,7 +95,6 @@ async function promote(setup: HostSetup, request: InitRequest, agrees: Agrees): 
   const config = await readConfigWrite(rootOptions(STORE_DIRECTORY))
 
   const node = await restartWithStore(setup, access, config, 'first')
-  await forgetNewKey(setup.record)
   report.changed('made this host the first host of the network')
   report.note(WHAT_A_BACKUP_ADDS)
   await warnOfReplacedHub(setup, node, remembered.config, formerAddress)

@@ -1,4 +1,5 @@
-// Finds what the repair of a network has left to do: nodes that have yet to join the new store, and a second store.
+// Finds what the repair of a network has left to do: nodes that have yet to join the new store, a second store, and the
+// shared login of an old store.
 
 import { FIRST_HOST, sh, step, steps } from '../../base/remedy.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
@@ -7,13 +8,12 @@ import { identityInWords } from '../../model/lease/lease.ts'
 import { rejoinCommand } from '../../model/status/setup-remedies.ts'
 import { isServing, type StoreHealth, type StoreProblem } from '../../model/status/store-health.ts'
 import { LIST_NODES } from '../changes/common-steps.ts'
-import { httpsUrl } from '../etcd/layout.ts'
+import { hasStore, httpsUrl, STORE_DIRECTORY } from '../etcd/layout.ts'
+import { FINISH_UPGRADE, hasSharedCertificate, SHARED_LOGIN, seesSharedLogin } from '../logins/shared-login.ts'
 import { readAbsentHosts } from '../members/last-holders.ts'
 import { warningAbout } from '../members/problems.ts'
-import { mayBeRefused } from '../members/read-health.ts'
 import { type ListedNode, listAdmittedNodes, nodeInWords } from '../node-list.ts'
 import { readLaggingMemberProblems } from './lagging-members.ts'
-import { readSharedLoginProblems } from './shared-login-problems.ts'
 import { findSecondStore, type MissingHosts } from './two-stores.ts'
 
 const MAX_NAMED_NODES = 8
@@ -39,18 +39,29 @@ export async function withUnfinishedRepair(
     const endpoint = httpsUrl(serving.isThisHost ? '127.0.0.1' : serving.address, port)
     const login = { ...options.etcd, endpoints: [endpoint] }
     // The daemon reports a store that cannot be read.
-    if (asksHosts) ofLogins = await readLoginProblems(login, health).catch(() => [])
+    if (asksHosts) ofLogins = await readLaggingMemberProblems(login, servingAddresses(health)).catch(() => [])
     missing = await readMissingHosts(login, asksHosts).catch(() => NO_HOSTS)
   }
-  const second =
-    asksHosts && !mayBeRefused(options.stateDirectory) ? await findSecondStore(health, store, missing, options) : null
+  let main: StoreProblem | null = null
+  if (seesSharedLogin(options.stateDirectory)) main = sharedLoginProblem(options)
+  else if (asksHosts) main = await findSecondStore(health, store, missing, options)
   const ofNodes = store === null ? [] : awaitedProblems(missing.awaited, store)
-  return { ...health, problems: [...(second === null ? [] : [second]), ...health.problems, ...ofNodes, ...ofLogins] }
+  return { ...health, problems: [...(main === null ? [] : [main]), ...health.problems, ...ofNodes, ...ofLogins] }
 }
 
-async function readLoginProblems(login: EtcdOptions, { members }: StoreHealth): Promise<StoreProblem[]> {
-  const serving = members.filter(isServing).map(({ address }) => address)
-  return [...(await readSharedLoginProblems(login)), ...(await readLaggingMemberProblems(login, serving))]
+function servingAddresses({ members }: StoreHealth): string[] {
+  return members.filter(isServing).map(({ address }) => address)
+}
+
+function sharedLoginProblem({ etcd }: RunOptions): StoreProblem {
+  const rejoin = steps(
+    step('If the first host has ended the shared login, get a token.', sh`flannelette token`, FIRST_HOST),
+    step('Then join again. This node keeps its subnet.', rejoinCommand(new URL(etcd.endpoints[0]!).host)),
+  )
+  const isOfThisHost = hasSharedCertificate()
+  const message = `this ${isOfThisHost ? 'host' : 'network'} still has ${SHARED_LOGIN}`
+  const remedy = steps(FINISH_UPGRADE, isOfThisHost && !hasStore(STORE_DIRECTORY) && rejoin)
+  return { about: 'members', severity: 'error', message, remedy }
 }
 
 async function readMissingHosts(login: EtcdOptions, readsAbsent: boolean): Promise<MissingHosts> {

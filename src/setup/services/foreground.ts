@@ -100,13 +100,13 @@ export class Foreground implements ServiceManager {
     removeOwnFile(processFile(name))
   }
 
-  /** A child that has ended stays so: another command has stopped it. @param changes to the service of its last start */
-  restart(name: string, changes: Partial<Service> = {}): Promise<void> {
+  /** A child that has ended stays so: another command has stopped it. */
+  restart(name: string): Promise<void> {
     const child = this.#children.get(name)
     if (child === undefined || child.hasEnded) return Promise.resolve()
     this.#restarted = this.stop(name)
       .then(() => child.ended)
-      .then(() => this.start({ ...child.service, ...changes }))
+      .then(() => this.start(child.service))
     return this.#restarted
   }
 

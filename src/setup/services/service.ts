@@ -7,8 +7,6 @@ export const BOOT_SERVICE = 'flannelette-boot'
 /** Debian's etcd-server has `etcd.service`, with other ports and data. */
 export const STORE_SERVICE = 'flannelette-etcd'
 export const KEEPER_SERVICE = 'flannelette-etcd-keeper'
-/** Exists only until a node of 0.11.0 has its own login. */
-export const LOGIN_SERVICE = 'flannelette-login'
 export const FIREWALL_SERVICE = 'flannelette-firewall'
 
 export interface Service {

@@ -63,11 +63,6 @@ export class Systemd implements ServiceManager {
     await run(['systemctl', 'try-restart', this.label(name)], { timeoutMs: STOP_LIMIT_MS })
   }
 
-  /** The daemon's unit starts a successor, which takes over without a gap. */
-  async reloadIfRunning(name: string): Promise<void> {
-    await run(['systemctl', 'try-reload-or-restart', this.label(name)], { timeoutMs: STOP_LIMIT_MS })
-  }
-
   /** Callers poll this during a start. On a slow host it responds late, so that systemctl leaves the CPU to the service. */
   async hasFailed(name: string): Promise<boolean> {
     const beginMs = performance.now()

@@ -109,30 +109,19 @@ WantedBy=multi-user.target
 `
 }
 
-/** This service is root, because it writes the node's options and reloads the daemon. It removes its own unit in the end. */
-export function loginUnit(service: Service): string {
-  const description = 'Trades the shared login of this flannelette node for one of its own'
-  return unitWithoutSandbox(service, description, 'network-online.target', 30)
-}
-
 /** This service is root without a sandbox, because it runs ufw or firewall-cmd. */
-export function firewallUnit(service: Service): string {
-  const description = 'Keeps the rules of flannelette in ufw or firewalld up to date'
-  return unitWithoutSandbox(service, description, 'ufw.service firewalld.service', 5)
-}
-
-function unitWithoutSandbox({ argv }: Service, description: string, after: string, restartSeconds: number): string {
+export function firewallUnit({ argv }: Service): string {
   return `${HEADER}[Unit]
-Description=${description}
-After=${after}
+Description=Keeps the rules of flannelette in ufw or firewalld up to date
+After=ufw.service firewalld.service
 StartLimitIntervalSec=0
 
 [Service]
 Type=exec
 ExecStart=${argv.map(unitWord).join(' ')}
 Restart=on-failure
-RestartSec=${restartSeconds}
-# After a rollback, flannelette does not know the command.
+RestartSec=5
+# A usage error would only repeat.
 RestartPreventExitStatus=2
 
 [Install]

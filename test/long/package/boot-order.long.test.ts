@@ -15,7 +15,7 @@ const SET_UP = `
 dpkg --install flannelette_*.deb
 flannelette init --engine podman
 podman run -d --name web --restart always --stop-signal KILL --network flannelette ${BUSYBOX_IMAGE} httpd -f
-# As release 0.11.0 wrote it.
+# As a stored unit of 0.11.0 or older has it.
 sed -i '/^After=/a Before=podman-restart.service' /etc/systemd/system/flannelette-podman.service
 dpkg --install flannelette_*.deb`
 

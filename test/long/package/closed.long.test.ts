@@ -1,5 +1,5 @@
-// Hosts with Docker that the last release has opened: the upgrade closes them, a boot without the daemon leaks nothing, and
-// the rollback leaves no rule behind. Running containers stay connected throughout.
+// Hosts with Docker stay closed over an upgrade and a rollback, and a boot without the daemon leaks nothing. Running containers
+// stay connected throughout.
 import { copyFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, type TestContext, test } from 'vitest'
@@ -9,7 +9,6 @@ import { codeBlocks } from '../../support/docs/code-blocks.ts'
 import { execIn, ownNamespace } from '../../support/host/own-namespace.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { Capture } from '../../support/lab/capture.ts'
-import { SteadyPing } from '../../support/lab/steady-ping.ts'
 import { NEW_MACHINE } from '../../support/package/compose-site.ts'
 import { bootContainerHost, MANAGER_ROOTS, Switch, startDocker } from '../../support/package/container-host.ts'
 import { packageObstacle, packDeb } from '../../support/package/release.ts'
@@ -120,7 +119,7 @@ test.for([
   { debian: 12, program: 'nft', prepare: '' },
   { debian: 13, program: 'iptables-legacy', prepare: LEGACY },
 ] as const)(
-  'Debian $debian with $program: an upgrade closes the host, and a rollback works',
+  'Debian $debian with $program: the host stays closed over an upgrade and a rollback',
   LIMIT,
   async (plan, context) => {
     const site = await startSite(context, plan.debian, { deb: 'last.deb', prepare: plan.prepare })
@@ -129,19 +128,11 @@ test.for([
     await site.rebootFirst()
     await site.expectConnected()
     shell(stranger, route!)
-    expect(await site.exposed()).toEqual(['unrelated', 'neighbour', 'pod', 'remote'])
+    expect(await site.exposed()).toEqual([])
 
-    // The kernel forgets a ping after 30 s, and a busy machine needs longer to unpack the package.
-    const client = new SteadyPing(stranger, await site.webs[0].address())
-    const refused = await first.attempt(UPGRADE)
-    await client.end()
-    expect(refused.exitCode).not.toBe(0)
-    expect(refused.stdout).toMatch(/upgrade has stopped.*AllowFrom=192\.0\.2\.6\/32/s)
-    await site.expectConnected()
-    expect(await site.exposed()).toContain('pod')
-
-    await first.run(`${allow}\ndpkg --configure --pending`)
-    await second.run(UPGRADE)
+    for (const host of [first, second]) await host.run(UPGRADE)
+    expect(await site.exposed()).toEqual([])
+    await first.run(allow!)
     await site.expectConnected()
     await expect.poll(site.exposed, HOST_POLL).toEqual(['pod', 'remote'])
     await first.run("flannelette network set 'AllowFrom=[]'")
@@ -151,9 +142,8 @@ test.for([
     expect(await site.exposed()).toEqual([])
 
     await first.run('dpkg --install last.deb')
-    const rules = () => first.run('flannelette status; iptables-save; nft list tables || true')
-    await expect.poll(rules, HOST_POLL).not.toMatch(/FLANNEL-ACL|flannel-ipv4-1001/)
     await site.expectConnected()
+    expect(await site.exposed()).toEqual([])
   },
 )
 

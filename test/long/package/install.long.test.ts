@@ -161,19 +161,19 @@ test('an upgrade from the .deb of the last release loses no ping', async (contex
   expect((await ping.end()).lost).toEqual([])
 })
 
-test('a host with FLANNELLETTE_OPTS keeps its flags over an upgrade and a rollback', async (context) => {
+test('a host with FLANNELLETTE_OPTS keeps its flags over an installation and a rollback', async (context) => {
   if (obstacle() !== null) context.skip(obstacle()!)
   copyFileSync(await packDeb(requireRelease(context)), join(release, 'last-release'))
   const { machine } = await machineInNetwork()
   const misspelt = `echo FLANNELLETTE_OPTS=--peer-keepalive=77 >>/etc/default/flannelette\n`
-  await machine.run(`dpkg -i last-release\n${step('Configure', 1)}${ENABLE_METRICS}${misspelt}${step('Start')}`)
+  await machine.run(`dpkg -i last-release\n${step('Configure', 1)}${ENABLE_METRICS}${misspelt}`)
+  await machine.run(`${step('Install')}\n${step('Start')}`)
   const daemon = await daemonOf(machine)
   async function expectFlagsIn(version: string): Promise<void> {
     await expect.poll(() => daemonOf(machine), { timeout: 60_000 }).toEqual({ ...daemon, version })
     expect(await machine.run('cat /var/lib/flannelette/status.json')).toContain('"keepaliveSeconds": 77')
   }
 
-  await machine.run(step('Install'))
   await expectFlagsIn(packageVersion())
   await machine.run('dpkg -i last-release')
   await expectFlagsIn(OLDEST_PEER.version)

@@ -26,12 +26,6 @@ async function startHosts(root: string, engine: 'docker' | 'podman', context: Te
   copyFileSync(await packDeb(root), `${hosts.shared}/flannelette_first.deb`)
   copyFileSync(await packDeb(ROOT), `${hosts.shared}/new.deb`)
   await hosts.start('.deb')
-  if (root !== ROOT) {
-    await hosts.installDnsmasq()
-    await hosts.onBoth((host) =>
-      host.run(`flannelette ${engine}-network --fixed-range; systemctl enable --now flannelette-names`),
-    )
-  }
   await hosts.compose('shop', 'up -d')
   return hosts
 }
@@ -63,9 +57,9 @@ test.for(['docker', 'podman'] as const)(
     const hosts = await startHosts(requireRelease(context), engine, context)
     hosts.site.lan.serveOutside()
     const first = hosts.site.host(1)
-    // This host has an engine, but no names. While it runs the last release, the first host may roll back.
+    // This host has an engine, but no names.
     const unnamed = await hosts.site.install(3)
-    await unnamed.run(JOIN_LINE.exec(await first.run('flannelette token'))![0])
+    await unnamed.run(`${JOIN_LINE.exec(await first.run('flannelette token'))![0]} --engine none`)
     for (const host of [first, hosts.site.host(2), unnamed]) await host.run(`${MANAGERS.ufw.start()}\n${UFW_RULES}`)
     await first.run(
       `${engine} run -d --name hello -h hello --network flannelette --stop-signal KILL ${BUSYBOX_IMAGE} httpd -f`,
@@ -91,7 +85,6 @@ test.for(['docker', 'podman'] as const)(
     // A rollback restarts the daemon, so lookups fail while the tunnel is away.
     for (const number of [1, 2]) await install('flannelette_first.deb', number)
     expect(await hosts.onBoth((host) => host.run('ufw status'))).toEqual(rules)
-    await hosts.onBoth(async (host) => expect(await host.run('nft list tables')).not.toContain('names'))
 
     const before = await unnamed.run(setUpOf(engine))
     expect(before).not.toContain('flannelette')

@@ -8,7 +8,7 @@ import { requireRelease } from '../../support/compat/releases.ts'
 import { TaskPage } from '../../support/docs/task-page.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { CONTAINER_ROOTS, Switch } from '../../support/package/container-host.ts'
-import { awaitOwnLogins, expectAllAnswer, NetworkHost, UNTIL } from '../../support/package/network-host.ts'
+import { expectAllAnswer, NetworkHost, UNTIL } from '../../support/package/network-host.ts'
 import { packageObstacle, packDeb } from '../../support/package/release.ts'
 import { ROOT } from '../../support/rules/source-tree.ts'
 
@@ -92,7 +92,6 @@ class Life {
 
   async upgrade(): Promise<void> {
     await this.#onAll((host) => host.run(INSTALL_HEAD))
-    await awaitOwnLogins(this.#first)
     await expectReady(this.#nodes)
   }
 

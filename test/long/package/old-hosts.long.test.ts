@@ -4,8 +4,9 @@ import { expect, test } from 'vitest'
 import { archiveOfHosts, printedIn, restoreCommand } from '../../support/compat/whole-hosts.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { CONTAINER_ROOTS, Switch } from '../../support/package/container-host.ts'
-import { awaitOwnLogins, expectAllAnswer, NetworkHost, UNTIL } from '../../support/package/network-host.ts'
+import { expectAllAnswer, NetworkHost, UNTIL } from '../../support/package/network-host.ts'
 import { packageObstacle, packDeb } from '../../support/package/release.ts'
+import { JOIN_LINE } from '../../support/package/web-container.ts'
 import { ROOT } from '../../support/rules/source-tree.ts'
 
 const ARCHIVE = archiveOfHosts('with-systemd')
@@ -28,15 +29,23 @@ test('hosts of 0.3.0 keep their subnets, get keepers and logins, and keep a memb
   await onBoth(({ name }) => restoreCommand('/mnt/hosts.tar.gz', name))
   await onBoth(() => 'systemctl daemon-reload; systemctl start flannelette-etcd')
   await onBoth(() => 'dpkg -i --force-confold /mnt/head.deb; systemctl start flannelette')
+  // The package ends no login by itself. From now on it refuses an upgrade, until `init` has ended the shared login.
+  for (const host of hosts) {
+    await host.run('flannelette status --wait --for ready --timeout 2m')
+    expect(await host.run('dpkg -i --force-confold /mnt/head.deb 2>&1 || true')).toContain('Run 0.12.0 on all hosts')
+  }
+  expect(await first.run('flannelette token 2>&1 || true')).toContain('flannelette init --yes')
+  await expect.poll(() => first.run('flannelette doctor || true'), UNTIL).toContain('flannelette init --yes')
+  await second.run(JOIN_LINE.exec(await first.run('flannelette init --yes'))![0])
   for (const host of hosts) {
     await expect
       .poll(() => host.run(`grep ^client-transport ${MEMBER}/etcd.yaml`), UNTIL)
       .toContain('"client-cert-auth":false')
     await host.startWeb(await host.run('flannelette podman-network'))
   }
-  await awaitOwnLogins(first)
   await expectAllAnswer(hosts)
 
+  await onBoth(() => 'dpkg -i --force-confold /mnt/head.deb')
   await second.reboot()
   await first.reboot()
   await expectAllAnswer(hosts)
@@ -45,11 +54,6 @@ test('hosts of 0.3.0 keep their subnets, get keepers and logins, and keep a memb
   )
   const subnets = await Promise.all(hosts.map(async (host) => (await host.status()).status.lease?.subnet))
   expect(subnets).toEqual((await printedIn(ARCHIVE)).subnets)
-
-  // A node of that version was set up without --apply-config.
-  expect(await first.run('flannelette network set Backend.MTU=1400 --dry-run 2>&1')).toContain(
-    'Restart the daemon of 2 nodes',
-  )
 
   await second.run('podman rm --force --time 0 web')
   expect(await second.run('flannelette leave --yes 2>&1')).toContain('kept the member')

@@ -1,7 +1,7 @@
 // Hosts whose operator has added commands or paths to the service: apt upgrades them, and they restart and boot.
 import { copyFileSync, writeFileSync } from 'node:fs'
 import { expect, type TestContext, test } from 'vitest'
-import { OLDEST_PEER, requireRelease } from '../../support/compat/releases.ts'
+import { requireRelease } from '../../support/compat/releases.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { CleanMachine } from '../../support/package/clean-machine.ts'
 import { CONTAINER_ROOTS, Switch } from '../../support/package/container-host.ts'
@@ -93,21 +93,15 @@ test('a host of the last release forwards after an upgrade, a restart, a boot an
   expect(await hasPathLimits(host)).toBe(true)
 })
 
-test('a host of the last release with commands of extension is upgraded once its operator consents', async (context) => {
+test('a host of the last release with commands of extension still runs them after an upgrade', async (context) => {
   const pair = await bootPair(context, 13, requireRelease(context))
   const { host, peer, join } = pair
-  await host.run(EXTENSION)
-  // The first start of the release with these commands may fail in its sandbox, and systemd then starts it again.
-  await host.attempt('systemctl restart flannelette')
+  await host.run(`${EXTENSION}\n${CONSENT}; systemctl restart flannelette`)
   await expect.poll(() => host.run(`cat ${PROOF}`), HOST_POLL).toBe('ran')
   expect(await peer.run(`${join} 2>&1 || true`)).toContain('FLANNELETTE_ALLOW_EXTENSION=true')
   await peer.run(`${CONSENT}; ${join}`)
 
-  // The upgrade stops before it changes anything.
-  expect(await host.run(`(${install('new')}) 2>&1 || true`)).toContain('FLANNELETTE_ALLOW_EXTENSION=true')
-  expect(await host.run('flannelette --version')).toBe(OLDEST_PEER.version)
-  await expectForwarding(host, peer)
-  await host.run(`${CONSENT}; ${install('new')}`)
+  await host.run(install('new'))
   await expectForwarding(host, peer)
   await expectStarts(pair, true)
 })

@@ -43,9 +43,9 @@ test('two commands make a network, can be repeated, and leave restores both host
   const password = /PASSWORD='(\w+)'/.exec(await second.sh(`cat ${OPTIONS_FILE}`))![1]!
   const secrets = `${OPTIONS_FILE} /etc/flannelette/setup.json /etc/flannelette/*.key`
   expect(await second.sh(`stat -c %a ${secrets}`)).toBe('600\n'.repeat(3))
-  expect(readFileSync(`/proc/${join.pid}/cmdline`, 'latin1')).not.toContain('FLT1')
+  expect(readFileSync(`/proc/${join.pid}/cmdline`, 'latin1')).not.toContain('FLT3')
   expect(await second.sh('ps -eww -o args')).not.toContain(password)
-  expect(join.output.stderr + init.output.stderr).not.toMatch(new RegExp(`FLT1|${password}`))
+  expect(join.output.stderr + init.output.stderr).not.toMatch(new RegExp(`FLT3|${password}`))
 
   // A host of an earlier release lacks this option, and a repetition must not add it.
   await second.sh(`sed -i /FULLY_RANDOM/d ${OPTIONS_FILE}`)

@@ -1,7 +1,5 @@
 // Takes samples from a host of `init` or `join`: its files, the keys of its store, and what it writes for a container engine.
-import { expect } from 'vitest'
-import { STORE_DIRECTORY, storePaths } from '../../../src/setup/etcd/layout.ts'
-import { PATIENCE } from '../host/member-steps.ts'
+import { STORE_DIRECTORY } from '../../../src/setup/etcd/layout.ts'
 import type { PrivateHost } from '../host/private-host.ts'
 import type { Files } from './format-check.ts'
 
@@ -18,13 +16,6 @@ export async function filesBelow(host: PrivateHost, directory: string): Promise<
 /** Runs etcdctl on the first host, and resolves with its answer. */
 export async function askEtcd(host: PrivateHost, words: string) {
   return JSON.parse(await host.sh(`${ETCDCTL} ${words}`))
-}
-
-/** Resolves when the first host has ended the login of 0.11.0, and its member has restarted. Call inside a test. */
-export async function untilSharedLoginEnds(first: PrivateHost): Promise<void> {
-  const version = async () => JSON.parse(await first.sh(`cat ${storePaths(STORE_DIRECTORY).record}`)).version
-  await expect.poll(version, PATIENCE).toBe(2)
-  await expect.poll(async () => (await askEtcd(first, 'user list')).users, PATIENCE).not.toContain('node')
 }
 
 /** Resolves with how each node was admitted, by its address. */

@@ -1,4 +1,4 @@
-// The two releases that the tests build and run. Of the others there are only samples.
+// The releases that the tests build and run. Of the others there are only samples.
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { TestContext } from 'vitest'
@@ -11,8 +11,8 @@ export interface Release {
   readonly commit: string
 }
 
-/** The oldest release that this build upgrades from, rolls back to, and runs beside. Its hosts share one login. */
-export const OLDEST_PEER: Release = { version: '0.11.0', commit: '57b888a81a06a72311a7fbaa03b8e60df0516de1' }
+/** The oldest release that this build upgrades from, rolls back to, and runs beside. */
+export const OLDEST_PEER: Release = { version: '0.12.0', commit: '6e9736b1381fcabbc0a27e4507df02b31f6d37d4' }
 
 /** The release whose manual and stored data are recorded. */
 export const LAST_RELEASE: Release = { version: '0.12.0', commit: '6e9736b1381fcabbc0a27e4507df02b31f6d37d4' }
@@ -22,11 +22,6 @@ export const RELEASES = OLDEST_PEER.commit === LAST_RELEASE.commit ? [LAST_RELEA
 /** Returns whether a version is that release or an earlier one. */
 export function isUpTo(version: string, release: Pick<Release, 'version'>): boolean {
   return version.localeCompare(release.version, 'en', { numeric: true }) <= 0
-}
-
-/** Returns whether all hosts of the release have the same login, which is so until 0.11.0. */
-export function sharesLogin({ version }: Release): boolean {
-  return isUpTo(version, { version: '0.11.0' })
 }
 
 /** The list of what the last release offers, and the samples of the stored formats. */

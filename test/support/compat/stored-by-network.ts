@@ -9,6 +9,7 @@ import { gunzipSync } from 'node:zlib'
 import type { Etcd3 } from 'etcd3'
 import { expect, onTestFinished, vi } from 'vitest'
 import { formatPrefix } from '../../../dataplane/index.ts'
+import { inOneLine } from '../../../src/base/errors.ts'
 import { describePresent, describeWanted } from '../../../src/cni/containers/docker-settings.ts'
 import { readShare } from '../../../src/cni/containers/subnet-share.ts'
 import { decodeBackend } from '../../../src/config/decode-backend.ts'
@@ -26,11 +27,13 @@ import { KnownMembers, MEMBER_KEY_PREFIX, TRUST_KEY } from '../../../src/model/s
 import { trustIn } from '../../../src/model/state/store-trust.ts'
 import { StoredConfig } from '../../../src/setup/config/stored-config.ts'
 import { NETWORK_PREFIX } from '../../../src/setup/etcd/client.ts'
-import { parseStoreRecord, readStoreRecord } from '../../../src/setup/etcd/layout.ts'
+import { parseStoreRecord } from '../../../src/setup/etcd/layout.ts'
 import { readMembers } from '../../../src/setup/etcd/member-keys.ts'
 import { hasName, installCertificate } from '../../../src/setup/logins/certificates.ts'
-import { hostPassword, leaseKeyOf, readHostRecords, recordPut } from '../../../src/setup/logins/host-record.ts'
+import { leaseKeyOf, readHostRecords, recordPut } from '../../../src/setup/logins/host-record.ts'
 import { keyIdOf, readMemberCertificate } from '../../../src/setup/logins/member-login.ts'
+import { TokenEndedError } from '../../../src/setup/logins/pinned-server.ts'
+import { verifyJoin } from '../../../src/setup/logins/redeem-token.ts'
 import { parseToken, pinOf } from '../../../src/setup/logins/token.ts'
 import { signRequests } from '../../../src/setup/members/certificate-requests.ts'
 import { readHolders } from '../../../src/setup/members/last-holders.ts'
@@ -82,16 +85,11 @@ export const NETWORK_CHECKS = {
     const { text } = await stored.read()
     expect(await stored.readLastChange()).toEqual({ before: files['config before'], after: text })
   },
-  invitation: async (files, directory) => {
-    const token = parseToken(files.token!)
+  invitation: async (files) => {
     const [invitation] = await readHostRecords(storeWith(files).etcd)
-    const { shared, rootPassword } = readStoreRecord(directory)
-    expect(token).toEqual({
-      pin: pinOf(files['ca.pem']!),
-      seed: shared!.clientSeed,
-      secret: hostPassword(invitation!, rootPassword),
-      invitee: { name: 'db1', subnet: invitation!.subnet },
-    })
+    expect(invitation).toMatchObject({ name: 'db1', key: undefined })
+    expect(parseToken(files.token!).pin).toBe(pinOf(files['ca.pem']!))
+    await expectOutdated(files.token!)
   },
   'record of an invitation': async (files) => {
     const { keys, etcd, stored } = storeWith(files)
@@ -228,4 +226,11 @@ function clientWith(keys: Files): { client: Etcd3; written: Files } {
     written[`${key}`] = `${value}`
   }
   return { client: { kv: { range, put } } as unknown as Etcd3, written }
+}
+
+/** A token of 0.11.0 or older is refused before any connection, with the way to a new one. */
+export async function expectOutdated(token: string): Promise<void> {
+  const refusal = await verifyJoin({ address: '127.0.0.1:1', token }).catch((error: unknown) => error)
+  expect(refusal).toBeInstanceOf(TokenEndedError)
+  expect(inOneLine(refusal)).toMatch(/0\.11\.0 or older.*`flannelette token`/)
 }

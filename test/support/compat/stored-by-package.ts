@@ -25,7 +25,10 @@ export async function runServiceScript(build: string, hostRoot: string, action: 
 export const PACKAGE_CHECKS = {
   'paused units': async (files, directory) => {
     const calls = await runServiceScript(ROOT, directory, 'installed')
-    const units = files[PAUSED_UNITS]!.trimEnd().split('\n')
+    // The stand-in has also reported the unit of the shared login as enabled. The package refuses a host that has that unit.
+    const units = files[PAUSED_UNITS]!.trimEnd()
+      .split('\n')
+      .filter((unit) => unit !== 'flannelette-login')
     expect(units).toEqual(expect.arrayContaining(['flannelette', 'flannelette-etcd-keeper']))
     expect(calls).toEqual(units.map((unit) => `--quiet enable ${unit}`))
     expect(existsSync(`${directory}/${PAUSED_UNITS}`)).toBe(false)

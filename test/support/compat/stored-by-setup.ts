@@ -3,7 +3,6 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Etcd3 } from 'etcd3'
 import { expect } from 'vitest'
 import { parse as parseYaml } from 'yaml'
 import { formatPrefix } from '../../../dataplane/index.ts'
@@ -20,10 +19,9 @@ import { readStoreRecord, STORE_DIRECTORY, storePaths, writeStoreRecord } from '
 import { memberConfig } from '../../../src/setup/etcd/member-config.ts'
 import { NETWORK_READS } from '../../../src/setup/logins/accounts.ts'
 import { authorityCertificates } from '../../../src/setup/logins/authorities.ts'
-import { rootIdentityFor } from '../../../src/setup/logins/root-login.ts'
-import { readNodePassword } from '../../../src/setup/logins/shared-accounts.ts'
+import { rootIdentityFor, trustsSharedCertificate } from '../../../src/setup/logins/root-login.ts'
 import { parseToken, pinOf } from '../../../src/setup/logins/token.ts'
-import { newTrust, readAppliedTrust, trustedClients } from '../../../src/setup/logins/trust.ts'
+import { readAppliedTrust, trustedClients } from '../../../src/setup/logins/trust.ts'
 import { readJoinAddress } from '../../../src/setup/members/provision.ts'
 import type { Files, FormatCheck } from './format-check.ts'
 
@@ -38,20 +36,17 @@ export const SETUP_CHECKS = {
     expectMember(files, record.address, record.port)
     expect(new X509Certificate(files['ca.pem']!).checkPrivateKey(createPrivateKey(files['ca.key']!))).toBe(true)
     expect(files['printed token']).toContain(`join ${readJoinAddress(directory)} --token `)
-    const token = parseToken(files['printed token']!)
-    const pin = pinOf(files['ca.pem']!)
+    expect(parseToken(files['printed token']!).pin).toBe(pinOf(files['ca.pem']!))
+    expect(trustsSharedCertificate(record, directory)).toBe(shared !== undefined)
     if (shared === undefined) {
       const trust = readAppliedTrust(directory)!
       expect(writtenTrust(trust)).toEqual(JSON.parse(files['member/trust.json']!))
       expect(trustedClients(trust)).toBe(files['member/client.pem'])
       expect(authorityCertificates(record, trust.tokenEpoch)).toBe(trust.authorities)
       expect(rootIdentityFor(record, directory)).toEqual({ certPem: files['client.pem'], keyPem: files['client.key'] })
-      expect(token.pin).toBe(pin)
     } else {
       const identity = { certPem: files['member/client.pem'], keyPem: files['client.key'] }
       expect([sharedIdentity(shared.clientSeed), rootIdentityFor(record, directory)]).toEqual([identity, identity])
-      expect(trustedClients(newTrust(record, false))).toContain(identity.certPem)
-      expect(token).toEqual({ pin, seed: shared.clientSeed, secret: shared.joinPassword })
     }
     // The first host may go back to the release, so the record keeps its version.
     writeStoreRecord(directory, record)
@@ -66,11 +61,7 @@ export const SETUP_CHECKS = {
       const { lease } = parseLeaseFile(parseSubnetKey(key)!, value)
       expect(JSON.parse(formatLeaseFile(lease).split('\n')[0]!)).toEqual(JSON.parse(value))
     }
-    const range = async ({ key }: { key: Buffer }) => ({ kvs: [{ value: Buffer.from(keys[`${key}`]!) }] })
-    // Only a store with the shared login has the role `node`.
-    if (roles.node !== undefined)
-      expect(Object.values(keys)).toContain(await readNodePassword({ kv: { range } } as unknown as Etcd3))
-    // With its own login a node reads all that it has read. test/compat shows that the shared roles keep their rights.
+    // With its own login a node reads all that it has read.
     const reads = NETWORK_READS.map(([permType, { from, to }]) =>
       permissionText({ permType, key: Buffer.from(from), range_end: Buffer.from(to ?? '') }),
     )

@@ -18,9 +18,6 @@ import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { moduleExporting } from './built-module.ts'
 import type { Files, FormatCheck } from './format-check.ts'
 
-/** The first release that has these functions. */
-export const WRITERS_SINCE = '0.12.0'
-
 // The samples of all releases hold these values, so never change them.
 const CHOICES = { engine: 'podman', firewall: 'ufw' }
 const FORWARDED = [{ inputDevice: 'eth1', outputDevice: 'wg0' }]

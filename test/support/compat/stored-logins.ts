@@ -14,15 +14,13 @@ import { identityOfToken } from '../../../src/setup/logins/redeem-token.ts'
 import { type AdmissionToken, parseToken, pinOf, tokenLogin } from '../../../src/setup/logins/token.ts'
 import { parseTokenRecord, TOKENS_PREFIX } from '../../../src/setup/logins/token-record.ts'
 import type { Files, FormatCheck } from './format-check.ts'
-import { storeWith } from './stored-by-network.ts'
+import { expectOutdated, storeWith } from './stored-by-network.ts'
 
 export const LOGIN_CHECKS = {
-  token: (files, directory) => {
+  token: async (files, directory) => {
     const token = parseToken(files.token!)
     expect(token.pin).toBe(pinOf(files['ca.pem']!))
-    if (!('secret' in token)) return expectAdmitting(files, directory)
-    expect(identityOfToken(token).certPem).toBe(files['client.pem'])
-    expect(token.secret).toBe(JSON.parse(files['store.json']!).joinPassword)
+    await ('signature' in token ? expectAdmitting(files, directory) : expectOutdated(files.token!))
   },
   'login of a flanneld': async (files, directory) => {
     const record = readStoreRecord(directory)

@@ -6,7 +6,7 @@ import { configChanges } from '../../../src/config/config-changes.ts'
 import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
 import { STORE_DIRECTORY, storePaths } from '../../../src/setup/etcd/layout.ts'
 import { identityOfToken } from '../../../src/setup/logins/redeem-token.ts'
-import { parseToken } from '../../../src/setup/logins/token.ts'
+import { type AdmissionToken, parseToken } from '../../../src/setup/logins/token.ts'
 import { ip, ownNamespace } from '../host/own-namespace.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { OUTSIDE, OwnedHost, VPN } from './owned-host.ts'
@@ -81,7 +81,7 @@ export class OwnedNetwork {
   /** Expects from now on that these tokens are refused. Default: all that `token` has resolved with. */
   endTokens(tokens: Iterable<string> = this.#tokens): void {
     for (const token of tokens) {
-      const { certPem, keyPem } = identityOfToken(parseToken(token))
+      const { certPem, keyPem } = identityOfToken(parseToken(token) as AdmissionToken)
       this.shutOut.push({ pem: certPem + keyPem, subnet: null })
       this.#tokens.delete(token)
     }

@@ -143,9 +143,3 @@ export async function expectAllAnswer(hosts: readonly NetworkHost[]): Promise<vo
     await expect.poll(() => client.answering(hosts), { ...UNTIL, message: `from ${client.name}` }).toEqual(names)
   }
 }
-
-/** Waits until the first host of an upgraded network has retired the shared login, and its member enforces that. */
-export async function awaitOwnLogins(first: NetworkHost): Promise<void> {
-  const log = () => first.run('journalctl --unit flannelette-etcd-keeper --output cat')
-  await expect.poll(log, UNTIL).toMatch(/retired the shared login.*restarted etcd/s)
-}

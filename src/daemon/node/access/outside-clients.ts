@@ -1,5 +1,5 @@
-// Stops the start that would first close a node, if that would cut off a connection which the node carries now. The upgrade
-// or the migration then changes nothing, and the operator decides. The kernel's connection tracking is the only witness, so a
+// Stops the start that would first close a node, if that would cut off a connection which the node carries now. The
+// migration then changes nothing, and the operator decides. The kernel's connection tracking is the only witness, so a
 // host without it, or a client that has been idle for minutes, gives no evidence.
 import {
   containsAddress,
@@ -14,7 +14,6 @@ import { familyOf } from '../../../base/ip-family.ts'
 import { FIRST_HOST, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { DEFAULT_ENVIRONMENT_FILE } from '../../../config/flag-table.ts'
 import type { RunOptions } from '../../../config/options.ts'
-import { AccessWriter } from '../../../host/firewall/access/access-writer.ts'
 import { PROTOCOLS } from '../../../host/firewall/verdict/fields.ts'
 import { type LinkInfo, showJson } from '../../../host/ip.ts'
 import { readSetupRole } from '../../../model/state/setup-record.ts'
@@ -29,8 +28,6 @@ const MAX_NAMED = 16
 
 interface ClientCheck extends Pick<AgentOptions, 'store' | 'clock' | 'log'> {
   readonly options: Pick<RunOptions, 'iptablesForwardRules' | 'allowsTransit' | 'userspace' | 'stateDirectory'>
-  /** In a takeover, the number of the running daemon. After a rollback, only its rules show whether the node is closed. */
-  readonly takenInstance?: number | undefined
   /** True if the kernel will receive the tunnel's packets. */
   readonly hasKernelTunnel: boolean
 }
@@ -46,7 +43,7 @@ interface CutOff {
 export async function refuseOutsideClients(plan: PlannedStart, check: ClientCheck): Promise<void> {
   const { options } = check
   if (!options.iptablesForwardRules || !isClosedBackend(plan.node.backend) || plan.config.allowFrom !== null) return
-  if (await isClosedAlready(plan, check)) return
+  if (hasBootRules(options.stateDirectory)) return
   const found = await findCutOff(plan, check)
   if (isEmpty(found)) return
   // A start without its store must go on, and then cannot tell a peer from a stranger.
@@ -57,13 +54,6 @@ export async function refuseOutsideClients(plan: PlannedStart, check: ClientChec
     found.senders.delete(address)
   }
   if (!isEmpty(found)) throw refusal(found, check)
-}
-
-async function isClosedAlready({ config }: PlannedStart, { options, takenInstance }: ClientCheck): Promise<boolean> {
-  if (!hasBootRules(options.stateDirectory)) return false
-  return (
-    takenInstance === undefined || new AccessWriter(config.ipv4 === null ? 'ipv6' : 'ipv4', takenInstance).hasRules()
-  )
 }
 
 function isEmpty({ clients, transit, senders }: CutOff): boolean {
@@ -126,7 +116,7 @@ function refusal({ clients, transit, senders }: CutOff, check: ClientCheck): Fla
     transit.size > 0 && addFlag('the connections through this node', '--peer-transit'),
     senders.size > 0 && addFlag('peers whose source address NAT changes', '--source-check off'),
     allowFromStep('If none of them is wanted', [], check),
-    'Then repeat the upgrade or the start.',
+    'Then repeat the start.',
   )
   const message = `this version closes the pod network, which would cut off ${causes.filter(Boolean).join(', and ')}`
   return new FlanneletteError('outside-clients', message, { remedy })

@@ -67,11 +67,6 @@ export class AccessWriter {
     return this.#written.program.creation(accessRules(wanted, abilities), abilities)
   }
 
-  /** Resolves with whether the kernel has access rules of this daemon, by any program. */
-  async hasRules(): Promise<boolean> {
-    return (await this.#findWriters()).length > 0
-  }
-
   /** Removes the rules that other programs have written; after `forget`, all rules. @throws FlanneletteError */
   async removeUnused(): Promise<void> {
     for (const program of await this.#findWriters()) {

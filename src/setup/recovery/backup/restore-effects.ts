@@ -74,7 +74,7 @@ function configWarnings(restored: string, nodeConfig: string | null, keepsConfig
 function revertedCommands({ invitations, record }: Backup, nodeConfig: string | null, knowsTrust: boolean): string {
   const sentences = ['All tokens end, and a host that has joined since the backup must join again.']
   if (parseStoreRecord(record, 'the backup').shared !== undefined)
-    sentences.push('So must each host that has traded the shared login of 0.11.0 for its own since then.')
+    sentences.push('So must each host that had the shared login of 0.11.0 at the backup, because that login ends too.')
   const commands = [
     ...(knowsTrust ? [] : ['remove-node', 'token --disable']),
     ...(nodeConfig === null ? ['network set'] : []),

@@ -1,14 +1,12 @@
 // Keeps a restored snapshot from letting in whom the store has shut out since the backup.
 import { keyUnder } from '../../../config/etcd-options.ts'
 import type { Trust } from '../../../model/state/store-trust.ts'
+import { endSharedLogin } from '../../admission/end-shared-login.ts'
 import { withdraw } from '../../admission/records.ts'
-import { commit, readRegister, upgradeStore, withAccounts, withRootConnection } from '../../admission/register.ts'
-import { retireSharedLogin } from '../../admission/shared-login.ts'
+import { commit, readRegister, upgradeStore, withRootConnection } from '../../admission/register.ts'
 import { endToken } from '../../admission/tokens.ts'
 import { NETWORK_PREFIX } from '../../etcd/client.ts'
-import { deleteAccount } from '../../logins/accounts.ts'
 import { serialOf } from '../../logins/host-record.ts'
-import { SHARED_USERS } from '../../logins/shared-accounts.ts'
 import { amendTrust, newTokenEpoch } from '../../logins/trust.ts'
 import type { ListedNode } from '../../node-list.ts'
 
@@ -28,6 +26,7 @@ export async function protectRestoredStore(directory: string, knowledge: LaterKn
   const { trusts, goneHosts, config } = knowledge
   await upgradeStore(directory)
   return withRootConnection(directory, async (connection): Promise<{ trust: Trust; removed: string[] }> => {
+    await endSharedLogin(connection)
     if (config !== null) {
       const puts = [{ key: keyUnder(NETWORK_PREFIX, 'config'), value: config, leaseId: null }]
       await commit(connection, { puts, deletes: [keyUnder(NETWORK_PREFIX, 'config-undo')] })
@@ -40,17 +39,12 @@ export async function protectRestoredStore(directory: string, knowledge: LaterKn
     }))
     const register = await readRegister(connection)
     for (const token of register.tokens) await endToken(connection, token)
-    await withAccounts(connection, (etcd) => deleteAccount(etcd, SHARED_USERS.join))
     const isGone = ({ record }: ListedNode): boolean =>
       record !== null &&
       (register.trust.revoked.includes(serialOf(record)) ||
         (record.key === undefined && goneHosts.includes(record.name)))
     const gone = register.nodes.filter(isGone)
     for (const node of gone) await withdraw(connection, { tokens: [] }, node)
-    const wasRetired =
-      register.trust.sharedCertificate !== null && trusts.some(({ sharedCertificate }) => sharedCertificate === null)
-    if (wasRetired)
-      await retireSharedLogin(connection, { nodes: register.nodes.filter((node) => !gone.includes(node)) })
     // No connection is open yet.
     const trust = await amendTrust(connection.calls, ({ revoked }) => ({ revokedAtRestart: revoked.length }))
     return { trust, removed: gone.map(({ name }) => name!) }

@@ -74,7 +74,8 @@ export async function restoreSnapshot(plan: RestorePlan): Promise<void> {
   const tool = await findRestoreTool(etcdVersion)
   const survivors = await refuseWorkingStore(plan)
 
-  const ofBackup = parseStoreRecord(backup.record, 'the backup')
+  // The shared certificate of an old backup is never trusted again.
+  const { shared: _, ...ofBackup } = parseStoreRecord(backup.record, 'the backup')
   const ofHost = orNull(() => readStoreRecord(directory))
   const record = { ...ofBackup, address: ofHost?.address ?? ofBackup.address }
   const ofNode = plan.stateDirectory === null ? null : new KnownMembers(plan.stateDirectory).read().trust
@@ -103,8 +104,7 @@ export async function restoreSnapshot(plan: RestorePlan): Promise<void> {
       INSTALL_RESTORE_TOOL,
     )
   })
-  const { shared: _, ...ownSecrets } = record
-  await install(plan, built, trust.sharedCertificate === null ? ownSecrets : record, trust)
+  await install(plan, built, record, trust)
   report.changed(`restored the store in ${directory}, as it was at the backup`)
   if (removed.length > 0)
     report.changed(`removed the hosts again that have gone since the backup: ${namedFew(removed)}`)
@@ -139,7 +139,7 @@ async function keepProtection(plan: RestorePlan, built: string, record: StoreRec
   const { etcd, signal } = plan
   const paths = storePaths(built)
   await prepareStore({ directory: built, etcd, addresses: [record.address], port: record.port, signal })
-  // A store of 0.11.0 gets its trust from its users, and not from this file.
+  // A store of 0.11.0 or older gets its trust from its users, and not from this file.
   rmSync(paths.appliedTrust)
   writePrivateFile(paths.config, firstStartConfig({ directory: built, ...record }, paths.data, newPassword()))
   const server = startEtcd(etcdArguments(etcd, paths.config))

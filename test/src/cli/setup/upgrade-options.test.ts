@@ -18,7 +18,7 @@ function hostWith(options: string) {
   writeFileSync(`${root}/options`, options, { mode: 0o600, encoding: 'latin1' })
   symlinkSync(`${root}/options`, path)
   async function upgrade(): Promise<string> {
-    await run(['sh', `${root}/lib/service`, 'installed', '0.11.0'], { timeoutMs: 120_000 })
+    await run(['sh', `${root}/lib/service`, 'installed', '0.12.0'], { timeoutMs: 120_000 })
     return readFileSync(path, 'latin1')
   }
   return { path, upgrade }
@@ -42,7 +42,6 @@ test.for([
   ],
 ] as const)('a host with the double L %s keeps its flags', async ([, options, words, variables]) => {
   const text = await hostWith(options).upgrade()
-  // The last release then reads the same flags after a rollback.
   expect(text).not.toContain('FLANNELLETTE')
   expect(unitStartOf(text)).toMatchObject({ words, variables })
 })

@@ -52,11 +52,6 @@ test('the protocol decides whether a successor is accepted, not its version or a
   expect(String(refusal)).toContain(`version 7.0.0 uses takeover protocol ${PROTOCOL + 1}`)
 })
 
-test.each(['flannel.1 more queues', 'flannel.1 more-receiving'])('an offer of %s needs a restart', async (name) => {
-  await offered({ descriptors: [[name, 0]] })
-  await expect(offered({ descriptors: [[name, 3]] })).rejects.toBeInstanceOf(RestartNeededError)
-})
-
 test('a successor that was given up on fails, also when its start has succeeded', async () => {
   const { predecessor, channel } = await offered()
   const replacing = predecessor.replace(Promise.resolve())

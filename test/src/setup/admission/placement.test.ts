@@ -15,17 +15,17 @@ function nodeOf(host: number, name: string, admitted: Admission): ListedNode {
   const lease = alteredLease(hostLease(host), isUnused ? VACANT_ATTRIBUTES : {})
   const key = isUnused ? null : `key of ${name}`
   const record = newHostRecord({ name, subnets: leaseKey(lease), nonce: 'n', key, isUnnamed: admitted === 'token' })
-  return { lease, name, admitted, record: admitted === 'shared-token' ? null : record }
+  return { lease, name, admitted, record }
 }
 
 const WEB = nodeOf(1, 'web', 'token')
 const DB = nodeOf(2, 'db', 'invitation')
 const GUEST = nodeOf(3, 'guest', 'invitation-unused')
-const OLD = nodeOf(4, 'old', 'shared-token')
+/** A host of an earlier store, which has yet to join. */
+const OLD = { ...nodeOf(4, 'old', 'token'), record: null }
 
 const TOKEN: Credential = { kind: 'token', id: '1f', invitee: null }
 const ROOT: Credential = { kind: 'root' }
-const SHARED: Credential = { kind: 'shared' }
 const invitationOf = ({ record }: ListedNode): Credential => ({ kind: 'token', id: '2f', invitee: record })
 
 const wanting = ({ lease }: ListedNode) => ({ subnets: leaseKey(lease) })
@@ -106,20 +106,6 @@ describe('with an invitation', () => {
 test('the first host may displace an invited host, whose name stays', () => {
   expect(plan(ROOT, replacing(DB))).toEqual({ ...NEWCOMER, place: DB, name: 'db', isUnnamed: false, displaces: true })
   expect(plan(ROOT, wanting(DB))).toEqual(NEWCOMER)
-})
-
-describe('with the shared login of 0.11.0', () => {
-  test('a node gets a login for its lease', () => {
-    expect(plan(SHARED, wanting(OLD))).toEqual({ ...NEWCOMER, place: OLD })
-  })
-
-  test.each([WEB, DB, GUEST])('a node gets none for the lease of $name', (node) => {
-    expect(() => plan(SHARED, replacing(node))).toThrow(/^this host asks for the subnet of /)
-  })
-
-  test('a host without a lease gets none', () => {
-    expect(() => plan(SHARED, { subnets: prefixes('10.244.9.0/24') })).toThrow('this host has no lease')
-  })
 })
 
 describe('a name that is taken', () => {

@@ -39,8 +39,3 @@ test.each([
 test('the role that hosts and tokens share writes nothing', () => {
   expect(new Set(NETWORK_READS.map(([type]) => type))).toEqual(new Set(['Read']))
 })
-
-test('an invited host with the shared certificate may ask for its own, under its own name only', () => {
-  const grants = hostGrants({ ...HOST, key: undefined })
-  expect([OWN_REQUEST, `${REQUESTS}/node/1f`].map((key) => rightOn(key, grants))).toEqual(['write', 'none'])
-})

@@ -2,7 +2,6 @@
 import { createHash } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { parsePrefix } from '../../../../dataplane/index.ts'
 import { inOneLine } from '../../../../src/base/errors.ts'
 import { maskSecrets } from '../../../../src/base/secrets.ts'
 import { formatToken, newPassword, parseToken, readToken, tokenLogin } from '../../../../src/setup/logins/token.ts'
@@ -41,14 +40,11 @@ test.each([null, 1000, 2 ** 32 * 1000, Date.UTC(2200, 0)])('a token carries the 
   expect(parseToken(formatToken({ ...PARTS, expiresAtMs }))).toEqual({ ...PARTS, expiresAtMs })
 })
 
-test('the token and the invitation of 0.11.0 are read', () => {
-  const invitee = { name: 'db_1.example', subnet: parsePrefix('10.244.3.0/24')! }
-  expect(parseToken(SHARED_TOKEN)).toEqual({ ...PIN_AND_SEED, secret: SECRET })
-  expect(parseToken(SHARED_INVITATION)).toEqual({ ...PIN_AND_SEED, secret: SECRET, invitee })
+test.each([SHARED_TOKEN, SHARED_INVITATION])('a token of 0.11.0 tells only its network: %#', (token) => {
+  expect(parseToken(token)).toEqual({ pin: PARTS.pin })
 })
 
 test.each([
-  [tokenOf('FLT2', SECRET, inHex('db1')), /^the invitation names no host/],
   [tokenOf('FLT3', SECRET), /^the token is incomplete/],
   [tokenOf('FLT3', 'f'.repeat(10), PARTS.signature), /^the token is incomplete/],
   [tokenOf('FLT4', '0', PARTS.signature), /^the token does not begin with FLT3_/],

@@ -1,22 +1,15 @@
 // The record that says which clients the members admit, and its copies on a member and on a node.
 import { readFileSync, rmSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import {
-  formatMemberEntry,
-  KnownMembers,
-  MEMBER_KEY_PREFIX,
-  TRUST_KEY,
-} from '../../../../src/model/state/store-members.ts'
+import { KnownMembers, TRUST_KEY } from '../../../../src/model/state/store-members.ts'
 import { writtenTrust } from '../../../../src/model/state/store-trust.ts'
 import { sharedIdentity } from '../../../../src/setup/etcd/client-identity.ts'
 import { storePaths } from '../../../../src/setup/etcd/layout.ts'
-import { appliedTrustKey } from '../../../../src/setup/etcd/member-keys.ts'
 import { serialFor } from '../../../../src/setup/logins/authorities.ts'
 import { certifyMember, createCa } from '../../../../src/setup/logins/certificates.ts'
 import {
   changeTrust,
   installTrust,
-  issuesLogins,
   newTrust,
   readAppliedTrust,
   readTrustState,
@@ -30,7 +23,6 @@ import { VirtualClock } from '../../../support/host/virtual-clock.ts'
 
 const RECORD = { address: '192.0.2.1', port: 2479, rootPassword: 'secret' }
 const TRUST = newTrust(RECORD, false)
-const UPGRADED = newTrust({ ...RECORD, shared: { clientSeed: 'seed', joinPassword: 'join' } }, false)
 const SERIALS = ['db1', 'db2'].map(serialFor)
 
 async function storeWith(trust: typeof TRUST | null): Promise<StubEtcd> {
@@ -39,9 +31,11 @@ async function storeWith(trust: typeof TRUST | null): Promise<StubEtcd> {
   return etcd
 }
 
-test('only a store of 0.11.0 trusts the shared certificate', () => {
-  expect(trustedClients(TRUST)).toBe(TRUST.authorities)
-  expect(trustedClients(UPGRADED)).toBe(UPGRADED.authorities + sharedIdentity('seed').certPem)
+test('a new trust never has the shared certificate, and a stored one keeps it', () => {
+  const trust = newTrust({ ...RECORD, shared: { clientSeed: 'seed', joinPassword: 'join' } }, false)
+  const sharedCertificate = sharedIdentity('seed').certPem
+  expect(trustedClients(trust)).toBe(trust.authorities)
+  expect(trustedClients({ ...trust, sharedCertificate })).toBe(trust.authorities + sharedCertificate)
 })
 
 test('two revocations at once both count, and a repetition writes nothing', async () => {
@@ -68,20 +62,6 @@ test.each([
   etcd.put(TRUST_KEY, JSON.stringify({ ...writtenTrust(TRUST), ...damage }))
   await expect(changeTrust(etcd, () => TRUST)).rejects.toMatchObject({ code: 'store-unreadable' })
   expect(etcd.count('commit')).toBe(0)
-})
-
-test.each([
-  ['the first host runs 0.11.0', null, { isLearner: false, hasApplied: true }, false],
-  ['a voter runs 0.11.0', UPGRADED, { isLearner: false, hasApplied: false }, false],
-  ['only a learner runs 0.11.0', UPGRADED, { isLearner: true, hasApplied: false }, true],
-  ['all voters have applied the trust', UPGRADED, { isLearner: false, hasApplied: true }, true],
-  ['the store has no shared login', TRUST, { isLearner: false, hasApplied: false }, true],
-])('whether hosts get their own logins if %s', async (_, trust, { isLearner, hasApplied }, expected) => {
-  const etcd = await storeWith(trust)
-  const entry = { url: 'https://192.0.2.2:2479', keyId: '1f'.repeat(8), isFirst: false, isLearner }
-  etcd.put(`${MEMBER_KEY_PREFIX}2`, formatMemberEntry(entry))
-  if (hasApplied) etcd.put(appliedTrustKey(entry.keyId), '2')
-  expect(issuesLogins(await readTrustState(etcd))).toBe(expected)
 })
 
 test('a member that has lost its list of revoked certificates gets the same ones back', async () => {

@@ -1,10 +1,9 @@
-// A network that the package of 0.11.0 has set up with its shared token is upgraded host by host, while all containers ping each
-// other. Three hosts run a member of the store. The fourth comes last, so that the others can be rolled back with their own logins.
+// A network that the package of the oldest peer has set up is upgraded and rolled back host by host, while all containers ping
+// each other. Three of its four hosts run a member of the store.
 // @module-tag debian-etcd
 import { copyFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { STORE_DIRECTORY } from '../../../src/setup/etcd/layout.ts'
-import { requireRelease } from '../../support/compat/releases.ts'
+import { OLDEST_PEER, requireRelease } from '../../support/compat/releases.ts'
 import { etcdFolder } from '../../support/etcd/etcd-versions.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { CONTAINER_ROOTS, Switch } from '../../support/package/container-host.ts'
@@ -19,7 +18,6 @@ const install = (file: string): string =>
 /** Copies the certificate and the login of a host into a folder. */
 const keepCredentials = (folder: string): string =>
   `mkdir ${folder}; cp /etc/flannelette/{ca.pem,client.pem,client.key} /etc/default/flannelette ${folder}`
-const SHARED = '/mnt/shared-credentials'
 const OWN = '/etc/flannelette'
 
 class Upgrade {
@@ -56,23 +54,19 @@ class Upgrade {
     const [first, second, third, last] = this.#hosts as [NetworkHost, NetworkHost, NetworkHost, NetworkHost]
     await Promise.all(this.#hosts.map((host) => host.run('dpkg -i /mnt/release.deb')))
     const join = JOIN_LINE.exec(await first.run(`flannelette init ${flags}`))![0]
-    expect(join).toContain('FLT1_')
     for (const host of [second, third]) {
       await first.run(`flannelette add-member ${host.address} /mnt/member`)
       await host.run(`${join} --member /mnt/member`)
     }
     await last.run(isLastInvited ? JOIN_LINE.exec(await first.run(`flannelette invite ${last.name}`))![0] : join)
-    await second.run(keepCredentials(SHARED))
     await Promise.all(this.#hosts.map(async (host) => host.startWeb(await host.run('flannelette podman-network'))))
     await expectAllAnswer(this.#hosts)
     this.#pings = await PingStreams.start(this.#hosts)
   }
 
-  /** @param remaining the hosts that `doctor` must then list */
-  upgrade(host: NetworkHost, remaining: readonly NetworkHost[]): Promise<void> {
+  upgrade(host: NetworkHost): Promise<void> {
     return this.step(`the upgrade of ${host.name}`, async () => {
       expect(await host.run(install('head.deb'))).not.toContain('flannelette:')
-      await expect.poll(() => this.#listedBy(host), UNTIL).toEqual(remaining.map(({ name }) => name))
       await this.expectHealthy(host)
     })
   }
@@ -81,8 +75,7 @@ class Upgrade {
   rollBack(host: NetworkHost): Promise<void> {
     const perform = async (): Promise<void> => {
       await host.run(install('release.deb'))
-      expect(await host.run('flannelette --version')).toBe('0.11.0')
-      expect(await host.run('systemctl is-active flannelette-login || true')).toBe('inactive')
+      expect(await host.run('flannelette --version')).toBe(OLDEST_PEER.version)
       await this.expectHealthy(host)
     }
     return this.step(`the rollback of ${host.name}`, perform, host)
@@ -109,41 +102,16 @@ class Upgrade {
         --user "$FLANNELETTE_ETCD_USERNAME:$FLANNELETTE_ETCD_PASSWORD" get /coreos.com/network/config 2>&1 || true`)
   }
 
-  async expectSharedLoginValid(): Promise<void> {
-    await expect.poll(() => this.membersOpenTo(SHARED), UNTIL).toBe(3)
-    expect(await this.readWithLogin(SHARED)).toContain('"Network"')
-  }
-
-  async expectSharedLoginRetired(hosts: readonly NetworkHost[]): Promise<void> {
-    // A member that restarts answers nobody, so the same round asks with a valid certificate before and after.
-    const openTo = async () => [
-      await this.membersOpenTo(OWN),
-      await this.membersOpenTo(SHARED),
-      await this.membersOpenTo(OWN),
-    ]
-    await expect.poll(openTo, UNTIL).toEqual([3, 0, 3])
-    expect(await this.readWithLogin(SHARED)).toContain('authentication failed')
-    expect(await this.#first.run(`cat ${STORE_DIRECTORY}/store.json`)).not.toMatch(/clientSeed|joinPassword/)
+  async expectSettled(hosts: readonly NetworkHost[]): Promise<void> {
     for (const host of hosts) {
       await host.run('flannelette status --wait --for healthy --timeout 2m')
       await this.expectHealthy(host)
-      const traces =
-        'grep -rl flannelette-login /etc/flannelette; find /etc -name "flannelette-login*" -o -name "*.key.new"'
-      await expect
-        .poll(() => host.run(`set +e; ${traces}; systemctl --failed --no-legend list-units 'flannel*'`), UNTIL)
-        .toBe('')
-      expect(await this.#listedBy(host)).toEqual([])
+      expect(await host.run("systemctl --failed --no-legend list-units 'flannel*'")).toBe('')
     }
   }
 
   endPingsOf(host: NetworkHost): void {
     this.#pings?.forget(host)
-  }
-
-  async #listedBy(host: NetworkHost): Promise<string[]> {
-    const printed = (await host.run('flannelette doctor 2>&1 || true')).replace(/\s+/g, ' ')
-    const list = /the shared login is still in use by (.*?), so /.exec(printed)?.[1] ?? ''
-    return (list.match(/host\d/g) ?? []).sort()
   }
 }
 
@@ -151,7 +119,7 @@ test.for([
   { debian: 12, flags: '', isLastInvited: false },
   { debian: 13, flags: '--backend wireguard', isLastInvited: true },
 ] as const)(
-  'on Debian $debian, the hosts of 0.11.0 get their own logins without losing a ping',
+  'on Debian $debian, the hosts upgrade one by one without losing a ping, and can roll back',
   { timeout: 2_700_000 },
   async ({ debian, flags, isLastInvited }, context) => {
     const root = CONTAINER_ROOTS[debian]
@@ -168,28 +136,12 @@ test.for([
     const [first, second, third, last] = hosts
     const members = [first, second, third]
     const network = new Upgrade(hosts)
-    await network.step('the setup with 0.11.0', () => network.setUp(flags, isLastInvited))
+    await network.step('the setup', () => network.setUp(flags, isLastInvited))
 
-    // No host gets a certificate while a member would refuse it.
-    await network.upgrade(second, hosts)
-    await network.upgrade(first, hosts)
-    await network.rollBack(second)
-    await network.upgrade(second, hosts)
-    await network.upgrade(third, [last])
-
-    // These hosts have their own logins now.
-    for (const host of [third, first]) {
-      await network.rollBack(host)
-      await network.upgrade(host, [last])
-    }
-    await network.step('the use of the shared login', () => network.expectSharedLoginValid())
-    await network.upgrade(last, [])
-    await network.step('the retirement', () => network.expectSharedLoginRetired(hosts))
-    await network.rollBack(second)
-    await network.upgrade(second, [])
-    await network.rollBack(first)
-    expect(await first.run('flannelette token 2>&1 || true')).toContain('Install that version again')
-    await network.upgrade(first, [])
+    for (const host of [second, first]) await network.upgrade(host)
+    for (const host of [second, first]) await network.rollBack(host)
+    for (const host of hosts) await network.upgrade(host)
+    await network.step('the end of the upgrade', () => network.expectSettled(hosts))
 
     const removed = '/mnt/removed-credentials'
     const expectExpelled = async (): Promise<void> => {
@@ -213,7 +165,7 @@ test.for([
       for (const host of members) network.endPingsOf(host)
       await Promise.all(hosts.map((host) => host.reboot()))
       await expectAllAnswer(members)
-      await network.expectSharedLoginRetired(members)
+      await network.expectSettled(members)
       await expectExpelled()
     })
   },

@@ -108,6 +108,7 @@ test("init enters a network of flannel that has no Backend and covers docker0, a
   etcd.ctl('put', '/coreos.com/network/config', JSON.stringify(config))
   etcd.ctl('put', '/coreos.com/network/subnets/172.0.9.0-24', '{"PublicIP":"192.0.2.2"}')
   await host.sh('ip link add docker0 up type bridge; ip address add 172.17.0.1/16 dev docker0')
+  await host.sh('ip route add default via 192.0.2.2')
   await expectRefusal(host, 'init --etcd-endpoints http://192.0.2.2:2379 --backend vxlan', /exists with udp/)
   const { output } = await host.startNode('init --etcd-endpoints http://192.0.2.2:2379 --backend udp')
   expect(output.stderr).toContain('"bip"')

@@ -23,6 +23,7 @@ import {
   type Rule,
   ruleListingsAreNotSearched,
   sentencesAreNotRead,
+  setupIsGivenItsClock,
 } from './support/rules/house-rules.ts'
 import { importsPointOneWay, noCycleOfFolders, toolsAskWhy } from './support/rules/import-rules.ts'
 import { commandsAreWordLists } from './support/rules/shell-rules.ts'
@@ -41,6 +42,7 @@ test.for<[string, Rule]>([
   ['the tools ask why whether a packet would pass', toolsAskWhy],
   ['code asks a backend for a property, not for its name, port 0 or VNI 0', backendsAreAskedForProperties],
   ['a module of the sources has no variable', modulesHaveNoVariables],
+  ['the set-up takes its time from the clock of its command', setupIsGivenItsClock],
   ['the dataplane has no private getter or setter', dataplaneHasNoPrivateAccessors],
   ['a printed command is made of a list of words', commandsAreWordLists],
   ['no file has a machine-specific path', noPathOfOneMachine],

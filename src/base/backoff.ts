@@ -7,6 +7,8 @@ export interface BackoffRange {
 }
 
 export interface BackoffOptions extends BackoffRange {
+  /** The factor by which each delay exceeds the previous one. Default: 2. */
+  readonly growth?: number
   /** Largest share by which a delay is shortened at random, so that nodes do not retry at the same time. Default: 0. */
   readonly jitter?: number
   /** Returns numbers in [0, 1). Default: `Math.random`. */
@@ -37,9 +39,9 @@ export class Backoff {
    * @param maxMs replaces the maximum for this failure
    */
   next(maxMs = this.#options.maxMs): number {
-    const { jitter = 0, random = Math.random } = this.#options
+    const { growth = 2, jitter = 0, random = Math.random } = this.#options
     const delayMs = Math.min(this.#delayMs, maxMs)
-    this.#delayMs = Math.min(2 * delayMs, maxMs)
+    this.#delayMs = Math.min(growth * delayMs, maxMs)
     this.#failures += 1
     return jitter === 0 ? delayMs : delayMs * (1 - jitter * random())
   }

@@ -3,6 +3,7 @@
 // fault, with back-off after a check that found or left one, and from time to time because a watch may miss a change.
 // Checks never overlap, neither with each other nor with other work of the same queue.
 
+import { addAbortListener } from 'node:events'
 import { Backoff } from './backoff.ts'
 import { type Clock, type Timer, untilMultipleMs } from './clock.ts'
 import { SerialQueue } from './serial-queue.ts'
@@ -127,5 +128,41 @@ export class Reconciler {
       if (!probe.isIntact()) this.kick()
       this.#armProbe()
     })
+  }
+}
+
+interface LoopOptions extends Omit<ReconcilerOptions, 'check'> {
+  readonly signal: AbortSignal
+  readonly check: () => Promise<CheckResult | 'done'>
+}
+
+/**
+ * Runs a reconciler, whose first check begins at once, until the signal or until a check resolves with `done`. No check is
+ * under way afterwards.
+ * @throws the error of a check, which also ends the loop
+ */
+export async function reconcile({ signal, check, ...options }: LoopOptions): Promise<void> {
+  if (signal.aborted) return
+  let end: (failure?: Promise<unknown>) => void
+  const ended = new Promise<unknown>((resolve) => {
+    end = resolve
+  })
+  const reconciler = new Reconciler({
+    ...options,
+    async check() {
+      const checking = check()
+      const result = await checking.catch(() => 'done' as const)
+      if (result !== 'done') return result
+      end(checking)
+      return 'in-sync'
+    },
+  })
+  const listener = addAbortListener(signal, () => end())
+  void reconciler.run()
+  try {
+    await ended
+  } finally {
+    listener[Symbol.dispose]()
+    await reconciler.stop()
   }
 }

@@ -2,6 +2,7 @@
 
 import { isIP } from 'node:net'
 import { basename, resolve } from 'node:path'
+import { systemClock } from '../base/clock.ts'
 import { steps } from '../base/remedy.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { terminalOf } from '../base/terminal.ts'
@@ -31,7 +32,7 @@ export function addMemberCommand(output: Writers, directory = STORE_DIRECTORY): 
       await refuseReplacedHost(directory)
       const target = resolve(given)
       for (const warning of await checkPathTo(address, directory)) output.err(warning)
-      const id = await addMember({ directory, home: STORE_DIRECTORY, address, target })
+      const id = await addMember({ directory, home: STORE_DIRECTORY, address, target }, systemClock())
       printedProgress(output.err).note(steps('Earlier backups lack this member.', WHAT_A_BACKUP_ADDS))
       const lines = [
         `added ${address} as the learner ${id}`,

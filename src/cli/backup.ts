@@ -1,4 +1,6 @@
 // `flannelette backup`: writes the one file from which `init --restore` makes a first host.
+
+import { systemClock } from '../base/clock.ts'
 import { usageError } from '../base/errors.ts'
 import { shellCommand } from '../base/shell-command.ts'
 import { sanitize } from '../base/text.ts'
@@ -28,7 +30,7 @@ export function backupCommand(output: Writers, directory = STORE_DIRECTORY): Cli
           'Give a file, or omit --json and -o.',
         )
       }
-      const { file, bytes } = await writeBackup(directory, given, interruption())
+      const { file, bytes } = await writeBackup(directory, given, { clock: systemClock(), signal: interruption() })
       if (isStandardOutput(given)) return
       const lines = [
         `wrote ${sanitize(file)}, which holds all secrets of the network`,

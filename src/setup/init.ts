@@ -35,6 +35,7 @@ import { restartStore, startStoreServices } from './members/store-services.ts'
 import { type HostSetup, type ReadyNode, type SetupRequest, setUpHost } from './node/host-setup.ts'
 import { choosePodNetwork, readUsedPrefixes } from './node/pod-network.ts'
 import { refuseBusyPorts } from './node/preflight.ts'
+import { awaitService } from './node/readiness.ts'
 import { findRoutedAddress } from './node/routed-address.ts'
 import {
   preferNetworkOf,
@@ -110,23 +111,23 @@ export function initWithOwnStore(request: InitRequest): Promise<FirstNode> {
     if (formerAddress === null) request.report.note(WHAT_A_BACKUP_ADDS)
     else await warnOfReplacedHub(setup, node, networkConfig, formerAddress)
     const mayAwait = request.isSameHost || request.isAfterRestore || endsSharedLogin
-    const awaited = mayAwait ? await readAwaitedNodes(rootOptions(STORE_DIRECTORY)) : []
+    const awaited = mayAwait ? await readAwaitedNodes(rootOptions(STORE_DIRECTORY), request) : []
     return { ...node, join, awaited }
   })
 }
 
 /** A daemon that was running finds a restarted store a moment after this command. Until then its status has the outage. */
-function hasReconnected({ timeoutMs }: InitRequest): (status: DaemonStatus) => boolean {
-  const endMs = performance.now() + Math.min(RECONNECT_MS, timeoutMs / 2)
-  return (status) => isForwarding(status) && (status.store.reachable || performance.now() > endMs)
+function hasReconnected({ clock, timeoutMs }: InitRequest): (status: DaemonStatus) => boolean {
+  const endMs = clock.bootMs() + Math.min(RECONNECT_MS, timeoutMs / 2)
+  return (status) => isForwarding(status) && (status.store.reachable || clock.bootMs() > endMs)
 }
 
 /** Waits for the store of this host, and resolves with the config in force. */
 export function provision(setup: HostSetup, networkConfig: string): Promise<string> {
   const restartEtcd = () => restartStore(setup)
-  const wait = (signal: AbortSignal) =>
-    provisionStore({ directory: STORE_DIRECTORY, restartEtcd, signal }, networkConfig)
-  return setup.awaiting(STORE_SERVICE, wait, () => 'it does not answer')
+  return awaitService(setup.serviceWait, STORE_SERVICE, (signal) =>
+    provisionStore({ ...setup.request, directory: STORE_DIRECTORY, restartEtcd, signal }, networkConfig),
+  )
 }
 
 /** @throws FlanneletteError `setup-failed` if the network has tokens against the wish of the operator */
@@ -153,7 +154,7 @@ export async function warnOfReplacedHub(
 ): Promise<void> {
   if (lease === null || wireguard?.hub === undefined) return
   // The daemon reports a store that cannot be read.
-  const nodes = await listAdmittedNodes(rootOptions(STORE_DIRECTORY)).catch(() => null)
+  const nodes = await listAdmittedNodes(rootOptions(STORE_DIRECTORY), setup.request).catch(() => null)
   const name = setup.options.run.hostName ?? hostname()
   const own = { subnet: lease.subnet, name, address: lease.publicIp, formerAddress }
   const warning = nodes && replacedHubWarning(rawConfig, own, nodes)
@@ -315,13 +316,13 @@ export function refuseOtherConfig(
 export async function startStore(
   setup: HostSetup,
   request: InitRequest,
-  plan: Omit<StorePlan, 'directory'>,
+  plan: Omit<StorePlan, 'directory' | 'clock'>,
   isNew: boolean,
 ) {
-  const { signal, report, isInviteOnly = false } = request
+  const { clock, signal, report, isInviteOnly = false } = request
   if (isNew) setup.record.add({ kind: 'store', target: STORE_DIRECTORY })
   const hasMoved = !isNew && readStoreRecord(STORE_DIRECTORY).address !== plan.addresses[0]
-  await prepareStore({ directory: STORE_DIRECTORY, ...plan, isInviteOnly, signal })
+  await prepareStore({ directory: STORE_DIRECTORY, ...plan, isInviteOnly, clock, signal })
   recordMemberHost(STORE_DIRECTORY)
   if (isNew) report.changed(`created the store in ${STORE_DIRECTORY}`)
   else if (!setup.isRepeated) report.note(`using the store in ${STORE_DIRECTORY}, with its network and its hosts`)

@@ -65,7 +65,7 @@ export function joinNetwork(
         return node
       } catch (error) {
         // The undoing of a node does this too. A login that stays is freed with the end of its token.
-        if (!setup.record.has('node')) await giveUpLogin(setup.options.run, false, request.report).catch(() => {})
+        if (!setup.record.has('node')) await giveUpLogin(setup.options.run, false, request).catch(() => {})
         throw error
       }
     })

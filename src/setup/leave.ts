@@ -4,6 +4,7 @@
 // A step has its place and its condition in `planLeave`, and its code in `STEPS`.
 
 import { existsSync } from 'node:fs'
+import type { Clock } from '../base/clock.ts'
 import { inOneLine } from '../base/errors.ts'
 import { placeholder, sh, step, steps } from '../base/remedy.ts'
 import { pluralize } from '../base/text.ts'
@@ -26,8 +27,10 @@ import { detectClone, findSuccessor } from './members/member-host.ts'
 import { recordMember } from './members/store-services.ts'
 import { Foreground } from './services/foreground.ts'
 import { KEEPER_SERVICE, type ServiceManager, STORE_SERVICE } from './services/service.ts'
+import { serviceManager } from './services/service-manager.ts'
 import { Systemd } from './services/systemd.ts'
 import { unitPath } from './services/units.ts'
+import type { SetupTools } from './setup-tools.ts'
 
 const STORE: HostChange = { kind: 'store', target: STORE_DIRECTORY }
 /** What a further member needs to run without a node, as the record names it. */
@@ -41,7 +44,7 @@ const TO_REMOVE_MEMBER = steps(
   step('Then leave, and delete the member.', sh`flannelette leave --delete-store`),
 )
 
-interface LeaveRequest {
+interface LeaveRequest extends SetupTools {
   readonly deletesStore: boolean
   /** True if the first host leaves although other nodes use its store, or a member although the store does not answer. */
   readonly isForced: boolean
@@ -101,8 +104,8 @@ const STEPS = {
       'this host runs a member of a store, but is not a node, so it cannot reach the store to remove the member'
     report.warn(steps(message, TO_REMOVE_MEMBER))
   },
-  async 'refuse-used-store'({ options }) {
-    const nodes = await otherNodes(options!)
+  async 'refuse-used-store'({ options, transport }) {
+    const nodes = await otherNodes(options!, transport)
     if (nodes.length === 0) return
     const message = `this host runs the store of ${pluralize(nodes.length, 'other node')} (${firstNodes(nodes)})`
     throw setupError(
@@ -119,17 +122,17 @@ const STEPS = {
     run.report.warn(steps('kept the member of the store that was started by hand', TO_REMOVE_MEMBER))
   },
   async 'withdraw-member'(run) {
-    await withdrawMember(run.options, run.isForced, run.report)
+    await withdrawMember(run.options, run)
     recordMember(run.record!)
     // A member that was started by hand may have no unit.
     if (!run.record!.has('store')) run.record!.add(STORE)
   },
-  async 'withdraw-first-member'({ record, options, isForced, report }) {
+  async 'withdraw-first-member'(run) {
     // A host that has joined may have kept the store of an earlier network.
-    const node = record?.kind.role === 'first' ? options : null
-    if (hasStore(STORE_DIRECTORY)) await withdrawMember(node, isForced, report)
+    const node = run.record?.kind.role === 'first' ? run.options : null
+    if (hasStore(STORE_DIRECTORY)) await withdrawMember(node, run)
   },
-  'stop-optional-services': ({ report }) => stopOptionalServices(report),
+  'stop-optional-services': stopOptionalServices,
   async 'remove-container-networks'({ options, report }) {
     const { changes, failures } = await removeContainerNetworks(options!)
     for (const line of changes) report.changed(line)
@@ -162,8 +165,8 @@ export function leaveNetwork(request: LeaveRequest): Promise<LeaveResult> {
     const record = SetupRecord.read()
     // Options that cannot be read end the command here, before its first change.
     const options = record?.has('node') ? new NodeOptions(request.readUnitStart).run : null
-    const steps = planLeave(await readFacts(record), request)
-    const services = record?.kind.manager === 'systemd' ? new Systemd() : new Foreground()
+    const steps = planLeave(await readFacts(record, request.clock), request)
+    const services = serviceManager(record?.kind.manager ?? 'foreground', request.clock)
     const deletesStore = steps.includes('delete-store')
     const run: LeaveRun = { ...request, deletesStore, record, options, services, keepsMember: false }
     for (const step of steps) {
@@ -174,14 +177,14 @@ export function leaveNetwork(request: LeaveRequest): Promise<LeaveResult> {
   })
 }
 
-async function readFacts(record: SetupRecord | null): Promise<LeaveFacts> {
+async function readFacts(record: SetupRecord | null, clock: Clock): Promise<LeaveFacts> {
   const hasFurtherMember = isFurtherMember(STORE_DIRECTORY)
   return {
     role: record?.kind.role ?? null,
     hasNode: record?.has('node') === true,
     hasOwnStore: hasStore(STORE_DIRECTORY) || record?.has('store') === true,
     hasFurtherMember,
-    isStartedByHand: record?.kind.role === 'joined' && hasFurtherMember && (await isStartedByHand(record)),
+    isStartedByHand: record?.kind.role === 'joined' && hasFurtherMember && (await isStartedByHand(record, clock)),
     // A store whose files are damaged must not keep its host from leaving.
     isReplaced: record?.kind.role === 'first' && (await hasOtherFirstHost().catch(() => false)),
   }
@@ -215,9 +218,9 @@ export function leaveMembers(request: LeaveRequest): Promise<LeaveResult> {
     const options = new NodeOptions(request.readUnitStart).run
     const question = 'This will remove the member of the store on this host, and delete its data and its keys. Go on?'
     if (!(await request.agrees(question))) return 'declined'
-    if (isMember) await withdrawMember(options, request.isForced, request.report)
+    if (isMember) await withdrawMember(options, request)
     recordMember(record)
-    const services = record.kind.manager === 'systemd' ? new Systemd() : new Foreground()
+    const services = serviceManager(record.kind.manager, request.clock)
     const context = { ...request, services }
     await record.undoTargets([...MEMBER_TARGETS, ...KEEPER_TARGETS], (change) => undoChange(change, context))
     // The record lacks a store that `init` has found or restored, and a member without a unit.
@@ -233,16 +236,16 @@ async function hasOtherFirstHost(): Promise<boolean> {
 }
 
 /** A member that the operator has started is not ours to delete, so `leave` keeps its data. */
-async function isStartedByHand(record: SetupRecord): Promise<boolean> {
+async function isStartedByHand(record: SetupRecord, clock: Clock): Promise<boolean> {
   const store = record.find('store')
   if (store !== undefined) return store.isAdopted === true
-  return !(await new Foreground().isRunning(STORE_SERVICE))
+  return !(await new Foreground(clock).isRunning(STORE_SERVICE))
 }
 
 const OPTIONAL_SERVICES = [NAMES_UNIT, 'flannelette-multicast']
 
 /** Without a node, services that the operator has enabled beside the daemon would keep failing or waiting. */
-async function stopOptionalServices(report: Report): Promise<void> {
+async function stopOptionalServices({ report, clock }: LeaveRequest): Promise<void> {
   const systemd = new Systemd()
   for (const service of OPTIONAL_SERVICES) {
     if (!(await systemd.isEnabled(service)) && !(await systemd.isRunning(service))) continue
@@ -250,7 +253,7 @@ async function stopOptionalServices(report: Report): Promise<void> {
     await systemd.disable(service)
     report.changed(`stopped and disabled ${systemd.label(service)}`)
   }
-  const foreground = new Foreground()
+  const foreground = new Foreground(clock)
   if (await foreground.isRunning(NAMES_UNIT)) report.changed(`stopped ${foreground.label(NAMES_UNIT)}`)
   await foreground.stop(NAMES_UNIT)
   await forgetNames()

@@ -1,6 +1,6 @@
 // The nodes of a network as its store knows them, for `nodes`, `invite` and `remove-node`.
 import { formatPrefix, type Prefix, samePrefix } from '../../dataplane/index.ts'
-import { systemClock } from '../base/clock.ts'
+import type { Clock } from '../base/clock.ts'
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import { silentLog } from '../base/log.ts'
 import { sanitize } from '../base/text.ts'
@@ -10,7 +10,6 @@ import { type EtcdCalls, keysUnder } from '../daemon/store/etcd/calls.ts'
 import { openEtcdStore } from '../daemon/store/etcd/etcd-store.ts'
 import { LeaseKeys, LeaseTable } from '../daemon/store/etcd/lease-table.ts'
 import { holderKey } from '../daemon/store/etcd/name-keys.ts'
-import { withStore } from '../daemon/with-store.ts'
 import { inAddressOrder } from '../model/lease/diff.ts'
 import { makeLease } from '../model/lease/flannel-json.ts'
 import { type Holder, holderOfLease, hostNameOf } from '../model/lease/holder.ts'
@@ -19,8 +18,9 @@ import type { LeaseStore, UnreadableEntry } from '../model/lease/lease-store.ts'
 import { canonicalNodeWord } from '../model/lease/node-word.ts'
 import { isVacant, VACANT_ATTRIBUTES } from '../model/lease/vacant-lease.ts'
 import { StateDirectory } from '../model/state/state-directory.ts'
-import { NETWORK_PREFIX, withCalls } from './etcd/client.ts'
+import { NETWORK_PREFIX } from './etcd/client.ts'
 import { type HostRecord, readHostRecords } from './logins/host-record.ts'
+import type { SetupTools } from './setup-tools.ts'
 
 /** `invitation-unused`: the host has not joined yet. */
 export type Admission = 'token' | 'invitation' | 'invitation-unused'
@@ -40,7 +40,7 @@ export interface ListedNode {
 }
 
 /** The network of a command, and its access to the store. */
-export interface NetworkHandle {
+export interface NetworkHandle extends SetupTools {
   /** On the first host with the login of root. */
   readonly options: RunOptions
   readonly isMadeByInit: boolean
@@ -51,17 +51,22 @@ export interface NetworkHandle {
 const MAX_LISTED = 8
 
 /** @throws FlanneletteError of the store */
-export function readNodes({ options, isMadeByInit }: NetworkHandle): Promise<ListedNode[]> {
-  if (isMadeByInit) return listAdmittedNodes(options.etcd)
-  return withStore(options, async (store) => {
+export function readNodes(network: NetworkHandle): Promise<ListedNode[]> {
+  const { options, isMadeByInit, transport } = network
+  if (isMadeByInit) return listAdmittedNodes(options.etcd, network)
+  return transport.withStore(options, async (store) => {
     const named = await readNamedLeases(store)
     return named.map(({ lease, name }) => ({ lease, name, record: null, admitted: null }))
   })
 }
 
 /** Runs `use` with the lease store of a login, and closes the store. */
-export async function withLeaseStore<T>(login: EtcdOptions, use: (store: LeaseStore) => Promise<T>): Promise<T> {
-  const store = openEtcdStore(login, { clock: systemClock(), log: silentLog, random: Math.random })
+export async function withLeaseStore<T>(
+  login: EtcdOptions,
+  clock: Clock,
+  use: (store: LeaseStore) => Promise<T>,
+): Promise<T> {
+  const store = openEtcdStore(login, { clock, log: silentLog, random: Math.random })
   try {
     return await use(store)
   } finally {
@@ -70,13 +75,13 @@ export async function withLeaseStore<T>(login: EtcdOptions, use: (store: LeaseSt
 }
 
 /** Lists the nodes and the invitations of the store of `init`. @throws FlanneletteError of the store */
-export function listAdmittedNodes(etcd: EtcdOptions): Promise<ListedNode[]> {
-  return withCalls(etcd, listNodes)
+export function listAdmittedNodes(etcd: EtcdOptions, { clock, transport }: SetupTools): Promise<ListedNode[]> {
+  return transport.withCalls(etcd, (calls) => listNodes(calls, clock))
 }
 
 /** As `listAdmittedNodes`, over an open connection. */
-export async function listNodes(calls: EtcdCalls): Promise<ListedNode[]> {
-  const table = new LeaseTable(new LeaseKeys(NETWORK_PREFIX, systemClock()))
+export async function listNodes(calls: EtcdCalls, clock: Clock): Promise<ListedNode[]> {
+  const table = new LeaseTable(new LeaseKeys(NETWORK_PREFIX, clock))
   const records = (await readHostRecords(calls).catch(nullIfRefused)) ?? []
   await table.list(calls)
   const { pairs } = await calls.range(keysUnder(keyUnder(NETWORK_PREFIX, 'names/')))
@@ -143,9 +148,9 @@ export async function readSnapshot(
   }
 }
 
-export async function readAwaitedNodes(login: EtcdOptions): Promise<ListedNode[]> {
+export async function readAwaitedNodes(login: EtcdOptions, tools: SetupTools): Promise<ListedNode[]> {
   // The result serves only advice, and the daemon reports a store that cannot be read.
-  const nodes = await listAdmittedNodes(login).catch(() => [])
+  const nodes = await listAdmittedNodes(login, tools).catch(() => [])
   return nodes.filter(({ awaited }) => awaited !== undefined)
 }
 

@@ -6,7 +6,7 @@ import { readSetupRole } from '../../model/state/setup-record.ts'
 import { startContainerServices, stopContainerServices } from '../../setup/node/containers.ts'
 import { openFirewall } from '../../setup/node/firewall.ts'
 import { type HostSetup, setUpHost } from '../../setup/node/host-setup.ts'
-import { setupRequestOf } from '../setup/new-node.ts'
+import { DEFAULT_TIMEOUT_MS, setupRequestOf } from '../setup/new-node.ts'
 
 /** Resolves with the changes. */
 export function finishNetwork(
@@ -36,7 +36,7 @@ async function changeSetup(
 ): Promise<readonly string[]> {
   const role = readSetupRole(stateDirectory)
   if (role === null) return []
-  const request = setupRequestOf({ timeout: 0, output: 'text' }, writers)
+  const request = setupRequestOf({ timeout: DEFAULT_TIMEOUT_MS, output: 'text' }, writers)
   const changes: string[] = []
   await setUpHost(role, { ...request, report: { ...request.report, changed: (line) => changes.push(line) } }, steps)
   return changes

@@ -37,10 +37,11 @@ export async function networkOfCommand(command: CliCommand): Promise<NetworkHand
   // Listing needs no Node of its own, but the store is opened with the name of one.
   const kubernetes = found.kubernetes && { ...found.kubernetes, node: found.kubernetes.node ?? hostname() }
   const options = { ...found, kubernetes, stateDirectory }
-  if (role === null || role === 'external') return { options, isMadeByInit: false, directory: null }
+  const tools = (await import('../setup/system-tools.ts')).systemTools()
+  if (role === null || role === 'external') return { ...tools, options, isMadeByInit: false, directory: null }
   const { storeAccess } = await import('../../setup/logins/root-login.ts')
   const { etcd, isRoot } = storeAccess(options)
-  return { options: { ...options, etcd }, isMadeByInit: true, directory: isRoot ? STORE_DIRECTORY : null }
+  return { ...tools, options: { ...options, etcd }, isMadeByInit: true, directory: isRoot ? STORE_DIRECTORY : null }
 }
 
 /** The file of the unit counts for a node of `init` or `join`, whose daemon may still run with an earlier login. */

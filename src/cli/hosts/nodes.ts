@@ -1,4 +1,5 @@
 // `flannelette nodes`: lists the nodes of the network.
+
 import { EXIT, FlanneletteError } from '../../base/errors.ts'
 import { steps } from '../../base/remedy.ts'
 import { type Column, table } from '../../base/table.ts'
@@ -83,7 +84,8 @@ async function listFlanneldNodes(
   const { readFlanneldNodes } = await import('../../setup/hosts/node-table.ts')
   const view = await askFlanneld(givenFlags(command, STORE_FLAGS))
   if (!view.alive) throw notSetUp(view.flanneld)
-  const nodes = await readFlanneldNodes(view.status, report)
+  const { systemTools } = await import('../setup/system-tools.ts')
+  const nodes = await readFlanneldNodes(view.status, report, systemTools())
   // flanneld has neither invitations nor members.
   const columns = HEADING.indexOf('ADMITTED BY')
   const rows = nodes.map((node) => cellsOf(node).slice(0, columns))

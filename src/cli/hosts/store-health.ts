@@ -4,6 +4,7 @@ import type { StoreHealth } from '../../model/status/store-health.ts'
 import { NodeOptions } from '../../setup/changes/node-options.ts'
 import { readHealthAsNode } from '../../setup/members/read-health.ts'
 import { withUnfinishedRepair } from '../../setup/recovery/unfinished-repair.ts'
+import { systemTools } from '../setup/system-tools.ts'
 import { unitStartOf } from '../start-flags.ts'
 
 /** @param asksHosts see `withUnfinishedRepair` */
@@ -11,5 +12,5 @@ export async function readStoreHealth(stateDirectory: string, { asksHosts = true
   // Another check reports options that cannot be read.
   const options = orNull(() => new NodeOptions(unitStartOf).run)
   const health = await readHealthAsNode(stateDirectory, options?.etcd.endpoints)
-  return health === null || options === null ? health : withUnfinishedRepair(health, options, asksHosts)
+  return health === null || options === null ? health : withUnfinishedRepair(health, options, asksHosts, systemTools())
 }

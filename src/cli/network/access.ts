@@ -1,5 +1,6 @@
 // Finds the etcd that `flannelette network` works on: that of the flags, else that of the node of this host.
 
+import { systemClock } from '../../base/clock.ts'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { steps } from '../../base/remedy.ts'
 import { type EtcdOptions, keyUnder } from '../../config/etcd-options.ts'
@@ -65,7 +66,12 @@ export async function withNetwork<Result>(
   const applyingNode = role !== null && options.appliesConfig ? options.stateDirectory : null
   try {
     return await withCalls(etcd, (calls) =>
-      use({ stored: new StoredConfig(calls, etcd.prefix), checkStart: checkChange, checkPorts, applyingNode }),
+      use({
+        stored: new StoredConfig(calls, etcd.prefix, systemClock()),
+        checkStart: checkChange,
+        checkPorts,
+        applyingNode,
+      }),
     )
   } catch (error) {
     const cause = role === null ? error : await explainLostQuorum(error, options.stateDirectory)

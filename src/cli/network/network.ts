@@ -160,7 +160,7 @@ async function runChange(
   const hasFailed = nodes.some(({ state }) => state === 'failed')
   if (outcome === 'changed' && applyingNode !== null && !hasFailed) {
     const { awaitChange } = await import('../../setup/config/await-change.ts')
-    await awaitChange(applyingNode, rawConfig)
+    await awaitChange(applyingNode, rawConfig, systemClock())
   }
   const plan = { changes, effects, restartNeeded, isClosedHere, predictsOutage, weakensEncryption }
   const data = { outcome, ...plan, config: configData(rawConfig).config, nodes }

@@ -13,6 +13,7 @@ import { joinNetwork } from '../../setup/join.ts'
 import { readToken } from '../../setup/logins/token.ts'
 import type { ReadyNode, SetupRequest } from '../../setup/node/host-setup.ts'
 import { findPeersBehindNat, proveTunnel } from '../../setup/node/tunnel-proof.ts'
+import { askNodeView } from '../../tools/node/node-view.ts'
 import { addNewNodeFlags, finishSetup, type NewNodeFlags, setupRequestOf } from './new-node.ts'
 
 interface Flags extends NewNodeFlags {
@@ -62,13 +63,15 @@ export function joinCommand(writers: Writers): CliCommand {
 }
 
 /** Probes the tunnel. A failed probe is a warning: the host has joined, and most cures need its node. */
-async function tunnelEnding({ status }: ReadyNode, { report, signal, readUnitStart }: SetupRequest) {
+async function tunnelEnding({ status }: ReadyNode, request: SetupRequest) {
+  const { report, signal, readUnitStart } = request
   const { stateDirectory } = new NodeOptions(readUnitStart).run
   const tunnel = await proveTunnel(status, stateDirectory, signal)
   const { outcome, peer, cause } = tunnel
   if (outcome === 'fails') report.warn(prefixed(`no packet passes through the tunnel to ${peer}: `, cause ?? ''))
   if (outcome === 'unproven') report.note(prefixed('the tunnel was not tested: ', cause ?? ''))
-  const behindNat = outcome === 'passes' && status.wireguard ? await findPeersBehindNat(stateDirectory, signal) : null
+  const askView = () => askNodeView(stateDirectory)
+  const behindNat = outcome === 'passes' && status.wireguard ? await findPeersBehindNat(askView, request) : null
   if (behindNat !== null) report.warn(behindNat)
   const proof = `A packet has passed through the tunnel to ${peer} and back.`
   const text = outcome === 'passes' ? paragraph(proof, terminalOf(process.stdout)) : ''

@@ -1,5 +1,6 @@
 // `flannelette keep-firewall`: the program of flannelette-firewall.service.
 
+import { systemClock } from '../../base/clock.ts'
 import { CliCommand } from '../../command/command.ts'
 import { interruption } from '../../command/interruption.ts'
 import { requireRootFor } from '../../command/require-root.ts'
@@ -14,6 +15,7 @@ export function keepFirewallCommand({ err }: Writers): CliCommand {
     .example('flannelette keep-firewall', 'run it in the foreground, as flannelette-firewall.service does')
     .action(async (_flags: object, command: CliCommand) => {
       requireRootFor(command)
-      await keepFirewall(new NodeOptions(unitStartOf).run, (line) => err(`${line}\n`), interruption())
+      const log = (line: string): void => err(`${line}\n`)
+      await keepFirewall(new NodeOptions(unitStartOf).run, { clock: systemClock(), log, signal: interruption() })
     })
 }

@@ -7,6 +7,7 @@ import { runKeeper, upgradeKeeper } from '../../setup/members/store-services.ts'
 import { STORE_SERVICE } from '../../setup/services/service.ts'
 import { Systemd } from '../../setup/services/systemd.ts'
 import { unitStartOf } from '../start-flags.ts'
+import { systemTools } from './system-tools.ts'
 
 export function keepStoreCommand({ err }: Writers): CliCommand {
   return new CliCommand('keep-store')
@@ -17,6 +18,6 @@ export function keepStoreCommand({ err }: Writers): CliCommand {
       const log = (sentence: string): void => err(`${sentence}\n`)
       if (upgrade) return upgradeKeeper()
       const restartEtcd = () => new Systemd().restartIfRunning(STORE_SERVICE)
-      await runKeeper(unitStartOf, { restartEtcd, log, signal: interruption() })
+      await runKeeper(unitStartOf, { ...systemTools(), restartEtcd, log, signal: interruption() })
     })
 }

@@ -6,6 +6,7 @@ import { type OutputForm, resultText, type Writers } from '../../command/result.
 import { leaveMembers, leaveNetwork } from '../../setup/leave.ts'
 import { unitStartOf } from '../start-flags.ts'
 import { printedProgress } from './progress.ts'
+import { systemTools } from './system-tools.ts'
 
 interface Flags {
   readonly yes?: boolean
@@ -57,7 +58,14 @@ export function leaveCommand({ out, err }: Writers): CliCommand {
     .action(async ({ yes, force = false, deleteStore = false, memberOnly, output }: Flags) => {
       const report = printedProgress(err)
       const agrees = agreement('leave asks before it changes anything', yes)
-      const request = { deletesStore: deleteStore, isForced: force, agrees, report, readUnitStart: unitStartOf }
+      const request = {
+        ...systemTools(),
+        deletesStore: deleteStore,
+        isForced: force,
+        agrees,
+        report,
+        readUnitStart: unitStartOf,
+      }
       const outcome = await (memberOnly ? leaveMembers(request) : leaveNetwork(request))
       const text = (memberOnly ? OUTCOMES_OF_MEMBER : OUTCOMES)[outcome]
       out(resultText(output, { outcome, changes: report.changes, warnings: report.warnings }, text))

@@ -11,10 +11,12 @@ import { type OutputForm, resultText, type Writers } from '../../command/result.
 import { ENGINE_CHOICES, type SetupChoices } from '../../model/state/setup-choices.ts'
 import { isForwarding } from '../../model/status/status-line.ts'
 import { NodeOptions } from '../../setup/changes/node-options.ts'
-import { type ReadyNode, type SetupRequest, serviceFailure } from '../../setup/node/host-setup.ts'
+import type { ReadyNode, SetupRequest } from '../../setup/node/host-setup.ts'
+import { serviceFailure } from '../../setup/node/readiness.ts'
 import { unitStartOf } from '../start-flags.ts'
 import { containerUsage } from './container-usage.ts'
 import { type Progress, printedProgress } from './progress.ts'
+import { systemTools } from './system-tools.ts'
 
 export interface NewNodeFlags {
   readonly iface?: string
@@ -27,6 +29,8 @@ export interface NewNodeFlags {
   readonly ignoreCheck?: readonly string[]
   readonly output: OutputForm
 }
+
+export const DEFAULT_TIMEOUT_MS = 120_000
 
 type Request = SetupRequest & { readonly report: Progress }
 
@@ -60,7 +64,7 @@ export function addNewNodeFlags(command: CliCommand, defaultInterface: string, l
     .option('--no-firewall', 'leave the rules of ufw and firewalld to the operator')
     .option('--same-host', 'keep the subnet after a change of the disk, of the hardware, or of the store')
     .option('--foreground', 'run in the foreground until Ctrl-C, as on a host without systemd')
-    .addOption(timeout.argParser(parseDuration).default(120_000, '2m'))
+    .addOption(timeout.argParser(parseDuration).default(DEFAULT_TIMEOUT_MS, '2m'))
     .option('--ignore-check <check>', 'continue even if this doctor check fails (repeatable)', collect)
     .outputForms()
 }
@@ -68,6 +72,7 @@ export function addNewNodeFlags(command: CliCommand, defaultInterface: string, l
 export function setupRequestOf(flags: NewNodeFlags, { err }: Writers): Request {
   const { iface, publicIp } = flags
   return {
+    ...systemTools(),
     flags: { ...(iface === undefined ? {} : { iface }), ...(publicIp === undefined ? {} : { 'public-ip': publicIp }) },
     foreground: flags.foreground === true,
     isSameHost: flags.sameHost === true,

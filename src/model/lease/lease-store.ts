@@ -179,7 +179,7 @@ export interface LeaseStore {
 }
 
 /** Milliseconds after which a store call fails. With a tick of 30 s, attempts are at most 60 s apart. */
-const STORE_DEADLINE_MS = 20_000
+export const STORE_DEADLINE_MS = 20_000
 
 /**
  * Returns the call's result; a call to a store is never waited for without a deadline.

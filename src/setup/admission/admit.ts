@@ -1,5 +1,6 @@
 // Gives a host its subnet, its certificate and its user.
 import { samePrefix } from '../../../dataplane/index.ts'
+import { systemClock } from '../../base/clock.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { invitedUser } from '../../config/invited-user.ts'
 import { createAccount, hasAccount } from '../logins/accounts.ts'
@@ -107,6 +108,8 @@ async function provideAccount(connection: RootConnection, record: HostRecord, ma
 /** Takes ten seconds for a holder that is off. */
 async function refuseRunningHolder({ directory }: RootConnection, node: ListedNode): Promise<void> {
   const { signal } = new AbortController()
-  const state = await withLeaseStore(rootOptions(directory), async (store) => store.askHolder?.(node.lease, signal))
+  const state = await withLeaseStore(rootOptions(directory), systemClock(), async (store) =>
+    store.askHolder?.(node.lease, signal),
+  )
   if (state === 'running') throw new LoginRefusedError('running', `${nodeInWords(node)} still runs`)
 }

@@ -1,5 +1,7 @@
 // Migrates a store of 0.11.0 or older, whose hosts share one certificate and one login. Both end at once. Each host that has no
 // login of its own keeps its lease as an awaited node, until it joins again with a new token.
+
+import { systemClock } from '../../base/clock.ts'
 import { invitedUser } from '../../config/invited-user.ts'
 import { holderKey } from '../../daemon/store/etcd/name-keys.ts'
 import { formatLeaseValue } from '../../model/lease/flannel-json.ts'
@@ -26,7 +28,7 @@ export function endSharedLogin(connection: RootConnection): Promise<void> {
       // The users go first, because a running daemon would write its lease back.
       await deleteAccount(etcd, NODE_USER)
       await commit(connection, { deletes: [NODE_PASSWORD_KEY] })
-      const dependent = (await listNodes(calls)).filter(({ record }) => record?.key === undefined)
+      const dependent = (await listNodes(calls, systemClock())).filter(({ record }) => record?.key === undefined)
       for (const node of dependent) {
         if (node.record !== null) await deleteAccount(etcd, invitedUser(node.record))
         if (!isVacant(node.lease)) await keepLease(connection, node)

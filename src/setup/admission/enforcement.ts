@@ -1,10 +1,12 @@
 // Makes the members enforce a revocation, and waits until they do.
 import { setTimeout as pause } from 'node:timers/promises'
+import { systemClock } from '../../base/clock.ts'
+import { retrying } from '../../base/poll.ts'
 import { sh, step } from '../../base/remedy.ts'
 import { namedFew } from '../../base/text.ts'
 import { shakeHands } from '../../daemon/store/etcd/handshake.ts'
 import type { Report } from '../changes/report.ts'
-import { readTlsMaterial, retrying } from '../etcd/client.ts'
+import { readTlsMaterial } from '../etcd/client.ts'
 import { RESTART_MS } from '../etcd/planned-restart.ts'
 import { keyIdOf, readMemberCertificate } from '../logins/member-login.ts'
 import { rootOptions } from '../logins/root-login.ts'
@@ -26,7 +28,7 @@ export async function revokeEverywhere<T>(
   const before = await readTrustState(connection.calls)
   const running = await runningMembers(connection, before.members)
   const result = await revoke()
-  const trust = await retrying(RESTART_MS, undefined, () =>
+  const trust = await retrying({ clock: systemClock() }, RESTART_MS, () =>
     withRootConnection(connection.directory, ({ calls }) =>
       amendTrust(calls, ({ revoked, revokedAtRestart, restarts }) =>
         revoked.length === revokedAtRestart ? {} : { restarts: restarts + 1, revokedAtRestart: revoked.length },
@@ -73,7 +75,9 @@ async function awaitMembers(directory: string, keyIds: readonly (string | null)[
 
 /** Each call has its own connection, because the member of this host restarts. */
 function readState(directory: string): Promise<TrustState> {
-  return retrying(RESTART_MS, undefined, () => withRootConnection(directory, ({ calls }) => readTrustState(calls)))
+  return retrying({ clock: systemClock() }, RESTART_MS, () =>
+    withRootConnection(directory, ({ calls }) => readTrustState(calls)),
+  )
 }
 
 function addressesOf(members: readonly TrustingMember[]): string {

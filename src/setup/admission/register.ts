@@ -1,5 +1,6 @@
 // What the first host knows of the hosts, the tokens and the members, and its access to them as root.
 import type { Etcd3 } from 'etcd3'
+import { systemClock } from '../../base/clock.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { orNull } from '../../base/or-null.ts'
 import { sh, step } from '../../base/remedy.ts'
@@ -79,7 +80,7 @@ export async function readRegister(connection: RootConnection): Promise<Register
     trust,
     tokens,
     requests: (await calls.range(keysUnder(REQUESTS_PREFIX))).pairs,
-    nodes: await listNodes(calls),
+    nodes: await listNodes(calls, systemClock()),
     // The daemon reports a config that it cannot use.
     config: orNull(() => parseNetworkConfig(config?.value ?? '')),
   }

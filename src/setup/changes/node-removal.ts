@@ -1,6 +1,5 @@
 // Removes the node of this host: its lease from the store, then what `flannelette cleanup --state` removes.
 import { formatAddress } from '../../../dataplane/index.ts'
-import { systemClock } from '../../base/clock.ts'
 import { inOneLine } from '../../base/errors.ts'
 import { silentLog } from '../../base/log.ts'
 import { removeOwnFile } from '../../base/own-file.ts'
@@ -8,8 +7,6 @@ import { parseInvitedUser } from '../../config/invited-user.ts'
 import type { RunOptions } from '../../config/options.ts'
 import { planCleanup, runCleanup } from '../../daemon/node/cleanup.ts'
 import { continuesLease, whyNotOwn } from '../../daemon/node/lease-claim.ts'
-import { withStore } from '../../daemon/with-store.ts'
-import { answersPing } from '../../host/address-in-use.ts'
 import { type LinkInfo, showJson } from '../../host/ip.ts'
 import { endProcesses, identify, sharesNetwork } from '../../host/process.ts'
 import { instanceOf } from '../../model/instances/registry.ts'
@@ -24,21 +21,22 @@ import {
   sameSubnet,
   subnetsInWords,
 } from '../../model/lease/lease.ts'
-import { type LeaseStore, RESPONSE_TIMEOUT_MS } from '../../model/lease/lease-store.ts'
+import { type LeaseStore, RESPONSE_TIMEOUT_MS, STORE_DEADLINE_MS } from '../../model/lease/lease-store.ts'
 import { isVacant } from '../../model/lease/vacant-lease.ts'
 import { type PersistedLease, StateDirectory } from '../../model/state/state-directory.ts'
 import { knownMembers } from '../../model/state/store-members.ts'
+import type { SetupTools, Transport } from '../setup-tools.ts'
 import { giveUpLogin } from './login-removal.ts'
 import { removeEmptyBuiltIns } from './netfilter.ts'
 import type { Report } from './report.ts'
 import { keyFileIn } from './wireguard-key.ts'
 
-/** Milliseconds after which a store counts as away. */
-const STORE_LIMIT_MS = 8000
 const STOP_LIMIT_MS = 10_000
 
+type RemovalTools = SetupTools & { readonly report: Report }
+
 /** Resolves with the other nodes that have a lease; while the store is away, as the daemon last knew them. */
-export async function otherNodes(options: RunOptions): Promise<string[]> {
+export async function otherNodes(options: RunOptions, { withStore }: Transport): Promise<string[]> {
   const state = new StateDirectory(options.stateDirectory, silentLog)
   const own = state.readLease()?.lease
   const done = new AbortController()
@@ -49,7 +47,7 @@ export async function otherNodes(options: RunOptions): Promise<string[]> {
     }
     return []
   }
-  const leases = await withStore(options, firstSnapshot, STORE_LIMIT_MS).catch(() => state.readLeases())
+  const leases = await withStore(options, firstSnapshot).catch(() => state.readLeases())
   done.abort()
   return leases.filter((lease) => !isVacant(lease) && (own === undefined || !sameSubnet(lease, own))).map(holderOf)
 }
@@ -62,13 +60,14 @@ interface NodeRemoval {
   readonly isLeaving: boolean
 }
 
-export async function removeNode(options: RunOptions, removal: NodeRemoval, report: Report) {
+export async function removeNode(options: RunOptions, removal: NodeRemoval, tools: RemovalTools) {
+  const { report } = tools
   const { netfilter, deletesStore, isLeaving } = removal
   const { stateDirectory, subnetFile, dockerOptsFile, apiSocket } = options
   await endSuccessor(stateDirectory)
   // A host must be able to leave a network whose store is gone for ever.
-  const release = releaseLease(options, report).then(() =>
-    deletesStore ? null : giveUpLogin(options, isLeaving, report),
+  const release = releaseLease(options, tools).then(() =>
+    deletesStore ? null : giveUpLogin(options, isLeaving, tools),
   )
   await release.catch((error: Error) => {
     if (deletesStore || error instanceof InvitationEndedError) return
@@ -101,7 +100,9 @@ export async function endSuccessor(stateDirectory: string): Promise<void> {
 }
 
 /** Releases the lease in the state directory, unless it is that of another host. */
-export async function releaseLease(options: RunOptions, { changed, warn }: Report): Promise<void> {
+export async function releaseLease(options: RunOptions, { clock, transport, report }: RemovalTools): Promise<void> {
+  const { changed, warn } = report
+  const { answersPing } = transport
   const state = new StateDirectory(options.stateDirectory, silentLog)
   const persisted = state.readLease()
   if (persisted === null || persisted.isLost) return
@@ -114,14 +115,7 @@ export async function releaseLease(options: RunOptions, { changed, warn }: Repor
     const hasAddress = isAtAddress && sameHolder(stored, own)
     const evidence = { hasState: true, hasAddress, holderMachine: persisted.machine, ownMachine: store.host?.machine }
     const isCertain = hasAddress && identifyHost(evidence) === 'same'
-    const inquiry = {
-      store,
-      state,
-      clock: systemClock(),
-      log: silentLog,
-      answersPing,
-      signal: new AbortController().signal,
-    }
+    const inquiry = { store, state, clock, log: silentLog, answersPing, signal: new AbortController().signal }
     const why = isCertain ? null : await whyNotOwn(stored, persisted, inquiry)
     if (why !== null)
       return warn(`the lease of ${subnetsInWords(own)} stays, because it belongs to another host: ${why}`)
@@ -131,7 +125,7 @@ export async function releaseLease(options: RunOptions, { changed, warn }: Repor
     // Without this record, doctor may ask this host for a second store, as it asks one whose lease has expired.
     await store.recordDeparture?.(leaseKey(stored)).catch(() => {})
   }
-  await withStore(options, release, isAtAddress ? STORE_LIMIT_MS : STORE_LIMIT_MS + RESPONSE_TIMEOUT_MS)
+  await transport.withStore(options, release, STORE_DEADLINE_MS + RESPONSE_TIMEOUT_MS)
 }
 
 export async function hasAddressOfLease({ lease, underlayAddress }: PersistedLease): Promise<boolean> {

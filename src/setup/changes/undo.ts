@@ -7,6 +7,7 @@ import { NAMES_UNIT } from '../../names/name-files.ts'
 import type { ServiceManager } from '../services/service.ts'
 import { Systemd } from '../services/systemd.ts'
 import { removeSandboxFiles, UNIT_DIRECTORY } from '../services/units.ts'
+import type { SetupTools } from '../setup-tools.ts'
 import { restoreFile } from './files.ts'
 import { bridgesThatNeed, restoreDockerPolicy, restoreSettings } from './forwarding.ts'
 import { NodeOptions, type ReadUnitStart } from './node-options.ts'
@@ -15,7 +16,7 @@ import { restoreBlock } from './options-block.ts'
 import type { HostChange } from './record.ts'
 import type { Report } from './report.ts'
 
-interface UndoContext {
+interface UndoContext extends SetupTools {
   readonly services: ServiceManager
   readonly report: Report
   readonly readUnitStart: ReadUnitStart
@@ -45,7 +46,7 @@ export async function undoChange(change: HostChange, context: UndoContext): Prom
       return removeNode(
         new NodeOptions(readUnitStart).run,
         { netfilter: change.netfilter, deletesStore, isLeaving },
-        report,
+        context,
       )
     case 'setting': {
       const bridges = isLeaving ? await bridgesThatNeed(change) : []

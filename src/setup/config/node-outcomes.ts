@@ -1,6 +1,7 @@
 // Whether the nodes run the network config of the store, by their leases and by what they publish beside them.
-import { type Clock, delay } from '../../base/clock.ts'
+import type { Clock } from '../../base/clock.ts'
 import { orNull } from '../../base/or-null.ts'
+import { poll } from '../../base/poll.ts'
 import { sanitize } from '../../base/text.ts'
 import { decodeBackend } from '../../config/decode-backend.ts'
 import { lacksBackend, parseNetworkConfig } from '../../config/network-config.ts'
@@ -10,7 +11,6 @@ import { identityInWords } from '../../model/lease/lease.ts'
 import { RESPONSE_TIMEOUT_MS } from '../../model/lease/lease-store.ts'
 import type { StoredConfig, StoredNode } from './stored-config.ts'
 
-const POLL_MS = 500
 /** Time for a node to notice and check a change, for its trial, and for a rollback, milliseconds. */
 const APPLY_LIMIT_MS = 2 * CHANGE_LIMIT_MS
 const MAX_REASON_LENGTH = 500
@@ -46,18 +46,18 @@ export async function awaitOutcomes(stored: StoredConfig, rawConfig: string, clo
     if (node.holder?.appliesConfig) await stored.ask(node)
   }
   const askedAtMs = clock.bootMs()
-  for (;;) {
+  const read = async () => {
     const waitedMs = clock.bootMs() - askedAtMs
     const nodes = await stored.readNodes(await stored.readLeases())
-    const outcomes = nodes.map((node): NodeOutcome => {
+    return nodes.map((node): NodeOutcome => {
       const outcome = outcomeOf(node)
       if (!node.holder?.appliesConfig || !node.holder.isAsked) return outcome
       const { node: name, backend } = outcome
       return { node: name, backend, state: waitedMs < RESPONSE_TIMEOUT_MS ? 'pending' : 'silent' }
     })
-    if (waitedMs >= APPLY_LIMIT_MS || outcomes.every(({ state }) => state !== 'pending')) return outcomes.map(timedOut)
-    await delay(clock, POLL_MS)
   }
+  const outcomes = await poll({ clock }, APPLY_LIMIT_MS, read, (all) => all.every(({ state }) => state !== 'pending'))
+  return outcomes.map(timedOut)
 }
 
 function timedOut(outcome: NodeOutcome): NodeOutcome {

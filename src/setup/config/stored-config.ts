@@ -2,7 +2,7 @@
 // writes both, and only if the config is still the one that was read.
 
 import { formatPrefix } from '../../../dataplane/index.ts'
-import { systemClock } from '../../base/clock.ts'
+import type { Clock } from '../../base/clock.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
 import { sh, step, steps } from '../../base/remedy.ts'
@@ -45,10 +45,12 @@ export interface StoredNode {
 export class StoredConfig {
   readonly #calls: EtcdCalls
   readonly #prefix: string
+  readonly #clock: Clock
 
-  constructor(calls: EtcdCalls, prefix: string) {
+  constructor(calls: EtcdCalls, prefix: string, clock: Clock) {
     this.#calls = calls
     this.#prefix = prefix
+    this.#clock = clock
   }
 
   /** @throws FlanneletteError `config-missing`, and of the store */
@@ -72,7 +74,7 @@ export class StoredConfig {
 
   /** Resolves with all leases, reservations included. */
   async readLeases(): Promise<readonly Lease[]> {
-    const table = new LeaseTable(new LeaseKeys(inBytes(this.#prefix), systemClock()))
+    const table = new LeaseTable(new LeaseKeys(inBytes(this.#prefix), this.#clock))
     await table.list(this.#calls)
     return table.leases
   }

@@ -1,6 +1,5 @@
 // Calls to etcd that set up a network, and what a node needs to use it.
 import type { Etcd3 } from 'etcd3'
-import { delay, systemClock } from '../../base/clock.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { silentLog } from '../../base/log.ts'
 import { type EtcdOptions, keyUnder } from '../../config/etcd-options.ts'
@@ -25,9 +24,6 @@ export type Login = Pick<NodeAccess, 'username' | 'password'>
 
 /** flanneld's default, so that it needs no flag for it. */
 export const NETWORK_PREFIX = '/coreos.com/network'
-
-/** The pause before a repetition grows with the time already waited, so that many waiting hosts do not keep the store busy. */
-const RETRY_PAUSE = { shareOfWait: 0.1, minMs: 100, maxMs: 2000 }
 
 export function clientOptions(access: Omit<NodeAccess, 'username' | 'password'> & Partial<NodeAccess>): EtcdOptions {
   const { endpoints, caPem, certPem, keyPem, username = null, password = null } = access
@@ -69,27 +65,6 @@ export async function withCalls<T>(options: EtcdOptions, perform: (calls: EtcdCa
     return await perform(connection)
   } finally {
     connection.close()
-  }
-}
-
-/** Repeats a call while its error is retryable, for `limitMs` at most. @throws the last error; `interrupted` */
-export async function retrying<T>(
-  limitMs: number,
-  signal: AbortSignal | undefined,
-  call: () => Promise<T>,
-): Promise<T> {
-  const clock = systemClock()
-  const startMs = clock.bootMs()
-  const waitedMs = () => clock.bootMs() - startMs
-  for (;;) {
-    refuseInterrupted(signal)
-    try {
-      return await call()
-    } catch (error) {
-      if (!(error instanceof FlanneletteError && error.retryable) || waitedMs() >= limitMs) throw error
-    }
-    const { shareOfWait, minMs, maxMs } = RETRY_PAUSE
-    await delay(clock, Math.min(Math.max(minMs, shareOfWait * waitedMs()), maxMs), signal)
   }
 }
 

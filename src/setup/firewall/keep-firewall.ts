@@ -2,8 +2,6 @@
 // once, and a service follows each later change of the node: its config, its address, its peers and its bridges.
 
 import { readdirSync } from 'node:fs'
-import { delay, systemClock } from '../../base/clock.ts'
-import { inOneLine } from '../../base/errors.ts'
 import { remedyText } from '../../base/remedy.ts'
 import { readSubnetEnv } from '../../cni/delegate-config.ts'
 import type { RunOptions } from '../../config/options.ts'
@@ -14,16 +12,12 @@ import { askNodeView, type NodeView } from '../../tools/node/node-view.ts'
 import { inBackground } from '../changes/record.ts'
 import type { Report } from '../changes/report.ts'
 import { FIREWALLD } from './firewalld.ts'
+import { followNode, type RuleKeeper } from './follow-node.ts'
 import type { ManagedFirewall } from './managed-firewall.ts'
 import { UFW } from './ufw.ts'
 import { readOwnRoles, readRoles, wantedPassages } from './wanted-passages.ts'
 
 const FIREWALLS = [UFW, FIREWALLD]
-/** A new peer waits this long for its rule. */
-const POLL_MS = 1000
-const RETRY_MS = 15_000
-/** For what no cheap read shows, such as a new zone of the underlay. */
-const RECHECK_MS = 600_000
 
 type NodeFiles = Pick<RunOptions, 'stateDirectory' | 'subnetFile'>
 
@@ -62,39 +56,16 @@ export async function removeRules(report: Report): Promise<void> {
 }
 
 /** Runs until the signal, or until the operator takes the firewall over. */
-export async function keepFirewall(node: NodeFiles, log: (line: string) => void, signal: AbortSignal): Promise<void> {
+export function keepFirewall(node: NodeFiles, parts: Pick<RuleKeeper, 'clock' | 'log' | 'signal'>): Promise<void> {
+  const { log } = parts
   const report: Report = { changed: log, note: (text) => log(remedyText(text)), warn: (text) => log(remedyText(text)) }
-  let applied = { inputs: '', untilMs: 0 }
-  let lastFailure = ''
-  while (!signal.aborted) {
-    let pauseMs = POLL_MS
-    let isWaitingForLock = false
-    try {
-      const firewall = chosenFirewall(readChoices())
-      if (firewall === null) return
-      const inputs = inputsOf(await askNodeView(node.stateDirectory))
-      if (inputs !== applied.inputs || performance.now() > applied.untilMs) {
-        isWaitingForLock = true
-        await inBackground(async () => {
-          isWaitingForLock = false
-          // `leave` may have run since the first read.
-          if (chosenFirewall(readChoices()) === null) return
-          if (!(await firewall.isActive())) throw new Error(`${firewall.name} is not active`)
-          await updateRules(firewall, node, report)
-        })
-        applied = { inputs, untilMs: performance.now() + RECHECK_MS }
-        lastFailure = ''
-      }
-    } catch (error) {
-      const failure = `cannot update the rules of the firewall yet: ${inOneLine(error)}`
-      if (!isWaitingForLock) {
-        if (failure !== lastFailure) log(failure)
-        lastFailure = failure
-        pauseMs = RETRY_MS
-      }
-    }
-    await delay(systemClock(), pauseMs, signal)
-  }
+  return followNode({
+    ...parts,
+    exclusively: inBackground,
+    readFirewall: () => chosenFirewall(readChoices()),
+    readInputs: async () => inputsOf(await askNodeView(node.stateDirectory)),
+    update: (firewall) => updateRules(firewall, node, report),
+  })
 }
 
 /** Returns a text that changes with all that the rules depend on. It starts no program. */

@@ -3,7 +3,7 @@ import { keyUnder } from '../../config/etcd-options.ts'
 import { collide } from '../../model/lease/diff.ts'
 import { LAST_HOLDERS_PREFIX } from '../../model/lease/holder.ts'
 import { hasKey, leaseKey } from '../../model/lease/lease.ts'
-import { isPermissionDenied, withEtcd } from '../etcd/client.ts'
+import { isPermissionDenied } from '../etcd/client.ts'
 import { type HolderRecord, readHolders } from '../members/last-holders.ts'
 import { isNamed, type NetworkHandle, nodeAddress, readNodes } from '../node-list.ts'
 import type { KnownHost } from './predecessor.ts'
@@ -11,7 +11,8 @@ import type { KnownHost } from './predecessor.ts'
 /** Resolves with the holders of leases first, and within both groups with the latest first. */
 export async function readKnownHosts(network: NetworkHandle): Promise<KnownHost[]> {
   const { etcd } = network.options
-  const read = (prefix: string) => withEtcd(etcd, (client) => readHolders(client, prefix)).catch(noneIfDenied)
+  const read = (prefix: string) =>
+    network.transport.withEtcd(etcd, (client) => readHolders(client, prefix)).catch(noneIfDenied)
   const nodes = await readNodes(network).catch(noneIfDenied)
   const records = await read(keyUnder(etcd.prefix, 'names/'))
   const notes: HolderRecord[] = network.isMadeByInit ? await read(LAST_HOLDERS_PREFIX) : []

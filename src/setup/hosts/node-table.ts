@@ -15,7 +15,6 @@ import { hubNameOf } from '../../model/status/hub.ts'
 import { leaseStatus } from '../../model/status/lease-status.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
 import type { Report } from '../changes/report.ts'
-import { withEtcd } from '../etcd/client.ts'
 import { readMembers } from '../etcd/member-keys.ts'
 import {
   type Admission,
@@ -27,8 +26,8 @@ import {
   readNodes,
   readOwnLease,
 } from '../node-list.ts'
+import type { SetupTools } from '../setup-tools.ts'
 import { readRememberedNames } from './remembered-names.ts'
-import { askAddresses } from './responses.ts'
 
 export interface NodeRow {
   readonly name: string | null
@@ -87,7 +86,10 @@ async function rowsOf(
   const hasTunnel = own !== null && usesTunnel(own, network)
   const hostOf = (lease: Lease): UnderlayAddress => identityOf(lease.attributes)
   const targetOf = (lease: Lease) => (hasTunnel ? lease.tunnels[0].subnet.address : hostOf(lease))
-  const answers = await askAddresses(leases.flatMap((lease) => [targetOf(lease), hostOf(lease)]))
+  const answers = await network.transport.askAddresses(
+    leases.flatMap((lease) => [targetOf(lease), hostOf(lease)]),
+    network.clock,
+  )
   if (leases.length > 0 && answers.size === 0)
     report.warn('the nodes were not probed, because that needs root or CAP_NET_RAW')
   const hubs = hasTunnel ? await readHubs(network) : null
@@ -144,11 +146,14 @@ function isAmong({ lease, name }: ListedNode, hosts: readonly string[]): boolean
 }
 
 /** Resolves with the addresses or names of etcd's voting members. A learner adds no safety, and may never have started. */
-async function readMemberHosts({ options, isMadeByInit }: NetworkHandle, report: Report): Promise<string[] | null> {
+async function readMemberHosts(
+  { options, isMadeByInit, transport }: NetworkHandle,
+  report: Report,
+): Promise<string[] | null> {
   if (options.store !== 'etcd') return null
   const votes = ({ isLearner }: { isLearner: boolean }) => !isLearner
   try {
-    return await withEtcd(options.etcd, async (etcd) => {
+    return await transport.withEtcd(options.etcd, async (etcd) => {
       if (isMadeByInit) return (await readMembers(etcd)).filter(votes).map(({ address }) => address)
       const { members } = await etcd.cluster.memberList({})
       const urls = members.filter(votes).flatMap(({ clientURLs, peerURLs }) => [...clientURLs, ...peerURLs])
@@ -167,7 +172,11 @@ interface KnownNode {
   readonly nodeName?: string
 }
 
-export async function readFlanneldNodes(status: DaemonStatus, report: Report): Promise<NodeRow[]> {
+export async function readFlanneldNodes(
+  status: DaemonStatus,
+  report: Report,
+  { clock, transport }: SetupTools,
+): Promise<NodeRow[]> {
   const { lease, peers, leftOut, store } = status
   if (!store.reachable) report.warn(`only the nodes in the kernel's tables are listed: ${store.why}`)
   const nodes: KnownNode[] = [...(lease === null ? [] : [lease]), ...peers, ...leftOut]
@@ -175,7 +184,10 @@ export async function readFlanneldNodes(status: DaemonStatus, report: Report): P
   const hostOf = (node: KnownNode): UnderlayAddress => parseIpAddress(node.publicIp)!
   const targetOf = (node: KnownNode): UnderlayAddress =>
     hasTunnel ? parseIpPrefix(node.subnet)!.address : hostOf(node)
-  const answers = await askAddresses(nodes.flatMap((node) => [targetOf(node), hostOf(node)]))
+  const answers = await transport.askAddresses(
+    nodes.flatMap((node) => [targetOf(node), hostOf(node)]),
+    clock,
+  )
   return nodes.map((node) => ({
     name: node.nodeName ?? null,
     address: node.publicIp,

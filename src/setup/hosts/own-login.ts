@@ -1,11 +1,13 @@
 // Gets the node of this host a login of its own: from the keeper in exchange for a token, or on the first host as root.
 
 import { hostname } from 'node:os'
+import { systemClock } from '../../base/clock.ts'
 import { isHostName } from '../../base/host-name.ts'
 import { silentLog } from '../../base/log.ts'
 import { areOtherMachines } from '../../base/machine.ts'
 import { orNull } from '../../base/or-null.ts'
 import { readOwnFile } from '../../base/own-file.ts'
+import { retrying } from '../../base/poll.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
 import { invitedUser, parseInvitedUser } from '../../config/invited-user.ts'
 import type { RunOptions } from '../../config/options.ts'
@@ -20,7 +22,7 @@ import { type PersistedLease, StateDirectory } from '../../model/state/state-dir
 import { admitHost } from '../admission/admit.ts'
 import { withRegister, withRootConnection } from '../admission/register.ts'
 import { hasAddressOfLease } from '../changes/node-removal.ts'
-import { clientOptions, type NodeAccess, otherEndpoints, retrying } from '../etcd/client.ts'
+import { clientOptions, type NodeAccess, otherEndpoints } from '../etcd/client.ts'
 import { STORE_DIRECTORY } from '../etcd/layout.ts'
 import { newKey } from '../logins/certificates.ts'
 import { type Application, type GrantedLogin, publicKeyText } from '../logins/login-request.ts'
@@ -56,7 +58,7 @@ export function admitterOfRoot(directory = STORE_DIRECTORY): Admitter {
   const reader = rootOptions(directory)
   // The keeper may restart etcd at any time.
   const admit: Admitter['admit'] = (application, keyPem) =>
-    retrying(ETCD_START_MS, undefined, async () => {
+    retrying({ clock: systemClock() }, ETCD_START_MS, async () => {
       const applicant = { ...application, key: publicKeyText(keyPem) }
       const login = await withRootConnection(directory, (connection) =>
         withRegister(connection, () => admitHost(connection, applicant, { kind: 'root' })),
@@ -95,7 +97,7 @@ export function keptNameOf(options: RunOptions): Pick<Application, 'name' | 'isN
 export async function obtainLogin(setup: HostSetup, admitter: Admitter): Promise<HostSuccession | null> {
   const { isSameHost = false, isAfterRestore = false } = setup.request
   const succession = await findSuccession(setup, admitter.reader, admitter)
-  const nodes = await listAdmittedNodes(admitter.reader)
+  const nodes = await listAdmittedNodes(admitter.reader, setup.request)
   const state = new StateDirectory(setup.options.run.stateDirectory, silentLog)
   const persisted = setup.isRepeated ? state.readLease() : null
   const presentKey = readPresentKey(setup, nodes)

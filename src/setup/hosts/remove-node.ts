@@ -1,14 +1,12 @@
 // `flannelette remove-node`: frees the lease of another node. In the store of `init` it also ends the login.
 
-import { setTimeout as pause } from 'node:timers/promises'
 import { formatPrefix } from '../../../dataplane/index.ts'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
+import { poll } from '../../base/poll.ts'
 import { FIRST_HOST, sh, step, steps } from '../../base/remedy.ts'
 import { nameOperand } from '../../base/shell-command.ts'
 import { formatMinute } from '../../base/text.ts'
-import type { EtcdOptions } from '../../config/etcd-options.ts'
 import { parseInvitedUser } from '../../config/invited-user.ts'
-import { withStore } from '../../daemon/with-store.ts'
 import {
   identityInWords,
   type Lease,
@@ -26,7 +24,6 @@ import { hasEnded } from '../admission/tokens.ts'
 import { LIST_NODES } from '../changes/common-steps.ts'
 import { setupError } from '../changes/record.ts'
 import type { Report } from '../changes/report.ts'
-import { withEtcd } from '../etcd/client.ts'
 import { type PublishedMember, readMembers } from '../etcd/member-keys.ts'
 import { readCertificateAt } from '../members/first-member.ts'
 import { readAbsentHosts } from '../members/last-holders.ts'
@@ -68,7 +65,6 @@ export interface Removal {
 
 /** A daemon that reaches the store writes a deleted lease again at once; one that reads a directory, within a second. */
 const RETURN_WAIT_MS = 3000
-const RETURN_POLL_MS = 200
 
 /** @throws FlanneletteError `usage`, `setup-failed`, `lease-conflict`, and those of the store */
 export async function removeOtherNode(request: RemovalRequest): Promise<Removal> {
@@ -85,7 +81,9 @@ export async function removeOtherNode(request: RemovalRequest): Promise<Removal>
   refuseRemoval(node, network)
   const member = await findMember(node, nodes, network)
   // A store without a config has no hub, and its leases can still be removed.
-  const rawConfig = await withStore(network.options, (store) => store.readNetworkConfig()).catch(() => '')
+  const rawConfig = await network.transport
+    .withStore(network.options, (store) => store.readNetworkConfig())
+    .catch(() => '')
   const hubWarning = hubRemovalWarning(rawConfig, node, nodes)
   if (hubWarning !== null && !request.isForced) {
     throw setupError('this would cut containers off', steps(hubWarning, 'Or add --force.'))
@@ -98,7 +96,7 @@ export async function removeOtherNode(request: RemovalRequest): Promise<Removal>
   if (node.record === null) {
     await deleteLease(node.lease, network)
     report.changed(`freed ${subnetsInWords(node.lease)}`)
-    if (network.isMadeByInit) await recordDeparture(network.options.etcd, leaseKey(node.lease))
+    if (network.isMadeByInit) await recordDeparture(network, leaseKey(node.lease))
   }
   if (isExpelled) await noteWaysBack(network.directory, report)
   const hasReturned = !isExpelled && (await awaitReturn(node.lease, network))
@@ -125,7 +123,7 @@ function refuseRemoval(node: ListedNode, { options, directory }: NetworkHandle):
 }
 
 async function endMember({ id, address }: PublishedMember, { network, report }: RemovalRequest): Promise<void> {
-  const staying = await removeMember(network.options.etcd, id)
+  const staying = await removeMember(network.options.etcd, id, network.clock)
   report.changed(`removed the member ${address} of the store`)
   warnOfTwoMembers(staying, report)
   report.warn(
@@ -146,20 +144,19 @@ async function forgetAbsentHosts(
   nodes: readonly ListedNode[],
 ): Promise<boolean> {
   if (network.directory === null) return false
-  const { etcd } = network.options
   const wanted = canonicalNodeWord(word)
-  const named = (await readAbsentHosts(etcd, nodes)).filter(({ subnets, holder }) =>
+  const named = (await readAbsentHosts(network.options.etcd, nodes, network.transport)).filter(({ subnets, holder }) =>
     [holder.name?.toLowerCase(), holder.address, ...subnets.map(formatPrefix)].includes(wanted),
   )
   for (const { subnets } of named) {
-    await recordDeparture(etcd, subnets)
+    await recordDeparture(network, subnets)
     report.changed(`removed the last holder of ${formatPrefix(subnets[0])}, whose lease had expired`)
   }
   return named.length > 0
 }
 
-function recordDeparture(login: EtcdOptions, subnets: LeaseKey): Promise<void> {
-  return withLeaseStore(login, async (store) => store.recordDeparture?.(subnets))
+function recordDeparture({ options, clock }: NetworkHandle, subnets: LeaseKey): Promise<void> {
+  return withLeaseStore(options.etcd, clock, async (store) => store.recordDeparture?.(subnets))
 }
 
 /** Removes a lost member whose lease has expired, or has gone to a replacement at another address. */
@@ -194,8 +191,11 @@ async function findMember(node: ListedNode, nodes: readonly ListedNode[], networ
   return member
 }
 
-async function readMemberAt(address: string | null, { options }: NetworkHandle): Promise<PublishedMember | undefined> {
-  return (await withEtcd(options.etcd, readMembers)).find((member) => member.address === address)
+async function readMemberAt(
+  address: string | null,
+  { options, transport }: NetworkHandle,
+): Promise<PublishedMember | undefined> {
+  return (await transport.withEtcd(options.etcd, readMembers)).find((member) => member.address === address)
 }
 
 /** Only the first host can tell. */
@@ -253,22 +253,15 @@ function changedMeanwhile(stored: Lease): FlanneletteError {
 }
 
 /** Deletes the lease only as it was listed: another node may have taken the subnet while the operator was asked. */
-async function deleteLease(lease: Lease, { options }: NetworkHandle): Promise<void> {
-  const stored = await withStore(options, async (store) => {
+async function deleteLease(lease: Lease, { options, transport }: NetworkHandle): Promise<void> {
+  const stored = await transport.withStore(options, async (store) => {
     await store.release(lease)
     return store.read(lease)
   })
   if (stored !== null && !sameHolder(stored, lease)) throw changedMeanwhile(stored)
 }
 
-function awaitReturn(lease: Lease, { options }: NetworkHandle): Promise<boolean> {
-  return withStore(options, async (store) => {
-    const endMs = performance.now() + RETURN_WAIT_MS
-    while (performance.now() < endMs) {
-      const stored = await store.read(lease)
-      if (stored !== null) return sameHolder(stored, lease)
-      await pause(RETURN_POLL_MS)
-    }
-    return false
-  })
+async function awaitReturn(lease: Lease, { options, clock, transport }: NetworkHandle): Promise<boolean> {
+  const stored = await transport.withStore(options, (store) => poll({ clock }, RETURN_WAIT_MS, () => store.read(lease)))
+  return stored !== null && sameHolder(stored, lease)
 }

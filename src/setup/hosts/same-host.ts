@@ -13,8 +13,6 @@ import { parseNetworkConfig } from '../../config/network-config.ts'
 import type { RunOptions } from '../../config/options.ts'
 import { podNetworks } from '../../daemon/node/node-plan.ts'
 import { isRefusal } from '../../daemon/store/etcd/failure.ts'
-import { withStore } from '../../daemon/with-store.ts'
-import { answersPing } from '../../host/address-in-use.ts'
 import { readMachineId } from '../../host/machine-id.ts'
 import { fitsRange, type NetworkRanges } from '../../model/lease/allocate.ts'
 import { makeLease } from '../../model/lease/flannel-json.ts'
@@ -26,13 +24,13 @@ import { formatSubnetFile } from '../../model/state/subnet-file-text.ts'
 import { repeatedSetup } from '../../model/status/setup-remedies.ts'
 import { releaseLease } from '../changes/node-removal.ts'
 import { setupError } from '../changes/record.ts'
-import { withEtcd } from '../etcd/client.ts'
 import { STORE_DIRECTORY } from '../etcd/layout.ts'
 import { readMembers } from '../etcd/member-keys.ts'
 import { isFurtherMember } from '../members/further-member.ts'
 import { nodeEtcd } from '../members/store-services.ts'
 import type { HostSetup, ReadyNode } from '../node/host-setup.ts'
 import { type NetworkHandle, readOwnLease } from '../node-list.ts'
+import type { Transport } from '../setup-tools.ts'
 import { readKnownHosts } from './known-hosts.ts'
 import {
   compareHosts,
@@ -81,7 +79,7 @@ export async function findSuccession(
   const { isSameHost = false, isAfterRestore = false } = setup.request
   if (setup.isRepeated && !isSameHost) return null
   const isMadeByInit = setup.record.kind.role !== 'external'
-  const network = { options: { ...setup.options.run, etcd: login }, isMadeByInit, directory: null }
+  const network = { ...setup.request, options: { ...setup.options.run, etcd: login }, isMadeByInit, directory: null }
   const candidates = await readCandidates(setup, network, sponsor)
   const predecessor = await chooseStopped(candidates, setup, network)
   if (predecessor === null) return null
@@ -97,7 +95,7 @@ export async function findSuccession(
   const isRestoredInPlace = isAfterRestore && evidence.hasAddress && evidence.hasName === true
   const hasReturned = lease === null && identifyHost(evidence) === 'same'
   const isTaken = blocker === null && (isSameHost || isRestoredInPlace || hasReturned)
-  const members = isMadeByInit ? await readFurtherMembers(login) : []
+  const members = isMadeByInit ? await readFurtherMembers(login, network.transport) : []
   return { predecessor, isTaken, wasMember: members.some((address) => address === predecessor.address) }
 }
 
@@ -146,7 +144,9 @@ async function readCandidates(
   const known = await readKnownHosts(network)
   const { subnets: named } = setup.request
   if (named !== undefined) {
-    const config = parseNetworkConfig(await withStore(network.options, (store) => store.readNetworkConfig()))
+    const config = parseNetworkConfig(
+      await network.transport.withStore(network.options, (store) => store.readNetworkConfig()),
+    )
     const predecessor = predecessorWith(named, own, known, config)
     return predecessor === null ? [] : [predecessor]
   }
@@ -206,17 +206,18 @@ async function isRunning(candidate: PredecessorHost, setup: HostSetup, { options
   if (lease === null) return false
   // A node that is cut off from the store still forwards. The holder of a login is known without this guess.
   const isInvitee = evidence.hasState && candidate.login !== null
-  if (!evidence.hasAddress && !isInvitee && (await answersPing(identityOf(lease.attributes)))) return true
+  if (!evidence.hasAddress && !isInvitee && (await request.transport.answersPing(identityOf(lease.attributes))))
+    return true
   if (!(request.isSameHost || request.isAfterRestore)) return false
   // The question is a write, which a host may make only to its own keys. For any other login the first host asks.
   const isOwnLogin = isInvitee && setup.isRepeated && setup.record.kind.role === 'joined'
   const etcd = isOwnLogin ? nodeEtcd(setup.options.run) : options.etcd
   const ask = async (store: LeaseStore) => store.askHolder?.(lease, request.signal)
-  const state = await withStore({ ...options, etcd }, ask, RESPONSE_TIMEOUT_MS + request.timeoutMs).catch(
-    (error: unknown) => {
+  const state = await request.transport
+    .withStore({ ...options, etcd }, ask, RESPONSE_TIMEOUT_MS + request.timeoutMs)
+    .catch((error: unknown) => {
       if (!isRefusal(error)) throw error
-    },
-  )
+    })
   return state === 'running'
 }
 
@@ -225,7 +226,7 @@ function loginBlocker(predecessor: PredecessorHost, { record, options }: HostSet
   return record.kind.role === 'first' ? null : otherLoginRemedy(predecessor, options.run.etcd.username)
 }
 
-async function readFurtherMembers(login: EtcdOptions): Promise<string[]> {
+async function readFurtherMembers(login: EtcdOptions, { withEtcd }: Transport): Promise<string[]> {
   // If the members cannot be read, only a hint is lost.
   const members = await withEtcd(login, readMembers).catch(() => [])
   return members.filter(({ isFirst }) => !isFirst).map(({ address }) => address)
@@ -275,7 +276,7 @@ async function startWithSubnets(predecessor: PredecessorHost, setup: HostSetup, 
   const { subnets, lease, login, evidence } = predecessor
   // The daemon takes a reservation of its address as it is.
   const isReservedForAddress = lease?.expiresAtMs === null && login === null && evidence.hasAddress
-  const rawConfig = await withStore(options, async (store) => {
+  const rawConfig = await setup.request.transport.withStore(options, async (store) => {
     if (lease !== null && !isReservedForAddress) await store.release(lease)
     return store.readNetworkConfig()
   })
@@ -291,7 +292,7 @@ export async function changeSubnets(subnets: LeaseKey, setup: HostSetup): Promis
   await setup.stopNode()
   const { report } = setup.request
   // The node is stopped, so the command must go on to its start.
-  await releaseLease(setup.options.run, report).catch((error: Error) => {
+  await releaseLease(setup.options.run, setup.request).catch((error: Error) => {
     report.warn(`the current lease of this node stays: ${error.message}`)
   })
   state.writeLease(withSubnets(persisted, subnets))

@@ -1,11 +1,14 @@
 // The side of the host in the exchange of login-request.ts.
+
+import { systemClock } from '../../base/clock.ts'
 import { FlanneletteError } from '../../base/errors.ts'
+import { retrying } from '../../base/poll.ts'
 import { formatSpan } from '../../base/text.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
 import { HOST_RECORDS_PREFIX } from '../../config/invited-user.ts'
 import { type EtcdCalls, keysUnder } from '../../daemon/store/etcd/calls.ts'
 import { CHECK_KEEPER } from '../../model/status/setup-remedies.ts'
-import { readTlsMaterial, retrying, withCalls } from '../etcd/client.ts'
+import { readTlsMaterial, withCalls } from '../etcd/client.ts'
 import {
   type Application,
   formatRequest,
@@ -70,7 +73,7 @@ export async function awaitAnswer<T>(
   }
   for (; ; since = undefined) {
     try {
-      return await retrying(timeoutMs, signal, ask)
+      return await retrying({ clock: systemClock(), signal }, timeoutMs, ask)
     } catch (error) {
       const isLate = error instanceof FlanneletteError && error.retryable
       if (!isLate || since === undefined || !(await hasAdmittedAfter(calls, since))) throw error

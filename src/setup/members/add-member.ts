@@ -2,13 +2,14 @@
 
 import { existsSync, lstatSync, mkdirSync, readdirSync, rmSync } from 'node:fs'
 import type { Etcd3, IMember } from 'etcd3'
+import type { Clock } from '../../base/clock.ts'
 import { usageError } from '../../base/errors.ts'
 import { fileProblem, kindAt } from '../../base/own-file.ts'
+import { retrying } from '../../base/poll.ts'
 import { type Command, placeholder, sh, step, steps } from '../../base/remedy.ts'
 import { identityInWords } from '../../model/lease/lease.ts'
 import { hostIn } from '../../model/state/store-members.ts'
 import { readRegister, upgradeStore, withRootConnection } from '../admission/register.ts'
-import { retrying } from '../etcd/client.ts'
 import { readStoreRecord, STORE_DIRECTORY, storePaths, writePrivateFile } from '../etcd/layout.ts'
 import { clientUrlFor, memberConfig, peerUrl, readMemberConfig } from '../etcd/member-config.ts'
 import { deleteMemberUser, hexId, publishMembers } from '../etcd/member-keys.ts'
@@ -37,7 +38,7 @@ export interface NewMember {
  * Returns the member's ID as etcdctl writes it.
  * @throws FlanneletteError `usage`, `store-unreadable`, `store-refused`, `host-command`
  */
-export async function addMember({ directory, home, address, target }: NewMember): Promise<string> {
+export async function addMember({ directory, home, address, target }: NewMember, clock: Clock): Promise<string> {
   const { port } = readStoreRecord(directory)
   const member = { directory: home, address, port }
   const url = peerUrl(member)
@@ -46,16 +47,16 @@ export async function addMember({ directory, home, address, target }: NewMember)
   try {
     if (!isRepeated) mkdirSync(storePaths(target).member, { mode: 0o700 })
     await certifyMember(directory, target, [address, ...LOOPBACK_NAMES])
-    await retrying(SETTLE_MS, undefined, () => upgradeStore(directory))
+    await retrying({ clock }, SETTLE_MS, () => upgradeStore(directory))
     await installTrust(target, (await withRootConnection(directory, readRegister)).trust)
     const root = rootOptions(directory)
     const add = async (etcd: Etcd3) => {
       await actAsFirstMember(etcd, directory)
-      const listed = await addLearner(etcd, url, directory)
+      const listed = await addLearner(etcd, url, directory, clock)
       await admit(etcd, directory, hexId(listed.find(({ peerURLs }) => peerURLs.includes(url))!.ID), target)
       return listed
     }
-    const members = await retrying(SETTLE_MS, undefined, () => asRoot(root, add))
+    const members = await retrying({ clock }, SETTLE_MS, () => asRoot(root, add))
     const added = members.find(({ peerURLs }) => peerURLs.includes(url))!
     const others = members.flatMap((other) => (other === added ? [] : `${other.name}=${other.peerURLs[0]}`))
     writePrivateFile(storePaths(target).config, memberConfig({ ...member, others }))
@@ -95,11 +96,11 @@ async function admit(etcd: Etcd3, directory: string, id: string, target: string)
 }
 
 /** Returns all members. A member has no name before its first start. */
-async function addLearner({ cluster }: Etcd3, url: string, directory: string): Promise<IMember[]> {
+async function addLearner({ cluster }: Etcd3, url: string, directory: string, clock: Clock): Promise<IMember[]> {
   const { members } = await cluster.memberList({})
   const known = members.find(({ peerURLs }) => peerURLs.includes(url))
   if (known?.name === '') return members
-  if (known?.isLearner === false && !(await hasLostMember(url, directory))) {
+  if (known?.isLearner === false && !(await hasLostMember(url, directory, clock))) {
     throw usageError(
       `${url} is already a member`,
       steps(
@@ -130,9 +131,9 @@ async function addLearner({ cluster }: Etcd3, url: string, directory: string): P
 }
 
 /** Resolves with whether a node runs at the address of a member, and no etcd does. A host that is just off keeps its member. */
-async function hasLostMember(url: string, directory: string): Promise<boolean> {
+async function hasLostMember(url: string, directory: string, clock: Clock): Promise<boolean> {
   if ((await readCertificateAt(clientUrlFor(url), directory)) !== null) return false
-  return withLeaseStore(rootOptions(directory), async (store) => {
+  return withLeaseStore(rootOptions(directory), clock, async (store) => {
     const { leases } = await readSnapshot(store)
     const atAddress = leases.filter(({ attributes }) => identityInWords(attributes) === hostIn(url))
     const [latest] = atAddress.toSorted((a, b) => b.revision - a.revision)

@@ -1,9 +1,9 @@
 // Makes the etcd of this host's member enforce the trust that the store has.
-import { setTimeout as pause } from 'node:timers/promises'
+
+import { poll, retrying } from '../../base/poll.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
 import type { EtcdCalls } from '../../daemon/store/etcd/calls.ts'
 import type { Trust } from '../../model/state/store-trust.ts'
-import { retrying, withCalls } from '../etcd/client.ts'
 import { hasStore, httpsUrl, readStoreRecord, storePaths, writePrivateFile, writeStoreRecord } from '../etcd/layout.ts'
 import { checksRevocations, memberConfig, readMemberConfig } from '../etcd/member-config.ts'
 import { appliedTrustKey } from '../etcd/member-keys.ts'
@@ -18,15 +18,15 @@ import {
   trustedClients,
   writeTrustFiles,
 } from '../logins/trust.ts'
+import type { SetupTools } from '../setup-tools.ts'
 import { ETCD_START_MS } from './prepare.ts'
 
 /** Its value names the member that restarts now. */
 const TURN_KEY = '/flannelette/restarting'
 /** After this time the others go on without a member that has not come back. */
 const TURN_SECONDS = 40
-const TURN_POLL_MS = 250
 
-export interface OwnMember {
+export interface OwnMember extends SetupTools {
   readonly directory: string
   /** Returns a login with the role `root`. Root's certificate may change with the trust. */
   readonly login: () => EtcdOptions
@@ -55,7 +55,7 @@ export async function applyTrust(member: OwnMember, calls: EtcdCalls): Promise<b
     puts: [{ key, value: String(revision), leaseId: null }],
     readOtherwise: { from: key, to: null },
   }
-  await (isRestartDue ? withCalls(member.login(), (fresh) => fresh.commit(note)) : calls.commit(note))
+  await (isRestartDue ? member.transport.withCalls(member.login(), (fresh) => fresh.commit(note)) : calls.commit(note))
   return isRestartDue
 }
 
@@ -76,25 +76,22 @@ async function writeFiles(directory: string, trust: Trust): Promise<void> {
 }
 
 /** Two members that restart together would cost a store of three its quorum. */
-async function restartInTurn({ directory, login, restartEtcd, signal }: OwnMember, calls: EtcdCalls, keyId: string) {
+async function restartInTurn(member: OwnMember, calls: EtcdCalls, keyId: string) {
+  const { directory, login, restartEtcd, transport } = member
   const range = { from: TURN_KEY, to: null }
-  for (;;) {
+  await poll(member, Infinity, async () => {
     const [turn] = (await calls.range(range)).pairs
-    if (turn?.value === keyId) break
-    if (turn === undefined) {
-      const puts = [{ key: TURN_KEY, value: keyId, leaseId: (await calls.grant(TURN_SECONDS)).id }]
-      await calls.commit({ when: [{ ...range, version: 0 }], puts, readOtherwise: range })
-    } else {
-      await pause(TURN_POLL_MS, undefined, { signal })
-    }
-  }
+    if (turn !== undefined) return turn.value === keyId
+    const puts = [{ key: TURN_KEY, value: keyId, leaseId: (await calls.grant(TURN_SECONDS)).id }]
+    return (await calls.commit({ when: [{ ...range, version: 0 }], puts, readOtherwise: range })).done
+  })
   await announceRestart(directory, async () => {
     await restartEtcd()
     // With `recover`, this process would wait for its own lock.
     const { recover: _, ...options } = login()
     const own = { ...options, endpoints: [httpsUrl('127.0.0.1', readMemberConfig(directory).port)] }
-    await retrying(ETCD_START_MS, signal, () =>
-      withCalls(own, async (fresh) => {
+    await retrying(member, ETCD_START_MS, () =>
+      transport.withCalls(own, async (fresh) => {
         const [turn] = (await fresh.range(range)).pairs
         if (turn?.value === keyId && turn.leaseId !== null) await fresh.revoke(turn.leaseId)
       }),

@@ -5,10 +5,11 @@
 import type { Etcd3 } from 'etcd3'
 import { FlanneletteError } from '../../base/errors.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
+import { retrying, type Waiter } from '../../base/poll.ts'
 import { FIRST_HOST, sh, step } from '../../base/remedy.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
 import { keysUnder } from '../../daemon/store/etcd/calls.ts'
-import { retrying, withEtcd } from '../etcd/client.ts'
+import { withEtcd } from '../etcd/client.ts'
 import {
   certificateRequest,
   installCertificate,
@@ -28,13 +29,13 @@ export async function requestCertificate(
   directory: string,
   login: EtcdOptions,
   address: string,
-  signal: AbortSignal,
+  waiter: Waiter,
 ): Promise<void> {
   const key = Buffer.from(PREFIX + keyIdOf(readMemberCertificate(directory)))
   const value = Buffer.from(JSON.stringify({ version: VERSION, address, request: await certificateRequest(directory) }))
   await withEtcd(login, async ({ kv }) => {
     await kv.put({ key, value })
-    const certificate = await retrying(RESPONSE_MS, signal, async () => {
+    const certificate = await retrying(waiter, RESPONSE_MS, async () => {
       const response = parseJsonObject((await kv.range({ key })).kvs[0]?.value.toString() ?? '')
       if (response?.address === address && typeof response.certificate === 'string') return response.certificate
       const remedy = step(

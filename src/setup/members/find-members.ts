@@ -1,7 +1,7 @@
 // Finds members of a store among its nodes, where no list of the members can be trusted.
 import { once } from 'node:events'
 import { createServer, isIPv4 } from 'node:net'
-import { setTimeout as pause } from 'node:timers/promises'
+import { type Clock, delay } from '../../base/clock.ts'
 import type { TlsMaterial } from '../etcd/client.ts'
 import { httpsUrl } from '../etcd/layout.ts'
 import { readVersions } from '../etcd/member-http.ts'
@@ -20,7 +20,7 @@ export async function findMembers(addresses: readonly string[], port: number, tl
 }
 
 /** Resolves with the hosts that connect to this port. At the address of a lost member, the surviving members do. */
-export async function listenForMembers(peerPort: number): Promise<string[]> {
+export async function listenForMembers(peerPort: number, clock: Clock): Promise<string[]> {
   const callers = new Set<string>()
   const server = createServer((socket) => {
     const address = socket.remoteAddress?.replace(/^::ffff:/, '')
@@ -34,7 +34,7 @@ export async function listenForMembers(peerPort: number): Promise<string[]> {
     // The start of the store reports a port that is in use.
     return []
   }
-  await pause(LISTEN_MS)
+  await delay(clock, LISTEN_MS)
   await once(server.close(), 'close')
   return [...callers]
 }

@@ -1,6 +1,7 @@
 // The steps by which the folder of `add-member` becomes a voting member, and by which a member leaves the store.
 
 import { chmodSync, existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
+import type { Clock } from '../../base/clock.ts'
 import { type FlanneletteError, usageError } from '../../base/errors.ts'
 import { readOwnFile } from '../../base/own-file.ts'
 import { FIRST_HOST, placeholder, sh, step } from '../../base/remedy.ts'
@@ -130,7 +131,11 @@ export function removeMemberFiles(folder: string): void {
  * @param login that of the member, or of root
  * @throws FlanneletteError `store-unreadable`, `store-refused`
  */
-export async function leaveStore(directory: string, login: EtcdOptions): Promise<PublishedMember[] | null> {
+export async function leaveStore(
+  directory: string,
+  login: EtcdOptions,
+  clock: Clock,
+): Promise<PublishedMember[] | null> {
   const keyId = keyIdOf(readMemberCertificate(directory))
   const members = await withEtcd(login, publishMembers).catch(async (error: unknown) => {
     if (isWrongPassword(error) && !(await isInService(directory, login))) return []
@@ -138,7 +143,7 @@ export async function leaveStore(directory: string, login: EtcdOptions): Promise
   })
   const own = members.find((member) => member.keyId === keyId)
   if (own === undefined || members.every((member) => member === own || member.isLearner)) return null
-  await removeMember(login, own.id).catch((error: unknown) => {
+  await removeMember(login, own.id, clock).catch((error: unknown) => {
     // The first host deletes the user of a member as soon as that is removed.
     if (!isWrongPassword(error)) throw error
   })

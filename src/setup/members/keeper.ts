@@ -7,14 +7,13 @@
 // A member that has moved can vote once its certificate has the new address, because it opens its own connections to the
 // others. So the first host signs a new certificate for itself, and then tells the cluster its new URL.
 import type { Etcd3 } from 'etcd3'
-import { delay, systemClock } from '../../base/clock.ts'
 import { inOneLine } from '../../base/errors.ts'
+import { reconcile } from '../../base/reconciler.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
-import { type EtcdCalls, type KeyRange, keysUnder } from '../../daemon/store/etcd/calls.ts'
+import { keysUnder } from '../../daemon/store/etcd/calls.ts'
 import { TRUST_KEY } from '../../model/state/store-members.ts'
 import { upgradeStore } from '../admission/register.ts'
 import { reconcileRegister } from '../admission/steps.ts'
-import { withCalls, withEtcd } from '../etcd/client.ts'
 import { hasStore, httpsUrl, readStoreRecord, storePaths, writePrivateFile, writeStoreRecord } from '../etcd/layout.ts'
 import { memberConfig, peerUrl, readMemberConfig } from '../etcd/member-config.ts'
 import { publishMembers, readMembers } from '../etcd/member-keys.ts'
@@ -23,6 +22,7 @@ import { keyIdOf, memberOptions, readMemberCertificate } from '../logins/member-
 import { asRoot, rootOptions } from '../logins/root-login.ts'
 import { hasSharedCertificate, SHARED_LOGIN } from '../logins/shared-login.ts'
 import { requireRevocationFile } from '../logins/trust.ts'
+import type { SetupTools } from '../setup-tools.ts'
 import { applyTrust } from './apply-trust.ts'
 import { requestCertificate, signRequests } from './certificate-requests.ts'
 import { actAsFirstMember } from './first-member.ts'
@@ -31,7 +31,7 @@ import { repairLoginsAt } from './login-repair.ts'
 import { recordMemberHost, refuseClone } from './member-host.ts'
 import { listedMember, responds, updatePeerUrl } from './membership.ts'
 
-export interface KeeperHost {
+export interface KeeperHost extends SetupTools {
   readonly directory: string
   /** Resolves with the address that the member should have, given its present one. */
   readonly wantedAddress: (present: string) => Promise<string>
@@ -62,10 +62,10 @@ export async function keepMember(host: KeeperHost): Promise<void> {
   ])
 }
 
-async function repeat({ signal, log }: KeeperHost, pauseMs: number, failure: string, step: () => Promise<void>) {
+function repeat({ clock, signal, log }: KeeperHost, intervalMs: number, failure: string, step: () => Promise<void>) {
   let lastFailure = ''
   let failures = 0
-  for (; !signal.aborted; await delay(systemClock(), pauseMs, signal)) {
+  const check = async () => {
     try {
       await step()
       failures = 0
@@ -74,35 +74,14 @@ async function repeat({ signal, log }: KeeperHost, pauseMs: number, failure: str
       // The first failure is usual: etcd has only just been started.
       failures++
       const sentence = `${failure}: ${inOneLine(error)}`
-      if (failures === 1 || sentence === lastFailure || signal.aborted) continue
-      log(sentence)
-      lastFailure = sentence
+      if (failures > 1 && sentence !== lastFailure && !signal.aborted) {
+        log(sentence)
+        lastFailure = sentence
+      }
     }
+    return 'in-sync' as const
   }
-}
-
-/** `next` resolves after a change or `LOGIN_CHECK_MS`; with false if the watch has ended. */
-async function watchChanges(calls: EtcdCalls, range: KeyRange, signal: AbortSignal) {
-  let change = new AbortController()
-  let hasEnded = false
-  await calls.watch(range, 0, {
-    onMessage: () => change.abort(),
-    onEnd: () => {
-      hasEnded = true
-      change.abort()
-    },
-  })
-  return {
-    async next(): Promise<boolean> {
-      const wake = () => change.abort()
-      signal.addEventListener('abort', wake)
-      await delay(systemClock(), LOGIN_CHECK_MS, signal.aborted ? signal : change.signal)
-      signal.removeEventListener('abort', wake)
-      await delay(systemClock(), LOGIN_REST_MS, signal)
-      change = new AbortController()
-      return !hasEnded && !signal.aborted
-    },
-  }
+  return reconcile({ clock, signal, intervalMs, check })
 }
 
 class Keeper {
@@ -130,36 +109,62 @@ class Keeper {
 
   /** Stays connected, because each login is a write to the disks of all members. */
   async serveMembers(): Promise<void> {
-    const { directory, signal, log } = this.#host
+    const { directory, clock, signal, log } = this.#host
     if (!hasStore(directory)) return
     await asRoot(rootOptions(directory), async (etcd) => {
       await upgradeStore(directory)
-      for (; !signal.aborted; await delay(systemClock(), MEMBER_CHECK_MS, signal)) {
+      const check = async () => {
         await actAsFirstMember(etcd, directory)
         for (const address of await signRequests(etcd, directory)) log(`signed a member's certificate for ${address}`)
         await noteLastHolders(etcd)
         await this.#checkLogins(etcd)
+        return 'in-sync' as const
       }
+      await reconcile({ clock, signal, intervalMs: MEMBER_CHECK_MS, check })
     })
   }
 
   /** Runs a round after each change that concerns this member, until its connection ends. */
   async keepLogins(): Promise<void> {
-    const { directory, restartEtcd, signal, log } = this.#host
+    const { directory, clock, transport, signal, log } = this.#host
     const isFirst = hasStore(directory)
     // This keeper logs in with the node's certificate, so a new trust would lock it out halfway through a restart.
     if (!isFirst && hasSharedCertificate())
       throw new Error(`this host still has ${SHARED_LOGIN}; run flannelette doctor`)
     // A first host that was replaced must not serve the store of its successor.
     const login = () => (isFirst ? rootOptions(directory) : this.#login())
-    await withCalls(login(), async (calls) => {
-      const changes = await watchChanges(calls, isFirst ? keysUnder('/') : { from: TRUST_KEY, to: null }, signal)
-      do {
-        if (await applyTrust({ directory, login, restartEtcd, signal }, calls)) {
-          return log('restarted etcd, because the certificates that it trusts have changed')
+    const range = isFirst ? keysUnder('/') : { from: TRUST_KEY, to: null }
+    await transport.withCalls(login(), async (calls) => {
+      let hasEnded = false
+      let onChange = (): void => {}
+      const stream = await calls.watch(range, 0, {
+        onMessage: () => onChange(),
+        onEnd: () => {
+          hasEnded = true
+          onChange()
+        },
+      })
+      const round = async () => {
+        if (await applyTrust({ ...this.#host, login }, calls)) {
+          log('restarted etcd, because the certificates that it trusts have changed')
+          return 'done'
         }
         if (isFirst) await reconcileRegister({ directory, calls, secrets: readStoreRecord(directory) }, log)
-      } while (await changes.next())
+        return 'in-sync'
+      }
+      // If the watch could not be opened, this round fails with the cause.
+      if ((await round()) === 'done') return
+      await reconcile({
+        clock,
+        signal,
+        intervalMs: LOGIN_CHECK_MS,
+        restMs: LOGIN_REST_MS,
+        check: async () => (hasEnded ? 'done' : round()),
+        watch: (kick) => {
+          onChange = kick
+          return { stop: () => stream.cancel() }
+        },
+      })
     })
   }
 
@@ -177,10 +182,10 @@ class Keeper {
 
   /** The configuration is written last: until then the next round begins again. */
   async #configure(address: string): Promise<void> {
-    const { directory, exclusively, signal } = this.#host
+    const { directory, exclusively } = this.#host
     const isFirst = hasStore(directory)
     if (!isFirst && !hasName(readMemberCertificate(directory), address)) {
-      await requestCertificate(directory, this.#login(), address, signal)
+      await requestCertificate(directory, this.#login(), address, this.#host)
     }
     await exclusively(async () => {
       if (isFirst) {
@@ -195,10 +200,10 @@ class Keeper {
 
   /** Tells the other members and the nodes the address. */
   async #announce(address: string): Promise<void> {
-    const { directory, exclusively } = this.#host
+    const { directory, exclusively, transport } = this.#host
     const { port } = readMemberConfig(directory)
     const keyId = keyIdOf(readMemberCertificate(directory))
-    const listed = await withEtcd(this.#login(), async (etcd) => {
+    const listed = await transport.withEtcd(this.#login(), async (etcd) => {
       const own = (await readMembers(etcd)).find((member) => member.keyId === keyId)
       if (own === undefined) return undefined
       await refuseClone(directory, { listedAddress: own.address })

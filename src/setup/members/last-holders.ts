@@ -15,8 +15,9 @@ import {
 } from '../../model/lease/holder.ts'
 import { identifyHost } from '../../model/lease/host-identity.ts'
 import type { LeaseKey } from '../../model/lease/lease.ts'
-import { NETWORK_PREFIX, withCalls, withEtcd } from '../etcd/client.ts'
+import { NETWORK_PREFIX } from '../etcd/client.ts'
 import type { ListedNode } from '../node-list.ts'
+import type { Transport } from '../setup-tools.ts'
 
 export interface HolderRecord {
   /** The last part of the key in etcd. */
@@ -55,7 +56,8 @@ function isSameHost(former: Holder, present: Holder): boolean {
 
 /** Resolves with the records under a prefix, the latest first. */
 export async function readHolders(etcd: Etcd3, prefix: string): Promise<HolderRecord[]> {
-  const { kvs } = await etcd.getAll().prefix(prefix).sort('Mod', 'Descend').exec()
+  const range = { key: Buffer.from(prefix), range_end: Buffer.from(keysUnder(prefix).to!) }
+  const { kvs } = await etcd.kv.range({ ...range, sort_target: 'Mod', sort_order: 'Descend' })
   return kvs.flatMap((pair) => {
     const key = pair.key.toString().slice(prefix.length)
     const subnets = parseSubnetKey(key)
@@ -69,7 +71,11 @@ export async function readHolders(etcd: Etcd3, prefix: string): Promise<HolderRe
  * the network, and may run a second store of it.
  * @throws FlanneletteError of the store
  */
-export async function readAbsentHosts(login: EtcdOptions, nodes: readonly ListedNode[]): Promise<HolderRecord[]> {
+export async function readAbsentHosts(
+  login: EtcdOptions,
+  nodes: readonly ListedNode[],
+  { withCalls, withEtcd }: Transport,
+): Promise<HolderRecord[]> {
   const notes = await withEtcd(login, (etcd) => readHolders(etcd, LAST_HOLDERS_PREFIX))
   const former = notes.filter(({ subnets }) => !nodes.some(({ lease }) => collide(lease, subnets)))
   if (former.length === 0) return []

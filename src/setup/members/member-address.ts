@@ -4,6 +4,7 @@
 
 import { isIP } from 'node:net'
 import { formatAddress } from '../../../dataplane/index.ts'
+import type { Clock } from '../../base/clock.ts'
 import { readOwnFileIfPresent, removeOwnFile } from '../../base/own-file.ts'
 import type { RunOptions } from '../../config/options.ts'
 import { type MemberSituation, MOVE_DELAY_MS, memberAction } from '../../host/underlay/address-cases.ts'
@@ -18,12 +19,14 @@ import { readLastUnderlay, selectNodeUnderlay } from '../node/underlay.ts'
 type Family = 'ipv4' | 'ipv6'
 
 export class MemberAddress {
+  readonly #clock: Clock
   readonly #interfaceFile: string
   readonly #primaryFile: string
   /** Since when the address is missing; `null` while it is present. A start does not wait for it, as that of a node. */
   #lostAtMs: number | null = -Infinity
 
-  constructor(directory: string) {
+  constructor(directory: string, clock: Clock) {
+    this.#clock = clock
     this.#interfaceFile = `${directory}/interface`
     this.#primaryFile = `${directory}/primary-address`
   }
@@ -67,8 +70,8 @@ export class MemberAddress {
       this.#lostAtMs = null
       return 'present'
     }
-    this.#lostAtMs ??= performance.now()
-    return performance.now() - this.#lostAtMs < MOVE_DELAY_MS ? 'just-lost' : 'lost'
+    this.#lostAtMs ??= this.#clock.bootMs()
+    return this.#clock.bootMs() - this.#lostAtMs < MOVE_DELAY_MS ? 'just-lost' : 'lost'
   }
 
   /** Member and node both have a lasting address, so no failover is under way. */

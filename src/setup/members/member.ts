@@ -2,6 +2,7 @@
 
 import { existsSync } from 'node:fs'
 import { formatAddress } from '../../../dataplane/index.ts'
+import type { Clock } from '../../base/clock.ts'
 import { removeEmptyDirectory } from '../../base/directories.ts'
 import { inOneLine } from '../../base/errors.ts'
 import { FIRST_HOST, placeholder, type Remedy, sh, step, steps } from '../../base/remedy.ts'
@@ -12,7 +13,7 @@ import { RESTORE_BACKUP } from '../changes/common-steps.ts'
 import { setupError } from '../changes/record.ts'
 import type { Report } from '../changes/report.ts'
 import { readPortFacts, refuseClosedStorePorts, requireConnectedMember, STORE_PORTS_CHECK } from '../closed-ports.ts'
-import { isWrongPassword, retrying, withCalls, withEtcd } from '../etcd/client.ts'
+import { isWrongPassword, withCalls, withEtcd } from '../etcd/client.ts'
 import { hasStore, STORE_DIRECTORY, storePaths, storePorts } from '../etcd/layout.ts'
 import { readMembers } from '../etcd/member-keys.ts'
 import { keyIdOf, memberOptions, readMemberCertificate } from '../logins/member-login.ts'
@@ -21,6 +22,7 @@ import { readTrustState } from '../logins/trust.ts'
 import { openFirewall } from '../node/firewall.ts'
 import type { HostSetup } from '../node/host-setup.ts'
 import { refuseBusyPorts } from '../node/preflight.ts'
+import { awaitService } from '../node/readiness.ts'
 import { STORE_SERVICE } from '../services/service.ts'
 import {
   checkMember,
@@ -125,26 +127,15 @@ async function refuseNewMember(member: ListedMember, { publicIp }: RunOptions): 
 }
 
 async function promote(setup: HostSetup, login: EtcdOptions, { id, address, port }: ListedMember): Promise<void> {
-  const { report, timeoutMs } = setup.request
-  let state = 'it has not caught up with the store'
-  const attempt = async () => {
-    try {
+  const { report, clock } = setup.request
+  try {
+    await awaitService(setup.serviceWait, STORE_SERVICE, async () => {
       if (checksPorts(setup)) requireConnectedMember(port)
       await promoteMember(login, id)
-    } catch (error) {
-      state = inOneLine(error)
-      throw error
-    }
-  }
-  try {
-    await setup.awaiting(
-      STORE_SERVICE,
-      (signal) => retrying(timeoutMs, signal, attempt),
-      () => state,
-    )
+    })
   } catch (error) {
     // The promotion may have happened without a response. A member that votes must leave before its data go.
-    await leaveStore(STORE_DIRECTORY, login).then(
+    await leaveStore(STORE_DIRECTORY, login, clock).then(
       () =>
         report.note(
           step(
@@ -173,7 +164,10 @@ async function promote(setup: HostSetup, login: EtcdOptions, { id, address, port
  * @param node `null` unless the host has a node of this store
  * @throws FlanneletteError `setup-failed` if that fails, unless `isForced`
  */
-export async function withdrawMember(node: RunOptions | null, isForced: boolean, report: Report): Promise<void> {
+export async function withdrawMember(
+  node: RunOptions | null,
+  { isForced, report, clock }: Readonly<{ isForced: boolean; report: Report; clock: Clock }>,
+): Promise<void> {
   const isFirst = hasStore(STORE_DIRECTORY)
   try {
     const login = loginToLeave(node)
@@ -183,7 +177,7 @@ export async function withdrawMember(node: RunOptions | null, isForced: boolean,
       report.note(`${cloneError.message}; the store keeps that member`)
       return
     }
-    const staying = await leaveStore(STORE_DIRECTORY, login)
+    const staying = await leaveStore(STORE_DIRECTORY, login, clock)
     if (staying === null) return
     report.changed('removed this host from the members of the store')
     warnOfTwoMembers(staying, report)

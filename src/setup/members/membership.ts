@@ -1,12 +1,14 @@
 // Changes of etcd's list of members. Each takes a login with the role `root`, and can be repeated.
 
 import type { Etcd3, IMember } from 'etcd3'
+import type { Clock } from '../../base/clock.ts'
 import { FlanneletteError } from '../../base/errors.ts'
+import { retrying } from '../../base/poll.ts'
 import { FIRST_HOST, placeholder, sh, step, steps } from '../../base/remedy.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
 import { setupError } from '../changes/record.ts'
 import type { Report } from '../changes/report.ts'
-import { isPermissionDenied, isWrongPassword, retrying, withEtcd } from '../etcd/client.ts'
+import { isPermissionDenied, isWrongPassword, withEtcd } from '../etcd/client.ts'
 import { decimalId, hexId, type PublishedMember, publishMembers, readMembers } from '../etcd/member-keys.ts'
 
 /** etcd refuses a change of its members until all have been connected for 5 s, and an election may come on top. */
@@ -40,7 +42,7 @@ async function promoteAtLeader(login: EtcdOptions, id: string): Promise<void> {
 }
 
 /** Removes a member with its key and its user. The member may be that of this host. Resolves with the voters that stay. */
-export async function removeMember(login: EtcdOptions, id: string): Promise<PublishedMember[]> {
+export async function removeMember(login: EtcdOptions, id: string, clock: Clock): Promise<PublishedMember[]> {
   const members = await withEtcd(login, publishMembers)
   const leaving = members.find((member) => member.id === id)
   const staying = members.filter((member) => member !== leaving && !member.isLearner)
@@ -53,7 +55,7 @@ export async function removeMember(login: EtcdOptions, id: string): Promise<Publ
   })
   // A host behind NAT may not reach its own member at the published address.
   const endpoints = [...new Set([...staying.map(({ url }) => url), ...login.endpoints])]
-  await retrying(SETTLE_MS, undefined, () =>
+  await retrying({ clock }, SETTLE_MS, () =>
     withEtcd({ ...login, endpoints }, async (etcd) => {
       const member = await listedMember(etcd, id)
       if (member !== undefined) await etcd.cluster.memberRemove({ ID: member.ID })

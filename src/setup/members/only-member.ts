@@ -2,11 +2,11 @@
 
 import { rmSync } from 'node:fs'
 import { FlanneletteError } from '../../base/errors.ts'
+import { retrying } from '../../base/poll.ts'
 import { placeholder, sh, step, steps } from '../../base/remedy.ts'
 import { namedFew } from '../../base/text.ts'
 import { hostIn, KnownMembers } from '../../model/state/store-members.ts'
 import { exclusively, SetupRecord, setupError } from '../changes/record.ts'
-import { retrying, withEtcd } from '../etcd/client.ts'
 import { readStoreRecord, STORE_DIRECTORY, storePaths, writePrivateFile } from '../etcd/layout.ts'
 import { etcdArguments, memberConfig, readMemberConfig } from '../etcd/member-config.ts'
 import { publishMembers, readMembers } from '../etcd/member-keys.ts'
@@ -14,9 +14,8 @@ import { startEtcd } from '../etcd/process.ts'
 import { rootOptions } from '../logins/root-login.ts'
 import { requireRevocationFile } from '../logins/trust.ts'
 import type { SetupRequest } from '../node/host-setup.ts'
-import { Foreground } from '../services/foreground.ts'
 import { STORE_SERVICE } from '../services/service.ts'
-import { Systemd } from '../services/systemd.ts'
+import { serviceManager } from '../services/service-manager.ts'
 import { refuseReplacedHost } from './member-host.ts'
 import { responds } from './membership.ts'
 import { ETCD_START_MS, findEtcd } from './prepare.ts'
@@ -33,7 +32,9 @@ export async function writeAloneConfig(directory: string): Promise<string> {
 }
 
 /** The usual `init` follows, and starts the member again. @throws FlanneletteError `usage`, `setup-failed`, `interrupted` */
-export function becomeOnlyMember({ report, signal }: SetupRequest, agrees: (question: string) => Promise<boolean>) {
+export function becomeOnlyMember(request: SetupRequest, agrees: (question: string) => Promise<boolean>) {
+  const { report, clock } = request
+  const { withEtcd } = request.transport
   return exclusively(async (): Promise<void> => {
     readStoreRecord(STORE_DIRECTORY)
     await refuseReplacedHost()
@@ -52,11 +53,11 @@ export function becomeOnlyMember({ report, signal }: SetupRequest, agrees: (ques
     const others = known.map(hostIn).filter((address) => address !== own)
     const question = `This will remove all other members from the store, and lose the changes that only they have. Go on?`
     if (!(await agrees(question))) throw new FlanneletteError('interrupted', 'nothing was changed')
-    await (record?.kind.manager === 'systemd' ? new Systemd() : new Foreground()).stop(STORE_SERVICE)
+    await serviceManager(record?.kind.manager ?? 'foreground', clock).stop(STORE_SERVICE)
     const { member, aloneConfig } = storePaths(STORE_DIRECTORY)
     const server = startEtcd(etcdArguments(findEtcd(), await writeAloneConfig(STORE_DIRECTORY)), member)
     try {
-      await retrying(ETCD_START_MS, signal, () => server.call(() => withEtcd(root, publishMembers)))
+      await retrying(request, ETCD_START_MS, () => server.call(() => withEtcd(root, publishMembers)))
     } finally {
       await server.stop()
       rmSync(aloneConfig, { force: true })

@@ -6,11 +6,12 @@ import { resolve } from 'node:path'
 import { makeDirectory } from '../../base/directories.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { readOwnFile } from '../../base/own-file.ts'
+import { retrying, type Waiter } from '../../base/poll.ts'
 import { sh, step, steps } from '../../base/remedy.ts'
 import { isInstalled, MissingProgramError } from '../../host/command.ts'
 import { installStep } from '../../host/packages.ts'
 import { RESTORE_BACKUP } from '../changes/common-steps.ts'
-import { clientOptions, retrying, withEtcd } from '../etcd/client.ts'
+import { clientOptions, withEtcd } from '../etcd/client.ts'
 import {
   hasStore,
   httpsUrl,
@@ -30,7 +31,7 @@ import { writeEtcdctlFiles } from '../logins/root-login.ts'
 import { newPassword } from '../logins/token.ts'
 import { installTrust, newTrust, requireRevocationFile } from '../logins/trust.ts'
 
-export interface StorePlan {
+export interface StorePlan extends Waiter {
   readonly directory: string
   /** The path of the program. */
   readonly etcd: string
@@ -40,7 +41,6 @@ export interface StorePlan {
   readonly port: number
   /** True if a new store admits hosts only by invitation. */
   readonly isInviteOnly?: boolean
-  readonly signal?: AbortSignal | undefined
 }
 
 /** Milliseconds in which a new etcd must answer, also on an SD card. */
@@ -108,7 +108,8 @@ function refuseIncomplete(directory: string, hasRecord: boolean): void {
 }
 
 /** Runs etcd once to create the accounts. The data get their final name only with authentication on. */
-async function createData({ directory, etcd, signal }: StorePlan, record: StoreRecord): Promise<void> {
+async function createData(plan: StorePlan, record: StoreRecord): Promise<void> {
+  const { directory, etcd } = plan
   const paths = storePaths(directory)
   const work = `${paths.member}/first-start`
   const options = clientOptions({
@@ -120,7 +121,7 @@ async function createData({ directory, etcd, signal }: StorePlan, record: StoreR
   writePrivateFile(`${work}/etcd.yaml`, firstStartConfig({ directory, ...record }, `${work}/data`, newPassword()))
   const server = startEtcd(etcdArguments(etcd, `${work}/etcd.yaml`))
   try {
-    await retrying(ETCD_START_MS, signal, () =>
+    await retrying(plan, ETCD_START_MS, () =>
       server.call(() => withEtcd(options, ({ kv }) => kv.range({ key: Buffer.from('/') }))),
     )
     await withEtcd(options, (client) => createAccounts(client, record.rootPassword))

@@ -4,25 +4,25 @@ import { withPort } from '../../base/text.ts'
 import { endSharedLogin } from '../admission/end-shared-login.ts'
 import { upgradeStore, withRegister, withRootConnection } from '../admission/register.ts'
 import { type PrintedToken, provideToken } from '../admission/tokens.ts'
-import { putConfigIfAbsent, retrying, withCalls } from '../etcd/client.ts'
+import { putConfigIfAbsent } from '../etcd/client.ts'
 import { DEFAULT_STORE_PORT, readStoreRecord } from '../etcd/layout.ts'
 import { asRoot, rootOptions } from '../logins/root-login.ts'
 import { DEFAULT_LIFETIME_MS } from '../logins/token-record.ts'
 import { applyTrust, type OwnMember } from './apply-trust.ts'
 import { actAsFirstMember } from './first-member.ts'
-import { ETCD_START_MS } from './prepare.ts'
 
-/** Waits for the etcd of `prepareStore`, and writes the network config unless it has one. Resolves with the config in force. */
+/**
+ * Writes the network config to the etcd of `prepareStore`, unless it has one. Resolves with the config in force.
+ * @throws FlanneletteError which is retryable until that etcd answers
+ */
 export async function provisionStore(member: Omit<OwnMember, 'login'>, networkConfig: string): Promise<string> {
-  const { directory, signal } = member
+  const { directory, transport } = member
   const login = () => rootOptions(directory)
-  return retrying(ETCD_START_MS, signal, async () => {
-    await upgradeStore(directory)
-    await asRoot(login(), (etcd) => actAsFirstMember(etcd, directory))
-    await withRootConnection(directory, endSharedLogin)
-    await withCalls(login(), (calls) => applyTrust({ ...member, login }, calls))
-    return putConfigIfAbsent(login(), networkConfig)
-  })
+  await upgradeStore(directory)
+  await asRoot(login(), (etcd) => actAsFirstMember(etcd, directory))
+  await withRootConnection(directory, endSharedLogin)
+  await transport.withCalls(login(), (calls) => applyTrust({ ...member, login }, calls))
+  return putConfigIfAbsent(login(), networkConfig)
 }
 
 /** Returns the address for `join`, with the port unless that is the default. Needs no running etcd. */

@@ -18,6 +18,7 @@ import { Foreground } from '../services/foreground.ts'
 import { KEEPER_SERVICE, type Service, STORE_SERVICE } from '../services/service.ts'
 import { Systemd } from '../services/systemd.ts'
 import { isOwnUnit, keeperUnit, storeUnit, unitPath, withCommandOf, withStoreProtections } from '../services/units.ts'
+import type { SetupTools } from '../setup-tools.ts'
 import { isFurtherMember } from './further-member.ts'
 import { type KeeperHost, keepMember } from './keeper.ts'
 import { MemberAddress } from './member-address.ts'
@@ -41,7 +42,9 @@ export async function startStoreServices(setup: HostSetup, etcd: string): Promis
   if (services instanceof Foreground) {
     const restartEtcd = () => restartStore(setup)
     const log = request.report.note
-    services.accompany(STORE_SERVICE, (signal) => runKeeper(request.readUnitStart, { restartEtcd, log, signal }))
+    services.accompany(STORE_SERVICE, (signal) =>
+      runKeeper(request.readUnitStart, { ...request, restartEtcd, log, signal }),
+    )
   } else {
     await setup.start(keeperService(), () => keeperUnit(keeperService()))
   }
@@ -61,10 +64,10 @@ async function storeUser(): Promise<Service['user']> {
 /** Keeps the member of this host until the signal. */
 export function runKeeper(
   readUnitStart: ReadUnitStart,
-  parts: Pick<KeeperHost, 'restartEtcd' | 'log' | 'signal'>,
+  parts: Pick<KeeperHost, 'restartEtcd' | 'log' | 'signal'> & SetupTools,
 ): Promise<void> {
   const options = (): RunOptions => new NodeOptions(readUnitStart).run
-  const address = new MemberAddress(STORE_DIRECTORY)
+  const address = new MemberAddress(STORE_DIRECTORY, parts.clock)
   return keepMember({
     ...parts,
     directory: STORE_DIRECTORY,

@@ -2,11 +2,10 @@
 // that the operator has named can fail the command.
 
 import { existsSync } from 'node:fs'
-import { setTimeout as pause } from 'node:timers/promises'
 import { inOneLine, messageAndRemedy } from '../../base/errors.ts'
 import { mainProgram } from '../../base/own-program.ts'
 import { type Remedy, sh, step, steps } from '../../base/remedy.ts'
-import { maskSecrets } from '../../base/secrets.ts'
+import { formatSpan } from '../../base/text.ts'
 import { removeDockerNetwork, setUpDockerNetwork } from '../../cni/containers/docker-network.ts'
 import { chooseEngine, readDockerState, readEngineFacts } from '../../cni/containers/engine-choice.ts'
 import { removePodmanNetwork, setUpPodmanNetwork } from '../../cni/containers/podman-network.ts'
@@ -20,12 +19,11 @@ import { undoChange } from '../changes/undo.ts'
 import { Foreground } from '../services/foreground.ts'
 import { Systemd } from '../services/systemd.ts'
 import { namesUnit, unitPath } from '../services/units.ts'
+import { awaitAuxiliary } from './readiness.ts'
 import type { SetupRun } from './setup-run.ts'
 
 /** Starts Podman's containers with `--restart always` after a boot. */
 const PODMAN_RESTART = 'podman-restart'
-const NAMES_LIMIT_MS = 20_000
-const POLL_MS = 200
 
 const NETWORKS = {
   docker: { engine: DOCKER, setUp: setUpDockerNetwork, remove: removeDockerNetwork },
@@ -112,8 +110,8 @@ export async function startContainerServices(setup: SetupRun, engine: ContainerE
 }
 
 async function startNames(setup: SetupRun): Promise<void> {
-  const { services } = setup
-  const { report, signal } = setup.request
+  const { services, request } = setup
+  const { report, timeoutMs } = request
   // Names that were started by hand have the same port and the same rules.
   if (services instanceof Foreground && (await askNameReport()) !== null) return
   if (services instanceof Foreground && !services.hasChildren) {
@@ -123,14 +121,10 @@ async function startNames(setup: SetupRun): Promise<void> {
   const argv = [process.execPath, mainProgram(), 'names']
   const service = { name: NAMES_UNIT, argv, variables: {}, user: null, isAuxiliary: true }
   await setup.start(service, () => namesUnit(service, mainProgram()))
-  const endMs = performance.now() + NAMES_LIMIT_MS
-  while ((await askNameReport()) === null) {
-    if (performance.now() > endMs || (await services.hasFailed(NAMES_UNIT))) {
-      for (const line of await services.lastLines(NAMES_UNIT)) report.note(`${NAMES_UNIT}: ${maskSecrets(line)}`)
-      throw new Error(`${services.label(NAMES_UNIT)} does not respond, and keeps trying`)
-    }
-    await pause(POLL_MS, undefined, { signal })
-  }
+  const responds = async () => (await askNameReport()) !== null
+  if (await awaitAuxiliary({ ...request, services }, NAMES_UNIT, responds)) return
+  const label = services.label(NAMES_UNIT)
+  report.warn(`${label} is still starting after ${formatSpan(timeoutMs)}; containers get their names when it is ready`)
 }
 
 /** Undoes {@link startContainerServices}, as far as a command has made those changes. */

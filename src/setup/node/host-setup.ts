@@ -1,14 +1,11 @@
 // One run of `init` or `join`: the steps that both have, and the undoing of the run if it fails or is interrupted.
 
 import { dirname } from 'node:path'
-import { setTimeout as pause } from 'node:timers/promises'
 import { isDirectory } from '../../base/directories.ts'
-import { FlanneletteError, inOneLine, usageError } from '../../base/errors.ts'
+import { type FlanneletteError, inOneLine, usageError } from '../../base/errors.ts'
 import { silentLog } from '../../base/log.ts'
 import { mainProgram } from '../../base/own-program.ts'
 import { prefixed, remedyText, sh, step, steps } from '../../base/remedy.ts'
-import { maskSecrets } from '../../base/secrets.ts'
-import { formatSpan } from '../../base/text.ts'
 import { DEFAULT_ENVIRONMENT_FILE } from '../../config/flag-table.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
 import { hasSystemd } from '../../host/has-systemd.ts'
@@ -26,8 +23,8 @@ import { NODE_TLS_FILES } from '../../model/state/setup-record.ts'
 import { StateDirectory } from '../../model/state/state-directory.ts'
 import { KnownMembers } from '../../model/state/store-members.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
-import { repeatedSetup, STORE_REMEDIES } from '../../model/status/setup-remedies.ts'
-import { isForwarding, statusLine } from '../../model/status/status-line.ts'
+import { repeatedSetup } from '../../model/status/setup-remedies.ts'
+import { isForwarding } from '../../model/status/status-line.ts'
 import { LEAVE_FIRST } from '../changes/common-steps.ts'
 import { putFile, recordDirectories, SECRET_MODE } from '../changes/files.ts'
 import { enableForwarding } from '../changes/forwarding.ts'
@@ -35,7 +32,6 @@ import { readBuiltIns } from '../changes/netfilter.ts'
 import { type NodeFlags, NodeOptions } from '../changes/node-options.ts'
 import { endSuccessor } from '../changes/node-removal.ts'
 import { exclusively, type SetupKind, SetupRecord, setupError } from '../changes/record.ts'
-import type { Report } from '../changes/report.ts'
 import { undoChange } from '../changes/undo.ts'
 import { keepKeyOnDisk } from '../changes/wireguard-key.ts'
 import { closedPortsOf, closedPortText, readPortFacts } from '../closed-ports.ts'
@@ -45,17 +41,18 @@ import { findActiveFirewall } from '../firewall/keep-firewall.ts'
 import { readOwnLease } from '../node-list.ts'
 import { Foreground } from '../services/foreground.ts'
 import { BOOT_SERVICE, NODE_SERVICE, type Service, type ServiceManager } from '../services/service.ts'
+import { serviceManager } from '../services/service-manager.ts'
 import { Systemd } from '../services/systemd.ts'
 import { ENGINE_ORDER_UNITS, nodeUnit, packagedUnit, UNIT_DIRECTORY } from '../services/units.ts'
+import { choicesOf } from './choices.ts'
 import { provideNetwork, startContainerServices } from './containers.ts'
 import { manageFirewall, warnOfContainerRules } from './firewall.ts'
 import { checkHost, refuseOtherNode } from './preflight.ts'
+import { awaitNode, type ServiceWait } from './readiness.ts'
 import type { RunRequest, SetupRun } from './setup-run.ts'
 import { nameInterfaceBehindNat, refuseUnusedInterface } from './underlay.ts'
 
 export const CA_FILE = NODE_TLS_FILES.ca
-
-const POLL_MS = 200
 
 const ROLES: Readonly<Record<SetupKind['role'], string>> = {
   first: 'is already the first node of a network',
@@ -75,8 +72,6 @@ export interface SetupRequest extends RunRequest {
   readonly isSameHost?: boolean
   /** The subnets of that host, if the operator has named them. */
   readonly subnets?: LeaseKey | undefined
-  /** Longest wait for each service, milliseconds. */
-  readonly timeoutMs: number
   readonly ignoredChecks: readonly string[]
 }
 
@@ -124,13 +119,8 @@ export class HostSetup implements SetupRun {
     this.#lasting = request.isAfterRestore ? 'the restore' : null
     this.isRepeated = this.record.has('node')
     this.previousChoices = this.isRepeated ? readChoices() : null
-    const usual = this.isRepeated ? 'none' : 'auto'
-    const { engine, firewall } = this.previousChoices ?? { engine: usual, firewall: usual }
-    this.#choices = {
-      engine: request.engine ?? engine,
-      firewall: (request.firewall ?? firewall !== 'none') ? 'auto' : 'none',
-    }
-    this.services = kind.manager === 'systemd' ? new Systemd() : new Foreground()
+    this.#choices = choicesOf(request, this)
+    this.services = serviceManager(kind.manager, request.clock)
     this.options = new NodeOptions(request.readUnitStart)
     if (!this.isRepeated) this.options.refuseOtherStore()
     this.options.set(request.flags)
@@ -140,6 +130,10 @@ export class HostSetup implements SetupRun {
 
   get choices(): SetupChoices {
     return this.#choices
+  }
+
+  get serviceWait(): ServiceWait {
+    return { ...this.request, services: this.services, started: this.#started }
   }
 
   /** Runs the steps of a command. If they fail, undoes what they have changed. */
@@ -164,11 +158,9 @@ export class HostSetup implements SetupRun {
     }
   }
 
-  /** A firewall that is stopped for now keeps its rules, and gets them updated when it runs again. */
   async #findFirewall(): Promise<void> {
-    if (this.#choices.firewall === 'none') return
-    const previous = keepsFirewall(this.previousChoices) ? this.previousChoices!.firewall : 'auto'
-    this.#choices = { ...this.#choices, firewall: (await findActiveFirewall())?.name ?? previous }
+    const active = this.#choices.firewall === 'none' ? null : await findActiveFirewall()
+    if (active !== null) this.#choices = { ...this.#choices, firewall: active.name }
   }
 
   /** A host of 0.11.0 gets no file unless a flag asks for something. */
@@ -352,7 +344,7 @@ export class HostSetup implements SetupRun {
     await this.start({ name: NODE_SERVICE, argv, variables, user: null }, () =>
       nodeUnit(process.execPath, mainProgram()),
     )
-    const status = await this.#awaitReady(stateDirectory, isStarted)
+    const status = await awaitNode(this.serviceWait, () => readLiveStatus(stateDirectory), isStarted)
     this.#hasStartedNode = true
     this.#warnOfNewSubnet(status)
     return { status, foreground: services instanceof Foreground && services.hasChildren ? services : null }
@@ -391,44 +383,12 @@ export class HostSetup implements SetupRun {
     await services.start({ name: NODE_SERVICE })
     report.changed(`restarted ${services.label(NODE_SERVICE)}`)
   }
+}
 
-  async #awaitReady(stateDirectory: string, isStarted: (status: DaemonStatus) => boolean): Promise<DaemonStatus> {
-    let state = 'the daemon does not answer'
-    const poll = async (signal: AbortSignal) => {
-      for (; ; await pause(POLL_MS, undefined, { signal })) {
-        const found = await findStatus({ stateDirectory }).catch(() => null)
-        if (found?.isLive !== true) continue
-        if (isStarted(found.status)) return found.status
-        state = statusLine(found.status)
-        const removal = found.status.conditions.find(({ code }) => code === 'node-removed')
-        if (removal !== undefined)
-          throw new FlanneletteError('store-refused', removal.message, { remedy: STORE_REMEDIES.joined.login })
-      }
-    }
-    return this.awaiting(NODE_SERVICE, poll, () => state)
-  }
-
-  /**
-   * Runs `wait` until it ends, the time limit is reached, or a service fails that this run has started.
-   * @param state returns what the service was last seen to do
-   */
-  async awaiting<T>(name: string, wait: (signal: AbortSignal) => Promise<T>, state: () => string): Promise<T> {
-    const { signal, timeoutMs } = this.request
-    const done = new AbortController()
-    const ending = AbortSignal.any([signal, done.signal])
-    const watch = async (): Promise<never> => {
-      for (const end = performance.now() + timeoutMs; ; await pause(POLL_MS, undefined, { signal: ending })) {
-        for (const started of this.#started) {
-          if (await this.services.hasFailed(started))
-            throw await serviceFailure(started, this.services, this.request.report)
-        }
-        if (performance.now() < end) continue
-        const message = `${this.services.label(name)} is not ready after ${formatSpan(timeoutMs)}: ${state()}`
-        throw new FlanneletteError('setup-timeout', message, { remedy: 'Fix the cause, or raise --timeout.' })
-      }
-    }
-    return Promise.race([wait(ending), watch()]).finally(() => done.abort())
-  }
+async function readLiveStatus(stateDirectory: string): Promise<DaemonStatus | null> {
+  // A daemon that is starting has no status yet.
+  const found = await findStatus({ stateDirectory }).catch(() => null)
+  return found?.isLive ? found.status : null
 }
 
 /** Runs the steps as the only command that changes this host. If they fail, undoes what they have changed. */
@@ -451,16 +411,4 @@ function otherRole(present: SetupKind['role'], wanted: SetupKind['role']): Flann
       ? step('To replace a lost first host, add --same-host.', sh`flannelette init --same-host`)
       : 'If another host has replaced this one as the first host, join with the token of that host, and add --same-host.'
   return setupError(message, steps(change, prefixed('Otherwise, ', LEAVE_FIRST)))
-}
-
-/** Prints the end of the service's log, and resolves with the error. */
-export async function serviceFailure(
-  name: string,
-  services: ServiceManager,
-  report: Report,
-): Promise<FlanneletteError> {
-  for (const line of await services.lastLines(name)) report.note(`${name}: ${maskSecrets(line)}`)
-  const cause = await services.endCause?.(name)
-  if (cause) return setupError(`${services.label(name)} has failed: ${cause.why}`, cause.remedy)
-  return setupError(`${services.label(name)} has failed`, 'See its log above for the cause.')
 }

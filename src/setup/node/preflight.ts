@@ -32,7 +32,10 @@ import { findOverlap, readUsedPrefixes } from './pod-network.ts'
 const MIGRATE = 'To replace flanneld and keep its network, see docs/migrating-from-flannel.md.'
 
 /** `leave` removes everything of a node, so it could not restore an earlier one. @throws FlanneletteError */
-export async function refuseOtherNode(options: RunOptions, services: ServiceManager): Promise<void> {
+export async function refuseOtherNode(
+  options: RunOptions,
+  services: Pick<ServiceManager, 'label' | 'isEnabled' | 'isRunning'>,
+): Promise<void> {
   const { stateDirectory, subnetFile } = options
   const flanneld = findFlanneld()
   if (flanneld !== null) throw setupError(`flanneld runs on this host (pid ${flanneld})`, MIGRATE)

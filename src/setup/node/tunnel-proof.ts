@@ -1,7 +1,7 @@
 // Proves after `join` that a packet passes through the tunnel. A node is ready without that: it has only talked to the store.
 
-import { setTimeout as pause } from 'node:timers/promises'
 import { inOneLine } from '../../base/errors.ts'
+import { poll, type Waiter } from '../../base/poll.ts'
 import { FIRST_HOST, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { namedFew } from '../../base/text.ts'
 import { type RouteInfo, showJson } from '../../host/ip.ts'
@@ -12,7 +12,7 @@ import { addressAndName } from '../../model/status/node-names.ts'
 import { checkPaths } from '../../tools/doctor/ping/check-paths.ts'
 import { networkProbes, type Probes, readPathOrigin } from '../../tools/doctor/ping/network.ts'
 import type { StepResult } from '../../tools/doctor/ping/step-verdict.ts'
-import { askNodeView, type NodeView } from '../../tools/node/node-view.ts'
+import type { NodeView } from '../../tools/node/node-view.ts'
 import { type Path, type PathOrigin, pathsTo } from '../../tools/node/path.ts'
 
 export interface TunnelProof {
@@ -28,8 +28,8 @@ export interface TunnelProof {
 const MAX_PEERS = 3
 /** Each unanswered round takes a second. The peer must first read the new lease, and WireGuard repeats a lost handshake after 5 s. */
 const MAX_ROUNDS = 12
-/** Seconds. The daemon gives a first handshake 10 s, and reads the kernel's device every 5 s. */
-const MAX_HANDSHAKE_ROUNDS = 20
+/** The daemon gives a first handshake 10 s, and reads the kernel's device every 5 s. */
+const HANDSHAKE_LIMIT_MS = 20_000
 
 export interface ProofTools {
   readonly local: PathOrigin
@@ -80,24 +80,31 @@ export async function probePeers(
  * A proof needs only one peer. This resolves with a warning about those that this node does not reach for lack of a hub, and
  * with `null` if there are none. It waits for the daemon's result only while such a peer has made no handshake.
  */
-export async function findPeersBehindNat(stateDirectory: string, signal: AbortSignal): Promise<Remedy | null> {
-  for (let round = 0; round < MAX_HANDSHAKE_ROUNDS && !signal.aborted; round++) {
-    const { status, peers } = await askNodeView(stateDirectory)
-    if (status?.wireguard === undefined || status.wireguard.hub !== undefined || status.lease === null) return null
-    const { publicIp } = status.lease
-    const twins = status.leftOut.filter(({ reason }) => reason === 'own-address')
-    const hidden = [...peers, ...twins].filter((peer) => isHidden(publicIp) && isHidden(peer.publicIp))
-    const isPublicKnown = peers.some((peer) => !isHidden(peer.publicIp))
-    if (hidden.length === 0 || !isPublicKnown) return null
-    if (!peers.some((peer) => peer.state === 'sending')) {
-      const unreached = hidden.filter((peer) => missingHubAdvice(peer, status) !== undefined)
-      if (unreached[0] === undefined) return null
-      const message = `this node does not reach ${namedFew(unreached.map(addressAndName))}`
-      return steps(message, missingHubAdvice(unreached[0], status)!)
-    }
-    await pause(1000)
-  }
-  return null
+export async function findPeersBehindNat(
+  askView: () => Promise<NodeView>,
+  { clock, signal }: Waiter,
+): Promise<Remedy | null> {
+  const isDecided = (view: NodeView) => hiddenPeers(view).length === 0 || !isShakingHands(view)
+  // The host has joined, so an interruption only cuts this wait short.
+  const view = await poll({ clock }, HANDSHAKE_LIMIT_MS, askView, (read) => isDecided(read) || signal?.aborted === true)
+  const { status } = view
+  if (status === null || isShakingHands(view)) return null
+  const unreached = hiddenPeers(view).filter((peer) => missingHubAdvice(peer, status) !== undefined)
+  if (unreached[0] === undefined) return null
+  const message = `this node does not reach ${namedFew(unreached.map(addressAndName))}`
+  return steps(message, missingHubAdvice(unreached[0], status)!)
+}
+
+/** Returns the peers that may need a hub: they and this node are behind NAT, and the network has none. */
+function hiddenPeers({ status, peers }: NodeView) {
+  if (status?.wireguard === undefined || status.wireguard.hub !== undefined || status.lease === null) return []
+  if (!isHidden(status.lease.publicIp) || peers.every((peer) => isHidden(peer.publicIp))) return []
+  const twins = status.leftOut.filter(({ reason }) => reason === 'own-address')
+  return [...peers, ...twins].filter((peer) => isHidden(peer.publicIp))
+}
+
+function isShakingHands({ peers }: NodeView): boolean {
+  return peers.some((peer) => peer.state === 'sending')
 }
 
 /** Resolves with whether the peer answers in every family. */

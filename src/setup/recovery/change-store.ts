@@ -18,7 +18,7 @@ import type { SetupRole } from '../../model/status/setup-role.ts'
 import { LEAVE_FIRST } from '../changes/common-steps.ts'
 import { setupError } from '../changes/record.ts'
 import { undoChange } from '../changes/undo.ts'
-import { clientOptions, type NodeAccess, withEtcd } from '../etcd/client.ts'
+import { clientOptions, type NodeAccess } from '../etcd/client.ts'
 import { hasStore, STORE_DIRECTORY, storePaths } from '../etcd/layout.ts'
 import { readMembers } from '../etcd/member-keys.ts'
 import { admitterOfToken } from '../hosts/own-login.ts'
@@ -33,6 +33,7 @@ import { followStoreAddress } from '../node/new-address.ts'
 import { listAdmittedNodes, nodeAddress } from '../node-list.ts'
 import { KEEPER_SERVICE, STORE_SERVICE } from '../services/service.ts'
 import { unitPath } from '../services/units.ts'
+import type { SetupTools } from '../setup-tools.ts'
 import { acceptConfig, applicationWith, type ConfigWrite, readConfigWrite } from './carry-over.ts'
 import { type NewStore, planStoreChange, type RememberedNetwork, refuseUnfitStore } from './change-plan.ts'
 
@@ -42,7 +43,7 @@ export async function changeStore(setup: HostSetup, token: TokenAccess): Promise
   const { stateDirectory } = setup.options.run
   const login = clientOptions(token)
   const config = await readConfigWrite(login)
-  const store = await readNewStore(token, config.text)
+  const store = await readNewStore(token, config.text, setup.request)
   const remembered = await readRememberedNetwork(stateDirectory, store.first?.lease ?? null)
   // A store that must be created again would lose the other corrections, so that advice comes first.
   refuseUnfitStore(remembered, store)
@@ -143,10 +144,10 @@ export async function retireMember(setup: HostSetup): Promise<void> {
   await undo([STORE_DIRECTORY])
 }
 
-async function readNewStore(access: TokenAccess, config: string): Promise<NewStore> {
+async function readNewStore(access: TokenAccess, config: string, tools: SetupTools): Promise<NewStore> {
   const login = clientOptions(access)
-  const nodes = await listAdmittedNodes(login)
-  const firstMember = (await withEtcd(login, readMembers)).find(({ isFirst }) => isFirst)
+  const nodes = await listAdmittedNodes(login, tools)
+  const firstMember = (await tools.transport.withEtcd(login, readMembers)).find(({ isFirst }) => isFirst)
   const atFirst = nodes.filter((node) => nodeAddress(node) === firstMember?.address)
   // The lease of the lost first host, which a node has brought along, has no name.
   const first = atFirst.find(({ name }) => name !== null) ?? atFirst[0] ?? null

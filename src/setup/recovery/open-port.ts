@@ -3,15 +3,11 @@ import { connect } from 'node:net'
 
 export function acceptsConnection(host: string, port: number, limitMs: number): Promise<boolean> {
   const socket = connect({ host, port })
-  let timer: NodeJS.Timeout
   const outcome = new Promise<boolean>((resolve) => {
     socket.on('connect', () => resolve(true))
     socket.on('error', () => resolve(false))
     // After a stall of this process, timers run before the responses that have arrived meanwhile are read.
-    timer = setTimeout(() => setImmediate(resolve, false), limitMs)
+    socket.setTimeout(limitMs, () => setImmediate(resolve, false))
   })
-  return outcome.finally(() => {
-    clearTimeout(timer)
-    socket.destroy()
-  })
+  return outcome.finally(() => socket.destroy())
 }

@@ -21,7 +21,6 @@ import { SetupRecord, setupError } from '../changes/record.ts'
 import { readTlsMaterial } from '../etcd/client.ts'
 import { STORE_DIRECTORY, storePorts } from '../etcd/layout.ts'
 import { admitterOfRoot } from '../hosts/own-login.ts'
-import { askAddresses } from '../hosts/responses.ts'
 import {
   type FirstNode,
   type InitRequest,
@@ -98,7 +97,7 @@ async function promote(setup: HostSetup, request: InitRequest, agrees: Agrees): 
   report.changed('made this host the first host of the network')
   report.note(WHAT_A_BACKUP_ADDS)
   await warnOfReplacedHub(setup, node, remembered.config, formerAddress)
-  return { ...node, join, awaited: await readAwaitedNodes(rootOptions(STORE_DIRECTORY)) }
+  return { ...node, join, awaited: await readAwaitedNodes(rootOptions(STORE_DIRECTORY), request) }
 }
 
 /** Checks that the node's store is lost, and not replaced yet. A second store would split the network. */
@@ -141,13 +140,13 @@ async function runsStore({ url, state, otherStore }: StoreProbe, memberUrls: rea
 /** A node that reaches no other cannot tell a lost first host from a fault of its own link. */
 async function confirmIfCutOff(
   peers: readonly Lease[],
-  { report, signal }: InitRequest,
+  { report, clock, transport, signal }: InitRequest,
   agrees: Agrees,
 ): Promise<void> {
   if (peers.length === 0) return
   // A firewall may drop echo requests to a host, and admit them in its tunnel.
   const addresses = peers.flatMap(({ attributes, tunnels }) => [identityOf(attributes), tunnels[0].subnet.address])
-  const responses = await askAddresses(addresses)
+  const responses = await transport.askAddresses(addresses, clock)
   if ([...responses.values()].includes(true)) return
   const silent = namedFew(peers.map(({ attributes }) => identityInWords(attributes)))
   const risk = `reaches no other node (${silent}); if only its own link is down, the network will have two stores`

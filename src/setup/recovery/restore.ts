@@ -16,9 +16,8 @@ import { findEtcd } from '../members/prepare.ts'
 import { nodeEtcd, recordMember } from '../members/store-services.ts'
 import { CA_FILE, HostSetup, type SetupRequest } from '../node/host-setup.ts'
 import { findInterfaceTo } from '../node/underlay.ts'
-import { Foreground } from '../services/foreground.ts'
 import { STORE_SERVICE } from '../services/service.ts'
-import { Systemd } from '../services/systemd.ts'
+import { serviceManager } from '../services/service-manager.ts'
 import type { Backup } from './backup/backup-format.ts'
 import type { RestorePlan, UnpackedBackup } from './backup/restore-plan.ts'
 import { withBackup } from './backup/restore-snapshot.ts'
@@ -35,7 +34,7 @@ async function restoreHost(
   unpacked: UnpackedBackup,
   agrees: RestorePlan['agrees'],
 ): Promise<void> {
-  const { report, signal, readUnitStart } = request
+  const { report, clock, signal, readUnitStart } = request
   const { backup } = unpacked
   const etcd = findEtcd()
   const record = SetupRecord.read()
@@ -45,7 +44,7 @@ async function restoreHost(
     const remedy = steps(step('To give up the current network, leave it.', leave), THEN_REPEAT)
     throw setupError('this host and the backup belong to different networks', remedy)
   }
-  const services = record?.kind.manager === 'foreground' ? new Foreground() : new Systemd()
+  const services = serviceManager(record?.kind.manager ?? 'systemd', clock)
   const service = { isRunning: () => services.isRunning(STORE_SERVICE), stop: () => services.stop(STORE_SERVICE) }
   await refuseClone(STORE_DIRECTORY, { isConfirmed: true })
   await refuseUnfitHost(request, record?.kind.role ?? 'first', backup)
@@ -55,7 +54,17 @@ async function restoreHost(
     stateDirectory: node?.stateDirectory ?? null,
   }
   if (record !== null) recordMember(record)
-  await restoreStore({ ...unpacked, ...ofNode, directory: STORE_DIRECTORY, etcd, service, agrees, report, signal })
+  await restoreStore({
+    ...unpacked,
+    ...ofNode,
+    directory: STORE_DIRECTORY,
+    etcd,
+    service,
+    agrees,
+    report,
+    clock,
+    signal,
+  })
   if (record?.kind.role !== 'joined') return
   record.changeRole('first')
   report.changed('made this host the first host of the network')

@@ -13,6 +13,7 @@ import { FINISH_UPGRADE, hasSharedCertificate, SHARED_LOGIN, seesSharedLogin } f
 import { readAbsentHosts } from '../members/last-holders.ts'
 import { warningAbout } from '../members/problems.ts'
 import { type ListedNode, listAdmittedNodes, nodeInWords } from '../node-list.ts'
+import type { SetupTools } from '../setup-tools.ts'
 import { readLaggingMemberProblems } from './lagging-members.ts'
 import { findSecondStore, type MissingHosts } from './two-stores.ts'
 
@@ -27,6 +28,7 @@ export async function withUnfinishedRepair(
   health: StoreHealth,
   options: RunOptions,
   asksHosts: boolean,
+  tools: SetupTools,
 ): Promise<StoreHealth> {
   const serving = health.members.find(isServing)
   const port = Number(new URL(options.etcd.endpoints[0]!).port)
@@ -39,8 +41,8 @@ export async function withUnfinishedRepair(
     const endpoint = httpsUrl(serving.isThisHost ? '127.0.0.1' : serving.address, port)
     const login = { ...options.etcd, endpoints: [endpoint] }
     // The daemon reports a store that cannot be read.
-    if (asksHosts) ofLogins = await readLaggingMemberProblems(login, servingAddresses(health)).catch(() => [])
-    missing = await readMissingHosts(login, asksHosts).catch(() => NO_HOSTS)
+    if (asksHosts) ofLogins = await readLaggingMemberProblems(login, servingAddresses(health), tools).catch(() => [])
+    missing = await readMissingHosts(login, asksHosts, tools).catch(() => NO_HOSTS)
   }
   let main: StoreProblem | null = null
   if (seesSharedLogin(options.stateDirectory)) main = sharedLoginProblem(options)
@@ -64,9 +66,9 @@ function sharedLoginProblem({ etcd }: RunOptions): StoreProblem {
   return { about: 'members', severity: 'error', message, remedy }
 }
 
-async function readMissingHosts(login: EtcdOptions, readsAbsent: boolean): Promise<MissingHosts> {
-  const nodes = await listAdmittedNodes(login)
-  const absent = readsAbsent ? await readAbsentHosts(login, nodes) : []
+async function readMissingHosts(login: EtcdOptions, readsAbsent: boolean, tools: SetupTools): Promise<MissingHosts> {
+  const nodes = await listAdmittedNodes(login, tools)
+  const absent = readsAbsent ? await readAbsentHosts(login, nodes, tools.transport) : []
   return { awaited: nodes.filter(({ awaited }) => awaited !== undefined), absent }
 }
 

@@ -5,6 +5,7 @@ import { addAbortListener } from 'node:events'
 import { existsSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { writeFileAtomically } from '../../base/atomic-file.ts'
+import type { Clock } from '../../base/clock.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
 import { readOwnFileIfPresent, removeOwnFile } from '../../base/own-file.ts'
 import { withoutFlagVariables } from '../../config/flag-values.ts'
@@ -34,6 +35,7 @@ interface Child {
 type Task = (signal: AbortSignal) => Promise<void>
 
 export class Foreground implements ServiceManager {
+  readonly #clock: Clock
   /** In the order of their starts. */
   readonly #children = new Map<string, Child>()
   /** Children whose end stops nothing. */
@@ -42,6 +44,10 @@ export class Foreground implements ServiceManager {
   readonly #tasks = new Map<string, Task>()
   /** Settles when the last restart has ended. */
   #restarted: Promise<void> = Promise.resolve()
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
 
   /** False if another process runs the services. */
   get hasChildren(): boolean {
@@ -86,11 +92,13 @@ export class Foreground implements ServiceManager {
   #keepRunning(child: Child): void {
     const { name } = child.service
     this.#auxiliaries.set(name, child)
+    const isDue = () => child.hasFailed && this.#auxiliaries.get(name) === child && existsSync(processFile(name))
     const restart = (): void => {
-      const isWanted = this.#auxiliaries.get(name) === child && existsSync(processFile(name))
-      if (isWanted && child.hasFailed) void this.start(child.service)
+      if (isDue()) void this.start(child.service)
     }
-    void child.ended.then(() => setTimeout(restart, RESTART_MS).unref())
+    void child.ended.then(() => {
+      if (isDue()) this.#clock.after(RESTART_MS, restart)
+    })
   }
 
   async stop(name: string): Promise<void> {

@@ -1,5 +1,6 @@
 // Runs the services of a host as units of systemd.
 
+import type { Clock } from '../../base/clock.ts'
 import { attempt, isInstalled, run } from '../../host/command.ts'
 import { hasSystemd } from '../../host/has-systemd.ts'
 import { type EndCause, endCauseIn, MAX_LOG_LINES, type Service, type ServiceManager } from './service.ts'
@@ -10,19 +11,14 @@ const STOP_LIMIT_MS = 120_000
 const REST_PER_QUERY = 30
 const MAX_REST_MS = 10_000
 
-export class Systemd implements ServiceManager {
-  /** Seconds since 1970. */
-  readonly #since = Math.floor(Date.now() / 1000)
-  /** By the name of a service, on the clock of `performance`. */
-  readonly #nextQueryMs = new Map<string, number>()
-
+export class Systemd {
   label(name: string): string {
     return `${name}.service`
   }
 
   /** Resolves with whether systemd has a unit of this name, also a masked one. */
   async knows(name: string): Promise<boolean> {
-    return !['not-found', ''].includes(await this.#property(name, 'LoadState'))
+    return !['not-found', ''].includes(await this.property(name, 'LoadState'))
   }
 
   async isEnabled(name: string): Promise<boolean> {
@@ -43,7 +39,7 @@ export class Systemd implements ServiceManager {
   }
 
   async isRunning(name: string): Promise<boolean> {
-    return !['inactive', 'failed', ''].includes(await this.#property(name, 'ActiveState'))
+    return !['inactive', 'failed', ''].includes(await this.property(name, 'ActiveState'))
   }
 
   async start({ name }: Pick<Service, 'name'>): Promise<void> {
@@ -63,13 +59,39 @@ export class Systemd implements ServiceManager {
     await run(['systemctl', 'try-restart', this.label(name)], { timeoutMs: STOP_LIMIT_MS })
   }
 
+  /** Fails for a unit that is not loaded, which has no failure to forget. */
+  async #forgetFailure(name: string): Promise<void> {
+    await attempt(['systemctl', 'reset-failed', this.label(name)])
+  }
+
+  /** Empty where systemd does not run, as when a package is removed in a chroot. */
+  protected async property(name: string, property: string): Promise<string> {
+    if (!hasSystemd()) return ''
+    return (await run(['systemctl', 'show', `--property=${property}`, '--value', this.label(name)])).trim()
+  }
+}
+
+/** Also follows the services from its creation on, for a command that starts them. */
+export class SystemdServices extends Systemd implements ServiceManager {
+  readonly #clock: Clock
+  /** Seconds since 1970. */
+  readonly #since: number
+  /** By the name of a service, as `bootMs`. */
+  readonly #nextQueryMs = new Map<string, number>()
+
+  constructor(clock: Clock) {
+    super()
+    this.#clock = clock
+    this.#since = Math.floor(clock.wallMs() / 1000)
+  }
+
   /** Callers poll this during a start. On a slow host it responds late, so that systemctl leaves the CPU to the service. */
   async hasFailed(name: string): Promise<boolean> {
-    const beginMs = performance.now()
+    const beginMs = this.#clock.bootMs()
     if (beginMs < (this.#nextQueryMs.get(name) ?? 0)) return false
-    const values = (await this.#property(name, 'Result,NRestarts')).split('\n')
+    const values = (await this.property(name, 'Result,NRestarts')).split('\n')
     if (!values.includes('success') || !values.includes('0')) return true
-    const restMs = Math.min((performance.now() - beginMs) * REST_PER_QUERY, MAX_REST_MS)
+    const restMs = Math.min((this.#clock.bootMs() - beginMs) * REST_PER_QUERY, MAX_REST_MS)
     this.#nextQueryMs.set(name, beginMs + restMs)
     return false
   }
@@ -82,20 +104,9 @@ export class Systemd implements ServiceManager {
 
   /** A restart resets the property `Result`, and the journal may lag behind it, so both are read. */
   async endCause(name: string): Promise<EndCause | null> {
-    const current = await this.#property(name, 'Result')
+    const current = await this.property(name, 'Result')
     const selection = [`--unit=${this.label(name)}`, `--since=@${this.#since}`, '--output-fields=UNIT_RESULT']
     const { stdout } = await attempt(['journalctl', ...selection, '--output=cat', '--quiet', '--no-pager'])
     return endCauseIn([...stdout.split('\n'), current])
-  }
-
-  /** Fails for a unit that is not loaded, which has no failure to forget. */
-  async #forgetFailure(name: string): Promise<void> {
-    await attempt(['systemctl', 'reset-failed', this.label(name)])
-  }
-
-  /** Empty where systemd does not run, as when a package is removed in a chroot. */
-  async #property(name: string, property: string): Promise<string> {
-    if (!hasSystemd()) return ''
-    return (await run(['systemctl', 'show', `--property=${property}`, '--value', this.label(name)])).trim()
   }
 }

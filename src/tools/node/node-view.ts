@@ -2,12 +2,13 @@
 // else its status.json, else the leases that a previous daemon persisted. `flannelette doctor` and `flannelette ping`
 // start with it.
 import { readFileSync } from 'node:fs'
-import { setTimeout as pause } from 'node:timers/promises'
+import { systemClock } from '../../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { getFromSocket, isSocketDenied } from '../../base/local-socket.ts'
 import { silentLog } from '../../base/log.ts'
 import { memoizeByObject } from '../../base/memoize.ts'
 import { orNull } from '../../base/or-null.ts'
+import { poll } from '../../base/poll.ts'
 import type { HostRuleset } from '../../host/firewall/verdict/ruleset.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import type { TunnelSender } from '../../host/source-ports.ts'
@@ -59,30 +60,15 @@ export async function askNodeView(stateDirectory: string): Promise<NodeView> {
   }
 }
 
-const POLL_MS = 200
-
-/** Asks until the view is settled, and resolves with the last view after the time limit. Never fails. */
-export async function awaitNodeView(
-  stateDirectory: string,
-  limitMs: number,
-  isSettled: (view: NodeView) => boolean,
-): Promise<NodeView> {
-  const deadlineMs = performance.now() + limitMs
-  for (;;) {
-    const view = await askNodeView(stateDirectory)
-    if (isSettled(view) || performance.now() >= deadlineMs) return view
-    await pause(POLL_MS)
-  }
-}
-
 /** A start that takes longer than this is reported as it is. */
 const START_MS = 5000
 
 /** Waits for a daemon that has just begun to start, because its status lacks roles such as that of the hub. */
 export function askStartedNodeView(stateDirectory: string): Promise<NodeView> {
-  return awaitNodeView(
-    stateDirectory,
+  return poll(
+    { clock: systemClock() },
     START_MS,
+    () => askNodeView(stateDirectory),
     ({ alive, status }) => !alive || status?.state !== 'starting' || Date.now() - Date.parse(status.since) > START_MS,
   )
 }

@@ -1,6 +1,7 @@
 // `backup` and `init --restore` as commands: a large store through pipes, and nodes whose config is newer than the backup.
 import { readFileSync, statSync, truncateSync } from 'node:fs'
 import { expect, test } from 'vitest'
+import { systemTools } from '../../../src/cli/setup/system-tools.ts'
 import { STORE_DIRECTORY, storePaths } from '../../../src/setup/etcd/layout.ts'
 import { writeBackup } from '../../../src/setup/recovery/backup/backup.ts'
 import { createOwnStore } from '../../support/etcd/own-store.ts'
@@ -74,7 +75,7 @@ test('a service that counts as running while its etcd crashes is stopped, and it
   const { directory, member, provision, keeper, networkConfig } = await createOwnStore()
   await keeper.stop()
   const file = `${temporaryDirectory()}/backup`
-  await writeBackup(directory, file)
+  await writeBackup(directory, file, systemTools())
   await member.stop('SIGKILL')
   truncateSync(`${storePaths(directory).data}/member/snap/db`, 100)
   const service = { isRunning: async () => true, stop: async () => {} }
@@ -87,7 +88,7 @@ test.each(['record', 'caKey'] as const)('an empty file of secrets beside sound d
   const { directory, provision, token, keeper } = await createOwnStore()
   await keeper.stop()
   const file = `${temporaryDirectory()}/backup`
-  await writeBackup(directory, file)
+  await writeBackup(directory, file, systemTools())
   const path = storePaths(directory)[name]
   const content = readFileSync(path, 'utf8')
   truncateSync(path)

@@ -2,6 +2,7 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { systemClock } from '../../../src/base/clock.ts'
 import { addMemberCommand } from '../../../src/cli/add-member.ts'
 import { isInstalled } from '../../../src/host/command.ts'
 import type { NodeAccess } from '../../../src/setup/etcd/client.ts'
@@ -104,7 +105,7 @@ test('the store grows to three members, and survives the first', async () => {
   const { directory, member } = store
   for (const { address, namespace } of [second, third]) {
     const home = `${files}/${address}`
-    const add = (target: string) => addMember({ directory, home, address, target })
+    const add = (target: string) => addMember({ directory, home, address, target }, systemClock())
     const output = { out: vi.fn(), err: vi.fn() }
     await addMemberCommand(output, directory).parseAsync([address, `${home}-mislaid`, '--json'], { from: 'user' })
     const { id, ...result } = JSON.parse(output.out.mock.calls[0]![0])

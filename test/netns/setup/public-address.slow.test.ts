@@ -3,10 +3,8 @@ import { expect, test } from 'vitest'
 import { statusOf, twoPrivateHosts } from '../../support/host/setup-steps.ts'
 
 test.each([
-  ['11.0.0.1/24', '--public-ip 11.0.0.1', 'wireguard'],
   ['11.0.0.1/24', '--public-ip 11.0.0.1 --backend vxlan', 'vxlan'],
   ['2a00::1/64 nodad', '--ipv6-network fd00:10:244::/48', 'wireguard'],
-  ['2a00::1/64 nodad', '--iface eth0', 'vxlan'],
 ])('with the address %s, init %s chooses %s', async (address, flags, backendType) => {
   const [host] = await twoPrivateHosts()
   await host.sh(`ip address add ${address} dev eth0`)

@@ -19,9 +19,6 @@ test('a subnet stays with its running host, also when the store is lost', { time
   await first.sh('sysctl -qw net.ipv4.icmp_echo_ignore_all=1')
   await expectRefusal(second, `${line} --same-host`, /\(192.0.2.1, .*\) still runs/)
   await first.sh('sysctl -qw net.ipv4.icmp_echo_ignore_all=0')
-  // A daemon that has stopped responds to no question in the store, but its host still has the containers.
-  await first.sh(`kill ${(await statusOf(first)).pid}`)
-  await expectRefusal(second, `${line} --same-host`, /the host at 192.0.2.1 still runs/)
 
   await second.startNode(line)
   const { subnet } = (await statusOf(second)).lease

@@ -5,6 +5,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { parsePrefix } from '../../../dataplane/index.ts'
 import { systemClock } from '../../../src/base/clock.ts'
 import { silentLog } from '../../../src/base/log.ts'
+import { systemTools } from '../../../src/cli/setup/system-tools.ts'
 import { openEtcdStore } from '../../../src/daemon/store/etcd/etcd-store.ts'
 import { type Lease, nameOf } from '../../../src/model/lease/lease.ts'
 import { isVacant } from '../../../src/model/lease/vacant-lease.ts'
@@ -45,7 +46,7 @@ test('a copied lease does not expire, and stays until its host has joined or is 
   const etcdctl = (words: string) => etcdctlAsRoot(directory, words).text.trim()
   const login = clientOptions(await bringAlong(store, [peer(1), peer(2), peer(3, null)], () => null))
   expect(etcdctl('lease list')).toBe('found 0 leases')
-  const problems = awaitedProblems(await readAwaitedNodes(login), '192.0.2.9:2479')
+  const problems = awaitedProblems(await readAwaitedNodes(login, systemTools()), '192.0.2.9:2479')
   expect(problems).toHaveLength(3)
   expect(commandsOfSteps(problems[0])).toEqual([
     'flannelette token',
@@ -58,14 +59,14 @@ test('a copied lease does not expire, and stays until its host has joined or is 
   const { lease } = await joinAs(await admit(store, 'host1', { subnets, replaces: true }), 'host1', '192.0.2.1')
   expect(nameOf(lease)).toBe('10.244.1.0/24')
   await firstHost(directory).removeNode('192.0.2.2', '--yes')
-  expect((await readAwaitedNodes(login)).map((node) => nameOf(node.lease))).toEqual(['10.244.3.0/24'])
+  expect((await readAwaitedNodes(login, systemTools())).map((node) => nameOf(node.lease))).toEqual(['10.244.3.0/24'])
 })
 
 test('a copied lease does not replace that of another node', async () => {
   const store = await createOwnStore()
   const { lease } = await joinWith(store, 'host9', '192.0.2.9', '10.244.1.0/24')
   const login = clientOptions(await bringAlong(store, [peer(1), peer(2)], () => null))
-  expect(await listAdmittedNodes(login)).toMatchObject([
+  expect(await listAdmittedNodes(login, systemTools())).toMatchObject([
     { name: 'host9', lease: { revision: lease.revision } },
     { awaited: { address: '192.0.2.2' } },
     { name: 'witness' },
@@ -90,7 +91,7 @@ test('awaited hosts keep their names when the store is lost again', async () => 
   expect([...afterBoot.hostNames!.values()], 'before any call').toEqual(['host1'])
 
   await bringAlong(next, leases, await readRememberedNames(stateDirectory))
-  const awaited = await readAwaitedNodes(rootOptions(next.directory))
+  const awaited = await readAwaitedNodes(rootOptions(next.directory), systemTools())
   expect(awaited.map(({ awaited }) => awaited?.name)).toEqual(['host1', null])
 })
 
@@ -109,7 +110,10 @@ test('a host whose lease has expired stays known until it is removed, and a new 
   const store = await createOwnStore()
   const { directory } = store
   const root = rootOptions(directory)
-  const readAbsent = async () => (await readAbsentHosts(root, await listAdmittedNodes(root))).map(({ key }) => key)
+  const readAbsent = async () =>
+    (await readAbsentHosts(root, await listAdmittedNodes(root, systemTools()), systemTools().transport)).map(
+      ({ key }) => key,
+    )
   await expireLease(directory, '192.0.2.1')
   expect(await readAbsent()).toEqual(['10.244.1.0-24'])
   expect(nameOf((await joinWith(store, 'host2', '192.0.2.2')).lease)).toBe('10.244.2.0/24')
@@ -125,7 +129,7 @@ test('a host whose lease has expired is asked whether it runs a second store', a
   const other = await createOwnStore('127.0.0.2')
   const root = rootOptions(own.directory)
   await expireLease(own.directory, '127.0.0.2')
-  const missing = { awaited: [], absent: await readAbsentHosts(root, []) }
+  const missing = { awaited: [], absent: await readAbsentHosts(root, [], systemTools().transport) }
 
   // All stores of a network have one port, which two on one host cannot.
   const { port } = other.plan

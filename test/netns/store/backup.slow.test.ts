@@ -6,6 +6,7 @@ import { createServer } from 'node:net'
 import { expect, test } from 'vitest'
 import { silentLog } from '../../../src/base/log.ts'
 import { backupCommand } from '../../../src/cli/backup.ts'
+import { systemTools } from '../../../src/cli/setup/system-tools.ts'
 import { StateDirectory } from '../../../src/model/state/state-directory.ts'
 import { withEtcd } from '../../../src/setup/etcd/client.ts'
 import { storePaths } from '../../../src/setup/etcd/layout.ts'
@@ -33,7 +34,7 @@ test('a backup is private, and restores its store on another host, but not besid
   const store = await createOwnStore()
   const { directory, member, plan, token } = store
   const file = `${files}/backup`
-  await writeBackup(directory, file)
+  await writeBackup(directory, file, systemTools())
   expect(etcdctlAsRoot(directory, 'put probe kept').code).toBe(0)
   const { access } = await joinWith(store, 'db1', '127.0.0.1')
   const result = await jsonOfCommand((output) => backupCommand(output, directory), [file])
@@ -65,7 +66,7 @@ test('only damaged data are set aside, and the restore keeps the removals and th
   const file = `${temporaryDirectory()}/backup`
   const removed = (await joinWith(store, 'db1', '192.0.2.2')).access
   const kept = (await joinWith(store, 'web1', '192.0.2.3')).access
-  await writeBackup(directory, file)
+  await writeBackup(directory, file, systemTools())
   const { token } = await firstHost(directory).token('--replace')
   await firstHost(directory).removeNode('db1', '--yes')
   await store.keeper.stop()
@@ -112,7 +113,7 @@ test('only damaged data are set aside, and the restore keeps the removals and th
 test('a token that was replaced or disabled after the backup stays invalid', async () => {
   const { directory, member, address, token, keeper, provision } = await createOwnStore()
   const file = `${temporaryDirectory()}/backup`
-  await writeBackup(directory, file)
+  await writeBackup(directory, file, systemTools())
   await firstHost(directory).token('--disable', '--yes')
   await keeper.stop()
   await restoreSecrets(file, directory)

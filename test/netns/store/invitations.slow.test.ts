@@ -5,13 +5,11 @@ import { X509Certificate } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { parsePrefix } from '../../../dataplane/index.ts'
+import { systemClock } from '../../../src/base/clock.ts'
 import { nameOf } from '../../../src/model/lease/lease.ts'
-import { withEtcd } from '../../../src/setup/etcd/client.ts'
 import { storePaths } from '../../../src/setup/etcd/layout.ts'
 import { verifyJoin } from '../../../src/setup/logins/redeem-token.ts'
-import { rootOptions } from '../../../src/setup/logins/root-login.ts'
 import { addMember } from '../../../src/setup/members/add-member.ts'
-import { updatePeerUrl } from '../../../src/setup/members/membership.ts'
 import { findEtcd } from '../../../src/setup/members/prepare.ts'
 import { PREFIX } from '../../support/etcd/etcd-network.ts'
 import { admit, firstHost, joinAs, joinWith } from '../../support/etcd/first-host.ts'
@@ -57,27 +55,12 @@ test('an invited host keeps the subnet that it has, and an unused invitation fre
   await expect.poll(names, PATIENCE).toEqual(['db1', 'web2'])
 })
 
-test('a node is not listed as a member while its etcd has not started, and a new address does not make it one', async () => {
-  const store = await createOwnStore()
-  const { directory } = store
-  await joinWith(store, 'first', '127.0.0.1', '10.244.1.0/24')
-  await joinWith(store, 'second', '127.0.0.2', '10.244.2.0/24')
-  const target = `${temporaryDirectory()}/member`
-  const id = await addMember({ directory, home: target, address: '127.0.0.2', target })
-  const update = withEtcd(rootOptions(directory), (etcd) => updatePeerUrl(etcd, id, 'https://127.0.0.3:2480'))
-  await expect(update).rejects.toThrow('does not vote yet')
-  expect((await firstHost(directory).nodes()).nodes).toMatchObject([
-    { name: 'first', isMember: true },
-    { name: 'second', isMember: false },
-  ])
-})
-
 test('remove-node keeps a member whose address two leases share, and ends the login of one that it removes', async () => {
   const store = await createOwnStore()
   const { directory } = store
   const host = firstHost(directory)
   const target = `${temporaryDirectory()}/member`
-  await addMember({ directory, home: target, address: '127.0.0.2', target })
+  await addMember({ directory, home: target, address: '127.0.0.2', target }, systemClock())
   // A member gets neither the key of the CA nor the password of root, and its certificates do not expire.
   expect(readdirSync(target)).toEqual(['member'])
   for (const path of [storePaths(target).memberChain, storePaths(target).memberCa]) {
@@ -88,6 +71,7 @@ test('remove-node keeps a member whose address two leases share, and ends the lo
   // The address of a host that is gone has passed to the host of the member.
   const lease = `'{"PublicIP":"127.0.0.2","BackendType":"host-gw"}'`
   await joinWith(store, 'second', '127.0.0.2', '10.244.2.0/24')
+  expect((await host.nodes()).nodes, 'a learner').toMatchObject([{ name: 'second', isMember: false }])
   expect(etcdctlAsRoot(directory, `put ${PREFIX}/subnets/10.244.3.0-24 ${lease}`).code).toBe(0)
 
   expect((await host.removeNode('10.244.3.0/24', '--yes')).changes).toEqual(['freed 10.244.3.0/24'])

@@ -2,6 +2,7 @@
 // @module-tag debian-etcd
 
 import { expect, test } from 'vitest'
+import { systemClock } from '../../../src/base/clock.ts'
 import type { EtcdOptions } from '../../../src/config/etcd-options.ts'
 import { InvitationEndedError } from '../../../src/model/lease/invitation-ended.ts'
 import { clientOptions, withCalls, withEtcd } from '../../../src/setup/etcd/client.ts'
@@ -36,7 +37,7 @@ test('logins work at every member of a mixed store, and damaged ones are repaire
   const invited = clientOptions(await admit({ address: third.url, token }, 'db1'))
   const join = clientOptions(await verifyJoin(await host.token('--replace')))
   const target = `${temporaryDirectory()}/fourth`
-  await addMember({ directory, home: target, address: '127.0.0.4', target })
+  await addMember({ directory, home: target, address: '127.0.0.4', target }, systemClock())
   const unstarted = memberOptions(target, root)
   for (const login of [invited, join, unstarted]) {
     for (const { url } of [first, third]) expect(await logsIn(login, url), `${login.username} at ${url}`).toBe(true)

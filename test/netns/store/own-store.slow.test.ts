@@ -231,7 +231,7 @@ test('a first start that fails quotes etcd, and leaves no store', async () => {
   const directory = `${temporaryDirectory()}/store`
   const port = await freePortPair()
   await listening(createTcpServer(), port + 1)
-  const failed = prepareStore({ directory, etcd: findEtcd(), addresses: ['127.0.0.1'], port })
+  const failed = prepareStore({ directory, etcd: findEtcd(), addresses: ['127.0.0.1'], port, clock: systemClock() })
   await expect(failed).rejects.toThrow(/^etcd exited during startup: .*address already in use/)
   expect(() => readStoreRecord(directory)).toThrow(/^this host has no store/)
 })

@@ -1,6 +1,8 @@
 // A restore on a further member, and the logins of members, with real etcds. A further member runs in a namespace of its own.
 import { existsSync, rmSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
+import { systemClock } from '../../../src/base/clock.ts'
+import { systemTools } from '../../../src/cli/setup/system-tools.ts'
 import { upgradeStore } from '../../../src/setup/admission/register.ts'
 import { clientOptions, retrying, withEtcd } from '../../../src/setup/etcd/client.ts'
 import { storePaths } from '../../../src/setup/etcd/layout.ts'
@@ -33,9 +35,9 @@ test('a member gains a login that it lacks, and continues alone when the quorum 
   const access = await admit(store, 'db1')
   await store.keeper.stop()
   const home = `${files}/member`
-  const id = await addMember({ directory, home, address: '198.18.9.1', target: home })
+  const id = await addMember({ directory, home, address: '198.18.9.1', target: home }, systemClock())
   const login = memberOptions(home, clientOptions(access))
-  const add = (address: string, target: string) => addMember({ directory, home, address, target })
+  const add = (address: string, target: string) => addMember({ directory, home, address, target }, systemClock())
   // A command that is killed has written the configuration last.
   rmSync(storePaths(home).config)
   expect([await add('198.18.9.1', home), await add('198.18.9.1', home)]).toEqual([id, id])
@@ -56,7 +58,7 @@ test('a member gains a login that it lacks, and continues alone when the quorum 
   await expect.poll(() => etcdctlAsRoot(directory, 'member list').text, { timeout: 60_000 }).not.toContain('unstarted')
   await expect(add('198.18.9.1', `${home}-again`)).rejects.toThrow(/already a member, but does not vote/)
   expect(existsSync(`${home}-again`)).toBe(false)
-  await writeBackup(directory, `${files}/backup`)
+  await writeBackup(directory, `${files}/backup`, systemTools())
   await Promise.all([member.stop('SIGKILL'), further.stop('SIGKILL')])
   await expect(restoreFrom(`${files}/backup`, home)).rejects.toThrow(/does not vote/)
   member.start()
@@ -64,7 +66,7 @@ test('a member gains a login that it lacks, and continues alone when the quorum 
   await retrying(60_000, undefined, () => promoteMember(login, id))
   const members = await retrying(60_000, undefined, () => withEtcd(clientOptions(access), readMembers))
   expect(members.map(({ isLearner }) => isLearner)).toEqual([false, false])
-  await writeBackup(directory, `${files}/backup`)
+  await writeBackup(directory, `${files}/backup`, systemTools())
   expect(etcdctlAsRoot(directory, 'put probe newer').code).toBe(0)
   const probe = () =>
     withEtcd({ ...login, endpoints: [`https://198.18.9.1:${plan.port}`] }, (at) => at.get('probe').string())

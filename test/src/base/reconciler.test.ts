@@ -1,6 +1,6 @@
 // When a reconciler checks: after a kick, after an interval, sooner while something is wrong, and never twice at a time.
 import { describe, expect, test } from 'vitest'
-import { type CheckResult, Reconciler, type ReconcilerOptions } from '../../../src/base/reconciler.ts'
+import { type CheckResult, Reconciler, type ReconcilerOptions, reconcile } from '../../../src/base/reconciler.ts'
 import { SerialQueue } from '../../../src/base/serial-queue.ts'
 import { VirtualClock } from '../../support/host/virtual-clock.ts'
 
@@ -158,4 +158,25 @@ test('a burst of kicks causes one check, and a stop cancels the check of a pendi
   await loop.stop()
   await clock.advance(60_000)
   expect(checks).toEqual([0])
+})
+
+describe('a loop that is awaited', () => {
+  test('ends with the error of a check, and leaves no timer', async () => {
+    const clock = new VirtualClock()
+    const failure = new Error('the connection broke')
+    const check = async () => (clock.bootMs() < 2000 ? 'in-sync' : Promise.reject(failure))
+    const loop = reconcile({ clock, signal: new AbortController().signal, intervalMs: 1000, check })
+    await expect(clock.finish(loop)).rejects.toBe(failure)
+    expect(clock.timers).toBe(0)
+  })
+
+  test('finishes the check that is under way at its signal', async () => {
+    const clock = new VirtualClock()
+    const controller = new AbortController()
+    const check = () => new Promise<CheckResult>((resolve) => clock.after(700, () => resolve('in-sync')))
+    clock.after(100, () => controller.abort())
+    await clock.finish(reconcile({ clock, signal: controller.signal, intervalMs: 1000, check }))
+    expect(clock.bootMs()).toBe(700)
+    expect(clock.timers).toBe(0)
+  })
 })

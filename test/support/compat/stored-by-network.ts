@@ -9,6 +9,7 @@ import { gunzipSync } from 'node:zlib'
 import type { Etcd3 } from 'etcd3'
 import { expect, onTestFinished, vi } from 'vitest'
 import { formatPrefix } from '../../../dataplane/index.ts'
+import { systemClock } from '../../../src/base/clock.ts'
 import { inOneLine } from '../../../src/base/errors.ts'
 import { describePresent, describeWanted } from '../../../src/cni/containers/docker-settings.ts'
 import { readShare } from '../../../src/cni/containers/subnet-share.ts'
@@ -198,7 +199,7 @@ export const NETWORK_CHECKS = {
       syncBuiltinESMExports()
     })
     const options = { stateDirectory: directory } as RunOptions
-    expect(await new MemberAddress(directory).wanted('198.51.100.1', options)).toBe('192.0.2.1')
+    expect(await new MemberAddress(directory, systemClock()).wanted('198.51.100.1', options)).toBe('192.0.2.1')
   },
   'hub of WireGuard': async (files) => {
     const { text } = await storeWith(files).stored.read()
@@ -211,7 +212,7 @@ export function storeWith(files: Files) {
   const keys: Files = JSON.parse(files['etcd.json']!)
   const { etcd, store } = stubStore({ prefix: NETWORK_PREFIX })
   for (const [key, value] of Object.entries(keys)) etcd.put(key, value)
-  return { keys, etcd, store, stored: new StoredConfig(etcd, NETWORK_PREFIX) }
+  return { keys, etcd, store, stored: new StoredConfig(etcd, NETWORK_PREFIX, systemClock()) }
 }
 
 /** Returns a client of etcd that reads a range of these keys, and notes what it is asked to write. */

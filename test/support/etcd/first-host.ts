@@ -5,6 +5,7 @@ import { systemClock } from '../../../src/base/clock.ts'
 import { inviteCommand } from '../../../src/cli/hosts/invite.ts'
 import { nodesCommand } from '../../../src/cli/hosts/nodes.ts'
 import { removeNodeCommand } from '../../../src/cli/hosts/remove-node.ts'
+import { systemTools } from '../../../src/cli/setup/system-tools.ts'
 import { tokenCommand } from '../../../src/cli/token.ts'
 import type { CliCommand } from '../../../src/command/command.ts'
 import type { Writers } from '../../../src/command/result.ts'
@@ -47,6 +48,7 @@ export async function jsonOfCommand(
 
 export function firstHost(directory: string) {
   const network = async () => ({
+    ...systemTools(),
     options: { ...optionsOfNode(), etcd: rootOptions(directory) },
     isMadeByInit: true,
     directory,

@@ -1,5 +1,6 @@
 // The keeper of a member, inside the process of the test.
 import { onTestFinished } from 'vitest'
+import { systemTools } from '../../../src/cli/setup/system-tools.ts'
 import type { EtcdOptions } from '../../../src/config/etcd-options.ts'
 import { keepMember } from '../../../src/setup/members/keeper.ts'
 
@@ -8,6 +9,7 @@ export function startKeeper(directory: string, restartEtcd: () => Promise<void>,
   const logged: string[] = []
   const ending = new AbortController()
   const ended = keepMember({
+    ...systemTools(),
     directory,
     wantedAddress: async (present) => present,
     nodeEtcd,

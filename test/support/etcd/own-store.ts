@@ -3,12 +3,15 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { onTestFinished } from 'vitest'
+import { systemClock } from '../../../src/base/clock.ts'
+import { retrying } from '../../../src/base/poll.ts'
+import { systemTools } from '../../../src/cli/setup/system-tools.ts'
 import { inNamespace } from '../../../src/host/command.ts'
 import type { NodeAccess } from '../../../src/setup/etcd/client.ts'
 import { storePaths } from '../../../src/setup/etcd/layout.ts'
 import { etcdArguments } from '../../../src/setup/etcd/member-config.ts'
 import { rootOptions } from '../../../src/setup/logins/root-login.ts'
-import { findEtcd, prepareStore } from '../../../src/setup/members/prepare.ts'
+import { ETCD_START_MS, findEtcd, prepareStore } from '../../../src/setup/members/prepare.ts'
 import { provideJoinToken, provisionStore, readJoinAddress } from '../../../src/setup/members/provision.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { CONFIG } from './etcd-network.ts'
@@ -69,12 +72,17 @@ export async function freePortPair(): Promise<number> {
   }
 }
 
+export function provisionWhenUp(directory: string, restartEtcd: () => Promise<void>, config: string): Promise<string> {
+  const member = { ...systemTools(), directory, restartEtcd, signal: new AbortController().signal }
+  return retrying(member, ETCD_START_MS, () => provisionStore(member, config))
+}
+
 /** Starts the member in `directory` with its keeper, and does what `init` does in a running store. Call inside a test. */
 export async function runOwnStore(directory: string, etcd = findEtcd(), wanted = CONFIG) {
   const member = new MemberProcess(directory, undefined, etcd)
   const restartEtcd = () => member.restart()
   const provision = async (config = wanted) => {
-    const networkConfig = await provisionStore({ directory, restartEtcd, signal: new AbortController().signal }, config)
+    const networkConfig = await provisionWhenUp(directory, restartEtcd, config)
     const token = (await provideJoinToken(directory))?.text ?? ''
     return { networkConfig, address: readJoinAddress(directory), token }
   }
@@ -86,7 +94,7 @@ export async function runOwnStore(directory: string, etcd = findEtcd(), wanted =
 /** Does what `init` does for the store. Call inside a test. */
 export async function createOwnStore(address = '127.0.0.1', etcd = findEtcd(), isInviteOnly = false) {
   const directory = `${temporaryDirectory()}/store`
-  const plan = { directory, etcd, addresses: [address], port: await freePortPair(), isInviteOnly }
+  const plan = { directory, etcd, addresses: [address], port: await freePortPair(), isInviteOnly, clock: systemClock() }
   await prepareStore(plan)
   return { plan, ...(await runOwnStore(directory, etcd)) }
 }

@@ -1,5 +1,6 @@
 // The part of `init --restore` that concerns the store, for a store in a temporary directory.
 
+import { systemClock } from '../../../src/base/clock.ts'
 import { findEtcd } from '../../../src/setup/members/prepare.ts'
 import type { RestorePlan } from '../../../src/setup/recovery/backup/restore-plan.ts'
 import { withBackup } from '../../../src/setup/recovery/backup/restore-snapshot.ts'
@@ -15,6 +16,7 @@ export async function restoreFrom(
   const print = (line: string): void => void lines.push(line)
   await withBackup({ file, directory }, (unpacked) =>
     restoreStore({
+      clock: systemClock(),
       ...unpacked,
       directory,
       etcd: findEtcd(),

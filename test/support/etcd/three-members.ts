@@ -1,18 +1,19 @@
 // A store of `init` with three members on loopback addresses.
 import { readFileSync, writeFileSync } from 'node:fs'
 import { expect } from 'vitest'
+import { systemClock } from '../../../src/base/clock.ts'
 import { retrying } from '../../../src/setup/etcd/client.ts'
 import { httpsUrl, storePaths } from '../../../src/setup/etcd/layout.ts'
 import { rootOptions } from '../../../src/setup/logins/root-login.ts'
 import { addMember } from '../../../src/setup/members/add-member.ts'
 import { promoteMember, responds } from '../../../src/setup/members/membership.ts'
 import { prepareStore } from '../../../src/setup/members/prepare.ts'
-import { provideJoinToken, provisionStore, readJoinAddress } from '../../../src/setup/members/provision.ts'
+import { provideJoinToken, readJoinAddress } from '../../../src/setup/members/provision.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { CONFIG } from './etcd-network.ts'
 import { type EtcdVersion, etcdFolder } from './etcd-versions.ts'
 import { startKeeper } from './keeper.ts'
-import { freePortPair, MemberProcess } from './own-store.ts'
+import { freePortPair, MemberProcess, provisionWhenUp } from './own-store.ts'
 
 const PATIENCE = { timeout: 60_000, interval: 200 }
 
@@ -23,7 +24,7 @@ export async function threeMembers(version: EtcdVersion) {
   const files = temporaryDirectory()
   const directory = `${files}/first`
   const port = await freePortPair()
-  await prepareStore({ directory, etcd: programOf(version), addresses: ['127.0.0.1'], port })
+  await prepareStore({ directory, etcd: programOf(version), addresses: ['127.0.0.1'], port, clock: systemClock() })
   const root = rootOptions(directory)
 
   const start = (home: string, address: string) => {
@@ -46,7 +47,7 @@ export async function threeMembers(version: EtcdVersion) {
   }
   const add = async (address: string) => {
     const home = `${files}/${address}`
-    const id = await addMember({ directory, home, address, target: home })
+    const id = await addMember({ directory, home, address, target: home }, systemClock())
     const member = start(home, address)
     await retrying(PATIENCE.timeout, undefined, () => promoteMember(root, id))
     await member.serves()
@@ -54,7 +55,7 @@ export async function threeMembers(version: EtcdVersion) {
   }
 
   const first = start(directory, '127.0.0.1')
-  await provisionStore({ directory, restartEtcd: expect.unreachable, signal: new AbortController().signal }, CONFIG)
+  await provisionWhenUp(directory, expect.unreachable, CONFIG)
   const line = { address: readJoinAddress(directory), token: (await provideJoinToken(directory))!.text }
   const keeper = first.keep()
   return {

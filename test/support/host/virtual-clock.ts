@@ -60,6 +60,17 @@ export class VirtualClock implements Clock {
     this.#awakeMs = end
   }
 
+  /** Advances from timer to timer until the work has ended, and settles as the work does. */
+  async finish<T>(work: Promise<T>): Promise<T> {
+    let hasEnded = false
+    void Promise.allSettled([work]).then(() => {
+      hasEnded = true
+    })
+    for (await this.#settle(); !hasEnded; )
+      await this.advance((this.#next()?.dueAwakeMs ?? this.#awakeMs) - this.#awakeMs)
+    return work
+  }
+
   /** Suspends the machine: boot time and wall clock continue, timers do not. */
   suspend(ms: number): void {
     this.#suspendedMs += ms

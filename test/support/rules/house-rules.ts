@@ -180,6 +180,18 @@ export const modulesHaveNoVariables: Rule = (files) =>
     },
   )
 
+/** The files that issue and check logins. */
+const LOGINS = /^src\/setup\/(logins\/|admission\/|hosts\/own-login)/
+/** A socket's own time limit is allowed. */
+const REAL_TIME = /timers\/promises|performance\.now|Date\.now|new Date\(\)|systemClock|(?<!\.)set(Timeout|Interval)\(/g
+
+export const setupIsGivenItsClock: Rule = (files) =>
+  files
+    .filter(({ path }) => path.startsWith('src/setup/') && !LOGINS.test(path))
+    .flatMap(({ path, text }) =>
+      [...text.matchAll(REAL_TIME)].map(({ index }) => `${path}:${lineAt(text, index)}: uses the real time`),
+    )
+
 /** In Node 20, optimised code calls V8's runtime for each use of `get #name` or `set #name`. */
 export const dataplaneHasNoPrivateAccessors: Rule = (files) =>
   eachNode(

@@ -6,8 +6,10 @@ import type { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { createGzip } from 'node:zlib'
 import { formatPrefix } from '../../../../dataplane/index.ts'
+import type { Clock } from '../../../base/clock.ts'
 import { usageError } from '../../../base/errors.ts'
 import { fileProblem, readOwnFile } from '../../../base/own-file.ts'
+import type { Waiter } from '../../../base/poll.ts'
 import { type EtcdOptions, keyUnder } from '../../../config/etcd-options.ts'
 import { upgradeStore } from '../../admission/register.ts'
 import { withCalls } from '../../etcd/client.ts'
@@ -28,10 +30,10 @@ export interface WrittenBackup {
  * Writes the backup of the store in `directory`. @param given the operator's argument, see `backupTarget`
  * @throws FlanneletteError `usage`, `not-permitted`, `store-unreadable`, `store-refused`, `input-too-large`, `interrupted`
  */
-export async function writeBackup(directory: string, given: string, signal?: AbortSignal): Promise<WrittenBackup> {
+export async function writeBackup(directory: string, given: string, { clock, signal }: Waiter): Promise<WrittenBackup> {
   const root = rootOptions(directory)
   const target = await backupTarget(given, readOwnFile(storePaths(directory).ca, 'certificate'))
-  const backup = await describeStore(directory, root)
+  const backup = await describeStore(directory, root, clock)
   const bytes = await asRoot(root, async ({ maintenance }) => {
     // The last message of the stream is the SHA-256 of the others, which the restore checks.
     const messages = (await maintenance.snapshot()) as unknown as Readable
@@ -49,7 +51,7 @@ export async function writeBackup(directory: string, given: string, signal?: Abo
   return { file: target.name, bytes }
 }
 
-async function describeStore(directory: string, root: EtcdOptions): Promise<Backup> {
+async function describeStore(directory: string, root: EtcdOptions, clock: Clock): Promise<Backup> {
   const paths = storePaths(directory)
   await upgradeStore(directory)
   const ofEtcd = await asRoot(root, async (etcd) => {
@@ -66,7 +68,7 @@ async function describeStore(directory: string, root: EtcdOptions): Promise<Back
     ca: readOwnFile(paths.ca, 'certificate'),
     caKey: readOwnFile(paths.caKey, 'certificate'),
     ...ofEtcd,
-    createdAt: new Date().toISOString(),
+    createdAt: new Date(clock.wallMs()).toISOString(),
     invitations: invitations.map(({ name, subnet }) => ({ name, subnet: formatPrefix(subnet) })),
   }
 }

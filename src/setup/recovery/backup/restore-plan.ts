@@ -1,5 +1,6 @@
 // The inputs of a restore, and the checks that come before its first change.
 import { FlanneletteError } from '../../../base/errors.ts'
+import type { Waiter } from '../../../base/poll.ts'
 import type { EtcdOptions } from '../../../config/etcd-options.ts'
 import { hostIn } from '../../../model/state/store-members.ts'
 import { setupError } from '../../changes/record.ts'
@@ -24,7 +25,7 @@ export interface UnpackedBackup {
   readonly nodeAddresses: readonly string[]
 }
 
-export interface RestorePlan extends UnpackedBackup {
+export interface RestorePlan extends UnpackedBackup, Waiter {
   readonly directory: string
   /** The path of the program. */
   readonly etcd: string
@@ -37,7 +38,6 @@ export interface RestorePlan extends UnpackedBackup {
   /** Asks the operator. */
   readonly agrees: (question: string, consent: Consent) => Promise<boolean>
   readonly report: Report
-  readonly signal?: AbortSignal | undefined
 }
 
 /** Returns root's login for the member in `directory`. */
@@ -57,11 +57,16 @@ function possibleRootLogins(backup: Backup): EtcdOptions[] {
  * A second store with the same CA would split the network. Any node may have become a member since the backup.
  * Resolves with the URLs of the members that run without a quorum.
  */
-export async function refuseWorkingStore({ backup, knownEndpoints, nodeAddresses }: RestorePlan): Promise<string[]> {
+export async function refuseWorkingStore({
+  backup,
+  knownEndpoints,
+  nodeAddresses,
+  clock,
+}: RestorePlan): Promise<string[]> {
   const roots = possibleRootLogins(backup)
   const { port } = parseStoreRecord(backup.record, 'the backup')
   // A new disk knows no host that has joined since the backup.
-  const callers = knownEndpoints.length === 0 ? await listenForMembers(storePorts(port)[1]) : []
+  const callers = knownEndpoints.length === 0 ? await listenForMembers(storePorts(port)[1], clock) : []
   const lists = await Promise.all(
     roots.map((root) => findMembers([...callers, ...nodeAddresses], port, readTlsMaterial(root))),
   )

@@ -5,13 +5,13 @@ import { dirname } from 'node:path'
 import { makeDirectory } from '../../../base/directories.ts'
 import { orNull } from '../../../base/or-null.ts'
 import { fileProblem, readOwnBytes } from '../../../base/own-file.ts'
+import { retrying } from '../../../base/poll.ts'
 import { namedFew } from '../../../base/text.ts'
 import { isInstalled, MissingProgramError, run } from '../../../host/command.ts'
 import { installStep } from '../../../host/packages.ts'
 import { hostIn, KnownMembers } from '../../../model/state/store-members.ts'
 import type { Trust } from '../../../model/state/store-trust.ts'
 import { setupError } from '../../changes/record.ts'
-import { retrying } from '../../etcd/client.ts'
 import {
   parseStoreRecord,
   readStoreRecord,
@@ -136,15 +136,15 @@ async function createData(tool: string, snapshot: string, built: string, record:
 
 /** Runs the new store on loopback, and gives it what this host knows. */
 async function keepProtection(plan: RestorePlan, built: string, record: StoreRecord, knowledge: LaterKnowledge) {
-  const { etcd, signal } = plan
+  const { etcd, clock, signal } = plan
   const paths = storePaths(built)
-  await prepareStore({ directory: built, etcd, addresses: [record.address], port: record.port, signal })
+  await prepareStore({ directory: built, etcd, addresses: [record.address], port: record.port, clock, signal })
   // A store of 0.11.0 or older gets its trust from its users, and not from this file.
   rmSync(paths.appliedTrust)
   writePrivateFile(paths.config, firstStartConfig({ directory: built, ...record }, paths.data, newPassword()))
   const server = startEtcd(etcdArguments(etcd, paths.config))
   try {
-    return await retrying(ETCD_START_MS, signal, () => server.call(() => protectRestoredStore(built, knowledge)))
+    return await retrying(plan, ETCD_START_MS, () => server.call(() => protectRestoredStore(built, knowledge)))
   } finally {
     await server.stop()
   }

@@ -9,12 +9,13 @@ import { FlanneletteError } from '../../../base/errors.ts'
 import { isJsonObject, parseJsonObject } from '../../../base/json-object.ts'
 import { orNull } from '../../../base/or-null.ts'
 import { fileProblem, readOwnFile } from '../../../base/own-file.ts'
+import { retrying } from '../../../base/poll.ts'
 import { sh, step, steps } from '../../../base/remedy.ts'
 import type { EtcdOptions } from '../../../config/etcd-options.ts'
 import { tlsTrust } from '../../../daemon/store/tls-trust.ts'
 import { setupError } from '../../changes/record.ts'
 import type { Report } from '../../changes/report.ts'
-import { retrying, withEtcd } from '../../etcd/client.ts'
+import { withEtcd } from '../../etcd/client.ts'
 import { parseStoreRecord, readStoreRecord, storePaths } from '../../etcd/layout.ts'
 import { etcdArguments, peerUrl, readMemberConfig } from '../../etcd/member-config.ts'
 import { publishMembers, readMembers } from '../../etcd/member-keys.ts'
@@ -32,7 +33,7 @@ const QUORUM_MS = 15_000
 /** Can be repeated. @throws FlanneletteError `setup-failed`, `interrupted`, `host-command`, `store-unreadable` */
 export async function restoreStore(plan: RestorePlan): Promise<void> {
   const { directory, backup, report } = plan
-  report.note(backupAge(backup, Date.now()))
+  report.note(backupAge(backup, plan.clock.wallMs()))
   if (!existsSync(directory)) return restoreSnapshot(plan)
   const { data, memberCa, ca, config } = storePaths(directory)
   const caFile = [memberCa, ca].find((path) => existsSync(path))
@@ -71,7 +72,7 @@ export async function restoreStore(plan: RestorePlan): Promise<void> {
 }
 
 async function takeFirstPlace(plan: RestorePlan, copy: DatabaseCopy): Promise<void> {
-  const { directory, backup, etcd, service, report, signal } = plan
+  const { directory, backup, etcd, service, report } = plan
   const root = rootLoginIn(backup, directory)
   const paths = storePaths(directory)
   const start = (config: string): EtcdProcess => {
@@ -81,7 +82,7 @@ async function takeFirstPlace(plan: RestorePlan, copy: DatabaseCopy): Promise<vo
   // Without this member the others may lack their quorum.
   let server = (await service.isRunning()) ? null : start(paths.config)
   const read = () => withEtcd(root, readMembers)
-  const awaitResponse = (limitMs: number) => retrying(limitMs, signal, () => server?.call(read) ?? read())
+  const awaitResponse = (limitMs: number) => retrying(plan, limitMs, () => server?.call(read) ?? read())
   const awaitQuorum = () => awaitResponse(QUORUM_MS).then(() => true, falseIfUnreachable)
   try {
     let hasQuorum = await awaitQuorum()
@@ -146,7 +147,7 @@ async function removeLostFirstMember(plan: RestorePlan, root: EtcdOptions): Prom
     throw setupError(`the first host still answers at ${lost.url}`, remedy)
   }
   await askToRestore(plan, `This will remove the first host, ${lost.address}, from the store for good.`, 'required')
-  const staying = await removeMember(root, lost.id)
+  const staying = await removeMember(root, lost.id, plan.clock)
   plan.report.changed(`removed the member ${lost.address}`)
   warnOfTwoMembers(staying, plan.report)
 }

@@ -1,27 +1,22 @@
 // `flannelette nodes` while the store is away. test/netns/store/nodes.test.ts has a store that answers.
-import { expect, test, vi } from 'vitest'
-import { parseIpv4 } from '../../../../dataplane/index.ts'
+import { expect, test } from 'vitest'
 import { FlanneletteError } from '../../../../src/base/errors.ts'
 import { silentLog } from '../../../../src/base/log.ts'
 import { nodesCommand } from '../../../../src/cli/hosts/nodes.ts'
 import { VACANT_ATTRIBUTES } from '../../../../src/model/lease/vacant-lease.ts'
 import { StateDirectory } from '../../../../src/model/state/state-directory.ts'
 import { KnownMembers } from '../../../../src/model/state/store-members.ts'
-import { readNodes } from '../../../../src/setup/node-list.ts'
 import { jsonOfCommand, optionsOfNode } from '../../../support/etcd/first-host.ts'
+import { MemoryNetwork } from '../../../support/etcd/memory-network.ts'
 import { alteredLease, hostLease } from '../../../support/host/peer-lease.ts'
-
-vi.mock('../../../../src/setup/node-list.ts', async (original) => ({ ...(await original()), readNodes: vi.fn() }))
-vi.mock('../../../../src/setup/hosts/responses.ts', () => ({
-  askAddresses: async (addresses: number[]) => new Map(addresses.map((one) => [one, one === parseIpv4('10.244.2.0')])),
-}))
 
 const AWAY = new FlanneletteError('store-unreadable', 'etcd does not answer', { remedy: 'Start it.' })
 const LEASES = [hostLease(1), hostLease(2), hostLease(3), alteredLease(hostLease(4), VACANT_ATTRIBUTES)]
 
 /** Runs the command on host 1. The subnet of host 3 had another holder when the node saw its name. */
 async function listNodes({ failure = AWAY, leases = LEASES, words = [] as string[] } = {}) {
-  vi.mocked(readNodes).mockRejectedValue(failure)
+  const { clock, transport, etcd } = Object.assign(new MemoryNetwork(), { answering: ['10.244.2.0'] })
+  etcd.range = () => Promise.reject(failure)
   const options = optionsOfNode()
   const state = new StateDirectory(options.stateDirectory, silentLog)
   state.writeLease({ lease: hostLease(1), config: '{"Network":"10.244.0.0/16","Backend":{"Type":"vxlan"}}' })
@@ -31,7 +26,7 @@ async function listNodes({ failure = AWAY, leases = LEASES, words = [] as string
     { subnet: '10.244.3.0/24', address: '192.0.2.9', name: 'db9' },
   ]
   new KnownMembers(options.stateDirectory).write({ lasting })
-  const network = async () => ({ options, isMadeByInit: true, directory: null })
+  const network = async () => ({ clock, transport, options, isMadeByInit: true, directory: null })
   return jsonOfCommand((output, exit) => nodesCommand(output, exit, network), words)
 }
 

@@ -2,6 +2,7 @@
 import { createServer } from 'node:http'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
+import { systemClock } from '../../../../src/base/clock.ts'
 import { silentLog } from '../../../../src/base/log.ts'
 import { API_SOCKET } from '../../../../src/model/state/file-names.ts'
 import { StateDirectory } from '../../../../src/model/state/state-directory.ts'
@@ -37,13 +38,13 @@ test('network set waits until the daemon runs the config and knows its hub', asy
   const unnamed = { wireguard: { hub: 'vps' } }
   const named = { ...unnamed, lease: { ...HEALTHY.lease, hostName: 'vps' } }
   const daemon = await daemonWith([OLD, {}], [NEW, {}], [NEW, { state: 'starting' }], [NEW, unnamed], [NEW, named])
-  await awaitChange(daemon.directory, NEW)
+  await awaitChange(daemon.directory, NEW, systemClock())
   expect(daemon.requests).toBe(5)
 })
 
 test('network set does not wait for a daemon that has refused the change', async () => {
   const daemon = await daemonWith([OLD, {}], [OLD, { conditions: [{ code: 'change-failed' }] }])
-  await awaitChange(daemon.directory, NEW)
+  await awaitChange(daemon.directory, NEW, systemClock())
   expect(daemon.requests).toBe(2)
 })
 

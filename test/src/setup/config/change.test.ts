@@ -19,7 +19,7 @@ async function network(more: Partial<ChangeRequest> = {}) {
   const etcd = new StubEtcd(new VirtualClock())
   etcd.put('/net/config', CONFIG)
   const { id } = await etcd.grant(86_400)
-  const stored = new StoredConfig(etcd, '/net')
+  const stored = new StoredConfig(etcd, '/net', new VirtualClock())
   const request: ChangeRequest = { stored, checkStart: null, agrees: async () => true, ...more }
   const lease = (key: string, host: number, leaseId: string | null = id) =>
     etcd.put(`/net/subnets/${key}`, `{"PublicIP":"192.0.2.${host}","BackendType":"vxlan"}`, leaseId)

@@ -20,7 +20,7 @@ function network() {
     etcd.put('/net/subnets/10.244.1.0-24', JSON.stringify({ PublicIP: '192.0.2.1', BackendType }))
     if (record) etcd.put('/net/names/10.244.1.0-24', JSON.stringify({ Version: 1, Address: '192.0.2.1', ...record }))
   }
-  return { clock, publish, stored: new StoredConfig(etcd, '/net') }
+  return { clock, publish, stored: new StoredConfig(etcd, '/net', clock) }
 }
 
 test.each([

@@ -5,6 +5,7 @@ import { readStoreRecord, storePaths } from '../../../../src/setup/etcd/layout.t
 import { findEtcd, prepareStore } from '../../../../src/setup/members/prepare.ts'
 import { remedyWithCommands } from '../../../support/commands/remedy-steps.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
+import { VirtualClock } from '../../../support/host/virtual-clock.ts'
 
 test('the store needs no program but etcd', () => {
   const { PATH } = process.env
@@ -21,7 +22,7 @@ test('the store needs no program but etcd', () => {
 test('the data of a further member are not replaced', async () => {
   const directory = temporaryDirectory()
   mkdirSync(`${storePaths(directory).data}/member/wal`, { recursive: true })
-  const plan = { directory, etcd: 'false', addresses: ['192.0.2.1'], port: 1 }
+  const plan = { directory, etcd: 'false', addresses: ['192.0.2.1'], port: 1, clock: new VirtualClock() }
   await expect(prepareStore(plan)).rejects.toThrow(/wal exists without .*store.json$/)
 })
 

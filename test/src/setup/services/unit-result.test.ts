@@ -1,11 +1,12 @@
 // The cause of a service's end, from the results that systemd has logged.
 import { expect, test } from 'vitest'
-import { serviceFailure } from '../../../../src/setup/node/host-setup.ts'
+import { serviceFailure } from '../../../../src/setup/node/readiness.ts'
 import { endCauseIn } from '../../../../src/setup/services/service.ts'
-import { Systemd } from '../../../../src/setup/services/systemd.ts'
+import { SystemdServices } from '../../../../src/setup/services/systemd.ts'
+import { VirtualClock } from '../../../support/host/virtual-clock.ts'
 
 function failureAfter(...results: string[]) {
-  const services = Object.assign(new Systemd(), {
+  const services = Object.assign(new SystemdServices(new VirtualClock()), {
     lastLines: async () => [],
     endCause: async () => endCauseIn(results),
   })

@@ -13,6 +13,7 @@ import { stubStore } from '../../../../support/etcd/stub-etcd.ts'
 import { CONFIG } from '../../../../support/host/agent-host.ts'
 import { hostLease } from '../../../../support/host/peer-lease.ts'
 import { temporaryDirectory } from '../../../../support/host/temporary-directory.ts'
+import { VirtualClock } from '../../../../support/host/virtual-clock.ts'
 import { keyOf } from '../../../../support/host/wireguard-leases.ts'
 
 const ENCRYPT = 'Backend.Type=wireguard'
@@ -31,7 +32,11 @@ function network() {
       random: () => 0,
       node: { stateDirectory, isDaemon, appliesConfig: true },
     })
-  const request = { stored: new StoredConfig(etcd, '/net'), checkStart: null, agrees: async () => true }
+  const request = {
+    stored: new StoredConfig(etcd, '/net', new VirtualClock()),
+    checkStart: null,
+    agrees: async () => true,
+  }
   return {
     etcd,
     stateDirectory,

@@ -4,12 +4,13 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { formatPrefix, parsePrefix } from '../../../dataplane/index.ts'
 import { systemClock } from '../../../src/base/clock.ts'
+import { retrying } from '../../../src/base/poll.ts'
 import { parseNetworkConfig } from '../../../src/config/network-config.ts'
 import { LeaseManager } from '../../../src/daemon/lease/lease-manager.ts'
 import { StoreContact } from '../../../src/daemon/node/store-contact.ts'
 import { leaseKey, nameOf } from '../../../src/model/lease/lease.ts'
 import type { LeaseStore } from '../../../src/model/lease/lease-store.ts'
-import { clientOptions, retrying, withEtcd } from '../../../src/setup/etcd/client.ts'
+import { clientOptions, withEtcd } from '../../../src/setup/etcd/client.ts'
 import { newKey } from '../../../src/setup/logins/certificates.ts'
 import { formatRequest, publicKeyText, requestPath } from '../../../src/setup/logins/login-request.ts'
 import { verifyJoin } from '../../../src/setup/logins/redeem-token.ts'
@@ -188,7 +189,7 @@ test('a host that leaves frees its subnet and its login, and the keeper mends a 
   await leases.recordDeparture!(leaseKey(lease))
   expect(etcdctlAsRoot(store.directory, `get --prefix ${PREFIX}/names/`).text).not.toContain('Departed')
   etcdctlAsRoot(store.directory, `del ${PREFIX}/subnets/10.244.1.0-24`)
-  await retrying(PATIENCE.timeout, undefined, () => leases.readReservation!())
+  await retrying({ clock: systemClock() }, PATIENCE.timeout, () => leases.readReservation!())
 
   await leases.recordDeparture!(leaseKey(lease))
   await expect.poll(() => opensConnection(access, access.endpoints[0]!), PATIENCE).toBe(false)
@@ -205,7 +206,7 @@ test('a host gains and loses IPv6, and gets a subnet in each new IPv6 network', 
       rootOptions(store.directory),
       async (etcd) => void (await etcd.put(`${PREFIX}/config`).value(config)),
     )
-    const lease = await retrying(PATIENCE.timeout, undefined, async () => {
+    const lease = await retrying({ clock: systemClock() }, PATIENCE.timeout, async () => {
       const reserved = (await leases.readReservation!())!
       return leases.acquire({ ...request('192.0.2.2'), network: parseNetworkConfig(config), reserved })
     })

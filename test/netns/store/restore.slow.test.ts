@@ -2,9 +2,10 @@
 import { existsSync, rmSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { systemClock } from '../../../src/base/clock.ts'
+import { retrying } from '../../../src/base/poll.ts'
 import { systemTools } from '../../../src/cli/setup/system-tools.ts'
 import { upgradeStore } from '../../../src/setup/admission/register.ts'
-import { clientOptions, retrying, withEtcd } from '../../../src/setup/etcd/client.ts'
+import { clientOptions, withEtcd } from '../../../src/setup/etcd/client.ts'
 import { storePaths } from '../../../src/setup/etcd/layout.ts'
 import { readMembers } from '../../../src/setup/etcd/member-keys.ts'
 import { memberOptions } from '../../../src/setup/logins/member-login.ts'
@@ -63,8 +64,8 @@ test('a member gains a login that it lacks, and continues alone when the quorum 
   await expect(restoreFrom(`${files}/backup`, home)).rejects.toThrow(/does not vote/)
   member.start()
   further.start()
-  await retrying(60_000, undefined, () => promoteMember(login, id))
-  const members = await retrying(60_000, undefined, () => withEtcd(clientOptions(access), readMembers))
+  await retrying({ clock: systemClock() }, 60_000, () => promoteMember(login, id))
+  const members = await retrying({ clock: systemClock() }, 60_000, () => withEtcd(clientOptions(access), readMembers))
   expect(members.map(({ isLearner }) => isLearner)).toEqual([false, false])
   await writeBackup(directory, `${files}/backup`, systemTools())
   expect(etcdctlAsRoot(directory, 'put probe newer').code).toBe(0)

@@ -2,6 +2,7 @@
 // @module-tag debian-etcd
 import { EventEmitter, once } from 'node:events'
 import { expect, test } from 'vitest'
+import { systemTools } from '../../../src/cli/setup/system-tools.ts'
 import { clientOptions, withEtcd } from '../../../src/setup/etcd/client.ts'
 import { verifyJoin } from '../../../src/setup/logins/redeem-token.ts'
 import { readLaggingMemberProblems } from '../../../src/setup/recovery/lagging-members.ts'
@@ -53,7 +54,7 @@ test.each(['3.4', '3.5'] as const)(
     await third.serves()
     await expect.poll(() => answers(token), PATIENCE).toEqual([false, false, false])
 
-    const readProblems = () => readLaggingMemberProblems(root, ['127.0.0.1', '127.0.0.2', '127.0.0.3'])
+    const readProblems = () => readLaggingMemberProblems(root, ['127.0.0.1', '127.0.0.2', '127.0.0.3'], systemTools())
     await expect.poll(readProblems, PATIENCE).toEqual([])
     await second.keeper.stop()
     await host.token('--ttl', '1s')

@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { expect } from 'vitest'
 import { systemClock } from '../../../src/base/clock.ts'
-import { retrying } from '../../../src/setup/etcd/client.ts'
+import { retrying } from '../../../src/base/poll.ts'
 import { httpsUrl, storePaths } from '../../../src/setup/etcd/layout.ts'
 import { rootOptions } from '../../../src/setup/logins/root-login.ts'
 import { addMember } from '../../../src/setup/members/add-member.ts'
@@ -49,7 +49,7 @@ export async function threeMembers(version: EtcdVersion) {
     const home = `${files}/${address}`
     const id = await addMember({ directory, home, address, target: home }, systemClock())
     const member = start(home, address)
-    await retrying(PATIENCE.timeout, undefined, () => promoteMember(root, id))
+    await retrying({ clock: systemClock() }, PATIENCE.timeout, () => promoteMember(root, id))
     await member.serves()
     return { ...member, keeper: member.keep() }
   }

@@ -60,7 +60,10 @@ async function requestAndAnswer(first: PrivateHost, root: string, member: string
   await first.sh(`${process.execPath} --input-type=module <<'END'
 import { requestCertificate } from '${moduleExporting(root, 'requestCertificate')}'
 import { rootOptions } from '${moduleExporting(root, 'rootOptions')}'
-await requestCertificate('${member}', rootOptions('${STORE_DIRECTORY}'), '${MOVED_ADDRESS}', new AbortController().signal)
+import { systemClock } from '${moduleExporting(root, 'systemClock')}'
+// 0.12.0 takes a signal, and later versions take a clock.
+const waiter = Object.assign(new AbortController().signal, { clock: systemClock() })
+await requestCertificate('${member}', rootOptions('${STORE_DIRECTORY}'), '${MOVED_ADDRESS}', waiter)
 END`)
   const end = await revision()
   const states = new Set<string>()

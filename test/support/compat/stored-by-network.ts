@@ -178,8 +178,7 @@ export const NETWORK_CHECKS = {
   'last holder in etcd': async (files) => {
     const keys: Files = JSON.parse(files['etcd.json']!)
     const kvs = Object.entries(keys).map(([key, value]) => ({ key: Buffer.from(key), value: Buffer.from(value) }))
-    const query = { prefix: () => query, sort: () => query, exec: async () => ({ kvs }) }
-    const records = await readHolders({ getAll: () => query } as unknown as Etcd3, LAST_HOLDERS_PREFIX)
+    const records = await readHolders({ kv: { range: async () => ({ kvs }) } } as unknown as Etcd3, LAST_HOLDERS_PREFIX)
     expect(records).toHaveLength(1)
     const { key, holder } = records[0]!
     expect(JSON.parse(formatHolder(holder))).toMatchObject(JSON.parse(keys[LAST_HOLDERS_PREFIX + key]!))

@@ -33,7 +33,7 @@ export interface Holder {
   readonly keepsFirewall?: true
   /** Present if the holder has yet to join this store. Until then its lease does not expire. */
   readonly awaited?: PreviousLogin
-  /** Absent if the daemon is older than 0.12.0. */
+  /** Absent in a record of 0.11.0 or older. */
   readonly outcome?: ConfigOutcome
 }
 

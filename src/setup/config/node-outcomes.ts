@@ -20,7 +20,7 @@ export interface NodeOutcome {
   readonly node: string
   /**
    * `pending`: the node has another config, and applies this one by itself. `silent`: its daemon does not answer.
-   * `unknown`: its lease fits the config, but flanneld and releases before 0.12.0 publish nothing else.
+   * `unknown`: its lease fits the config, but flanneld publishes nothing else.
    */
   readonly state: 'applied' | 'failed' | 'pending' | 'restart-needed' | 'silent' | 'unknown'
   /** The backend in its lease; empty for one that leases do not name. */

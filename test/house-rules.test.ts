@@ -24,6 +24,7 @@ import {
   ruleListingsAreNotSearched,
   sentencesAreNotRead,
   setupIsGivenItsClock,
+  testsShareTheLimitOfWaits,
 } from './support/rules/house-rules.ts'
 import { importsPointOneWay, noCycleOfFolders, toolsAskWhy } from './support/rules/import-rules.ts'
 import { commandsAreWordLists } from './support/rules/shell-rules.ts'
@@ -43,6 +44,7 @@ test.for<[string, Rule]>([
   ['code asks a backend for a property, not for its name, port 0 or VNI 0', backendsAreAskedForProperties],
   ['a module of the sources has no variable', modulesHaveNoVariables],
   ['the set-up takes its time from the clock of its command', setupIsGivenItsClock],
+  ['a test has no time limit below that of all waits', testsShareTheLimitOfWaits],
   ['the dataplane has no private getter or setter', dataplaneHasNoPrivateAccessors],
   ['a printed command is made of a list of words', commandsAreWordLists],
   ['no file has a machine-specific path', noPathOfOneMachine],
@@ -67,6 +69,11 @@ test.for<[string, Rule]>([
 test('the dataplane may have a public getter and a private method, but no private getter', () => {
   const text = 'class Loop { get a() {} #b() {} get #c() {} }'
   expect(dataplaneHasNoPrivateAccessors([{ path: 'dataplane/example.ts', text }])).toHaveLength(1)
+})
+
+test('a test may raise its time limit, but not lower it', () => {
+  const text = 'expect.poll(read, { timeout: 20_000 }); test(name, { timeout: 400_000 }, run)'
+  expect(testsShareTheLimitOfWaits([{ path: 'test/netns/example.test.ts', text }])).toHaveLength(1)
 })
 
 describe('the documents agree with the code', () => {

@@ -11,7 +11,7 @@ const NAME = 'older'
 
 const lab = (root: string, line: string) => outputOfBuild(root, 'lab', ...line.split(' '), '--name', NAME)
 const isAnswered = async () => (await Lab.open(NAME).ping('pod1.1', 'pod2.1')).received > 0
-const expectAnswers = () => expect.poll(isAnswered, { timeout: 30_000 }).toBe(true)
+const expectAnswers = () => expect.poll(isAnswered).toBe(true)
 const daemonPids = () =>
   Lab.open(NAME)
     .report()
@@ -40,7 +40,7 @@ test('a lab of the last release is diagnosed, healed fault by fault, and restart
   await expectAnswers()
 
   await lab(ROOT, 'fault store-away host1')
-  await expect.poll(() => Lab.open(NAME).host('host1').status?.store.reachable, { timeout: 30_000 }).toBe(false)
+  await expect.poll(() => Lab.open(NAME).host('host1').status?.store.reachable).toBe(false)
   expect(JSON.parse(await lab(ROOT, 'down -o json'))).toMatchObject({ daemons: 2, namespaces: 5 })
 })
 

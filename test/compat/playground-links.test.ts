@@ -34,7 +34,7 @@ async function expectSamePackets(links: readonly StoredLink[]): Promise<void> {
   const page = await open(PLAYGROUND_URL)
   for (const { hash, shown } of links) {
     await page.goto(`${PLAYGROUND_URL}${hash}&view=journey`)
-    await expect.poll(() => shownBy(page), { timeout: 10_000, message: hash }).toEqual(shown)
+    await expect.poll(() => shownBy(page), { message: hash }).toEqual(shown)
   }
 }
 

@@ -38,7 +38,7 @@ import { browserUnderTest, PLAYGROUND_URL } from '../support/web/browser.ts'
 import { chooseExercise, perform, press } from '../support/web/playground-controls.ts'
 
 const ALLOW_EXTENSION = ['--allow-extension']
-const PATIENTLY = { timeout: 120_000, interval: 200 }
+const PATIENTLY = { interval: 200 }
 
 /** Runs daemons of a build until each knows the other, stops them, and returns the last status of the first. */
 async function runAndStop(root: string, hosts: readonly Host[], flags: string[] = []) {
@@ -75,7 +75,7 @@ describe.for(RELEASES)('$version', (release) => {
       for (const [name, text] of Object.entries(state)) writeFileSync(join(host.stateDirectory, name), text)
       rmSync(host.store, { recursive: true })
       const alone = new RunningDaemon(host, daemonArguments(host))
-      await expect.poll(() => alone.status, { timeout: 60_000 }).toMatchObject(same)
+      await expect.poll(() => alone.status).toMatchObject(same)
     })
 
     test('extension journal: a peer that left during the upgrade is removed', async (context) => {
@@ -110,7 +110,7 @@ describe.for(RELEASES)('$version', (release) => {
       const words = daemonArguments(host, [...wireguardFlags(host), ...files, '--dataplane=userspace', '--supervise'])
       const start = async (name: string, argv: readonly string[]) => {
         const daemon = new RunningDaemon(host, ['env', `POD_NAME=${name}`, ...argv])
-        await expect.poll(() => existsSync(`${stateDirectory}/ready`), { timeout: 60_000 }).toBe(true)
+        await expect.poll(() => existsSync(`${stateDirectory}/ready`)).toBe(true)
         return daemon
       }
       const claims = () => readdirSync(stateDirectory).filter((name) => name.startsWith('supervisor-'))
@@ -221,7 +221,7 @@ describe.for(RELEASES)('$version', (release) => {
     }
     const [server, peer] = [start('vps'), start('anna')]
     for (const daemon of [server, peer]) await daemon.ready(1)
-    await untilAnswered(namespaces.anna, server.overlayAddress, PATIENTLY.timeout)
+    await untilAnswered(namespaces.anna, server.overlayAddress)
 
     await expect.poll(() => readdirSync(`${files}/vps`), PATIENTLY).toContain(ENDPOINTS)
     await recordAndOpen('endpoints of WireGuard peers', filesIn(`${files}/vps`, [ENDPOINTS]))

@@ -8,7 +8,7 @@ import { runSteps } from '../../support/commands/remedy-steps.ts'
 import type { PrivateHost } from '../../support/host/private-host.ts'
 import { expectPing, joinLineIn, statusOf, twoPrivateHosts } from '../../support/host/setup-steps.ts'
 
-const PATIENTLY = { timeout: 120_000, interval: 500 }
+const PATIENTLY = { interval: 500 }
 const LONG = { timeout: 400_000 }
 
 /** Fails if the port is taken. */

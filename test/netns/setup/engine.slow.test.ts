@@ -40,7 +40,7 @@ test('init creates the network and keeps the names running, and leave removes bo
 
   const killed = await namesPid(host)
   await host.sh(`kill -KILL ${killed}`)
-  await expect.poll(() => namesPid(host), { timeout: 30_000 }).not.toBeOneOf([killed, undefined])
+  await expect.poll(() => namesPid(host)).not.toBeOneOf([killed, undefined])
   expect(init.isRunning).toBe(true)
 
   await init.interrupt()

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { withClock } from '../../support/host/fake-clock.ts'
 import { expectPing, joinLineIn, statusOf, twoPrivateHosts } from '../../support/host/setup-steps.ts'
 
-const PATIENCE = { timeout: 60_000, interval: 1000 }
+const PATIENCE = { interval: 1000 }
 
 test('a board whose clock says 1970 joins by any name of the first host, and lists its peers without the store', async () => {
   const [first, second] = await twoPrivateHosts()

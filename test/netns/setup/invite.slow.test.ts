@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import type { PrivateHost } from '../../support/host/private-host.ts'
 import { expectPing, joinLineIn, statusOf, twoPrivateHosts } from '../../support/host/setup-steps.ts'
 
-const PATIENCE = { timeout: 60_000, interval: 1000 }
+const PATIENCE = { interval: 1000 }
 
 async function resultOf(host: PrivateHost, line: string) {
   const { exitCode, stdout, stderr } = await host.command(`${line} --json`)

@@ -6,7 +6,7 @@ import { PrivateHost } from '../../support/host/private-host.ts'
 import { joinLineIn } from '../../support/host/setup-steps.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
-const WAIT = { timeout: 60_000, interval: 300 }
+const WAIT = { interval: 300 }
 const STORE = '/var/lib/flannelette-etcd'
 const VPN_DOWN = 'ip -4 address flush dev vpn0'
 const VPN_UP = 'ip address add 10.8.0.2/24 dev vpn0'

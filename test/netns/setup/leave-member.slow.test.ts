@@ -23,7 +23,7 @@ test('a member without a login does not leave until the first host has created o
 
   // This write needs both members. As after an upgrade, the keeper then publishes them and creates the login.
   await first.sh(`${ETCDCTL} del --prefix /flannelette/members/`)
-  await expect.poll(memberUser, { timeout: 60_000, interval: 500 }).toBeDefined()
+  await expect.poll(memberUser, { interval: 500 }).toBeDefined()
   expect((await second.command('leave --yes')).stderr).toContain('removed this host from the members')
   expect(await second.sh('ls /var/lib')).toBe('')
 })

@@ -6,7 +6,7 @@ import { PrivateHost } from '../../support/host/private-host.ts'
 import { joinLineIn } from '../../support/host/setup-steps.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
-const WAIT = { timeout: 60_000, interval: 1000 }
+const WAIT = { interval: 1000 }
 
 /** Returns the function that connects a host to one switch, at 192.0.2.OCTET. */
 function makeSwitch(): (octet: number) => Promise<PrivateHost> {

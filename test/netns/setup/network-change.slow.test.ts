@@ -8,7 +8,7 @@ import { execIn, ip, ownNamespace } from '../../support/host/own-namespace.ts'
 import { PrivateHost } from '../../support/host/private-host.ts'
 import { expectPing, joinLineIn, OPTIONS_FILE, statusOf, twoPrivateHosts } from '../../support/host/setup-steps.ts'
 
-const PATIENTLY = { timeout: 120_000, interval: 500 }
+const PATIENTLY = { interval: 500 }
 const LONG = { timeout: 560_000 }
 const PSK = `${'q'.repeat(42)}A=`
 const KEY_FILE = '/var/lib/flannelette/wgkey'

@@ -3,9 +3,7 @@ import { expect, test } from 'vitest'
 import { expectRefusal, joinLineIn, twoPrivateHosts } from '../../support/host/setup-steps.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
-test('a host without IPv6 is refused unchanged, and the command in the remedy admits it', {
-  timeout: 300_000,
-}, async () => {
+test('a host without IPv6 is refused unchanged, and the command in the remedy admits it', async () => {
   const [first, second] = await twoPrivateHosts()
   await first.sh('ip address add 2001:db8::1/64 dev eth0 nodad')
   const init = await first.startNode('init --ipv6-network fd00:10:244::/48')

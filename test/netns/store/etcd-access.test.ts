@@ -87,7 +87,7 @@ describe('TLS', () => {
     const elsewhere = await EtcdServer.launch({ address: '127.0.0.2', tls: certificates.server, trustsClients: false })
     onTestFinished(() => elsewhere.stop())
     const outcome = () => attempt(elsewhere.url, { caFile: certificates.server.ca })
-    await expect.poll(outcome, { timeout: 60_000 }).not.toMatchObject({ code: 'store-unreadable' })
+    await expect.poll(outcome).not.toMatchObject({ code: 'store-unreadable' })
     expect(await outcome()).toMatchObject({ code: 'store-refused', oneLine: expect.stringMatching(/certificate/) })
   })
 

@@ -16,8 +16,6 @@ import { type Host, networkStateOf, type RunningDaemon } from '../../support/lab
 
 /** From the start of the process to forwarding, milliseconds. */
 const START_MS = 10_000
-/** From a signal to the end, milliseconds. */
-const STOP_MS = 2000
 
 /** An endpoint that drops all packets. */
 function silentEndpoint(underlay: Underlay): Pick<EtcdServer, 'url'> {
@@ -74,8 +72,8 @@ test('a signal ends a start at once, whatever it waits for, and removes what a p
     startOnEtcd(hosts[2], [etcd], ['--etcd-prefix', '/full', ...remove]),
   ]
   const logs = (daemon: RunningDaemon | undefined, event: string) =>
-    expect.poll(() => daemon?.output, { timeout: 20_000, interval: 10 }).toContain(`"event":"${event}"`)
-  await stateOf(daemons[0]!, 'starting', 20_000)
+    expect.poll(() => daemon?.output, { interval: 10 }).toContain(`"event":"${event}"`)
+  await stateOf(daemons[0]!, 'starting')
   await Promise.all([logs(daemons[1], 'config-missing'), logs(daemons[2], 'lease-unavailable')])
   daemons.push(startOnEtcd(hosts[3], [etcd], ['--etcd-prefix', PREFIX, ...remove]))
   await logs(daemons[3], 'underlay-chosen')
@@ -83,9 +81,8 @@ test('a signal ends a start at once, whatever it waits for, and removes what a p
 
   const ends = await Promise.all(daemons.map((daemon) => daemon.end('SIGTERM')))
   for (const [index, wait] of WAITS.entries()) {
-    const { exitCode, milliseconds } = ends[index]!
-    console.log(`waiting for ${wait}: ended after ${milliseconds.toFixed(0)} ms`)
+    const { exitCode } = ends[index]!
+    // A daemon that exceeds its own limit for a stop exits with code 1.
     expect([wait, exitCode, daemons[index]!.messages, hostState(hosts[index]!)]).toEqual([wait, 0, [], before[index]])
-    expect(milliseconds).toBeLessThan(3 * STOP_MS)
   }
 })

@@ -20,8 +20,7 @@ import { admit, admitVerified, firstHost, joinAs, joinWith, opensConnection } fr
 import { createOwnStore, etcdctlAs, etcdctlAsRoot } from '../../support/etcd/own-store.ts'
 import { request, startManager } from '../../support/etcd/store-harness.ts'
 import { RecordingLog } from '../../support/host/recording-log.ts'
-
-const PATIENCE = { timeout: 60_000 }
+import { WAIT_LIMIT_MS } from '../../support/until.ts'
 
 function managerTools(store: LeaseStore) {
   return { store, clock: systemClock(), log: new RecordingLog() }
@@ -70,14 +69,14 @@ test('a removed host that runs loses its lease, its open watch and its certifica
   const db = await joinWith(store, 'db1', '192.0.2.2', '10.244.1.0/24')
   const peer = startManager(web.lease, managerTools(web.store))
   const subnets = () => peer.snapshots.at(-1)?.map(nameOf)
-  await expect.poll(subnets, PATIENCE).toEqual(['10.244.1.0/24', '10.244.2.0/24'])
+  await expect.poll(subnets).toEqual(['10.244.1.0/24', '10.244.2.0/24'])
   const contact = new StoreContact(db.store, new RecordingLog())
   const ignore = () => {}
   const callbacks = { onLeases: ignore, onOwnLease: ignore, onLost: ignore, onStore: contact.onWatch }
   const manager = new LeaseManager(db.lease, true, { ...managerTools(db.store), renewMarginMs: 0, ...callbacks })
   onTestFinished(() => manager.stop())
   manager.start()
-  await expect.poll(() => contact.conditions(true), PATIENCE).toEqual([])
+  await expect.poll(() => contact.conditions(true)).toEqual([])
 
   await expect(host.removeNode('db1')).rejects.toThrow(/asks before it removes anything/)
   await withEtcd(clientOptions(db.access), async ({ watchClient }) => {
@@ -94,10 +93,10 @@ test('a removed host that runs loses its lease, its open watch and its certifica
   })
   expect(await opensConnection(db.access, db.access.endpoints[0]!)).toBe(false)
   expect(await opensConnection(web.access, db.access.endpoints[0]!)).toBe(true)
-  await expect.poll(subnets, PATIENCE).toEqual(['10.244.2.0/24'])
+  await expect.poll(subnets).toEqual(['10.244.2.0/24'])
   // A host that was off during its removal meets only the closed connection.
   await expect(db.store.readNetworkConfig()).rejects.toThrow('no longer accepts the login of db1')
-  await expect.poll(() => contact.conditions(true), PATIENCE).toMatchObject([{ code: 'node-removed', subject: 'db1' }])
+  await expect.poll(() => contact.conditions(true)).toMatchObject([{ code: 'node-removed', subject: 'db1' }])
   const remains = etcdctlAsRoot(directory, `get --prefix ${PREFIX}`).text + etcdctlAsRoot(directory, 'role list').text
   expect(remains.replace(`${PREFIX}/names/10.244.1.0-24\n{"Version":1,"Departed":true}`, '')).not.toMatch(
     /\bdb1\b|10\.244\.1\.0/,
@@ -119,7 +118,7 @@ test('a token expires by the clock of the first host, and its end leaves the hos
   const [url = ''] = access.endpoints
 
   const brief = await host.token('--ttl', '1s')
-  await expect.poll(() => store.keeper.logged.join(), PATIENCE).toMatch(/revoked the token/)
+  await expect.poll(() => store.keeper.logged.join()).toMatch(/revoked the token/)
   await expect(verifyJoin(brief)).rejects.toThrow(/no longer accepts the token: it has expired at/)
 
   const replaced = await host.token('--replace')
@@ -133,12 +132,10 @@ test('a token expires by the clock of the first host, and its end leaves the hos
   expect((await node.store.renew(node.lease)).revision).toBeGreaterThan(node.lease.revision)
   // No daemon has used the login of web2 before its token ended.
   const names = async () => (await host.nodes()).nodes.map(({ name }) => name).sort()
-  await expect.poll(names, PATIENCE).toEqual(['db1', 'web1'])
+  await expect.poll(names).toEqual(['db1', 'web1'])
 })
 
-test('fifty hosts of one name join at once with one token, and get distinct subnets', {
-  timeout: 300_000,
-}, async () => {
+test('fifty hosts of one name join at once with one token, and get distinct subnets', async () => {
   const store = await createOwnStore()
   // Fifty checks of the token would queue in this one process, and so exceed limits that real hosts do not share.
   const token = await verifyJoin(store)
@@ -158,7 +155,7 @@ test('a token takes the place only of a host that does not run, and only a signe
   const subnets = [parsePrefix('10.244.1.0/24')!]
   expect((await admit(store, 'db1', { subnets })).username).not.toContain('10.244.1.0-24')
   const { manager, snapshots } = startManager(db.lease, managerTools(db.store))
-  await expect.poll(() => snapshots.length, PATIENCE).toBeGreaterThan(0)
+  await expect.poll(() => snapshots.length).toBeGreaterThan(0)
   await expect(admit(store, 'db1', { subnets, replaces: true })).rejects.toThrow(/db1 .* still runs/)
   expect(await admit(store, 'db1', {}, db.access.keyPem)).toEqual(db.access)
 
@@ -173,13 +170,13 @@ test('a token takes the place only of a host that does not run, and only a signe
   const path = requestPath(token.username, publicKeyText(db.access.keyPem))
   await withEtcd(clientOptions(token), async (etcd) => {
     await etcd.put(path).value(signed.replace(publicKeyText(otherKey), publicKeyText(db.access.keyPem)))
-    await expect.poll(() => etcd.get(path).string(), PATIENCE).toBeNull()
+    await expect.poll(() => etcd.get(path).string()).toBeNull()
   })
   expect(await opensConnection(db.access, token.endpoints[0]!)).toBe(true)
 
   await manager.stop()
   expect((await admit(store, 'db1', { subnets, replaces: true })).username).toBe(db.access.username)
-  await expect.poll(() => opensConnection(db.access, token.endpoints[0]!), PATIENCE).toBe(false)
+  await expect.poll(() => opensConnection(db.access, token.endpoints[0]!)).toBe(false)
 })
 
 test('a host that leaves frees its subnet and its login, and the keeper mends a deleted reservation', async () => {
@@ -189,11 +186,11 @@ test('a host that leaves frees its subnet and its login, and the keeper mends a 
   await leases.recordDeparture!(leaseKey(lease))
   expect(etcdctlAsRoot(store.directory, `get --prefix ${PREFIX}/names/`).text).not.toContain('Departed')
   etcdctlAsRoot(store.directory, `del ${PREFIX}/subnets/10.244.1.0-24`)
-  await retrying({ clock: systemClock() }, PATIENCE.timeout, () => leases.readReservation!())
+  await retrying({ clock: systemClock() }, WAIT_LIMIT_MS, () => leases.readReservation!())
 
   await leases.recordDeparture!(leaseKey(lease))
-  await expect.poll(() => opensConnection(access, access.endpoints[0]!), PATIENCE).toBe(false)
-  await expect.poll(async () => (await firstHost(store.directory).nodes()).nodes, PATIENCE).toEqual([])
+  await expect.poll(() => opensConnection(access, access.endpoints[0]!)).toBe(false)
+  await expect.poll(async () => (await firstHost(store.directory).nodes()).nodes).toEqual([])
   expect(etcdctlAsRoot(store.directory, 'user list').text).not.toContain('db1')
 })
 
@@ -206,7 +203,7 @@ test('a host gains and loses IPv6, and gets a subnet in each new IPv6 network', 
       rootOptions(store.directory),
       async (etcd) => void (await etcd.put(`${PREFIX}/config`).value(config)),
     )
-    const lease = await retrying({ clock: systemClock() }, PATIENCE.timeout, async () => {
+    const lease = await retrying({ clock: systemClock() }, WAIT_LIMIT_MS, async () => {
       const reserved = (await leases.readReservation!())!
       return leases.acquire({ ...request('192.0.2.2'), network: parseNetworkConfig(config), reserved })
     })

@@ -16,8 +16,6 @@ import { admit, firstHost, joinAs, joinWith } from '../../support/etcd/first-hos
 import { createOwnStore, etcdctlAsRoot, shellLine, tlsFlagsOf } from '../../support/etcd/own-store.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
-const PATIENCE = { timeout: 60_000 }
-
 test('an invitation admits one host under its name, and ends with that host', async () => {
   const { directory } = await createOwnStore()
   const host = firstHost(directory)
@@ -52,7 +50,7 @@ test('an invited host keeps the subnet that it has, and an unused invitation fre
 
   await host.invite('late', '--ttl', '3s')
   const names = async () => (await host.nodes()).nodes.map(({ name }) => name)
-  await expect.poll(names, PATIENCE).toEqual(['db1', 'web2'])
+  await expect.poll(names).toEqual(['db1', 'web2'])
 })
 
 test('remove-node keeps a member whose address two leases share, and ends the login of one that it removes', async () => {

@@ -16,8 +16,6 @@ import { admit, firstHost } from '../../support/etcd/first-host.ts'
 import { threeMembers } from '../../support/etcd/three-members.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
-const PATIENCE = { timeout: 60_000 }
-
 function logsIn(login: EtcdOptions, url: string): Promise<boolean> {
   return withEtcd({ ...login, endpoints: [url] }, async () => true).catch(() => false)
 }
@@ -60,7 +58,7 @@ test('logins work at every member of a mixed store, and damaged ones are repaire
   await third.process.stop()
   await first.serves()
   const problems = async () => (await readHealth(root, directory))?.problems.map(({ message }) => message)
-  await expect.poll(problems, PATIENCE).toContain('in the store, 2 of 3 members answer: 127.0.0.3 (does not answer)')
+  await expect.poll(problems).toContain('in the store, 2 of 3 members answer: 127.0.0.3 (does not answer)')
   await expect(host.invite('db2')).rejects.toThrow('member with etcd 3.4, but 127.0.0.3 serves no clients')
   await expect(host.token('--ttl', '1h')).rejects.toThrow('member with etcd 3.4')
 

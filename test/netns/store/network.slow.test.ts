@@ -36,18 +36,14 @@ test('a PSK from standard input reaches the etcd of the flags, and no output', a
   expect(JSON.parse(server.value('/net/config'))).toEqual({ ...JSON.parse(CONFIG), EndEncryption: 1 })
 })
 
-test.each(['nodes', 'network show'])(
-  '%s says that a host without a network is in none',
-  { timeout: 120_000 },
-  (line) => {
-    const argv = withEmptyRegistry(flannelette(...line.split(' ')))
-    const { status, stderr } = spawnSync('unshare', ['--net', ...argv], { encoding: 'utf8' })
-    expect(status).toBe(1)
-    expect(stderr).toMatch(/this host is in no network.*127\.0\.0\.1:2379.*flannelette\s+join/s)
-  },
-)
+test.each(['nodes', 'network show'])('%s says that a host without a network is in none', (line) => {
+  const argv = withEmptyRegistry(flannelette(...line.split(' ')))
+  const { status, stderr } = spawnSync('unshare', ['--net', ...argv], { encoding: 'utf8' })
+  expect(status).toBe(1)
+  expect(stderr).toMatch(/this host is in no network.*127\.0\.0\.1:2379.*flannelette\s+join/s)
+})
 
-test('nodes tells a stopped node to start its daemon, not to set up a network', { timeout: 120_000 }, () => {
+test('nodes tells a stopped node to start its daemon, not to set up a network', () => {
   const directory = temporaryDirectory()
   writeFileSync(`${directory}/status.json`, JSON.stringify(daemonStatus()))
   const argv = withEmptyRegistry(flannelette('nodes', '--state-dir', directory))

@@ -31,7 +31,6 @@ import { RecordingLog } from '../../support/host/recording-log.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
 const DAY_MS = 86_400_000
-const PATIENCE = { timeout: 60_000 }
 
 function tokenPinning(pin: string): string {
   return formatToken({ pin, seed: 'b'.repeat(32), expiresAtMs: null, signature: 'a'.repeat(128) })
@@ -140,7 +139,7 @@ test('a replaced token leaves the nodes alone, and no repair revives it', async 
     })
   }
   const { logged } = own.keep()
-  await expect.poll(() => logged.filter((line) => line.endsWith('wrote its password again')), PATIENCE).toHaveLength(2)
+  await expect.poll(() => logged.filter((line) => line.endsWith('wrote its password again'))).toHaveLength(2)
   for (const login of logins) await withEtcd(clientOptions(login), (etcd) => etcd.get(`${PREFIX}/config`).string())
   await expect(verifyJoin({ address, token })).rejects.toThrow('it was replaced')
 })
@@ -160,7 +159,7 @@ test('the calls of root wait for a restart by the keeper, but not for a store th
     calls = callAll()
     await pause(1000)
     member.start()
-    await expect.poll(() => etcdctlAsRoot(directory, 'get none').code, PATIENCE).toBe(0)
+    await expect.poll(() => etcdctlAsRoot(directory, 'get none').code).toBe(0)
   })
   expect(await calls).toMatchObject([{ status: 'fulfilled' }, { status: 'fulfilled' }])
 
@@ -251,9 +250,9 @@ test('names travel beside the leases', async () => {
   root(`put ${PREFIX}/names/192.0.2.9 "$(printf 'a\\033[2J')"`)
   const first = await open('db1', A)
   const second = await open('web1', B)
-  await expect.poll(first.names, PATIENCE).toEqual(['db1', 'web1'])
+  await expect.poll(first.names).toEqual(['db1', 'web1'])
   expect(root(`get --prefix ${PREFIX}/subnets`)).not.toMatch(/\bdb1\b|web1/)
   await second.store.release(second.lease)
   await second.store.recordDeparture!(leaseKey(second.lease))
-  await expect.poll(first.names, PATIENCE).toEqual(['db1'])
+  await expect.poll(first.names).toEqual(['db1'])
 })

@@ -21,9 +21,7 @@ import { restoreFrom } from '../../support/etcd/restore-from.ts'
 import { ip, ownNamespace } from '../../support/host/own-namespace.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
-const LIMIT = { timeout: 300_000 }
-
-test('a member gains a login that it lacks, and continues alone when the quorum is lost', LIMIT, async () => {
+test('a member gains a login that it lacks, and continues alone when the quorum is lost', async () => {
   const files = temporaryDirectory()
   const namespace = ownNamespace()
   ip('link', 'add', 'flx-restore', 'up', 'type', 'veth', 'peer', 'name', 'eth0', 'netns', namespace)
@@ -55,8 +53,8 @@ test('a member gains a login that it lacks, and continues alone when the quorum 
       await actAsFirstMember(etcd, directory)
       return (await readMembers(etcd)).every(({ keyId }) => keyId !== null)
     })
-  await expect.poll(upgraded, { timeout: 60_000, interval: 500 }).toBe(true)
-  await expect.poll(() => etcdctlAsRoot(directory, 'member list').text, { timeout: 60_000 }).not.toContain('unstarted')
+  await expect.poll(upgraded, { interval: 500 }).toBe(true)
+  await expect.poll(() => etcdctlAsRoot(directory, 'member list').text).not.toContain('unstarted')
   await expect(add('198.18.9.1', `${home}-again`)).rejects.toThrow(/already a member, but does not vote/)
   expect(existsSync(`${home}-again`)).toBe(false)
   await writeBackup(directory, `${files}/backup`, systemTools())
@@ -71,7 +69,7 @@ test('a member gains a login that it lacks, and continues alone when the quorum 
   expect(etcdctlAsRoot(directory, 'put probe newer').code).toBe(0)
   const probe = () =>
     withEtcd({ ...login, endpoints: [`https://198.18.9.1:${plan.port}`] }, (at) => at.get('probe').string())
-  await expect.poll(probe, { timeout: 60_000 }).toBe('newer')
+  await expect.poll(probe).toBe('newer')
 
   // The survivor continues in this namespace, where the first member has freed the ports.
   await Promise.all([member.stop('SIGKILL'), further.stop('SIGKILL')])

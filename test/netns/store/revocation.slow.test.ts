@@ -10,11 +10,10 @@ import { PREFIX } from '../../support/etcd/etcd-network.ts'
 import { firstHost, joinWith, opensConnection } from '../../support/etcd/first-host.ts'
 import { threeMembers } from '../../support/etcd/three-members.ts'
 
-const PATIENCE = { timeout: 60_000, interval: 500 }
+const PATIENCE = { interval: 500 }
 
 test.each(['3.4', '3.5'] as const)(
   'each member with etcd %s shuts out a removed host and an ended token',
-  { timeout: 300_000 },
   async (version) => {
     const { directory, root, line, first, second, third } = await threeMembers(version)
     const members = [first, second, third]

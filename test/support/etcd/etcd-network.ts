@@ -1,5 +1,6 @@
 // Hosts and etcd members on one underlay: a switch in a namespace, to which each is connected by its `eth0`. Daemons with etcd
 // as their store, and a kernel VTEP whose lease the test writes.
+
 import { expect, onTestFinished } from 'vitest'
 import { silentLog } from '../../../src/base/log.ts'
 import { EtcdConnection } from '../../../src/daemon/store/etcd/connection.ts'
@@ -8,6 +9,7 @@ import { execIn, ip, ownNamespace } from '../host/own-namespace.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { daemonArguments, type Host, RunningDaemon } from '../lab/daemon-under-test.ts'
 import { makePlainVtep, type PlainPeer, setPlainPeer } from '../lab/plain-vtep.ts'
+import { WAIT_LIMIT_MS } from '../until.ts'
 import { etcdOptionsFor } from './etcd-harness.ts'
 import { CLIENT_PORT, EtcdServer, startCluster } from './etcd-server.ts'
 
@@ -111,10 +113,11 @@ export async function networkOnEtcd(underlay: Underlay) {
   return { first, second, third, etcd, one, two }
 }
 
-/** Waits for a daemon's state, which is due within `dueMs` once it has a status; the limit is three times that. */
-export async function stateOf(daemon: RunningDaemon, state: string, dueMs: number): Promise<void> {
+/** Waits for a daemon's state, once it has a status. If the state is due within `dueMs`, the limit is three times that. */
+export async function stateOf(daemon: RunningDaemon, state: string, dueMs?: number): Promise<void> {
   await daemon.started()
-  await expect.poll(() => daemon.status?.state, { timeout: 3 * dueMs, interval: 20 }).toBe(state)
+  const timeout = dueMs === undefined ? WAIT_LIMIT_MS : 3 * dueMs
+  await expect.poll(() => daemon.status?.state, { timeout, interval: 20 }).toBe(state)
 }
 
 /** What a daemon's lease looks like in etcd: key without the prefix, and value. */

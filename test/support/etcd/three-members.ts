@@ -1,4 +1,5 @@
 // A store of `init` with three members on loopback addresses.
+
 import { readFileSync, writeFileSync } from 'node:fs'
 import { expect } from 'vitest'
 import { systemClock } from '../../../src/base/clock.ts'
@@ -10,12 +11,13 @@ import { promoteMember, responds } from '../../../src/setup/members/membership.t
 import { prepareStore } from '../../../src/setup/members/prepare.ts'
 import { provideJoinToken, readJoinAddress } from '../../../src/setup/members/provision.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
+import { WAIT_LIMIT_MS } from '../until.ts'
 import { CONFIG } from './etcd-network.ts'
 import { type EtcdVersion, etcdFolder } from './etcd-versions.ts'
 import { startKeeper } from './keeper.ts'
 import { freePortPair, MemberProcess, provisionWhenUp } from './own-store.ts'
 
-const PATIENCE = { timeout: 60_000, interval: 200 }
+const PATIENCE = { interval: 200 }
 
 const programOf = (version: EtcdVersion): string => `${etcdFolder(version)}/etcd`
 
@@ -49,7 +51,7 @@ export async function threeMembers(version: EtcdVersion) {
     const home = `${files}/${address}`
     const id = await addMember({ directory, home, address, target: home }, systemClock())
     const member = start(home, address)
-    await retrying({ clock: systemClock() }, PATIENCE.timeout, () => promoteMember(root, id))
+    await retrying({ clock: systemClock() }, WAIT_LIMIT_MS, () => promoteMember(root, id))
     await member.serves()
     return { ...member, keeper: member.keep() }
   }

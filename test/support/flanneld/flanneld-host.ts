@@ -78,7 +78,7 @@ export class FlanneldHost {
     await this.stop()
     const daemon = new RunningDaemon(this.host, argv)
     this.daemon = daemon
-    await expect.poll(() => daemon.output, { timeout: 60_000 }).toMatch(/watching for new subnet leases/i)
+    await expect.poll(() => daemon.output).toMatch(/watching for new subnet leases/i)
   }
 
   /** Starts a shell at this path, which only holds the words. */

@@ -1,4 +1,5 @@
 // The house rules as functions from files to complaints. docs/contributing.md explains the rules.
+import { WAIT_LIMIT_MS } from '../until.ts'
 import { lineAt, type SourceFile, type SyntaxNode, syntaxTree, walk } from './source-tree.ts'
 
 export type Rule = (files: readonly SourceFile[]) => string[]
@@ -190,6 +191,17 @@ export const setupIsGivenItsClock: Rule = (files) =>
     .filter(({ path }) => path.startsWith('src/setup/') && !LOGINS.test(path))
     .flatMap(({ path, text }) =>
       [...text.matchAll(REAL_TIME)].map(({ index }) => `${path}:${lineAt(text, index)}: uses the real time`),
+    )
+
+const RUN_BY_CI = /^test\/(src|dataplane|netns|compat)\//
+
+export const testsShareTheLimitOfWaits: Rule = (files) =>
+  files
+    .filter(({ path }) => RUN_BY_CI.test(path))
+    .flatMap(({ path, text }) =>
+      [...text.matchAll(/\btimeout: ([\d_]+)\s*[,}]/g)]
+        .filter(([, limit]) => Number(limit!.replaceAll('_', '')) <= WAIT_LIMIT_MS)
+        .map(({ index }) => `${path}:${lineAt(text, index)}: has a time limit that a busy machine can miss`),
     )
 
 /** In Node 20, optimised code calls V8's runtime for each use of `get #name` or `set #name`. */

@@ -58,8 +58,10 @@ function checkCommand(write: (text: string) => void, exit: (code: number) => voi
     const [unused] = flags.host ? [] : given.keys()
     if (unused !== undefined) throw usageError(`--${unused} has no effect without --host`, 'Add --host.')
     const start = flags.host ? await hostStart(new FlagValues(given, process.env)) : null
-    const { text: rawConfig, findings, derived } = checkConfigFile(readBytes(file))
-    const host = start === null || derived === null ? null : await hostResult(rawConfig, start)
+    const bytes = readBytes(file)
+    const alone = checkConfigFile(bytes)
+    const host = start === null || alone.derived === null ? null : await hostResult(alone.text, start)
+    const { findings, derived } = host === null || 'error' in host ? alone : checkConfigFile(bytes, host.backend)
     const valid = derived !== null && !(host !== null && 'error' in host)
     const name = file === '-' ? 'standard input' : file
     const terminal = terminalOf(process.stdout)

@@ -115,7 +115,7 @@ export function checkNetworkConfig(source: string, implied: BackendType = DEFAUL
  * As {@link checkNetworkConfig} for the bytes of a local file, with a warning for each cause for which flanneld would
  * refuse them. `text` is what a node reads from that file.
  */
-export function checkConfigFile(bytes: Uint8Array): ConfigReport & { readonly text: string } {
+export function checkConfigFile(bytes: Uint8Array, implied?: BackendType): ConfigReport & { readonly text: string } {
   const source = decodeText(bytes)
   const text = withoutExtensions(source)
   const warnings: ConfigFinding[] = []
@@ -132,7 +132,7 @@ export function checkConfigFile(bytes: Uint8Array): ConfigReport & { readonly te
   for (const cause of new Set(extensions.map((extension) => extension.cause))) {
     warn(cause, extensions.find((extension) => extension.cause === cause)!.at, 'Change the file to plain JSON.')
   }
-  const { findings, derived } = checkNetworkConfig(text)
+  const { findings, derived } = checkNetworkConfig(text, implied)
   return { text, derived, findings: [...warnings, ...findings].sort(byPosition) }
 }
 

@@ -66,6 +66,7 @@ export async function checkStart(rawConfig: string, check: StartCheck): Promise<
     await checkBackend({ config: backend, node, running: backend, host: hostForCheck(options, store) })
   }
   return {
+    backend: backend.type,
     interface: underlay.name,
     addresses: underlay.addresses.map(formatAddress),
     publicIp: identityInWords(plan.addresses),

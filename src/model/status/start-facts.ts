@@ -3,10 +3,13 @@
 import type { IpFamily } from '../../base/ip-family.ts'
 import type { Remedy } from '../../base/remedy.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
+import type { BackendType } from '../../config/backend-rows.ts'
 import type { DataplaneKind } from '../../config/options.ts'
 
 /** What a start would choose on this host. */
 export interface HostChoice {
+  /** For a config without `Backend`, the leases decide it. */
+  readonly backend: BackendType
   readonly interface: string
   /** Addresses that sockets would bind to, IPv4 first. */
   readonly addresses: readonly string[]

@@ -57,8 +57,12 @@ test('without Backend a node joins the flanneld that runs udp, and doctor spares
   older.addPod(2)
   await expectPing(ours.pod, '10.244.2.2')
 
+  const check = flannelette('config', 'check', '-', '--host', '--json', '--state-dir', ours.host.stateDirectory)
+  const checked = await attempt(check, { namespace: ours.host.namespace, input: '{"Network":"10.244.0.0/16"}' })
+  expect(JSON.parse(checked.stdout)).toMatchObject({ derived: { backend: 'udp' }, host: { backend: 'udp' } })
+
   await newer.startFlanneld()
-  await expect.poll(() => daemon.status?.leftOut, { timeout: 90_000 }).toHaveLength(1)
+  await expect.poll(() => daemon.status?.leftOut).toHaveLength(1)
   const doctor = flannelette('doctor', '--state-dir', ours.host.stateDirectory, '-o', 'json')
   const { findings } = JSON.parse((await attempt(doctor, { namespace: ours.host.namespace, timeoutMs: 90_000 })).stdout)
   const advice = JSON.stringify(findings.filter(({ check }: { check: string }) => check === 'peers'))

@@ -12,10 +12,11 @@ import {
 } from '../../dataplane/index.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import { familyOf, IP_FAMILIES, type IpFamily } from '../base/ip-family.ts'
-import { type Command, sh, step } from '../base/remedy.ts'
+import { type Command, sh } from '../base/remedy.ts'
 import type { InNamespace } from './command.ts'
 import { batch, type LinkInfo, type RouteInfo, readLink } from './ip.ts'
 import { isOurDevice, routeOwner } from './ownership.ts'
+import { conflictRemedy } from './routes/conflict-remedy.ts'
 import {
   DEVICE_ALIAS,
   deleteRoute,
@@ -142,7 +143,7 @@ export class RouteConflictError extends FlanneletteError {
   constructor(network: string, conflicting: RouteInfo) {
     const route = describeRoute(conflicting)
     super('network-overlap', `a conflicting route takes the packets to ${network}: ${route}`, {
-      remedy: step('If no program needs that route, delete it.', sh`ip route delete ${conflicting.dst}`),
+      remedy: conflictRemedy(route),
     })
     this.network = network
     this.route = route

@@ -6,7 +6,7 @@ import { awaitAddressRemedy, goneOverlayFault } from '../../../host/faults/devic
 import type { HostFault } from '../../../host/faults/fault.ts'
 import { changeFlagSteps, daemonStep } from '../launch.ts'
 import { repeatedSetup } from '../setup-remedies.ts'
-import { type ConditionLines, deleteUnneededRoute, kind, type NoData } from './kind.ts'
+import { type ConditionLines, kind, type NoData, resolveConflict } from './kind.ts'
 
 interface LostUnderlay {
   readonly interface: string
@@ -64,7 +64,7 @@ export const DEVICE_CONDITIONS = {
     foundBy: 'network-route',
     example: ['10.244.0.0/16', { route: '10.244.0.0/16 dev eth1' }],
     message: ({ route }, network) => `a conflicting route takes the packets to ${network}: ${route}`,
-    remedy: deleteUnneededRoute,
+    remedy: resolveConflict,
   }),
   'network-untunnelled': kind<NoData>({
     severity: 'notice',

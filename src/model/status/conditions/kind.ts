@@ -2,6 +2,7 @@
 
 import type { LogLevel } from '../../../base/log-line.ts'
 import { placeholder, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
+import { conflictRemedy } from '../../../host/routes/conflict-remedy.ts'
 import type { Launch } from '../launch.ts'
 import type { SetupRole } from '../setup-role.ts'
 
@@ -93,8 +94,7 @@ export interface Route {
   readonly route: string
 }
 
-export const deleteUnneededRoute = ({ route }: Route) =>
-  step('If no program needs the conflicting route, delete it.', sh`ip route delete ${route.split(' ')}`)
+export const resolveConflict = ({ route }: Route) => conflictRemedy(route)
 
 export const deleteLease = () =>
   steps(

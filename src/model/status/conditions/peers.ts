@@ -4,7 +4,7 @@ import { type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { pluralize } from '../../../base/text.ts'
 import { withNetworkSet } from '../../../config/network-set-remedy.ts'
 import { REMOVE_NODE } from '../setup-remedies.ts'
-import { type ConditionLines, deleteLease, deleteUnneededRoute, kind, type NoData, type Route } from './kind.ts'
+import { type ConditionLines, deleteLease, kind, type NoData, type Route, resolveConflict } from './kind.ts'
 
 const retried = () =>
   step("The daemon tries again by itself. If this continues, look for the cause in the kernel's log.", sh`dmesg | tail`)
@@ -91,7 +91,7 @@ export const PEER_CONDITIONS = {
     about: 'peer',
     example: [SUBNET, { route: ROUTE }],
     message: ({ route }) => `a conflicting route diverts traffic for the peer: ${route}`,
-    remedy: deleteUnneededRoute,
+    remedy: resolveConflict,
     log: conflictingRoute,
   }),
   'route-conflict-partial': kind({
@@ -106,7 +106,7 @@ export const PEER_CONDITIONS = {
     remedy: ({ route, others }, subnet) => {
       const family = subnet.includes(':') ? ['-6'] : []
       return steps(
-        deleteUnneededRoute({ route }),
+        resolveConflict({ route }),
         others > 0 && step('List the other conflicting routes.', sh`ip ${family} route show root ${subnet}`),
       )
     },
@@ -118,7 +118,7 @@ export const PEER_CONDITIONS = {
     warnsOfPath: true,
     example: [SUBNET, { route: ROUTE }],
     message: ({ route }) => `a conflicting route prevents direct routing: ${route}`,
-    remedy: deleteUnneededRoute,
+    remedy: resolveConflict,
     log: conflictingRoute,
   }),
   'direct-route-refused': kind({

@@ -195,12 +195,15 @@ function partialRoutes(
     if (isOurPeerRoute(route) || facts.view.flanneld?.directSubnets.has(dst)) return []
     const prefix = parseDestination(dst)
     if (prefix === null || dev === device || samePrefix(prefix, network)) return []
-    if (!containsPrefix(network, prefix) || own.some((subnet) => overlaps(subnet, prefix))) return []
+    const move = foreignRangeRemedy(dev ?? '')
+    // The bridge of another program is reported also if its range surrounds the node's subnet.
+    const isOwn = own.some((subnet) => (move === null ? overlaps(subnet, prefix) : containsPrefix(subnet, prefix)))
+    if (!containsPrefix(network, prefix) || isOwn) return []
     const via = gateway === undefined ? '' : ` via ${gateway}`
     const nextHop = dev === undefined ? `nowhere (${type ?? 'no device'})` : `${via} to ${dev}`.trim()
     const message = `${formatPrefix(prefix)} of the pod network leads ${nextHop}, not into ${device}`
     const advice =
-      foreignRangeRemedy(dev ?? '') ??
+      move ??
       steps(
         step(
           'Find out which program added the route, for example a container engine.',
@@ -212,6 +215,7 @@ function partialRoutes(
     // The overlap with the underlay has its own finding.
     if (hit.length === 0 && dev === status?.node?.underlayInterface && isConnected(route)) return []
     const causes = bridges.includes(dev ?? '') ? ['bridge-address'] : []
+    if (own.some((subnet) => overlaps(subnet, prefix))) causes.push('subnet-twice')
     if (hit.length === 0) return [{ ...warning(message, advice), causes }]
     const remedy = routeRemoval(route, formatPrefix(network)) ?? advice
     const cutOff = hit.map(({ publicIp }) => publicIp).join(', ')

@@ -180,9 +180,12 @@ testCheck('br-netfilter', [
   ['off for IPv6 alone', withIpv6(sysctl('net/bridge/bridge-nf-call-ip6tables', '0')), 'note', 'ip6tables is 0'],
 ])
 
-test("a pod network that covers docker0 gets one warning, whose remedy moves Docker's range", () => {
-  const docker0 = bridge('docker0', '10.244.128.1/17', 1500)
-  const route = { dst: '10.244.128.0/17', dev: 'docker0', protocol: 'kernel' }
+test.each([
+  ['beside', '10.244.128'],
+  ['around', '10.244.0'],
+])("a docker0 in the pod network, %s the node's subnet, gets one warning that moves its range", (_, octets) => {
+  const docker0 = bridge('docker0', `${octets}.1/23`, 1500)
+  const route = { dst: `${octets}.0/23`, dev: 'docker0', protocol: 'kernel' }
   const others = healthy().links.filter(({ ifname, master }) => ifname !== 'cni0' && master !== 'cni0')
   const facts = healthy({ links: [...others, docker0], ...routesOf('ipv4', [...ROUTES, route]), engineOptions: null })
   const problems = examine(facts).filter(({ message }) => message.includes('docker0'))

@@ -167,6 +167,7 @@ const LONGEST = [
   'stable-addresses.slow',
   'why-names',
   'interop',
+  'etcd-daemon',
   // These start many programs, which costs least while the heap of their process is small.
   'doctor/bundle.slow',
   'kubernetes/kubeconfig.slow',

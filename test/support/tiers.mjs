@@ -11,9 +11,9 @@ export const SLOW = '.slow.test.ts'
 const BUDGET_SECONDS = 5
 /** One real run of each main job has a larger budget. */
 const MAIN_JOBS = {
-  'test/netns/backends/interop.test.ts': 25,
+  'test/netns/backends/interop.test.ts': 12,
   'test/netns/store/etcd-daemon.test.ts': 12,
-  'test/netns/setup/init-join-leave.test.ts': 50,
+  'test/netns/setup/init-join-leave.test.ts': 30,
   'test/netns/names/why-names.test.ts': 25,
   'test/netns/lab/trace.test.ts': 12,
 }

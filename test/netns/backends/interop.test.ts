@@ -1,5 +1,4 @@
-// Userspace and kernel VXLAN hosts in one network: one direction on each underlay. test/long has all pairs of settings,
-// and measures rates.
+// Userspace and kernel VXLAN hosts in one network. test/long has all pairs of settings, and measures rates.
 // @module-tag daemon
 // @module-tag vxlan
 // @module-tag ethtool
@@ -7,12 +6,4 @@
 // @module-tag socket-buffers
 import { describeInterop, FROM_KERNEL, TO_KERNEL } from '../../support/scenarios/interop.ts'
 
-describeInterop({ underlay: 'veth', udpChecksum: true, directions: [FROM_KERNEL], measuresRates: false })
-describeInterop({
-  family: 'ipv6',
-  underlay: 'uso',
-  udpChecksum: false,
-  directions: [FROM_KERNEL],
-  measuresRates: false,
-})
-describeInterop({ underlay: 'wire', udpChecksum: true, directions: [TO_KERNEL], measuresRates: false })
+describeInterop({ underlay: 'veth', udpChecksum: true, directions: [FROM_KERNEL, TO_KERNEL], measuresRates: false })

@@ -42,7 +42,8 @@ export async function poll<T>(
 /** Repeats a call while its error is retryable, for `limitMs`. @throws the last error; the reason of the signal */
 export async function retrying<T>(waiter: Waiter, limitMs: number, call: () => Promise<T>): Promise<T> {
   const attempt = async () => (await Promise.allSettled([call()]))[0]
-  const outcome = await poll(waiter, limitMs, attempt, (one) => one.status === 'fulfilled' || !isRetryable(one.reason))
+  const isFinal = (result: PromiseSettledResult<T>) => result.status === 'fulfilled' || !isRetryable(result.reason)
+  const outcome = await poll(waiter, limitMs, attempt, isFinal)
   if (outcome.status === 'rejected') throw outcome.reason
   return outcome.value
 }

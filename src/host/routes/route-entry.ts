@@ -44,7 +44,7 @@ export function hasFlanneldTag({ protocol, gateway }: RouteInfo): boolean {
   return protocol === String(FLANNELD_PROTOCOL) && gateway !== undefined
 }
 
-/** Returns whether the daemon may replace or delete a route in its pod network: it has our tag, or that of flanneld. */
+/** Returns whether the daemon may replace or delete a route in its pod network: it has our tag, or flanneld's. */
 export function isManagedPeerRoute(route: RouteInfo): boolean {
   return isOurPeerRoute(route) || hasFlanneldTag(route)
 }

@@ -30,7 +30,7 @@ function orDefault(type: BackendType | null): BackendType {
   return type === null || BACKENDS[type].nextHop === 'key' ? DEFAULT_BACKEND : type
 }
 
-/** Returns the backend for a starting node: that of its own lease, or else that of most others. */
+/** Returns the backend that a starting node's own lease has, or else the one that most other leases have. */
 export function impliedBackend(leases: readonly Lease[], own: OwnLeases = {}): BackendType {
   const { stored, persisted, isPersistedExpired = false } = own
   if (stored !== undefined && backendOf(stored) !== null && !mayBeHandwritten(stored)) return backendKeptBy(stored)

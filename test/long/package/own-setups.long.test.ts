@@ -96,7 +96,8 @@ test('a host of the last release forwards after an upgrade, a restart, a boot an
 test('a host of the last release with commands of extension still runs them after an upgrade', async (context) => {
   const pair = await bootPair(context, 13, requireRelease(context))
   const { host, peer, join } = pair
-  await host.run(`${EXTENSION}\n${CONSENT}; systemctl restart flannelette`)
+  await host.run(`${CONSENT}; systemctl restart flannelette`)
+  await host.run(EXTENSION)
   await expect.poll(() => host.run(`cat ${PROOF}`), HOST_POLL).toBe('ran')
   expect(await peer.run(`${join} 2>&1 || true`)).toContain('FLANNELETTE_ALLOW_EXTENSION=true')
   await peer.run(`${CONSENT}; ${join}`)

@@ -4,8 +4,8 @@
 const UNIT = ['unit', 'isolated', 'mocked']
 export const UNPRIVILEGED = [...UNIT, 'lint']
 
-/** The end of the names of the files that `npm test` leaves to `npm run test:ci`. */
-export const SLOW = '.slow.test.ts'
+/** Marks the name of a file that `npm test` leaves to `npm run test:ci`. */
+export const SLOW = '.slow.test.'
 
 /** The CPU time that a file of `npm test` may use, with the programs that it starts. It suits a core of 2 GHz. */
 const BUDGET_SECONDS = 5

@@ -17,7 +17,8 @@ function suiteOf(files: Record<string, string>): string {
 /** Runs a suite with the runner of a clone. `prefix` is a command line that starts the runner. */
 function runFolder(folder: string, words: string[] = [], { clone = ROOT, prefix = [] as string[] } = {}) {
   const runner = join(clone, 'test/support/run-tests.mjs')
-  const environment = { ...process.env, FLANNELETTE_TEST_RUN: undefined, VITEST: undefined, NO_COLOR: '1' }
+  const ofThisRun = { FLANNELETTE_TEST_RUN: undefined, FLANNELETTE_TEST_ROUNDS: undefined, VITEST: undefined }
+  const environment = { ...process.env, ...ofThisRun, NO_COLOR: '1' }
   const { status, stdout } = spawnSync('env', [...prefix, process.execPath, runner, '--root', folder, ...words], {
     encoding: 'utf8',
     env: environment,

@@ -23,7 +23,7 @@ export async function runVitest(options) {
   const pathOf = (moduleId) => relative(vitest.config.root, moduleId)
 
   const matching = await vitest.globTestSpecifications(options.filters)
-  const selected = matching.filter(({ moduleId }) => !(options.isQuick && moduleId.endsWith(SLOW)))
+  const selected = matching.filter(({ moduleId }) => !(options.isQuick && moduleId.includes(SLOW)))
   if (options.resume) results.resume(selected.map(({ moduleId }) => pathOf(moduleId)))
   const isAmong = (files, { moduleId }) => files.some(({ path }) => path === pathOf(moduleId))
   const due = []

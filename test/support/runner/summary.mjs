@@ -1,6 +1,6 @@
 // The first and last lines of a run. The first say what it leaves out. The last give the slowest files, those over their budget,
 // the commits of resumed results, skips by reason, failures, and the sums.
-import { budgetSecondsOf, SLOW } from '../tiers.mjs'
+import { budgetSecondsOf } from '../tiers.mjs'
 
 const SLOWEST_FILES = 5
 /** A reason with this beginning names nothing that the machine lacks, so `--strict` accepts it. */
@@ -20,10 +20,10 @@ export function printOmissions(wholeFiles, someTests, { leavesOut, verbose }) {
 }
 
 /** Prints the last lines, and returns the exit code. `otherFailures` belong to no file. */
-export function printSummary({ kept, fresh, leftOut }, otherFailures, { isQuick, strict, verbose }) {
+export function printSummary({ kept, fresh, leftOut }, otherFailures, { isQuick, rounds, strict, verbose }) {
   const files = [...kept, ...fresh]
   printSlowest(fresh, verbose ? fresh.length : SLOWEST_FILES)
-  if (isQuick) printOverBudget(fresh)
+  if (isQuick && rounds === 'few') printOverBudget(fresh)
   if (kept.length > 0) {
     printOrigins('kept    ', kept, verbose)
     printOrigins('ran now ', fresh, verbose)
@@ -65,7 +65,7 @@ function printOverBudget(files) {
   for (const { path, cpuSeconds } of costly) {
     console.log(`costly   ${path}: ${cpuSeconds.toFixed(1)} s of CPU time, budget ${budgetSecondsOf(path)} s`)
   }
-  if (costly.length > 0) console.log(`make a costly file cheaper, or let its name end in ${SLOW}`)
+  if (costly.length > 0) console.log('make a costly file cheaper, or let its name end in .slow.test.ts')
 }
 
 function printOrigins(label, files, verbose) {

@@ -7,7 +7,7 @@ export const UNPRIVILEGED = [...UNIT, 'lint']
 /** Marks the name of a file that `npm test` leaves to `npm run test:ci`. */
 export const SLOW = '.slow.test.'
 
-/** The CPU time that a file of `npm test` may use, with the programs that it starts. It suits a core of 2 GHz. */
+/** The CPU time that a file of `npm test` may use, with the programs that it starts. */
 const BUDGET_SECONDS = 5
 /** One real run of each main job has a larger budget. */
 const MAIN_JOBS = {

@@ -15,7 +15,7 @@ import { changeTrust, newTrust, readTrustState } from '../logins/trust.ts'
 import { type ListedNode, listNodes } from '../node-list.ts'
 import { commit, type RootConnection, withAccounts } from './register.ts'
 
-/** The old token has the password of this user, who may read that of the nodes. */
+/** The old token has the password of this user, who may read the nodes' password. */
 const TOKEN_USER = 'join'
 const NODE_USER = 'node'
 const NODE_PASSWORD_KEY = '/flannelette/node-password'

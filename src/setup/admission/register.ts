@@ -60,7 +60,7 @@ export async function commit({ calls }: RootConnection, change: Partial<Change>)
   return (await calls.commit({ when: [], readOtherwise: { from: TOKENS_PREFIX, to: null }, ...change })).done
 }
 
-/** @throws FlanneletteError `setup-failed` while hosts share a login, and those of the store */
+/** @throws FlanneletteError `setup-failed` while hosts share a login, and the store's errors */
 export async function readRegister(connection: RootConnection): Promise<Register> {
   const { calls, directory } = connection
   let state = await readTrustState(calls)

@@ -10,7 +10,7 @@ interface UsedPrefix {
   readonly prefix: Prefix
   /** Such as `the route 10.8.0.0/16 dev tun0`. */
   readonly user: string
-  /** The interface, if the prefix is that of its address. */
+  /** The interface whose address has this prefix; absent for a route or a server. */
   readonly device?: string
 }
 

@@ -7,6 +7,8 @@ import { execIn, ownNamespace } from '../support/host/own-namespace.ts'
 import type { ApiObject } from '../support/kubernetes/api-model.ts'
 import { ClusterNetwork, expectPing } from '../support/kubernetes/cluster-network.ts'
 import { addPod } from '../support/kubernetes/cni-runtime.ts'
+import { renderChart } from '../support/kubernetes/helm.ts'
+import { expectBoundToOwnNode } from '../support/kubernetes/node-policy.ts'
 import { MANIFESTS, parseObjects, shippedObjects } from '../support/kubernetes/objects.ts'
 import { startPod } from '../support/kubernetes/pod-runner.ts'
 import { realServerUnderTest, runTool } from '../support/kubernetes/real-server.ts'
@@ -21,18 +23,29 @@ const render = (...values: string[]) =>
     '-n',
     'kube-flannel',
     '--kube-version=1.34',
+    '--api-versions=admissionregistration.k8s.io/v1/ValidatingAdmissionPolicy',
     `${MANIFESTS}/../helm`,
     ...values.map((value) => `--set=${value}`),
   ])
 
-test('helm installs and uninstalls the chart', () => {
-  const helm = (...words: string[]) => runTool(server(), 'helm', [...words, '-n', 'kube-flannel'])
-  const daemonSets = () => runTool(server(), 'kubectl', ['get', 'daemonsets', '-A', '-o', 'name'])
-  runTool(server(), 'kubectl', ['apply', '-f', `${MANIFESTS}/namespace.yaml`])
-  helm('install', 'flannelette', `${MANIFESTS}/../helm`, '--set=updateStrategy=OnDelete')
-  expect(daemonSets()).toContain('kube-flannel-ds')
+test('helm installs the chart, which binds each pod to its Node, and uninstalls it', async () => {
+  const helm = (...words: string[]) => runTool(server(), 'helm', [...words, '-n', 'network'])
+  const kinds = 'daemonsets,validatingadmissionpolicies,validatingadmissionpolicybindings'
+  const installed = () => runTool(server(), 'kubectl', ['get', kinds, '-A', '-o', 'name'])
+  helm('install', 'flannelette', `${MANIFESTS}/../helm`, '--create-namespace', '--set=updateStrategy=OnDelete')
+  expect(installed()).toContain('kube-flannel-ds')
+  await expectBoundToOwnNode(server(), 'network')
   helm('uninstall', 'flannelette')
-  expect(daemonSets()).toBe('')
+  expect(installed()).toBe('')
+})
+
+test('a server without admission policies gets none from the chart', () => {
+  expect(renderChart().objects.filter(({ kind }) => kind.includes('Admission'))).toEqual([])
+})
+
+test('the manifests bind each pod to its Node', async () => {
+  apply()
+  await expectBoundToOwnNode(server(), 'kube-flannel')
 })
 
 test('the chart gives the manifests by default', () => {
@@ -41,7 +54,7 @@ test('the chart gives the manifests by default', () => {
       .filter(({ kind }) => kind !== 'Namespace')
       .map((object) => {
         for (const [file, text] of Object.entries<string>(object.data ?? {})) object.data[file] = JSON.parse(text)
-        delete object.spec?.template.metadata.annotations['checksum/config']
+        delete object.spec?.template?.metadata.annotations['checksum/config']
         return object
       })
       .sort((a, b) => a.kind.localeCompare(b.kind))

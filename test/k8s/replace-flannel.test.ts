@@ -2,7 +2,7 @@
 
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
-import { beforeEach, describe, expect, onTestFinished, test } from 'vitest'
+import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import {
   type FlannelForm,
   flannelObjects,
@@ -13,6 +13,7 @@ import { codeBlocks } from '../support/docs/code-blocks.ts'
 import { temporaryDirectory } from '../support/host/temporary-directory.ts'
 import { ADMIN_TOKEN, type ApiObject } from '../support/kubernetes/api-model.ts'
 import { CHART } from '../support/kubernetes/helm.ts'
+import { expectBoundToOwnNode } from '../support/kubernetes/node-policy.ts'
 import { MANIFESTS, shippedObject } from '../support/kubernetes/objects.ts'
 import { realServerUnderTest, runTool, TOOLS } from '../support/kubernetes/real-server.ts'
 import { asOperator, operatorFolder, replaceSteps } from '../support/kubernetes/replace-steps.ts'
@@ -74,6 +75,7 @@ function edited(form: FlannelForm, edit: (pod: ApiObject) => void): ApiObject[] 
 
 describe('with kubectl', () => {
   const steps = replaceSteps('kubectl')
+  afterEach(() => void kubectl(['delete', '--ignore-not-found', '-f', `${MANIFESTS}/node-policy.yaml`]))
 
   test.for<FlannelForm>(['release', 'repository'])(
     'the DaemonSet of the %s is replaced, updated and restored, and its encryption stays',
@@ -103,6 +105,9 @@ describe('with kubectl', () => {
     const before = spec()
     expectSuccess(steps.replace.replace(/namespace=\S+ name=\S+/, 'namespace=kube-system name=kube-flannel'))
     expect(spec().template.spec).toMatchObject(shippedObject('DaemonSet').spec.template.spec)
+    expect(read('validatingadmissionpolicy/flannelette').spec.matchConditions[0].expression).toContain(
+      ':kube-system:flannel',
+    )
     expectSuccess(steps.undo)
     expect(spec()).toEqual(before)
   })
@@ -157,7 +162,7 @@ describe('with Helm', () => {
   const mayGetPods = () =>
     read('clusterrole/flannelette').rules.some(({ resources }: ApiObject) => resources.includes('pods'))
 
-  test('the release is upgraded with its encryption and its network policies, and rolled back', () => {
+  test('the release is upgraded with its encryption and its network policies, and rolled back', async () => {
     installFlannelChart(flannelObjects('chart', { backend: ENCRYPTED, hasNetpol: true }), ENCRYPTING_VALUES)
     const before = { daemonSet: daemonSet(), network: network() }
     expectSuccess(steps.replace)
@@ -165,7 +170,9 @@ describe('with Helm', () => {
     expect(containerNames()).toEqual(['kube-flannel'])
     expect(read('daemonset/flannelette-netpol').spec.template.spec.containers[0].name).toBe('kube-network-policies')
     expect(network().Backend).toEqual(ENCRYPTED)
+    await expectBoundToOwnNode(server(), 'kube-flannel')
     expectSuccess(steps.undo)
+    expect(kubectl(['get', 'validatingadmissionpolicies', '--output=name'])).toBe('')
     expect({ daemonSet: daemonSet(), network: network() }).toEqual(before)
   })
 

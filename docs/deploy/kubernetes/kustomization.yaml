@@ -5,5 +5,7 @@ kind: Kustomization
 resources:
   - namespace.yaml
   - rbac.yaml
+  # Before Kubernetes 1.30, delete the next line.
+  - node-policy.yaml
   - configmap.yaml
   - daemonset.yaml

@@ -46,17 +46,29 @@ async function makeVolumes(server: ApiServer, daemonSet: ApiObject, root: string
   return sources
 }
 
+/** Creates a pod on a Node, and resolves with the token that its kubelet would request. */
+export async function podToken(
+  server: ApiServer,
+  namespace: string,
+  account: string,
+  nodeName: string,
+): Promise<string> {
+  const { metadata } = await server.call('POST', `namespaces/${namespace}/pods`, {
+    metadata: { generateName: `pod-of-${nodeName}-` },
+    spec: { nodeName, serviceAccountName: account, containers: [{ name: 'daemon', image: 'flannelette' }] },
+  })
+  const { status } = await server.call('POST', `namespaces/${namespace}/serviceaccounts/${account}/token`, {
+    spec: { boundObjectRef: { apiVersion: 'v1', kind: 'Pod', name: metadata.name } },
+  })
+  return status.token
+}
+
 /** Resolves once the init containers have succeeded. `root` stands for `/` of the host. */
 export async function startPod(server: ApiServer, daemonSet: ApiObject, host: ClusterHost) {
   const { namespace } = daemonSet.metadata
   const { spec } = daemonSet.spec.template
   const root = temporaryDirectory()
-  const { status } = await server.call(
-    'POST',
-    `namespaces/${namespace}/serviceaccounts/${spec.serviceAccountName}/token`,
-    { spec: {} },
-  )
-  put(`${root}/account/token`, status.token)
+  put(`${root}/account/token`, await podToken(server, namespace, spec.serviceAccountName, host.name))
   copyFileSync(server.files.tls.ca, `${root}/account/ca.crt`)
   put(`${root}/image/flannelette`, `#!/bin/sh\nexec ${flannelette().join(' ')} "$@"\n`, 0o755)
 

@@ -58,7 +58,7 @@ export function overlapRemedy(routed: RoutedNetwork, routes: readonly RouteInfo[
 }
 
 /** Returns whether a route is the prefix of a link, which contains all neighbours: from an address, a router or DHCP. */
-export function isConnected({ protocol = '', gateway }: RouteInfo): boolean {
+export function isConnected({ protocol = '', gateway }: Pick<RouteInfo, 'protocol' | 'gateway'>): boolean {
   return gateway === undefined && ['kernel', 'ra', 'dhcp'].includes(protocol)
 }
 

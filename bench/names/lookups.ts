@@ -11,7 +11,7 @@ import { summary } from '../rounds.ts'
 
 const SERVER = '198.51.100.53'
 const NAME = 'registry.packages.example.org'
-const PLACE = { address: '10.244.1.0', subnets: ['10.244.1.0/24'], network: '10.244.0.0/16' }
+const PLACE = { address: '10.244.1.0', subnets: ['10.244.1.0/24'], networks: ['10.244.0.0/16'] }
 const NO_NAMES_TABLE = replaceTable('inet', NAMES_TABLE, '')
 const NAMES_PER_HOST = 4
 /** Single rounds vary by more than the effect. */

@@ -51,8 +51,8 @@ export interface NameServerPlace {
   readonly address: string
   /** One for each family; the first has the address. */
   readonly subnets: readonly string[]
-  /** The pod network of that family. */
-  readonly network: string
+  /** The pod networks, in the same order. */
+  readonly networks: readonly string[]
 }
 
 /** Returns `null` for a node without a subnet. */
@@ -60,7 +60,8 @@ export function nameServerOf({ lease, node }: DaemonStatus): NameServerPlace | n
   if (lease === null) return null
   const { subnet, ipv6Subnet } = lease
   const subnets = [...new Set([subnet, ipv6Subnet ?? subnet])]
-  return { address: subnet.split('/')[0]!, subnets, network: node?.network ?? subnet }
+  const networks = node === null ? subnets : [...new Set([node.network, node.ipv6Network ?? node.network])]
+  return { address: subnet.split('/')[0]!, subnets, networks }
 }
 
 /** Returns the first address of each subnet. */

@@ -11,6 +11,7 @@ import { familyOf } from '../base/ip-family.ts'
 import type { Log } from '../base/log.ts'
 import { type CheckResult, Reconciler, SAFETY_CHECK_MS } from '../base/reconciler.ts'
 import { sh, step } from '../base/remedy.ts'
+import { STABLE_RANGES } from '../base/stable-ranges.ts'
 import type { ContainerEngine } from '../host/container-engine.ts'
 import { findStatus } from '../model/instances/status-source.ts'
 import { STATUS_FILE } from '../model/state/file-names.ts'
@@ -32,7 +33,7 @@ import { isRestarting } from './restart.ts'
 import { NameRules } from './rules/name-rules.ts'
 import { runRemovals, serviceRemovals } from './rules/removal.ts'
 import { SharedNames } from './shared/shared-names.ts'
-import { SHARED_DOMAIN, STABLE_RANGES } from './stable-range.ts'
+import { SHARED_DOMAIN } from './stable-range.ts'
 
 const NODE_CHECKS = { restMs: 2000, retryMs: 5000, intervalMs: SAFETY_CHECK_MS }
 /** The removal of a host whose lease has expired changes no status. So while a name waits for one, the nodes are listed this often. */
@@ -86,13 +87,13 @@ class NameService {
 
   /** The engines wait for this unit, so a boot waits for the store only if the stored nodes lack this one. */
   async start(status: DaemonStatus): Promise<void> {
-    const { address, network } = this.#place
+    const { address, networks } = this.#place
     const isListed = () => this.#nodes.some((node) => node.isThisHost && node.address === address)
     if (!isListed()) await this.#listNodes(status)
     if (!isListed()) {
       throw usageError('this host is not in the list of nodes', step('Check its lease.', sh`flannelette status`))
     }
-    if (overlaps(parseIpPrefix(network)!, STABLE_RANGES[familyOf(address)])) {
+    if (overlaps(parseIpPrefix(networks[0]!)!, STABLE_RANGES[familyOf(address)])) {
       this.#rules.whyNotDiverted = 'the pod network overlaps the range of stable addresses'
     } else await this.#rules.chooseProgram()
     await this.#followStatus(status)
@@ -116,7 +117,7 @@ class NameService {
       return this.#sweep()
     }
     const sweeps = new Reconciler({ intervalMs: SWEEP.minMs, clock, check: sweep })
-    const routes = new ContainerRoutes(this.#place.network)
+    const routes = new ContainerRoutes(this.#place)
     const onContainers = async (containers: readonly Container[]): Promise<void> => {
       await routes.add(containers)
       this.#containers = containers

@@ -1,6 +1,7 @@
 // The suffix of the names without a host, and the addresses that they resolve to.
-import { containsAddress, type Prefix, parseIpAddress, parseIpPrefix } from '../../dataplane/index.ts'
-import { familyOf, type IpFamily } from '../base/ip-family.ts'
+import { containsAddress, parseIpAddress } from '../../dataplane/index.ts'
+import { familyOf } from '../base/ip-family.ts'
+import { STABLE_RANGES } from '../base/stable-ranges.ts'
 
 export const SHARED_DOMAIN = 'any.internal'
 /** No container can have this name, so it tests whether queries are diverted. */
@@ -17,15 +18,6 @@ export function isSharedLabel(text: string): boolean {
 export function sharedLabelOf(name: string): string | null {
   const label = name.slice(0, -SHARED_DOMAIN.length - 1)
   return name.endsWith(`.${SHARED_DOMAIN}`) && isSharedLabel(label) ? label : null
-}
-
-/**
- * A stable address never leaves its host, which translates it to the address of a container. No router forwards 240.0.0.0/4
- * (RFC 1112 §4), so the range is in no LAN and no VPN. Only a node without IPv4 uses the other one.
- */
-export const STABLE_RANGES: Readonly<Record<IpFamily, Prefix>> = {
-  ipv4: parseIpPrefix('244.0.0.0/8')!,
-  ipv6: parseIpPrefix('fd44:a79:1e77::/104')!,
 }
 
 export function isStableAddress(text: string): boolean {

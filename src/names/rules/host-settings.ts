@@ -4,9 +4,9 @@ import { networkInterfaces } from 'node:os'
 import { formatPrefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { orNull } from '../../base/or-null.ts'
+import { STABLE_RANGES } from '../../base/stable-ranges.ts'
 import { attempt } from '../../host/command.ts'
 import { isDockerBridge, isEngineBridge } from '../../host/engine-bridges.ts'
-import { STABLE_RANGES } from '../stable-range.ts'
 import type { HostFacts } from './nft-rules.ts'
 
 /**

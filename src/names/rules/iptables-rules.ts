@@ -15,7 +15,7 @@ const TABLES = Object.keys(HOOKS) as Table[]
 type LinesFor = (table: Table, present: readonly string[]) => string[]
 
 /** Writes the chains unless they are in place. @throws FlanneletteError `host-command`, `not-permitted` */
-export async function writeIptablesRules({ address, network }: NameServerPlace): Promise<void> {
+export async function writeIptablesRules({ address, networks: [network] }: NameServerPlace): Promise<void> {
   const toServer = (protocol: string, port: number) => `-d ${address} -p ${protocol} --dport ${port}`
   const rules: Record<Table, (protocol: string) => string> = {
     nat: (protocol) => `${toServer(protocol, DNS_PORT)} -j DNAT --to-destination :${SERVICE_PORT}`,

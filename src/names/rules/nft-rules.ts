@@ -2,13 +2,14 @@
 import { createHash } from 'node:crypto'
 import { formatPrefix } from '../../../dataplane/index.ts'
 import { familyOf, IP_FAMILIES } from '../../base/ip-family.ts'
+import { STABLE_RANGES } from '../../base/stable-ranges.ts'
 import { CONTAINER_BRIDGES } from '../../host/firewall/access/access-rules.ts'
 import { replaceTable } from '../../host/firewall/nftables.ts'
 import { NETFILTER_NAMES } from '../../host/firewall/rules.ts'
 import { NAMES_TABLE } from '../../host/firewall/verdict/name-service.ts'
 import { DNS_HEADER_BYTES, DNS_PORT, LOOPBACK_ADDRESSES, SERVICE_PORT } from '../dns-transport.ts'
 import { type NameServerPlace, serverAddresses } from '../name-plan.ts'
-import { SHARED_DOMAIN, STABLE_RANGES } from '../stable-range.ts'
+import { SHARED_DOMAIN } from '../stable-range.ts'
 
 interface Translation {
   /** A stable address. */

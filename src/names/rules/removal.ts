@@ -1,13 +1,13 @@
 // The commands that remove what the name service has added to the kernel, also after it was killed.
 import { formatPrefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
+import { STABLE_RANGES } from '../../base/stable-ranges.ts'
 import { attempt, isInstalled } from '../../host/command.ts'
 import { runProgram } from '../../host/firewall/program-failure.ts'
 import type { FirewallCommand } from '../../host/firewall/rules.ts'
 import { NAMES_TABLE } from '../../host/firewall/verdict/name-service.ts'
 import { readNamedNodes } from '../name-files.ts'
 import { serverAddressRemovals } from '../server-device.ts'
-import { STABLE_RANGES } from '../stable-range.ts'
 import { iptablesRemovals } from './iptables-rules.ts'
 
 /** Gives port 53 of the name server's address back. The route stays, because clients may still have stable addresses. */

@@ -121,6 +121,7 @@ export async function readCaptureScope(
     includes(packet) {
       if (!isFiltered && (isOfNameServices(packet) || isProbe(packet))) return false
       if (isFiltered || isPod(packet.source.host) || isPod(packet.destination.host)) return true
+      if (isStableAddress(packet.destination.host)) return true
       return packet.direction === 'in' && packet.message.kind !== 'arp' && handlingOf(packet).isPublished
     },
     nextSighting(packet) {

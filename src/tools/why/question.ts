@@ -31,6 +31,7 @@ import { diagnoseSender } from './inside-pod.ts'
 import { passKernel } from './kernel.ts'
 import { isInOwnSubnet, isInPodNetwork, peerHolding } from './leases.ts'
 import { nodeScope } from './node-scope.ts'
+import { engineAround } from './other-networks.ts'
 import { headerBytesOf, type ImaginedPacket } from './packet.ts'
 import { type LastSighting, PacketPath } from './path.ts'
 import { followRecording } from './recorded.ts'
@@ -230,7 +231,8 @@ export async function askNode(
   const isOnPath = isService ? peerHolding(stack, packet.source) === undefined : mayForward
   if (flags.iif !== undefined) requireInterface(stack, flags.iif)
   const isKnownToArrive = flags.iif !== undefined || flags.sighting !== undefined
-  if (!isKnownToArrive && !isOnPath && !ends.some((end) => isInOwnSubnet(stack, end) || linkWithAddress(stack, end))) {
+  const isLocal = (end: string) => isInOwnSubnet(stack, end) || linkWithAddress(stack, end) || engineAround(stack, end)
+  if (!isKnownToArrive && !isOnPath && !ends.some(isLocal)) {
     const remedy = `Run this command on the node that has one of the two addresses. This node's subnet is ${view.status?.lease?.subnet}.`
     throw usageError(`neither ${from} nor ${to} belongs to this node`, remedy)
   }

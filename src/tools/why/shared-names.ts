@@ -5,12 +5,11 @@ import { usageError } from '../../base/errors.ts'
 import { IP_FAMILIES } from '../../base/ip-family.ts'
 import { sh, step, steps } from '../../base/remedy.ts'
 import { namedFew, sanitize } from '../../base/text.ts'
-import { isDockerBridge, isPodmanBridge } from '../../host/engine-bridges.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
 import { CT_STATUS, numberOf, type PacketFields } from '../../host/firewall/verdict/fields.ts'
 import { NAMES_TABLE } from '../../host/firewall/verdict/name-service.ts'
 import { type BaseChain, matching, type Statement, translatingFrom } from '../../host/firewall/verdict/ruleset.ts'
-import { linkAround, linkWithAddress } from '../../host/links.ts'
+import { linkWithAddress } from '../../host/links.ts'
 import { DNS_PORT, SERVICE_PORT } from '../../names/dns-transport.ts'
 import { nameServerOf, serverAddresses } from '../../names/name-plan.ts'
 import type { ReportedName } from '../../names/name-report.ts'
@@ -18,6 +17,7 @@ import { isStableAddress, SHARED_DOMAIN } from '../../names/stable-range.ts'
 import { contestFault, hostText, silentOwnerFault } from '../node/faults/shared-names.ts'
 import { stableAddressOf } from '../node/stable-address.ts'
 import { isInOwnSubnet, peerHolding, peerWithAddress } from './leases.ts'
+import { engineAround } from './other-networks.ts'
 import type { ImaginedPacket } from './packet.ts'
 import type { PacketPath } from './path.ts'
 import type { KnownNames, Position, Stack } from './stack.ts'
@@ -100,9 +100,7 @@ export function containerAddressOf(stack: Stack, word: string): string {
  * translated the address before this node sees the packet. @throws FlanneletteError `usage`
  */
 export function towardsShared(stack: Stack, source: string, word: string): { stack: Stack; destination: string } {
-  const device = linkAround(stack, source)?.ifname ?? ''
-  const isLocal =
-    isInOwnSubnet(stack, source) || linkWithAddress(stack, source) || isDockerBridge(device) || isPodmanBridge(device)
+  const isLocal = isInOwnSubnet(stack, source) || linkWithAddress(stack, source) || engineAround(stack, source)
   if (!isLocal && isStableAddress(word) && !peerHolding(stack, source) && !peerWithAddress(stack, source)) {
     const remedy = 'Let that machine use a published port, or give a container or a node as the source.'
     throw usageError(

@@ -58,7 +58,7 @@ test('a stranger reaches only published ports, and the tools name the rule and t
   await expectClosed("a peer to this node's private LAN", { from: host, to: printer, family: 'ipv4' })
   await expectClosed("a peer's pod to this node's private LAN", { from: pods[0]!, to: printer, family: 'ipv4' })
 
-  // A container with two networks sends through the bridge of its default route.
+  // Neither `init` nor `join` has made this node.
   const container = addBridge(host.namespace, 'br-0123456789ab', { ipv4: '172.18.0.', ipv6: 'fd00:18::' })(2)
   await expectOpen('a container of another network of the node', { from: container, to: pods[1]!, family: 'ipv4' })
 

@@ -1,7 +1,7 @@
 // Two nodes with a pod each on a LAN, beside a stranger who routes the pod network to the first node. The second node has
 // another card, which leads to a private LAN. Every link has both families.
 import { once } from 'node:events'
-import { mkdirSync } from 'node:fs'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'vitest'
 import { attempt } from '../../../src/host/command.ts'
@@ -65,7 +65,7 @@ export class ClosedNetwork {
   daemons: RunningDaemon[] = []
   readonly #store: string
   /** The words before the command of a daemon. */
-  readonly #prefix: readonly string[]
+  #prefix: readonly string[]
 
   /** @param programs a directory for the front of the daemons' PATH */
   constructor(programs?: string) {
@@ -106,6 +106,16 @@ export class ClosedNetwork {
   configure(keys: Record<string, unknown>): void {
     const networks = { Network: POD_NETWORKS.ipv4, EnableIPv6: true, IPv6Network: POD_NETWORKS.ipv6 }
     writeConfig(this.#store, { ...networks, Backend: { Type: 'vxlan' }, ...keys })
+  }
+
+  /** Gives the daemons that start from now on the record of `join`, in a layer over /etc that only they see. */
+  recordJoin(): void {
+    const layer = temporaryDirectory()
+    const changes = this.hosts.map(({ stateDirectory }) => ({ kind: 'node', target: stateDirectory }))
+    mkdirSync(join(layer, 'flannelette'))
+    writeFileSync(join(layer, 'flannelette/setup.json'), JSON.stringify({ role: 'external', changes }), { mode: 0o600 })
+    const script = `mount -t overlay -o lowerdir=${layer}:/etc overlay /etc && exec "$0" "$@"`
+    this.#prefix = ['unshare', '--mount', 'sh', '-c', script, ...this.#prefix]
   }
 
   startDaemon(index: number, flags: readonly string[]): RunningDaemon {

@@ -185,6 +185,7 @@ export class AccessControl implements AccessWork {
       expectsDirectPeers: this.#expectsDirectPeers,
       allowFrom: this.#config?.allowFrom ?? [],
       allowsTransit,
+      isSetUp: this.#isSetUp,
       links: this.#links,
       forwardedPairs: (family) => pairs.get(family) ?? null,
     }

@@ -3,7 +3,8 @@ import type { Prefix, UnderlayAddress } from '../../../../dataplane/index.ts'
 import { familyOf, type IpFamily } from '../../../base/ip-family.ts'
 import { BACKENDS, backendNamed } from '../../../config/backend-rows.ts'
 import { ENCAPSULATIONS } from '../../../config/encapsulations.ts'
-import { isDockerBridge } from '../../../host/engine-bridges.ts'
+import { DEFAULT_BRIDGE } from '../../../config/subnet-addresses.ts'
+import { DOCKER_BRIDGE, isDockerBridge } from '../../../host/engine-bridges.ts'
 import { type AccessPolicy, CONTAINER_BRIDGES, type TunnelPackets } from '../../../host/firewall/access/access-rules.ts'
 import { isDevice } from '../../../host/firewall/verdict/fields.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
@@ -18,6 +19,8 @@ export interface AccessFacts {
   readonly expectsDirectPeers?: boolean
   readonly allowFrom: readonly Prefix[]
   readonly allowsTransit: boolean
+  /** True on a host of `init` or `join`, whose other containers stay out of the pod network. */
+  readonly isSetUp: boolean
   /** True if the kernel receives the tunnel's packets, and the source check is on. */
   readonly checksTunnel: boolean
   /** The addresses of the peers; `null` while they are not known. */
@@ -45,6 +48,7 @@ export function accessPolicy(family: IpFamily, facts: AccessFacts): AccessPolicy
     hasDirectPeers: BACKENDS[node.backend].carrier === 'routes' || node.directRouting === true || expectsDirectPeers,
     allowFrom: allowFrom.filter(({ address }) => familyOf(address) === family),
     allowsTransit,
+    members: facts.isSetUp ? { bridges: memberBridges(facts), tunnel: openTunnel(node, family) } : null,
     isBeforeStart,
   }
   const pairs = networks === undefined ? null : facts.forwardedPairs(family)
@@ -64,7 +68,7 @@ export function openTunnel(node: NodePlan, family: IpFamily): TunnelPackets | nu
   const vtep = vtepsOf(node).find(({ underlayAddress }) => familyOf(underlayAddress) === family)
   if (vtep === undefined || vtep.deviceName === '' || nextHop === 'key') return null
   if (protocol === 'ipip') return { protocol, network: vtep.networks[0]!.network }
-  return { protocol: 'udp', port: vtep.port, vni: vtep.vni }
+  return { protocol: 'udp', port: vtep.port, vni: nextHop === 'vtep-mac' ? vtep.vni : null }
 }
 
 /** Returns the addresses from which the hosts of these leases send. */
@@ -78,7 +82,7 @@ export function addressesOfPeers(peers: readonly Lease[]): UnderlayAddress[] {
     .filter((address) => Number(address) !== 0)
 }
 
-/** A container with two networks may send to other nodes' pods through either bridge, so all containers count as the node. */
+/** Returns the bridges of the node's pods, and those of the other networks of its engines. */
 export function containerBridgesIn(links: readonly LinkInfo[], subnets: readonly Prefix[]): LinkInfo[] {
   const ofPods = bridgesIn(subnets, links)
   return links
@@ -91,13 +95,23 @@ function isForeseen({ ifname }: LinkInfo): boolean {
 }
 
 function bridgesOf({ node, links }: AccessFacts): Pick<AccessPolicy, 'containerBridges' | 'otherBridges'> {
-  const subnets = leasedNetworks(node).map(({ subnet }) => subnet)
-  const ofContainers = containerBridgesIn(links, subnets)
-  // The syntax of the firewall programs has no escapes for other characters.
-  const namesOf = (bridges: readonly LinkInfo[]) =>
-    bridges.map(({ ifname }) => ifname).filter((name) => /^\w[\w.@-]*$/.test(name))
+  const ofContainers = containerBridgesIn(links, subnetsOf(node))
   return {
     containerBridges: namesOf(ofContainers.filter((link) => !isForeseen(link))),
     otherBridges: namesOf(links.filter((link) => isBridge(link) && !ofContainers.includes(link))),
   }
+}
+
+/** Includes those that do not exist yet, as far as their names are known. */
+function memberBridges({ node, links }: AccessFacts): string[] {
+  return [...new Set([DOCKER_BRIDGE, DEFAULT_BRIDGE, ...namesOf(bridgesIn(subnetsOf(node), links))])]
+}
+
+function subnetsOf(node: LocalNode): Prefix[] {
+  return leasedNetworks(node).map(({ subnet }) => subnet)
+}
+
+/** The syntax of the firewall programs has no escapes for other characters. */
+function namesOf(bridges: readonly LinkInfo[]): string[] {
+  return bridges.map(({ ifname }) => ifname).filter((name) => /^\w[\w.@-]*$/.test(name))
 }

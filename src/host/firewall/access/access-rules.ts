@@ -4,6 +4,9 @@
 // Each chain lets the wanted packets return and drops the rest, so it never accepts what another program drops. The chains
 // run outside the table `filter`, where Docker, kube-proxy and ufw accept packets before a chain of ours would see them.
 // `pods` runs before destination NAT, so a published port or a Service needs no exception.
+//
+// Of a tracked connection only the replies pass unchecked. So a connection ends as soon as the rules forbid it, also if it was
+// opened while they were missing.
 import { formatAddress, type Prefix, type UnderlayAddress } from '../../../../dataplane/index.ts'
 import { familyOf, type IpFamily } from '../../../base/ip-family.ts'
 import { memoizeByObject } from '../../../base/memoize.ts'
@@ -13,14 +16,15 @@ import { type AddressMatch, type FamilyNetworks, outside, within } from '../rule
 /**
  * `pods`: only the network's pods and nodes reach pod addresses. `transit`: peers reach no other network through this node.
  * `routing`: the host does not become a router. `tunnel`: only peers send to the kernel's tunnel device.
+ * `containers`: the containers of other networks of this host reach no other node's pods.
  * `boot`: until the daemon runs, packets for other nodes' pods leave only through a tunnel.
  */
-export const ACCESS_CHAINS = ['pods', 'transit', 'routing', 'tunnel', 'boot'] as const
+export const ACCESS_CHAINS = ['pods', 'containers', 'transit', 'routing', 'tunnel', 'boot'] as const
 export type AccessChainName = (typeof ACCESS_CHAINS)[number]
 
-/** The packets of a tunnel: VXLAN to a UDP port, or IP in IP. */
+/** The packets of a tunnel: datagrams to a UDP port, with a VNI if they are VXLAN, or IP in IP. */
 export type TunnelPackets =
-  | { readonly protocol: 'udp'; readonly port: number; readonly vni: number }
+  | { readonly protocol: 'udp'; readonly port: number; readonly vni: number | null }
   | { readonly protocol: 'ipip'; readonly network: Prefix }
 
 export interface AccessRule {
@@ -39,11 +43,14 @@ export interface AccessRule {
 
 /**
  * `reverse-path`: the route to the source leaves by the device on which the packet has arrived. `not-routed`: the packet has no
- * input device, as a bridged frame after routing. The tests that end in `-reply` need no connection tracking.
+ * input device, as a bridged frame after routing. `published`: NAT has changed a destination that was no stable address.
+ * The tests that end in `-reply` need no connection tracking.
  */
 export type PacketTest =
-  | 'established'
+  | 'reply'
+  | 'related'
   | 'translated'
+  | 'published'
   | 'reverse-path'
   | 'local-source'
   | 'not-routed'
@@ -71,6 +78,8 @@ export interface AccessRules {
 export interface Abilities {
   readonly tracksConnections: boolean
   readonly looksUpRoutes: boolean
+  /** True if a rule in the hook forward can test the reverse path. */
+  readonly looksUpRoutesLate: boolean
   /** False where only the table `filter` exists. */
   readonly filtersBeforeNat: boolean
   /** True if a chain can run after source NAT, and still sees the input device. */
@@ -102,8 +111,18 @@ interface PodAccess extends FamilyNetworks {
   readonly hasDirectPeers: boolean
   readonly allowFrom: readonly Prefix[]
   readonly allowsTransit: boolean
+  /** `null` if all containers of the host count as the node. */
+  readonly members: Members | null
   /** True for the rules that a boot loads. */
   readonly isBeforeStart: boolean
+}
+
+/** What tells the containers of our network from the other containers of the host. */
+interface Members {
+  /** The bridges of our network. */
+  readonly bridges: readonly string[]
+  /** What another container could forge, because masquerading gives it the address of this node; `null` if nothing. */
+  readonly tunnel: TunnelPackets | null
 }
 
 /** Engines create these bridges at any time, so the rules name them before they exist. */
@@ -123,6 +142,7 @@ export function accessRules(policy: AccessPolicy, abilities: Abilities): AccessR
   const { family, pods, tunnel, routing } = policy
   const chains: AccessChain[] = []
   if (pods !== null) chains.push(podsChain(pods, policy, abilities))
+  if (pods?.members) chains.push(containersChain(pods, pods.members, policy, abilities))
   if (pods !== null && !pods.allowsTransit) chains.push(transitChain(pods, policy, abilities))
   if (pods?.isBeforeStart) chains.push(bootChain(pods, policy))
   if (routing !== null) chains.push(routingChain(routing, policy, abilities))
@@ -162,6 +182,33 @@ function podsChain(pods: PodAccess, policy: AccessPolicy, abilities: Abilities):
   return { name: 'pods', hook: abilities.filtersBeforeNat ? 'prerouting' : 'forward', rules }
 }
 
+/**
+ * `pods` lets every container of the host pass, because before routing it cannot tell a bridged frame from a routed packet.
+ * Whether such a container reaches the pods of its own host is left to its engine.
+ */
+function containersChain(pods: PodAccess, members: Members, policy: AccessPolicy, abilities: Abilities): AccessChain {
+  const { network, subnet } = pods
+  const { tunnel } = members
+  const bridges = containerBridges(policy)
+  const dropFromBridges = (match: Match) => bridges.map((inputDevice) => ({ inputDevice, ...match, ...DROP }))
+  const rules = [
+    ...passFrom([...pods.tunnelDevices, ...members.bridges]),
+    ...passTracked(abilities, { isAfterNat: false }),
+    // Podman creates its bridge with the first container, which may send before the rules name that bridge.
+    ...(abilities.looksUpRoutes && abilities.looksUpRoutesLate
+      ? pass({ source: within(subnet), test: 'reverse-path' })
+      : []),
+    ...pass(...bridges.map((bridge) => ({ inputDevice: bridge, outputDevice: bridge }))),
+    ...pass(...pods.allowFrom.map((prefix) => ({ source: within(prefix) }))),
+    ...(tunnel === null ? [] : dropFromBridges({ tunnel })),
+    ...pass({ destination: outside(network) }, { destination: within(subnet) }),
+    ...(abilities.tracksConnections ? pass({ test: 'published' }) : []),
+    ...passLikelyReplies(abilities),
+    ...dropFromBridges({}),
+  ]
+  return { name: 'containers', hook: 'forward', rules }
+}
+
 function transitChain(pods: PodAccess, policy: AccessPolicy, abilities: Abilities): AccessChain {
   const { network, subnet, tunnelDevices } = pods
   const rules = [
@@ -197,9 +244,9 @@ function routingChain(
   const rules = [
     ...passTracked(abilities, { isAfterNat: true }),
     ...passFrom([OWN_DEVICES]),
+    ...pass({ source: within(network) }, { destination: within(network) }),
     // The packets of a tunnel come from this host, but have the tunnel's device as their input device.
     ...(isAfterNat ? pass({ test: 'not-routed' }, { test: 'local-source' }) : passBridged(policy)),
-    ...pass({ source: within(network) }, { destination: within(network) }),
     ...passFrom([...containerBridges(policy), ...GUEST_BRIDGES]),
     ...pass(...pairs),
     ...passLikelyReplies(abilities),
@@ -224,7 +271,7 @@ function passBridged({ otherBridges }: AccessPolicy): AccessRule[] {
 
 function passTracked({ tracksConnections }: Abilities, { isAfterNat }: { isAfterNat: boolean }): AccessRule[] {
   if (!tracksConnections) return []
-  return isAfterNat ? pass({ test: 'established' }, { test: 'translated' }) : pass({ test: 'established' })
+  return [...pass({ test: 'reply' }, { test: 'related' }), ...(isAfterNat ? pass({ test: 'translated' }) : [])]
 }
 
 /** Without connection tracking nothing reassembles a packet, and only its first fragment has the header that decides. */

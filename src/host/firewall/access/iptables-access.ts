@@ -1,7 +1,8 @@
 // Writes access rules with iptables, on a host where nft cannot: chains in the table `mangle`, or in `filter` on a kernel
 // without that table. The rules have no comments, which need a module of their own.
-import { formatAddress, parseIpAddress } from '../../../../dataplane/index.ts'
+import { formatAddress, formatPrefix, parseIpAddress } from '../../../../dataplane/index.ts'
 import type { IpFamily } from '../../../base/ip-family.ts'
+import { STABLE_RANGES } from '../../../base/stable-ranges.ts'
 import type { Iptables, IptablesVariant } from '../iptables.ts'
 import type { FirewallCommand } from '../rules.ts'
 import { instanceOfChain, iptablesChainName } from './access-names.ts'
@@ -20,6 +21,7 @@ import {
 const WITH_MANGLE: Abilities = {
   tracksConnections: true,
   looksUpRoutes: true,
+  looksUpRoutesLate: false,
   filtersBeforeNat: true,
   filtersAfterNat: false,
   readsPayload: true,
@@ -164,7 +166,9 @@ function matchesOf(family: IpFamily, rule: AccessRule, abilities: Abilities): st
 function testWords(family: IpFamily, test: PacketTest): readonly string[] {
   const icmp = family === 'ipv4' ? '-p icmp --icmp-type' : '-p icmpv6 --icmpv6-type'
   return {
-    established: ['-m conntrack --ctstate RELATED,ESTABLISHED'],
+    reply: ['-m conntrack --ctdir REPLY --ctstate ESTABLISHED'],
+    related: ['-m conntrack --ctstate RELATED'],
+    published: [`-m conntrack --ctstate DNAT ! --ctorigdst ${formatPrefix(STABLE_RANGES[family])}`],
     translated: ['-m conntrack --ctstate DNAT'],
     'reverse-path': ['-m rpfilter'],
     // Only a chain after NAT has these two, and iptables has no such chain.
@@ -190,6 +194,7 @@ function tunnelWords(family: IpFamily, tunnel: TunnelPackets, { readsPayload }: 
     return `${outer} -m u32 --u32 "${AFTER_IPV4}16&${2 ** 32 - 2 ** (32 - length)}=${address}"`
   }
   const { vni } = tunnel
+  if (vni === null) return outer
   if (family === 'ipv4') return `${outer} -m u32 --u32 "${AFTER_IPV4}12>>8=${vni}"`
   const otherVnis = [
     [0, vni - 1],

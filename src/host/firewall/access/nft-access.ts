@@ -2,9 +2,10 @@
 import { release } from 'node:os'
 import { isKernelAtLeast } from '../../../../dataplane/internal.ts'
 import type { IpFamily } from '../../../base/ip-family.ts'
+import { STABLE_RANGES } from '../../../base/stable-ranges.ts'
 import type { InNamespace } from '../../command.ts'
 import { listTable, matchText, replaceTable, tableName } from '../nftables.ts'
-import { NETFILTER_NAMES } from '../rules.ts'
+import { NETFILTER_NAMES, outside } from '../rules.ts'
 import { ACCESS_TABLE_BASE } from './access-names.ts'
 import { type AccessProgram, withAndWithout } from './access-program.ts'
 import {
@@ -30,6 +31,7 @@ export function nftAccess(family: IpFamily, instance: number, where: InNamespace
   const best = {
     tracksConnections: true,
     looksUpRoutes: true,
+    looksUpRoutesLate: isKernelAtLeast(release(), [6, 1, 0]),
     filtersBeforeNat: true,
     filtersAfterNat: isKernelAtLeast(release(), [5, 5, 0]),
     readsPayload: true,
@@ -76,7 +78,9 @@ function ruleText(family: IpFamily, rule: AccessRule): string {
 
 function testText(family: IpFamily, test: PacketTest): string {
   return {
-    established: 'ct state established,related',
+    reply: 'ct direction reply',
+    related: 'ct state related',
+    published: `ct status dnat ct original ${matchText(family, 'daddr', outside(STABLE_RANGES[family]))}`,
     translated: 'ct status snat,dnat',
     'reverse-path': 'fib saddr . iif oif exists',
     'local-source': 'fib saddr type local',
@@ -90,7 +94,8 @@ function testText(family: IpFamily, test: PacketTest): string {
 
 /** Offsets and lengths are bits, from the end of the outer IP header: the VNI (RFC 7348 §5), or the inner destination. */
 function tunnelText(tunnel: TunnelPackets): string {
-  if (tunnel.protocol === 'udp') return `udp dport ${tunnel.port} @th,96,24 ${tunnel.vni}`
+  if (tunnel.protocol === 'udp')
+    return `udp dport ${tunnel.port}${tunnel.vni === null ? '' : ` @th,96,24 ${tunnel.vni}`}`
   const { address, length } = tunnel.network
   return `ip protocol 4 @th,128,${length} ${Math.floor(Number(address) / 2 ** (32 - length))}`
 }

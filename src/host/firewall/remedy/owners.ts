@@ -1,5 +1,5 @@
 // The programs that write firewall rules, recognized by the names of their tables and chains.
-import { type Remedy, sh, step, steps } from '../../../base/remedy.ts'
+import { placeholder, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { accessChainOf } from '../access/access-names.ts'
 import { ACCESS_CHAINS, type AccessChainName } from '../access/access-rules.ts'
 import { matchedValues } from '../verdict/rule-terms.ts'
@@ -68,6 +68,13 @@ const ACCESS_PURPOSES: Readonly<Record<AccessChainName, Purpose>> = {
     meaning: 'keeps hosts outside the network away from pod addresses',
     remedy:
       'If the sender should reach pods, add its address to AllowFrom in the network config, or let it use a published port.',
+  },
+  containers: {
+    meaning: "keeps the containers of other networks away from other hosts' containers",
+    remedy: step(
+      'If a container should reach them, connect it to the network flannelette. With Podman, write podman for docker.',
+      sh`docker network connect flannelette ${placeholder('CONTAINER')}`,
+    ),
   },
   transit: {
     meaning: 'keeps peers from reaching other networks through this node',

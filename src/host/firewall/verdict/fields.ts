@@ -31,6 +31,8 @@ export const NETFILTER_FAMILIES = { ipv4: 2n, ipv6: 10n } as const
 export const CT_STATES = { invalid: 1n, established: 2n, related: 4n, new: 8n, untracked: 64n } as const
 /** IPS_* of linux/netfilter/nf_conntrack_common.h. */
 export const CT_STATUS = { snat: 16n, dnat: 32n } as const
+/** IP_CT_DIR_* of linux/netfilter/nf_conntrack_tuple_common.h. */
+export const CT_DIRECTIONS = { original: 0n, reply: 1n } as const
 /** RFC 9293 §3.1. */
 export const TCP_FLAGS = { fin: 1n, syn: 2n, rst: 4n, psh: 8n, ack: 16n, urg: 32n, ecn: 64n, cwr: 128n } as const
 /** RTN_* of linux/rtnetlink.h. */
@@ -67,6 +69,9 @@ export interface PacketFields {
   /** Only the bits of {@link CT_STATUS}. */
   readonly ctStatus: bigint
   readonly ctMark: bigint | undefined
+  readonly ctDirection: bigint
+  /** The destination of the request before NAT; unknown in a reply. */
+  readonly ctDestination: bigint | undefined
 }
 
 /** Returns the fields of a packet before the first hook. */
@@ -104,6 +109,8 @@ export function fieldsOf(packet: DescribedPacket): PacketFields {
     // A reply is translated in the opposite direction of its request.
     ctStatus: isNew ? 0n : (original ? CT_STATUS.snat : 0n) | (restored ? CT_STATUS.dnat : 0n),
     ctMark: isNew && !packet.isOpen ? 0n : undefined,
+    ctDirection: CT_DIRECTIONS[isNew ? 'original' : 'reply'],
+    ctDestination: isNew ? destination : undefined,
   }
 }
 

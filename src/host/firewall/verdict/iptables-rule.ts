@@ -3,6 +3,7 @@
 import {
   ADDRESS_TYPES,
   anyOf,
+  CT_DIRECTIONS,
   CT_STATES,
   CT_STATUS,
   hasBits,
@@ -87,7 +88,9 @@ function moduleTests(module: string, options: readonly RuleOption[]): Test[] {
   if (module === 'addrtype' && options.some(({ values }) => values.length === 0)) return [UNDECIDED]
   if (options.length === 0) return module === 'tcp' || module === 'udp' ? [] : [UNDECIDED]
   const tests = options.map((option) => testOf(`${module} ${option.flag}`, option))
-  return module === 'connmark' ? [isTracked, ...tests] : tests
+  // Without --ctstate, the module conntrack fails for a packet that has no connection.
+  const needsConnection = module === 'conntrack' && !options.some(({ flag }) => flag === '--ctstate')
+  return module === 'connmark' || needsConnection ? [isTracked, ...tests] : tests
 }
 
 function testOf(key: string, { values, isNegated }: RuleOption): Test {
@@ -102,7 +105,7 @@ function reversePath(flags: readonly string[]): Test {
 
 /** `10.0.0.0/8`, `10.0.0.1/255.0.0.255` */
 const prefix =
-  (field: 'source' | 'destination'): ParseTest =>
+  (field: 'source' | 'destination' | 'ctDestination'): ParseTest =>
   (text = '') => {
     const [address = '', length] = text.split('/')
     const wanted = numberOf(address)
@@ -198,6 +201,11 @@ const TESTS: Readonly<Record<string, ParseTest>> = {
   'icmp6 --icmpv6-type': icmpType,
   'state --state': state,
   'conntrack --ctstate': state,
+  'conntrack --ctdir':
+    (name = '') =>
+    (fields) =>
+      hasBits(fields.ctDirection, -1n, numberOf(name, CT_DIRECTIONS)),
+  'conntrack --ctorigdst': prefix('ctDestination'),
   'mark --mark': marked('mark'),
   'connmark --mark': marked('ctMark'),
   'addrtype --src-type': addressType('sourceType'),

@@ -4,6 +4,7 @@ import {
   ADDRESS_TYPES,
   allOf,
   anyOf,
+  CT_DIRECTIONS,
   CT_STATES,
   CT_STATUS,
   ECHO_TYPES,
@@ -29,7 +30,7 @@ export type NftExpression = string | number | boolean | NftExpression[] | NftObj
 interface NftObject extends Partial<Record<keyof typeof OPERATORS, NftExpression[]>> {
   readonly payload?: { readonly protocol?: string; readonly field?: string } & Partial<RawPayload>
   readonly meta?: { readonly key: string }
-  readonly ct?: { readonly key: string }
+  readonly ct?: { readonly key: string; readonly dir?: string }
   readonly fib?: { readonly result: string; readonly flags?: string | string[] }
   readonly exthdr?: { readonly field?: string }
   readonly 'tcp option'?: { readonly name?: string; readonly field?: string }
@@ -74,6 +75,7 @@ export interface Selector {
 const field = (name: keyof PacketFields): Selector => ({ read: (fields) => fields[name] })
 const named = (name: keyof PacketFields, symbols: Symbols): Selector => ({ ...field(name), symbols, isComplete: true })
 const UNKNOWN: Selector = { read: () => undefined }
+const ORIGINAL_DESTINATION: Selector = { read: (fields) => (isTracked(fields) ? fields.ctDestination : null) }
 const FRAGMENT_OFFSET_MASK = 0x1fff
 const ETHER_TYPES = { ip: 0x0800n, ip6: 0x86ddn }
 const ETHER_TYPE: Selector = {
@@ -113,6 +115,7 @@ const SELECTORS: Readonly<Record<string, Selector>> = {
   'ct state': named('ctState', CT_STATES),
   'ct status': { read: (fields) => (isTracked(fields) ? fields.ctStatus : null), symbols: CT_STATUS, isPartial: true },
   'ct mark': { read: (fields) => (isTracked(fields) ? fields.ctMark : null) },
+  'ct direction': { read: (fields) => (isTracked(fields) ? fields.ctDirection : null), symbols: CT_DIRECTIONS },
   'fib saddr type': { ...field('sourceType'), symbols: ADDRESS_TYPES },
   'fib daddr type': { ...field('destinationType'), symbols: ADDRESS_TYPES },
   'fib saddr iif oif': field('hasReversePath'),
@@ -150,7 +153,8 @@ export function selectorOf(expression: NftExpression): Selector {
   for (const operator of ['&', '|', '^'] as const) {
     if (object[operator] !== undefined) return operation(operator, object[operator])
   }
-  const { payload, exthdr } = object
+  const { payload, exthdr, ct } = object
+  if (ct?.dir === 'original' && /^(ip6? )?daddr$/.test(ct.key)) return ORIGINAL_DESTINATION
   if (exthdr !== undefined) return exthdr.field === undefined ? UNKNOWN : { read: () => null }
   if (payload?.base === 'th') return tunnelSelector(payload)
   const selector = SELECTORS[selectorName(expression)] ?? UNKNOWN

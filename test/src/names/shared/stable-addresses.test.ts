@@ -1,7 +1,8 @@
 // The address of a name is its own, and outlasts the file.
 import { expect, test } from 'vitest'
+import { STABLE_RANGES } from '../../../../src/base/stable-ranges.ts'
 import { StableAddresses } from '../../../../src/names/shared/stable-addresses.ts'
-import { isStableAddress, STABLE_RANGES } from '../../../../src/names/stable-range.ts'
+import { isStableAddress } from '../../../../src/names/stable-range.ts'
 
 test.each(Object.entries(STABLE_RANGES))(
   'in %s, a name gets its address again, unless another name has that',

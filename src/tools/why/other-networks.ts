@@ -1,0 +1,56 @@
+// The containers of this host that are on another network of Docker or Podman, and how one gets into the pod network.
+import { placeholder, type Remedy, sh, step, steps } from '../../base/remedy.ts'
+import { type ContainerEngine, DOCKER, ENGINE_NETWORK, PODMAN, recordedEngine } from '../../host/container-engine.ts'
+import { isDockerBridge, isPodmanBridge } from '../../host/engine-bridges.ts'
+import { linkAround } from '../../host/links.ts'
+import type { DescribedPacket } from '../../host/packet.ts'
+import { isInOwnSubnet } from './leases.ts'
+import type { Details } from './path.ts'
+import type { Stack } from './stack.ts'
+
+/** Returns the engine on whose bridge the address is; `null` if it is on none. */
+export function engineAround(stack: Stack, address: string): ContainerEngine | null {
+  const bridge = linkAround(stack, address)?.ifname ?? ''
+  if (isDockerBridge(bridge)) return DOCKER
+  return isPodmanBridge(bridge) ? PODMAN : null
+}
+
+/** For a packet that the access rules drop because it comes from another network of the host. */
+export function admissionRemedy(stack: Stack, { source = '', inputDevice }: DescribedPacket): Details {
+  const ports = stack.podPorts
+  const sender = ports.find(({ addresses }) => addresses.some(({ local }) => local === source))
+  const isMember = ports.some(
+    ({ netns, addresses }) =>
+      netns !== undefined && netns === sender?.netns && addresses.some(({ local }) => isInOwnSubnet(stack, local)),
+  )
+  if (isMember) {
+    return {
+      notes: [
+        `${sender?.name ?? source} is on the network ${ENGINE_NETWORK}, but has sent this through ${inputDevice}`,
+      ],
+      remedy: step(
+        'The name service gives a container with two networks its route to the pod network. Start it, and let the client connect again.',
+        sh`systemctl enable --now flannelette-names`,
+      ),
+    }
+  }
+  return {
+    notes: [`${sender?.name ?? source} is behind ${inputDevice}, and not on the network ${ENGINE_NETWORK}`],
+    remedy: connection(stack, engineAround(stack, source), sender?.name),
+  }
+}
+
+/** A host has the network in only one engine. */
+function connection({ view }: Stack, engine: ContainerEngine | null, container: string | undefined): Remedy {
+  const owner = view && recordedEngine(view.stateDirectory)
+  if (engine === null || (owner !== null && owner !== engine)) {
+    return `If the sender should reach other hosts' containers, run it on the network ${ENGINE_NETWORK}${owner ? ` of ${owner.name}` : ''}, or add its address to AllowFrom in the network config.`
+  }
+  return steps(
+    owner === null && step(`Create the network ${ENGINE_NETWORK}.`, sh`flannelette ${`${engine.program}-network`}`),
+    step(
+      "If the container should reach other hosts' containers, connect it to the network.",
+      sh`${engine.program} network connect ${ENGINE_NETWORK} ${container ?? placeholder('CONTAINER')}`,
+    ),
+  )
+}

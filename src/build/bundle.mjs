@@ -110,6 +110,16 @@ await build({
   output: { file: `${DIRECTORY}/main-echo.js`, codeSplitting: false, ...SMALL_TEXT },
 })
 
+// The gate of the store is one file, because it can load none in its sandbox.
+await build({
+  input: `${DIRECTORY}/gate/main.js`,
+  platform: 'node',
+  resolve: RESOLVE,
+  treeshake: { moduleSideEffects: (path, isExternal) => !isExternal && MAY_HAVE_EFFECTS.test(path) },
+  plugins: [parsedEtcdProtocol, recordPackages('gate')],
+  output: { file: `${DIRECTORY}/main-gate.js`, codeSplitting: false, ...SMALL_TEXT },
+})
+
 // The CNI plugin is one file, which `flannelette install-cni` copies. CommonJS starts faster.
 await build({
   input: `${DIRECTORY}/cni/main.js`,

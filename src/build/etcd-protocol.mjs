@@ -1,4 +1,5 @@
-// A plugin of the bundler that parses etcd's .proto files during the build, and hands the result to etcd-services.mjs.
+// A plugin of the bundler that parses etcd's .proto files during the build, and hands the result to etcd-services.mjs and
+// to the gate.
 import { createRequire } from 'node:module'
 import protobuf from 'protobufjs'
 
@@ -12,6 +13,10 @@ export function parseEtcdProtocol() {
 /** @type {import('rolldown').Plugin} */
 export const parsedEtcdProtocol = {
   name: 'parsed-etcd-protocol',
+  load(path) {
+    if (!path.endsWith('/src/gate/protocol.js')) return null
+    return `export const ETCD_PROTOCOL = ${JSON.stringify(parseEtcdProtocol())}`
+  },
   transform(code, path) {
     if (!path.endsWith('/etcd3/lib/connection-pool.js')) return null
     const withServices = replace(code, /"@grpc\/proto-loader"/, JSON.stringify(resolve('./etcd-services.mjs')))

@@ -57,6 +57,7 @@ const FOR_BENCH = ['learn', ...FOR_SETUP]
 const SRC_MAY: Readonly<Record<string, readonly string[]>> = {
   'launcher.cts': ['main.ts'],
   'main.ts': ['cli', 'command', ...GROUND],
+  gate: GROUND,
   cli: ['bench', 'setup', ...FOR_BENCH],
   bench: FOR_BENCH,
   learn: FOR_SETUP,

@@ -1,0 +1,114 @@
+// One certificate, with its connections and with what it has used of its limits. docs/limits.md lists them.
+import type { Socket } from 'node:net'
+import { type Clock, delay } from '../base/clock.ts'
+import { Budget, type Rate } from './budget.ts'
+import { Refusal } from './grpc.ts'
+
+export type ClientKind = 'root' | 'host' | 'token'
+
+const KIB = 1024
+
+/** All hosts that join with one token share its certificate. */
+const MAX_CONNECTIONS: Readonly<Record<ClientKind, number>> = { root: Infinity, host: 32, token: 1024 }
+/** Calls and requests that are under way, with the streams of watches. */
+const MAX_OPEN: Readonly<Record<ClientKind, number>> = { root: Infinity, host: 64, token: 1024 }
+const MAX_WATCHES = 32
+
+/** Bytes to and from etcd. A client in debt waits. flanneld makes a call for each lease at its start. */
+const TRAFFIC: Rate = { burst: 64 * KIB * KIB, perSecond: 512 * KIB }
+/** What a call costs besides its bytes. */
+export const CALL_BYTES = 4 * KIB
+
+/** Bytes of the database. etcd keeps up to two hours of history, and has room for 2 GiB. */
+const WRITES: Rate = { burst: 256 * KIB, perSecond: 256 }
+/** The same for all hosts together, because a token admits any number of them. */
+export const WRITES_OF_ALL: Rate = { burst: 64 * KIB * KIB, perSecond: 32 * KIB }
+
+/** Requests to the keeper, which writes as root. */
+const KEEPER_REQUESTS: Readonly<Record<ClientKind, Rate>> = {
+  root: { burst: Infinity, perSecond: 1 },
+  host: { burst: 20, perSecond: 1 / 60 },
+  token: { burst: 2000, perSecond: 1 / 10 },
+}
+
+export class Client {
+  readonly kind: ClientKind
+  readonly serial: string
+  /** Each ends a stream of watches. */
+  readonly watchEnds = new Set<(refusal: Refusal) => void>()
+  readonly #clock: Clock
+  readonly #sockets = new Set<Socket>()
+  readonly #traffic: Budget
+  readonly #writes: readonly Budget[]
+  readonly #keeperRequests: Budget
+  #open = 0
+  #watches = 0
+
+  constructor(kind: ClientKind, serial: string, writesOfAll: Budget, clock: Clock) {
+    this.kind = kind
+    this.serial = serial
+    this.#clock = clock
+    this.#traffic = new Budget(TRAFFIC, clock)
+    this.#writes = [new Budget(WRITES, clock), writesOfAll]
+    this.#keeperRequests = new Budget(KEEPER_REQUESTS[kind], clock)
+  }
+
+  /** Past the limit the oldest connection is closed, because a host that has moved leaves dead ones behind. */
+  addConnection(socket: Socket): void {
+    this.#sockets.add(socket)
+    socket.once('close', () => this.#sockets.delete(socket))
+    if (this.#sockets.size <= MAX_CONNECTIONS[this.kind]) return
+    const [oldest] = this.#sockets
+    this.#sockets.delete(oldest!)
+    oldest!.destroy()
+  }
+
+  closeConnections(): void {
+    for (const socket of this.#sockets) socket.destroy()
+  }
+
+  /** Runs a call or a request in its turn. @throws Refusal */
+  async serve(work: () => Promise<void>): Promise<void> {
+    if (this.#open >= MAX_OPEN[this.kind]) throw new Refusal('exhausted', 'this client has too many open calls')
+    this.#open++
+    try {
+      await this.awaitTurn()
+      await work()
+    } finally {
+      this.#open--
+    }
+  }
+
+  async awaitTurn(): Promise<void> {
+    this.#traffic.spend(CALL_BYTES)
+    const { debtMs } = this.#traffic
+    if (debtMs > 0) await delay(this.#clock, debtMs)
+  }
+
+  countTraffic(bytes: number): void {
+    this.#traffic.spend(bytes)
+  }
+
+  /** @throws Refusal */
+  countWrite(bytes: number): void {
+    if (this.#writes.some(({ left }) => left < bytes)) throw new Refusal('exhausted', 'this host writes too often')
+    for (const budget of this.#writes) budget.spend(bytes)
+  }
+
+  /** @throws Refusal */
+  countKeeperRequest(): void {
+    if (this.#keeperRequests.left < 1) throw new Refusal('exhausted', 'this client has made too many requests')
+    this.#keeperRequests.spend(1)
+  }
+
+  /** A watch counts until its stream ends, also after its cancellation. @throws Refusal */
+  addWatch(): void {
+    // With this status a client opens a new stream.
+    if (this.#watches >= MAX_WATCHES) throw new Refusal('unavailable', 'this client has too many watches')
+    this.#watches++
+  }
+
+  removeWatches(count: number): void {
+    this.#watches -= count
+  }
+}

@@ -1,0 +1,188 @@
+// The gate of a member of the store: the only way to its etcd from another host. It ends TLS, tells root, hosts and tokens apart
+// by their certificates, and closes the connections of a certificate as soon as that is revoked.
+//
+// Its port is open only while that of etcd is, so to other hosts the two look like one server.
+import { constants, X509Certificate } from 'node:crypto'
+import { once } from 'node:events'
+import { createServer as createHttpServer } from 'node:http'
+import type { Socket } from 'node:net'
+import { createServer, type Server, type TLSSocket } from 'node:tls'
+import { type Clock, delay } from '../base/clock.ts'
+import type { GateSettings, Roster } from '../model/state/keeper-messages.ts'
+import { Budget } from './budget.ts'
+import { Client, type ClientKind, WRITES_OF_ALL } from './client.ts'
+import { Refusal } from './grpc.ts'
+import { type GateParts, GrpcConnection } from './grpc-connection.ts'
+import type { KeeperLink } from './keeper-link.ts'
+import { MemberEtcd } from './member-etcd.ts'
+import { servePage } from './pages.ts'
+import { failedLogin } from './rights.ts'
+
+const RETRY_MS = 200
+const HANDSHAKE_MS = 20_000
+/** Connections of one address without a handshake. Many hosts may be behind one NAT. */
+const MAX_HANDSHAKES_PER_ADDRESS = 256
+const MAX_HANDSHAKES = 4096
+/** A token only lets a host in. */
+const TOKEN_CONNECTION_MS = 3_600_000
+/** The kernel probes a connection that is idle for so long. */
+const KEEPALIVE_MS = 60_000
+
+export class Gate implements GateParts {
+  readonly keeper: KeeperLink
+  etcd: MemberEtcd
+  readonly #clock: Clock
+  readonly #server: Server
+  readonly #pages = createHttpServer()
+  readonly #clients = new Map<string, Client>()
+  readonly #clientOf = new WeakMap<Socket, Client>()
+  /** The connections without a handshake, the oldest first, by their two ends. */
+  readonly #handshakes = new Map<string, Socket>()
+  readonly #writesOfAll: Budget
+  #settings: GateSettings
+  #revoked: ReadonlySet<string>
+
+  constructor(settings: GateSettings, keeper: KeeperLink, clock: Clock) {
+    this.keeper = keeper
+    this.etcd = new MemberEtcd(settings)
+    this.#clock = clock
+    this.#settings = settings
+    this.#revoked = new Set(settings.revoked)
+    this.#writesOfAll = new Budget(WRITES_OF_ALL, clock)
+    this.#server = createServer({
+      ...tlsOptions(settings),
+      requestCert: true,
+      rejectUnauthorized: true,
+      ALPNProtocols: ['h2', 'http/1.1'],
+      handshakeTimeout: HANDSHAKE_MS,
+      noDelay: true,
+      keepAlive: true,
+      keepAliveInitialDelay: KEEPALIVE_MS,
+    })
+    this.#server.on('connection', (socket: Socket) => this.#limitHandshakes(socket))
+    this.#server.on('tlsClientError', (_, socket) => socket.destroy())
+    this.#server.on('secureConnection', (socket) => this.#accept(socket))
+    this.#pages.on('request', (request, response) => {
+      void servePage(request, response, this.#clientOf.get(request.socket)!, this)
+    })
+  }
+
+  get readable(): GateSettings['readable'] {
+    return this.#settings.readable
+  }
+
+  /** Never ends. */
+  async run(): Promise<void> {
+    let lastFailure = ''
+    for (;;) {
+      const connection = await this.etcd.probe()
+      if (connection === null) this.#close()
+      try {
+        if (connection !== null) await this.#listen()
+        await connection?.closed
+      } catch (error) {
+        const { message } = error as Error
+        if (message !== lastFailure) this.keeper.log(`cannot open the port of the store: ${message}`)
+        lastFailure = message
+        await delay(this.#clock, HANDSHAKE_MS)
+      }
+      if (connection === null) await delay(this.#clock, RETRY_MS)
+    }
+  }
+
+  /** The address and the ports stay. */
+  configure(settings: GateSettings): void {
+    const previous = this.#settings
+    this.#settings = settings
+    this.#revoked = new Set(settings.revoked)
+    if (JSON.stringify(tlsOptions(settings)) !== JSON.stringify(tlsOptions(previous))) {
+      this.#server.setSecureContext(tlsOptions(settings))
+      this.etcd = new MemberEtcd(settings)
+    }
+    const hasNewTokens = settings.tokenAuthority !== previous.tokenAuthority
+    for (const client of this.#clients.values()) {
+      if (!this.#revoked.has(client.serial) && !(hasNewTokens && client.kind === 'token')) continue
+      client.closeConnections()
+      this.#clients.delete(client.serial)
+    }
+  }
+
+  /** A call is checked only at its start, so this ends the watches that the roster no longer covers. */
+  setRoster(roster: Roster | null): void {
+    this.keeper.setRoster(roster)
+    const { hosts } = this.keeper
+    for (const { kind, serial, watchEnds } of this.#clients.values()) {
+      if (hosts !== null && (kind !== 'host' || hosts.has(serial))) continue
+      const refusal = hosts === null ? new Refusal('unavailable', 'the member has lost the store') : failedLogin()
+      for (const end of watchEnds) end(refusal)
+    }
+  }
+
+  async #listen(): Promise<void> {
+    if (this.#server.listening) return
+    const { address, port } = this.#settings
+    await once(this.#server.listen({ port, backlog: MAX_HANDSHAKES, ...(address && { host: address }) }), 'listening')
+  }
+
+  #close(): void {
+    if (!this.#server.listening) return
+    this.#server.close()
+    for (const socket of this.#handshakes.values()) socket.destroy()
+    for (const client of this.#clients.values()) client.closeConnections()
+  }
+
+  /** The oldest handshake makes room, so idle connections cannot keep a client out. */
+  #limitHandshakes(socket: Socket): void {
+    const id = endOf(socket)
+    const all = [...this.#handshakes]
+    const ofAddress = all.filter(([other]) => other.startsWith(`${socket.remoteAddress} `))
+    const [oldestId = '', oldest] = (ofAddress.length >= MAX_HANDSHAKES_PER_ADDRESS ? ofAddress : all)[0] ?? []
+    if (ofAddress.length >= MAX_HANDSHAKES_PER_ADDRESS || all.length >= MAX_HANDSHAKES) {
+      this.#handshakes.delete(oldestId)
+      oldest?.destroy()
+    }
+    this.#handshakes.set(id, socket)
+    socket.once('close', () => this.#handshakes.delete(id))
+  }
+
+  #accept(socket: TLSSocket): void {
+    this.#handshakes.delete(endOf(socket))
+    // An error ends only this connection.
+    socket.on('error', () => {})
+    const certificate = socket.getPeerX509Certificate()
+    const client = certificate && this.#identify(certificate)
+    // Nodes recognise a revocation by a connection that is closed right after its handshake.
+    if (!client) return void socket.destroy()
+    client.addConnection(socket)
+    if (client.kind === 'token') {
+      const leftMs = Date.parse(certificate.validTo) - this.#clock.wallMs()
+      const timer = this.#clock.after(Math.min(leftMs, TOKEN_CONNECTION_MS), () => socket.destroy())
+      socket.once('close', () => timer.cancel())
+    }
+    if (socket.alpnProtocol === 'h2') return void new GrpcConnection(socket, client, this)
+    this.#clientOf.set(socket, client)
+    this.#pages.emit('connection', socket)
+  }
+
+  #identify(certificate: X509Certificate): Client | null {
+    const { hostAuthority, tokenAuthority, rootSerial } = this.#settings
+    const serial = certificate.serialNumber.toLowerCase()
+    const isSignedBy = (authority: string): boolean => certificate.verify(new X509Certificate(authority).publicKey)
+    let kind: ClientKind | null = null
+    if (isSignedBy(hostAuthority)) kind = serial === rootSerial ? 'root' : 'host'
+    else if (isSignedBy(tokenAuthority)) kind = 'token'
+    if (kind === null || this.#revoked.has(serial)) return null
+    const client = this.#clients.get(serial) ?? new Client(kind, serial, this.#writesOfAll, this.#clock)
+    this.#clients.set(serial, client)
+    return client.kind === kind ? client : null
+  }
+}
+
+/** Without tickets each connection shows its certificate. */
+function tlsOptions({ chain, key, hostAuthority, tokenAuthority }: GateSettings) {
+  return { cert: chain, key, ca: [hostAuthority, tokenAuthority], secureOptions: constants.SSL_OP_NO_TICKET }
+}
+
+function endOf({ remoteAddress, remotePort, localAddress }: Socket): string {
+  return `${remoteAddress} ${remotePort} ${localAddress}`
+}

@@ -1,0 +1,215 @@
+// The calls of one connection to etcd's API. Those of root and of members pass as they are; rights.ts checks all others.
+//
+// A member connects with the certificate of its host. It is recognised by its password, which etcd checks.
+import { once } from 'node:events'
+import {
+  type ClientHttp2Stream,
+  constants,
+  type IncomingHttpHeaders,
+  type OutgoingHttpHeaders,
+  performServerHandshake,
+  type ServerHttp2Stream,
+} from 'node:http2'
+import type { TLSSocket } from 'node:tls'
+import type { ReadableRange } from '../model/state/keeper-messages.ts'
+import type { Client } from './client.ts'
+import { decode, Refusal, readMessages, withoutPrefix } from './grpc.ts'
+import type { KeeperLink } from './keeper-link.ts'
+import type { MemberEtcd } from './member-etcd.ts'
+import { AUTHENTICATE, type CheckedCall, checkCall, failedLogin, isMemberUser, WATCH } from './rights.ts'
+
+/** The parts of the gate that its connections use. */
+export interface GateParts {
+  readonly keeper: KeeperLink
+  readonly etcd: MemberEtcd
+  readonly readable: readonly ReadableRange[]
+}
+
+const SESSION_LIMITS = {
+  settings: { maxConcurrentStreams: 32, maxHeaderListSize: 8192 },
+  // In MiB.
+  maxSessionMemory: 4,
+}
+const RESPONSE_HEADERS = { ':status': 200, 'content-type': 'application/grpc' }
+/** etcd gets no other header of a client. */
+const PASSED_HEADERS = ['token', 'authorization', 'hasleader', 'client-api-version', 'grpc-timeout']
+
+export class GrpcConnection {
+  readonly #client: Client
+  readonly #parts: GateParts
+  /** What etcd has answered to the login of a member on this connection. */
+  #memberToken: string | null = null
+
+  constructor(socket: TLSSocket, client: Client, parts: GateParts) {
+    this.#client = client
+    this.#parts = parts
+    const session = performServerHandshake(socket, SESSION_LIMITS)
+    // An error ends only this connection.
+    session.on('error', () => {})
+    session.on('stream', (stream, headers) => void this.#serve(stream as ServerHttp2Stream, headers))
+  }
+
+  async #serve(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): Promise<void> {
+    const call = new Call(stream, headers, this.#parts.etcd, this.#client)
+    const isTrusted = this.#client.kind === 'root' || (headers.token ?? '') === this.#memberToken
+    try {
+      if (isTrusted) stream.pipe(call.forward())
+      else await this.#client.serve(() => (call.path === WATCH ? this.#passWatches(call) : this.#passCall(call)))
+    } catch (error) {
+      call.refuse(error instanceof Refusal ? error : new Refusal('unavailable', 'the call has broken off'))
+    }
+  }
+
+  async #passCall(call: Call): Promise<void> {
+    for await (const received of readMessages(call.stream)) {
+      const { message, storedBytes, user = '' } = await this.#check(call.path, received)
+      if (storedBytes > 0) this.#client.countWrite(storedBytes)
+      const upstream = call.forward()
+      if (isMemberUser(user)) upstream.prependOnceListener('data', (response) => this.#noteMemberToken(response))
+      upstream.end(message)
+      return call.closed
+    }
+    throw new Refusal('invalid', 'the call has no message')
+  }
+
+  #noteMemberToken(response: Buffer): void {
+    this.#memberToken = decode<{ token?: string }>('AuthenticateResponse', withoutPrefix(response)).token || null
+  }
+
+  async #passWatches(call: Call): Promise<void> {
+    const client = this.#client
+    const end = (refusal: Refusal): void => call.refuse(refusal)
+    let upstream: ClientHttp2Stream | undefined
+    let watches = 0
+    client.watchEnds.add(end)
+    try {
+      for await (const received of readMessages(call.stream)) {
+        await client.awaitTurn()
+        const { message, isWatch } = await this.#check(WATCH, received)
+        if (isWatch) {
+          client.addWatch()
+          watches++
+        }
+        upstream ??= call.forward()
+        if (!upstream.write(message)) await Promise.race([once(upstream, 'drain'), call.closed])
+      }
+      upstream?.end()
+      await call.closed
+    } finally {
+      client.watchEnds.delete(end)
+      client.removeWatches(watches)
+    }
+  }
+
+  /** The roster may lag behind the store, so a call is refused only by the present one. */
+  async #check(path: string, message: Buffer): Promise<CheckedCall> {
+    this.#client.countTraffic(message.length)
+    try {
+      return this.#checkByRoster(path, message)
+    } catch {
+      await this.#parts.keeper.refresh()
+      return this.#checkByRoster(path, message)
+    }
+  }
+
+  #checkByRoster(path: string, message: Buffer): CheckedCall {
+    const { keeper, readable } = this.#parts
+    if (keeper.hosts === null) throw new Refusal('unavailable', 'the keeper of this member cannot read the store')
+    if (this.#client.kind === 'token') return checkTokenCall(path, message, readable)
+    const host = keeper.hosts.get(this.#client.serial)
+    if (host === undefined) throw failedLogin()
+    return checkCall(path, message, { readable, host })
+  }
+}
+
+/** `join` of 0.12.0 begins by reading the record of its token, and prints the text of an error that it does not know. */
+function checkTokenCall(path: string, message: Buffer, readable: readonly ReadableRange[]): CheckedCall {
+  if (path !== AUTHENTICATE && message.includes('/flannelette/tokens/')) {
+    throw new Refusal('invalid', 'this network needs flannelette 0.13.0 or later to join, so upgrade this host')
+  }
+  return checkCall(path, message, { readable, host: null })
+}
+
+/** The stream of a client, and its counterpart at etcd. */
+class Call {
+  readonly stream: ServerHttp2Stream
+  readonly path: string
+  readonly closed: Promise<void>
+  readonly #headers: IncomingHttpHeaders
+  readonly #etcd: MemberEtcd
+  readonly #client: Client
+  #upstream: ClientHttp2Stream | null = null
+  /** `null` until the call has its status. */
+  #trailers: OutgoingHttpHeaders | null = null
+
+  constructor(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, etcd: MemberEtcd, client: Client) {
+    this.stream = stream
+    this.path = headers[':path'] ?? ''
+    this.#headers = headers
+    this.#etcd = etcd
+    this.#client = client
+    // A client may cancel its call at any time.
+    stream.on('error', () => {})
+    this.closed = new Promise((resolve) => stream.once('close', resolve))
+    stream.once('close', () => this.#upstream?.destroy())
+    stream.once('wantTrailers', () => {
+      stream.sendTrailers(this.#trailers ?? {})
+      this.#stopReading()
+    })
+  }
+
+  /** Opens the call at etcd, and passes its responses on. @throws Error if the call has ended */
+  forward(): ClientHttp2Stream {
+    const { stream, path } = this
+    if (this.#trailers !== null || stream.destroyed) throw new Error('the call has ended')
+    const passed = PASSED_HEADERS.filter((name) => name in this.#headers).map((name) => [name, this.#headers[name]])
+    const request = { ':method': 'POST', ':path': path, 'content-type': 'application/grpc', te: 'trailers' }
+    const upstream = this.#etcd.request(path === WATCH ? 'watches' : 'calls', {
+      ...Object.fromEntries(passed),
+      ...request,
+    })
+    this.#upstream = upstream
+    let status: IncomingHttpHeaders = {}
+    // A response without messages has its status in its headers.
+    const noteStatus = (headers: IncomingHttpHeaders): void => {
+      status = headers
+    }
+    upstream.on('response', noteStatus).on('trailers', noteStatus)
+    upstream.on('data', (chunk: Buffer) => this.#pass(upstream, chunk))
+    stream.on('drain', () => upstream.resume())
+    const lost = (): void => this.refuse(new Refusal('unavailable', 'the etcd of this member has stopped'))
+    upstream.on('error', lost).on('end', () => {
+      const { 'grpc-status': code, 'grpc-message': message = '' } = status
+      if (code === undefined) lost()
+      else this.#end({ 'grpc-status': code, 'grpc-message': message })
+    })
+    return upstream
+  }
+
+  #pass(upstream: ClientHttp2Stream, chunk: Buffer): void {
+    const { stream } = this
+    if (this.#trailers !== null || stream.closed || stream.destroyed) return
+    if (!stream.headersSent) stream.respond(RESPONSE_HEADERS, { waitForTrailers: true })
+    this.#client.countTraffic(chunk.length)
+    if (!stream.write(chunk)) upstream.pause()
+  }
+
+  refuse(refusal: Refusal): void {
+    this.#end(refusal.trailers)
+    this.#upstream?.destroy()
+  }
+
+  #end(trailers: OutgoingHttpHeaders): void {
+    const { stream } = this
+    if (this.#trailers !== null || stream.closed || stream.destroyed) return
+    this.#trailers = trailers
+    if (stream.headersSent) return void stream.end()
+    stream.respond({ ...RESPONSE_HEADERS, ...trailers }, { endStream: true })
+    this.#stopReading()
+  }
+
+  /** A stream closes only when its input has been read too. */
+  #stopReading(): void {
+    setImmediate(() => this.stream.resume().close(constants.NGHTTP2_NO_ERROR))
+  }
+}

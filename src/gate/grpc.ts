@@ -1,0 +1,77 @@
+// The messages and the statuses of gRPC over HTTP/2 (grpc/doc/PROTOCOL-HTTP2.md).
+import type { OutgoingHttpHeaders } from 'node:http2'
+import type { Readable } from 'node:stream'
+import protobuf from 'protobufjs/light.js'
+import { ETCD_PROTOCOL } from './protocol.ts'
+
+/** The largest lease, with its name key. */
+export const MAX_MESSAGE_BYTES = 80 * 1024
+/** The flag of compression, and the length. */
+const PREFIX_BYTES = 5
+
+const CODES = { invalid: 3, denied: 7, exhausted: 8, unavailable: 14 } as const
+
+/** Ends a call with a status. */
+export class Refusal extends Error {
+  readonly kind: keyof typeof CODES
+
+  constructor(kind: keyof typeof CODES, message: string) {
+    super(message)
+    this.kind = kind
+  }
+
+  get trailers(): OutgoingHttpHeaders {
+    const message = encodeURI(Buffer.from(this.message).toString()).replaceAll('%20', ' ')
+    return { 'grpc-status': CODES[this.kind], 'grpc-message': message }
+  }
+}
+
+const ROOT = protobuf.Root.fromJSON(ETCD_PROTOCOL)
+
+/**
+ * Returns the fields that the message has, and that this version knows. Integers of 64 bits are text.
+ * @param type the name of a message in rpc.proto
+ * @throws Refusal
+ */
+export function decode<T>(type: string, bytes: Uint8Array): T {
+  const messages = ROOT.lookupType(`etcdserverpb.${type}`)
+  try {
+    return messages.toObject(messages.decode(bytes), { longs: String }) as T
+  } catch {
+    // The library's text would repeat parts of the message.
+    throw new Refusal('invalid', `the message is not a ${type}`)
+  }
+}
+
+/** Returns a message with its prefix. */
+export function encode(type: string, fields: object): Buffer {
+  const messages = ROOT.lookupType(`etcdserverpb.${type}`)
+  const bytes = messages.encode(messages.fromObject(fields)).finish()
+  const prefix = Buffer.alloc(PREFIX_BYTES)
+  prefix.writeUInt32BE(bytes.length, 1)
+  return Buffer.concat([prefix, bytes])
+}
+
+export function withoutPrefix(message: Buffer): Buffer {
+  return message.subarray(PREFIX_BYTES)
+}
+
+/** Yields the messages of a call without their prefixes, and leaves the stream open. @throws Refusal */
+export async function* readMessages(stream: Readable): AsyncGenerator<Buffer> {
+  let rest = Buffer.alloc(0)
+  for await (const chunk of stream.iterator({ destroyOnReturn: false })) {
+    rest = Buffer.concat([rest, chunk])
+    while (rest.length >= PREFIX_BYTES) {
+      if (rest[0] !== 0) throw new Refusal('invalid', 'the message is compressed')
+      const length = rest.readUInt32BE(1)
+      if (length > MAX_MESSAGE_BYTES) {
+        throw new Refusal('exhausted', `the message has more than ${MAX_MESSAGE_BYTES / 1024} KiB`)
+      }
+      const end = PREFIX_BYTES + length
+      if (rest.length < end) break
+      yield rest.subarray(PREFIX_BYTES, end)
+      rest = rest.subarray(end)
+    }
+  }
+  if (rest.length > 0) throw new Refusal('invalid', 'the message is cut off')
+}

@@ -1,0 +1,64 @@
+// The requests of HTTP/1: etcd's pages on its version and its health, and those that the keeper answers.
+import { once } from 'node:events'
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { IncomingHttpHeaders } from 'node:http2'
+import { text } from 'node:stream/consumers'
+import { GATE_NAME, KEEPER_PATHS, type KeeperResponse } from '../model/state/keeper-messages.ts'
+import type { Client, ClientKind } from './client.ts'
+import { Refusal } from './grpc.ts'
+import type { GateParts } from './grpc-connection.ts'
+
+const ETCD_PAGES = ['/version', '/health', '/health?exclude=NOSPACE']
+
+/** The paths that each kind of client may ask the keeper. */
+const KEEPER_PAGES: Readonly<Record<ClientKind, readonly string[]>> = {
+  token: [KEEPER_PATHS.invitee, KEEPER_PATHS.login],
+  host: [KEEPER_PATHS.memberCertificate, KEEPER_PATHS.revocations],
+  root: [KEEPER_PATHS.memberCertificate],
+}
+
+/** A host that brings the leases of a lost store along needs about 300 bytes for each. */
+const MAX_BODY_BYTES = 2 * 1024 * 1024
+
+export async function servePage(request: IncomingMessage, response: ServerResponse, client: Client, parts: GateParts) {
+  const send = ({ status, body }: KeeperResponse): void => {
+    response.writeHead(status, { server: GATE_NAME }).end(body)
+  }
+  try {
+    await client.serve(async () => send(await answer(request, response, client, parts)))
+  } catch (error) {
+    // A connection that is closed without a response would look like a revocation.
+    send(
+      error instanceof Refusal ? { status: 429, body: error.message } : { status: 503, body: 'etcd does not answer' },
+    )
+  }
+}
+
+async function answer(
+  request: IncomingMessage,
+  response: ServerResponse,
+  client: Client,
+  { etcd, keeper }: GateParts,
+): Promise<KeeperResponse> {
+  const path = request.url ?? ''
+  if (ETCD_PAGES.includes(path) || (client.kind === 'root' && path === '/metrics')) {
+    const page = etcd.request('calls', { ':path': path })
+    response.once('close', () => page.destroy(new Error('the client has gone')))
+    const [headers] = (await once(
+      page.on('error', () => {}),
+      'response',
+    )) as [IncomingHttpHeaders]
+    return { status: Number(headers[':status']), body: await text(page) }
+  }
+  if (request.method !== 'POST' || !KEEPER_PAGES[client.kind].includes(path)) return { status: 404, body: '' }
+  const length = Number(request.headers['content-length'])
+  if (!(length <= MAX_BODY_BYTES)) return { status: 413, body: 'a request must state its length, of at most 2 MiB' }
+  client.countKeeperRequest()
+  // The body is paid for before it is read, which bounds the memory that a client can take.
+  client.countTraffic(length)
+  await client.awaitTurn()
+  const body = await text(request)
+  // The first host admits one host after the other. These responses tell a waiting host that its turn comes closer.
+  const onProgress = path === KEEPER_PATHS.login ? () => response.writeProcessing() : undefined
+  return keeper.ask({ path, serial: client.serial, body }, onProgress)
+}

@@ -1,0 +1,212 @@
+// Decides whether a host or a token may make a call. docs/security.md has the table of rights.
+//
+// A call is decoded, checked and encoded again, and etcd gets only that encoding. So a field that this version does not know
+// never reaches etcd, and the two cannot read one message differently.
+
+import { LEASE_TTL_MS } from '../model/lease/allocations.ts'
+import { formatLeaseValue, parseLeaseValue } from '../model/lease/flannel-json.ts'
+import type { HostRights, ReadableRange } from '../model/state/keeper-messages.ts'
+import { decode, encode, Refusal } from './grpc.ts'
+
+export interface Rights {
+  readonly readable: readonly ReadableRange[]
+  /** `null` for a token. */
+  readonly host: HostRights | null
+}
+
+export interface CheckedCall {
+  /** With its prefix. */
+  readonly message: Buffer
+  /** An estimate of the bytes by which the database grows; 0 for a read. */
+  readonly storedBytes: number
+  /** True if it creates a watch. */
+  readonly isWatch: boolean
+  /** The user of a login. */
+  readonly user?: string
+}
+
+const MAX_NAME_VALUE_BYTES = 8 * 1024
+/** Conditions and operations of one transaction. A daemon needs ten. */
+const MAX_OPERATIONS = 16
+/** What a revision takes besides its key and its value. */
+const REVISION_BYTES = 512
+/** No compaction frees an etcd lease, so it counts as several revisions. */
+const ETCD_LEASE_BYTES = 4096
+
+// The fields of rpc.proto that decide. A message may lack any of them.
+
+interface Keys {
+  readonly key?: Buffer
+  readonly range_end?: Buffer
+}
+
+interface Put extends Keys {
+  value?: Buffer
+  readonly ignore_value?: boolean
+}
+
+interface Operation {
+  readonly request_range?: Keys
+  readonly request_put?: Put
+  readonly request_delete_range?: Keys
+}
+
+interface Transaction {
+  readonly compare?: readonly Keys[]
+  readonly success?: readonly Operation[]
+  readonly failure?: readonly Operation[]
+}
+
+interface WatchRequest {
+  readonly create_request?: Keys
+}
+
+interface Login {
+  readonly name?: string
+  readonly password?: string
+}
+
+type Effect = Partial<Omit<CheckedCall, 'message'>>
+type Check = (message: Uint8Array, rights: Rights) => CheckedCall
+
+export const AUTHENTICATE = '/etcdserverpb.Auth/Authenticate'
+export const WATCH = '/etcdserverpb.Watch/Watch'
+
+/** All calls that nodes and flanneld need. `LeaseRevoke` is not one: it could delete the key of another host. */
+const CHECKS: ReadonlyMap<string, Check> = new Map([
+  [AUTHENTICATE, checking('AuthenticateRequest', checkLogin)],
+  ['/etcdserverpb.KV/Range', checking('RangeRequest', checkRead)],
+  ['/etcdserverpb.KV/Put', checking('PutRequest', checkPut)],
+  ['/etcdserverpb.KV/DeleteRange', checking('DeleteRangeRequest', checkDelete)],
+  ['/etcdserverpb.KV/Txn', checking('TxnRequest', checkTransaction)],
+  ['/etcdserverpb.Lease/LeaseGrant', checking('LeaseGrantRequest', checkGrant)],
+  ['/etcdserverpb.Lease/LeaseTimeToLive', checking('LeaseTimeToLiveRequest', checkTimeToLive)],
+  [WATCH, checking('WatchRequest', checkWatch)],
+])
+
+/** @throws Refusal */
+export function checkCall(path: string, message: Uint8Array, rights: Rights): CheckedCall {
+  const check = CHECKS.get(path)
+  if (check === undefined) throw denied('nodes do not need this call')
+  return check(message, rights)
+}
+
+function checking<T extends object>(type: string, check: (request: T, rights: Rights) => Effect): Check {
+  return (message, rights) => {
+    const request = decode<T>(type, message)
+    const effect = check(request, rights)
+    return { storedBytes: 0, isWatch: false, ...effect, message: encode(type, request) }
+  }
+}
+
+/** Clients recognise the refusal by etcd's words. */
+function denied(why: string): Refusal {
+  return new Refusal('denied', `etcdserver: permission denied: ${why}`)
+}
+
+export function failedLogin(): Refusal {
+  return new Refusal('invalid', 'etcdserver: authentication failed, invalid user ID or password')
+}
+
+export function isMemberUser(user: string): boolean {
+  return /^member-[0-9a-f]{16}$/.test(user)
+}
+
+/** etcd checks the password, but a member with etcd 3.4 may have stored the empty one (etcd-io/etcd#11943). */
+function checkLogin({ name = '', password = '' }: Login, { host }: Rights): Effect {
+  const isOwnUser = host === null ? /^token-[0-9a-f]{16}$/.test(name) : name === host.user || isMemberUser(name)
+  if (!isOwnUser || password === '') throw failedLogin()
+  return { user: name }
+}
+
+/** One character for each byte, so that texts compare as etcd compares keys. */
+function textOf(key: Buffer | undefined): string {
+  return key?.toString('latin1') ?? ''
+}
+
+function checkRead(keys: Keys, { readable }: Rights): Effect {
+  const first = textOf(keys.key)
+  const end = textOf(keys.range_end)
+  // An end that is not above the key is empty, or is the zero byte that means all further keys.
+  const isInside = ({ from, to }: ReadableRange): boolean => {
+    if (to === null) return first === from && end === ''
+    return from <= first && (end === '' ? first < to : first < end && end <= to)
+  }
+  if (!readable.some(isInside)) throw denied('these keys are not those of the network')
+  return {}
+}
+
+function ownKey(keys: Keys, { host }: Rights): string {
+  const key = textOf(keys.key)
+  const isOwn = host !== null && (host.leaseKeys.includes(key) || host.nameKeys.includes(key))
+  if (!isOwn || textOf(keys.range_end) !== '') throw denied('a host may write only its own lease and name')
+  return key
+}
+
+function checkDelete(keys: Keys, rights: Rights): Effect {
+  return { storedBytes: REVISION_BYTES + ownKey(keys, rights).length }
+}
+
+function checkPut(put: Put, rights: Rights): Effect {
+  const key = ownKey(put, rights)
+  // Such a write would store the old value again without paying for it.
+  if (put.ignore_value) throw denied('a write must have its value')
+  const value = put.value ?? Buffer.alloc(0)
+  const isLease = rights.host!.leaseKeys.includes(key)
+  put.value = isLease ? validLease(value) : value
+  if (!isLease && value.length > MAX_NAME_VALUE_BYTES) {
+    throw new Refusal('exhausted', `the record of a name has more than ${MAX_NAME_VALUE_BYTES / 1024} KiB`)
+  }
+  return { storedBytes: REVISION_BYTES + key.length + put.value.length }
+}
+
+/** Returns the lease as flanneld writes it. One lease that flanneld cannot read makes it drop all its peers. */
+function validLease(value: Buffer): Buffer {
+  try {
+    return Buffer.from(formatLeaseValue(parseLeaseValue(value.toString())))
+  } catch (error) {
+    throw new Refusal('invalid', `the value is not a valid lease: ${(error as Error).message}`)
+  }
+}
+
+function checkTransaction({ compare = [], success = [], failure = [] }: Transaction, rights: Rights): Effect {
+  const operations = [...success, ...failure]
+  if (compare.length + operations.length > MAX_OPERATIONS) {
+    throw new Refusal('exhausted', `the transaction has more than ${MAX_OPERATIONS} conditions and operations`)
+  }
+  for (const keys of compare) checkRead(keys, rights)
+  const effects = operations.map((operation) => checkOperation(operation, rights))
+  return { storedBytes: effects.reduce((sum, { storedBytes = 0 }) => sum + storedBytes, 0) }
+}
+
+function checkOperation(operation: Operation, rights: Rights): Effect {
+  requireOneField(operation)
+  if (operation.request_range) return checkRead(operation.request_range, rights)
+  if (operation.request_put) return checkPut(operation.request_put, rights)
+  if (operation.request_delete_range) return checkDelete(operation.request_delete_range, rights)
+  throw denied('nodes do not need nested transactions')
+}
+
+function checkWatch(request: WatchRequest, rights: Rights): Effect {
+  requireOneField(request)
+  if (request.create_request === undefined) return {}
+  checkRead(request.create_request, rights)
+  return { isWatch: true }
+}
+
+/** Of several fields of a `oneof`, etcd takes the last. */
+function requireOneField(union: object): void {
+  if (Object.keys(union).length !== 1) throw new Refusal('invalid', 'a request must have exactly one kind')
+}
+
+function checkGrant({ TTL = '0', ID = '0' }: { TTL?: string; ID?: string }, { host }: Rights): Effect {
+  if (host === null) throw denied('a token may write nothing')
+  if (ID !== '0' || Number(TTL) > LEASE_TTL_MS / 1000)
+    throw denied('an etcd lease lasts a day, and etcd chooses its ID')
+  return { storedBytes: ETCD_LEASE_BYTES }
+}
+
+function checkTimeToLive({ keys }: { keys?: boolean }): Effect {
+  if (keys) throw denied('the keys of an etcd lease may be any keys')
+  return {}
+}

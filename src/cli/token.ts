@@ -54,8 +54,8 @@ export function tokenCommand(output: Writers, directory = STORE_DIRECTORY): CliC
       if (flags.disable) return disableTokens(flags, output, directory)
       const report = printedProgress(output.err)
       if (flags.replace) {
-        const { endJoinTokens } = await import('../setup/hosts/end-tokens.ts')
-        await endJoinTokens(directory, report)
+        const { replaceJoinTokens } = await import('../setup/hosts/end-tokens.ts')
+        await replaceJoinTokens(directory)
       }
       const { provideJoinToken } = await import('../setup/members/provision.ts')
       const token = await provideJoinToken(directory, flags.ttl)

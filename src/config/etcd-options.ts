@@ -30,8 +30,8 @@ export interface EtcdOptions {
   readonly password: string | null
   /** Present if this is the store that `init` runs: the role of the node, from which remedies follow. */
   readonly setupRole?: 'first' | 'joined'
-  /** Is called when a call has failed at all endpoints. Resolves with the `pem` for another attempt, or `null` to give up. */
-  readonly recover?: (failed: EtcdOptions) => Promise<PemTexts | null>
+  /** The way past the gate, for the commands of a member's own host: a client of `endpoint` connects to `url` with `pem`. */
+  readonly shortcut?: { readonly endpoint: string; readonly url: string; readonly pem: PemTexts }
 }
 
 /**

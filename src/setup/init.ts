@@ -21,7 +21,7 @@ import { SETUP_DIRECTORY, setupError } from './changes/record.ts'
 import { hasIpv6Underlay, keysOverIpv4, newConfigText } from './config/edit-config.ts'
 import { withFreePorts } from './config/free-tunnel-ports.ts'
 import { putConfigIfAbsent } from './etcd/client.ts'
-import { DEFAULT_STORE_PORT, hasStore, readStoreRecord, STORE_DIRECTORY, storePorts } from './etcd/layout.ts'
+import { DEFAULT_STORE_PORT, hasStore, localPort, readStoreRecord, STORE_DIRECTORY, storePorts } from './etcd/layout.ts'
 import { replacedHubWarning } from './hosts/lost-hub.ts'
 import { admitterOfRoot, obtainLogin } from './hosts/own-login.ts'
 import { reportSuccession, succeedPredecessor } from './hosts/same-host.ts'
@@ -29,7 +29,7 @@ import { rootOptions, trustsSharedCertificate } from './logins/root-login.ts'
 import { SHARED_LOGIN, sharedLoginError } from './logins/shared-login.ts'
 import { recordMemberHost, refuseReplacedHost } from './members/member-host.ts'
 import { findEtcd, prepareStore, type StorePlan } from './members/prepare.ts'
-import { provideJoinToken, provisionStore, readJoinAddress } from './members/provision.ts'
+import { provideJoinToken, provisionStore, readJoinAddress, requireGate } from './members/provision.ts'
 import { explainLostQuorum } from './members/read-health.ts'
 import { restartStore, startStoreServices } from './members/store-services.ts'
 import { type HostSetup, type ReadyNode, type SetupRequest, setUpHost } from './node/host-setup.ts'
@@ -45,7 +45,7 @@ import {
   selectNodeUnderlay,
 } from './node/underlay.ts'
 import { type ListedNode, listAdmittedNodes, readAwaitedNodes } from './node-list.ts'
-import { STORE_SERVICE } from './services/service.ts'
+import { KEEPER_SERVICE, STORE_SERVICE } from './services/service.ts'
 import { isHiddenFromUnit } from './services/units.ts'
 
 const RECONNECT_MS = 15_000
@@ -122,12 +122,12 @@ function hasReconnected({ clock, timeoutMs }: InitRequest): (status: DaemonStatu
   return (status) => isForwarding(status) && (status.store.reachable || clock.bootMs() > endMs)
 }
 
-/** Waits for the store of this host, and resolves with the config in force. */
-export function provision(setup: HostSetup, networkConfig: string): Promise<string> {
-  const restartEtcd = () => restartStore(setup)
-  return awaitService(setup.serviceWait, STORE_SERVICE, (signal) =>
-    provisionStore({ ...setup.request, directory: STORE_DIRECTORY, restartEtcd, signal }, networkConfig),
-  )
+/** Waits for the store of this host and for its gate, and resolves with the config in force. */
+export async function provision(setup: HostSetup, networkConfig: string): Promise<string> {
+  const member = { directory: STORE_DIRECTORY, restartEtcd: () => restartStore(setup) }
+  const inForce = await awaitService(setup.serviceWait, STORE_SERVICE, () => provisionStore(member, networkConfig))
+  await awaitService(setup.serviceWait, KEEPER_SERVICE, () => requireGate(STORE_DIRECTORY))
+  return inForce
 }
 
 /** @throws FlanneletteError `setup-failed` if the network has tokens against the wish of the operator */
@@ -166,7 +166,8 @@ export async function warnOfReplacedHub(
  * @param storeAddress the address that the store has had so far; `null` for a new store
  */
 export async function prepareFirstHost(setup: HostSetup, port: number, storeAddress: string | null): Promise<void> {
-  if (!(await setup.services.isRunning(STORE_SERVICE))) await refuseBusyPorts(storePorts(port), storeAddress === null)
+  if (!(await setup.services.isRunning(STORE_SERVICE)))
+    await refuseBusyPorts([...storePorts(port), localPort(port)], storeAddress === null)
   if (storeAddress !== null && !setup.isRepeated) await preferNetworkOf(storeAddress, setup.options)
   await preferOnlyInterface(setup.options)
 }

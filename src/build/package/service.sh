@@ -142,9 +142,9 @@ clean_host() {
 
 # The units that `pause` has disabled, one on each line.
 paused_units=/var/lib/flannelette/paused-units
-pausable_units='flannelette flannelette-etcd-keeper flannelette-firewall flannelette-names flannelette-multicast'
+pausable_units='flannelette flannelette-firewall flannelette-names flannelette-multicast'
 
-# Lease, login, the store and the networks of the engines stay. etcd runs without this package.
+# Lease, login, the store and the networks of the engines stay.
 pause() {
   for unit in $pausable_units; do
     if [ -d /var/lib/flannelette ] && [ "$(systemctl is-enabled $unit 2>/dev/null)" = enabled ]; then
@@ -154,7 +154,7 @@ pause() {
   done
   [ ! -d /var/lib/flannelette ] || echo 'flannelette: the daemon has stopped; this host keeps its subnet, login and networks'
   if systemctl --quiet is-active flannelette-etcd 2>/dev/null; then
-    echo 'flannelette: flannelette-etcd.service keeps running, because other hosts may need this member of the store'
+    echo 'flannelette: flannelette-etcd.service keeps running with its keeper, because other hosts may need this member of the store'
   fi
 }
 
@@ -194,6 +194,8 @@ keep_program() {
   if copy_program -RPl 2>/dev/null || copy_program -RP; then
     echo "flannelette: kept a copy of the program in $kept, which a purge needs and then deletes"
     keep_boot_unit
+    # Other hosts reach a member only through the gate of its keeper, which now runs from the copy.
+    ! has_systemd || [ ! -f /etc/flannelette/setup.json ] || "$kept/bin/flannelette" keep-store --upgrade || true
   else
     rm -rf "$kept"
     echo 'flannelette: cannot keep a copy of the program; before a purge, install the package again' >&2
@@ -213,7 +215,8 @@ remove_runtime_files() {
 
 resume() {
   [ -f $paused_units ] || return 0
-  for unit in $pausable_units; do
+  # 0.12.0 has paused the keeper too.
+  for unit in $pausable_units flannelette-etcd-keeper; do
     grep -qx $unit $paused_units || continue
     systemctl --quiet enable $unit || continue
     ! has_systemd || systemctl start --no-block $unit

@@ -45,7 +45,7 @@ const BACKENDS = backendsWith(({ carrier }) => carrier === 'tunnel' || carrier =
 const SETTINGS_OF_A_BACKUP = ['network', 'ipv6Network', 'backend', 'storePort', 'inviteOnly', 'etcdEndpoints']
 
 /** etcd runs without capabilities, and uses the next port too. */
-const STORE_PORTS = { min: 1024, max: 65_534 }
+const STORE_PORTS = { min: 1024, max: 65_533 }
 
 export function initCommand(writers: Writers): CliCommand {
   const command = new CliCommand('init')
@@ -68,7 +68,7 @@ export function initCommand(writers: Writers): CliCommand {
     )
     .option(
       '--store-port <port>',
-      `TCP port of the new etcd, which also uses the next port (default: ${DEFAULT_STORE_PORT})`,
+      `TCP port of the new store, which also uses the next two ports (default: ${DEFAULT_STORE_PORT})`,
       parsePort,
     )
     .option('--invite-only', 'admit only hosts that have an invitation from `flannelette invite`')

@@ -12,7 +12,8 @@ const ADDRESS = placeholder('ADDRESS')
 const NAME = placeholder('NAME')
 const TOKEN = placeholder('TOKEN')
 
-const STORE_STATUS = sh`systemctl status flannelette-etcd`
+/** Other hosts reach a member only through the gate of its keeper. */
+export const STORE_STATUS = sh`systemctl status flannelette-etcd flannelette-etcd-keeper`
 
 export const CHECK_KEEPER = step(
   'Check the service that manages the logins of hosts.',
@@ -61,7 +62,7 @@ export const STORE_REMEDIES: Readonly<Record<'first' | 'joined', Readonly<Record
   first: {
     unreachable: steps(
       step('Check that the store is running on this host.', STORE_STATUS),
-      step('If it is stopped, start it.', sh`systemctl start flannelette-etcd`),
+      step('If it is stopped, start it.', sh`systemctl start flannelette-etcd flannelette-etcd-keeper`),
       'If init was interrupted, run the same init command again.',
     ),
     login: REPEAT_INIT,

@@ -31,7 +31,7 @@ export interface StoreHealth {
   /** `null` if this host cannot tell, because it reaches no member. */
   readonly hasQuorum: boolean | null
   readonly problems: readonly StoreProblem[]
-  /** What this etcd cannot enforce, as a sentence; `null` if nothing is known. */
+  /** Names the members without a gate, as a sentence; `null` if all that respond have one. */
   readonly limitation: string | null
 }
 

@@ -3,18 +3,16 @@ import { samePrefix } from '../../../dataplane/index.ts'
 import { systemClock } from '../../base/clock.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { invitedUser } from '../../config/invited-user.ts'
-import { createAccount, hasAccount } from '../logins/accounts.ts'
 import { hostCertificate } from '../logins/authorities.ts'
 import { type HostRecord, hostGrants, hostPassword, newHostRecord, serialOf } from '../logins/host-record.ts'
 import { type Applicant, type GrantedLogin, LoginRefusedError, publicKeyIn } from '../logins/login-request.ts'
-import { atOldestMember } from '../logins/passwords.ts'
-import { asRoot, rootOptions } from '../logins/root-login.ts'
+import { rootOptions } from '../logins/root-login.ts'
 import { newPassword } from '../logins/token.ts'
 import { type ListedNode, nodeInWords, withLeaseStore } from '../node-list.ts'
 import { copyLeases } from './awaited-leases.ts'
 import { type Credential, type Placement, planPlacement } from './placement.ts'
 import { endLogin, hasLeft, withdraw, writeRecord } from './records.ts'
-import { type Register, type RootConnection, readRegister, withAccounts } from './register.ts'
+import { provideAccount, type Register, type RootConnection, readRegister } from './register.ts'
 import { chooseHostSubnets, subnetsOf } from './subnets.ts'
 import { writeToken } from './tokens.ts'
 
@@ -27,11 +25,13 @@ const MAX_ATTEMPTS = 5
  */
 export async function admitHost(
   connection: RootConnection,
+  register: Register,
   applicant: Applicant,
   credential: Credential,
 ): Promise<GrantedLogin> {
   for (let attempt = 1; attempt <= MAX_ATTEMPTS; attempt++) {
-    const record = await tryToAdmit(connection, await withoutLeftHosts(connection), applicant, credential)
+    const present = attempt === 1 ? register : await readRegister(connection)
+    const record = await tryToAdmit(connection, await withoutLeftHosts(connection, present), applicant, credential)
     if (record !== null) return loginOf(connection, record, applicant.key)
   }
   const message = `other nodes changed the chosen lease ${MAX_ATTEMPTS} times in a row`
@@ -47,8 +47,7 @@ function loginOf({ secrets }: RootConnection, record: HostRecord, key: string): 
 }
 
 /** A host that leaves and joins at once may come before the keeper's round. */
-async function withoutLeftHosts(connection: RootConnection): Promise<Register> {
-  const register = await readRegister(connection)
+async function withoutLeftHosts(connection: RootConnection, register: Register): Promise<Register> {
   const left = register.nodes.filter(hasLeft)
   for (const node of left) await withdraw(connection, register, node)
   return left.length === 0 ? register : readRegister(connection)
@@ -86,7 +85,8 @@ async function tryToAdmit(
   if (!isSame && earlier !== null && isInPlace) await endLogin(connection, earlier)
   const isRecorded = isSame && earlier.isUnnamed === isUnnamed
   if (!isRecorded && !(await writeRecord(connection, register, record, isInPlace ? place : null))) return null
-  await provideAccount(connection, record, isSame)
+  const login = { username: invitedUser(record), password: hostPassword(record, connection.secrets.rootPassword) }
+  await provideAccount(connection, login, hostGrants(record), isSame)
   // Only the first node that changes to a new store brings its peers along.
   const others = register.nodes.filter((node) => !ownNodes(placement).includes(node) && node.record?.key !== null)
   if (others.length <= 1) await copyLeases(connection, applicant.peers ?? [])
@@ -95,14 +95,6 @@ async function tryToAdmit(
 
 function ownNodes({ place, abandoned }: Placement): ListedNode[] {
   return place === null ? [...abandoned] : [place, ...abandoned]
-}
-
-async function provideAccount(connection: RootConnection, record: HostRecord, mayExist: boolean): Promise<void> {
-  const user = invitedUser(record)
-  if (mayExist && (await withAccounts(connection, (etcd) => hasAccount(etcd, user)))) return
-  const password = hostPassword(record, connection.secrets.rootPassword)
-  const root = await atOldestMember(rootOptions(connection.directory))
-  await asRoot(root, (etcd) => createAccount(etcd, user, password, hostGrants(record)))
 }
 
 /** Takes ten seconds for a holder that is off. */

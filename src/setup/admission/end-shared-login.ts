@@ -11,9 +11,9 @@ import { isVacant } from '../../model/lease/vacant-lease.ts'
 import { NETWORK_PREFIX } from '../etcd/client.ts'
 import { deleteAccount, hasUser } from '../logins/accounts.ts'
 import { leaseKeyOf } from '../logins/host-record.ts'
-import { changeTrust, newTrust, readTrustState } from '../logins/trust.ts'
+import { changeTrust, newTrust, readTrust } from '../logins/trust.ts'
 import { type ListedNode, listNodes } from '../node-list.ts'
-import { commit, type RootConnection, withAccounts } from './register.ts'
+import { commit, type RootConnection } from './register.ts'
 
 /** The old token has the password of this user, who may read the nodes' password. */
 const TOKEN_USER = 'join'
@@ -23,8 +23,8 @@ const NODE_PASSWORD_KEY = '/flannelette/node-password'
 /** Call it after `upgradeStore`. It may be killed anywhere, and writes nothing to a store without the shared login. */
 export function endSharedLogin(connection: RootConnection): Promise<void> {
   const { calls, secrets } = connection
-  return withAccounts(connection, async (etcd) => {
-    if ((await readTrustState(calls)).trust?.sharedCertificate !== null) {
+  return calls.call(async (etcd) => {
+    if ((await readTrust(calls)).trust?.sharedCertificate !== null) {
       // The users go first, because a running daemon would write its lease back.
       await deleteAccount(etcd, NODE_USER)
       await commit(connection, { deletes: [NODE_PASSWORD_KEY] })
@@ -35,7 +35,10 @@ export function endSharedLogin(connection: RootConnection): Promise<void> {
       }
       const isInviteOnly = !(await hasUser(etcd, TOKEN_USER))
       // The key of the shared certificate could sign other certificates, so a revocation would not do.
-      await changeTrust(calls, (trust) => ({ ...(trust ?? newTrust(secrets, isInviteOnly)), sharedCertificate: null }))
+      await changeTrust(connection, (trust) => ({
+        ...(trust ?? newTrust(secrets, isInviteOnly)),
+        sharedCertificate: null,
+      }))
     }
     // This user goes last, because until the trust is written only it shows that tokens are allowed.
     await deleteAccount(etcd, TOKEN_USER)

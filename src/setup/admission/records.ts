@@ -10,10 +10,9 @@ import { isVacant, VACANT_ATTRIBUTES } from '../../model/lease/vacant-lease.ts'
 import { NETWORK_PREFIX } from '../etcd/client.ts'
 import { deleteAccount } from '../logins/accounts.ts'
 import { type HostRecord, hostKeys, leaseKeyOf, recordPut, serialOf } from '../logins/host-record.ts'
-import { requestKeys } from '../logins/login-request.ts'
 import { revoke } from '../logins/trust.ts'
 import type { ListedNode } from '../node-list.ts'
-import { commit, type Register, type RootConnection, withAccounts } from './register.ts'
+import { commit, type Register, type RootConnection } from './register.ts'
 import { endToken, isForSubnet } from './tokens.ts'
 
 /** Returns the transaction that writes the lease of a record, unless a key of that subnet exists. */
@@ -73,12 +72,8 @@ function leaseChange(register: Register, record: HostRecord, place: ListedNode |
 /** Revokes the certificate of a host, and deletes its user. */
 export async function endLogin(connection: RootConnection, record: HostRecord): Promise<void> {
   if (record.key === null) return
-  const user = invitedUser(record)
-  await revoke(connection.calls, serialOf(record))
-  await withAccounts(connection, async (etcd) => {
-    await deleteAccount(etcd, user)
-    await etcd.delete().prefix(requestKeys(user).from)
-  })
+  await revoke(connection, serialOf(record))
+  await connection.calls.call((etcd) => deleteAccount(etcd, invitedUser(record)))
 }
 
 /** The login goes first, so that the host cannot write its lease again. The record goes last, so that a repetition finds it. */

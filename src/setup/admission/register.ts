@@ -1,22 +1,28 @@
 // What the first host knows of the hosts, the tokens and the members, and its access to them as root.
-import type { Etcd3 } from 'etcd3'
 import { systemClock } from '../../base/clock.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { orNull } from '../../base/or-null.ts'
 import { sh, step } from '../../base/remedy.ts'
 import { keyUnder } from '../../config/etcd-options.ts'
 import { type NetworkConfig, parseNetworkConfig } from '../../config/network-config.ts'
-import { type Change, type EtcdCalls, type KeyValue, keysUnder } from '../../daemon/store/etcd/calls.ts'
+import { type Change, type EtcdCalls, keysUnder } from '../../daemon/store/etcd/calls.ts'
 import type { Trust } from '../../model/state/store-trust.ts'
-import { NETWORK_PREFIX } from '../etcd/client.ts'
+import { type Login, NETWORK_PREFIX, type StoreCalls } from '../etcd/client.ts'
 import { readStoreRecord, type StoreRecord } from '../etcd/layout.ts'
 import { publishMembers } from '../etcd/member-keys.ts'
-import { grantMissingRights, NETWORK_READS, READER_ROLE } from '../logins/accounts.ts'
-import { REQUESTS_PREFIX } from '../logins/login-request.ts'
-import { asRoot, asRootCalls, rootOptions, withAccountsLock } from '../logins/root-login.ts'
+import {
+  createAccount,
+  type Grant,
+  grantMissingRights,
+  hasAccount,
+  NETWORK_READS,
+  READER_ROLE,
+} from '../logins/accounts.ts'
+import { atOldestMember } from '../logins/passwords.ts'
+import { asRootCalls, rootOptions, withAccountsLock } from '../logins/root-login.ts'
 import { sharedLoginError } from '../logins/shared-login.ts'
 import { parseTokenRecord, TOKENS_PREFIX, type TokenRecord } from '../logins/token-record.ts'
-import { changeTrust, readAppliedTrust, readTrustState, type TrustState } from '../logins/trust.ts'
+import { changeTrust, readAppliedTrust, readTrust } from '../logins/trust.ts'
 import { type ListedNode, listNodes } from '../node-list.ts'
 
 /** Root's connection to the member of the first host. */
@@ -24,19 +30,17 @@ export interface RootConnection {
   /** The directory of the store. */
   readonly directory: string
   readonly secrets: StoreRecord
-  readonly calls: EtcdCalls
+  readonly calls: StoreCalls
 }
 
 export interface IssuedToken extends TokenRecord {
   readonly id: string
 }
 
-export interface Register extends TrustState {
+export interface Register {
   readonly trust: Trust
   readonly nodes: readonly ListedNode[]
   readonly tokens: readonly IssuedToken[]
-  /** With those that are answered. */
-  readonly requests: readonly KeyValue[]
   /** `null` if it is missing or invalid. */
   readonly config: NetworkConfig | null
 }
@@ -50,9 +54,17 @@ export function withRegister<T>(connection: RootConnection, work: (register: Reg
   return withAccountsLock(connection.directory, async () => work(await readRegister(connection)))
 }
 
-/** For the calls on users and roles, which `EtcdCalls` lacks. */
-export function withAccounts<T>({ directory }: RootConnection, perform: (etcd: Etcd3) => Promise<T>): Promise<T> {
-  return asRoot(rootOptions(directory), perform)
+/** Creates the user of a host or a token, unless it is complete and `mayExist`. */
+export function provideAccount(
+  { directory, calls }: RootConnection,
+  { username, password }: Login,
+  grants: readonly Grant[],
+  mayExist: boolean,
+): Promise<void> {
+  return calls.call(async (etcd) => {
+    if (mayExist && (await hasAccount(etcd, username))) return
+    await atOldestMember(rootOptions(directory), etcd, (oldest) => createAccount(oldest, username, password, grants))
+  })
 }
 
 /** Resolves with false if a condition does not hold. */
@@ -63,27 +75,24 @@ export async function commit({ calls }: RootConnection, change: Partial<Change>)
 /** @throws FlanneletteError `setup-failed` while hosts share a login, and the store's errors */
 export async function readRegister(connection: RootConnection): Promise<Register> {
   const { calls, directory } = connection
-  let state = await readTrustState(calls)
-  if (state.trust === null) {
-    await upgradeStore(directory)
-    state = await readTrustState(calls)
-  }
-  const { trust } = state
+  const [stored, ofConfig, tokens, nodes] = await Promise.all([
+    readTrust(calls),
+    calls.range({ from: keyUnder(NETWORK_PREFIX, 'config'), to: null }),
+    readTokens(calls),
+    listNodes(calls, systemClock()),
+  ])
+  if (stored.trust === null) await upgradeStore(directory)
+  const trust = stored.trust ?? (await readTrust(calls)).trust
   if (trust?.sharedCertificate !== null) throw sharedLoginError()
-  const [config] = (await calls.range({ from: keyUnder(NETWORK_PREFIX, 'config'), to: null })).pairs
-  const tokens = (await calls.range(keysUnder(TOKENS_PREFIX))).pairs.flatMap(({ key, value }) => {
+  // The daemon reports a config that it cannot use.
+  return { trust, tokens, nodes, config: orNull(() => parseNetworkConfig(ofConfig.pairs[0]?.value ?? '')) }
+}
+
+export async function readTokens(calls: EtcdCalls): Promise<IssuedToken[]> {
+  return (await calls.range(keysUnder(TOKENS_PREFIX))).pairs.flatMap(({ key, value }) => {
     const record = parseTokenRecord(value)
     return record === null ? [] : { ...record, id: key.slice(TOKENS_PREFIX.length) }
   })
-  return {
-    ...state,
-    trust,
-    tokens,
-    requests: (await calls.range(keysUnder(REQUESTS_PREFIX))).pairs,
-    nodes: await listNodes(calls, systemClock()),
-    // The daemon reports a config that it cannot use.
-    config: orNull(() => parseNetworkConfig(config?.value ?? '')),
-  }
 }
 
 /** @throws FlanneletteError `config-missing` */
@@ -96,11 +105,11 @@ export function configOf({ config }: Pick<Register, 'config'>): NetworkConfig {
 /** Brings the roles of a stored store up to date, and gives a new store the trust of its member. A repetition writes nothing. */
 export function upgradeStore(directory: string): Promise<void> {
   return withRootConnection(directory, (connection) =>
-    withAccounts(connection, async (etcd) => {
+    connection.calls.call(async (etcd) => {
       await grantMissingRights(etcd, READER_ROLE, NETWORK_READS)
       await publishMembers(etcd)
       const applied = readAppliedTrust(directory)
-      if (applied !== null) await changeTrust(connection.calls, (trust) => trust ?? applied)
+      if (applied !== null) await changeTrust(connection, (trust) => trust ?? applied)
     }),
   )
 }

@@ -1,31 +1,19 @@
 // What the keeper of the first host does for the logins. Each step compares what is with what should be, so the keeper may be
 // killed anywhere.
 import { formatPrefix } from '../../../dataplane/index.ts'
-import { FlanneletteError } from '../../base/errors.ts'
-import { readOwnFile } from '../../base/own-file.ts'
 import { invitedUser } from '../../config/invited-user.ts'
-import type { KeyValue } from '../../daemon/store/etcd/calls.ts'
 import { holderKey } from '../../daemon/store/etcd/name-keys.ts'
 import { fitsRange } from '../../model/lease/allocate.ts'
 import { formatLeaseValue } from '../../model/lease/flannel-json.ts'
 import { leaseKey } from '../../model/lease/lease.ts'
 import { isVacant } from '../../model/lease/vacant-lease.ts'
 import { NETWORK_PREFIX } from '../etcd/client.ts'
-import { storePaths } from '../etcd/layout.ts'
 import { setRights } from '../logins/accounts.ts'
 import { type HostRecord, hostGrants, leaseKeyOf, recordPut, serialOf } from '../logins/host-record.ts'
-import {
-  type Applicant,
-  formatAnswer,
-  type GrantedLogin,
-  LoginRefusedError,
-  parseRequest,
-} from '../logins/login-request.ts'
-import { tokenUser } from '../logins/token.ts'
+import { amendTrust, isSameTrust, sealed } from '../logins/trust.ts'
 import { type ListedNode, nodeInWords } from '../node-list.ts'
-import { admitHost } from './admit.ts'
 import { hasLeft, reservation, withdraw } from './records.ts'
-import { commit, type Register, type RootConnection, readRegister, withAccounts, withRegister } from './register.ts'
+import { commit, type Register, type RootConnection, readRegister, withRegister } from './register.ts'
 import { chooseHostSubnets, subnetsOf } from './subnets.ts'
 import { endToken, hasEnded } from './tokens.ts'
 
@@ -36,8 +24,11 @@ interface Step {
   readonly run: () => Promise<string | null>
 }
 
-/** Does each step that is due once. @throws the first error, after the other steps are done */
-export async function reconcileRegister(connection: RootConnection, log: (sentence: string) => void): Promise<void> {
+/**
+ * Does each step that is due once. Resolves with the time at which the next token expires, in milliseconds since 1970.
+ * @throws the first error, after the other steps are done
+ */
+export async function reconcileRegister(connection: RootConnection, log: (sentence: string) => void): Promise<number> {
   const tried = new Set<string>()
   const errors: unknown[] = []
   const nextIn = (register: Register) => dueSteps(connection, register).find(({ id }) => !tried.has(id))
@@ -49,9 +40,11 @@ export async function reconcileRegister(connection: RootConnection, log: (senten
     if (sentence) log(sentence)
     return true
   }
-  let isDue = nextIn(await readRegister(connection)) !== undefined
+  const first = await readRegister(connection)
+  let isDue = nextIn(first) !== undefined
   while (isDue) isDue = await withRegister(connection, doNext)
   if (errors.length > 0) throw errors[0]
+  return Math.min(...first.tokens.map(({ expiresAtMs }) => expiresAtMs ?? Infinity))
 }
 
 function dueSteps(connection: RootConnection, register: Register): Step[] {
@@ -59,7 +52,7 @@ function dueSteps(connection: RootConnection, register: Register): Step[] {
   const ofTokens = register.tokens.flatMap((token) =>
     hasEnded(connection, token, register)
       ? step(`end ${token.id}`, () =>
-          endToken(connection, token).then(() => `revoked the token ${token.id}, which has ended`),
+          endToken(connection, token).then(() => `deleted the token ${token.id}, which has ended`),
         )
       : [],
   )
@@ -82,12 +75,9 @@ function dueSteps(connection: RootConnection, register: Register): Step[] {
       ? step(`IPv6 ${user}`, () => assignIpv6(connection, register, node, record))
       : []
   })
-  const ofRequests = register.requests.flatMap((pair) => {
-    // An answer has no signature, which spares the check.
-    if (!pair.value.includes('"signature"')) return []
-    return step(`answer ${pair.key} ${pair.modRevision}`, () => answer(connection, register, pair))
-  })
-  return [...ofTokens, ...ofHosts, ...ofRequests]
+  const isTidy = isSameTrust(register.trust, sealed(register.trust, connection.secrets, Date.now()))
+  const ofTrust = isTidy ? [] : step('trust', () => amendTrust(connection, () => ({})).then(() => null))
+  return [...ofTokens, ...ofHosts, ...ofTrust]
 }
 
 function whyWithdrawn(node: ListedNode, record: HostRecord, { trust, tokens }: Register): string | null {
@@ -116,7 +106,7 @@ async function assignIpv6(
   const subnets = await chooseHostSubnets(connection, register, subnetsOf(node), [node])
   const record = { ...earlier, subnets }
   if (record.key !== null) {
-    await withAccounts(connection, (etcd) => setRights(etcd, invitedUser(record), hostGrants(record)))
+    await connection.calls.call((etcd) => setRights(etcd, invitedUser(record), hostGrants(record)))
   }
   const stored = leaseKey(node.lease)
   // A host that has been off may have a lease in an earlier IPv6 network, whose key it may no longer write.
@@ -125,33 +115,4 @@ async function assignIpv6(
   const deletes = isStale ? [leaseKeyOf(stored), holderKey(NETWORK_PREFIX, stored)] : []
   await commit(connection, { puts: [recordPut(record), ...(isStale ? [moved] : [])], deletes })
   return `assigned ${formatPrefix(subnets[1]!)} to ${record.name}`
-}
-
-async function answer(connection: RootConnection, register: Register, pair: KeyValue): Promise<string | null> {
-  const when = [{ from: pair.key, to: null, modRevision: pair.modRevision }]
-  const request = parseRequest(pair)
-  if (request === null) return commit(connection, { when, deletes: [pair.key] }).then(() => null)
-  const { user, applicant } = request
-  const outcome = await decide(connection, register, user, applicant).catch((error: unknown) => {
-    if (error instanceof LoginRefusedError) return error
-    if (!(error instanceof FlanneletteError) || error.retryable) throw error
-    return new LoginRefusedError('other', `the first host cannot admit this host: ${error.message}`)
-  })
-  const value = formatAnswer(outcome, readOwnFile(storePaths(connection.directory).caKey, 'certificate'))
-  await commit(connection, { when, puts: [{ key: pair.key, value, leaseId: null }] })
-  if (outcome instanceof LoginRefusedError) return `refused ${applicant.name}: ${outcome.message}`
-  return `gave ${applicant.name} the login ${outcome.username}`
-}
-
-async function decide(
-  connection: RootConnection,
-  register: Register,
-  user: string,
-  applicant: Applicant,
-): Promise<GrantedLogin> {
-  const token = register.tokens.find(({ id }) => tokenUser(id) === user)
-  if (token === undefined || hasEnded(connection, token, register)) {
-    throw new LoginRefusedError('other', 'the token has ended')
-  }
-  return admitHost(connection, applicant, { kind: 'token', id: token.id, invitee: token.invitee })
 }

@@ -2,15 +2,13 @@
 import { samePrefix } from '../../../dataplane/index.ts'
 import type { Invitee } from '../../config/invited-user.ts'
 import { signatureOf } from '../etcd/client-identity.ts'
-import { createAccount, deleteAccount, hasAccount } from '../logins/accounts.ts'
+import { deleteAccount } from '../logins/accounts.ts'
 import { derivedSecret, tokenAuthority, tokenFields } from '../logins/authorities.ts'
-import { requestKeys } from '../logins/login-request.ts'
-import { atOldestMember } from '../logins/passwords.ts'
-import { asRoot, readCa, rootOptions } from '../logins/root-login.ts'
+import { readCa } from '../logins/root-login.ts'
 import { formatToken, newPassword, pinOf, tokenLogin, tokenUser } from '../logins/token.ts'
 import { formatTokenRecord, TOKENS_PREFIX, type TokenRecord } from '../logins/token-record.ts'
 import { revoke } from '../logins/trust.ts'
-import { commit, type IssuedToken, type Register, type RootConnection, withAccounts } from './register.ts'
+import { commit, type IssuedToken, provideAccount, type Register, type RootConnection } from './register.ts'
 
 export interface PrintedToken extends IssuedToken {
   readonly text: string
@@ -25,12 +23,12 @@ export function isForSubnet({ invitee }: TokenRecord, { subnet }: Pick<Invitee, 
 }
 
 /** A token whose certificate is revoked has ended too, although a killed command may have left its record. */
-export function hasEnded(connection: RootConnection, token: TokenRecord, { trust }: Register): boolean {
+export function hasEnded(connection: RootConnection, token: TokenRecord, { trust }: Pick<Register, 'trust'>): boolean {
   const isExpired = token.expiresAtMs !== null && token.expiresAtMs <= Date.now()
   return isExpired || trust.revoked.includes(serialOfToken(connection, token))
 }
 
-function serialOfToken(connection: RootConnection, token: TokenRecord): string {
+export function serialOfToken(connection: RootConnection, token: TokenRecord): string {
   return tokenFields(seedOf(connection, token), token.expiresAtMs).serial
 }
 
@@ -51,15 +49,7 @@ export async function provideToken(
   const { id, username, password } = tokenLogin(seed)
   // The record comes first, so that the keeper ends whatever a killed command has left.
   if (!('id' in record)) await writeToken(connection, { ...record, id })
-  if (!(await withAccounts(connection, (etcd) => hasAccount(etcd, username)))) {
-    const own = { from: TOKENS_PREFIX + id, to: null }
-    await asRoot(await atOldestMember(rootOptions(connection.directory)), (etcd) =>
-      createAccount(etcd, username, password, [
-        ['Readwrite', requestKeys(username)],
-        ['Read', own],
-      ]),
-    )
-  }
+  await provideAccount(connection, { username, password }, [], true)
   const authority = tokenAuthority(connection.secrets, register.trust.tokenEpoch)
   const signature = signatureOf(tokenFields(seed, record.expiresAtMs), authority).toString('hex')
   const text = formatToken({
@@ -79,11 +69,15 @@ export async function writeToken(connection: RootConnection, token: IssuedToken)
 
 /** The record goes last, so that a repetition finds it. */
 export async function endToken(connection: RootConnection, token: IssuedToken): Promise<void> {
-  const user = tokenUser(token.id)
-  await revoke(connection.calls, serialOfToken(connection, token))
-  await withAccounts(connection, async (etcd) => {
-    await deleteAccount(etcd, user)
-    await etcd.delete().prefix(requestKeys(user).from)
-  })
+  await revoke(connection, serialOfToken(connection, token), token.expiresAtMs)
+  await connection.calls.call((etcd) => deleteAccount(etcd, tokenUser(token.id)))
   await commit(connection, { deletes: [TOKENS_PREFIX + token.id] })
+}
+
+/** Ends the tokens that admit any host. Resolves with whether one of them was still valid. */
+export async function endJoinTokens(connection: RootConnection, register: Register): Promise<boolean> {
+  const tokens = register.tokens.filter(({ invitee }) => invitee === null)
+  const wasValid = tokens.some((token) => !hasEnded(connection, token, register))
+  for (const token of tokens) await endToken(connection, token)
+  return wasValid
 }

@@ -1,5 +1,4 @@
-// The certificates of the store's clients. Passwords protect only etcd's keys: without a certificate any host could list members
-// and leases, fill the database with etcd leases, or raise an alarm that blocks writes.
+// The certificates of the store's clients, by which a member's gate knows them.
 //
 // A token has only a seed and a signature, because key and certificate would make it five lines long. Ed25519 signs without
 // randomness (RFC 8032), so every host derives the same bytes. Their layout must never change, which no library promises.

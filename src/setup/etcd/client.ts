@@ -22,6 +22,8 @@ export interface NodeAccess extends ClientIdentity {
 
 export type Login = Pick<NodeAccess, 'username' | 'password'>
 
+export type StoreCalls = EtcdCalls & Pick<EtcdConnection, 'call'>
+
 /** flanneld's default, so that it needs no flag for it. */
 export const NETWORK_PREFIX = '/coreos.com/network'
 
@@ -53,13 +55,11 @@ export async function withEtcd<T>(options: EtcdOptions, perform: (etcd: Etcd3) =
       client.close()
     }
   }
-  const pem = await options.recover?.(options)
-  if (pem) return withEtcd({ ...options, pem }, perform)
   throw storeError(failures, decisiveError(errors))
 }
 
 /** Makes the calls of the daemon's store, which work on text. @throws FlanneletteError `store-refused`, `store-unreadable` */
-export async function withCalls<T>(options: EtcdOptions, perform: (calls: EtcdCalls) => Promise<T>): Promise<T> {
+export async function withCalls<T>(options: EtcdOptions, perform: (calls: StoreCalls) => Promise<T>): Promise<T> {
   const connection = new EtcdConnection(options, silentLog)
   try {
     return await perform(connection)

@@ -41,6 +41,11 @@ export function storePorts(port: number): [client: number, peer: number] {
   return [port, port + 1]
 }
 
+/** Returns the port on loopback at which etcd serves its gate, and the commands of its own host. */
+export function localPort(port: number): number {
+  return port + 2
+}
+
 export function httpsUrl(address: string, port: number): string {
   return `https://${withPort(address, port)}`
 }
@@ -60,7 +65,6 @@ export function storePaths(directory: string) {
     aloneConfig: `${member}/etcd-alone.yaml`,
     memberCa: `${member}/ca.pem`,
     trustedClients: `${member}/client.pem`,
-    revokedClients: `${member}/revoked.crl`,
     appliedTrust: `${member}/trust.json`,
     memberChain: `${member}/server.pem`,
     memberKey: `${member}/server.key`,
@@ -76,7 +80,7 @@ export function hasStore(directory: string): boolean {
 export function readMemberPort(directory = STORE_DIRECTORY): number | null {
   // There may be no such file. A user who may not read it cannot read the firewall either.
   const config = orNull(() => readOwnFile(storePaths(directory).config)) ?? ''
-  const port = /^listen-client-urls: .*:(\d+)"$/m.exec(config)?.[1]
+  const port = /^advertise-client-urls: .*:(\d+)"$/m.exec(config)?.[1]
   return port === undefined ? null : Number(port)
 }
 

@@ -1,11 +1,11 @@
 // The configuration file of a member, for etcd 3.4 and later. With a file etcd ignores the `ETCD_*` variables of the host.
 
 import { FlanneletteError } from '../../base/errors.ts'
-import { isJsonObject, parseJsonObject } from '../../base/json-object.ts'
+import { parseJsonObject } from '../../base/json-object.ts'
 import { readOwnFile } from '../../base/own-file.ts'
 import { sh, step, steps } from '../../base/remedy.ts'
 import { hostIn } from '../../model/state/store-members.ts'
-import { httpsUrl, storePaths, storePorts } from './layout.ts'
+import { httpsUrl, localPort, storePaths, storePorts } from './layout.ts'
 
 export interface Member {
   /** The directory of the store on the member's host. */
@@ -16,6 +16,9 @@ export interface Member {
   /** `NAME=URL` of each other member, which a member without data asks for the cluster's state. */
   readonly others?: readonly string[]
 }
+
+/** Go listens on both address families for it. */
+const ANY_ADDRESS = '0.0.0.0'
 
 /** Go's names of the processors on which etcd 3.4 or 3.5 starts only if a variable confirms the name. */
 const UNSUPPORTED_ARCHITECTURES: Readonly<Record<string, string>> = {
@@ -60,9 +63,17 @@ export function readMemberConfig(directory: string): Member {
   return { directory, address: hostIn(urls[0]!), port: Number(port), others }
 }
 
-/** Returns false for a stored file, with which etcd may also take the name in a certificate as a login. */
-export function checksRevocations(directory: string): boolean {
-  return isJsonObject(readSetting(directory, 'ClientTLSInfo'))
+/** Returns where etcd listens for its own host; `null` for a file of 0.12.0 or older, with which it serves all hosts itself. */
+export function readLocalUrl(directory: string): string | null {
+  const url = String(readSetting(directory, 'listen-client-urls'))
+  const isLocal = url.startsWith('https://127.')
+  return isLocal ? url : null
+}
+
+/** Returns the address at which the member listens for other hosts; `null` for all addresses. */
+export function readListenAddress(directory: string): string | null {
+  const address = hostIn(String(readSetting(directory, 'listen-peer-urls')))
+  return address === ANY_ADDRESS ? null : address
 }
 
 function readSetting(directory: string, name: string): unknown {
@@ -72,41 +83,49 @@ function readSetting(directory: string, name: string): unknown {
 }
 
 export function memberConfig(member: Member): string {
-  return yamlText(settings(member, '0.0.0.0'))
+  return yamlText(settings(member))
 }
 
-/**
- * Returns the file of the first start, which creates the cluster in `dataDirectory`. Authentication is still off, so etcd
- * listens on loopback only. No other process has a client certificate yet.
- */
+/** Returns the file for a start that creates or repairs the data in `dataDirectory`. Neither a gate nor another host finds that etcd. */
 export function firstStartConfig(member: Member, dataDirectory: string, clusterToken: string): string {
   return yamlText({
-    ...settings(member, '127.0.0.1'),
+    ...settings(member),
+    'listen-client-urls': httpsUrl('127.0.0.1', member.port),
+    'listen-peer-urls': peerUrl({ ...member, address: '127.0.0.1' }),
     'data-dir': dataDirectory,
     'initial-cluster-state': 'new',
     'initial-cluster-token': clusterToken,
   })
 }
 
-function settings(member: Member, listenAddress: string) {
+/** Returns the file for a rollback. With it the keeper of 0.12.0 reaches etcd, and then writes the file that it needs. */
+export function ungatedConfig(member: Member): string {
+  const values = settings(member)
+  const trusted = { 'trusted-ca-file': storePaths(member.directory).trustedClients }
+  return yamlText({
+    ...values,
+    'listen-client-urls': httpsUrl(ANY_ADDRESS, member.port),
+    'client-transport-security': { ...values['client-transport-security'], ...trusted },
+  })
+}
+
+function settings(member: Member) {
   const { directory, address, port, others = [] } = member
   const paths = storePaths(directory)
   const identity = { 'cert-file': paths.memberChain, 'key-file': paths.memberKey }
   return {
     name: address,
     'data-dir': paths.data,
-    // Go listens on both address families for 0.0.0.0.
-    'listen-client-urls': httpsUrl(listenAddress, port),
-    'listen-peer-urls': peerUrl({ address: listenAddress, port }),
+    'listen-client-urls': httpsUrl('127.0.0.1', localPort(port)),
+    'listen-peer-urls': peerUrl({ address: ANY_ADDRESS, port }),
     'advertise-client-urls': httpsUrl(address, port),
     'initial-advertise-peer-urls': peerUrl(member),
     'initial-cluster': [`${address}=${peerUrl(member)}`, ...others].join(','),
     // With `new`, a member that has lost its data would create an empty cluster without authentication.
     'initial-cluster-state': 'existing',
-    // The trusted file alone requires the certificate. With `client-cert-auth` etcd would take a name in it as a login.
-    'client-transport-security': { ...identity, 'client-cert-auth': false, 'trusted-ca-file': paths.trustedClients },
-    // With a file etcd ignores `--client-crl-file`, and the file has no key of that name. It does take the names of Go's fields.
-    ClientTLSInfo: { CRLFile: paths.revokedClients },
+    // Only a member's certificate opens the local port, so no local user gets past the gate with that of a host or a token. The
+    // trusted file alone requires it. With `client-cert-auth` etcd would take the name in it as a login.
+    'client-transport-security': { ...identity, 'client-cert-auth': false, 'trusted-ca-file': paths.memberCa },
     'peer-transport-security': { ...identity, 'client-cert-auth': true, 'trusted-ca-file': paths.memberCa },
     'enable-grpc-gateway': false,
     // Passwords are 128 random bits. A slow hash adds nothing, and delays each login on a small host.

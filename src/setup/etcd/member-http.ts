@@ -6,6 +6,7 @@ import { get } from 'node:https'
 import { parseJsonObject } from '../../base/json-object.ts'
 import type { TlsMaterial } from '../../daemon/store/etcd/credentials.ts'
 import { hasOtherCa, tlsTrust } from '../../daemon/store/tls-trust.ts'
+import { GATE_NAME } from '../../model/state/keeper-messages.ts'
 import { hostIn } from '../../model/state/store-members.ts'
 import type { MemberHealth } from '../../model/status/store-health.ts'
 
@@ -31,19 +32,21 @@ export async function probeMember(
   url: string,
   tls: TlsMaterial,
   limitMs: number,
-): Promise<Pick<MemberHealth, 'state' | 'version' | 'otherStore'>> {
+): Promise<Pick<MemberHealth, 'state' | 'version' | 'otherStore'> & { readonly lacksGate?: true }> {
   let failure: Pick<MemberHealth, 'state' | 'otherStore'> = { state: 'unreachable' }
   const onFailure: OnFailure = (error, isSilent) => {
     if (isSilent) failure = { state: 'waiting' }
     else if (hasOtherCa(error)) failure = { state: 'unreachable', otherStore: url }
   }
-  const version = versionIn((await readPage(`${url}/version`, tls, limitMs, onFailure))?.etcdserver)
+  const page = await readPage(`${url}/version`, tls, limitMs, onFailure)
+  const version = versionIn(page?.etcdserver)
   if (version === null) return { ...failure, version }
+  const found = { version, ...(page?.server !== GATE_NAME && { lacksGate: true as const }) }
   const isHealthy = async (query = '') => (await readPage(`${url}/health${query}`, tls, limitMs))?.health === 'true'
-  if (await isHealthy()) return { state: 'healthy', version }
-  if (!(await isHealthy('?exclude=NOSPACE'))) return { state: 'unhealthy', version }
+  if (await isHealthy()) return { ...found, state: 'healthy' }
+  if (!(await isHealthy('?exclude=NOSPACE'))) return { ...found, state: 'unhealthy' }
   // An election may have ended between the two requests.
-  return { state: (await isHealthy()) ? 'healthy' : 'full', version }
+  return { ...found, state: (await isHealthy()) ? 'healthy' : 'full' }
 }
 
 function versionIn(value: unknown): string | null {
@@ -53,6 +56,7 @@ function versionIn(value: unknown): string | null {
 /** `isSilent`: the time has ended on an open connection. */
 type OnFailure = (error: unknown, isSilent: boolean) => void
 
+/** Resolves with the fields of a page, and with its header `Server`. */
 async function readPage(
   url: string,
   tls: TlsMaterial,
@@ -77,7 +81,7 @@ async function readPage(
       text += chunk
       if (text.length > MAX_RESPONSE_CHARACTERS) return null
     }
-    return parseJsonObject(text)
+    return { ...parseJsonObject(text), server: response.headers.server }
   } catch (error) {
     // A member that is away is a result for the callers, not a failure.
     onFailure?.(error, isConnected && signal.aborted)

@@ -7,7 +7,6 @@ import {
   MEMBER_KEY_PREFIX,
   type MemberEntry,
   parseMemberEntry,
-  TRUST_KEY,
 } from '../../model/state/store-members.ts'
 import { clientUrlFor } from './member-config.ts'
 
@@ -27,11 +26,6 @@ export function hexId(id: string): string {
 
 export function decimalId(hex: string): string {
   return BigInt(`0x${hex}`).toString()
-}
-
-/** Under this key a member's keeper notes the revision of the trust that it has applied. */
-export function appliedTrustKey(keyId: string): string {
-  return `${TRUST_KEY}/${keyId}`
 }
 
 export function memberUser(keyId: string): string {
@@ -97,9 +91,7 @@ export async function publishMembers(
   for (const { id, keyId } of published.filter((entry) => !current.some((member) => member.id === entry.id))) {
     // A member that removes itself needs its user for the first of these calls.
     await etcd.kv.deleteRange({ key: Buffer.from(MEMBER_KEY_PREFIX + id) })
-    if (keyId === null) continue
-    await etcd.kv.deleteRange({ key: Buffer.from(appliedTrustKey(keyId)) })
-    await deleteMemberUser(etcd, keyId)
+    if (keyId !== null) await deleteMemberUser(etcd, keyId)
   }
   return current
 }

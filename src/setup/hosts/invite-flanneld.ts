@@ -6,6 +6,7 @@ import { fileProblem } from '../../base/own-file.ts'
 import { leaseKey } from '../../model/lease/lease.ts'
 import { admitHost } from '../admission/admit.ts'
 import { withRegister, withRootConnection } from '../admission/register.ts'
+import { otherEndpoints } from '../etcd/client.ts'
 import { httpsUrl } from '../etcd/layout.ts'
 import { newKey } from '../logins/certificates.ts'
 import { publicKeyText } from '../logins/login-request.ts'
@@ -53,15 +54,14 @@ function writeLogin(request: FlanneldRequest): Promise<string> {
       }
       const subnets = node === undefined ? request.subnets : leaseKey(node.lease)
       const applicant = { name, subnets, replaces: true, key: publicKeyText(keyPem) }
-      const { username, password, certPem } = await admitHost(connection, applicant, {
+      const { username, password, certPem } = await admitHost(connection, register, applicant, {
         kind: 'root',
         name,
         flanneld: address,
       })
       const first = httpsUrl(connection.secrets.address, connection.secrets.port)
-      const voters = register.members.filter(({ isLearner }) => !isLearner).map(({ url }) => url)
       const variables = {
-        ETCD_ENDPOINTS: [...new Set([first, ...voters])].join(),
+        ETCD_ENDPOINTS: [first, ...(await connection.calls.call(otherEndpoints))].join(),
         ETCD_CAFILE: `${FLANNELD_FOLDER}/ca.pem`,
         ETCD_CERTFILE: `${FLANNELD_FOLDER}/client.pem`,
         ETCD_KEYFILE: `${FLANNELD_FOLDER}/client.key`,

@@ -1,39 +1,48 @@
 // Gets the node of this host a login of its own: from the keeper in exchange for a token, or on the first host as root.
 
 import { hostname } from 'node:os'
-import { systemClock } from '../../base/clock.ts'
 import { isHostName } from '../../base/host-name.ts'
 import { silentLog } from '../../base/log.ts'
 import { areOtherMachines } from '../../base/machine.ts'
 import { orNull } from '../../base/or-null.ts'
-import { readOwnFile } from '../../base/own-file.ts'
+import { readOwnFile, removeOwnFile } from '../../base/own-file.ts'
 import { retrying } from '../../base/poll.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
 import { invitedUser, parseInvitedUser } from '../../config/invited-user.ts'
 import type { RunOptions } from '../../config/options.ts'
 import { continuesLease } from '../../daemon/node/lease-claim.ts'
+import { askFirstHost } from '../../daemon/store/etcd/first-host-request.ts'
 import { withStore } from '../../daemon/with-store.ts'
 import { readMachineId } from '../../host/machine-id.ts'
 import { identityOf, leaseKey } from '../../model/lease/lease.ts'
 import { type LeaseStore, RESPONSE_TIMEOUT_MS } from '../../model/lease/lease-store.ts'
 import { isVacant } from '../../model/lease/vacant-lease.ts'
+import { KEEPER_PATHS } from '../../model/state/keeper-messages.ts'
 import { NODE_TLS_FILES } from '../../model/state/setup-record.ts'
 import { type PersistedLease, StateDirectory } from '../../model/state/state-directory.ts'
 import { admitHost } from '../admission/admit.ts'
 import { withRegister, withRootConnection } from '../admission/register.ts'
 import { hasAddressOfLease } from '../changes/node-removal.ts'
 import { clientOptions, type NodeAccess, otherEndpoints } from '../etcd/client.ts'
-import { STORE_DIRECTORY } from '../etcd/layout.ts'
+import { STORE_DIRECTORY, writePrivateFile } from '../etcd/layout.ts'
 import { newKey } from '../logins/certificates.ts'
-import { type Application, type GrantedLogin, publicKeyText } from '../logins/login-request.ts'
+import {
+  type Application,
+  formatRequest,
+  type GrantedLogin,
+  LoginRefusedError,
+  parseAnswer,
+  publicKeyText,
+} from '../logins/login-request.ts'
 import type { TokenAccess } from '../logins/redeem-token.ts'
-import { deleteRequest, requestLogin } from '../logins/request-login.ts'
-import { asRoot, readCa, rootOptions } from '../logins/root-login.ts'
-import { ETCD_START_MS } from '../members/prepare.ts'
+import { readCa, rootOptions } from '../logins/root-login.ts'
 import { nodeEtcd } from '../members/store-services.ts'
 import type { HostSetup } from '../node/host-setup.ts'
 import { type ListedNode, listAdmittedNodes, nodeWithSubnet } from '../node-list.ts'
 import { changeSubnets, findSuccession, type HostSuccession, type Sponsor } from './same-host.ts'
+
+/** Has the key of a request until its answer arrives. The undoing of a command leaves it, because the request may have had its effect. */
+const ASKING_KEY_FILE = '/var/lib/flannelette-join.key'
 
 /** The way to a login. */
 export interface Admitter extends Sponsor {
@@ -46,9 +55,11 @@ export interface Admitter extends Sponsor {
 export function admitterOfToken(token: TokenAccess, { request }: Pick<HostSetup, 'request'>): Admitter {
   const reader = clientOptions(token)
   const admit: Admitter['admit'] = async (application, keyPem) => {
-    // The end of the token deletes a request that stays.
-    const cleanUp = () => deleteRequest(reader, keyPem).catch(() => {})
-    const login = await requestLogin(reader, application, keyPem, request).finally(cleanUp)
+    const { timeoutMs, signal } = request
+    const body = formatRequest(application, keyPem)
+    // A repetition with the same key changes nothing.
+    const ask = () => askFirstHost(reader, KEEPER_PATHS.login, body, { silenceMs: timeoutMs, signal })
+    const login = parseAnswer(await retrying(request, timeoutMs, ask))
     return accessWith(login, keyPem, token)
   }
   return { reader, invitee: token.invitee, admit }
@@ -56,14 +67,13 @@ export function admitterOfToken(token: TokenAccess, { request }: Pick<HostSetup,
 
 export function admitterOfRoot(directory = STORE_DIRECTORY): Admitter {
   const reader = rootOptions(directory)
-  // The keeper may restart etcd at any time.
   const admit: Admitter['admit'] = (application, keyPem) =>
-    retrying({ clock: systemClock() }, ETCD_START_MS, async () => {
+    withRootConnection(directory, async (connection) => {
       const applicant = { ...application, key: publicKeyText(keyPem) }
-      const login = await withRootConnection(directory, (connection) =>
-        withRegister(connection, () => admitHost(connection, applicant, { kind: 'root' })),
+      const login = await withRegister(connection, (register) =>
+        admitHost(connection, register, applicant, { kind: 'root' }),
       )
-      const endpoints = [...reader.endpoints, ...(await asRoot(rootOptions(directory), otherEndpoints))]
+      const endpoints = [...reader.endpoints, ...(await connection.calls.call(otherEndpoints))]
       return accessWith(login, keyPem, { endpoints, caPem: readCa(directory) })
     })
   return { reader, invitee: null, admit }
@@ -105,10 +115,14 @@ export async function obtainLogin(setup: HostSetup, admitter: Admitter): Promise
   const claim = succession?.isTaken
     ? { subnets: succession.predecessor.subnets, replaces: isSameHost || isAfterRestore }
     : claimOfNode(isCopy ? null : persisted, nodes, setup.options.run)
-  const keyPem = (isCopy ? null : presentKey) ?? newKey()
+  const keyPem = (isCopy ? null : presentKey) ?? keyToAskWith(nodes)
   const name = isCopy || persisted === null ? { name: loginNameOf(setup.options.run) } : keptNameOf(setup.options.run)
-  const access = await admitter.admit({ ...claim, ...name }, keyPem)
+  const access = await admitter.admit({ ...claim, ...name }, keyPem).catch((error: unknown) => {
+    if (error instanceof LoginRefusedError) removeOwnFile(ASKING_KEY_FILE)
+    throw error
+  })
   setup.useStore(access)
+  removeOwnFile(ASKING_KEY_FILE)
 
   const subnets = await withStore({ ...setup.options.run, etcd: clientOptions(access) }, async (store) => {
     const reserved = (await store.readReservation!())!
@@ -122,10 +136,28 @@ export async function obtainLogin(setup: HostSetup, admitter: Admitter): Promise
 
 /** Returns the node's key if the store has a login for it. */
 function readPresentKey({ isRepeated }: HostSetup, nodes: readonly ListedNode[]): string | null {
-  // A file that is missing or damaged is replaced.
-  const keyPem = isRepeated ? orNull(() => readOwnFile(NODE_TLS_FILES.key, 'certificate')) : null
-  const key = keyPem === null ? null : orNull(() => publicKeyText(keyPem))
-  return key !== null && nodes.some(({ record }) => record?.key === key) ? keyPem : null
+  const stored = readKey(NODE_TLS_FILES.key, nodes)
+  // A command that was killed before the start of the node has left its key too.
+  return stored?.node && (isRepeated || isVacant(stored.node.lease)) ? stored.keyPem : null
+}
+
+/** Returns the key of a request whose answer did not arrive, so that the host gets one login; else a new key. */
+function keyToAskWith(nodes: readonly ListedNode[]): string {
+  const stored = readKey(ASKING_KEY_FILE, nodes)
+  // A node that runs with this key has a copy of this disk.
+  if (stored !== null && (stored.node === undefined || isVacant(stored.node.lease))) return stored.keyPem
+  const keyPem = newKey()
+  writePrivateFile(ASKING_KEY_FILE, keyPem)
+  return keyPem
+}
+
+/** Returns the key in a file, and the node that has it; `null` for a file that is missing or damaged. */
+function readKey(path: string, nodes: readonly ListedNode[]) {
+  return orNull(() => {
+    const keyPem = readOwnFile(path, 'certificate')
+    const key = publicKeyText(keyPem)
+    return { keyPem, node: nodes.find(({ record }) => record?.key === key) }
+  })
 }
 
 /** A node asks for the subnets that it has. It takes the place of their holder only if that is the node itself. */

@@ -5,7 +5,6 @@ import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { poll } from '../../base/poll.ts'
 import { FIRST_HOST, sh, step, steps } from '../../base/remedy.ts'
 import { nameOperand } from '../../base/shell-command.ts'
-import { formatMinute } from '../../base/text.ts'
 import { parseInvitedUser } from '../../config/invited-user.ts'
 import {
   identityInWords,
@@ -17,10 +16,9 @@ import {
 } from '../../model/lease/lease.ts'
 import { canonicalNodeWord } from '../../model/lease/node-word.ts'
 import { ON_FIRST_HOST, REPLACE_FIRST_HOST } from '../../model/status/setup-remedies.ts'
-import { revokeEverywhere } from '../admission/enforcement.ts'
 import { withdraw } from '../admission/records.ts'
-import { readRegister, withRegister, withRootConnection } from '../admission/register.ts'
-import { hasEnded } from '../admission/tokens.ts'
+import { withRegister, withRootConnection } from '../admission/register.ts'
+import { endJoinTokens } from '../admission/tokens.ts'
 import { LIST_NODES } from '../changes/common-steps.ts'
 import { setupError } from '../changes/record.ts'
 import type { Report } from '../changes/report.ts'
@@ -29,7 +27,6 @@ import { readCertificateAt } from '../members/first-member.ts'
 import { readAbsentHosts } from '../members/last-holders.ts'
 import { refuseReplacedHost } from '../members/member-host.ts'
 import { removeMember, warnOfTwoMembers } from '../members/membership.ts'
-import { noteLimitation } from '../members/read-health.ts'
 import {
   findNode,
   isOwnNode,
@@ -72,12 +69,7 @@ export async function removeOtherNode(request: RemovalRequest): Promise<Removal>
   if (network.directory !== null) await refuseReplacedHost(network.directory)
   const nodes = await readNodes(network)
   const node = findNode(word, nodes)
-  if (node === null) {
-    const outcome = await removeWithoutLease(request, nodes)
-    // A host that has left by itself may have kept a connection open.
-    if (outcome !== 'declined' && network.directory !== null) await expel(network.directory, null, request)
-    return { outcome, node }
-  }
+  if (node === null) return { outcome: await removeWithoutLease(request, nodes), node }
   refuseRemoval(node, network)
   const member = await findMember(node, nodes, network)
   // A store without a config has no hub, and its leases can still be removed.
@@ -98,7 +90,6 @@ export async function removeOtherNode(request: RemovalRequest): Promise<Removal>
     report.changed(`freed ${subnetsInWords(node.lease)}`)
     if (network.isMadeByInit) await recordDeparture(network, leaseKey(node.lease))
   }
-  if (isExpelled) await noteWaysBack(network.directory, report)
   const hasReturned = !isExpelled && (await awaitReturn(node.lease, network))
   return { outcome: hasReturned ? 'returned' : 'removed', node, isExpelled }
 }
@@ -208,43 +199,28 @@ function question(node: ListedNode, isMember: boolean): string {
   const effect =
     node.admitted === null
       ? 'If its daemon runs and can log in, it writes its lease again.'
-      : 'Its login is revoked, and its containers are cut off.'
+      : 'Its login and the tokens that it may know are revoked, and its containers are cut off.'
   return `This will remove ${nodeInWords(node)}.${member} ${effect} Go on?`
 }
 
-/** Ends the login of a node, and the connections of all revoked certificates. */
-function expel(directory: string, listed: ListedNode | null, { report }: RemovalRequest): Promise<void> {
+/** Ends the login of a node. Its shell history may have any token that admits any host, so those end first. */
+function expel(directory: string, listed: ListedNode, { report }: RemovalRequest): Promise<void> {
   return withRootConnection(directory, (connection) =>
-    revokeEverywhere(connection, report, () =>
-      withRegister(connection, async (register) => {
-        const node = listed && nodeWithSubnet(listed.lease.tunnels[0].subnet, register.nodes)
-        if (node === null) return
-        if (node.record?.nonce !== listed?.record?.nonce) throw changedMeanwhile(node.lease)
-        if (node.record === null) return
-        await withdraw(connection, register, node)
-        if (node.record.key !== null) report.changed(`revoked the login of ${node.name}`)
-        report.changed(`freed ${subnetsInWords(node.lease)}`)
-      }),
-    ),
+    withRegister(connection, async (register) => {
+      const node = nodeWithSubnet(listed.lease.tunnels[0].subnet, register.nodes)
+      if (node === null) return
+      if (node.record?.nonce !== listed.record?.nonce) throw changedMeanwhile(node.lease)
+      if (node.record === null) return
+      const hasJoined = node.record.key !== null
+      const hasEndedTokens = hasJoined && (await endJoinTokens(connection, register))
+      await withdraw(connection, register, node)
+      if (hasJoined) report.changed(`revoked the login of ${node.name}`)
+      report.changed(`freed ${subnetsInWords(node.lease)}`)
+      if (!hasEndedTokens) return
+      report.changed('ended the tokens that the host may know')
+      report.note(step('To add another host, print a new token.', sh`flannelette token`))
+    }),
   )
-}
-
-async function noteWaysBack(directory: string, report: Report): Promise<void> {
-  const tokens = await withRootConnection(directory, async (connection) => {
-    const register = await readRegister(connection)
-    return register.tokens.filter((token) => token.invitee === null && !hasEnded(connection, token, register))
-  })
-  if (tokens.length > 0) {
-    const lastMs = Math.max(...tokens.map(({ expiresAtMs }) => expiresAtMs ?? Infinity))
-    const until = lastMs === Infinity ? 'without an end' : `until ${formatMinute(lastMs)}`
-    report.note(
-      step(
-        `A token admits any host ${until}. If the removed host may know it, replace it.`,
-        sh`flannelette token --replace`,
-      ),
-    )
-  }
-  await noteLimitation(directory, report)
 }
 
 function changedMeanwhile(stored: Lease): FlanneletteError {

@@ -1,5 +1,5 @@
-// The users and roles of a store that `init` created. Each host and each token has a user, with a role of the same name for its
-// own keys, and the role `invited`, which reads the network.
+// The users and roles of a store that `init` created. Each host and each token has a user with the role `invited`, which reads
+// the network. A host also has a role for its own keys. The gate does not rely on these rights, but a member of 0.12.0 does.
 import type { Etcd3 } from 'etcd3'
 import { keyUnder } from '../../config/etcd-options.ts'
 import { HOST_RECORDS_PREFIX } from '../../config/invited-user.ts'
@@ -40,9 +40,13 @@ export async function createAccounts(etcd: Etcd3, rootPassword: string): Promise
  */
 export async function createAccount(etcd: Etcd3, name: string, password: string, grants: readonly Grant[]) {
   await deleteAccount(etcd, name)
-  await grantMissingRights(etcd, name, grants)
-  await etcd.auth.userAdd({ name, password })
-  for (const role of [name, READER_ROLE]) await etcd.auth.userGrantRole({ user: name, role })
+  const { auth } = etcd
+  const hasRole = grants.length > 0
+  // Each call is a write to the disks of all members. Those that are sent together share one.
+  await Promise.all([auth.userAdd({ name, password }), hasRole && auth.roleAdd({ name })])
+  const rights = grants.map((grant) => grantRight(etcd, name, grant))
+  await Promise.all([...rights, hasRole && auth.userGrantRole({ user: name, role: name })])
+  await auth.userGrantRole({ user: name, role: READER_ROLE })
 }
 
 /** Resolves with whether `createAccount` has run to its end. */
@@ -57,20 +61,24 @@ export async function hasUser({ auth }: Etcd3, name: string): Promise<boolean> {
 
 /** Deletes a user and the role of the same name, as far as they exist. etcd ends the logins of that user at once. */
 export async function deleteAccount(etcd: Etcd3, name: string): Promise<void> {
-  if (await hasUser(etcd, name)) await etcd.auth.userDelete({ name })
-  const { roles } = await etcd.auth.roleList()
+  const [isUser, { roles }] = await Promise.all([hasUser(etcd, name), etcd.auth.roleList()])
+  if (isUser) await etcd.auth.userDelete({ name })
   if (roles.includes(name)) await etcd.auth.roleDelete({ role: name })
 }
 
 /** Creates a missing role. Each change of a role ends the logins of all nodes, so a right that exists is not granted again. */
-export async function grantMissingRights({ auth }: Etcd3, name: string, grants: readonly Grant[]): Promise<void> {
+export async function grantMissingRights(etcd: Etcd3, name: string, grants: readonly Grant[]): Promise<void> {
+  const { auth } = etcd
   if (!(await auth.roleList()).roles.includes(name)) await auth.roleAdd({ name })
   const { perm: granted } = await auth.roleGet({ role: name })
-  for (const [permType, range] of grants) {
-    if (granted.some((perm) => isRange(perm, range))) continue
-    const perm = { permType, key: Buffer.from(range.from), range_end: Buffer.from(range.to ?? '') }
-    await auth.roleGrantPermission({ name, perm })
+  for (const grant of grants) {
+    if (!granted.some((perm) => isRange(perm, grant[1]))) await grantRight(etcd, name, grant)
   }
+}
+
+async function grantRight({ auth }: Etcd3, name: string, [permType, { from, to }]: Grant): Promise<void> {
+  const perm = { permType, key: Buffer.from(from), range_end: Buffer.from(to ?? '') }
+  await auth.roleGrantPermission({ name, perm })
 }
 
 /** Gives a role these rights, and no others. */

@@ -1,5 +1,5 @@
 // The files of the CA of a store, and of the certificates of its members.
-import { createPrivateKey, generateKeyPairSync, X509Certificate } from 'node:crypto'
+import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject, X509Certificate } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { usageError } from '../../base/errors.ts'
@@ -55,24 +55,18 @@ export async function certifyMember(directory: string, target: string, names: re
   const addresses = earlier.filter((name) => isIP(name) === 4 && name !== '127.0.0.1')
   const dropped = addresses.slice(MAX_ADDRESSES)
   const wanted = [...names, ...earlier.filter((name) => !dropped.includes(name))]
-  const { memberRequest } = await import('./x509.ts')
-  const certificate = await signRequest(directory, await memberRequest(key), wanted)
+  const certificate = await certifyKey(directory, createPublicKey(key), wanted)
   writePrivateFile(memberKey, key)
   writePrivateFile(memberCa, caPem)
   writePrivateFile(memberChain, certificate + caPem)
 }
 
-export async function certificateRequest(directory: string): Promise<string> {
-  const { memberRequest } = await import('./x509.ts')
-  return memberRequest(readOwnFile(storePaths(directory).memberKey, 'certificate'))
-}
-
-/** See `signMember`. */
-export async function signRequest(directory: string, request: string, names: readonly string[]): Promise<string> {
+/** Resolves with a member's certificate from the CA in `directory`. */
+export async function certifyKey(directory: string, key: KeyObject, names: readonly string[]): Promise<string> {
   const { signMember } = await import('./x509.ts')
   const { ca, caKey } = storePaths(directory)
   const signer = { certificate: readOwnFile(ca, 'certificate'), key: readOwnFile(caKey, 'certificate') }
-  return signMember(signer, request, names)
+  return signMember(signer, key, names)
 }
 
 /** Replaces the certificate of the member in `directory`. @throws FlanneletteError `usage` for one that it cannot use */

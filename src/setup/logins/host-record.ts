@@ -13,6 +13,7 @@ import { type EtcdCalls, keysUnder } from '../../daemon/store/etcd/calls.ts'
 import { holderKey } from '../../daemon/store/etcd/name-keys.ts'
 import { formatSubnetKey, parseSubnetKey } from '../../model/lease/flannel-json.ts'
 import type { LeaseKey } from '../../model/lease/lease.ts'
+import type { HostRights } from '../../model/state/keeper-messages.ts'
 import { NETWORK_PREFIX } from '../etcd/client.ts'
 import type { Grant } from './accounts.ts'
 import { derivedSecret, serialFor } from './authorities.ts'
@@ -55,10 +56,17 @@ export function leaseKeyOf(subnets: LeaseKey): string {
   return keyUnder(NETWORK_PREFIX, `subnets/${formatSubnetKey(subnets)}`)
 }
 
-/** Returns the keys that the host may write: those of its lease and its name, with and without IPv6. */
-export function hostKeys({ subnet, subnets }: HostRecord): string[] {
-  const keys = [subnets, [subnet] as const].flatMap((key) => [leaseKeyOf(key), holderKey(NETWORK_PREFIX, key)])
-  return [...new Set(keys)]
+/** The host may write its lease and its name, with and without IPv6. */
+export function hostRights(record: HostRecord): HostRights {
+  const { subnet, subnets } = record
+  const keys: LeaseKey[] = subnets.length > 1 ? [subnets, [subnet]] : [subnets]
+  const nameKeys = keys.map((key) => holderKey(NETWORK_PREFIX, key))
+  return { user: invitedUser(record), leaseKeys: keys.map(leaseKeyOf), nameKeys }
+}
+
+export function hostKeys(record: HostRecord): string[] {
+  const { leaseKeys, nameKeys } = hostRights(record)
+  return [...leaseKeys, ...nameKeys]
 }
 
 export function hostGrants(record: HostRecord): Grant[] {

@@ -1,19 +1,7 @@
-// How a host gets its login. It writes a request under a key that only its token may write, and the keeper of the first host
-// replaces the request by the answer. The host's key stays on the host, and only that key opens the password in the answer.
-//
-// All holders of one token share its keys, so a request is signed, and an answer is checked as outside text.
+// How a host gets its login: one request to the gate of the first host, with the certificate of a token. The host's key stays on
+// the host. Every host can read the public keys of the others, so the request is signed.
 
-import {
-  createHash,
-  createPrivateKey,
-  createPublicKey,
-  diffieHellman,
-  hkdfSync,
-  type KeyObject,
-  sign,
-  verify,
-  X509Certificate,
-} from 'node:crypto'
+import { createPublicKey, type KeyObject, sign, verify } from 'node:crypto'
 import { formatPrefix, type Prefix, parseIpPrefix } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { isHostName } from '../../base/host-name.ts'
@@ -22,16 +10,10 @@ import { orNull } from '../../base/or-null.ts'
 import { FIRST_HOST, placeholder, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { sanitize } from '../../base/text.ts'
 import { parseInvitedUser } from '../../config/invited-user.ts'
-import { type KeyRange, type KeyValue, keysUnder } from '../../daemon/store/etcd/calls.ts'
 import type { Lease } from '../../model/lease/lease.ts'
 import { fromWritten, toWritten, type WrittenLease } from '../../model/state/state-directory.ts'
 import { REMOVE_NODE } from '../../model/status/setup-remedies.ts'
 import type { Login } from '../etcd/client.ts'
-
-/** The user who asks follows, and then the name of the host's key. */
-export const REQUESTS_PREFIX = '/flannelette/login-requests/'
-/** See docs/formats.md. */
-const VERSION = 1
 
 /** What a host asks for. */
 export interface Application {
@@ -83,49 +65,41 @@ export class LoginRefusedError extends FlanneletteError {
   }
 }
 
-export function requestKeys(user: string): KeyRange {
-  return keysUnder(`${REQUESTS_PREFIX}${user}/`)
-}
-
-/** Returns the public half of a key in PEM form, as DER in base64. */
-export function publicKeyText(keyPem: string): string {
-  return createPublicKey(keyPem).export({ type: 'spki', format: 'der' }).toString('base64')
+/** Returns a public key, or the public half of a key in PEM form, as DER in base64. */
+export function publicKeyText(key: string | KeyObject): string {
+  const publicKey = typeof key === 'string' ? createPublicKey(key) : key
+  return publicKey.export({ type: 'spki', format: 'der' }).toString('base64')
 }
 
 export function publicKeyIn(text: string): KeyObject {
   return createPublicKey({ key: Buffer.from(text, 'base64'), type: 'spki', format: 'der' })
 }
 
-export function requestPath(user: string, key: string): string {
-  return requestKeys(user).from + createHash('sha256').update(key).digest('hex').slice(0, 16)
-}
-
-export function formatRequest({ subnets, peers = [], ...wishes }: Application, user: string, keyPem: string) {
+export function formatRequest({ subnets, peers = [], ...wishes }: Application, keyPem: string): string {
   const remembered = peers.map((peer) => ({ lease: toWritten(peer.lease), name: peer.name }))
   const key = publicKeyText(keyPem)
-  const request = JSON.stringify({ ...wishes, user, key, subnets: subnets.map(formatPrefix), peers: remembered })
-  const signature = sign('sha256', Buffer.from(request), keyPem).toString('base64')
-  return JSON.stringify({ version: VERSION, request, signature })
+  const request = JSON.stringify({ ...wishes, key, subnets: subnets.map(formatPrefix), peers: remembered })
+  return JSON.stringify({ request, signature: sign('sha256', Buffer.from(request), keyPem).toString('base64') })
 }
 
-/** Returns `null` for an answer, and for anything but a request that the holder of its key has signed. */
-export function parseRequest({ key: path, value }: KeyValue): { user: string; applicant: Applicant } | null {
-  const { version, request, signature } = parseJsonObject(value) ?? {}
-  if (version !== VERSION || typeof request !== 'string') return null
+/** Returns `null` for anything but a request that the holder of its key has signed. */
+export function parseRequest(text: string): Applicant | null {
   // Any step may fail for outside text.
   return orNull(() => {
-    const { user, key, name, isNamed, subnets, replaces, peers } = JSON.parse(request)
+    const { request, signature } = JSON.parse(text)
+    const { key, name, isNamed, subnets, replaces, peers } = JSON.parse(request)
     const publicKey = publicKeyIn(key)
     const isSigned = verify('sha256', Buffer.from(request), publicKey, Buffer.from(String(signature), 'base64'))
     const isOfCurve = publicKey.asymmetricKeyDetails?.namedCurve === 'prime256v1'
-    if (!isSigned || !isOfCurve || path !== requestPath(user, key) || !isName(name)) return null
-    const wanted = (subnets as string[]).slice(0, 2).flatMap((text) => parseIpPrefix(text) ?? [])
+    // The text of the key is stored, and base64 would let it have any length.
+    if (!isSigned || !isOfCurve || key !== publicKeyText(publicKey) || !isName(name)) return null
+    const wanted = (subnets as string[]).slice(0, 2).flatMap((subnet) => parseIpPrefix(subnet) ?? [])
     const remembered = (peers as { lease: WrittenLease; name: unknown }[]).map((peer) => ({
       lease: fromWritten(peer.lease),
       name: isName(peer.name) ? peer.name : null,
     }))
     const applicant = { key, name, subnets: wanted, replaces: replaces === true, peers: remembered }
-    return { user, applicant: isNamed === true ? { ...applicant, isNamed } : applicant }
+    return isNamed === true ? { ...applicant, isNamed } : applicant
   })
 }
 
@@ -133,35 +107,24 @@ function isName(value: unknown): value is string {
   return typeof value === 'string' && isHostName(value)
 }
 
-/** @param caKeyPem the key of the CA */
-export function formatAnswer(answer: GrantedLogin | LoginRefusedError, caKeyPem: string): string {
-  if (answer instanceof LoginRefusedError) {
-    return JSON.stringify({ version: VERSION, refusal: answer.reason, message: answer.message })
-  }
-  const { username, password, certPem } = answer
-  const sealed = toggleSeal(password, certPem, caKeyPem, new X509Certificate(certPem).publicKey)
-  return JSON.stringify({ version: VERSION, username, certificate: certPem, sealed })
+export function formatAnswer(answer: GrantedLogin | LoginRefusedError): string {
+  const isRefusal = answer instanceof LoginRefusedError
+  return JSON.stringify(isRefusal ? { refusal: answer.reason, message: answer.message } : answer)
 }
 
-/** Returns `null` for anything but an answer for this key. @throws LoginRefusedError */
-export function parseAnswer(text: string, keyPem: string, caPem: string): GrantedLogin | null {
-  const { version, refusal, message, username, certificate, sealed } = parseJsonObject(text) ?? {}
-  if (version !== VERSION) return null
-  if (typeof refusal === 'string') {
-    const reason = Object.hasOwn(REMEDIES, refusal) ? (refusal as Reason) : 'other'
-    throw new LoginRefusedError(reason, sanitize(String(message), 400))
-  }
-  const parsed = orNull(() => new X509Certificate(certificate as string))
-  if (!parsed?.checkPrivateKey(createPrivateKey(keyPem)) || typeof sealed !== 'string') return null
-  if (typeof username !== 'string' || parseInvitedUser(username) === null) return null
-  const certPem = parsed.toString()
-  return { username, certPem, password: toggleSeal(sealed, certPem, keyPem, new X509Certificate(caPem).publicKey) }
-}
-
-/** XOR with a pad from the shared secret (ECDH) of the host's key and the CA's. Each password has another certificate. */
-function toggleSeal(hex: string, certPem: string, privateKeyPem: string, publicKey: KeyObject): string {
-  const secret = diffieHellman({ privateKey: createPrivateKey(privateKeyPem), publicKey })
-  const pad = Buffer.from(hkdfSync('sha256', secret, certPem, 'flannelette host login', 16))
-  const bytes = Buffer.from(hex, 'hex')
-  return Buffer.from(pad.map((byte, index) => byte ^ (bytes[index] ?? 0))).toString('hex')
+/** @throws LoginRefusedError */
+export function parseAnswer(text: string): GrantedLogin {
+  const {
+    refusal,
+    message = 'the first host has sent no login',
+    username,
+    password,
+    certPem,
+  } = parseJsonObject(text) ?? {}
+  const isUser = typeof username === 'string' && parseInvitedUser(username) !== null
+  // The password goes into a file of variables.
+  const isPassword = typeof password === 'string' && /^\w+$/.test(password)
+  if (isUser && isPassword && typeof certPem === 'string') return { username, password, certPem }
+  const reason = Object.hasOwn(REMEDIES, String(refusal)) ? (refusal as Reason) : 'other'
+  throw new LoginRefusedError(reason, sanitize(String(message), 400))
 }

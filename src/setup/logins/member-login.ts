@@ -13,9 +13,9 @@ import { clientUrlsOfOthers, readMemberConfig } from '../etcd/member-config.ts'
 import { memberUser } from '../etcd/member-keys.ts'
 import { ROOT_USER } from './accounts.ts'
 import { atOldestMember } from './passwords.ts'
-import { asRoot, rootOptions } from './root-login.ts'
+import { rootOptions } from './root-login.ts'
 
-export function keyIdOf({ publicKey }: X509Certificate): string {
+export function keyIdOf({ publicKey }: Pick<X509Certificate, 'publicKey'>): string {
   const key = publicKey.export({ type: 'spki', format: 'der' })
   return createHash('sha256').update(key).digest('hex').slice(0, 16)
 }
@@ -36,11 +36,12 @@ export function memberOptions(directory: string, node: EtcdOptions): EtcdOptions
 }
 
 /** Creates the user of the member with that certificate, unless it exists. @param directory the store of the first host */
-export async function createMemberUser({ auth }: Etcd3, directory: string, member: X509Certificate): Promise<void> {
+export async function createMemberUser(etcd: Etcd3, directory: string, member: X509Certificate): Promise<void> {
+  const { auth } = etcd
   const name = memberUser(keyIdOf(member))
   if (!(await auth.userList()).users.includes(name)) {
     const password = memberPassword(directory, member)
-    await asRoot(await atOldestMember(rootOptions(directory)), (oldest) => oldest.auth.userAdd({ name, password }))
+    await atOldestMember(rootOptions(directory), etcd, (oldest) => oldest.auth.userAdd({ name, password }))
   }
   await auth.userGrantRole({ user: name, role: ROOT_USER })
 }

@@ -16,7 +16,7 @@ import { tlsTrust } from '../../daemon/store/tls-trust.ts'
 import { carriesAddress } from '../../host/interface.ts'
 import { type RouteInfo, showJson } from '../../host/ip.ts'
 import { isHidden } from '../../model/status/hub.ts'
-import { PUBLISH_STORE_ADDRESS } from '../../model/status/setup-remedies.ts'
+import { PUBLISH_STORE_ADDRESS, STORE_STATUS } from '../../model/status/setup-remedies.ts'
 import { PRINT_JOIN_COMMAND } from '../changes/common-steps.ts'
 import { refuseInterrupted } from '../etcd/client.ts'
 import type { ClientIdentity } from '../etcd/client-identity.ts'
@@ -65,7 +65,7 @@ function hasExpired(token: AdmissionToken): boolean {
 }
 
 const CERTIFICATE_ALERT = /alert (bad certificate|unknown ca|certificate expired)/
-/** etcd checks its list of revoked certificates after the handshake. */
+/** A member checks the client's certificate after the handshake. */
 const CLOSED = ['ECONNRESET', 'EPIPE']
 
 /**
@@ -228,7 +228,7 @@ export function contactError(
   if (code === 'ECONNREFUSED') {
     return unreachable(
       'the port is closed',
-      steps(step('Check that the store is running.', sh`systemctl status flannelette-etcd`, FIRST_HOST), noContact),
+      steps(step('Check that the store is running.', STORE_STATUS, FIRST_HOST), noContact),
     )
   }
   if (code === 'ETIMEDOUT') return unreachable(`no answer within ${CONTACT_MS / 1000} s`, noContact)

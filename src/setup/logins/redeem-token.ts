@@ -7,7 +7,9 @@ import { FIRST_HOST, sh, step } from '../../base/remedy.ts'
 import { maskSecrets } from '../../base/secrets.ts'
 import { formatMinute, formatSpan, sanitize } from '../../base/text.ts'
 import { keyUnder, parseEndpoints } from '../../config/etcd-options.ts'
-import type { Invitee } from '../../config/invited-user.ts'
+import { type Invitee, parseInvitee } from '../../config/invited-user.ts'
+import { askFirstHost } from '../../daemon/store/etcd/first-host-request.ts'
+import { KEEPER_PATHS } from '../../model/state/keeper-messages.ts'
 import {
   clientOptions,
   isWrongPassword,
@@ -21,7 +23,6 @@ import { DEFAULT_STORE_PORT, httpsUrl } from '../etcd/layout.ts'
 import { tokenFields } from './authorities.ts'
 import { contactPinned, TokenEndedError } from './pinned-server.ts'
 import { type AdmissionToken, parseToken, tokenLogin } from './token.ts'
-import { parseTokenRecord, TOKENS_PREFIX } from './token-record.ts'
 
 export interface JoinRequest {
   /** `HOST` or `HOST:PORT`; an IPv6 address with a port has brackets. */
@@ -57,17 +58,16 @@ export async function verifyJoin(request: JoinRequest): Promise<TokenAccess> {
   const { id, ...login } = tokenLogin(token.seed)
   const access = { endpoints: [endpoint], caPem, ...identity, ...login }
   try {
-    return await withEtcd(clientOptions(access), async (etcd) => {
+    const found = await withEtcd(clientOptions(access), async (etcd) => {
       const networkConfig = await etcd.get(keyUnder(NETWORK_PREFIX, 'config')).string()
       if (networkConfig === null) {
         const remedy = step('Repeat init to write the config.', sh`flannelette init`, FIRST_HOST)
         throw new FlanneletteError('config-missing', `the store at ${server} has no network config`, { remedy })
       }
-      const record = await etcd.get(TOKENS_PREFIX + id).string()
-      const invitee = parseTokenRecord(record ?? '')?.invitee ?? null
-      const endpoints = [endpoint, ...(await otherEndpoints(etcd))]
-      return { ...access, endpoints, networkConfig, invitee, clockWarning }
+      return { ...access, endpoints: [endpoint, ...(await otherEndpoints(etcd))], networkConfig }
     })
+    const invitee = await askFirstHost(clientOptions(found), KEEPER_PATHS.invitee, '', { signal: request.signal })
+    return { ...found, invitee: parseInvitee(invitee), clockWarning }
   } catch (error) {
     throw isWrongPassword(error) ? new TokenEndedError(server, token) : error
   }

@@ -6,7 +6,7 @@ import { orNull } from '../../base/or-null.ts'
 import { readOwnFile } from '../../base/own-file.ts'
 import { sh, step } from '../../base/remedy.ts'
 import { shellWord } from '../../base/text.ts'
-import type { EtcdOptions, PemTexts } from '../../config/etcd-options.ts'
+import type { EtcdOptions } from '../../config/etcd-options.ts'
 import type { RunOptions } from '../../config/options.ts'
 import { readSetupRole } from '../../model/state/setup-record.ts'
 import { KnownMembers } from '../../model/state/store-members.ts'
@@ -21,7 +21,7 @@ import {
   storePaths,
   writePrivateFile,
 } from '../etcd/layout.ts'
-import { awaitRestart } from '../etcd/planned-restart.ts'
+import { readLocalUrl, readMemberConfig } from '../etcd/member-config.ts'
 import { ROOT_USER } from './accounts.ts'
 import { rootIdentity } from './authorities.ts'
 
@@ -29,15 +29,22 @@ const LOCK_WAIT_MS = 30_000
 
 export function rootOptions(directory: string): EtcdOptions {
   const record = readStoreRecord(directory)
-  const options = rootOptionsOf(record, readCa(directory), rootIdentityFor(record, directory))
-  return { ...options, recover: (failed) => outlastRestart(directory, failed) }
+  return atOwnMember(directory, rootOptionsOf(record, readCa(directory), rootIdentityFor(record, directory)))
 }
 
-/** Root gets another certificate at the restart that retires the shared one. */
-async function outlastRestart(directory: string, failed: EtcdOptions): Promise<PemTexts | null> {
-  const hasRestarted = await awaitRestart(directory)
-  const pem = orNull(() => rootOptions(directory).pem) ?? null
-  return hasRestarted || pem?.cert !== failed.pem?.cert ? pem : null
+/** Returns a login for the member in `directory` alone. It goes past the gate, so it also works while the keeper does not run. */
+export function atOwnMember(directory: string, login: EtcdOptions): EtcdOptions {
+  const { memberCa, memberChain, memberKey } = storePaths(directory)
+  const read = (path: string): string => readOwnFile(path, 'certificate')
+  // A store that has just been restored lacks some of these files, and does not run.
+  const own = orNull(() => {
+    const endpoint = httpsUrl('127.0.0.1', readMemberConfig(directory).port)
+    const url = readLocalUrl(directory)
+    if (url === null) return { endpoints: [endpoint] }
+    const pem = { ca: read(memberCa), cert: read(memberChain), key: read(memberKey) }
+    return { endpoints: [endpoint], shortcut: { endpoint, url, pem } }
+  })
+  return { ...login, ...own }
 }
 
 export function rootOptionsOf({ port, rootPassword }: StoreRecord, caPem: string, identity: ClientIdentity) {

@@ -2,7 +2,7 @@
 import { parseJsonObject } from '../../base/json-object.ts'
 import { formatInvitee, type Invitee, parseInvitee } from '../../config/invited-user.ts'
 
-/** The ID of a token follows. Only root and that token may read the key. */
+/** The ID of a token follows. Only root may read the key. */
 export const TOKENS_PREFIX = '/flannelette/tokens/'
 /** See docs/formats.md. */
 const VERSION = 1

@@ -1,44 +1,30 @@
-// The trust of the members: its record in the store, and the files from which a member's etcd reads it.
-import { existsSync } from 'node:fs'
+// The trust of the members: its record in the store, and its copy in the files of a member, which the gate has without a quorum.
+import { timingSafeEqual } from 'node:crypto'
 import { FlanneletteError } from '../../base/errors.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
 import { orNull } from '../../base/or-null.ts'
 import { readOwnFile } from '../../base/own-file.ts'
 import { jsonText } from '../../base/text.ts'
 import type { EtcdCalls } from '../../daemon/store/etcd/calls.ts'
-import { hostIn, parseMemberEntry, TRUST_KEY } from '../../model/state/store-members.ts'
+import { TRUST_KEY } from '../../model/state/store-members.ts'
 import { type Trust, trustIn, writtenTrust } from '../../model/state/store-trust.ts'
 import { type StoreRecord, storePaths, writePrivateFile } from '../etcd/layout.ts'
-import { appliedTrustKey, MEMBER_KEYS } from '../etcd/member-keys.ts'
-import { authorityCertificates } from './authorities.ts'
+import { authorityCertificates, derivedSecret } from './authorities.ts'
 import { newPassword } from './token.ts'
 
-export interface TrustingMember {
-  readonly url: string
-  readonly address: string
-  readonly keyId: string | null
-  readonly isLearner: boolean
-  /** The revision of the trust that its etcd enforces; 0 until its keeper has applied one. */
-  readonly applied: number
-}
+/** The gate admits no host without a record, so an older entry matters only to the restore of a still older backup. */
+export const MAX_REVOKED = 4096
 
-export interface TrustState {
-  /** `null` in a store of 0.11.0 or older, and until `init` has written the first. */
-  readonly trust: Trust | null
-  /** That of its last write. */
-  readonly revision: number
-  readonly members: readonly TrustingMember[]
+const TRUST_RANGE = { from: TRUST_KEY, to: null }
+
+/** Root's access to the store. */
+interface TrustWriter {
+  readonly calls: EtcdCalls
+  readonly secrets: StoreRecord
 }
 
 export function newTrust(record: StoreRecord, isInviteOnly: boolean): Trust {
-  return {
-    ...newTokenEpoch(record),
-    sharedCertificate: null,
-    revoked: [],
-    restarts: 0,
-    revokedAtRestart: 0,
-    isInviteOnly,
-  }
+  return { ...newTokenEpoch(record), sharedCertificate: null, revoked: [], expiries: {}, isInviteOnly, seal: null }
 }
 
 export function newTokenEpoch(record: StoreRecord): Pick<Trust, 'authorities' | 'tokenEpoch'> {
@@ -46,85 +32,88 @@ export function newTokenEpoch(record: StoreRecord): Pick<Trust, 'authorities' | 
   return { authorities: authorityCertificates(record, tokenEpoch), tokenEpoch }
 }
 
-/** @throws FlanneletteError `store-unreadable` for a record that this version does not know, and those of the store */
-export async function readTrustState(calls: EtcdCalls): Promise<TrustState> {
-  const { pairs } = await calls.range(MEMBER_KEYS)
-  const pairAt = (wanted: string) => pairs.find(({ key }) => key === wanted)
-  const members = pairs
-    .flatMap(({ value }) => parseMemberEntry(value) ?? [])
-    .map(({ url, keyId, isLearner }): TrustingMember => {
-      const applied = Number(pairAt(appliedTrustKey(keyId ?? ''))?.value) || 0
-      return { url, address: hostIn(url), keyId, isLearner, applied }
-    })
-  const pair = pairAt(TRUST_KEY)
-  if (pair === undefined) return { trust: null, revision: 0, members }
+/**
+ * Resolves with the revision of its last write, too. The trust is `null` in a store of 0.11.0 or older, and until `init` has written one.
+ * @throws FlanneletteError `store-unreadable` for a record that this version does not know, and those of the store
+ */
+export async function readTrust(calls: EtcdCalls): Promise<{ trust: Trust | null; revision: number }> {
+  const [pair] = (await calls.range(TRUST_RANGE)).pairs
+  if (pair === undefined) return { trust: null, revision: 0 }
   const trust = trustIn(parseJsonObject(pair.value))
-  if (trust !== null) return { trust, revision: pair.modRevision, members }
+  if (trust !== null) return { trust, revision: pair.modRevision }
   const remedy = 'Install the version of flannelette that the first host runs.'
   throw new FlanneletteError('store-unreadable', `cannot read the record at ${TRUST_KEY}`, { remedy })
 }
 
-/** Writes the trust as root, unless `change` returns what the store has. Resolves with the trust in force. */
-export async function changeTrust(calls: EtcdCalls, change: (trust: Trust | null) => Trust): Promise<Trust> {
-  const range = { from: TRUST_KEY, to: null }
+/** Writes the trust, unless `change` returns what the store has. Resolves with the trust in force. */
+export async function changeTrust({ calls, secrets }: TrustWriter, change: (trust: Trust | null) => Trust) {
   for (;;) {
-    const { trust, revision } = await readTrustState(calls)
-    const changed = change(trust)
+    const { trust, revision } = await readTrust(calls)
+    const changed = sealed(change(trust), secrets, Date.now())
     if (trust !== null && isSameTrust(trust, changed)) return trust
     const puts = [{ key: TRUST_KEY, value: JSON.stringify(writtenTrust(changed)), leaseId: null }]
-    const { done } = await calls.commit({ when: [{ ...range, modRevision: revision }], puts, readOtherwise: range })
-    if (done) return changed
+    const when = [{ ...TRUST_RANGE, modRevision: revision }]
+    if ((await calls.commit({ when, puts, readOtherwise: TRUST_RANGE })).done) return changed
   }
 }
 
 /** As `changeTrust`, for a store that has a trust. */
-export function amendTrust(calls: EtcdCalls, change: (trust: Trust) => Partial<Trust>): Promise<Trust> {
-  return changeTrust(calls, (trust) => ({ ...trust!, ...change(trust!) }))
+export function amendTrust(writer: TrustWriter, change: (trust: Trust) => Partial<Trust>): Promise<Trust> {
+  return changeTrust(writer, (trust) => ({ ...trust!, ...change(trust!) }))
 }
 
-export async function revoke(calls: EtcdCalls, serial: string): Promise<void> {
-  await amendTrust(calls, ({ revoked }) => ({ revoked: [...new Set([...revoked, serial])] }))
+export async function revoke(writer: TrustWriter, serial: string, expiresAtMs: number | null = null): Promise<void> {
+  await amendTrust(writer, ({ revoked, expiries }) => ({
+    revoked: [...revoked, serial],
+    expiries: expiresAtMs === null ? expiries : { ...expiries, [serial]: expiresAtMs },
+  }))
+}
+
+/** Returns what shuts out all whom one of these shuts out. Entries that only a copy has count as the oldest. */
+export function strictestOf(trust: Trust, copies: readonly Trust[]): Partial<Trust> {
+  const all = [...copies, trust]
+  const present = new Set(trust.revoked)
+  const missing = copies.flatMap(({ revoked }) => revoked).filter((serial) => !present.has(serial))
+  return {
+    revoked: [...missing, ...trust.revoked],
+    expiries: Object.assign({}, ...all.map(({ expiries }) => expiries)),
+    isInviteOnly: all.some(({ isInviteOnly }) => isInviteOnly),
+  }
+}
+
+/** Returns the trust without the revocations that no longer matter, and with its seal. */
+export function sealed(trust: Trust, secrets: StoreRecord, nowMs: number): Trust {
+  const unexpired = [...new Set(trust.revoked)].filter((serial) => (trust.expiries[serial] ?? Infinity) > nowMs)
+  const revoked = unexpired.slice(-MAX_REVOKED)
+  const expiring = revoked.filter((serial) => serial in trust.expiries)
+  const expiries = Object.fromEntries(expiring.map((serial) => [serial, trust.expiries[serial]!]))
+  const tidy = { ...trust, revoked, expiries }
+  return { ...tidy, seal: sealOf(tidy, secrets) }
+}
+
+/** Any host can compute the serial number of another, so a copy counts only with the seal. */
+export function hasRightSeal(copy: Trust, secrets: StoreRecord): boolean {
+  const [given, right] = [Buffer.from(copy.seal ?? ''), Buffer.from(sealOf(copy, secrets))]
+  return given.length === right.length && timingSafeEqual(given, right)
+}
+
+function sealOf({ revoked, expiries, isInviteOnly }: Trust, secrets: StoreRecord): string {
+  return derivedSecret(secrets, `trust ${JSON.stringify([revoked, expiries, isInviteOnly])}`)
 }
 
 export function isSameTrust(a: Trust, b: Trust): boolean {
   return JSON.stringify(writtenTrust(a)) === JSON.stringify(writtenTrust(b))
 }
 
-export function trustedClients({ authorities, sharedCertificate }: Trust): string {
-  return authorities + (sharedCertificate ?? '')
-}
-
-/** etcd reads the list of revoked certificates at each connection, and the trusted certificates only at its start. */
-export async function writeTrustFiles(directory: string, trust: Trust): Promise<void> {
-  await writeRevocations(directory, trust.revoked)
-  writePrivateFile(storePaths(directory).trustedClients, trustedClients(trust))
-}
-
-/** Call it before a member's configuration is written: without that file etcd would refuse every client. */
-export async function requireRevocationFile(directory: string): Promise<void> {
-  if (existsSync(storePaths(directory).revokedClients)) return
-  await writeRevocations(directory, readAppliedTrust(directory)?.revoked ?? [])
-}
-
-async function writeRevocations(directory: string, revoked: readonly string[]): Promise<void> {
-  const { signRevocations } = await import('./x509.ts')
-  const { memberChain, memberKey, revokedClients } = storePaths(directory)
-  const signer = { certificate: readOwnFile(memberChain, 'certificate'), key: readOwnFile(memberKey, 'certificate') }
-  writePrivateFile(revokedClients, await signRevocations(signer, revoked))
-}
-
-/** Returns the trust that the member's etcd enforces; `null` for a member of 0.11.0 or older. */
+/** Returns the member's copy; `null` for a member of 0.11.0 or older. */
 export function readAppliedTrust(directory: string): Trust | null {
   // Without the file the keeper applies the trust of the store again.
   return trustIn(orNull(() => parseJsonObject(readOwnFile(storePaths(directory).appliedTrust))))
 }
 
-export function recordAppliedTrust(directory: string, trust: Trust): void {
-  writePrivateFile(storePaths(directory).appliedTrust, jsonText(writtenTrust(trust)))
-}
-
-/** For a member whose etcd does not run. */
-export async function installTrust(directory: string, trust: Trust): Promise<void> {
-  await writeTrustFiles(directory, trust)
-  recordAppliedTrust(directory, trust)
+/** Writes the member's copy. */
+export function installTrust(directory: string, trust: Trust): void {
+  const { trustedClients, appliedTrust } = storePaths(directory)
+  writePrivateFile(trustedClients, trust.authorities + (trust.sharedCertificate ?? ''))
+  writePrivateFile(appliedTrust, jsonText(writtenTrust(trust)))
 }

@@ -1,8 +1,8 @@
-// Signs certificates, requests and lists of revoked certificates. The library is large, so this file is imported on demand.
+// Signs the certificates of the CA and of members. The library is large, so this file is imported on demand.
 //
 // All are valid from 1970 and do not expire (RFC 5280, 4.1.2.5): nothing renews them, and small hosts boot without the time.
 import 'reflect-metadata'
-import { createPrivateKey, createPublicKey, webcrypto } from 'node:crypto'
+import { createPrivateKey, createPublicKey, type KeyObject, webcrypto } from 'node:crypto'
 import { isIP } from 'node:net'
 import * as x509 from '@peculiar/x509'
 
@@ -10,7 +10,7 @@ const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' }
 const VALIDITY = { notBefore: new Date(0), notAfter: new Date('9999-12-31T23:59:59Z') }
 const MEMBER_SUBJECT = 'CN=flannelette etcd'
 
-/** Texts in PEM form, as all keys, requests and certificates of this file. */
+/** Texts in PEM form, as all private keys and certificates of this file. */
 export interface Signer {
   readonly certificate: string
   readonly key: string
@@ -27,21 +27,15 @@ export async function signCa(name: string, key: string): Promise<string> {
   return pemOf(await x509.X509CertificateGenerator.createSelfSigned(fields))
 }
 
-export async function memberRequest(key: string): Promise<string> {
-  const fields = { name: MEMBER_SUBJECT, keys: await importKeys(key), signingAlgorithm: ALGORITHM }
-  return pemOf(await x509.Pkcs10CertificateRequestGenerator.create(fields))
-}
-
-/** Returns a member's certificate for the key of a request. The names and extensions of the request do not count. */
-export async function signMember(ca: Signer, requestPem: string, names: readonly string[]): Promise<string> {
-  const request = new x509.Pkcs10CertificateRequest(requestPem)
-  if (!(await request.verify())) throw new Error('the request for a certificate has a wrong signature')
+/** Returns a member's certificate for a public key. */
+export async function signMember(ca: Signer, key: KeyObject, names: readonly string[]): Promise<string> {
+  const publicKey = new x509.PublicKey(key.export({ type: 'spki', format: 'der' }))
   const issuer = new x509.X509Certificate(ca.certificate)
   const alternatives = [...new Set(names)].map((value) => ({ type: isIP(value) === 0 ? 'dns' : 'ip', value }) as const)
   const certificate = await x509.X509CertificateGenerator.create({
     subject: MEMBER_SUBJECT,
     issuer: issuer.subjectName,
-    publicKey: request.publicKey,
+    publicKey,
     signingKey: (await importKeys(ca.key)).privateKey,
     signingAlgorithm: ALGORITHM,
     ...VALIDITY,
@@ -50,25 +44,12 @@ export async function signMember(ca: Signer, requestPem: string, names: readonly
       new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
       // A member is also a client of the other members.
       new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth, x509.ExtendedKeyUsage.clientAuth]),
-      await x509.SubjectKeyIdentifierExtension.create(request.publicKey),
+      await x509.SubjectKeyIdentifierExtension.create(publicKey),
       await x509.AuthorityKeyIdentifierExtension.create(issuer.publicKey),
       new x509.SubjectAlternativeNameExtension(alternatives),
     ],
   })
   return pemOf(certificate)
-}
-
-/** Returns the list in DER form. etcd compares only the serial numbers, so any key may sign it. */
-export async function signRevocations(signer: Signer, serialNumbers: readonly string[]): Promise<Uint8Array> {
-  const list = await x509.X509CrlGenerator.create({
-    issuer: new x509.X509Certificate(signer.certificate).subjectName,
-    thisUpdate: VALIDITY.notBefore,
-    nextUpdate: VALIDITY.notAfter,
-    entries: serialNumbers.map((serialNumber) => ({ serialNumber, revocationDate: VALIDITY.notBefore })),
-    signingKey: (await importKeys(signer.key)).privateKey,
-    signingAlgorithm: ALGORITHM,
-  })
-  return new Uint8Array(list.rawData)
 }
 
 async function importKeys(pem: string): Promise<webcrypto.CryptoKeyPair> {
@@ -80,6 +61,6 @@ async function importKeys(pem: string): Promise<webcrypto.CryptoKeyPair> {
   }
 }
 
-function pemOf(data: x509.X509Certificate | x509.Pkcs10CertificateRequest): string {
+function pemOf(data: x509.X509Certificate): string {
   return `${data.toString('pem')}\n`
 }

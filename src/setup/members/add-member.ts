@@ -48,7 +48,7 @@ export async function addMember({ directory, home, address, target }: NewMember,
     if (!isRepeated) mkdirSync(storePaths(target).member, { mode: 0o700 })
     await certifyMember(directory, target, [address, ...LOOPBACK_NAMES])
     await retrying({ clock }, SETTLE_MS, () => upgradeStore(directory))
-    await installTrust(target, (await withRootConnection(directory, readRegister)).trust)
+    installTrust(target, (await withRootConnection(directory, readRegister)).trust)
     const root = rootOptions(directory)
     const add = async (etcd: Etcd3) => {
       await actAsFirstMember(etcd, directory)

@@ -17,7 +17,8 @@ import { type Member, memberConfig, peerUrl, readMemberConfig } from '../etcd/me
 import { hexId, type PublishedMember, publishMembers, readMembers } from '../etcd/member-keys.ts'
 import { readEtcdVersion, refuseOtherVersion } from '../etcd/version.ts'
 import { keyIdOf, memberOptions, readMemberCertificate } from '../logins/member-login.ts'
-import { installTrust, requireRevocationFile } from '../logins/trust.ts'
+import { atOwnMember } from '../logins/root-login.ts'
+import { installTrust } from '../logins/trust.ts'
 import { removeMember } from './membership.ts'
 
 /** The key comes first, so that a removal that is killed leaves no secret. */
@@ -104,7 +105,7 @@ export function unknownMember({ address }: Member): FlanneletteError {
  * Creates `directory`, which appears whole or not at all.
  * @param trust that of the store, which may have changed since `add-member`
  */
-export async function installMember(folder: string, directory: string, member: Member, trust: Trust | null) {
+export function installMember(folder: string, directory: string, member: Member, trust: Trust | null): void {
   const work = `${directory}.installing`
   rmSync(work, { recursive: true, force: true })
   mkdirSync(work)
@@ -114,15 +115,17 @@ export async function installMember(folder: string, directory: string, member: M
   for (const name of COPIED_FILES) {
     writePrivateFile(storePaths(work)[name], readOwnFile(storePaths(folder)[name], 'certificate'))
   }
-  await (trust === null ? requireRevocationFile(work) : installTrust(work, trust))
+  if (trust !== null) installTrust(work, trust)
   writePrivateFile(storePaths(work).config, memberConfig({ ...member, directory }))
   renameSync(work, directory)
 }
 
 /** Removes the files that `add-member` has written. Anything else in the folder stays. */
 export function removeMemberFiles(folder: string): void {
-  for (const name of [...COPIED_FILES, 'revokedClients', 'appliedTrust', 'config'] as const)
-    rmSync(storePaths(folder)[name], { force: true })
+  const paths = storePaths(folder)
+  for (const name of [...COPIED_FILES, 'appliedTrust', 'config'] as const) rmSync(paths[name], { force: true })
+  // A folder of 0.12.0 has this file too.
+  rmSync(`${paths.member}/revoked.crl`, { force: true })
 }
 
 /**
@@ -159,10 +162,5 @@ export async function wasExpelled(directory: string, login: EtcdOptions): Promis
 
 /** A removed member has lost its user, and its etcd has ended. One whose user the first host has yet to create still runs. */
 function isInService(directory: string, login: EtcdOptions): Promise<boolean> {
-  return logInAtOwnMember(directory, login).then(() => true, isWrongPassword)
-}
-
-function logInAtOwnMember(directory: string, login: EtcdOptions): Promise<void> {
-  const endpoints = [httpsUrl('127.0.0.1', readMemberConfig(directory).port)]
-  return withEtcd({ ...memberOptions(directory, login), endpoints }, async () => {})
+  return withEtcd(atOwnMember(directory, memberOptions(directory, login)), async () => true).catch(isWrongPassword)
 }

@@ -1,236 +1,253 @@
-// The keeper of a member: it gives the member the host's new address and the trust of the store. On the first host it also
+// The keeper of a member: it runs the member's gate, and gives the member the host's new address. On the first host it also
 // serves the other members, and the logins of the hosts. The daemon cannot do this, because its sandbox keeps it from the files
 // of the store, and from restarting etcd.
 //
-// Each step compares what is with what should be, so the keeper may be killed anywhere.
-//
-// A member that has moved can vote once its certificate has the new address, because it opens its own connections to the
-// others. So the first host signs a new certificate for itself, and then tells the cluster its new URL.
-import type { Etcd3 } from 'etcd3'
+// Each step compares what is with what should be, so the keeper may be killed anywhere. One watch of the store wakes the steps.
+import { addAbortListener } from 'node:events'
+import { watch as watchFiles } from 'node:fs'
 import { inOneLine } from '../../base/errors.ts'
-import { reconcile } from '../../base/reconciler.ts'
-import type { EtcdOptions } from '../../config/etcd-options.ts'
+import { orNull } from '../../base/or-null.ts'
+import { type CheckResult, type ReconcilerOptions, reconcile, SAFETY_CHECK_MS } from '../../base/reconciler.ts'
+import { SerialQueue } from '../../base/serial-queue.ts'
+import { HOST_RECORDS_PREFIX } from '../../config/invited-user.ts'
 import { keysUnder } from '../../daemon/store/etcd/calls.ts'
+import { type KeeperRequest, type KeeperResponse, NOT_FIRST_HOST, REFRESH } from '../../model/state/keeper-messages.ts'
 import { TRUST_KEY } from '../../model/state/store-members.ts'
-import { upgradeStore } from '../admission/register.ts'
+import { type RootConnection, upgradeStore } from '../admission/register.ts'
+import { answerRequest } from '../admission/requests.ts'
 import { reconcileRegister } from '../admission/steps.ts'
-import { hasStore, httpsUrl, readStoreRecord, storePaths, writePrivateFile, writeStoreRecord } from '../etcd/layout.ts'
-import { memberConfig, peerUrl, readMemberConfig } from '../etcd/member-config.ts'
-import { publishMembers, readMembers } from '../etcd/member-keys.ts'
-import { certifyMember, hasName } from '../logins/certificates.ts'
-import { keyIdOf, memberOptions, readMemberCertificate } from '../logins/member-login.ts'
-import { asRoot, rootOptions } from '../logins/root-login.ts'
-import { hasSharedCertificate, SHARED_LOGIN } from '../logins/shared-login.ts'
-import { requireRevocationFile } from '../logins/trust.ts'
-import type { SetupTools } from '../setup-tools.ts'
-import { applyTrust } from './apply-trust.ts'
-import { requestCertificate, signRequests } from './certificate-requests.ts'
+import type { StoreCalls } from '../etcd/client.ts'
+import { hasStore, readStoreRecord, storePaths } from '../etcd/layout.ts'
+import { readMembers } from '../etcd/member-keys.ts'
+import { hostRights, readHostRecords, serialOf } from '../logins/host-record.ts'
+import { keyIdOf, readMemberCertificate } from '../logins/member-login.ts'
+import { atOwnMember, rootOptions } from '../logins/root-login.ts'
+import { installTrust, isSameTrust, readAppliedTrust, readTrust } from '../logins/trust.ts'
 import { actAsFirstMember } from './first-member.ts'
+import { type GateOwner, GateProcess } from './gate-process.ts'
 import { noteLastHolders } from './last-holders.ts'
 import { repairLoginsAt } from './login-repair.ts'
-import { recordMemberHost, refuseClone } from './member-host.ts'
-import { listedMember, responds, updatePeerUrl } from './membership.ts'
+import { keeperLogin, MemberMover, type MovingHost } from './member-move.ts'
+import { responds } from './membership.ts'
 
-export interface KeeperHost extends SetupTools {
-  readonly directory: string
-  /** Resolves with the address that the member should have, given its present one. */
-  readonly wantedAddress: (present: string) => Promise<string>
-  /** Returns the options of the host's node, with the endpoints of all members that it knows. */
-  readonly nodeEtcd: () => EtcdOptions
-  /** Runs `work` while no command changes the host. @throws if one does */
-  readonly exclusively: (work: () => Promise<void>) => Promise<void>
-  readonly restartEtcd: () => Promise<void>
-  readonly log: (sentence: string) => void
-  readonly signal: AbortSignal
+export interface KeeperHost extends MovingHost {
+  /** Returns a text that changes when the member may need another address. It starts no program. */
+  readonly addressState: () => string
 }
 
-const ADDRESS_CHECK_MS = 2000
-const MEMBER_CHECK_MS = 5000
-const RECONNECT_MS = 1000
-/** The longest time between two rounds without a change in the store, and so the delay of a token's revocation. */
-const LOGIN_CHECK_MS = 5000
-/** The shortest. */
-const LOGIN_REST_MS = 50
+type Gate = Pick<GateProcess, 'run' | 'sendSettings' | 'sendRoster'>
+type Step = () => Promise<CheckResult> | Promise<void>
+type Schedule = Omit<ReconcilerOptions, 'clock' | 'check'>
 
-/** Runs until the signal. It logs a failure once, and tries again. */
-export async function keepMember(host: KeeperHost): Promise<void> {
-  const keeper = new Keeper(host)
-  await Promise.all([
-    repeat(host, ADDRESS_CHECK_MS, 'cannot bring the address of the store up to date', () => keeper.followAddress()),
-    repeat(host, MEMBER_CHECK_MS, 'cannot serve the members of the store', () => keeper.serveMembers()),
-    repeat(host, RECONNECT_MS, 'cannot keep the logins up to date', () => keeper.keepLogins()),
-  ])
-}
+const RETRY_MS = 1000
+/** Node has no event for a change of an address. */
+const ADDRESS_PROBE_MS = 5000
+/** After such a change the node takes a while to follow it, and the member follows the node. */
+const ADDRESS_SETTLES = { forMs: 60_000, everyMs: 2000 }
+/** No event tells that a member has started, or that etcdctl has changed the members. */
+const MEMBER_CHECKS = { waitingMs: 5000, idleMs: 60_000 }
+/** The shortest time between two rounds that read all nodes. */
+const REST_MS = 1000
 
-function repeat({ clock, signal, log }: KeeperHost, intervalMs: number, failure: string, step: () => Promise<void>) {
-  let lastFailure = ''
-  let failures = 0
-  const check = async () => {
-    try {
-      await step()
-      failures = 0
-      lastFailure = ''
-    } catch (error) {
-      // The first failure is usual: etcd has only just been started.
-      failures++
-      const sentence = `${failure}: ${inOneLine(error)}`
-      if (failures > 1 && sentence !== lastFailure && !signal.aborted) {
-        log(sentence)
-        lastFailure = sentence
-      }
-    }
-    return 'in-sync' as const
-  }
-  return reconcile({ clock, signal, intervalMs, check })
+/** Runs until the signal. */
+export function keepMember(host: KeeperHost, createGate = (owner: GateOwner): Gate => new GateProcess(owner)) {
+  return new Keeper(host, createGate).run()
 }
 
 class Keeper {
   readonly #host: KeeperHost
-  /** The address that the store is known to list for this member. */
-  #announced: string | null = null
-  /** The address with which this keeper has last started etcd. */
-  #started: string | null = null
+  readonly #gate: Gate
+  readonly #mover: MemberMover
+  /** Orders the rosters, so that an earlier one never replaces a later one. */
+  readonly #refreshes = new SerialQueue()
+  readonly #requests = new SerialQueue()
   /** The IDs of the members whose logins this keeper has checked. */
   readonly #checked = new Set<string>()
+  /** The connection of the watch; `null` while there is none. */
+  #calls: StoreCalls | null = null
+  #address = { state: '', changedAtMs: 0 }
 
-  constructor(host: KeeperHost) {
+  constructor(host: KeeperHost, createGate: (owner: GateOwner) => Gate) {
     this.#host = host
+    this.#gate = createGate({ ...host, answer: (request) => this.#answer(request) })
+    this.#mover = new MemberMover(host)
   }
 
-  async followAddress(): Promise<void> {
-    const { directory, wantedAddress } = this.#host
-    const present = readMemberConfig(directory).address
-    const address = await wantedAddress(present)
-    if (address !== present) await refuseClone(directory)
-    if (address !== present) await this.#configure(address)
-    if (address !== present) this.#host.log(`gave the store the address ${address} in place of ${present}`)
-    if (this.#announced !== address) await this.#announce(address)
+  async run(): Promise<void> {
+    const { directory, addressState } = this.#host
+    const watch = (kick: () => void) => {
+      // The interval remains if the kernel has no watch left.
+      const watcher = orNull(() => watchFiles(storePaths(directory).member, kick).on('error', kick))
+      return { stop: () => watcher?.close() }
+    }
+    const probe = { everyMs: ADDRESS_PROBE_MS, isIntact: () => orNull(addressState) === this.#address.state }
+    const ofAddress = { intervalMs: ADDRESS_SETTLES.forMs, watch, probe }
+    const ofFiles = { intervalMs: ADDRESS_SETTLES.forMs, watch }
+    const again = { intervalMs: RETRY_MS }
+    await Promise.all([
+      this.#repeat('cannot run the gate of the store', again, () => this.#gate.run()),
+      this.#repeat('cannot give the gate its certificates', ofFiles, async () => this.#gate.sendSettings()),
+      this.#repeat('cannot bring the address of the store up to date', ofAddress, () => this.#followAddress()),
+      this.#repeat('cannot follow the store', again, () => this.#followStore()),
+    ])
   }
 
-  /** Stays connected, because each login is a write to the disks of all members. */
-  async serveMembers(): Promise<void> {
-    const { directory, clock, signal, log } = this.#host
-    if (!hasStore(directory)) return
-    await asRoot(rootOptions(directory), async (etcd) => {
-      await upgradeStore(directory)
-      const check = async () => {
-        await actAsFirstMember(etcd, directory)
-        for (const address of await signRequests(etcd, directory)) log(`signed a member's certificate for ${address}`)
-        await noteLastHolders(etcd)
-        await this.#checkLogins(etcd)
-        return 'in-sync' as const
-      }
-      await reconcile({ clock, signal, intervalMs: MEMBER_CHECK_MS, check })
-    })
-  }
-
-  /** Runs a round after each change that concerns this member, until its connection ends. */
-  async keepLogins(): Promise<void> {
-    const { directory, clock, transport, signal, log } = this.#host
-    const isFirst = hasStore(directory)
-    // This keeper logs in with the node's certificate, so a new trust would lock it out halfway through a restart.
-    if (!isFirst && hasSharedCertificate())
-      throw new Error(`this host still has ${SHARED_LOGIN}; run flannelette doctor`)
-    // A first host that was replaced must not serve the store of its successor.
-    const login = () => (isFirst ? rootOptions(directory) : this.#login())
-    const range = isFirst ? keysUnder('/') : { from: TRUST_KEY, to: null }
-    await transport.withCalls(login(), async (calls) => {
-      let hasEnded = false
-      let onChange = (): void => {}
-      const stream = await calls.watch(range, 0, {
-        onMessage: () => onChange(),
-        onEnd: () => {
-          hasEnded = true
-          onChange()
-        },
-      })
-      const round = async () => {
-        if (await applyTrust({ ...this.#host, login }, calls)) {
-          log('restarted etcd, because the certificates that it trusts have changed')
-          return 'done'
+  /** Runs a step by its schedule, and again after a failure, which it logs once. */
+  #repeat(failure: string, schedule: Schedule, step: Step, signal = this.#host.signal) {
+    const { clock, log } = this.#host
+    let logged = ''
+    let failures = 0
+    const check = async (): Promise<CheckResult> => {
+      try {
+        const result = (await step()) ?? 'in-sync'
+        failures = 0
+        logged = ''
+        return result
+      } catch (error) {
+        // The first failure is usual: etcd has only just been started.
+        failures++
+        const sentence = `${failure}: ${inOneLine(error)}`
+        if (failures > 1 && sentence !== logged && !signal.aborted) {
+          log(sentence)
+          logged = sentence
         }
-        if (isFirst) await reconcileRegister({ directory, calls, secrets: readStoreRecord(directory) }, log)
-        return 'in-sync'
+        return { retryInMs: RETRY_MS }
       }
-      // If the watch could not be opened, this round fails with the cause.
-      if ((await round()) === 'done') return
-      await reconcile({
-        clock,
-        signal,
-        intervalMs: LOGIN_CHECK_MS,
-        restMs: LOGIN_REST_MS,
-        check: async () => (hasEnded ? 'done' : round()),
-        watch: (kick) => {
-          onChange = kick
-          return { stop: () => stream.cancel() }
+    }
+    return reconcile({ ...schedule, clock, signal, check })
+  }
+
+  async #followAddress(): Promise<CheckResult> {
+    const { clock, addressState } = this.#host
+    const state = addressState()
+    if (state !== this.#address.state) this.#address = { state, changedAtMs: clock.bootMs() }
+    await this.#mover.follow()
+    const isSettled = clock.bootMs() > this.#address.changedAtMs + ADDRESS_SETTLES.forMs
+    return isSettled ? 'in-sync' : { retryInMs: ADDRESS_SETTLES.everyMs }
+  }
+
+  /** Runs the steps that depend on the store, until its watch ends. Without the watch the gate serves no host. */
+  async #followStore(): Promise<void> {
+    const { directory, transport, signal } = this.#host
+    const isFirst = hasStore(directory)
+    const ended = new AbortController()
+    const stopping = addAbortListener(signal, () => ended.abort())
+    const listeners = new Set<(keys: readonly string[]) => void>()
+    const onChangeOf = (isWatched: (key: string) => boolean, restMs: number): Schedule => ({
+      intervalMs: SAFETY_CHECK_MS,
+      restMs,
+      watch(kick) {
+        listeners.add((keys) => keys.some(isWatched) && kick())
+        return { stop() {} }
+      },
+    })
+    const follow = async (calls: StoreCalls): Promise<void> => {
+      const { revision } = await calls.range({ from: TRUST_KEY, to: null })
+      const stream = await calls.watch(keysUnder(isFirst ? '/' : '/flannelette/'), revision + 1, {
+        onMessage({ events, canceled }) {
+          if (canceled) ended.abort()
+          for (const listener of listeners) listener(events.map(({ pair }) => pair.key))
         },
+        onEnd: () => ended.abort(),
       })
+      this.#calls = calls
+      await this.#prepare(calls, isFirst)
+      const ofHosts = onChangeOf((key) => key === TRUST_KEY || key.startsWith(HOST_RECORDS_PREFIX), 0)
+      const ofAll = onChangeOf(() => true, REST_MS)
+      await Promise.all([
+        this.#repeat('cannot read the hosts for the gate', ofHosts, () => this.#refresh(), ended.signal),
+        isFirst &&
+          this.#repeat('cannot keep the logins up to date', ofAll, () => this.#keepLogins(calls), ended.signal),
+        isFirst && this.#repeat('cannot serve the members', ofAll, () => this.#serveMembers(calls), ended.signal),
+      ])
+      stream.cancel()
+    }
+    try {
+      await transport.withCalls(this.#ownLogin(), follow)
+    } finally {
+      stopping[Symbol.dispose]()
+      this.#calls = null
+      await this.#refreshes.run(async () => this.#gate.sendRoster(null))
+    }
+  }
+
+  /** Brings what an earlier release has stored up to date. */
+  async #prepare(calls: StoreCalls, isFirst: boolean): Promise<void> {
+    const { directory } = this.#host
+    if (isFirst) await upgradeStore(directory)
+    // A keeper of 0.12.0 has noted here which trust it has applied. A `doctor` of that version would take the note for a lag.
+    const note = { from: `${TRUST_KEY}/${keyIdOf(readMemberCertificate(directory))}`, to: null }
+    await calls.commit({ when: [], deletes: [note.from], readOtherwise: note })
+  }
+
+  /** Gives the gate the present trust and hosts. */
+  #refresh(): Promise<void> {
+    const { directory } = this.#host
+    return this.#refreshes.run(async () => {
+      const [{ trust }, records] = await this.#withCalls((calls) =>
+        Promise.all([readTrust(calls), readHostRecords(calls)]),
+      )
+      const admitted = records.filter(({ key }) => typeof key === 'string')
+      // The roster goes first, because a full disk must not keep a removed host in it.
+      this.#gate.sendRoster(admitted.map((record) => [serialOf(record), hostRights(record)]))
+      if (trust === null || trust.sharedCertificate !== null) return
+      this.#gate.sendSettings(trust)
+      const applied = readAppliedTrust(directory)
+      // The next round writes the copy again.
+      if (applied === null || !isSameTrust(applied, trust)) orNull(() => installTrust(directory, trust))
     })
   }
 
-  /** Checks each member once, as soon as it serves clients. */
-  async #checkLogins(etcd: Etcd3): Promise<void> {
+  async #keepLogins(calls: StoreCalls): Promise<CheckResult> {
+    const { clock, log } = this.#host
+    const nextExpiryMs = await reconcileRegister(this.#asRoot(calls), log)
+    return { retryInMs: Math.min(Math.max(nextExpiryMs - clock.wallMs(), REST_MS), SAFETY_CHECK_MS) }
+  }
+
+  async #serveMembers(calls: StoreCalls): Promise<CheckResult> {
     const { directory, log } = this.#host
-    for (const { id, url, isFirst, isLearner } of await readMembers(etcd)) {
+    const members = await calls.call(async (etcd) => {
+      await actAsFirstMember(etcd, directory)
+      await noteLastHolders(etcd)
+      return readMembers(etcd)
+    })
+    // The logins of each member are checked once, as soon as it serves clients.
+    for (const { id, url, isFirst, isLearner } of members) {
       if (isLearner || this.#checked.has(id)) continue
       const endpoint = isFirst ? rootOptions(directory).endpoints[0]! : url
       if (!(await responds(rootOptions(directory), [endpoint]))) continue
       await repairLoginsAt(endpoint, directory, log)
       this.#checked.add(id)
     }
+    const isWaiting = members.some(({ id, keyId }) => keyId === null || !this.#checked.has(id))
+    return { retryInMs: isWaiting ? MEMBER_CHECKS.waitingMs : MEMBER_CHECKS.idleMs }
   }
 
-  /** The configuration is written last: until then the next round begins again. */
-  async #configure(address: string): Promise<void> {
-    const { directory, exclusively } = this.#host
-    const isFirst = hasStore(directory)
-    if (!isFirst && !hasName(readMemberCertificate(directory), address)) {
-      await requestCertificate(directory, this.#login(), address, this.#host)
+  async #answer(request: KeeperRequest): Promise<KeeperResponse> {
+    const { directory, log } = this.#host
+    try {
+      if (request.path === REFRESH) return await this.#refresh().then(() => ({ status: 200, body: '' }))
+      if (!hasStore(directory)) return { status: NOT_FIRST_HOST, body: '' }
+      return await this.#requests.run(() =>
+        this.#withCalls((calls) => answerRequest(this.#asRoot(calls), request, log)),
+      )
+    } catch (error) {
+      return { status: 503, body: inOneLine(error) }
     }
-    await exclusively(async () => {
-      if (isFirst) {
-        await certifyMember(directory, directory, [address])
-        writeStoreRecord(directory, { ...readStoreRecord(directory), address })
-      }
-      await requireRevocationFile(directory)
-      writePrivateFile(storePaths(directory).config, memberConfig({ ...readMemberConfig(directory), address }))
-      await this.#restart(address)
-    })
   }
 
-  /** Tells the other members and the nodes the address. */
-  async #announce(address: string): Promise<void> {
-    const { directory, exclusively, transport } = this.#host
-    const { port } = readMemberConfig(directory)
-    const keyId = keyIdOf(readMemberCertificate(directory))
-    const listed = await transport.withEtcd(this.#login(), async (etcd) => {
-      const own = (await readMembers(etcd)).find((member) => member.keyId === keyId)
-      if (own === undefined) return undefined
-      await refuseClone(directory, { listedAddress: own.address })
-      recordMemberHost(directory)
-      await updatePeerUrl(etcd, own.id, peerUrl({ address, port }))
-      await publishMembers(etcd)
-      return listedMember(etcd, own.id)
-    })
-    // The first host has yet to publish this member.
-    if (listed === undefined) return
-    // A repeated `init` has written the configuration under a running etcd.
-    const isStale = listed.clientURLs.some((url) => url !== httpsUrl(address, port))
-    if (isStale && this.#started !== address) await exclusively(() => this.#restart(address))
-    this.#announced = address
+  /** A client may come before the watch is open again. */
+  #withCalls<T>(work: (calls: StoreCalls) => Promise<T>): Promise<T> {
+    return this.#calls === null ? this.#host.transport.withCalls(this.#ownLogin(), work) : work(this.#calls)
   }
 
-  async #restart(address: string): Promise<void> {
-    await this.#host.restartEtcd()
-    this.#started = address
+  #asRoot(calls: StoreCalls): RootConnection {
+    const { directory } = this.#host
+    return { directory, calls, secrets: readStoreRecord(directory) }
   }
 
-  /** A member that has moved may get no data until another member has its address. */
-  #login(): EtcdOptions {
-    const { directory, nodeEtcd } = this.#host
-    const node = nodeEtcd()
-    if (!hasStore(directory)) return memberOptions(directory, node)
-    const root = rootOptions(directory)
-    return { ...root, endpoints: [...new Set([...root.endpoints, ...node.endpoints])] }
+  /** A first host that was replaced must not serve the store of its successor, so the keeper asks only its own member. */
+  #ownLogin() {
+    return atOwnMember(this.#host.directory, keeperLogin(this.#host))
   }
 }

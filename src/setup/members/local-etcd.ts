@@ -2,7 +2,6 @@
 // file and restarts only Debian's own unit, so the member goes on with the deleted program.
 import { readdirSync, readlinkSync, realpathSync, statSync } from 'node:fs'
 import { orNull } from '../../base/or-null.ts'
-import { attempt, isInstalled } from '../../host/command.ts'
 import { sharesNetwork } from '../../host/process.ts'
 import { wordsOf } from '../../model/instances/daemon-arguments.ts'
 import { storePaths } from '../etcd/layout.ts'
@@ -14,11 +13,8 @@ export interface LocalEtcd {
   readonly running: { readonly path: string; readonly isReplaced: boolean } | null
   /** The etcd in PATH; `null` if the member runs that file, or if it is missing. */
   readonly installed: { readonly path: string; readonly version: string } | null
-  /** The version of the Debian package whose file the member runs, such as `3.5.16-4`; else `null`. */
-  readonly packageVersion: string | null
 }
 
-const PACKAGED_PROGRAM = '/usr/bin/etcd'
 /** proc(5) appends it to the path of a program that was unlinked. */
 const DELETED = ' (deleted)'
 
@@ -28,11 +24,7 @@ export async function readLocalEtcd(directory: string): Promise<LocalEtcd> {
   const path = orNull(() => realpathSync(findEtcd()))
   // The start of the member reports a program that does not work.
   const version = path === null || path === current ? null : await readEtcdVersion(path).catch(() => null)
-  return {
-    running,
-    installed: path === null || version === null ? null : { path, version },
-    packageVersion: current === PACKAGED_PROGRAM ? await readPackageVersion() : null,
-  }
+  return { running, installed: path === null || version === null ? null : { path, version } }
 }
 
 /** Finds the member by its arguments, because systemd, a command in the foreground or the operator may have started it. */
@@ -50,10 +42,4 @@ function findRunning(directory: string): LocalEtcd['running'] {
     return { path: isReplaced ? link.slice(0, -DELETED.length) : link, isReplaced }
   }
   return null
-}
-
-async function readPackageVersion(): Promise<string | null> {
-  if (!isInstalled('dpkg-query')) return null
-  const { stdout } = await attempt(['dpkg-query', '--show', 'etcd-server'])
-  return /^etcd-server\t([\w.+~:-]+)$/m.exec(stdout)?.[1] ?? null
 }

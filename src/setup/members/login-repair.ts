@@ -14,7 +14,7 @@ import { deleteMemberUser, memberUser, publishMembers, readMembers } from '../et
 import { ROOT_USER } from '../logins/accounts.ts'
 import { hostPassword } from '../logins/host-record.ts'
 import { keyIdOf, memberPassword } from '../logins/member-login.ts'
-import { setPassword } from '../logins/passwords.ts'
+import { atOldestMember } from '../logins/passwords.ts'
 import { asRoot, rootOptions, withAccountsLock } from '../logins/root-login.ts'
 import { tokenLogin } from '../logins/token.ts'
 import { readCertificateAt } from './first-member.ts'
@@ -49,7 +49,8 @@ async function repair(name: string, directory: string): Promise<string> {
     // A command may have changed the password since the check.
     const password = (await knownPasswords(directory)).get(name)
     if (password !== undefined) {
-      await setPassword(root, name, password)
+      const write = ({ auth }: Etcd3) => auth.userChangePassword({ name, password })
+      await asRoot(root, (etcd) => atOldestMember(root, etcd, write))
       return 'wrote its password again'
     }
     if (await asRoot(root, (etcd) => forgetMemberKey(etcd, name))) return 'deleted it until its member runs'

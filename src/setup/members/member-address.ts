@@ -65,6 +65,12 @@ export class MemberAddress {
     }
   }
 
+  /** Returns a text that changes when the member's address, or the one from which it has failed over, comes or goes. */
+  state(present: string): string {
+    const addresses = [present, readLine(this.#primaryFile)]
+    return JSON.stringify(addresses.map((address) => address && [address, interfaceWith(address)]))
+  }
+
   #observeAddress(isPresent: boolean): MemberSituation['address'] {
     if (isPresent) {
       this.#lostAtMs = null

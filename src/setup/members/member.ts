@@ -14,11 +14,11 @@ import { setupError } from '../changes/record.ts'
 import type { Report } from '../changes/report.ts'
 import { readPortFacts, refuseClosedStorePorts, requireConnectedMember, STORE_PORTS_CHECK } from '../closed-ports.ts'
 import { isWrongPassword, withCalls, withEtcd } from '../etcd/client.ts'
-import { hasStore, STORE_DIRECTORY, storePaths, storePorts } from '../etcd/layout.ts'
+import { hasStore, localPort, STORE_DIRECTORY, storePaths, storePorts } from '../etcd/layout.ts'
 import { readMembers } from '../etcd/member-keys.ts'
 import { keyIdOf, memberOptions, readMemberCertificate } from '../logins/member-login.ts'
 import { rootOptions } from '../logins/root-login.ts'
-import { readTrustState } from '../logins/trust.ts'
+import { readTrust } from '../logins/trust.ts'
 import { openFirewall } from '../node/firewall.ts'
 import type { HostSetup } from '../node/host-setup.ts'
 import { refuseBusyPorts } from '../node/preflight.ts'
@@ -78,7 +78,7 @@ export async function becomeMember(setup: HostSetup, folder: string): Promise<vo
     await openFirewall(setup, member.port)
     if (checksPorts(setup)) refuseClosedStorePorts(await readPortFacts(setup.options.run.stateDirectory), member.port)
     setup.record.add({ kind: 'store', target: STORE_DIRECTORY })
-    await installMember(folder, STORE_DIRECTORY, member, (await withCalls(node, readTrustState)).trust)
+    installMember(folder, STORE_DIRECTORY, member, (await withCalls(node, readTrust)).trust)
     recordMemberHost(STORE_DIRECTORY)
     report.changed(`created the member in ${STORE_DIRECTORY}`)
   } else if (!setup.record.has('store')) {
@@ -123,7 +123,7 @@ async function refuseNewMember(member: ListedMember, { publicIp }: RunOptions): 
     )
   }
   if (hasStarted) throw unknownMember(member)
-  await refuseBusyPorts(storePorts(port))
+  await refuseBusyPorts([...storePorts(port), localPort(port)])
 }
 
 async function promote(setup: HostSetup, login: EtcdOptions, { id, address, port }: ListedMember): Promise<void> {

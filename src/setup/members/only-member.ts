@@ -2,17 +2,17 @@
 
 import { rmSync } from 'node:fs'
 import { FlanneletteError } from '../../base/errors.ts'
+import { readOwnFile } from '../../base/own-file.ts'
 import { retrying } from '../../base/poll.ts'
 import { placeholder, sh, step, steps } from '../../base/remedy.ts'
 import { namedFew } from '../../base/text.ts'
 import { hostIn, KnownMembers } from '../../model/state/store-members.ts'
 import { exclusively, SetupRecord, setupError } from '../changes/record.ts'
 import { readStoreRecord, STORE_DIRECTORY, storePaths, writePrivateFile } from '../etcd/layout.ts'
-import { etcdArguments, memberConfig, readMemberConfig } from '../etcd/member-config.ts'
+import { etcdArguments, readMemberConfig } from '../etcd/member-config.ts'
 import { publishMembers, readMembers } from '../etcd/member-keys.ts'
 import { startEtcd } from '../etcd/process.ts'
 import { rootOptions } from '../logins/root-login.ts'
-import { requireRevocationFile } from '../logins/trust.ts'
 import type { SetupRequest } from '../node/host-setup.ts'
 import { STORE_SERVICE } from '../services/service.ts'
 import { serviceManager } from '../services/service-manager.ts'
@@ -21,13 +21,12 @@ import { responds } from './membership.ts'
 import { ETCD_START_MS, findEtcd } from './prepare.ts'
 
 /**
- * Resolves with the path of a configuration with which etcd forgets the other members. It is a file of its own: in the member's
+ * Returns the path of a configuration with which etcd forgets the other members. It is a file of its own: in the member's
  * file the setting would remove the members at each start.
  */
-export async function writeAloneConfig(directory: string): Promise<string> {
-  const { aloneConfig } = storePaths(directory)
-  await requireRevocationFile(directory)
-  writePrivateFile(aloneConfig, `${memberConfig(readMemberConfig(directory))}force-new-cluster: true\n`)
+export function writeAloneConfig(directory: string): string {
+  const { config, aloneConfig } = storePaths(directory)
+  writePrivateFile(aloneConfig, `${readOwnFile(config)}force-new-cluster: true\n`)
   return aloneConfig
 }
 
@@ -55,7 +54,7 @@ export function becomeOnlyMember(request: SetupRequest, agrees: (question: strin
     if (!(await agrees(question))) throw new FlanneletteError('interrupted', 'nothing was changed')
     await serviceManager(record?.kind.manager ?? 'foreground', clock).stop(STORE_SERVICE)
     const { member, aloneConfig } = storePaths(STORE_DIRECTORY)
-    const server = startEtcd(etcdArguments(findEtcd(), await writeAloneConfig(STORE_DIRECTORY)), member)
+    const server = startEtcd(etcdArguments(findEtcd(), writeAloneConfig(STORE_DIRECTORY)), member)
     try {
       await retrying(request, ETCD_START_MS, () => server.call(() => withEtcd(root, publishMembers)))
     } finally {

@@ -25,11 +25,10 @@ import { etcdArguments, firstStartConfig, memberConfig } from '../etcd/member-co
 import { startEtcd } from '../etcd/process.ts'
 import { readEtcdVersion } from '../etcd/version.ts'
 import { createAccounts } from '../logins/accounts.ts'
-import { rootIdentity } from '../logins/authorities.ts'
 import { certifyMember, createCa, isCertifiable, LOOPBACK_NAMES } from '../logins/certificates.ts'
 import { writeEtcdctlFiles } from '../logins/root-login.ts'
 import { newPassword } from '../logins/token.ts'
-import { installTrust, newTrust, requireRevocationFile } from '../logins/trust.ts'
+import { installTrust, newTrust } from '../logins/trust.ts'
 
 export interface StorePlan extends Waiter {
   readonly directory: string
@@ -80,9 +79,8 @@ export async function prepareStore(plan: StorePlan): Promise<void> {
   const ownNames = [...LOOPBACK_NAMES, hostname()].filter(isCertifiable)
   await certifyMember(directory, directory, [...addresses, ...ownNames])
   if (existing === null || !existsSync(paths.trustedClients)) {
-    await installTrust(directory, newTrust(record, plan.isInviteOnly === true))
+    installTrust(directory, newTrust(record, plan.isInviteOnly === true))
   }
-  await requireRevocationFile(directory)
   writePrivateFile(paths.config, memberConfig({ directory, ...record }))
   writeEtcdctlFiles(directory, record)
   if (existing === null) await createData(plan, record)
@@ -112,11 +110,9 @@ async function createData(plan: StorePlan, record: StoreRecord): Promise<void> {
   const { directory, etcd } = plan
   const paths = storePaths(directory)
   const work = `${paths.member}/first-start`
-  const options = clientOptions({
-    endpoints: [httpsUrl('127.0.0.1', record.port)],
-    caPem: readOwnFile(paths.ca, 'certificate'),
-    ...rootIdentity(record),
-  })
+  const read = (path: string): string => readOwnFile(path, 'certificate')
+  const identity = { caPem: read(paths.ca), certPem: read(paths.memberChain), keyPem: read(paths.memberKey) }
+  const options = clientOptions({ endpoints: [httpsUrl('127.0.0.1', record.port)], ...identity })
   rmSync(work, { recursive: true, force: true })
   writePrivateFile(`${work}/etcd.yaml`, firstStartConfig({ directory, ...record }, `${work}/data`, newPassword()))
   const server = startEtcd(etcdArguments(etcd, `${work}/etcd.yaml`))

@@ -1,12 +1,13 @@
 // Derives the quorum and the problems of the store from the states and versions of its members.
 import { FIRST_HOST, placeholder, type Remedy, sh, step, steps } from '../../base/remedy.ts'
-import { sanitize } from '../../base/text.ts'
+import { namedFew, sanitize } from '../../base/text.ts'
 import {
   joinNewStore,
   keepEitherStore,
   REPLACE_FIRST_HOST,
   RUNS_ANOTHER_STORE,
   STORE_REMEDIES,
+  STORE_STATUS,
 } from '../../model/status/setup-remedies.ts'
 import {
   countInWords,
@@ -21,13 +22,21 @@ import { isAtLeast, minorsAhead } from '../etcd/version.ts'
 import { STORE_SERVICE } from '../services/service.ts'
 import type { LocalEtcd } from './local-etcd.ts'
 
+const NO_GATE = 'has no gate, so any host may be able to change the whole store. Upgrade flannelette there'
 const UPGRADE_STEPS = 'docs/store.md#upgrade-etcd'
 const SEE_UPGRADE = `See ${UPGRADE_STEPS}.`
 /** Earlier releases of 3.5 keep a stale list of members in the database, from which 3.6 starts. */
 const NEEDED_BEFORE_3_6 = '3.5.26'
 
-/** @param local `null` on a host without a member */
-export function evaluateStore(members: readonly MemberHealth[], local: LocalEtcd | null): StoreHealth {
+/**
+ * @param local `null` on a host without a member
+ * @param ungated the addresses of the members that respond without a gate
+ */
+export function evaluateStore(
+  members: readonly MemberHealth[],
+  local: LocalEtcd | null,
+  ungated: readonly string[] = [],
+): StoreHealth {
   const hasQuorum = quorumOf(members)
   const problems = [
     memberProblem(members, hasQuorum),
@@ -35,7 +44,7 @@ export function evaluateStore(members: readonly MemberHealth[], local: LocalEtcd
     local && installedProblem(members, local),
     mixedVersions(members),
   ]
-  const limitation = limitationOf(members, local?.packageVersion ?? null)
+  const limitation = ungated.length === 0 ? null : `the member at ${namedFew(ungated)} ${NO_GATE}`
   return { members, hasQuorum, problems: problems.filter((problem) => problem !== null), limitation }
 }
 
@@ -64,7 +73,7 @@ function memberProblem(members: readonly MemberHealth[], hasQuorum: boolean | nu
   }
   if (hasQuorum) {
     const remedy = steps(
-      step('Check etcd.', sh`systemctl status ${STORE_SERVICE}`, 'the affected member'),
+      step('Check etcd and its keeper.', STORE_STATUS, 'the affected member'),
       step('If that host is lost, remove it.', sh`flannelette remove-node ${placeholder('ADDRESS')}`, FIRST_HOST),
       REPLACE_FIRST_HOST,
     )
@@ -143,38 +152,4 @@ function versionsOf(members: readonly MemberHealth[]): string[] {
 
 export function warningAbout(about: StoreProblem['about']): (message: string, remedy: Remedy) => StoreProblem {
   return (message, remedy) => ({ about, severity: 'warning', message, remedy })
-}
-
-// Without the fix of CVE-2026-33343, etcd checks no rights inside a nested transaction. Only version numbers tell.
-/** The first release of each line with the fix, from etcd's changelog. Later lines have it from their start. */
-const FIXED_UPSTREAM = ['3.4.42', '3.5.28', '3.6.9']
-/** Debian has added the fix to this version, which etcd reports without the revision. */
-const FIXED_IN_DEBIAN = { version: '3.5.16', revision: 11 }
-
-type Verdict = 'fixed' | 'affected' | 'unknown'
-
-/** Returns `null` if all members that respond have the fix. @param packageVersion that of the member of this host */
-export function limitationOf(members: readonly MemberHealth[], packageVersion: string | null): string | null {
-  const withVerdict = (verdict: Verdict) =>
-    members.filter(({ version, isThisHost }) => {
-      return version !== null && verdictOn(version, isThisHost ? packageVersion : null) === verdict
-    })
-  const effect = 'has a bug that lets any node, and any holder of a valid token, change the whole store'
-  const source = 'CVE-2026-33343, see docs/security.md'
-  const [affected] = withVerdict('affected')
-  if (affected !== undefined) return `etcd ${affected.version} ${effect} (${source})`
-  const hosts = withVerdict('unknown').map(({ address }) => address)
-  if (hosts.length === 0) return null
-  const { version, revision } = FIXED_IN_DEBIAN
-  return `unless it is Debian's ${version}-${revision} or later, the etcd of ${hosts.join(' and ')} ${effect} (${source})`
-}
-
-function verdictOn(version: string, packageVersion: string | null): Verdict {
-  const fixed = FIXED_UPSTREAM.find((release) => minorsAhead(release, version) >= 0)
-  if (fixed === undefined || isAtLeast(version, fixed)) return 'fixed'
-  if (version !== FIXED_IN_DEBIAN.version) return 'affected'
-  // A rebuild (+b1) and a backport (~bpo13+1) have the patches of their revision.
-  const [, upstream, revision] = /^(?:\d+:)?([\d.]+)-(\d+)/.exec(packageVersion ?? '') ?? []
-  if (upstream !== version) return 'unknown'
-  return Number(revision) >= FIXED_IN_DEBIAN.revision ? 'fixed' : 'affected'
 }

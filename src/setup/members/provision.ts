@@ -2,27 +2,40 @@
 
 import { withPort } from '../../base/text.ts'
 import { endSharedLogin } from '../admission/end-shared-login.ts'
-import { upgradeStore, withRegister, withRootConnection } from '../admission/register.ts'
+import { readRegister, upgradeStore, withRegister, withRootConnection } from '../admission/register.ts'
 import { type PrintedToken, provideToken } from '../admission/tokens.ts'
-import { putConfigIfAbsent } from '../etcd/client.ts'
-import { DEFAULT_STORE_PORT, readStoreRecord } from '../etcd/layout.ts'
-import { asRoot, rootOptions } from '../logins/root-login.ts'
+import { putConfigIfAbsent, withEtcd } from '../etcd/client.ts'
+import { DEFAULT_STORE_PORT, readStoreRecord, writeStoreRecord } from '../etcd/layout.ts'
+import { rootOptions, writeEtcdctlFiles } from '../logins/root-login.ts'
 import { DEFAULT_LIFETIME_MS } from '../logins/token-record.ts'
-import { applyTrust, type OwnMember } from './apply-trust.ts'
+import { installTrust } from '../logins/trust.ts'
 import { actAsFirstMember } from './first-member.ts'
+import { type OwnMember, putEtcdBehindGate } from './gate-port.ts'
 
 /**
  * Writes the network config to the etcd of `prepareStore`, unless it has one. Resolves with the config in force.
  * @throws FlanneletteError which is retryable until that etcd answers
  */
-export async function provisionStore(member: Omit<OwnMember, 'login'>, networkConfig: string): Promise<string> {
-  const { directory, transport } = member
-  const login = () => rootOptions(directory)
+export async function provisionStore(member: OwnMember, networkConfig: string): Promise<string> {
+  const { directory } = member
+  await putEtcdBehindGate(member)
   await upgradeStore(directory)
-  await asRoot(login(), (etcd) => actAsFirstMember(etcd, directory))
-  await withRootConnection(directory, endSharedLogin)
-  await transport.withCalls(login(), (calls) => applyTrust({ ...member, login }, calls))
-  return putConfigIfAbsent(login(), networkConfig)
+  await withRootConnection(directory, async (connection) => {
+    await connection.calls.call((etcd) => actAsFirstMember(etcd, directory))
+    await endSharedLogin(connection)
+    installTrust(directory, (await readRegister(connection)).trust)
+    const { shared, ...record } = connection.secrets
+    if (shared === undefined) return
+    writeEtcdctlFiles(directory, record)
+    writeStoreRecord(directory, record)
+  })
+  return putConfigIfAbsent(rootOptions(directory), networkConfig)
+}
+
+/** @throws FlanneletteError which is retryable until the keeper has opened the gate of this host's member */
+export async function requireGate(directory: string): Promise<void> {
+  const { shortcut: _, ...throughGate } = rootOptions(directory)
+  await withEtcd(throughGate, async () => {})
 }
 
 /** Returns the address for `join`, with the port unless that is the default. Needs no running etcd. */

@@ -7,7 +7,6 @@ import type { EtcdOptions } from '../../config/etcd-options.ts'
 import { NODE_TLS_FILES } from '../../model/state/setup-record.ts'
 import { hostIn, knownMembers } from '../../model/state/store-members.ts'
 import { lostQuorum, type StoreHealth } from '../../model/status/store-health.ts'
-import type { Report } from '../changes/report.ts'
 import { readTlsMaterial, type TlsMaterial, withEtcd } from '../etcd/client.ts'
 import { httpsUrl, STORE_DIRECTORY, storePaths } from '../etcd/layout.ts'
 import { readMemberConfig } from '../etcd/member-config.ts'
@@ -15,7 +14,6 @@ import { probeMember } from '../etcd/member-http.ts'
 import { readMembers } from '../etcd/member-keys.ts'
 import { hasName } from '../logins/certificates.ts'
 import { readMemberCertificate } from '../logins/member-login.ts'
-import { rootOptions } from '../logins/root-login.ts'
 import { seesSharedLogin } from '../logins/shared-login.ts'
 import { readLocalEtcd } from './local-etcd.ts'
 import { evaluateStore } from './problems.ts'
@@ -50,12 +48,6 @@ export async function readHealth(login: EtcdOptions, directory = STORE_DIRECTORY
   return probeStore(urls.sort(), readTlsMaterial(login), directory)
 }
 
-/** For the commands of the first host that limit or end a login: says what etcd cannot enforce. */
-export async function noteLimitation(directory: string, report: Report): Promise<void> {
-  const health = await readHealth(rootOptions(directory), directory)
-  if (health?.limitation) report.note(health.limitation)
-}
-
 /** Returns the error to report for a store that has not answered: the loss of its quorum, if that is the cause. */
 export async function explainLostQuorum(error: unknown, stateDirectory: string): Promise<unknown> {
   if (!(error instanceof FlanneletteError) || !['store-unreadable', 'setup-timeout'].includes(error.code)) return error
@@ -74,17 +66,19 @@ async function probeStore(
   if (urls.length === 0) return null
   // Most hosts have no member.
   const ownUrl = orNull(() => findOwnUrl(urls, tls, directory))
+  const ungated: string[] = []
   const members = await Promise.all(
     urls.map(async (url) => {
       const isThisHost = url === ownUrl
       // A host that is behind NAT or has moved does not reach its member at the published address.
       const target = isThisHost ? httpsUrl('127.0.0.1', Number(new URL(url).port)) : url
-      const probe = await probeMember(target, tls, RESPONSE_MS)
+      const { lacksGate, ...probe } = await probeMember(target, tls, RESPONSE_MS)
+      if (lacksGate) ungated.push(hostIn(url))
       const { state, version } = probe
       return { address: hostIn(url), isThisHost, ...(mayRefuse ? { state, version } : probe) }
     }),
   )
-  return evaluateStore(members, ownUrl === null ? null : await readLocalEtcd(directory))
+  return evaluateStore(members, ownUrl === null ? null : await readLocalEtcd(directory), ungated.sort())
 }
 
 /** The certificate of the first host also has its earlier addresses, of which a store without a quorum still lists one. */

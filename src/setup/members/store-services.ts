@@ -12,12 +12,20 @@ import { putFile } from '../changes/files.ts'
 import { NodeOptions, type ReadUnitStart } from '../changes/node-options.ts'
 import { exclusively, inBackground, SetupRecord } from '../changes/record.ts'
 import { hasStore, STORE_DIRECTORY, storePaths } from '../etcd/layout.ts'
-import { etcdArguments } from '../etcd/member-config.ts'
+import { etcdArguments, readMemberConfig } from '../etcd/member-config.ts'
 import type { HostSetup } from '../node/host-setup.ts'
 import { Foreground } from '../services/foreground.ts'
 import { KEEPER_SERVICE, type Service, STORE_SERVICE } from '../services/service.ts'
 import { Systemd } from '../services/systemd.ts'
-import { isOwnUnit, keeperUnit, storeUnit, unitPath, withCommandOf, withStoreProtections } from '../services/units.ts'
+import {
+  isOwnUnit,
+  keeperUnit,
+  storeUnit,
+  unitPath,
+  withCommandOf,
+  withKeeperSettings,
+  withStoreProtections,
+} from '../services/units.ts'
 import type { SetupTools } from '../setup-tools.ts'
 import { isFurtherMember } from './further-member.ts'
 import { type KeeperHost, keepMember } from './keeper.ts'
@@ -46,6 +54,8 @@ export async function startStoreServices(setup: HostSetup, etcd: string): Promis
       runKeeper(request.readUnitStart, { ...request, restartEtcd, log, signal }),
     )
   } else {
+    // After an upgrade that ran no script, a keeper without a gate may still run.
+    if (await renewKeeperUnit(setup.record)) await services.stop(KEEPER_SERVICE)
     await setup.start(keeperService(), () => keeperUnit(keeperService()))
   }
 }
@@ -73,6 +83,7 @@ export function runKeeper(
     directory: STORE_DIRECTORY,
     exclusively: inBackground,
     wantedAddress: (present) => address.wanted(present, options()),
+    addressState: () => address.state(readMemberConfig(STORE_DIRECTORY).address),
     nodeEtcd: () => nodeEtcd(options()),
   })
 }
@@ -99,15 +110,20 @@ export function recordMember(record: SetupRecord): void {
   record.commit()
 }
 
-/** Edits a unit that `init` or `join` has written. */
-async function renewUnit(name: string, record: SetupRecord, edit: (unit: string) => string): Promise<void> {
+/** The unit names Node and this program by their paths, which differ between the packages. */
+function renewKeeperUnit(record: SetupRecord): Promise<boolean> {
+  return renewUnit(KEEPER_SERVICE, record, (unit) => withKeeperSettings(withCommandOf(keeperService(), unit)))
+}
+
+/** Edits a unit that `init` or `join` has written. Resolves with whether it has changed. */
+async function renewUnit(name: string, record: SetupRecord, edit: (unit: string) => string): Promise<boolean> {
   const path = unitPath(name)
-  if (kindAt(path) !== 'regular file') return
+  if (kindAt(path) !== 'regular file') return false
   const unit = readOwnFile(path)
-  if (!isOwnUnit(unit)) return
-  const hasChanged = putFile(record, path, edit(unit))
+  if (!isOwnUnit(unit) || !putFile(record, path, edit(unit))) return false
   record.commit()
-  if (hasChanged) await new Systemd().reload()
+  await new Systemd().reload()
+  return true
 }
 
 /** Writes and enables a unit outside of `init` and `join`, and records it for `leave`. The caller starts it. */
@@ -131,10 +147,8 @@ export function upgradeKeeper(): Promise<void> {
     const systemd = new Systemd()
     if (!(await systemd.knows(KEEPER_SERVICE))) {
       await installUnit(record, KEEPER_SERVICE, keeperUnit(keeperService()))
-    } else {
-      // The unit names Node by its path, which differs between the packages with and without Node.
-      await renewUnit(KEEPER_SERVICE, record, (unit) => withStoreProtections(withCommandOf(keeperService(), unit)))
     }
+    await renewKeeperUnit(record)
     await renewUnit(STORE_SERVICE, record, withStoreProtections)
     if (!(await systemd.isEnabled(KEEPER_SERVICE))) return
     await systemd.stop(KEEPER_SERVICE)

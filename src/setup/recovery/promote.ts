@@ -10,6 +10,7 @@ import { FlanneletteError } from '../../base/errors.ts'
 import { sh, step, steps } from '../../base/remedy.ts'
 import { namedFew } from '../../base/text.ts'
 import type { RunOptions } from '../../config/options.ts'
+import { acceptsConnection } from '../../host/open-port.ts'
 import { interfaceWith } from '../../host/underlay/own-address.ts'
 import { identityInWords, identityOf, type Lease } from '../../model/lease/lease.ts'
 import { hostIn, KnownMembers } from '../../model/state/store-members.ts'
@@ -19,7 +20,7 @@ import { RESTORE_BACKUP } from '../changes/common-steps.ts'
 import type { NodeOptions } from '../changes/node-options.ts'
 import { SetupRecord, setupError } from '../changes/record.ts'
 import { readTlsMaterial } from '../etcd/client.ts'
-import { STORE_DIRECTORY, storePorts } from '../etcd/layout.ts'
+import { localPort, STORE_DIRECTORY, storePorts } from '../etcd/layout.ts'
 import { admitterOfRoot } from '../hosts/own-login.ts'
 import {
   type FirstNode,
@@ -42,7 +43,6 @@ import { readAwaitedNodes } from '../node-list.ts'
 import { STORE_SERVICE } from '../services/service.ts'
 import { applicationWith, readConfigWrite } from './carry-over.ts'
 import { readRememberedNetwork, restartWithStore, retireMember } from './change-store.ts'
-import { acceptsConnection } from './open-port.ts'
 import { type StoreProbe, surveyStores } from './store-survey.ts'
 
 const STOP_MEMBER = sh`systemctl stop ${STORE_SERVICE}`
@@ -81,7 +81,7 @@ async function promote(setup: HostSetup, request: InitRequest, agrees: Agrees): 
   const port = request.storePort ?? Number(new URL(options.run.etcd.endpoints[0]!).port)
 
   if (existsSync(STORE_DIRECTORY) || setup.record.has('store')) await retireMember(setup)
-  await refuseBusyPorts(storePorts(port), true)
+  await refuseBusyPorts([...storePorts(port), localPort(port)], true)
   const isInviteOnly =
     request.isInviteOnly === true || new KnownMembers(stateDirectory).read().trust?.isInviteOnly === true
   await startStore(setup, { ...request, isInviteOnly }, { etcd, addresses, port }, true)

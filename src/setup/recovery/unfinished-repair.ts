@@ -14,7 +14,6 @@ import { readAbsentHosts } from '../members/last-holders.ts'
 import { warningAbout } from '../members/problems.ts'
 import { type ListedNode, listAdmittedNodes, nodeInWords } from '../node-list.ts'
 import type { SetupTools } from '../setup-tools.ts'
-import { readLaggingMemberProblems } from './lagging-members.ts'
 import { findSecondStore, type MissingHosts } from './two-stores.ts'
 
 const MAX_NAMED_NODES = 8
@@ -34,25 +33,19 @@ export async function withUnfinishedRepair(
   const port = Number(new URL(options.etcd.endpoints[0]!).port)
   let store: string | null = null
   let missing = NO_HOSTS
-  let ofLogins: StoreProblem[] = []
   if (serving !== undefined) {
     store = new URL(httpsUrl(serving.address, port)).host
     // A host behind NAT does not reach its own member at the published address.
     const endpoint = httpsUrl(serving.isThisHost ? '127.0.0.1' : serving.address, port)
     const login = { ...options.etcd, endpoints: [endpoint] }
     // The daemon reports a store that cannot be read.
-    if (asksHosts) ofLogins = await readLaggingMemberProblems(login, servingAddresses(health), tools).catch(() => [])
     missing = await readMissingHosts(login, asksHosts, tools).catch(() => NO_HOSTS)
   }
   let main: StoreProblem | null = null
   if (seesSharedLogin(options.stateDirectory)) main = sharedLoginProblem(options)
   else if (asksHosts) main = await findSecondStore(health, store, missing, options)
   const ofNodes = store === null ? [] : awaitedProblems(missing.awaited, store)
-  return { ...health, problems: [...(main === null ? [] : [main]), ...health.problems, ...ofNodes, ...ofLogins] }
-}
-
-function servingAddresses({ members }: StoreHealth): string[] {
-  return members.filter(isServing).map(({ address }) => address)
+  return { ...health, problems: [...(main === null ? [] : [main]), ...health.problems, ...ofNodes] }
 }
 
 function sharedLoginProblem({ etcd }: RunOptions): StoreProblem {

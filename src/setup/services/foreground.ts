@@ -34,6 +34,11 @@ interface Child {
 /** Work of this process that runs until its signal. */
 type Task = (signal: AbortSignal) => Promise<void>
 
+interface RunningTask {
+  readonly controller: AbortController
+  readonly ended: Promise<void>
+}
+
 export class Foreground implements ServiceManager {
   readonly #clock: Clock
   /** In the order of their starts. */
@@ -41,7 +46,7 @@ export class Foreground implements ServiceManager {
   /** Children whose end stops nothing. */
   readonly #auxiliaries = new Map<string, Child>()
   /** By the names of the children that they accompany. */
-  readonly #tasks = new Map<string, Task>()
+  readonly #tasks = new Map<string, RunningTask>()
   /** Settles when the last restart has ended. */
   #restarted: Promise<void> = Promise.resolve()
 
@@ -103,24 +108,35 @@ export class Foreground implements ServiceManager {
 
   async stop(name: string): Promise<void> {
     this.#auxiliaries.delete(name)
-    const identity = processOf(name)
-    if (identity !== null) await endProcesses([identity], STOP_LIMIT_MS)
-    removeOwnFile(processFile(name))
+    await this.#endTask(name)
+    await endService(name)
+  }
+
+  async #endTask(name: string): Promise<void> {
+    const task = this.#tasks.get(name)
+    this.#tasks.delete(name)
+    task?.controller.abort()
+    await task?.ended
   }
 
   /** A child that has ended stays so: another command has stopped it. */
   restart(name: string): Promise<void> {
-    const child = this.#children.get(name)
-    if (child === undefined || child.hasEnded) return Promise.resolve()
-    this.#restarted = this.stop(name)
-      .then(() => child.ended)
-      .then(() => this.start(child.service))
+    const restartChild = async (): Promise<void> => {
+      const child = this.#children.get(name)
+      if (child === undefined || child.hasEnded) return
+      await endService(name)
+      await child.ended
+      await this.start(child.service)
+    }
+    this.#restarted = this.#restarted.then(restartChild)
     return this.#restarted
   }
 
-  /** Makes `runToEnd` run a task for as long as the service is a child of this process. */
+  /** Runs a task for as long as the service is a child of this process. */
   accompany(name: string, task: Task): void {
-    if (this.#children.has(name)) this.#tasks.set(name, task)
+    if (!this.#children.has(name) || this.#tasks.has(name)) return
+    const controller = new AbortController()
+    this.#tasks.set(name, { controller, ended: task(controller.signal) })
   }
 
   async hasFailed(name: string): Promise<boolean> {
@@ -137,10 +153,6 @@ export class Foreground implements ServiceManager {
    */
   async runToEnd(signal: AbortSignal): Promise<string | null> {
     const aborted = new Promise<void>((resolve) => addAbortListener(signal, () => resolve()))
-    const tasks = [...this.#tasks].map(([name, task]) => {
-      const controller = new AbortController()
-      return { name, controller, ended: task(controller.signal) }
-    })
     let failed: Child | undefined
     for (;;) {
       await this.#restarted
@@ -148,13 +160,12 @@ export class Foreground implements ServiceManager {
       const running = children.filter(({ hasEnded }) => !hasEnded)
       failed = children.find(({ hasFailed }) => hasFailed)
       if (signal.aborted || failed !== undefined || running.length === 0) break
-      for (const { name, controller } of tasks) {
+      for (const [name, { controller }] of this.#tasks) {
         if (this.#children.get(name)?.hasEnded) controller.abort()
       }
       await Promise.race([aborted, ...running.map(({ ended }) => ended)])
     }
-    for (const { controller } of tasks) controller.abort()
-    await Promise.all(tasks.map(({ ended }) => ended))
+    for (const name of [...this.#tasks.keys()]) await this.#endTask(name)
     for (const name of [...this.#auxiliaries.keys()]) await this.stop(name)
     // The daemon ends before its store. A service whose child has ended may run under another command now.
     for (const name of [NODE_SERVICE, STORE_SERVICE]) {
@@ -164,6 +175,12 @@ export class Foreground implements ServiceManager {
     }
     return failed?.service.name ?? null
   }
+}
+
+async function endService(name: string): Promise<void> {
+  const identity = processOf(name)
+  if (identity !== null) await endProcesses([identity], STOP_LIMIT_MS)
+  removeOwnFile(processFile(name))
 }
 
 function follow(service: Service, spawned: ChildProcess): Child {

@@ -59,6 +59,11 @@ export class Systemd {
     await run(['systemctl', 'try-restart', this.label(name)], { timeoutMs: STOP_LIMIT_MS })
   }
 
+  /** The same for a caller that is being stopped, for which the restart would wait. */
+  async requestRestart(name: string): Promise<void> {
+    await run(['systemctl', 'try-restart', '--no-block', this.label(name)])
+  }
+
   /** Fails for a unit that is not loaded, which has no failure to forget. */
   async #forgetFailure(name: string): Promise<void> {
     await attempt(['systemctl', 'reset-failed', this.label(name)])

@@ -25,6 +25,9 @@ const STORE_PROTECTIONS = [
   ...LOG_RATE_LIMIT,
 ]
 
+/** What the keeper needs to put the gate into its sandbox, and to stop it. systemd adds these lines to the others of their names. */
+const GATE_SETTINGS = ['CapabilityBoundingSet=CAP_SYS_CHROOT CAP_SETUID CAP_SETGID CAP_KILL', 'SystemCallFilter=chroot']
+
 export function unitPath(name: string): string {
   return `${UNIT_DIRECTORY}/${name}.service`
 }
@@ -82,7 +85,7 @@ WantedBy=multi-user.target
 /** The keeper is root, because it reads the key of the CA, writes files of etcd's user, and restarts etcd. */
 export function keeperUnit({ argv }: Service): string {
   return `${HEADER}[Unit]
-Description=Keeps the address and the logins of the etcd of the flannelette network up to date
+Description=Gate and keeper of the etcd of the flannelette network
 After=${STORE_SERVICE}.service
 StartLimitIntervalSec=0
 
@@ -90,7 +93,7 @@ StartLimitIntervalSec=0
 Type=exec
 ExecStart=${argv.map(unitWord).join(' ')}
 Restart=on-failure
-RestartSec=5
+RestartSec=1
 # After a rollback, flannelette does not know the command.
 RestartPreventExitStatus=2
 UMask=0077
@@ -102,7 +105,7 @@ ProtectHome=read-only
 ProtectControlGroups=yes
 RestrictSUIDSGID=yes
 RestrictAddressFamilies=AF_UNIX AF_INET AF_INET6 AF_NETLINK
-${STORE_PROTECTIONS.join('\n')}
+${[...STORE_PROTECTIONS, ...GATE_SETTINGS].join('\n')}
 
 [Install]
 WantedBy=multi-user.target
@@ -144,6 +147,14 @@ export function withStoreProtections(unit: string): string {
   return unit
     .replace(FORMER_LOG_RATE_LIMIT, `\n${LOG_RATE_LIMIT.join('\n')}\n`)
     .replace(/^\[Service\]$/m, ['[Service]', ...missing].join('\n'))
+}
+
+/** The same for the keeper's unit, which a version without a gate may have written. */
+export function withKeeperSettings(unit: string): string {
+  const missing = GATE_SETTINGS.filter((setting) => !unit.includes(`\n${setting}\n`))
+  return withStoreProtections(unit)
+    .replace(/^RestartSec=5$/m, 'RestartSec=1')
+    .replace(/\n+(?=\[Install\]$)/m, (gap) => ['', ...missing].join('\n') + gap)
 }
 
 /** Returns whether the sandbox of the daemon's unit hides a path. */

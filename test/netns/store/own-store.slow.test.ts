@@ -25,7 +25,7 @@ import { findEtcd, prepareStore } from '../../../src/setup/members/prepare.ts'
 import { CONFIG, PREFIX } from '../../support/etcd/etcd-network.ts'
 import { freePort } from '../../support/etcd/etcd-server.ts'
 import { admit, joinWith } from '../../support/etcd/first-host.ts'
-import { createOwnStore, etcdctlAsRoot, freePortPair, shellLine, tlsFlagsOf } from '../../support/etcd/own-store.ts'
+import { createOwnStore, etcdctlAsRoot, freeStorePort, shellLine, tlsFlagsOf } from '../../support/etcd/own-store.ts'
 import { A, B, collectNews, request } from '../../support/etcd/store-harness.ts'
 import { RecordingLog } from '../../support/host/recording-log.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
@@ -228,7 +228,7 @@ test('a repetition keeps the token, and lost data do not become an open etcd', a
 
 test('a first start that fails quotes etcd, and leaves no store', async () => {
   const directory = `${temporaryDirectory()}/store`
-  const port = await freePortPair()
+  const port = await freeStorePort()
   await listening(createTcpServer(), port + 1)
   const failed = prepareStore({ directory, etcd: findEtcd(), addresses: ['127.0.0.1'], port, clock: systemClock() })
   await expect(failed).rejects.toThrow(/^etcd exited during startup: .*address already in use/)

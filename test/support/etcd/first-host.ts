@@ -73,7 +73,7 @@ export async function admit(line: JoinLine, name: string, more: Partial<Applicat
 }
 
 export function admitVerified(token: TokenAccess, name: string, more: Partial<Application> = {}, keyPem = newKey()) {
-  const request = { timeoutMs: 120_000, signal: new AbortController().signal } as SetupRequest
+  const request = { clock: systemClock(), timeoutMs: 120_000, signal: new AbortController().signal } as SetupRequest
   return admitterOfToken(token, { request }).admit({ name, subnets: [], replaces: false, ...more }, keyPem)
 }
 

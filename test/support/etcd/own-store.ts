@@ -12,7 +12,7 @@ import { storePaths } from '../../../src/setup/etcd/layout.ts'
 import { etcdArguments } from '../../../src/setup/etcd/member-config.ts'
 import { rootOptions } from '../../../src/setup/logins/root-login.ts'
 import { ETCD_START_MS, findEtcd, prepareStore } from '../../../src/setup/members/prepare.ts'
-import { provideJoinToken, provisionStore, readJoinAddress } from '../../../src/setup/members/provision.ts'
+import { provideJoinToken, provisionStore, readJoinAddress, requireGate } from '../../../src/setup/members/provision.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { CONFIG } from './etcd-network.ts'
 import { COMMAND_LIMITS, freePort } from './etcd-server.ts'
@@ -64,12 +64,16 @@ export class MemberProcess {
   }
 }
 
-/** Returns a free port whose successor is free too. */
-export async function freePortPair(): Promise<number> {
+/** Returns a free port whose two successors are free too. */
+export async function freeStorePort(): Promise<number> {
   for (;;) {
     const port = await freePort()
-    if ((await freePort()) === port + 1) return port
+    if ((await freePort()) === port + 1 && (await freePort()) === port + 2) return port
   }
+}
+
+export function gateOpens(directory: string): Promise<void> {
+  return retrying({ clock: systemClock() }, ETCD_START_MS, () => requireGate(directory))
 }
 
 export function provisionWhenUp(directory: string, restartEtcd: () => Promise<void>, config: string): Promise<string> {
@@ -88,13 +92,22 @@ export async function runOwnStore(directory: string, etcd = findEtcd(), wanted =
   }
   const provided = await provision()
   const keep = () => startKeeper(directory, restartEtcd, () => rootOptions(directory))
-  return { directory, member, provision, keep, keeper: keep(), ca: storePaths(directory).ca, ...provided }
+  const keeper = keep()
+  await gateOpens(directory)
+  return { directory, member, provision, keep, keeper, ca: storePaths(directory).ca, ...provided }
 }
 
 /** Does what `init` does for the store. Call inside a test. */
 export async function createOwnStore(address = '127.0.0.1', etcd = findEtcd(), isInviteOnly = false) {
   const directory = `${temporaryDirectory()}/store`
-  const plan = { directory, etcd, addresses: [address], port: await freePortPair(), isInviteOnly, clock: systemClock() }
+  const plan = {
+    directory,
+    etcd,
+    addresses: [address],
+    port: await freeStorePort(),
+    isInviteOnly,
+    clock: systemClock(),
+  }
   await prepareStore(plan)
   return { plan, ...(await runOwnStore(directory, etcd)) }
 }

@@ -15,7 +15,7 @@ import { WAIT_LIMIT_MS } from '../until.ts'
 import { CONFIG } from './etcd-network.ts'
 import { type EtcdVersion, etcdFolder } from './etcd-versions.ts'
 import { startKeeper } from './keeper.ts'
-import { freePortPair, MemberProcess, provisionWhenUp } from './own-store.ts'
+import { freeStorePort, MemberProcess, provisionWhenUp } from './own-store.ts'
 
 const PATIENCE = { interval: 200 }
 
@@ -25,15 +25,16 @@ const programOf = (version: EtcdVersion): string => `${etcdFolder(version)}/etcd
 export async function threeMembers(version: EtcdVersion) {
   const files = temporaryDirectory()
   const directory = `${files}/first`
-  const port = await freePortPair()
+  const port = await freeStorePort()
   await prepareStore({ directory, etcd: programOf(version), addresses: ['127.0.0.1'], port, clock: systemClock() })
   const root = rootOptions(directory)
+  const { shortcut: _, ...throughGate } = root
 
   const start = (home: string, address: string) => {
     shareLoopback(home, address)
     const process = new MemberProcess(home, undefined, programOf(version))
     const url = httpsUrl(address, port)
-    const serves = () => expect.poll(() => responds(root, [url]), PATIENCE).toBe(true)
+    const serves = () => expect.poll(() => responds(throughGate, [url]), PATIENCE).toBe(true)
     const restart = async (next: EtcdVersion): Promise<void> => {
       await process.stop()
       process.start(programOf(next))
@@ -43,7 +44,7 @@ export async function threeMembers(version: EtcdVersion) {
       startKeeper(
         home,
         () => process.restart(),
-        () => root,
+        () => throughGate,
       )
     return { home, url, process, serves, restart, keep }
   }
@@ -51,15 +52,17 @@ export async function threeMembers(version: EtcdVersion) {
     const home = `${files}/${address}`
     const id = await addMember({ directory, home, address, target: home }, systemClock())
     const member = start(home, address)
+    const keeper = member.keep()
     await retrying({ clock: systemClock() }, WAIT_LIMIT_MS, () => promoteMember(root, id))
     await member.serves()
-    return { ...member, keeper: member.keep() }
+    return { ...member, keeper }
   }
 
   const first = start(directory, '127.0.0.1')
   await provisionWhenUp(directory, expect.unreachable, CONFIG)
   const line = { address: readJoinAddress(directory), token: (await provideJoinToken(directory))!.text }
   const keeper = first.keep()
+  await first.serves()
   return {
     directory,
     root,
@@ -73,6 +76,8 @@ export async function threeMembers(version: EtcdVersion) {
 /** Lets the member listen only on its address. Without the strict check, etcd does not wait 5 s before each new member. */
 function shareLoopback(home: string, address: string): void {
   const { config } = storePaths(home)
-  const text = readFileSync(config, 'utf8').replaceAll('0.0.0.0', address)
+  const text = readFileSync(config, 'utf8')
+    .replaceAll('0.0.0.0', address)
+    .replace(/(?<=^listen-client-urls: .*)127.0.0.1/m, address)
   writeFileSync(config, `${text}strict-reconfig-check: false\n`)
 }

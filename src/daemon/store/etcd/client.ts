@@ -9,7 +9,7 @@ import { CallCredentials, Channel, ChannelCredentials, type ClientOptions, type 
 import { Etcd3, type IOptions } from 'etcd3'
 import type { EtcdOptions } from '../../../config/etcd-options.ts'
 import { tlsTrust } from '../tls-trust.ts'
-import { readTlsMaterial } from './credentials.ts'
+import { readTlsMaterial, type TlsFiles, targetOf } from './credentials.ts'
 
 /** Milliseconds that one attempt at one endpoint may take. */
 const ATTEMPT_MS = 4000
@@ -43,17 +43,18 @@ export class EtcdClient {
   constructor(endpoint: string, options: EtcdOptions) {
     const { username, password } = options
     const policy = ONCE as unknown as NonNullable<NonNullable<IOptions['faultHandling']>['global']>
+    const { url, files } = targetOf(endpoint, options)
     this.endpoint = endpoint
     this.#user = username === null ? null : { name: username, password: password ?? '' }
     this.#etcd = new Etcd3({
-      hosts: endpoint.replace(/^https?:\/\//, ''),
+      hosts: url.replace(/^https?:\/\//, ''),
       faultHandling: { host: () => policy, global: policy },
       // A stream has no deadline: WatchSession checks that it is not silent.
       defaultCallOptions: ({ isStream, method }) => ({
         interceptors: [withMetadata(method === 'authenticate' ? null : this.#token)],
         ...(isStream ? {} : { deadline: Date.now() + ATTEMPT_MS }),
       }),
-      grpcOptions: channelOptions(endpoint, options) as NonNullable<IOptions['grpcOptions']>,
+      grpcOptions: channelOptions(url, files) as NonNullable<IOptions['grpcOptions']>,
     })
   }
 
@@ -102,9 +103,9 @@ function withMetadata(token: string | null): Interceptor {
   }
 }
 
-function channelOptions(endpoint: string, options: EtcdOptions): ClientOptions {
+function channelOptions(endpoint: string, files: TlsFiles): ClientOptions {
   const credentials = endpoint.startsWith('https:')
-    ? new TlsCredentials(new URL(endpoint).hostname, options)
+    ? new TlsCredentials(new URL(endpoint).hostname, files)
     : ChannelCredentials.createInsecure()
   return {
     channelFactoryOverride: (address, _, others) => new Channel(address, credentials, others),
@@ -124,9 +125,9 @@ function channelOptions(endpoint: string, options: EtcdOptions): ClientOptions {
 class TlsCredentials extends ChannelCredentials {
   readonly #options: ConnectionOptions
 
-  constructor(host: string, options: EtcdOptions) {
+  constructor(host: string, files: TlsFiles) {
     super()
-    const { ca, ...client } = readTlsMaterial(options)
+    const { ca, ...client } = readTlsMaterial(files)
     const trust = tlsTrust(host, ca)
     this.#options = { ...trust, secureContext: createSecureContext({ ...trust, ...client }), ALPNProtocols: ['h2'] }
   }

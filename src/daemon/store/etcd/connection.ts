@@ -27,7 +27,7 @@ import { readTlsMaterial } from './credentials.ts'
 import { decisiveError, type EtcdFailure, failureOf, isRevoked, isWrongPassword, storeError } from './failure.ts'
 
 export class EtcdConnection implements EtcdCalls {
-  #options: EtcdOptions
+  readonly #options: EtcdOptions
   readonly #log: Log
   readonly #listEndpoints: () => readonly string[]
   /** The list as it was at the last connect. */
@@ -59,12 +59,12 @@ export class EtcdConnection implements EtcdCalls {
 
   async range(request: RangeRequest): Promise<RangeResponse> {
     const read = ({ kv }: Etcd3) => kv.range(rangeRequest(request))
-    const { header, kvs, more } = await (request.isOptional ? this.#callOnce(read) : this.#call(read))
+    const { header, kvs, more } = await (request.isOptional ? this.#callOnce(read) : this.call(read))
     return { clusterId: header.cluster_id, revision: Number(header.revision), pairs: kvs.map(keyValueOf), more }
   }
 
   async commit(change: Change): Promise<ChangeResponse> {
-    const answer = await this.#call(({ kv }) => kv.txn(transactionOf(change)))
+    const answer = await this.call(({ kv }) => kv.txn(transactionOf(change)))
     const pairs = answer.responses.flatMap((response) => response.response_range?.kvs ?? []).map(keyValueOf)
     const replaced = answer.responses
       .flatMap((response) => response.response_put?.prev_kv ?? response.response_delete_range?.prev_kvs ?? [])
@@ -73,21 +73,21 @@ export class EtcdConnection implements EtcdCalls {
   }
 
   async grant(ttlSeconds: number): Promise<GrantedLease> {
-    const { ID, TTL } = await this.#call(({ leaseClient }) => leaseClient.leaseGrant({ TTL: ttlSeconds }))
+    const { ID, TTL } = await this.call(({ leaseClient }) => leaseClient.leaseGrant({ TTL: ttlSeconds }))
     return { id: ID, ttlSeconds: Number(TTL) }
   }
 
   async revoke(id: string): Promise<void> {
-    await this.#call(({ leaseClient }) => leaseClient.leaseRevoke({ ID: id }))
+    await this.call(({ leaseClient }) => leaseClient.leaseRevoke({ ID: id }))
   }
 
   async timeToLive(id: string): Promise<number | null> {
-    const { TTL } = await this.#call(({ leaseClient }) => leaseClient.leaseTimeToLive({ ID: id }))
+    const { TTL } = await this.call(({ leaseClient }) => leaseClient.leaseTimeToLive({ ID: id }))
     return Number(TTL) < 0 ? null : Number(TTL)
   }
 
   async isUnused(id: string): Promise<boolean> {
-    const { TTL, keys } = await this.#call(({ leaseClient }) => leaseClient.leaseTimeToLive({ ID: id, keys: true }))
+    const { TTL, keys } = await this.call(({ leaseClient }) => leaseClient.leaseTimeToLive({ ID: id, keys: true }))
     return Number(TTL) >= 0 && keys.length === 0
   }
 
@@ -139,8 +139,8 @@ export class EtcdConnection implements EtcdCalls {
     this.#link = null
   }
 
-  async #call<T>(perform: (client: Etcd3) => Promise<T>): Promise<T> {
-    const options = this.#options
+  /** Also for the calls on users and members, which `EtcdCalls` lacks. `perform` may run again. */
+  async call<T>(perform: (client: Etcd3) => Promise<T>): Promise<T> {
     const failures: EtcdFailure[] = []
     const errors: unknown[] = []
     // A single endpoint is tried twice: its connection may have died unnoticed.
@@ -153,6 +153,7 @@ export class EtcdConnection implements EtcdCalls {
         this.#lastEndpoint = link.endpoint
         return answer
       } catch (error) {
+        if (error instanceof FlanneletteError) throw error
         const failure = failureOf(error, link.endpoint, this.#options, this.#answered.has(link.endpoint))
         if (failure.kind === 'compacted') throw new CompactedError(0)
         failures.push(failure)
@@ -163,13 +164,9 @@ export class EtcdConnection implements EtcdCalls {
         // Authentication is off for a while in a cluster that is set up again.
         else if (failure.kind === 'refused' && !this.#withAuth && left > 0) this.#withAuth = true
         else if (!failure.tryNext) throw storeError(failures, error)
-        else if (left <= 0) break
+        else if (left <= 0) throw await this.#failedEverywhere(failures, decisiveError(errors))
       }
     }
-    const pem = await options.recover?.(options)
-    if (!pem) throw await this.#failedEverywhere(failures, decisiveError(errors))
-    this.#options = { ...this.#options, pem }
-    return this.#call(perform)
   }
 
   /** The password of a host never changes, so a login that no member accepts means that the host was removed. */

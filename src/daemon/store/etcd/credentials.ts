@@ -17,7 +17,7 @@ export interface TlsMaterial {
   readonly cert?: string
 }
 
-type TlsFiles = Pick<EtcdOptions, 'keyFile' | 'certFile' | 'caFile' | 'pem' | 'setupRole'>
+export type TlsFiles = Pick<EtcdOptions, 'keyFile' | 'certFile' | 'caFile' | 'pem' | 'setupRole'>
 
 /**
  * Reads the files again for each connection, since certificates are renewed in place. They are checked here, since an
@@ -36,6 +36,13 @@ export function readTlsMaterial({ keyFile, certFile, caFile, pem, setupRole }: T
   if (setupRole === undefined) throw usageError(message, 'Use the key that belongs to this certificate.')
   // A power cut during `init` or `join` leaves such a pair. The node goes on forwarding, as it does without its store.
   throw new FlanneletteError('store-unreadable', message, { remedy: WRITE_TLS_FILES[setupRole], retryable: true })
+}
+
+/** Returns the URL to which a client of the endpoint connects, and its TLS files. */
+export function targetOf(endpoint: string, options: EtcdOptions): { url: string; files: TlsFiles } {
+  const { shortcut } = options
+  if (shortcut?.endpoint !== endpoint) return { url: endpoint, files: options }
+  return { url: shortcut.url, files: { ...options, pem: shortcut.pem } }
 }
 
 function readCertificates(path: string, flag: string): string {

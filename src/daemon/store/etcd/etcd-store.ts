@@ -56,7 +56,7 @@ import { EtcdConnection } from './connection.ts'
 import { isRefusal } from './failure.ts'
 import { LeaseKeys, LeaseTable } from './lease-table.ts'
 import { LeaseWatch } from './lease-watch.ts'
-import { learningMembers } from './member-list.ts'
+import { learningMembers, toolsOfList } from './member-list.ts'
 import { missingConfigError } from './missing-config.ts'
 import { NameKeys } from './name-keys.ts'
 import { findReservation, readAssignedKey, vacated } from './reservation.ts'
@@ -271,7 +271,10 @@ export class EtcdStore implements LeaseStore {
     // Only the node's own watch counts: a second one may lag behind it.
     const history = own && this.#history
     const leases = new LeaseWatch({ calls: this.#calls, keys: this.#keys, clock, random, history }).run(signal)
-    let news = this.#members ? learningMembers(leases, this.#calls, this.#members, this.#options) : leases
+    const members = this.#members
+    let news = members
+      ? learningMembers(leases, this.#calls, members, toolsOfList(this.#etcd, members, this.#options))
+      : leases
     if (history && node) {
       news = sharingStoreAddress(news, { ...this.#options, etcd: this.#etcd, stateDirectory: node.stateDirectory })
     }

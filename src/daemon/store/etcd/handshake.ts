@@ -23,7 +23,7 @@ export function shakeHands(url: string, tls: TlsMaterial): Promise<VerifiedServe
 }
 
 /**
- * Resolves with whether the member has revoked the client's certificate. etcd checks its list after the handshake, and then
+ * Resolves with whether the member has revoked the client's certificate. It checks its list after the handshake, and then
  * closes the connection without an alert. It leaves any other client time to speak.
  */
 export async function isRevokedAt(url: string, tls: TlsMaterial): Promise<boolean> {

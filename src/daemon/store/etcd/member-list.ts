@@ -1,8 +1,12 @@
 // Keeps a node's list of the members of the store of `init`, and its copy of their trust, up to date, while the node watches the leases.
+// If the store has lost revocations that the copy has, the node hands the copy to the first host.
+
 import { inOneLine } from '../../../base/errors.ts'
 import { parseJsonObject } from '../../../base/json-object.ts'
 import { type CheckResult, Reconciler } from '../../../base/reconciler.ts'
+import type { EtcdOptions } from '../../../config/etcd-options.ts'
 import type { LeaseNews, StoreOptions } from '../../../model/lease/lease-store.ts'
+import { KEEPER_PATHS } from '../../../model/state/keeper-messages.ts'
 import {
   type KnownMembers,
   MAX_ENDPOINTS,
@@ -10,13 +14,25 @@ import {
   parseMemberEntry,
   TRUST_KEY,
 } from '../../../model/state/store-members.ts'
-import { trustIn } from '../../../model/state/store-trust.ts'
-import { type EtcdCalls, keysUnder } from './calls.ts'
+import { knowsMore, trustIn, writtenTrust } from '../../../model/state/store-trust.ts'
+import type { EtcdCalls } from './calls.ts'
+import { isRefusal } from './failure.ts'
 
 /** As often as an idle watch asks for progress. A second watch would double the streams of the server. */
 const INTERVAL_MS = 10_000
 
-type Tools = Pick<StoreOptions, 'clock' | 'log'>
+interface Tools extends Pick<StoreOptions, 'clock' | 'log'> {
+  /** Sends a copy of the trust to the first host. */
+  readonly offerTrust: (body: string) => Promise<unknown>
+}
+
+export function toolsOfList(etcd: EtcdOptions, known: KnownMembers, { clock, log }: StoreOptions): Tools {
+  const offerTrust = async (body: string) => {
+    const { askFirstHost } = await import('./first-host-request.ts')
+    return askFirstHost({ ...etcd, endpoints: known.endpoints(etcd.endpoints) }, KEEPER_PATHS.revocations, body)
+  }
+  return { clock, log, offerTrust }
+}
 
 /** Passes the news of a watch on, and lists the members in the background from its first snapshot on. */
 export async function* learningMembers(
@@ -25,7 +41,18 @@ export async function* learningMembers(
   known: KnownMembers,
   tools: Tools,
 ): AsyncGenerator<LeaseNews> {
-  const check = () => listMembers(calls, known, tools)
+  /** That of the trust that was last read over this connection. */
+  let trustRevision = 0
+  const check = async (): Promise<CheckResult> => {
+    try {
+      await listMembers(calls, known, tools)
+      trustRevision = await copyTrust(calls, known, tools, trustRevision)
+      return 'in-sync'
+    } catch (error) {
+      tools.log.debug('store-members-unread', `cannot learn the members of the store: ${inOneLine(error)}`)
+      return { retryInMs: INTERVAL_MS }
+    }
+  }
   const loop = new Reconciler({ clock: tools.clock, check, intervalMs: INTERVAL_MS, isAligned: true })
   /** `null` while the store is away. */
   let leaseCount: number | null = null
@@ -34,6 +61,7 @@ export async function* learningMembers(
       const count = item.type === 'snapshot' ? item.leases.length : null
       // The certificate of a removed host is revoked before its lease ends.
       if (count !== null && (leaseCount === null || count < leaseCount)) loop.kick()
+      if (count === null) trustRevision = 0
       leaseCount = count
       yield item
     }
@@ -42,19 +70,47 @@ export async function* learningMembers(
   }
 }
 
-async function listMembers(calls: Pick<EtcdCalls, 'range'>, known: KnownMembers, { log }: Tools): Promise<CheckResult> {
-  try {
-    const { pairs } = await calls.range({ ...keysUnder(MEMBER_KEY_PREFIX), limit: MAX_ENDPOINTS, isOptional: true })
-    const entries = pairs.flatMap(({ value }) => parseMemberEntry(value) ?? [])
-    const members = entries.flatMap(({ url, isLearner }) => (isLearner ? [] : [url])).sort()
-    const trust = trustIn(parseJsonObject(pairs.find(({ key }) => key === TRUST_KEY)?.value ?? ''))
-    if (trust !== null) known.write({ trust })
-    if (members.length > 0 && known.write({ members })) {
-      log.info('store-members', `the members of the store are ${members.join(', ')}`)
-    }
-    return 'in-sync'
-  } catch (error) {
-    log.debug('store-members-unread', `cannot learn the members of the store: ${inOneLine(error)}`)
-    return { retryInMs: INTERVAL_MS }
+async function listMembers(calls: Pick<EtcdCalls, 'range'>, known: KnownMembers, { log }: Tools): Promise<void> {
+  const { pairs } = await calls.range({
+    from: MEMBER_KEY_PREFIX,
+    to: TRUST_KEY,
+    limit: MAX_ENDPOINTS,
+    isOptional: true,
+  })
+  const entries = pairs.flatMap(({ value }) => parseMemberEntry(value) ?? [])
+  const members = entries.flatMap(({ url, isLearner }) => (isLearner ? [] : [url])).sort()
+  if (members.length > 0 && known.write({ members })) {
+    log.info('store-members', `the members of the store are ${members.join(', ')}`)
   }
+}
+
+/** Resolves with the revision of the trust. The record may be large, so it is read only if it has changed. */
+async function copyTrust(calls: Pick<EtcdCalls, 'range'>, known: KnownMembers, tools: Tools, seen: number) {
+  const { pairs, revision } = await calls.range({
+    from: TRUST_KEY,
+    to: null,
+    minModRevision: seen + 1,
+    isOptional: true,
+  })
+  const trust = trustIn(parseJsonObject(pairs[0]?.value ?? ''))
+  // A store that has gone back has a lower revision.
+  if (trust === null) return revision < seen ? 0 : seen
+  const copy = known.read().trust
+  if (copy?.seal && knowsMore(copy, trust, tools.clock.wallMs())) {
+    try {
+      await tools.offerTrust(JSON.stringify(writtenTrust(copy)))
+      // The copy stays until the store has taken it over.
+      if (await hasChanged(calls, pairs[0]!.modRevision)) return seen
+    } catch (error) {
+      // The first host refuses the copy of another store.
+      if (!isRefusal(error)) throw error
+    }
+  }
+  known.write({ trust })
+  return pairs[0]!.modRevision
+}
+
+async function hasChanged(calls: Pick<EtcdCalls, 'range'>, modRevision: number): Promise<boolean> {
+  const { pairs } = await calls.range({ from: TRUST_KEY, to: null, minModRevision: modRevision + 1, isOptional: true })
+  return pairs.length > 0
 }

@@ -7,7 +7,7 @@ import { commit, readRegister, upgradeStore, withRootConnection } from '../../ad
 import { endToken } from '../../admission/tokens.ts'
 import { NETWORK_PREFIX } from '../../etcd/client.ts'
 import { serialOf } from '../../logins/host-record.ts'
-import { amendTrust, newTokenEpoch } from '../../logins/trust.ts'
+import { amendTrust, newTokenEpoch, strictestOf } from '../../logins/trust.ts'
 import type { ListedNode } from '../../node-list.ts'
 
 /** What the host knows of the time after the backup. */
@@ -32,10 +32,10 @@ export async function protectRestoredStore(directory: string, knowledge: LaterKn
       await commit(connection, { puts, deletes: [keyUnder(NETWORK_PREFIX, 'config-undo')] })
     }
     // Another authority also ends the tokens that were made after the backup.
-    await amendTrust(connection.calls, (restored) => ({
+    await amendTrust(connection, (restored) => ({
+      ...strictestOf(restored, trusts),
       ...newTokenEpoch(connection.secrets),
-      revoked: [...new Set([restored, ...trusts].flatMap(({ revoked }) => revoked))],
-      isInviteOnly: knowledge.isTokenDisabled || [restored, ...trusts].some(({ isInviteOnly }) => isInviteOnly),
+      ...(knowledge.isTokenDisabled && { isInviteOnly: true }),
     }))
     const register = await readRegister(connection)
     for (const token of register.tokens) await endToken(connection, token)
@@ -45,8 +45,7 @@ export async function protectRestoredStore(directory: string, knowledge: LaterKn
         (record.key === undefined && goneHosts.includes(record.name)))
     const gone = register.nodes.filter(isGone)
     for (const node of gone) await withdraw(connection, { tokens: [] }, node)
-    // No connection is open yet.
-    const trust = await amendTrust(connection.calls, ({ revoked }) => ({ revokedAtRestart: revoked.length }))
+    const { trust } = await readRegister(connection)
     return { trust, removed: gone.map(({ name }) => name!) }
   })
 }

@@ -9,7 +9,7 @@ import { readTlsMaterial } from '../../etcd/client.ts'
 import { sharedIdentity } from '../../etcd/client-identity.ts'
 import { parseStoreRecord, storePorts } from '../../etcd/layout.ts'
 import { rootIdentity } from '../../logins/authorities.ts'
-import { rootIdentityFor, rootOptionsOf } from '../../logins/root-login.ts'
+import { atOwnMember, rootIdentityFor, rootOptionsOf } from '../../logins/root-login.ts'
 import { findMembers, listenForMembers } from '../../members/find-members.ts'
 import { responds } from '../../members/membership.ts'
 import type { Backup } from './backup-format.ts'
@@ -43,7 +43,7 @@ export interface RestorePlan extends UnpackedBackup, Waiter {
 /** Returns root's login for the member in `directory`. */
 export function rootLoginIn(backup: Backup, directory: string): EtcdOptions {
   const record = parseStoreRecord(backup.record, 'the backup')
-  return rootOptionsOf(record, backup.ca, rootIdentityFor(record, directory))
+  return atOwnMember(directory, rootOptionsOf(record, backup.ca, rootIdentityFor(record, directory)))
 }
 
 /** The store may have retired the shared certificate since the backup, or may still know no other. */

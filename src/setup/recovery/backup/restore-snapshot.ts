@@ -104,7 +104,7 @@ export async function restoreSnapshot(plan: RestorePlan): Promise<void> {
       INSTALL_RESTORE_TOOL,
     )
   })
-  await install(plan, built, record, trust)
+  install(plan, built, record, trust)
   report.changed(`restored the store in ${directory}, as it was at the backup`)
   if (removed.length > 0)
     report.changed(`removed the hosts again that have gone since the backup: ${namedFew(removed)}`)
@@ -151,9 +151,9 @@ async function keepProtection(plan: RestorePlan, built: string, record: StoreRec
 }
 
 /** An existing directory stays in place, because the sandbox of a running keeper has mounted it. */
-async function install({ directory, backup, report }: RestorePlan, built: string, record: StoreRecord, trust: Trust) {
+function install({ directory, backup, report }: RestorePlan, built: string, record: StoreRecord, trust: Trust) {
   const config = memberConfig({ directory, ...record })
-  await installTrust(built, trust)
+  installTrust(built, trust)
   if (!existsSync(directory)) {
     writePrivateFile(storePaths(built).config, config)
     writeStoreRecord(built, record)
@@ -170,7 +170,7 @@ async function install({ directory, backup, report }: RestorePlan, built: string
     report.changed(`set the damaged data aside in ${aside}`)
   }
   mkdirSync(paths.member, { recursive: true, mode: 0o700 })
-  for (const name of ['trustedClients', 'revokedClients', 'appliedTrust'] as const) {
+  for (const name of ['trustedClients', 'appliedTrust'] as const) {
     writePrivateFile(paths[name], readOwnBytes(storePaths(built)[name], 'certificate'))
   }
   writePrivateFile(paths.config, config)

@@ -105,7 +105,7 @@ async function takeFirstPlace(plan: RestorePlan, copy: DatabaseCopy): Promise<vo
       await askToRestore(plan, consequence, 'required')
       await server?.stop()
       await service.stop()
-      server = start(await writeAloneConfig(directory))
+      server = start(writeAloneConfig(directory))
       await awaitResponse(ETCD_START_MS)
       await withEtcd(root, publishMembers)
       report.changed('made this host the only member of the store')

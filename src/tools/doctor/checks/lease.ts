@@ -283,7 +283,7 @@ function storeMembers({ storeHealth }: Facts): Finding[] {
 function storeVersions({ storeHealth }: Facts): Finding[] {
   if (!storeHealth?.members.some(({ version }) => version !== null)) return []
   const findings = findingsAbout('versions', storeHealth)
-  // Debian's stable releases have no fixed package, so a warning would fail `--strict` on every host.
+  // A warning would fail `--strict` in the middle of an upgrade.
   if (storeHealth.limitation !== null) findings.push(shownNote(storeHealth.limitation))
   return findings.length > 0 ? findings : [ok('the members that answer run one minor version of etcd')]
 }

@@ -3,21 +3,19 @@ import { readFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 import { LAST_HOLDERS_PREFIX } from '../../src/model/lease/holder.ts'
 import { STORE_DIRECTORY } from '../../src/setup/etcd/layout.ts'
-import { moduleExporting } from '../support/compat/built-module.ts'
 import type { Files } from '../support/compat/format-check.ts'
-import { admissionsAt, askEtcd, filesBelow, keysBelow, withStandIn } from '../support/compat/host-samples.ts'
+import { admissionsAt, keysBelow, withStandIn } from '../support/compat/host-samples.ts'
 import { jsonFacts } from '../support/compat/lab-script.ts'
 import { Manual } from '../support/compat/manual.ts'
 import { programOf, RELEASES, requireRelease } from '../support/compat/releases.ts'
 import { filesIn, recorderOf } from '../support/compat/stored.ts'
-import { EMPTY_DOCKER, MOVED_ADDRESS } from '../support/compat/stored-by-network.ts'
+import { EMPTY_DOCKER } from '../support/compat/stored-by-network.ts'
 import { brokenPromises } from '../support/compat/upgrade-steps.ts'
 import type { PrivateHost } from '../support/host/private-host.ts'
 import { expectPing, statusOf, twoPrivateHosts } from '../support/host/setup-steps.ts'
 import { temporaryDirectory } from '../support/host/temporary-directory.ts'
 
 const NETWORK = '/coreos.com/network'
-const REQUESTS = '/flannelette/certificate-requests/'
 
 /** Resolves with the JSON text of a command that must succeed. */
 async function resultOf(host: PrivateHost, line: string, variables?: readonly string[]): Promise<string> {
@@ -49,29 +47,6 @@ async function etcdFile(host: PrivateHost, ...prefixes: string[]): Promise<Files
   return { 'etcd.json': JSON.stringify(Object.fromEntries(chosen)) }
 }
 
-/**
- * Resolves with a member's request for a certificate, and the answer of the first host's keeper. A real move would take
- * three members, so the function of the build that a moving member calls is run by itself. It deletes its key in the end,
- * and etcd's earlier revisions still have both values.
- */
-async function requestAndAnswer(first: PrivateHost, root: string, member: string): Promise<Files> {
-  const revision = async (): Promise<number> => (await askEtcd(first, `get ${REQUESTS}`)).header.revision
-  const start = await revision()
-  await first.sh(`${process.execPath} --input-type=module <<'END'
-import { requestCertificate } from '${moduleExporting(root, 'requestCertificate')}'
-import { rootOptions } from '${moduleExporting(root, 'rootOptions')}'
-import { systemClock } from '${moduleExporting(root, 'systemClock')}'
-// 0.12.0 takes a signal, and later versions take a clock.
-const waiter = Object.assign(new AbortController().signal, { clock: systemClock() })
-await requestCertificate('${member}', rootOptions('${STORE_DIRECTORY}'), '${MOVED_ADDRESS}', waiter)
-END`)
-  const end = await revision()
-  const states = new Set<string>()
-  for (let at = start; at <= end; at++) states.add(JSON.stringify(await keysBelow(first, REQUESTS, at)))
-  const [, request = '', answer = ''] = states
-  return { 'request.json': request, 'answer.json': answer }
-}
-
 describe.for(RELEASES)('$version', (release) => {
   const recordAndOpen = recorderOf(release)
 
@@ -82,7 +57,6 @@ describe.for(RELEASES)('$version', (release) => {
     const second = hosts[1].withProgram(programOf(root))
     const files = temporaryDirectory()
     const init = await first.startNode('init')
-    const { 'ca.pem': ca = '', 'ca.key': caKey = '' } = await filesBelow(first, STORE_DIRECTORY)
 
     const { address, token, subnet } = JSON.parse(await resultOf(first, 'invite db1'))
     const invited = await etcdFile(first, '/flannelette/hosts/', `${NETWORK}/subnets/`)
@@ -99,8 +73,6 @@ describe.for(RELEASES)('$version', (release) => {
       ...(await etcdFile(first, '/flannelette/members/')),
       'member/server.pem': member['member/server.pem']!,
     })
-    const exchange = await requestAndAnswer(first, root, `${files}/member`)
-    await recordAndOpen('request of a member', { ...exchange, ...member, 'ca.pem': ca, 'ca.key': caKey })
 
     await withStandIn(second, 'docker', EMPTY_DOCKER, async (variables) => {
       await resultOf(second, 'docker-network', variables)

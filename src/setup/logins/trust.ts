@@ -111,9 +111,16 @@ export function readAppliedTrust(directory: string): Trust | null {
   return trustIn(orNull(() => parseJsonObject(readOwnFile(storePaths(directory).appliedTrust))))
 }
 
-/** Writes the member's copy. */
+/** Writes the member's copy. The file of certificates is also the one that etcd reads after a rollback. */
 export function installTrust(directory: string, trust: Trust): void {
-  const { trustedClients, appliedTrust } = storePaths(directory)
-  writePrivateFile(trustedClients, trust.authorities + (trust.sharedCertificate ?? ''))
-  writePrivateFile(appliedTrust, jsonText(writtenTrust(trust)))
+  writePrivateFile(storePaths(directory).trustedClients, trustedClients(trust))
+  recordAppliedTrust(directory, trust)
+}
+
+export function trustedClients({ authorities, sharedCertificate }: Trust): string {
+  return authorities + (sharedCertificate ?? '')
+}
+
+export function recordAppliedTrust(directory: string, trust: Trust): void {
+  writePrivateFile(storePaths(directory).appliedTrust, jsonText(writtenTrust(trust)))
 }

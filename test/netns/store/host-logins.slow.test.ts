@@ -8,11 +8,13 @@ import { retrying } from '../../../src/base/poll.ts'
 import { parseNetworkConfig } from '../../../src/config/network-config.ts'
 import { LeaseManager } from '../../../src/daemon/lease/lease-manager.ts'
 import { StoreContact } from '../../../src/daemon/node/store-contact.ts'
+import { askFirstHost } from '../../../src/daemon/store/etcd/first-host-request.ts'
 import { leaseKey, nameOf } from '../../../src/model/lease/lease.ts'
 import type { LeaseStore } from '../../../src/model/lease/lease-store.ts'
+import { KEEPER_PATHS } from '../../../src/model/state/keeper-messages.ts'
 import { clientOptions, withEtcd } from '../../../src/setup/etcd/client.ts'
 import { newKey } from '../../../src/setup/logins/certificates.ts'
-import { formatRequest, publicKeyText, requestPath } from '../../../src/setup/logins/login-request.ts'
+import { formatRequest, publicKeyText } from '../../../src/setup/logins/login-request.ts'
 import { verifyJoin } from '../../../src/setup/logins/redeem-token.ts'
 import { rootOptions } from '../../../src/setup/logins/root-login.ts'
 import { CONFIG, PREFIX } from '../../support/etcd/etcd-network.ts'
@@ -26,14 +28,14 @@ function managerTools(store: LeaseStore) {
   return { store, clock: systemClock(), log: new RecordingLog() }
 }
 
-test('a host writes its lease and its name and nothing else, and a token writes only its requests', async () => {
+test('a host writes its lease and its name and nothing else, and a token writes nothing', async () => {
   const store = await createOwnStore()
   const { directory } = store
   await joinWith(store, 'web1', '192.0.2.3', '10.244.10.0/24')
   const { access } = await joinWith(store, 'db1', '192.0.2.2', '10.244.1.0/24')
   const token = await verifyJoin(store)
-  await store.keeper.stop()
   const allKeys = () => etcdctlAsRoot(directory, "get --prefix ''").text
+  await expect.poll(allKeys).toContain('/flannelette/last-holders/10.244.1.0-24')
   const before = allKeys()
   const refused = [
     `put ${PREFIX}/subnets/10.244.10.0-24 x`,
@@ -44,21 +46,22 @@ test('a host writes its lease and its name and nothing else, and a token writes 
     `put ${PREFIX}/config x`,
     'put /flannelette/hosts/db1 x',
     'put /flannelette/members/trust x',
-    'put /flannelette/login-requests/node/x x',
-    'get --prefix /flannelette/tokens/',
+    'get --prefix /flannelette/',
+    'compaction 1',
+    'alarm list',
     `user grant-role ${access.username} root`,
   ]
   for (const login of [access, token]) {
-    for (const call of refused) expect(etcdctlAs(login, call).text, call).toMatch(/permission denied/)
-    expect(etcdctlAs(login, 'txn', `\\nput ${PREFIX}/config x\\n\\n\\n`).text).toMatch(/permission denied/)
+    for (const call of refused) expect((await etcdctlAs(login, call)).text, call).toMatch(/permission denied/)
+    expect((await etcdctlAs(login, 'txn', `\\nput ${PREFIX}/config x\\n\\n\\n`)).text).toMatch(/permission denied/)
     expect(before).not.toContain(login.password)
     // The port of the members asks for no login.
     expect(await opensConnection(login, `https://127.0.0.1:${store.plan.port + 1}`)).toBe(false)
   }
-  expect(etcdctlAs(token, `put ${PREFIX}/subnets/10.244.1.0-24 x`).text).toMatch(/permission denied/)
-  expect(etcdctlAs(access, `put /flannelette/login-requests/${access.username}/x x`).text).toMatch(/permission denied/)
+  expect((await etcdctlAs(token, `put ${PREFIX}/subnets/10.244.1.0-24 x`)).text).toMatch(/permission denied/)
+  expect((await etcdctlAs(access, `put ${PREFIX}/subnets/10.244.1.0-24 x`)).text).toMatch(/not a valid lease/)
   expect(allKeys()).toBe(before)
-  expect(etcdctlAs(access, `get ${PREFIX}/names/10.244.1.0-24`).text).toContain('"Name":"db1"')
+  expect((await etcdctlAs(access, `get ${PREFIX}/names/10.244.1.0-24`)).text).toContain('"Name":"db1"')
 })
 
 test('a removed host that runs loses its lease, its open watch and its certificate, and says so', async () => {
@@ -94,6 +97,9 @@ test('a removed host that runs loses its lease, its open watch and its certifica
   expect(await opensConnection(db.access, db.access.endpoints[0]!)).toBe(false)
   expect(await opensConnection(web.access, db.access.endpoints[0]!)).toBe(true)
   await expect.poll(subnets).toEqual(['10.244.2.0/24'])
+  // The line in the host's history no longer admits it.
+  await expect(admit(store, 'db1')).rejects.toThrow('no longer accepts the token')
+  await admit(await host.token(), 'db2')
   // A host that was off during its removal meets only the closed connection.
   await expect(db.store.readNetworkConfig()).rejects.toThrow('no longer accepts the login of db1')
   await expect.poll(() => contact.conditions(true)).toMatchObject([{ code: 'node-removed', subject: 'db1' }])
@@ -118,7 +124,7 @@ test('a token expires by the clock of the first host, and its end leaves the hos
   const [url = ''] = access.endpoints
 
   const brief = await host.token('--ttl', '1s')
-  await expect.poll(() => store.keeper.logged.join()).toMatch(/revoked the token/)
+  await expect.poll(() => store.keeper.logged.join()).toMatch(/deleted the token/)
   await expect(verifyJoin(brief)).rejects.toThrow(/no longer accepts the token: it has expired at/)
 
   const replaced = await host.token('--replace')
@@ -146,7 +152,6 @@ test('fifty hosts of one name join at once with one token, and get distinct subn
   const hosts = await Promise.all(Array.from({ length: 50 }, (_, index) => join(`192.0.2.${index + 1}`)))
   expect(new Set(hosts.map(({ lease }) => nameOf(lease))).size).toBe(50)
   expect(new Set(hosts.map(({ access }) => access.password)).size).toBe(50)
-  expect(etcdctlAsRoot(store.directory, 'get --prefix /flannelette/login-requests/').text).toBe('')
 })
 
 test('a token takes the place only of a host that does not run, and only a signed request counts', async () => {
@@ -162,16 +167,9 @@ test('a token takes the place only of a host that does not run, and only a signe
   // The public key of db1, with the signature of another key.
   const token = await verifyJoin(store)
   const otherKey = newKey()
-  const signed = formatRequest(
-    { name: 'db1', subnets: [parsePrefix('10.244.200.0/24')!], replaces: false },
-    token.username,
-    otherKey,
-  )
-  const path = requestPath(token.username, publicKeyText(db.access.keyPem))
-  await withEtcd(clientOptions(token), async (etcd) => {
-    await etcd.put(path).value(signed.replace(publicKeyText(otherKey), publicKeyText(db.access.keyPem)))
-    await expect.poll(() => etcd.get(path).string()).toBeNull()
-  })
+  const signed = formatRequest({ name: 'db1', subnets: [parsePrefix('10.244.200.0/24')!], replaces: false }, otherKey)
+  const forged = signed.replace(publicKeyText(otherKey), publicKeyText(db.access.keyPem))
+  await expect(askFirstHost(clientOptions(token), KEEPER_PATHS.login, forged)).rejects.toThrow('it is not valid')
   expect(await opensConnection(db.access, token.endpoints[0]!)).toBe(true)
 
   await manager.stop()

@@ -5,7 +5,6 @@ import { once } from 'node:events'
 import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { get, type RequestOptions } from 'node:https'
 import { createServer as createTcpServer, type Server } from 'node:net'
-import { setTimeout as pause } from 'node:timers/promises'
 import { createServer } from 'node:tls'
 import { expect, onTestFinished, test } from 'vitest'
 import { systemClock } from '../../../src/base/clock.ts'
@@ -16,7 +15,6 @@ import { leaseKey } from '../../../src/model/lease/lease.ts'
 import { clientOptions, putConfigIfAbsent, withEtcd } from '../../../src/setup/etcd/client.ts'
 import { sharedIdentity } from '../../../src/setup/etcd/client-identity.ts'
 import { readStoreRecord, storePaths } from '../../../src/setup/etcd/layout.ts'
-import { announceRestart } from '../../../src/setup/etcd/planned-restart.ts'
 import { certifyMember, createCa } from '../../../src/setup/logins/certificates.ts'
 import { type JoinRequest, verifyJoin } from '../../../src/setup/logins/redeem-token.ts'
 import { rootOptions } from '../../../src/setup/logins/root-login.ts'
@@ -86,8 +84,7 @@ test('a stranger gets no answer, a certificate alone allows nothing, and no secr
 })
 
 test('join names what is wrong, and only warns of a wrong clock', async () => {
-  const { directory, address, token, plan, keeper } = await createOwnStore()
-  await keeper.stop()
+  const { directory, address, token, plan } = await createOwnStore()
   const revision = () => /"revision":(\d+)/.exec(etcdctlAsRoot(directory, 'get x -w json').text)![1]
   const before = revision()
   const warningAt = async (wallMs: number) =>
@@ -144,28 +141,20 @@ test('a replaced token leaves the nodes alone, and no repair revives it', async 
   await expect(verifyJoin({ address, token })).rejects.toThrow('it was replaced')
 })
 
-test('the calls of root wait for a restart by the keeper, but not for a store that is down', async () => {
-  const { directory, member, keeper } = await createOwnStore()
-  await keeper.stop()
+test('root needs no keeper, and the port of the store is open only while etcd and its keeper run', async () => {
+  const { directory, member, keeper, keep, address, token } = await createOwnStore()
   const root = rootOptions(directory)
-  const callAll = () =>
-    Promise.allSettled([
-      putConfigIfAbsent(root, CONFIG),
-      withEtcd(root, (etcd) => etcd.get(`${PREFIX}/config`).string()),
-    ])
-  let calls!: ReturnType<typeof callAll>
-  await announceRestart(directory, async () => {
-    await member.stop()
-    calls = callAll()
-    await pause(1000)
-    member.start()
-    await expect.poll(() => etcdctlAsRoot(directory, 'get none').code).toBe(0)
-  })
-  expect(await calls).toMatchObject([{ status: 'fulfilled' }, { status: 'fulfilled' }])
+  await keeper.stop()
+  expect(await putConfigIfAbsent(root, '{}')).toBe(CONFIG)
+  expect(await refusalOf({ address, token })).toMatch(/the port is closed/)
+  keep()
+  await expect.poll(() => refusalOf({ address, token })).toBe('joined')
 
   await member.stop()
-  const failed = { reason: { code: 'store-unreadable' } }
-  expect(await callAll()).toMatchObject([failed, failed])
+  await expect(putConfigIfAbsent(root, '{}')).rejects.toMatchObject({ code: 'store-unreadable' })
+  await expect.poll(() => refusalOf({ address, token })).toMatch(/the port is closed/)
+  member.start()
+  await expect.poll(() => refusalOf({ address, token })).toBe('joined')
 })
 
 test('a server of another CA gets no byte, also if it sends the pinned CA along', async () => {
@@ -208,15 +197,14 @@ test('a server whose certificate names the pinned CA without its signature gets 
 })
 
 test('a repetition keeps the token, and lost data do not become an open etcd', async () => {
-  const { directory, plan, member, provision, token, keeper } = await createOwnStore()
-  await keeper.stop()
+  const { directory, plan, member, provision, token } = await createOwnStore()
   await member.stop()
   for (const address of ['127.0.0.3', '127.0.0.2']) await prepareStore({ ...plan, addresses: [address], port: 1 })
   member.start()
   const again = await provision()
   expect([again.address, again.token]).toEqual([`127.0.0.2:${plan.port}`, token])
   for (const address of [again.address, `127.0.0.3:${plan.port}`])
-    expect(await refusalOf({ address, token })).toBe('joined')
+    await expect.poll(() => refusalOf({ address, token })).toBe('joined')
   expect(etcdctlAsRoot(directory, 'member list').text).toContain(`https://127.0.0.2:${plan.port + 1}`)
 
   await member.stop()

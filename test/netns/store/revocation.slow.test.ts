@@ -2,10 +2,8 @@
 // @module-tag debian-etcd
 import { EventEmitter, once } from 'node:events'
 import { expect, test } from 'vitest'
-import { systemTools } from '../../../src/cli/setup/system-tools.ts'
 import { clientOptions, withEtcd } from '../../../src/setup/etcd/client.ts'
 import { verifyJoin } from '../../../src/setup/logins/redeem-token.ts'
-import { readLaggingMemberProblems } from '../../../src/setup/recovery/lagging-members.ts'
 import { PREFIX } from '../../support/etcd/etcd-network.ts'
 import { firstHost, joinWith, opensConnection } from '../../support/etcd/first-host.ts'
 import { threeMembers } from '../../support/etcd/three-members.ts'
@@ -15,7 +13,7 @@ const PATIENCE = { interval: 500 }
 test.each(['3.4', '3.5'] as const)(
   'each member with etcd %s shuts out a removed host and an ended token',
   async (version) => {
-    const { directory, root, line, first, second, third } = await threeMembers(version)
+    const { directory, line, first, second, third } = await threeMembers(version)
     const members = [first, second, third]
     const kept = await joinWith(line, 'web1', '192.0.2.3')
     const { access } = await joinWith(line, 'db1', '192.0.2.2')
@@ -42,24 +40,22 @@ test.each(['3.4', '3.5'] as const)(
     const host = firstHost(directory)
     expect(await host.removeNode('db1', '--yes')).toMatchObject({ outcome: 'removed', warnings: [] })
     await Promise.all(watches.map(({ ended }) => ended))
-    expect(await answers(access)).toEqual([false, false, false])
+    for (const login of [access, token])
+      await expect.poll(() => answers(login), PATIENCE).toEqual([false, false, false])
     expect(await answers(kept.access)).toEqual([true, true, true])
+    expect(members.map(({ process }) => process.starts)).toEqual([1, 1, 1])
     expect((await kept.store.renew(kept.lease)).revision).toBeGreaterThan(kept.lease.revision)
 
     // A member that is off meanwhile learns of it after its start.
+    const nextToken = await verifyJoin(await host.token())
     await third.process.stop()
     await host.token('--replace')
     third.process.start()
     await third.serves()
-    await expect.poll(() => answers(token), PATIENCE).toEqual([false, false, false])
+    await expect.poll(() => answers(nextToken), PATIENCE).toEqual([false, false, false])
 
-    const readProblems = () => readLaggingMemberProblems(root, ['127.0.0.1', '127.0.0.2', '127.0.0.3'], systemTools())
-    await expect.poll(readProblems, PATIENCE).toEqual([])
+    // A member without its keeper serves nobody, so it cannot serve a removed host.
     await second.keeper.stop()
-    await host.token('--ttl', '1s')
-    const lagging = { message: expect.stringMatching(/^the member at 127.0.0.2 may still accept/) }
-    await expect.poll(readProblems, PATIENCE).toMatchObject([lagging])
-    second.keep()
-    await expect.poll(readProblems, PATIENCE).toEqual([])
+    await expect.poll(() => answers(kept.access), PATIENCE).toEqual([true, false, true])
   },
 )

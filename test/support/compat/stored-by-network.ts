@@ -1,6 +1,6 @@
 // The checks that this build opens what changes, invitations, members, backups and `docker-network` store. The file `etcd.json`
 // of a sample has values of etcd by their keys.
-import { createHash, X509Certificate } from 'node:crypto'
+import { createHash } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import os, { type NetworkInterfaceInfo } from 'node:os'
@@ -30,13 +30,11 @@ import { StoredConfig } from '../../../src/setup/config/stored-config.ts'
 import { NETWORK_PREFIX } from '../../../src/setup/etcd/client.ts'
 import { parseStoreRecord } from '../../../src/setup/etcd/layout.ts'
 import { readMembers } from '../../../src/setup/etcd/member-keys.ts'
-import { hasName, installCertificate } from '../../../src/setup/logins/certificates.ts'
 import { leaseKeyOf, readHostRecords, recordPut } from '../../../src/setup/logins/host-record.ts'
 import { keyIdOf, readMemberCertificate } from '../../../src/setup/logins/member-login.ts'
 import { TokenEndedError } from '../../../src/setup/logins/pinned-server.ts'
 import { verifyJoin } from '../../../src/setup/logins/redeem-token.ts'
 import { parseToken, pinOf } from '../../../src/setup/logins/token.ts'
-import { signRequests } from '../../../src/setup/members/certificate-requests.ts'
 import { readHolders } from '../../../src/setup/members/last-holders.ts'
 import { MemberAddress } from '../../../src/setup/members/member-address.ts'
 import { readMemberHost } from '../../../src/setup/members/member-host.ts'
@@ -54,9 +52,6 @@ export const EMPTY_DOCKER = `case "$3 $4" in
   version*) echo '{"Version":"${DOCKER_VERSION}.0.0"}' ;;
   'network create') printf '%s\\n' "$@" >/run/bin/arguments ;;
 esac`
-
-/** The address for which the further member asks a certificate. */
-export const MOVED_ADDRESS = '192.0.2.13'
 
 export const NETWORK_CHECKS = {
   'change on trial': (files, directory) => {
@@ -106,7 +101,7 @@ export const NETWORK_CHECKS = {
   },
   'members in etcd': async (files, directory) => {
     const keys: Files = JSON.parse(files['etcd.json']!)
-    const members = await readMembers(clientWith(keys).client)
+    const members = await readMembers(clientWith(keys))
     const ofMembers = Object.keys(keys).filter((key) => !key.startsWith(TRUST_KEY))
     expect(members.map(({ id }) => MEMBER_KEY_PREFIX + id)).toEqual(ofMembers)
     expect(members.toSorted((a, b) => a.address.localeCompare(b.address))).toMatchObject([
@@ -118,19 +113,6 @@ export const NETWORK_CHECKS = {
         keyId: keyIdOf(readMemberCertificate(directory)),
       },
     ])
-  },
-  'request of a member': async (files, directory) => {
-    // This build is the first host, and signs the request.
-    const request: Files = JSON.parse(files['request.json']!)
-    const { client, written } = clientWith(request)
-    expect(await signRequests(client, directory)).toEqual([MOVED_ADDRESS])
-    const [key = ''] = Object.keys(request)
-    const answer = JSON.parse(JSON.parse(files['answer.json']!)[key])
-    expect(JSON.parse(written[key]!)).toMatchObject({ ...answer, certificate: expect.any(String) })
-    expect(key).toContain(keyIdOf(new X509Certificate(JSON.parse(written[key]!).certificate)))
-    // This build is the member, and takes the answer.
-    installCertificate(directory, answer.certificate)
-    expect(hasName(readMemberCertificate(directory), MOVED_ADDRESS)).toBe(true)
   },
   'known members': (files, directory) => {
     const { Members, Former, Lasting = [], Trust } = JSON.parse(files['store-members.json']!)
@@ -214,18 +196,14 @@ export function storeWith(files: Files) {
   return { keys, etcd, store, stored: new StoredConfig(etcd, NETWORK_PREFIX, systemClock()) }
 }
 
-/** Returns a client of etcd that reads a range of these keys, and notes what it is asked to write. */
-function clientWith(keys: Files): { client: Etcd3; written: Files } {
-  const written: Record<string, string> = {}
+/** Returns a client of etcd that reads a range of these keys. */
+function clientWith(keys: Files): Etcd3 {
   const range = async ({ key: from, range_end: to }: { key: Buffer; range_end: Buffer }) => {
     const found = Object.entries(keys).filter(([key]) => key >= `${from}` && key < `${to}`)
     const kvs = found.map(([key, value]) => ({ key: Buffer.from(key), value: Buffer.from(value) }))
     return { header: { member_id: '1' }, kvs }
   }
-  const put = async ({ key, value }: { key: Buffer; value: Buffer }) => {
-    written[`${key}`] = `${value}`
-  }
-  return { client: { kv: { range, put } } as unknown as Etcd3, written }
+  return { kv: { range } } as unknown as Etcd3
 }
 
 /** A token of 0.11.0 or older is refused before any connection, with the way to a new one. */

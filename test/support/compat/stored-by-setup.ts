@@ -97,8 +97,8 @@ function expectMember(files: Files, address: string, port: number): void {
   const paths = storePaths(STORE_DIRECTORY)
   const stored = parseYaml(fileAt(paths.config))
   const written = parseYaml(memberConfig({ directory: STORE_DIRECTORY, address, port }))
-  // The keeper of the member writes this setting.
-  stored['client-transport-security']['client-cert-auth'] = false
+  // The keeper of the member writes these settings.
+  Object.assign(stored['client-transport-security'], { 'client-cert-auth': false, 'trusted-ca-file': paths.memberCa })
   for (const key of [
     'name',
     'data-dir',

@@ -1,6 +1,5 @@
 // The formats that one function writes, so that a sample needs no running node. Each has a writer, which calls that function in
 // any build, and a check that this build opens the result.
-import { createPublicKey } from 'node:crypto'
 import { mkdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'vitest'
@@ -8,12 +7,8 @@ import { FORWARDING_FILE, readForwardedBefore } from '../../../src/host/own-forw
 import { readChoices } from '../../../src/model/state/setup-choices.ts'
 import { type Trust, trustIn } from '../../../src/model/state/store-trust.ts'
 import { readSharedState, type SharedState } from '../../../src/names/shared/shared-file.ts'
-import { hostCertificate, serialFor } from '../../../src/setup/logins/authorities.ts'
-import { newKey } from '../../../src/setup/logins/certificates.ts'
-import { parseAnswer, parseRequest } from '../../../src/setup/logins/login-request.ts'
 import { parseTokenRecord, type TokenRecord } from '../../../src/setup/logins/token-record.ts'
 import { readAppliedTrust } from '../../../src/setup/logins/trust.ts'
-import { signCa } from '../../../src/setup/logins/x509.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { moduleExporting } from './built-module.ts'
 import type { Files, FormatCheck } from './format-check.ts'
@@ -22,17 +17,17 @@ import type { Files, FormatCheck } from './format-check.ts'
 const CHOICES = { engine: 'podman', firewall: 'ufw' }
 const FORWARDED = [{ inputDevice: 'eth1', outputDevice: 'wg0' }]
 const TOKEN: TokenRecord = { nonce: '0a1b', lifetimeMs: 86_400_000, expiresAtMs: 1_800_000_000_000, invitee: null }
-const APPLICATION = { name: 'db1', isNamed: true, subnets: [], replaces: true, peers: [] }
-const LOGIN = { username: 'flannelette-host-db1@10.244.1.0-24', password: 'ab'.repeat(16) }
 const TRUST: Trust = {
   authorities: 'the authorities',
   tokenEpoch: '2c3d',
   sharedCertificate: null,
   revoked: ['4e5f', '6a7b'],
-  restarts: 3,
-  revokedAtRestart: 1,
+  expiries: {},
   isInviteOnly: true,
+  seal: null,
 }
+/** 0.12.0 has two more fields, which concern only the restarts of its members. */
+const TRUST_TO_WRITE = { ...TRUST, restarts: 3, revokedAtRestart: 1 }
 const NAMES: SharedState = {
   hosts: new Map([['10.244.1.0', new Map([['db.shop', { isHeld: true, addresses: [] }]])]]),
   owners: new Map([['db.shop', '10.244.1.0']]),
@@ -46,11 +41,6 @@ export const WRITTEN_CHECKS = {
   },
   'shared names': (_, directory) => expect(readSharedState(join(directory, 'shared.json'))).toEqual(NAMES),
   'record of a token': ({ value }) => expect(parseTokenRecord(value!)).toEqual(TOKEN),
-  'request for a login': ({ key, value, answer, ...pem }) => {
-    const request = parseRequest({ key, value } as Parameters<typeof parseRequest>[0])
-    expect(request).toMatchObject({ user: 'token-1', applicant: APPLICATION })
-    expect(parseAnswer(answer!, pem['client.key']!, pem['ca.pem']!)).toMatchObject(LOGIN)
-  },
   trust: ({ value }) => expect(trustIn(JSON.parse(value!))).toEqual(TRUST),
   'trust of a member': (_, directory) => expect(readAppliedTrust(directory)).toEqual(TRUST),
 } satisfies Record<string, FormatCheck>
@@ -71,21 +61,10 @@ const WRITERS: Record<WrittenFormat, (call: Call, directory: string) => Promise<
     return { 'shared.json': readFileSync(path, 'utf8') }
   },
   'record of a token': async (call) => ({ value: await call('formatTokenRecord', TOKEN) }),
-  'request for a login': async (call) => {
-    const [keyPem, caKeyPem] = [newKey(), newKey()]
-    const certPem = hostCertificate({ rootPassword: 'sample' }, createPublicKey(keyPem), serialFor('db1'))
-    return {
-      key: await call('requestPath', 'token-1', await call('publicKeyText', keyPem)),
-      value: await call('formatRequest', APPLICATION, 'token-1', keyPem),
-      answer: await call('formatAnswer', { ...LOGIN, certPem }, caKeyPem),
-      'client.key': keyPem,
-      'ca.pem': await signCa('sample', caKeyPem),
-    }
-  },
-  trust: async (call) => ({ value: JSON.stringify(await call('writtenTrust', TRUST)) }),
+  trust: async (call) => ({ value: JSON.stringify(await call('writtenTrust', TRUST_TO_WRITE)) }),
   'trust of a member': async (call, directory) => {
     mkdirSync(join(directory, 'member'))
-    await call('recordAppliedTrust', directory, TRUST)
+    await call('recordAppliedTrust', directory, TRUST_TO_WRITE)
     return { 'member/trust.json': readFileSync(join(directory, 'member/trust.json'), 'utf8') }
   },
 }

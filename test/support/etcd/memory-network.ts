@@ -11,7 +11,7 @@ import { formatLeaseValue } from '../../../src/model/lease/flannel-json.ts'
 import { type Lease, leaseKey } from '../../../src/model/lease/lease.ts'
 import { withDeadline } from '../../../src/model/lease/lease-store.ts'
 import { formatMemberEntry, MEMBER_KEY_PREFIX, type MemberEntry } from '../../../src/model/state/store-members.ts'
-import { NETWORK_PREFIX } from '../../../src/setup/etcd/client.ts'
+import { NETWORK_PREFIX, type StoreCalls } from '../../../src/setup/etcd/client.ts'
 import { leaseKeyOf, newHostRecord, recordPut } from '../../../src/setup/logins/host-record.ts'
 import type { SetupTools, Transport } from '../../../src/setup/setup-tools.ts'
 import { RecordingReport } from '../host/recording-report.ts'
@@ -29,7 +29,7 @@ export class MemoryNetwork implements SetupTools {
   answering: readonly string[] | null = []
 
   readonly transport: Transport = {
-    withCalls: (_, perform) => perform(this.etcd),
+    withCalls: (_, perform) => perform(this.etcd as StubEtcd & StoreCalls),
     withEtcd: (_, perform) => perform({ kv: { range: (request) => this.#range(request) } } as Etcd3),
     answersPing: async (address) => this.#answers(address),
     askAddresses: async (addresses) => new Map(this.answering && addresses.map((one) => [one, this.#answers(one)])),

@@ -6,7 +6,7 @@ import { onTestFinished } from 'vitest'
 import { systemClock } from '../../../src/base/clock.ts'
 import { retrying } from '../../../src/base/poll.ts'
 import { systemTools } from '../../../src/cli/setup/system-tools.ts'
-import { inNamespace } from '../../../src/host/command.ts'
+import { attempt, inNamespace } from '../../../src/host/command.ts'
 import type { NodeAccess } from '../../../src/setup/etcd/client.ts'
 import { storePaths } from '../../../src/setup/etcd/layout.ts'
 import { etcdArguments } from '../../../src/setup/etcd/member-config.ts'
@@ -26,6 +26,7 @@ export class MemberProcess {
   #child: ChildProcess | null = null
   #ended: Promise<unknown> = Promise.resolve()
   log = ''
+  starts = 0
 
   constructor(directory: string, namespace?: string, etcd = findEtcd()) {
     this.#config = storePaths(directory).config
@@ -38,6 +39,7 @@ export class MemberProcess {
   /** @param etcd another program, as after an upgrade */
   start(etcd = this.#etcd): void {
     this.#etcd = etcd
+    this.starts++
     const [program, ...words] = inNamespace(this.#namespace, etcdArguments(etcd, this.#config))
     this.#child = spawn(program!, words, { stdio: ['ignore', 'ignore', 'pipe'] })
     this.#ended = once(this.#child, 'close')
@@ -126,13 +128,14 @@ export function tlsFlagsOf(directory: string): string {
   return `--cacert ${ca} --cert ${rootCertificate} --key ${rootKey} ${LIMITS}`
 }
 
-/** Runs etcdctl with the certificate and the user of a host or a token. */
-export function etcdctlAs(access: NodeAccess, words: string, input = '') {
+/** Runs etcdctl with the login of a host or a token. The gate may ask the keeper in this process, so it does not block. */
+export async function etcdctlAs(access: NodeAccess, words: string, input = '') {
   const folder = temporaryDirectory()
   for (const name of ['caPem', 'certPem', 'keyPem'] as const) writeFileSync(`${folder}/${name}`, access[name])
   const tls = `--cacert ${folder}/caPem --cert ${folder}/certPem --key ${folder}/keyPem`
   const flags = `--endpoints ${access.endpoints[0]} ${tls} --user ${access.username}:${access.password} ${LIMITS}`
-  return shellLine(`printf '${input}' | etcdctl ${flags} ${words}`)
+  const { exitCode, stdout, stderr } = await attempt(['sh', '-c', `printf '${input}' | etcdctl ${flags} ${words}`])
+  return { code: exitCode, text: stdout + stderr }
 }
 
 /** Runs etcdctl as the manual says for the first host. */

@@ -5,8 +5,6 @@ import { hostGrants, newHostRecord } from '../../../../src/setup/logins/host-rec
 import { prefixes } from '../../../support/host/peer-lease.ts'
 
 const HOST = newHostRecord({ name: 'db1', subnets: prefixes('10.244.1.0/24', 'fd00:1::/64'), nonce: 'n', key: 'a2V5' })
-const REQUESTS = '/flannelette/login-requests'
-const OWN_REQUEST = `${REQUESTS}/flannelette-host-db1@10.244.1.0-24/1f`
 
 function rightOn(key: string, grants: readonly Grant[]): string {
   const fitting = grants.filter(([, { from, to }]) => (to === null ? key === from : from <= key && key < to))
@@ -27,10 +25,7 @@ test.each([
   ['/flannelette/last-holders/10.244.1.0-24', 'read'],
   ['/flannelette/members/1f', 'read'],
   ['/flannelette/members/trust', 'read'],
-  ['/flannelette/certificate-requests/1f', 'none'],
   ['/flannelette/tokens/1f', 'none'],
-  [`${REQUESTS}/token-1f/1f`, 'none'],
-  [OWN_REQUEST, 'none'],
   ['/flannelette/node-password', 'none'],
 ])('the right of a host on %s is: %s', (key, right) => {
   expect(rightOn(key, [...NETWORK_READS, ...hostGrants(HOST)])).toBe(right)

@@ -142,7 +142,7 @@ clean_host() {
 
 # The units that `pause` has disabled, one on each line.
 paused_units=/var/lib/flannelette/paused-units
-pausable_units='flannelette flannelette-firewall flannelette-names flannelette-multicast'
+pausable_units='flannelette flannelette-etcd-keeper flannelette-firewall flannelette-names flannelette-multicast'
 
 # Lease, login, the store and the networks of the engines stay.
 pause() {
@@ -154,7 +154,7 @@ pause() {
   done
   [ ! -d /var/lib/flannelette ] || echo 'flannelette: the daemon has stopped; this host keeps its subnet, login and networks'
   if systemctl --quiet is-active flannelette-etcd 2>/dev/null; then
-    echo 'flannelette: flannelette-etcd.service keeps running with its keeper, because other hosts may need this member of the store'
+    echo 'flannelette: flannelette-etcd.service keeps running, because other hosts may need this member of the store'
   fi
 }
 
@@ -186,6 +186,13 @@ remove_kept_boot_unit() {
   rm $boot_unit
 }
 
+# Other hosts reach a member of the store only through the gate of its keeper, so that runs on from the copy.
+keep_keeper() {
+  has_systemd && grep -qsx flannelette-etcd-keeper $paused_units || return 0
+  systemctl --quiet enable flannelette-etcd-keeper && "$kept/bin/flannelette" keep-store --upgrade ||
+    echo 'flannelette: the keeper has stopped, so other hosts cannot reach this member of the store' >&2
+}
+
 has_lasting_changes() { [ -f /etc/flannelette/setup.json ] || has_podman_network || has_docker_network; }
 
 keep_program() {
@@ -194,8 +201,7 @@ keep_program() {
   if copy_program -RPl 2>/dev/null || copy_program -RP; then
     echo "flannelette: kept a copy of the program in $kept, which a purge needs and then deletes"
     keep_boot_unit
-    # Other hosts reach a member only through the gate of its keeper, which now runs from the copy.
-    ! has_systemd || [ ! -f /etc/flannelette/setup.json ] || "$kept/bin/flannelette" keep-store --upgrade || true
+    keep_keeper
   else
     rm -rf "$kept"
     echo 'flannelette: cannot keep a copy of the program; before a purge, install the package again' >&2
@@ -215,8 +221,7 @@ remove_runtime_files() {
 
 resume() {
   [ -f $paused_units ] || return 0
-  # 0.12.0 has paused the keeper too.
-  for unit in $pausable_units flannelette-etcd-keeper; do
+  for unit in $pausable_units; do
     grep -qx $unit $paused_units || continue
     systemctl --quiet enable $unit || continue
     ! has_systemd || systemctl start --no-block $unit

@@ -13,7 +13,7 @@ import { OPERATOR_LINE, permissionText } from '../support/compat/stored-by-setup
 import { brokenPromises } from '../support/compat/upgrade-steps.ts'
 import { expectSuccess, hostsOnBridge } from '../support/host/member-steps.ts'
 import type { PrivateHost } from '../support/host/private-host.ts'
-import { expectPing, joinLineIn, statusOf } from '../support/host/setup-steps.ts'
+import { expectPing, expectRefusal, joinLineIn, statusOf } from '../support/host/setup-steps.ts'
 import { temporaryDirectory } from '../support/host/temporary-directory.ts'
 
 /** Resolves with the keys of the store and the rights of its roles, as text. */
@@ -112,6 +112,11 @@ describe.for(RELEASES)('$version', (release) => {
     const bootFiles = Object.fromEntries(state.filter(([name]) => name.startsWith('boot-')))
     await recordAndOpen('rules and routes for the next boot', bootFiles)
 
+    await expectRefusal(
+      third,
+      line,
+      /first host still runs flannelette 0\.12\.0.*Upgrade flannelette on the first host/s,
+    )
     const repeated = ['init --json', 'token --json']
     const promised = [attached, added]
     for (const words of repeated) promised.push(await oldFirst.command(words))
@@ -124,6 +129,7 @@ describe.for(RELEASES)('$version', (release) => {
     for (const [role, rights] of Object.entries<string[]>(JSON.parse(dump).roles)) {
       expect(roles[role]).toEqual(expect.arrayContaining(rights))
     }
+    await expectRefusal(third.withProgram(program), line, /upgrade this host/)
     await third.startNode(line)
     expect(await admissionsAt(first)).toEqual({ '192.0.2.1': 'token', '192.0.2.2': 'token', '192.0.2.3': 'token' })
     await expectSuccess(third, 'leave --yes')

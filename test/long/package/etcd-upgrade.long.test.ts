@@ -42,10 +42,7 @@ test('a store is upgraded member by member, and outlives its quorum', { timeout:
     await first.run(`flannelette add-member ${host.address} /mnt/member`)
     await host.run(`${join} --member /mnt/member`)
   }
-  await first.run('flannelette invite db1')
-  for (const line of ['remove-node db1 --yes', 'doctor']) {
-    expect((await outputOf(first, `flannelette ${line}`)).match(/CVE-2026-33343/g), line).toHaveLength(1)
-  }
+  expect((await first.status()).storeHealth?.limitation).toBeNull()
 
   const upgradeMember = async (host: NetworkHost): Promise<void> => {
     await host.run(INSTALL_ETCD)

@@ -110,6 +110,17 @@ class Upgrade {
     }
   }
 
+  etcdProcesses(): Promise<string[]> {
+    return Promise.all(this.#members.map((host) => host.run('systemctl show --value -p MainPID flannelette-etcd')))
+  }
+
+  /** Only the gate listens for other hosts, as a user who owns nothing. */
+  async expectGate(host: NetworkHost): Promise<void> {
+    const listener = () => host.run("ps -o uid= -p $(ss -Hltnp 'sport = 2479' | grep -oP 'pid=\\K\\d+') || true")
+    await expect.poll(listener, UNTIL).toMatch(/^\s*65533$/)
+    expect(await host.run("ss -Hltn 'sport = 2481'")).toMatch(/^LISTEN +\d+ +\d+ +127\.0\.0\.1:2481 [^\n]*$/)
+  }
+
   endPingsOf(host: NetworkHost): void {
     this.#pings?.forget(host)
   }
@@ -139,9 +150,19 @@ test.for([
     await network.step('the setup', () => network.setUp(flags, isLastInvited))
 
     for (const host of [second, first]) await network.upgrade(host)
+    for (const host of [second, first]) await network.expectGate(host)
     for (const host of [second, first]) await network.rollBack(host)
     for (const host of hosts) await network.upgrade(host)
     await network.step('the end of the upgrade', () => network.expectSettled(hosts))
+
+    await network.step('kills of the keepers and their gates', async () => {
+      for (const host of members) {
+        await network.expectGate(host)
+        await host.run('systemctl kill --signal KILL flannelette-etcd-keeper')
+      }
+      for (const host of members) await network.expectGate(host)
+      await network.expectSettled(hosts)
+    })
 
     const removed = '/mnt/removed-credentials'
     const expectExpelled = async (): Promise<void> => {
@@ -155,8 +176,9 @@ test.for([
       await last.run(keepCredentials(removed))
       expect(await network.membersOpenTo(removed)).toBe(3)
       network.endPingsOf(last)
+      const processes = await network.etcdProcesses()
       const printed = await first.run(`flannelette remove-node ${last.name} --yes 2>&1`)
-      expect(printed).toContain('restarted the store')
+      expect(await network.etcdProcesses()).toEqual(processes)
       expect(printed).toContain(`${last.name} is removed, and its login is no longer valid.`)
       await expectExpelled()
     })

@@ -59,6 +59,8 @@ test.for(PACKAGES)('a node resumes after a removal of the $name, and a later pur
   await second.reboot(() => lan.connect(2))
   // A store of two members answers only while both run.
   await expect.poll(nodes, HOST_POLL).toMatch(/^host2 .* yes$/m)
+  // Other hosts reach the member through the gate, which runs from the copy of the program.
+  await expect.poll(() => first.run('flannelette nodes 2>&1'), HOST_POLL).toMatch(/192\.0\.2\.2 \(etcd \S+, healthy/)
 
   await second.run(`${kind.install}; flannelette status --wait --for ready --timeout 2m`)
   expect(await identityOf(second)).toBe(identity)

@@ -44,7 +44,6 @@ test('a subnet returns after leave and after a removal, but is taken from no hos
   await network.checkAll()
 
   await bootOlderImage(first, network)
-  // The removal has restarted the store, and the daemon has yet to reconnect.
   await expect.poll(() => outputOf(host, 'doctor'), PATIENCE).toContain('the store has gone back')
 
   await perform({ kind: 'invite', host: 1, at: 0 }, network)

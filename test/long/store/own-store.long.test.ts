@@ -1,4 +1,5 @@
 // The store of `init` with real members and daemons. The test's own namespace is the first host.
+
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
@@ -6,12 +7,15 @@ import { systemClock } from '../../../src/base/clock.ts'
 import { addMemberCommand } from '../../../src/cli/add-member.ts'
 import { isInstalled } from '../../../src/host/command.ts'
 import type { NodeAccess } from '../../../src/setup/etcd/client.ts'
+import { clientOptions } from '../../../src/setup/etcd/client.ts'
 import { FLANNELD_FOLDER, inviteFlanneld } from '../../../src/setup/hosts/invite-flanneld.ts'
 import { verifyJoin } from '../../../src/setup/logins/redeem-token.ts'
 import { addMember } from '../../../src/setup/members/add-member.ts'
+import { responds } from '../../../src/setup/members/membership.ts'
 import { prepareStore } from '../../../src/setup/members/prepare.ts'
 import { PREFIX, startOnEtcd, stateOf } from '../../support/etcd/etcd-network.ts'
 import { admit, firstHost } from '../../support/etcd/first-host.ts'
+import { startKeeperIn } from '../../support/etcd/keeper.ts'
 import { createOwnStore, etcdctlAsRoot, MemberProcess, shellLine, tlsFlagsOf } from '../../support/etcd/own-store.ts'
 import { execIn, ip, ownNamespace } from '../../support/host/own-namespace.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
@@ -68,7 +72,6 @@ test('nodes forward while the first host is lost, and continue with its backup',
   const { files, second, third, store, start } = await threeHosts()
   const { directory, member } = store
   const logins = [await admit(store, 'db1'), await admit(store, 'web1')] as const
-  await store.keeper.stop()
   await member.stop()
   expect(shellLine(`tar -C ${dirname(directory)} -czf ${files}/backup.tar.gz ${basename(directory)}`).code).toBe(0)
   member.start()
@@ -103,6 +106,7 @@ test('nodes forward while the first host is lost, and continue with its backup',
 test('the store grows to three members, and survives the first', async () => {
   const { files, second, third, store, join, start } = await threeHosts()
   const { directory, member } = store
+  const ofMembers = await admit(store, 'members')
   for (const { address, namespace } of [second, third]) {
     const home = `${files}/${address}`
     const add = (target: string) => addMember({ directory, home, address, target }, systemClock())
@@ -113,6 +117,7 @@ test('the store grows to three members, and survives the first', async () => {
     expect(await add(home)).toBe(id)
     expect(etcdctlAsRoot(directory, 'put probe 1').code).toBe(0)
     new MemberProcess(home, namespace)
+    startKeeperIn(namespace, home, clientOptions(ofMembers))
     const promote = () => etcdctlAsRoot(directory, `member promote ${id}`).text
     await expect.poll(promote, { timeout: 60_000, interval: 500 }).toMatch(/promoted/)
     await expect.poll(() => etcdctlAsRoot(directory, 'member list').text).not.toContain('unstarted')
@@ -129,9 +134,7 @@ test('the store grows to three members, and survives the first', async () => {
   const access = await admit(store, 'web1')
   await store.keeper.stop()
   await member.stop('SIGKILL')
-  await expect
-    .poll(() => verifyJoin({ ...store, address: new URL(endpoints[1]!).host }), { timeout: 30_000 })
-    .toBeTruthy()
+  await expect.poll(() => responds(clientOptions(access), [endpoints[1]!]), { timeout: 30_000 }).toBe(true)
   const two = start(third, 'web1', access)
   await Promise.all([one.ready(1), two.ready(1)])
   ping(second, two)

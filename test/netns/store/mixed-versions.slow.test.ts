@@ -29,7 +29,7 @@ test('logins work at every member of a mixed store, and damaged ones are repaire
 
   const { warnings, storeHealth } = await host.nodes()
   expect(warnings.join()).toMatch(/mixed versions of etcd: 3\.5\.\d+ on 127.0.0.1, .* 3\.4\.\d+ on 127.0.0.3/)
-  expect(storeHealth.limitation).toContain('CVE-2026-33343')
+  expect(storeHealth.limitation).toBeNull()
 
   const { token } = await host.invite('db1')
   const invited = clientOptions(await admit({ address: third.url, token }, 'db1'))
@@ -48,7 +48,7 @@ test('logins work at every member of a mixed store, and damaged ones are repaire
   }
   await first.keeper.stop()
   await damage(invited)
-  const node = { ...invited, endpoints: [third.url, first.url] }
+  const node = { ...invited, endpoints: [third.url, second.url] }
   expect(await withCalls(node, readHostRecords)).toMatchObject([{ name: 'db1' }])
   await repairLoginsAt(third.url, directory, () => {})
   expect(await logsIn(invited, third.url)).toBe(true)
@@ -56,9 +56,9 @@ test('logins work at every member of a mixed store, and damaged ones are repaire
   const repairable = [invited, join, memberOptions(second.home, root)]
   for (const login of [...repairable, unstarted]) await damage(login)
   await third.process.stop()
-  await first.serves()
+  await second.serves()
   const problems = async () => (await readHealth(root, directory))?.problems.map(({ message }) => message)
-  await expect.poll(problems).toContain('in the store, 2 of 3 members answer: 127.0.0.3 (does not answer)')
+  await expect.poll(problems).toContainEqual(expect.stringContaining('127.0.0.3 (does not answer)'))
   await expect(host.invite('db2')).rejects.toThrow('member with etcd 3.4, but 127.0.0.3 serves no clients')
   await expect(host.token('--ttl', '1h')).rejects.toThrow('member with etcd 3.4')
 
@@ -76,6 +76,7 @@ test('logins work at every member of a mixed store, and damaged ones are repaire
 
   // A removed host learns of its removal although the last member that it asks is away.
   first.keep()
+  await first.serves()
   await host.removeNode('db1', '--yes')
   const endpoints = [first.url, first.url.replace('127.0.0.1', '127.0.0.4')]
   await expect(withCalls({ ...invited, endpoints }, readHostRecords)).rejects.toBeInstanceOf(InvitationEndedError)

@@ -1,7 +1,10 @@
-// The keeper of a member, inside the process of the test.
+// The keeper of a member, inside the process of the test, or as its child.
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { onTestFinished } from 'vitest'
 import { systemTools } from '../../../src/cli/setup/system-tools.ts'
 import type { EtcdOptions } from '../../../src/config/etcd-options.ts'
+import { inNamespace } from '../../../src/host/command.ts'
 import { keepMember } from '../../../src/setup/members/keeper.ts'
 
 /** Call inside a test. @param nodeEtcd the options of the host's node, which only a further member needs */
@@ -25,4 +28,16 @@ export function startKeeper(directory: string, restartEtcd: () => Promise<void>,
   }
   onTestFinished(stop)
   return { logged, stop }
+}
+
+/** The same for a member in a namespace. */
+export function startKeeperIn(namespace: string, directory: string, nodeEtcd: EtcdOptions): void {
+  const script = new URL('keeper-main.mjs', import.meta.url).pathname
+  const [program, ...words] = inNamespace(namespace, [process.execPath, script, directory, JSON.stringify(nodeEtcd)])
+  const child = spawn(program!, words, { stdio: 'ignore' })
+  const ended = once(child, 'close')
+  onTestFinished(async () => {
+    child.kill()
+    await ended
+  })
 }

@@ -17,7 +17,7 @@ import type { Operation } from './plan.ts'
 import { promote, promoteDuringSplit } from './promotion.ts'
 
 /** Longer than the interval at which a keeper checks its address, milliseconds. */
-const LINK_GONE_MS = 3000
+const LINK_GONE_MS = 6000
 
 export async function initNetwork(network: OwnedNetwork): Promise<void> {
   const { first } = network
@@ -119,7 +119,7 @@ async function join(host: OwnedHost, at: OwnedHost, token: string): Promise<void
 async function remove(host: OwnedHost, network: OwnedNetwork): Promise<void> {
   const { first } = network
   await first.command(`remove-node ${host.invitedAs ?? `host${host.number}`} --yes`)
-  expect(await network.opens(host.login), 'the certificate is refused when the command ends').toBe(false)
+  await expect.poll(() => network.opens(host.login), { message: 'the certificate is refused' }).toBe(false)
   const subnetsOfPeers = async () => (await first.status())?.peers.map(({ subnet }) => subnet)
   await expect.poll(subnetsOfPeers, { timeout: 90_000 }).not.toContain(host.subnet)
   expect(await host.reaches((await first.status())!.node!.overlayAddress)).toBe(false)

@@ -3,7 +3,13 @@ import { cpSync } from 'node:fs'
 import { relative } from 'node:path'
 import { expect, test } from 'vitest'
 import type { Service } from '../../../../src/setup/services/service.ts'
-import { keeperUnit, nodeUnit, storeUnit, withStoreProtections } from '../../../../src/setup/services/units.ts'
+import {
+  keeperUnit,
+  nodeUnit,
+  storeUnit,
+  withKeeperSettings,
+  withStoreProtections,
+} from '../../../../src/setup/services/units.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 import { ROOT } from '../../../support/rules/source-tree.ts'
 
@@ -51,4 +57,11 @@ test('an upgrade shortens the interval of the log limit, unless the operator has
   expect(unitWith('5min', 100)).toContain('\nLogRateLimitIntervalSec=10s\nLogRateLimitBurst=10\n')
   expect(unitWith('5min', 100)).not.toContain('5min')
   expect(unitWith('5min', 999)).toContain('\nLogRateLimitIntervalSec=5min\nLogRateLimitBurst=999\n')
+})
+
+test('the unit of a keeper of 0.12.0 gets what the gate needs, once', () => {
+  const present = keeperUnit({ argv: ['node'] } as unknown as Service)
+  const stored = present.replace(/^.*chroot.*\n/gim, '').replace('RestartSec=1', 'RestartSec=5')
+  expect(stored).not.toContain('CAP_SETUID')
+  expect([withKeeperSettings(stored), withKeeperSettings(present)]).toEqual([present, present])
 })

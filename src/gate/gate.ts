@@ -13,6 +13,7 @@ import { Budget } from './budget.ts'
 import { Client, type ClientKind, WRITES_OF_ALL } from './client.ts'
 import { Refusal } from './grpc.ts'
 import { type GateParts, GrpcConnection } from './grpc-connection.ts'
+import { Handshakes, MAX_HANDSHAKES } from './handshakes.ts'
 import type { KeeperLink } from './keeper-link.ts'
 import { MemberEtcd } from './member-etcd.ts'
 import { servePage } from './pages.ts'
@@ -20,9 +21,6 @@ import { failedLogin } from './rights.ts'
 
 const RETRY_MS = 200
 const HANDSHAKE_MS = 20_000
-/** Connections of one address without a handshake. Many hosts may be behind one NAT. */
-const MAX_HANDSHAKES_PER_ADDRESS = 256
-const MAX_HANDSHAKES = 4096
 /** A token only lets a host in. */
 const TOKEN_CONNECTION_MS = 3_600_000
 /** The kernel probes a connection that is idle for so long. */
@@ -36,8 +34,7 @@ export class Gate implements GateParts {
   readonly #pages = createHttpServer()
   readonly #clients = new Map<string, Client>()
   readonly #clientOf = new WeakMap<Socket, Client>()
-  /** The connections without a handshake, the oldest first, by their two ends. */
-  readonly #handshakes = new Map<string, Socket>()
+  readonly #handshakes = new Handshakes()
   readonly #writesOfAll: Budget
   #settings: GateSettings
   #revoked: ReadonlySet<string>
@@ -59,7 +56,7 @@ export class Gate implements GateParts {
       keepAlive: true,
       keepAliveInitialDelay: KEEPALIVE_MS,
     })
-    this.#server.on('connection', (socket: Socket) => this.#limitHandshakes(socket))
+    this.#server.on('connection', (socket: Socket) => this.#handshakes.add(socket))
     this.#server.on('tlsClientError', (_, socket) => socket.destroy())
     this.#server.on('secureConnection', (socket) => this.#accept(socket))
     this.#pages.on('request', (request, response) => {
@@ -127,26 +124,12 @@ export class Gate implements GateParts {
   #close(): void {
     if (!this.#server.listening) return
     this.#server.close()
-    for (const socket of this.#handshakes.values()) socket.destroy()
+    this.#handshakes.closeAll()
     for (const client of this.#clients.values()) client.closeConnections()
   }
 
-  /** The oldest handshake makes room, so idle connections cannot keep a client out. */
-  #limitHandshakes(socket: Socket): void {
-    const id = endOf(socket)
-    const all = [...this.#handshakes]
-    const ofAddress = all.filter(([other]) => other.startsWith(`${socket.remoteAddress} `))
-    const [oldestId = '', oldest] = (ofAddress.length >= MAX_HANDSHAKES_PER_ADDRESS ? ofAddress : all)[0] ?? []
-    if (ofAddress.length >= MAX_HANDSHAKES_PER_ADDRESS || all.length >= MAX_HANDSHAKES) {
-      this.#handshakes.delete(oldestId)
-      oldest?.destroy()
-    }
-    this.#handshakes.set(id, socket)
-    socket.once('close', () => this.#handshakes.delete(id))
-  }
-
   #accept(socket: TLSSocket): void {
-    this.#handshakes.delete(endOf(socket))
+    this.#handshakes.remove(socket)
     // An error ends only this connection.
     socket.on('error', () => {})
     const certificate = socket.getPeerX509Certificate()
@@ -181,8 +164,4 @@ export class Gate implements GateParts {
 /** Without tickets each connection shows its certificate. */
 function tlsOptions({ chain, key, hostAuthority, tokenAuthority }: GateSettings) {
   return { cert: chain, key, ca: [hostAuthority, tokenAuthority], secureOptions: constants.SSL_OP_NO_TICKET }
-}
-
-function endOf({ remoteAddress, remotePort, localAddress }: Socket): string {
-  return `${remoteAddress} ${remotePort} ${localAddress}`
 }

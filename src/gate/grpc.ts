@@ -8,6 +8,8 @@ import { ETCD_PROTOCOL } from './protocol.ts'
 export const MAX_MESSAGE_BYTES = 80 * 1024
 /** The flag of compression, and the length. */
 const PREFIX_BYTES = 5
+/** The text of a refusal may quote the request, and clients limit the size of headers. */
+const MAX_REFUSAL_BYTES = 400
 
 const CODES = { invalid: 3, denied: 7, exhausted: 8, unavailable: 14 } as const
 
@@ -21,7 +23,7 @@ export class Refusal extends Error {
   }
 
   get trailers(): OutgoingHttpHeaders {
-    const message = encodeURI(Buffer.from(this.message).toString()).replaceAll('%20', ' ')
+    const message = encodeURI(Buffer.from(this.message).toString('utf8', 0, MAX_REFUSAL_BYTES)).replaceAll('%20', ' ')
     return { 'grpc-status': CODES[this.kind], 'grpc-message': message }
   }
 }
@@ -36,7 +38,11 @@ const ROOT = protobuf.Root.fromJSON(ETCD_PROTOCOL)
 export function decode<T>(type: string, bytes: Uint8Array): T {
   const messages = ROOT.lookupType(`etcdserverpb.${type}`)
   try {
-    return messages.toObject(messages.decode(bytes), { longs: String }) as T
+    const message = messages.decode(bytes)
+    // Of several fields of a `oneof`, etcd takes the last. An unknown value of an enum, such as `sort_target`, can crash it.
+    const problem = messages.verify(message)
+    if (problem !== null) throw new Error(problem)
+    return messages.toObject(message, { longs: String }) as T
   } catch {
     // The library's text would repeat parts of the message.
     throw new Refusal('invalid', `the message is not a ${type}`)

@@ -2,6 +2,7 @@
 import { once } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { IncomingHttpHeaders } from 'node:http2'
+import { addAbortSignal } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { GATE_NAME, KEEPER_PATHS, type KeeperResponse } from '../model/state/keeper-messages.ts'
 import type { Client, ClientKind } from './client.ts'
@@ -19,10 +20,13 @@ const KEEPER_PAGES: Readonly<Record<ClientKind, readonly string[]>> = {
 
 /** A host that brings the leases of a lost store along needs about 300 bytes for each. */
 const MAX_BODY_BYTES = 2 * 1024 * 1024
+/** Bodies that never end would pile up in memory. */
+const BODY_MS = 120_000
 
 export async function servePage(request: IncomingMessage, response: ServerResponse, client: Client, parts: GateParts) {
   const send = ({ status, body }: KeeperResponse): void => {
-    response.writeHead(status, { server: GATE_NAME }).end(body)
+    // On a connection that stays open, Node would read the rest of an endless body.
+    response.writeHead(status, { server: GATE_NAME, connection: 'close' }).end(body)
   }
   try {
     await client.serve(async () => send(await answer(request, response, client, parts)))
@@ -54,10 +58,10 @@ async function answer(
   const length = Number(request.headers['content-length'])
   if (!(length <= MAX_BODY_BYTES)) return { status: 413, body: 'a request must state its length, of at most 2 MiB' }
   client.countKeeperRequest()
-  // The body is paid for before it is read, which bounds the memory that a client can take.
+  // The body is paid for before it is read, which with its deadline bounds the memory that a client can take.
   client.countTraffic(length)
   await client.awaitTurn()
-  const body = await text(request)
+  const body = await text(addAbortSignal(AbortSignal.timeout(BODY_MS), request))
   // The first host admits one host after the other. These responses tell a waiting host that its turn comes closer.
   const onProgress = path === KEEPER_PATHS.login ? () => response.writeProcessing() : undefined
   return keeper.ask({ path, serial: client.serial, body }, onProgress)

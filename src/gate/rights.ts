@@ -3,6 +3,7 @@
 // A call is decoded, checked and encoded again, and etcd gets only that encoding. So a field that this version does not know
 // never reaches etcd, and the two cannot read one message differently.
 
+import { refusePastLimit } from '../base/input-limits.ts'
 import { LEASE_TTL_MS } from '../model/lease/allocations.ts'
 import { formatLeaseValue, parseLeaseValue } from '../model/lease/flannel-json.ts'
 import type { HostRights, ReadableRange } from '../model/state/keeper-messages.ts'
@@ -58,7 +59,7 @@ interface Transaction {
 }
 
 interface WatchRequest {
-  readonly create_request?: Keys
+  readonly create_request?: Keys & { readonly start_revision?: string }
 }
 
 interface Login {
@@ -112,10 +113,13 @@ export function isMemberUser(user: string): boolean {
   return /^member-[0-9a-f]{16}$/.test(user)
 }
 
-/** etcd checks the password, but a member with etcd 3.4 may have stored the empty one (etcd-io/etcd#11943). */
+/**
+ * etcd checks the password, but a member with etcd 3.4 may have stored the empty one (etcd-io/etcd#11943). To bcrypt, any number of
+ * zero bytes is that password too.
+ */
 function checkLogin({ name = '', password = '' }: Login, { host }: Rights): Effect {
   const isOwnUser = host === null ? /^token-[0-9a-f]{16}$/.test(name) : name === host.user || isMemberUser(name)
-  if (!isOwnUser || password === '') throw failedLogin()
+  if (!isOwnUser || !/^\w+$/.test(password)) throw failedLogin()
   return { user: name }
 }
 
@@ -163,7 +167,10 @@ function checkPut(put: Put, rights: Rights): Effect {
 /** Returns the lease as flanneld writes it. One lease that flanneld cannot read makes it drop all its peers. */
 function validLease(value: Buffer): Buffer {
   try {
-    return Buffer.from(formatLeaseValue(parseLeaseValue(value.toString())))
+    const text = formatLeaseValue(parseLeaseValue(value.toString()))
+    // Escapes may have made it larger than nodes accept.
+    refusePastLimit('it', 'leaseValue', text.length)
+    return Buffer.from(text)
   } catch (error) {
     throw new Refusal('invalid', `the value is not a valid lease: ${(error as Error).message}`)
   }
@@ -180,23 +187,18 @@ function checkTransaction({ compare = [], success = [], failure = [] }: Transact
 }
 
 function checkOperation(operation: Operation, rights: Rights): Effect {
-  requireOneField(operation)
   if (operation.request_range) return checkRead(operation.request_range, rights)
   if (operation.request_put) return checkPut(operation.request_put, rights)
   if (operation.request_delete_range) return checkDelete(operation.request_delete_range, rights)
-  throw denied('nodes do not need nested transactions')
+  throw denied('nodes do not need nested or empty operations')
 }
 
 function checkWatch(request: WatchRequest, rights: Rights): Effect {
-  requireOneField(request)
   if (request.create_request === undefined) return {}
   checkRead(request.create_request, rights)
+  // Such a watch makes the watches of other hosts miss events (etcd-io/etcd#20693).
+  if (Number(request.create_request.start_revision) < 0) throw new Refusal('invalid', 'the revision is negative')
   return { isWatch: true }
-}
-
-/** Of several fields of a `oneof`, etcd takes the last. */
-function requireOneField(union: object): void {
-  if (Object.keys(union).length !== 1) throw new Refusal('invalid', 'a request must have exactly one kind')
 }
 
 function checkGrant({ TTL = '0', ID = '0' }: { TTL?: string; ID?: string }, { host }: Rights): Effect {

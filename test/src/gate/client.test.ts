@@ -1,0 +1,99 @@
+// The limits of one certificate.
+import { Socket } from 'node:net'
+import { expect, test } from 'vitest'
+import { Budget } from '../../../src/gate/budget.ts'
+import { Client, type ClientKind, WRITES_OF_ALL } from '../../../src/gate/client.ts'
+import { settle, VirtualClock } from '../../support/host/virtual-clock.ts'
+
+const KIB = 1024
+const EXHAUSTED = expect.objectContaining({ kind: 'exhausted' })
+
+function newGate() {
+  const clock = new VirtualClock()
+  const writesOfAll = new Budget(WRITES_OF_ALL, clock)
+  return { clock, newClient: (kind: ClientKind = 'host') => new Client(kind, '7', writesOfAll, clock) }
+}
+
+test('closes the oldest of 33 connections of a host, and does not count a closed one', async () => {
+  const client = newGate().newClient()
+  const sockets = Array.from({ length: 34 }, () => new Socket())
+  for (const socket of sockets.slice(0, 32)) client.addConnection(socket)
+  sockets[5]!.destroy()
+  await settle()
+  for (const socket of sockets.slice(32)) client.addConnection(socket)
+  expect(sockets.flatMap(({ destroyed }, index) => (destroyed ? [index] : []))).toEqual([0, 5])
+  client.closeConnections()
+  expect(sockets.filter(({ destroyed }) => !destroyed)).toEqual([])
+})
+
+test.each([
+  ['host', 64],
+  ['token', 1024],
+] as const)('gives a %s %i open calls, and frees the place of one that fails', async (kind, limit) => {
+  const client = newGate().newClient(kind)
+  for (let call = 1; call < limit; call++) void client.serve(() => new Promise(() => {}))
+  const last = client.serve(() => Promise.reject(new Error('reset')))
+  await expect(client.serve(async () => {})).rejects.toEqual(EXHAUSTED)
+  await expect(last).rejects.toThrow('reset')
+  await expect(client.serve(async () => {})).resolves.toBeUndefined()
+})
+
+test('delays the call of a client in debt until that is paid, and no call of another', async () => {
+  const { clock, newClient } = newGate()
+  const [greedy, modest] = [newClient(), newClient()]
+  const served: string[] = []
+  greedy.countTraffic(65 * KIB * KIB)
+  void greedy.serve(async () => void served.push('greedy'))
+  void modest.serve(async () => void served.push('modest'))
+  await clock.advance(2000)
+  expect(served).toEqual(['modest'])
+  await clock.advance(10)
+  expect(served).toEqual(['modest', 'greedy'])
+})
+
+test('lets flanneld make a call for each of 5,000 leases without a delay', async () => {
+  const { clock, newClient } = newGate()
+  const client = newClient()
+  await clock.finish(Promise.all(Array.from({ length: 5000 }, () => client.awaitTurn())))
+  expect(clock.bootMs()).toBe(new VirtualClock().bootMs())
+})
+
+test('refuses the writes of a host past its budget, and charges nothing for a refused one', async () => {
+  const { clock, newClient } = newGate()
+  const client = newClient()
+  client.countWrite(256 * KIB)
+  await clock.advance(3000)
+  expect(() => client.countWrite(KIB)).toThrow(EXHAUSTED)
+  newClient().countWrite(KIB)
+  await clock.advance(1000)
+  client.countWrite(KIB)
+  expect(() => client.countWrite(1)).toThrow(EXHAUSTED)
+})
+
+test('limits the writes of all hosts together', async () => {
+  const { clock, newClient } = newGate()
+  for (let host = 0; host < 256; host++) newClient().countWrite(256 * KIB)
+  const late = newClient()
+  expect(() => late.countWrite(KIB)).toThrow(EXHAUSTED)
+  await clock.advance(1000)
+  expect(() => late.countWrite(KIB)).not.toThrow()
+})
+
+test('gives a host 20 requests to the keeper and then one a minute, and root any number', async () => {
+  const { clock, newClient } = newGate()
+  const [host, root] = [newClient(), newClient('root')]
+  for (let request = 0; request < 20; request++) host.countKeeperRequest()
+  expect(() => host.countKeeperRequest()).toThrow(EXHAUSTED)
+  await clock.advance(60_001)
+  host.countKeeperRequest()
+  expect(() => host.countKeeperRequest()).toThrow(EXHAUSTED)
+  for (let request = 0; request < 5000; request++) root.countKeeperRequest()
+})
+
+test('refuses the 33rd watch until a stream has ended', () => {
+  const client = newGate().newClient()
+  for (let watch = 0; watch < 32; watch++) client.addWatch()
+  expect(() => client.addWatch()).toThrow(expect.objectContaining({ kind: 'unavailable' }))
+  client.removeWatches(1)
+  expect(() => client.addWatch()).not.toThrow()
+})

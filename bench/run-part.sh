@@ -6,7 +6,7 @@ part=${1:-}
 setup=test
 packages=()
 case $part in
-  card | engine | footprint | guard | micro | names) ;;
+  card | engine | footprint | guard | micro | names | store) ;;
   access | additions) setup=bench ;;
   cluster) setup=cluster ;;
   scale) setup=k8s ;;
@@ -16,7 +16,7 @@ case $part in
   trace) packages=(nginx-light wrk iperf3 tcpdump tshark time) ;;
   *)
     echo 'usage: npm run bench:part -- NAME [ARGUMENT…]' >&2
-    echo 'NAME is access, additions, card, cluster, engine, footprint, guard, hub, micro, multicast, names, scale, trace or width.' >&2
+    echo 'NAME is access, additions, card, cluster, engine, footprint, guard, hub, micro, multicast, names, scale, store, trace or width.' >&2
     exit 2
     ;;
 esac

@@ -54,7 +54,10 @@ async function compare(place: string, enter: readonly string[], hosts: number): 
     client.stdin.write('\n')
     return Number(String((await once(client.stdout, 'data'))[0]))
   }
-  const scripts = [NO_NAMES_TABLE, namesTable(PLACE, rulesFor(hosts), readHostFacts())]
+  const scripts = [
+    NO_NAMES_TABLE,
+    replaceTable('inet', NAMES_TABLE, namesTable(PLACE, rulesFor(hosts), readHostFacts())),
+  ]
   await timeWith(NO_NAMES_TABLE)
   const pairs: number[][] = []
   for (let pair = 0; pair < PAIRS; pair++) {

@@ -5,12 +5,13 @@
 // different ones. Nor can `iptables-restore --test`, which passes no rule to the kernel.
 import { FlanneletteError } from '../../base/errors.ts'
 import type { IpFamily } from '../../base/ip-family.ts'
-import { type InNamespace, isInstalled } from '../command.ts'
+import type { InNamespace } from '../command.ts'
 import { featureRemedy, KERNEL_FEATURES, type KernelFeatureName } from '../kernel-features.ts'
-import { Iptables } from './iptables.ts'
+import { type Alternative, Iptables } from './iptables.ts'
 import type { OptionalPart } from './iptables-text.ts'
 import { Nftables } from './nftables.ts'
 import { KernelRefusal, lacksNfTables } from './program-failure.ts'
+import { firstAccepted, installedPrograms } from './program-search.ts'
 import type { Firewall, FirewallMode, FirewallSettings, RuleSet, RuleSetName } from './rules.ts'
 
 /** Rule sets, and the program that writes them. */
@@ -45,8 +46,7 @@ export interface ArrangementRequest extends FirewallSettings {
   readonly write: (placement: Placement) => Promise<void>
 }
 
-/** `nft`, or the suffix of the name of iptables. */
-type Program = 'nft' | '' | '-nft' | '-legacy'
+type Program = 'nft' | Alternative
 
 /** No entry follows one that contains it, so the first that works leaves out only what the kernel refuses. */
 const OMISSIONS: readonly (readonly OptionalPart[])[] = [
@@ -71,75 +71,74 @@ const NEEDED_FEATURES: Readonly<Record<IpFamily, Readonly<Record<RuleSetName, Ke
  * @throws FlanneletteError if the selected program fails for another reason than the kernel, such as a held lock
  */
 export async function arrangeRules(request: ArrangementRequest): Promise<Arrangement> {
-  const selected: Program = request.mode === 'nftables' ? 'nft' : ''
-  const first = await placeMost(selected, request.wanted, request)
-  const placed = first.placed === null ? [] : [first.placed]
-  const isLeft = (set: RuleSet) => !placed.some(({ wanted }) => wanted.includes(set))
-  const avoided = new Set<KernelFeatureName>(first.placed?.omitted)
-  if (first.refusal === null) return { placements: placed, refused: [], avoided: [...avoided] }
+  const { mode, family, where } = request
+  const selected: Program = mode === 'nftables' ? 'nft' : ''
+  const placed: Placed[] = []
+  const left = () => request.wanted.filter((set) => !placed.some(({ wanted }) => wanted.includes(set)))
+  const refusal = await placeMost(selected, request.wanted, placed, request)
+  if (refusal === null) return { placements: placed, refused: [], avoided: placed.flatMap(({ omitted }) => omitted) }
 
-  const { refusal } = first
-  for (const program of await otherPrograms(selected, request)) {
-    const left = request.wanted.filter(isLeft)
-    if (left.length === 0) break
+  const ofSelected = placed.length
+  const programs = await installedPrograms(family, 'iptables', where)
+  for (const other of programs.map((program) => (program === 'nft' ? program : program.alternative))) {
     // A substitute that fails for any reason is passed over: the operator has not asked for it.
-    const next = await placeMost(program, left, request).catch(() => null)
-    if (next?.placed == null) continue
-    placed.push(next.placed)
-    avoided.add(await lackOfSelected(next.placed.wanted, refusal, request))
-    for (const part of next.placed.omitted) avoided.add(part)
+    if (other !== selected && left().length > 0) await placeMost(other, left(), placed, request).catch(() => null)
   }
+  const isHostLegacy = programs.some((each) => each !== 'nft' && each.alternative === '' && each.variant === 'legacy')
+  const avoided = placed.flatMap<KernelFeatureName>(({ wanted, omitted }, index) =>
+    index < ofSelected ? omitted : [lackOfSelected(wanted, refusal, mode, isHostLegacy), ...omitted],
+  )
   const { program } = firewallFor(selected, [], request)
-  const refused = request.wanted.filter(isLeft).map((set) => refusedSet(set, program, refusal))
-  return { placements: placed, refused, avoided: [...avoided] }
+  const refused = left().map((set) => refusedSet(set, program, refusal))
+  return { placements: placed, refused, avoided: [...new Set(avoided)] }
 }
 
-interface ArrangementResult {
-  readonly placed: (Placement & { readonly omitted: readonly OptionalPart[] }) | null
-  /** The last refusal of a rule set that is not placed; `null` if all are. */
-  readonly refusal: KernelRefusal | null
+interface Placed extends Placement {
+  readonly omitted: readonly OptionalPart[]
 }
 
-/** Tries both rule sets, and then each alone. One placement at most results: a program removes the set that it is not given. */
+/**
+ * Tries both rule sets, and then each alone. It adds one placement at most: a program removes the set that it is not given.
+ * Resolves with the last refusal of a rule set that is not placed; `null` if all are.
+ */
 async function placeMost(
   program: Program,
   sets: readonly RuleSet[],
+  placed: Placed[],
   request: ArrangementRequest,
-): Promise<ArrangementResult> {
-  const selections = sets.length === 1 ? [sets] : [sets, ...sets.map((set) => [set])]
+): Promise<KernelRefusal | null> {
   let refusal: KernelRefusal | null = null
-  for (const wanted of selections) {
-    const outcome = await placeAll(program, wanted, request)
-    if (outcome.placed !== null) return { placed: outcome.placed, refusal }
-    refusal = outcome.refusal
+  for (const wanted of sets.length === 1 ? [sets] : [sets, ...sets.map((set) => [set])]) {
+    try {
+      placed.push(await placeAll(program, wanted, request))
+      break
+    } catch (error) {
+      if (!(error instanceof KernelRefusal)) throw error
+      refusal = error
+    }
   }
-  return { placed: null, refusal }
+  return refusal
 }
 
-async function placeAll(
-  program: Program,
-  wanted: readonly RuleSet[],
-  request: ArrangementRequest,
-): Promise<ArrangementResult> {
+function placeAll(program: Program, wanted: readonly RuleSet[], request: ArrangementRequest): Promise<Placed> {
   const masquerades = wanted.some(({ name }) => name === 'masquerade')
   const isInRules = (part: OptionalPart) => {
     if (program === 'nft') return false
     if (part === 'random-fully') return masquerades && request.randomFully === true
     return part === 'comment' || masquerades
   }
-  let refusal: KernelRefusal | null = null
-  for (const omitted of OMISSIONS.filter((parts) => parts.every(isInRules))) {
+  const forms = OMISSIONS.filter((parts) => parts.every(isInRules))
+  let ofAllForms: KernelRefusal | undefined
+  const write = async (_: Program, omitted: readonly OptionalPart[]) => {
+    if (ofAllForms !== undefined) throw ofAllForms
     const placement = { firewall: firewallFor(program, omitted, request), wanted, omitted }
-    try {
-      await request.write(placement)
-      return { placed: placement, refusal: null }
-    } catch (error) {
-      if (!(error instanceof KernelRefusal)) throw error
-      refusal = error
-      if (!error.concernsRules) break
-    }
+    await request.write(placement).catch((error: unknown) => {
+      if (error instanceof KernelRefusal && !error.concernsRules) ofAllForms = error
+      throw error
+    })
+    return placement
   }
-  return { placed: null, refusal }
+  return firstAccepted([program], () => forms, write)
 }
 
 function firewallFor(program: Program, omitted: readonly OptionalPart[], request: ArrangementRequest): Firewall {
@@ -148,30 +147,17 @@ function firewallFor(program: Program, omitted: readonly OptionalPart[], request
   return new Iptables(family, { randomFully, instance, alternative: program, omitted }, where)
 }
 
-/** Returns the installed programs besides the selected one, each variant once. */
-async function otherPrograms(selected: Program, request: ArrangementRequest): Promise<Program[]> {
-  const variant = await hostVariant(request)
-  const programs: readonly Program[] = ['', '-nft', '-legacy', 'nft']
-  return programs
-    .filter((program) => program !== selected && program !== `-${variant}`)
-    .filter((program) => isInstalled(firewallFor(program, [], request).program))
-}
-
-/** Resolves with `null` if iptables is missing, or fails before it prints its version, as iptables-nft does without nf_tables. */
-function hostVariant({ family, where }: ArrangementRequest): Promise<'nft' | 'legacy' | null> {
-  return new Iptables(family, {}, where).variant().catch(() => null)
-}
-
 /** Returns what the selected program misses, given that another one can write these rule sets. */
-async function lackOfSelected(
+function lackOfSelected(
   moved: readonly RuleSet[],
   refusal: KernelRefusal,
-  request: ArrangementRequest,
-): Promise<KernelFeatureName> {
+  mode: FirewallMode,
+  isHostLegacy: boolean,
+): KernelFeatureName {
   if (lacksNfTables(refusal.message)) return 'nftables'
-  if (request.mode === 'iptables' && (await hostVariant(request)) === 'legacy') return 'legacy-tables'
+  if (mode === 'iptables' && isHostLegacy) return 'legacy-tables'
   if (moved.some(({ name }) => name === 'forward')) return 'nftables'
-  return request.mode === 'nftables' ? 'nft-nat' : 'nft-compat'
+  return mode === 'nftables' ? 'nft-nat' : 'nft-compat'
 }
 
 function refusedSet(set: RuleSet, program: string, cause: KernelRefusal): RefusedSet {

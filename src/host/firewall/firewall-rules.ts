@@ -5,12 +5,14 @@ import { nftGeneration } from '../../../dataplane/internal.ts'
 import type { IpFamily } from '../../base/ip-family.ts'
 import { type InNamespace, isInstalled, run } from '../command.ts'
 import type { KernelFeatureName } from '../kernel-features.ts'
+import { accessChains } from './access/access-forms.ts'
 import { ACCESS_TABLE_BASE } from './access/access-names.ts'
-import { accessChainRemovals } from './access/iptables-access.ts'
 import { type Arrangement, arrangeRules, type Placement } from './arrangement.ts'
-import { alternativeFor, Iptables, type IptablesVariant, programOf } from './iptables.ts'
+import { Iptables, programOf } from './iptables.ts'
 import { Nftables, tableRemovals } from './nftables.ts'
+import { chainReplacement, listOwnChains } from './own-chains.ts'
 import { KernelRefusal, lacksNfTables } from './program-failure.ts'
+import { type IptablesProgram, installedPrograms } from './program-search.ts'
 import {
   type FamilyNetworks,
   type Firewall,
@@ -280,21 +282,28 @@ async function removals(where: InNamespace, isRemoved: IsRemoved): Promise<Remov
   }
   const isTableRemoved = (number: number) =>
     number > ACCESS_TABLE_BASE ? isRemoved(ACCESS_RULES, number - ACCESS_TABLE_BASE) : isRemoved('nft', number)
-  const pending: Promise<readonly FirewallCommand[]>[] = kernelFamilies().flatMap((family) => {
-    return (['nft', 'legacy'] as const).map((variant) => {
-      return chainRemovals(family, variant, where, isRemoved).catch(noteFailure(programOf(family, variant)))
-    })
-  })
+  const ofFamily = async (family: IpFamily) => {
+    const programs = (await installedPrograms(family, 'nftables', where)).filter((program) => program !== 'nft')
+    const pending = programs.map((program) =>
+      chainRemovals(family, program, where, isRemoved).catch(noteFailure(programOf(family, program.variant))),
+    )
+    return (await Promise.all(pending)).flat()
+  }
+  const pending = kernelFamilies().map(ofFamily)
   if (isInstalled('nft')) pending.push(tableRemovals(where, isTableRemoved).catch(noteFailure('nft')))
   return { commands: (await Promise.all(pending)).flat(), unlisted }
 }
 
-async function chainRemovals(family: IpFamily, variant: IptablesVariant, where: InNamespace, isRemoved: IsRemoved) {
-  const alternative = await alternativeFor(family, variant, where)
-  if (alternative === null) return []
+async function chainRemovals(
+  family: IpFamily,
+  { alternative, variant }: IptablesProgram,
+  where: InNamespace,
+  isRemoved: IsRemoved,
+): Promise<FirewallCommand[]> {
   const iptables = new Iptables(family, { alternative }, where)
   const instances = (await iptables.instances()).filter((instance) => isRemoved(programOf(family, variant), instance))
   const commands = instances.map((instance) => new Iptables(family, { alternative, instance }, where).removal())
-  commands.push(accessChainRemovals(iptables, variant, (instance) => isRemoved(ACCESS_RULES, instance)))
-  return (await Promise.all(commands)).flat()
+  const chains = accessChains((instance) => isRemoved(ACCESS_RULES, instance))
+  const [access, ...found] = await Promise.all([listOwnChains(iptables, chains), ...commands])
+  return [...found.flat(), ...(access === '' ? [] : [await chainReplacement(iptables, access, '')])]
 }

@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs'
 import type { IpFamily } from '../../base/ip-family.ts'
 import { orNull } from '../../base/or-null.ts'
-import { attempt, type InNamespace, isInstalled, MissingProgramError } from '../command.ts'
+import { attempt, type InNamespace, MissingProgramError } from '../command.ts'
 import {
   type Chain,
   type ChainListing,
@@ -41,6 +41,8 @@ const OWN_LINE = /FLANNEL|flanneld/
 const RULE_SETS: readonly RuleSetName[] = ['masquerade', 'forward']
 
 export type IptablesVariant = 'nft' | 'legacy'
+/** Suffix of the program's name that selects a variant; without one, it is the variant that the host has selected. */
+export type Alternative = '' | `-${IptablesVariant}`
 
 export interface IptablesVersion {
   readonly variant: IptablesVariant
@@ -69,8 +71,7 @@ export function parseIptablesVersion(line: string): IptablesVersion | null {
 }
 
 export interface IptablesOptions extends FirewallSettings {
-  /** Suffix of the program's name that selects a variant; default: the variant that the host has selected. */
-  readonly alternative?: '' | '-nft' | '-legacy'
+  readonly alternative?: Alternative
   /** Parts of the rules that are left out; default: none. */
   readonly omitted?: readonly OptionalPart[]
 }
@@ -113,6 +114,8 @@ export class Iptables implements Firewall {
 
   /** @throws FlanneletteError `host-command` when the program is missing */
   async variant(): Promise<IptablesVersion['variant'] | null> {
+    const { alternative } = this.#options
+    if (alternative) return alternative === '-nft' ? 'nft' : 'legacy'
     return (await this.#identify())?.variant ?? null
   }
 
@@ -208,17 +211,12 @@ export class Iptables implements Firewall {
 
   /** Listing a table creates it in the legacy variant (and a nat table slows down every connection). */
   async #mayList(table: string): Promise<boolean> {
-    return !(await this.#isLegacy()) || (await legacyTables(this.#family, this.#where)).includes(table)
-  }
-
-  async #isLegacy(): Promise<boolean> {
-    const { alternative } = this.#options
-    return alternative ? alternative === '-legacy' : (await this.variant()) === 'legacy'
+    return (await this.variant()) !== 'legacy' || (await legacyTables(this.#family, this.#where)).includes(table)
   }
 
   /** The legacy variant reads a whole table for any of its chains, so nothing is gained there. */
   async #chainsOfLargeTable(name: string): Promise<NftChainHead[] | undefined> {
-    if (await this.#isLegacy()) return undefined
+    if ((await this.variant()) === 'legacy') return undefined
     const family = NETFILTER_NAMES[this.#family]
     const [table] = (await readTableSizes(this.#where, (each) => each.family === family && each.name === name)) ?? []
     return table?.hasManyRules ? table.chains(OWN_PREFIX) : undefined
@@ -252,17 +250,6 @@ export class Iptables implements Firewall {
 /** Returns `iptables-nft`, `ip6tables-legacy`, … */
 export function programOf(family: IpFamily, variant: IptablesVariant): string {
   return `${NETFILTER_NAMES[family]}tables-${variant}`
-}
-
-/** Prefers the name of the variant to the plain name. Resolves with `null` if no installed program is this variant. */
-export async function alternativeFor(
-  family: IpFamily,
-  variant: IptablesVariant,
-  where: InNamespace,
-): Promise<NonNullable<IptablesOptions['alternative']> | null> {
-  if (isInstalled(programOf(family, variant))) return `-${variant}`
-  const plain = new Iptables(family, {}, where)
-  return isInstalled(plain.program) && (await plain.variant()) === variant ? '' : null
 }
 
 /** Returns the tables of the legacy variant that exist; none on a kernel without that variant. */

@@ -33,6 +33,12 @@ export function replaceTable(family: string, name: string, body: string): string
   return body === '' ? deleted : `${deleted}table ${family} ${name} {\n${body}\n}\n`
 }
 
+export interface TableName {
+  /** `ip`, `ip6`, `inet` */
+  readonly family: string
+  readonly name: string
+}
+
 /** The tables of the first instance have flannel's names. */
 export function tableName(family: IpFamily, instance = 1): string {
   return `flannel-${family}${instance === 1 ? '' : `-${instance}`}`
@@ -168,7 +174,7 @@ export class Nftables implements Firewall {
   }
 
   #list(family: IpFamily): Promise<string | null> {
-    return listTable(family, tableName(family, this.#options.instance), this.#where)
+    return listTable({ family: NETFILTER_NAMES[family], name: tableName(family, this.#options.instance) }, this.#where)
   }
 
   /** Tried with `--check`, which loads nothing. */
@@ -180,8 +186,8 @@ export class Nftables implements Firewall {
 }
 
 /** Returns a table as nft lists it, without the values of counters; `null` when there is none. @throws FlanneletteError */
-export async function listTable(family: IpFamily, table: string, where: InNamespace): Promise<string | null> {
-  const argv = ['nft', 'list', 'table', NETFILTER_NAMES[family], table]
+export async function listTable({ family, name }: TableName, where: InNamespace): Promise<string | null> {
+  const argv = ['nft', 'list', 'table', family, name]
   const result = await attempt(argv, where)
   if (result.exitCode === 0) return normalized(result.stdout.replace(/ packets \d+ bytes \d+/g, ''))
   if (/No such file or directory/.test(result.stderr)) return null

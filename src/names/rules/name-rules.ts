@@ -2,17 +2,20 @@
 import { createSocket } from 'node:dgram'
 import { systemClock } from '../../base/clock.ts'
 import { inOneLine } from '../../base/errors.ts'
+import { familyOf } from '../../base/ip-family.ts'
 import type { Log } from '../../base/log.ts'
 import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { MissingProgramError } from '../../host/command.ts'
-import { loadRuleset } from '../../host/firewall/nftables.ts'
+import { replaceTable } from '../../host/firewall/nftables.ts'
 import { runProgram } from '../../host/firewall/program-failure.ts'
+import { type Forms, TableWriter } from '../../host/firewall/table-writer.ts'
+import { NAMES_CHAIN, NAMES_TABLE } from '../../host/firewall/verdict/name-service.ts'
 import { DNS_PORT, socketTypeOf } from '../dns-transport.ts'
 import { addressTest, type NameServerPlace } from '../name-plan.ts'
 import { provideServerAddress } from '../server-device.ts'
 import { addStableRoute, allowHairpins, readHostFacts } from './host-settings.ts'
-import { writeIptablesRules } from './iptables-rules.ts'
+import { namesChains } from './iptables-rules.ts'
 import { namesTable, type WantedRules } from './nft-rules.ts'
 
 const NO_RULES: WantedRules = { translations: [], holds: [] }
@@ -22,24 +25,37 @@ const HEARTBEAT_MS = 1000
 const MISSES = { first: 2, most: 64 }
 const CHECKS = { retryMs: 1000, intervalMs: 60_000 }
 
+/** The accept rule of iptables must be in the variant that the host has selected. */
+export function namesWriter(server: string): TableWriter {
+  const tables = ['nat', 'filter']
+  return new TableWriter({
+    family: familyOf(server),
+    preferred: 'iptables',
+    table: { family: 'inet', name: NAMES_TABLE },
+    chains: { tables: { nft: tables, legacy: tables }, isOwn: (chain) => chain === NAMES_CHAIN },
+  })
+}
+
 export class NameRules {
   /** See `NameReport`. */
   whyNotDiverted: string | null = null
   problem: string | null = null
   readonly #place: NameServerPlace
   readonly #log: Log
+  readonly #writer: TableWriter
   readonly #queue = new SerialQueue()
   readonly #checks = new Reconciler({ ...CHECKS, clock: systemClock(), queue: this.#queue, check: () => this.#check() })
   #wanted = NO_RULES
-  /** The script that the kernel has; `null` if that is not known. */
-  #written: string | null = null
   #heartbeat: NodeJS.Timeout | undefined
   #misses = 0
+  /** True if heartbeats have got no echo since the last write. */
+  #isLost = false
   #isStopped = false
 
   constructor(place: NameServerPlace, log: Log) {
     this.#place = place
     this.#log = log
+    this.#writer = namesWriter(place.address)
   }
 
   get diverts(): boolean {
@@ -49,8 +65,9 @@ export class NameRules {
   /** Finds out whether nft and the kernel can divert queries. Changes nothing. */
   async chooseProgram(): Promise<void> {
     const sample = { translations: [{ address: this.#place.address, targets: [this.#place.address] }], holds: [] }
+    const input = replaceTable('inet', NAMES_TABLE, namesTable(this.#place, sample, readHostFacts()))
     try {
-      await runProgram(['nft', '--check', '-f', '-'], { input: namesTable(this.#place, sample, readHostFacts()) })
+      await runProgram(['nft', '--check', '-f', '-'], { input })
     } catch (error) {
       this.whyNotDiverted =
         error instanceof MissingProgramError
@@ -93,7 +110,7 @@ export class NameRules {
     const misses = this.#misses++
     const isDue = misses % MISSES.most === 0 || Number.isInteger(Math.log2(misses))
     if (misses >= MISSES.first && isDue) {
-      this.#written = null
+      this.#isLost = true
       this.#checks.kick()
     }
     // With one socket, conntrack would go on translating after a flush of iptables.
@@ -106,7 +123,6 @@ export class NameRules {
     const { address } = this.#place
     // If ip cannot run, the rules fail too, and report it.
     await Promise.allSettled([provideServerAddress(address), this.diverts && addStableRoute(address)])
-    if (!this.diverts) this.#written = null
     return (await this.#write()) ? 'in-sync' : 'retry'
   }
 
@@ -119,11 +135,14 @@ export class NameRules {
   }
 
   async #writeFirewall(): Promise<boolean> {
-    const script = this.diverts ? namesTable(this.#place, this.#wanted, readHostFacts()) : ''
-    if (script === this.#written) return true
+    const form = () =>
+      this.diverts ? namesTable(this.#place, this.#wanted, readHostFacts()) : namesChains(this.#place)
+    const forms: Forms = (program) => ((program === 'nft') === this.diverts ? [form] : [])
+    if (this.#isLost && this.diverts) this.#writer.forget()
+    this.#isLost = false
     try {
-      await (this.diverts ? loadRuleset(script) : writeIptablesRules(this.#place))
-      this.#written = script
+      // The listing of the table changes with each heartbeat.
+      await (this.diverts ? this.#writer.write(forms) : this.#writer.sync(forms))
       this.problem = null
     } catch (error) {
       const problem = inOneLine(error)

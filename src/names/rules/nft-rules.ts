@@ -1,12 +1,10 @@
-// The table of the name service, as a script of nft. docs/design/names.md explains each part.
+// The table of the name service for nft. docs/design/names.md explains each part.
 import { createHash } from 'node:crypto'
 import { formatPrefix } from '../../../dataplane/index.ts'
 import { familyOf, IP_FAMILIES } from '../../base/ip-family.ts'
 import { STABLE_RANGES } from '../../base/stable-ranges.ts'
 import { CONTAINER_BRIDGES } from '../../host/firewall/access/access-rules.ts'
-import { replaceTable } from '../../host/firewall/nftables.ts'
 import { NETFILTER_NAMES } from '../../host/firewall/rules.ts'
-import { NAMES_TABLE } from '../../host/firewall/verdict/name-service.ts'
 import { DNS_HEADER_BYTES, DNS_PORT, LOOPBACK_ADDRESSES, SERVICE_PORT } from '../dns-transport.ts'
 import { type NameServerPlace, serverAddresses } from '../name-plan.ts'
 import { SHARED_DOMAIN } from '../stable-range.ts'
@@ -48,6 +46,7 @@ const PORT_BITS = 0x1fe
 
 const ipOf = (address: string): string => NETFILTER_NAMES[familyOf(address.split('/')[0]!)]
 
+/** Returns the lines between the braces of the table. */
 export function namesTable(place: NameServerPlace, wanted: WantedRules, host: HostFacts): string {
   const { address: server, subnets } = place
   const subnet = subnets[0]!
@@ -146,7 +145,7 @@ export function namesTable(place: NameServerPlace, wanted: WantedRules, host: Ho
     `set targets { type ${addressType} . ${addressType};${pairs.length === 0 ? '' : ` elements = { ${pairs.join(', ')} };`} }`,
     ...Object.entries(chains).flatMap(([name, rules]) => [`chain ${name} {`, ...rules.map((rule) => `\t${rule}`), '}']),
   ]
-  return replaceTable('inet', NAMES_TABLE, lines.map((line) => `\t${line}`).join('\n'))
+  return lines.map((line) => `\t${line}`).join('\n')
 }
 
 /**

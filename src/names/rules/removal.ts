@@ -2,23 +2,16 @@
 import { formatPrefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { STABLE_RANGES } from '../../base/stable-ranges.ts'
-import { attempt, isInstalled } from '../../host/command.ts'
+import { attempt } from '../../host/command.ts'
 import { runProgram } from '../../host/firewall/program-failure.ts'
 import type { FirewallCommand } from '../../host/firewall/rules.ts'
-import { NAMES_TABLE } from '../../host/firewall/verdict/name-service.ts'
 import { readNamedNodes } from '../name-files.ts'
 import { serverAddressRemovals } from '../server-device.ts'
-import { iptablesRemovals } from './iptables-rules.ts'
+import { namesWriter } from './name-rules.ts'
 
 /** Gives port 53 of the name server's address back. The route stays, because clients may still have stable addresses. */
 export async function serviceRemovals(server: string): Promise<FirewallCommand[]> {
-  const table = ['table', 'inet', NAMES_TABLE]
-  const hasTable = isInstalled('nft') && (await attempt(['nft', 'list', ...table])).exitCode === 0
-  return [
-    ...(hasTable ? [{ argv: ['nft', 'delete', ...table] }] : []),
-    ...(await iptablesRemovals(familyOf(server))),
-    ...(await serverAddressRemovals(server)),
-  ]
+  return [...(await namesWriter(server).removals()), ...(await serverAddressRemovals(server))]
 }
 
 /** Includes the route. Starts no program on a host whose name service has never run. */

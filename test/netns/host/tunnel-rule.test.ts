@@ -1,12 +1,9 @@
 // The verdict for the access rule that guards the kernel's tunnel, as each program lists that rule.
 // @module-tag firewall
 import { describe, expect, test } from 'vitest'
-import { parsePrefix } from '../../../dataplane/index.ts'
-import { run } from '../../../src/host/command.ts'
-import { accessRules } from '../../../src/host/firewall/access/access-rules.ts'
-import { iptablesAccess } from '../../../src/host/firewall/access/iptables-access.ts'
-import { nftAccess } from '../../../src/host/firewall/access/nft-access.ts'
-import { Iptables } from '../../../src/host/firewall/iptables.ts'
+import { parseIpAddress, parsePrefix } from '../../../dataplane/index.ts'
+import { accessForms, ownAccessRules } from '../../../src/host/firewall/access/access-forms.ts'
+import { type Forms, TableWriter } from '../../../src/host/firewall/table-writer.ts'
 import { readRuleset } from '../../../src/host/firewall/verdict/read-ruleset.ts'
 import { firewallVerdict } from '../../../src/host/firewall/verdict/verdict.ts'
 import { ownNamespace } from '../../support/host/own-namespace.ts'
@@ -33,14 +30,14 @@ describe.for(['nft', 'iptables-nft', 'iptables-legacy'] as const)('%s', (name) =
     { title: 'IP in IP', family: 'ipv4', ...IPIP },
   ] as const)('$title: only a stranger to our tunnel is dropped', async ({ family, tunnel, ours, other }) => {
     const where = { namespace: ownNamespace() }
-    const variant = name === 'iptables-legacy' ? 'legacy' : 'nft'
-    const iptables = new Iptables(family, { alternative: `-${variant}` }, where)
-    const program = name === 'nft' ? nftAccess(family, 1, where) : iptablesAccess(iptables, variant, 1)
     const { destination, peer, stranger } = ADDRESSES[family]
-    const abilities = program.candidates[0]!
-    const policy = { family, tunnel, pods: null, routing: null, peers: [], containerBridges: [], otherBridges: [] }
-    const { argv, input } = await program.creation({ ...accessRules(policy, abilities), peers: [peer] }, abilities)
-    await run(argv, { ...where, input })
+    const peers = [parseIpAddress(peer)!]
+    const policy = { family, tunnel, pods: null, routing: null, peers, containerBridges: [], otherBridges: [] }
+    const forms: Forms = (program) =>
+      name === (program === 'nft' ? program : `iptables-${program.variant}`)
+        ? accessForms(policy, 1, true)(program)
+        : []
+    await new TableWriter(ownAccessRules(family, 1), where).write(forms)
 
     const ruleset = await readRuleset(where)
     const packet = { family, direction: 'input', state: 'new', inputDevice: 'eth0', destination, ...ours } as const

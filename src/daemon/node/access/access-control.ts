@@ -8,8 +8,9 @@ import { type CheckResult, Reconciler, SAFETY_CHECK_MS, type Watch } from '../..
 import { systemFileText } from '../../../base/text-input.ts'
 import type { NetworkConfig } from '../../../config/network-config.ts'
 import type { RunOptions } from '../../../config/options.ts'
-import { AccessWriter, type WantedAccess } from '../../../host/firewall/access/access-writer.ts'
+import { accessForms, ownAccessRules } from '../../../host/firewall/access/access-forms.ts'
 import { kernelFamilies } from '../../../host/firewall/rules.ts'
+import { type Forms, TableWriter } from '../../../host/firewall/table-writer.ts'
 import { type LinkInfo, showJson } from '../../../host/ip.ts'
 import { liesWithin } from '../../../host/routes/network-overlap.ts'
 import { syncUnreachableRoutes } from '../../../host/routes/unreachable-route.ts'
@@ -43,7 +44,7 @@ export class AccessControl implements AccessWork {
   readonly #options: AccessOptions
   readonly #conditionLog: ConditionLog
   readonly #addressesOf = memoizeLast(addressesOfPeers)
-  #writers: ReadonlyMap<IpFamily, AccessWriter> = new Map()
+  #writers: ReadonlyMap<IpFamily, TableWriter> = new Map()
   #config: NetworkConfig | null = null
   #loop: Reconciler | null = null
   #watches: readonly Watch[] = []
@@ -80,7 +81,9 @@ export class AccessControl implements AccessWork {
     const { clock, instance, changes, report, watchHost, stateDirectory, iptablesResyncSeconds } = this.#options
     this.#config = config
     this.#isSetUp = readSetupRole(stateDirectory) !== null
-    this.#writers = new Map(kernelFamilies().map((family) => [family, new AccessWriter(family, instance.number)]))
+    this.#writers = new Map(
+      kernelFamilies().map((family) => [family, new TableWriter(ownAccessRules(family, instance.number))]),
+    )
     const intervalMs = iptablesResyncSeconds * 1000
     const loop = new Reconciler({ clock, intervalMs, isAligned: true, check: () => this.#check() })
     this.#loop = loop
@@ -192,19 +195,20 @@ export class AccessControl implements AccessWork {
   }
 
   /** Returns `null` if the family needs no rules. */
-  #wanted(family: IpFamily, facts: AccessFacts, mayTrackConnections: boolean): WantedAccess | null {
+  #wanted(family: IpFamily, facts: AccessFacts, mayTrackConnections: boolean): Forms | null {
     const policy = accessPolicy(family, facts)
     const isNeeded = this.#options.iptablesForwardRules && (policy.pods ?? policy.tunnel ?? policy.routing) !== null
-    return isNeeded ? { ...policy, mayTrackConnections } : null
+    return isNeeded ? accessForms(policy, this.#options.instance.number, mayTrackConnections) : null
   }
 
-  async #syncRules(family: IpFamily, writer: AccessWriter, facts: AccessFacts): Promise<void> {
+  async #syncRules(family: IpFamily, writer: TableWriter, facts: AccessFacts): Promise<void> {
     const { clock, log } = this.#options
     if (clock.bootMs() < (this.#failures.get(family)?.retryMs ?? 0)) return
     const wanted = this.#wanted(family, facts, this.#tracksConnections)
     try {
-      const wasInUse = wanted === null && writer.forget()
-      if (wanted !== null && (await writer.sync(wanted))) {
+      const wasInUse = wanted === null && writer.program !== null
+      if (wanted === null) writer.forget()
+      else if ((await writer.sync(wanted)) === 'repaired') {
         log.warn('firewall-repaired', `another process changed the access rules for ${family}; restored`)
       }
       if (wasInUse || !this.#isSwept) await writer.removeUnused()
@@ -212,7 +216,7 @@ export class AccessControl implements AccessWork {
     } catch (error) {
       const remedy = remedyIn(error)
       const missing = condition('access-rules-missing', family, { cause: (error as Error).message, remedy })
-      this.#failures.set(family, { condition: missing, retryMs: writer.hasWritten ? 0 : clock.bootMs() + RETRY_MS })
+      this.#failures.set(family, { condition: missing, retryMs: writer.program ? 0 : clock.bootMs() + RETRY_MS })
     }
   }
 

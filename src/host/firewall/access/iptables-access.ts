@@ -1,12 +1,9 @@
-// Writes access rules with iptables, on a host where nft cannot: chains in the table `mangle`, or in `filter` on a kernel
+// The access rules for iptables, on a host where nft cannot: chains in the table `mangle`, or in `filter` on a kernel
 // without that table. The rules have no comments, which need a module of their own.
 import { formatAddress, formatPrefix, parseIpAddress } from '../../../../dataplane/index.ts'
 import type { IpFamily } from '../../../base/ip-family.ts'
 import { STABLE_RANGES } from '../../../base/stable-ranges.ts'
-import type { Iptables, IptablesVariant } from '../iptables.ts'
-import type { FirewallCommand } from '../rules.ts'
-import { instanceOfChain, iptablesChainName } from './access-names.ts'
-import { type AccessProgram, withAndWithout } from './access-program.ts'
+import { iptablesChainName } from './access-names.ts'
 import {
   type Abilities,
   type AccessChain,
@@ -18,7 +15,7 @@ import {
   type TunnelPackets,
 } from './access-rules.ts'
 
-const WITH_MANGLE: Abilities = {
+export const WITH_MANGLE: Abilities = {
   tracksConnections: true,
   looksUpRoutes: true,
   looksUpRoutesLate: false,
@@ -27,87 +24,16 @@ const WITH_MANGLE: Abilities = {
   readsPayload: true,
 }
 /** The match `rpfilter` works only before routing. */
-const WITH_FILTER: Abilities = { ...WITH_MANGLE, looksUpRoutes: false, filtersBeforeNat: false }
-
-/** iptables-nft has every table. */
-const TABLES: Readonly<Record<IptablesVariant, readonly string[]>> = { nft: ['mangle'], legacy: ['mangle', 'filter'] }
+export const WITH_FILTER: Abilities = { ...WITH_MANGLE, looksUpRoutes: false, filtersBeforeNat: false }
 
 /** Most peers in a single chain. */
 const MAX_LINEAR_PEERS = 16
 
-export function iptablesAccess(iptables: Iptables, variant: IptablesVariant, instance: number): AccessProgram {
-  const list = () => listAccessChains(iptables, variant, (number) => number === instance)
-  const command = async (rules: AccessRules, abilities: Abilities, listing: string) => {
-    const table = abilities.filtersBeforeNat ? 'mangle' : 'filter'
-    const wanted = rules.chains.flatMap((chain) => chainLines(chain, rules, abilities, instance))
-    const tables = linesByTable(listing)
-    if (wanted.length > 0 && !tables.has(table)) tables.set(table, [])
-    const texts = [...tables].map(([name, present]) => restoreText(name, present, name === table ? wanted : []))
-    return { argv: await iptables.restoreCommand(), input: texts.join('') }
-  }
-  return {
-    name: iptables.program,
-    candidates: [
-      ...withAndWithout(WITH_MANGLE, ['tracksConnections', 'looksUpRoutes', 'readsPayload']),
-      ...(variant === 'legacy' ? withAndWithout(WITH_FILTER, ['tracksConnections', 'readsPayload']) : []),
-    ],
-    list,
-    creation: (rules, abilities) => command(rules, abilities, ''),
-    replacement: async (rules, abilities) => command(rules, abilities, await list()),
-  }
-}
-
-/** Returns the command that removes the access rules of the selected daemons; none if there are no such rules. */
-export async function accessChainRemovals(
-  iptables: Iptables,
-  variant: IptablesVariant,
-  isRemoved: (instance: number) => boolean,
-): Promise<FirewallCommand[]> {
-  const tables = linesByTable(await listAccessChains(iptables, variant, isRemoved))
-  const input = [...tables].map(([table, present]) => restoreText(table, present, [])).join('')
-  return input === '' ? [] : [{ argv: await iptables.restoreCommand(), input }]
-}
-
-/** Returns the lines of `-S` that name a chain of the selected daemons, each after the name of its table. */
-async function listAccessChains(
-  iptables: Iptables,
-  variant: IptablesVariant,
-  isSelected: (instance: number) => boolean,
-): Promise<string> {
-  const isOurs = (word: string) => {
-    const instance = instanceOfChain(word)
-    return instance !== null && isSelected(instance)
-  }
-  const lines: string[] = []
-  for (const table of TABLES[variant]) {
-    const listed = await iptables.listOwnLines(table)
-    for (const line of listed) if (line.split(' ').some(isOurs)) lines.push(`${table} ${line}`)
-  }
-  return lines.join('\n')
-}
-
-function linesByTable(listing: string): Map<string, string[]> {
-  const tables = new Map<string, string[]>()
-  for (const [, table = '', line = ''] of listing.matchAll(/^(\w+) (.+)$/gm)) {
-    if (!tables.has(table)) tables.set(table, [])
-    tables.get(table)!.push(line)
-  }
-  return tables
-}
-
-/** Returns the input of iptables-restore. Both lists of lines have the form of `-S`. Declaring a chain also empties it. */
-function restoreText(table: string, present: readonly string[], wanted: readonly string[]): string {
-  const chainsIn = (lines: readonly string[]) => lines.flatMap((line) => (line.startsWith('-N ') ? line.slice(3) : []))
-  const kept = chainsIn(wanted)
-  const stale = chainsIn(present).filter((chain) => !kept.includes(chain))
-  const jumps = present.filter((line) => line.startsWith('-A ') && instanceOfChain(line.split(' ')[1]!) === null)
-  const lines = [
-    ...[...kept, ...stale].map((chain) => `:${chain} - [0:0]`),
-    ...jumps.map((line) => line.replace(/^-A/, '-D')),
-    ...stale.map((chain) => `-X ${chain}`),
-    ...wanted.filter((line) => !line.startsWith('-N ')),
-  ]
-  return `*${table}\n${lines.join('\n')}\nCOMMIT\n`
+/** Returns the lines of `iptables -S`, each after the name of its table. */
+export function accessLines(rules: AccessRules, abilities: Abilities, instance: number): string {
+  const table = abilities.filtersBeforeNat ? 'mangle' : 'filter'
+  const lines = rules.chains.flatMap((chain) => chainLines(chain, rules, abilities, instance))
+  return lines.map((line) => `${table} ${line}`).join('\n')
 }
 
 function chainLines(

@@ -1,14 +1,12 @@
-// Writes access rules with nft: a table of their own for each family, replaced as a whole in one transaction.
+// The access rules for nft: a table of their own for each family.
 import { release } from 'node:os'
 import { isKernelAtLeast } from '../../../../dataplane/internal.ts'
 import type { IpFamily } from '../../../base/ip-family.ts'
 import { STABLE_RANGES } from '../../../base/stable-ranges.ts'
-import type { InNamespace } from '../../command.ts'
-import { listTable, matchText, replaceTable, tableName } from '../nftables.ts'
+import { matchText } from '../nftables.ts'
 import { NETFILTER_NAMES, outside } from '../rules.ts'
-import { ACCESS_TABLE_BASE } from './access-names.ts'
-import { type AccessProgram, withAndWithout } from './access-program.ts'
 import {
+  type Abilities,
   type AccessChain,
   type AccessRule,
   type AccessRules,
@@ -26,30 +24,16 @@ const HOOKS: Readonly<Record<AccessChain['hook'], string>> = {
   'after-nat': 'postrouting priority 110',
 }
 
-export function nftAccess(family: IpFamily, instance: number, where: InNamespace): AccessProgram {
-  const table = tableName(family, ACCESS_TABLE_BASE + instance)
-  const best = {
-    tracksConnections: true,
-    looksUpRoutes: true,
-    looksUpRoutesLate: isKernelAtLeast(release(), [6, 1, 0]),
-    filtersBeforeNat: true,
-    filtersAfterNat: isKernelAtLeast(release(), [5, 5, 0]),
-    readsPayload: true,
-  }
-  const replacement = async (rules: AccessRules) => ({
-    argv: ['nft', '-f', '-'],
-    input: replaceTable(NETFILTER_NAMES[family], table, tableBody(rules)),
-  })
-  return {
-    name: 'nft',
-    candidates: withAndWithout(best, ['tracksConnections', 'looksUpRoutes']),
-    list: async () => (await listTable(family, table, where)) ?? '',
-    creation: replacement,
-    replacement,
-  }
+export const WITH_NFT: Abilities = {
+  tracksConnections: true,
+  looksUpRoutes: true,
+  looksUpRoutesLate: isKernelAtLeast(release(), [6, 1, 0]),
+  filtersBeforeNat: true,
+  filtersAfterNat: isKernelAtLeast(release(), [5, 5, 0]),
+  readsPayload: true,
 }
 
-function tableBody({ family, chains, peers }: AccessRules): string {
+export function accessTableBody({ family, chains, peers }: AccessRules): string {
   const elements = peers.length === 0 ? '' : ` elements = { ${peers.join(', ')} };`
   const hasSet = chains.some(({ rules }) => rules.at(-1)?.sparesPeers)
   const lines = chains.flatMap(({ name, hook, rules }) => [

@@ -73,6 +73,17 @@ export function createAgent(context: Context): NodeAgent {
     standing: () => leaseStanding(agent.report()),
     knownNodes: () => ({ own: agent.report().lease?.lease ?? null, hostNames: store.hostNames }),
   })
+  const hostWork: HostIntegration = new HostIntegration({
+    ...options,
+    clock,
+    log,
+    instance,
+    changes,
+    // These checks learn of a change of peers from the report, if it concerns them.
+    watch: (kick) => watch(kick, (line) => isRouting(line) && !isOurTunnelRoute(line)),
+    watchLinks: (kick) => watch(kick, (line) => !isRoute(line)),
+    report: () => agent.report(),
+  })
   const agent: NodeAgent = new NodeAgent({
     store,
     openBackend: (config) => openBackend(config, host),
@@ -81,17 +92,7 @@ export function createAgent(context: Context): NodeAgent {
     inherited,
     rollout,
     checkFirewallChange: (change) => checkFirewallChange(change, options),
-    hostWork: new HostIntegration({
-      ...options,
-      clock,
-      log,
-      instance,
-      changes,
-      // These checks learn of a change of peers from the report, if it concerns them.
-      watch: (kick) => watch(kick, (line) => isRouting(line) && !isOurTunnelRoute(line)),
-      watchLinks: (kick) => watch(kick, (line) => !isRoute(line)),
-      report: () => agent.report(),
-    }),
+    hostWork,
     access: new AccessControl({
       ...options,
       clock,
@@ -99,6 +100,7 @@ export function createAgent(context: Context): NodeAgent {
       instance,
       changes,
       watchHost: watch,
+      restoreMasquerading: () => hostWork.restoreRules(),
       report: () => agent.report(),
     }),
     checkClients: (plan, dataplane) =>

@@ -2,7 +2,7 @@
 // call, or -errno. Pointers of hot calls are numbers (user addresses stay below 2^48) declared `uintptr_t`, which is the
 // cheapest form: 30 to 80 ns a call. Set-up calls take typed arrays.
 import koffi from 'koffi'
-import { AF_UNIX, SOCK_CLOEXEC, SOCK_DGRAM, SOCK_NONBLOCK, SOL_SOCKET } from './socket-constants.ts'
+import { AF_UNIX, SO_SNDBUFFORCE, SOCK_CLOEXEC, SOCK_DGRAM, SOCK_NONBLOCK, SOL_SOCKET } from './socket-constants.ts'
 
 // The launcher refuses such a Node earlier, but a user of the library does not pass through it.
 if (koffi.sizeof('void *') !== 8) throw new Error('the dataplane needs 64-bit pointers; use a 64-bit Node')
@@ -10,6 +10,10 @@ if (koffi.sizeof('void *') !== 8) throw new Error('the dataplane needs 64-bit po
 // musl's loader answers to this name too.
 const library = koffi.load('libc.so.6')
 
+const F_SETFL = 4
+const F_SETOWN = 8
+const F_SETSIG = 10
+const O_ASYNC = 0x2000
 const F_DUPFD_CLOEXEC = 1030
 /**
  * Numbers of the calls that go through syscall(2). In musl sched_setscheduler
@@ -24,7 +28,6 @@ const CALL_NUMBERS = {
 const SYS = CALL_NUMBERS[process.arch === 'x64' || process.arch === 'ppc64' ? process.arch : 'generic']
 const PR_SET_NAME = 15
 const SO_ATTACH_FILTER = 26
-const SO_SNDBUFFORCE = 32
 const SO_MEMINFO = 55
 /** Nine 32-bit words, the last of them SK_MEMINFO_DROPS (linux/sock_diag.h). */
 const MEMINFO_BYTES = 36
@@ -160,6 +163,15 @@ export function clockGettime(clock: number, time: number): number {
 /** Another descriptor of the same open file, closed on exec. */
 export function duplicate(fd: number): number {
   return orErrno(calls.fcntl(fd, F_DUPFD_CLOEXEC, 0))
+}
+
+/** Makes the kernel send the signal to this process whenever data arrives (fcntl(2)). */
+export function signalWhenReadable(fd: number, signal: number): number {
+  return (
+    orErrno(calls.fcntl(fd, F_SETSIG, signal)) ||
+    orErrno(calls.fcntl(fd, F_SETOWN, process.pid)) ||
+    orErrno(calls.fcntl(fd, F_SETFL, O_ASYNC))
+  )
 }
 
 export function socket(domain: number, type: number, protocol: number): number {

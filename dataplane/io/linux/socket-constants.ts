@@ -11,3 +11,4 @@ export const SOCK_NONBLOCK = 0x800
 export const SOCK_RAW = 3
 export const SOCK_STREAM = 1
 export const SOL_SOCKET = 1
+export const SO_SNDBUFFORCE = 32

@@ -9,14 +9,13 @@ import { familyOf, socketAddress } from './message-header.ts'
 export { close } from './libc.ts'
 
 import { senderPorts } from './sender-ports.ts'
-import { SOCK_CLOEXEC, SOCK_DGRAM, SOCK_NONBLOCK, SOL_SOCKET } from './socket-constants.ts'
+import { SO_SNDBUFFORCE, SOCK_CLOEXEC, SOCK_DGRAM, SOCK_NONBLOCK, SOL_SOCKET } from './socket-constants.ts'
 
 const SOL_IP = 0
 const SOL_UDP = 17
 const SOL_IPV6 = 41
 const SO_SNDBUF = 7
 const SO_RCVBUF = 8
-const SO_SNDBUFFORCE = 32
 const SO_RCVBUFFORCE = 33
 const SO_REUSEPORT = 15
 const UDP_SEGMENT = 103

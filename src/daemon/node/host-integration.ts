@@ -67,6 +67,8 @@ export class HostIntegration implements HostWork {
   #running: Running | null = null
   #networks: readonly FamilyNetworks[] = []
   #isStopped = false
+  /** A requested check that has not begun. */
+  #restoring: Promise<void> | null = null
   /** True once all rules were in place. A difference after that is the work of another process. */
   #wasComplete = false
   /** No blackhole route of an earlier start is left. */
@@ -155,6 +157,14 @@ export class HostIntegration implements HostWork {
     void guard.run()
   }
 
+  /** Resolves after a check of the rules that has not begun before this call. Calls that wait for the same check share it. */
+  restoreRules(): Promise<void> {
+    const running = this.#running
+    if (running === null) return Promise.resolve()
+    this.#restoring ??= running.loop.run()
+    return this.#restoring
+  }
+
   conditions(): readonly Condition[] {
     if (this.#running === null) return []
     const { forwarding, bridgeWatch, policyRouting, guard } = this.#running
@@ -177,6 +187,7 @@ export class HostIntegration implements HostWork {
   }
 
   async #check({ rules, forwardPolicy, bridgeWatch }: Running): Promise<CheckResult> {
+    this.#restoring = null
     this.#conditionLog.replace([
       ...(await this.#checkRules(rules)),
       ...(await this.#checkContainerRules()),

@@ -3,7 +3,7 @@
 import { askKernel, attribute, countAttributes, NETLINK_NETFILTER, textAttribute } from '../netlink.native.ts'
 
 /** The high byte of a message type is NFNL_SUBSYS_NFTABLES. */
-const GET = { table: 0x0a01, chain: 0x0a04, rule: 0x0a07, set: 0x0a0a, element: 0x0a0d } as const
+export const GET = { table: 0x0a01, chain: 0x0a04, rule: 0x0a07, set: 0x0a0a, element: 0x0a0d } as const
 const NFTA_TABLE = { name: 1, flags: 2 } as const
 const NFTA_CHAIN = { table: 1, name: 3, hook: 4, type: 7 } as const
 const NFTA_RULE = { table: 1, chain: 2 } as const
@@ -25,8 +25,13 @@ export interface NftChainHead {
   readonly type: string
 }
 
-function dump(type: number, family: NftTable['family'], attributes: Readonly<Record<number, string>> = {}) {
-  return askKernel({ protocol: NETLINK_NETFILTER, type, header: Uint8Array.of(FAMILIES[family], 0, 0, 0), attributes })
+/** `struct nfgenmsg` */
+export function familyHeader(family: NftTable['family']): Uint8Array {
+  return Uint8Array.of(FAMILIES[family], 0, 0, 0)
+}
+
+export function dump(type: number, family: NftTable['family'], attributes: Readonly<Record<number, string>> = {}) {
+  return askKernel({ protocol: NETLINK_NETFILTER, type, header: familyHeader(family), attributes })
 }
 
 /** @throws Error without CAP_NET_ADMIN or nf_tables, as all functions here do */

@@ -34,8 +34,7 @@ export function replaceTable(family: string, name: string, body: string): string
 }
 
 export interface TableName {
-  /** `ip`, `ip6`, `inet` */
-  readonly family: string
+  readonly family: 'ip' | 'ip6' | 'inet'
   readonly name: string
 }
 

@@ -198,3 +198,38 @@ test(
     expect(await reaches(stranger, NEIGHBOUR), 'the second card after leave').toBe(false)
   },
 )
+
+test(
+  'with the nft of Debian 13, a flush of all rules leaves no gap, and a saved ruleset still loads',
+  LIMIT,
+  async (context) => {
+    const site = await startSite(context, 13)
+    const { first, stranger } = site
+    shell(stranger, 'ip route add 10.244.0.0/16 via 192.0.2.10')
+    const heldTables = async () => (await first.run('nft list tables')).match(/ ip flannel-ipv4-1001-held-\d+/g) ?? []
+    const pod = await site.webs[0].address()
+    const [held] = await heldTables()
+
+    // A stopped daemon cannot repair anything. The watchdog leaves it eight seconds.
+    const ofDaemon = (signal: string) => `systemctl kill --kill-whom=main --signal ${signal} flannelette`
+    await first.run(`(echo flush ruleset; nft list ruleset | sed -n '/^table ip flannel/,/^}/p') >/var/saved.nft
+    ${ofDaemon('STOP')}; nft flush ruleset`)
+    const [tables, isReached] = await Promise.all([first.run('nft list tables'), reaches(stranger, pod)])
+    await first.run(ofDaemon('CONT'))
+    expect(tables).toContain(held)
+    expect(isReached).toBe(false)
+    await expect.poll(() => first.run('nft list tables'), HOST_POLL).toMatch(/ip flannel-ipv4-1001$/m)
+
+    await first.run('grep -q "flags owner" /var/saved.nft; nft -f /var/saved.nft; systemctl restart docker')
+    await site.expectConnected()
+    expect(await first.run(`flannelette why 192.0.2.6 ${pod} || true`)).toMatch(/flannel-ipv4-1001\s+pods/)
+
+    await first.run('systemctl reload flannelette')
+    await expect.poll(heldTables, HOST_POLL).toEqual([expect.not.stringContaining(held!)])
+    await first.run(recipe('Let outside clients reach pods')[0]!)
+    await expect.poll(site.exposed, HOST_POLL).toEqual(['pod', 'remote'])
+    await first.run('systemctl stop flannelette')
+    expect(await heldTables()).toEqual([])
+    expect(await first.run('nft list tables')).toContain('ip flannel-ipv4-1001')
+  },
+)

@@ -1,5 +1,6 @@
 // A container on a private network of Docker or Podman reaches another host's containers only after the printed command.
 import { copyFileSync } from 'node:fs'
+import { machine } from 'node:os'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { requireRelease } from '../../support/compat/releases.ts'
@@ -21,12 +22,13 @@ test.for([
   const shared = temporaryDirectory()
   copyFileSync(await packDeb(ROOT), join(shared, 'this.deb'))
   if (deb === 'last.deb') copyFileSync(await packDeb(requireRelease(context)), join(shared, deb))
+  copyFileSync(`/usr/lib/${machine()}-linux-gnu/libpcap.so.0.8`, join(shared, 'libpcap.so.0.8'))
   const lan = new Switch()
   const hosts = await Promise.all([lan.boot(1, root, shared), lan.boot(2, root, shared)])
   const [first, second] = hosts
   await Promise.all(
     hosts.map(async (host) => {
-      await host.run(`${NEW_MACHINE}\ndpkg --install ${deb}`)
+      await host.run(`${NEW_MACHINE}\ncp libpcap.so.0.8 /usr/lib\ndpkg --install ${deb}`)
       if (engine === 'docker') await startDocker(host)
     }),
   )

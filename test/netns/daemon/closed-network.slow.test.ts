@@ -15,6 +15,7 @@ import {
   POD_NETWORKS,
   shell,
 } from '../../support/firewall/closed-network.ts'
+import { NamespaceSocket } from '../../support/host/namespace-socket.ts'
 import { findingsIn } from '../../support/lab/ask-in-host.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { ROOT } from '../../support/rules/source-tree.ts'
@@ -167,4 +168,34 @@ test('a start that would cut off present clients stops, and names the settings t
   network.configure({ AllowFrom: [] })
   await network.start(['--ip-masq'])
   await expectClosed('a client that is not wanted', { from: stranger, to: pods[0]!, family: 'ipv4' })
+})
+
+test('a flush of all rules is repaired at once, which ends the connections that were opened meanwhile', async () => {
+  const network = new ClosedNetwork()
+  const { hosts, pods, stranger } = network
+  const host = hosts[0]!
+  network.configure({})
+  await network.start(['--ip-masq', '--iptables-resync', '3600', '--dataplane', 'kernel'])
+  const daemon = network.daemons[0]!
+  const server = NamespaceSocket.udp(pods[0]!.namespace, { from: [pods[0]!.ipv4, 4000], to: [stranger.ipv4, 4000] })
+  const client = NamespaceSocket.udp(stranger.namespace, { from: [stranger.ipv4, 4000], to: [pods[0]!.ipv4, 4000] })
+  const passes = async (from: NamespaceSocket, to: NamespaceSocket) => {
+    from.writeNow(Uint8Array.of(1))
+    return (await to.readMany(1, 300)).length > 0
+  }
+
+  // The host's own firewall goes on tracking connections, as after a reload of nftables.service.
+  const own = 'add table ip own; add chain ip own input { type filter hook input priority 0; ct state new; }'
+  process.kill(daemon.status!.pid, 'SIGSTOP')
+  try {
+    shell(host, `nft 'flush ruleset; ${own}'`)
+    await expect.poll(() => passes(client, server)).toBe(true)
+    await expect.poll(() => passes(server, client)).toBe(true)
+  } finally {
+    process.kill(daemon.status!.pid, 'SIGCONT')
+  }
+  await expect.poll(() => daemon.output).toContain('changed the access rules for ipv4')
+  await server.readMany(100, 100)
+  expect(await passes(client, server)).toBe(false)
+  await expectClosedNetwork(network)
 })

@@ -1,6 +1,7 @@
 // Keeps a node closed: its access rules, the unreachable route to the pod network, and the files from which a boot restores
 // both. They stay when the daemon stops or fails, because its containers keep running.
 import { formatPrefix, type Prefix } from '../../../../dataplane/index.ts'
+import { delay } from '../../../base/clock.ts'
 import { inOneLine, remedyIn } from '../../../base/errors.ts'
 import type { IpFamily } from '../../../base/ip-family.ts'
 import { memoizeLast } from '../../../base/memoize.ts'
@@ -9,6 +10,7 @@ import { systemFileText } from '../../../base/text-input.ts'
 import type { NetworkConfig } from '../../../config/network-config.ts'
 import type { RunOptions } from '../../../config/options.ts'
 import { accessForms, ownAccessRules } from '../../../host/firewall/access/access-forms.ts'
+import { HeldCopy } from '../../../host/firewall/access/held-copy.ts'
 import { kernelFamilies } from '../../../host/firewall/rules.ts'
 import { type Forms, TableWriter } from '../../../host/firewall/table-writer.ts'
 import { type LinkInfo, showJson } from '../../../host/ip.ts'
@@ -33,10 +35,14 @@ export interface AccessOptions
   readonly instance: Pick<OwnInstance, 'number' | 'others'>
   /** Starts a watch that calls `kick` for the lines of `ip monitor` that `concerns` selects. */
   readonly watchHost: (kick: () => void, concerns: (line: string) => boolean) => Watch
+  /** Resolves when flannel's rules are in place again, or the reason is logged. */
+  readonly restoreMasquerading: () => Promise<void>
 }
 
 /** Milliseconds. A kernel that has refused all rules is asked again only rarely, because the search starts many programs. */
 const RETRY_MS = 60_000
+/** Milliseconds for which a repair waits for that of flannel's rules. */
+const MASQUERADING_WAIT_MS = 1000
 /** Lines of `ip monitor` about the unreachable route, or about a bridge that gets or loses an address. */
 const CHANGES = /^Deleted unreachable |^(Deleted )?\d+: \S+\s+inet6? (?!fe80:)/
 
@@ -45,6 +51,7 @@ export class AccessControl implements AccessWork {
   readonly #conditionLog: ConditionLog
   readonly #addressesOf = memoizeLast(addressesOfPeers)
   #writers: ReadonlyMap<IpFamily, TableWriter> = new Map()
+  readonly #copies = new Map<IpFamily, HeldCopy>()
   #config: NetworkConfig | null = null
   #loop: Reconciler | null = null
   #watches: readonly Watch[] = []
@@ -95,6 +102,7 @@ export class AccessControl implements AccessWork {
       loop.kick()
     }
     this.#watches = [watchHost(onHost, (line) => CHANGES.test(line)), ...(changes ? [changes.watch(onPeers)] : [])]
+    void this.#watchFlushes(loop)
     // A first start need not wait for that search, which starts many programs.
     const isFirstStart = !hasBootRules(stateDirectory)
     this.#isSwept = isFirstStart
@@ -112,6 +120,7 @@ export class AccessControl implements AccessWork {
     this.#isStopped = true
     for (const watch of this.#watches) watch.stop()
     await this.#loop?.stop()
+    for (const copy of this.#copies.values()) copy.release()
     if (mode === 'keep') return
     saveBootFiles(this.#options.stateDirectory, [], [])
     if (this.#loop === null) return // the removal of all stale entries includes rules and route
@@ -133,6 +142,32 @@ export class AccessControl implements AccessWork {
 
   conditions(): readonly Condition[] {
     return this.#conditionLog.conditions
+  }
+
+  /** Without koffi or nf_tables, only the interval causes checks. */
+  async #watchFlushes(loop: Reconciler): Promise<void> {
+    try {
+      const { watchDeletedTables } = await import('../../../host/firewall/nft-events.native.ts')
+      if (this.#isStopped) return
+      const onDeleted = () => {
+        void this.#options.restoreMasquerading()
+        loop.kick()
+      }
+      this.#watches = [...this.#watches, watchDeletedTables(onDeleted)]
+    } catch (error) {
+      this.#options.log.debug('flushes-unwatched', inOneLine(error))
+    }
+  }
+
+  /**
+   * A connection that was opened without any rules is not tracked. If its pod sent the next packet before masquerading is back,
+   * the packets of the stranger would count as replies. So the access rules wait for this.
+   */
+  #restoreMasquerading(): Promise<void> {
+    const { clock, restoreMasquerading } = this.#options
+    const done = new AbortController()
+    void restoreMasquerading().finally(() => done.abort())
+    return delay(clock, MASQUERADING_WAIT_MS, done.signal)
   }
 
   async #check(): Promise<CheckResult> {
@@ -208,9 +243,11 @@ export class AccessControl implements AccessWork {
     try {
       const wasInUse = wanted === null && writer.program !== null
       if (wanted === null) writer.forget()
-      else if ((await writer.sync(wanted)) === 'repaired') {
+      const result = wanted && (await writer.sync(wanted, () => this.#restoreMasquerading()))
+      if (result === 'repaired') {
         log.warn('firewall-repaired', `another process changed the access rules for ${family}; restored`)
       }
+      await this.#followWithCopy(family, writer, result !== 'unchanged')
       if (wasInUse || !this.#isSwept) await writer.removeUnused()
       this.#failures.delete(family)
     } catch (error) {
@@ -218,6 +255,14 @@ export class AccessControl implements AccessWork {
       const missing = condition('access-rules-missing', family, { cause: (error as Error).message, remedy })
       this.#failures.set(family, { condition: missing, retryMs: writer.program ? 0 : clock.bootMs() + RETRY_MS })
     }
+  }
+
+  async #followWithCopy(family: IpFamily, { program }: TableWriter, hasChanged: boolean): Promise<void> {
+    const { instance, log } = this.#options
+    const copy = this.#copies.get(family) ?? new HeldCopy(ownAccessRules(family, instance.number).table)
+    this.#copies.set(family, copy)
+    if (program !== 'nft') return copy.release()
+    await copy.follow(hasChanged).catch((error: unknown) => log.debug('access-rules-unheld', inOneLine(error)))
   }
 
   /** These rules name no peers, which are only reached once the daemon runs. */

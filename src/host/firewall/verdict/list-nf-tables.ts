@@ -6,6 +6,7 @@
 //   their jumps until it has `MAX_RULES` rules. It does not follow those of NAT, where kube-proxy has its Services.
 import { IP_FAMILIES, type IpFamily } from '../../../base/ip-family.ts'
 import { attempt, type InNamespace } from '../../command.ts'
+import { isHeldCopy } from '../access/access-names.ts'
 import { MAX_RULES, readTableSizes, type SizedTable } from '../large-tables.ts'
 import { lacksNfTables, programFailure, runProgram } from '../program-failure.ts'
 import { NETFILTER_NAMES } from '../rules.ts'
@@ -27,7 +28,7 @@ const CHAIN_COST = 25
 
 /** @throws FlanneletteError `host-command`, `not-permitted` */
 export async function readNfTables(reading: Reading): Promise<BaseChain[]> {
-  const tables = (await readTableSizes(reading.where)) ?? []
+  const tables = (await readTableSizes(reading.where, ({ name }) => !isHeldCopy(name))) ?? []
   const parts: Listed[] = []
   if (tables.some(isLarge) && tables.every(({ name }) => PLAIN_NAME.test(name))) {
     for (const table of tables.filter(({ isDormant }) => !isDormant)) parts.push(...(await listTable(table, reading)))
@@ -38,7 +39,7 @@ export async function readNfTables(reading: Reading): Promise<BaseChain[]> {
     return nftChains(
       parts.flatMap(({ listing }) => listing ?? []),
       parts.flatMap(({ saved }) => saved ?? []),
-    )
+    ).filter(({ name }) => !isHeldCopy(name.table))
   } catch {
     const result = { exitCode: 0, stdout: '', stderr: 'its output is not a complete ruleset' }
     throw programFailure(['nft', '--json', 'list', 'ruleset'], result)

@@ -107,38 +107,31 @@ async function placeMost(
   placed: Placed[],
   request: ArrangementRequest,
 ): Promise<KernelRefusal | null> {
-  let refusal: KernelRefusal | null = null
-  for (const wanted of sets.length === 1 ? [sets] : [sets, ...sets.map((set) => [set])]) {
-    try {
-      placed.push(await placeAll(program, wanted, request))
-      break
-    } catch (error) {
-      if (!(error instanceof KernelRefusal)) throw error
-      refusal = error
-    }
-  }
-  return refusal
-}
-
-function placeAll(program: Program, wanted: readonly RuleSet[], request: ArrangementRequest): Promise<Placed> {
-  const masquerades = wanted.some(({ name }) => name === 'masquerade')
-  const isInRules = (part: OptionalPart) => {
-    if (program === 'nft') return false
-    if (part === 'random-fully') return masquerades && request.randomFully === true
-    return part === 'comment' || masquerades
-  }
-  const forms = OMISSIONS.filter((parts) => parts.every(isInRules))
-  let ofAllForms: KernelRefusal | undefined
-  const write = async (_: Program, omitted: readonly OptionalPart[]) => {
-    if (ofAllForms !== undefined) throw ofAllForms
+  const selections = sets.length === 1 ? [sets] : [sets, ...sets.map((set) => [set])]
+  const forms = selections.flatMap((wanted) =>
+    omissionsFor(program, wanted, request).map((omitted) => ({ wanted, omitted })),
+  )
+  const refusals = new Map<readonly RuleSet[], KernelRefusal>()
+  const write = async (_: Program, { wanted, omitted }: Omit<Placed, 'firewall'>) => {
+    if (refusals.get(wanted)?.concernsRules === false) throw refusals.get(wanted)
     const placement = { firewall: firewallFor(program, omitted, request), wanted, omitted }
     await request.write(placement).catch((error: unknown) => {
-      if (error instanceof KernelRefusal && !error.concernsRules) ofAllForms = error
+      if (error instanceof KernelRefusal) refusals.set(wanted, error)
       throw error
     })
-    return placement
+    refusals.delete(wanted)
+    placed.push(placement)
   }
-  return firstAccepted([program], () => forms, write)
+  await firstAccepted([program], () => forms, write).catch((error: unknown) => {
+    if (!(error instanceof KernelRefusal)) throw error
+  })
+  return [...refusals.values()].at(-1) ?? null
+}
+
+function omissionsFor(program: Program, wanted: readonly RuleSet[], { randomFully }: ArrangementRequest) {
+  const masquerades = wanted.some(({ name }) => name === 'masquerade')
+  const isInRules = { comment: true, mark: masquerades, 'random-fully': masquerades && randomFully }
+  return OMISSIONS.filter((parts) => parts.every((part) => program !== 'nft' && isInRules[part]))
 }
 
 function firewallFor(program: Program, omitted: readonly OptionalPart[], request: ArrangementRequest): Firewall {

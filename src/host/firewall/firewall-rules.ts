@@ -237,8 +237,7 @@ export class FirewallRules {
 
 /** `nft`, `iptables-nft`, `ip6tables-legacy`, …; `null` for a missing program, which wrote no rules. */
 async function programWithVariant(firewall: Firewall): Promise<string | null> {
-  if (!(firewall instanceof Iptables)) return firewall.program
-  if (/-(nft|legacy)$/.test(firewall.program)) return firewall.program
+  if (!(firewall instanceof Iptables) || /-(nft|legacy)$/.test(firewall.program)) return firewall.program
   const variant = await firewall.variant().catch(() => null)
   return variant === null ? null : `${firewall.program}-${variant}`
 }

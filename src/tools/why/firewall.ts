@@ -17,7 +17,7 @@ import { addressAndName } from '../../model/status/node-names.ts'
 import { backendOf } from '../../model/status/status-backend.ts'
 import type { PeerView } from '../node/node-view.ts'
 import { peerHolding } from './leases.ts'
-import { admissionRemedy } from './other-networks.ts'
+import { admissionRemedy, engineAround } from './other-networks.ts'
 import { firewallDropCauses } from './passage.ts'
 import type { Details, PacketPath } from './path.ts'
 import type { Stack } from './stack.ts'
@@ -96,7 +96,8 @@ export function withSourceKept(verdict: FirewallVerdict): FirewallVerdict {
 function firewallRemedy(stack: Stack, packet: DescribedPacket, rule: RuleName): Details {
   const sender = peerHolding(stack, packet.source ?? '')
   if (sender !== undefined && accessChainOf(rule) === 'pods') return pastTunnelRemedy(packet, sender)
-  if (accessChainOf(rule) === 'containers') return admissionRemedy(stack, packet)
+  const isOfEngine = accessChainOf(rule) === 'pods' && engineAround(stack, packet.source ?? '') !== null
+  if (accessChainOf(rule) === 'containers' || isOfEngine) return admissionRemedy(stack, packet)
   const flows = overlayFlows(stack, packet)
   const dropCauses = firewallDropCauses(flows, stack.ruleset).filter(
     ({ kind, flows: stopped }) => kind === 'fault' || (kind === 'intended' && stopped.includes(flows[0]!)),

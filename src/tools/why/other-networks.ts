@@ -4,22 +4,27 @@ import { type ContainerEngine, DOCKER, ENGINE_NETWORK, PODMAN, recordedEngine } 
 import { isDockerBridge, isPodmanBridge } from '../../host/engine-bridges.ts'
 import { linkAround } from '../../host/links.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
+import type { PodPort } from '../../host/pod-ports.ts'
 import { isInOwnSubnet } from './leases.ts'
 import type { Details } from './path.ts'
 import type { Stack } from './stack.ts'
 
+function portWith({ podPorts }: Stack, address: string): PodPort | undefined {
+  return podPorts.find(({ addresses }) => addresses.some(({ local }) => local === address))
+}
+
 /** Returns the engine on whose bridge the address is; `null` if it is on none. */
 export function engineAround(stack: Stack, address: string): ContainerEngine | null {
   const bridge = linkAround(stack, address)?.ifname ?? ''
-  if (isDockerBridge(bridge)) return DOCKER
+  // The owner of a network may have named its bridge.
+  if (isDockerBridge(bridge) || portWith(stack, address)?.netns?.includes('/docker/netns/')) return DOCKER
   return isPodmanBridge(bridge) ? PODMAN : null
 }
 
 /** For a packet that the access rules drop because it comes from another network of the host. */
 export function admissionRemedy(stack: Stack, { source = '', inputDevice }: DescribedPacket): Details {
-  const ports = stack.podPorts
-  const sender = ports.find(({ addresses }) => addresses.some(({ local }) => local === source))
-  const isMember = ports.some(
+  const sender = portWith(stack, source)
+  const isMember = stack.podPorts.some(
     ({ netns, addresses }) =>
       netns !== undefined && netns === sender?.netns && addresses.some(({ local }) => isInOwnSubnet(stack, local)),
   )

@@ -70,9 +70,23 @@ test.for([
     expect(trace).toContain(command)
   }
 
+  if (engine === 'docker') {
+    await first.run(`docker network create --opt com.docker.network.bridge.name=private private
+      docker run -d --name other --network private ${BUSYBOX_IMAGE} httpd -f`)
+    const why = await first.run(`flannelette why other ${address} --tcp 80 2>&1 || true`)
+    expect(why, 'a bridge with a name of its own').toContain('docker network connect flannelette other')
+  }
+
   // This container creates Podman's bridge, and its first packet must pass.
   const ping = `${engine} run --rm --cap-add NET_RAW --network flannelette ${BUSYBOX_IMAGE} busybox ping -c 1 -W 15`
   await first.run(`${ping} ${address}`)
   await first.run(command)
   await expect.poll(reached, HOST_POLL).toEqual(Object.keys(servers))
+
+  // A client with both networks may connect before it has its routes.
+  for (const server of [address, servers.name]) {
+    const client = `${engine} create --network backend ${BUSYBOX_IMAGE} wget -qO- http://${server}/etc/hostname`
+    const start = `${engine} network connect flannelette $id; timeout 60 ${engine} start --attach $id`
+    expect(await first.run(`id=$(${client}); ${start}`)).toBe('web')
+  }
 })

@@ -10,6 +10,7 @@ import { shellWord } from '../base/text.ts'
 import { paragraph } from '../base/wrap.ts'
 import { CliCommand } from '../command/command.ts'
 import { type OutputForm, resultText, type Writers } from '../command/result.ts'
+import type { RunOptions } from '../config/options.ts'
 import { WHAT_A_BACKUP_ADDS } from '../model/status/setup-remedies.ts'
 import { httpsUrl, readStoreRecord, STORE_DIRECTORY } from '../setup/etcd/layout.ts'
 import { printedProgress } from './setup/progress.ts'
@@ -31,8 +32,15 @@ export function addMemberCommand(output: Writers, directory = STORE_DIRECTORY): 
       const { refuseReplacedHost } = await import('../setup/members/member-host.ts')
       await refuseReplacedHost(directory)
       const target = resolve(given)
-      for (const warning of await checkPathTo(address, directory)) output.err(warning)
+      const { NodeOptions } = await import('../setup/changes/node-options.ts')
+      const { unitStartOf } = await import('./start-flags.ts')
+      const node = new NodeOptions(unitStartOf).run
+      const { askNodeView } = await import('../tools/node/node-view.ts')
+      const { refuseMemberBehindNat } = await import('../setup/members/member-behind-nat.ts')
+      const { port } = readStoreRecord(directory)
+      refuseMemberBehindNat(address, (await askNodeView(node.stateDirectory)).status)
       const id = await addMember({ directory, home: STORE_DIRECTORY, address, target }, systemClock())
+      await openPortTo(httpsUrl(address, port), port, node, output)
       printedProgress(output.err).note(steps('Earlier backups lack this member.', WHAT_A_BACKUP_ADDS))
       const lines = [
         `added ${address} as the learner ${id}`,
@@ -44,15 +52,11 @@ export function addMemberCommand(output: Writers, directory = STORE_DIRECTORY): 
     })
 }
 
-/** Refuses a host behind NAT, and resolves with warnings: a store of one member has not needed its second port. */
-async function checkPathTo(address: string, directory: string): Promise<string[]> {
+/** A store of one member has not needed its second port. Warns of a firewall that still closes it to the new member. */
+async function openPortTo(url: string, memberPort: number, node: RunOptions, output: Writers): Promise<void> {
   const { closedPortText, closedStorePorts, readPortFacts } = await import('../setup/closed-ports.ts')
-  const { NodeOptions } = await import('../setup/changes/node-options.ts')
-  const { unitStartOf } = await import('./start-flags.ts')
-  const memberPort = readStoreRecord(directory).port
-  const facts = await readPortFacts(new NodeOptions(unitStartOf).run.stateDirectory)
-  const { refuseMemberBehindNat } = await import('../setup/members/member-behind-nat.ts')
-  refuseMemberBehindNat(address, facts.view.status)
-  const closed = closedStorePorts({ ...facts, storeUrls: [httpsUrl(address, memberPort)] }, memberPort)
-  return closed.map((port) => paragraph(closedPortText(port), terminalOf(process.stderr)))
+  const { admitLearner } = await import('../setup/node/firewall.ts')
+  await admitLearner(url, node, printedProgress(output.err))
+  const closed = closedStorePorts({ ...(await readPortFacts(node.stateDirectory)), storeUrls: [url] }, memberPort)
+  for (const port of closed) output.err(paragraph(closedPortText(port), terminalOf(process.stderr)))
 }

@@ -31,6 +31,7 @@ const ROWS: readonly (readonly [debianPackage: string, neededBy: string, names: 
   ['docker.io', 'nothing: its presence shows that Docker has switched forwarding on', 'dockerd'],
   ['kmod', 'the unit, to load modules that the daemon may not load itself', 'modprobe'],
   ['systemd', 'services, on a host with systemd', 'systemctl systemd-notify systemd-run journalctl networkctl'],
+  ['systemd', "following firewalld's default zone at once", 'busctl'],
   ['ufw', 'init, join and leave, on a host with ufw', 'ufw'],
   ['firewalld', 'init, join, leave and doctor, on a host with firewalld', 'firewall-cmd firewall-offline-cmd'],
   ['network-manager', 'doctor, on a host with NetworkManager', 'nmcli'],

@@ -51,6 +51,8 @@ export function parseMemberEntry(text: string): MemberEntry | null {
 interface KnownStore {
   /** The URLs of the voting members. */
   readonly members: readonly string[]
+  /** The URLs of the members that do not vote yet. The firewall of a member admits them. */
+  readonly learners: readonly string[]
   /** Endpoints that the node's options had earlier. State that names them belongs to this store. */
   readonly former: readonly string[]
   readonly lasting: readonly LastingHolder[]
@@ -69,12 +71,13 @@ export class KnownMembers {
 
   read(): KnownStore {
     // Without the file the configured endpoints remain, and the daemon writes it again.
-    const { Version, Members, Former, Lasting, Trust, Moved } =
+    const { Version, Members, Learners, Former, Lasting, Trust, Moved } =
       orNull(() => parseJsonObject(readOwnFile(this.#path))) ?? {}
     const urlsIn = (list: unknown): string[] =>
       Version === VERSION && Array.isArray(list) ? list.slice(0, MAX_ENDPOINTS).filter(isEndpoint) : []
     return {
       members: urlsIn(Members),
+      learners: urlsIn(Learners),
       former: urlsIn(Former),
       lasting: Version === VERSION ? parseLastingHolders(Lasting) : [],
       trust: trustIn(Trust),
@@ -84,11 +87,12 @@ export class KnownMembers {
 
   /** Returns false if the file has these lists already. @throws Error of the file system */
   write(change: Partial<KnownStore>): boolean {
-    const { members, former, lasting, trust, hasMoved } = { ...this.read(), ...change }
+    const { members, learners, former, lasting, trust, hasMoved } = { ...this.read(), ...change }
     const bounded = (urls: readonly string[]): string[] => [...new Set(urls)].slice(0, MAX_ENDPOINTS)
     const content = {
       Version: VERSION,
       Members: bounded(members),
+      ...(learners.length > 0 && { Learners: bounded(learners) }),
       Former: bounded(former),
       ...(lasting.length > 0 && { Lasting: lasting.map(formatLastingHolder) }),
       ...(trust !== null && { Trust: writtenTrust(trust) }),

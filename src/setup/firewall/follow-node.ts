@@ -8,7 +8,7 @@ import type { ManagedFirewall } from './managed-firewall.ts'
 /** A new peer waits this long for its rule. */
 const POLL_MS = 1000
 const RETRY_MS = 15_000
-/** For what no cheap read shows, such as a new zone of the underlay. */
+/** For what no cheap read shows, such as a new address behind the name of a member. */
 const RECHECK_MS = 600_000
 
 export interface RuleKeeper {
@@ -31,8 +31,9 @@ export function followNode(keeper: RuleKeeper): Promise<void> {
   const check = async () => {
     let isWaitingForLock = false
     try {
-      if (keeper.readFirewall() === null) return 'done'
-      const inputs = await keeper.readInputs()
+      const chosen = keeper.readFirewall()
+      if (chosen === null) return 'done'
+      const inputs = `${chosen.changes?.count()} ${await keeper.readInputs()}`
       if (inputs === applied.inputs && clock.bootMs() <= applied.untilMs) return 'in-sync'
       isWaitingForLock = true
       await keeper.exclusively(async () => {

@@ -1,45 +1,55 @@
 // The passages that the firewall of a node must have. They follow from the needed flows alone, so they are the same whatever
 // rules the host has.
 
+import { lookup } from 'node:dns/promises'
 import { recordedEngine } from '../../host/container-engine.ts'
 import { needsKnownPeer } from '../../host/firewall/remedy/admitted-hosts.ts'
 import { type Passage, passagesOf, withoutOwnAddress } from '../../host/firewall/remedy/passage.ts'
 import { type Flow, MAX_CHECKED_PEERS } from '../../host/flows.ts'
 import { readHost } from '../../host/snapshot.ts'
-import { KnownMembers } from '../../model/state/store-members.ts'
+import { hostIn, KnownMembers } from '../../model/state/store-members.ts'
 import { nameServerOf } from '../../names/name-plan.ts'
 import { type HostRoles, neededFlows } from '../../tools/doctor/needed-flows.ts'
 import type { NodeView } from '../../tools/node/node-view.ts'
-import { readMemberPort, storePorts } from '../etcd/layout.ts'
+import { httpsUrl, readMemberPort, storePorts } from '../etcd/layout.ts'
 
 /** The roles that need no program to be read. @param memberPort the port for clients of the member on this host */
 export function readOwnRoles({ stateDirectory, status }: NodeView, memberPort = readMemberPort()) {
   const hasNames = status !== null && recordedEngine(stateDirectory) !== null
+  const { members, learners } = new KnownMembers(stateDirectory).read()
   return {
     storePorts: memberPort === null ? undefined : storePorts(memberPort),
-    storeUrls: new KnownMembers(stateDirectory).read().members,
+    storeUrls: [...members, ...learners],
     nameServer: hasNames ? nameServerOf(status)?.address : undefined,
   }
 }
 
 export async function readRoles(view: NodeView, ipMasq: boolean, memberPort?: number): Promise<HostRoles> {
   const host = await readHost(['links', 'routes', 'settings', 'configuredBridges'])
-  return { ...host, ...readOwnRoles(view, memberPort), view, ipMasq }
+  const own = readOwnRoles(view, memberPort)
+  const storeUrls = (await Promise.all(own.storeUrls.map(withAddresses))).flat()
+  return { ...host, ...own, storeUrls, view, ipMasq }
 }
 
-/** Returns the flows with the present peers, and with those that may join or become members later. */
+/** A member may have a DNS name. While that does not resolve, etcd refuses the member too. */
+async function withAddresses(url: string): Promise<string[]> {
+  const found = await lookup(hostIn(url), { all: true }).catch(() => [])
+  return found.map(({ address }) => httpsUrl(address, Number(new URL(url).port)))
+}
+
+/** Returns the flows with the present peers, and with those that may join later. */
 export function flowsToOpen(roles: HostRoles): Flow[] {
   const { view } = roles
   const groups = Array.from({ length: Math.ceil(view.peers.length / MAX_CHECKED_PEERS) }, (_, index) =>
     view.peers.slice(index * MAX_CHECKED_PEERS, (index + 1) * MAX_CHECKED_PEERS),
   )
   const flows = [[], ...groups].flatMap((peers) => {
-    const withPeers = { ...roles, view: { ...view, peers } }
-    const { storeClients, neighbours: _, ...others } = neededFlows(withPeers)
-    const ofFutureMembers = neededFlows({ ...withPeers, storeUrls: [] }).storeMembers
+    const { storeClients, storeMembers, neighbours: _, ...others } = neededFlows({ ...roles, view: { ...view, peers } })
+    // These rules follow each change of the members, so they need not admit the members' whole network.
+    const ofMembers = storeMembers.flatMap((flow) => (flow.isForLater ? [] : { ...flow, underlayNetwork: undefined }))
     // A host needs the store before any node knows its address. The store admits no client without a certificate.
     const ofAnyClient = storeClients.map((flow): Flow => ({ ...flow, admitsAll: true }))
-    return [...Object.values<readonly Flow[]>(others).flat(), ...ofFutureMembers, ...ofAnyClient]
+    return [...Object.values<readonly Flow[]>(others).flat(), ...ofMembers, ...ofAnyClient]
   })
   return flows.filter((flow) => !flow.isBridgeAssumed && !needsKnownPeer(flow))
 }
@@ -49,9 +59,8 @@ export function flowsToOpen(roles: HostRoles): Flow[] {
  * An operator who restricts outgoing packets has done so on purpose.
  */
 export function wantedPassages(roles: HostRoles): Passage[] {
-  const passages = flowsToOpen(roles)
+  return flowsToOpen(roles)
     .flatMap((flow) => passagesOf([flow]))
     .filter(({ direction, isReply }) => direction !== 'output' && !isReply)
     .map((passage) => withoutOwnAddress(passage, passage.direction))
-  return [...new Map(passages.map((passage) => [JSON.stringify(passage), passage])).values()]
 }

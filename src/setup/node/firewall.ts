@@ -1,13 +1,17 @@
-// The steps of `init` and `join` for a host with ufw or firewalld. A firewall that refuses a rule fails no command.
+// The steps of `init`, `join` and `add-member` for a host with ufw or firewalld. A firewall that refuses a rule fails no command.
 
 import { inOneLine, messageAndRemedy } from '../../base/errors.ts'
 import { mainProgram } from '../../base/own-program.ts'
 import { steps } from '../../base/remedy.ts'
 import { readSubnetEnv } from '../../cni/delegate-config.ts'
+import type { RunOptions } from '../../config/options.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
-import { keepsFirewall } from '../../model/state/setup-choices.ts'
+import { keepsFirewall, readChoices } from '../../model/state/setup-choices.ts'
+import { KnownMembers } from '../../model/state/store-members.ts'
 import { findContainerDropCauses } from '../../tools/doctor/container-firewall.ts'
 import type { HostRoles } from '../../tools/doctor/needed-flows.ts'
+import { exclusively } from '../changes/record.ts'
+import type { Report } from '../changes/report.ts'
 import { type ClosedPort, closedTo } from '../closed-ports.ts'
 import { chosenFirewall, removeRules, updateRules } from '../firewall/keep-firewall.ts'
 import { flowsToOpen } from '../firewall/wanted-passages.ts'
@@ -24,12 +28,24 @@ export async function openFirewall(setup: SetupRun, memberPort?: number): Promis
   if (!keepsFirewall(setup.previousChoices)) setup.onUndo(() => removeRules(report))
   return updateRules(firewall, setup.options.run, report, memberPort).catch((error: unknown) => {
     signal.throwIfAborted()
-    const { message, remedy } = messageAndRemedy(error)
-    report.warn(
-      steps(`cannot add the rules to ${firewall.name}: ${message}`, remedy, 'The rules then follow by themselves.'),
-    )
-    return null
+    return warnOfMissingRules(error, report)
   })
+}
+
+/** Opens the port of the members to a new learner at once. The daemon lists the members only every few seconds. */
+export async function admitLearner(url: string, node: RunOptions, report: Report): Promise<void> {
+  const firewall = chosenFirewall(readChoices())
+  if (firewall === null) return
+  new KnownMembers(node.stateDirectory).write({ learners: [url] })
+  await exclusively(() => updateRules(firewall, node, report)).catch((error: unknown) =>
+    warnOfMissingRules(error, report),
+  )
+}
+
+function warnOfMissingRules(error: unknown, report: Report): null {
+  const { message, remedy } = messageAndRemedy(error)
+  report.warn(steps(`cannot add the rules to the firewall: ${message}`, remedy, 'The rules then follow by themselves.'))
+  return null
 }
 
 /** Adds the rules, and starts the service that keeps them current. Resolves with what other rules still close. */

@@ -123,6 +123,8 @@ export interface Facts extends PartlyReadHost {
   readonly storePorts?: readonly [client: number, peer: number]
   /** The URLs for clients of the members of the store of `init`, as this node knows them. */
   readonly storeUrls?: readonly string[] | undefined
+  /** True if flannelette keeps the rules of ufw or firewalld current. */
+  readonly hasKeptFirewall?: boolean
   /** The environment file of the unit; absent or `null` if there is none that doctor may read. */
   readonly optionsFile?: {
     readonly path: string

@@ -24,6 +24,7 @@ import { readUdpSockets } from '../../host/udp-ports.ts'
 import { apiSocketOf, optionOf, wordsOf } from '../../model/instances/daemon-arguments.ts'
 import { readPodCrash } from '../../model/instances/pod-log.ts'
 import { inUseBy, listInstances } from '../../model/instances/registry.ts'
+import { hasKeptFirewall } from '../../model/state/setup-choices.ts'
 import { knownMembers } from '../../model/state/store-members.ts'
 import { readSubnetText } from '../../model/state/subnet-file.ts'
 import { droppedPackets } from '../../model/status/drop-counts.ts'
@@ -150,6 +151,7 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
     reservations: await attemptRead(() => readReservations(options.cniDirectory)),
     ...(options.storePorts && { storePorts: options.storePorts }),
     storeUrls: knownMembers(options.stateDirectory)?.read().members,
+    hasKeptFirewall: hasKeptFirewall(options.stateDirectory),
     optionsFile: await readUnitOptions(options, view, pid),
     connections: await connections,
     failures,

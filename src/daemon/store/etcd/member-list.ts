@@ -79,7 +79,9 @@ async function listMembers(calls: Pick<EtcdCalls, 'range'>, known: KnownMembers,
   })
   const entries = pairs.flatMap(({ value }) => parseMemberEntry(value) ?? [])
   const members = entries.flatMap(({ url, isLearner }) => (isLearner ? [] : [url])).sort()
-  if (members.length > 0 && known.write({ members })) {
+  if (members.length === 0) return
+  known.write({ learners: entries.flatMap(({ url, isLearner }) => (isLearner ? [url] : [])) })
+  if (known.write({ members })) {
     log.info('store-members', `the members of the store are ${members.join(', ')}`)
   }
 }

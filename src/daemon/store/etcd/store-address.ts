@@ -1,14 +1,15 @@
 // How the nodes find a first host that has a new address. It sends a marked ICMP echo request to each peer, which works with
 // every backend and needs no open port. A node that has lost its store tries the sender, and believes it only if a member with a
 // certificate of the network's CA responds there.
-import { formatAddress, type UnderlayAddress } from '../../../../dataplane/index.ts'
+import { formatAddress } from '../../../../dataplane/index.ts'
 import { inOneLine } from '../../../base/errors.ts'
 import { silentLog } from '../../../base/log.ts'
 import { type CheckResult, Reconciler } from '../../../base/reconciler.ts'
 import { withPort } from '../../../base/text.ts'
 import type { EtcdOptions } from '../../../config/etcd-options.ts'
 import type { EchoSocket } from '../../../host/echo-socket.native.ts'
-import { identityOf, type Lease, sameSubnet } from '../../../model/lease/lease.ts'
+import { interfaceWith } from '../../../host/underlay/own-address.ts'
+import { identityInWords, type Lease, sameSubnet } from '../../../model/lease/lease.ts'
 import type { LeaseNews, StoreOptions } from '../../../model/lease/lease-store.ts'
 import { isVacant } from '../../../model/lease/vacant-lease.ts'
 import { hasFirstHostMoved } from '../../../model/state/moved-first-host.ts'
@@ -62,7 +63,8 @@ async function openSocket(): Promise<EchoSocket> {
 
 class Announcer {
   readonly #state: StateDirectory
-  #address: UnderlayAddress | null = null
+  /** That of the lease; `null` while the host lacks the address that it had then. */
+  #address: string | null = null
   /** Since the address has changed. */
   #rounds = 0
 
@@ -71,13 +73,15 @@ class Announcer {
   }
 
   async check(): Promise<void> {
-    const own = this.#state.readLease()?.lease
+    const { lease: own, underlayAddress } = this.#state.readLease() ?? {}
     if (own === undefined) return
-    const address = identityOf(own.attributes)
+    // The lease cannot follow without a quorum, and the quorum may need a member whose firewall awaits this announcement.
+    const isMoving = underlayAddress !== undefined && interfaceWith(formatAddress(underlayAddress)) === undefined
+    const address = isMoving ? null : identityInWords(own.attributes)
     this.#rounds = address === this.#address ? this.#rounds + 1 : 0
     this.#address = address
     const isDue = this.#rounds < EARLY_ROUNDS || this.#rounds % ROUNDS_BETWEEN_LATE === 0
-    if (!isDue || !hasFirstHostMoved(this.#state.path)) return
+    if (!isDue || !(isMoving || hasFirstHostMoved(this.#state.path))) return
     const isPeer = (lease: Lease): boolean => !isVacant(lease) && !sameSubnet(lease, own)
     for (const { attributes } of this.#state.readLeases().filter(isPeer)) {
       // Requests that wait for ARP would fill the buffer of a single socket.
@@ -115,7 +119,8 @@ class Listener {
     const { etcd, stateDirectory, log } = this.#tools
     const known = new KnownMembers(stateDirectory)
     const url = `https://${withPort(address, new URL(etcd.endpoints[0]!).port)}`
-    if (known.endpoints(etcd.endpoints).includes(url)) return
+    // Also a configured endpoint is recorded, because the firewall of a member admits only the listed members.
+    if (known.read().members.includes(url)) return
     const { shakeHands } = await import('./handshake.ts')
     if ((await shakeHands(url, readTlsMaterial(etcd))) === null) return
     known.write({ members: [url, ...known.read().members] })

@@ -56,13 +56,15 @@ export function firewallPort(facts: Facts): Finding[] {
 
 export function storePortsOpen(facts: Facts): Finding[] {
   const { storeClients, storeMembers, toStore } = flowsOf(facts)
+  // A firewall that flannelette keeps admits a member when it is added.
+  const toCheck = storeMembers.filter(({ isForLater }) => !(isForLater && facts.hasKeptFirewall))
   if (facts.storePorts === undefined && toStore.length === 0) return []
   const ports = facts.storePorts === undefined ? 'connections to' : `TCP ${facts.storePorts.join(' and ')} for`
   // A store of one member works without the second port, so the running first host only gets a note of it.
   const isAlone = facts.view.status?.setupRole === 'first' && storeMembers.every(({ isForLater }) => isForLater)
   return evaluateFirewall(facts, `the firewall accepts ${ports} the store`, (ruleset) => {
     const ofClients = findingsFor('other hosts need the store', storeClients, ruleset)
-    const ofMembers = findingsFor('additional members of the store need this port', storeMembers, ruleset)
+    const ofMembers = findingsFor('additional members of the store need this port', toCheck, ruleset)
     return [
       ...(ofClients.length > 0 ? ofClients : newcomerFindings('store', ruleset, facts)),
       ...ofMembers.map((found) => (isAlone ? note(found.message, found.remedy) : found)),

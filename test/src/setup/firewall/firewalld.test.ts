@@ -1,6 +1,7 @@
 // Whether a reload of firewalld would discard a setting of the operator.
 import { expect, test } from 'vitest'
-import { findUnsaved, parseSettings } from '../../../../src/setup/firewall/firewalld.ts'
+import { parseSettings } from '../../../../src/host/firewall/firewalld-settings.ts'
+import { findUnsaved } from '../../../../src/setup/firewall/firewalld.ts'
 
 const zone = (title: string, { interfaces = '', sources = '', ports = '', rule = '' } = {}) =>
   `${title}\n  interfaces: ${interfaces}\n  sources: ${sources}\n  ports: ${ports}\n  rich rules: \n\t${rule}\n\n`

@@ -7,8 +7,12 @@ import { VirtualClock } from '../../../support/host/virtual-clock.ts'
 function runningService() {
   const clock = new VirtualClock()
   const controller = new AbortController()
-  const host = { inputs: 'one peer', isChosen: true, isActive: true, isLocked: false, beforeLock: () => {} }
-  const firewall = { name: 'ufw', isActive: async () => host.isActive } as ManagedFirewall
+  const host = { inputs: 'one peer', changes: 0, isChosen: true, isActive: true, isLocked: false, beforeLock: () => {} }
+  const firewall = {
+    name: 'firewalld',
+    changes: { count: () => host.changes },
+    isActive: async () => host.isActive,
+  } as ManagedFirewall
   const updates: number[] = []
   const logged: string[] = []
   const ended = followNode({
@@ -34,6 +38,14 @@ test('the rules are updated at the start, within a second of a change, and other
   host.inputs = 'two peers'
   await clock.advance(700_000)
   expect(updates).toEqual([0, 5000, 606_000])
+})
+
+test("a change of the firewall's own configuration causes an update", async () => {
+  const { clock, host, updates } = runningService()
+  await clock.advance(4500)
+  host.changes++
+  await clock.advance(5000)
+  expect(updates).toEqual([0, 5000])
 })
 
 test('a command that holds the lock delays the update without a line in the log', async () => {

@@ -1,11 +1,13 @@
 // The rules that the roles of a host get in ufw and firewalld.
 import { expect, test } from 'vitest'
+import { KnownMembers } from '../../../../src/model/state/store-members.ts'
 import type { DaemonStatus } from '../../../../src/model/status/daemon-status.ts'
 import { firewalldSettings } from '../../../../src/setup/firewall/firewalld.ts'
 import { ufwRules } from '../../../../src/setup/firewall/ufw.ts'
-import { wantedPassages } from '../../../../src/setup/firewall/wanted-passages.ts'
+import { readRoles, wantedPassages } from '../../../../src/setup/firewall/wanted-passages.ts'
 import type { HostRoles } from '../../../../src/tools/doctor/needed-flows.ts'
 import { bridge, healthy, peer, withStatus } from '../../../support/commands/doctor-facts.ts'
+import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 
 const PODS = '10.244.0.0/16'
 const UNDERLAY = { ifname: 'eth0', addr_info: [{ family: 'inet', local: '192.0.2.1', prefixlen: 24 }] }
@@ -34,14 +36,31 @@ test('each of 300 distant peers gets its own rule, and no prefix admits a strang
   expect(rulesOf({ peers })).toEqual([...addresses, '192.0.2.0/24'].map(tunnelFrom).sort())
 })
 
-test('any host reaches the port for clients, and only nodes reach that of the members', () => {
-  const store = { storePorts: [2479, 2480], storeUrls: ['https://192.0.2.2:2479'] } as const
-  const rules = rulesOf({ peers: [peer(2), peer(3, { publicIp: '198.51.100.7' })] }, store)
-  expect(rules.filter((rule) => rule.endsWith('tcp'))).toEqual([
-    'allow in on eth0 from 0.0.0.0/0 to 0.0.0.0/0 port 2479 proto tcp',
-    'allow in on eth0 from 192.0.2.0/24 to 0.0.0.0/0 port 2480 proto tcp',
-    'allow in on eth0 from 198.51.100.7 to 0.0.0.0/0 port 2480 proto tcp',
-  ])
+const peerPortFrom = (source: string) => `allow in on eth0 from ${source} to 0.0.0.0/0 port 2480 proto tcp`
+
+test.each([
+  [[], []],
+  [['192.0.2.1'], []],
+  [['192.0.2.1', '192.0.2.2'], ['192.0.2.2']],
+  [
+    ['192.0.2.1', '192.0.2.9', '198.51.100.7'],
+    ['192.0.2.9', '198.51.100.7'],
+  ],
+])('with the members %j, any host reaches the port for clients, and only %j that of the members', (members, others) => {
+  const store = { storePorts: [2479, 2480], storeUrls: members.map((address) => `https://${address}:2479`) } as const
+  for (const peers of [[], [peer(2), peer(3, { publicIp: '198.51.100.7' })]]) {
+    expect(rulesOf({ peers }, store).filter((rule) => rule.endsWith('tcp'))).toEqual([
+      'allow in on eth0 from 0.0.0.0/0 to 0.0.0.0/0 port 2479 proto tcp',
+      ...others.map(peerPortFrom),
+    ])
+  }
+})
+
+test('the members include the learners, and a member with a name has its addresses', async () => {
+  const stateDirectory = temporaryDirectory()
+  new KnownMembers(stateDirectory).write({ members: ['https://localhost:2479'], learners: ['https://192.0.2.9:2479'] })
+  const { storeUrls } = await readRoles({ ...healthy().view, stateDirectory }, false)
+  expect(storeUrls).toEqual(expect.arrayContaining(['https://127.0.0.1:2479', 'https://192.0.2.9:2479']))
 })
 
 test("only the pod network gets forwarding, and the engine's other networks get only names", () => {

@@ -298,6 +298,11 @@ test('a closed port of the store is found before the first start, with the rule 
   ])
 })
 
+test('a firewall that flannelette keeps need not admit members that do not exist yet', () => {
+  const found = findingsOf('store-ports', neverRun({ ...iptables(...UFW), ...STORE, hasKeptFirewall: true }))
+  expect(found).toMatchObject([{ remedy: remedyMatching(/port 2479/) }])
+})
+
 testCheck('store-ports', [
   [
     'open',

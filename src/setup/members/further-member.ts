@@ -14,12 +14,15 @@ import { setupError } from '../changes/record.ts'
 import { isWrongPassword, withEtcd } from '../etcd/client.ts'
 import { hasStore, httpsUrl, storePaths, writePrivateFile } from '../etcd/layout.ts'
 import { type Member, memberConfig, peerUrl, readMemberConfig } from '../etcd/member-config.ts'
-import { hexId, type PublishedMember, publishMembers, readMembers } from '../etcd/member-keys.ts'
+import { readVersions } from '../etcd/member-http.ts'
+import { type PublishedMember, publishMembers, readMembers } from '../etcd/member-keys.ts'
 import { readEtcdVersion, refuseOtherVersion } from '../etcd/version.ts'
 import { keyIdOf, memberOptions, readMemberCertificate } from '../logins/member-login.ts'
 import { atOwnMember } from '../logins/root-login.ts'
 import { installTrust } from '../logins/trust.ts'
-import { removeMember } from './membership.ts'
+import { listedMember, removeMember } from './membership.ts'
+
+const RESPONSE_MS = 10_000
 
 /** The key comes first, so that a removal that is killed leaves no secret. */
 const COPIED_FILES = ['memberKey', 'memberCa', 'memberChain', 'trustedClients'] as const
@@ -60,40 +63,40 @@ export interface ListedMember extends Member {
 }
 
 /**
- * Resolves with the login for `checkMember`. A folder that was made without a user has none until the first host has seen its etcd run, so
- * that of the node serves.
- */
-export async function loginToCheck(member: Member, login: EtcdOptions, node: EtcdOptions): Promise<EtcdOptions> {
-  // `checkMember` reports a store that does not answer.
-  const published = await withEtcd(node, readMembers).catch(() => [])
-  const url = httpsUrl(member.address, member.port)
-  return published.some((entry) => entry.url === url && entry.keyId === null) ? node : login
-}
-
-/**
  * Finds the member of a folder in the store, and checks that this host's etcd can run it. Changes nothing.
+ * @param login that of the member
+ * @param node that of the host's node
  * @throws FlanneletteError `setup-failed`, `store-unreadable`
  */
-export async function checkMember(member: Member, login: EtcdOptions, etcd: string): Promise<ListedMember> {
-  const { members } = await withEtcd(login, ({ cluster }) => cluster.memberList({})).catch((error: unknown) => {
-    throw isWrongPassword(error) ? unknownMember(member) : error
-  })
-  const own = members.find(({ peerURLs }) => peerURLs.includes(peerUrl(member)))
+export async function checkMember(member: Member, login: EtcdOptions, node: EtcdOptions, etcd: string) {
+  const published = await withEtcd(node, readMembers)
+  const own = published.find(({ url }) => url === httpsUrl(member.address, member.port))
   if (own === undefined) throw unknownMember(member)
-  const others = members.filter((other) => other !== own)
-  const statuses = await Promise.allSettled(
-    others.map(({ clientURLs }) => withEtcd({ ...login, endpoints: clientURLs }, (at) => at.maintenance.status())),
+  // A folder that was made without a user has none until the first host has seen its etcd run.
+  const hasStarted = own.keyId !== null && (await hasMemberStarted(member, own.id, login))
+  const others = published.filter((other) => other !== own)
+  const versions = await Promise.all(others.map(({ url }) => readVersions(url, readTlsMaterial(node), RESPONSE_MS)))
+  refuseOtherVersion(
+    await readEtcdVersion(etcd),
+    versions.flatMap((version) => version?.server ?? []),
   )
-  const versions = statuses.flatMap((status) => (status.status === 'fulfilled' ? [status.value.version] : []))
-  refuseOtherVersion(await readEtcdVersion(etcd), versions)
   return {
     ...member,
     // The members may have changed since `add-member`, and etcd refuses to start with another list.
-    others: others.map(({ name, peerURLs }) => `${name}=${peerURLs[0]}`),
-    id: hexId(own.ID),
+    others: others.map(({ address }) => `${address}=${peerUrl({ address, port: member.port })}`),
+    id: own.id,
     isLearner: own.isLearner,
-    hasStarted: own.name !== '',
-  }
+    hasStarted,
+  } satisfies ListedMember
+}
+
+/** A member has no name before its first start. @throws FlanneletteError as `checkMember` */
+async function hasMemberStarted(member: Member, id: string, login: EtcdOptions): Promise<boolean> {
+  const listed = await withEtcd(login, (etcd) => listedMember(etcd, id)).catch((error: unknown) => {
+    throw isWrongPassword(error) ? unknownMember(member) : error
+  })
+  if (listed === undefined) throw unknownMember(member)
+  return listed.name !== ''
 }
 
 export function unknownMember({ address }: Member): FlanneletteError {

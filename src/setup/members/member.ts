@@ -31,7 +31,6 @@ import {
   isMemberFolder,
   type ListedMember,
   leaveStore,
-  loginToCheck,
   readMemberFolder,
   removeMemberFiles,
   unknownMember,
@@ -72,7 +71,7 @@ export async function becomeMember(setup: HostSetup, folder: string): Promise<vo
     throw setupError(`${STORE_DIRECTORY} already holds another member or store`, remedy)
   }
   const login = memberOptions(source, node)
-  const member = await checkMember(written, await loginToCheck(written, login, node), etcd)
+  const member = await checkMember(written, login, node, etcd)
   if (isNew) {
     await refuseNewMember(member, setup.options.run)
     await openFirewall(setup, member.port)

@@ -44,7 +44,7 @@ test('a first host that returns from an old disk image learns the removals from 
   init = await first.startNode('init')
   await expectSuccess(first, `remove-node ${subnet} --yes`)
   const revokedAt = async (host: PrivateHost) =>
-    JSON.parse(await host.sh('cat /var/lib/flannelette/store-members.json')).Trust.revoked
+    JSON.parse(await host.sh('cat /var/lib/flannelette/store-members.json')).Trust.revoked.sort()
   await expect.poll(() => revokedAt(kept), PATIENCE).toHaveLength(2)
   const revoked = await revokedAt(kept)
   await init.interrupt()

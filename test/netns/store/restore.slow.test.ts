@@ -1,4 +1,5 @@
 // A restore on a further member, and the logins of members, with real etcds. A further member runs in a namespace of its own.
+
 import { existsSync, rmSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { systemClock } from '../../../src/base/clock.ts'
@@ -16,6 +17,7 @@ import { promoteMember } from '../../../src/setup/members/membership.ts'
 import { prepareStore } from '../../../src/setup/members/prepare.ts'
 import { writeBackup } from '../../../src/setup/recovery/backup/backup.ts'
 import { admit } from '../../support/etcd/first-host.ts'
+import { startKeeperIn } from '../../support/etcd/keeper.ts'
 import { createOwnStore, etcdctlAsRoot, MemberProcess, runOwnStore } from '../../support/etcd/own-store.ts'
 import { restoreFrom } from '../../support/etcd/restore-from.ts'
 import { ip, ownNamespace } from '../../support/host/own-namespace.ts'
@@ -47,6 +49,7 @@ test('a member gains a login that it lacks, and continues alone when the quorum 
     expect(etcdctlAsRoot(directory, words).code).toBe(0)
   }
   const further = new MemberProcess(home, namespace)
+  startKeeperIn(namespace, home, clientOptions(access))
   const upgraded = () =>
     asRoot(rootOptions(directory), async (etcd) => {
       await upgradeStore(directory)

@@ -54,7 +54,7 @@ purge() {
   else
     run_service $KEPT/lib/flannelette purging
   fi
-  rm -rf $LIB $KEPT /etc/default/flannelette /var/lib/flannelette /var/lib/flannelette-names
+  rm -rf $LIB $KEPT /etc/default/flannelette /var/lib/flannelette /var/lib/flannelette-names /var/lib/flannelette-join.key
   reload_units
 }
 

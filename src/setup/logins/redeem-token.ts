@@ -3,6 +3,7 @@
 import { isIP } from 'node:net'
 import { type Clock, systemClock } from '../../base/clock.ts'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
+import { retrying } from '../../base/poll.ts'
 import { FIRST_HOST, sh, step } from '../../base/remedy.ts'
 import { maskSecrets } from '../../base/secrets.ts'
 import { formatMinute, formatSpan, sanitize } from '../../base/text.ts'
@@ -40,6 +41,9 @@ export interface TokenAccess extends NodeAccess {
   readonly clockWarning: string | null
 }
 
+/** Enough for a restart of the keeper, and for the turn of a token that has reached its limit. */
+const FIRST_HOST_MS = 20_000
+
 /** Above the drift of a host without NTP, and below the error of a wrong time zone. */
 const MAX_CLOCK_OFFSET_MS = 15 * 60_000
 
@@ -66,7 +70,9 @@ export async function verifyJoin(request: JoinRequest): Promise<TokenAccess> {
       }
       return { ...access, endpoints: [endpoint, ...(await otherEndpoints(etcd))], networkConfig }
     })
-    const invitee = await askFirstHost(clientOptions(found), KEEPER_PATHS.invitee, '', { signal: request.signal })
+    const waiter = { clock: systemClock(), signal: request.signal }
+    const ask = () => askFirstHost(clientOptions(found), KEEPER_PATHS.invitee, '', waiter)
+    const invitee = await retrying(waiter, FIRST_HOST_MS, ask)
     return { ...found, invitee: parseInvitee(invitee), clockWarning }
   } catch (error) {
     throw isWrongPassword(error) ? new TokenEndedError(server, token) : error

@@ -25,7 +25,8 @@ export async function putEtcdBehindGate({ directory, restartEtcd }: OwnMember): 
   const member = readMemberConfig(directory)
   const { port } = member
   const listensAt = (number: number) => acceptsConnection('127.0.0.1', number, CONNECT_MS)
-  if (readLocalUrl(directory) === null) {
+  const isUngated = readLocalUrl(directory) === null
+  if (isUngated) {
     // The gate would shut out the hosts that still share a certificate.
     if (readAppliedTrust(directory)?.sharedCertificate !== null) return false
     if (await listensAt(localPort(port))) {
@@ -36,8 +37,8 @@ export async function putEtcdBehindGate({ directory, restartEtcd }: OwnMember): 
     }
     writePrivateFile(storePaths(directory).config, memberConfig(member))
   }
-  // The port of the gate is open only while that of etcd is.
-  const hasOldPort = (await listensAt(port)) && !(await listensAt(localPort(port)))
+  // The file may have been written earlier. The port of a gate is open only while that of etcd is.
+  const hasOldPort = isUngated || ((await listensAt(port)) && !(await listensAt(localPort(port))))
   if (hasOldPort) await restartEtcd()
   return hasOldPort
 }

@@ -3,6 +3,7 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { addAbortListener, once } from 'node:events'
 import { readOwnFile } from '../../base/own-file.ts'
+import { sh, step } from '../../base/remedy.ts'
 import { sanitize } from '../../base/text.ts'
 import { certificatesIn } from '../../daemon/store/tls-trust.ts'
 import type {
@@ -29,6 +30,11 @@ export interface GateOwner extends OwnMember {
   readonly signal: AbortSignal
 }
 
+const RENEW_UNIT = step(
+  'Give the unit of the keeper the capabilities that the gate needs.',
+  sh`flannelette keep-store --upgrade`,
+)
+
 export class GateProcess {
   readonly #owner: GateOwner
   /** `null` until it is in its sandbox. */
@@ -41,7 +47,7 @@ export class GateProcess {
     this.#owner = owner
   }
 
-  /** Runs the gate until the signal. @throws if it exits earlier */
+  /** Resolves after the signal, or when the gate has crashed. @throws if it cannot start */
   async run(): Promise<void> {
     const { log, signal } = this.#owner
     const child = fork(gateProgram(), {
@@ -61,16 +67,16 @@ export class GateProcess {
     })
     try {
       // etcd keeps the port until a gate is known to work on this host.
-      if ((await Promise.race([confined, exited])) === true) {
-        if (await putEtcdBehindGate(this.#owner))
-          log('restarted etcd, which now serves other hosts only through the gate')
-        this.#child = child
-        this.#sentSettings = ''
-        this.sendSettings()
-        this.sendRoster(this.#roster)
-      }
+      const isConfined = (await Promise.race([confined, exited])) === true
+      if (signal.aborted) return
+      if (!isConfined) throw setupError('it has exited at its start', RENEW_UNIT)
+      if (await putEtcdBehindGate(this.#owner)) log('moved etcd behind the gate')
+      this.#child = child
+      this.#sentSettings = ''
+      this.sendSettings()
+      this.sendRoster(this.#roster)
       const [code, killer] = await exited
-      if (!signal.aborted) throw setupError(`it has exited with ${killer ?? `code ${code}`}`, 'Run flannelette doctor.')
+      if (!signal.aborted) log(`the gate has exited with ${killer ?? `code ${code}`}, and starts again`)
     } finally {
       this.#child = null
       listener[Symbol.dispose]()

@@ -40,6 +40,8 @@ type Step = () => Promise<CheckResult> | Promise<void>
 type Schedule = Omit<ReconcilerOptions, 'clock' | 'check'>
 
 const RETRY_MS = 1000
+/** For a gate that cannot start, because each attempt starts Node. */
+const GATE_RETRY_MS = 5000
 /** Node has no event for a change of an address. */
 const ADDRESS_PROBE_MS = 5000
 /** After such a change the node takes a while to follow it, and the member follows the node. */
@@ -81,11 +83,12 @@ class Keeper {
       return { stop: () => watcher?.close() }
     }
     const probe = { everyMs: ADDRESS_PROBE_MS, isIntact: () => orNull(addressState) === this.#address.state }
-    const ofAddress = { intervalMs: ADDRESS_SETTLES.forMs, watch, probe }
+    const ofAddress = { intervalMs: ADDRESS_SETTLES.forMs, retryMs: ADDRESS_SETTLES.everyMs, watch, probe }
     const ofFiles = { intervalMs: ADDRESS_SETTLES.forMs, watch }
     const again = { intervalMs: RETRY_MS }
+    const ofGate = { ...again, retryMs: GATE_RETRY_MS }
     await Promise.all([
-      this.#repeat('cannot run the gate of the store', again, () => this.#gate.run()),
+      this.#repeat('cannot run the gate of the store', ofGate, () => this.#gate.run()),
       this.#repeat('cannot give the gate its certificates', ofFiles, async () => this.#gate.sendSettings()),
       this.#repeat('cannot bring the address of the store up to date', ofAddress, () => this.#followAddress()),
       this.#repeat('cannot follow the store', again, () => this.#followStore()),
@@ -111,7 +114,7 @@ class Keeper {
           log(sentence)
           logged = sentence
         }
-        return { retryInMs: RETRY_MS }
+        return { retryInMs: schedule.retryMs ?? RETRY_MS }
       }
     }
     return reconcile({ ...schedule, clock, signal, check })

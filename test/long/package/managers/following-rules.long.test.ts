@@ -102,7 +102,7 @@ test.for(['ufw', 'firewalld'] as const)(
     await expectAdmitted(first, 2, 23)
     await first.run('flannelette backup three.backup')
 
-    await third.run('flannelette leave --member-only')
+    await third.run('flannelette leave --member-only --yes')
     await expectAdmitted(first, 2)
     await expectAdmitted(third)
 

@@ -12,8 +12,8 @@ import type { MemberEtcd } from './member-etcd.ts'
 import { WATCH } from './rights.ts'
 
 const RESPONSE_HEADERS = { ':status': 200, 'content-type': 'application/grpc' }
-/** etcd gets no other header of a client. */
-const PASSED_HEADERS = ['token', 'authorization', 'hasleader', 'client-api-version', 'grpc-timeout']
+/** etcd gets no other header of a client. It makes a metric of each `client-api-version`, and can crash on one (etcd-io/etcd#13553). */
+const PASSED_HEADERS = ['token', 'authorization', 'hasleader', 'grpc-timeout']
 
 export class Call {
   readonly stream: ServerHttp2Stream

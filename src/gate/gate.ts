@@ -28,7 +28,7 @@ const KEEPALIVE_MS = 60_000
 
 export class Gate implements GateParts {
   readonly keeper: KeeperLink
-  etcd: MemberEtcd
+  readonly etcd: MemberEtcd
   readonly #clock: Clock
   readonly #server: Server
   readonly #pages = createHttpServer()
@@ -94,8 +94,8 @@ export class Gate implements GateParts {
     this.#revoked = new Set(settings.revoked)
     if (JSON.stringify(tlsOptions(settings)) !== JSON.stringify(tlsOptions(previous))) {
       this.#server.setSecureContext(tlsOptions(settings))
-      this.etcd = new MemberEtcd(settings)
     }
+    this.etcd.setCertificates(settings)
     const hasNewTokens = settings.tokenAuthority !== previous.tokenAuthority
     for (const client of this.#clients.values()) {
       if (!this.#revoked.has(client.serial) && !(hasNewTokens && client.kind === 'token')) continue

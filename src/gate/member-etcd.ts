@@ -18,11 +18,16 @@ interface Connection {
 export class MemberEtcd {
   readonly #connections = new Set<Connection>()
   readonly #url: URL
-  readonly #context: SecureContext
+  #context: SecureContext
 
-  constructor({ etcdUrl, ca, chain, key }: GateSettings) {
-    this.#url = new URL(etcdUrl)
-    this.#context = createSecureContext({ ca, cert: chain, key })
+  constructor(settings: GateSettings) {
+    this.#url = new URL(settings.etcdUrl)
+    this.#context = contextOf(settings)
+  }
+
+  /** Open connections stay. */
+  setCertificates(settings: GateSettings): void {
+    this.#context = contextOf(settings)
   }
 
   request(lane: Lane, headers: OutgoingHttpHeaders): ClientHttp2Stream {
@@ -65,4 +70,8 @@ export class MemberEtcd {
     const target = { host: this.#url.hostname, port: Number(this.#url.port) }
     return connectTls({ ...target, secureContext: this.#context, ALPNProtocols: ['h2'] }).setNoDelay()
   }
+}
+
+function contextOf({ ca, chain, key }: GateSettings): SecureContext {
+  return createSecureContext({ ca, cert: chain, key })
 }

@@ -1,5 +1,5 @@
 // The lightest client that etcd takes for a watching node. Real nodes do not share two cores with the store, and a client with
-// node:http2 would cost as much as the server. This one sends one request of HTTP/2 (RFC 9113), and parses no response.
+// node:http2 would cost as much as the server. This one sends one request of HTTP/2 (RFC 9113), and decodes no message.
 import { once } from 'node:events'
 import { type ConnectionOptions, connect, type TLSSocket } from 'node:tls'
 
@@ -21,18 +21,35 @@ function literal([name, value]: [string, string]): number[] {
   return [0, name.length, ...Buffer.from(name), value.length, ...Buffer.from(value)]
 }
 
-/** @param onBytes gets a buffer that the next read overwrites */
+/** Returns a function that takes chunks, and passes on each whole record. @param lengthOf returns the length after a head */
+function splitter(headBytes: number, lengthOf: (head: Buffer) => number, onRecord: (record: Buffer) => void) {
+  let rest: Buffer | null = null
+  return (chunk: Buffer): void => {
+    let bytes = rest === null ? chunk : Buffer.concat([rest, chunk])
+    while (bytes.length >= headBytes && bytes.length >= headBytes + lengthOf(bytes)) {
+      const end = headBytes + lengthOf(bytes)
+      onRecord(bytes.subarray(0, end))
+      bytes = bytes.subarray(end)
+    }
+    rest = bytes.length === 0 ? null : Buffer.from(bytes)
+  }
+}
+
+/** @param onMessage gets a buffer that the next read overwrites */
 export async function openWatch(
   target: ConnectionOptions,
   headers: Record<string, string>,
   message: Buffer,
-  onBytes: (bytes: Buffer) => void,
+  onMessage: (message: Buffer) => void,
 ): Promise<TLSSocket> {
-  let hasSettings = false
+  const onData = splitter(5, (head) => head.readUInt32BE(1), onMessage)
+  const onFrame = (bytes: Buffer): void => {
+    if (bytes[3] === TYPES.data) onData(bytes.subarray(9))
+    else if (bytes[3] === TYPES.settings && bytes[4] !== ACK) socket.write(frame('settings', ACK, 0, []))
+  }
+  const onChunk = splitter(9, (head) => head.readUIntBE(0, 3), onFrame)
   const callback = (length: number): boolean => {
-    if (!hasSettings) socket.write(frame('settings', ACK, 0, []))
-    hasSettings = true
-    onBytes(received.subarray(0, length))
+    onChunk(received.subarray(0, length))
     return true
   }
   const options = { ...target, ALPNProtocols: ['h2'], onread: { buffer: received, callback } }

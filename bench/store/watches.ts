@@ -115,7 +115,6 @@ async function connectNodes(directory: string, nodes: number, gate: GateProcess,
 }
 
 async function compare(groups: Groups, nodes: number, put: Put): Promise<void> {
-  console.log(`2 × ${nodes} nodes are connected`)
   const rounds: Record<keyof Groups, Round[]> = { gated: [], direct: [] }
   // V8 compiles the hot functions meanwhile.
   for (const group of Object.values(groups)) await runRound(group, put)

@@ -17,7 +17,7 @@ const MAX_WATCHES = 32
 /** Bytes to and from etcd. A client in debt waits. flanneld makes a call for each lease at its start. */
 const TRAFFIC: Rate = { burst: 64 * KIB * KIB, perSecond: 512 * KIB }
 /** What a call costs besides its bytes. */
-export const CALL_BYTES = 4 * KIB
+const CALL_BYTES = 4 * KIB
 
 /** Bytes of the database. etcd keeps up to two hours of history, and has room for 2 GiB. */
 const WRITES: Rate = { burst: 256 * KIB, perSecond: 256 }

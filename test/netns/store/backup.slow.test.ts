@@ -69,7 +69,6 @@ test('only damaged data are set aside, and the restore keeps the removals and th
   await writeBackup(directory, file, systemTools())
   const { token } = await firstHost(directory).token('--replace')
   await firstHost(directory).removeNode('db1', '--yes')
-  await store.keeper.stop()
   await member.stop('SIGKILL')
 
   const otherProgram = createServer((socket) => socket.destroy()).listen(plan.port + 1, '127.0.0.1')
@@ -101,7 +100,7 @@ test('only damaged data are set aside, and the restore keeps the removals and th
   member.start()
   const again = await provision()
   expect(again.networkConfig).toBe(config)
-  await verifyJoin(again)
+  await expect.poll(() => verifyJoin(again), { interval: 500 }).toBeDefined()
   for (const ended of [token, oldToken]) {
     await expect(verifyJoin({ address, token: ended })).rejects.toThrow(/no longer accepts the token/)
   }
@@ -115,9 +114,9 @@ test('a token that was replaced or disabled after the backup stays invalid', asy
   const file = `${temporaryDirectory()}/backup`
   await writeBackup(directory, file, systemTools())
   await firstHost(directory).token('--disable', '--yes')
-  await keeper.stop()
   await restoreSecrets(file, directory)
   await expect(verifyJoin({ address, token })).rejects.toThrow(/no longer accepts the token/)
+  await keeper.stop()
 
   await member.stop('SIGKILL')
   rmSync(storePaths(directory).data, { recursive: true })

@@ -160,7 +160,7 @@ test.for(['nft', 'iptables-legacy'])('%s: a host without connection tracking sta
   )
   shell(stranger, `ping -c 1 -W 20 ${host.ipv4}`)
   const rules = () => shell(host, 'nft list ruleset; iptables-legacy-save')
-  await expect.poll(rules).toMatch(/reply/i)
+  await expect.poll(rules).toMatch(/related/i)
   expect(rules()).not.toContain('32768')
 })
 

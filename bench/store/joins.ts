@@ -2,12 +2,12 @@
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { systemClock } from '../../src/base/clock.ts'
+import { retrying } from '../../src/base/poll.ts'
 import { admitterOfToken } from '../../src/setup/hosts/own-login.ts'
 import { newKey } from '../../src/setup/logins/certificates.ts'
 import { verifyJoin } from '../../src/setup/logins/redeem-token.ts'
-import { provideJoinToken, readJoinAddress } from '../../src/setup/members/provision.ts'
+import { provideJoinToken, readJoinAddress, requireGate } from '../../src/setup/members/provision.ts'
 import type { SetupRequest } from '../../src/setup/node/host-setup.ts'
-import { until } from '../../test/support/until.ts'
 import { ROUNDS, summary } from '../rounds.ts'
 import { withNewStore } from './new-store.ts'
 
@@ -28,7 +28,8 @@ async function secondsToJoin(directory: string, hosts: number): Promise<number> 
   const keeper = fork(new URL('keeper.js', import.meta.url), [directory])
   const exited = once(keeper, 'exit')
   try {
-    await until(() => join('first').then(() => true), { intervalMs: 200 })
+    await retrying(REQUEST, REQUEST.timeoutMs, () => requireGate(directory))
+    await join('first')
     const startMs = performance.now()
     await Promise.all(Array.from({ length: hosts }, (_, index) => join(`host${index}`)))
     return (performance.now() - startMs) / 1000

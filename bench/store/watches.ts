@@ -4,6 +4,8 @@ import { createPublicKey } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { type ConnectionOptions, createSecureContext, type SecureContext, type TLSSocket } from 'node:tls'
+import { systemClock } from '../../src/base/clock.ts'
+import { retrying } from '../../src/base/poll.ts'
 import { mapConcurrently } from '../../src/base/serial-queue.ts'
 import { encode } from '../../src/gate/grpc.ts'
 import { WATCH } from '../../src/gate/rights.ts'
@@ -14,8 +16,8 @@ import { hostCertificate, serialFor } from '../../src/setup/logins/authorities.t
 import { newKey } from '../../src/setup/logins/certificates.ts'
 import { rootOptions } from '../../src/setup/logins/root-login.ts'
 import { GateProcess } from '../../src/setup/members/gate-process.ts'
+import { ETCD_START_MS } from '../../src/setup/members/prepare.ts'
 import { requireGate } from '../../src/setup/members/provision.ts'
-import { until } from '../../test/support/until.ts'
 import { median } from '../median.ts'
 import { ROUNDS, summary } from '../rounds.ts'
 import { readUsage } from '../usage.ts'
@@ -82,7 +84,7 @@ export function measureWatches(nodes: number): Promise<void> {
     const ended = gate.run()
     const groups = { gated: new Group(1), direct: new Group(2) }
     try {
-      await until(() => requireGate(directory).then(() => true), { intervalMs: 200 })
+      await retrying({ clock: systemClock() }, ETCD_START_MS, () => requireGate(directory))
       await connectNodes(directory, nodes, gate, groups)
       await withEtcd(rootOptions(directory), (etcd) =>
         compare(groups, nodes, (key, value) => etcd.put(key).value(value).exec()),

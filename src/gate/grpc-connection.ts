@@ -119,9 +119,9 @@ export class GrpcConnection {
 }
 
 /** `join` of 0.12.0 begins by reading the record of its token, and prints the text of an error that it does not know. */
-function checkTokenCall(path: string, message: Buffer, readable: readonly ReadableRange[]): CheckedCall {
-  if (path !== AUTHENTICATE && message.includes('/flannelette/tokens/')) {
+function checkTokenCall(path: string, bytes: Buffer, readable: readonly ReadableRange[]): CheckedCall {
+  if (path !== AUTHENTICATE && bytes.includes('/flannelette/tokens/')) {
     throw new Refusal('invalid', 'this network needs flannelette 0.13.0 or later to join, so upgrade this host')
   }
-  return checkCall(path, message, { readable, host: null })
+  return checkCall(path, bytes, { readable, host: null })
 }

@@ -1,3 +1,4 @@
+// The token bucket, on the virtual clock.
 import { expect, test } from 'vitest'
 import { Budget } from '../../../src/gate/budget.ts'
 import { VirtualClock } from '../../support/host/virtual-clock.ts'

@@ -1,3 +1,4 @@
+// The limits on connections without a certificate.
 import { EventEmitter } from 'node:events'
 import type { Socket } from 'node:net'
 import { expect, test } from 'vitest'

@@ -22,7 +22,9 @@ export async function measureJoins(hosts: number): Promise<void> {
 async function secondsToJoin(directory: string, hosts: number): Promise<number> {
   const line = { address: readJoinAddress(directory), token: (await provideJoinToken(directory))!.text }
   const join = async (name: string): Promise<void> => {
-    const admitter = admitterOfToken(await verifyJoin(line), { request: REQUEST })
+    // All hosts share this process, so on a busy machine one may miss a deadline.
+    const token = await retrying(REQUEST, REQUEST.timeoutMs, () => verifyJoin(line))
+    const admitter = admitterOfToken(token, { request: REQUEST })
     await admitter.admit({ name, subnets: [], replaces: false }, newKey())
   }
   const keeper = fork(new URL('keeper.js', import.meta.url), [directory])

@@ -1,6 +1,6 @@
 // The time until all hosts have their logins, if they ask at once with one token. Each round has a new store.
 import { fork } from 'node:child_process'
-import { once } from 'node:events'
+import { once, setMaxListeners } from 'node:events'
 import { systemClock } from '../../src/base/clock.ts'
 import { retrying } from '../../src/base/poll.ts'
 import { admitterOfToken } from '../../src/setup/hosts/own-login.ts'
@@ -14,6 +14,7 @@ import { withNewStore } from './new-store.ts'
 const REQUEST = { clock: systemClock(), timeoutMs: 120_000, signal: new AbortController().signal } as SetupRequest
 
 export async function measureJoins(hosts: number): Promise<void> {
+  setMaxListeners(Infinity, REQUEST.signal)
   const seconds: number[] = []
   for (let round = 0; round < ROUNDS; round++) seconds.push(await withNewStore((store) => secondsToJoin(store, hosts)))
   console.log(`seconds until ${hosts} hosts have their logins: ${summary(seconds)}`)

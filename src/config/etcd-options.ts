@@ -8,7 +8,7 @@ import { type Command, placeholder, type Remedy, sh } from '../base/remedy.ts'
 import { DEFAULT_ETCD_ENDPOINTS } from './flag-table.ts'
 import type { FlagValues } from './flag-values.ts'
 
-export interface PemTexts {
+interface PemTexts {
   readonly ca: string
   readonly cert: string
   readonly key: string

@@ -5,7 +5,8 @@
 
 import { refusePastLimit } from '../base/input-limits.ts'
 import { LEASE_TTL_MS } from '../model/lease/allocations.ts'
-import { formatLeaseValue, parseLeaseValue } from '../model/lease/flannel-json.ts'
+import { formatLeaseValue, makeLease, parseLeaseValue, parseSubnetKey } from '../model/lease/flannel-json.ts'
+import { isVacant } from '../model/lease/vacant-lease.ts'
 import type { HostRights, ReadableRange } from '../model/state/keeper-messages.ts'
 import { decode, encode, Refusal } from './grpc.ts'
 
@@ -157,7 +158,7 @@ function checkPut(put: Put, rights: Rights): Effect {
   if (put.ignore_value) throw denied('a write must have its value')
   const value = put.value ?? Buffer.alloc(0)
   const isLease = rights.host!.leaseKeys.includes(key)
-  put.value = isLease ? validLease(value) : value
+  put.value = isLease ? validLease(key, value, rights.host!) : value
   if (!isLease && value.length > MAX_NAME_VALUE_BYTES) {
     throw new Refusal('exhausted', `the record of a name has more than ${MAX_NAME_VALUE_BYTES / 1024} KiB`)
   }
@@ -165,9 +166,12 @@ function checkPut(put: Put, rights: Rights): Effect {
 }
 
 /** Returns the lease as flanneld writes it. One lease that flanneld cannot read makes it drop all its peers. */
-function validLease(value: Buffer): Buffer {
+function validLease(key: string, value: Buffer, { needsIpv6Address }: HostRights): Buffer {
   try {
-    const text = formatLeaseValue(parseLeaseValue(value.toString()))
+    const lease = makeLease(parseSubnetKey(key)!, parseLeaseValue(value.toString()), null, 0)
+    const lacksAddress = lease.tunnels.some(({ family, publicAddress }) => family === 'ipv6' && publicAddress === null)
+    if (needsIpv6Address && lacksAddress && !isVacant(lease)) throw new Error('it has no PublicIPv6')
+    const text = formatLeaseValue(lease.attributes)
     // Escapes may have made it larger than nodes accept.
     refusePastLimit('it', 'leaseValue', text.length)
     return Buffer.from(text)

@@ -31,6 +31,8 @@ export interface HostRights {
   readonly user: string
   readonly leaseKeys: readonly string[]
   readonly nameKeys: readonly string[]
+  /** True if a lease with an IPv6 subnet must have a public IPv6 address, because a flanneld would crash without it. */
+  readonly needsIpv6Address?: boolean
 }
 
 /** The hosts by the serial numbers of their certificates. */

@@ -121,6 +121,7 @@ export function trustedClients({ authorities, sharedCertificate }: Trust): strin
   return authorities + (sharedCertificate ?? '')
 }
 
+/** @public The samples of each release are written by this name. */
 export function recordAppliedTrust(directory: string, trust: Trust): void {
   writePrivateFile(storePaths(directory).appliedTrust, jsonText(writtenTrust(trust)))
 }

@@ -9,7 +9,6 @@ import { inOneLine } from '../../base/errors.ts'
 import { orNull } from '../../base/or-null.ts'
 import { type CheckResult, type ReconcilerOptions, reconcile, SAFETY_CHECK_MS } from '../../base/reconciler.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
-import { HOST_RECORDS_PREFIX } from '../../config/invited-user.ts'
 import { keysUnder } from '../../daemon/store/etcd/calls.ts'
 import { type KeeperRequest, type KeeperResponse, NOT_FIRST_HOST, REFRESH } from '../../model/state/keeper-messages.ts'
 import { TRUST_KEY } from '../../model/state/store-members.ts'
@@ -19,7 +18,6 @@ import { reconcileRegister } from '../admission/steps.ts'
 import type { StoreCalls } from '../etcd/client.ts'
 import { hasStore, readStoreRecord, storePaths } from '../etcd/layout.ts'
 import { readMembers } from '../etcd/member-keys.ts'
-import { hostRights, readHostRecords, serialOf } from '../logins/host-record.ts'
 import { keyIdOf, readMemberCertificate } from '../logins/member-login.ts'
 import { atOwnMember, rootOptions } from '../logins/root-login.ts'
 import { installTrust, isSameTrust, readAppliedTrust, readTrust } from '../logins/trust.ts'
@@ -29,6 +27,7 @@ import { noteLastHolders } from './last-holders.ts'
 import { repairLoginsAt } from './login-repair.ts'
 import { keeperLogin, MemberMover, type MovingHost } from './member-move.ts'
 import { responds } from './membership.ts'
+import { isKeyOfRoster, readRoster } from './roster.ts'
 
 export interface KeeperHost extends MovingHost {
   /** Returns a text that changes when the member may need another address. It starts no program. */
@@ -146,7 +145,7 @@ class Keeper {
     })
     const follow = async (calls: StoreCalls): Promise<void> => {
       const { revision } = await calls.range({ from: TRUST_KEY, to: null })
-      const stream = await calls.watch(keysUnder(isFirst ? '/' : '/flannelette/'), revision + 1, {
+      const stream = await calls.watch(keysUnder('/'), revision + 1, {
         onMessage({ events, canceled }) {
           if (canceled) ended.abort()
           for (const listener of listeners) listener(events.map(({ pair }) => pair.key))
@@ -155,7 +154,7 @@ class Keeper {
       })
       this.#calls = calls
       await this.#prepare(calls, isFirst)
-      const ofHosts = onChangeOf((key) => key === TRUST_KEY || key.startsWith(HOST_RECORDS_PREFIX), 0)
+      const ofHosts = onChangeOf((key) => key === TRUST_KEY || isKeyOfRoster(key), 0)
       const ofAll = onChangeOf(() => true, REST_MS)
       await Promise.all([
         this.#repeat('cannot read the hosts for the gate', ofHosts, () => this.#refresh(), ended.signal),
@@ -187,12 +186,9 @@ class Keeper {
   #refresh(): Promise<void> {
     const { directory } = this.#host
     return this.#refreshes.run(async () => {
-      const [{ trust }, records] = await this.#withCalls((calls) =>
-        Promise.all([readTrust(calls), readHostRecords(calls)]),
-      )
-      const admitted = records.filter(({ key }) => typeof key === 'string')
+      const [{ trust }, roster] = await this.#withCalls((calls) => Promise.all([readTrust(calls), readRoster(calls)]))
       // The roster goes first, because a full disk must not keep a removed host in it.
-      this.#gate.sendRoster(admitted.map((record) => [serialOf(record), hostRights(record)]))
+      this.#gate.sendRoster(roster)
       if (trust === null || trust.sharedCertificate !== null) return
       this.#gate.sendSettings(trust)
       const applied = readAppliedTrust(directory)

@@ -121,6 +121,7 @@ export const NETWORK_CHECKS = {
     const lasting = Lasting.map(({ Subnet, Address, Name }) => ({ subnet: Subnet, address: Address, name: Name }))
     expect(new KnownMembers(directory).read()).toEqual({
       members: Members,
+      learners: [],
       former: Former,
       lasting,
       trust: Trust ? { ...trustIn(Trust) } : null,

@@ -5,14 +5,12 @@ import { expect, onTestFinished, test } from 'vitest'
 import { systemClock } from '../../../src/base/clock.ts'
 import { retrying } from '../../../src/base/poll.ts'
 import { systemTools } from '../../../src/cli/setup/system-tools.ts'
-import { upgradeStore } from '../../../src/setup/admission/register.ts'
 import { clientOptions, withEtcd } from '../../../src/setup/etcd/client.ts'
 import { storePaths } from '../../../src/setup/etcd/layout.ts'
 import { readMembers } from '../../../src/setup/etcd/member-keys.ts'
 import { memberOptions } from '../../../src/setup/logins/member-login.ts'
-import { asRoot, rootOptions } from '../../../src/setup/logins/root-login.ts'
+import { rootOptions } from '../../../src/setup/logins/root-login.ts'
 import { addMember } from '../../../src/setup/members/add-member.ts'
-import { actAsFirstMember } from '../../../src/setup/members/first-member.ts'
 import { promoteMember } from '../../../src/setup/members/membership.ts'
 import { prepareStore } from '../../../src/setup/members/prepare.ts'
 import { writeBackup } from '../../../src/setup/recovery/backup/backup.ts'
@@ -34,7 +32,6 @@ test('a member gains a login that it lacks, and continues alone when the quorum 
   const store = await createOwnStore('198.18.9.2')
   const { directory, member, plan } = store
   const access = await admit(store, 'db1')
-  await store.keeper.stop()
   const home = `${files}/member`
   const id = await addMember({ directory, home, address: '198.18.9.1', target: home }, systemClock())
   const login = memberOptions(home, clientOptions(access))
@@ -45,17 +42,18 @@ test('a member gains a login that it lacks, and continues alone when the quorum 
   expect(memberOptions(home, clientOptions(access))).toEqual(login)
   for (const taken of [home, directory]) await expect(add('198.18.9.3', taken)).rejects.toThrow(/EEXIST/)
   // A store of version 0.3.0 has neither keys nor users for members.
-  for (const words of ['del --prefix /flannelette/members/', `user delete ${login.username}`]) {
-    expect(etcdctlAsRoot(directory, words).code).toBe(0)
-  }
+  await store.keeper.stop()
+  await withEtcd(rootOptions(directory), async (etcd) => {
+    await etcd.delete().prefix('/flannelette/members/')
+    await etcd.auth.userDelete({ name: login.username! })
+  })
+  const keeper = store.keep()
   const further = new MemberProcess(home, namespace)
-  startKeeperIn(namespace, home, clientOptions(access))
-  const upgraded = () =>
-    asRoot(rootOptions(directory), async (etcd) => {
-      await upgradeStore(directory)
-      await actAsFirstMember(etcd, directory)
-      return (await readMembers(etcd)).every(({ keyId }) => keyId !== null)
-    })
+  const furtherKeeper = startKeeperIn(namespace, home, clientOptions(access))
+  const upgraded = async () => {
+    const members = await withEtcd(rootOptions(directory), readMembers)
+    return members.length === 2 && members.every(({ keyId }) => keyId !== null)
+  }
   await expect.poll(upgraded, { interval: 500 }).toBe(true)
   await expect.poll(() => etcdctlAsRoot(directory, 'member list').text).not.toContain('unstarted')
   await expect(add('198.18.9.1', `${home}-again`)).rejects.toThrow(/already a member, but does not vote/)
@@ -72,9 +70,10 @@ test('a member gains a login that it lacks, and continues alone when the quorum 
   expect(etcdctlAsRoot(directory, 'put probe newer').code).toBe(0)
   const probe = () =>
     withEtcd({ ...login, endpoints: [`https://198.18.9.1:${plan.port}`] }, (at) => at.get('probe').string())
-  await expect.poll(probe).toBe('newer')
+  await expect.poll(probe, { interval: 500 }).toBe('newer')
 
   // The survivor continues in this namespace, where the first member has freed the ports.
+  await Promise.all([keeper.stop(), furtherKeeper.stop()])
   await Promise.all([member.stop('SIGKILL'), further.stop('SIGKILL')])
   await restoreFrom(`${files}/backup`, home)
   await prepareStore({ ...plan, directory: home })

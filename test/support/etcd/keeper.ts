@@ -31,13 +31,15 @@ export function startKeeper(directory: string, restartEtcd: () => Promise<void>,
 }
 
 /** The same for a member in a namespace. */
-export function startKeeperIn(namespace: string, directory: string, nodeEtcd: EtcdOptions): void {
+export function startKeeperIn(namespace: string, directory: string, nodeEtcd: EtcdOptions) {
   const script = new URL('keeper-main.mjs', import.meta.url).pathname
   const [program, ...words] = inNamespace(namespace, [process.execPath, script, directory, JSON.stringify(nodeEtcd)])
   const child = spawn(program!, words, { stdio: 'ignore' })
   const ended = once(child, 'close')
-  onTestFinished(async () => {
+  const stop = async (): Promise<void> => {
     child.kill()
     await ended
-  })
+  }
+  onTestFinished(stop)
+  return { stop }
 }

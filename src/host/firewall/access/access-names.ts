@@ -13,18 +13,6 @@ const NFT_TABLE = /^ip6? flannel-ipv[46]-1\d{3}$/
 /** A further suffix marks the chains that list peers. */
 const IPTABLES_CHAIN = /^FLANNEL-ACL(\d*)-([A-Z]+)(?:-\w+)?$/
 
-/**
- * Two daemons run during a takeover, so the name has the process ID. It ends in a blank, which nft prints but does not read. So
- * a file from `nft list ruleset` still loads: it creates another table, which ends with that nft.
- */
-export function heldCopyName(table: string): string {
-  return `${table}-held-${process.pid} `
-}
-
-export function isHeldCopy(table: string): boolean {
-  return /\bflannel-ipv[46]-\d+-held-\d+ $/.test(table)
-}
-
 export function iptablesChainName(name: AccessChainName, instance: number): string {
   return `FLANNEL-ACL${instance === 1 ? '' : instance}-${name.toUpperCase()}`
 }

@@ -4,9 +4,9 @@
 // The flag `persist` cannot do that: a flush deletes a table whose owner has ended, and nft without that flag cannot write it.
 import { isNetworkOfSystemd } from '../../process.ts'
 import type { HeldTable } from '../held-table.native.ts'
+import { heldCopyName } from '../held-table-name.ts'
 import type { TableName } from '../nftables.ts'
 import { runProgram } from '../program-failure.ts'
-import { heldCopyName } from './access-names.ts'
 
 /**
  * Before 1.1.0, `nft --json list ruleset` prints broken JSON while any table has the flag `owner`. A daemon in a container cannot

@@ -90,12 +90,13 @@ function matchesOf(family: IpFamily, rule: AccessRule, abilities: Abilities): st
 }
 
 function testWords(family: IpFamily, test: PacketTest): readonly string[] {
+  const state = '-m conntrack --ctstate'
   const icmp = family === 'ipv4' ? '-p icmp --icmp-type' : '-p icmpv6 --icmpv6-type'
   return {
-    reply: ['-m conntrack --ctdir REPLY --ctstate ESTABLISHED'],
-    related: ['-m conntrack --ctstate RELATED'],
-    published: [`-m conntrack --ctstate DNAT ! --ctorigdst ${formatPrefix(STABLE_RANGES[family])}`],
-    translated: ['-m conntrack --ctstate DNAT'],
+    reply: [`${state} ESTABLISHED --ctdir REPLY`],
+    related: [`${state} RELATED`],
+    published: [`${state} DNAT ! --ctorigdst ${formatPrefix(STABLE_RANGES[family])}`],
+    translated: [`${state} DNAT`],
     'reverse-path': ['-m rpfilter'],
     // Only a chain after NAT has these two, and iptables has no such chain.
     'local-source': [],

@@ -6,7 +6,7 @@
 //   their jumps until it has `MAX_RULES` rules. It does not follow those of NAT, where kube-proxy has its Services.
 import { IP_FAMILIES, type IpFamily } from '../../../base/ip-family.ts'
 import { attempt, type InNamespace } from '../../command.ts'
-import { isHeldCopy } from '../access/access-names.ts'
+import { isHeldCopy } from '../held-table-name.ts'
 import { MAX_RULES, readTableSizes, type SizedTable } from '../large-tables.ts'
 import { lacksNfTables, programFailure, runProgram } from '../program-failure.ts'
 import { NETFILTER_NAMES } from '../rules.ts'

@@ -13,7 +13,7 @@ import { WATCH } from './rights.ts'
 
 const RESPONSE_HEADERS = { ':status': 200, 'content-type': 'application/grpc' }
 /** etcd gets no other header of a client. It makes a metric of each `client-api-version`, and can crash on one (etcd-io/etcd#13553). */
-const PASSED_HEADERS = ['token', 'authorization', 'hasleader', 'grpc-timeout']
+const PASSED_HEADERS = ['token', 'hasleader', 'grpc-timeout']
 
 export class Call {
   readonly stream: ServerHttp2Stream
@@ -74,7 +74,7 @@ export class Call {
     const { stream } = this
     if (this.#trailers !== null || stream.closed || stream.destroyed) return
     if (!stream.headersSent) stream.respond(RESPONSE_HEADERS, { waitForTrailers: true })
-    this.#client.countTraffic(chunk.length)
+    if (this.path === WATCH) this.#client.countTraffic(chunk.length)
     if (!stream.write(chunk)) upstream.pause()
   }
 

@@ -1,6 +1,8 @@
 // One certificate, with its connections and with what it has used of its limits. docs/limits.md lists them.
+
 import type { Socket } from 'node:net'
 import { type Clock, delay } from '../base/clock.ts'
+import { SerialQueue } from '../base/serial-queue.ts'
 import { Budget, type Rate } from './budget.ts'
 import { Refusal } from './grpc.ts'
 
@@ -18,11 +20,22 @@ const MAX_WATCHES = 32
 const TRAFFIC: Rate = { burst: 64 * KIB * KIB, perSecond: 512 * KIB }
 /** What a call costs besides its bytes. */
 const CALL_BYTES = 4 * KIB
+/**
+ * What a token of etcd costs that this gate has not seen. For one that names a future entry of its log, etcd keeps some memory for
+ * good. A client may have logged in at another member.
+ */
+const UNKNOWN_TOKEN_BYTES = KIB * KIB
+/** The longest time for which a call to which etcd does not respond holds the next one back. */
+const RESPONSE_WAIT_MS = 2000
+/** The longest time for which etcd must keep a response that the client does not read. */
+const CALL_MS = 60_000
 
 /** Bytes of the database. etcd keeps up to two hours of history, and has room for 2 GiB. */
 const WRITES: Rate = { burst: 256 * KIB, perSecond: 256 }
 /** The same for all hosts together, because a token admits any number of them. */
 export const WRITES_OF_ALL: Rate = { burst: 64 * KIB * KIB, perSecond: 32 * KIB }
+/** What a host may still write when others have used that up: enough for a start, and to answer whether it runs. */
+const WRITE_RESERVE: Rate = { burst: 8 * KIB, perSecond: 64 }
 
 /** Requests to the keeper, which writes as root. */
 const KEEPER_REQUESTS: Readonly<Record<ClientKind, Rate>> = {
@@ -40,7 +53,11 @@ export class Client {
   readonly #sockets = new Set<Socket>()
   readonly #traffic: Budget
   readonly #writes: readonly Budget[]
+  readonly #writeReserve: Budget
   readonly #keeperRequests: Budget
+  readonly #calls = new SerialQueue()
+  /** The latest tokens of etcd, the oldest first. */
+  readonly #tokens = new Set<string>()
   #open = 0
   #watches = 0
 
@@ -50,6 +67,7 @@ export class Client {
     this.#clock = clock
     this.#traffic = new Budget(TRAFFIC, clock)
     this.#writes = [new Budget(WRITES, clock), writesOfAll]
+    this.#writeReserve = new Budget(WRITE_RESERVE, clock)
     this.#keeperRequests = new Budget(KEEPER_REQUESTS[kind], clock)
   }
 
@@ -81,8 +99,47 @@ export class Client {
 
   async awaitTurn(): Promise<void> {
     this.#traffic.spend(CALL_BYTES)
+    await this.#payDebt()
+  }
+
+  async #payDebt(): Promise<void> {
     const { debtMs } = this.#traffic
     if (debtMs > 0) await delay(this.#clock, debtMs)
+  }
+
+  /**
+   * Sends a call after the response to the previous one has begun, and is paid for. etcd builds a whole response in memory.
+   * @param send resolves when the response begins
+   */
+  sendInTurn(send: () => Promise<unknown>): Promise<void> {
+    return this.#calls.run(async () => {
+      await this.#payDebt()
+      await this.#atMost(RESPONSE_WAIT_MS, send())
+    })
+  }
+
+  /** Resolves when a call has closed, or has had its time. */
+  awaitEnd(closed: Promise<unknown>): Promise<void> {
+    return this.#atMost(CALL_MS, closed)
+  }
+
+  async #atMost(limitMs: number, work: Promise<unknown>): Promise<void> {
+    const done = new AbortController()
+    await Promise.race([work, delay(this.#clock, limitMs, done.signal)]).finally(() => done.abort())
+  }
+
+  /** For the token that a call carries. */
+  countToken(token: string): void {
+    if (token !== '' && !this.#tokens.has(token)) this.#traffic.spend(UNKNOWN_TOKEN_BYTES)
+    this.noteToken(token)
+  }
+
+  /** For a token that etcd has issued. */
+  noteToken(token: string): void {
+    this.#tokens.delete(token)
+    this.#tokens.add(token)
+    const [oldest] = this.#tokens
+    if (this.#tokens.size > MAX_OPEN[this.kind]) this.#tokens.delete(oldest!)
   }
 
   countTraffic(bytes: number): void {
@@ -91,8 +148,11 @@ export class Client {
 
   /** @throws Refusal */
   countWrite(bytes: number): void {
-    if (this.#writes.some(({ left }) => left < bytes)) throw new Refusal('exhausted', 'this host writes too often')
-    for (const budget of this.#writes) budget.spend(bytes)
+    const canPay = (budgets: readonly Budget[]): boolean => budgets.every(({ left }) => left >= bytes)
+    const [own] = this.#writes
+    const paying = [this.#writes, [own!, this.#writeReserve]].find(canPay)
+    if (paying === undefined) throw new Refusal('exhausted', 'this host writes too often')
+    for (const budget of paying) budget.spend(bytes)
   }
 
   /** @throws Refusal */

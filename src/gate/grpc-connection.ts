@@ -12,7 +12,7 @@ import type { TLSSocket } from 'node:tls'
 import type { ReadableRange } from '../model/state/keeper-messages.ts'
 import { Call } from './call.ts'
 import type { Client } from './client.ts'
-import { decode, Refusal, readMessages, withoutPrefix } from './grpc.ts'
+import { announcedBytes, decode, Refusal, readMessages, withoutPrefix } from './grpc.ts'
 import type { KeeperLink } from './keeper-link.ts'
 import type { MemberEtcd } from './member-etcd.ts'
 import { AUTHENTICATE, type CheckedCall, checkCall, failedLogin, isMemberUser, WATCH } from './rights.ts'
@@ -49,27 +49,40 @@ export class GrpcConnection {
     const call = new Call(stream, headers, this.#parts.etcd, this.#client)
     const isTrusted = this.#client.kind === 'root' || (headers.token ?? '') === this.#memberToken
     try {
-      if (isTrusted) stream.pipe(call.forward())
-      else await this.#client.serve(() => (call.path === WATCH ? this.#passWatches(call) : this.#passCall(call)))
+      if (isTrusted) return void stream.pipe(call.forward())
+      this.#client.countToken(String(headers.token ?? ''))
+      await this.#client.serve(() => (call.path === WATCH ? this.#passWatches(call) : this.#passCall(call)))
     } catch (error) {
       call.refuse(error instanceof Refusal ? error : new Refusal('unavailable', 'the call has broken off'))
     }
   }
 
   async #passCall(call: Call): Promise<void> {
-    for await (const received of readMessages(call.stream)) {
-      const { message, storedBytes, user = '' } = await this.#check(call.path, received)
-      if (storedBytes > 0) this.#client.countWrite(storedBytes)
-      const upstream = call.forward()
-      if (isMemberUser(user)) upstream.prependOnceListener('data', (response) => this.#noteMemberToken(response))
-      upstream.end(message)
-      return call.closed
-    }
-    throw new Refusal('invalid', 'the call has no message')
+    const { message, storedBytes, user } = await this.#check(call.path, await readFirstMessage(call))
+    if (storedBytes > 0) this.#client.countWrite(storedBytes)
+    await this.#client.sendInTurn(() => Promise.race([this.#send(call, message, user), call.closed]))
+    await this.#client.awaitEnd(call.closed)
+    // A status would wait behind a response that is not read.
+    call.stream.destroy()
   }
 
-  #noteMemberToken(response: Buffer): void {
-    this.#memberToken = decode<{ token?: string }>('AuthenticateResponse', withoutPrefix(response)).token || null
+  /** Resolves when the response begins. @param user that of a login */
+  #send(call: Call, message: Buffer, user: string | undefined): Promise<void> {
+    const upstream = call.forward()
+    return new Promise((resolve) => {
+      upstream.prependOnceListener('data', (beginning: Buffer) => {
+        this.#client.countTraffic(announcedBytes(beginning))
+        resolve()
+        if (user !== undefined) this.#noteLogin(user, beginning)
+      })
+      upstream.end(message)
+    })
+  }
+
+  #noteLogin(user: string, response: Buffer): void {
+    const { token = '' } = decode<{ token?: string }>('AuthenticateResponse', withoutPrefix(response))
+    this.#client.noteToken(token)
+    if (isMemberUser(user)) this.#memberToken = token || null
   }
 
   async #passWatches(call: Call): Promise<void> {
@@ -116,6 +129,11 @@ export class GrpcConnection {
     if (host === undefined) throw failedLogin()
     return checkCall(path, message, { readable, host })
   }
+}
+
+async function readFirstMessage({ stream }: Call): Promise<Buffer> {
+  for await (const message of readMessages(stream)) return message
+  throw new Refusal('invalid', 'the call has no message')
 }
 
 /** `join` of 0.12.0 begins by reading the record of its token, and prints the text of an error that it does not know. */

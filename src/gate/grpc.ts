@@ -4,7 +4,7 @@ import type { Readable } from 'node:stream'
 import protobuf from 'protobufjs/light.js'
 import { ETCD_PROTOCOL } from './protocol.ts'
 
-/** The largest lease, with its name key. */
+/** Far above the largest lease with its name. */
 export const MAX_MESSAGE_BYTES = 80 * 1024
 /** The flag of compression, and the length. */
 const PREFIX_BYTES = 5
@@ -56,6 +56,11 @@ export function encode(type: string, fields: object): Buffer {
   const prefix = Buffer.alloc(PREFIX_BYTES)
   prefix.writeUInt32BE(bytes.length, 1)
   return Buffer.concat([prefix, bytes])
+}
+
+/** Returns the length of a message from its beginning, which may be all that has arrived. */
+export function announcedBytes(beginning: Buffer): number {
+  return beginning.length < PREFIX_BYTES ? 0 : beginning.readUInt32BE(1)
 }
 
 export function withoutPrefix(message: Buffer): Buffer {

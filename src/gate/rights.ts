@@ -3,11 +3,10 @@
 // A call is decoded, checked and encoded again, and etcd gets only that encoding. So a field that this version does not know
 // never reaches etcd, and the two cannot read one message differently.
 
-import { refusePastLimit } from '../base/input-limits.ts'
 import { LEASE_TTL_MS } from '../model/lease/allocations.ts'
 import { formatLeaseValue, makeLease, parseLeaseValue, parseSubnetKey } from '../model/lease/flannel-json.ts'
 import { isVacant } from '../model/lease/vacant-lease.ts'
-import type { HostRights, ReadableRange } from '../model/state/keeper-messages.ts'
+import { type HostRights, MAX_VALUE_BYTES, type ReadableRange } from '../model/state/keeper-messages.ts'
 import { decode, encode, Refusal } from './grpc.ts'
 
 export interface Rights {
@@ -27,7 +26,6 @@ export interface CheckedCall {
   readonly user?: string
 }
 
-const MAX_NAME_VALUE_BYTES = 8 * 1024
 /** Conditions and operations of one transaction. A daemon needs ten. */
 const MAX_OPERATIONS = 16
 /** What a revision takes besides its key and its value. */
@@ -159,8 +157,8 @@ function checkPut(put: Put, rights: Rights): Effect {
   const value = put.value ?? Buffer.alloc(0)
   const isLease = rights.host!.leaseKeys.includes(key)
   put.value = isLease ? validLease(key, value, rights.host!) : value
-  if (!isLease && value.length > MAX_NAME_VALUE_BYTES) {
-    throw new Refusal('exhausted', `the record of a name has more than ${MAX_NAME_VALUE_BYTES / 1024} KiB`)
+  if (put.value.length > MAX_VALUE_BYTES) {
+    throw new Refusal('exhausted', `the value has more than ${MAX_VALUE_BYTES / 1024} KiB`)
   }
   return { storedBytes: REVISION_BYTES + key.length + put.value.length }
 }
@@ -171,10 +169,7 @@ function validLease(key: string, value: Buffer, { needsIpv6Address }: HostRights
     const lease = makeLease(parseSubnetKey(key)!, parseLeaseValue(value.toString()), null, 0)
     const lacksAddress = lease.tunnels.some(({ family, publicAddress }) => family === 'ipv6' && publicAddress === null)
     if (needsIpv6Address && lacksAddress && !isVacant(lease)) throw new Error('it has no PublicIPv6')
-    const text = formatLeaseValue(lease.attributes)
-    // Escapes may have made it larger than nodes accept.
-    refusePastLimit('it', 'leaseValue', text.length)
-    return Buffer.from(text)
+    return Buffer.from(formatLeaseValue(lease.attributes))
   } catch (error) {
     throw new Refusal('invalid', `the value is not a valid lease: ${(error as Error).message}`)
   }
@@ -184,6 +179,10 @@ function checkTransaction({ compare = [], success = [], failure = [] }: Transact
   const operations = [...success, ...failure]
   if (compare.length + operations.length > MAX_OPERATIONS) {
     throw new Refusal('exhausted', `the transaction has more than ${MAX_OPERATIONS} conditions and operations`)
+  }
+  const listsKeys = ({ request_range: keys }: Operation): boolean => textOf(keys?.range_end) !== ''
+  if ([success, failure].some((branch) => branch.filter(listsKeys).length > 1)) {
+    throw new Refusal('exhausted', 'the transaction reads more than one range of keys')
   }
   for (const keys of compare) checkRead(keys, rights)
   const effects = operations.map((operation) => checkOperation(operation, rights))

@@ -26,6 +26,9 @@ export interface GateSettings {
   readonly readable: readonly ReadableRange[]
 }
 
+/** The most that a host's lease or name may have. Every node reads those of all hosts. */
+export const MAX_VALUE_BYTES = 8 * 1024
+
 /** The rights of one host. */
 export interface HostRights {
   readonly user: string

@@ -70,10 +70,11 @@ test('refuses the writes of a host past its budget, and charges nothing for a re
   expect(() => client.countWrite(1)).toThrow(EXHAUSTED)
 })
 
-test('limits the writes of all hosts together', async () => {
+test('limits the writes of all hosts together, but leaves each a reserve', async () => {
   const { clock, newClient } = newGate()
   for (let host = 0; host < 256; host++) newClient().countWrite(256 * KIB)
   const late = newClient()
+  late.countWrite(8 * KIB)
   expect(() => late.countWrite(KIB)).toThrow(EXHAUSTED)
   await clock.advance(1000)
   expect(() => late.countWrite(KIB)).not.toThrow()
@@ -96,4 +97,32 @@ test('refuses the 33rd watch until a stream has ended', () => {
   expect(() => client.addWatch()).toThrow(expect.objectContaining({ kind: 'unavailable' }))
   client.removeWatches(1)
   expect(() => client.addWatch()).not.toThrow()
+})
+
+test('sends the calls of a client one after the other, also past one to which etcd does not respond', async () => {
+  const { clock, newClient } = newGate()
+  const client = newClient()
+  const sent: string[] = []
+  void client.sendInTurn(() => new Promise(() => sent.push('silent')))
+  void client.sendInTurn(async () => client.countTraffic(65 * KIB * KIB))
+  void client.sendInTurn(async () => sent.push('after a large response'))
+  await clock.advance(3900)
+  expect(sent).toEqual(['silent'])
+  await clock.advance(200)
+  expect(sent).toEqual(['silent', 'after a large response'])
+})
+
+test('slows a client down that invents tokens, and not one that uses those of its logins', async () => {
+  const { clock, newClient } = newGate()
+  const [inventing, honest] = [newClient(), newClient()]
+  for (let index = 0; index < 100; index++) {
+    inventing.countToken(`a.${index}`)
+    honest.noteToken(`b.${index}`)
+    honest.countToken(`b.${index}`)
+  }
+  const served: string[] = []
+  void inventing.serve(async () => void served.push('inventing'))
+  void honest.serve(async () => void served.push('honest'))
+  await clock.advance(60_000)
+  expect(served).toEqual(['honest'])
 })

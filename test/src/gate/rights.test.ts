@@ -83,7 +83,8 @@ const WRITES: [what: string, method: 'Put' | 'DeleteRange', fields: Fields, outc
   ['an empty lease', 'Put', put(OWN_LEASE, ''), 'invalid'],
   ['a lease with a wrong address', 'Put', put(OWN_LEASE, '{"PublicIP":"x"}'), 'invalid'],
   ['a lease of 65 KiB', 'Put', put(OWN_LEASE, `{"BackendType":"${'x'.repeat(66_000)}"}`), 'invalid'],
-  ['a lease that escapes make too large', 'Put', put(OWN_LEASE, `{"BackendType":"${'<'.repeat(20_000)}"}`), 'invalid'],
+  ['a lease that escapes make too large', 'Put', put(OWN_LEASE, `{"BackendType":"${'<'.repeat(2000)}"}`), 'exhausted'],
+  ['a lease of 9 KiB', 'Put', put(OWN_LEASE, `{"BackendType":"${'x'.repeat(9216)}"}`), 'exhausted'],
   ['a name of 9 KiB', 'Put', put(OWN_NAME, 'x'.repeat(9216)), 'exhausted'],
 ]
 

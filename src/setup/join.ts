@@ -1,7 +1,7 @@
 // `flannelette join`: makes this host a node of the network that `init` has started on another host.
 
 import { existsSync } from 'node:fs'
-import { usageError } from '../base/errors.ts'
+import { FlanneletteError, usageError } from '../base/errors.ts'
 import { orNull } from '../base/or-null.ts'
 import { readOwnFile } from '../base/own-file.ts'
 import { FIRST_HOST, placeholder, prefixed, sh, step, steps } from '../base/remedy.ts'
@@ -150,5 +150,10 @@ async function useToken(setup: HostSetup, server: JoinLine): Promise<HostSuccess
   }
   if (!setup.isRepeated) await preferInterfaceTo(access.endpoints[0]!, setup.options)
   await setup.check(access.networkConfig)
-  return obtainLogin(setup, admitterOfToken(access, setup))
+  return obtainLogin(setup, admitterOfToken(access, setup)).catch(async (error: unknown) => {
+    if (!(error instanceof FlanneletteError) || !error.code.startsWith('store-')) throw error
+    // A token that ends meanwhile loses its connections, which looks like an outage.
+    const refusal = await verifyJoin({ ...server, signal: setup.request.signal }).catch((later: unknown) => later)
+    throw refusal instanceof TokenEndedError ? refusal : error
+  })
 }

@@ -188,7 +188,9 @@ export function findNode(word: string, nodes: readonly ListedNode[]): ListedNode
     const words = [(node.name ?? node.awaited?.name)?.toLowerCase(), nodeAddress(node), ...subnets, subnets.join()]
     return words.includes(wanted)
   })
-  if (found.length <= 1) return found[0] ?? null
+  // A host that publishes another name keeps that of its login.
+  if (found.length === 0) return nodes.find(({ record }) => record?.name.toLowerCase() === wanted) ?? null
+  if (found.length === 1) return found[0]!
   const subnets = found.slice(0, MAX_LISTED).map(({ lease }) => nameOf(lease))
   throw usageError(
     `"${sanitize(word)}" matches ${found.length} nodes`,

@@ -1,20 +1,18 @@
 // Gives a host its subnet, its certificate and its user.
 import { samePrefix } from '../../../dataplane/index.ts'
-import { systemClock } from '../../base/clock.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { invitedUser } from '../../config/invited-user.ts'
 import { hostCertificate } from '../logins/authorities.ts'
 import { type HostRecord, hostGrants, hostPassword, newHostRecord, serialOf } from '../logins/host-record.ts'
 import { type Applicant, type GrantedLogin, LoginRefusedError, publicKeyIn } from '../logins/login-request.ts'
-import { rootOptions } from '../logins/root-login.ts'
 import { newPassword } from '../logins/token.ts'
-import { type ListedNode, nodeInWords, withLeaseStore } from '../node-list.ts'
+import { type ListedNode, nodeInWords } from '../node-list.ts'
 import { copyLeases } from './awaited-leases.ts'
 import { type Credential, type Placement, planPlacement } from './placement.ts'
 import { endLogin, hasLeft, withdraw, writeRecord } from './records.ts'
 import { provideAccount, type Register, type RootConnection, readRegister } from './register.ts'
 import { chooseHostSubnets, subnetsOf } from './subnets.ts'
-import { writeToken } from './tokens.ts'
+import { isForSubnet, writeToken } from './tokens.ts'
 
 /** Attempts after which other nodes have changed the chosen lease too often. */
 const MAX_ATTEMPTS = 5
@@ -65,7 +63,9 @@ async function tryToAdmit(
   const earlier = place?.record ?? null
   const isRevoked = earlier !== null && register.trust.revoked.includes(serialOf(earlier))
   const isSame = earlier?.key === applicant.key && earlier.name === name && !isRevoked
-  if (placement.displaces && credential.kind === 'token') await refuseRunningHolder(connection, place!)
+  if (placement.displaces && credential.kind === 'token' && credential.silent !== place!.lease.revision) {
+    throw new LoginRefusedError('running', `${nodeInWords(place!)} still runs`)
+  }
 
   const wanted = [...(place === null ? [] : subnetsOf(place)), ...applicant.subnets]
   const subnets = isSame ? earlier.subnets : await chooseHostSubnets(connection, register, wanted, ownNodes(placement))
@@ -78,7 +78,8 @@ async function tryToAdmit(
   // A subnet that no longer fits the network config is given up.
   const ended = place === null || isInPlace ? abandoned : [...abandoned, place]
   const token = credential.kind === 'token' ? register.tokens.find(({ id }) => id === credential.id) : undefined
-  if (token?.invitee && ended.length > 0) await writeToken(connection, { ...token, invitee: record })
+  // An invitation follows its host, so that it never admits a second one.
+  if (token?.invitee && !isForSubnet(token, record)) await writeToken(connection, { ...token, invitee: record })
   for (const node of ended)
     await withdraw(connection, { tokens: register.tokens.filter((other) => other !== token) }, node)
 
@@ -95,13 +96,4 @@ async function tryToAdmit(
 
 function ownNodes({ place, abandoned }: Placement): ListedNode[] {
   return place === null ? [...abandoned] : [place, ...abandoned]
-}
-
-/** Takes ten seconds for a holder that is off. */
-async function refuseRunningHolder({ directory }: RootConnection, node: ListedNode): Promise<void> {
-  const { signal } = new AbortController()
-  const state = await withLeaseStore(rootOptions(directory), systemClock(), async (store) =>
-    store.askHolder?.(node.lease, signal),
-  )
-  if (state === 'running') throw new LoginRefusedError('running', `${nodeInWords(node)} still runs`)
 }

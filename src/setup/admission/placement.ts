@@ -8,7 +8,8 @@ import { isFree } from './subnets.ts'
 
 /** With what a host asks. */
 export type Credential =
-  | { readonly kind: 'token'; readonly id: string; readonly invitee: Invitee | null }
+  /** `silent` is the revision of the lease whose holder has just been asked, and has not answered. */
+  | { readonly kind: 'token'; readonly id: string; readonly invitee: Invitee | null; readonly silent?: number }
   /** The first host, for its own node or for a flanneld. `name` is given if the host counts as invited. */
   | { readonly kind: 'root'; readonly name?: string | undefined; readonly flanneld?: string }
 

@@ -1,34 +1,97 @@
 // Answers the requests that reach the keeper of the first host through its gate. They are outside text.
+import { type Clock, delay } from '../../base/clock.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
 import { orNull } from '../../base/or-null.ts'
+import { SerialQueue } from '../../base/serial-queue.ts'
 import { formatInvitee } from '../../config/invited-user.ts'
-import { KEEPER_PATHS, type KeeperRequest, type KeeperResponse } from '../../model/state/keeper-messages.ts'
+import { KEEPER_PATHS, type KeeperRequest } from '../../model/state/keeper-messages.ts'
 import { knowsMore, trustIn } from '../../model/state/store-trust.ts'
 import { readMembers } from '../etcd/member-keys.ts'
 import { certifyKey, isCertifiable, LOOPBACK_NAMES } from '../logins/certificates.ts'
-import { formatAnswer, LoginRefusedError, parseRequest, publicKeyIn } from '../logins/login-request.ts'
+import {
+  type Applicant,
+  formatAnswer,
+  type GrantedLogin,
+  LoginRefusedError,
+  parseRequest,
+  publicKeyIn,
+} from '../logins/login-request.ts'
 import { keyIdOf } from '../logins/member-login.ts'
 import { amendTrust, hasRightSeal, strictestOf } from '../logins/trust.ts'
 import { admitHost } from './admit.ts'
-import { type IssuedToken, type RootConnection, readTokens, withRegister } from './register.ts'
+import { HolderQuestions } from './holder-questions.ts'
+import { planPlacement } from './placement.ts'
+import { type IssuedToken, type Register, type RootConnection, readTokens, withRegister } from './register.ts'
 import { hasEnded, serialOfToken } from './tokens.ts'
 
 type Log = (sentence: string) => void
-/** Resolves with the body of the response; with `null` for a request that makes no sense. */
-type Handler = (connection: RootConnection, request: KeeperRequest, log: Log) => Promise<string | null>
 
-const HANDLERS: ReadonlyMap<string, Handler> = new Map([
-  [KEEPER_PATHS.invitee, nameInvitee],
-  [KEEPER_PATHS.login, giveLogin],
-  [KEEPER_PATHS.memberCertificate, certifyAddress],
-  [KEEPER_PATHS.revocations, takeRevocations],
-])
+/** A command waits for the lock of the register by polling, so a long queue of logins pauses for it now and then. */
+const LOGINS_PAUSE = { everyMs: 1000, forMs: 50 }
 
-/** @throws FlanneletteError of the store */
-export async function answerRequest(connection: RootConnection, request: KeeperRequest, log: Log) {
-  const body = (await HANDLERS.get(request.path)?.(connection, request, log)) ?? null
-  return (body === null ? { status: 400, body: 'it is not valid' } : { status: 200, body }) satisfies KeeperResponse
+export class KeeperRequests {
+  readonly #clock: Clock
+  readonly #log: Log
+  readonly #questions: HolderQuestions
+  readonly #logins = new SerialQueue()
+  #pausedAtMs = 0
+
+  constructor(clock: Clock, log: Log) {
+    this.#clock = clock
+    this.#log = log
+    this.#questions = new HolderQuestions(clock)
+  }
+
+  /** Resolves with the body of the response; with `null` for a request that makes no sense. @throws FlanneletteError of the store */
+  async answer(connection: RootConnection, request: KeeperRequest): Promise<string | null> {
+    switch (request.path) {
+      case KEEPER_PATHS.invitee:
+        return nameInvitee(connection, request)
+      case KEEPER_PATHS.login:
+        return this.#giveLogin(connection, request)
+      case KEEPER_PATHS.memberCertificate:
+        return certifyAddress(connection, request, this.#log)
+      case KEEPER_PATHS.revocations:
+        return takeRevocations(connection, request, this.#log)
+      default:
+        return null
+    }
+  }
+
+  async #giveLogin(connection: RootConnection, { serial, body }: KeeperRequest): Promise<string | null> {
+    const applicant = parseRequest(body)
+    if (applicant === null) return null
+    const outcome = await this.#admit(connection, applicant, serial).catch((error: unknown) => {
+      if (error instanceof LoginRefusedError) return error
+      if (!(error instanceof FlanneletteError) || error.retryable || error.code === 'device-busy') throw error
+      return new LoginRefusedError('other', `the first host cannot admit this host: ${error.message}`)
+    })
+    if (outcome instanceof LoginRefusedError) this.#log(`refused ${applicant.name}: ${outcome.message}`)
+    else this.#log(`gave ${applicant.name} the login ${outcome.username}`)
+    return formatAnswer(outcome)
+  }
+
+  async #admit(connection: RootConnection, applicant: Applicant, serial: string): Promise<GrantedLogin> {
+    const inTurn = <T>(work: (register: Register) => Promise<T>) =>
+      this.#logins.run(() => this.#pause().then(() => withRegister(connection, work)))
+    const credentialIn = (register: Register) => {
+      const token = findToken(connection, register.tokens, serial)
+      if (token !== undefined && !hasEnded(connection, token, register)) return { ...token, kind: 'token' as const }
+      throw new LoginRefusedError('other', 'the token has ended')
+    }
+    const plan = async (register: Register) => planPlacement(applicant, credentialIn(register), register)
+    const { place = null, displaces = false } = applicant.replaces ? await inTurn(plan) : {}
+    const isSilent = displaces && !(await this.#questions.isRunning(place!.lease, connection.directory))
+    const asked = isSilent ? { silent: place!.lease.revision } : {}
+    return inTurn((register) => admitHost(connection, register, applicant, { ...credentialIn(register), ...asked }))
+  }
+
+  async #pause(): Promise<void> {
+    if (this.#clock.bootMs() < this.#pausedAtMs + LOGINS_PAUSE.everyMs) return
+    await delay(this.#clock, LOGINS_PAUSE.forMs)
+    this.#pausedAtMs = this.#clock.bootMs()
+  }
 }
 
 function findToken(connection: RootConnection, tokens: readonly IssuedToken[], serial: string) {
@@ -38,25 +101,6 @@ function findToken(connection: RootConnection, tokens: readonly IssuedToken[], s
 async function nameInvitee(connection: RootConnection, { serial }: KeeperRequest): Promise<string> {
   const invitee = findToken(connection, await readTokens(connection.calls), serial)?.invitee
   return invitee ? formatInvitee(invitee) : ''
-}
-
-async function giveLogin(connection: RootConnection, { serial, body }: KeeperRequest, log: Log) {
-  const applicant = parseRequest(body)
-  if (applicant === null) return null
-  const outcome = await withRegister(connection, async (register) => {
-    const token = findToken(connection, register.tokens, serial)
-    if (token === undefined || hasEnded(connection, token, register)) {
-      throw new LoginRefusedError('other', 'the token has ended')
-    }
-    return admitHost(connection, register, applicant, { kind: 'token', id: token.id, invitee: token.invitee })
-  }).catch((error: unknown) => {
-    if (error instanceof LoginRefusedError) return error
-    if (!(error instanceof FlanneletteError) || error.retryable || error.code === 'device-busy') throw error
-    return new LoginRefusedError('other', `the first host cannot admit this host: ${error.message}`)
-  })
-  if (outcome instanceof LoginRefusedError) log(`refused ${applicant.name}: ${outcome.message}`)
-  else log(`gave ${applicant.name} the login ${outcome.username}`)
-  return formatAnswer(outcome)
 }
 
 /** Gives a member that has moved a certificate for its address. Only the holder of the member's key can use it, so any host may ask. */

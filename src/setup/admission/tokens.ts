@@ -74,10 +74,14 @@ export async function endToken(connection: RootConnection, token: IssuedToken): 
   await commit(connection, { deletes: [TOKENS_PREFIX + token.id] })
 }
 
-/** Ends the tokens that admit any host. Resolves with whether one of them was still valid. */
-export async function endJoinTokens(connection: RootConnection, register: Register): Promise<boolean> {
-  const tokens = register.tokens.filter(({ invitee }) => invitee === null)
-  const wasValid = tokens.some((token) => !hasEnded(connection, token, register))
-  for (const token of tokens) await endToken(connection, token)
+/**
+ * Ends the tokens that admit any host, and the invitations of the host with that name.
+ * Resolves with whether one of the former was still valid.
+ */
+export async function endJoinTokens(connection: RootConnection, register: Register, name?: string): Promise<boolean> {
+  const ofAnyHost = register.tokens.filter(({ invitee }) => invitee === null)
+  const wasValid = ofAnyHost.some((token) => !hasEnded(connection, token, register))
+  const ofHost = register.tokens.filter(({ invitee }) => invitee !== null && invitee.name === name)
+  for (const token of [...ofAnyHost, ...ofHost]) await endToken(connection, token)
   return wasValid
 }

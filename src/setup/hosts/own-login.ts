@@ -23,6 +23,7 @@ import { type PersistedLease, StateDirectory } from '../../model/state/state-dir
 import { admitHost } from '../admission/admit.ts'
 import { withRegister, withRootConnection } from '../admission/register.ts'
 import { hasAddressOfLease } from '../changes/node-removal.ts'
+import { setupError } from '../changes/record.ts'
 import { clientOptions, type NodeAccess, otherEndpoints } from '../etcd/client.ts'
 import { STORE_DIRECTORY, writePrivateFile } from '../etcd/layout.ts'
 import { newKey } from '../logins/certificates.ts'
@@ -39,6 +40,8 @@ import { readCa, rootOptions } from '../logins/root-login.ts'
 import { nodeEtcd } from '../members/store-services.ts'
 import type { HostSetup } from '../node/host-setup.ts'
 import { type ListedNode, listAdmittedNodes, nodeWithSubnet } from '../node-list.ts'
+import { Foreground } from '../services/foreground.ts'
+import { NODE_SERVICE } from '../services/service.ts'
 import { changeSubnets, findSuccession, type HostSuccession, type Sponsor } from './same-host.ts'
 
 /** Has the key of a request until its answer arrives. The undoing of a command leaves it, because the request may have had its effect. */
@@ -115,6 +118,7 @@ export async function obtainLogin(setup: HostSetup, admitter: Admitter): Promise
   const claim = succession?.isTaken
     ? { subnets: succession.predecessor.subnets, replaces: isSameHost || isAfterRestore }
     : claimOfNode(isCopy ? null : persisted, nodes, setup.options.run)
+  if (presentKey === null) await refuseDaemonInForeground(setup)
   const keyPem = (isCopy ? null : presentKey) ?? keyToAskWith(nodes)
   const name = isCopy || persisted === null ? { name: loginNameOf(setup.options.run) } : keptNameOf(setup.options.run)
   const access = await admitter.admit({ ...claim, ...name }, keyPem).catch((error: unknown) => {
@@ -123,6 +127,8 @@ export async function obtainLogin(setup: HostSetup, admitter: Admitter): Promise
   })
   setup.useStore(access)
   removeOwnFile(ASKING_KEY_FILE)
+  // A failed command does not give the login of an invited host up, and only this key gets it again with any token.
+  if ('isNamed' in name && presentKey === null) setup.onUndo(async () => writePrivateFile(ASKING_KEY_FILE, keyPem))
 
   const subnets = await withStore({ ...setup.options.run, etcd: clientOptions(access) }, async (store) => {
     const reserved = (await store.readReservation!())!
@@ -132,6 +138,15 @@ export async function obtainLogin(setup: HostSetup, admitter: Admitter): Promise
   })
   await changeSubnets(subnets, setup)
   return succession
+}
+
+/** Only systemd can restart the daemon with a new login. @throws FlanneletteError `setup-failed` */
+async function refuseDaemonInForeground({ services }: HostSetup): Promise<void> {
+  if (!(services instanceof Foreground) || !(await services.isRunning(NODE_SERVICE))) return
+  throw setupError(
+    'this host needs a new login, but its daemon still runs with the old one',
+    'Stop the init or join that runs the daemon, for example with Ctrl-C. Then repeat this command.',
+  )
 }
 
 /** Returns the node's key if the store has a login for it. */

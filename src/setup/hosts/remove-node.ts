@@ -17,7 +17,7 @@ import {
 import { canonicalNodeWord } from '../../model/lease/node-word.ts'
 import { ON_FIRST_HOST, REPLACE_FIRST_HOST } from '../../model/status/setup-remedies.ts'
 import { withdraw } from '../admission/records.ts'
-import { withRegister, withRootConnection } from '../admission/register.ts'
+import { readTokens, withRegister, withRootConnection } from '../admission/register.ts'
 import { endJoinTokens } from '../admission/tokens.ts'
 import { LIST_NODES } from '../changes/common-steps.ts'
 import { setupError } from '../changes/record.ts'
@@ -59,6 +59,11 @@ export interface Removal {
   /** True if the host has no login with which it could return. */
   readonly isExpelled?: boolean
 }
+
+const HOST_HAS_LEFT = step(
+  'A host that has left or is lost can join again with a token that it knows. To prevent that, replace the token.',
+  sh`flannelette token --replace`,
+)
 
 /** A daemon that reaches the store writes a deleted lease again at once; one that reads a directory, within a second. */
 const RETURN_WAIT_MS = 3000
@@ -126,6 +131,7 @@ async function removeWithoutLease(request: RemovalRequest, nodes: readonly Liste
   const outcome = await removeLostMember(request)
   if (outcome === 'declined') return outcome
   const isForgotten = await forgetAbsentHosts(request, nodes)
+  if (request.network.directory !== null) request.report.note(HOST_HAS_LEFT)
   return isForgotten ? 'removed' : outcome
 }
 
@@ -168,7 +174,8 @@ async function removeLostMember(request: RemovalRequest): Promise<Removal['outco
 async function findMember(node: ListedNode, nodes: readonly ListedNode[], network: NetworkHandle) {
   const address = nodeAddress(node)
   const member = network.isMadeByInit ? await readMemberAt(address, network) : undefined
-  if (member === undefined) return null
+  // On the first host, the node that is to go is another one, whatever address it claims.
+  if (member === undefined || (member.isFirst && network.directory !== null)) return null
   // A node writes its own address, so of several nodes with that address none may take a working member along.
   const isShared = nodes.some((other) => other !== node && nodeAddress(other) === address)
   // A learner that is silent may only not have been started yet.
@@ -207,18 +214,20 @@ function question(node: ListedNode, isMember: boolean): string {
 function expel(directory: string, listed: ListedNode, { report }: RemovalRequest): Promise<void> {
   return withRootConnection(directory, (connection) =>
     withRegister(connection, async (register) => {
+      const hasJoined = listed.record !== null && listed.record.key !== null
+      if (hasJoined && (await endJoinTokens(connection, register, listed.record.name))) {
+        report.changed('ended the tokens that the host may know')
+        report.note(step('To add another host, print a new token.', sh`flannelette token`))
+      }
       const node = nodeWithSubnet(listed.lease.tunnels[0].subnet, register.nodes)
-      if (node === null) return
-      if (node.record?.nonce !== listed.record?.nonce) throw changedMeanwhile(node.lease)
-      if (node.record === null) return
-      const hasJoined = node.record.key !== null
-      const hasEndedTokens = hasJoined && (await endJoinTokens(connection, register))
-      await withdraw(connection, register, node)
+      if (node?.record?.nonce !== listed.record?.nonce) {
+        const message = `${nodeInWords(listed)} has left or joined again meanwhile, and was not removed`
+        throw new FlanneletteError('lease-conflict', message, { remedy: LIST_NODES })
+      }
+      if (node === null || node.record === null) return
+      await withdraw(connection, { tokens: await readTokens(connection.calls) }, node)
       if (hasJoined) report.changed(`revoked the login of ${node.name}`)
       report.changed(`freed ${subnetsInWords(node.lease)}`)
-      if (!hasEndedTokens) return
-      report.changed('ended the tokens that the host may know')
-      report.note(step('To add another host, print a new token.', sh`flannelette token`))
     }),
   )
 }

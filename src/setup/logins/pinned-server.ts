@@ -39,7 +39,7 @@ export class TokenEndedError extends FlanneletteError {
   constructor(server: string, token: JoinToken) {
     const remedy = steps(
       !('signature' in token) && 'If the first host still runs such a version, upgrade its network to 0.12.0 first.',
-      step('Get a new token.', sh`flannelette token`, FIRST_HOST),
+      step('Get a new token. The removal of a host also ends the tokens.', sh`flannelette token`, FIRST_HOST),
       step(
         'For an invited host, get a new invitation instead.',
         sh`flannelette invite ${placeholder('NAME')}`,

@@ -13,7 +13,7 @@ import { keysUnder } from '../../daemon/store/etcd/calls.ts'
 import { type KeeperRequest, type KeeperResponse, NOT_FIRST_HOST, REFRESH } from '../../model/state/keeper-messages.ts'
 import { TRUST_KEY } from '../../model/state/store-members.ts'
 import { type RootConnection, upgradeStore } from '../admission/register.ts'
-import { answerRequest } from '../admission/requests.ts'
+import { KeeperRequests } from '../admission/requests.ts'
 import { reconcileRegister } from '../admission/steps.ts'
 import type { StoreCalls } from '../etcd/client.ts'
 import { hasStore, readStoreRecord, storePaths } from '../etcd/layout.ts'
@@ -61,7 +61,7 @@ class Keeper {
   readonly #mover: MemberMover
   /** Orders the rosters, so that an earlier one never replaces a later one. */
   readonly #refreshes = new SerialQueue()
-  readonly #requests = new SerialQueue()
+  readonly #requests: KeeperRequests
   /** The IDs of the members whose logins this keeper has checked. */
   readonly #checked = new Set<string>()
   /** The connection of the watch; `null` while there is none. */
@@ -71,6 +71,7 @@ class Keeper {
   constructor(host: KeeperHost, createGate: (owner: GateOwner) => Gate) {
     this.#host = host
     this.#gate = createGate({ ...host, answer: (request) => this.#answer(request) })
+    this.#requests = new KeeperRequests(host.clock, host.log)
     this.#mover = new MemberMover(host)
   }
 
@@ -223,13 +224,12 @@ class Keeper {
   }
 
   async #answer(request: KeeperRequest): Promise<KeeperResponse> {
-    const { directory, log } = this.#host
+    const { directory } = this.#host
     try {
       if (request.path === REFRESH) return await this.#refresh().then(() => ({ status: 200, body: '' }))
       if (!hasStore(directory)) return { status: NOT_FIRST_HOST, body: '' }
-      return await this.#requests.run(() =>
-        this.#withCalls((calls) => answerRequest(this.#asRoot(calls), request, log)),
-      )
+      const body = await this.#withCalls((calls) => this.#requests.answer(this.#asRoot(calls), request))
+      return body === null ? { status: 400, body: 'it is not valid' } : { status: 200, body }
     } catch (error) {
       return { status: 503, body: inOneLine(error) }
     }

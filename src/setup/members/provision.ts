@@ -1,16 +1,21 @@
 // What `init` does in a running store as etcd's user `root`, and the token that it prints.
 
+import { FlanneletteError } from '../../base/errors.ts'
 import { withPort } from '../../base/text.ts'
+import { CHECK_KEEPER } from '../../model/status/setup-remedies.ts'
 import { endSharedLogin } from '../admission/end-shared-login.ts'
 import { readRegister, upgradeStore, withRegister, withRootConnection } from '../admission/register.ts'
 import { type PrintedToken, provideToken } from '../admission/tokens.ts'
-import { putConfigIfAbsent, withEtcd } from '../etcd/client.ts'
+import { putConfigIfAbsent, readTlsMaterial } from '../etcd/client.ts'
 import { DEFAULT_STORE_PORT, readStoreRecord, writeStoreRecord } from '../etcd/layout.ts'
+import { readVersions } from '../etcd/member-http.ts'
 import { rootOptions, writeEtcdctlFiles } from '../logins/root-login.ts'
 import { DEFAULT_LIFETIME_MS } from '../logins/token-record.ts'
 import { installTrust } from '../logins/trust.ts'
 import { actAsFirstMember } from './first-member.ts'
 import { type OwnMember, putEtcdBehindGate } from './gate-port.ts'
+
+const GATE_RESPONSE_MS = 10_000
 
 /**
  * Writes the network config to the etcd of `prepareStore`, unless it has one. Resolves with the config in force.
@@ -34,8 +39,9 @@ export async function provisionStore(member: OwnMember, networkConfig: string): 
 
 /** @throws FlanneletteError which is retryable until the keeper has opened the gate of this host's member */
 export async function requireGate(directory: string): Promise<void> {
-  const { shortcut: _, ...throughGate } = rootOptions(directory)
-  await withEtcd(throughGate, async () => {})
+  const root = rootOptions(directory)
+  if ((await readVersions(root.endpoints[0]!, readTlsMaterial(root), GATE_RESPONSE_MS)) !== null) return
+  throw new FlanneletteError('store-unreadable', 'its gate does not answer', { remedy: CHECK_KEEPER, retryable: true })
 }
 
 /** Returns the address for `join`, with the port unless that is the default. Needs no running etcd. */

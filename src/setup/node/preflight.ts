@@ -77,7 +77,10 @@ export async function refuseBusyPorts(ports: readonly number[], isNewStore = fal
     } catch (cause) {
       const message = `the store cannot listen on TCP port ${port} (${(cause as NodeJS.ErrnoException).code})`
       const findHolder = step('Find the program that uses the port.', sh`ss -ltnp sport = ${`:${port}`}`)
-      const remedy = steps(findHolder, isNewStore && 'Or choose another port with --store-port.')
+      const remedy = steps(
+        findHolder,
+        isNewStore && 'Or choose another port with --store-port. The store also takes the next two.',
+      )
       throw new FlanneletteError('port-busy', message, { remedy, cause })
     }
   }

@@ -57,4 +57,7 @@ test('a first host that returns from an old disk image learns the removals from 
   await expect.poll(conditions, PATIENCE).toContain('node-removed')
   await expectRefusal(removed, line, /no longer accepts/)
   await expectPing(kept, first)
+  const newLine = joinLineIn(await expectSuccess(first, 'token'))
+  await expectRefusal(removed, newLine, /its daemon still runs with the old one/)
+  expect(await nodesAt(first)).toHaveLength(2)
 })

@@ -21,6 +21,7 @@ import { CONFIG, PREFIX } from '../../support/etcd/etcd-network.ts'
 import { admit, admitVerified, firstHost, joinAs, joinWith, opensConnection } from '../../support/etcd/first-host.ts'
 import { createOwnStore, etcdctlAs, etcdctlAsRoot } from '../../support/etcd/own-store.ts'
 import { request, startManager } from '../../support/etcd/store-harness.ts'
+import { hostLease } from '../../support/host/peer-lease.ts'
 import { RecordingLog } from '../../support/host/recording-log.ts'
 import { WAIT_LIMIT_MS } from '../../support/until.ts'
 
@@ -215,4 +216,30 @@ test('a host gains and loses IPv6, and gets a subnet in each new IPv6 network', 
   expect(await keysAfter({})).toBe('10.244.1.0/24')
   expect(await keysAfter({ EnableIPv6: true, IPv6Network: 'fd00:2::/48' })).toMatch(/^10.244.1.0.24,fd00:2:/)
   expect(await keysAfter({ EnableIPv6: true, IPv6Network: 'fd00:3::/48' })).toMatch(/^10.244.1.0.24,fd00:3:/)
+})
+
+test('a host can neither plant a large lease, nor hide from its removal by a name or an address', async () => {
+  const store = await createOwnStore()
+  const host = firstHost(store.directory)
+  const lease = hostLease(9, '10.244.9.0/24')
+  const large = { ...lease, attributes: { ...lease.attributes, backendData: '<'.repeat(2000) } }
+  const access = await admit(store, 'db1', { peers: [{ lease: large, name: null }] })
+  expect(etcdctlAsRoot(store.directory, `get ${PREFIX}/subnets/10.244.9.0-24`).text).toBe('')
+
+  // The store has this address.
+  await joinAs(access, 'renamed', '127.0.0.1')
+  expect(await host.removeNode('db1', '--yes')).toMatchObject({ outcome: 'removed' })
+  expect((await host.nodes()).nodes).toEqual([])
+})
+
+test('an invitation whose record is gone still admits only one host, and ends with its removal', async () => {
+  const store = await createOwnStore()
+  const host = firstHost(store.directory)
+  const invitation = await host.invite('db1', '--subnet', '10.244.1.0/24')
+  for (const key of ['/flannelette/hosts/db1', `${PREFIX}/subnets/10.244.1.0-24`])
+    etcdctlAsRoot(store.directory, `del ${key}`)
+  await joinWith(invitation, 'db1', '192.0.2.2', '10.244.2.0/24')
+  await expect(admit(invitation, 'db1')).rejects.toThrow('the invitation is that of db1')
+  await host.removeNode('db1', '--yes')
+  await expect(admit(invitation, 'db1')).rejects.toThrow('no longer accepts the token')
 })

@@ -60,7 +60,9 @@ export function encode(type: string, fields: object): Buffer {
 
 /** Returns the length of a message from its beginning, which may be all that has arrived. */
 export function announcedBytes(beginning: Buffer): number {
-  return beginning.length < PREFIX_BYTES ? 0 : beginning.readUInt32BE(1)
+  // etcd answers a malformed header with plain text.
+  const isMessage = beginning.length >= PREFIX_BYTES && beginning[0] === 0
+  return isMessage ? beginning.readUInt32BE(1) : beginning.length
 }
 
 export function withoutPrefix(message: Buffer): Buffer {

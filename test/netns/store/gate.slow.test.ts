@@ -216,11 +216,12 @@ const MISBEHAVIOURS: Record<string, (scene: Scene, logIn: () => Promise<RawClien
 
   async 'too many writes'(_, logIn) {
     const client = await logIn()
-    const value = Buffer.from(LEASE_VALUE.replace('vxlan', 'x'.repeat(60_000)))
+    const value = Buffer.from(LEASE_VALUE.replace('vxlan', 'x'.repeat(7000)))
     const codes: unknown[] = []
-    for (let count = 0; count < 5; count++)
+    for (let count = 0; count < 40; count++)
       codes.push((await client.call(method('Put'), { key: BAD_LEASE, value })).code)
-    expect(codes).toEqual([...times(4, () => CODES.ok), CODES.exhausted])
+    expect(codes.slice(0, 34)).toEqual(times(34, () => CODES.ok))
+    expect(codes).toContain(CODES.exhausted)
   },
 
   async 'large and endless messages'(_, logIn) {

@@ -17,6 +17,7 @@ import { forgetNames } from '../changes/names-removal.ts'
 import type { Report } from '../changes/report.ts'
 import { undoChange } from '../changes/undo.ts'
 import { Foreground } from '../services/foreground.ts'
+import { NODE_SERVICE } from '../services/service.ts'
 import { Systemd } from '../services/systemd.ts'
 import { namesUnit, unitPath } from '../services/units.ts'
 import { awaitAuxiliary } from './readiness.ts'
@@ -112,6 +113,8 @@ export async function startContainerServices(setup: SetupRun, engine: ContainerE
 async function startNames(setup: SetupRun): Promise<void> {
   const { services, request } = setup
   const { report, timeoutMs } = request
+  // The command that has run the node so far is about to stop its names.
+  if (services instanceof Foreground && services.isChild(NODE_SERVICE)) await services.stop(NAMES_UNIT)
   // Names that were started by hand have the same port and the same rules.
   if (services instanceof Foreground && (await askNameReport()) !== null) return
   if (services instanceof Foreground && !services.hasChildren) {

@@ -59,6 +59,10 @@ export class Foreground implements ServiceManager {
     return this.#children.size > 0
   }
 
+  isChild(name: string): boolean {
+    return this.#children.has(name)
+  }
+
   label(name: string): string {
     return LABELS[name] ?? name
   }
@@ -166,13 +170,13 @@ export class Foreground implements ServiceManager {
       await Promise.race([aborted, ...running.map(({ ended }) => ended)])
     }
     for (const name of [...this.#tasks.keys()]) await this.#endTask(name)
-    for (const name of [...this.#auxiliaries.keys()]) await this.stop(name)
     // The daemon ends before its store. A service whose child has ended may run under another command now.
-    for (const name of [NODE_SERVICE, STORE_SERVICE]) {
-      const child = this.#children.get(name)
+    for (const name of [...this.#auxiliaries.keys(), NODE_SERVICE, STORE_SERVICE]) {
+      const child = this.#children.get(name) ?? this.#auxiliaries.get(name)
       const isOfAnotherCommand = child?.hasEnded && processOf(name) !== null
       if (child !== undefined && !isOfAnotherCommand) await this.stop(name)
     }
+    this.#auxiliaries.clear()
     return failed?.service.name ?? null
   }
 }
@@ -180,7 +184,8 @@ export class Foreground implements ServiceManager {
 async function endService(name: string): Promise<void> {
   const identity = processOf(name)
   if (identity !== null) await endProcesses([identity], STOP_LIMIT_MS)
-  removeOwnFile(processFile(name))
+  // Another command may have started the service meanwhile.
+  if (processOf(name) === null) removeOwnFile(processFile(name))
 }
 
 function follow(service: Service, spawned: ChildProcess): Child {

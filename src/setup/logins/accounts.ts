@@ -39,11 +39,14 @@ export async function createAccounts(etcd: Etcd3, rootPassword: string): Promise
  * In a store with several members, connect by `atOldestMember`.
  */
 export async function createAccount(etcd: Etcd3, name: string, password: string, grants: readonly Grant[]) {
-  await deleteAccount(etcd, name)
   const { auth } = etcd
   const hasRole = grants.length > 0
-  // Each call is a write to the disks of all members. Those that are sent together share one.
-  await Promise.all([auth.userAdd({ name, password }), hasRole && auth.roleAdd({ name })])
+  // Each call is a write to the disks of all members, even one that lists users. Those that are sent together share one.
+  const add = () => Promise.allSettled([auth.userAdd({ name, password }), hasRole && auth.roleAdd({ name })])
+  if ((await add()).some(({ status }) => status === 'rejected')) {
+    await deleteAccount(etcd, name)
+    for (const result of await add()) if (result.status === 'rejected') throw result.reason
+  }
   const rights = grants.map((grant) => grantRight(etcd, name, grant))
   await Promise.all([...rights, hasRole && auth.userGrantRole({ user: name, role: name })])
   await auth.userGrantRole({ user: name, role: READER_ROLE })

@@ -40,13 +40,21 @@ class Group {
     this.#prefix = `${NETWORK_PREFIX}/subnets/10.${number}.`
   }
 
-  /** @param token of a login at etcd */
-  async connect(port: number, contexts: readonly SecureContext[], token: string): Promise<void> {
+  /** Watches as a daemon does that has listed the leases at that revision. @param token of a login at etcd */
+  async connect(port: number, contexts: readonly SecureContext[], token: string, revision: number): Promise<void> {
     const range = { key: Buffer.from(`${this.#prefix}0`), range_end: Buffer.from(`${this.#prefix}:`) }
-    // With a revision, a watch also gets a change that comes before its creation.
-    const message = encode('WatchRequest', { create_request: { ...range, start_revision: 1 } })
+    const message = encode('WatchRequest', {
+      create_request: { ...range, start_revision: revision, progress_notify: true },
+    })
     const request = { ':method': 'POST', ':scheme': 'https', ':path': WATCH, ':authority': 'store' }
-    const headers = { ...request, 'content-type': 'application/grpc', te: 'trailers', token }
+    const headers = {
+      ...request,
+      'content-type': 'application/grpc',
+      te: 'trailers',
+      token,
+      hasleader: 'true',
+      'user-agent': 'flannelette/bench',
+    }
     await mapConcurrently(contexts, 8, async (secureContext) => {
       const target: ConnectionOptions = { host: '127.0.0.1', port, secureContext }
       this.#sockets.push(await openWatch(target, headers, message, (bytes) => this.#receive(bytes)))
@@ -107,13 +115,19 @@ async function connectNodes(directory: string, nodes: number, gate: GateProcess,
   const host = await admitterOfRoot(directory).admit({ name: 'bench', subnets: [], replaces: false }, key)
   const login = { name: host.username, password: host.password }
   const { token } = await withEtcd(root, ({ auth }) => auth.authenticate(login))
+  const revision = Number((await withEtcd(root, ({ kv }) => kv.range({ key: Buffer.from('/') }))).header.revision)
   const serials = Array.from({ length: nodes }, (_, index) => serialFor(`node ${index}`))
   gate.sendRoster(serials.map((serial) => [serial, { user: host.username, leaseKeys: [], nameKeys: [] }]))
   const certificates = serials.map((serial) => hostCertificate(record, createPublicKey(key), serial))
   const ofHosts = certificates.map((cert) => createSecureContext({ ca: host.caPem, cert, key }))
-  await groups.gated.connect(record.port, ofHosts, token)
+  await groups.gated.connect(record.port, ofHosts, token, revision)
   // Only the certificate of a member opens the local port.
-  await groups.direct.connect(localPort(record.port), Array(nodes).fill(createSecureContext(root.shortcut!.pem)), token)
+  await groups.direct.connect(
+    localPort(record.port),
+    Array(nodes).fill(createSecureContext(root.shortcut!.pem)),
+    token,
+    revision,
+  )
 }
 
 async function compare(groups: Groups, nodes: number, put: Put): Promise<void> {

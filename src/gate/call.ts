@@ -12,8 +12,8 @@ import type { MemberEtcd } from './member-etcd.ts'
 import { WATCH } from './rights.ts'
 
 const RESPONSE_HEADERS = { ':status': 200, 'content-type': 'application/grpc' }
-/** etcd gets no other header of a client. It makes a metric of each `client-api-version`, and can crash on one (etcd-io/etcd#13553). */
-const PASSED_HEADERS = ['token', 'hasleader', 'grpc-timeout']
+/** etcd gets no other header of a client, but its deadline. It makes a metric of each `client-api-version`, and can crash on one (etcd-io/etcd#13553). */
+const PASSED_HEADERS = ['token', 'hasleader']
 
 export class Call {
   readonly stream: ServerHttp2Stream
@@ -42,16 +42,24 @@ export class Call {
     })
   }
 
+  /** Without the path and the deadline. */
+  get headersForEtcd(): OutgoingHttpHeaders {
+    const passed = PASSED_HEADERS.filter((name) => name in this.#headers).map((name) => [name, this.#headers[name]])
+    return { ...Object.fromEntries(passed), ':method': 'POST', 'content-type': 'application/grpc', te: 'trailers' }
+  }
+
+  /** True for the client of flannelette, which opens a stream for each watch, and wants a member with a leader. */
+  get isOfDaemon(): boolean {
+    return String(this.#headers['user-agent']).startsWith('flannelette/') && this.#headers.hasleader === 'true'
+  }
+
   /** Opens the call at etcd, and passes its responses on. @throws Error if the call has ended */
   forward(): ClientHttp2Stream {
     const { stream, path } = this
     if (this.#trailers !== null || stream.destroyed) throw new Error('the call has ended')
-    const passed = PASSED_HEADERS.filter((name) => name in this.#headers).map((name) => [name, this.#headers[name]])
-    const request = { ':method': 'POST', ':path': path, 'content-type': 'application/grpc', te: 'trailers' }
-    const upstream = this.#etcd.request(path === WATCH ? 'watches' : 'calls', {
-      ...Object.fromEntries(passed),
-      ...request,
-    })
+    const timeout = this.#headers['grpc-timeout']
+    const headers = { ...this.headersForEtcd, ...(timeout && { 'grpc-timeout': timeout }), ':path': path }
+    const upstream = this.#etcd.request(path === WATCH ? 'watches' : 'calls', headers)
     this.#upstream = upstream
     let status: IncomingHttpHeaders = {}
     // A response without messages has its status in its headers.
@@ -59,7 +67,10 @@ export class Call {
       status = headers
     }
     upstream.on('response', noteStatus).on('trailers', noteStatus)
-    upstream.on('data', (chunk: Buffer) => this.#pass(upstream, chunk))
+    upstream.on('data', (chunk: Buffer) => {
+      if (path === WATCH) this.#client.countTraffic(chunk.length)
+      if (!this.send(chunk)) upstream.pause()
+    })
     stream.on('drain', () => upstream.resume())
     const lost = (): void => this.refuse(new Refusal('unavailable', 'the etcd of this member has stopped'))
     upstream.on('error', lost).on('end', () => {
@@ -70,12 +81,12 @@ export class Call {
     return upstream
   }
 
-  #pass(upstream: ClientHttp2Stream, chunk: Buffer): void {
+  /** Returns false if the client has yet to read earlier bytes. */
+  send(bytes: Buffer): boolean {
     const { stream } = this
-    if (this.#trailers !== null || stream.closed || stream.destroyed) return
+    if (this.#trailers !== null || stream.closed || stream.destroyed) return true
     if (!stream.headersSent) stream.respond(RESPONSE_HEADERS, { waitForTrailers: true })
-    if (this.path === WATCH) this.#client.countTraffic(chunk.length)
-    if (!stream.write(chunk)) upstream.pause()
+    return stream.write(bytes)
   }
 
   refuse(refusal: Refusal): void {

@@ -2,6 +2,7 @@
 // by their certificates, and closes the connections of a certificate as soon as that is revoked.
 //
 // Its port is open only while that of etcd is, so to other hosts the two look like one server.
+
 import { constants, X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import { createServer as createHttpServer } from 'node:http'
@@ -18,6 +19,7 @@ import type { KeeperLink } from './keeper-link.ts'
 import { MemberEtcd } from './member-etcd.ts'
 import { servePage } from './pages.ts'
 import { failedLogin } from './rights.ts'
+import { SharedWatches } from './shared-watches.ts'
 
 const RETRY_MS = 200
 const HANDSHAKE_MS = 20_000
@@ -29,6 +31,7 @@ const KEEPALIVE_MS = 60_000
 export class Gate implements GateParts {
   readonly keeper: KeeperLink
   readonly etcd: MemberEtcd
+  readonly watches: SharedWatches
   readonly #clock: Clock
   readonly #server: Server
   readonly #pages = createHttpServer()
@@ -42,6 +45,7 @@ export class Gate implements GateParts {
   constructor(settings: GateSettings, keeper: KeeperLink, clock: Clock) {
     this.keeper = keeper
     this.etcd = new MemberEtcd(settings)
+    this.watches = new SharedWatches(this.etcd, clock)
     this.#clock = clock
     this.#settings = settings
     this.#revoked = new Set(settings.revoked)

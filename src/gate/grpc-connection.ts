@@ -1,6 +1,7 @@
 // The calls of one connection to etcd's API. Those of root and of members pass as they are; rights.ts checks all others.
 //
 // A member connects with the certificate of its host. It is recognised by its password, which etcd checks.
+
 import { once } from 'node:events'
 import {
   type ClientHttp2Stream,
@@ -16,11 +17,13 @@ import { announcedBytes, decode, Refusal, readMessages, withoutPrefix } from './
 import type { KeeperLink } from './keeper-link.ts'
 import type { MemberEtcd } from './member-etcd.ts'
 import { AUTHENTICATE, type CheckedCall, checkCall, failedLogin, isMemberUser, WATCH } from './rights.ts'
+import type { SharedWatch, SharedWatches, WatchRequest } from './shared-watches.ts'
 
 /** The parts of the gate that its connections use. */
 export interface GateParts {
   readonly keeper: KeeperLink
   readonly etcd: MemberEtcd
+  readonly watches: SharedWatches
   readonly readable: readonly ReadableRange[]
 }
 
@@ -89,6 +92,7 @@ export class GrpcConnection {
     const client = this.#client
     const end = (refusal: Refusal): void => call.refuse(refusal)
     let upstream: ClientHttp2Stream | undefined
+    let shared: SharedWatch | null = null
     let watches = 0
     client.watchEnds.add(end)
     try {
@@ -99,6 +103,14 @@ export class GrpcConnection {
           client.addWatch()
           watches++
         }
+        const request = decode<WatchRequest>('WatchRequest', withoutPrefix(message))
+        if (shared !== null) {
+          if (request.progress_request === undefined) throw new Refusal('invalid', 'this stream has only one watch')
+          shared.reportProgress(call)
+          continue
+        }
+        if (upstream === undefined && call.isOfDaemon) shared = await this.#parts.watches.join(call, request)
+        if (shared !== null) continue
         upstream ??= call.forward()
         if (!upstream.write(message)) await Promise.race([once(upstream, 'drain'), call.closed])
       }

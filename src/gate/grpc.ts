@@ -52,7 +52,10 @@ export function decode<T>(type: string, bytes: Uint8Array): T {
 /** Returns a message with its prefix. */
 export function encode(type: string, fields: object): Buffer {
   const messages = ROOT.lookupType(`etcdserverpb.${type}`)
-  const bytes = messages.encode(messages.fromObject(fields)).finish()
+  return withPrefix(messages.encode(messages.fromObject(fields)).finish())
+}
+
+export function withPrefix(bytes: Uint8Array): Buffer {
   const prefix = Buffer.alloc(PREFIX_BYTES)
   prefix.writeUInt32BE(bytes.length, 1)
   return Buffer.concat([prefix, bytes])
@@ -70,15 +73,15 @@ export function withoutPrefix(message: Buffer): Buffer {
 }
 
 /** Yields the messages of a call without their prefixes, and leaves the stream open. @throws Refusal */
-export async function* readMessages(stream: Readable): AsyncGenerator<Buffer> {
+export async function* readMessages(stream: Readable, maxBytes = MAX_MESSAGE_BYTES): AsyncGenerator<Buffer> {
   let rest = Buffer.alloc(0)
   for await (const chunk of stream.iterator({ destroyOnReturn: false })) {
     rest = Buffer.concat([rest, chunk])
     while (rest.length >= PREFIX_BYTES) {
       if (rest[0] !== 0) throw new Refusal('invalid', 'the message is compressed')
       const length = rest.readUInt32BE(1)
-      if (length > MAX_MESSAGE_BYTES) {
-        throw new Refusal('exhausted', `the message has more than ${MAX_MESSAGE_BYTES / 1024} KiB`)
+      if (length > maxBytes) {
+        throw new Refusal('exhausted', `the message has more than ${maxBytes / 1024} KiB`)
       }
       const end = PREFIX_BYTES + length
       if (rest.length < end) break

@@ -1,6 +1,7 @@
 // Errors of the calls that move packets (which calls are tried again, which packets are sent singly, and the reason under
 // which the rest is counted), of the calls that read the MTU of the path to a peer, and of opening the sockets for that.
 // Segmented sends and several ports: refused-segments.test.ts, udp-socket.slow.test.ts.
+
 import { constants } from 'node:os'
 import { expect } from 'vitest'
 import * as errno from '../../../dataplane/driver/errno.ts'
@@ -16,6 +17,7 @@ import { openPathSockets } from '../../../dataplane/io/linux/udp-open.ts'
 import { UdpSocket } from '../../../dataplane/io/linux/udp-socket.ts'
 import { PacketMemory } from '../../../dataplane/memory/packet-memory.ts'
 import * as virtioNet from '../../../dataplane/wire/virtio-net.ts'
+import { watchDeletedTables } from '../../../src/host/firewall/nft-events.native.ts'
 import { sourceAddress } from '../../../src/host/probe/probe-sockets.native.ts'
 import { type ErrorRow, row, rowsOf } from './error-row.ts'
 import { closes, GRANTED_FD, grantAllBut, scripted } from './scripted-libc.ts'
@@ -242,6 +244,11 @@ export const PATH_ROWS: readonly ErrorRow[] = [
     const target = { netns: '/proc/self/ns/net', address: 1, port: 9, ttl: undefined }
     expect(() => sourceAddress(target)).toThrow('setns failed with EPERM')
     expect(scripted.made).toEqual(['setns'])
+  }),
+  ...rowsOf('signalWhenReadable', 'the watch of tables', { EINVAL }, 'its socket is closed', (errno) => {
+    scripted.otherwise((name) => (name === 'signalWhenReadable' ? -errno : 0))
+    expect(() => watchDeletedTables(() => {})).toThrow('fcntl failed with EINVAL')
+    expect(scripted.made.at(-1)).toBe('close')
   }),
   ...rowsOf('connect', 'the MTU of a path', { ENETUNREACH, EACCES, EPERM, EINVAL }, 'is returned', (errno) => {
     scripted.give('connect', -errno)

@@ -94,6 +94,7 @@ export const libcModule = {
   setThreadName: given('setThreadName'),
   schedSetscheduler: given('schedSetscheduler'),
   setns: given('setns'),
+  signalWhenReadable: given('signalWhenReadable'),
   usleep: given('usleep'),
   schedYield: given('schedYield'),
   clockGettime: given('clockGettime'),

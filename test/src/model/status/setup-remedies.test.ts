@@ -26,7 +26,7 @@ test.each([
   ['joined', 'etcdserver: authentication failed', 'flannelette token'],
   ['joined', 'etcdserver: permission denied', 'flannelette token'],
   ['joined', 'etcdserver: no leader', 'flannelette nodes'],
-  ['first', 'connect ECONNREFUSED', 'systemctl status flannelette-etcd'],
+  ['first', 'connect ECONNREFUSED', 'systemctl status flannelette-etcd flannelette-etcd-keeper'],
   ['first', 'etcdserver: authentication failed', 'flannelette init'],
   ['first', 'mvcc: database space exceeded', 'etcdctl alarm disarm'],
 ] as const)('a node in the role %s answers "%s" with %s', (setupRole, text, command) => {

@@ -15,7 +15,7 @@ import type { ListedNode } from '../node-list.ts'
 import { commit, configOf, type RootConnection, readRegister } from './register.ts'
 import { isFree } from './subnets.ts'
 
-/** Leaves out a lease whose subnet is taken or does not fit the network, and one that the gate would refuse from a host. */
+/** Leaves out a lease whose subnet is taken or does not fit the network, and one that is too large or cannot be read. */
 export async function copyLeases(connection: RootConnection, peers: readonly RememberedPeer[]): Promise<void> {
   if (peers.length === 0) return
   const register = await readRegister(connection)

@@ -15,6 +15,9 @@ import type { ListedNode } from '../node-list.ts'
 import { commit, type Register, type RootConnection } from './register.ts'
 import { endToken, isForSubnet } from './tokens.ts'
 
+/** A transaction may have 128 operations. */
+const MAX_DELETES = 100
+
 /** Returns the transaction that writes the lease of a record, unless a key of that subnet exists. */
 export function reservation(record: HostRecord, { config }: Pick<Register, 'config'>): Partial<Change> {
   const { subnet } = record
@@ -87,7 +90,10 @@ export async function withdraw(
   for (const token of tokens.filter((issued) => isForSubnet(issued, record))) await endToken(connection, token)
   // The mark tells this host from one whose lease has expired.
   const departure = { key: holderKey(NETWORK_PREFIX, leaseKey(lease)), value: DEPARTED_HOLDER, leaseId: null }
-  const keys = new Set([...hostKeys(record), leaseKeyOf(leaseKey(lease))])
+  // Earlier holders may have had other IPv6 subnets, and their marks would pile up.
+  const marks = await connection.calls.range(keysUnder(`${holderKey(NETWORK_PREFIX, [record.subnet])}&`))
+  const earlier = marks.pairs.slice(0, MAX_DELETES).map(({ key }) => key)
+  const keys = new Set([...hostKeys(record), leaseKeyOf(leaseKey(lease)), ...earlier])
   keys.delete(departure.key)
   await commit(connection, { puts: [departure], deletes: [...keys, HOST_RECORDS_PREFIX + record.name] })
 }

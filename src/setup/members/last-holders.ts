@@ -26,6 +26,9 @@ export interface HolderRecord {
   readonly holder: Holder
 }
 
+/** The keeper copies what a host has written, and no limit of the gate counts that copy. */
+const MAX_NOTE_CHARACTERS = 1024
+
 /** Writes only what has changed. @param etcd the connection of root */
 export async function noteLastHolders(etcd: Etcd3): Promise<void> {
   const records = await readHolders(etcd, keyUnder(NETWORK_PREFIX, 'names/'))
@@ -35,11 +38,14 @@ export async function noteLastHolders(etcd: Etcd3): Promise<void> {
     const before = noted.get(key)
     noted.delete(key)
     if (before !== undefined && isSameHost(before, holder)) continue
-    await etcd.put(LAST_HOLDERS_PREFIX + key).value(formatHolder({ ...holder, isAsked: false }))
+    const note = formatHolder({ ...holder, isAsked: false })
+    if (note.length <= MAX_NOTE_CHARACTERS) await etcd.put(LAST_HOLDERS_PREFIX + key).value(note)
   }
   for (const [key, former] of noted) {
     const hasOtherSubnet = present.some(({ holder }) => isSameHost(former, holder))
-    if (hasOtherSubnet) await etcd.delete().key(LAST_HOLDERS_PREFIX + key)
+    // Each IPv4 subnet keeps one note, whatever IPv6 subnets its holders have had.
+    const isSuperseded = present.some((record) => record.key.split('&')[0] === key.split('&')[0])
+    if (hasOtherSubnet || isSuperseded) await etcd.delete().key(LAST_HOLDERS_PREFIX + key)
   }
 }
 

@@ -1,5 +1,5 @@
 // The time from the write of a lease until the last watching node has it: through the gate, and at the local port of the same etcd.
-// Each node has its own connection. The two groups of nodes watch different leases, and take turns.
+// Each node has its own connection. The two groups of nodes watch different keys, and take turns.
 import { createPublicKey } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -29,20 +29,20 @@ const PAUSE_MS = 50
 
 type Put = (key: string, value: string) => Promise<unknown>
 
-/** Nodes that watch the leases in `10.NUMBER.0.0/16`. */
+/** Nodes that watch the keys of one folder of the network. */
 class Group {
   readonly #prefix: string
   readonly #sockets: TLSSocket[] = []
   #changes = 0
   #awaited = { address: Buffer.alloc(0), nodes: 0, resolve: () => {} }
 
-  constructor(number: number) {
-    this.#prefix = `${NETWORK_PREFIX}/subnets/10.${number}.`
+  constructor(folder: string) {
+    this.#prefix = `${NETWORK_PREFIX}/${folder}`
   }
 
   /** Watches as a daemon does that has listed the leases at that revision. @param token of a login at etcd */
   async connect(port: number, contexts: readonly SecureContext[], token: string, revision: number): Promise<void> {
-    const range = { key: Buffer.from(`${this.#prefix}0`), range_end: Buffer.from(`${this.#prefix}:`) }
+    const range = { key: Buffer.from(`${this.#prefix}/`), range_end: Buffer.from(`${this.#prefix}0`) }
     const message = encode('WatchRequest', {
       create_request: { ...range, start_revision: revision, progress_notify: true },
     })
@@ -74,7 +74,10 @@ class Group {
       this.#awaited = { address: Buffer.from(address), nodes: this.#sockets.length, resolve }
     })
     const startMs = performance.now()
-    await Promise.all([arrived, put(`${this.#prefix}1.0-24`, `{"PublicIP":${address},"PublicIPv6":null,${backend}}`)])
+    await Promise.all([
+      arrived,
+      put(`${this.#prefix}/10.1.1.0-24`, `{"PublicIP":${address},"PublicIPv6":null,${backend}}`),
+    ])
     return performance.now() - startMs
   }
 
@@ -90,7 +93,7 @@ export function measureWatches(nodes: number): Promise<void> {
     const owner = { directory, restartEtcd: async () => {}, answer, log: console.error, signal: ending.signal }
     const gate = new GateProcess(owner)
     const ended = gate.run()
-    const groups = { gated: new Group(1), direct: new Group(2) }
+    const groups = { gated: new Group('subnets'), direct: new Group('names') }
     try {
       await retrying({ clock: systemClock() }, ETCD_START_MS, () => requireGate(directory))
       await connectNodes(directory, nodes, gate, groups)

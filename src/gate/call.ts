@@ -48,8 +48,13 @@ export class Call {
     return { ...Object.fromEntries(passed), ':method': 'POST', 'content-type': 'application/grpc', te: 'trailers' }
   }
 
-  /** True for the client of flannelette, which opens a stream for each watch, and wants a member with a leader. */
+  get token(): string {
+    return String(this.#headers.token ?? '')
+  }
+
+  /** True for a host with the client of flannelette, which opens a stream for each watch, and wants a member with a leader. */
   get isOfDaemon(): boolean {
+    if (this.#client.kind !== 'host') return false
     return String(this.#headers['user-agent']).startsWith('flannelette/') && this.#headers.hasleader === 'true'
   }
 
@@ -57,7 +62,8 @@ export class Call {
   forward(): ClientHttp2Stream {
     const { stream, path } = this
     if (this.#trailers !== null || stream.destroyed) throw new Error('the call has ended')
-    const timeout = this.#headers['grpc-timeout']
+    // etcd would quote any other text in its response.
+    const timeout = /^\d{1,8}[HMSmun]$/.exec(String(this.#headers['grpc-timeout']))?.[0]
     const headers = { ...this.headersForEtcd, ...(timeout && { 'grpc-timeout': timeout }), ':path': path }
     const upstream = this.#etcd.request(path === WATCH ? 'watches' : 'calls', headers)
     this.#upstream = upstream
@@ -68,7 +74,6 @@ export class Call {
     }
     upstream.on('response', noteStatus).on('trailers', noteStatus)
     upstream.on('data', (chunk: Buffer) => {
-      if (path === WATCH) this.#client.countTraffic(chunk.length)
       if (!this.send(chunk)) upstream.pause()
     })
     stream.on('drain', () => upstream.resume())
@@ -86,6 +91,8 @@ export class Call {
     const { stream } = this
     if (this.#trailers !== null || stream.closed || stream.destroyed) return true
     if (!stream.headersSent) stream.respond(RESPONSE_HEADERS, { waitForTrailers: true })
+    // Any other response is paid for when it begins.
+    if (this.path === WATCH) this.#client.countTraffic(bytes.length)
     return stream.write(bytes)
   }
 

@@ -19,7 +19,7 @@ import type { KeeperLink } from './keeper-link.ts'
 import { MemberEtcd } from './member-etcd.ts'
 import { servePage } from './pages.ts'
 import { failedLogin } from './rights.ts'
-import { SharedWatches } from './shared-watches.ts'
+import { LeaseWatches } from './shared-watch.ts'
 
 const RETRY_MS = 200
 const HANDSHAKE_MS = 20_000
@@ -31,7 +31,7 @@ const KEEPALIVE_MS = 60_000
 export class Gate implements GateParts {
   readonly keeper: KeeperLink
   readonly etcd: MemberEtcd
-  readonly watches: SharedWatches
+  readonly watches: LeaseWatches
   readonly #clock: Clock
   readonly #server: Server
   readonly #pages = createHttpServer()
@@ -45,7 +45,7 @@ export class Gate implements GateParts {
   constructor(settings: GateSettings, keeper: KeeperLink, clock: Clock) {
     this.keeper = keeper
     this.etcd = new MemberEtcd(settings)
-    this.watches = new SharedWatches(this.etcd, clock)
+    this.watches = new LeaseWatches(this.etcd, settings.leases, clock)
     this.#clock = clock
     this.#settings = settings
     this.#revoked = new Set(settings.revoked)

@@ -17,15 +17,18 @@ import { announcedBytes, decode, Refusal, readMessages, withoutPrefix } from './
 import type { KeeperLink } from './keeper-link.ts'
 import type { MemberEtcd } from './member-etcd.ts'
 import { AUTHENTICATE, type CheckedCall, checkCall, failedLogin, isMemberUser, WATCH } from './rights.ts'
-import type { SharedWatch, SharedWatches, WatchRequest } from './shared-watches.ts'
+import type { LeaseWatches, SharedWatch, WatchRequest } from './shared-watch.ts'
 
 /** The parts of the gate that its connections use. */
 export interface GateParts {
   readonly keeper: KeeperLink
   readonly etcd: MemberEtcd
-  readonly watches: SharedWatches
+  readonly watches: LeaseWatches
   readonly readable: readonly ReadableRange[]
 }
+
+/** etcd may have done the work of a call that is cancelled. */
+const CANCELLED_CALL_BYTES = 256 * 1024
 
 const SESSION_LIMITS = {
   settings: { maxConcurrentStreams: 32, maxHeaderListSize: 8192 },
@@ -50,11 +53,13 @@ export class GrpcConnection {
 
   async #serve(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): Promise<void> {
     const call = new Call(stream, headers, this.#parts.etcd, this.#client)
-    const isTrusted = this.#client.kind === 'root' || (headers.token ?? '') === this.#memberToken
+    const isTrusted = this.#client.kind === 'root' || call.token === this.#memberToken
     try {
       if (isTrusted) return void stream.pipe(call.forward())
-      this.#client.countToken(String(headers.token ?? ''))
-      await this.#client.serve(() => (call.path === WATCH ? this.#passWatches(call) : this.#passCall(call)))
+      await this.#client.serve(() => {
+        this.#client.countToken(call.token)
+        return call.path === WATCH ? this.#passWatches(call) : this.#passCall(call)
+      })
     } catch (error) {
       call.refuse(error instanceof Refusal ? error : new Refusal('unavailable', 'the call has broken off'))
     }
@@ -63,23 +68,29 @@ export class GrpcConnection {
   async #passCall(call: Call): Promise<void> {
     const { message, storedBytes, user } = await this.#check(call.path, await readFirstMessage(call))
     if (storedBytes > 0) this.#client.countWrite(storedBytes)
-    await this.#client.sendInTurn(() => Promise.race([this.#send(call, message, user), call.closed]))
+    await this.#client.sendInTurn(() => this.#send(call, message, user))
     await this.#client.awaitEnd(call.closed)
     // A status would wait behind a response that is not read.
     call.stream.destroy()
   }
 
-  /** Resolves when the response begins. @param user that of a login */
-  #send(call: Call, message: Buffer, user: string | undefined): Promise<void> {
+  /** Resolves when the response begins, or the call has ended. @param user that of a login */
+  async #send(call: Call, message: Buffer, user: string | undefined): Promise<void> {
     const upstream = call.forward()
-    return new Promise((resolve) => {
+    let hasResponse = false
+    const begun = new Promise<void>((resolve) => {
+      upstream.once('response', () => {
+        hasResponse = true
+      })
       upstream.prependOnceListener('data', (beginning: Buffer) => {
         this.#client.countTraffic(announcedBytes(beginning))
         resolve()
-        if (user !== undefined) this.#noteLogin(user, beginning)
+        if (user !== undefined && beginning[0] === 0) this.#noteLogin(user, beginning)
       })
-      upstream.end(message)
     })
+    upstream.end(message)
+    await Promise.race([begun, call.closed])
+    if (!hasResponse) this.#client.countTraffic(CANCELLED_CALL_BYTES)
   }
 
   #noteLogin(user: string, response: Buffer): void {

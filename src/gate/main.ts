@@ -5,12 +5,15 @@ import { confine } from './confine.ts'
 import { Gate } from './gate.ts'
 import { KeeperLink } from './keeper-link.ts'
 
+/** Node fires a longer timer at once. */
+const MAX_TIMER_MS = 2 ** 31 - 1
+
 /** The clock of the other programs reads /proc, which the sandbox hides. */
 const CLOCK: Clock = {
   wallMs: () => Date.now(),
   bootMs: () => performance.now(),
   after(delayMs, fire) {
-    const timer = setTimeout(fire, delayMs)
+    const timer = setTimeout(fire, Math.min(delayMs, MAX_TIMER_MS))
     return { cancel: () => clearTimeout(timer) }
   },
 }

@@ -24,6 +24,8 @@ export interface GateSettings {
   readonly rootSerial: string
   /** What every host and every token may read. */
   readonly readable: readonly ReadableRange[]
+  /** What every daemon watches. */
+  readonly leases: ReadableRange
 }
 
 /** The most that a host's lease or name may have. Every node reads those of all hosts. */

@@ -5,6 +5,8 @@ import { addAbortListener, once } from 'node:events'
 import { readOwnFile } from '../../base/own-file.ts'
 import { sh, step } from '../../base/remedy.ts'
 import { sanitize } from '../../base/text.ts'
+import { keyUnder } from '../../config/etcd-options.ts'
+import { keysUnder } from '../../daemon/store/etcd/calls.ts'
 import { certificatesIn } from '../../daemon/store/tls-trust.ts'
 import type {
   GateSettings,
@@ -16,6 +18,7 @@ import type {
 } from '../../model/state/keeper-messages.ts'
 import type { Trust } from '../../model/state/store-trust.ts'
 import { setupError } from '../changes/record.ts'
+import { NETWORK_PREFIX } from '../etcd/client.ts'
 import { httpsUrl, localPort, storePaths } from '../etcd/layout.ts'
 import { readListenAddress, readLocalUrl, readMemberConfig } from '../etcd/member-config.ts'
 import { NETWORK_READS } from '../logins/accounts.ts'
@@ -133,5 +136,6 @@ function readGateSettings(directory: string, trust: Trust | null): GateSettings 
     revoked: trust?.revoked ?? [],
     rootSerial: serialFor('root'),
     readable: NETWORK_READS.map(([, range]) => range),
+    leases: keysUnder(keyUnder(NETWORK_PREFIX, 'subnets/')),
   }
 }

@@ -24,8 +24,8 @@ export interface Trust {
 
 export function writtenTrust(trust: Trust): object {
   const { authorities, tokenEpoch, sharedCertificate, revoked, expiries, isInviteOnly, seal } = trust
-  // A member of 0.12.0 requires these two. It restarts when the first changes, which closes revoked connections.
-  const counts = { restarts: revoked.length, revokedAtRestart: revoked.length }
+  // A member of 0.12.0 requires these two. It restarts when the first changes, which closes the connections of a removed host.
+  const counts = { restarts: revoked.length - Object.keys(expiries).length, revokedAtRestart: revoked.length }
   const sealed = seal === null ? {} : { expiries, seal }
   return { version: VERSION, authorities, tokenEpoch, sharedCertificate, revoked, ...counts, isInviteOnly, ...sealed }
 }

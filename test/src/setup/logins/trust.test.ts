@@ -86,8 +86,8 @@ test('a copy knows more only while it shuts out someone whom the store lets in',
   expect(knowsMore({ ...SEALED, isInviteOnly: true }, SEALED, 0)).toBe(true)
 })
 
-test('a member of 0.12.0 is told to restart after each revocation', () => {
-  expect(writtenTrust(SEALED)).toMatchObject({ version: 1, restarts: 2, revokedAtRestart: 2 })
+test('a member of 0.12.0 is told to restart for a host, but not for a token that expires', () => {
+  expect(writtenTrust(SEALED)).toMatchObject({ version: 1, restarts: 1, revokedAtRestart: 2 })
 })
 
 test.each([

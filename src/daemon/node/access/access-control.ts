@@ -41,7 +41,7 @@ export interface AccessOptions
 
 /** Milliseconds. A kernel that has refused all rules is asked again only rarely, because the search starts many programs. */
 const RETRY_MS = 60_000
-/** Milliseconds for which a repair waits for that of flannel's rules. */
+/** Milliseconds for which a repair waits until flannel's rules are repaired. */
 const MASQUERADING_WAIT_MS = 1000
 /** Lines of `ip monitor` about the unreachable route, or about a bridge that gets or loses an address. */
 const CHANGES = /^Deleted unreachable |^(Deleted )?\d+: \S+\s+inet6? (?!fe80:)/

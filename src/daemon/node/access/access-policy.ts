@@ -82,7 +82,7 @@ export function addressesOfPeers(peers: readonly Lease[]): UnderlayAddress[] {
     .filter((address) => Number(address) !== 0)
 }
 
-/** Returns the bridges of the node's pods, and those of the other networks of its engines. */
+/** Returns the bridges of the node's pods, and the bridges of its other container networks. */
 export function containerBridgesIn(links: readonly LinkInfo[], subnets: readonly Prefix[]): LinkInfo[] {
   const ofPods = bridgesIn(subnets, links)
   return links

@@ -41,7 +41,7 @@ export async function* learningMembers(
   known: KnownMembers,
   tools: Tools,
 ): AsyncGenerator<LeaseNews> {
-  /** That of the trust that was last read over this connection. */
+  /** The revision at which the trust was last read over this connection. */
   let trustRevision = 0
   const check = async (): Promise<CheckResult> => {
     try {

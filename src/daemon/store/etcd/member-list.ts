@@ -15,7 +15,7 @@ import {
   TRUST_KEY,
 } from '../../../model/state/store-members.ts'
 import { knowsMore, trustIn, writtenTrust } from '../../../model/state/store-trust.ts'
-import type { EtcdCalls } from './calls.ts'
+import type { EtcdCalls, RangeResponse } from './calls.ts'
 import { isRefusal } from './failure.ts'
 
 /** As often as an idle watch asks for progress. A second watch would double the streams of the server. */
@@ -88,12 +88,7 @@ async function listMembers(calls: Pick<EtcdCalls, 'range'>, known: KnownMembers,
 
 /** Resolves with the revision of the trust. The record may be large, so it is read only if it has changed. */
 async function copyTrust(calls: Pick<EtcdCalls, 'range'>, known: KnownMembers, tools: Tools, seen: number) {
-  const { pairs, revision } = await calls.range({
-    from: TRUST_KEY,
-    to: null,
-    minModRevision: seen + 1,
-    isOptional: true,
-  })
+  const { pairs, revision } = await readTrustAfter(calls, seen)
   const trust = trustIn(parseJsonObject(pairs[0]?.value ?? ''))
   // A store that has gone back has a lower revision.
   if (trust === null) return revision < seen ? 0 : seen
@@ -102,7 +97,7 @@ async function copyTrust(calls: Pick<EtcdCalls, 'range'>, known: KnownMembers, t
     try {
       await tools.offerTrust(JSON.stringify(writtenTrust(copy)))
       // The copy stays until the store has taken it over.
-      if (await hasChanged(calls, pairs[0]!.modRevision)) return seen
+      if ((await readTrustAfter(calls, pairs[0]!.modRevision)).pairs.length > 0) return seen
     } catch (error) {
       // The first host refuses the copy of another store.
       if (!isRefusal(error)) throw error
@@ -112,7 +107,7 @@ async function copyTrust(calls: Pick<EtcdCalls, 'range'>, known: KnownMembers, t
   return pairs[0]!.modRevision
 }
 
-async function hasChanged(calls: Pick<EtcdCalls, 'range'>, modRevision: number): Promise<boolean> {
-  const { pairs } = await calls.range({ from: TRUST_KEY, to: null, minModRevision: modRevision + 1, isOptional: true })
-  return pairs.length > 0
+/** The response has no key unless the trust was written after that revision. */
+function readTrustAfter(calls: Pick<EtcdCalls, 'range'>, revision: number): Promise<RangeResponse> {
+  return calls.range({ from: TRUST_KEY, to: null, minModRevision: revision + 1, isOptional: true })
 }

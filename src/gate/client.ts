@@ -161,7 +161,7 @@ export class Client {
     this.#keeperRequests.spend(1)
   }
 
-  /** A watch counts until its stream ends, also after its cancellation. @throws Refusal */
+  /** A watch counts until its stream ends, even if the client cancels it earlier. @throws Refusal */
   addWatch(): void {
     // With this status a client opens a new stream.
     if (this.#watches >= MAX_WATCHES) throw new Refusal('unavailable', 'this client has too many watches')

@@ -1,4 +1,4 @@
-// The sandbox of the gate, as that of OpenSSH's process before a login: an empty root directory, and a user who owns nothing.
+// Gives the gate an empty root directory and a user who owns nothing, as OpenSSH does with its process before a login.
 // The keeper's unit adds a filter of system calls, and forbids new privileges.
 import { mkdtempSync, readFileSync, rmdirSync } from 'node:fs'
 import { getSystemErrorName } from 'node:util'

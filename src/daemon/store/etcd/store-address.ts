@@ -63,7 +63,7 @@ async function openSocket(): Promise<EchoSocket> {
 
 class Announcer {
   readonly #state: StateDirectory
-  /** That of the lease; `null` while the host lacks the address that it had then. */
+  /** The address in the lease; `null` while the host has lost the address with which it wrote the lease. */
   #address: string | null = null
   /** Since the address has changed. */
   #rounds = 0

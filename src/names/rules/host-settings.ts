@@ -7,7 +7,13 @@ import { orNull } from '../../base/or-null.ts'
 import { STABLE_RANGES } from '../../base/stable-ranges.ts'
 import { attempt } from '../../host/command.ts'
 import { isDockerBridge, isEngineBridge } from '../../host/engine-bridges.ts'
-import type { HostFacts } from './nft-rules.ts'
+
+export interface HostFacts {
+  /** Those of containers that `CONTAINER_BRIDGES` does not cover. */
+  readonly bridges: readonly string[]
+  /** True if conntrack verifies the checksum of each packet, as it does by default. */
+  readonly verifiesChecksums: boolean
+}
 
 /**
  * Keeps packets to stable addresses on this host while the rules are flushed, and lets a host without a default route send

@@ -165,6 +165,11 @@ export class SharedNames {
     return [address]
   }
 
+  /** Returns the stable address that a name has, or would get now. */
+  addressOf(label: string): string {
+    return this.#stable.assign(label)
+  }
+
   /** Returns `null` while this host has no list. */
   listFor(address: string, question: ListQuestion): ListResponse | null {
     const peer = this.#peers.get(address)

@@ -15,6 +15,8 @@ const BATCH = 100
 export interface Container {
   readonly id: string
   readonly name: string
+  /** By the wall clock. */
+  readonly createdAtMs: number
   /** Its first process; 0 while it is stopped. */
   readonly pid: number
   /** True if it is stopped because the engine could not start it. */
@@ -49,6 +51,7 @@ interface Endpoint {
 export interface InspectedContainer {
   readonly Id: string
   readonly Name: string
+  readonly Created: string
   readonly ResolvConfPath?: string
   readonly State: { readonly Pid: number; readonly Error?: string }
   readonly Config: { readonly Labels: Readonly<Record<string, string>> | null }
@@ -103,7 +106,7 @@ export async function readContainers(engine: ContainerEngine, signal?: AbortSign
 
 /** Returns `null` for a container that has nothing to do with the network flannelette. */
 export function containerOf(inspected: InspectedContainer): Container | null {
-  const { Id, Name, State, Config, HostConfig, NetworkSettings, ResolvConfPath } = inspected
+  const { Id, Name, Created, State, Config, HostConfig, NetworkSettings, ResolvConfPath } = inspected
   const endpoint = NetworkSettings.Networks?.[ENGINE_NETWORK]
   const sharedId = /^container:(.+)/.exec(HostConfig?.NetworkMode ?? '')?.[1]
   if (endpoint === undefined && sharedId === undefined) return null
@@ -115,6 +118,7 @@ export function containerOf(inspected: InspectedContainer): Container | null {
   return {
     id: Id,
     name: Name.replace(/^\//, ''),
+    createdAtMs: Date.parse(Created),
     pid: State.Pid,
     hasFailedToStart: State.Pid === 0 && Boolean(State.Error),
     project,

@@ -40,12 +40,19 @@ export function findEngine(stateDirectory: string): ContainerEngine | null {
   )
 }
 
+/** Both are times of `Clock.bootMs`. */
+export interface ReadingTimes {
+  readonly beganAtMs: number
+  /** Until when the previous reading is known to have held: the first event since it began, or else its beginning. 0 without one. */
+  readonly unchangedUntilMs: number
+}
+
 export interface EngineListener {
   /** Is called when an engine has appeared or restarted, perhaps with another version. */
   readonly onEngine: (engine: ContainerEngine) => Promise<void>
   /** Is called before the containers are read, which may take seconds. */
   readonly onEvent: () => void
-  readonly onContainers: (containers: readonly Container[]) => Promise<void>
+  readonly onContainers: (containers: readonly Container[], times: ReadingTimes) => Promise<void>
 }
 
 export class EngineWatch {
@@ -55,6 +62,8 @@ export class EngineWatch {
   readonly #checks: Reconciler
   #events: { readonly engine: ContainerEngine; readonly child: ChildProcess } | null = null
   #problem = ''
+  /** The last reading that has succeeded, and the one under way. */
+  #readings: { readonly beganAtMs: number; firstEventAtMs?: number }[] = [{ beganAtMs: 0, firstEventAtMs: 0 }]
 
   constructor(stateDirectory: string, listener: EngineListener, log: Log) {
     this.#stateDirectory = stateDirectory
@@ -65,6 +74,11 @@ export class EngineWatch {
     )
     const probe = changeProbe([...DOCKER_FILES, ...records])
     this.#checks = new Reconciler({ ...CHECKS, clock: systemClock(), check: () => this.#check(), probe })
+    this.#checks.kick()
+  }
+
+  /** Causes a reading soon. */
+  read(): void {
     this.#checks.kick()
   }
 
@@ -90,8 +104,7 @@ export class EngineWatch {
         await this.#openEvents(engine)
         await this.#listener.onEngine(engine)
       }
-      const { containers } = await readContainers(engine)
-      await this.#listener.onContainers(containers)
+      await this.#readContainers(engine)
       this.#problem = ''
       return engine === PODMAN ? { retryInMs: PODMAN_CHECK_MS } : 'in-sync'
     } catch (error) {
@@ -100,6 +113,15 @@ export class EngineWatch {
       this.#problem = problem
       return error instanceof DormantEngineError && error.isStarting ? { retryInMs: CHECKS.retryMs } : 'retry'
     }
+  }
+
+  async #readContainers(engine: ContainerEngine): Promise<void> {
+    const [previous, current] = [this.#readings[0]!, { beganAtMs: systemClock().bootMs() }]
+    this.#readings = [previous, current]
+    const { containers } = await readContainers(engine)
+    this.#readings = [current]
+    const unchangedUntilMs = previous.firstEventAtMs ?? previous.beganAtMs
+    await this.#listener.onContainers(containers, { beganAtMs: current.beganAtMs, unchangedUntilMs })
   }
 
   async #openEvents(engine: ContainerEngine): Promise<void> {
@@ -114,6 +136,7 @@ export class EngineWatch {
     const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'ignore'] })
     this.#events = { engine, child }
     child.stdout.on('data', () => {
+      for (const reading of this.#readings) reading.firstEventAtMs ??= systemClock().bootMs()
       this.#listener.onEvent()
       this.#checks.kick()
     })

@@ -38,8 +38,12 @@ export interface Refusal {
 export interface NamePlan {
   /** The names below this host's domain. */
   readonly served: ServedName[]
-  /** The labels that this host claims below any.internal, also for stopped containers, and their addresses. */
-  readonly shared: { readonly labels: Set<string>; readonly served: ServedName[] }
+  /** The names below any.internal. */
+  readonly shared: {
+    /** The labels that this host claims, each with the time when its oldest container was created. Stopped ones count. */
+    readonly labels: Map<string, number>
+    readonly served: ServedName[]
+  }
   /** The name server for the domain of each host; `null` for this host. */
   readonly domains: Map<string, string | null>
   readonly refused: Refusal[]
@@ -77,7 +81,7 @@ export function dnsLabel(text: string): string | null {
 export function planNames({ containers, nodes, owners, subnets }: NameInputs): NamePlan {
   const plan: NamePlan = {
     served: [],
-    shared: { labels: new Set(), served: [] },
+    shared: { labels: new Map(), served: [] },
     domains: new Map(),
     refused: [],
     owners: new Map(owners),
@@ -98,7 +102,7 @@ export function planNames({ containers, nodes, owners, subnets }: NameInputs): N
       pid === 0 ? [] : addresses.filter(isOwnAddress).map((address) => ({ name, address, pid })),
     )
   for (const [label, holders] of [...byName, ...byLongName]) {
-    plan.shared.labels.add(label)
+    plan.shared.labels.set(label, Math.min(...holders.map(({ createdAtMs }) => createdAtMs)))
     // Names that differ only in case belong to different containers.
     const spellings = new Set(
       holders.map((each) => (byName.has(label) ? each.name : `${each.service}.${each.project}`)),

@@ -249,7 +249,7 @@ class NameService {
     this.#storeOwners(owners, plan.owners)
     const bare = this.#resolver.isBypassed ? bareNamesOf(this.#containers) : []
     this.#local.serve([...plan.served, ...plan.shared.served, ...bare])
-    this.#shared.noteContainers(plan.shared.labels)
+    this.#shared.noteContainers(new Set(plan.shared.labels.keys()))
     const refusals = new Set(plan.refused.map(({ message, remedy }) => withRemedy(message, remedy)))
     for (const refusal of refusals) if (!this.#refusals.has(refusal)) this.#log.warn('name-refused', refusal)
     this.#refusals = refusals

@@ -213,7 +213,7 @@ test('a host claims the shared names of all its containers, and serves those of 
     { name: 'my.app' },
   ]
   const { shared } = planOf({ containers }, [{ ...ONE, name: null }])
-  expect([...shared.labels].sort()).toEqual(['blog-db-1', 'db.blog', 'db.shop', 'shop-db-1', 'shop-db-2', 'web'])
+  expect([...shared.labels.keys()].sort()).toEqual(['blog-db-1', 'db.blog', 'db.shop', 'shop-db-1', 'shop-db-2', 'web'])
   expect(shared.served.map(({ name, address }) => `${name} ${address}`)).toEqual([
     'shop-db-1.any.internal 10.244.1.1',
     'shop-db-2.any.internal 10.244.1.2',
@@ -225,4 +225,13 @@ test('a host claims the shared names of all its containers, and serves those of 
 test('a host called "any" has no domain of its own', () => {
   const { served, domains } = planOf({ containers: [SHOP] }, [{ ...ONE, name: 'any' }])
   expect([served, [...domains]]).toEqual([[], []])
+})
+
+test('a shared label is as old as its oldest container, even a stopped one', () => {
+  const containers = [
+    containerOf(inspected({ ...replicaOf('shop', 'db', 1), createdAtMs: 2000 }, 1))!,
+    containerOf(inspected({ ...replicaOf('shop', 'db', 2), createdAtMs: 1000 }, 0))!,
+  ]
+  const { labels } = planNames({ containers, nodes: [], owners: new Map(), subnets: SUBNETS }).shared
+  expect(Object.fromEntries(labels)).toEqual({ 'shop-db-1': 2000, 'shop-db-2': 1000, 'db.shop': 1000 })
 })

@@ -3,6 +3,7 @@ import type { InspectedContainer } from '../../../src/names/containers.ts'
 
 export interface ContainerPlan {
   readonly name: string
+  readonly createdAtMs?: number
   /** Without the prefix of Compose. */
   readonly labels?: Readonly<Record<string, string>>
   readonly address?: string
@@ -25,6 +26,7 @@ export function inspected(plan: ContainerPlan, pid: number, id = `id-of-${plan.n
   return {
     Id: id,
     Name: `/${name}`,
+    Created: new Date(plan.createdAtMs ?? 0).toISOString(),
     ResolvConfPath: plan.resolverFile ?? '',
     State: { Pid: pid },
     Config: { Labels },

@@ -104,7 +104,8 @@ export class StandInEngine {
   }
 
   run(plan: ContainerPlan, namespace?: string): StandInContainer {
-    const container = { plan, id: (++this.#serial).toString(16).padStart(12, '0'), process: sleeper(namespace) }
+    const id = (++this.#serial).toString(16).padStart(12, '0')
+    const container = { plan: { createdAtMs: Date.now(), ...plan }, id, process: sleeper(namespace) }
     this.containers.add(container)
     this.change(container, {})
     return container

@@ -3,8 +3,10 @@ import { networkInterfaces } from 'node:os'
 import { isDockerBridge, isPodmanBridge } from '../host/engine-bridges.ts'
 import { addressRecords, CODES, type Query, responseTo } from './dns-message.ts'
 import { exchangeOverTcp, exchangeOverUdp } from './dns-transport.ts'
+import { FairLimit } from './fair-limit.ts'
 import type { HostServers } from './host-servers.ts'
 import type { LocalNames } from './local-names.ts'
+import type { LookupWaits } from './lookup-waits.ts'
 import { PROBE_NAME } from './name-files.ts'
 import { addressTest, type NamePlan, type NameServerPlace } from './name-plan.ts'
 import type { Client } from './responder.ts'
@@ -13,19 +15,29 @@ import type { SharedNames } from './shared/shared-names.ts'
 import { PROBE_ADDRESS, PROBE_SHARED_NAME, SHARED_DOMAIN, sharedLabelOf } from './stable-range.ts'
 import { askInOrder, SilentServers } from './upstream.ts'
 
+/** As many as the resolver of Docker allows. */
+const MAX_FORWARDED_QUERIES = 1024
+
 export interface NameSources {
   readonly place: NameServerPlace
   readonly local: LocalNames
   readonly shared: SharedNames
+  readonly waits: LookupWaits
   readonly domains: () => NamePlan['domains']
   readonly hostServers: () => HostServers
 }
 
 const isBelow = (name: string, domain: string): boolean => name === domain || name.endsWith(`.${domain}`)
 
+/** "No such name" would also deny all names below the name (RFC 8020). */
+function withoutRecords(query: Query, hasNamesBelow: boolean): Buffer {
+  return responseTo(query, hasNamesBelow ? CODES.ok : CODES.noSuchName)
+}
+
 export class Answers {
   readonly #sources: NameSources
   readonly #silent = new SilentServers()
+  readonly #forwarded = new FairLimit(MAX_FORWARDED_QUERIES)
   readonly #isOfSubnet: (address: string) => boolean
 
   constructor(sources: NameSources) {
@@ -35,7 +47,8 @@ export class Answers {
 
   async respond(query: Query, client: Client): Promise<Buffer> {
     const { name } = query
-    if (isBelow(name, SHARED_DOMAIN)) return this.#ofSharedName(query, client)
+    // A resolver appends its search domains to a name that has failed, and such a domain may have a wildcard record.
+    if (`.${name}.`.includes(`.${SHARED_DOMAIN}.`)) return this.#ofSharedName(query, client)
     // The rules have mistaken another name for ours, and would divert it again.
     if (client.isOnLoopback) return responseTo(query, CODES.refused)
     if (isBelow(name, PROBE_NAME)) return this.#ofService(query, client)
@@ -45,11 +58,11 @@ export class Answers {
   async #ofSharedName(query: Query, client: Client): Promise<Buffer> {
     if (query.name === PROBE_SHARED_NAME) return responseTo(query, CODES.ok, addressRecords(query, [PROBE_ADDRESS]))
     const label = sharedLabelOf(query.name)
-    if (label === null) return responseTo(query, CODES.noSuchName)
-    const found = await this.#sources.shared.resolve(label, this.#isOnThisHost(client))
-    if (found === 'unknown') return responseTo(query, CODES.noSuchName)
-    if (found === 'contested') return responseTo(query, CODES.serverFailure)
-    return responseTo(query, CODES.ok, addressRecords(query, found))
+    if (label === null) return withoutRecords(query, query.name === SHARED_DOMAIN)
+    const { state, addresses } = await this.#sources.waits.resolve(label, client.address, this.#isOnThisHost(client))
+    if (state === 'unknown' || state === 'parent') return withoutRecords(query, state === 'parent')
+    if (state === 'unowned') return responseTo(query, CODES.serverFailure)
+    return responseTo(query, CODES.ok, addressRecords(query, addresses))
   }
 
   /** A stable address is of no use to a client elsewhere. */
@@ -77,14 +90,16 @@ export class Answers {
   }
 
   async #forward(query: Query, client: Client): Promise<Buffer> {
-    const { place, domains, hostServers } = this.#sources
+    const { place, local, domains, hostServers } = this.#sources
     const peer = domains().get(query.name.split('.').slice(-2).join('.'))
+    if (peer === null) return withoutRecords(query, local.hasNamesBelow(query.name))
     // While a host is renamed, two name servers may each take the other for the owner of a domain.
-    if (peer === null || peer === client.address) return responseTo(query, CODES.noSuchName)
+    if (peer === client.address) return responseTo(query, CODES.noSuchName)
     const exchange = query.isOverTcp ? exchangeOverTcp : exchangeOverUdp
-    const response = await (peer === undefined
-      ? askInOrder(query.bytes, hostServers(), exchange, this.#silent)
-      : askInOrder(query.bytes, { addresses: [peer], patienceMs: 0, source: place.address }, exchange, this.#silent))
+    const servers = peer === undefined ? hostServers() : { addresses: [peer], patienceMs: 0, source: place.address }
+    const response = await this.#forwarded.run(client.address, (signal) =>
+      askInOrder(query.bytes, servers, exchange, this.#silent, signal),
+    )
     return response ?? responseTo(query, CODES.serverFailure)
   }
 }

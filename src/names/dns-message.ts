@@ -3,9 +3,11 @@ import { randomInt } from 'node:crypto'
 import {
   type Answer,
   AUTHORITATIVE_ANSWER,
+  DNSSEC_OK,
   decode,
   encode,
   encodingLength,
+  type OptAnswer,
   type Packet,
   type Question,
   RECURSION_AVAILABLE,
@@ -21,6 +23,8 @@ export type ResponseCode = (typeof CODES)[keyof typeof CODES]
 const FLAGS_OFFSET = 2
 const OPCODE_MASK = 0x7800
 const CODE_MASK = 0x000f
+/** The upper bits of the code BADVERS, for a version of EDNS above 0 (RFC 6891 §6.1.3). */
+const BAD_VERSION = 1
 /** Bytes of a message: over UDP without EDNS, over UDP without fragments on any path of IPv6, and over TCP. */
 const MESSAGE_LIMITS = { plain: 512, extended: 1232, stream: 65_535 } as const
 
@@ -56,16 +60,20 @@ export function headerOf(message: Buffer): { readonly flags: number; readonly co
 /** A response that is too long for its transport keeps the records that fit, for a client that does not repeat over TCP. */
 export function responseTo({ packet, isOverTcp }: Query, code: ResponseCode, answers: readonly Answer[] = []): Buffer {
   const option = packet.additionals?.find((record) => record.type === 'OPT')
+  const isBadVersion = option !== undefined && option.ednsVersion > 0
   const offered = Math.max(option?.udpPayloadSize ?? 0, MESSAGE_LIMITS.plain)
   const limit = isOverTcp ? MESSAGE_LIMITS.stream : Math.min(offered, MESSAGE_LIMITS.extended)
   const authority = code === CODES.ok || code === CODES.noSuchName ? AUTHORITATIVE_ANSWER : 0
   const response = {
     type: 'response' as const,
     id: packet.id,
-    flags: (packet.flags! & RECURSION_DESIRED) | RECURSION_AVAILABLE | authority | code,
+    flags: (packet.flags! & RECURSION_DESIRED) | RECURSION_AVAILABLE | (isBadVersion ? 0 : authority | code),
     questions: packet.questions,
-    answers: [...answers],
-    additionals: option === undefined ? [] : [extension()],
+    answers: isBadVersion ? [] : [...answers],
+    additionals:
+      option === undefined
+        ? []
+        : [extension({ flags: option.flags & DNSSEC_OK, extendedRcode: isBadVersion ? BAD_VERSION : 0 })],
   }
   while (encodingLength(response) > limit && response.answers.pop() !== undefined) response.flags |= TRUNCATED_RESPONSE
   return encode(response)
@@ -86,7 +94,7 @@ export function newQuery(name: string, type: RecordType): Buffer {
   return encode({ type: 'query', id: randomInt(2 ** 16), questions: [{ name, type }], additionals: [extension()] })
 }
 
-/** RFC 6891. */
-function extension(): Answer {
-  return { type: 'OPT', name: '.', udpPayloadSize: MESSAGE_LIMITS.extended } as Answer
+/** RFC 6891. A response repeats the query's DO bit (RFC 3225 §3). */
+function extension(fields: Partial<OptAnswer> = {}): Answer {
+  return { type: 'OPT', name: '.', udpPayloadSize: MESSAGE_LIMITS.extended, ...fields } as Answer
 }

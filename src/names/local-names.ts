@@ -45,6 +45,10 @@ export class LocalNames {
     return this.#byName.get(name)?.map(({ address }) => address) ?? []
   }
 
+  hasNamesBelow(name: string): boolean {
+    return this.#served.some((served) => served.name.endsWith(`.${name}`))
+  }
+
   /** Returns the name for a reverse lookup such as `130.1.244.10.in-addr.arpa`. A shared name would not lead back to the address. */
   nameAt(reverseName: string): string | null {
     const wanted = addressIn(reverseName)

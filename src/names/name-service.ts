@@ -24,6 +24,7 @@ import { bareNamesOf, type EngineResolver, readEngineResolver } from './engine-r
 import { EngineWatch, findEngine } from './engine-watch.ts'
 import { readHostServers } from './host-servers.ts'
 import { LocalNames } from './local-names.ts'
+import { LookupWaits } from './lookup-waits.ts'
 import { type NamedNode, OWNERS_DIRECTORY, readNamedNodes, readOwners } from './name-files.ts'
 import { type NamePlan, type NameServerPlace, nameServerOf, planNames, serverAddresses } from './name-plan.ts'
 import { type NameReport, REPORT_SOCKET } from './name-report.ts'
@@ -66,6 +67,7 @@ class NameService {
   readonly #local = new LocalNames()
   readonly #rules: NameRules
   readonly #shared: SharedNames
+  readonly #waits: LookupWaits
   readonly #failure = new AbortController()
   #resolver: EngineResolver
   #nodes: readonly NamedNode[] = readNamedNodes()
@@ -83,6 +85,7 @@ class NameService {
     this.#log = log
     this.#rules = new NameRules(place, log)
     this.#shared = new SharedNames(place, this.#local, this.#rules, log)
+    this.#waits = new LookupWaits(this.#shared, systemClock())
   }
 
   /** The engines wait for this unit, so a boot waits for the store only if the stored nodes lack this one. */
@@ -126,7 +129,11 @@ class NameService {
     const onEngine = async (found: ContainerEngine): Promise<void> => {
       this.#resolver = await readEngineResolver(found)
     }
-    const listener = { onEngine, onEvent: () => sweeps.kick(), onContainers }
+    const onEvent = (): void => {
+      this.#waits.noteContainerChange()
+      sweeps.kick()
+    }
+    const listener = { onEngine, onEvent, onContainers }
     const engine = new EngineWatch(this.#stateDirectory, listener, this.#log)
     nodes.kick()
     const end = AbortSignal.any([signal, this.#failure.signal])
@@ -155,6 +162,7 @@ class NameService {
       place: this.#place,
       local: this.#local,
       shared: this.#shared,
+      waits: this.#waits,
       domains: () => this.#domains,
       hostServers: () => readHostServers(this.#place.address, this.#resolver),
     })

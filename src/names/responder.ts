@@ -6,10 +6,9 @@ import { FlanneletteError } from '../base/errors.ts'
 import { sh, step } from '../base/remedy.ts'
 import { parseQuery, type Query } from './dns-message.ts'
 import { LOOPBACK_ADDRESSES, onFramedMessages, SERVICE_PORT, socketTypeOf, withLengthPrefix } from './dns-transport.ts'
+import { FairLimit } from './fair-limit.ts'
 
-/** As many as the resolver of Docker allows. A client repeats a further query. */
-const MAX_PENDING_QUERIES = 1024
-const MAX_CONNECTIONS = 256
+const MAX_CONNECTIONS = 1024
 const IDLE_CONNECTION_MS = 15_000
 
 export interface Client {
@@ -39,7 +38,7 @@ export async function bindDatagrams(address: string): Promise<Datagrams> {
 /** Its sockets end with the process, and do not keep that alive. */
 export class Responder {
   readonly #listener: ResponderListener
-  #pending = 0
+  readonly #connections = new FairLimit(MAX_CONNECTIONS)
 
   constructor(listener: ResponderListener) {
     this.#listener = listener
@@ -67,13 +66,14 @@ export class Responder {
     })
     if (isOnLoopback) return
     const tcp = createServer((connection) => this.#serveConnection(connection)).unref()
-    tcp.maxConnections = MAX_CONNECTIONS
     await once(tcp.listen(SERVICE_PORT, address), 'listening')
     tcp.on('error', () => {}) // one connection is lost
   }
 
   #serveConnection(connection: Socket): void {
     const client = { address: connection.remoteAddress ?? '', isOnLoopback: false }
+    const free = this.#connections.take(client.address, () => connection.destroy())
+    connection.on('close', free)
     connection.unref().setTimeout(IDLE_CONNECTION_MS, () => connection.destroy())
     connection.on('error', () => {}) // the client has given up
     onFramedMessages(connection, (bytes) => {
@@ -84,14 +84,11 @@ export class Responder {
   }
 
   async #serve(query: Query | null, client: Client, send: (response: Buffer) => void): Promise<void> {
-    if (query === null || this.#pending >= MAX_PENDING_QUERIES) return
-    this.#pending++
+    if (query === null) return
     try {
       send(await this.#listener.respond(query, client))
     } catch {
       // The query has a name that cannot be written again, or the port 0.
-    } finally {
-      this.#pending--
     }
   }
 }

@@ -43,6 +43,7 @@ export function askInOrder(
   { addresses, patienceMs, doubtsUnknownNames, source }: HostServers,
   exchange: Exchange,
   silent: SilentServers,
+  signal?: AbortSignal,
 ): Promise<Buffer | null> {
   return new Promise((resolve) => {
     const exchanges: AbortController[] = []
@@ -53,6 +54,7 @@ export function askInOrder(
     let turn: NodeJS.Timeout | undefined
     let isFinished = false
     const limit = setTimeout(() => finish(doubted ?? failure), QUERY_LIMIT_MS).unref()
+    signal?.addEventListener('abort', () => finish(doubted ?? failure))
 
     function finish(response: Buffer | null): void {
       isFinished = true

@@ -11,6 +11,7 @@ import type { Log } from '../../base/log.ts'
 import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
 import { STABLE_RANGES } from '../../base/stable-ranges.ts'
 import type { LocalNames } from '../local-names.ts'
+import type { Lookup } from '../lookup-waits.ts'
 import type { NamedNode } from '../name-files.ts'
 import type { NameServerPlace } from '../name-plan.ts'
 import type { ReportedHost, ReportedName } from '../name-report.ts'
@@ -31,9 +32,7 @@ import { PeerLink } from './peer-link.ts'
 import { readSharedState, writeSharedState } from './shared-file.ts'
 import { StableAddresses } from './stable-addresses.ts'
 
-/** nginx exits if a name is missing at its start, so a lookup waits for a container that starts beside it. Docker waits 4 s. */
-const UNKNOWN_NAME_MS = 3000
-/** Longest wait for a peer: of a lookup for the container to run, of a start for its list, of a stop for its confirmation. */
+/** Longest wait for a peer: of a start for its list, of a stop for its confirmation. */
 const PEER_WAIT_MS = 1200
 /** Interval of the updates while a claim or a hold waits for its time. */
 const BUSY_MS = 250
@@ -152,17 +151,27 @@ export class SharedNames {
     this.#updates.kick()
   }
 
-  /** Resolves with the stable address, or with the present addresses for a client that cannot use one. */
-  async resolve(label: string, isOnThisHost: boolean): Promise<readonly string[] | 'unknown' | 'contested'> {
-    const isKnown = () => this.#phase !== 'starting' && this.#ownership.owners.has(label)
-    await this.#until(isKnown, UNKNOWN_NAME_MS)
-    if (!isKnown()) return this.#ownership.claimants.has(label) ? 'contested' : 'unknown'
-    if (!isOnThisHost || !this.#rules.diverts) return this.#lastAddressesOf(label)
-    const address = this.#stable.assign(label)
-    if (!this.#applied.has(label)) await this.#updates.run()
-    const isSilent = () => this.#peers.get(this.#ownership.owners.get(label) ?? '')?.responds === false
-    await this.#until(() => Boolean(this.#applied.get(label)?.length) || isSilent(), PEER_WAIT_MS)
-    return [address]
+  /** Returns the stable address, or the present addresses for a client that cannot use one. */
+  lookUp(label: string, isOnThisHost: boolean): Lookup {
+    const { owners, claimants } = this.#ownership
+    if (this.#phase === 'starting') return { state: 'unowned', addresses: [] }
+    if (!owners.has(label)) {
+      if (claimants.has(label)) return { state: 'unowned', addresses: [] }
+      const isParent = [...claimants.keys()].some((each) => each.endsWith(`.${label}`))
+      return { state: isParent ? 'parent' : 'unknown', addresses: [] }
+    }
+    if (!isOnThisHost || !this.#rules.diverts) return { state: 'ready', addresses: this.#lastAddressesOf(label) }
+    const addresses = [this.#stable.assign(label)]
+    const targets = this.#applied.get(label)
+    if (targets === undefined) this.#updates.kick()
+    const isSilent = this.#peers.get(owners.get(label)!)?.responds === false
+    return { state: targets !== undefined && (targets.length > 0 || isSilent) ? 'ready' : 'stopped', addresses }
+  }
+
+  /** Calls the listener after each update. Returns the function that removes it. */
+  onUpdate(listener: () => void): () => void {
+    this.#events.on('updated', listener)
+    return () => this.#events.off('updated', listener)
   }
 
   /** Returns the stable address that a name has, or would get now. */

@@ -1,5 +1,5 @@
 // Which messages count as queries, and what a response keeps when it is too long.
-import { decode, encode, type Packet } from 'dns-packet'
+import { DNSSEC_OK, decode, encode, type OptAnswer, type Packet } from 'dns-packet'
 import { expect, test } from 'vitest'
 import { addressRecords, CODES, newQuery, parseQuery, responseTo } from '../../../src/names/dns-message.ts'
 
@@ -34,4 +34,16 @@ test.each([
   expect(response.length).toBeLessThanOrEqual(limit)
   expect(answers!.length).toBeGreaterThanOrEqual(isTruncated ? 10 : 60)
   expect(answers!.every(({ type }) => type === 'A')).toBe(true)
+})
+
+test.each([
+  ['no flag', {}, { flag_do: false, extendedRcode: 0 }, 1],
+  ['the DO bit and an unknown flag', { flags: DNSSEC_OK | 1 }, { flags: DNSSEC_OK, extendedRcode: 0 }, 1],
+  ['version 1', { ednsVersion: 1 }, { ednsVersion: 0, extendedRcode: 1 }, 0],
+])('the response to EDNS with %s', (_, fields, expected, records) => {
+  const additionals = [{ type: 'OPT', name: '.', ...fields } as OptAnswer]
+  const query = parseQuery(encode({ type: 'query', questions: [QUESTION], additionals }), false)!
+  const response = decode(responseTo(query, CODES.ok, addressRecords(query, ['10.244.1.2'])))
+  expect(response).toMatchObject({ rcode: 'NOERROR', additionals: [expected] })
+  expect(response.answers).toHaveLength(records)
 })

@@ -32,7 +32,8 @@ const MAX_NOTE_CHARACTERS = 1024
 /** Writes only what has changed. @param etcd the connection of root */
 export async function noteLastHolders(etcd: Etcd3): Promise<void> {
   const records = await readHolders(etcd, keyUnder(NETWORK_PREFIX, 'names/'))
-  const present = records.filter(({ holder }) => holder.awaited === undefined)
+  // A host that leaves first vacates its lease, and its record then has no address.
+  const present = records.filter(({ holder }) => holder.awaited === undefined && holder.address !== '0.0.0.0')
   const noted = new Map((await readHolders(etcd, LAST_HOLDERS_PREFIX)).map(({ key, holder }) => [key, holder]))
   for (const { key, holder } of present) {
     const before = noted.get(key)

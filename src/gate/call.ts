@@ -6,7 +6,7 @@ import {
   type OutgoingHttpHeaders,
   type ServerHttp2Stream,
 } from 'node:http2'
-import type { Client } from './client.ts'
+import type { Account, Client } from './client.ts'
 import { Refusal } from './grpc.ts'
 import type { MemberEtcd } from './member-etcd.ts'
 import { WATCH } from './rights.ts'
@@ -19,6 +19,8 @@ export class Call {
   readonly stream: ServerHttp2Stream
   readonly path: string
   readonly closed: Promise<void>
+  /** Pays for the responses on a stream of watches. */
+  account: Account = 'own'
   readonly #headers: IncomingHttpHeaders
   readonly #etcd: MemberEtcd
   readonly #client: Client
@@ -92,7 +94,7 @@ export class Call {
     if (this.#trailers !== null || stream.closed || stream.destroyed) return true
     if (!stream.headersSent) stream.respond(RESPONSE_HEADERS, { waitForTrailers: true })
     // Any other response is paid for when it begins.
-    if (this.path === WATCH) this.#client.countTraffic(bytes.length)
+    if (this.path === WATCH) this.#client.countTraffic(bytes.length, this.account)
     return stream.write(bytes)
   }
 

@@ -8,6 +8,12 @@ import { Refusal } from './grpc.ts'
 
 export type ClientKind = 'root' | 'host' | 'token'
 
+/**
+ * Reads of keys that others write are paid from `network`, and all other traffic from `own`. Others decide how much a daemon
+ * reads. With one account they could delay its answer to the question whether it runs, and a token could then take its subnet.
+ */
+export type Account = 'own' | 'network'
+
 const KIB = 1024
 
 /** All hosts that join with one token share its certificate. */
@@ -16,7 +22,7 @@ const MAX_CONNECTIONS: Readonly<Record<ClientKind, number>> = { root: Infinity, 
 const MAX_OPEN: Readonly<Record<ClientKind, number>> = { root: Infinity, host: 64, token: 1024 }
 const MAX_WATCHES = 32
 
-/** Bytes to and from etcd. A client in debt waits. flanneld makes a call for each lease at its start. */
+/** Bytes to and from etcd, for each account. A client in debt waits. flanneld makes a call for each lease at its start. */
 const TRAFFIC: Rate = { burst: 64 * KIB * KIB, perSecond: 512 * KIB }
 /** What a call costs besides its bytes. */
 const CALL_BYTES = 4 * KIB
@@ -51,11 +57,11 @@ export class Client {
   readonly watchEnds = new Set<(refusal: Refusal) => void>()
   readonly #clock: Clock
   readonly #sockets = new Set<Socket>()
-  readonly #traffic: Budget
+  readonly #traffic: Readonly<Record<Account, Budget>>
   readonly #writes: readonly Budget[]
   readonly #writeReserve: Budget
   readonly #keeperRequests: Budget
-  readonly #calls = new SerialQueue()
+  readonly #calls: Readonly<Record<Account, SerialQueue>> = { own: new SerialQueue(), network: new SerialQueue() }
   /** The latest tokens of etcd, the oldest first. */
   readonly #tokens = new Set<string>()
   #open = 0
@@ -65,7 +71,7 @@ export class Client {
     this.kind = kind
     this.serial = serial
     this.#clock = clock
-    this.#traffic = new Budget(TRAFFIC, clock)
+    this.#traffic = { own: new Budget(TRAFFIC, clock), network: new Budget(TRAFFIC, clock) }
     this.#writes = [new Budget(WRITES, clock), writesOfAll]
     this.#writeReserve = new Budget(WRITE_RESERVE, clock)
     this.#keeperRequests = new Budget(KEEPER_REQUESTS[kind], clock)
@@ -98,22 +104,23 @@ export class Client {
   }
 
   async awaitTurn(): Promise<void> {
-    this.#traffic.spend(CALL_BYTES)
-    await this.#payDebt()
+    this.countTraffic(CALL_BYTES)
+    await this.payDebt('own')
   }
 
-  async #payDebt(): Promise<void> {
-    const { debtMs } = this.#traffic
+  async payDebt(account: Account): Promise<void> {
+    const { debtMs } = this.#traffic[account]
     if (debtMs > 0) await delay(this.#clock, debtMs)
   }
 
   /**
-   * Sends a call after the response to the previous one has begun, and is paid for. etcd builds a whole response in memory.
+   * Sends a call after the response to the account's previous one has begun, and is paid for. etcd builds a whole response in
+   * memory.
    * @param send resolves when the response begins
    */
-  sendInTurn(send: () => Promise<unknown>): Promise<void> {
-    return this.#calls.run(async () => {
-      await this.#payDebt()
+  sendInTurn(send: () => Promise<unknown>, account: Account = 'own'): Promise<void> {
+    return this.#calls[account].run(async () => {
+      await this.payDebt(account)
       await this.#atMost(RESPONSE_WAIT_MS, send())
     })
   }
@@ -130,7 +137,7 @@ export class Client {
 
   /** For the token that a call carries. */
   countToken(token: string): void {
-    if (token !== '' && !this.#tokens.has(token)) this.#traffic.spend(UNKNOWN_TOKEN_BYTES)
+    if (token !== '' && !this.#tokens.has(token)) this.countTraffic(UNKNOWN_TOKEN_BYTES)
     this.noteToken(token)
   }
 
@@ -142,8 +149,8 @@ export class Client {
     if (this.#tokens.size > MAX_OPEN[this.kind]) this.#tokens.delete(oldest!)
   }
 
-  countTraffic(bytes: number): void {
-    this.#traffic.spend(bytes)
+  countTraffic(bytes: number, account: Account = 'own'): void {
+    this.#traffic[account].spend(bytes)
   }
 
   /** @throws Refusal */

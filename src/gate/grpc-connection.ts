@@ -17,7 +17,7 @@ import { announcedBytes, decode, Refusal, readMessages, withoutPrefix } from './
 import type { KeeperLink } from './keeper-link.ts'
 import type { MemberEtcd } from './member-etcd.ts'
 import { AUTHENTICATE, type CheckedCall, checkCall, failedLogin, isMemberUser, WATCH } from './rights.ts'
-import type { LeaseWatches, SharedWatch, WatchRequest } from './shared-watch.ts'
+import type { LeaseWatches, SharedWatch } from './shared-watch.ts'
 
 /** The parts of the gate that its connections use. */
 export interface GateParts {
@@ -66,16 +66,16 @@ export class GrpcConnection {
   }
 
   async #passCall(call: Call): Promise<void> {
-    const { message, storedBytes, user } = await this.#check(call.path, await readFirstMessage(call))
-    if (storedBytes > 0) this.#client.countWrite(storedBytes)
-    await this.#client.sendInTurn(() => this.#send(call, message, user))
+    const checked = await this.#check(call.path, await readFirstMessage(call))
+    if (checked.storedBytes > 0) this.#client.countWrite(checked.storedBytes)
+    await this.#client.sendInTurn(() => this.#send(call, checked), checked.account)
     await this.#client.awaitEnd(call.closed)
     // A status would wait behind a response that is not read.
     call.stream.destroy()
   }
 
-  /** Resolves when the response begins, or the call has ended. @param user that of a login */
-  async #send(call: Call, message: Buffer, user: string | undefined): Promise<void> {
+  /** Resolves when the response begins, or the call has ended. */
+  async #send(call: Call, { message, account, user }: CheckedCall): Promise<void> {
     const upstream = call.forward()
     let hasResponse = false
     const begun = new Promise<void>((resolve) => {
@@ -83,14 +83,14 @@ export class GrpcConnection {
         hasResponse = true
       })
       upstream.prependOnceListener('data', (beginning: Buffer) => {
-        this.#client.countTraffic(announcedBytes(beginning))
+        this.#client.countTraffic(announcedBytes(beginning), account)
         resolve()
         if (user !== undefined && beginning[0] === 0) this.#noteLogin(user, beginning)
       })
     })
     upstream.end(message)
     await Promise.race([begun, call.closed])
-    if (!hasResponse) this.#client.countTraffic(CANCELLED_CALL_BYTES)
+    if (!hasResponse) this.#client.countTraffic(CANCELLED_CALL_BYTES, account)
   }
 
   #noteLogin(user: string, response: Buffer): void {
@@ -109,12 +109,14 @@ export class GrpcConnection {
     try {
       for await (const received of readMessages(call.stream)) {
         await client.awaitTurn()
-        const { message, isWatch } = await this.#check(WATCH, received)
-        if (isWatch) {
+        const { message, account, watch: request = {} } = await this.#check(WATCH, received)
+        if (request.create_request !== undefined) {
+          // The responses of a stream are not told apart.
+          if (account === 'network') call.account = account
+          await client.payDebt(call.account)
           client.addWatch()
           watches++
         }
-        const request = decode<WatchRequest>('WatchRequest', withoutPrefix(message))
         if (shared !== null) {
           if (request.progress_request === undefined) throw new Refusal('invalid', 'this stream has only one watch')
           shared.reportProgress(call)

@@ -7,6 +7,7 @@ import { LEASE_TTL_MS } from '../model/lease/allocations.ts'
 import { formatLeaseValue, makeLease, parseLeaseValue, parseSubnetKey } from '../model/lease/flannel-json.ts'
 import { isVacant } from '../model/lease/vacant-lease.ts'
 import { type HostRights, MAX_VALUE_BYTES, type ReadableRange } from '../model/state/keeper-messages.ts'
+import type { Account } from './client.ts'
 import { decode, encode, Refusal } from './grpc.ts'
 
 export interface Rights {
@@ -18,16 +19,19 @@ export interface Rights {
 export interface CheckedCall {
   /** With its prefix. */
   readonly message: Buffer
-  /** An estimate of the bytes by which the database grows; 0 for a read. */
+  /** An estimate of the bytes by which the database or etcd's log grows; 0 for a read. */
   readonly storedBytes: number
-  /** True if it creates a watch. */
-  readonly isWatch: boolean
+  readonly account: Account
+  /** The request on a stream of watches. */
+  readonly watch?: WatchRequest
   /** The user of a login. */
   readonly user?: string
 }
 
 /** Conditions and operations of one transaction. A daemon needs ten. */
 const MAX_OPERATIONS = 16
+/** A lease and a name, with their conditions. etcd keeps up to 15,000 whole requests in its log, and in memory. */
+const MAX_WRITE_BYTES = 2 * MAX_VALUE_BYTES + 4096
 /** What a revision takes besides its key and its value. */
 const REVISION_BYTES = 512
 /** No compaction frees an etcd lease, so it counts as several revisions. */
@@ -57,8 +61,9 @@ interface Transaction {
   readonly failure?: readonly Operation[]
 }
 
-interface WatchRequest {
+export interface WatchRequest {
   readonly create_request?: Keys & { readonly start_revision?: string }
+  readonly progress_request?: object
 }
 
 interface Login {
@@ -92,10 +97,15 @@ export function checkCall(path: string, message: Uint8Array, rights: Rights): Ch
 }
 
 function checking<T extends object>(type: string, check: (request: T, rights: Rights) => Effect): Check {
-  return (message, rights) => {
-    const request = decode<T>(type, message)
-    const effect = check(request, rights)
-    return { storedBytes: 0, isWatch: false, ...effect, message: encode(type, request) }
+  return (received, rights) => {
+    const request = decode<T>(type, received)
+    const { storedBytes = 0, account = 'own', ...effect } = check(request, rights)
+    const message = encode(type, request)
+    const loggedBytes = storedBytes > 0 ? message.length : 0
+    if (loggedBytes > MAX_WRITE_BYTES) {
+      throw new Refusal('exhausted', `the write has more than ${MAX_WRITE_BYTES / 1024} KiB`)
+    }
+    return { ...effect, account, message, storedBytes: Math.max(storedBytes, loggedBytes) }
   }
 }
 
@@ -127,7 +137,7 @@ function textOf(key: Buffer | undefined): string {
   return key?.toString('latin1') ?? ''
 }
 
-function checkRead(keys: Keys, { readable }: Rights): Effect {
+function checkRead(keys: Keys, rights: Rights): Effect {
   const first = textOf(keys.key)
   const end = textOf(keys.range_end)
   // An end that is not above the key is empty, or is the zero byte that means all further keys.
@@ -135,15 +145,18 @@ function checkRead(keys: Keys, { readable }: Rights): Effect {
     if (to === null) return first === from && end === ''
     return from <= first && (end === '' ? first < to : first < end && end <= to)
   }
-  if (!readable.some(isInside)) throw denied('these keys are not those of the network')
-  return {}
+  if (!rights.readable.some(isInside)) throw denied('these keys are not those of the network')
+  return { account: isOwnKey(keys, rights) ? 'own' : 'network' }
 }
 
-function ownKey(keys: Keys, { host }: Rights): string {
+function isOwnKey(keys: Keys, { host }: Rights): boolean {
   const key = textOf(keys.key)
-  const isOwn = host !== null && (host.leaseKeys.includes(key) || host.nameKeys.includes(key))
-  if (!isOwn || textOf(keys.range_end) !== '') throw denied('a host may write only its own lease and name')
-  return key
+  return host !== null && textOf(keys.range_end) === '' && (host.leaseKeys.includes(key) || host.nameKeys.includes(key))
+}
+
+function ownKey(keys: Keys, rights: Rights): string {
+  if (!isOwnKey(keys, rights)) throw denied('a host may write only its own lease and name')
+  return textOf(keys.key)
 }
 
 function checkDelete(keys: Keys, rights: Rights): Effect {
@@ -184,9 +197,14 @@ function checkTransaction({ compare = [], success = [], failure = [] }: Transact
   if ([success, failure].some((branch) => branch.filter(listsKeys).length > 1)) {
     throw new Refusal('exhausted', 'the transaction reads more than one range of keys')
   }
-  for (const keys of compare) checkRead(keys, rights)
-  const effects = operations.map((operation) => checkOperation(operation, rights))
-  return { storedBytes: effects.reduce((sum, { storedBytes = 0 }) => sum + storedBytes, 0) }
+  const effects = [
+    ...compare.map((keys) => checkRead(keys, rights)),
+    ...operations.map((operation) => checkOperation(operation, rights)),
+  ]
+  return {
+    storedBytes: effects.reduce((sum, { storedBytes = 0 }) => sum + storedBytes, 0),
+    account: effects.some(({ account }) => account === 'network') ? 'network' : 'own',
+  }
 }
 
 function checkOperation(operation: Operation, rights: Rights): Effect {
@@ -197,11 +215,11 @@ function checkOperation(operation: Operation, rights: Rights): Effect {
 }
 
 function checkWatch(request: WatchRequest, rights: Rights): Effect {
-  if (request.create_request === undefined) return {}
-  checkRead(request.create_request, rights)
+  if (request.create_request === undefined) return { watch: request }
+  const effect = checkRead(request.create_request, rights)
   // Such a watch makes the watches of other hosts miss events (etcd-io/etcd#20693).
   if (Number(request.create_request.start_revision) < 0) throw new Refusal('invalid', 'the revision is negative')
-  return { isWatch: true }
+  return { ...effect, watch: request }
 }
 
 function checkGrant({ TTL = '0', ID = '0' }: { TTL?: string; ID?: string }, { host }: Rights): Effect {

@@ -10,12 +10,7 @@ import type { ReadableRange } from '../model/state/keeper-messages.ts'
 import type { Call } from './call.ts'
 import { decode, encode, Refusal, readMessages, withPrefix } from './grpc.ts'
 import type { MemberEtcd } from './member-etcd.ts'
-import { WATCH } from './rights.ts'
-
-export interface WatchRequest {
-  readonly create_request?: { readonly key?: Buffer; readonly range_end?: Buffer; readonly start_revision?: string }
-  readonly progress_request?: object
-}
+import { WATCH, type WatchRequest } from './rights.ts'
 
 interface WatchResponse {
   readonly header: { readonly revision: string }

@@ -152,3 +152,27 @@ test('charges each write of a transaction, and no read', () => {
   expect(check('DeleteRange', keys(OWN_LEASE)).storedBytes).toBeGreaterThan(0)
   expect(check('LeaseGrant', { TTL: 60 }).storedBytes).toBeGreaterThan(0)
 })
+
+test('charges a write for its conditions too, and refuses a larger one than a lease with its name needs', () => {
+  const padded = (bytes: number) => ({
+    compare: [{ ...keys(OWN_NAME), value: Buffer.alloc(bytes) }],
+    failure: [{ request_delete_range: keys(OWN_NAME) }],
+  })
+  expect(check('Txn', padded(10_000)).storedBytes).toBeGreaterThan(10_000)
+  expect(outcomeOf(() => check('Txn', padded(21_000)))).toBe('exhausted')
+  const largest = [put(OWN_LEASE, `{"BackendType":"${'x'.repeat(8100)}"}`), put(OWN_NAME, 'x'.repeat(8192))]
+  expect(outcomeOf(() => check('Txn', { success: largest.map((request_put) => ({ request_put })) }))).toBe('ok')
+})
+
+test.each([
+  [keys(OWN_NAME), 'own'],
+  [keys(OWN_LEASE), 'own'],
+  [keys(OWN_LEASE, OTHER_LEASE), 'network'],
+  [keys(OTHER_LEASE), 'network'],
+])('every form of read %# is paid from one account', (range, account) => {
+  const write = { request_put: put(OWN_NAME) }
+  expect(check('Range', range).account).toBe(account)
+  expect(check('Watch', { create_request: range }).account).toBe(account)
+  expect(check('Txn', { compare: [range], success: [write] }).account).toBe(account)
+  expect(check('Txn', { success: [write], failure: [{ request_range: range }] }).account).toBe(account)
+})

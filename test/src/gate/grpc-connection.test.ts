@@ -1,0 +1,80 @@
+// What a host pays for its calls. Both connections of the gate are in memory.
+import { once } from 'node:events'
+import { connect, performServerHandshake, type ServerHttp2Stream } from 'node:http2'
+import { duplexPair } from 'node:stream'
+import type { TLSSocket } from 'node:tls'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { Budget } from '../../../src/gate/budget.ts'
+import { Client, WRITES_OF_ALL } from '../../../src/gate/client.ts'
+import { encode, withPrefix } from '../../../src/gate/grpc.ts'
+import { type GateParts, GrpcConnection } from '../../../src/gate/grpc-connection.ts'
+import { WATCH } from '../../../src/gate/rights.ts'
+import { HOST, OTHER_LEASE, OWN_NAME } from '../../support/gate/rights.ts'
+import { VirtualClock } from '../../support/host/virtual-clock.ts'
+
+const MIB = 2 ** 20
+
+function sessionTo(serve: (socket: TLSSocket) => void) {
+  const [near, far] = duplexPair()
+  serve(far as TLSSocket)
+  const session = connect('http://localhost', { createConnection: () => near })
+  onTestFinished(() => session.destroy())
+  return session
+}
+
+function newGate() {
+  const clock = new VirtualClock()
+  const client = new Client('host', '7', new Budget(WRITES_OF_ALL, clock), clock)
+  const atEtcd: ServerHttp2Stream[] = []
+  const toEtcd = sessionTo((socket) =>
+    performServerHandshake(socket).on('stream', (stream) => atEtcd.push(stream.resume() as ServerHttp2Stream)),
+  )
+  const parts = {
+    keeper: { hosts: new Map([['7', HOST.host]]) },
+    etcd: { request: (_, headers) => toEtcd.request(headers) } as Pick<GateParts['etcd'], 'request'>,
+    readable: HOST.readable,
+  } as unknown as GateParts
+  const toGate = sessionTo((socket) => new GrpcConnection(socket, client, parts))
+  const open = (path: string, message: Buffer) => {
+    const stream = toGate.request({ ':method': 'POST', ':path': path }).on('error', () => {})
+    stream.resume().write(message)
+    return stream
+  }
+  return {
+    clock,
+    client,
+    atEtcd,
+    read: (key: string) => open('/etcdserverpb.KV/Range', encode('RangeRequest', { key: Buffer.from(key) })),
+    watch: (key: string) => open(WATCH, encode('WatchRequest', { create_request: { key: Buffer.from(key) } })),
+  }
+}
+
+test('a call that is cancelled before its response is still charged', async () => {
+  const { client, atEtcd, read } = newGate()
+  const charges = vi.spyOn(client, 'countTraffic')
+  const call = read(OTHER_LEASE)
+  await expect.poll(() => atEtcd.length).toBe(1)
+  call.destroy()
+  await expect.poll(() => charges.mock.lastCall).toEqual([MIB / 4, 'network'])
+})
+
+test.each(['read', 'watch'] as const)('what others make a host %s delays no call on its own keys', async (verb) => {
+  const gate = newGate()
+  const { clock, client, atEtcd } = gate
+  client.countTraffic(64 * MIB, 'network')
+  const first = gate[verb](OTHER_LEASE)
+  await expect.poll(() => atEtcd.length).toBe(1)
+  atEtcd[0]!.respond()
+  atEtcd[0]!.write(withPrefix(Buffer.alloc(1000)))
+  await once(first, 'data')
+
+  for (const key of [OTHER_LEASE, OWN_NAME]) {
+    gate.read(key)
+    gate.watch(key)
+  }
+  await expect.poll(() => atEtcd.length).toBe(3)
+  await clock.advance(1)
+  expect(atEtcd).toHaveLength(3)
+  await clock.advance(1)
+  await expect.poll(() => atEtcd.length).toBe(5)
+})

@@ -90,9 +90,10 @@ export async function withdraw(
   for (const token of tokens.filter((issued) => isForSubnet(issued, record))) await endToken(connection, token)
   // The mark tells this host from one whose lease has expired.
   const departure = { key: holderKey(NETWORK_PREFIX, leaseKey(lease)), value: DEPARTED_HOLDER, leaseId: null }
-  // Earlier holders may have had other IPv6 subnets, and their marks would pile up.
-  const marks = await connection.calls.range(keysUnder(`${holderKey(NETWORK_PREFIX, [record.subnet])}&`))
-  const earlier = marks.pairs.slice(0, MAX_DELETES).map(({ key }) => key)
+  // Keys with other IPv6 subnets go too: a lease that the host has hidden behind a later one, and marks, which would pile up.
+  const stems = [leaseKeyOf([record.subnet]), holderKey(NETWORK_PREFIX, [record.subnet])]
+  const found = await Promise.all(stems.map((stem) => connection.calls.range(keysUnder(`${stem}&`))))
+  const earlier = found.flatMap(({ pairs }) => pairs.map(({ key }) => key)).slice(0, MAX_DELETES)
   const keys = new Set([...hostKeys(record), leaseKeyOf(leaseKey(lease)), ...earlier])
   keys.delete(departure.key)
   await commit(connection, { puts: [departure], deletes: [...keys, HOST_RECORDS_PREFIX + record.name] })

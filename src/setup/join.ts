@@ -1,7 +1,7 @@
 // `flannelette join`: makes this host a node of the network that `init` has started on another host.
 
 import { existsSync } from 'node:fs'
-import { FlanneletteError, usageError } from '../base/errors.ts'
+import { usageError } from '../base/errors.ts'
 import { orNull } from '../base/or-null.ts'
 import { readOwnFile } from '../base/own-file.ts'
 import { FIRST_HOST, placeholder, prefixed, sh, step, steps } from '../base/remedy.ts'
@@ -14,7 +14,7 @@ import { STORE_DIRECTORY } from './etcd/layout.ts'
 import { admitterOfToken, obtainLogin } from './hosts/own-login.ts'
 import { type HostSuccession, reportSuccession, succeedPredecessor } from './hosts/same-host.ts'
 import { TokenEndedError, UnknownTokenError } from './logins/pinned-server.ts'
-import { type TokenAccess, verifyJoin } from './logins/redeem-token.ts'
+import { blameEndedToken, type TokenAccess, verifyJoin } from './logins/redeem-token.ts'
 import { readCa } from './logins/root-login.ts'
 import { parseToken, pinOf } from './logins/token.ts'
 import { becomeMember, resumeMember } from './members/member.ts'
@@ -150,10 +150,6 @@ async function useToken(setup: HostSetup, server: JoinLine): Promise<HostSuccess
   }
   if (!setup.isRepeated) await preferInterfaceTo(access.endpoints[0]!, setup.options)
   await setup.check(access.networkConfig)
-  return obtainLogin(setup, admitterOfToken(access, setup)).catch(async (error: unknown) => {
-    if (!(error instanceof FlanneletteError) || !error.code.startsWith('store-')) throw error
-    // A token that ends meanwhile loses its connections, which looks like an outage.
-    const refusal = await verifyJoin({ ...server, signal: setup.request.signal }).catch((later: unknown) => later)
-    throw refusal instanceof TokenEndedError ? refusal : error
-  })
+  const verify = () => verifyJoin({ ...server, signal: setup.request.signal })
+  return obtainLogin(setup, admitterOfToken(access, setup)).catch((error: unknown) => blameEndedToken(error, verify))
 }

@@ -108,3 +108,10 @@ function clockOffset(server: string, ownMs: number, serverMs: number): string | 
   const times = `${formatMinute(ownMs)} here, ${formatMinute(serverMs)} there`
   return `the clock of this host is ${span} ${ownMs > serverMs ? 'ahead of' : 'behind'} the clock of ${server} (${times})`
 }
+
+/** A token that ends during a join loses its connections, which looks like an outage. @throws TokenEndedError, or `error` */
+export async function blameEndedToken(error: unknown, verify: () => Promise<unknown>): Promise<never> {
+  if (!(error instanceof FlanneletteError) || !error.code.startsWith('store-')) throw error
+  const refusal = await verify().catch((later: unknown) => later)
+  throw refusal instanceof TokenEndedError ? refusal : error
+}

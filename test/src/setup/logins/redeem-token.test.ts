@@ -1,6 +1,9 @@
-// The address of `join`. test/netns/store/own-store.slow.test.ts has the refusals that need a server.
+// The address of `join`, and a token that ends during it.
+// test/netns/store/own-store.slow.test.ts has the refusals that need a server.
 import { expect, test } from 'vitest'
-import { joinEndpoint } from '../../../../src/setup/logins/redeem-token.ts'
+import { FlanneletteError } from '../../../../src/base/errors.ts'
+import { TokenEndedError } from '../../../../src/setup/logins/pinned-server.ts'
+import { blameEndedToken, joinEndpoint } from '../../../../src/setup/logins/redeem-token.ts'
 
 test.each([
   ['192.0.2.1', 'https://192.0.2.1:2479'],
@@ -22,3 +25,13 @@ test.each(['', '10.1', 'a,b', 'a b', 'a:0', 'a:70000', 'ftp://a', 'a/b', 'u:hidd
     expect(() => joinEndpoint(address)).toThrow(/^(?!.*hidden).* is not the address of a host$/)
   },
 )
+
+test('an outage is blamed on the token only if the store refuses that now', async () => {
+  const ended = new TokenEndedError('192.0.2.1', { pin: '', seed: '', signature: '', expiresAtMs: null })
+  const outage = new FlanneletteError('store-unreadable', 'the connection was closed')
+  const other = new FlanneletteError('out-of-subnets', 'all subnets are taken')
+  await expect(blameEndedToken(outage, () => Promise.reject(ended))).rejects.toBe(ended)
+  await expect(blameEndedToken(outage, () => Promise.reject(other))).rejects.toBe(outage)
+  await expect(blameEndedToken(outage, async () => {})).rejects.toBe(outage)
+  await expect(blameEndedToken(other, () => Promise.reject(ended))).rejects.toBe(other)
+})

@@ -41,7 +41,7 @@ export function findEngine(stateDirectory: string): ContainerEngine | null {
 }
 
 /** Both are times of `Clock.bootMs`. */
-export interface ReadingTimes {
+interface ReadingTimes {
   readonly beganAtMs: number
   /** Until when the previous reading is known to have held: the first event since it began, or else its beginning. 0 without one. */
   readonly unchangedUntilMs: number

@@ -1,11 +1,13 @@
 // Decides who responds to a query: this host, the name server of a peer, or the name servers of the host.
 import { networkInterfaces } from 'node:os'
+import { systemClock } from '../base/clock.ts'
 import { isDockerBridge, isPodmanBridge } from '../host/engine-bridges.ts'
 import { addressRecords, CODES, type Query, responseTo } from './dns-message.ts'
 import { exchangeOverTcp, exchangeOverUdp } from './dns-transport.ts'
 import { FairLimit } from './fair-limit.ts'
+import type { Homes } from './homes/homes.ts'
 import type { HostServers } from './host-servers.ts'
-import type { LocalNames } from './local-names.ts'
+import { addressIn, type LocalNames } from './local-names.ts'
 import type { LookupWaits } from './lookup-waits.ts'
 import { PROBE_NAME } from './name-files.ts'
 import { addressTest, type NamePlan, type NameServerPlace } from './name-plan.ts'
@@ -23,6 +25,7 @@ export interface NameSources {
   readonly local: LocalNames
   readonly shared: SharedNames
   readonly waits: LookupWaits
+  readonly homes: Homes
   readonly domains: () => NamePlan['domains']
   readonly hostServers: () => HostServers
 }
@@ -52,6 +55,7 @@ export class Answers {
     // The rules have mistaken another name for ours, and would divert it again.
     if (client.isOnLoopback) return responseTo(query, CODES.refused)
     if (isBelow(name, PROBE_NAME)) return this.#ofService(query, client)
+    if (this.#sources.homes.isGuarded(name, client.address)) return this.#ofBareName(query, client)
     return this.#ofContainer(query) ?? this.#forward(query, client)
   }
 
@@ -59,10 +63,19 @@ export class Answers {
     if (query.name === PROBE_SHARED_NAME) return responseTo(query, CODES.ok, addressRecords(query, [PROBE_ADDRESS]))
     const label = sharedLabelOf(query.name)
     if (label === null) return withoutRecords(query, query.name === SHARED_DOMAIN)
-    const { state, addresses } = await this.#sources.waits.resolve(label, client.address, this.#isOnThisHost(client))
+    const { waits, homes } = this.#sources
+    const askedAtMs = systemClock().bootMs()
+    const { state, addresses } = await waits.resolve(label, client.address, this.#isOnThisHost(client))
     if (state === 'unknown' || state === 'parent') return withoutRecords(query, state === 'parent')
     if (state === 'unowned') return responseTo(query, CODES.serverFailure)
+    await homes.untilAtHome(label, askedAtMs)
     return responseTo(query, CODES.ok, addressRecords(query, addresses))
+  }
+
+  async #ofBareName(query: Query, client: Client): Promise<Buffer> {
+    const addresses = await this.#sources.homes.resolveBare(query.name, client.address)
+    if (addresses === null) return responseTo(query, CODES.serverFailure)
+    return responseTo(query, addresses.length === 0 ? CODES.noSuchName : CODES.ok, addressRecords(query, addresses))
   }
 
   /** A stable address is of no use to a client elsewhere. */
@@ -89,9 +102,19 @@ export class Answers {
     return data === null ? null : responseTo(query, CODES.ok, [{ type: 'PTR', name: query.name, ttl: 0, data }])
   }
 
+  /** Returns the name server for a reverse lookup of an address on another host. */
+  #peerWithAddress(reverseName: string): string | undefined {
+    const { place, domains } = this.#sources
+    const [address, length] = [addressIn(reverseName), place.subnets[0]!.split('/')[1]]
+    if (address === null) return undefined
+    return (
+      [...domains().values()].find((peer) => peer !== null && addressTest([`${peer}/${length}`])(address)) ?? undefined
+    )
+  }
+
   async #forward(query: Query, client: Client): Promise<Buffer> {
     const { place, local, domains, hostServers } = this.#sources
-    const peer = domains().get(query.name.split('.').slice(-2).join('.'))
+    const peer = this.#peerWithAddress(query.name) ?? domains().get(query.name.split('.').slice(-2).join('.'))
     if (peer === null) return withoutRecords(query, local.hasNamesBelow(query.name))
     // While a host is renamed, two name servers may each take the other for the owner of a domain.
     if (peer === client.address) return responseTo(query, CODES.noSuchName)

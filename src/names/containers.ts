@@ -1,16 +1,12 @@
-// Reads the containers of an engine, and reduces each to what decides its names.
-import { orNull } from '../base/or-null.ts'
-import { attempt, firstLine } from '../host/command.ts'
-import {
-  askEngine,
-  type ContainerEngine,
-  ENGINE_LIMIT,
-  ENGINE_NETWORK,
-  nonWakingCommand,
-} from '../host/container-engine.ts'
+// Reduces what an engine says of a container to what decides its names.
+import { ENGINE_NETWORK } from '../host/container-engine.ts'
 
-/** Containers in one call of `inspect`, which prints about 8 kB for each. */
-const BATCH = 100
+/** A container's place on one network. */
+export interface Attachment {
+  readonly network: string
+  readonly addresses: readonly string[]
+  readonly aliases: readonly string[]
+}
 
 export interface Container {
   readonly id: string
@@ -21,15 +17,22 @@ export interface Container {
   readonly pid: number
   /** True if it is stopped because the engine could not start it. */
   readonly hasFailedToStart: boolean
+  /** False while it is paused, or while its health check has yet to pass or fails. */
+  readonly isHealthy: boolean
   /** `null` unless Compose has started it. */
   readonly project: string | null
   /** `null` unless it is a replica of a service; a container of `compose run` is not. */
   readonly service: string | null
+  /** The services of its `depends_on`, if Compose has recorded them. */
+  readonly dependencies: readonly string[]
+  /** Returns whether its command or environment has this name or address. A function keeps their secrets out of reports. */
+  readonly mentions: (host: string) => boolean
   /** On the network flannelette; empty while it is stopped. */
   readonly addresses: readonly string[]
   /** Those of that network. */
   readonly gateways: readonly string[]
-  readonly hasOtherNetwork: boolean
+  /** One for each of its networks. */
+  readonly attachments: readonly Attachment[]
   readonly aliases: readonly string[]
   /** Those of `dns:` or `--dns`. */
   readonly nameServers: readonly string[]
@@ -53,82 +56,84 @@ export interface InspectedContainer {
   readonly Name: string
   readonly Created: string
   readonly ResolvConfPath?: string
-  readonly State: { readonly Pid: number; readonly Error?: string }
-  readonly Config: { readonly Labels: Readonly<Record<string, string>> | null }
+  readonly Image?: string
+  readonly Args?: readonly string[] | null
+  readonly State: {
+    readonly Pid: number
+    readonly Error?: string
+    readonly Paused?: boolean
+    readonly Health?: { readonly Status: string } | null
+  }
+  readonly Config: { readonly Labels: Readonly<Record<string, string>> | null; readonly Env?: readonly string[] | null }
   readonly HostConfig?: { readonly NetworkMode?: string; readonly Dns?: readonly string[] | null }
   readonly NetworkSettings: { readonly Networks?: Readonly<Record<string, Endpoint>> | null }
 }
 
-/** A container that the engine lists but cannot describe, as when a power cut has destroyed its layer. */
-export interface DamagedContainer {
-  readonly id: string
-  /** The message of the engine. */
-  readonly problem: string
+export function usesOurNetwork({ attachments, sharesNetworkOf }: Container): boolean {
+  return sharesNetworkOf !== null || attachments.some(({ network }) => network === ENGINE_NETWORK)
 }
 
-export interface ContainerListing {
-  readonly containers: Container[]
-  readonly damaged: DamagedContainer[]
-}
-
-/**
- * Includes stopped containers: while a database is down, its name must not lead to another one.
- * @throws FlanneletteError `host-command`, as DormantEngineError in place of starting Docker
- */
-export async function readContainers(engine: ContainerEngine, signal?: AbortSignal): Promise<ContainerListing> {
-  const listing: ContainerListing = { containers: [], damaged: [] }
-  const listIds = async () => (await askEngine(engine, ['ps', '--all', '--quiet'], signal)).split('\n').filter(Boolean)
-
-  /** Podman prints nothing if one of the containers is damaged, so halving the list finds that one. */
-  async function inspect(ids: readonly string[]): Promise<void> {
-    if (ids.length === 0) return
-    const argv = await nonWakingCommand(engine, 'container', 'inspect', ...ids)
-    const { exitCode, stdout, stderr } = await attempt(argv, { ...ENGINE_LIMIT, signal })
-    const printed: InspectedContainer[] = exitCode === 0 ? JSON.parse(stdout) : (orNull(() => JSON.parse(stdout)) ?? [])
-    listing.containers.push(...printed.flatMap((container) => containerOf(container) ?? []))
-    if (exitCode === 0) return
-    // inspect also fails if a container has just been removed. This call fails if the engine is gone.
-    const present = await listIds()
-    const unread = ids.filter((id) => present.includes(id) && !printed.some(({ Id }) => Id.startsWith(id)))
-    if (ids.length === 1) {
-      listing.damaged.push(...unread.map((id) => ({ id, problem: firstLine(stderr) })))
-      return
-    }
-    const half = Math.ceil(unread.length / 2)
-    await inspect(unread.slice(0, half))
-    await inspect(unread.slice(half))
-  }
-
-  const ids = await listIds()
-  for (let start = 0; start < ids.length; start += BATCH) await inspect(ids.slice(start, start + BATCH))
-  return listing
-}
-
-/** Returns `null` for a container that has nothing to do with the network flannelette. */
-export function containerOf(inspected: InspectedContainer): Container | null {
-  const { Id, Name, Created, State, Config, HostConfig, NetworkSettings, ResolvConfPath } = inspected
+export function containerOf(inspected: InspectedContainer): Container {
+  const { Id, Name, Created, Args, State, Config, HostConfig, NetworkSettings, ResolvConfPath } = inspected
   const endpoint = NetworkSettings.Networks?.[ENGINE_NETWORK]
-  const sharedId = /^container:(.+)/.exec(HostConfig?.NetworkMode ?? '')?.[1]
-  if (endpoint === undefined && sharedId === undefined) return null
-  const label = (key: string) => Config.Labels?.[`com.docker.compose.${key}`] || null
-  // An image that Compose has built passes the labels of project and service on to each container, but not the number.
-  const project = label('container-number') === null ? null : label('project')
-  // podman-compose marks a container of its command run only by the name.
-  const isOneOff = label('oneoff') === 'True' || /_tmp\d+$/.test(Name)
+  const { project, service, dependencies } = composeFacts(inspected)
+  const values = (Config.Env ?? []).map((variable) => variable.replace(/^[^=]*=/, ''))
   return {
     id: Id,
     name: Name.replace(/^\//, ''),
     createdAtMs: Date.parse(Created),
     pid: State.Pid,
     hasFailedToStart: State.Pid === 0 && Boolean(State.Error),
+    isHealthy: !State.Paused && !['starting', 'unhealthy'].includes(State.Health?.Status ?? ''),
     project,
-    service: project === null || isOneOff ? null : label('service'),
-    addresses: [endpoint?.IPAddress ?? '', endpoint?.GlobalIPv6Address ?? ''].filter(Boolean),
+    service,
+    dependencies,
+    mentions: hostTest(State.Pid === 0 || project === null ? '' : [...(Args ?? []), ...values].join(' ')),
+    addresses: addressesOf(endpoint),
     gateways: [endpoint?.Gateway ?? '', endpoint?.IPv6Gateway ?? ''].filter(Boolean),
-    hasOtherNetwork: Object.keys(NetworkSettings.Networks ?? {}).length > 1,
+    attachments: Object.entries(NetworkSettings.Networks ?? {}).map(([network, each]) => ({
+      network,
+      addresses: addressesOf(each),
+      aliases: each.Aliases ?? [],
+    })),
     aliases: endpoint?.Aliases ?? [],
     nameServers: HostConfig?.Dns ?? [],
     resolverFile: ResolvConfPath ?? '',
-    sharesNetworkOf: endpoint === undefined ? sharedId! : null,
+    sharesNetworkOf: endpoint === undefined ? lenderOf(inspected) : null,
   }
+}
+
+function addressesOf(endpoint: Endpoint | undefined): string[] {
+  return [endpoint?.IPAddress ?? '', endpoint?.GlobalIPv6Address ?? ''].filter(Boolean)
+}
+
+function lenderOf({ HostConfig }: InspectedContainer): string | null {
+  return /^container:(.+)/.exec(HostConfig?.NetworkMode ?? '')?.[1] ?? null
+}
+
+/** The parts of a path are no hosts, unlike what follows the two slashes of a URL. */
+function hostTest(text: string): (host: string) => boolean {
+  return (host) => {
+    const words = text.toLowerCase().replace(/(?<!\/)\/[\w.-]+/g, ' ')
+    return words.split(/[^\w.-]+/).includes(host)
+  }
+}
+
+/** An image passes its labels on, and one of `commit` has all those of Compose. So they count only with a sign that no image has. */
+function composeFacts(inspected: InspectedContainer): Pick<Container, 'project' | 'service' | 'dependencies'> {
+  const { Name, Image, Config, NetworkSettings } = inspected
+  const label = (key: string) => Config.Labels?.[`com.docker.compose.${key}`] || null
+  const [project, service] = [label('project'), label('service')]
+  // podman-compose marks a container of its command run only by the name.
+  const isOneOff = label('oneoff') === 'True' || /_tmp\d+$/.test(Name)
+  const isReplica =
+    label('container-number') !== null &&
+    (Object.values(NetworkSettings.Networks ?? {}).some(({ Aliases }) => Aliases?.includes(service!)) ||
+      // With `network_mode`, a replica has no alias.
+      ['-', '_'].some((joint) => Name.endsWith([project, service, label('container-number')].join(joint))) ||
+      label('image') === Image ||
+      lenderOf(inspected) !== null)
+  if (project === null || !(isOneOff || isReplica)) return { project: null, service: null, dependencies: [] }
+  const dependencies = (label('depends_on')?.split(',') ?? []).map((entry) => entry.split(':')[0]!)
+  return { project, service: isOneOff ? null : service, dependencies }
 }

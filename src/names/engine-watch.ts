@@ -1,6 +1,7 @@
-// Follows the containers of this host: reads them all after each burst of the engine's events.
+// Follows the containers of this host: reads them after each burst of the engine's events.
 
 import { type ChildProcess, spawn } from 'node:child_process'
+import { createInterface } from 'node:readline'
 import { systemClock } from '../base/clock.ts'
 import { inOneLine, usageError } from '../base/errors.ts'
 import type { Log } from '../base/log.ts'
@@ -17,10 +18,25 @@ import {
   recordedEngine,
 } from '../host/container-engine.ts'
 import { changeProbe } from './change-probe.ts'
-import { type Container, readContainers } from './containers.ts'
+import { ContainerReader } from './container-reader.ts'
+import type { Container } from './containers.ts'
 
 /** Podman says `died` and `remove` where Docker says `die` and `destroy`. */
-const EVENTS = ['create', 'start', 'die', 'died', 'destroy', 'remove', 'rename', 'connect', 'disconnect']
+const EVENTS = [
+  'create',
+  'start',
+  'die',
+  'died',
+  'destroy',
+  'remove',
+  'rename',
+  'connect',
+  'disconnect',
+  'pause',
+  'unpause',
+  'health_status',
+]
+const CONTAINER_ID = /\b[\da-f]{12,64}\b/g
 const CHECKS = { restMs: 200, retryMs: 500, intervalMs: 10_000, idleMs: SAFETY_CHECK_MS }
 /** The events of Podman pass through the journal, which may discard them. So its containers are also read this often. */
 const PODMAN_CHECK_MS = 20_000
@@ -52,7 +68,24 @@ export interface EngineListener {
   readonly onEngine: (engine: ContainerEngine) => Promise<void>
   /** Is called before the containers are read, which may take seconds. */
   readonly onEvent: () => void
-  readonly onContainers: (containers: readonly Container[], times: ReadingTimes) => Promise<void>
+  /** The outsiders are the containers that have nothing to do with our network. */
+  readonly onContainers: (
+    containers: readonly Container[],
+    times: ReadingTimes,
+    outsiders: readonly Container[],
+  ) => Promise<void>
+}
+
+/** Podman reports each run of a health check. Returns a test that fails for an event that repeats a container's last result. */
+function newsTest(): (line: string) => boolean {
+  const results = new Map<string | undefined, string>()
+  return (line) => {
+    const [id, result] = [line.match(CONTAINER_ID)?.[0], / health_status .*\bhealth_status=(\w+)/.exec(line)?.[1]]
+    if (result !== undefined && results.get(id) === result) return false
+    if (result === undefined) results.delete(id)
+    else results.set(id, result)
+    return true
+  }
 }
 
 export class EngineWatch {
@@ -61,6 +94,7 @@ export class EngineWatch {
   readonly #log: Log
   readonly #checks: Reconciler
   #events: { readonly engine: ContainerEngine; readonly child: ChildProcess } | null = null
+  #reader: { readonly engine: ContainerEngine; readonly reader: ContainerReader } | null = null
   #problem = ''
   /** The last reading that has succeeded, and the one under way. */
   #readings: { readonly beganAtMs: number; firstEventAtMs?: number }[] = [{ beganAtMs: 0, firstEventAtMs: 0 }]
@@ -118,10 +152,18 @@ export class EngineWatch {
   async #readContainers(engine: ContainerEngine): Promise<void> {
     const [previous, current] = [this.#readings[0]!, { beganAtMs: systemClock().bootMs() }]
     this.#readings = [previous, current]
-    const { containers } = await readContainers(engine)
+    if (this.#reader?.engine !== engine) this.#reader = { engine, reader: new ContainerReader(engine) }
+    const { containers, outsiders } = await this.#reader.reader.read()
     this.#readings = [current]
     const unchangedUntilMs = previous.firstEventAtMs ?? previous.beganAtMs
-    await this.#listener.onContainers(containers, { beganAtMs: current.beganAtMs, unchangedUntilMs })
+    await this.#listener.onContainers(containers, { beganAtMs: current.beganAtMs, unchangedUntilMs }, outsiders)
+  }
+
+  #noteEvent(line: string): void {
+    for (const reading of this.#readings) reading.firstEventAtMs ??= systemClock().bootMs()
+    for (const id of line.match(CONTAINER_ID) ?? []) this.#reader?.reader.noteChange(id)
+    this.#listener.onEvent()
+    this.#checks.kick()
   }
 
   async #openEvents(engine: ContainerEngine): Promise<void> {
@@ -135,11 +177,8 @@ export class EngineWatch {
     this.#events?.child.kill()
     const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'ignore'] })
     this.#events = { engine, child }
-    child.stdout.on('data', () => {
-      for (const reading of this.#readings) reading.firstEventAtMs ??= systemClock().bootMs()
-      this.#listener.onEvent()
-      this.#checks.kick()
-    })
+    const isNews = newsTest()
+    createInterface(child.stdout).on('line', (line) => isNews(line) && this.#noteEvent(line))
     child.on('error', () => {}) // reading the containers fails too, and reports it
     child.on('close', () => {
       if (this.#events?.child === child) this.#events = null

@@ -58,7 +58,7 @@ export class LocalNames {
 }
 
 /** RFC 1035 §3.5, RFC 3596 §2.5. */
-function addressIn(reverseName: string): string | null {
+export function addressIn(reverseName: string): string | null {
   const [, digits, zone] = /^(.+)\.(in-addr|ip6)\.arpa$/.exec(reverseName) ?? []
   const parts = digits?.split('.').reverse() ?? []
   const address = parseIpAddress(zone === 'ip6' ? parts.join('').replace(/.{4}(?!$)/g, '$&:') : parts.join('.'))

@@ -98,8 +98,8 @@ export function planNames({ containers, nodes, owners, subnets }: NameInputs): N
   const byShortName = groupBy(members, ({ service }) => dnsLabel(service ?? ''))
   const byLongName = groupBy(members, longNameOf)
   const servedAs = (name: string, holders: readonly Container[]): ServedName[] =>
-    holders.flatMap(({ addresses, pid }) =>
-      pid === 0 ? [] : addresses.filter(isOwnAddress).map((address) => ({ name, address, pid })),
+    healthiestOf(holders).flatMap(({ addresses, pid }) =>
+      addresses.filter(isOwnAddress).map((address) => ({ name, address, pid })),
     )
   for (const [label, holders] of [...byName, ...byLongName]) {
     plan.shared.labels.set(label, Math.min(...holders.map(({ createdAtMs }) => createdAtMs)))
@@ -232,6 +232,17 @@ function chooseHolders({ label, host, named, replicas, owner }: Claims): {
     holders: [],
     refusal: { message, remedy: step('If no client still expects the previous owner, release the name.', release) },
   }
+}
+
+/** Returns the healthy replicas, or else all that run: the members of a cluster may need each other to become healthy. */
+function healthiestOf(holders: readonly Container[]): Container[] {
+  const running = holders.filter(({ pid }) => pid !== 0)
+  return running.some(({ isHealthy }) => isHealthy) ? running.filter(({ isHealthy }) => isHealthy) : running
+}
+
+/** Returns the labels below any.internal that a container has. */
+export function sharedLabelsOf(container: Container): string[] {
+  return [dnsLabel(container.name), longNameOf(container)].filter((label) => label !== null)
 }
 
 function longNameOf({ service, project }: Container): string | null {

@@ -18,10 +18,10 @@ import { STATUS_FILE } from '../model/state/file-names.ts'
 import type { DaemonStatus } from '../model/status/daemon-status.ts'
 import { Answers } from './answers.ts'
 import { changeProbe } from './change-probe.ts'
-import { ContainerRoutes } from './container-routes.ts'
 import type { Container } from './containers.ts'
 import { bareNamesOf, type EngineResolver, readEngineResolver } from './engine-resolver.ts'
-import { EngineWatch, findEngine } from './engine-watch.ts'
+import { EngineWatch, findEngine, type ReadingTimes } from './engine-watch.ts'
+import { Homes } from './homes/homes.ts'
 import { readHostServers } from './host-servers.ts'
 import { LocalNames } from './local-names.ts'
 import { LookupWaits } from './lookup-waits.ts'
@@ -68,6 +68,7 @@ class NameService {
   readonly #rules: NameRules
   readonly #shared: SharedNames
   readonly #waits: LookupWaits
+  readonly #homes: Homes
   readonly #failure = new AbortController()
   #resolver: EngineResolver
   #nodes: readonly NamedNode[] = readNamedNodes()
@@ -76,6 +77,7 @@ class NameService {
   #listed = { signature: '', atMs: 0 }
   /** `null` until the engine has responded. */
   #containers: readonly Container[] | null = null
+  #engine: EngineWatch | undefined
   #refusals = new Set<string>()
 
   constructor(stateDirectory: string, place: NameServerPlace, resolver: EngineResolver, log: Log) {
@@ -86,6 +88,12 @@ class NameService {
     this.#rules = new NameRules(place, log)
     this.#shared = new SharedNames(place, this.#local, this.#rules, log)
     this.#waits = new LookupWaits(this.#shared, systemClock())
+    const sources = {
+      addressOf: (label: string) => this.#shared.addressOf(label),
+      exists: (label: string) => ['ready', 'stopped'].includes(this.#shared.lookUp(label, false).state),
+      read: () => this.#engine?.read(),
+    }
+    this.#homes = new Homes(place, sources, log)
   }
 
   /** The engines wait for this unit, so a boot waits for the store only if the stored nodes lack this one. */
@@ -99,6 +107,7 @@ class NameService {
     if (overlaps(parseIpPrefix(networks[0]!)!, STABLE_RANGES[familyOf(address)])) {
       this.#rules.whyNotDiverted = 'the pod network overlaps the range of stable addresses'
     } else await this.#rules.chooseProgram()
+    if (this.#rules.diverts) await this.#homes.useNft()
     await this.#followStatus(status)
     this.#publish()
     await Promise.all([this.#listen(), this.#shared.start()])
@@ -120,9 +129,12 @@ class NameService {
       return this.#sweep()
     }
     const sweeps = new Reconciler({ intervalMs: SWEEP.minMs, clock, check: sweep })
-    const routes = new ContainerRoutes(this.#place)
-    const onContainers = async (containers: readonly Container[]): Promise<void> => {
-      await routes.add(containers)
+    const onContainers = async (
+      containers: readonly Container[],
+      times: ReadingTimes,
+      outsiders: readonly Container[],
+    ): Promise<void> => {
+      this.#homes.noteContainers(containers, outsiders, times.beganAtMs)
       this.#containers = containers
       this.#publish()
     }
@@ -131,14 +143,15 @@ class NameService {
     }
     const onEvent = (): void => {
       this.#waits.noteContainerChange()
+      this.#homes.noteEvent()
       sweeps.kick()
     }
     const listener = { onEngine, onEvent, onContainers }
-    const engine = new EngineWatch(this.#stateDirectory, listener, this.#log)
+    this.#engine = new EngineWatch(this.#stateDirectory, listener, this.#log)
     nodes.kick()
     const end = AbortSignal.any([signal, this.#failure.signal])
     if (!end.aborted) await once(end, 'abort')
-    engine.stop()
+    this.#engine.stop()
     for (const loop of [nodes, sweeps]) void loop.stop()
     await this.stop(!(await isRestarting()))
     if (!signal.aborted) this.#failure.signal.throwIfAborted()
@@ -148,6 +161,7 @@ class NameService {
   async stop(isLast: boolean): Promise<void> {
     await this.#shared.stop(isLast)
     await this.#rules.stop()
+    await this.#homes.stop()
     if (!isLast) return
     rmSync(REPORT_SOCKET, { force: true })
     await runRemovals(await serviceRemovals(this.#place.address))
@@ -163,6 +177,7 @@ class NameService {
       local: this.#local,
       shared: this.#shared,
       waits: this.#waits,
+      homes: this.#homes,
       domains: () => this.#domains,
       hostServers: () => readHostServers(this.#place.address, this.#resolver),
     })

@@ -43,6 +43,8 @@ CACHE=/var/cache/flannelette-test
 CONTAINER_HOST_PACKAGES='docker.io podman crun netavark aardvark-dns iptables nftables etcd-server openssl containernetworking-plugins busybox-static'
 MANAGER_PACKAGES='firewalld ufw network-manager docker-compose podman-compose redis-server'
 SERVICE_PACKAGES='dnsmasq wireguard-tools wireguard-go'
+# Their files serve as the image of test/long/package/real-servers.long.test.ts.
+SERVER_PACKAGES='base-files busybox-static dash libc-bin openssl redis-server postgresql zookeeper etcd-server etcd-client'
 KUBERNETES='kubernetes-server=1.34.3 kubernetes-node=1.34.3 kubernetes-client=1.34.3 kubernetes-helm'
 NODE_VERSIONS='20 22 24 26'
 # The oldest and the newest that docs/install.md names.
@@ -263,6 +265,7 @@ case $MODE in boards | all) [ "$(uname -m)" != "$GUEST_MACHINE" ] || make_amd64_
 [ "$MODE" != boards ] || unpack_guest_kernel --with-cards
 case $MODE in package | ci | all) download_services bookworm ;; esac
 case $MODE in package | all) download_services trixie ;; esac
+case $MODE in package | all) make_root trixie-servers trixie --variant=extract --include="$SERVER_PACKAGES" ;; esac
 case $MODE in package | all) cache_dependencies ;; esac
 case $MODE in package | all) for version in $NPM_VERSIONS; do install_npm "$version"; done ;; esac
 case $MODE in package | all) make_root trixie-node trixie --include='nodejs npm' ;; esac

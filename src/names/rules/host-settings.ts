@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
 import { formatPrefix } from '../../../dataplane/index.ts'
-import { familyOf } from '../../base/ip-family.ts'
+import { familyOf, IP_FAMILIES, type IpFamily } from '../../base/ip-family.ts'
 import { orNull } from '../../base/or-null.ts'
 import { STABLE_RANGES } from '../../base/stable-ranges.ts'
 import { attempt } from '../../host/command.ts'
@@ -13,6 +13,8 @@ export interface HostFacts {
   readonly bridges: readonly string[]
   /** True if conntrack verifies the checksum of each packet, as it does by default. */
   readonly verifiesChecksums: boolean
+  /** The families whose packets pass netfilter even inside a bridge, which takes the module br_netfilter. */
+  readonly bridgedFamilies: readonly IpFamily[]
 }
 
 /**
@@ -30,7 +32,32 @@ export function readHostFacts(): HostFacts {
   return {
     bridges: bridges.filter(isDockerBridge).sort(),
     verifiesChecksums: read('/proc/sys/net/netfilter/nf_conntrack_checksum') !== '0\n',
+    bridgedFamilies: IP_FAMILIES.filter(
+      (family) => read(`/proc/sys/net/bridge/bridge-nf-call-${family === 'ipv4' ? 'ip' : 'ip6'}tables`) === '1\n',
+    ),
   }
+}
+
+export interface BridgePort {
+  readonly name: string
+  /** The kernel does not give it to a later device, whereas Podman uses a name again. */
+  readonly index: number
+  /** Its group of devices. */
+  readonly group: number
+  readonly isOfEngine: boolean
+}
+
+/** Returns the ports of the bridges that have an address of this node's subnets. */
+export function readBridgePorts(isOwnAddress: (address: string) => boolean): BridgePort[] {
+  return Object.entries(networkInterfaces())
+    .filter(([, addresses = []]) => addresses.some(({ address }) => isOwnAddress(address)))
+    .flatMap(([bridge]) =>
+      (orNull(() => readdirSync(`/sys/class/net/${bridge}/brif`)) ?? []).flatMap((name) => {
+        const read = (file: string) => Number(readFileSync(`/sys/class/net/${name}/${file}`, 'latin1'))
+        const isOfEngine = isEngineBridge(bridge)
+        return orNull(() => ({ name, index: read('ifindex'), group: read('netdev_group'), isOfEngine })) ?? []
+      }),
+    )
 }
 
 /**
@@ -38,9 +65,7 @@ export function readHostFacts(): HostFacts {
  * Docker nor the Podman of Debian 12 allows that by itself.
  */
 export async function allowHairpins(isOwnAddress: (address: string) => boolean): Promise<void> {
-  const ports = Object.entries(networkInterfaces())
-    .filter(([name, addresses = []]) => isEngineBridge(name) && addresses.some(({ address }) => isOwnAddress(address)))
-    .flatMap(([bridge]) => orNull(() => readdirSync(`/sys/class/net/${bridge}/brif`)) ?? [])
+  const ports = readBridgePorts(isOwnAddress).flatMap(({ name, isOfEngine }) => (isOfEngine ? name : []))
   // A container may end meanwhile. /sys is read-only on a host that is itself a container.
   for (const port of ports) {
     if (orNull(() => readFileSync(`/sys/class/net/${port}/brport/hairpin_mode`, 'latin1')) !== '0\n') continue

@@ -7,7 +7,7 @@ import { DNS_PORT, SERVICE_PORT } from '../dns-transport.ts'
 import type { NameServerPlace } from '../name-plan.ts'
 import type { HostFacts } from './host-settings.ts'
 import { diversions, fromContainers, queryChains, UDP_HEADER_BYTES } from './query-chains.ts'
-import { sourceChains } from './source-chains.ts'
+import { sourceChains, sourceSet } from './source-chains.ts'
 import { type Chains, hook, ipOf, tableBody } from './table-parts.ts'
 
 interface Translation {
@@ -44,7 +44,7 @@ export function namesTable(place: NameServerPlace, wanted: WantedRules, host: Ho
 
   const chains: Chains = {
     ...queryChains(place, host),
-    ...sourceChains(place),
+    ...sourceChains(place, host),
     // A new zone gives a flow of datagrams a new translation, once the containers of its name have changed.
     'to-stable': [
       `${IS_CONNECTED} return`,
@@ -91,6 +91,7 @@ export function namesTable(place: NameServerPlace, wanted: WantedRules, host: Ho
     family === familyOf(server) ? `${family} timeout ${ALIVE_SECONDS}s` : family,
   )
   const sets = [
+    sourceSet(place),
     `set alive { type nf_proto; flags dynamic, timeout; elements = { ${alive.join(', ')} }; }`,
     `set targets { type ${addressType} . ${addressType};${pairs.length === 0 ? '' : ` elements = { ${pairs.join(', ')} };`} }`,
   ]

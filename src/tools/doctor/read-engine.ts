@@ -14,7 +14,8 @@ import {
 } from '../../host/container-engine.ts'
 import { isDaemonService, isEngineUnitEnabled } from '../../host/engine-unit-state.ts'
 import { addSnapToPath } from '../../host/search-path.ts'
-import { type Container, type DamagedContainer, readContainers } from '../../names/containers.ts'
+import { ContainerReader, type DamagedContainer } from '../../names/container-reader.ts'
+import type { Container } from '../../names/containers.ts'
 import type { NodeView } from '../node/node-view.ts'
 
 /** For all calls of the engine together. It leaves doctor the time to report a hanging engine within 20 s. */
@@ -77,7 +78,7 @@ export async function readEngine({ stateDirectory, status }: NodeView): Promise<
   const signal = AbortSignal.timeout(1000 * ENGINE_LIMIT_SECONDS)
   try {
     const network = await readNetwork(engine, signal)
-    const listing = network === null ? { containers: [], damaged: [] } : await readContainers(engine, signal)
+    const listing = network === null ? { containers: [], damaged: [] } : await new ContainerReader(engine).read(signal)
     const lacksUnit = isRecorded && !(await isEngineUnitEnabled(engine)) && (await isDaemonService())
     return { engine: { engine, isRecorded, lacksUnit, network, ...listing }, engineFailure: null }
   } catch (error) {

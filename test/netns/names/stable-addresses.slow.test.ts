@@ -43,14 +43,14 @@ test('a client follows its server through a restart and a move, by TCP and UDP',
 
   await replacement.remove()
   db = await one.run(replicaOf('shop', 'db'), 131)
-  await reached().toBe(`shop-db-1@one ${one.address}`)
+  await reached().toBe(`shop-db-1@one ${client.address}`)
   await expect.poll(() => datagrams.lines.at(-1), NAMES_POLL).toBe('shop-db-1@one')
   expect(datagrams.lines).not.toContain('decoy@two')
 
   await one.run(replicaOf('shop', 'db', 2), 132)
   const replicas = new Set<string>()
   await expect.poll(async () => replicas.add(await client.connect(address)).size, NAMES_POLL).toBe(2)
-  expect([...replicas].sort()).toEqual([1, 2].map((number) => `shop-db-${number}@one ${one.address}`))
+  expect([...replicas].sort()).toEqual([1, 2].map((number) => `shop-db-${number}@one ${client.address}`))
 
   // An operator who saves the ruleset must be able to load it at the next boot.
   await one.machine.sh('nft list table inet flannelette-names >/run/saved.nft; unshare --net nft -f /run/saved.nft')

@@ -24,6 +24,7 @@ function newAsker(): (name: string, client?: string) => Promise<string> {
     place: { address: '10.244.1.0', subnets: ['10.244.1.0/24'], networks: ['10.244.0.0/16'] },
     local: { addressesOf: () => [], hasNamesBelow: (name: string) => name === 'shop.one.internal' },
     waits: { resolve: async (label: string) => LOOKUPS[label] ?? { state: 'unknown' } },
+    homes: { isGuarded: () => false, untilAtHome: async () => {} },
     domains: () => new Map([['one.internal', null]]),
     hostServers: () => ({ addresses: ['192.0.2.53'], patienceMs: 3000 }),
   } as unknown as NameSources)

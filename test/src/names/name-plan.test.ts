@@ -1,6 +1,6 @@
 // The rules of names, as a table. The containers go through the reader of `inspect`.
 import { expect, test } from 'vitest'
-import { containerOf } from '../../../src/names/containers.ts'
+import { containerOf, usesOurNetwork } from '../../../src/names/containers.ts'
 import type { NamedNode } from '../../../src/names/name-files.ts'
 import { planNames } from '../../../src/names/name-plan.ts'
 import { type ContainerPlan, inspected, replicaOf } from '../../support/names/inspected.ts'
@@ -22,9 +22,10 @@ interface Row {
 }
 
 function planOf({ containers, owners = {} }: Pick<Row, 'containers' | 'owners'>, nodes: NamedNode[] = [ONE]) {
-  const read = containers.flatMap((plan, index) => {
-    return containerOf(inspected({ address: `10.244.1.${index + 1}`, ...plan }, plan.isStopped ? 0 : 100 + index)) ?? []
-  })
+  const read = containers
+    .map((plan, index) => inspected({ address: `10.244.1.${index + 1}`, ...plan }, plan.isStopped ? 0 : 100 + index))
+    .map(containerOf)
+    .filter(usesOurNetwork)
   return planNames({ containers: read, nodes, owners: new Map(Object.entries(owners)), subnets: SUBNETS })
 }
 

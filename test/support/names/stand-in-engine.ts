@@ -15,7 +15,9 @@ echo "$*" >>calls
 [ -e daemon ] || { echo 'Cannot connect to the Docker daemon' >&2; exit 1; }
 case $1.$2 in
   version.*) echo '{"Version":"26.1.5"}' ;;
-  ps.--all) [[ $* == *--format* ]] || ls containers ;;
+  ps.--all)
+    if [[ $* == *--no-trunc* ]]; then find summaries -type f | sort | xargs -r cat 2>/dev/null || true
+    else [[ $* == *--format* ]] || ls containers; fi ;;
   ps.*) cd containers; grep -sL '"Pid":0' * || true ;;
   events.*) exec tail --lines=+1 --follow --sleep-interval=0.2 --pid="$(<daemon)" events ;;
   container.inspect)
@@ -53,7 +55,7 @@ export class StandInEngine {
   /** @param directory an empty one */
   constructor(directory: string) {
     this.directory = directory
-    mkdirSync(`${directory}/containers`)
+    for (const folder of ['containers', 'summaries']) mkdirSync(`${directory}/${folder}`)
     for (const program of ['docker', 'podman']) writeFileSync(`${directory}/${program}`, CLIENT, { mode: 0o755 })
     this.startDaemon()
   }
@@ -119,8 +121,12 @@ export class StandInEngine {
   change(container: StandInContainer, changes: Partial<ContainerPlan>): void {
     container.plan = { ...container.plan, ...changes }
     const fields = { ...inspected(container.plan, container.process?.pid ?? 0, container.id), Mounts: PADDING }
-    writeFileSync(`${this.directory}/new`, `${JSON.stringify(fields)}\n`)
-    renameSync(`${this.directory}/new`, `${this.directory}/containers/${container.id}`)
+    const { name, health = 'no check' } = container.plan
+    const summary = `${container.id}|${name}|flannelette|${container.process ? `Up 1 second (${health})` : 'Exited (0)'}`
+    for (const [folder, text] of Object.entries({ containers: JSON.stringify(fields), summaries: summary })) {
+      writeFileSync(`${this.directory}/new`, `${text}\n`)
+      renameSync(`${this.directory}/new`, `${this.directory}/${folder}/${container.id}`)
+    }
     this.#announce(container)
   }
 
@@ -133,7 +139,7 @@ export class StandInEngine {
   async remove(container: StandInContainer): Promise<void> {
     await end(container.process)
     this.containers.delete(container)
-    rmSync(`${this.directory}/containers/${container.id}`)
+    for (const folder of ['summaries', 'containers']) rmSync(`${this.directory}/${folder}/${container.id}`)
     this.#announce(container)
   }
 

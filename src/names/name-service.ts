@@ -167,6 +167,10 @@ class NameService {
     await runRemovals(await serviceRemovals(this.#place.address))
   }
 
+  get diverts(): boolean {
+    return this.#rules.diverts
+  }
+
   get #listAgeMs(): number {
     return performance.now() - this.#listed.atMs
   }

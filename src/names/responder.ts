@@ -1,7 +1,8 @@
 // The sockets of the name service. They pass each query to one function, and send its response back.
-import { createSocket, type Socket as Datagrams } from 'node:dgram'
+import { createSocket, type Socket as Datagrams, type RemoteInfo } from 'node:dgram'
 import { once } from 'node:events'
 import { createServer, type Socket } from 'node:net'
+import { networkInterfaces } from 'node:os'
 import { FlanneletteError } from '../base/errors.ts'
 import { sh, step } from '../base/remedy.ts'
 import { parseQuery, type Query } from './dns-message.ts'
@@ -10,6 +11,10 @@ import { FairLimit } from './fair-limit.ts'
 
 const MAX_CONNECTIONS = 1024
 const IDLE_CONNECTION_MS = 15_000
+/** The rules divert a query for a link-local server to the client's own link-local address, and those come and go. */
+const ANY_IPV6_ADDRESS = '::'
+/** Where the diverted queries of the host's own programs arrive. */
+export const ADDRESSES_FOR_HOST: readonly string[] = [...LOOPBACK_ADDRESSES, ANY_IPV6_ADDRESS]
 
 export interface Client {
   readonly address: string
@@ -24,8 +29,15 @@ export interface ResponderListener {
 }
 
 /** Resolves with a bound socket. The one that was bound last gets the datagrams, which lets a restart hold the queries. */
-export async function bindDatagrams(address: string): Promise<Datagrams> {
-  const socket = createSocket({ type: socketTypeOf(address), reuseAddr: true })
+export async function bindDatagrams(
+  address: string,
+  onMessage: (bytes: Buffer, client: RemoteInfo, socket: Datagrams) => void,
+): Promise<Datagrams> {
+  const isWildcard = address === ANY_IPV6_ADDRESS
+  const socket = createSocket({ type: socketTypeOf(address), reuseAddr: true, ipv6Only: isWildcard })
+  socket.on('message', (bytes, client) => {
+    if (!isWildcard || isOwnLinkLocal(client.address)) onMessage(bytes, client, socket)
+  })
   try {
     await once(socket.bind(SERVICE_PORT, address), 'listening')
   } catch (error) {
@@ -33,6 +45,12 @@ export async function bindDatagrams(address: string): Promise<Datagrams> {
     throw error
   }
   return socket.on('error', () => {}) // one response is lost, and its client repeats the query
+}
+
+/** @param scoped as in `fe80::1%eth0` */
+function isOwnLinkLocal(scoped: string): boolean {
+  const [address, device] = scoped.split('%')
+  return device !== undefined && (networkInterfaces()[device] ?? []).some((own) => own.address === address)
 }
 
 /** Its sockets end with the process, and do not keep that alive. */
@@ -53,17 +71,17 @@ export class Responder {
       const remedy = step('Find the program that uses the port.', sh`ss -lntup sport = ${`:${SERVICE_PORT}`}`)
       throw new FlanneletteError('port-busy', message, { remedy, cause })
     }
-    await Promise.allSettled([...others, ...LOOPBACK_ADDRESSES].map((address) => this.#listenAt(address)))
+    await Promise.allSettled([...others, ...ADDRESSES_FOR_HOST].map((address) => this.#listenAt(address)))
   }
 
   async #listenAt(address: string): Promise<void> {
-    const isOnLoopback = LOOPBACK_ADDRESSES.some((loopback) => loopback === address)
-    const udp = (await bindDatagrams(address)).unref()
-    udp.on('message', (bytes, client) => {
+    const isOnLoopback = ADDRESSES_FOR_HOST.includes(address)
+    const udp = await bindDatagrams(address, (bytes, client, socket) => {
       if (bytes.length === 0) return this.#listener.onHeartbeat()
-      const send = (response: Buffer) => udp.send(response, client.port, client.address)
+      const send = (response: Buffer) => socket.send(response, client.port, client.address)
       void this.#serve(parseQuery(bytes, false), { address: client.address, isOnLoopback }, send)
     })
+    udp.unref()
     if (isOnLoopback) return
     const tcp = createServer((connection) => this.#serveConnection(connection)).unref()
     await once(tcp.listen(SERVICE_PORT, address), 'listening')

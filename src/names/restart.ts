@@ -6,10 +6,10 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { holdFileLock, isLocked } from '../base/file-lock.ts'
 import { attempt, run } from '../host/command.ts'
 import { findStatus } from '../model/instances/status-source.ts'
-import { LOOPBACK_ADDRESSES, SERVICE_PORT, socketTypeOf } from './dns-transport.ts'
+import { SERVICE_PORT, socketTypeOf } from './dns-transport.ts'
 import { NAMES_RUN_DIRECTORY, NAMES_UNIT } from './name-files.ts'
 import { type NameServerPlace, nameServerOf, serverAddresses } from './name-plan.ts'
-import { bindDatagrams } from './responder.ts'
+import { ADDRESSES_FOR_HOST, bindDatagrams } from './responder.ts'
 
 const RESTART = ['systemctl', 'try-restart', NAMES_UNIT]
 const RESTART_LOCK = `${NAMES_RUN_DIRECTORY}/restart`
@@ -50,18 +50,17 @@ export async function restartNames(stateDirectory: string): Promise<void> {
 }
 
 async function holdQueries(place: NameServerPlace, held: HeldQuery[]): Promise<Socket[]> {
-  // Without an address no client can ask there, and the restart must happen all the same.
-  const bound = await Promise.allSettled([...serverAddresses(place), ...LOOPBACK_ADDRESSES].map(bindDatagrams))
-  const standIns = bound.flatMap((result) => (result.status === 'fulfilled' ? result.value : []))
-  for (const standIn of standIns) {
-    standIn.on('message', (query, client) => {
-      if (query.length > 0 && held.length < MAX_HELD_QUERIES) held.push({ query, client, standIn })
-    })
+  const hold = (query: Buffer, client: RemoteInfo, standIn: Socket): void => {
+    if (query.length > 0 && held.length < MAX_HELD_QUERIES) held.push({ query, client, standIn })
   }
-  return standIns
+  const addresses = [...serverAddresses(place), ...ADDRESSES_FOR_HOST]
+  // Without an address no client can ask there, and the restart must happen all the same.
+  const bound = await Promise.allSettled(addresses.map((address) => bindDatagrams(address, hold)))
+  return bound.flatMap((result) => (result.status === 'fulfilled' ? result.value : []))
 }
 
 async function passOn({ query, client, standIn }: HeldQuery): Promise<void> {
+  // The kernel sends a datagram for :: to ::1.
   const { address } = standIn.address()
   const socket = createSocket(socketTypeOf(address))
   try {

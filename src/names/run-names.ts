@@ -3,13 +3,14 @@
 import { rmSync, statSync, writeFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { makeDirectory } from '../base/directories.ts'
-import { FlanneletteError } from '../base/errors.ts'
+import { FlanneletteError, inOneLine } from '../base/errors.ts'
 import { holdFileLock } from '../base/file-lock.ts'
 import type { Log } from '../base/log.ts'
 import { sh, step } from '../base/remedy.ts'
 import { run } from '../host/command.ts'
 import { NAMES_RUN_DIRECTORY, OWNERS_DIRECTORY } from './name-files.ts'
 import { startService } from './name-service.ts'
+import { keepQueriesOnHost } from './rules/closed-table.ts'
 
 /** Exists after a start that has failed. */
 const FAILED_START_FILE = `${NAMES_RUN_DIRECTORY}/failed-start`
@@ -36,6 +37,9 @@ export async function runNames(stateDirectory: string, log: Log, signal: AbortSi
     throw error
   })
   rmSync(FAILED_START_FILE, { force: true })
+  await keepQueriesOnHost(service.diverts).catch((error: unknown) => {
+    log.warn('names-rules', `cannot store the rules for the next boot: ${inOneLine(error)}`)
+  })
   await reportReady()
   await service.follow(signal)
 }

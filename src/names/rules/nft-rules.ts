@@ -6,8 +6,9 @@ import { STABLE_RANGES } from '../../base/stable-ranges.ts'
 import { DNS_PORT, SERVICE_PORT } from '../dns-transport.ts'
 import type { NameServerPlace } from '../name-plan.ts'
 import type { HostFacts } from './host-settings.ts'
-import { diversions, fromContainers, queryChains, UDP_HEADER_BYTES } from './query-chains.ts'
+import { diversions, fromContainers, QUERY_REFUSALS, queryChains, UNREACHABLE_PORTS } from './query-chains.ts'
 import { sourceChains, sourceSet } from './source-chains.ts'
+import { UDP_HEADER_BYTES } from './suffix-search.ts'
 import { type Chains, hook, ipOf, tableBody } from './table-parts.ts'
 
 interface Translation {
@@ -72,7 +73,8 @@ export function namesTable(place: NameServerPlace, wanted: WantedRules, host: Ho
       `th sport ${SERVICE_PORT} goto from-service`,
       `udp dport ${DNS_PORT} udp length ${UDP_HEADER_BYTES} ${ip} daddr ${server} meta skuid 0 update @alive { meta nfproto timeout ${ALIVE_SECONDS}s }`,
       `${toRange} goto to-stable`,
-      `udp dport ${DNS_PORT} goto find-suffix`,
+      `udp dport ${DNS_PORT} goto divert`,
+      UNREACHABLE_PORTS,
     ],
     'nat-containers': [hook('nat', 'prerouting', -110), ...diverted.containers, `${toRange} goto translate`],
     'nat-host': [hook('nat', 'output', -110), ...diverted.host, `${toRange} goto translate`],
@@ -82,8 +84,9 @@ export function namesTable(place: NameServerPlace, wanted: WantedRules, host: Ho
       ...wanted.holds.map(
         ({ source, addresses }) => `${ip} saddr ${source} ${ip} daddr { ${addresses.join(', ')} } goto hold`,
       ),
+      QUERY_REFUSALS.forward,
     ],
-    output: [hook('filter', 'output', -10), `${wasToRange} goto check-target`],
+    output: [hook('filter', 'output', -10), `${wasToRange} goto check-target`, QUERY_REFUSALS.output],
   }
   const addressType = `${familyOf(server)}_addr`
   // The heartbeat has only the family of the stable addresses.

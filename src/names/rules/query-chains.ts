@@ -1,18 +1,27 @@
 // The chains that lead queries to the name service. docs/design/names.md explains each part.
-import { familyOf } from '../../base/ip-family.ts'
+import { familyOf, type IpFamily } from '../../base/ip-family.ts'
 import { CONTAINER_BRIDGES } from '../../host/firewall/access/access-rules.ts'
-import { DNS_HEADER_BYTES, DNS_PORT, LOOPBACK_ADDRESSES, SERVICE_PORT } from '../dns-transport.ts'
+import { DNS_PORT, LOOPBACK_ADDRESSES, SERVICE_PORT } from '../dns-transport.ts'
 import { type NameServerPlace, serverAddresses } from '../name-plan.ts'
-import { SHARED_DOMAIN } from '../stable-range.ts'
 import type { HostFacts } from './host-settings.ts'
+import { suffixChains } from './suffix-search.ts'
 import { type Chains, hook, ipOf } from './table-parts.ts'
 
 /** NAT decides once for each flow, but a client may send several names from one socket. A conntrack zone splits that flow. */
 const QUERY_ZONE = 53
-export const UDP_HEADER_BYTES = 8
-/** `SERVICE.PROJECT.` */
-const MAX_BYTES_BEFORE_SUFFIX = 2 * 64
-const OFFSETS_PER_EXIT = 8
+const IS_DIVERTED = `ct original zone ${QUERY_ZONE} ct direction original`
+const ICMP_HEADER_BYTES = 8
+const LINK_LOCAL = 'fe80::/10'
+
+/** The last rule of the table's filter chain on each of these hooks. It stops the queries that were not diverted. */
+export const QUERY_REFUSALS = {
+  forward: `th dport ${DNS_PORT} goto refuse-query`,
+  // The name follows the handshake, so TCP cannot be diverted. A resolver on this host may still find it over UDP.
+  output: `tcp dport ${DNS_PORT} oif != lo goto refuse-query`,
+} as const
+
+/** The last rule of the table's chain before conntrack in `output`. */
+export const UNREACHABLE_PORTS = 'meta l4proto { icmp, ipv6-icmp } goto unreachable-port'
 
 const toServer = (address: string): string => `${ipOf(address)} daddr ${address}`
 
@@ -34,29 +43,47 @@ export function diversions(place: NameServerPlace): Record<'containers' | 'host'
     // The first translation counts, so a container that publishes port 53 does not get these queries.
     ...servers.map((address) => `${toServer(address)} th dport ${DNS_PORT} dnat ${ipOf(address)} to ${address}`),
   ]
-  return { containers: divertTo(servers), host: divertTo(LOOPBACK_ADDRESSES) }
+  // A socket with a link-local peer is bound to its device, and cannot reach ::1.
+  const toOwnAddress = `udp dport ${DNS_PORT} ct original zone ${QUERY_ZONE} ip6 saddr ${LINK_LOCAL} dnat ip6 to ip6 saddr`
+  return { containers: divertTo(servers), host: [toOwnAddress, ...divertTo(LOOPBACK_ADDRESSES)] }
 }
 
-/** The table sends the datagrams for port 53 to `query-of-container` and `find-suffix`, and the responses to `from-service`. */
+/** The table sends the datagrams for port 53 to `query-of-container` and `divert`, and the responses to `from-service`. */
 export function queryChains(place: NameServerPlace, host: HostFacts): Chains {
   const servers = serverAddresses(place)
   return {
-    'find-suffix': suffixRules(),
-    divert: [`ct original zone set ${QUERY_ZONE}`],
-    'query-of-container': ['iif lo return', ...fromContainers(place, host, 'goto find-suffix')],
+    ...suffixChains(),
+    divert: ['jump find-suffix', `ct original zone set ${QUERY_ZONE}`],
+    'query-of-container': ['iif lo return', ...fromContainers(place, host, 'goto divert')],
+    // Without the service, port 53 belongs to the host's own DNS server again.
+    'without-service': [`${IS_DIVERTED} reject`],
     'to-service': [
+      'meta nfproto != @alive goto without-service',
       ...servers.flatMap((address) => [
         `${toServer(address)} ${udpPortChange(address, host)}`,
         `${toServer(address)} tcp dport set ${SERVICE_PORT}`,
       ]),
-      `ct original zone ${QUERY_ZONE} ct direction original udp dport set ${SERVICE_PORT}`,
+      `iif lo ${IS_DIVERTED} udp dport set ${SERVICE_PORT}`,
     ],
-    'from-service': [...servers, ...LOOPBACK_ADDRESSES].flatMap((address) =>
+    'from-service': [...servers, ...LOOPBACK_ADDRESSES, LINK_LOCAL].flatMap((address) =>
       ['udp', 'tcp'].map((protocol) => `${ipOf(address)} saddr ${address} ${protocol} sport set ${DNS_PORT}`),
     ),
+    'unreachable-port': [quotedPortChange('ipv4', 0x0303, 20), quotedPortChange('ipv6', 0x0104, 40)],
     // The host's firewall has seen port 53 by now.
-    'after-input': [hook('filter', 'input', 200), `th dport ${DNS_PORT} meta nfproto @alive goto to-service`],
+    'after-input': [hook('filter', 'input', 200), `th dport ${DNS_PORT} goto to-service`],
+    // The kernel may still send the packet out if its socket is bound to a device. Only the first packet of a flow comes here.
+    'after-diversion': [hook('nat', 'postrouting', 80), `udp dport ${DNS_PORT} oif != lo ${IS_DIVERTED} drop`],
   }
+}
+
+/**
+ * After a kill of the service, the kernel's "port unreachable" quotes the service's port, and a client would ignore it. An unused
+ * field of the message takes the difference, so the checksum stays valid.
+ */
+function quotedPortChange(family: IpFamily, typeAndCode: number, ipHeaderBytes: number): string {
+  const port = `@th,${8 * (ICMP_HEADER_BYTES + ipHeaderBytes + 2)},16`
+  const test = `meta nfproto ${family} @th,0,16 ${typeAndCode} ${port} ${SERVICE_PORT}`
+  return `${test} ${port} set ${DNS_PORT} @th,48,16 set ${SERVICE_PORT - DNS_PORT}`
 }
 
 /**
@@ -67,18 +94,4 @@ function udpPortChange(server: string, { verifiesChecksums }: HostFacts): string
   const change = `udp dport set ${SERVICE_PORT}`
   if (familyOf(server) === 'ipv4') return `udp checksum set 0 ${change}`
   return verifiesChecksums ? `meta l4proto udp @th,16,16 set ${SERVICE_PORT}` : change
-}
-
-/** nftables cannot search a packet, so one rule tests each offset. Most end at their first byte, and the chain with the packet. */
-function suffixRules(): string[] {
-  const labels = [...SHARED_DOMAIN.split('.'), ''].map((label) => String.fromCharCode(label.length) + label)
-  const [first, ...rest] = Buffer.from(labels.join('').toUpperCase())
-  const hex = (bytes: readonly number[]) => `0x${Buffer.from(bytes).toString('hex')}`
-  const eitherCase = rest.map((byte) => (/[A-Z]/.test(String.fromCharCode(byte)) ? 0xdf : 0xff))
-  return Array.from({ length: MAX_BYTES_BEFORE_SUFFIX + 1 }, (_, index) => {
-    const offset = UDP_HEADER_BYTES + DNS_HEADER_BYTES + index
-    const test = `@th,${8 * offset},8 ${first} @th,${8 * (offset + 1)},${8 * rest.length} & ${hex(eitherCase)} == ${hex(rest)}`
-    const exit = index % OFFSETS_PER_EXIT === 0 ? [`udp length <= ${offset + rest.length} return`] : []
-    return [...exit, `${test} goto divert`]
-  }).flat()
 }

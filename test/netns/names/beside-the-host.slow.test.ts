@@ -107,7 +107,7 @@ test("the host's DNS server keeps port 53 and all other names, behind a firewall
 }, async () => {
   const { nodes, router } = await startNamedNetwork(['one', 'two'])
   const [one, two] = nodes
-  const others = ['nas.internal', 'company.internal', 'db.any.internal.lan', 'db.any.internals']
+  const others = ['nas.internal', 'company.internal', 'many.internal', 'db.any.internals']
   const records = others.map((name) => `--host-record=${name},192.0.2.70`).join(' ')
   await Promise.all(nodes.map(({ machine }) => machine.sh(FIREWALL)))
   await one.machine.sh('iptables -A INPUT -i docker-flannel -p udp --dport 53 -j ACCEPT')

@@ -116,7 +116,8 @@ test.for([
 
   expect(await two.service.interrupt()).toMatchObject({ exitCode: 0 })
   await expect.poll(() => client.connect(address), NAMES_POLL).toMatch(/^ECONNREFUSED|^E\w+UNREACH/)
-  expect(await two.machine.sh('nft list tables; ip address show lo')).not.toMatch(/flannelette-names|244/)
+  const ofStopped = await two.machine.sh('nft list table inet flannelette-names; ip address show lo')
+  expect(ofStopped).not.toMatch(/nat|453|244\./)
 
   process.kill(one.service.pid, 'SIGKILL')
   await Promise.all([one.service.ended, one.daemon.interrupt()])

@@ -22,6 +22,8 @@ const SERVERS = {
       'many.test': MANY,
       printer: ['192.0.2.60'],
       'nas.lan.test': ['192.0.2.61'],
+      'app.any.internal': ['192.0.2.63'],
+      'app.any.internal.lan.test': ['192.0.2.63'],
       'nas.internal': ['192.0.2.62'],
     },
   },

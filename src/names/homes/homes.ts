@@ -161,7 +161,11 @@ export class Homes {
 
   async #check(): Promise<CheckResult> {
     const reading = this.#reading
-    if (reading === null) return 'in-sync'
+    if (reading === null) {
+      // The engine may start at any time.
+      if (this.#hasNft) await this.#gate.update(new Set(), 0, true)
+      return 'in-sync'
+    }
     const running = new Map(reading.containers.filter(({ pid }) => pid !== 0).map((each) => [each.pid, each]))
     for (const pid of this.#settled.keys()) if (!running.has(pid)) this.#settled.delete(pid)
     const queue = [...running.values()]

@@ -42,8 +42,7 @@ test.for([
     await hosts.compose('blog', 'up -d')
     await hosts.expectNames(BOTH, 'with two projects')
     await hosts.onBoth(async (host) => {
-      const message = expect.stringMatching(/the name db .*: blog, shop$/)
-      expect(await findingsOf(host, 'shared-alias')).toMatchObject([{ message }])
+      expect(await findingsOf(host, 'shared-alias')).toEqual([])
       await host.run(RESTART[engine])
     })
     await hosts.expectNames(BOTH, 'after a restart of the engine')

@@ -30,6 +30,21 @@ function planOf({ containers, owners = {} }: Pick<Row, 'containers' | 'owners'>,
 }
 
 const ROWS: Record<string, Row> = {
+  'a copy of a service, with all its labels': {
+    containers: [SHOP, { ...SHOP, name: 'copy', aliases: [] }],
+    served: { 'shop-db-1': '1', copy: '2', db: '1', 'db.shop': '1' },
+    ownersAfter: { db: 'shop' },
+  },
+  'a replica that is starting, beside a healthy one': {
+    containers: [{ ...SHOP, health: 'starting' }, { ...replicaOf('shop', 'db', 2), health: 'healthy' }],
+    served: { 'shop-db-1': '1', 'shop-db-2': '2', db: '2', 'db.shop': '2' },
+    ownersAfter: { db: 'shop' },
+  },
+  'an unhealthy replica, beside a stopped one': {
+    containers: [{ ...SHOP, health: 'unhealthy' }, { ...replicaOf('shop', 'db', 2), isStopped: true }],
+    served: { 'shop-db-1': '1', db: '1', 'db.shop': '1' },
+    ownersAfter: { db: 'shop' },
+  },
   'a plain container, in lower case': { containers: [{ name: 'Odd_1' }], served: { odd_1: '1' } },
   'a stopped container': { containers: [{ name: 'web', isStopped: true }], served: {} },
   'the replicas of a service': {

@@ -217,8 +217,9 @@ export function namesCopy({ names }: Pick<Facts, 'names'>): Finding[] {
   return [shownNote(message, steps(removal, usePackage))]
 }
 
-/** Compose makes the name of a service an alias on each of its networks, and the engine resolves it to all that have it. */
-export function sharedAliases({ engine }: Pick<Facts, 'engine'>): Finding[] {
+/** The engine resolves the name of a service to all that have it, unless the name service keeps the projects apart. */
+export function sharedAliases({ engine, names }: Pick<Facts, 'engine' | 'names'>): Finding[] {
+  if (names?.service?.report?.whyNotDiverted === null) return []
   const projectsByAlias = new Map<string, Set<string | null>>()
   for (const container of engine?.containers ?? []) {
     if (container.addresses.length === 0) continue

@@ -180,6 +180,7 @@ test.each<[string, ContainerPlan[], string[]]>([
   const containers = plans.map((plan) => containerOf(inspected({ ...plan, address: '10.244.1.130' }, 1))!)
   const findings = sharedAliases({ engine: { ...ENGINE, containers } })
   expect(findings.map(({ message }) => message)).toEqual(patterns.map((pattern) => expect.stringMatching(pattern)))
+  expect(sharedAliases({ ...factsWith({}), engine: { ...ENGINE, containers } }), 'beside the service').toEqual([])
 })
 
 test('the remedy for a copy starts the packaged service only in place of an enabled one', () => {

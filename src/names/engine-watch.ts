@@ -57,7 +57,7 @@ export function findEngine(stateDirectory: string): ContainerEngine | null {
 }
 
 /** Both are times of `Clock.bootMs`. */
-interface ReadingTimes {
+export interface ReadingTimes {
   readonly beganAtMs: number
   /** Until when the previous reading is known to have held: the first event since it began, or else its beginning. 0 without one. */
   readonly unchangedUntilMs: number

@@ -6,20 +6,19 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { replaceTable } from '../../src/host/firewall/nftables.ts'
 import { NAMES_TABLE } from '../../src/host/firewall/verdict/name-service.ts'
 import { readHostFacts } from '../../src/names/rules/host-settings.ts'
-import { namesTable, type WantedRules } from '../../src/names/rules/nft-rules.ts'
+import { namesTable } from '../../src/names/rules/nft-rules.ts'
 import { summary } from '../rounds.ts'
 
-const SERVER = '198.51.100.53'
+export const SERVER = '198.51.100.53'
 const NAME = 'registry.packages.example.org'
-const PLACE = { address: '10.244.1.0', subnets: ['10.244.1.0/24'], networks: ['10.244.0.0/16'] }
+export const PLACE = { address: '10.244.1.0', subnets: ['10.244.1.0/24'], networks: ['10.244.0.0/16'] }
 const NO_NAMES_TABLE = replaceTable('inet', NAMES_TABLE, '')
-const NAMES_PER_HOST = 4
 /** Single rounds vary by more than the effect. */
 const PAIRS = 41
 const LOOKUPS = 2000
 
 /** The host masquerades, as any host of an engine does. */
-const PREPARE = `
+export const PREPARE = `
 for name in lan pod; do ip netns add $name; ip -n $name link set lo up; done
 ip link add uplink up type veth peer name eth0 netns lan; ip address add 198.51.100.1/24 dev uplink
 ip -n lan address add ${SERVER}/24 dev eth0; ip -n lan link set eth0 up
@@ -39,25 +38,14 @@ readline.createInterface(process.stdin).on('line', async () => {
   console.log((1000 * (performance.now() - startMs)) / ${LOOKUPS})
 })`
 
-function rulesFor(hosts: number): WantedRules {
-  const translations = Array.from({ length: hosts * NAMES_PER_HOST }, (_, index) => ({
-    address: `244.1.${index >> 8}.${index & 255}`,
-    targets: [`10.244.${2 + Math.floor(index / NAMES_PER_HOST)}.${130 + (index % NAMES_PER_HOST)}`],
-  }))
-  return { translations, holds: [] }
-}
-
-async function compare(place: string, enter: readonly string[], hosts: number): Promise<void> {
+async function compare(place: string, enter: readonly string[]): Promise<void> {
   const client = spawn('env', [...enter, process.execPath, '--input-type=commonjs', '--eval', CLIENT])
   const timeWith = async (script: string): Promise<number> => {
     execFileSync('nft', ['-f', '-'], { input: script })
     client.stdin.write('\n')
     return Number(String((await once(client.stdout, 'data'))[0]))
   }
-  const scripts = [
-    NO_NAMES_TABLE,
-    replaceTable('inet', NAMES_TABLE, namesTable(PLACE, rulesFor(hosts), readHostFacts())),
-  ]
+  const scripts = [NO_NAMES_TABLE, replaceTable('inet', NAMES_TABLE, namesTable(PLACE, readHostFacts(), 1))]
   await timeWith(NO_NAMES_TABLE)
   const pairs: number[][] = []
   for (let pair = 0; pair < PAIRS; pair++) {
@@ -67,7 +55,7 @@ async function compare(place: string, enter: readonly string[], hosts: number): 
   }
   client.stdin.end()
   const ratios = summary(pairs.map(([without, withRules]) => withRules! / without!))
-  console.log(`a lookup from ${place}, ${hosts} hosts: ${ratios} of ${summary(pairs.map(([without]) => without!))} µs`)
+  console.log(`a lookup from ${place}: ${ratios} of ${summary(pairs.map(([without]) => without!))} µs`)
 }
 
 /** Changes the network namespace of this process. */
@@ -83,10 +71,8 @@ export async function measureLookups(): Promise<void> {
   const server = spawn('ip', ['netns', 'exec', 'lan', 'dnsmasq', ...options], { stdio: 'inherit' })
   try {
     await pause(1000)
-    for (const hosts of [3, 250]) {
-      await compare('a container', ['ip', 'netns', 'exec', 'pod'], hosts)
-      await compare('the host', [], hosts)
-    }
+    await compare('a container', ['ip', 'netns', 'exec', 'pod'])
+    await compare('the host', [])
   } finally {
     server.kill()
   }

@@ -29,7 +29,7 @@ const COMMANDS: Readonly<Record<string, LoadCommand>> = {
   detach: async (output) => (await import('./containers/attach.ts')).detachCommand(output),
   'podman-network': async (output) => (await import('./containers/engine-network.ts')).podmanNetworkCommand(output),
   'docker-network': async (output) => (await import('./containers/engine-network.ts')).dockerNetworkCommand(output),
-  names: async () => (await import('../names/command.ts')).namesCommand(() => findNode({})),
+  names: async (output) => (await import('../names/command.ts')).namesCommand(output, () => findNode({})),
   multicast: async (output) =>
     (await import('../multicast/command.ts')).multicastCommand(output, () => findNode({ keepsDefaultFiles: true })),
   'docker-opts': async () => (await import('./docker-opts.ts')).dockerOptsCommand(),

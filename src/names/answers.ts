@@ -12,7 +12,7 @@ import type { LookupWaits } from './lookup-waits.ts'
 import { PROBE_NAME } from './name-files.ts'
 import { addressTest, type NamePlan, type NameServerPlace } from './name-plan.ts'
 import type { Client } from './responder.ts'
-import { listRecords, parseListQuestion } from './shared/name-list.ts'
+import { listQuestionIn, listRecords } from './shared/list-messages.ts'
 import type { SharedNames } from './shared/shared-names.ts'
 import { PROBE_ADDRESS, PROBE_SHARED_NAME, SHARED_DOMAIN, sharedLabelOf } from './stable-range.ts'
 import { askInOrder, SilentServers } from './upstream.ts'
@@ -86,7 +86,7 @@ export class Answers {
   }
 
   #ofService(query: Query, client: Client): Buffer {
-    const question = parseListQuestion(query.name)
+    const question = listQuestionIn(query)
     if (question === null) return responseTo(query, CODES.noSuchName)
     const list = this.#sources.shared.listFor(client.address, question)
     if (list === null) return responseTo(query, CODES.serverFailure)

@@ -3,11 +3,16 @@
 import { CliCommand } from '../command/command.ts'
 import { interruption } from '../command/interruption.ts'
 import { requireRootFor } from '../command/require-root.ts'
+import type { Writers } from '../command/result.ts'
 import { openServiceLog } from '../command/service-log.ts'
 import { addSnapToPath } from '../host/search-path.ts'
+import { listCommand } from './list-command.ts'
 
 /** @param findNode resolves with the node that the command is about */
-export function namesCommand(findNode: () => Promise<{ readonly stateDirectory: string }>): CliCommand {
+export function namesCommand(
+  { out }: Writers,
+  findNode: () => Promise<{ readonly stateDirectory: string }>,
+): CliCommand {
   return new CliCommand('names')
     .description('let containers find those of all hosts as NAME.any.internal')
     .option('--restart', 'restart flannelette-names.service if it runs, and hold the queries meanwhile')
@@ -23,6 +28,7 @@ export function namesCommand(findNode: () => Promise<{ readonly stateDirectory: 
       unreachable: 'no daemon has run',
       notPermitted: 'not run as root',
     })
+    .addCommand(listCommand(out))
     .action(async ({ restart }: { readonly restart?: true }, command: CliCommand) => {
       requireRootFor(command)
       const { stateDirectory } = await findNode()

@@ -2,7 +2,7 @@
 import { ENGINE_NETWORK } from '../host/container-engine.ts'
 
 /** A container's place on one network. */
-export interface Attachment {
+interface Attachment {
   readonly network: string
   readonly addresses: readonly string[]
   readonly aliases: readonly string[]

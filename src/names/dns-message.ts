@@ -90,8 +90,9 @@ export function addressRecords({ packet, type }: Query, addresses: readonly stri
 }
 
 /** The query asks for no recursion, so that a server responds at once. */
-export function newQuery(name: string, type: RecordType): Buffer {
-  return encode({ type: 'query', id: randomInt(2 ** 16), questions: [{ name, type }], additionals: [extension()] })
+export function newQuery(name: string, type: RecordType, records: readonly Answer[] = []): Buffer {
+  const additionals = [...records, extension()]
+  return encode({ type: 'query', id: randomInt(2 ** 16), questions: [{ name, type }], additionals })
 }
 
 /** RFC 6891. A response repeats the query's DO bit (RFC 3225 §3). */

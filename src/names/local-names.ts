@@ -20,8 +20,8 @@ export class LocalNames {
     this.serve(lines.map(([, address, name, pid]) => ({ address: address!, name: name!, pid: Number(pid) })))
   }
 
-  get count(): number {
-    return this.#served.length
+  get served(): readonly ServedName[] {
+    return this.#served
   }
 
   /**

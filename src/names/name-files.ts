@@ -10,8 +10,12 @@ export const NAMES_DIRECTORY = '/var/lib/flannelette-names'
 export const NODES_FILE = `${NAMES_DIRECTORY}/nodes.json`
 /** One file for each short name, with the Compose project that it belongs to. It outlasts the project's containers. */
 export const OWNERS_DIRECTORY = `${NAMES_DIRECTORY}/owners`
+/** Which host has which name below any.internal. */
+export const CLAIMS_FILE = `${NAMES_DIRECTORY}/shared.json`
 /** A restart of the unit keeps it. */
 export const NAMES_RUN_DIRECTORY = '/run/flannelette-names'
+/** The addresses of this host to which the rules of peers may lead. */
+export const TARGETS_FILE = `${NAMES_RUN_DIRECTORY}/targets`
 
 /** The name server responds to this name itself, in every version, so a test does not depend on the servers behind it. */
 export const PROBE_NAME = 'flannelette'

@@ -15,17 +15,21 @@ export interface ReportedHost {
   readonly responds: boolean
 }
 
+interface Rival extends ReportedHost {
+  /** True if its container was created while another host had the name, and so never gets it. Otherwise it still waits. */
+  readonly isBarred: boolean
+}
+
 export interface ReportedName {
   /** With the suffix, as in `db.shop.any.internal`. */
   readonly name: string
-  /** `null` until a client on this host has looked the name up. */
-  readonly stableAddress: string | null
-  /** `null` if no host has a container with the name, or if several have one and none had it first. */
+  readonly stableAddress: string
+  /** `null` if none of the hosts with such a container has the name. */
   readonly owner: ReportedHost | null
   /** The addresses of the owner's running containers; empty if the owner does not respond. */
   readonly targets: readonly string[]
   /** The other hosts that have a container with the name. It gets no request. */
-  readonly rivals: readonly ReportedHost[]
+  readonly rivals: readonly Rival[]
 }
 
 export interface NameReport {

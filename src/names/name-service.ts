@@ -25,7 +25,14 @@ import { Homes } from './homes/homes.ts'
 import { readHostServers } from './host-servers.ts'
 import { LocalNames } from './local-names.ts'
 import { LookupWaits } from './lookup-waits.ts'
-import { type NamedNode, OWNERS_DIRECTORY, readNamedNodes, readOwners } from './name-files.ts'
+import {
+  CLAIMS_FILE,
+  type NamedNode,
+  OWNERS_DIRECTORY,
+  readNamedNodes,
+  readOwners,
+  TARGETS_FILE,
+} from './name-files.ts'
 import { type NamePlan, type NameServerPlace, nameServerOf, planNames, serverAddresses } from './name-plan.ts'
 import { type NameReport, REPORT_SOCKET } from './name-report.ts'
 import { hostsWithoutRoute, type KnownPeers, nodesSignature, refreshNodes } from './node-list.ts'
@@ -33,6 +40,8 @@ import { Responder } from './responder.ts'
 import { isRestarting } from './restart.ts'
 import { NameRules } from './rules/name-rules.ts'
 import { runRemovals, serviceRemovals } from './rules/removal.ts'
+import { askingFrom } from './shared/list-transport.ts'
+import { sharedFileAt } from './shared/shared-file.ts'
 import { SharedNames } from './shared/shared-names.ts'
 import { SHARED_DOMAIN } from './stable-range.ts'
 
@@ -41,9 +50,9 @@ const NODE_CHECKS = { restMs: 2000, retryMs: 5000, intervalMs: SAFETY_CHECK_MS }
 const WAITING_NAME_MS = 30_000
 /**
  * Events report most exits. The sweep finds the others, as under live-restore while Docker is stopped. It rests longer where it
- * has more to do.
+ * has more to do, and where the kernel guards the addresses meanwhile.
  */
-const SWEEP = { minMs: 250, msPerName: 2 }
+const SWEEP = { minMs: 250, guardedMs: 5000, msPerName: 2 }
 
 /** @throws FlanneletteError `usage`, `port-busy`, `daemon-unreachable`, `host-command` */
 export async function startService(stateDirectory: string, log: Log): Promise<NameService> {
@@ -78,6 +87,7 @@ class NameService {
   /** `null` until the engine has responded. */
   #containers: readonly Container[] | null = null
   #engine: EngineWatch | undefined
+  #nodeChecks: Reconciler | undefined
   #refusals = new Set<string>()
 
   constructor(stateDirectory: string, place: NameServerPlace, resolver: EngineResolver, log: Log) {
@@ -85,8 +95,19 @@ class NameService {
     this.#place = place
     this.#resolver = resolver
     this.#log = log
-    this.#rules = new NameRules(place, log)
-    this.#shared = new SharedNames(place, this.#local, this.#rules, log)
+    this.#rules = new NameRules(place, () => this.#local.served, log)
+    this.#shared = new SharedNames({
+      place,
+      log,
+      clock: systemClock(),
+      kernel: this.#rules,
+      ask: askingFrom(place.address),
+      files: { claims: sharedFileAt(CLAIMS_FILE), targets: sharedFileAt(TARGETS_FILE, false) },
+      addressesOf: (name) => this.#local.addressesOf(name),
+      readEngine: () => this.#engine?.read(),
+      // On a full disk, the daemon cannot write the status file, whose change would otherwise announce a new node.
+      onStranger: () => this.#nodeChecks?.kick(),
+    })
     this.#waits = new LookupWaits(this.#shared, systemClock())
     const sources = {
       addressOf: (label: string) => this.#shared.addressOf(label),
@@ -114,7 +135,7 @@ class NameService {
     const { problem, whyNotDiverted } = this.#rules
     if (problem !== null) throw new FlanneletteError('host-command', `cannot write the rules for names: ${problem}`)
     await this.#serveReport()
-    this.#rules.watch()
+    await this.#rules.watch()
     const limit = whyNotDiverted === null ? '' : `, only to containers with that name server: ${whyNotDiverted}`
     this.#log.info('names-started', `serving the names below ${SHARED_DOMAIN} at ${address}${limit}`)
   }
@@ -136,7 +157,7 @@ class NameService {
     ): Promise<void> => {
       this.#homes.noteContainers(containers, outsiders, times.beganAtMs)
       this.#containers = containers
-      this.#publish()
+      this.#publish(times)
     }
     const onEngine = async (found: ContainerEngine): Promise<void> => {
       this.#resolver = await readEngineResolver(found)
@@ -148,6 +169,7 @@ class NameService {
     }
     const listener = { onEngine, onEvent, onContainers }
     this.#engine = new EngineWatch(this.#stateDirectory, listener, this.#log)
+    this.#nodeChecks = nodes
     nodes.kick()
     const end = AbortSignal.any([signal, this.#failure.signal])
     if (!end.aborted) await once(end, 'abort')
@@ -160,7 +182,7 @@ class NameService {
   /** @param isLast false if the next service takes the rules over */
   async stop(isLast: boolean): Promise<void> {
     await this.#shared.stop(isLast)
-    await this.#rules.stop()
+    await this.#rules.stop(isLast)
     await this.#homes.stop()
     if (!isLast) return
     rmSync(REPORT_SOCKET, { force: true })
@@ -249,8 +271,9 @@ class NameService {
   }
 
   #sweep(): CheckResult {
-    if (this.#local.serve()) this.#shared.noteContainers()
-    return { retryInMs: Math.max(SWEEP.minMs, SWEEP.msPerName * this.#local.count) }
+    if (this.#local.serve()) this.#shared.noteAddresses()
+    const leastMs = this.#rules.guardsPorts ? SWEEP.guardedMs : SWEEP.minMs
+    return { retryInMs: Math.max(leastMs, SWEEP.msPerName * this.#local.served.length) }
   }
 
   #fail(message: string): void {
@@ -261,7 +284,8 @@ class NameService {
     )
   }
 
-  #publish(): void {
+  /** @param times those of a new reading of the containers */
+  #publish(times?: ReadingTimes): void {
     const owners = readOwners()
     const plan = planNames({
       containers: this.#containers ?? [],
@@ -276,7 +300,8 @@ class NameService {
     this.#storeOwners(owners, plan.owners)
     const bare = this.#resolver.isBypassed ? bareNamesOf(this.#containers) : []
     this.#local.serve([...plan.served, ...plan.shared.served, ...bare])
-    this.#shared.noteContainers(new Set(plan.shared.labels.keys()))
+    if (times === undefined) this.#shared.noteAddresses()
+    else this.#shared.noteContainers(plan.shared.labels, times)
     const refusals = new Set(plan.refused.map(({ message, remedy }) => withRemedy(message, remedy)))
     for (const refusal of refusals) if (!this.#refusals.has(refusal)) this.#log.warn('name-refused', refusal)
     this.#refusals = refusals

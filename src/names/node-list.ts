@@ -1,6 +1,8 @@
 // Keeps the stored list of nodes current. The daemon's status shows when a node or its name has changed. Only the store knows
 // the invitations, so the list itself comes from `flannelette nodes`.
+
 import { holdsAlready, writeFileAtomically } from '../base/atomic-file.ts'
+import { orNull } from '../base/or-null.ts'
 import { withOwnProgram } from '../base/own-program.ts'
 import { jsonText } from '../base/text.ts'
 import { run } from '../host/command.ts'
@@ -40,7 +42,9 @@ export async function refreshNodes(stateDirectory: string, last: readonly NamedN
   )
   const nodes = namedNodes(JSON.parse(listing).nodes, last)
   const text = jsonText(nodes)
-  if (!holdsAlready(NODES_FILE, text)) writeFileAtomically(NODES_FILE, text, { mode: 0o644, durable: true })
+  // A host with a full disk must still ask a new node before it takes a name.
+  if (!holdsAlready(NODES_FILE, text))
+    orNull(() => writeFileAtomically(NODES_FILE, text, { mode: 0o644, durable: true }))
   return nodes
 }
 

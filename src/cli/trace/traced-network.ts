@@ -21,7 +21,6 @@ import type { ReadableNetwork } from '../../tools/connections/connection-report.
 import { askDoctor } from '../../tools/doctor/ask-doctor.ts'
 import type { CapturedNode } from '../../tools/live-capture/live-capture.ts'
 import { askNodeView, type NodeView } from '../../tools/node/node-view.ts'
-import { stableAddressOf } from '../../tools/node/stable-address.ts'
 import { askNode } from '../../tools/why/question.ts'
 import { askFlanneld } from '../flanneld.ts'
 import type { Subject } from '../subject.ts'
@@ -115,7 +114,7 @@ function nodeNetwork(view: NodeView, askView: () => Promise<NodeView>): Omit<Tra
       return holder && (nameOfNode(holder) ?? holder.publicIp)
     },
     readNames: async () =>
-      new Map([...nodeNames(view), ...(isHere ? (await Promise.all([podNames(), sharedNames(view)])).flat() : [])]),
+      new Map([...nodeNames(view), ...(isHere ? (await Promise.all([podNames(), sharedNames()])).flat() : [])]),
     why: async (from, to, flags) => askNode(await askView(), from, to, flags),
   }
 }
@@ -136,10 +135,8 @@ function nodeNames({ status, peers }: NodeView): [string, string][] {
   })
 }
 
-async function sharedNames({ status }: NodeView): Promise<[string, string][]> {
-  const subnet = status?.lease?.subnet
-  if (subnet === undefined) return []
-  return ((await askNameReport())?.names ?? []).map((entry) => [stableAddressOf(entry, subnet), entry.name])
+async function sharedNames(): Promise<[string, string][]> {
+  return ((await askNameReport())?.names ?? []).map(({ stableAddress, name }) => [stableAddress, name])
 }
 
 async function podNames(): Promise<[string, string][]> {

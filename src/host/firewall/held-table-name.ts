@@ -9,5 +9,5 @@ export function heldCopyName(table: string): string {
 }
 
 export function isHeldCopy(table: string): boolean {
-  return /\bflannel-ipv[46]-\d+-held-\d+ $/.test(table)
+  return /\bflannel(-ipv[46]-\d+|ette-names-nat)-held-\d+ $/.test(table)
 }

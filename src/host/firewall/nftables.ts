@@ -34,7 +34,7 @@ export function replaceTable(family: string, name: string, body: string): string
 }
 
 export interface TableName {
-  readonly family: 'ip' | 'ip6' | 'inet'
+  readonly family: 'ip' | 'ip6' | 'inet' | 'bridge'
   readonly name: string
 }
 

@@ -4,26 +4,32 @@ import { systemClock } from '../../base/clock.ts'
 import { inOneLine } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import type { Log } from '../../base/log.ts'
-import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
+import { type CheckResult, Reconciler, type Watch } from '../../base/reconciler.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { MissingProgramError } from '../../host/command.ts'
-import { replaceTable } from '../../host/firewall/nftables.ts'
+import { loadRuleset, replaceTable } from '../../host/firewall/nftables.ts'
 import { runProgram } from '../../host/firewall/program-failure.ts'
-import { type Forms, TableWriter } from '../../host/firewall/table-writer.ts'
+import { TableWriter } from '../../host/firewall/table-writer.ts'
 import { NAMES_CHAIN, NAMES_TABLE } from '../../host/firewall/verdict/name-service.ts'
+import { nativeCode } from '../../host/native-code.ts'
 import { DNS_PORT, socketTypeOf } from '../dns-transport.ts'
-import { addressTest, type NameServerPlace } from '../name-plan.ts'
+import { addressTest, type NameServerPlace, type ServedName } from '../name-plan.ts'
 import { provideServerAddress } from '../server-device.ts'
+import type { NameKernel, RuleChanges } from '../shared/translations.ts'
 import { addStableRoute, allowHairpins, readHostFacts } from './host-settings.ts'
 import { namesChains } from './iptables-rules.ts'
-import { namesTable, type WantedRules } from './nft-rules.ts'
+import { keepNatRunning } from './nat-keeper.ts'
+import { namesTable, RENEWAL } from './nft-rules.ts'
+import { PortGuard } from './port-guard.ts'
+import { TableElements } from './table-elements.ts'
 
-const NO_RULES: WantedRules = { translations: [], holds: [] }
-
-const HEARTBEAT_MS = 1000
-/** Heartbeats without an echo after which the rules are written again. The number doubles, in case the firewall drops them. */
-const MISSES = { first: 2, most: 64 }
+/** The time for the echo of a heartbeat. */
+const ECHO_MS = 1000
+/** The rules are written again after 1, 2, 4 and so on missed echoes, in case the firewall drops the heartbeats. */
+const MOST_MISSES = 16
 const CHECKS = { retryMs: 1000, intervalMs: 60_000 }
+
+const addressesOf = (served: readonly ServedName[]) => new Set(served.map(({ address }) => address))
 
 /** The accept rule of iptables must be in the variant that the host has selected. */
 export function namesWriter(server: string): TableWriter {
@@ -36,36 +42,50 @@ export function namesWriter(server: string): TableWriter {
   })
 }
 
-export class NameRules {
+export class NameRules implements NameKernel {
   /** See `NameReport`. */
   whyNotDiverted: string | null = null
   problem: string | null = null
   readonly #place: NameServerPlace
+  readonly #served: () => readonly ServedName[]
   readonly #log: Log
   readonly #writer: TableWriter
+  readonly #guard: PortGuard
+  readonly #elements = new TableElements()
   readonly #queue = new SerialQueue()
   readonly #checks = new Reconciler({ ...CHECKS, clock: systemClock(), queue: this.#queue, check: () => this.#check() })
-  #wanted = NO_RULES
-  #heartbeat: NodeJS.Timeout | undefined
+  /** The table that the kernel has, without its elements; `null` if it must be written whole. */
+  #frame: string | null = null
+  /** The containers of this host at the last change, and those for which the bridge is set up. */
+  #containers: Record<'wanted' | 'written', readonly ServedName[] | null> = { wanted: null, written: null }
+  /** The addresses of the latter. At first these are the ones that the last process has served. */
+  #known: ReadonlySet<string>
+  #deletions: Watch | null = null
   #misses = 0
-  /** True if heartbeats have got no echo since the last write. */
-  #isLost = false
   #isStopped = false
 
-  constructor(place: NameServerPlace, log: Log) {
+  /** @param served returns another array whenever the containers of this host may have changed */
+  constructor(place: NameServerPlace, served: () => readonly ServedName[], log: Log) {
     this.#place = place
+    this.#served = served
     this.#log = log
     this.#writer = namesWriter(place.address)
+    this.#guard = new PortGuard(place)
+    this.#known = addressesOf(served())
   }
 
   get diverts(): boolean {
     return this.whyNotDiverted === null
   }
 
+  /** True if the kernel itself keeps connections from a container that has taken the address of another. */
+  get guardsPorts(): boolean {
+    return this.#guard.isInForce
+  }
+
   /** Finds out whether nft and the kernel can divert queries. Changes nothing. */
   async chooseProgram(): Promise<void> {
-    const sample = { translations: [{ address: this.#place.address, targets: [this.#place.address] }], holds: [] }
-    const input = replaceTable('inet', NAMES_TABLE, namesTable(this.#place, sample, readHostFacts()))
+    const input = replaceTable('inet', NAMES_TABLE, namesTable(this.#place, readHostFacts(), 2))
     try {
       await runProgram(['nft', '--check', '-f', '-'], { input })
     } catch (error) {
@@ -76,19 +96,46 @@ export class NameRules {
     }
   }
 
-  /** Resolves with whether the kernel has the rules; otherwise `problem` says why. */
-  write(wanted: WantedRules): Promise<boolean> {
-    this.#wanted = wanted
+  knows(address: string): boolean {
+    return this.#known.has(address)
+  }
+
+  /** If it fails, `problem` says why. */
+  write(changes: RuleChanges): Promise<boolean> {
+    this.#elements.change(changes)
+    this.#containers.wanted = this.#served()
     return this.#queue.run(() => this.#write())
   }
 
   /**
-   * Sends an empty datagram to port 53 of the name server each second. It tells the kernel that the service runs, and it
-   * arrives only while the rules exist, so no program has to list them.
+   * Sends an empty datagram to port 53 of the name server, which tells the kernel that the service runs. It arrives only while the
+   * rules exist, so no program has to list them.
    */
-  watch(): void {
+  beat(isCurrent: boolean): void {
+    this.#send('')
+    if (isCurrent && this.diverts && this.problem === null) this.#send(RENEWAL)
+    const misses = ++this.#misses
+    if (misses % MOST_MISSES !== 0 && !Number.isInteger(Math.log2(misses))) return
+    // A busy process reads its sockets only after its timers.
+    setTimeout(() => setImmediate(() => this.#misses > 0 && this.#repair()), ECHO_MS).unref()
+  }
+
+  noteHeartbeat(): void {
+    this.#misses = 0
+  }
+
+  /** Without native code, only the heartbeat shows a flush of the firewall. */
+  async watch(): Promise<void> {
     this.#checks.kick()
-    this.#heartbeat = setInterval(() => this.#beat(), HEARTBEAT_MS)
+    if (!this.diverts) return
+    try {
+      const { watchDeletedTables } = await nativeCode.use(() => import('../../host/firewall/nft-events.native.ts'))
+      await keepNatRunning().finally(() => {
+        this.#deletions = watchDeletedTables(() => this.#repair())
+      })
+    } catch (error) {
+      this.#log.debug('flushes-unwatched', inOneLine(error))
+    }
   }
 
   /** @throws FlanneletteError `host-command` */
@@ -96,26 +143,29 @@ export class NameRules {
     await this.#queue.run(async () => this.#isStopped || provideServerAddress(this.#place.address))
   }
 
-  noteHeartbeat(): void {
-    this.#misses = 0
-  }
-
-  async stop(): Promise<void> {
+  /** @param isLast false if the rules stay for the next service, which may be a version that does not know the guard */
+  async stop(isLast: boolean): Promise<void> {
     this.#isStopped = true
-    clearInterval(this.#heartbeat)
+    this.#deletions?.stop()
     await this.#checks.stop()
+    if (!isLast && this.guardsPorts) await this.#guard.write(this.#containers.written ?? [], 'expiring').catch(() => {})
   }
 
-  #beat(): void {
-    const misses = this.#misses++
-    const isDue = misses % MISSES.most === 0 || Number.isInteger(Math.log2(misses))
-    if (misses >= MISSES.first && isDue) {
-      this.#isLost = true
-      this.#checks.kick()
-    }
+  #send(payload: string): void {
     // With one socket, conntrack would go on translating after a flush of iptables.
     const socket = createSocket(socketTypeOf(this.#place.address)).unref()
-    socket.on('error', () => socket.close()).send('', DNS_PORT, this.#place.address, () => socket.close())
+    socket.on('error', () => socket.close()).send(payload, DNS_PORT, this.#place.address, () => socket.close())
+  }
+
+  /** A reload of the firewall may also bring back a table that was saved long ago, so nothing of it is kept. */
+  #repair(): void {
+    void this.#queue.run(async () => {
+      this.#frame = null
+      this.#containers.written = null
+      this.#guard.forget()
+      if (!this.#isStopped) await this.#write()
+      this.#checks.kick()
+    })
   }
 
   /** systemd-networkd removes routes that it does not know, and a heartbeat does not pass the accept rule of iptables. */
@@ -126,23 +176,14 @@ export class NameRules {
     return (await this.#write()) ? 'in-sync' : 'retry'
   }
 
-  /** The table comes first, because it may withdraw an address. */
+  /** The table comes first, because it withdraws an address before the bridge releases it. */
   async #write(): Promise<boolean> {
-    const isWritten = await this.#writeFirewall()
-    const isOwnAddress = addressTest(this.#place.subnets)
-    if (this.#wanted.translations.some(({ targets }) => targets.some(isOwnAddress))) await allowHairpins(isOwnAddress)
-    return isWritten
-  }
-
-  async #writeFirewall(): Promise<boolean> {
-    const form = () =>
-      this.diverts ? namesTable(this.#place, this.#wanted, readHostFacts()) : namesChains(this.#place)
-    const forms: Forms = (program) => ((program === 'nft') === this.diverts ? [form] : [])
-    if (this.#isLost && this.diverts) this.#writer.forget()
-    this.#isLost = false
+    const { wanted, written } = this.#containers
+    if (wanted === null) return true
     try {
-      // The listing of the table changes with each heartbeat.
-      await (this.diverts ? this.#writer.write(forms) : this.#writer.sync(forms))
+      if (this.diverts) await this.#writeTable()
+      else await this.#writer.sync((program) => (program === 'nft' ? [] : [() => namesChains(this.#place)]))
+      if (wanted !== written) await this.#writeBridge(wanted)
       this.problem = null
     } catch (error) {
       const problem = inOneLine(error)
@@ -150,5 +191,30 @@ export class NameRules {
       this.problem = problem
     }
     return this.problem === null
+  }
+
+  /** @throws FlanneletteError */
+  async #writeBridge(served: readonly ServedName[]): Promise<void> {
+    const hairpins = this.diverts && served.length > 0 && allowHairpins(addressTest(this.#place.subnets))
+    await Promise.all([this.#guard.write(served), hairpins])
+    this.#containers.written = served
+    this.#known = addressesOf(served)
+  }
+
+  /** Sends only the elements that have changed, unless the kernel refuses them. @throws FlanneletteError */
+  async #writeTable(): Promise<void> {
+    const [host, { replicas }, written] = [readHostFacts(), this.#elements, this.#frame]
+    const frame = namesTable(this.#place, host, replicas)
+    const commands = this.#elements.takeCommands()
+    this.#frame = null
+    const isChanged = async () =>
+      commands === '' || (await Promise.allSettled([loadRuleset(commands)]))[0].status === 'fulfilled'
+    if (frame !== written || !(await isChanged())) {
+      this.#elements.takeCommands()
+      const whole = namesTable(this.#place, host, this.#elements.replicas, this.#elements.all())
+      this.#writer.forget()
+      await this.#writer.write((program) => (program === 'nft' ? [() => whole] : []))
+    }
+    this.#frame = frame
   }
 }

@@ -13,6 +13,7 @@ import { readNamedNodes } from '../name-files.ts'
 import { serverAddressRemovals } from '../server-device.ts'
 import { BOOT_RULES_FILE, closedTable } from './closed-table.ts'
 import { namesWriter } from './name-rules.ts'
+import { guardRemovals } from './port-guard.ts'
 
 /**
  * Gives port 53 of the name server's address back, and leaves the closed table in place of the service's table. The route
@@ -28,7 +29,7 @@ export async function serviceRemovals(server: string): Promise<FirewallCommand[]
 }
 
 async function otherRemovals(server: string): Promise<FirewallCommand[]> {
-  return [...(await gateRemovals()), ...(await serverAddressRemovals(server))]
+  return [...(await gateRemovals()), ...(await guardRemovals()), ...(await serverAddressRemovals(server))]
 }
 
 /** Removes all, with the route and the rules for the next boot. Starts no program on a host whose name service has never run. */

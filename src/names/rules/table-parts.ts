@@ -5,6 +5,9 @@ import { NETFILTER_NAMES } from '../../host/firewall/rules.ts'
 /** The rules of each chain, by its name. */
 export type Chains = Readonly<Record<string, readonly string[]>>
 
+/** Matches each packet of TCP except the first. */
+export const IS_CONNECTED = 'tcp flags & (syn | ack) != syn'
+
 /** Returns `ip` or `ip6` for an address or a prefix. */
 export function ipOf(address: string): string {
   return NETFILTER_NAMES[familyOf(address.split('/')[0]!)]

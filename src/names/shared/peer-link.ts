@@ -1,70 +1,83 @@
-// Keeps the list of one peer's shared names current, and tells the peer when this host's list has changed.
+// Keeps the claims of one peer current, and tells the peer when this host's list has changed.
 import { once } from 'node:events'
-import { setTimeout as pause } from 'node:timers/promises'
-import { type DecodedPacket, decode } from 'dns-packet'
 import type { Prefix } from '../../../dataplane/index.ts'
-import { systemClock } from '../../base/clock.ts'
-import { orNull } from '../../base/or-null.ts'
+import type { Clock, Timer } from '../../base/clock.ts'
 import { type CheckResult, Reconciler, SAFETY_CHECK_MS } from '../../base/reconciler.ts'
-import { CODES, headerOf, newQuery } from '../dns-message.ts'
-import { exchangeOverTcp, exchangeOverUdp } from '../dns-transport.ts'
-import {
-  type Claims,
-  formatListQuestion,
-  type ListResponse,
-  listResponseIn,
-  type NameList,
-  NO_VERSION,
-  parseList,
-} from './name-list.ts'
+import { type Claim, HEARSAY, MAX_NAMES } from './claim.ts'
+import { type ListPage, type ListQuestion, type ListResponse, NO_VERSION, parsePage } from './list-messages.ts'
+import type { NameTable } from './name-table.ts'
+import type { OwnList } from './own-list.ts'
 
 const CHECKS = { retryMs: 1000, intervalMs: 60_000, idleMs: SAFETY_CHECK_MS }
-/** A watched peer is asked this often. */
-const WATCH_MS = { responding: 2000, silent: 500 }
-/** A peer that has yet to read a new claim of this host is asked this often. */
-const OBJECTION_CHECK_MS = 250
-/** The addresses of a peer's containers are used for this time after a question, and until the next question has failed. */
-const TRUST_MS = 6000
-/** When a question is sent, and when its response no longer counts. */
-const SEND_AT_MS = [0, 400, 1000, 2000]
+/** The addresses of a peer's containers are used for this time after a question. 0.12.0 holds connections back for only 10 s. */
+const TRUST_MS = { usual: 15_000, ofOldPeer: 9000 }
+const QUESTIONS_PER_TRUST = 3
+/** A silent peer with running containers is asked this often. */
+const SILENT_MS = { trusted: 500, untrusted: 2000 }
+/** A peer that has yet to confirm a claim is asked again after half the age of that claim, within these limits. */
+const CONFIRMATION_MS = { least: 250, most: 5000 }
 const RESPONSE_LIMIT_MS = 3000
+/** Of one reading. A page of the longest claims has about ten. */
+const MAX_PAGES = MAX_NAMES / 5
+
+/** Resolves with `null` if the peer has no list, or when the signal aborts. */
+export type AskPeer = (address: string, question: ListQuestion, signal: AbortSignal) => Promise<ListResponse | null>
 
 export interface LinkOwner {
-  /** The address of this host's name server. A direct route would otherwise use one that the peer's firewall does not know. */
-  readonly source: string
-  readonly ownVersion: () => string
-  readonly awaitsObjection: (peer: PeerLink) => boolean
-  /** Is called after each question. @param isChanged false if the response has only confirmed what was known */
-  readonly onAsked: (isChanged: boolean) => void
+  readonly clock: Clock
+  readonly ask: AskPeer
+  readonly table: NameTable
+  readonly list: OwnList
+  /** True if this host translates stable addresses. */
+  readonly isWatching: () => boolean
+  /** See `OwnClaims`. */
+  readonly unconfirmedSinceMs: (peer: PeerLink) => number | null
+  readonly onTrustChange: (peer: PeerLink) => void
+  /** Is called after each question. */
+  readonly onAsked: () => void
+}
+
+interface Reading {
+  /** Has the claims of all pages; `null` if nothing has changed. */
+  readonly page: ListPage | null
+  readonly isConfirmed: boolean
 }
 
 export class PeerLink {
   readonly address: string
   readonly subnet: Prefix
-  list: NameList
   /** `null` until it has been asked. */
   responds: boolean | null = null
-  /** True while the addresses in the list may be used. */
+  /** True while the addresses in its claims may be used. */
   isTrusted = false
-  /** When the last question that has ended was sent. */
-  askedAtMs = Number.NEGATIVE_INFINITY
-  /** When the last question was sent whose response took this host's list into account. */
-  confirmedAtMs = Number.NEGATIVE_INFINITY
-  /** The version of the peer's list that this host's list takes into account. */
-  considered = NO_VERSION
+  /** The version of its list that the table has. */
+  version = NO_VERSION
+  /** See `ListPage`. */
+  owners: ListPage['owners'] = new Map()
+  /** The serial number that this host's list had at the last question that has ended. */
+  askedSerial = -1
+  /** The same at the last question whose response took that list into account. */
+  confirmedSerial = -1
+  /** This host's wall clock minus the peer's, or a little less; `null` if that is not known. */
+  clockOffsetMs: number | null = null
   readonly #owner: LinkOwner
-  readonly #checks = new Reconciler({ ...CHECKS, clock: systemClock(), check: () => this.#check() })
-  #trustedUntilMs = Number.NEGATIVE_INFINITY
+  readonly #checks: Reconciler
+  #distrust: Timer | undefined
   #applied = NO_VERSION
-  #isWatched = false
+  /** True if the peer may hold connections back until it hears which version is applied. */
+  #hasWithdrawn = false
   #hasRoute = true
+  #isStopped = false
 
-  /** @param claims those that were stored */
-  constructor(address: string, subnet: Prefix, claims: Claims, owner: LinkOwner) {
+  constructor(address: string, subnet: Prefix, owner: LinkOwner) {
     this.address = address
     this.subnet = subnet
-    this.list = { version: NO_VERSION, claims, owners: new Map() }
     this.#owner = owner
+    this.#checks = new Reconciler({ ...CHECKS, clock: owner.clock, check: () => this.#check() })
+  }
+
+  get #trustMs(): number {
+    return this.clockOffsetMs === null ? TRUST_MS.ofOldPeer : TRUST_MS.usual
   }
 
   ask(): void {
@@ -72,6 +85,8 @@ export class PeerLink {
   }
 
   stop(): void {
+    this.#isStopped = true
+    this.#distrust?.cancel()
     void this.#checks.stop()
   }
 
@@ -81,67 +96,107 @@ export class PeerLink {
     this.#hasRoute = hasRoute
   }
 
-  /** A peer is watched while a stable address of this host leads to it. */
-  watch(isWatched: boolean): void {
-    if (isWatched && !this.#isWatched) this.ask()
-    if (!isWatched) this.isTrusted = false
-    this.#isWatched = isWatched
-  }
-
-  /** The peer holds connections back until it hears that the rules of this host follow its list. */
+  /** Notes that the rules of this host follow this version of the peer's list. */
   noteApplied(version: string): void {
-    if (version !== this.#applied && this.#isWatched) this.ask()
+    if (version !== this.#applied && this.#hasWithdrawn) this.ask()
+    if (version === this.version) this.#hasWithdrawn = false
     this.#applied = version
   }
 
   /** Notes that another host knows this one as the owner of a name. The next list of the peer replaces that. */
   noteHeld(label: string): void {
-    const claims = new Map(this.list.claims).set(label, { isHeld: true, addresses: [] })
-    this.list = { ...this.list, version: NO_VERSION, claims }
+    this.#owner.table.set(this.address, label, HEARSAY)
+    this.version = NO_VERSION
+    this.confirmedSerial = -1
   }
 
   async #check(): Promise<CheckResult> {
-    const before = { list: this.list, responds: this.responds, isTrusted: this.isTrusted }
-    const startMs = performance.now()
-    const isWatching = this.#isWatched
-    const applied = this.list.version === NO_VERSION ? NO_VERSION : this.#applied
-    const response = await this.#read(formatListQuestion({ applied, own: this.#owner.ownVersion(), isWatching }))
-    const list = response && (response.data === null ? this.list : parseList(response.data, this.subnet))
-    this.askedAtMs = startMs
-    this.responds = list !== null
-    this.list = list ?? this.list
-    if (list !== null && response?.isConfirmed) this.confirmedAtMs = startMs
-    if (list !== null && isWatching) this.#trustedUntilMs = startMs + TRUST_MS
-    this.isTrusted = this.#isWatched && performance.now() < this.#trustedUntilMs
-    const isSame = before.list === this.list && before.responds === this.responds && before.isTrusted === this.isTrusted
-    this.#owner.onAsked(!isSame)
-    if (this.responds && this.#owner.awaitsObjection(this)) return { retryInMs: OBJECTION_CHECK_MS }
-    if (this.#isWatched) return { retryInMs: this.isTrusted && !this.responds ? WATCH_MS.silent : WATCH_MS.responding }
-    return this.responds ? 'in-sync' : 'retry'
-  }
-
-  /** Resolves with `null` if the peer is silent, or its name server has no list. */
-  async #read(question: string): Promise<ListResponse | null> {
-    const query = newQuery(question, 'NULL')
-    const { source } = this.#owner
-    const done = new AbortController()
-    const { signal } = done
-    const limit = setTimeout(() => done.abort(), RESPONSE_LIMIT_MS).unref()
-    const sendAfter = async (delayMs: number): Promise<Buffer | null> => {
-      if (delayMs > 0) await pause(delayMs, null, { signal, ref: false })
-      if (this.#hasRoute) return exchangeOverUdp(query, this.address, signal, source)
-      return once(signal, 'abort').then(() => null)
+    const { clock, list, table, isWatching, onAsked } = this.#owner
+    const asked = { atMs: clock.bootMs(), wallMs: clock.wallMs(), serial: list.serial, known: this.version }
+    const reading = await this.#read()
+    if (this.#isStopped) return 'in-sync'
+    // Hearsay has arrived meanwhile, and only a whole list replaces it.
+    if (reading !== null && asked.known !== this.version) return { retryInMs: 0 }
+    this.askedSerial = asked.serial
+    this.responds = reading !== null
+    if (reading !== null) {
+      this.owners = reading.page?.owners ?? (this.clockOffsetMs === null ? this.owners : new Map())
+      if (reading.page !== null) this.#apply(reading.page, asked.wallMs)
+      if (reading.isConfirmed) this.confirmedSerial = asked.serial
+      this.#trustUntil(asked.atMs + this.#trustMs)
     }
-    let response = decoded(await Promise.race(SEND_AT_MS.map(sendAfter)).catch(() => null))
-    if (response?.flag_tc) response = decoded(await exchangeOverTcp(query, this.address, signal, source))
-    clearTimeout(limit)
-    done.abort()
-    return response === null || response.flag_tc ? null : listResponseIn(response.answers ?? [])
+    onAsked()
+    return this.#nextQuestion(isWatching() && table.hasRunningContainers(this.address))
   }
-}
 
-/** Another DNS server may have the port while the peer's name service is stopped, and its response lacks authority. */
-function decoded(response: Buffer | null): DecodedPacket | null {
-  const packet = response !== null && headerOf(response).code === CODES.ok ? orNull(() => decode(response)) : null
-  return packet?.flag_aa ? packet : null
+  #nextQuestion(isWatched: boolean): CheckResult {
+    if (!this.responds) return isWatched ? { retryInMs: SILENT_MS[this.isTrusted ? 'trusted' : 'untrusted'] } : 'retry'
+    const sinceMs = this.#owner.unconfirmedSinceMs(this)
+    if (sinceMs === null && !isWatched) return 'in-sync'
+    const halfAgeMs = sinceMs === null ? Number.POSITIVE_INFINITY : (this.#owner.clock.bootMs() - sinceMs) / 2
+    const delayMs = Math.min(halfAgeMs, CONFIRMATION_MS.most, this.#trustMs / QUESTIONS_PER_TRUST)
+    return { retryInMs: Math.max(delayMs, CONFIRMATION_MS.least) }
+  }
+
+  #apply({ version, claims, isChange, nowMs }: ListPage, askedAtWallMs: number): void {
+    const { table } = this.#owner
+    if (!isChange) {
+      table.keepOnly(this.address, claims)
+      this.confirmedSerial = -1
+      this.#hasWithdrawn = true
+    }
+    const isEnded = ([, { state }]: [string, Claim]) => Number(state === 'ended')
+    // The ended ones make room for the others.
+    for (const [label, claim] of [...claims].sort((first, second) => isEnded(second) - isEnded(first))) {
+      const before = table.claimsOf(this.address).get(label)
+      this.#hasWithdrawn ||= before?.addresses.some((address) => !claim.addresses.includes(address)) ?? false
+      table.set(this.address, label, claim)
+    }
+    // A whole list has only what the peer needs, and this host may have yet to read the container that it bars.
+    if (isChange) table.forgetOldEnds(this.address)
+    this.version = version
+    this.clockOffsetMs = nowMs === null ? null : askedAtWallMs - nowMs
+  }
+
+  #trustUntil(untilMs: number): void {
+    const { clock, onTrustChange } = this.#owner
+    const setTrust = (isTrusted: boolean): void => {
+      if (isTrusted === this.isTrusted) return
+      this.isTrusted = isTrusted
+      onTrustChange(this)
+    }
+    this.#distrust?.cancel()
+    setTrust(clock.bootMs() < untilMs)
+    this.#distrust = clock.after(untilMs - clock.bootMs(), () => setTrust(false))
+  }
+
+  /** Reads all pages before any counts, so that no name seems free for a moment. Resolves with `null` if the peer is silent. */
+  async #read(): Promise<Reading | null> {
+    let claims = new Map<string, Claim>()
+    let [known, isChange] = [this.version, true]
+    for (let count = 0; count < MAX_PAGES && claims.size <= 3 * MAX_NAMES; count++) {
+      const response = await this.#exchange(known)
+      if (response?.data === null) return { page: null, isConfirmed: response.isConfirmed }
+      const page = response && parsePage(response.data, this.subnet)
+      if (page === null) return null
+      if (!page.isChange) [claims, isChange] = [new Map(), false]
+      for (const [label, claim] of page.claims) claims.set(label, claim)
+      if (!page.hasMore) return { page: { ...page, claims, isChange }, isConfirmed: response!.isConfirmed }
+      known = page.version
+    }
+    return null
+  }
+
+  async #exchange(known: string): Promise<ListResponse | null> {
+    const { clock, ask, list, isWatching } = this.#owner
+    const applied = this.version === NO_VERSION ? NO_VERSION : this.#applied
+    const done = new AbortController()
+    const limit = clock.after(RESPONSE_LIMIT_MS, () => done.abort())
+    const response = await (this.#hasRoute
+      ? ask(this.address, { known, applied, own: list.version, isWatching: isWatching() }, done.signal)
+      : once(done.signal, 'abort').then(() => null))
+    limit.cancel()
+    done.abort()
+    return response
+  }
 }

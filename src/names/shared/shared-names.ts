@@ -1,99 +1,111 @@
 // The names below any.internal: joins the claims of all hosts, publishes those of this host, and keeps the rules that lead each
 // stable address to the containers of the name's owner. docs/design/names.md gives the reasons.
-import { randomBytes } from 'node:crypto'
-import { EventEmitter, once } from 'node:events'
-import { isDeepStrictEqual } from 'node:util'
-import { formatPrefix, parseIpPrefix } from '../../../dataplane/index.ts'
-import { systemClock } from '../../base/clock.ts'
-import { inOneLine } from '../../base/errors.ts'
+
+import { parseIpPrefix } from '../../../dataplane/index.ts'
+import type { Clock } from '../../base/clock.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import type { Log } from '../../base/log.ts'
 import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
 import { STABLE_RANGES } from '../../base/stable-ranges.ts'
-import type { LocalNames } from '../local-names.ts'
+import type { ReadingTimes } from '../engine-watch.ts'
 import type { Lookup } from '../lookup-waits.ts'
 import type { NamedNode } from '../name-files.ts'
 import type { NameServerPlace } from '../name-plan.ts'
-import type { ReportedHost, ReportedName } from '../name-report.ts'
-import type { NameRules } from '../rules/name-rules.ts'
+import type { ReportedName } from '../name-report.ts'
 import { SHARED_DOMAIN } from '../stable-range.ts'
-import { EndedAddresses } from './ended-addresses.ts'
-import {
-  formatList,
-  type ListQuestion,
-  type ListResponse,
-  MAX_LIST_BYTES,
-  type NameList,
-  NO_VERSION,
-} from './name-list.ts'
+import { MAX_NAMES, mayHaveName } from './claim.ts'
+import { ClaimKeeper } from './claim-keeper.ts'
+import { EndedAddresses, HOLD_MS } from './ended-addresses.ts'
+import type { ListQuestion, ListResponse } from './list-messages.ts'
+import { type Change, NameTable } from './name-table.ts'
+import { NameView } from './name-view.ts'
 import { OwnClaims } from './own-claims.ts'
-import { type ClaimsByHost, chooseOwners, contestedOwners, type Ownership } from './ownership.ts'
-import { PeerLink } from './peer-link.ts'
-import { readSharedState, writeSharedState } from './shared-file.ts'
-import { StableAddresses } from './stable-addresses.ts'
+import { OwnList } from './own-list.ts'
+import { type AskPeer, PeerLink } from './peer-link.ts'
+import { parseSharedFile, type SharedFile } from './shared-file.ts'
+import { type NameKernel, Translations } from './translations.ts'
 
 /** Longest wait for a peer: of a start for its list, of a stop for its confirmation. */
 const PEER_WAIT_MS = 1200
 /** Interval of the updates while a claim or a hold waits for its time. */
 const BUSY_MS = 250
-/** The lists of many hosts change often, and the disk may be an SD card. */
-const STORE_REST_MS = 1000
-const NEVER = Number.POSITIVE_INFINITY
+/** Of one response. */
+const MAX_OWNERS = 200
+
+export interface SharedNamesOptions {
+  readonly place: NameServerPlace
+  readonly clock: Clock
+  readonly log: Log
+  readonly kernel: NameKernel
+  readonly ask: AskPeer
+  readonly files: Readonly<Record<'claims' | 'targets', SharedFile>>
+  /** Returns the addresses of this host's running containers with this full name. */
+  readonly addressesOf: (name: string) => readonly string[]
+  /** Causes a call of `noteContainers` with a new reading of the engine. */
+  readonly readEngine: () => void
+  /** Is called when a host asks that is not among the nodes. */
+  readonly onStranger: () => void
+}
 
 export class SharedNames {
-  readonly #place: NameServerPlace
-  readonly #local: LocalNames
-  readonly #rules: NameRules
-  readonly #log: Log
+  readonly #options: SharedNamesOptions
+  readonly #self: string
+  readonly #table: NameTable
+  readonly #list: OwnList
   readonly #own: OwnClaims
-  readonly #stable: StableAddresses
-  readonly #ended = new EndedAddresses()
+  readonly #view: NameView
+  readonly #ended: EndedAddresses
+  readonly #keeper: ClaimKeeper
+  readonly #translations: Translations
+  readonly #updates: Reconciler
   readonly #peers = new Map<string, PeerLink>()
-  readonly #updates = new Reconciler({ clock: systemClock(), intervalMs: NEVER, check: () => this.#update() })
-  readonly #writes = new Reconciler({
-    clock: systemClock(),
-    intervalMs: NEVER,
-    restMs: STORE_REST_MS,
-    check: async () => this.#store(),
-  })
-  readonly #events = new EventEmitter().setMaxListeners(0)
-  /** `null` once the nodes are known. Nothing is decided or stored before that. */
-  #stored: ClaimsByHost | null
-  #nodes: readonly NamedNode[] = []
-  #ownership: Ownership
-  #list: NameList = { version: NO_VERSION, claims: new Map(), owners: new Map() }
-  #listData: Buffer | null = null
-  /** By label, the targets that the rules have. */
-  #applied: ReadonlyMap<string, readonly string[]> = new Map()
+  readonly #listeners = new Set<() => void>()
+  /** By peer, when it has claimed a name that this host has. Only a later reading of the engine proves that it still does. */
+  readonly #contestedAtMs = new Map<string, number>()
+  #readAtMs = Number.NEGATIVE_INFINITY
+  /** `null` until they are known. Nothing is decided before that. */
+  #nodes: readonly NamedNode[] | null = null
+  /** The serial number of the list of which the peers have been told. */
+  #announced = -1
   #phase: 'starting' | 'running' | 'stopping' = 'starting'
   /** False until the file or the engine has told them. Peers would take an empty list for the end of this host's names. */
   #knowsOwnNames: boolean
   #isRemoved = false
-  #isTaking = false
 
-  constructor(place: NameServerPlace, local: LocalNames, rules: NameRules, log: Log) {
-    const { hosts, owners, stableAddresses } = readSharedState()
-    this.#place = place
-    this.#local = local
-    this.#rules = rules
-    this.#log = log
-    this.#stored = hosts
-    this.#knowsOwnNames = hosts.has(place.address)
-    this.#own = new OwnClaims(hosts.get(place.address) ?? new Map(), performance.now())
-    this.#stable = new StableAddresses(STABLE_RANGES[familyOf(place.address)], stableAddresses)
-    this.#ownership = { claimants: new Map(), owners }
+  constructor(options: SharedNamesOptions) {
+    const { place, clock, log, kernel, files } = options
+    const range = STABLE_RANGES[familyOf(place.address)]
+    const stored = parseSharedFile(files.claims.read(), range)
+    this.#options = options
+    this.#self = place.address
+    this.#knowsOwnNames = stored.has(this.#self)
+    this.#table = new NameTable(range)
+    this.#view = new NameView(this.#table, this.#self, this.#peers)
+    this.#updates = new Reconciler({ clock, intervalMs: Number.POSITIVE_INFINITY, check: () => this.#update() })
+    const targetsOf = (address: string) => this.#view.targetsOf(address)
+    this.#translations = new Translations(kernel, clock, targetsOf, () => this.#updates.kick())
+    for (const [host, claims] of stored) for (const [label, claim] of claims) this.#table.set(host, label, claim)
+    this.#keeper = new ClaimKeeper(this.#table, this.#self, files.claims, clock, log)
+    this.#list = new OwnList(this.#table, this.#self)
+    this.#own = new OwnClaims(this.#table, this.#list, this.#self, clock)
+    this.#ended = new EndedAddresses(clock, files.targets)
+    this.#table.onChange((change) => this.#follow(change))
+    this.noteAddresses()
+    const peers = this.#table.hosts.filter((host) => host !== this.#self)
+    this.#ended.resume(peers, this.#table.claimsOf(this.#self), this.#self)
   }
 
   /** True if a name waits for a host that the list of nodes may lose without a change of any lease. */
   get waitsForSilentOwner(): boolean {
-    return [...this.#list.owners.values()].some((owner) => this.#peers.get(owner)?.responds === false)
+    const ownerOf = (label: string) => this.#peers.get(this.#table.names.get(label)!.owner ?? '')
+    const waiting = this.#table.hosts.flatMap((host) => [...this.#table.waitingLabelsOf(host)])
+    return waiting.some((label) => ownerOf(label)?.responds === false)
   }
 
-  /** The rules of the last run stay until the peers in use have responded, so that a restart refuses no connection. */
+  /** Call after `setNodes`. The rules of the last run stay until the peers have responded, so a restart refuses no connection. */
   async start(): Promise<void> {
-    await this.#updates.run()
-    const isAsked = (label: string) => this.#peers.get(this.#ownership.owners.get(label) ?? '')?.responds !== null
-    await this.#until(() => [...this.#stable.byLabel.keys()].every(isAsked), PEER_WAIT_MS)
+    const isAsked = ({ address, responds }: PeerLink) => responds !== null || this.#table.claimsOf(address).size === 0
+    await this.#until(() => [...this.#peers.values()].every(isAsked))
     this.#phase = 'running'
     await this.#updates.run()
   }
@@ -102,25 +114,27 @@ export class SharedNames {
   async stop(withdraws: boolean): Promise<void> {
     if (withdraws) {
       this.#phase = 'stopping'
+      this.noteAddresses()
       await this.#updates.run()
-      await this.#until(() => this.#ended.holds(performance.now()).size === 0, PEER_WAIT_MS)
+      await this.#until(() => this.#ended.holds().length === 0)
     }
     for (const peer of this.#peers.values()) peer.stop()
-    await Promise.all([this.#updates.stop(), this.#writes.stop()])
-    this.#store()
+    await Promise.all([this.#updates.stop(), this.#translations.stop()])
+    await this.#keeper.stop()
   }
 
   setNodes(nodes: readonly NamedNode[]): void {
     if (nodes === this.#nodes) return
     this.#nodes = nodes
-    const addresses = new Set(nodes.map(({ address }) => address).filter((address) => address !== this.#place.address))
-    for (const [address, peer] of this.#peers) {
+    const addresses = new Set([this.#self, ...nodes.map(({ address }) => address)])
+    for (const address of new Set([...this.#peers.keys(), ...this.#table.hosts])) {
       if (addresses.has(address)) continue
-      peer.stop()
+      this.#peers.get(address)?.stop()
       this.#peers.delete(address)
+      this.#own.barHeirsOf(address)
+      this.#table.keepOnly(address)
     }
-    for (const address of addresses) if (!this.#peers.has(address)) this.#addPeer(address)
-    this.#stored = null
+    for (const address of addresses) if (address !== this.#self && !this.#peers.has(address)) this.#addPeer(address)
     this.#updates.kick()
   }
 
@@ -129,23 +143,32 @@ export class SharedNames {
     for (const [address, peer] of this.#peers) peer.setRoute(!addresses.has(address))
   }
 
-  /** Follows the containers. @param labels `undefined` if only their addresses have changed */
-  noteContainers(labels?: ReadonlySet<string>): void {
-    const nowMs = performance.now()
-    if (labels !== undefined) this.#own.set(labels, nowMs)
-    // A claim counts from the moment at which the peers can read it.
-    this.#publish(nowMs)
-    if (labels !== undefined && !this.#knowsOwnNames) {
-      this.#knowsOwnNames = true
-      this.#askPeers()
+  /** Follows a reading of the engine. @param labels for each name, when its oldest container was created */
+  noteContainers(labels: ReadonlyMap<string, number>, { beganAtMs, unchangedUntilMs }: ReadingTimes): void {
+    const { clock, log } = this.#options
+    const unchangedUntilWallMs = unchangedUntilMs && Math.round(unchangedUntilMs + clock.wallMs() - clock.bootMs())
+    const excess = this.#own.follow(labels, unchangedUntilWallMs)
+    if (excess > 0) {
+      const problem = `${excess} names of this host exceed the limit of ${MAX_NAMES}: remove stopped containers`
+      log.warn('names-too-many', problem)
     }
+    this.#readAtMs = beganAtMs
+    if (!this.#knowsOwnNames) this.#askPeers()
+    this.#knowsOwnNames = true
+    this.noteAddresses()
+  }
+
+  /** Follows the addresses of the containers. */
+  noteAddresses(): void {
+    this.#publishAddresses()
+    this.#translations.noteContainers()
     this.#updates.kick()
   }
 
   setRemoved(isRemoved: boolean): void {
     if (isRemoved === this.#isRemoved) return
     this.#isRemoved = isRemoved
-    this.#own.release(performance.now())
+    this.#own.release()
     for (const peer of this.#peers.values()) peer.responds = null
     this.#askPeers()
     this.#updates.kick()
@@ -153,77 +176,76 @@ export class SharedNames {
 
   /** Returns the stable address, or the present addresses for a client that cannot use one. */
   lookUp(label: string, isOnThisHost: boolean): Lookup {
-    const { owners, claimants } = this.#ownership
+    const isWritten = (address: string) => this.#translations.isWritten(address)
     if (this.#phase === 'starting') return { state: 'unowned', addresses: [] }
-    if (!owners.has(label)) {
-      if (claimants.has(label)) return { state: 'unowned', addresses: [] }
-      const isParent = [...claimants.keys()].some((each) => each.endsWith(`.${label}`))
-      return { state: isParent ? 'parent' : 'unknown', addresses: [] }
-    }
-    if (!isOnThisHost || !this.#rules.diverts) return { state: 'ready', addresses: this.#lastAddressesOf(label) }
-    const addresses = [this.#stable.assign(label)]
-    const targets = this.#applied.get(label)
-    if (targets === undefined) this.#updates.kick()
-    const isSilent = this.#peers.get(owners.get(label)!)?.responds === false
-    return { state: targets !== undefined && (targets.length > 0 || isSilent) ? 'ready' : 'stopped', addresses }
+    return this.#view.lookUp(label, isOnThisHost && this.#options.kernel.diverts ? isWritten : null)
   }
 
-  /** Calls the listener after each update. Returns the function that removes it. */
+  /** Calls the listener after each update. Returns the function that ends this. */
   onUpdate(listener: () => void): () => void {
-    this.#events.on('updated', listener)
-    return () => this.#events.off('updated', listener)
+    this.#listeners.add(listener)
+    return () => this.#listeners.delete(listener)
   }
 
   /** Returns the stable address that a name has, or would get now. */
   addressOf(label: string): string {
-    return this.#stable.assign(label)
+    return this.#table.names.get(label)?.address ?? this.#table.addressAt(label, this.#table.freeSlot(label))
   }
 
   /** Returns `null` while this host has no list. */
-  listFor(address: string, question: ListQuestion): ListResponse | null {
+  listFor(address: string, { known, applied, own, isWatching }: ListQuestion): ListResponse | null {
     const peer = this.#peers.get(address)
-    if (peer !== undefined) {
-      if (question.own !== peer.list.version || peer.responds === false) peer.ask()
-      if (this.#ended.noteQuestion(address, question, this.#list.version, performance.now())) this.#updates.kick()
-    }
-    if (this.#listData === null || !this.#knowsOwnNames) return null
-    const data = question.applied === this.#list.version ? null : this.#listData
-    return { data, isConfirmed: question.own === peer?.considered }
+    if (peer === undefined) this.#options.onStranger()
+    else if (own !== peer.version || peer.responds === false) peer.ask()
+    const serial = isWatching && peer !== undefined ? this.#list.serialIn(applied) : null
+    if (this.#ended.noteQuestion(address, serial)) this.#updates.kick()
+    if (!this.#knowsOwnNames) return null
+    const isConfirmed = own === peer?.version && this.#readAtMs >= (this.#contestedAtMs.get(address) ?? this.#readAtMs)
+    const notes = { owners: this.#ownersFor(address), nowMs: Math.round(this.#options.clock.wallMs()) }
+    if ((known ?? applied) === this.#list.version && notes.owners.size === 0) return { data: null, isConfirmed }
+    return { data: known === null ? this.#list.wholeList(notes) : this.#list.pageAfter(known, notes), isConfirmed }
   }
 
   report(): ReportedName[] {
-    const { claimants, owners } = this.#ownership
-    const names = new Map(this.#nodes.map(({ address, name }) => [address, name]))
-    const hostAt = (address: string): ReportedHost => ({
-      address,
-      name: names.get(address) ?? null,
-      isThisHost: address === this.#place.address,
-      responds: this.#peers.get(address)?.responds !== false,
-    })
-    return [...new Set([...claimants.keys(), ...this.#stable.byLabel.keys()])].sort().map((label) => {
-      const owner = owners.has(label) ? hostAt(owners.get(label)!) : null
-      return {
-        name: `${label}.${SHARED_DOMAIN}`,
-        stableAddress: this.#stable.byLabel.get(label) ?? null,
-        owner,
-        targets: this.#applied.get(label) ?? (owner?.responds ? this.#lastAddressesOf(label) : []),
-        rivals: (claimants.get(label) ?? []).filter((address) => address !== owner?.address).map(hostAt),
-      }
-    })
+    return this.#view.report(this.#nodes ?? [])
+  }
+
+  /** Peers may use an address only once the kernel keeps them from the next container with it, whatever becomes of this process. */
+  #publishAddresses(): void {
+    const { addressesOf, kernel } = this.#options
+    const isUsable = (address: string) => familyOf(address) === familyOf(this.#self) && kernel.knows(address)
+    const usableOf = (label: string) => addressesOf(`${label}.${SHARED_DOMAIN}`).filter(isUsable)
+    this.#own.setAddresses(this.#phase === 'stopping' ? () => [] : usableOf)
+  }
+
+  /** The asking host may never have heard of an owner that is off, or may have lost its own file. */
+  #ownersFor(address: string): Map<string, string> {
+    const names = [...this.#table.waitingLabelsOf(address)].map((label) => this.#table.names.get(label)!)
+    const owned = names.filter(({ owner }) => owner !== null && owner !== this.#self)
+    return new Map(owned.slice(0, MAX_OWNERS).map(({ label, owner }) => [label, owner!]))
   }
 
   #addPeer(address: string): void {
-    const subnet = parseIpPrefix(`${address}/${this.#place.subnets[0]!.split('/')[1]}`)
+    const { place, clock, ask, kernel } = this.#options
+    const subnet = parseIpPrefix(`${address}/${place.subnets[0]!.split('/')[1]}`)
     if (subnet === null) return
-    const peer = new PeerLink(address, subnet, this.#stored?.get(address) ?? new Map(), {
-      source: this.#place.address,
-      ownVersion: () => this.#list.version,
-      awaitsObjection: (link) => this.#own.awaitsObjectionOf(link, performance.now()),
-      onAsked: (isChanged) => {
-        if (isChanged || this.#isTaking) this.#updates.kick()
+    const peer = new PeerLink(address, subnet, {
+      clock,
+      ask,
+      table: this.#table,
+      list: this.#list,
+      isWatching: () => kernel.diverts,
+      unconfirmedSinceMs: (link) => this.#own.unconfirmedSinceMs(link),
+      onTrustChange: () => {
+        const running = [...this.#table.claimsOf(address)].filter(([, { addresses }]) => addresses.length > 0)
+        this.#translations.noteChanged(running.map(([label]) => this.addressOf(label)))
+        this.#updates.kick()
       },
+      onAsked: () => this.#updates.kick(),
     })
     this.#peers.set(address, peer)
+    // Even a host without containers may still follow the list from before a quick boot.
+    if (clock.bootMs() < HOLD_MS) this.#ended.noteQuestion(address, -1)
     peer.ask()
   }
 
@@ -231,117 +253,59 @@ export class SharedNames {
     for (const peer of this.#peers.values()) peer.ask()
   }
 
-  async #update(): Promise<CheckResult> {
-    if (this.#stored !== null) return 'in-sync'
-    const nowMs = performance.now()
-    this.#decideOwners(nowMs)
-    this.#writes.kick()
-    const { owners, claimants } = this.#ownership
-    this.#stable.expire((label) => claimants.has(label))
-    const labels = [...this.#stable.byLabel.keys()]
-    const watched = new Set(labels.map((label) => owners.get(label)))
-    for (const peer of this.#peers.values()) peer.watch(watched.has(peer.address))
-    const holds = this.#ended.holds(nowMs)
-    const isWritten = this.#phase === 'starting' || (await this.#apply(labels, holds))
-    this.#events.emit('updated')
-    if (!isWritten) return { retryInMs: PEER_WAIT_MS }
-    return this.#isTaking || holds.size > 0 ? { retryInMs: BUSY_MS } : 'in-sync'
+  #follow({ host, label, before, after, addresses }: Change): void {
+    this.#translations.noteChanged(addresses)
+    if (host === this.#self) {
+      const ended = before?.addresses.filter((address) => !after?.addresses.includes(address)) ?? []
+      for (const address of ended) this.#ended.noteEnded(address, this.#list.serial)
+    } else if (mayHaveName(after) && mayHaveName(this.#table.claimsOf(this.#self).get(label))) {
+      this.#contestedAtMs.set(host, this.#options.clock.bootMs())
+      this.#options.readEngine()
+    }
   }
 
-  #decideOwners(nowMs: number): void {
-    const peers = [...this.#peers.values()]
-    for (const { list } of peers.filter(({ responds }) => responds)) this.#learnOwners(list.owners)
-    this.#isTaking = !this.#isRemoved && this.#own.takeFreeNames(peers, nowMs)
-    this.#publish(nowMs)
-    for (const peer of peers) peer.considered = peer.list.version
+  async #update(): Promise<CheckResult> {
+    if (this.#nodes === null) return 'in-sync'
+    for (const peer of this.#peers.values()) if (peer.responds) this.#learnOwners(peer.owners)
+    if (!this.#isRemoved) this.#own.decide(this.#peers)
+    const holds = this.#ended.holds()
+    if (this.#announced !== this.#list.serial) {
+      this.#announced = this.#list.serial
+      this.#ended.store(this.#table.claimsOf(this.#self))
+      this.#askPeers()
+    }
+    const versions = [...this.#peers.values()].map((peer) => [peer, peer.version] as const)
+    const { hasNewContainers } = this.#translations
+    const isWritten = this.#phase !== 'starting' && (await this.#translations.update(holds))
+    if (hasNewContainers) this.#publishAddresses()
+    if (isWritten) for (const [peer, version] of versions) peer.noteApplied(version)
+    for (const listener of [...this.#listeners]) listener()
+    if (this.#announced !== this.#list.serial) return { retryInMs: 0 }
+    if (!isWritten) return { retryInMs: PEER_WAIT_MS }
+    return this.#own.isTaking || holds.length > 0 ? { retryInMs: BUSY_MS } : 'in-sync'
   }
 
   /** A peer may know of a name that a silent host has taken while this one was off, or had yet to join. */
-  #learnOwners(owners: NameList['owners']): void {
+  #learnOwners(owners: ReadonlyMap<string, string>): void {
     for (const [label, owner] of owners) {
-      if (this.#ownership.owners.has(label)) continue
+      if (!this.#table.waitingLabelsOf(this.#self).has(label)) continue
       const peer = this.#peers.get(owner)
-      if (peer?.responds === false) peer.noteHeld(label)
-      else if (owner === this.#place.address && !this.#isRemoved) this.#own.resume(label)
+      if (owner === this.#self) this.#own.resume(label)
+      else if (peer?.responds === false && this.#table.names.get(label)!.owner === null) peer.noteHeld(label)
     }
   }
 
-  #publish(nowMs: number): void {
-    const family = familyOf(this.#place.address)
-    const addressesOf = (label: string): string[] =>
-      this.#phase === 'stopping'
-        ? []
-        : this.#local
-            .addressesOf(`${label}.${SHARED_DOMAIN}`)
-            .filter((address) => familyOf(address) === family)
-            .toSorted()
-    const claims = this.#own.claims(addressesOf)
-    this.#ownership = chooseOwners(this.#claimsByHost(claims), this.#ownership.owners)
-    const list = { ...this.#list, claims, owners: contestedOwners(this.#ownership) }
-    if (this.#listData !== null && isDeepStrictEqual(list, this.#list)) return
-    this.#ended.noteChange(this.#list.claims, claims, nowMs)
-    this.#list = { ...list, version: randomBytes(8).toString('hex') }
-    this.#listData = formatList(this.#list)
-    if (this.#listData.length > MAX_LIST_BYTES) {
-      this.#log.warn(
-        'names-too-many',
-        `peers cannot read the ${claims.size} names of this host: remove stopped containers`,
-      )
-    }
-    this.#askPeers()
-  }
-
-  #claimsByHost(own = this.#list.claims): ClaimsByHost {
-    const ofPeers = [...this.#peers].map(([address, { list }]) => [address, list.claims] as const)
-    return new Map([[this.#place.address, own], ...ofPeers])
-  }
-
-  #lastAddressesOf(label: string): readonly string[] {
-    const owner = this.#ownership.owners.get(label) ?? ''
-    const list = owner === this.#place.address ? this.#list : this.#peers.get(owner)?.list
-    return list?.claims.get(label)?.addresses ?? []
-  }
-
-  /** Resolves with whether the rules are written. */
-  async #apply(labels: readonly string[], holds: ReadonlyMap<string, string[]>): Promise<boolean> {
-    const isUsable = (label: string) => this.#peers.get(this.#ownership.owners.get(label) ?? '')?.isTrusted !== false
-    const targets = new Map(labels.map((label) => [label, isUsable(label) ? this.#lastAddressesOf(label) : []]))
-    const versions = [...this.#peers.values()].map((peer) => [peer, peer.list.version] as const)
-    const isWritten = await this.#rules.write({
-      translations: [...targets].map(([label, each]) => ({ address: this.#stable.byLabel.get(label)!, targets: each })),
-      holds: versions.flatMap(([{ address, subnet }]) =>
-        holds.has(address) ? { source: formatPrefix(subnet), addresses: holds.get(address)! } : [],
-      ),
+  /** Resolves when the condition holds after an update, or after the longest wait for a peer. */
+  #until(condition: () => boolean): Promise<void> {
+    return new Promise((resolve) => {
+      if (condition()) return resolve()
+      const end = (): void => {
+        limit.cancel()
+        unsubscribe()
+        resolve()
+      }
+      const limit = this.#options.clock.after(PEER_WAIT_MS, end)
+      const unsubscribe = this.onUpdate(() => condition() && end())
     })
-    if (!isWritten) return false
-    this.#applied = targets
-    for (const [peer, version] of versions) peer.noteApplied(version)
-    return true
-  }
-
-  /** A full disk must not stop the names. The next change tries again. */
-  #store(): CheckResult {
-    if (this.#listData === null) return 'in-sync'
-    const hosts = new Map(this.#claimsByHost())
-    if (!this.#knowsOwnNames) hosts.delete(this.#place.address)
-    try {
-      writeSharedState({
-        hosts,
-        owners: this.#list.owners,
-        stableAddresses: this.#stable.byLabel,
-      })
-    } catch (error) {
-      this.#log.warn('names-shared', `cannot store which host has which name: ${inOneLine(error)}`)
-    }
-    return 'in-sync'
-  }
-
-  /** Resolves when the condition holds after an update, or at the limit. */
-  async #until(condition: () => boolean, limitMs: number): Promise<void> {
-    if (condition()) return
-    const end = new AbortController()
-    const limit = setTimeout(() => end.abort(), limitMs)
-    while (!end.signal.aborted && !condition()) await once(this.#events, 'updated', end).catch(() => {})
-    clearTimeout(limit)
   }
 }

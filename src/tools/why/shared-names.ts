@@ -1,9 +1,9 @@
-// Names below any.internal and their stable addresses. The report of the name service stands for its rules, so a name is followed
-// also before its first lookup has added them.
+// Names below any.internal and their stable addresses. The report of the name service stands for its rules.
 
 import { usageError } from '../../base/errors.ts'
-import { IP_FAMILIES } from '../../base/ip-family.ts'
+import { familyOf, IP_FAMILIES } from '../../base/ip-family.ts'
 import { sh, step, steps } from '../../base/remedy.ts'
+import { STABLE_RANGES } from '../../base/stable-ranges.ts'
 import { namedFew, sanitize } from '../../base/text.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
 import { CT_STATUS, numberOf, type PacketFields } from '../../host/firewall/verdict/fields.ts'
@@ -13,9 +13,9 @@ import { linkWithAddress } from '../../host/links.ts'
 import { DNS_PORT, SERVICE_PORT } from '../../names/dns-transport.ts'
 import { nameServerOf, serverAddresses } from '../../names/name-plan.ts'
 import type { ReportedName } from '../../names/name-report.ts'
-import { isStableAddress, SHARED_DOMAIN } from '../../names/stable-range.ts'
+import { stableAddress } from '../../names/shared/stable-address.ts'
+import { isStableAddress, SHARED_DOMAIN, sharedLabelOf } from '../../names/stable-range.ts'
 import { contestFault, hostText, silentOwnerFault } from '../node/faults/shared-names.ts'
-import { stableAddressOf } from '../node/stable-address.ts'
 import { isInOwnSubnet, peerHolding, peerWithAddress } from './leases.ts'
 import { engineAround } from './other-networks.ts'
 import type { ImaginedPacket } from './packet.ts'
@@ -46,11 +46,11 @@ function placeOf({ view }: Stack) {
 /** Returns an entry without an owner for an unknown name. */
 function entryOf(stack: Stack, word: string): ReportedName | undefined {
   const all = stack.names?.report?.names ?? []
-  if (isStableAddress(word)) {
-    return all.find((entry) => numberOf(stableAddressOf(entry, placeOf(stack).address)) === numberOf(word))
-  }
+  if (isStableAddress(word)) return all.find((entry) => numberOf(entry.stableAddress) === numberOf(word))
   const name = sanitize(plainName(word))
-  return all.find((entry) => entry.name === name) ?? { name, stableAddress: null, owner: null, targets: [], rivals: [] }
+  const address = stableAddress(STABLE_RANGES[familyOf(placeOf(stack).address)], sharedLabelOf(name) ?? name)
+  const unknown = { name, stableAddress: address, owner: null, targets: [], rivals: [] }
+  return all.find((entry) => entry.name === name) ?? unknown
 }
 
 /** Returns why the name leads to no container; `null` if it leads to one. */
@@ -115,7 +115,7 @@ export function towardsShared(stack: Stack, source: string, word: string): { sta
     throw usageError(`this node has no stable addresses, because ${report.whyNotDiverted}`, `Use ${entry!.name}.`)
   }
   if (!isLocal || isUntranslated) return { stack, destination: containerAddressOf(stack, word) }
-  const destination = entry === undefined ? word : stableAddressOf(entry, placeOf(stack).address)
+  const destination = entry?.stableAddress ?? word
   const chains = entry?.targets.length ? translatingChains(stack, source, destination, entry) : []
   const ruleset = { ...stack.ruleset, chains: [...stack.ruleset.chains, ...chains] }
   return { stack: { ...stack, ruleset, names: { report, destination: entry } }, destination }

@@ -1,7 +1,11 @@
 // With Debian's docker-compose and podman-compose: recreations leave nothing behind, and for each way in which names break,
 // doctor says why, and its advice repairs them.
+
 import { copyFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
+import { STABLE_RANGES } from '../../../src/base/stable-ranges.ts'
+import { isLive } from '../../../src/names/shared/claim.ts'
+import { parseSharedFile } from '../../../src/names/shared/shared-file.ts'
 import { runSteps } from '../../support/commands/remedy-steps.ts'
 import type { CleanMachine } from '../../support/package/clean-machine.ts'
 import { findingsOf, NamedProjects } from '../../support/package/named-projects.ts'
@@ -44,8 +48,8 @@ test.for(['docker', 'podman'] as const)(
     expect(await hosts.onBoth((host) => host.run(STORED))).toEqual(stored)
     // This file follows the containers with a delay. It must end with the container and the service of each host.
     const claims = async (host: CleanMachine) => {
-      const { hosts } = JSON.parse(await host.run('cat /var/lib/flannelette-names/shared.json'))
-      return Object.values<object>(hosts).map((names) => Object.keys(names).sort())
+      const hosts = parseSharedFile(await host.run('cat /var/lib/flannelette-names/shared.json'), STABLE_RANGES.ipv4)
+      return [...hosts.values()].map((names) => [...names.keys()].filter((label) => isLive(names.get(label))).sort())
     }
     const ofHost = ['db.shop', expect.stringMatching(/^shop.db.1$/)]
     await hosts.onBoth((host) => expect.poll(() => claims(host), HOST_POLL).toEqual([ofHost, ofHost]))

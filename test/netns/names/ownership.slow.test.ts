@@ -13,11 +13,15 @@ import { NAMES_POLL, storeWith } from '../../support/names/named-node.ts'
 
 const DB = 'db.any.internal'
 
-/** Resolves with the owner of `db`, and then its rivals, as the node sees them. */
-async function hostsOfDb(node: BridgedNode): Promise<(string | null)[]> {
+async function dbOn(node: BridgedNode) {
   const script = 'net.connect(process.argv[1]).pipe(process.stdout)'
   const { names }: NameReport = JSON.parse(await node.host.evaluate(script, node.machine.pathOf(REPORT_SOCKET)))
-  const db = names.find(({ name }) => name === DB)
+  return names.find(({ name }) => name === DB)
+}
+
+/** Resolves with the owner of `db`, and then its rivals, as the node sees them. */
+async function hostsOfDb(node: BridgedNode): Promise<(string | null)[]> {
+  const db = await dbOn(node)
   return [db?.owner?.name ?? null, ...(db?.rivals.map(({ name }) => name).sort() ?? [])]
 }
 
@@ -44,7 +48,7 @@ test('a host keeps its name while it is off, and loses it with its container or 
   await two.service.interrupt()
   await two.serve()
   expect(await client.resolve(DB)).toBe(address)
-  await three.run({ name: 'db' }, 130)
+  const late = await three.run({ name: 'db' }, 130)
   // The second host is slow to read the list of the third, which must wait for its objection.
   await two.machine.sh(`nft 'table ip slow { chain out { type filter hook output priority -500;
     ip daddr ${three.address} th dport 53 drop; }; }'`)
@@ -69,14 +73,19 @@ test('a host keeps its name while it is off, and loses it with its container or 
 
   const second = await two.run({ name: 'db' }, 131)
   await expectHosts(three, 'one', 'three', 'two')
+  const listed = async () => JSON.parse((await three.machine.command('names list -o json')).stdout).names
+  const entry = { name: DB, host: 'one', address, state: 'running', containers: [first.address] }
+  expect(await listed()).toContainEqual({ ...entry, alsoOn: expect.arrayContaining(['two', 'three']) })
+  await expect.poll(async () => (await dbOn(three))?.rivals.every(({ isBarred }) => isBarred), NAMES_POLL).toBe(true)
   await first.remove()
   await expectHosts(two, null, 'three', 'two')
-  expect(await client.resolve(DB), 'two hosts, of which neither had the name').toBe('ESERVFAIL')
+  expect(await client.resolve(DB), 'two containers that were created while another had the name').toBe('ESERVFAIL')
   expect(await client.connect(address)).toBe('ECONNREFUSED')
-  await second.remove()
+  await Promise.all([second.remove(), late.remove()])
+  await three.run({ name: 'db' }, 131)
   await expect.poll(() => client.connect(address), NAMES_POLL).toContain('db@three')
 
-  await one.run({ name: 'db' }, 131)
+  const standby = await one.run({ name: 'db' }, 131)
   await expectHosts(one, 'three', 'one')
   await Promise.all([three.service.interrupt(), three.daemon.interrupt()])
   const leases = `${store}/subnets`
@@ -84,5 +93,8 @@ test('a host keeps its name while it is off, and loses it with its container or 
     readFileSync(`${leases}/${name}`, 'utf8').includes('192.0.2.3'),
   ))
     rmSync(`${leases}/${file}`)
+  await expectHosts(one, null, 'one')
+  await standby.remove()
+  await one.run({ name: 'db' }, 132)
   await expect.poll(() => client.connect(address), NAMES_POLL).toContain('db@one')
 })

@@ -15,6 +15,15 @@ const SEND_DATAGRAMS = `
 const socket = dgram.createSocket('udp4', (name) => console.log(String(name))).on('error', () => {})
 socket.connect(80, process.argv[1], () => setInterval(() => socket.send('?', () => {}), 50))`
 
+const FILL_POOLS = `
+const ask = () => require('node:stream/consumers').text(net.connect(80, process.argv[1]))
+async function count() {
+  let uneven = 0
+  for (let pool = 0; pool < 40; pool++) if (new Set(await Promise.all(Array.from({ length: 10 }, ask))).size === 1) uneven++
+  return uneven
+}
+count().then(console.log)`
+
 test('a client follows its server through a restart and a move, by TCP and UDP', async () => {
   const { nodes, router, store } = await startNamedNetwork(['one', 'two'])
   const [one, two] = nodes
@@ -52,8 +61,13 @@ test('a client follows its server through a restart and a move, by TCP and UDP',
   await expect.poll(async () => replicas.add(await client.connect(address)).size, NAMES_POLL).toBe(2)
   expect([...replicas].sort()).toEqual([1, 2].map((number) => `shop-db-${number}@one ${client.address}`))
 
+  const pools = await client.evaluate(FILL_POOLS, address)
+  expect(Number(pools), 'of 40 pools of ten connections, those that reach only one replica').toBeLessThan(5)
+
   // An operator who saves the ruleset must be able to load it at the next boot.
-  await one.machine.sh('nft list table inet flannelette-names >/run/saved.nft; unshare --net nft -f /run/saved.nft')
+  await one.machine.sh(
+    'for family in inet bridge; do nft list table $family flannelette-names; done >/run/saved.nft; unshare --net nft -f /run/saved.nft',
+  )
   await one.machine.sh('nft flush ruleset')
   await reached().toMatch(/^shop-db-.@one /)
 
@@ -82,7 +96,9 @@ test("no connection reaches the next holder of an address, while the client's se
   process.kill(one.service.pid, 'SIGSTOP')
   try {
     await db.stop()
-    await expect.poll(() => two.machine.sh('nft list ruleset'), NAMES_POLL).toContain('goto hold')
+    await expect
+      .poll(() => two.machine.sh('nft list set inet flannelette-names holds'), NAMES_POLL)
+      .toContain(db.address)
     const decoy = await two.run({ name: 'decoy' }, 130)
     // The hold ends by itself, and by then the kernel of the client's host has given up the stale translation.
     const attempts = async () => {
@@ -95,6 +111,40 @@ test("no connection reaches the next holder of an address, while the client's se
     process.kill(one.service.pid, 'SIGCONT')
   }
   await expect.poll(() => client.connect(address), NAMES_POLL).toBe('ECONNREFUSED')
+})
+
+test("no connection reaches the next holder of an address, while the owner's service is killed or the client's nft fails", async () => {
+  const [one, two] = (await startNamedNetwork(['one', 'two'])).nodes
+  const [client, neighbour] = await Promise.all([one.run({ name: 'client' }, 130), two.run({ name: 'neighbour' }, 131)])
+  let db = await two.run({ name: 'db' }, 130)
+  await expect.poll(() => neighbour.resolve('db.any.internal'), NAMES_POLL).toSatisfy(isStableAddress)
+  // No client on the first host has looked the name up.
+  const address = await neighbour.resolve('db.any.internal')
+  await expect.poll(() => client.connect(address), NAMES_POLL).toContain('db@two')
+  const expectNoDecoy = async (clients: Client[]) => {
+    const decoy = await two.run({ name: 'decoy' }, 130)
+    const isDecoyReachable = async () => {
+      for (const each of clients) expect(await each.connect(address, 300)).not.toContain('decoy')
+      return (await client.connect(decoy.address, 300)).includes('decoy')
+    }
+    for (let round = 0; !(await isDecoyReachable()); round++) expect(round).toBeLessThan(200)
+    expect(await client.connect(address, 1500)).not.toContain('decoy')
+    await decoy.remove()
+  }
+
+  process.kill(two.service.pid, 'SIGKILL')
+  await db.remove()
+  await expectNoDecoy([client, neighbour])
+
+  await two.serve()
+  db = await two.run({ name: 'db' }, 130)
+  await expect.poll(() => client.connect(address), NAMES_POLL).toContain('db@two')
+  await one.machine.sh('mount --bind /bin/false "$(command -v nft)"')
+  await db.remove()
+  await expectNoDecoy([client])
+  await one.machine.sh('umount "$(command -v nft)"')
+  await two.run({ name: 'db' }, 132)
+  await expect.poll(() => client.connect(address), NAMES_POLL).toContain('db@two')
 })
 
 test.for([

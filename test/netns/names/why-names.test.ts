@@ -24,7 +24,7 @@ test('why and the trace follow names, on a network without a tunnel', async () =
   })
   const stoppedBy = (phrase: string) => ({ verdict: 'no', obstacle: { text: expect.stringContaining(phrase) } })
 
-  expect(await why(DB), 'before the first lookup').toMatchObject(arrivingAs(client.address, db.address))
+  expect(await why(DB)).toMatchObject(arrivingAs(client.address, db.address))
   expect(await why('web.any.internal', '--tcp 80', 'client.any.internal')).toMatchObject(
     arrivingAs(one.address, web.address),
   )

@@ -12,7 +12,7 @@ import { runProgram } from '../program-failure.ts'
  * Before 1.1.0, `nft --json list ruleset` prints broken JSON while any table has the flag `owner`. A daemon in a container cannot
  * see which nft its host has.
  */
-async function mayHoldTables(): Promise<boolean> {
+export async function mayHoldTables(): Promise<boolean> {
   return isNetworkOfSystemd() && !/ v(0|1\.0)\./.test(await runProgram(['nft', '--version']))
 }
 

@@ -4,7 +4,7 @@ import { numberOf, type PacketFields } from './fields.ts'
 import { matchedValues } from './rule-terms.ts'
 import { always, type BaseChain, matching, type ParsedRule, withStatements } from './ruleset.ts'
 
-/** The service's table in the family `inet` of nftables. */
+/** The service's tables in the families `inet` and `bridge` of nftables. */
 export const NAMES_TABLE = 'flannelette-names'
 /** Its chain in the tables `nat` and `filter` of iptables, on a host that cannot have that table. */
 export const NAMES_CHAIN = 'FLANNELETTE-NAMES'
@@ -13,7 +13,7 @@ const DNS_PORT = 53n
 type PacketTest = (fields: PacketFields) => boolean
 
 export function withNameServiceKnown(chains: readonly BaseChain[]): BaseChain[] {
-  const isOwn = ({ name }: BaseChain) => name.table === `inet ${NAMES_TABLE}`
+  const isOwn = ({ name }: BaseChain) => name.table.endsWith(` ${NAMES_TABLE}`)
   const ownRules = chains.filter((chain) => isOwn(chain) && translatesDestination(chain)).flatMap(({ rules }) => rules)
   const isQuery = queryTest(ownRules)
   // The service takes these queries before other NAT rules, such as those of a container that publishes port 53.

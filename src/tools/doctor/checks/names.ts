@@ -150,16 +150,14 @@ function clientFinding(question: Question, service: ServiceFacts): Finding | nul
   return ofFailedQuery(error(`${message}; that server ${owner}`, steps(remedy, check)))
 }
 
-/** Hosts often run containers of one name, such as an agent, that no client looks up. So only a name in use gets a warning. */
 export function sharedNames(facts: Facts): Finding[] {
   const all = facts.names?.service?.report?.names ?? []
-  const isInUse = ({ stableAddress }: ReportedName) => stableAddress !== null
   const groups = (list: readonly ReportedName[], keyOf: (name: ReportedName) => unknown) =>
     [...groupBy(list, (each) => JSON.stringify(keyOf(each))).values()].map((group) => ({
       first: group[0]!,
       names: group.map(({ name }) => name),
     }))
-  const unreachable = all.filter((each) => isInUse(each) && each.owner?.responds === false)
+  const unreachable = all.filter(({ owner, rivals }) => owner?.responds === false && rivals.length === 0)
   const silent = groups(unreachable, ({ owner }) => owner).map(({ first, names }) => {
     const { cause, remedy } = silentOwnerFault(names, first.owner!)
     const isEffect = [...answersBy('subnet', facts)].some(
@@ -168,13 +166,12 @@ export function sharedNames(facts: Facts): Finding[] {
     // Other checks report a peer that is silent altogether, and removing it is no cure for a broken path.
     return isEffect ? shownNote(cause) : warning(cause, remedy)
   })
-  const isBroken = (each: ReportedName) => each.owner === null && isInUse(each)
   const contested = all
     .filter(({ rivals }) => rivals.length > 0)
-    .sort((a, b) => Number(isInUse(b)) - Number(isInUse(a)))
-  const contests = groups(contested, (each) => [each.owner, each.rivals, isBroken(each)]).map(({ first, names }) => {
+    .sort((a, b) => Number(b.owner === null) - Number(a.owner === null))
+  const contests = groups(contested, ({ owner, rivals }) => [owner, rivals]).map(({ first, names }) => {
     const { cause, remedy } = contestFault(names, first)
-    return (isBroken(first) ? warning : shownNote)(cause, remedy)
+    return warning(cause, remedy)
   })
   const findings = [...silent, ...contests]
   if (findings.length === 0) return all.length === 0 ? [] : [ok(`each name below ${SHARED_DOMAIN} belongs to one host`)]

@@ -1,8 +1,10 @@
 // Why a name below any.internal leads to no container. doctor, `why` and the trace say the same.
+
 import { FIRST_HOST, placeholder, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
 import { namedFew, sanitize } from '../../../base/text.ts'
 import type { HostFault } from '../../../host/faults/fault.ts'
 import type { ReportedHost, ReportedName } from '../../../names/name-report.ts'
+import { sharedLabelOf } from '../../../names/stable-range.ts'
 
 export function hostText({ name, address, isThisHost }: ReportedHost): string {
   if (name === null) return isThisHost ? 'this host' : `the host of ${address}`
@@ -13,21 +15,46 @@ export function hostText({ name, address, isThisHost }: ReportedHost): string {
 export function contestFault(names: readonly string[], { owner, rivals }: ReportedName): HostFault {
   const subject = namedFew(names)
   const others = namedFew(rivals.map(hostText))
-  const silent = (owner === null ? rivals : [owner]).find(({ responds }) => !responds)
-  const removal = silent !== undefined && removalStep(silent)
-  if (owner === null) {
+  const heir = rivals.length === 1 ? hostText(rivals[0]!) : 'the host that should have the name'
+  if (owner !== null) {
+    const first = hostText(owner)
     return {
-      cause: `containers on ${others} claim ${subject}, and none of these hosts has the name, so lookups fail`,
-      remedy: steps('Remove or rename the container on all hosts but one. A stopped container counts too.', removal),
+      cause: `containers on ${first} and on ${others} claim ${subject}; ${first} has the name, so only its container gets requests`,
+      remedy: steps(
+        `If that is right, remove or rename the container on ${others}, unless clients use only its name with a host.`,
+        owner.responds
+          ? `To move the name instead, first remove the container on ${first}, and copy its data.`
+          : removalStep(owner),
+        recreation(names, heir, 'Then create the other container again.'),
+      ),
     }
   }
+  if (rivals.every(({ isBarred }) => isBarred)) {
+    return {
+      cause: `no host has ${subject}, so lookups fail; the container on ${others} was created while another host had the name, and does not inherit it`,
+      remedy: steps(
+        'Start the container again on the host that had the name.',
+        recreation(names, heir, 'Or, if the other container has the right data, move the name by creating it again.'),
+      ),
+    }
+  }
+  const silent = rivals.find(({ responds }) => !responds)
   return {
-    cause: `containers on ${hostText(owner)} and on ${others} claim ${subject}; ${hostText(owner)} has the name, so only its container gets requests`,
+    cause: `containers on ${others} claim ${subject}, and no host has taken the name yet, so lookups fail`,
     remedy: steps(
-      `To move the name, remove or rename the container on ${hostText(owner)}, even if it is stopped. To keep both containers, rename one of them.`,
-      removal,
+      'If that lasts, remove or rename the container on all hosts but one. A stopped container counts too.',
+      silent !== undefined && removalStep(silent),
     ),
   }
+}
+
+/** Only Compose can create a container again by itself. */
+function recreation(names: readonly string[], host: string, lead: string): Remedy {
+  const [service, project] =
+    names.map((name) => sharedLabelOf(name)?.split('.') ?? []).find(({ length }) => length === 2) ?? []
+  if (project === undefined) return `${lead} To do so, remove it on ${host}, and repeat the command that started it.`
+  const command = sh`docker-compose up -d --no-deps --force-recreate ${service!}`
+  return step(`${lead} Use the directory of the project ${project}, and with Podman, podman-compose.`, command, host)
 }
 
 export function silentOwnerFault(names: readonly string[], owner: ReportedHost): HostFault {

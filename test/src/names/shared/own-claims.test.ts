@@ -1,66 +1,196 @@
-// When a host takes a name.
-import fc from 'fast-check'
+// Which host has a name, and which address. The hosts are in memory.
 import { expect, test } from 'vitest'
-import { type KnownPeer, OwnClaims } from '../../../../src/names/shared/own-claims.ts'
+import { STABLE_RANGES } from '../../../../src/base/stable-ranges.ts'
+import { stableAddress } from '../../../../src/names/shared/stable-address.ts'
+import { type SimulatedHost, SimulatedNetwork } from '../../../support/names/simulated-hosts.ts'
 
-const claimsOf = (own: OwnClaims) => own.claims(() => [])
-const holds = (own: OwnClaims) => claimsOf(own).get('db')?.isHeld === true
-const peerWith = (claims = new Map(), responds: boolean | null = null, askedAtMs = -1): KnownPeer => ({
-  list: { version: 'a', claims, owners: new Map() },
-  responds,
-  askedAtMs,
-  confirmedAtMs: -1,
+type Three = [SimulatedHost, SimulatedHost, SimulatedHost]
+const EVERYWHERE = (host: string) => [host, host, host]
+
+/** The first of three hosts has `db`. */
+async function withDatabase() {
+  const network = await SimulatedNetwork.of(3)
+  const [one, two, three] = network.hosts as Three
+  const db = one.run('db')
+  await network.wait(5000)
+  expect(network.reached('db')).toEqual(EVERYWHERE('host1'))
+  return { network, one, two, three, db }
+}
+
+test('a container that was created while another host had its name does not inherit it, until it is created again', async () => {
+  const { network, one, two, three, db } = await withDatabase()
+  const empty = two.run('db')
+  await network.wait(3000)
+  one.remove(db)
+  await network.wait(60_000)
+  expect(three.lookUp('db')).toBe('unowned')
+  expect(three.entryOf('db')!.rivals).toMatchObject([{ name: 'host2', isBarred: true }])
+  const again = one.run('db')
+  await network.wait(3000)
+  expect(network.reached('db')).toEqual(EVERYWHERE('host1'))
+
+  one.remove(again)
+  // Compose creates the new container before it removes the old one.
+  two.run('db')
+  await network.wait(1000)
+  two.remove(empty)
+  await network.wait(3000)
+  expect(network.reached('db')).toEqual(EVERYWHERE('host2'))
 })
 
-test('two hosts that reach each other never hold a name at once, in any order of events', () => {
-  const host = fc.nat(2)
-  const event = fc.tuple(fc.constantFrom('create', 'remove', 'ask', 'ask', 'ask', 'ask'), host, host)
-  let takes = 0
-  fc.assert(
-    fc.property(fc.array(event, { minLength: 30, maxLength: 200 }), (events) => {
-      const hosts = [0, 1, 2].map(() => ({ own: new OwnClaims(new Map(), 0), peers: [0, 1, 2].map(() => peerWith()) }))
-      for (const [nowMs, [kind, index, other]] of events.entries()) {
-        const { own, peers } = hosts[index]!
-        if (kind === 'ask') peers[other] = peerWith(claimsOf(hosts[other]!.own), true, nowMs)
-        else own.set(new Set(kind === 'create' ? ['db'] : []), nowMs)
-        own.takeFreeNames(peers.toSpliced(index, 1), nowMs)
-        const holders = hosts.filter((each) => holds(each.own)).length
-        if (holders > 1) return false
-        takes += holders
-      }
-      return true
-    }),
-    { numRuns: 2000 },
-  )
-  expect(takes).toBeGreaterThan(0)
-})
-
-test('beside a silent peer, a host waits until the others have read its claim, but not for ever', () => {
-  const silent = peerWith(new Map(), false)
-  const slow = peerWith(new Map(), true, 5)
-  const holdsAfter = (peer: KnownPeer, nowMs: number) => {
-    const own = new OwnClaims(new Map(), 0)
-    own.set(new Set(['db']), 0)
-    own.takeFreeNames([silent, peer], nowMs)
-    return holds(own)
+test.for<[string, (two: SimulatedHost) => unknown, (two: SimulatedHost) => unknown]>([
+  ['is cut off', (two) => Object.assign(two, { side: 1 }), (two) => Object.assign(two, { side: 0 })],
+  ['runs no service', (two) => two.killService(), (two) => void two.startService()],
+  [
+    'loses its memory on a full disk',
+    (two) => Object.assign(two.disk, { isFull: true }),
+    (two) => [two.killService(), void two.startService()],
+  ],
+])('the order of creation and removal decides, also if the second host %s', async ([, begin, end]) => {
+  for (const isMove of [false, true]) {
+    const { network, one, two, three, db } = await withDatabase()
+    two.skewMs = isMove ? -3_600_000 : 3_600_000
+    begin(two)
+    if (!isMove) two.run('db')
+    await network.wait(5000)
+    one.remove(db)
+    if (isMove) two.run('db')
+    // Neither many short jobs nor a reboot make the first host forget.
+    for (let job = 0; job < (isMove || two.disk.isFull ? 150 : 0); job++) {
+      const container = one.run(`job${job}`)
+      await network.wait(700)
+      one.remove(container)
+    }
+    await network.wait(5000)
+    one.switchOff()
+    void one.boot()
+    await network.wait(5000)
+    end(two)
+    await network.wait(70_000)
+    expect(three.entryOf('db')!.owner?.name ?? null).toBe(isMove ? 'host2' : null)
   }
-  expect(holdsAfter(slow, 29_999)).toBe(false)
-  expect(holdsAfter({ ...slow, confirmedAtMs: 5 }, 1000)).toBe(true)
-  expect(holdsAfter(slow, 30_000)).toBe(true)
 })
 
-test('a silent peer has a second to respond', () => {
-  const own = new OwnClaims(new Map(), 0)
-  own.set(new Set(['db']), 0)
-  expect([own.takeFreeNames([peerWith(new Map(), false)], 999), holds(own)]).toEqual([true, false])
-  expect([own.takeFreeNames([peerWith(new Map(), false)], 1000), holds(own)]).toEqual([false, true])
+test('a move works at once after the removal, however slowly the first host reads its engine', async () => {
+  const { network, one, two, db } = await withDatabase()
+  one.readingMs = 8000
+  one.remove(db)
+  two.run('db')
+  await network.wait(30_000)
+  expect(network.reached('db')).toEqual(EVERYWHERE('host2'))
 })
 
-test('a host that was removed does not take a name back from its successor', () => {
-  const held = new Map([['db', { isHeld: true, addresses: [] }]])
-  const own = new OwnClaims(held, 0)
-  expect(holds(own)).toBe(true)
-  own.release(5)
-  own.takeFreeNames([peerWith(held, true, 6)], 7)
-  expect(claimsOf(own).get('db')).toMatchObject({ isHeld: false })
+test('a host keeps its name while it is off, also against a new host, and its removal frees the name for a new container', async () => {
+  const { network, one, two } = await withDatabase()
+  one.switchOff()
+  const four = network.join()
+  const empty = four.run('db')
+  void four.startService()
+  await network.wait(60_000)
+  expect([two, four].map((host) => host.entryOf('db')!.owner!.name)).toEqual(['host1', 'host1'])
+  expect(network.reached('db')).toEqual(EVERYWHERE(''))
+
+  network.removeNode(one)
+  await network.wait(5000)
+  expect(two.lookUp('db')).toBe('unowned')
+  four.remove(empty)
+  four.run('db')
+  await network.wait(5000)
+  expect(network.reached('db')).toEqual(EVERYWHERE('host4'))
 })
+
+test('a host that has lost its file keeps its name against an older container that still waits', async () => {
+  const { network, one, two } = await withDatabase()
+  one.switchOff()
+  one.disk.text = ''
+  two.skewMs = -3_600_000
+  two.run('db')
+  await network.wait(10_000)
+  void one.boot()
+  await network.wait(10_000)
+  expect(network.reached('db')).toEqual(EVERYWHERE('host1'))
+})
+
+test('a host that returns from an old disk image does not take a name back', async () => {
+  const { network, one, two, db } = await withDatabase()
+  const image = one.disk.text
+  one.remove(db)
+  two.run('db')
+  await network.wait(5000)
+  one.switchOff()
+  one.disk.text = image
+  one.containers.add(db)
+  void one.boot()
+  await network.wait(10_000)
+  expect(network.reached('db')).toEqual(EVERYWHERE('host2'))
+})
+
+test.for([0, 1])(
+  'of two new containers, the older one gets the name, whether or not the hosts meet later (%i)',
+  async (side) => {
+    const network = await SimulatedNetwork.of(3)
+    const [one, two] = network.hosts as Three
+    one.side = side
+    one.readingMs = two.readingMs = 100
+    two.run('db')
+    await network.wait(1)
+    one.run('db')
+    await network.wait(40_000)
+    one.side = 0
+    await network.wait(10_000)
+    expect(network.reached('db')).toEqual(EVERYWHERE('host2'))
+  },
+)
+
+test('a host that was removed gives its names up', async () => {
+  const { network, one, two } = await withDatabase()
+  const nodes = network.nodes
+  one.side = 1
+  one.service!.names.setRemoved(true)
+  two.service!.names.setNodes(nodes.slice(1))
+  network.hosts[2]!.service!.names.setNodes(nodes.slice(1))
+  two.run('db')
+  await network.wait(5000)
+  expect(network.reached('db')).toEqual(['', 'host2', 'host2'])
+  one.side = 0
+  one.service!.names.setRemoved(false)
+  await network.wait(10_000)
+  expect(network.reached('db')).toEqual(EVERYWHERE('host2'))
+})
+
+const TWINS = (() => {
+  const labels = new Map<string, string>()
+  for (let number = 0; ; number++) {
+    const address = stableAddress(STABLE_RANGES.ipv4, `n${number}`)
+    if (labels.has(address)) return [labels.get(address)!, `n${number}`] as const
+    labels.set(address, `n${number}`)
+  }
+})()
+
+test.for([0, 5000])(
+  'two names with one hash, started %i ms apart, each keep one address on all hosts',
+  async (pauseMs) => {
+    const network = await SimulatedNetwork.of(3)
+    const [one, two, three] = network.hosts as Three
+    const [first, second] = TWINS
+    const containers = [two.run(first)]
+    await network.wait(pauseMs)
+    containers.push(one.run(second))
+    await network.wait(5000)
+    const addresses = TWINS.map((label) => three.lookUp(label))
+    expect(new Set(addresses).size).toBe(2)
+    const reached = () => network.hosts.map((host) => addresses.map((each) => host.connect(each)[0]?.label))
+    expect(reached()).toEqual(network.hosts.map(() => TWINS))
+
+    for (const container of containers) container.host.remove(container)
+    await network.wait(5000)
+    three.run(second)
+    await network.wait(5000)
+    expect(reached()).toEqual(network.hosts.map(() => [undefined, second]))
+    three.switchOff()
+    void three.boot()
+    one.run(first)
+    await network.wait(10_000)
+    expect(reached()).toEqual(network.hosts.map(() => TWINS))
+  },
+)

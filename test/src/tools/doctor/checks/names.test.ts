@@ -118,33 +118,39 @@ test('a closed firewall may hide the remedy for a failed query, but not that for
 })
 
 const hostNamed = (name: string, responds = true) => ({ name, address: OWN, isThisHost: name === 'one', responds })
-const DB = { name: 'db.any.internal', stableAddress: null, owner: hostNamed('one'), targets: [], rivals: [] }
-const IN_USE = { stableAddress: '244.1.2.3' }
+const DB = { name: 'db.any.internal', stableAddress: '244.1.2.3', owner: hostNamed('one'), targets: [], rivals: [] }
+const rival = (name: string, isBarred = true) => ({ ...hostNamed(name), isBarred })
+const RECREATE = 'docker-compose up -d --no-deps --force-recreate db'
 
 test.each<[string, Partial<ReportedName>, RegExp, string[]]>([
-  ['one host', IN_USE, /^ok /, []],
-  ['two hosts', { rivals: [hostNamed('two')] }, /^note .* on two claim db.*, web.*; one .this host. has the name/, []],
+  ['one host', {}, /^ok /, []],
+  ['two hosts', { rivals: [rival('two')] }, /^warning .* on two claim .*; one .this host. has the name/, [RECREATE]],
   [
     'two hosts, whose owner is off',
-    { owner: hostNamed('two', false), rivals: [hostNamed('one')] },
-    /^note .*; two has the name/,
-    ['flannelette remove-node two'],
+    { owner: hostNamed('two', false), rivals: [rival('one')] },
+    /^warning .*; two has the name/,
+    ['flannelette remove-node two', RECREATE],
   ],
   [
-    'neither host',
-    { ...IN_USE, owner: null, rivals: [hostNamed('two'), hostNamed('three')] },
-    /^warning containers on two.* three .* none of these hosts/,
+    'a barred container',
+    { owner: null, rivals: [rival('two')] },
+    /^warning no host has .* does not inherit/,
+    [RECREATE],
+  ],
+  [
+    'two hosts that wait',
+    { owner: null, rivals: [rival('two', false), rival('three', false)] },
+    /^warning containers on two.* three .* no host has taken/,
     [],
   ],
   [
-    'a silent host, in use here',
-    { ...IN_USE, owner: hostNamed('two', false) },
+    'a silent host',
+    { owner: hostNamed('two', false) },
     /^warning the name service of two does not respond/,
     ['flannelette doctor', 'flannelette remove-node two'],
   ],
-  ['a silent host, not in use here', { owner: hostNamed('two', false) }, /^ok /, []],
 ])('names of %s', (_name, fields, pattern, commands) => {
-  const names = ['db', 'web'].map((label) => ({ ...DB, ...fields, name: `${label}.any.internal` }))
+  const names = ['shop-db-1', 'db.shop'].map((label) => ({ ...DB, ...fields, name: `${label}.any.internal` }))
   const findings = sharedNames(factsWith({ report: { ...REPORT, names } }))
   expect(findings.map(({ severity, message }) => `${severity} ${message}`)).toEqual([expect.stringMatching(pattern)])
   expect(commandsOfSteps(findings[0])).toEqual(commands)
@@ -194,7 +200,7 @@ test('the remedy for a copy starts the packaged service only in place of an enab
 
 test('the names of a peer that is silent altogether are no reason to remove it', () => {
   const owner = { ...hostNamed('two', false), address: '10.244.2.0' }
-  const facts = factsWith({ report: { ...REPORT, names: [{ ...DB, ...IN_USE, owner }] } })
+  const facts = factsWith({ report: { ...REPORT, names: [{ ...DB, owner }] } })
   const survey = briefSurvey(peerRow(2, { vtepMs: null }))
   expect(sharedNames({ ...facts, survey })).toMatchObject([{ severity: 'note', remedy: null }])
 })

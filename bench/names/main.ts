@@ -1,6 +1,7 @@
 // `npm run bench:part -- names`: how soon `flannelette names` serves 1,250 containers, and what it needs while nothing changes.
-// With the argument `lookups`: what its rules cost other lookups. It runs in network and mount namespaces of its own, beside a real
-// daemon. The engine is the stand-in of the tests.
+// With the argument `lookups`: what its rules cost other lookups. With `many`: what many names and hosts cost.
+// It runs in network and mount namespaces of its own, beside a real daemon. The engine is the stand-in of the tests.
+
 import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process'
 import { Resolver } from 'node:dns/promises'
 import { once } from 'node:events'
@@ -14,6 +15,7 @@ import { StandInEngine } from '../../test/support/names/stand-in-engine.ts'
 import { until } from '../../test/support/until.ts'
 import { ROUNDS, summary } from '../rounds.ts'
 import { measureLookups } from './lookups.ts'
+import { measureManyNames } from './many-names.ts'
 
 const CONTAINERS = 1250
 const REPLICAS = 10
@@ -106,7 +108,9 @@ async function measure(): Promise<void> {
 addSbinToPath()
 if (process.argv.includes(IN_NAMESPACE)) {
   execFileSync('sh', ['-ec', PREPARE])
-  await (process.argv.includes('lookups') ? measureLookups() : measure())
+  if (process.argv.includes('lookups')) await measureLookups()
+  else if (process.argv.includes('many')) await measureManyNames()
+  else await measure()
 } else {
   const { status } = spawnSync('unshare', ['--net', '--mount', ...process.argv, IN_NAMESPACE], { stdio: 'inherit' })
   process.exitCode = status ?? 1

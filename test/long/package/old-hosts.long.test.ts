@@ -38,9 +38,7 @@ test('hosts of 0.3.0 keep their subnets, get keepers and logins, and keep a memb
   await expect.poll(() => first.run('flannelette doctor || true'), UNTIL).toContain('flannelette init --yes')
   await second.run(JOIN_LINE.exec(await first.run('flannelette init --yes'))![0])
   for (const host of hosts) {
-    await expect
-      .poll(() => host.run(`grep ^client-transport ${MEMBER}/etcd.yaml`), UNTIL)
-      .toContain('"client-cert-auth":false')
+    await expect.poll(() => host.run(`grep ^listen-client-urls ${MEMBER}/etcd.yaml`), UNTIL).toContain('127.0.0.1:2481')
     await host.startWeb(await host.run('flannelette podman-network'))
   }
   await expectAllAnswer(hosts)

@@ -1,7 +1,6 @@
 // With real engines on Debian 12 and 13: the name server changes no other name, outlasts faults of its engine, and takes port 53
 // from no other program, also at a boot.
 import { expect, test } from 'vitest'
-import { PROBE_ADDRESS, PROBE_SHARED_NAME } from '../../../src/names/stable-range.ts'
 import { runSteps } from '../../support/commands/remedy-steps.ts'
 import {
   askScript,
@@ -9,6 +8,7 @@ import {
   resolvConfOf,
   type SiteServer,
   startSiteServers,
+  WITH_GLIBC,
 } from '../../support/names/site-servers.ts'
 import type { CleanMachine } from '../../support/package/clean-machine.ts'
 import { findingsOf, NamedProjects } from '../../support/package/named-projects.ts'
@@ -16,8 +16,6 @@ import { packInto } from '../../support/package/release.ts'
 import { BUSYBOX_IMAGE, type Engine, HOST_POLL } from '../../support/package/web-container.ts'
 
 const NAMES = { 'db.shop': 'shop' }
-/** Gives a container the host's getent. */
-const WITH_GLIBC = '-v /usr:/usr:ro -v /usr/lib:/lib:ro -v /usr/lib64:/lib64:ro'
 
 /** doctor takes the addresses of the switch for public ones, and does not list them for a DNS server. */
 const HOUSE_ADDRESS = '192.168.1.2'
@@ -111,36 +109,5 @@ test.for(['docker', 'podman'] as const)(
     await hosts.site.reboot(2)
     await expectHouseDns('after a boot')
     await hosts.expectNames(NAMES, 'after a boot')
-  },
-)
-
-test.for(['docker', 'podman'] as const)(
-  'with %s, the server of the site never gets a query with the suffix',
-  { timeout: 1_500_000 },
-  async (engine, context) => {
-    const hosts = new NamedProjects(engine, context)
-    await packInto(hosts.shared)
-    await startSiteServers(hosts.site.lan.connect(9))
-    await hosts.start('.deb')
-    await hosts.onBoth(async (host, number) => {
-      const expectNoLeak = async (when: string): Promise<void> => {
-        await host.run(`echo '${resolvConfOf(['router'])}' >/etc/resolv.conf
-          ${engine} run ${runOptions('client')} ${WITH_GLIBC} ${BUSYBOX_IMAGE} httpd -f`)
-        for (const getent of ['getent', `${engine} exec client /usr/bin/getent`]) {
-          const found = await host.run(askScript(['app.any.internal', 'nas'], getent))
-          expect.soft(found, `host ${number}, ${when}: ${getent}`).toBe('app.any.internal\nnas 192.0.2.61')
-        }
-        await host.run(`${engine} rm --force client`)
-      }
-      await expectNoLeak('running')
-      await host.run('nft list table inet flannelette-names >/run/saved.nft; unshare --net nft -f /run/saved.nft')
-      await host.run('systemctl disable --now flannelette-names')
-      await expectNoLeak('stopped')
-      await hosts.site.reboot(number)
-      await expectNoLeak('after a boot without the service')
-      expect(await host.run('systemctl is-active flannelette-boot')).toBe('active')
-      await host.run('systemctl start flannelette-names')
-      expect(await host.run(`getent hosts ${PROBE_SHARED_NAME}`)).toContain(PROBE_ADDRESS)
-    })
   },
 )

@@ -19,6 +19,8 @@ export type SiteServer = keyof typeof SITE_SERVERS
 /** The response for many.test needs TCP. */
 export const QUESTIONS = ['wiki.corp.test', 'split.test', 'many.test', 'printer', 'nas', 'nas.internal', 'unknown.test']
 export const SEARCH_LINE = 'search lan.test'
+/** Gives a container the host's getent. */
+export const WITH_GLIBC = '-v /usr:/usr:ro -v /usr/lib:/lib:ro -v /usr/lib64:/lib64:ro'
 
 export function resolvConfOf(servers: readonly SiteServer[]): string {
   return [SEARCH_LINE, ...servers.map((server) => `nameserver ${SITE_SERVERS[server]}`)].join('\n')

@@ -21,6 +21,7 @@ import { PROBE_SHARED_NAME } from '../../names/stable-range.ts'
 import type { NodeView } from '../node/node-view.ts'
 import { type DnsListener, readWildcardListener } from './dns-listeners.ts'
 import { type EngineReading, readEngine } from './read-engine.ts'
+import { readTcpClients } from './read-tcp-clients.ts'
 
 type DnsQuery = readonly [server: string, name: string, family: 4 | 6, source?: string]
 /** The addresses of a response, none for an unknown name; `refused`: no program has the port; `silent`: no usable response. */
@@ -92,6 +93,8 @@ export interface ServiceFacts {
   readonly report: NameReport | null
   /** `null` unless the service says that queries are diverted. */
   readonly diverted: DivertedQuestion | null
+  /** The containers that miss the names because they ask over TCP; `null` stands for the host's own programs. */
+  readonly tcpClients: readonly (string | null)[]
   readonly hasNft: boolean
   readonly hasUnit: boolean
   readonly questions: readonly Question[]
@@ -165,9 +168,10 @@ async function testService(
       peer: peer && (nameOfNode(peer) ?? peer.publicIp),
     }
   }
-  const [report, diverted, [own, ...addresses], ofPeers, ofClients] = await Promise.all([
+  const [report, diverted, tcpClients, [own, ...addresses], ofPeers, ofClients] = await Promise.all([
     reporting,
     reporting.then((found) => (found?.whyNotDiverted === null ? askDiverted(containers) : null)),
+    reporting.then((found) => (found?.whyNotDiverted === null ? readTcpClients(containers) : [])),
     askNameServers([
       [address, PROBE_NAME, 4],
       ...sample.map((each): DnsQuery => [address, each.name, each.address.includes(':') ? 6 : 4]),
@@ -182,6 +186,7 @@ async function testService(
     isExpected,
     report,
     diverted,
+    tcpClients,
     hasNft: isInstalled('nft'),
     hasUnit: hasSystemd() && [COPIES[0]!, ...PACKAGED_UNITS].some((path) => existsSync(path)),
     questions: [...(isNeeded ? [{ server: address, clients: [], result: own! }] : []), ...ofClients],

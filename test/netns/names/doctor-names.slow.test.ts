@@ -52,6 +52,21 @@ test('doctor asks as a container without dns:, and names both hosts of one name'
   ])
 })
 
+test('doctor names the container whose option use-vc hides the names', async () => {
+  const [one] = (await startNamedNetwork(['one'])).nodes
+  const runWith = (name: string, server: string, index: number) => {
+    const resolverFile = `${temporaryDirectory()}/resolv.conf`
+    writeFileSync(resolverFile, `nameserver ${server}\noptions ndots:0 use-vc\n`)
+    return one.run({ name, resolverFile }, index)
+  }
+  await runWith('lost', ABSENT_SERVER, 130)
+  await runWith('served', one.address, 131)
+  await expect.poll(() => one.resolve('served.one'), NAMES_POLL).toBeDefined()
+  expect(await problemsOf(one)).toMatchObject([
+    { severity: 'warning', message: expect.stringMatching(/^lost cannot resolve .* use-vc/) },
+  ])
+})
+
 test('doctor finds no fault in the rules of a name service without nft', async () => {
   const [machine] = (await hostsOnLink(1)).hosts
   const node = await startBridged(machine!, 'one', storeWith({ Type: 'vxlan' }))

@@ -43,6 +43,7 @@ export function nameServers(facts: Pick<Facts, 'names' | 'engine' | 'links' | 'v
     fault ??
     (lacksNames ? ofFailedQuery(missingNamesFinding(service, engine)) : diverted && diversionFinding(diverted, address))
   const all = [...(own ? [own] : []), ...ofClients, ...podmanResolver(facts)]
+  if (service.tcpClients.length > 0) all.push(tcpFinding(service))
   if (report?.whyNotDiverted != null) all.push(notDivertedNote(report.whyNotDiverted, service))
   return all.length > 0 ? all : [ok('the name server of the containers responds')]
 }
@@ -92,6 +93,18 @@ function diversionFinding({ client, server, result }: DivertedQuestion, address:
   )
   // A container may have a resolver of its own on purpose.
   return ofFailedQuery(result === 'silent' ? error(message, remedy) : warning(message, remedy))
+}
+
+function tcpFinding({ tcpClients, address }: ServiceFacts): Finding {
+  const clients = namedClients(tcpClients.map((name) => name ?? 'this host'))
+  const message = `${clients} cannot resolve names below ${SHARED_DOMAIN}, because the resolver option use-vc sends all queries over TCP, and only UDP is diverted`
+  const remedy = steps(
+    "Remove use-vc from the host's /etc/resolv.conf, and from dns_opt: or --dns-option of the containers.",
+    `Or give the containers the name server ${address} with dns: or --dns, because it also responds over TCP.`,
+    'Then create the containers again.',
+  )
+  // The host's own programs may need no names.
+  return (tcpClients.some((name) => name !== null) ? warning : shownNote)(message, remedy)
 }
 
 function notDivertedNote(why: string, { address, hasNft, hasUnit }: ServiceFacts): Finding {

@@ -38,6 +38,7 @@ function factsWith(service: Partial<ServiceFacts>, names: Partial<NameFacts> = {
     isExpected: true,
     report: REPORT,
     diverted: { client: 'web', server: '127.0.0.11', result: [PROBE_ADDRESS] },
+    tcpClients: [],
     hasNft: true,
     hasUnit: true,
     questions: [asked([])],
@@ -77,6 +78,8 @@ test.each<[string, Facts, RegExp]>([
   ],
   ['gets no diverted query', factsWith(divertedWith('silent')), /^error web cannot resolve .* allow port 53/],
   ["is bypassed by a container's resolver", factsWith(divertedWith([])), /^warning web .* through 127.0.0.11/],
+  ['gets no query over TCP', factsWith({ tcpClients: [null, 'web'] }), /^warning this host.* web .*use-vc/],
+  ['gets none of the host over TCP', factsWith({ tcpClients: [null] }), /^note this host .*use-vc/],
   ['lacks nft', factsWith({ ...UNDIVERTED, hasNft: false }), /^note .*nftables.*restart flannelette-names.*dns: /],
   ['runs on a kernel that cannot divert', factsWith(UNDIVERTED), /^note .*; Set dns: \[10.244.1.0\]/],
   [

@@ -20,6 +20,12 @@ echo "nameserver $(cat /etc/name-server)" >/etc/client.conf
 systemd-run --unit client -p BindReadOnlyPaths=/etc/client.conf:/etc/resolv.conf -p StandardOutput=file:/var/tmp/lookups sh -c '
   while sleep 0.02; do for host in host1 host2; do getent ahostsv4 db.shop.$host.internal >/dev/null && echo ok || echo failed; done; done'`
 
+/** Looks the server of each host up only once, as nginx does, and then keeps connecting. */
+const CONNECT_ALL_THE_TIME = `
+getent hosts hello.any.internal other.any.internal | sed 's| .*|/etc/hostname|; s|^|http://|' >/var/tmp/servers
+systemd-run --unit visitor -p StandardOutput=file:/var/tmp/visits -p StandardError=inherit sh -c '
+  while sleep 0.05; do xargs -n 1 busybox wget -qO- </var/tmp/servers; done'`
+
 /** Starts two hosts with the build in `root`, and the project `shop` on both. */
 async function startHosts(root: string, engine: 'docker' | 'podman', context: TestContext): Promise<NamedProjects> {
   const hosts = new NamedProjects(engine, context)
@@ -51,7 +57,7 @@ nft list tables | grep names || true
 ufw status`
 
 test.for(['docker', 'podman'] as const)(
-  'with %s behind ufw, no lookup fails in an upgrade from the last release, and a rollback keeps the names',
+  'with %s behind ufw, no lookup or connection fails in an upgrade from the last release, and a rollback keeps the names',
   LIMIT,
   async (engine, context) => {
     const hosts = await startHosts(requireRelease(context), engine, context)
@@ -61,12 +67,17 @@ test.for(['docker', 'podman'] as const)(
     const unnamed = await hosts.site.install(3)
     await unnamed.run(`${JOIN_LINE.exec(await first.run('flannelette token'))![0]} --engine none`)
     for (const host of [first, hosts.site.host(2), unnamed]) await host.run(`${MANAGERS.ufw.start()}\n${UFW_RULES}`)
-    await first.run(
-      `${engine} run -d --name hello -h hello --network flannelette --stop-signal KILL ${BUSYBOX_IMAGE} httpd -f`,
-    )
+    for (const [index, name] of ['hello', 'other'].entries()) {
+      const options = `--name ${name} -h ${name} --network flannelette --stop-signal KILL`
+      await hosts.site.host(index + 1).run(`${engine} run -d ${options} ${BUSYBOX_IMAGE} httpd -f`)
+      const fetch = `busybox timeout 9 busybox wget -qO- http://${name}.any.internal/etc/hostname || true`
+      await hosts.onBoth((host) => expect.poll(() => host.run(fetch), HOST_POLL).toBe(name))
+    }
     await hosts.expectNames({ 'db.shop': 'shop' }, 'before the upgrade')
     const rules = await hosts.onBoth((host) => host.run('ufw status'))
-    await hosts.onBoth((host) => host.run(`${lookUpInContainer(engine)}\n${LOOK_UP_ALL_THE_TIME}`))
+    await hosts.onBoth((host) =>
+      host.run(`${lookUpInContainer(engine)}\n${LOOK_UP_ALL_THE_TIME}\n${CONNECT_ALL_THE_TIME}`),
+    )
     const install = async (file: string, number: number): Promise<void> => {
       await hosts.site.host(number).run(`dpkg --install ${file}`)
       await hosts.expectNames({ 'db.shop': 'shop' }, `with ${file} on host ${number}`)
@@ -79,6 +90,7 @@ test.for(['docker', 'podman'] as const)(
     }
     await hosts.onBoth(async (host) => {
       expect(await host.run(`(cat /var/tmp/lookups; ${engine} logs client) | sort -u`)).toBe('ok')
+      expect(await host.run('systemctl stop visitor; sort -u /var/tmp/visits')).toBe('hello\nother')
     })
     expect(await hosts.onBoth((host) => host.run('ufw status'))).toEqual(rules)
 

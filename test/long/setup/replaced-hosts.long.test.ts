@@ -20,7 +20,8 @@ test('a subnet returns after leave and after a removal, but is taken from no hos
   await initNetwork(network)
   await perform({ kind: 'join', host: 1, at: 0 }, network)
   await network.checkAll()
-  const join = `join ${first.address} --token ${await network.token()}`
+  const joinLine = async () => `join ${first.address} --token ${await network.token()}`
+  let join = await joinLine()
   await expect
     .poll(() => first.machine.sh(`${ETCDCTL} get --prefix /flannelette/last-holders/`), PATIENCE)
     .toContain('"host1"')
@@ -37,6 +38,8 @@ test('a subnet returns after leave and after a removal, but is taken from no hos
   await host.switchOff()
   await first.command(`remove-node ${host.subnet!.replace('.0/', '.1/')} --yes`)
   expect(await network.leasedSubnets()).toEqual([first.subnet])
+  network.endTokens()
+  join = await joinLine()
   await host.installSystem()
   await readdress(host, 40)
   await confirmReplacement(host, await host.boot(join), join)
@@ -49,7 +52,7 @@ test('a subnet returns after leave and after a removal, but is taken from no hos
   await perform({ kind: 'invite', host: 1, at: 0 }, network)
   await host.switchOff()
   await host.setLink('down')
-  expect(await outputOf(spare, `${join} --same-host`)).toContain('may not take over the subnet of guest')
+  expect(await outputOf(spare, `${await joinLine()} --same-host`)).toContain('may not take over the subnet of guest')
 
   await host.setLink('up')
   await host.boot()

@@ -20,8 +20,8 @@ test.for(['docker', 'podman'] as const)(
         await host.run(`echo '${resolvConfOf(['router'])}' >/etc/resolv.conf
           ${engine} run -d --name client --network flannelette --stop-signal KILL ${WITH_GLIBC} ${BUSYBOX_IMAGE} httpd -f`)
         for (const getent of ['getent', `${engine} exec client /usr/bin/getent`]) {
-          const found = await host.run(askScript(['app.any.internal', 'nas'], getent))
-          expect.soft(found, `host ${number}, ${when}: ${getent}`).toBe('app.any.internal\nnas 192.0.2.61')
+          const found = await host.run(askScript(['app.any.internal', 'nas.lan.test'], getent))
+          expect.soft(found, `host ${number}, ${when}: ${getent}`).toBe('app.any.internal\nnas.lan.test 192.0.2.61')
         }
         await host.run(`${engine} rm --force client`)
       }

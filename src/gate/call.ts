@@ -6,7 +6,7 @@ import {
   type OutgoingHttpHeaders,
   type ServerHttp2Stream,
 } from 'node:http2'
-import type { Account, Client } from './client.ts'
+import { type Account, type Client, closingOf } from './client.ts'
 import { Refusal } from './grpc.ts'
 import type { MemberEtcd } from './member-etcd.ts'
 import { WATCH } from './rights.ts'
@@ -19,6 +19,8 @@ export class Call {
   readonly stream: ServerHttp2Stream
   readonly path: string
   readonly closed: Promise<void>
+  /** Aborts when the stream has closed. */
+  readonly gone: AbortSignal
   /** Pays for the responses on a stream of watches. */
   account: Account = 'own'
   readonly #headers: IncomingHttpHeaders
@@ -37,6 +39,7 @@ export class Call {
     // A client may cancel its call at any time.
     stream.on('error', () => {})
     this.closed = new Promise((resolve) => stream.once('close', resolve))
+    this.gone = closingOf(stream)
     stream.once('close', () => this.#upstream?.destroy())
     stream.once('wantTrailers', () => {
       stream.sendTrailers(this.#trailers ?? {})

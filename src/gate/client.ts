@@ -1,10 +1,11 @@
 // One certificate, with its connections and with what it has used of its limits. docs/limits.md lists them.
 
+import type { EventEmitter } from 'node:events'
 import type { Socket } from 'node:net'
 import { type Clock, delay } from '../base/clock.ts'
-import { SerialQueue } from '../base/serial-queue.ts'
 import { Budget, type Rate } from './budget.ts'
 import { Refusal } from './grpc.ts'
+import { Turns } from './turns.ts'
 
 export type ClientKind = 'root' | 'host' | 'token'
 
@@ -50,6 +51,16 @@ const KEEPER_REQUESTS: Readonly<Record<ClientKind, Rate>> = {
   token: { burst: 2000, perSecond: 1 / 10 },
 }
 
+/** All calls share it, because a new error would take a stack trace at the end of each. */
+const GONE = new Error('the client has gone')
+
+/** Returns a signal that aborts when a stream or a response closes. */
+export function closingOf(stream: EventEmitter): AbortSignal {
+  const closing = new AbortController()
+  stream.once('close', () => closing.abort(GONE))
+  return closing.signal
+}
+
 export class Client {
   readonly kind: ClientKind
   readonly serial: string
@@ -61,7 +72,7 @@ export class Client {
   readonly #writes: readonly Budget[]
   readonly #writeReserve: Budget
   readonly #keeperRequests: Budget
-  readonly #calls: Readonly<Record<Account, SerialQueue>> = { own: new SerialQueue(), network: new SerialQueue() }
+  readonly #calls: Readonly<Record<Account, Turns>> = { own: new Turns(), network: new Turns() }
   /** The latest tokens of etcd, the oldest first. */
   readonly #tokens = new Set<string>()
   #open = 0
@@ -91,26 +102,31 @@ export class Client {
     for (const socket of this.#sockets) socket.destroy()
   }
 
-  /** Runs a call or a request in its turn. @throws Refusal */
-  async serve(work: () => Promise<void>): Promise<void> {
+  /**
+   * Runs a call or a request in its turn.
+   * @param gone aborts when the client has given it up. Here and below, a wait then ends at once, and throws.
+   * @throws Refusal
+   */
+  async serve(work: () => Promise<void>, gone?: AbortSignal): Promise<void> {
     if (this.#open >= MAX_OPEN[this.kind]) throw new Refusal('exhausted', 'this client has too many open calls')
     this.#open++
     try {
-      await this.awaitTurn()
+      await this.awaitTurn(gone)
       await work()
     } finally {
       this.#open--
     }
   }
 
-  async awaitTurn(): Promise<void> {
+  async awaitTurn(gone?: AbortSignal): Promise<void> {
     this.countTraffic(CALL_BYTES)
-    await this.payDebt('own')
+    await this.payDebt('own', gone)
   }
 
-  async payDebt(account: Account): Promise<void> {
+  async payDebt(account: Account, gone?: AbortSignal): Promise<void> {
     const { debtMs } = this.#traffic[account]
-    if (debtMs > 0) await delay(this.#clock, debtMs)
+    if (debtMs > 0) await delay(this.#clock, debtMs, gone)
+    gone?.throwIfAborted()
   }
 
   /**
@@ -118,11 +134,11 @@ export class Client {
    * memory.
    * @param send resolves when the response begins
    */
-  sendInTurn(send: () => Promise<unknown>, account: Account = 'own'): Promise<void> {
+  sendInTurn(send: () => Promise<unknown>, account: Account = 'own', gone?: AbortSignal): Promise<void> {
     return this.#calls[account].run(async () => {
-      await this.payDebt(account)
+      await this.payDebt(account, gone)
       await this.#atMost(RESPONSE_WAIT_MS, send())
-    })
+    }, gone)
   }
 
   /** Resolves when a call has closed, or has had its time. */

@@ -5,7 +5,6 @@
 
 import { constants, X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
-import { createServer as createHttpServer } from 'node:http'
 import type { Socket } from 'node:net'
 import { createServer, type Server, type TLSSocket } from 'node:tls'
 import { type Clock, delay } from '../base/clock.ts'
@@ -17,7 +16,7 @@ import { type GateParts, GrpcConnection } from './grpc-connection.ts'
 import { Handshakes, MAX_HANDSHAKES } from './handshakes.ts'
 import type { KeeperLink } from './keeper-link.ts'
 import { MemberEtcd } from './member-etcd.ts'
-import { servePage } from './pages.ts'
+import { createPageServer, servePage } from './pages.ts'
 import { failedLogin } from './rights.ts'
 import { LeaseWatches } from './shared-watch.ts'
 
@@ -34,7 +33,7 @@ export class Gate implements GateParts {
   readonly watches: LeaseWatches
   readonly #clock: Clock
   readonly #server: Server
-  readonly #pages = createHttpServer()
+  readonly #pages = createPageServer()
   readonly #clients = new Map<string, Client>()
   readonly #clientOf = new WeakMap<Socket, Client>()
   readonly #handshakes = new Handshakes()

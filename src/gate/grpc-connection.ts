@@ -56,22 +56,26 @@ export class GrpcConnection {
     const isTrusted = this.#client.kind === 'root' || call.token === this.#memberToken
     try {
       if (isTrusted) return void stream.pipe(call.forward())
-      await this.#client.serve(() => {
-        this.#client.countToken(call.token)
-        return call.path === WATCH ? this.#passWatches(call) : this.#passCall(call)
-      })
+      await this.#client.serve(() => this.#pass(call), call.gone)
     } catch (error) {
-      call.refuse(error instanceof Refusal ? error : new Refusal('unavailable', 'the call has broken off'))
+      call.refuse(refusalFor(error))
     }
+  }
+
+  /** Resolves when the stream has closed. Until then it holds memory, so it counts as an open call even if it was refused. */
+  async #pass(call: Call): Promise<void> {
+    this.#client.countToken(call.token)
+    const passed = call.path === WATCH ? this.#passWatches(call) : this.#passCall(call)
+    await passed.catch((error: unknown) => call.refuse(refusalFor(error)))
+    await this.#client.awaitEnd(call.closed)
+    // A status would wait behind a response that is not read.
+    call.stream.destroy()
   }
 
   async #passCall(call: Call): Promise<void> {
     const checked = await this.#check(call.path, await readFirstMessage(call))
     if (checked.storedBytes > 0) this.#client.countWrite(checked.storedBytes)
-    await this.#client.sendInTurn(() => this.#send(call, checked), checked.account)
-    await this.#client.awaitEnd(call.closed)
-    // A status would wait behind a response that is not read.
-    call.stream.destroy()
+    await this.#client.sendInTurn(() => this.#send(call, checked), checked.account, call.gone)
   }
 
   /** Resolves when the response begins, or the call has ended. */
@@ -108,12 +112,12 @@ export class GrpcConnection {
     client.watchEnds.add(end)
     try {
       for await (const received of readMessages(call.stream)) {
-        await client.awaitTurn()
+        await client.awaitTurn(call.gone)
         const { message, account, watch: request = {} } = await this.#check(WATCH, received)
         if (request.create_request !== undefined) {
           // The responses of a stream are not told apart.
           if (account === 'network') call.account = account
-          await client.payDebt(call.account)
+          await client.payDebt(call.account, call.gone)
           client.addWatch()
           watches++
         }
@@ -154,6 +158,10 @@ export class GrpcConnection {
     if (host === undefined) throw failedLogin()
     return checkCall(path, message, { readable, host })
   }
+}
+
+function refusalFor(error: unknown): Refusal {
+  return error instanceof Refusal ? error : new Refusal('unavailable', 'the call has broken off')
 }
 
 async function readFirstMessage({ stream }: Call): Promise<Buffer> {

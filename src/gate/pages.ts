@@ -1,11 +1,12 @@
 // The requests of HTTP/1: etcd's pages on its version and its health, and those that the keeper answers.
 import { once } from 'node:events'
-import type { IncomingMessage, ServerResponse } from 'node:http'
+import { createServer, IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { IncomingHttpHeaders } from 'node:http2'
+import type { Socket } from 'node:net'
 import { addAbortSignal } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { GATE_NAME, KEEPER_PATHS, type KeeperResponse } from '../model/state/keeper-messages.ts'
-import type { Client, ClientKind } from './client.ts'
+import { type Client, type ClientKind, closingOf } from './client.ts'
 import { Refusal } from './grpc.ts'
 import type { GateParts } from './grpc-connection.ts'
 
@@ -23,13 +24,34 @@ const MAX_BODY_BYTES = 2 * 1024 * 1024
 /** Bodies that never end would pile up in memory. */
 const BODY_MS = 120_000
 
+/**
+ * Returns a server that closes a connection at its second request. Node would keep thousands of requests in memory behind one that
+ * waits. It answers some of them by itself and without an event, so they are counted where it creates them.
+ */
+export function createPageServer(): Server {
+  const used = new WeakSet<Socket>()
+  class OnlyRequest extends IncomingMessage {
+    constructor(socket: Socket) {
+      super(socket)
+      if (used.has(socket)) {
+        socket.destroy()
+        // Node would still queue all that it has read, but it queues no request for another protocol.
+        Object.defineProperty(this, 'upgrade', { get: () => true, set() {} })
+      }
+      used.add(socket)
+    }
+  }
+  return createServer({ IncomingMessage: OnlyRequest })
+}
+
 export async function servePage(request: IncomingMessage, response: ServerResponse, client: Client, parts: GateParts) {
+  const gone = closingOf(response)
   const send = ({ status, body }: KeeperResponse): void => {
     // On a connection that stays open, Node would read the rest of an endless body.
     response.writeHead(status, { server: GATE_NAME, connection: 'close' }).end(body)
   }
   try {
-    await client.serve(async () => send(await answer(request, response, client, parts)))
+    await client.serve(async () => send(await answer(request, response, client, parts, gone)), gone)
   } catch (error) {
     // A connection that is closed without a response would look like a revocation.
     send(
@@ -43,6 +65,7 @@ async function answer(
   response: ServerResponse,
   client: Client,
   { etcd, keeper }: GateParts,
+  gone: AbortSignal,
 ): Promise<KeeperResponse> {
   const path = request.url ?? ''
   if (ETCD_PAGES.includes(path) || (client.kind === 'root' && path === '/metrics')) {
@@ -60,7 +83,7 @@ async function answer(
   client.countKeeperRequest()
   // The body is paid for before it is read, which with its deadline bounds the memory that a client can take.
   client.countTraffic(length)
-  await client.awaitTurn()
+  await client.awaitTurn(gone)
   const body = await text(addAbortSignal(AbortSignal.timeout(BODY_MS), request))
   // The first host admits one host after the other. These responses tell a waiting host that its turn comes closer.
   const onProgress = path === KEEPER_PATHS.login ? () => response.writeProcessing() : undefined

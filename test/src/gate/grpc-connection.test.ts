@@ -6,11 +6,11 @@ import type { TLSSocket } from 'node:tls'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { Budget } from '../../../src/gate/budget.ts'
 import { Client, WRITES_OF_ALL } from '../../../src/gate/client.ts'
-import { encode, withPrefix } from '../../../src/gate/grpc.ts'
+import { encode, Refusal, withPrefix } from '../../../src/gate/grpc.ts'
 import { type GateParts, GrpcConnection } from '../../../src/gate/grpc-connection.ts'
 import { WATCH } from '../../../src/gate/rights.ts'
 import { HOST, OTHER_LEASE, OWN_NAME } from '../../support/gate/rights.ts'
-import { VirtualClock } from '../../support/host/virtual-clock.ts'
+import { settle, VirtualClock } from '../../support/host/virtual-clock.ts'
 
 const MIB = 2 ** 20
 
@@ -44,10 +44,56 @@ function newGate() {
     clock,
     client,
     atEtcd,
+    toGate,
     read: (key: string) => open('/etcdserverpb.KV/Range', encode('RangeRequest', { key: Buffer.from(key) })),
     watch: (key: string) => open(WATCH, encode('WatchRequest', { create_request: { key: Buffer.from(key) } })),
   }
 }
+
+/** Resolves with how many of its 64 open calls the client has left. */
+async function freeCalls(client: Client): Promise<number> {
+  await settle()
+  const calls = await Promise.allSettled(
+    Array.from({ length: 64 }, () => client.serve(async () => {}, AbortSignal.abort())),
+  )
+  return calls.filter((call) => call.status === 'rejected' && !(call.reason instanceof Refusal)).length
+}
+
+test('a refused watch whose status is not read counts as an open call, and is ended after a minute', async () => {
+  const { clock, client, atEtcd, toGate, watch } = newGate()
+  await new Promise((resolve) => toGate.settings({ initialWindowSize: 0 }, resolve))
+  const call = watch(OTHER_LEASE)
+  await expect.poll(() => atEtcd.length).toBe(1)
+  atEtcd[0]!.respond()
+  atEtcd[0]!.write(withPrefix(Buffer.alloc(10)))
+  await once(call, 'response')
+  const compressed = Buffer.of(1, 0, 0, 0, 0)
+  call.write(compressed)
+  await expect.poll(() => atEtcd[0]!.closed).toBe(true)
+  expect(await freeCalls(client)).toBe(63)
+  await clock.advance(60_000)
+  await expect.poll(() => call.closed).toBe(true)
+  expect(await freeCalls(client)).toBe(64)
+})
+
+test.each([
+  ['read', 'network'],
+  ['watch', 'network'],
+  ['read', 'own'],
+] as const)('a cancelled %s that waits for the account %s frees its open call at once', async (verb, account) => {
+  const gate = newGate()
+  const { clock, client, atEtcd } = gate
+  client.countTraffic(128 * MIB, account)
+  const [first, second] = [gate[verb](OTHER_LEASE), gate[verb](OTHER_LEASE), gate[verb](OTHER_LEASE)]
+  await expect.poll(() => freeCalls(client)).toBe(61)
+  second.destroy()
+  await expect.poll(() => freeCalls(client)).toBe(62)
+  first.destroy()
+  await expect.poll(() => freeCalls(client)).toBe(63)
+  expect(atEtcd).toEqual([])
+  await clock.advance(130_000)
+  await expect.poll(() => atEtcd.length).toBe(1)
+})
 
 test('a call that is cancelled before its response is still charged', async () => {
   const { client, atEtcd, read } = newGate()

@@ -43,7 +43,10 @@ export async function noteLastHolders(etcd: Etcd3): Promise<void> {
     if (note.length <= MAX_NOTE_CHARACTERS) await etcd.put(LAST_HOLDERS_PREFIX + key).value(note)
   }
   for (const [key, former] of noted) {
-    const hasOtherSubnet = present.some(({ holder }) => isSameHost(former, holder))
+    // Any host can publish the name and the address of another, so that counts only for a subnet that was given up.
+    const hasOtherSubnet =
+      present.some(({ holder }) => isSameHost(former, holder)) &&
+      (await etcd.get(keyUnder(NETWORK_PREFIX, `names/${key}`)).string()) === DEPARTED_HOLDER
     // Each IPv4 subnet keeps one note, whatever IPv6 subnets its holders have had.
     const isSuperseded = present.some((record) => record.key.split('&')[0] === key.split('&')[0])
     if (hasOtherSubnet || isSuperseded) await etcd.delete().key(LAST_HOLDERS_PREFIX + key)

@@ -69,20 +69,20 @@ export class BareNames {
 
   /**
    * Returns the guard that a running client needs.
-   * @param hasAsked false if the client cannot have asked the engine for a name yet
+   * @param exposed the names for which it may have asked the engine while another project's container had them
    */
-  guardOf(client: Container, previous: Guard, hasAsked: boolean): Guard {
+  guardOf(client: Container, previous: Guard, exposed: readonly string[]): Guard {
     if (client.project === null) return NO_GUARD
     // The other project's containers may come back faster than a rule.
     const kept = previous.names.filter((name) => this.#isOwn(name, client))
     const contested = [...this.#common, ...client.dependencies].filter((name) => this.#isContested(name, client))
     const names = [...new Set([...kept, ...contested])]
-    const unguarded = hasAsked ? names.filter((name) => !previous.names.includes(name)) : []
     const lasting = previous.doubts.filter(({ name, address }) => {
       const holder = this.#byAddress.get(address)
       return holder === undefined || this.#rivalsOf(name, client).includes(holder)
     })
-    return { names: names.sort(), doubts: [...lasting, ...unguarded.flatMap((name) => this.#doubtsOf(name, client))] }
+    const doubts = [...lasting, ...exposed.flatMap((name) => this.#doubtsOf(name, client))]
+    return { names: names.sort(), doubts: [...new Map(doubts.map((doubt) => [doubt.address, doubt])).values()] }
   }
 
   /** A client that may mean either container is refused, and gets the right one when it looks the name up again. */

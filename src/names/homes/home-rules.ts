@@ -53,9 +53,9 @@ function listeningRoutes({ address, stableAddresses }: Home): string[] {
   if (stableAddresses.length === 0) return []
   const family = familyOf(address)
   return [
-    'rule add pref 1 lookup local',
-    `rule add pref 0 iif lo to ${formatPrefix(STABLE_RANGES[family])} lookup main`,
-    'rule del pref 0 lookup local',
+    // A further rule would push those of a VPN in the container ahead of it, because the kernel numbers new rules by the second.
+    `rule add pref 0 not iif lo to ${formatPrefix(STABLE_RANGES[family])} lookup local`,
+    'rule del pref 0 protocol kernel lookup local',
     // Programs that list the addresses would announce such a one. IPv6 binds only to an address of a device.
     ...stableAddresses.map((stable) =>
       family === 'ipv4'

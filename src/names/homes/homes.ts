@@ -59,6 +59,11 @@ export class Homes {
   readonly #settled = new Map<number, Settled>(
     readGuards().map((record) => [record.pid, { record, routes: '', ruleset: '', ports: [] }]),
   )
+  /**
+   * By process, the names that a container may have asked the engine for, and the ports that were waiting when that ended. The
+   * engine resolves a container before it lists it as running, so one of those may yet turn out to be a rival's.
+   */
+  readonly #exposures = new Map<number, { readonly names: readonly string[]; readonly ports: readonly number[] }>()
   readonly #checks = new Reconciler({
     clock: systemClock(),
     intervalMs: SAFETY_CHECK_MS,
@@ -168,6 +173,10 @@ export class Homes {
     }
     const running = new Map(reading.containers.filter(({ pid }) => pid !== 0).map((each) => [each.pid, each]))
     for (const pid of this.#settled.keys()) if (!running.has(pid)) this.#settled.delete(pid)
+    const waiting = this.#exposures.size === 0 ? [] : this.#gate.waitingPorts()
+    for (const [pid, { ports }] of this.#exposures) {
+      if (!ports.some((port) => waiting.includes(port))) this.#exposures.delete(pid)
+    }
     const queue = [...running.values()]
     let hasFailed = false
     const work = async (): Promise<void> => {
@@ -207,12 +216,16 @@ export class Homes {
       return this.#write(home, { ...guard, pid, namespace, address })
     }
     if (!this.#hasNft) return write(NO_GUARD)
-    const guard = bare.guardOf(container, previous, false)
-    const hasNewName = guard.names.some((name) => !previous.names.includes(name))
-    const hadAsked = hasNewName && hasSentDatagram(pid)
-    if (!hadAsked) await write(guard)
+    const exposed = this.#exposures.get(pid)?.names ?? []
+    const guard = bare.guardOf(container, previous, exposed)
+    const added = guard.names.filter((name) => !previous.names.includes(name))
+    const hasAsked = () => added.length > 0 && hasSentDatagram(pid)
+    if (!hasAsked()) await write(guard)
     // Its first query may have come just before the rules.
-    if (hadAsked || (hasNewName && hasSentDatagram(pid))) await write(bare.guardOf(container, previous, true))
+    if (!hasAsked()) return
+    const names = [...exposed, ...added]
+    await write(bare.guardOf(container, previous, names))
+    this.#exposures.set(pid, { names, ports: this.#gate.waitingPorts() })
   }
 
   /** The routes come first, because the rules need them. */

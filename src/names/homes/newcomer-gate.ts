@@ -41,6 +41,11 @@ export class NewcomerGate {
     await this.#write(true)
   }
 
+  /** Returns their indexes. */
+  waitingPorts(): number[] {
+    return this.#newcomers().map(({ index }) => index)
+  }
+
   hasNewcomer(): boolean {
     return this.#newcomers().length > 0
   }

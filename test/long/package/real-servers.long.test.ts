@@ -104,7 +104,7 @@ async function expectSentinelFailover(servers: Servers): Promise<void> {
   const master = async () => (await ask(3, '-p 26379 sentinel get-master-addr-by-name mymaster')).split('\n')[0]
   for (const member of MEMBERS) {
     await expect.poll(() => ask(member, '-p 26379 info sentinel'), POLL).toMatch(/status=ok.*slaves=2,sentinels=3/)
-    await expect.poll(() => ask(member, '-p 26379 sentinel replicas mymaster'), POLL).not.toMatch(/down|disconnected/)
+    await expect.poll(() => ask(member, '-p 26379 sentinel replicas mymaster'), POLL).not.toMatch(/[so]_down|disconnected/)
   }
   const first = await master()
   expect(await ask(3, `-h ${first} set visits 1`)).toBe('OK')

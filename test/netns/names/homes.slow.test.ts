@@ -4,6 +4,7 @@
 import { existsSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { isStableAddress } from '../../../src/names/stable-range.ts'
+import { ip } from '../../support/host/own-namespace.ts'
 import { ABSENT_SERVER, startNamedNetwork } from '../../support/names/bridged-node.ts'
 import { replicaOf } from '../../support/names/inspected.ts'
 import { NAMES_POLL, storeWith } from '../../support/names/named-node.ts'
@@ -29,6 +30,8 @@ const udp = dgram.createSocket(net.isIPv6(host) ? 'udp6' : 'udp4', (seen) => {
 udp.connect(81, host, () => udp.send('?'))
 setTimeout(() => process.exit(), 5000).unref()`
 
+const HAS_GUARD = `console.log(child_process.execSync('nft list tables').includes('bare-names'))`
+
 test.for([4, 6] as const)('a server listens on its name, and sees its clients, with IPv%i', async (family, context) => {
   if (!existsSync('/proc/sys/net/bridge')) context.skip('the module br_netfilter is not loaded')
   const [one] = (await startNamedNetwork(['one'], storeWith({ Type: 'vxlan' }, NETWORKS[family]))).nodes
@@ -47,6 +50,8 @@ test.for([4, 6] as const)('a server listens on its name, and sees its clients, w
   await one.machine.sh('sysctl -qw net.bridge.bridge-nf-call-iptables=0 net.bridge.bridge-nf-call-ip6tables=0')
   await one.serve()
   await seenOf(client).toBe(`${one.address} ${one.address}`)
+  ip('-n', db.namespace, `-${family}`, 'rule', 'add', 'lookup', '100')
+  expect(ip('-n', db.namespace, `-${family}`, 'rule'), 'the rule of a VPN').toMatch(/^0:.* local\s+32765:.* 100\s/)
 })
 
 test('a bare name stays in its project, even if the client was faster than the service', async () => {
@@ -79,4 +84,21 @@ test('a bare name stays in its project, even if the client was faster than the s
   await wiki.stop()
   await expect.poll(() => calm.resolve('db'), NAMES_POLL).toBe('ENOTFOUND')
   expect(await calm.connect(blog.address), 'by address, after a restart of the service').toContain('blog-db-1@')
+})
+
+test("the other project's server is in doubt if it had its address before the engine listed it as running", async () => {
+  const [one] = (await startNamedNetwork(['one'])).nodes
+  const wiki = await one.run(replicaOf('wiki', 'db'), 130)
+  const app = await one.run({ ...replicaOf('wiki', 'app'), command: 'serve db' }, 131)
+  await expect.poll(() => app.connect(wiki.address), NAMES_POLL).toContain('wiki-db-1@')
+  await app.resolve(DB)
+
+  process.kill(one.service.pid, 'SIGSTOP')
+  const blog = await one.run(replicaOf('blog', 'db'), 132)
+  await one.engine.stop(blog.standIn)
+  process.kill(one.service.pid, 'SIGCONT')
+  await expect.poll(() => app.evaluate(HAS_GUARD), NAMES_POLL).toBe('true')
+  const early = app.connect(blog.address, 60_000)
+  one.engine.start(blog.standIn, {}, blog.namespace)
+  expect(await early).toContain('wiki-db-1@')
 })

@@ -113,8 +113,8 @@ export class StandInEngine {
     return container
   }
 
-  start(container: StandInContainer, changes: Partial<ContainerPlan> = {}): void {
-    container.process ??= sleeper()
+  start(container: StandInContainer, changes: Partial<ContainerPlan> = {}, namespace?: string): void {
+    container.process ??= sleeper(namespace)
     this.change(container, changes)
   }
 

@@ -23,7 +23,7 @@ test.each([
   ['a name that the other project has chosen', [running({ ...replicaOf('blog', 'db'), name: 'db' }, OTHER)], [], [OTHER]],
 ])('db with %s', (_title, others, names, addresses) => {
   const bare = new BareNames([APP, ...others], nowhere)
-  expect(bare.guardOf(APP, NO_GUARD, false)).toEqual({ names, doubts: [] })
+  expect(bare.guardOf(APP, NO_GUARD, [])).toEqual({ names, doubts: [] })
   expect(bare.resolve('db', APP).flatMap((found) => found.addresses)).toEqual(addresses)
 })
 
@@ -38,7 +38,7 @@ test('a container of `compose run` belongs to the project, and a plain one to no
   const job = running({ name: 'job', labels: { project: 'wiki', service: 'app', oneoff: 'True' } }, '10.244.1.133')
   const plain = running({ name: 'plain' }, '10.244.1.134')
   const bare = new BareNames([job, plain, OWN_DB, OTHER_DB], nowhere)
-  expect([job, plain].map((client) => bare.guardOf(client, NO_GUARD, false).names)).toEqual([['db'], []])
+  expect([job, plain].map((client) => bare.guardOf(client, NO_GUARD, []).names)).toEqual([['db'], []])
 })
 
 test.each([
@@ -51,13 +51,13 @@ test.each([
 ])('a client that has asked too early, with the command "%s"', (command, targets) => {
   const app = appWith(command)
   const bare = new BareNames([app, OWN_DB, OTHER_DB], nowhere)
-  const detours = bare.detoursOf(app, bare.guardOf(app, NO_GUARD, true))
+  const detours = bare.detoursOf(app, bare.guardOf(app, NO_GUARD, ['db']))
   expect(detours).toEqual(targets.map((target) => ({ address: OTHER, target })))
 })
 
 test('an address is in doubt only for a project that has the service somewhere, and not for that service', () => {
   const doubts = (exists: (label: string) => boolean, client = APP) =>
-    new BareNames([client, OTHER_DB], exists).guardOf(client, NO_GUARD, true).doubts.length
+    new BareNames([client, OTHER_DB], exists).guardOf(client, NO_GUARD, ['db']).doubts.length
   expect(doubts(nowhere)).toBe(0)
   expect(doubts((label) => label === 'db.wiki')).toBe(1)
   expect(doubts(nowhere, { ...APP, dependencies: ['db'] })).toBe(1)
@@ -65,8 +65,8 @@ test('an address is in doubt only for a project that has the service somewhere, 
 })
 
 test('a doubt lasts until an unrelated container has the address, and an own name stays guarded', () => {
-  const guard = new BareNames([APP, OWN_DB, OTHER_DB], nowhere).guardOf(APP, NO_GUARD, true)
-  const next = (...others: (typeof APP)[]) => new BareNames([APP, OWN_DB, ...others], nowhere).guardOf(APP, guard, true)
+  const guard = new BareNames([APP, OWN_DB, OTHER_DB], nowhere).guardOf(APP, NO_GUARD, ['db'])
+  const next = (...others: (typeof APP)[]) => new BareNames([APP, OWN_DB, ...others], nowhere).guardOf(APP, guard, [])
   expect(next(OTHER_DB)).toEqual(guard)
   expect(next()).toEqual(guard)
   expect(next(running({ name: 'web' }, OTHER))).toEqual({ names: ['db'], doubts: [] })

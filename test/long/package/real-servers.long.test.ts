@@ -104,7 +104,9 @@ async function expectSentinelFailover(servers: Servers): Promise<void> {
   const master = async () => (await ask(3, '-p 26379 sentinel get-master-addr-by-name mymaster')).split('\n')[0]
   for (const member of MEMBERS) {
     await expect.poll(() => ask(member, '-p 26379 info sentinel'), POLL).toMatch(/status=ok.*slaves=2,sentinels=3/)
-    await expect.poll(() => ask(member, '-p 26379 sentinel replicas mymaster'), POLL).not.toMatch(/[so]_down|disconnected/)
+    await expect
+      .poll(() => ask(member, '-p 26379 sentinel replicas mymaster'), POLL)
+      .not.toMatch(/[so]_down|disconnected/)
   }
   const first = await master()
   expect(await ask(3, `-h ${first} set visits 1`)).toBe('OK')
@@ -180,7 +182,11 @@ async function expectPostgresToKnowClients(servers: Servers): Promise<void> {
   const clients = { near: 1, far: 2, stranger: 2 }
   for (const [name, number] of Object.entries(clients)) await servers.start(number, name, 'exec busybox sleep 3600')
   const select = (client: string) =>
-    servers.on(client, 'exec', `sh -c '/usr/lib/postgresql/*/bin/psql -h pg.any.internal -U postgres -Atc "select 1" || :'`)
+    servers.on(
+      client,
+      'exec',
+      `sh -c '/usr/lib/postgresql/*/bin/psql -h pg.any.internal -U postgres -Atc "select 1" || :'`,
+    )
   for (const client of ['far', 'near']) await expect.poll(() => select(client), POLL).toBe('1')
   expect(await select('stranger')).toContain('no pg_hba.conf entry')
 }

@@ -36,12 +36,18 @@ const ROWS: Record<string, Row> = {
     ownersAfter: { db: 'shop' },
   },
   'a replica that is starting, beside a healthy one': {
-    containers: [{ ...SHOP, health: 'starting' }, { ...replicaOf('shop', 'db', 2), health: 'healthy' }],
+    containers: [
+      { ...SHOP, health: 'starting' },
+      { ...replicaOf('shop', 'db', 2), health: 'healthy' },
+    ],
     served: { 'shop-db-1': '1', 'shop-db-2': '2', db: '2', 'db.shop': '2' },
     ownersAfter: { db: 'shop' },
   },
   'an unhealthy replica, beside a stopped one': {
-    containers: [{ ...SHOP, health: 'unhealthy' }, { ...replicaOf('shop', 'db', 2), isStopped: true }],
+    containers: [
+      { ...SHOP, health: 'unhealthy' },
+      { ...replicaOf('shop', 'db', 2), isStopped: true },
+    ],
     served: { 'shop-db-1': '1', db: '1', 'db.shop': '1' },
     ownersAfter: { db: 'shop' },
   },

@@ -20,7 +20,12 @@ test.each([
   ['no own service', [OTHER_DB], ['db'], []],
   ['another service that has yet to start', [stopped(replicaOf('blog', 'db')), OWN_DB], ['db'], [OWN]],
   ['a plain container beside the service', [running({ name: 'DB' }, OTHER), OWN_DB], ['db'], [OWN]],
-  ['a name that the other project has chosen', [running({ ...replicaOf('blog', 'db'), name: 'db' }, OTHER)], [], [OTHER]],
+  [
+    'a name that the other project has chosen',
+    [running({ ...replicaOf('blog', 'db'), name: 'db' }, OTHER)],
+    [],
+    [OTHER],
+  ],
 ])('db with %s', (_title, others, names, addresses) => {
   const bare = new BareNames([APP, ...others], nowhere)
   expect(bare.guardOf(APP, NO_GUARD, [])).toEqual({ names, doubts: [] })
@@ -28,10 +33,16 @@ test.each([
 })
 
 test('a service on a private network has its address there', () => {
-  const onPrivate = (address: string, alias: string) => ({ network: 'wiki_default', addresses: [address], aliases: [alias] })
+  const onPrivate = (address: string, alias: string) => ({
+    network: 'wiki_default',
+    addresses: [address],
+    aliases: [alias],
+  })
   const app = { ...APP, attachments: [...APP.attachments, onPrivate('172.18.0.2', 'app')] }
   const db = { ...OWN_DB, addresses: [], attachments: [onPrivate('172.18.0.3', 'db')] }
-  expect(new BareNames([app, db, OTHER_DB], nowhere).resolve('db', app)).toEqual([{ pid: 1, addresses: ['172.18.0.3'] }])
+  expect(new BareNames([app, db, OTHER_DB], nowhere).resolve('db', app)).toEqual([
+    { pid: 1, addresses: ['172.18.0.3'] },
+  ])
 })
 
 test('a container of `compose run` belongs to the project, and a plain one to none', () => {

@@ -20,7 +20,7 @@ import {
 import { DEFAULT_CNI_DIRECTORY } from '../host/cni-config.ts'
 import { findFlanneld } from '../host/ownership.ts'
 import { askNameReport } from '../names/name-report.ts'
-import { nameRemovals } from '../names/rules/removal.ts'
+import { nameRemovals } from '../names/removal.ts'
 import { nodeFile } from './subject.ts'
 
 interface Flags {

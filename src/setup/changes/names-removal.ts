@@ -2,7 +2,7 @@
 
 import { rmSync } from 'node:fs'
 import { NAMES_DIRECTORY, NAMES_RUN_DIRECTORY } from '../../names/name-files.ts'
-import { removeNameRules } from '../../names/rules/removal.ts'
+import { removeNameRules } from '../../names/removal.ts'
 
 /** Call it after the service has stopped. */
 export async function forgetNames(): Promise<void> {

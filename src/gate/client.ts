@@ -21,6 +21,9 @@ const KIB = 1024
 const MAX_CONNECTIONS: Readonly<Record<ClientKind, number>> = { root: Infinity, host: 32, token: 1024 }
 /** Calls and requests that are under way, with the streams of watches. */
 const MAX_OPEN: Readonly<Record<ClientKind, number>> = { root: Infinity, host: 64, token: 1024 }
+/** What a daemon needs. Further open calls count for all clients together, because a token admits any number of hosts. */
+const RESERVED_OPEN = 4
+const MAX_OPEN_OF_ALL = 2048
 const MAX_WATCHES = 32
 
 /** Bytes to and from etcd, for each account. A client in debt waits. flanneld makes a call for each lease at its start. */
@@ -40,7 +43,7 @@ const CALL_MS = 60_000
 /** Bytes of the database. etcd keeps up to two hours of history, and has room for 2 GiB. */
 const WRITES: Rate = { burst: 256 * KIB, perSecond: 256 }
 /** The same for all hosts together, because a token admits any number of them. */
-export const WRITES_OF_ALL: Rate = { burst: 64 * KIB * KIB, perSecond: 32 * KIB }
+const WRITES_OF_ALL: Rate = { burst: 64 * KIB * KIB, perSecond: 32 * KIB }
 /** What a host may still write when others have used that up: enough for a start, and to answer whether it runs. */
 const WRITE_RESERVE: Rate = { burst: 8 * KIB, perSecond: 64 }
 
@@ -61,12 +64,22 @@ export function closingOf(stream: EventEmitter): AbortSignal {
   return closing.signal
 }
 
+/** What the clients of one gate share. */
+export interface Commons {
+  readonly writes: Budget
+  /** The open calls beyond each client's reserve. */
+  openCalls: number
+}
+
+export const newCommons = (clock: Clock): Commons => ({ writes: new Budget(WRITES_OF_ALL, clock), openCalls: 0 })
+
 export class Client {
   readonly kind: ClientKind
   readonly serial: string
   /** Each ends a stream of watches. */
   readonly watchEnds = new Set<(refusal: Refusal) => void>()
   readonly #clock: Clock
+  readonly #commons: Commons
   readonly #sockets = new Set<Socket>()
   readonly #traffic: Readonly<Record<Account, Budget>>
   readonly #writes: readonly Budget[]
@@ -78,12 +91,13 @@ export class Client {
   #open = 0
   #watches = 0
 
-  constructor(kind: ClientKind, serial: string, writesOfAll: Budget, clock: Clock) {
+  constructor(kind: ClientKind, serial: string, commons: Commons, clock: Clock) {
     this.kind = kind
     this.serial = serial
     this.#clock = clock
+    this.#commons = commons
     this.#traffic = { own: new Budget(TRAFFIC, clock), network: new Budget(TRAFFIC, clock) }
-    this.#writes = [new Budget(WRITES, clock), writesOfAll]
+    this.#writes = [new Budget(WRITES, clock), commons.writes]
     this.#writeReserve = new Budget(WRITE_RESERVE, clock)
     this.#keeperRequests = new Budget(KEEPER_REQUESTS[kind], clock)
   }
@@ -109,12 +123,18 @@ export class Client {
    */
   async serve(work: () => Promise<void>, gone?: AbortSignal): Promise<void> {
     if (this.#open >= MAX_OPEN[this.kind]) throw new Refusal('exhausted', 'this client has too many open calls')
+    const beyondReserve = () => Number(this.kind !== 'root' && this.#open >= RESERVED_OPEN)
+    if (beyondReserve() && this.#commons.openCalls >= MAX_OPEN_OF_ALL) {
+      throw new Refusal('exhausted', 'the clients have too many open calls')
+    }
+    this.#commons.openCalls += beyondReserve()
     this.#open++
     try {
       await this.awaitTurn(gone)
       await work()
     } finally {
       this.#open--
+      this.#commons.openCalls -= beyondReserve()
     }
   }
 

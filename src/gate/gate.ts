@@ -9,8 +9,7 @@ import type { Socket } from 'node:net'
 import { createServer, type Server, type TLSSocket } from 'node:tls'
 import { type Clock, delay } from '../base/clock.ts'
 import type { GateSettings, Roster } from '../model/state/keeper-messages.ts'
-import { Budget } from './budget.ts'
-import { Client, type ClientKind, WRITES_OF_ALL } from './client.ts'
+import { Client, type ClientKind, type Commons, newCommons } from './client.ts'
 import { Refusal } from './grpc.ts'
 import { type GateParts, GrpcConnection } from './grpc-connection.ts'
 import { Handshakes, MAX_HANDSHAKES } from './handshakes.ts'
@@ -37,7 +36,7 @@ export class Gate implements GateParts {
   readonly #clients = new Map<string, Client>()
   readonly #clientOf = new WeakMap<Socket, Client>()
   readonly #handshakes = new Handshakes()
-  readonly #writesOfAll: Budget
+  readonly #commons: Commons
   #settings: GateSettings
   #revoked: ReadonlySet<string>
 
@@ -48,7 +47,7 @@ export class Gate implements GateParts {
     this.#clock = clock
     this.#settings = settings
     this.#revoked = new Set(settings.revoked)
-    this.#writesOfAll = new Budget(WRITES_OF_ALL, clock)
+    this.#commons = newCommons(clock)
     this.#server = createServer({
       ...tlsOptions(settings),
       requestCert: true,
@@ -158,7 +157,7 @@ export class Gate implements GateParts {
     if (isSignedBy(hostAuthority)) kind = serial === rootSerial ? 'root' : 'host'
     else if (isSignedBy(tokenAuthority)) kind = 'token'
     if (kind === null || this.#revoked.has(serial)) return null
-    const client = this.#clients.get(serial) ?? new Client(kind, serial, this.#writesOfAll, this.#clock)
+    const client = this.#clients.get(serial) ?? new Client(kind, serial, this.#commons, this.#clock)
     this.#clients.set(serial, client)
     return client.kind === kind ? client : null
   }

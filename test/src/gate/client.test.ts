@@ -1,8 +1,7 @@
 // The limits of one certificate.
 import { Socket } from 'node:net'
 import { expect, test } from 'vitest'
-import { Budget } from '../../../src/gate/budget.ts'
-import { Client, type ClientKind, WRITES_OF_ALL } from '../../../src/gate/client.ts'
+import { Client, type ClientKind, newCommons } from '../../../src/gate/client.ts'
 import { settle, VirtualClock } from '../../support/host/virtual-clock.ts'
 
 const KIB = 1024
@@ -10,8 +9,8 @@ const EXHAUSTED = expect.objectContaining({ kind: 'exhausted' })
 
 function newGate() {
   const clock = new VirtualClock()
-  const writesOfAll = new Budget(WRITES_OF_ALL, clock)
-  return { clock, newClient: (kind: ClientKind = 'host') => new Client(kind, '7', writesOfAll, clock) }
+  const commons = newCommons(clock)
+  return { clock, newClient: (kind: ClientKind = 'host') => new Client(kind, '7', commons, clock) }
 }
 
 test('closes the oldest of 33 connections of a host, and does not count a closed one', async () => {
@@ -36,6 +35,22 @@ test.each([
   await expect(client.serve(async () => {})).rejects.toEqual(EXHAUSTED)
   await expect(last).rejects.toThrow('reset')
   await expect(client.serve(async () => {})).resolves.toBeUndefined()
+})
+
+test('limits the open calls of all hosts together, and leaves each of them four', async () => {
+  const { newClient } = newGate()
+  let end = (): void => {}
+  const ended = new Promise<void>((resolve) => {
+    end = resolve
+  })
+  const open = (client: Client, count: number) => Array.from({ length: count }, () => client.serve(() => ended))
+  const calls = Array.from({ length: 64 }, () => open(newClient(), 4 + 32)).flat()
+  const late = newClient()
+  calls.push(...open(late, 4), ...open(newClient('root'), 10))
+  await expect(late.serve(async () => {})).rejects.toEqual(EXHAUSTED)
+  end()
+  await Promise.all(calls)
+  await expect(Promise.all(open(late, 64))).resolves.toHaveLength(64)
 })
 
 test('delays the call of a client in debt until that is paid, and no call of another', async () => {

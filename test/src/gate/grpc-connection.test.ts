@@ -4,8 +4,7 @@ import { connect, performServerHandshake, type ServerHttp2Stream } from 'node:ht
 import { duplexPair } from 'node:stream'
 import type { TLSSocket } from 'node:tls'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { Budget } from '../../../src/gate/budget.ts'
-import { Client, WRITES_OF_ALL } from '../../../src/gate/client.ts'
+import { Client, newCommons } from '../../../src/gate/client.ts'
 import { encode, Refusal, withPrefix } from '../../../src/gate/grpc.ts'
 import { type GateParts, GrpcConnection } from '../../../src/gate/grpc-connection.ts'
 import { WATCH } from '../../../src/gate/rights.ts'
@@ -24,7 +23,7 @@ function sessionTo(serve: (socket: TLSSocket) => void) {
 
 function newGate() {
   const clock = new VirtualClock()
-  const client = new Client('host', '7', new Budget(WRITES_OF_ALL, clock), clock)
+  const client = new Client('host', '7', newCommons(clock), clock)
   const atEtcd: ServerHttp2Stream[] = []
   const toEtcd = sessionTo((socket) =>
     performServerHandshake(socket).on('stream', (stream) => atEtcd.push(stream.resume() as ServerHttp2Stream)),

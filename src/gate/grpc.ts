@@ -52,7 +52,18 @@ export function decode<T>(type: string, bytes: Uint8Array): T {
 /** Returns a message with its prefix. */
 export function encode(type: string, fields: object): Buffer {
   const messages = ROOT.lookupType(`etcdserverpb.${type}`)
-  return withPrefix(messages.encode(messages.fromObject(fields)).finish())
+  return withPrefix(messages.encode(messages.fromObject(withoutEmptyBytes(fields) as object)).finish())
+}
+
+/**
+ * Go's clients never send an empty field of bytes, and etcd tells one from an absent field. It takes an empty `range_end` for all
+ * further keys, while it checks only the right to the first.
+ */
+function withoutEmptyBytes(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(withoutEmptyBytes)
+  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value
+  const kept = Object.entries(value).filter(([, field]) => !(field instanceof Uint8Array && field.length === 0))
+  return Object.fromEntries(kept.map(([name, field]) => [name, withoutEmptyBytes(field)]))
 }
 
 export function withPrefix(bytes: Uint8Array): Buffer {

@@ -119,6 +119,17 @@ async function callEveryMethod(client: RawClient, words: Vocabulary): Promise<Ma
   return succeeded
 }
 
+/** etcd takes an end that is present and empty for all further keys. */
+async function expectOneKeyForEmptyEnd(client: RawClient): Promise<void> {
+  const keys = { key: Buffer.from(CONFIG), range_end: Buffer.alloc(0) }
+  expect((await client.ask('Range', keys)).count).toBe('1')
+  const { mod_revision } = (await client.ask('Range', { key: keys.key })).kvs[0]
+  const compare = [{ ...keys, target: 'Mod', result: 'Equal', mod_revision }]
+  const { succeeded, responses } = await client.ask('Txn', { compare, success: [{ request_range: keys }] })
+  expect(succeeded).toBe(true)
+  expect(responses[0].response_range.count).toBe('1')
+}
+
 test.each(['3.4', '3.5'] as const)('on etcd %s only the rights of the manual have an effect', async (version) => {
   const { root, host, token, ownKeys, logged } = await storeWithoutKeeper(version)
   for (const { username: user } of [host, token]) await root.ask('UserGrantRole', { user, role: 'root' })
@@ -132,6 +143,8 @@ test.each(['3.4', '3.5'] as const)('on etcd %s only the rights of the manual hav
     texts: ['root', 'invited', '', 'https://127.0.0.1:1', host.username, token.username],
     ids: [lease, before.members[0]!.ID, '7'],
   }
+
+  for (const access of [token, host]) await expectOneKeyForEmptyEnd(await RawClient.logIn(access))
 
   const ofToken = await callEveryMethod(await RawClient.logIn(token), words)
   expect([...ofToken.keys()].sort()).toEqual(['LeaseTimeToLive', 'Range', 'Txn', 'Watch'])

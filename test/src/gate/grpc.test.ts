@@ -63,6 +63,8 @@ function passed({ path, request }: Method, bytes: Buffer, rights: Rights): Field
   // So the message has no unknown or repeated field, on which two decoders could differ.
   expect(withPrefix(bytesOf(request, fields)).equals(message)).toBe(true)
   expect(request.verify(request.decode(message.subarray(5)))).toBeNull()
+  // To etcd, an empty field of bytes is not an absent one.
+  expect(partsOf(fields).flatMap(([, part]) => Object.values(part))).not.toContainEqual(Buffer.alloc(0))
   return fields
 }
 

@@ -132,7 +132,7 @@ function anySingleValue({ name, type, resolvedType }: Field, words: Vocabulary, 
   const near = keys.flatMap((key) => [key, key, `${key}\0`, `${key}\xff`, key.slice(0, -1)])
   const anyKey = mostly(fc.constantFrom(...near), fc.constantFrom('', '\0', '/', '\xff'))
   const own = fc.constantFrom(...words.ownKeys)
-  let text = fc.oneof(anyKey, fc.constant('\0'))
+  let text = fc.oneof(anyKey, fc.constantFrom('\0', ''))
   if (name === 'key') text = fc.oneof(own, own, anyKey)
   if (name === 'value') text = fc.constantFrom(...words.values)
   return text.map((chosen) => Buffer.from(chosen, 'latin1'))

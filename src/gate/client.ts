@@ -21,8 +21,11 @@ const KIB = 1024
 const MAX_CONNECTIONS: Readonly<Record<ClientKind, number>> = { root: Infinity, host: 32, token: 1024 }
 /** Calls and requests that are under way, with the streams of watches. */
 const MAX_OPEN: Readonly<Record<ClientKind, number>> = { root: Infinity, host: 64, token: 1024 }
-/** What a daemon needs. Further open calls count for all clients together, because a token admits any number of hosts. */
-const RESERVED_OPEN = 4
+/**
+ * What a daemon needs to answer whether it runs, beside its two watches and the reads of names, members and config, which others
+ * can delay. Further open calls count for all clients together, because a token admits any number of hosts.
+ */
+const RESERVED_OPEN = 8
 const MAX_OPEN_OF_ALL = 2048
 const MAX_WATCHES = 32
 

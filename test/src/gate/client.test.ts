@@ -37,20 +37,32 @@ test.each([
   await expect(client.serve(async () => {})).resolves.toBeUndefined()
 })
 
-test('limits the open calls of all hosts together, and leaves each of them four', async () => {
+test('limits the open calls of all hosts together, and leaves each of them eight', async () => {
   const { newClient } = newGate()
   let end = (): void => {}
   const ended = new Promise<void>((resolve) => {
     end = resolve
   })
   const open = (client: Client, count: number) => Array.from({ length: count }, () => client.serve(() => ended))
-  const calls = Array.from({ length: 64 }, () => open(newClient(), 4 + 32)).flat()
+  const calls = Array.from({ length: 64 }, () => open(newClient(), 8 + 32)).flat()
   const late = newClient()
-  calls.push(...open(late, 4), ...open(newClient('root'), 10))
+  calls.push(...open(late, 8), ...open(newClient('root'), 10))
   await expect(late.serve(async () => {})).rejects.toEqual(EXHAUSTED)
   end()
   await Promise.all(calls)
   await expect(Promise.all(open(late, 64))).resolves.toHaveLength(64)
+})
+
+test('lets a daemon answer while others use all open calls, and delay its reads of the network', async () => {
+  const { newClient } = newGate()
+  const endless = () => new Promise<void>(() => {})
+  const others = Array.from({ length: 64 }, () => newClient())
+  for (const other of others) for (let call = 0; call < 64; call++) other.serve(endless).catch(() => {})
+  const daemon = newClient()
+  daemon.countTraffic(70 * KIB * KIB, 'network')
+  for (let watch = 0; watch < 2; watch++) void daemon.serve(endless)
+  for (let read = 0; read < 3; read++) void daemon.serve(() => daemon.sendInTurn(endless, 'network'))
+  await expect(daemon.serve(() => daemon.sendInTurn(async () => {}))).resolves.toBeUndefined()
 })
 
 test('delays the call of a client in debt until that is paid, and no call of another', async () => {

@@ -54,7 +54,13 @@ export class ContainerReader {
     const ids = [...summaries.keys()].filter((id) => !this.#known.has(id))
     for (let start = 0; start < ids.length; start += BATCH) {
       for (const container of await this.#inspect(ids.slice(start, start + BATCH), listing.damaged, signal)) {
-        this.#known.set(container.id, { summary: summaries.get(container.id)!, container })
+        const summary = summaries.get(container.id)!
+        // The list may lack the rest of the project of a container that has started since. The next reading shows them together.
+        const isTooNew = container.pid !== 0 && summary.startsWith('Created,')
+        this.#known.set(
+          container.id,
+          isTooNew ? { summary: '', container: { ...container, pid: 0 } } : { summary, container },
+        )
       }
     }
     for (const id of summaries.keys()) {
@@ -70,7 +76,7 @@ export class ContainerReader {
     return new Map(
       lines.map((line) => {
         const [id = '', name, networks = '', status = ''] = line.split('|')
-        return [id, [name, networks.split(',').sort(), status.match(/^\w+|\(.*?\)/g)].join()]
+        return [id, [status.match(/^\w+|\(.*?\)/g), name, networks.split(',').sort()].join()]
       }),
     )
   }

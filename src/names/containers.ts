@@ -1,5 +1,7 @@
 // Reduces what an engine says of a container to what decides its names.
+import { resolve } from 'node:path'
 import { ENGINE_NETWORK } from '../host/container-engine.ts'
+import { readServiceNames } from './compose-file.ts'
 
 /** A container's place on one network. */
 interface Attachment {
@@ -23,8 +25,8 @@ export interface Container {
   readonly project: string | null
   /** `null` unless it is a replica of a service; a container of `compose run` is not. */
   readonly service: string | null
-  /** The services of its `depends_on`, if Compose has recorded them. */
-  readonly dependencies: readonly string[]
+  /** The services in its Compose files and in its `depends_on`, as far as they are known. They may have no container yet. */
+  readonly siblings: readonly string[]
   /** Returns whether its command or environment has this name or address. A function keeps their secrets out of reports. */
   readonly mentions: (host: string) => boolean
   /** On the network flannelette; empty while it is stopped. */
@@ -76,7 +78,7 @@ export function usesOurNetwork({ attachments, sharesNetworkOf }: Container): boo
 export function containerOf(inspected: InspectedContainer): Container {
   const { Id, Name, Created, Args, State, Config, HostConfig, NetworkSettings, ResolvConfPath } = inspected
   const endpoint = NetworkSettings.Networks?.[ENGINE_NETWORK]
-  const { project, service, dependencies } = composeFacts(inspected)
+  const { project, service, siblings } = composeFacts(inspected)
   const values = (Config.Env ?? []).map((variable) => variable.replace(/^[^=]*=/, ''))
   return {
     id: Id,
@@ -87,7 +89,7 @@ export function containerOf(inspected: InspectedContainer): Container {
     isHealthy: !State.Paused && !['starting', 'unhealthy'].includes(State.Health?.Status ?? ''),
     project,
     service,
-    dependencies,
+    siblings,
     mentions: hostTest(State.Pid === 0 || project === null ? '' : [...(Args ?? []), ...values].join(' ')),
     addresses: addressesOf(endpoint),
     gateways: [endpoint?.Gateway ?? '', endpoint?.IPv6Gateway ?? ''].filter(Boolean),
@@ -120,8 +122,8 @@ function hostTest(text: string): (host: string) => boolean {
 }
 
 /** An image passes its labels on, and one of `commit` has all those of Compose. So they count only with a sign that no image has. */
-function composeFacts(inspected: InspectedContainer): Pick<Container, 'project' | 'service' | 'dependencies'> {
-  const { Name, Image, Config, NetworkSettings } = inspected
+function composeFacts(inspected: InspectedContainer): Pick<Container, 'project' | 'service' | 'siblings'> {
+  const { Name, Image, State, Config, NetworkSettings } = inspected
   const label = (key: string) => Config.Labels?.[`com.docker.compose.${key}`] || null
   const [project, service] = [label('project'), label('service')]
   // podman-compose marks a container of its command run only by the name.
@@ -133,7 +135,11 @@ function composeFacts(inspected: InspectedContainer): Pick<Container, 'project' 
       ['-', '_'].some((joint) => Name.endsWith([project, service, label('container-number')].join(joint))) ||
       label('image') === Image ||
       lenderOf(inspected) !== null)
-  if (project === null || !(isOneOff || isReplica)) return { project: null, service: null, dependencies: [] }
-  const dependencies = (label('depends_on')?.split(',') ?? []).map((entry) => entry.split(':')[0]!)
-  return { project, service: isOneOff ? null : service, dependencies }
+  if (project === null || !(isOneOff || isReplica)) return { project: null, service: null, siblings: [] }
+  const files = State.Pid === 0 ? [] : (label('project.config_files')?.split(',') ?? [])
+  const siblings = [
+    ...files.flatMap((file) => readServiceNames(resolve(label('project.working_dir') ?? '/', file))),
+    ...(label('depends_on')?.split(',') ?? []).map((entry) => entry.split(':')[0]!),
+  ]
+  return { project, service: isOneOff ? null : service, siblings }
 }

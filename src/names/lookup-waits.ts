@@ -66,17 +66,21 @@ export class LookupWaits {
       await this.#holdWhile(() => isMissing(lookUp()), this.#noteMiss(label, found.state), client)
       found = lookUp()
     }
-    if (!isMissing(found)) this.#misses.delete(label)
-    if (!isStopped(found)) return found
-    await this.#holdWhile(() => isStopped(lookUp()), STOPPED_CONTAINER_MS, client)
-    return lookUp()
+    if (isStopped(found)) {
+      // Redis Sentinel looks a failed server up at each attempt, and would not fail over while its lookups block.
+      await this.#holdWhile(() => isStopped(lookUp()), this.#noteMiss(label, found.state), client)
+      found = lookUp()
+    }
+    if (found.state === 'ready') this.#misses.delete(label)
+    return found
   }
 
   /** Returns the time for which this lookup may wait. */
   #noteMiss(label: string, state: Lookup['state']): number {
     const nowMs = this.#clock.bootMs()
     const last = this.#misses.get(label)
-    let miss: Miss = { state, askedMs: nowMs, waits: 1, untilMs: nowMs + MISSING_NAME_MS, changes: this.#changes }
+    const untilMs = nowMs + (state === 'stopped' ? STOPPED_CONTAINER_MS : MISSING_NAME_MS)
+    let miss: Miss = { state, askedMs: nowMs, waits: 1, untilMs, changes: this.#changes }
     if (last?.state === state && nowMs - last.askedMs < MEMORY_MS) {
       const waitsAgain = last.changes !== this.#changes && last.waits < MAX_WAITS_OF_NAME
       miss = waitsAgain ? { ...miss, waits: last.waits + 1 } : { ...last, askedMs: nowMs }

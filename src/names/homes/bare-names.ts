@@ -75,7 +75,7 @@ export class BareNames {
     if (client.project === null) return NO_GUARD
     // The other project's containers may come back faster than a rule.
     const kept = previous.names.filter((name) => this.#isOwn(name, client))
-    const contested = [...this.#common, ...client.dependencies].filter((name) => this.#isContested(name, client))
+    const contested = [...this.#common, ...client.siblings].filter((name) => this.#isContested(name, client))
     const names = [...new Set([...kept, ...contested])]
     const lasting = previous.doubts.filter(({ name, address }) => {
       const holder = this.#byAddress.get(address)
@@ -108,9 +108,9 @@ export class BareNames {
     })
   }
 
-  #isOwn(name: string, { project, dependencies }: Container): boolean {
+  #isOwn(name: string, { project, siblings }: Container): boolean {
     const isHere = this.#holders.get(name)?.some((holder) => holder.project === project)
-    return isHere || dependencies.includes(name) || this.#exists(`${name}.${project!.toLowerCase()}`)
+    return isHere || siblings.includes(name) || this.#exists(`${name}.${project!.toLowerCase()}`)
   }
 
   #rivalsOf(name: string, { project }: Container): Container[] {

@@ -9,8 +9,8 @@ import { BUSYBOX_IMAGE, type Engine, HOST_POLL } from '../../support/package/web
 const FOUR_LINES = 'networks: {default: {name: flannelette, external: true}}'
 const TWO_NETWORKS = 'networks: {default: {}, flannelette: {external: true}}'
 const BOTH = '[default, flannelette]'
-/** Asks from its first moment on. */
-const ASK = 'while :; do wget -qO- http://db/etc/hostname 2>/dev/null || echo failed; busybox sleep 0.5; done'
+/** Asks from its first moment on. With Podman 4, the file lacks a line break. */
+const ASK = 'while :; do wget -qO- http://db/etc/hostname 2>/dev/null || echo failed; echo; busybox sleep 0.5; done'
 
 /** The names sort before and behind `flannelette`, which decides the network that Docker asks first. */
 const PROJECTS = {
@@ -65,7 +65,10 @@ ${this.#engine}-compose ${command}`)
     const latest = async () => (await this.responses(project)).slice(count).slice(-4)
     await expect.poll(latest, { ...HOST_POLL, message: this.name(project, 'app') }).toEqual(Array(4).fill(last))
     const all = await this.responses(project)
-    expect(all.filter((line) => line !== 'failed' && line !== `of-${project}`)).toEqual([])
+    expect(
+      all.filter((line) => line !== 'failed' && line !== `of-${project}`),
+      this.name(project, 'app'),
+    ).toEqual([])
   }
 
   async expectToReach(client: string, server: string, response: string): Promise<void> {
@@ -76,7 +79,10 @@ ${this.#engine}-compose ${command}`)
 
 async function expectBareNames(host: ProjectHost, number: number): Promise<void> {
   const projects = Object.keys(PROJECTS) as Project[]
-  for (const project of projects) await host.compose(project, 'up -d')
+  await host.compose('blog', 'up -d')
+  await host.compose('wiki', 'up -d app')
+  await host.expectResponses('wiki', 'failed')
+  for (const project of projects.slice(1)) await host.compose(project, 'up -d')
   for (const project of projects) await host.expectResponses(project)
 
   const other = host.name('blog', 'db')
@@ -106,7 +112,7 @@ async function expectOnlyHealthyReplicas(machine: CleanMachine, host: ProjectHos
     --health-cmd 'cat /ready' --health-interval 2s --health-retries 1 --health-timeout 60s localhost/copy httpd -f`)
   const fetch = (server: string) => `busybox wget -qO- http://${server}/etc/hostname`
   await expect.poll(() => machine.run(fetch(`${project}-db-2.any.internal`)), HOST_POLL).toBe('of-second')
-  const servers = () => machine.run(`for i in $(seq 30); do ${fetch(name)}; done | sort -u | xargs`)
+  const servers = () => machine.run(`for i in $(seq 30); do ${fetch(name)}; echo; done | sort -u | xargs`)
   expect(await servers()).toBe('of-blog')
   await host.run(`exec ${project}-db-2 sh -c ': >/ready'`)
   await expect.poll(servers, HOST_POLL).toBe('of-blog of-second')

@@ -35,6 +35,7 @@ test('a lookup waits for a name that appears, and then for its container', async
   expect(await timed('db')).toBe('ready after 0')
   set('db', 'stopped')
   expect(await timed('db')).toBe('stopped after 1200')
+  expect(await timed('db'), 'a second lookup').toBe('stopped after 0')
   expect(clock.timers).toBe(0)
   expect(updates.listenerCount('update')).toBe(0)
 })

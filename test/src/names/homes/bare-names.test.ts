@@ -71,7 +71,7 @@ test('an address is in doubt only for a project that has the service somewhere, 
     new BareNames([client, OTHER_DB], exists).guardOf(client, NO_GUARD, ['db']).doubts.length
   expect(doubts(nowhere)).toBe(0)
   expect(doubts((label) => label === 'db.wiki')).toBe(1)
-  expect(doubts(nowhere, { ...APP, dependencies: ['db'] })).toBe(1)
+  expect(doubts(nowhere, { ...APP, siblings: ['db'] })).toBe(1)
   expect(doubts(nowhere, OWN_DB)).toBe(0)
 })
 

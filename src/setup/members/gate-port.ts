@@ -20,6 +20,11 @@ export function gateProgram(): string {
   return `${dirname(mainProgram())}/main-gate.js`
 }
 
+/** Returns whether etcd still serves all hosts itself, without need. The gate would shut out hosts that share a certificate. */
+export function awaitsGate(directory: string): boolean {
+  return readLocalUrl(directory) === null && readAppliedTrust(directory)?.sharedCertificate === null
+}
+
 /** Resolves with whether etcd was restarted. May be killed anywhere. @throws FlanneletteError `setup-failed` */
 export async function putEtcdBehindGate({ directory, restartEtcd }: OwnMember): Promise<boolean> {
   const member = readMemberConfig(directory)
@@ -27,8 +32,7 @@ export async function putEtcdBehindGate({ directory, restartEtcd }: OwnMember): 
   const listensAt = (number: number) => acceptsConnection('127.0.0.1', number, CONNECT_MS)
   const isUngated = readLocalUrl(directory) === null
   if (isUngated) {
-    // The gate would shut out the hosts that still share a certificate.
-    if (readAppliedTrust(directory)?.sharedCertificate !== null) return false
+    if (!awaitsGate(directory)) return false
     if (await listensAt(localPort(port))) {
       throw setupError(
         `another program has TCP port ${localPort(port)}`,

@@ -24,7 +24,7 @@ import { readListenAddress, readLocalUrl, readMemberConfig } from '../etcd/membe
 import { NETWORK_READS } from '../logins/accounts.ts'
 import { serialFor } from '../logins/authorities.ts'
 import { readAppliedTrust } from '../logins/trust.ts'
-import { gateProgram, type OwnMember, putEtcdBehindGate } from './gate-port.ts'
+import { awaitsGate, gateProgram, type OwnMember, putEtcdBehindGate } from './gate-port.ts'
 
 export interface GateOwner extends OwnMember {
   /** Never rejects. */
@@ -79,7 +79,7 @@ export class GateProcess {
       this.sendSettings()
       this.sendRoster(this.#roster)
       const [code, killer] = await exited
-      if (!signal.aborted) log(`the gate has exited with ${killer ?? `code ${code}`}, and starts again`)
+      if (!child.killed) log(`the gate has exited with ${killer ?? `code ${code}`}, and starts again`)
     } finally {
       this.#child = null
       listener[Symbol.dispose]()
@@ -92,6 +92,8 @@ export class GateProcess {
     this.#trust = trust
     if (this.#child === null) return
     const { directory } = this.#owner
+    // The shared login has ended since the gate's start, and the next start moves etcd.
+    if (awaitsGate(directory)) this.#child.kill()
     const settings = readGateSettings(directory, trust ?? readAppliedTrust(directory))
     const text = JSON.stringify(settings)
     if (settings !== null && text !== this.#sentSettings) send(this.#child, { type: 'settings', settings })

@@ -13,7 +13,7 @@ import { rootOptions, writeEtcdctlFiles } from '../logins/root-login.ts'
 import { DEFAULT_LIFETIME_MS } from '../logins/token-record.ts'
 import { installTrust } from '../logins/trust.ts'
 import { actAsFirstMember } from './first-member.ts'
-import { type OwnMember, putEtcdBehindGate } from './gate-port.ts'
+import { awaitsGate, type OwnMember, putEtcdBehindGate } from './gate-port.ts'
 
 const GATE_RESPONSE_MS = 10_000
 
@@ -34,6 +34,7 @@ export async function provisionStore(member: OwnMember, networkConfig: string): 
     writeEtcdctlFiles(directory, record)
     writeStoreRecord(directory, record)
   })
+  if (awaitsGate(directory)) await putEtcdBehindGate(member)
   return putConfigIfAbsent(rootOptions(directory), networkConfig)
 }
 

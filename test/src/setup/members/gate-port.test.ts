@@ -6,7 +6,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { localPort, storePaths, writePrivateFile } from '../../../../src/setup/etcd/layout.ts'
 import { memberConfig, readLocalUrl, ungatedConfig } from '../../../../src/setup/etcd/member-config.ts'
 import { installTrust, newTrust } from '../../../../src/setup/logins/trust.ts'
-import { prepareRollback, putEtcdBehindGate } from '../../../../src/setup/members/gate-port.ts'
+import { awaitsGate, prepareRollback, putEtcdBehindGate } from '../../../../src/setup/members/gate-port.ts'
 import { freeStorePort } from '../../../support/etcd/own-store.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 
@@ -50,11 +50,14 @@ test('etcd keeps its port while another program has the local one', async () => 
   expect(readLocalUrl(member.directory)).toBeNull()
 })
 
-test('etcd keeps its port while hosts share a certificate', async () => {
+test('etcd keeps its port while hosts share a certificate, and no longer', async () => {
   const member = await memberWith(ungatedConfig, 'the shared certificate')
   await listenAt(member.port)
   expect(await putEtcdBehindGate(member)).toBe(false)
   expect(readLocalUrl(member.directory)).toBeNull()
+  expect(awaitsGate(member.directory)).toBe(false)
+  installTrust(member.directory, { ...newTrust({ ...member, rootPassword: 'secret' }, false), sharedCertificate: null })
+  expect(awaitsGate(member.directory)).toBe(true)
 })
 
 test.each([

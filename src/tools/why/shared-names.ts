@@ -9,7 +9,8 @@ import type { HostFault } from '../../host/faults/fault.ts'
 import { CT_STATUS, numberOf, type PacketFields } from '../../host/firewall/verdict/fields.ts'
 import { NAMES_TABLE } from '../../host/firewall/verdict/name-service.ts'
 import { type BaseChain, matching, type Statement, translatingFrom } from '../../host/firewall/verdict/ruleset.ts'
-import { linkWithAddress } from '../../host/links.ts'
+import { filtersBridged } from '../../host/flows.ts'
+import { linkAround, linkWithAddress } from '../../host/links.ts'
 import { DNS_PORT, SERVICE_PORT } from '../../names/dns-transport.ts'
 import { nameServerOf, serverAddresses } from '../../names/name-plan.ts'
 import type { ReportedName } from '../../names/name-report.ts'
@@ -121,7 +122,7 @@ export function towardsShared(stack: Stack, source: string, word: string): { sta
   return { stack: { ...stack, ruleset, names: { report, destination: entry } }, destination }
 }
 
-/** As names/rules/nft-rules.ts writes them. */
+/** As nft-rules.ts and source-chains.ts in names/rules write them. */
 function translatingChains(
   stack: Stack,
   source: string,
@@ -136,7 +137,10 @@ function translatingChains(
   }
   const choices = targets.map((target) => ({ kind: 'dnat', address: numberOf(target)!, port: undefined }) as const)
   const toTarget = [matching(({ destination }) => destination === numberOf(address)), () => choices]
-  const keepsSource = isInOwnSubnet(stack, source) && !isInOwnSubnet(stack, targets[0]!)
+  const bridge = linkAround(stack, source)?.ifname
+  const isNeighbour =
+    bridge !== undefined && filtersBridged(stack, bridge, familyOf(source)) && !targets.includes(source)
+  const keepsSource = isInOwnSubnet(stack, source) && (isNeighbour || !isInOwnSubnet(stack, targets[0]!))
   const isTranslated = ({ ctStatus }: PacketFields) => (ctStatus & CT_STATUS.dnat) !== 0n
   const fromServer = [matching(isTranslated), translatingFrom(placeOf(stack).address)]
   return [

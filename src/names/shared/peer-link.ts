@@ -63,6 +63,7 @@ export class PeerLink {
   readonly #owner: LinkOwner
   readonly #checks: Reconciler
   #distrust: Timer | undefined
+  #watchedUntilMs = 0
   #applied = NO_VERSION
   /** True if the peer may hold connections back until it hears which version is applied. */
   #hasWithdrawn = false
@@ -113,6 +114,7 @@ export class PeerLink {
   async #check(): Promise<CheckResult> {
     const { clock, list, table, isWatching, onAsked } = this.#owner
     const asked = { atMs: clock.bootMs(), wallMs: clock.wallMs(), serial: list.serial, known: this.version }
+    const hadAddresses = table.hasRunningContainers(this.address)
     const reading = await this.#read()
     if (this.#isStopped) return 'in-sync'
     // Hearsay has arrived meanwhile, and only a whole list replaces it.
@@ -126,7 +128,9 @@ export class PeerLink {
       this.#trustUntil(asked.atMs + this.#trustMs)
     }
     onAsked()
-    return this.#nextQuestion(isWatching() && table.hasRunningContainers(this.address))
+    // A service that stops withdraws its addresses first, and only a further question tells that from stopped containers.
+    if (hadAddresses || table.hasRunningContainers(this.address)) this.#watchedUntilMs = asked.atMs + this.#trustMs
+    return this.#nextQuestion(isWatching() && clock.bootMs() < this.#watchedUntilMs)
   }
 
   #nextQuestion(isWatched: boolean): CheckResult {

@@ -194,3 +194,11 @@ test.for([0, 5000])(
     expect(reached()).toEqual(network.hosts.map(() => TWINS))
   },
 )
+
+test('a service that has stopped counts as silent, and not as a host whose containers have stopped', async () => {
+  const { network, one, two } = await withDatabase()
+  await network.clock.finish(one.service!.names.stop(true))
+  one.killService()
+  await network.wait(10_000)
+  expect(two.entryOf('db')).toMatchObject({ owner: { name: 'host1', responds: false }, targets: [] })
+})

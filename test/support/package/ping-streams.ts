@@ -26,14 +26,17 @@ export class PingStreams {
     this.#streams = streams
   }
 
-  /** A stream ends when its client's host shuts down. */
+  /**
+   * A stream ends when its client's host shuts down. The ping of BusyBox would lose replies by itself on a busy machine: its small
+   * buffer also gets the packets of all other streams.
+   */
   static async start(hosts: readonly NetworkHost[]): Promise<PingStreams> {
     const streams = hosts.flatMap((client) =>
-      hosts.filter((server) => server !== client).map((server) => ({ client, server, next: 0 })),
+      hosts.filter((server) => server !== client).map((server) => ({ client, server, next: 1 })),
     )
     for (const { client, server } of streams) {
       await client.run(`systemd-run --quiet -p StandardOutput=file:${fileOf(server)} \\
-        nsenter --target $(pgrep --oldest --exact httpd) --net busybox ping -i ${INTERVAL_SECONDS} ${server.webAddress}`)
+        nsenter --target $(pgrep --oldest --exact httpd) --net ping -n -i ${INTERVAL_SECONDS} ${server.webAddress}`)
     }
     return new PingStreams(streams)
   }
@@ -61,6 +64,6 @@ export class PingStreams {
 }
 
 async function repliesOf({ client, server }: Stream): Promise<number[]> {
-  const numbers = await client.run(`sed -n 's/.* seq=\\([0-9]*\\) ttl=.*/\\1/p' ${fileOf(server)}`)
+  const numbers = await client.run(`sed -n 's/.* icmp_seq=\\([0-9]*\\) ttl=.*/\\1/p' ${fileOf(server)}`)
   return numbers.split('\n').filter(Boolean).map(Number)
 }

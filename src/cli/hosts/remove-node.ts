@@ -37,7 +37,7 @@ export function removeNodeCommand(
       notPermitted: 'not run as root',
     })
     .option('-y, --yes', 'do not ask')
-    .option('--force', 'remove the node although it is the hub, through which other nodes reach each other')
+    .option('--force', 'remove the node although it is the hub, or although the member at its address must stay')
     .outputForms()
   return addNetworkFlags(command).action(async (given: string, { yes, force = false, output }: Flags) => {
     // An unknown name is no error, so a script with Windows line endings would leave the host admitted.

@@ -1,7 +1,7 @@
 // `flannelette remove-node`: frees the lease of another node. In the store of `init` it also ends the login.
 
 import { formatPrefix } from '../../../dataplane/index.ts'
-import { FlanneletteError, usageError } from '../../base/errors.ts'
+import { FlanneletteError, inOneLine, usageError } from '../../base/errors.ts'
 import { poll } from '../../base/poll.ts'
 import { FIRST_HOST, sh, step, steps } from '../../base/remedy.ts'
 import { nameOperand } from '../../base/shell-command.ts'
@@ -46,7 +46,7 @@ export interface RemovalRequest {
   readonly network: NetworkHandle
   /** A name, an address or a subnet. */
   readonly word: string
-  /** True to remove the hub too. Default: false. */
+  /** True to remove the hub too, and a node without the member at its address. Default: false. */
   readonly isForced?: boolean
   readonly agrees: (question: string) => Promise<boolean>
   readonly report: Report
@@ -76,7 +76,7 @@ export async function removeOtherNode(request: RemovalRequest): Promise<Removal>
   const node = findNode(word, nodes)
   if (node === null) return { outcome: await removeWithoutLease(request, nodes), node }
   refuseRemoval(node, network)
-  const member = await findMember(node, nodes, network)
+  const member = await findMember(node, nodes, request)
   // A store without a config has no hub, and its leases can still be removed.
   const rawConfig = await network.transport
     .withStore(network.options, (store) => store.readNetworkConfig())
@@ -87,7 +87,7 @@ export async function removeOtherNode(request: RemovalRequest): Promise<Removal>
   }
   if (hubWarning !== null) report.warn(hubWarning)
   if (!(await agrees(question(node, member !== null)))) return { outcome: 'declined', node }
-  if (member !== null) await endMember(member, request)
+  if (member !== null) await endMember(member, request).catch((error) => keepMember(member, error, request))
   const isExpelled = network.directory !== null
   if (isExpelled) await expel(network.directory, node, request)
   if (node.record === null) {
@@ -125,6 +125,15 @@ async function endMember({ id, address }: PublishedMember, { network, report }: 
   report.warn(
     'That host still has a copy of the store and the key of a member. If you do not trust it, replace the store and its CA.',
   )
+}
+
+/** Any host can publish the address of a member, which must not protect it. @throws the error, unless the removal is forced */
+function keepMember({ address }: PublishedMember, error: unknown, { isForced, report }: RemovalRequest): void {
+  if (!isForced) {
+    report.note('If the node only claims the address of that member, add --force.')
+    throw error
+  }
+  report.warn(`could not remove the member ${address} of the store: ${inOneLine(error)}`)
 }
 
 async function removeWithoutLease(request: RemovalRequest, nodes: readonly ListedNode[]): Promise<Removal['outcome']> {
@@ -171,7 +180,7 @@ async function removeLostMember(request: RemovalRequest): Promise<Removal['outco
   return 'removed'
 }
 
-async function findMember(node: ListedNode, nodes: readonly ListedNode[], network: NetworkHandle) {
+async function findMember(node: ListedNode, nodes: readonly ListedNode[], { network, isForced }: RemovalRequest) {
   const address = nodeAddress(node)
   const member = network.isMadeByInit ? await readMemberAt(address, network) : undefined
   // On the first host, the node that is to go is another one, whatever address it claims.
@@ -179,7 +188,7 @@ async function findMember(node: ListedNode, nodes: readonly ListedNode[], networ
   // A node writes its own address, so of several nodes with that address none may take a working member along.
   const isShared = nodes.some((other) => other !== node && nodeAddress(other) === address)
   // A learner that is silent may only not have been started yet.
-  if (isShared && (member.isLearner || !(await isLost(member, network)))) return null
+  if (isShared && (isForced || member.isLearner || !(await isLost(member, network)))) return null
   if (member.isFirst)
     throw setupError(
       `${nodeInWords(node)} is the first host`,

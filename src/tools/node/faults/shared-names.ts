@@ -15,11 +15,12 @@ export function hostText({ name, address, isThisHost }: ReportedHost): string {
 export function contestFault(names: readonly string[], { owner, rivals }: ReportedName): HostFault {
   const subject = namedFew(names)
   const others = namedFew(rivals.map(hostText))
-  const heir = rivals.length === 1 ? hostText(rivals[0]!) : 'the host that should have the name'
+  const heir =
+    rivals.length === 1 ? hostText({ ...rivals[0]!, isThisHost: false }) : 'the host that should have the name'
   if (owner !== null) {
     const first = hostText(owner)
     return {
-      cause: `containers on ${first} and on ${others} claim ${subject}; ${first} has the name, so only its container gets requests`,
+      cause: `containers on ${first} and on ${others} claim ${subject}; ${first} has the name, so only its container gets requests for it`,
       remedy: steps(
         `If that is right, remove or rename the container on ${others}, unless clients use only its name with a host.`,
         owner.responds
@@ -31,7 +32,7 @@ export function contestFault(names: readonly string[], { owner, rivals }: Report
   }
   if (rivals.every(({ isBarred }) => isBarred)) {
     return {
-      cause: `no host has ${subject}, so lookups fail; the container on ${others} was created while another host had the name, and does not inherit it`,
+      cause: `no host has ${subject}, so connections fail; the container on ${others} was created while another host had the name, and does not inherit it`,
       remedy: steps(
         'Start the container again on the host that had the name.',
         recreation(names, heir, 'Or, if the other container has the right data, move the name by creating it again.'),
@@ -40,7 +41,7 @@ export function contestFault(names: readonly string[], { owner, rivals }: Report
   }
   const silent = rivals.find(({ responds }) => !responds)
   return {
-    cause: `containers on ${others} claim ${subject}, and no host has taken the name yet, so lookups fail`,
+    cause: `containers on ${others} claim ${subject}, and no host has taken the name yet, so connections fail`,
     remedy: steps(
       'If that lasts, remove or rename the container on all hosts but one. A stopped container counts too.',
       silent !== undefined && removalStep(silent),
@@ -48,13 +49,24 @@ export function contestFault(names: readonly string[], { owner, rivals }: Report
   }
 }
 
-/** Only Compose can create a container again by itself. */
+/** Only Compose can create a container again by itself. podman-compose cannot replace one on which another depends. */
 function recreation(names: readonly string[], host: string, lead: string): Remedy {
-  const [service, project] =
-    names.map((name) => sharedLabelOf(name)?.split('.') ?? []).find(({ length }) => length === 2) ?? []
-  if (project === undefined) return `${lead} To do so, remove it on ${host}, and repeat the command that started it.`
-  const command = sh`docker-compose up -d --no-deps --force-recreate ${service!}`
-  return step(`${lead} Use the directory of the project ${project}, and with Podman, podman-compose.`, command, host)
+  const services = names.map((name) => sharedLabelOf(name)?.split('.') ?? []).filter(({ length }) => length === 2)
+  if (services.length === 0) return `${lead} To do so, remove it on ${host}, and repeat the command that started it.`
+  const [service, project] = services.length === 1 ? services[0]! : [placeholder('SERVICE'), undefined]
+  const directory = `the directory of ${project === undefined ? 'its project' : `the project ${project}`}`
+  return steps(
+    step(
+      `${lead} With Docker, do that in ${directory}.`,
+      sh`docker-compose up -d --no-deps --force-recreate ${service!}`,
+      host,
+    ),
+    step(
+      "With Podman, use this, and afterwards start the project's other services of that host again.",
+      sh`podman-compose down && podman-compose up -d ${service!}`,
+      host,
+    ),
+  )
 }
 
 export function silentOwnerFault(names: readonly string[], owner: ReportedHost): HostFault {

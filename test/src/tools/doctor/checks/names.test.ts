@@ -123,23 +123,21 @@ test('a closed firewall may hide the remedy for a failed query, but not that for
 const hostNamed = (name: string, responds = true) => ({ name, address: OWN, isThisHost: name === 'one', responds })
 const DB = { name: 'db.any.internal', stableAddress: '244.1.2.3', owner: hostNamed('one'), targets: [], rivals: [] }
 const rival = (name: string, isBarred = true) => ({ ...hostNamed(name), isBarred })
-const RECREATE = 'docker-compose up -d --no-deps --force-recreate db'
+const RECREATE = [
+  'docker-compose up -d --no-deps --force-recreate db',
+  'podman-compose down && podman-compose up -d db',
+]
 
 test.each<[string, Partial<ReportedName>, RegExp, string[]]>([
   ['one host', {}, /^ok /, []],
-  ['two hosts', { rivals: [rival('two')] }, /^warning .* on two claim .*; one .this host. has the name/, [RECREATE]],
+  ['two hosts', { rivals: [rival('two')] }, /^warning .* on two claim .*; one .this host. has the name/, RECREATE],
   [
     'two hosts, whose owner is off',
     { owner: hostNamed('two', false), rivals: [rival('one')] },
     /^warning .*; two has the name/,
-    ['flannelette remove-node two', RECREATE],
+    ['flannelette remove-node two', ...RECREATE],
   ],
-  [
-    'a barred container',
-    { owner: null, rivals: [rival('two')] },
-    /^warning no host has .* does not inherit/,
-    [RECREATE],
-  ],
+  ['a barred container', { owner: null, rivals: [rival('two')] }, /^warning no host has .* does not inherit/, RECREATE],
   [
     'two hosts that wait',
     { owner: null, rivals: [rival('two', false), rival('three', false)] },
@@ -157,6 +155,16 @@ test.each<[string, Partial<ReportedName>, RegExp, string[]]>([
   const findings = sharedNames(factsWith({ report: { ...REPORT, names } }))
   expect(findings.map(({ severity, message }) => `${severity} ${message}`)).toEqual([expect.stringMatching(pattern)])
   expect(commandsOfSteps(findings[0])).toEqual(commands)
+})
+
+test('the command that moves a name leaves the choice of the service to the user, if there are several', () => {
+  const names = ['app.blog', 'db.shop'].map((label) => ({
+    ...DB,
+    name: `${label}.any.internal`,
+    rivals: [rival('two')],
+  }))
+  const [finding] = sharedNames(factsWith({ report: { ...REPORT, names } }))
+  expect(commandsOfSteps(finding)).toEqual(RECREATE.map((command) => command.replace(/db$/, 'SERVICE')))
 })
 
 test('a host that uses no names gets no finding', () => {

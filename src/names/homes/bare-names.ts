@@ -18,6 +18,8 @@ export interface Guard {
   /** The bare names for which the service responds in place of the engine. */
   readonly names: readonly string[]
   readonly doubts: readonly Doubt[]
+  /** `NAME ADDRESS` for each address that a service of its project has had. A client such as nginx keeps using it. */
+  readonly given: readonly string[]
 }
 
 /** Connections to `address` go to `target` instead; `null` refuses them. */
@@ -26,7 +28,7 @@ export interface Detour {
   readonly target: string | null
 }
 
-export const NO_GUARD: Guard = { names: [], doubts: [] }
+export const NO_GUARD: Guard = { names: [], doubts: [], given: [] }
 
 function namesOn(network: string, { name, attachments }: Container): string[] {
   const attachment = attachments.find((each) => each.network === network)
@@ -44,6 +46,8 @@ function isPrivate(name: string, { service, name: containerName }: Container): b
 
 export class BareNames {
   readonly #holders = new Map<string, Container[]>()
+  /** By project, as in `Guard.given`. */
+  readonly #given = new Map<string | null, string[]>()
   readonly #byAddress = new Map<string, Container>()
   /** The names of services, and others that several containers have. */
   readonly #common = new Set<string>()
@@ -56,7 +60,12 @@ export class BareNames {
   constructor(containers: readonly Container[], exists: (label: string) => boolean) {
     this.#exists = exists
     for (const container of containers) {
-      for (const address of container.pid === 0 ? [] : container.addresses) this.#byAddress.set(address, container)
+      const { pid, project, service } = container
+      for (const address of pid === 0 ? [] : container.addresses) {
+        this.#byAddress.set(address, container)
+        const given = this.#given.get(project) ?? []
+        if (service !== null) this.#given.set(project, [...given, `${service.toLowerCase()} ${address}`])
+      }
       for (const name of new Set(allNamesOf(container))) {
         const holders = this.#holders.get(name) ?? []
         this.#holders.set(name, holders)
@@ -81,8 +90,12 @@ export class BareNames {
       const holder = this.#byAddress.get(address)
       return holder === undefined || this.#rivalsOf(name, client).includes(holder)
     })
-    const doubts = [...lasting, ...exposed.flatMap((name) => this.#doubtsOf(name, client))]
-    return { names: names.sort(), doubts: [...new Map(doubts.map((doubt) => [doubt.address, doubt])).values()] }
+    const given = new Set([...previous.given, ...(this.#given.get(client.project) ?? [])])
+    const possible = names.flatMap((name) => this.#doubtsOf(name, client))
+    const inherited = possible.filter(({ name, address }) => given.has(`${name} ${address}`))
+    const doubts = [...lasting, ...inherited, ...exposed.flatMap((name) => this.#doubtsOf(name, client))]
+    const distinct = [...new Map(doubts.map((doubt) => [doubt.address, doubt])).values()]
+    return { names: names.sort(), doubts: distinct, given: [...given] }
   }
 
   /** A client that may mean either container is refused, and gets the right one when it looks the name up again. */

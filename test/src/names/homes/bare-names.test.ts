@@ -28,7 +28,7 @@ test.each([
   ],
 ])('db with %s', (_title, others, names, addresses) => {
   const bare = new BareNames([APP, ...others], nowhere)
-  expect(bare.guardOf(APP, NO_GUARD, [])).toEqual({ names, doubts: [] })
+  expect(bare.guardOf(APP, NO_GUARD, [])).toMatchObject({ names, doubts: [] })
   expect(bare.resolve('db', APP).flatMap((found) => found.addresses)).toEqual(addresses)
 })
 
@@ -66,6 +66,20 @@ test.each([
   expect(detours).toEqual(targets.map((target) => ({ address: OTHER, target })))
 })
 
+test.each([
+  ['db', OTHER],
+  ['', null],
+])("a client that keeps its server's old address does not reach the other project there: %j", (command, target) => {
+  const app = appWith(command)
+  const alone = new BareNames([app, OWN_DB], nowhere).guardOf(app, NO_GUARD, [])
+  const swapped = [running(replicaOf('wiki', 'db'), OTHER), running(replicaOf('blog', 'db'), OWN)]
+  const bare = new BareNames([app, ...swapped], nowhere)
+  const guard = bare.guardOf(app, alone, [])
+  expect(bare.detoursOf(app, guard)).toEqual([{ address: OWN, target }])
+  const back = new BareNames([app, OWN_DB, OTHER_DB], nowhere)
+  expect(back.guardOf(app, guard, []).doubts.map(({ address }) => address)).toEqual([OTHER])
+})
+
 test('an address is in doubt only for a project that has the service somewhere, and not for that service', () => {
   const doubts = (exists: (label: string) => boolean, client = APP) =>
     new BareNames([client, OTHER_DB], exists).guardOf(client, NO_GUARD, ['db']).doubts.length
@@ -80,5 +94,5 @@ test('a doubt lasts until an unrelated container has the address, and an own nam
   const next = (...others: (typeof APP)[]) => new BareNames([APP, OWN_DB, ...others], nowhere).guardOf(APP, guard, [])
   expect(next(OTHER_DB)).toEqual(guard)
   expect(next()).toEqual(guard)
-  expect(next(running({ name: 'web' }, OTHER))).toEqual({ names: ['db'], doubts: [] })
+  expect(next(running({ name: 'web' }, OTHER))).toMatchObject({ names: ['db'], doubts: [] })
 })

@@ -67,7 +67,7 @@ export class Answers {
     const askedAtMs = systemClock().bootMs()
     const { state, addresses } = await waits.resolve(label, client.address, this.#isOnThisHost(client))
     if (state === 'unknown' || state === 'parent') return withoutRecords(query, state === 'parent')
-    if (state === 'unowned') return responseTo(query, CODES.serverFailure)
+    if (state === 'unowned' && addresses.length === 0) return responseTo(query, CODES.serverFailure)
     await homes.untilAtHome(label, askedAtMs)
     return responseTo(query, CODES.ok, addressRecords(query, addresses))
   }

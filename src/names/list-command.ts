@@ -43,7 +43,7 @@ export function listedNames({ names, whyNotDiverted }: NameReport): ListedName[]
   const hostOf = ({ name, address }: ReportedHost): string => name ?? address
   return names.map((entry) => {
     const { name, owner, stableAddress, targets, rivals } = entry
-    const address = whyNotDiverted === null ? owner && stableAddress : (targets[0] ?? null)
+    const address = whyNotDiverted === null ? stableAddress : (targets[0] ?? null)
     return {
       name,
       host: owner && hostOf(owner),

@@ -35,7 +35,9 @@ export class NameView {
       return { state: this.#table.hasNamesBelow(label) ? 'parent' : 'unknown', addresses: [] }
     }
     const { address, owner } = name
-    if (this.#table.userOf(address) !== name) return { state: 'unowned', addresses: [] }
+    const user = this.#table.userOf(address)
+    // After a failure, a resolver with a search domain would try the bare name, and find the container that must not have the name.
+    if (user !== name) return { state: 'unowned', addresses: user === undefined && isWritten !== null ? [address] : [] }
     if (isWritten === null) return { state: 'ready', addresses: lastAddressesOf(name) }
     const isReady =
       this.targetsOf(address).length > 0 ? isWritten(address) : this.#peers.get(owner!)?.responds === false

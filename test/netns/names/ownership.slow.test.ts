@@ -79,7 +79,7 @@ test('a host keeps its name while it is off, and loses it with its container or 
   await expect.poll(async () => (await dbOn(three))?.rivals.every(({ isBarred }) => isBarred), NAMES_POLL).toBe(true)
   await first.remove()
   await expectHosts(two, null, 'three', 'two')
-  expect(await client.resolve(DB), 'two containers that were created while another had the name').toBe('ESERVFAIL')
+  expect(await client.resolve(DB), 'two containers that were created while another had the name').toBe(address)
   expect(await client.connect(address)).toBe('ECONNREFUSED')
   await Promise.all([second.remove(), late.remove()])
   await three.run({ name: 'db' }, 131)

@@ -16,7 +16,8 @@ vi.mock('../../../src/names/dns-transport.ts', () => ({
 const LOOKUPS: Record<string, object> = {
   'db.shop': { state: 'ready', addresses: ['244.1.2.3'] },
   shop: { state: 'parent' },
-  twice: { state: 'unowned' },
+  twice: { state: 'unowned', addresses: [] },
+  barred: { state: 'unowned', addresses: ['244.1.2.3'] },
 }
 
 function newAsker(): (name: string, client?: string) => Promise<string> {
@@ -42,6 +43,7 @@ test.each([
   ['shop.one.internal', 'NOERROR'],
   ['blog.one.internal', 'NXDOMAIN'],
   ['twice.any.internal', 'SERVFAIL'],
+  ['barred.any.internal', 'NOERROR 244.1.2.3'],
   ['blog.any.internal', 'NXDOMAIN'],
   ['db.shop.ANY.internal.home.example', 'NXDOMAIN'],
   ['any.internal.home.example', 'NXDOMAIN'],

@@ -14,7 +14,7 @@ test.each<[Partial<ReportedName>, string | null, object]>([
   [
     { targets: [], owner: null, rivals: [{ ...TWO, isBarred: true }] },
     null,
-    { host: null, address: null, state: 'unowned', alsoOn: ['two'] },
+    { host: null, address: '244.1.2.3', state: 'unowned', alsoOn: ['two'] },
   ],
 ])('%j, %s', (fields, whyNotDiverted, listed) => {
   const report = { pid: 1, whyNotDiverted, rulesProblem: null, names: [{ ...DB, ...fields }] }

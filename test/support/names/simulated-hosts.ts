@@ -289,7 +289,7 @@ export class SimulatedHost {
   /** Returns the address, or else the state of the name. */
   lookUp(label: string): string {
     const { state, addresses } = this.service!.names.lookUp(label, true)
-    return addresses[0] ?? state
+    return state === 'unowned' ? state : (addresses[0] ?? state)
   }
 
   /** Returns each container that a new connection to a stable address may reach. */

@@ -19,11 +19,13 @@ async function withDatabase() {
 
 test('a container that was created while another host had its name does not inherit it, until it is created again', async () => {
   const { network, one, two, three, db } = await withDatabase()
+  const address = three.lookUp('db')
   const empty = two.run('db')
   await network.wait(3000)
   one.remove(db)
   await network.wait(60_000)
-  expect(three.lookUp('db')).toBe('unowned')
+  expect(three.service!.names.lookUp('db', true)).toEqual({ state: 'unowned', addresses: [address] })
+  expect(three.connect(address)).toEqual([])
   expect(three.entryOf('db')!.rivals).toMatchObject([{ name: 'host2', isBarred: true }])
   const again = one.run('db')
   await network.wait(3000)

@@ -62,7 +62,7 @@ interface Transaction {
 }
 
 export interface WatchRequest {
-  readonly create_request?: Keys & { readonly start_revision?: string }
+  readonly create_request?: Keys & { readonly start_revision?: string; filters?: readonly number[] }
   readonly progress_request?: object
 }
 
@@ -219,6 +219,8 @@ function checkWatch(request: WatchRequest, rights: Rights): Effect {
   const effect = checkRead(request.create_request, rights)
   // Such a watch makes the watches of other hosts miss events (etcd-io/etcd#20693).
   if (Number(request.create_request.start_revision) < 0) throw new Refusal('invalid', 'the revision is negative')
+  // etcd applies each filter to each event while it holds the lock that all writes need.
+  request.create_request.filters &&= [...new Set(request.create_request.filters)]
   return { ...effect, watch: request }
 }
 

@@ -143,6 +143,12 @@ test('passes a lease on as flanneld writes it', () => {
   expect(String(value)).toBe('{"PublicIP":"192.0.2.1","PublicIPv6":null}')
 })
 
+test('passes each filter of a watch on only once', () => {
+  const filtered = (filters: number[]) => check('Watch', { create_request: { ...keys(CONFIG), filters } }).message
+  expect(filtered([...Array(80_000).fill(1), 0])).toEqual(filtered([1, 0]))
+  expect(filtered([1, 0])).not.toEqual(filtered([1]))
+})
+
 test('charges each write of a transaction, and no read', () => {
   const { storedBytes } = check('Put', put(OWN_LEASE))
   const write = { request_put: put(OWN_LEASE) }

@@ -40,7 +40,7 @@ const CALL_BYTES = 4 * KIB
 const UNKNOWN_TOKEN_BYTES = KIB * KIB
 /** The longest time for which a call to which etcd does not respond holds the next one back. */
 const RESPONSE_WAIT_MS = 2000
-/** The longest time for which etcd must keep a response that the client does not read. */
+/** The longest time that a client may take to send its message, and again to read the response, which etcd must keep. */
 const CALL_MS = 60_000
 
 /** Bytes of the database. etcd keeps up to two hours of history, and has room for 2 GiB. */
@@ -164,14 +164,21 @@ export class Client {
     }, gone)
   }
 
-  /** Resolves when a call has closed, or has had its time. */
-  awaitEnd(closed: Promise<unknown>): Promise<void> {
-    return this.#atMost(CALL_MS, closed)
+  /** @throws Refusal if the message of a call does not arrive in time */
+  async awaitMessage(arriving: Promise<Buffer>): Promise<Buffer> {
+    const message = await this.#atMost(CALL_MS, arriving)
+    if (!message) throw new Refusal('unavailable', 'the message of the call has not arrived in time')
+    return message
   }
 
-  async #atMost(limitMs: number, work: Promise<unknown>): Promise<void> {
+  /** Resolves when a call has closed, or has had its time. */
+  async awaitEnd(closed: Promise<unknown>): Promise<void> {
+    await this.#atMost(CALL_MS, closed)
+  }
+
+  #atMost<T>(limitMs: number, work: Promise<T>) {
     const done = new AbortController()
-    await Promise.race([work, delay(this.#clock, limitMs, done.signal)]).finally(() => done.abort())
+    return Promise.race([work, delay(this.#clock, limitMs, done.signal)]).finally(() => done.abort())
   }
 
   /** For the token that a call carries. */

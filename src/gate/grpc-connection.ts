@@ -73,7 +73,7 @@ export class GrpcConnection {
   }
 
   async #passCall(call: Call): Promise<void> {
-    const checked = await this.#check(call.path, await readFirstMessage(call))
+    const checked = await this.#check(call.path, await this.#client.awaitMessage(readFirstMessage(call)))
     if (checked.storedBytes > 0) this.#client.countWrite(checked.storedBytes)
     await this.#client.sendInTurn(() => this.#send(call, checked), checked.account, call.gone)
   }

@@ -44,6 +44,7 @@ function newGate() {
     client,
     atEtcd,
     toGate,
+    open,
     read: (key: string) => open('/etcdserverpb.KV/Range', encode('RangeRequest', { key: Buffer.from(key) })),
     watch: (key: string) => open(WATCH, encode('WatchRequest', { create_request: { key: Buffer.from(key) } })),
   }
@@ -73,6 +74,21 @@ test('a refused watch whose status is not read counts as an open call, and is en
   await clock.advance(60_000)
   await expect.poll(() => call.closed).toBe(true)
   expect(await freeCalls(client)).toBe(64)
+})
+
+test.each([
+  ['no message', Buffer.alloc(0)],
+  ['a part of its message', withPrefix(Buffer.alloc(10)).subarray(0, 7)],
+])('a call that sends %s is ended after a minute', async (_, sent) => {
+  const { clock, client, open } = newGate()
+  const call = open('/etcdserverpb.KV/Range', sent)
+  const response = once(call, 'response')
+  await expect.poll(() => freeCalls(client)).toBe(63)
+  await clock.advance(59_000)
+  expect(await freeCalls(client)).toBe(63)
+  await clock.advance(1000)
+  await expect.poll(() => freeCalls(client)).toBe(64)
+  expect((await response)[0]).toMatchObject({ 'grpc-status': '14' })
 })
 
 test.each([

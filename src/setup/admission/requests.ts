@@ -1,4 +1,5 @@
 // Answers the requests that reach the keeper of the first host through its gate. They are outside text.
+import { X509Certificate } from 'node:crypto'
 import { type Clock, delay } from '../../base/clock.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
@@ -15,9 +16,9 @@ import {
   type GrantedLogin,
   LoginRefusedError,
   parseRequest,
-  publicKeyIn,
 } from '../logins/login-request.ts'
 import { keyIdOf } from '../logins/member-login.ts'
+import { readCa } from '../logins/root-login.ts'
 import { amendTrust, hasRightSeal, strictestOf } from '../logins/trust.ts'
 import { admitHost } from './admit.ts'
 import { HolderQuestions } from './holder-questions.ts'
@@ -105,13 +106,15 @@ async function nameInvitee(connection: RootConnection, { serial }: KeeperRequest
 
 /** Gives a member that has moved a certificate for its address. Only the holder of the member's key can use it, so any host may ask. */
 async function certifyAddress({ calls, directory }: RootConnection, { body }: KeeperRequest, log: Log) {
-  const { address, key } = parseJsonObject(body) ?? {}
-  const publicKey = orNull(() => publicKeyIn(String(key)))
-  if (publicKey === null || typeof address !== 'string' || !isCertifiable(address)) return null
+  const { address, certificate } = parseJsonObject(body) ?? {}
+  const present = orNull(() => new X509Certificate(String(certificate)))
+  // The ID of a key has only 64 bits, so it may only choose among the keys that the CA has certified.
+  if (!present?.verify(new X509Certificate(readCa(directory)).publicKey)) return null
+  if (typeof address !== 'string' || !isCertifiable(address)) return null
   const members = await calls.call(readMembers)
-  if (!members.some(({ keyId, isFirst }) => !isFirst && keyId === keyIdOf({ publicKey }))) return null
+  if (!members.some(({ keyId, isFirst }) => !isFirst && keyId === keyIdOf(present))) return null
   log(`signed a member's certificate for ${address}`)
-  return certifyKey(directory, publicKey, [address, ...LOOPBACK_NAMES])
+  return certifyKey(directory, present.publicKey, [address, ...LOOPBACK_NAMES])
 }
 
 /** Takes a node's copy of the trust, after the store has gone back. The keeper then frees the subnets of the revoked hosts. */

@@ -9,7 +9,6 @@ import { hasStore, httpsUrl, readStoreRecord, storePaths, writePrivateFile, writ
 import { memberConfig, peerUrl, readMemberConfig } from '../etcd/member-config.ts'
 import { publishMembers, readMembers } from '../etcd/member-keys.ts'
 import { certifyMember, hasName, installCertificate } from '../logins/certificates.ts'
-import { publicKeyText } from '../logins/login-request.ts'
 import { keyIdOf, memberOptions, readMemberCertificate } from '../logins/member-login.ts'
 import { rootOptions } from '../logins/root-login.ts'
 import type { SetupTools } from '../setup-tools.ts'
@@ -65,7 +64,7 @@ export class MemberMover {
     const isFirst = hasStore(directory)
     const certificate = readMemberCertificate(directory)
     if (!isFirst && !hasName(certificate, address)) {
-      const body = JSON.stringify({ address, key: publicKeyText(certificate.publicKey) })
+      const body = JSON.stringify({ address, certificate: certificate.toString() })
       const signed = await askFirstHost(keeperLogin(this.#host), KEEPER_PATHS.memberCertificate, body, { signal })
       installCertificate(directory, signed)
     }

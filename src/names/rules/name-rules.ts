@@ -26,7 +26,7 @@ import { TableElements } from './table-elements.ts'
 /** The time for the echo of a heartbeat. */
 const ECHO_MS = 1000
 /** The rules are written again after 1, 2, 4 and so on missed echoes, in case the firewall drops the heartbeats. */
-const MOST_MISSES = 16
+const MAX_MISSES = 16
 const CHECKS = { retryMs: 1000, intervalMs: 60_000 }
 
 const addressesOf = (served: readonly ServedName[]) => new Set(served.map(({ address }) => address))
@@ -115,7 +115,7 @@ export class NameRules implements NameKernel {
     this.#send('')
     if (isCurrent && this.diverts && this.problem === null) this.#send(RENEWAL)
     const misses = ++this.#misses
-    if (misses % MOST_MISSES !== 0 && !Number.isInteger(Math.log2(misses))) return
+    if (misses % MAX_MISSES !== 0 && !Number.isInteger(Math.log2(misses))) return
     // A busy process reads its sockets only after its timers.
     setTimeout(() => setImmediate(() => this.#misses > 0 && this.#repair()), ECHO_MS).unref()
   }

@@ -1,4 +1,5 @@
 // One call: the stream of a client, and its counterpart at etcd.
+import { once } from 'node:events'
 import {
   type ClientHttp2Stream,
   constants,
@@ -7,7 +8,7 @@ import {
   type ServerHttp2Stream,
 } from 'node:http2'
 import { type Account, type Client, closingOf } from './client.ts'
-import { Refusal } from './grpc.ts'
+import { announcementCounter, Refusal } from './grpc.ts'
 import type { MemberEtcd } from './member-etcd.ts'
 import { WATCH } from './rights.ts'
 
@@ -26,6 +27,7 @@ export class Call {
   readonly #headers: IncomingHttpHeaders
   readonly #etcd: MemberEtcd
   readonly #client: Client
+  readonly #countAnnounced = announcementCounter()
   #upstream: ClientHttp2Stream | null = null
   /** `null` until the call has its status. */
   #trailers: OutgoingHttpHeaders | null = null
@@ -79,7 +81,9 @@ export class Call {
     }
     upstream.on('response', noteStatus).on('trailers', noteStatus)
     upstream.on('data', (chunk: Buffer) => {
-      if (!this.send(chunk)) upstream.pause()
+      if (this.send(chunk) || upstream.isPaused()) return
+      upstream.pause()
+      if (path === WATCH && this.#client.kind !== 'root') void this.awaitReader()
     })
     stream.on('drain', () => upstream.resume())
     const lost = (): void => this.refuse(new Refusal('unavailable', 'the etcd of this member has stopped'))
@@ -96,14 +100,25 @@ export class Call {
     const { stream } = this
     if (this.#trailers !== null || stream.closed || stream.destroyed) return true
     if (!stream.headersSent) stream.respond(RESPONSE_HEADERS, { waitForTrailers: true })
-    // Any other response is paid for when it begins.
-    if (this.path === WATCH) this.#client.countTraffic(bytes.length, this.account)
+    // etcd holds a whole response as soon as it begins. The connection charges for those of other calls.
+    if (this.path === WATCH) this.#client.countTraffic(this.#countAnnounced(bytes), this.account)
     return stream.write(bytes)
   }
 
   refuse(refusal: Refusal): void {
     this.#end(refusal.trailers)
     this.#upstream?.destroy()
+  }
+
+  /** Resolves when the client has read what was sent. Ends the call if that takes too long, because etcd keeps the rest. */
+  async awaitReader(): Promise<void> {
+    if (!this.stream.writableNeedDrain) return
+    let isRead = false
+    const drained = once(this.stream, 'drain', { signal: this.gone }).then(() => {
+      isRead = true
+    })
+    await this.#client.awaitEnd(drained.catch(() => {}))
+    if (!isRead) this.stream.destroy()
   }
 
   #end(trailers: OutgoingHttpHeaders): void {

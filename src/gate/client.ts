@@ -40,6 +40,8 @@ const CALL_BYTES = 4 * KIB
 const UNKNOWN_TOKEN_BYTES = KIB * KIB
 /** The longest time for which a call to which etcd does not respond holds the next one back. */
 const RESPONSE_WAIT_MS = 2000
+/** etcd looks for the past events of new watches every 100 ms. */
+const REPLAY_MS = 250
 /** The longest time that a client may take to send its message, and again to read the response, which etcd must keep. */
 const CALL_MS = 60_000
 
@@ -162,6 +164,15 @@ export class Client {
       await this.payDebt(account, gone)
       await this.#atMost(RESPONSE_WAIT_MS, send())
     }, gone)
+  }
+
+  /** Sends a watch that begins in the past. Its events may be any number, so it holds the turn until they have been announced. */
+  replayInTurn(send: () => void, gone: AbortSignal): Promise<void> {
+    const replay = (): Promise<void> => {
+      send()
+      return delay(this.#clock, REPLAY_MS)
+    }
+    return this.sendInTurn(replay, 'network', gone)
   }
 
   /** @throws Refusal if the message of a call does not arrive in time */

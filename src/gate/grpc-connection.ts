@@ -128,8 +128,16 @@ export class GrpcConnection {
         }
         if (upstream === undefined && call.isOfDaemon) shared = await this.#parts.watches.join(call, request)
         if (shared !== null) continue
-        upstream ??= call.forward()
-        if (!upstream.write(message)) await Promise.race([once(upstream, 'drain'), call.closed])
+        const send = (): void => {
+          upstream ??= call.forward()
+          upstream.write(message)
+        }
+        if (account === 'network' && Number(request.create_request?.start_revision) > 0) {
+          // An unread response would hide the size of the next one.
+          await call.awaitReader()
+          await client.replayInTurn(send, call.gone)
+        } else send()
+        if (upstream?.writableNeedDrain) await Promise.race([once(upstream, 'drain'), call.closed])
       }
       upstream?.end()
       await call.closed

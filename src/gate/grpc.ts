@@ -102,3 +102,24 @@ export async function* readMessages(stream: Readable, maxBytes = MAX_MESSAGE_BYT
   }
   if (rest.length > 0) throw new Refusal('invalid', 'the message is cut off')
 }
+
+/** Returns a function that takes each chunk of a stream, and returns the size of the messages that begin in it. */
+export function announcementCounter(): (chunk: Buffer) => number {
+  let prefix: Buffer = Buffer.alloc(0)
+  let leftBytes = 0
+  return (chunk) => {
+    let announced = 0
+    for (let rest = chunk; rest.length > 0; ) {
+      const skipped = Math.min(leftBytes, rest.length)
+      leftBytes -= skipped
+      const missing = PREFIX_BYTES - prefix.length
+      prefix = Buffer.concat([prefix, rest.subarray(skipped, skipped + missing)])
+      rest = rest.subarray(skipped + missing)
+      if (prefix.length < PREFIX_BYTES) break
+      leftBytes = announcedBytes(prefix)
+      announced += PREFIX_BYTES + leftBytes
+      prefix = Buffer.alloc(0)
+    }
+    return announced
+  }
+}

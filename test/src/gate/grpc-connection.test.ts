@@ -139,3 +139,31 @@ test.each(['read', 'watch'] as const)('what others make a host %s delays no call
   await clock.advance(1)
   await expect.poll(() => atEtcd.length).toBe(5)
 })
+
+test('watches of the history begin in turn, pay for responses that are not read, and then end', async () => {
+  const { clock, atEtcd, toGate, open } = newGate()
+  await new Promise((resolve) => toGate.settings({ initialWindowSize: 0 }, resolve))
+  const replay = encode('WatchRequest', { create_request: { key: Buffer.from(OTHER_LEASE), start_revision: '1' } })
+  const calls = Array.from({ length: 30 }, () => open(WATCH, replay))
+  // The beginning of a response of 40 MiB, whose prefix arrives in two parts.
+  const prefix = Buffer.of(0, 0x02, 0x80, 0, 0)
+  for (const index of [0, 1]) {
+    await expect.poll(() => atEtcd.length).toBeGreaterThan(index)
+    atEtcd[index]!.respond()
+    for (const part of [
+      withPrefix(Buffer.alloc(3)),
+      prefix.subarray(0, 2),
+      prefix.subarray(2),
+      Buffer.alloc(200_000),
+    ]) {
+      atEtcd[index]!.write(part)
+      for (let turn = 0; turn < 5; turn++) await settle()
+    }
+    await clock.advance(250)
+  }
+  await clock.advance(20_000)
+  expect(atEtcd, 'the client is 16 MiB in debt').toHaveLength(2)
+  await clock.advance(40_000)
+  await expect.poll(() => atEtcd[0]!.closed).toBe(true)
+  for (const call of calls) call.destroy()
+})

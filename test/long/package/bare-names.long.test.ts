@@ -137,8 +137,13 @@ test.for(['docker', 'podman'] as const)(
     })
 
     const second = new ProjectHost(hosts.site.host(2), engine, 2)
-    await hosts.site.host(2).run('flannelette leave --yes')
-    await second.expectToReach(second.name('blog', 'idle'), 'db', 'of-blog')
+    // A container outlives the network, and its bare names must return to the engine.
+    const pid = `$(${engine} inspect --format {{.State.Pid}} ${second.name('blog', 'idle')})`
+    const tables = `nsenter --target ${pid} --net nft list tables`
+    expect(await hosts.site.host(2).run(tables)).toContain('bare-names')
+    await hosts.site.host(2).run(`${engine} ps --all --quiet --filter network=flannelette |
+      xargs -n 1 ${engine} network disconnect flannelette; flannelette leave --yes`)
+    expect(await hosts.site.host(2).run(tables)).not.toContain('bare-names')
     expect(await hosts.site.host(2).run('nft list tables bridge; find /run -maxdepth 1 -name "flannelette-*"')).toBe('')
   },
 )

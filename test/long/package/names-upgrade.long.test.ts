@@ -90,7 +90,9 @@ test.for(['docker', 'podman'] as const)(
     }
     await hosts.onBoth(async (host) => {
       expect(await host.run(`(cat /var/tmp/lookups; ${engine} logs client) | sort -u`)).toBe('ok')
-      expect(await host.run('systemctl stop visitor; sort -u /var/tmp/visits')).toBe('hello\nother')
+      // Podman 4 ends the name with no line break.
+      const visits = await host.run('systemctl stop visitor; cat /var/tmp/visits')
+      expect(new Set(visits.match(/hello|other|\S.*/g))).toEqual(new Set(['hello', 'other']))
     })
     expect(await hosts.onBoth((host) => host.run('ufw status'))).toEqual(rules)
 

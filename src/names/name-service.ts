@@ -86,6 +86,7 @@ class NameService {
   #listed = { signature: '', atMs: 0 }
   /** `null` until the engine has responded. */
   #containers: readonly Container[] | null = null
+  #containersAtMs = 0
   #engine: EngineWatch | undefined
   #nodeChecks: Reconciler | undefined
   #refusals = new Set<string>()
@@ -146,7 +147,7 @@ class NameService {
     const probe = changeProbe([`${this.#stateDirectory}/${STATUS_FILE}`, OWNERS_DIRECTORY])
     const nodes = new Reconciler({ ...NODE_CHECKS, clock, probe, check: () => this.#checkNodes() })
     const sweep = async (): Promise<CheckResult> => {
-      if (this.#shared.waitsForSilentOwner && this.#listAgeMs > WAITING_NAME_MS) nodes.kick()
+      if (this.#awaitsRemoval) nodes.kick()
       return this.#sweep()
     }
     const sweeps = new Reconciler({ intervalMs: SWEEP.minMs, clock, check: sweep })
@@ -157,7 +158,9 @@ class NameService {
     ): Promise<void> => {
       this.#homes.noteContainers(containers, outsiders, times.beganAtMs)
       this.#containers = containers
+      this.#containersAtMs = performance.now()
       this.#publish(times)
+      sweeps.kick()
     }
     const onEngine = async (found: ContainerEngine): Promise<void> => {
       this.#resolver = await readEngineResolver(found)
@@ -195,6 +198,12 @@ class NameService {
 
   get #listAgeMs(): number {
     return performance.now() - this.#listed.atMs
+  }
+
+  /** A list that is newer than a container proves that it was created before the removal of its name's owner. */
+  get #awaitsRemoval(): boolean {
+    const isOld = this.#listAgeMs > WAITING_NAME_MS || this.#listed.atMs < this.#containersAtMs
+    return isOld && this.#shared.waitsForSilentOwner
   }
 
   async #listen(): Promise<void> {
@@ -261,13 +270,14 @@ class NameService {
   #isListCurrent(status: DaemonStatus): boolean {
     const names = this.#nodes.flatMap(({ name }) => name ?? [])
     if (new Set(names).size < names.length && this.#listAgeMs > SAFETY_CHECK_MS) return false
-    if (this.#shared.waitsForSilentOwner && this.#listAgeMs > WAITING_NAME_MS) return false
+    if (this.#awaitsRemoval) return false
     return nodesSignature(status) === this.#listed.signature
   }
 
   async #listNodes(status: DaemonStatus): Promise<void> {
+    const atMs = performance.now()
     this.#nodes = await refreshNodes(this.#stateDirectory, this.#nodes)
-    this.#listed = { signature: nodesSignature(status), atMs: performance.now() }
+    this.#listed = { signature: nodesSignature(status), atMs }
   }
 
   #sweep(): CheckResult {
@@ -294,7 +304,7 @@ class NameService {
       subnets: this.#place.subnets,
     })
     this.#domains = plan.domains
-    this.#shared.setNodes(this.#nodes)
+    this.#shared.setNodes(this.#nodes, this.#listAgeMs)
     this.#shared.setHostsWithoutRoute(hostsWithoutRoute(this.#nodes, this.#peers))
     if (this.#containers === null) return
     this.#storeOwners(owners, plan.owners)

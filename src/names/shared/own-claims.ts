@@ -98,10 +98,14 @@ export class OwnClaims {
     if (claim.term === 0) this.#set(label, { ...claim, term: nextTerm(this.#table.names.get(label)!) })
   }
 
-  /** Call before a host is dropped: the containers that wait for its names were created while it had them. */
-  barHeirsOf(host: string): void {
+  /**
+   * Call before a host is dropped. A container that waits for one of its names may have been created just after the removal.
+   * @param wasNodeAtMs by the wall clock, when the host was last known to be a node
+   */
+  barHeirsOf(host: string, wasNodeAtMs: number): void {
     for (const label of this.#table.waitingLabelsOf(this.#host)) {
-      if (this.#table.claimsOf(host).get(label)?.state === 'held') this.#bar(label)
+      const isOlder = (this.#claims.get(label)!.atMs ?? 0) < wasNodeAtMs
+      if (isOlder && this.#table.claimsOf(host).get(label)?.state === 'held') this.#bar(label)
     }
   }
 

@@ -65,6 +65,8 @@ export class SharedNames {
   #readAtMs = Number.NEGATIVE_INFINITY
   /** `null` until they are known. Nothing is decided before that. */
   #nodes: readonly NamedNode[] | null = null
+  /** The containers from before this process count as older than the last list of nodes. */
+  #listedAtWallMs: number
   /** The serial number of the list of which the peers have been told. */
   #announced = -1
   #phase: 'starting' | 'running' | 'stopping' = 'starting'
@@ -78,6 +80,7 @@ export class SharedNames {
     const stored = parseSharedFile(files.claims.read(), range)
     this.#options = options
     this.#self = place.address
+    this.#listedAtWallMs = clock.wallMs()
     this.#knowsOwnNames = stored.has(this.#self)
     this.#table = new NameTable(range)
     this.#view = new NameView(this.#table, this.#self, this.#peers)
@@ -123,7 +126,8 @@ export class SharedNames {
     await this.#keeper.stop()
   }
 
-  setNodes(nodes: readonly NamedNode[]): void {
+  /** @param ageMs how long ago their listing began */
+  setNodes(nodes: readonly NamedNode[], ageMs = 0): void {
     if (nodes === this.#nodes) return
     this.#nodes = nodes
     const addresses = new Set([this.#self, ...nodes.map(({ address }) => address)])
@@ -131,10 +135,11 @@ export class SharedNames {
       if (addresses.has(address)) continue
       this.#peers.get(address)?.stop()
       this.#peers.delete(address)
-      this.#own.barHeirsOf(address)
+      this.#own.barHeirsOf(address, this.#listedAtWallMs)
       this.#table.keepOnly(address)
     }
     for (const address of addresses) if (address !== this.#self && !this.#peers.has(address)) this.#addPeer(address)
+    this.#listedAtWallMs = Math.max(this.#listedAtWallMs, this.#options.clock.wallMs() - ageMs)
     this.#updates.kick()
   }
 

@@ -87,6 +87,7 @@ test('a host keeps its name while it is off, and loses it with its container or 
 
   const standby = await one.run({ name: 'db' }, 131)
   await expectHosts(one, 'three', 'one')
+  await expect.poll(async () => (await dbOn(one))?.rivals[0]?.isBarred, NAMES_POLL).toBe(true)
   await Promise.all([three.service.interrupt(), three.daemon.interrupt()])
   const leases = `${store}/subnets`
   for (const file of readdirSync(leases).filter((name) =>

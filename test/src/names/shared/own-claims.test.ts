@@ -87,6 +87,7 @@ test('a host keeps its name while it is off, also against a new host, and its re
   one.switchOff()
   const four = network.join()
   const empty = four.run('db')
+  await network.wait(1000)
   void four.startService()
   await network.wait(60_000)
   expect([two, four].map((host) => host.entryOf('db')!.owner!.name)).toEqual(['host1', 'host1'])
@@ -203,4 +204,19 @@ test('a service that has stopped counts as silent, and not as a host whose conta
   one.killService()
   await network.wait(10_000)
   expect(two.entryOf('db')).toMatchObject({ owner: { name: 'host1', responds: false }, targets: [] })
+})
+
+test.for([
+  ['before the removal of the owner is barred', true, ''],
+  ['just after the removal gets the name, although its host learns of the removal later', false, 'host2'],
+] as const)('a container that is created %s', async ([, isStillListed, reached]) => {
+  const { network, one, two } = await withDatabase()
+  one.switchOff()
+  await network.wait(20_000)
+  two.run('db')
+  await network.wait(2000)
+  if (isStillListed) two.service!.names.setNodes([...network.nodes], 1000)
+  network.removeNode(one)
+  await network.wait(5000)
+  expect(network.reached('db')).toEqual([reached, reached])
 })

@@ -48,7 +48,7 @@ test('doctor asks as a container without dns:, and names both hosts of one name'
   await runSteps(firewall, (line) => one.machine.sh(line))
   await one.run({ name: 'db' }, 131)
   expect(await problemsOf(one)).toMatchObject([
-    { severity: 'warning', message: expect.stringMatching(/on two and on one .* db.any.internal; two has the name/) },
+    { severity: 'note', message: expect.stringMatching(/on two and on one .* db.any.internal; two has the name/) },
   ])
 })
 

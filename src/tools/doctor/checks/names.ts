@@ -6,7 +6,7 @@ import { installRemedy } from '../../../host/command.ts'
 import { covers } from '../../../host/routes/policy-rules.ts'
 import { groupBy } from '../../../names/name-plan.ts'
 import type { ReportedName } from '../../../names/name-report.ts'
-import { PROBE_ADDRESS, SHARED_DOMAIN } from '../../../names/stable-range.ts'
+import { PROBE_ADDRESS, SHARED_DOMAIN, sharedLabelOf } from '../../../names/stable-range.ts'
 import { contestFault, silentOwnerFault } from '../../node/faults/shared-names.ts'
 import { error, type Finding, ok, shownNote, unreadable, warning } from '../../node/finding.ts'
 import { answersBy } from '../evidence.ts'
@@ -184,7 +184,9 @@ export function sharedNames(facts: Facts): Finding[] {
     .sort((a, b) => Number(b.owner === null) - Number(a.owner === null))
   const contests = groups(contested, ({ owner, rivals }) => [owner, rivals]).map(({ first, names }) => {
     const { cause, remedy } = contestFault(names, first)
-    return warning(cause, remedy)
+    // Hosts often run a plain container of one name on purpose, such as an agent. Compose also starts services that nobody wanted.
+    const isOfService = names.some((name) => sharedLabelOf(name)?.includes('.'))
+    return (first.owner === null || isOfService ? warning : shownNote)(cause, remedy)
   })
   const findings = [...silent, ...contests]
   if (findings.length === 0) return all.length === 0 ? [] : [ok(`each name below ${SHARED_DOMAIN} belongs to one host`)]

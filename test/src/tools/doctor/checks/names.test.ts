@@ -167,6 +167,12 @@ test('the command that moves a name leaves the choice of the service to the user
   expect(commandsOfSteps(finding)).toEqual(RECREATE.map((command) => command.replace(/db$/, 'SERVICE')))
 })
 
+test('a plain container on each host is a note, until no host has its name', () => {
+  const severityOf = (owner: ReportedName['owner']) =>
+    sharedNames(factsWith({ report: { ...REPORT, names: [{ ...DB, owner, rivals: [rival('two')] }] } }))[0]!.severity
+  expect([DB.owner, null].map(severityOf)).toEqual(['note', 'warning'])
+})
+
 test('a host that uses no names gets no finding', () => {
   const facts = factsWith({}, { service: null })
   expect([nameServers, sharedNames, peerNameServers, refusedNames].flatMap((check) => check(facts))).toEqual([])

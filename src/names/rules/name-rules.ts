@@ -1,5 +1,7 @@
 // Keeps the rules of the name service in the kernel: with nft, or else the few that iptables can express.
+
 import { createSocket } from 'node:dgram'
+import { nftGeneration } from '../../../dataplane/internal.ts'
 import { systemClock } from '../../base/clock.ts'
 import { inOneLine } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
@@ -61,6 +63,8 @@ export class NameRules implements NameKernel {
   /** The addresses of the latter. At first these are the ones that the last process has served. */
   #known: ReadonlySet<string>
   #deletions: Watch | null = null
+  /** That of nf_tables after the last write of the whole table. */
+  #writtenGeneration: number | null = null
   #misses = 0
   #isStopped = false
 
@@ -131,7 +135,7 @@ export class NameRules implements NameKernel {
     try {
       const { watchDeletedTables } = await nativeCode.use(() => import('../../host/firewall/nft-events.native.ts'))
       await keepNatRunning().finally(() => {
-        this.#deletions = watchDeletedTables(() => this.#repair())
+        this.#deletions = watchDeletedTables(() => void this.#repairForeignChange())
       })
     } catch (error) {
       this.#log.debug('flushes-unwatched', inOneLine(error))
@@ -157,6 +161,12 @@ export class NameRules implements NameKernel {
     socket.on('error', () => socket.close()).send(payload, DNS_PORT, this.#place.address, () => socket.close())
   }
 
+  /** A write of many names overflows the socket of the events, which counts as a deletion. */
+  async #repairForeignChange(): Promise<void> {
+    const generation = await this.#queue.run(nftGeneration)
+    if (generation === null || generation !== this.#writtenGeneration) this.#repair()
+  }
+
   /** A reload of the firewall may also bring back a table that was saved long ago, so nothing of it is kept. */
   #repair(): void {
     void this.#queue.run(async () => {
@@ -180,10 +190,12 @@ export class NameRules implements NameKernel {
   async #write(): Promise<boolean> {
     const { wanted, written } = this.#containers
     if (wanted === null) return true
+    const isWhole = this.#frame === null
     try {
       if (this.diverts) await this.#writeTable()
       else await this.#writer.sync((program) => (program === 'nft' ? [] : [() => namesChains(this.#place)]))
       if (wanted !== written) await this.#writeBridge(wanted)
+      if (isWhole) this.#writtenGeneration = await nftGeneration()
       this.problem = null
     } catch (error) {
       const problem = inOneLine(error)

@@ -100,7 +100,7 @@ export class Call {
     const { stream } = this
     if (this.#trailers !== null || stream.closed || stream.destroyed) return true
     if (!stream.headersSent) stream.respond(RESPONSE_HEADERS, { waitForTrailers: true })
-    // etcd holds a whole response as soon as it begins. The connection charges for those of other calls.
+    // etcd holds a whole response as soon as it begins. The connection charges for the responses of other calls.
     if (this.path === WATCH) this.#client.countTraffic(this.#countAnnounced(bytes), this.account)
     return stream.write(bytes)
   }

@@ -193,9 +193,10 @@ function checkTransaction({ compare = [], success = [], failure = [] }: Transact
   if (compare.length + operations.length > MAX_OPERATIONS) {
     throw new Refusal('exhausted', `the transaction has more than ${MAX_OPERATIONS} conditions and operations`)
   }
-  const listsKeys = ({ request_range: keys }: Operation): boolean => textOf(keys?.range_end) !== ''
-  if ([success, failure].some((branch) => branch.filter(listsKeys).length > 1)) {
-    throw new Refusal('exhausted', 'the transaction reads more than one range of keys')
+  // etcd reads all keys of a range for a condition too.
+  const parts = [compare, ...[success, failure].map((branch) => branch.map(({ request_range }) => request_range))]
+  if (parts.some((part) => part.filter((keys) => textOf(keys?.range_end) !== '').length > 1)) {
+    throw new Refusal('exhausted', 'the conditions or a branch of the transaction read more than one range of keys')
   }
   const effects = [
     ...compare.map((keys) => checkRead(keys, rights)),

@@ -100,12 +100,16 @@ test.each(WRITES)('every form of a write of %s has one outcome, and a token has 
 })
 
 const READ = { request_range: keys(CONFIG) }
+const LEASES = keys(OWN_LEASE, OTHER_LEASE)
 const OTHERS: [what: string, method: string, fields: Fields, ofHost: string, ofToken: string][] = [
   ['a nested transaction', 'Txn', { success: [{ request_txn: { success: [READ] } }] }, 'denied', 'denied'],
   ['an empty operation', 'Txn', { success: [{}] }, 'denied', 'denied'],
   ['an operation of two kinds', 'Txn', { success: [{ ...READ, request_put: put(SECRET) }] }, 'invalid', 'invalid'],
   ['16 operations', 'Txn', { success: Array(16).fill(READ) }, 'ok', 'ok'],
   ['17 operations', 'Txn', { success: Array(16).fill(READ), failure: [READ] }, 'exhausted', 'exhausted'],
+  ['a range in each part', 'Txn', { compare: [LEASES], success: [{ request_range: LEASES }] }, 'ok', 'ok'],
+  ['two conditions on ranges', 'Txn', { compare: [LEASES, LEASES] }, 'exhausted', 'exhausted'],
+  ['two ranges in a branch', 'Txn', { failure: Array(2).fill({ request_range: LEASES }) }, 'exhausted', 'exhausted'],
   ['an unknown order', 'Range', { ...keys(CONFIG), sort_target: 5 }, 'invalid', 'invalid'],
   ['the end of a watch', 'Watch', { cancel_request: { watch_id: 1 } }, 'ok', 'ok'],
   ['the progress of a watch', 'Watch', { progress_request: {} }, 'ok', 'ok'],

@@ -8,6 +8,7 @@ import { once } from 'node:events'
 import type { Socket } from 'node:net'
 import { createServer, type Server, type TLSSocket } from 'node:tls'
 import { type Clock, delay } from '../base/clock.ts'
+import { peerCertificate } from '../base/peer-certificate.ts'
 import type { GateSettings, Roster } from '../model/state/keeper-messages.ts'
 import { Client, type ClientKind, type Commons, newCommons } from './client.ts'
 import { Refusal } from './grpc.ts'
@@ -134,7 +135,7 @@ export class Gate implements GateParts {
     this.#handshakes.remove(socket)
     // An error ends only this connection.
     socket.on('error', () => {})
-    const certificate = socket.getPeerX509Certificate()
+    const certificate = peerCertificate(socket)
     const client = certificate && this.#identify(certificate)
     // Nodes recognise a revocation by a connection that is closed right after its handshake.
     if (!client) return void socket.destroy()

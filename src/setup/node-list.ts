@@ -3,6 +3,8 @@ import { formatPrefix, type Prefix, samePrefix } from '../../dataplane/index.ts'
 import type { Clock } from '../base/clock.ts'
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import { silentLog } from '../base/log.ts'
+import { orNull } from '../base/or-null.ts'
+import { readOwnFile } from '../base/own-file.ts'
 import { sanitize } from '../base/text.ts'
 import { type EtcdOptions, keyUnder } from '../config/etcd-options.ts'
 import type { RunOptions } from '../config/options.ts'
@@ -17,9 +19,11 @@ import { identityInWords, type Lease, leaseKey, nameOf, sameSubnet } from '../mo
 import type { LeaseStore, UnreadableEntry } from '../model/lease/lease-store.ts'
 import { canonicalNodeWord } from '../model/lease/node-word.ts'
 import { isVacant, VACANT_ATTRIBUTES } from '../model/lease/vacant-lease.ts'
+import { NODE_TLS_FILES } from '../model/state/setup-record.ts'
 import { StateDirectory } from '../model/state/state-directory.ts'
 import { NETWORK_PREFIX } from './etcd/client.ts'
 import { type HostRecord, readHostRecords } from './logins/host-record.ts'
+import { publicKeyText } from './logins/login-request.ts'
 import type { SetupTools } from './setup-tools.ts'
 
 /** `invitation-unused`: the host has not joined yet. */
@@ -160,8 +164,14 @@ export function readOwnLease(stateDirectory: string): Lease | null {
   return persisted === null || persisted.isLost ? null : persisted.lease
 }
 
-export function isOwnNode({ lease }: ListedNode, own: Lease | null): boolean {
-  return own !== null && !isVacant(lease) && sameSubnet(lease, own)
+/** Returns the public key of this host's node; `null` if it has none. */
+export function readOwnKey(): string | null {
+  return orNull(() => publicKeyText(readOwnFile(NODE_TLS_FILES.key, 'certificate')))
+}
+
+/** Another host may have taken the subnet while the daemon of this one was stopped, so the key of a record must fit too. */
+export function isOwnNode({ lease, record }: ListedNode, own: Lease | null, readKey = readOwnKey): boolean {
+  return own !== null && !isVacant(lease) && sameSubnet(lease, own) && (!record?.key || record.key === readKey())
 }
 
 /** Returns `null` until the daemon of a host has started. */

@@ -8,7 +8,7 @@ import { type Applicant, type GrantedLogin, LoginRefusedError, publicKeyIn } fro
 import { newPassword } from '../logins/token.ts'
 import { type ListedNode, nodeInWords } from '../node-list.ts'
 import { copyLeases } from './awaited-leases.ts'
-import { type Credential, type Placement, planPlacement } from './placement.ts'
+import { type Credential, mayBeNewStore, type Placement, planPlacement } from './placement.ts'
 import { endLogin, hasLeft, withdraw, writeRecord } from './records.ts'
 import { provideAccount, type Register, type RootConnection, readRegister } from './register.ts'
 import { chooseHostSubnets, subnetsOf } from './subnets.ts'
@@ -88,9 +88,8 @@ async function tryToAdmit(
   if (!isRecorded && !(await writeRecord(connection, register, record, isInPlace ? place : null))) return null
   const login = { username: invitedUser(record), password: hostPassword(record, connection.secrets.rootPassword) }
   await provideAccount(connection, login, hostGrants(record), isSame)
-  // Only the first node that changes to a new store brings its peers along.
-  const others = register.nodes.filter((node) => !ownNodes(placement).includes(node) && node.record?.key !== null)
-  if (others.length <= 1) await copyLeases(connection, applicant.peers ?? [])
+  const others = register.nodes.filter((node) => !ownNodes(placement).includes(node))
+  if (mayBeNewStore(others)) await copyLeases(connection, applicant.peers ?? [])
   return record
 }
 

@@ -8,8 +8,15 @@ import { isFree } from './subnets.ts'
 
 /** With what a host asks. */
 export type Credential =
-  /** `silent` is the revision of the lease whose holder has just been asked, and has not answered. */
-  | { readonly kind: 'token'; readonly id: string; readonly invitee: Invitee | null; readonly silent?: number }
+  | {
+      readonly kind: 'token'
+      readonly id: string
+      readonly invitee: Invitee | null
+      /** The key of the first host's own node, which no token displaces. */
+      readonly firstKey: string | null
+      /** The revision of the lease whose holder has just been asked, and has not answered. */
+      readonly silent?: number
+    }
   /** The first host, for its own node or for a flanneld. `name` is given if the host counts as invited. */
   | { readonly kind: 'root'; readonly name?: string | undefined; readonly flanneld?: string }
 
@@ -38,6 +45,9 @@ export function planPlacement(
   if (invited !== null && invited !== place && invited !== own && !isVacant(invited.lease)) {
     throw new LoginRefusedError('not-confirmed', `the invitation is that of ${nodeInWords(invited)}`)
   }
+  if (credential.kind === 'token' && place !== own && place?.record?.key && place.record.key === credential.firstKey) {
+    throw new LoginRefusedError('first-host', `${nodeInWords(place)} is the first host, which no token can replace`)
+  }
   const isTakeover = place !== null && place !== own && !isVacant(place.lease)
   if (isTakeover && place === invited && !applicant.replaces) {
     throw new LoginRefusedError('not-confirmed', `the invitation is that of ${nodeInWords(place)}`)
@@ -45,11 +55,17 @@ export function planPlacement(
   const abandoned = [...new Set([own, invited])].filter((node): node is ListedNode => node !== null && node !== place)
   const others = nodes.filter((node) => node !== place && !abandoned.includes(node))
   const earlier = place?.record ?? own?.record ?? null
-  const kept = applicant.isNamed && earlier === null ? applicant.name : undefined
+  const isRepair = credential.kind === 'root' || mayBeNewStore(others) || place?.awaited !== undefined
+  const kept = applicant.isNamed && isRepair && earlier === null ? applicant.name : undefined
   const given = invitee?.name ?? (credential.kind === 'root' ? credential.name : undefined) ?? kept
   const wantedName = given ?? (place === own || isNamed(earlier) ? earlier?.name : undefined) ?? applicant.name
   const isUnnamed = given === undefined && !isNamed(earlier)
   return { place, abandoned, name: unusedName(wantedName, others), isUnnamed, displaces: isTakeover }
+}
+
+/** Returns whether an applicant may be the first node that changes to a new store. Only that one is believed about the lost store. */
+export function mayBeNewStore(others: readonly ListedNode[]): boolean {
+  return others.filter(({ record }) => record?.key !== null).length <= 1
 }
 
 function choosePlace(

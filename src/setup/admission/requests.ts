@@ -20,6 +20,7 @@ import {
 import { keyIdOf } from '../logins/member-login.ts'
 import { readCa } from '../logins/root-login.ts'
 import { amendTrust, hasRightSeal, strictestOf } from '../logins/trust.ts'
+import { readOwnKey } from '../node-list.ts'
 import { admitHost } from './admit.ts'
 import { HolderQuestions } from './holder-questions.ts'
 import { planPlacement } from './placement.ts'
@@ -78,8 +79,9 @@ export class KeeperRequests {
       this.#logins.run(() => this.#pause().then(() => withRegister(connection, work)))
     const credentialIn = (register: Register) => {
       const token = findToken(connection, register.tokens, serial)
-      if (token !== undefined && !hasEnded(connection, token, register)) return { ...token, kind: 'token' as const }
-      throw new LoginRefusedError('other', 'the token has ended')
+      const isValid = token !== undefined && !hasEnded(connection, token, register)
+      if (!isValid) throw new LoginRefusedError('other', 'the token has ended')
+      return { ...token, kind: 'token' as const, firstKey: readOwnKey() }
     }
     const plan = async (register: Register) => planPlacement(applicant, credentialIn(register), register)
     const { place = null, displaces = false } = applicant.replaces ? await inTurn(plan) : {}

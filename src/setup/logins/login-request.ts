@@ -18,7 +18,7 @@ import type { Login } from '../etcd/client.ts'
 /** What a host asks for. */
 export interface Application {
   readonly name: string
-  /** True if `invite` has given it the name, in a store that is lost or has gone back. */
+  /** True if `invite` has given it the name, in a store that is lost. Only a repair may claim that. */
   readonly isNamed?: boolean
   /** The subnets that it has, or whose holder it replaces. Empty: any. */
   readonly subnets: readonly Prefix[]
@@ -50,6 +50,7 @@ const REMEDIES = {
   ),
   'not-confirmed': 'If this host replaces that host, add --same-host. Otherwise use another token.',
   invited: step('Join with the invitation of that host.', sh`flannelette invite ${placeholder('NAME')}`, FIRST_HOST),
+  'first-host': 'Join without --same-host.',
   'out-of-subnets': REMOVE_NODE,
   other: step('Check the first host.', sh`flannelette doctor`, FIRST_HOST),
 } satisfies Record<string, Remedy>
@@ -64,6 +65,9 @@ export class LoginRefusedError extends FlanneletteError {
     this.reason = reason
   }
 }
+
+/** An uncompressed point of P-256, which has only one text. Node aborts when it is asked about the point at infinity. */
+const KEY_TEXT = /^MFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAE[A-Za-z0-9+/]{85}[AQgw]==$/
 
 /** Returns a public key, or the public half of a key in PEM form, as DER in base64. */
 export function publicKeyText(key: string | KeyObject): string {
@@ -88,11 +92,8 @@ export function parseRequest(text: string): Applicant | null {
   return orNull(() => {
     const { request, signature } = JSON.parse(text)
     const { key, name, isNamed, subnets, replaces, peers } = JSON.parse(request)
-    const publicKey = publicKeyIn(key)
-    const isSigned = verify('sha256', Buffer.from(request), publicKey, Buffer.from(String(signature), 'base64'))
-    const isOfCurve = publicKey.asymmetricKeyDetails?.namedCurve === 'prime256v1'
-    // The text of the key is stored, and base64 would let it have any length.
-    if (!isSigned || !isOfCurve || key !== publicKeyText(publicKey) || !isName(name)) return null
+    if (!KEY_TEXT.test(key) || !isName(name)) return null
+    if (!verify('sha256', Buffer.from(request), publicKeyIn(key), Buffer.from(String(signature), 'base64'))) return null
     const wanted = (subnets as string[]).slice(0, 2).flatMap((subnet) => parseIpPrefix(subnet) ?? [])
     const remembered = (peers as { lease: WrittenLease; name: unknown }[]).map((peer) => ({
       lease: fromWritten(peer.lease),

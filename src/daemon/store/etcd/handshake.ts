@@ -2,6 +2,7 @@
 import type { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import { connect, type TLSSocket } from 'node:tls'
+import { peerCertificate } from '../../../base/peer-certificate.ts'
 import { hostIn } from '../../../model/state/store-members.ts'
 import { tlsTrust } from '../tls-trust.ts'
 import type { TlsMaterial } from './credentials.ts'
@@ -17,8 +18,8 @@ interface VerifiedServer {
 /** Resolves with `null` unless a server with a certificate of the CA responds. */
 export function shakeHands(url: string, tls: TlsMaterial): Promise<VerifiedServer | null> {
   return afterHandshake(url, tls, async (socket) => {
-    const certificate = socket.getPeerX509Certificate()
-    return certificate === undefined ? null : { certificate, isThisHost: socket.localAddress === socket.remoteAddress }
+    const certificate = peerCertificate(socket)
+    return certificate && { certificate, isThisHost: socket.localAddress === socket.remoteAddress }
   })
 }
 

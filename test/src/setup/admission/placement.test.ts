@@ -7,7 +7,7 @@ import { VACANT_ATTRIBUTES } from '../../../../src/model/lease/vacant-lease.ts'
 import { type Credential, planPlacement } from '../../../../src/setup/admission/placement.ts'
 import { newHostRecord } from '../../../../src/setup/logins/host-record.ts'
 import type { Applicant } from '../../../../src/setup/logins/login-request.ts'
-import type { Admission, ListedNode } from '../../../../src/setup/node-list.ts'
+import { type Admission, isOwnNode, type ListedNode } from '../../../../src/setup/node-list.ts'
 import { alteredLease, hostLease, prefixes } from '../../../support/host/peer-lease.ts'
 
 function nodeOf(host: number, name: string, admitted: Admission): ListedNode {
@@ -24,9 +24,9 @@ const GUEST = nodeOf(3, 'guest', 'invitation-unused')
 /** A host of an earlier store, which has yet to join. */
 const OLD = { ...nodeOf(4, 'old', 'token'), record: null }
 
-const TOKEN: Credential = { kind: 'token', id: '1f', invitee: null }
+const TOKEN: Credential = { kind: 'token', id: '1f', invitee: null, firstKey: null }
 const ROOT: Credential = { kind: 'root' }
-const invitationOf = ({ record }: ListedNode): Credential => ({ kind: 'token', id: '2f', invitee: record })
+const invitationOf = ({ record }: ListedNode): Credential => ({ ...TOKEN, id: '2f', invitee: record })
 
 const wanting = ({ lease }: ListedNode) => ({ subnets: leaseKey(lease) })
 const replacing = (node: ListedNode) => ({ ...wanting(node), replaces: true })
@@ -106,6 +106,43 @@ describe('with an invitation', () => {
 test('the first host may displace an invited host, whose name stays', () => {
   expect(plan(ROOT, replacing(DB))).toEqual({ ...NEWCOMER, place: DB, name: 'db', isUnnamed: false, displaces: true })
   expect(plan(ROOT, wanting(DB))).toEqual(NEWCOMER)
+})
+
+test('no token displaces the node of the first host, whether its daemon has started or not', () => {
+  const firstKey = WEB.record!.key!
+  for (const first of [WEB, { ...WEB, lease: alteredLease(WEB.lease, VACANT_ATTRIBUTES) }]) {
+    for (const token of [TOKEN, invitationOf(first)]) {
+      expect(() => plan({ ...token, firstKey }, replacing(first), [first])).toThrow(refused('first-host'))
+    }
+  }
+  expect(plan({ ...TOKEN, firstKey }, being(WEB)).place).toBe(WEB)
+  expect(plan({ ...TOKEN, firstKey }, replacing(OLD)).place).toBe(OLD)
+})
+
+test('a host that has taken the subnet of this one is not this host', () => {
+  const isOwn = (node: ListedNode, key: string | null) => isOwnNode(node, node.lease, () => key)
+  expect([isOwn(WEB, 'key of web'), isOwn(OLD, 'key of web')]).toEqual([true, true])
+  expect([isOwn(WEB, 'another key'), isOwn(WEB, null)]).toEqual([false, false])
+})
+
+describe('a host that says it was invited', () => {
+  const claim = { name: 'old', isNamed: true }
+  const awaited = { ...OLD, awaited: { name: 'old' } } as ListedNode
+
+  test('is believed by root, by a new store, and by a store that awaits it', () => {
+    const believed = { name: 'old', isUnnamed: false }
+    expect(plan(ROOT, claim)).toMatchObject(believed)
+    expect(plan(TOKEN, claim, [WEB, GUEST])).toMatchObject(believed)
+    expect(plan(TOKEN, { ...claim, ...replacing(awaited) }, [WEB, DB, awaited])).toMatchObject(believed)
+  })
+
+  test.each([
+    ['a free subnet', {}],
+    ['the place of a host with a login', replacing(WEB)],
+    ['a wish for the subnet of an awaited host', wanting(awaited)],
+  ])('is not believed otherwise: %s', (_, wish) => {
+    expect(plan(TOKEN, { ...claim, ...wish }, [WEB, DB, awaited]).isUnnamed).toBe(true)
+  })
 })
 
 describe('a name that is taken', () => {

@@ -50,13 +50,21 @@ test('a request carries the peers of a lost store, without a name that no host c
 
 const REQUEST = requestWith()
 const { privateKey: OF_OTHER_CURVE } = generateKeyPairSync('ec', { namedCurve: 'secp384r1' })
+const withKey = (key: unknown) => signed({ ...APPLICATION, subnets: [], peers: [], key })
+const AT_INFINITY = Buffer.from('3019301306072a8648ce3d020106082a8648ce3d03010703020000', 'hex').toString('base64')
+/** Base64 ignores the low bits of the last digit. */
+const RESPELLED = publicKeyText(KEY).replace(/.(?===)/, (digit) => String.fromCharCode(digit.charCodeAt(0) + 1))
 
 test.each([
   ['a changed request', REQUEST.replace('db1', 'db2')],
   ['a request without its signature', altered(REQUEST, { signature: undefined })],
   ['a request that is cut off', altered(REQUEST, { request: '{' })],
   ['the key of another host', REQUEST.replace(publicKeyText(KEY), publicKeyText(OTHER_KEY))],
-  ['a key that is padded', signed({ ...APPLICATION, subnets: [], peers: [], key: `${publicKeyText(KEY)}\n\n` })],
+  ['a key that is padded', withKey(`${publicKeyText(KEY)}\n\n`)],
+  ['a second text of a key', withKey(RESPELLED)],
+  ['a key in a list', withKey([publicKeyText(KEY)])],
+  ['the point at infinity', withKey(AT_INFINITY)],
+  ['a point that is not on the curve', withKey(`${publicKeyText(KEY).slice(0, 36)}${'A'.repeat(86)}==`)],
   ['a name that no host can have', requestWith({ name: '../members' })],
   ['a key of another curve', requestWith({}, OF_OTHER_CURVE.export({ type: 'pkcs8', format: 'pem' }).toString())],
   ['an answer', ANSWER],

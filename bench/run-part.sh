@@ -6,11 +6,12 @@ part=${1:-}
 setup=test
 packages=()
 case $part in
-  card | engine | footprint | guard | micro | names | store) ;;
+  card | engine | footprint | micro | names | store) ;;
   access | additions) setup=bench ;;
   cluster) setup=cluster ;;
   scale) setup=k8s ;;
   width) packages=(containernetworking-plugins) ;;
+  guard) packages=(valgrind) ;;
   hub) packages=(iperf3) ;;
   multicast) packages=(iperf) ;;
   trace) packages=(nginx-light wrk iperf3 tcpdump tshark time) ;;

@@ -5,6 +5,7 @@ import { dirname, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'rolldown'
 import { parsedEtcdProtocol } from './etcd-protocol.mjs'
+import { plainClasses } from './plain-classes.mjs'
 import { recordPackages } from './sbom/bundled-packages.mjs'
 
 const MAIN = fileURLToPath(new URL('../../dist/src/main.js', import.meta.url))
@@ -84,7 +85,8 @@ await build({
   input: WORKER,
   platform: 'node',
   external: INSTALLED,
-  plugins: [keepModuleUrls(dirname(WORKER)), recordPackages('worker')],
+  optimization: { inlineConst: { mode: 'all', pass: 3 } },
+  plugins: [plainClasses, keepModuleUrls(dirname(WORKER)), recordPackages('worker')],
   output: {
     dir: dirname(WORKER),
     chunkFileNames: 'worker-main-[name].js',

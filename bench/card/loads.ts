@@ -12,6 +12,10 @@ export interface Load {
   readonly flood?: number
   /** Mbit/s of a video over UDP, with 30 frames a second and a key frame of five times the size in each second. */
   readonly video?: number
+  /** Mbit/s of datagrams that are each a flow of their own, as from a scanner. */
+  readonly scan?: number
+  /** So many clients in the pod connect, upload 12 kB, and begin again. */
+  readonly posters?: number
   /** So many clients at the peer fetch `replyBytes` over and over, with `pauseMs` between two requests. */
   readonly clients?: number
   readonly replyBytes?: number
@@ -32,6 +36,8 @@ export const LOADS: Readonly<Record<string, Load>> = {
   'requests-gigabit': { megabits: 1000, uploads: 4, clients: 4, replyBytes: 1000 },
   'flood-alone': { megabits: 100, flood: 200 },
   'other-traffic': { megabits: 100, uploads: 1, otherUploads: 1 },
+  scan: { megabits: 4, uploads: 2, scan: 4.4 },
+  posters: { megabits: 4, uploads: 2, posters: 40 },
   'clients-64': { megabits: 100, clients: 64, replyBytes: 100_000 },
 }
 

@@ -14,11 +14,14 @@ export interface Plan extends Load {
   readonly endMs: number
 }
 
-const PORTS = { upload: 5001, other: 5002, reply: 5003, ping: 5004, flood: 5005, video: 5006 } as const
+const PORTS = { upload: 5001, other: 5002, reply: 5003, ping: 5004, flood: 5005, video: 5006, post: 5007 } as const
 const DATAGRAM_BYTES = 1380
 const FRAMES_PER_SECOND = 30
 const KEY_FRAME_SIZE = 5
 const PING_MS = 20
+const POST_BYTES = 12_000
+/** The destination ports of a scan. */
+const SCANNED = { first: 10_000, count: 20_000 } as const
 const UPLOAD_DATA = Buffer.alloc(256 * 1024)
 
 const plan = JSON.parse(process.argv[3]!) as Plan
@@ -56,6 +59,23 @@ function stream(port: number, bytes: number, intervalMs: number, dueAfter: (elap
   socket.connect(port, subnetOf(0), () => setInterval(send, intervalMs))
 }
 
+function scan(megabits: number): void {
+  const socket = createSocket('udp4')
+  const datagram = Buffer.alloc(DATAGRAM_BYTES)
+  let sent = 0
+  setInterval(() => {
+    for (const due = ((nowMs() - plan.startMs) * megabits * 125) / DATAGRAM_BYTES; sent < due; sent++) {
+      socket.send(datagram, SCANNED.first + (sent % SCANNED.count), subnetOf(0))
+    }
+  }, 2)
+}
+
+function post(): void {
+  connectOnceListening({ host: subnetOf(0), port: PORTS.post }, (socket) => {
+    socket.end(UPLOAD_DATA.subarray(0, POST_BYTES)).resume().once('close', post)
+  })
+}
+
 function videoDatagrams(megabits: number, elapsedMs: number): number {
   const frames = Math.ceil((elapsedMs * FRAMES_PER_SECOND) / 1000)
   const sizes = frames + (KEY_FRAME_SIZE - 1) * Math.ceil(frames / FRAMES_PER_SECOND)
@@ -76,20 +96,26 @@ async function send(): Promise<void> {
   stream(PORTS.ping, 56, PING_MS, (elapsedMs) => elapsedMs / PING_MS)
   if (flood) stream(PORTS.flood, DATAGRAM_BYTES, 1, (elapsedMs) => (elapsedMs * flood * 125) / DATAGRAM_BYTES)
   if (video) stream(PORTS.video, DATAGRAM_BYTES, 5, (elapsedMs) => videoDatagrams(video, elapsedMs))
+  if (plan.scan) scan(plan.scan)
+  for (let index = 0; index < (plan.posters ?? 0); index++) post()
   await pause(plan.endMs - nowMs())
 }
 
-/** Returns a list that gets the bytes of each connection. */
-function receiveUploads(port: number): number[] {
-  const received: number[] = []
+/** Returns a list that gets the bytes of each connection, its longest pause, and the time of its last data. */
+function receiveUploads(port: number) {
+  const connections: { bytes: number; pauseMs: number; lastMs: number }[] = []
   const accept = (socket: Socket) => {
-    const index = received.push(0) - 1
+    const connection = { bytes: 0, pauseMs: 0, lastMs: plan.fromMs }
+    connections.push(connection)
     ignoringErrors(socket).on('data', ({ length }) => {
-      if (counts()) received[index]! += length
+      if (!counts()) return
+      connection.bytes += length
+      connection.pauseMs = Math.max(connection.pauseMs, nowMs() - connection.lastMs)
+      connection.lastMs = nowMs()
     })
   }
   createServer(accept).listen(port)
-  return received
+  return connections
 }
 
 function receiveStream(port: number) {
@@ -133,7 +159,8 @@ function percentile(timesMs: readonly number[], share: number): number {
 
 async function receive(): Promise<void> {
   const { uploads = 0, clients = 0 } = plan
-  const uploaded = receiveUploads(PORTS.upload)
+  const transfers = receiveUploads(PORTS.upload)
+  const posts = receiveUploads(PORTS.post)
   receiveUploads(PORTS.other)
   const [ping, flood, video] = [receiveStream(PORTS.ping), receiveStream(PORTS.flood), receiveStream(PORTS.video)]
   const repliesMs: number[] = []
@@ -143,10 +170,14 @@ async function receive(): Promise<void> {
     connectOnceListening(server, (socket) => fetchReplies(socket, repliesMs))
   await pause(plan.endMs - nowMs())
 
+  const uploaded = transfers.map(({ bytes }) => bytes)
+  const pausesMs = transfers.map(({ pauseMs, lastMs }) => Math.max(pauseMs, plan.endMs - lastMs))
   const figures: Record<string, number> = { 'ping, ms': percentile(ping.delaysMs, 0.5) }
   if (uploads > 0) figures['TCP, Mbit/s'] = megabitsOf(uploaded.reduce((sum, bytes) => sum + bytes, 0))
   if (uploads > 1)
     figures['slowest/median'] = uploaded.length < uploads ? 0 : Math.min(...uploaded) / (median(uploaded) || 1)
+  if (plan.scan || plan.posters) figures['longest pause, ms'] = Math.max(...pausesMs)
+  if (plan.posters) figures['posts, Mbit/s'] = megabitsOf(posts.reduce((sum, { bytes }) => sum + bytes, 0))
   if (plan.flood) figures['flood, Mbit/s'] = megabitsOf(flood.bytes)
   if (plan.video) figures['video, ms'] = percentile(video.delaysMs, 0.5)
   if (plan.video) figures['video p95, ms'] = percentile(video.delaysMs, 0.95)

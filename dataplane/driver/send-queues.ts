@@ -103,7 +103,10 @@ export class SendQueues {
     // What waits before the first send is a predecessor's, and probably continues the same flow.
     if (cells[SOCKET.lastPeer] !== peer && cells[SOCKET.lastPeer] !== 0) cells[SOCKET.isMixed] = 1
     cells[SOCKET.lastPeer] = peer
-    if (this.#isWatching && this.#readSocket(socket) === 0) cells[SOCKET.isMixed] = 0
+    if (!this.#isWatching) return
+    // While the card keeps up, only another worker could have charged the socket.
+    const isEmpty = !this.watchesAll && this.#chargedBytes === 0 && this.shared.workers === 1
+    if (isEmpty || this.#readSocket(socket) === 0) cells[SOCKET.isMixed] = 0
   }
 
   /**

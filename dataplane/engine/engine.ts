@@ -87,11 +87,6 @@ export class Engine {
     return direction === 'outbound' ? this.#outbound.hasMovedData : this.#inbound.hasMovedData
   }
 
-  /** Counts the outbound packets that are probably requests or answers, modulo 2^16. They must not wait long. */
-  get requests(): number {
-    return this.#outbound.requests?.count ?? 0
-  }
-
   /** True while segments wait for the next {@link outbound}, which must come before a sleep or a change of the engine. */
   get isHolding(): boolean {
     return this.#outbound.isHolding

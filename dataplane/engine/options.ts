@@ -31,8 +31,6 @@ export interface EngineOptions {
   readonly peerAddresses?: PeerAddresses
   /** Memory from dropLogMemory, in which the last drops are kept for a DropLogReader. */
   readonly dropLog?: SharedArrayBuffer
-  /** False if the owner does not read Engine.requests, which costs time for each packet. Default: true. */
-  readonly countsRequests?: boolean
   /** Counts the data that passes, for the pacer of a worker. */
   readonly meter?: TrafficMeter
 }

@@ -112,6 +112,9 @@ export class ForwardingTable {
   readonly #ipv6Index: RangeIndex
   readonly admissions: Admissions
   readonly peers: TablePeers
+  /** The last IPv4 address that was looked up, with a sign, and its entry. */
+  #lastAddress = 0
+  #lastEntry = NO_ENTRY
 
   /** @throws Error when the buffer is not an encoded table */
   constructor(buffer: SharedArrayBuffer) {
@@ -137,6 +140,7 @@ export class ForwardingTable {
     this.#ipv6Index = new RangeIndex(words.subarray(ipv6IndexAt, admissionsAt))
     this.admissions = new Admissions(words.subarray(admissionsAt))
     this.peers = new TablePeers(words.subarray(admissionsAt + this.admissions.words))
+    this.#lastEntry = this.#search(0)
   }
 
   /**
@@ -144,6 +148,14 @@ export class ForwardingTable {
    * given as a signed or an unsigned number.
    */
   lookup(address: number): number {
+    if ((address | 0) !== this.#lastAddress) {
+      this.#lastAddress = address | 0
+      this.#lastEntry = this.#search(address)
+    }
+    return this.#lastEntry
+  }
+
+  #search(address: number): number {
     const { bounds } = this.#ipv4Index
     const bucket = this.#ipv4Index.bucketOf(0, address)
     return this.#ipv4Owners[lastAtMost(this.#ipv4Starts, address, bounds[bucket]!, bounds[bucket + 1]!)]!

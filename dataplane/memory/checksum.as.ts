@@ -4,33 +4,34 @@
 
 /**
  * One's-complement sum of `length` bytes at `at`, folded to 16 bits, in network byte order: the checksum before it is
- * complemented. An odd last byte counts as the upper byte of a word. `length` is at most 256 KiB.
+ * complemented. An odd last byte counts as the upper byte of a word. `length` is at most 256 KiB. It reads up to 16 bytes behind
+ * the end, and ignores them.
  *
- * Words are added in the machine's (little-endian) order and the bytes swapped once at the end, which gives the same sum
- * (RFC 1071 §2 B).
+ * Words of 32 bits are added in the machine's (little-endian) order, and the bytes are swapped once at the end, which gives the
+ * same sum (RFC 1071 §2 B and C).
  */
 export function sum(at: usize, length: u32): u32 {
-  const total: u64 = ASC_FEATURE_SIMD ? sumBlocksSimd(at, length) : sumBlocksScalar(at, length)
-  return finish(total, at + (length & ~15), length & 15)
+  return finish(ASC_FEATURE_SIMD ? sumSimd(at, length, false, 0) : sumScalar(at, length))
 }
 
 /** As {@link sum} of the bytes at `from`, which are copied to `to` in the same pass. The regions must not overlap. */
 export function copyAndSum(to: usize, from: usize, length: u32): u32 {
-  if (!ASC_FEATURE_SIMD) {
-    copy(to, from, length)
-    return sum(from, length)
+  if (ASC_FEATURE_SIMD && length >= 16) {
+    copy16(to + length - 16, from + length - 16)
+    return finish(sumSimd(from, length, true, to))
   }
-  const blocks: u32 = length & ~15
-  const total: u64 = copyBlocksSimd(to, from, blocks)
-  copy(to + blocks, from + blocks, length & 15)
-  return finish(total, from + blocks, length & 15)
+  copy(to, from, length)
+  return sum(from, length)
 }
 
 /** Copies between regions that do not overlap. For short ones a loop is faster than `memory.copy`, which calls V8. */
 export function copy(to: usize, from: usize, length: u32): void {
-  let done: u32 = 0
-  for (; done + 8 <= length; done += 8) store<u64>(to + done, load<u64>(from + done))
-  for (; done < length; done++) store<u8>(to + done, load<u8>(from + done))
+  if (length < 16) {
+    for (let done: u32 = 0; done < length; done++) store<u8>(to + done, load<u8>(from + done))
+    return
+  }
+  for (let done: u32 = 0; done < length - 16; done += 16) copy16(to + done, from + done)
+  copy16(to + length - 16, from + length - 16)
 }
 
 /** Copies whole packets. The regions may overlap. */
@@ -38,77 +39,80 @@ export function move(to: usize, from: usize, length: u32): void {
   memory.copy(to, from, length)
 }
 
-/** Adds the `left` bytes at `at` to an unfolded sum, folds it, and swaps its bytes. */
 @inline
-function finish(total: u64, at: usize, left: u32): u32 {
-  while (left >= 2) {
-    total += <u64>load<u16>(at)
-    at += 2
-    left -= 2
+function copy16(to: usize, from: usize): void {
+  if (ASC_FEATURE_SIMD) v128.store(to, v128.load(from))
+  else {
+    store<u64>(to, load<u64>(from))
+    store<u64>(to, load<u64>(from, 8), 8)
   }
-  if (left != 0) total += <u64>load<u8>(at)
+}
+
+/** Folds a sum, and swaps its bytes. */
+@inline
+export function finish(total: u64): u32 {
   let folded: u32 = <u32>((total & 0xffff) + ((total >> 16) & 0xffff) + (total >> 32))
   folded = (folded & 0xffff) + (folded >> 16)
   folded = (folded & 0xffff) + (folded >> 16)
   return ((folded & 0xff) << 8) | (folded >> 8)
 }
 
-/** Unfolded sum of the whole blocks of 16 bytes. 32-bit words fold to the same sum as 16-bit words (RFC 1071 §2 C). */
-function sumBlocksScalar(at: usize, length: u32): u64 {
+function sumScalar(at: usize, length: u32): u64 {
   let total: u64 = 0
   for (const end: usize = at + (length & ~15); at < end; at += 16) {
     total += <u64>load<u32>(at) + <u64>load<u32>(at, 4) + <u64>load<u32>(at, 8) + <u64>load<u32>(at, 12)
   }
-  return total
+  for (const end: usize = at + (length & 14); at < end; at += 2) total += <u64>load<u16>(at)
+  return length & 1 ? total + <u64>load<u8>(at) : total
 }
 
-/** Unfolded sum of the whole blocks of 16 bytes. Each 32-bit lane grows by at most 2 × 0xffff per block. */
+/**
+ * Adds words in lanes of 32 bits, and lets them wrap. Beside that it estimates the sum of their upper halves, from averages, which
+ * is cheaper than to count the carries. An estimate within 2^15 of the truth is enough to restore them. It is off by at most 12 for
+ * each 128 bytes. If it `copies`, it stores all whole blocks of 16 bytes at `to`.
+ */
 @inline
-function sumBlocksSimd(at: usize, length: u32): u64 {
-  let lanes: v128 = i32x4.splat(0)
-  const unrolledEnd: usize = at + (length & ~63)
-  while (at < unrolledEnd) {
-    lanes = i32x4.add(lanes, i32x4.extadd_pairwise_i16x8_u(v128.load(at)))
-    lanes = i32x4.add(lanes, i32x4.extadd_pairwise_i16x8_u(v128.load(at, 16)))
-    lanes = i32x4.add(lanes, i32x4.extadd_pairwise_i16x8_u(v128.load(at, 32)))
-    lanes = i32x4.add(lanes, i32x4.extadd_pairwise_i16x8_u(v128.load(at, 48)))
-    at += 64
+function sumSimd(at: usize, length: u32, copies: bool, to: usize): u64 {
+  let wrapped = i32x4.splat(0)
+  let upper = i32x4.splat(0)
+  for (const end: usize = at + (length & ~127); at < end; at += 128, to += 128) {
+    const a = v128.load(at), b = v128.load(at, 16), c = v128.load(at, 32), d = v128.load(at, 48)
+    const e = v128.load(at, 64), f = v128.load(at, 80), g = v128.load(at, 96), h = v128.load(at, 112)
+    if (copies) {
+      v128.store(to, a), v128.store(to, b, 16), v128.store(to, c, 32), v128.store(to, d, 48)
+      v128.store(to, e, 64), v128.store(to, f, 80), v128.store(to, g, 96), v128.store(to, h, 112)
+    }
+    wrapped = i32x4.add(wrapped, i32x4.add(add4(a, b, c, d), add4(e, f, g, h)))
+    const average = i16x8.avgr_u(average4(a, b, c, d), average4(e, f, g, h))
+    upper = i32x4.add(upper, i32x4.shr_u(average, 16))
   }
-  let left: u32 = length & 63
-  while (left >= 16) {
-    lanes = i32x4.add(lanes, i32x4.extadd_pairwise_i16x8_u(v128.load(at)))
-    at += 16
-    left -= 16
+  upper = i32x4.shl(upper, 3)
+  for (const end: usize = at + (length & 112); at < end; at += 16, to += 16) {
+    const block = v128.load(at)
+    if (copies) v128.store(to, block)
+    wrapped = i32x4.add(wrapped, block)
+    upper = i32x4.add(upper, i32x4.shr_u(block, 16))
   }
-  return sumLanes(lanes)
-}
-
-/** As {@link sumBlocksSimd}, and copies the blocks. `length` is a multiple of 16. */
-@inline
-function copyBlocksSimd(to: usize, from: usize, length: u32): u64 {
-  let lanes: v128 = i32x4.splat(0)
-  const end: usize = from + length
-  for (const unrolledEnd: usize = from + (length & ~31); from < unrolledEnd; from += 32, to += 32) {
-    const first = v128.load(from)
-    const second = v128.load(from, 16)
-    v128.store(to, first)
-    v128.store(to, second, 16)
-    lanes = i32x4.add(lanes, i32x4.add(i32x4.extadd_pairwise_i16x8_u(first), i32x4.extadd_pairwise_i16x8_u(second)))
-  }
-  if (from < end) {
-    const last = v128.load(from)
-    v128.store(to, last)
-    lanes = i32x4.add(lanes, i32x4.extadd_pairwise_i16x8_u(last))
-  }
-  return sumLanes(lanes)
+  const isInside = i8x16.lt_s(i8x16(0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15), i8x16.splat(<i8>(length & 15)))
+  const last = v128.and(v128.load(at), isInside)
+  upper = i32x4.add(upper, i32x4.shr_u(last, 16))
+  // What the estimate lacks, as signed numbers.
+  const rest = i32x4.sub(i32x4.add(wrapped, last), i32x4.shl(upper, 16))
+  const pairs = i64x2.add(i64x2.shl(widenAndAdd(upper), 16), widenAndAdd(rest))
+  return i64x2.extract_lane(pairs, 0) + i64x2.extract_lane(pairs, 1)
 }
 
 @inline
-function sumLanes(lanes: v128): u64 {
-  return (
-    <u64>(<u32>i32x4.extract_lane(lanes, 0)) +
-    <u64>(<u32>i32x4.extract_lane(lanes, 1)) +
-    <u64>(<u32>i32x4.extract_lane(lanes, 2)) +
-    <u64>(<u32>i32x4.extract_lane(lanes, 3))
-  )
+function add4(a: v128, b: v128, c: v128, d: v128): v128 {
+  return i32x4.add(i32x4.add(a, b), i32x4.add(c, d))
+}
+
+@inline
+function average4(a: v128, b: v128, c: v128, d: v128): v128 {
+  return i16x8.avgr_u(i16x8.avgr_u(a, b), i16x8.avgr_u(c, d))
+}
+
+@inline
+function widenAndAdd(lanes: v128): v128 {
+  return i64x2.add(i64x2.extend_low_i32x4_s(lanes), i64x2.extend_high_i32x4_s(lanes))
 }

@@ -1,11 +1,14 @@
 // Counts the frames of a GRO batch with identical headers, in packet memory, with one call for all of them. Compiled from
 // AssemblyScript to WebAssembly. The reference implementation is test/support/engine/identical-headers-reference.ts.
-import { sum } from './checksum.as'
+import { finish, sum } from './checksum.as'
 
 /** Bytes of an IPv4 header without options. */
 const IPV4_BYTES: u32 = 20
 const UDP_BYTES: u32 = 8
-const TCP_BYTES: u32 = 20
+/** Has the bits of a header that are compared. It lies below the memory that PacketMemory hands out. */
+const MASK: usize = 1024
+/** Only extension headers can be longer, and their packets are not compared. */
+const MAX_IP_BYTES: u32 = 60
 
 /**
  * Counts how many of the `most` frames behind the one at `at` have headers identical to those before them, up to the first
@@ -27,21 +30,24 @@ export function countIdenticalHeaders(
 ): u32 {
   const isIpv4 = ipBytes == IPV4_BYTES
   const isUdp = headerBytes - ipBytes == UDP_BYTES
-  const transportBytes = length - ipBytes
-  const pseudo = transportBytes + addressesAndProtocol(at + ipAt, isIpv4)
-  let before = at
+  const transportAt = ipAt + ipBytes
+  setMask(ipAt + headerBytes, ipAt, isIpv4)
+  store<u16>(MASK + transportAt + (isUdp ? 6 : 16), 0)
+  if (!isUdp) store<u32>(MASK + transportAt, 0, 4)
+
+  // The addresses lie directly before the transport header, so one sum covers both.
+  const addressesAt: u32 = isIpv4 ? 12 : 8
+  const restOfPseudoHeader = length - ipBytes + <u32>load<u8>(at + ipAt + (isIpv4 ? 9 : 6))
+  let sequence = bswap<u32>(load<u32>(at + transportAt, 4))
+  let next = at
   for (let count: u32 = 0; count < most; count++) {
-    const next = before + stride
-    const ip = next + ipAt
-    if (!(isIpv4 ? continuesIpv4(before, next, ipAt) : isSame(before, next, ipAt + ipBytes))) return count
-    const transport = ip + ipBytes
-    const transportBefore = before + ipAt + ipBytes
-    const payload = length - headerBytes
-    if (!(isUdp ? continuesUdp(transportBefore, transport) : continuesTcp(transportBefore, transport, headerBytes - ipBytes, payload)))
-      return count
-    const total = pseudo + sum(transport, transportBytes)
-    if (((total & 0xffff) + (total >> 16)) != 0xffff) return count
-    before = next
+    next += stride
+    sequence += length - headerBytes
+    if (!isSame(at, next, ipAt + headerBytes)) return count
+    if (isIpv4 && !continuesIpv4(next + ipAt, stride)) return count
+    if (isUdp ? load<u16>(next + transportAt, 6) == 0 : bswap<u32>(load<u32>(next + transportAt, 4)) != sequence) return count
+    const total = restOfPseudoHeader + sum(next + ipAt + addressesAt, length - addressesAt)
+    if ((total & 0xffff) + (total >> 16) != 0xffff) return count
   }
   return most
 }
@@ -51,57 +57,39 @@ export function countIdenticalHeaders(
  * not. Packets lie every `stride` bytes. The one at `at` is unfragmented TCP or UDP, with `ipBytes` of IP header.
  */
 export function countSameFlow(at: usize, stride: u32, most: u32, ipBytes: u32): u32 {
-  const isIpv4 = load<u8>(at) >> 4 == 4
-  for (let count: u32 = 0; count < most; count++) {
-    const next = at + (count + 1) * stride
-    // In IPv4 all but the identification and the checksum; in both versions up to the ports.
-    const isSameFlow = isIpv4
-      ? load<u32>(at) == load<u32>(next) && load<u32>(at, 6) == load<u32>(next, 6) && isSame(at + 12, next + 12, ipBytes - 8)
-      : isSame(at, next, ipBytes + 4)
-    if (!isSameFlow) return count
-  }
+  if (ipBytes > MAX_IP_BYTES) return 0
+  setMask(ipBytes + 4, 0, load<u8>(at) >> 4 == 4)
+  for (let count: u32 = 0; count < most; count++) if (!isSame(at, at + (count + 1) * stride, ipBytes + 4)) return count
   return most
 }
 
-/** Unfolded sum of the IP header's fields in the pseudo-header. */
-function addressesAndProtocol(ip: usize, isIpv4: bool): u32 {
-  return isIpv4 ? sum(ip + 12, 8) + <u32>load<u8>(ip, 9) : sum(ip + 8, 32) + <u32>load<u8>(ip, 6)
+/** Selects `length` bytes, but not the identification and the checksum of an IPv4 header at `ipAt`. */
+function setMask(length: u32, ipAt: u32, isIpv4: bool): void {
+  for (let done: u32 = 0; done < length; done += 8) store<i64>(MASK + done, -1)
+  store<u64>(MASK + length, 0)
+  store<u64>(MASK + length, 0, 8)
+  if (!isIpv4) return
+  store<u16>(MASK + ipAt, 0, 4)
+  store<u16>(MASK + ipAt, 0, 10)
 }
 
-/** Returns whether `length` bytes, at least 8, are equal at both offsets. */
+/** Returns whether the bits of the mask are equal in `length` bytes at both offsets. */
+@inline
 function isSame(a: usize, b: usize, length: u32): bool {
-  let done: u32 = 0
-  while (done + 8 < length) {
-    if (load<u64>(a + done) != load<u64>(b + done)) return false
-    done += 8
-  }
-  const last: usize = length - 8
-  return load<u64>(a + last) == load<u64>(b + last)
-}
-
-/** Compares the tunnel header and the IPv4 header, which ends with the addresses. */
-function continuesIpv4(before: usize, next: usize, ipAt: u32): bool {
-  const a = before + ipAt
-  const b = next + ipAt
-  // Up to the total length; then fragment word, TTL and protocol; then the addresses.
-  if (ipAt >= 4 ? !isSame(before, next, ipAt + 4) : load<u32>(a) != load<u32>(b)) return false
-  if (load<u32>(a, 6) != load<u32>(b, 6) || load<u64>(a, 12) != load<u64>(b, 12)) return false
-  if ((load<u8>(b, 6) & 0x40) == 0 && bswap<u16>(load<u16>(b, 4)) != <u16>(bswap<u16>(load<u16>(a, 4)) + 1)) return false
-  return sum(b, IPV4_BYTES) == 0xffff
-}
-
-/** Compares ports and length; zero means that there is no checksum. */
-function continuesUdp(before: usize, next: usize): bool {
-  return load<u32>(before) == load<u32>(next) && load<u16>(before, 4) == load<u16>(next, 4) && load<u16>(next, 6) != 0
-}
-
-/** Compares ports, acknowledgment to window, urgent pointer and options. */
-function continuesTcp(before: usize, next: usize, headerBytes: u32, payload: u32): bool {
-  if (load<u32>(before) != load<u32>(next) || load<u64>(before, 8) != load<u64>(next, 8)) return false
-  if (load<u16>(before, 18) != load<u16>(next, 18)) return false
-  if (bswap<u32>(load<u32>(next, 4)) != bswap<u32>(load<u32>(before, 4)) + payload) return false
-  for (let at: usize = TCP_BYTES; at < headerBytes; at += 4) {
-    if (load<u32>(before + at) != load<u32>(next + at)) return false
+  for (let done: usize = 0; done < length; done += ASC_FEATURE_SIMD ? 16 : 8) {
+    const differs = ASC_FEATURE_SIMD
+      ? v128.any_true(v128.and(v128.xor(v128.load(a + done), v128.load(b + done)), v128.load(done, MASK)))
+      : ((load<u64>(a + done) ^ load<u64>(b + done)) & load<u64>(done, MASK)) != 0
+    if (differs) return false
   }
   return true
+}
+
+/** Checks the identification and the checksum of the header at `ip`, which follows another one after `stride` bytes. */
+@inline
+function continuesIpv4(ip: usize, stride: u32): bool {
+  const mayFragment = (load<u8>(ip, 6) & 0x40) == 0
+  if (mayFragment && bswap<u16>(load<u16>(ip, 4)) != <u16>(bswap<u16>(load<u16>(ip - stride, 4)) + 1)) return false
+  const words = <u64>load<u32>(ip) + <u64>load<u32>(ip, 4) + <u64>load<u32>(ip, 8) + <u64>load<u32>(ip, 12) + <u64>load<u32>(ip, 16)
+  return finish(words) == 0xffff
 }

@@ -5,6 +5,8 @@ import { compileKernels } from './kernels.ts'
 import { CAN_SHARE_MEMORY } from './shared-memory.ts'
 
 const PAGE_BYTES = 65536
+/** A sum reads so much behind its region. */
+const SPARE_BYTES = 16
 /** `struct iovec` on LP64 (readv(2)): base address and length, 8 bytes each. */
 export const IOVEC_BYTES = 16
 
@@ -52,7 +54,7 @@ function allocate(sizeBytes: number, addressOf: AddressOf) {
   throw new Error('no packet memory below a 4 GiB boundary')
 }
 
-/** Offset 0 is never reserved, so that a zero offset in a structure is a visible mistake. */
+/** Lower offsets are never reserved, so that a zero offset in a structure is a visible mistake. The kernels keep a mask there. */
 const FIRST_OFFSET = PAGE_BYTES / 16
 
 export class PacketMemory {
@@ -78,6 +80,7 @@ export class PacketMemory {
   readonly countSameFlow: (at: number, stride: number, most: number, ipBytes: number) => number
   /** Builds the segments of a super-packet that follow the one at `at`. */
   readonly continueSegments: ContinueSegments
+  readonly #spreadIovecs: (...words: number[]) => void
   #reserved = FIRST_OFFSET
 
   constructor(sizeBytes: number, addressOf: AddressOf = () => 0) {
@@ -95,13 +98,15 @@ export class PacketMemory {
     this.countIdenticalHeaders = kernels.countIdenticalHeaders as CountIdenticalHeaders
     this.countSameFlow = kernels.countSameFlow as PacketMemory['countSameFlow']
     this.continueSegments = kernels.continueSegments as ContinueSegments
+    this.#spreadIovecs = kernels.spreadIovecs as (...words: number[]) => void
   }
 
   /** Reserves a region until {@link reset}, aligned to 64 bytes. @throws Error when the memory is too small */
   reserve(bytes: number): number {
     const at = this.#reserved
     this.#reserved = at + Math.ceil(bytes / 64) * 64
-    if (this.#reserved > this.bytes.length) throw new Error(`packet memory of ${this.bytes.length} bytes is too small`)
+    if (this.#reserved + SPARE_BYTES > this.bytes.length)
+      throw new Error(`packet memory of ${this.bytes.length} bytes is too small`)
     return at
   }
 
@@ -124,6 +129,11 @@ export class PacketMemory {
     this.words[word + 1] = this.baseHigh
     this.words[word + 2] = length
     this.words[word + 3] = 0
+  }
+
+  /** Writes `count` entries from `index` on, for regions that begin at `at` and follow every `stride` bytes. */
+  setIovecs(table: number, index: number, count: number, at: number, stride: number, length: number): void {
+    this.#spreadIovecs(table + index * IOVEC_BYTES, count, this.baseHigh, (this.baseLow + at) | 0, stride, length)
   }
 
   /** Offset in this memory that an iovec points to. */

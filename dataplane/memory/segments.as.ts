@@ -54,3 +54,11 @@ function checksumOf(total: u32): u16 {
   const once = (total & 0xffff) + (total >> 16)
   return bswap<u16>(<u16>~(once + (once >> 16)))
 }
+
+/** Points `count` iovecs from `iovec` on at regions of `length` bytes, one every `stride` bytes from the address `high` and `low` on. */
+export function spreadIovecs(iovec: usize, count: u32, high: u32, low: u32, stride: u32, length: u32): void {
+  for (let address = (<u64>high << 32) + low; count > 0; count--, iovec += 16, address += stride) {
+    store<u64>(iovec, address)
+    store<u64>(iovec, length, 8)
+  }
+}

@@ -1,5 +1,6 @@
 // Interrupt moderation. A link delivers a transfer packet by packet, and a fast worker would wake for each. So it pauses before
 // it waits, and its next turn moves a batch.
+import { DOUBLE_ZERO } from '../double.ts'
 import { RateComparison } from './rate-comparison.ts'
 import type { Pacer, ThreadScheduler, Traffic, Waits } from './waiting.ts'
 
@@ -21,9 +22,9 @@ export class ModeratingPacer implements Pacer {
   readonly #meter: Traffic['meter']
   readonly #forRequests: Pacer
   readonly #withoutPauses: RateComparison
-  #rate = 0
-  #lastWaitMs = 0
-  #lastBytes = 0
+  #rate = DOUBLE_ZERO
+  #lastWaitMs = DOUBLE_ZERO
+  #lastBytes = DOUBLE_ZERO
 
   constructor(scheduler: ThreadScheduler, { meter }: Traffic, forRequests: Pacer) {
     this.#scheduler = scheduler

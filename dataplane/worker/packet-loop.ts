@@ -33,7 +33,7 @@ import type { Traffic } from './waiting.ts'
 /** Longest sleep while work may fall due, milliseconds. */
 const SLEEP_MS = 1000
 /** Longest sleep of an idle worker, milliseconds. It is below STALL_MS, so that a stall can be told from a sleep. */
-const IDLE_SLEEP_MS = 3000
+const IDLE_SLEEP_MS = 5000
 /** The sleep while packets wait for the card, milliseconds. */
 const CARD_SLEEP_MS = 1
 /** Interval of heartbeats while a trace runs, milliseconds. They let its reader tell an idle worker from a stalled one. */
@@ -128,7 +128,6 @@ export class PacketLoop {
       settings,
       nowMs: () => this.#nowMs,
       dropLog: setup.dropLog,
-      countsRequests: false,
       meter,
       ...(addresses === null ? {} : { peerAddresses: addresses }),
     }
@@ -276,6 +275,7 @@ export class PacketLoop {
     this.#tunFds = [tunFd, ...moreTunFds]
     this.#hasTunFailed = false
     this.driver.tun.replaceDescriptor(tunWriteFd)
+    this.driver.tun.readFrom(tunFd)
   }
 
   /** A TUN that failed is reported once and not read again until it is replaced. */

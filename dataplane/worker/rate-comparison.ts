@@ -1,5 +1,6 @@
 // Decides by measurement whether a worker uses a costlier way of waiting. It compares the data rate of a short window
 // without it and of one with it. A result that contradicts the present choice is repeated at once, until one side has won.
+import { DOUBLE_ZERO } from '../double.ts'
 import type { TrafficMeter } from '../engine/scheduler/traffic-meter.ts'
 
 const WINDOW_MS = 10
@@ -14,11 +15,11 @@ export class RateComparison {
   readonly #minWaits: number
   #phase: 'rest' | 'without' | 'with' = 'rest'
   #score = 0
-  #rateWithout = 0
+  #rateWithout = DOUBLE_ZERO
   // The present phase.
-  #startMs = 0
-  #endMs = 0
-  #startBytes = 0
+  #startMs = DOUBLE_ZERO
+  #endMs = DOUBLE_ZERO
+  #startBytes = DOUBLE_ZERO
   #waits = 0
 
   /** The way of waiting wins if it reaches `minRatio` times the rate without it, in windows with at least `minWaits`. */

@@ -2,8 +2,8 @@
 // may belong to another node; until the main thread resumes it, the worker reads nothing from the TUN, whose queue keeps
 // the packets of pods. The pause is bounded: a main thread or a store that does not answer must not stop forwarding.
 
-/** A worker sleeps for three seconds at most: a turn that comes this much later, milliseconds, follows a stall. */
-export const STALL_MS = 5000
+/** A worker sleeps for five seconds at most: a turn that comes this much later, milliseconds, follows a stall. */
+export const STALL_MS = 7000
 /** Longest pause without a resume, milliseconds. */
 export const MAX_PAUSE_MS = 5000
 

@@ -4,7 +4,7 @@ import type { Engine } from '../engine/engine.ts'
 import type { ScheduledReceiver } from '../engine/inbound/scheduled-receiver.ts'
 import type { TunReader } from '../engine/outbound/tun-reader.ts'
 import type { OutboundWait } from '../engine/outbound/wait.ts'
-import { QUANTUM_BYTES, SUPER_PACKET_BYTES } from '../engine/scheduler/lane.ts'
+import { QUANTUM_BYTES, SUPER_PACKET_BYTES } from '../engine/scheduler/budget.ts'
 import { INTERACTIVE_MS, type TrafficMeter } from '../engine/scheduler/traffic-meter.ts'
 
 /** The backlog ends a turn, and not the engine. */

@@ -5,6 +5,7 @@
 // Each forwarding table has its own counters for its peers. A worker finds them by the peer's index in the table, so it needs no
 // map and never frees anything.
 
+import { DOUBLE_ZERO } from '../../double.ts'
 import type { ForwardingTable } from '../../forwarding/forwarding-table.ts'
 import type { UnderlayAddress } from '../../forwarding/remote-vtep.ts'
 import { sharedMemory } from '../../memory/shared-memory.ts'
@@ -50,7 +51,7 @@ export class PeerActivity {
   readonly #nowMs: () => number
   #table: ForwardingTable
   #cells: Float64Array
-  #now = 0
+  #now = DOUBLE_ZERO
   /** Signed peer ID of the last lookup: consecutive messages often have the same peer. */
   #lastPeer = 0
   #lastCell = NONE

@@ -2,7 +2,7 @@
 //
 // When pods send more than the card carries, a queue builds up below our sockets. It is often a plain FIFO, in which every
 // request waits behind all the downloads. So a worker leaves only a few milliseconds of data there, and keeps the rest in its
-// backlog (scheduler/backlog.ts), where each flow has its own queue. This file tells the backlog how much room each turn has:
+// backlog (scheduler/backlog.ts), where each flow has its own queue. This file fills each peer's budget for a turn:
 //
 // - A peer's limit is the depth of the queue (queue-depth.ts) at the peer's own rate (peer-rate.ts). So the limits of all peers and
 //   workers add up to that depth at the card's rate, and a dead peer or a slow tc class does not hold the others back.
@@ -11,8 +11,9 @@
 import { MAX_DATAGRAM_BYTES } from '../../driver/send-batch.ts'
 import { MAX_SEND_QUEUE_BYTES, SendQueue, SendQueues } from '../../driver/send-queues.ts'
 import { LARGE_PACKET_BYTES } from '../inner/bulk.ts'
-import { type Backlog, RESERVED_BYTES } from '../scheduler/backlog.ts'
-import { Lane, QUANTUM_BYTES } from '../scheduler/lane.ts'
+import type { Backlog } from '../scheduler/backlog.ts'
+import { Budget, QUANTUM_BYTES } from '../scheduler/budget.ts'
+import { Lane } from '../scheduler/lane.ts'
 import type { TrafficMeter } from '../scheduler/traffic-meter.ts'
 import { OtherTraffic, SLOW_MS } from './other-traffic.ts'
 import { PeerRate } from './peer-rate.ts'
@@ -32,7 +33,7 @@ const ROUND_MS = 40
 const HOLDING_MS = 100
 
 class Peer {
-  readonly lane = new Lane()
+  readonly lane: Lane
   readonly queue = new SendQueue()
   readonly rate: PeerRate
   isActive = false
@@ -41,7 +42,8 @@ class Peer {
   /** True if the next turn will have room for another portion at once. */
   hasMoreRoom = false
 
-  constructor(clock: TrafficMeter) {
+  constructor(clock: TrafficMeter, budget: Budget) {
+    this.lane = new Lane(budget)
     this.rate = new PeerRate(clock)
   }
 }
@@ -58,6 +60,7 @@ export class Card {
   readonly #clock: TrafficMeter
   readonly #depth: QueueDepth
   readonly #otherTraffic: OtherTraffic
+  readonly #total = { bytes: MAX_SEND_QUEUE_BYTES }
   /** By their signed IDs. */
   readonly #peers = new Map<number, Peer>()
   /** The first `#activeCount` are the peers that each turn visits. */
@@ -97,17 +100,16 @@ export class Card {
     this.#queues.isDraining = isDraining
   }
 
-  /** Reads what waits below the sockets, and sets the room of the turn. */
+  /** Reads what waits below the sockets, and fills the budgets. */
   beginTurn(): void {
     const queues = this.#queues
     queues.nowMs = this.#clock.nowMs
     queues.refresh()
-    this.backlog.sharedRoom = MAX_SEND_QUEUE_BYTES
+    this.#total.bytes = MAX_SEND_QUEUE_BYTES
     if (this.#activeCount > 0) {
       this.#countCompetitors()
       this.#updatePeers()
-      this.backlog.fifoBytes = (MAX_SEND_QUEUE_BYTES / this.#workers) | 0
-      this.backlog.sharedRoom = this.backlog.fifoBytes - queues.bytes
+      this.#total.bytes = ((MAX_SEND_QUEUE_BYTES / this.#workers) | 0) - queues.bytes
     }
     this.isInUse = this.#activeCount > 0
     queues.watchesAll = this.isLimiting || queues.bytes > 0
@@ -121,14 +123,14 @@ export class Card {
     for (let index = 0; index < this.#activeCount; index++) {
       const peer = this.#active[index]!
       const { lane, queue, rate } = peer
-      const hasMoreRoom = peer.hasMoreRoom && backlog.sharedRoom > RESERVED_BYTES
+      const hasMoreRoom = peer.hasMoreRoom && !lane.budget.isTotalSpent
       // A turn may use up its room although the card has kept up.
       const hasKeptUp = queue.bytes === 0 && this.#queues.bytes === 0
       const hasRoom = backlog.roomOf(lane) > 0 || hasMoreRoom || hasKeptUp
       peer.isHeld = lane.flows > 0 && (rate.isKnown || !hasRoom)
       if (lane.flows > 0 && hasRoom) this.hasRoomLeft = true
       if (!peer.isHeld || hasRoom) continue
-      lane.heldMs = this.#clock.nowMs
+      lane.budget.heldMs = this.#clock.nowMs
       shared.heldMs[shared.worker] = this.#clock.nowMs
       shared.heldFlows[shared.worker] = backlog.waitingFlows
     }
@@ -137,7 +139,7 @@ export class Card {
   #activate(id: number): Peer {
     let peer = this.#peers.get(id)
     if (peer === undefined) {
-      peer = new Peer(this.#clock)
+      peer = new Peer(this.#clock, new Budget(this.#total))
       this.#peers.set(id, peer)
     }
     if (peer.isActive) return peer
@@ -145,7 +147,7 @@ export class Card {
     peer.rate.reset()
     this.#active[this.#activeCount] = peer
     this.#activeCount += 1
-    this.#setRoom(peer)
+    this.#fillBudget(peer)
     return peer
   }
 
@@ -171,7 +173,7 @@ export class Card {
       queue.drainedBytes = 0
       queue.isGuess = false
       if (queue.bytes === 0 && lane.flows === 0 && !rate.isWorthKeeping) this.#deactivate(index)
-      else this.#setRoom(peer)
+      else this.#fillBudget(peer)
     }
     if (!wasLimiting) return
     this.#depth.update(Math.max(drainedOfAllBytes, ownDrainedBytes), isHolding && !this.#otherTraffic.liftsLimits)
@@ -196,7 +198,7 @@ export class Card {
     this.#active[index] = this.#active[this.#activeCount]!
   }
 
-  #setRoom(peer: Peer): void {
+  #fillBudget(peer: Peer): void {
     const { lane, queue, rate } = peer
     // Behind a long queue, a measurement would come too late.
     if (!rate.isKnown && this.#isBackedUp) rate.bytesPerMs = 0
@@ -209,16 +211,16 @@ export class Card {
     const room = limitBytes - queue.bytes
     const portion = Math.ceil(limitBytes / PORTIONS)
     // A long queue takes whole super-packets, of which the last may exceed the limit.
-    if (portion >= MAX_DATAGRAM_BYTES) lane.room = room < MAX_DATAGRAM_BYTES ? 0 : room
-    else lane.room = room < portion ? 0 : portion
-    peer.hasMoreRoom = room - Math.max(lane.room, FRAME_BYTES) >= portion
-    lane.sparseRoom = room + Math.max(limitBytes, 2 * FRAME_BYTES)
+    const isLong = portion >= MAX_DATAGRAM_BYTES
+    const heavyBytes = room < Math.min(portion, MAX_DATAGRAM_BYTES) ? 0 : isLong ? room : portion
+    peer.hasMoreRoom = room - Math.max(heavyBytes, FRAME_BYTES) >= portion
     // A lane may always have one frame below the sockets. So nothing starves it, and the frame can overtake bytes that are stuck.
     const hasLastReleaseLeft = queue.bytes === 0 || queue.oldestMs > lane.releasedMs
-    lane.leastRoom = hasLastReleaseLeft ? LARGE_PACKET_BYTES : 0
+    const { budget } = lane
+    budget.fill(heavyBytes, room + Math.max(limitBytes, 2 * FRAME_BYTES), hasLastReleaseLeft ? LARGE_PACKET_BYTES : 0)
     const quantumBytes = Math.min(shortBytes / PORTIONS, (ROUND_MS * rate.bytesPerMs) / flows, QUANTUM_BYTES)
-    lane.quantumBytes = Math.max(Math.ceil(quantumBytes), FRAME_BYTES)
-    lane.needsWholeWindows = this.#otherTraffic.isSuspected
+    budget.quantumBytes = Math.max(Math.ceil(quantumBytes), FRAME_BYTES) | 0
+    budget.needsWholeWindows = this.#otherTraffic.isSuspected
     if (!peer.isHeld && room > 0) lane.refill()
     if (rate.isKnown) this.isLimiting = true
   }

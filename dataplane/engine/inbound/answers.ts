@@ -14,11 +14,8 @@ const HASH_FACTOR = 0x9e3779b1 | 0
 
 export class Answers {
   readonly #view: DataView
-  readonly #keys = new Int32Array(1 << SLOT_BITS)
-  /** The highest sequence number of each connection. */
-  readonly #sequences = new Int32Array(1 << SLOT_BITS)
-  /** The highest acknowledgment number of each connection. */
-  readonly #acknowledgments = new Int32Array(1 << SLOT_BITS)
+  /** Each has the highest numbers of its connection. */
+  readonly #slots = Array.from({ length: 1 << SLOT_BITS }, () => ({ key: 0, sequence: 0, acknowledgment: 0 }))
 
   constructor(view: DataView) {
     this.#view = view
@@ -34,22 +31,17 @@ export class Answers {
   }
 
   /** A connection advances for longer than one window only while both directions pass. */
-  #advances(packet: InnerPacket, peer: number): boolean {
-    const view = this.#view
-    const at = packet.at + packet.ipBytes
-    const flags = tcp.getFlags(view, at)
+  #advances({ ports, flags, sequence, acknowledgment }: InnerPacket, peer: number): boolean {
     if ((flags & tcp.FLAG_ACK) === 0) return false
-    const key = tcp.getPorts(view, at) ^ peer
-    const slot = Math.imul(key, HASH_FACTOR) >>> (32 - SLOT_BITS)
-    const sequence = tcp.getSequence(view, at) | 0
-    const acknowledgment = tcp.getAcknowledgment(view, at) | 0
-    const isKnown = this.#keys[slot] === key && (flags & tcp.FLAG_SYN) === 0
+    const key = ports ^ peer
+    const slot = this.#slots[Math.imul(key, HASH_FACTOR) >>> (32 - SLOT_BITS)]!
+    const isKnown = slot.key === key && (flags & tcp.FLAG_SYN) === 0
     // The numbers wrap, so the sign of the difference orders them (RFC 9293 §3.4).
-    const hasNewData = ((sequence - this.#sequences[slot]!) | 0) > 0
-    const acknowledgesMore = ((acknowledgment - this.#acknowledgments[slot]!) | 0) > 0
-    this.#keys[slot] = key
-    if (hasNewData || !isKnown) this.#sequences[slot] = sequence
-    if (acknowledgesMore || !isKnown) this.#acknowledgments[slot] = acknowledgment
+    const hasNewData = ((sequence - slot.sequence) | 0) > 0
+    const acknowledgesMore = ((acknowledgment - slot.acknowledgment) | 0) > 0
+    slot.key = key
+    if (hasNewData || !isKnown) slot.sequence = sequence
+    if (acknowledgesMore || !isKnown) slot.acknowledgment = acknowledgment
     // The first segment of a connection is a response only if it accepts or refuses a SYN.
     return isKnown ? hasNewData || acknowledgesMore : (flags & (tcp.FLAG_SYN | tcp.FLAG_RST)) !== 0
   }

@@ -65,9 +65,8 @@ export class Coalescer {
   /** Takes a whole, unfragmented TCP or UDP packet, received as `frameBytes` of datagram. */
   offer(id: number, packet: InnerPacket, frameBytes: number, partial: boolean): void {
     const isTcp = packet.protocol === ipv4.PROTOCOL_TCP
-    const transport = packet.at + packet.ipBytes
     const mayMerge = this.#mayMerge(packet)
-    const pushed = isTcp && (tcp.getFlags(this.#view, transport) & tcp.FLAG_PSH) !== 0
+    const pushed = isTcp && (packet.flags & tcp.FLAG_PSH) !== 0
     const run = this.#table.find(packet)
     if (run !== null && run.packets > 0) {
       const isShort = packet.length - packet.headerBytes < run.payloadBytes
@@ -106,12 +105,11 @@ export class Coalescer {
       headerBytes,
       length,
     )
+    if (count === 0) return 0
     if (run.id !== 0) this.sink?.repeatInbound?.(at + stride, stride - encapBytes, stride, count)
-    for (let index = 1; index <= count; index++) {
-      run.frameBytesOf[run.packets] = stride
-      run.packets += 1
-      this.#memory.setIovec(run.iovecs, run.packets, at + index * stride + headerBytes, payloadBytes)
-    }
+    this.#memory.setIovecs(run.iovecs, run.packets + 1, count, at + stride + headerBytes, stride, payloadBytes)
+    run.frameBytesOf.fill(stride, run.packets, run.packets + count)
+    run.packets += count
     run.payloadTotal += count * payloadBytes
     run.frameBytes += count * stride
     if (head.protocol === ipv4.PROTOCOL_TCP) run.nextSequence = (run.nextSequence + count * payloadBytes) | 0
@@ -134,7 +132,7 @@ export class Coalescer {
     if (packet.ipBytes !== (packet.version === 4 ? ipv4.HEADER_LEN : ipv6.HEADER_LEN)) return false
     const isTcp = packet.protocol === ipv4.PROTOCOL_TCP
     if (!this.#support.mayCoalesce(isTcp, packet.version)) return false
-    return !isTcp || isPlainData(this.#view, packet.at + packet.ipBytes)
+    return !isTcp || isPlainData(packet.flags)
   }
 
   /**
@@ -177,20 +175,15 @@ export class Coalescer {
   }
 
   #begin(run: Run, id: number, packet: InnerPacket, frameBytes: number, partial: boolean): void {
-    const transport = packet.at + packet.ipBytes
     run.id = id
     run.head.copy(packet)
-    run.ports = tcp.getPorts(this.#view, transport)
     run.payloadBytes = packet.length - packet.headerBytes
     run.payloadTotal = run.payloadBytes
     run.packets = 1
     run.frameBytes = frameBytes
     run.frameBytesOf[0] = frameBytes
     run.partial = partial
-    run.nextSequence = 0
-    if (packet.protocol === ipv4.PROTOCOL_TCP) {
-      run.nextSequence = (tcp.getSequence(this.#view, transport) + run.payloadBytes) | 0
-    }
+    run.nextSequence = (packet.sequence + run.payloadBytes) | 0
     this.#memory.setIovec(run.iovecs, 1, packet.at, packet.length)
     this.#remember(run, packet.at)
     if (id !== 0) this.sink?.step({ kind: 'merge', id, into: id, index: 0 })
@@ -207,8 +200,7 @@ export class Coalescer {
     if (packet.protocol !== ipv4.PROTOCOL_TCP) return
     run.nextSequence = (run.nextSequence + payload) | 0
     const head = run.head.at + run.head.ipBytes
-    const pushed = tcp.getFlags(this.#view, packet.at + packet.ipBytes) & tcp.FLAG_PSH
-    tcp.setFlags(this.#view, head, tcp.getFlags(this.#view, head) | pushed)
+    tcp.setFlags(this.#view, head, tcp.getFlags(this.#view, head) | (packet.flags & tcp.FLAG_PSH))
   }
 
   #traceAppend(run: Run, id: number): void {
@@ -228,7 +220,7 @@ export class Coalescer {
 
   #isWorthMerging({ head, packets }: Run): boolean {
     if (!this.#mergesOnlyFloods || head.protocol === ipv4.PROTOCOL_TCP) return true
-    return packets >= MIN_FLOOD_DATAGRAMS || isBulk(this.#view, head, false)
+    return packets >= MIN_FLOOD_DATAGRAMS || isBulk(head, false)
   }
 
   #writeCoalesced(run: Run): void {
@@ -328,7 +320,6 @@ export class Coalescer {
  * Data with ACK and at most PSH or ECE. Accurate ECN (RFC 9768) counts in AE, CWR and ECE. A kernel that segments the result again
  * copies AE and ECE to each segment, but not CWR.
  */
-function isPlainData(view: DataView, transport: number): boolean {
-  const flags = tcp.getFlags(view, transport)
+function isPlainData(flags: number): boolean {
   return (flags & ~MERGEABLE_FLAGS) === 0 && (flags & tcp.FLAG_ACK) !== 0
 }

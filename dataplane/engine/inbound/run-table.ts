@@ -1,6 +1,5 @@
 // The flows of the batch that the coalescer works on, each with its run of packets. A bounded hash table with linear probing.
 // A flow keeps its entry until the table is cleared, also after its run was written, so that nothing is ever removed.
-import * as tcp from '../../wire/tcp.ts'
 import { flowHashOf } from '../inner/flow-hasher.ts'
 import { InnerPacket, sameHosts } from '../inner/inner-packet.ts'
 
@@ -18,8 +17,6 @@ export class Run {
   id = 0
   /** The first packet, whose header becomes the super-packet's. */
   readonly head = new InnerPacket()
-  /** Both ports, see tcp.getPorts. */
-  ports = 0
   /** Payload bytes of the first packet: no later packet may have more. */
   payloadBytes = 0
   payloadTotal = 0
@@ -83,14 +80,13 @@ export class RunTable {
   /** The slot of the packet's flow, or the empty one where it belongs. */
   #slotOf(packet: InnerPacket): number {
     const view = this.#view
-    const ports = tcp.getPorts(view, packet.at + packet.ipBytes)
     const hash = flowHashOf(view, packet)
     // The lower bits: flows that share a GRO batch have one source port, which the sender chose by the upper bits.
     for (let slot = hash & (SLOTS - 1); ; slot = (slot + 1) & (SLOTS - 1)) {
       const index = this.#slots[slot]!
       if (index === EMPTY) return slot
-      const run = this.runs[index]!
-      if (run.ports === ports && run.head.protocol === packet.protocol && sameHosts(view, run.head, packet)) return slot
+      const { head } = this.runs[index]!
+      if (head.ports === packet.ports && head.protocol === packet.protocol && sameHosts(view, head, packet)) return slot
     }
   }
 }

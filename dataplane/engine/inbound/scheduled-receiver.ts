@@ -5,7 +5,8 @@ import type { Receiver } from '../../driver/underlay-socket.ts'
 import type { PacketMemory } from '../../memory/packet-memory.ts'
 import { InnerPacket } from '../inner/inner-packet.ts'
 import type { Backlog } from '../scheduler/backlog.ts'
-import { type Flow, Lane, UNLIMITED_BYTES } from '../scheduler/lane.ts'
+import { Budget, UNLIMITED_BYTES } from '../scheduler/budget.ts'
+import { type Flow, Lane } from '../scheduler/lane.ts'
 import type { ReadyQueues } from '../scheduler/ready-queues.ts'
 
 /** Offsets in a record of the backlog: what the socket has said of the frames, and then the frames. */
@@ -18,7 +19,8 @@ export class ScheduledReceiver implements Receiver {
   readonly #socket: Receiver
   readonly #encapBytes: number
   readonly #packet = new InnerPacket()
-  readonly #lane = new Lane()
+  readonly #total = { bytes: UNLIMITED_BYTES }
+  readonly #lane = new Lane(new Budget(this.#total))
 
   constructor(memory: PacketMemory, socket: Receiver, queues: ReadyQueues, backlog: Backlog, encapBytes: number) {
     this.queues = queues
@@ -31,9 +33,8 @@ export class ScheduledReceiver implements Receiver {
   /** Only the worker limits this direction, so there is always room. */
   beginTurn(quantumBytes?: number): void {
     this.backlog.beginTurn(quantumBytes)
-    this.backlog.sharedRoom = UNLIMITED_BYTES
-    this.#lane.room = UNLIMITED_BYTES
-    this.#lane.sparseRoom = UNLIMITED_BYTES
+    this.#total.bytes = UNLIMITED_BYTES
+    this.#lane.budget.fill(UNLIMITED_BYTES, UNLIMITED_BYTES, 0)
     this.#lane.refill()
   }
 

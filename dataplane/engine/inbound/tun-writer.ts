@@ -32,6 +32,7 @@ export class TunWriter {
   readonly #single: number
   readonly #support: TunGsoSupport
   readonly #softwareOffload: SoftwareOffload
+  #isPlain = false
 
   constructor(memory: PacketMemory, device: PacketDevice, counters: Counters, support: TunGsoSupport) {
     this.#memory = memory
@@ -52,7 +53,8 @@ export class TunWriter {
 
   /** Makes the header of the next write all zero: no offload. */
   #setPlain(): void {
-    virtioNet.write(this.#memory.view, this.#header, 0, 0, 0, 0, 0, 0)
+    if (!this.#isPlain) virtioNet.write(this.#memory.view, this.#header, 0, 0, 0, 0, 0, 0)
+    this.#isPlain = true
   }
 
   /**
@@ -67,6 +69,7 @@ export class TunWriter {
     checksumOffset: number,
   ): void {
     const flags = virtioNet.FLAG_NEEDS_CSUM
+    this.#isPlain = false
     const { view } = this.#memory
     virtioNet.write(view, this.#header, flags, gsoType, headerBytes, gsoSize, checksumStart, checksumOffset)
   }

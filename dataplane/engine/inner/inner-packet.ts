@@ -34,6 +34,11 @@ export class InnerPacket {
    * Bytes of IP and transport header, 0 unless it is a whole unfragmented TCP or UDP packet with plausible lengths.
    */
   headerBytes = 0
+  /** With `headerBytes`: both ports, see tcp.getPorts. Of TCP also the flags, and the numbers with a sign. */
+  ports = 0
+  flags = 0
+  sequence = 0
+  acknowledgment = 0
 
   /**
    * Parses the packet of at most `available` bytes at `at`. `null` when it is a whole IP packet; checksums are not
@@ -64,7 +69,7 @@ export class InnerPacket {
     this.at = at
   }
 
-  /** Copies all fields, to keep them longer than the next read. */
+  /** Copies all fields but those of TCP, to keep them longer than the next read. */
   copy(other: InnerPacket): void {
     this.at = other.at
     this.version = other.version
@@ -78,6 +83,7 @@ export class InnerPacket {
     this.isFragment = other.isFragment
     this.isLaterFragment = other.isLaterFragment
     this.headerBytes = other.headerBytes
+    this.ports = other.ports
   }
 
   #readIpv4(view: DataView, available: number): DropReason | null {
@@ -97,7 +103,7 @@ export class InnerPacket {
     this.routersMayFragment = (fragmentWord & ipv4.DONT_FRAGMENT) === 0
     this.isFragment = (fragmentWord & ~ipv4.DONT_FRAGMENT) !== 0
     this.isLaterFragment = (fragmentWord & ipv4.OFFSET_MASK) !== 0
-    this.#readTransport(view)
+    this.readTransport(view)
     return null
   }
 
@@ -117,22 +123,28 @@ export class InnerPacket {
     this.routersMayFragment = false
     this.isFragment = this.protocol === extension.FRAGMENT
     this.isLaterFragment = this.isFragment && ipv6Fragment.getOffsetBytes(view, at + this.ipBytes) > 0
-    this.#readTransport(view)
+    this.readTransport(view)
     return null
   }
 
-  #readTransport(view: DataView): void {
+  /** The last part of {@link read}. After {@link moveTo} it finds the numbers of the other packet. */
+  readTransport(view: DataView): void {
     if (this.isFragment) return
     const transport = this.at + this.ipBytes
     const left = this.length - this.ipBytes
     if (this.protocol === ipv4.PROTOCOL_UDP) {
-      if (left >= udp.HEADER_LEN && udp.getLength(view, transport) === left) {
-        this.headerBytes = this.ipBytes + udp.HEADER_LEN
-      }
-    } else if (this.protocol === ipv4.PROTOCOL_TCP && left >= tcp.HEADER_LEN) {
+      if (left < udp.HEADER_LEN || udp.getLength(view, transport) !== left) return
+      this.headerBytes = this.ipBytes + udp.HEADER_LEN
+    } else {
+      if (this.protocol !== ipv4.PROTOCOL_TCP || left < tcp.HEADER_LEN) return
       const bytes = tcp.getHeaderBytes(view, transport)
-      if (bytes >= tcp.HEADER_LEN && bytes <= left) this.headerBytes = this.ipBytes + bytes
+      if (bytes < tcp.HEADER_LEN || bytes > left) return
+      this.headerBytes = this.ipBytes + bytes
+      this.flags = tcp.getFlags(view, transport)
+      this.sequence = tcp.getSequence(view, transport) | 0
+      this.acknowledgment = tcp.getAcknowledgment(view, transport) | 0
     }
+    this.ports = tcp.getPorts(view, transport)
   }
 }
 

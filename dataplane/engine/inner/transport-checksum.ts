@@ -54,9 +54,13 @@ export function verifyTransport(memory: PacketMemory, packet: InnerPacket, excee
   const length = packet.length - packet.ipBytes
   const stored = memory.view.getUint16(transport + checksumOffsetOf(protocol))
   if (stored === 0 && protocol === ipv4.PROTOCOL_UDP) return packet.version === 4 ? CHECKSUM_UNUSED : CHECKSUM_BAD
+  // Without options the addresses lie directly before the transport header, and one sum covers both.
+  const isAdjacent = packet.addressesAt + packet.addressBytes === transport && !exceedsSegment
+  const adjacentSum = isAdjacent ? memory.sum(packet.addressesAt, packet.addressBytes + length) : 0
+  if (isAdjacent && fold(adjacentSum + protocol + length) === 0xffff) return CHECKSUM_GOOD
   const pseudo = pseudoHeaderSum(memory, packet, length)
   if (exceedsSegment && stored === pseudo) return CHECKSUM_PARTIAL
-  if (fold(pseudo + memory.sum(transport, length)) === 0xffff) return CHECKSUM_GOOD
+  if (!isAdjacent && fold(pseudo + memory.sum(transport, length)) === 0xffff) return CHECKSUM_GOOD
   return stored === pseudo ? CHECKSUM_PARTIAL : CHECKSUM_BAD
 }
 

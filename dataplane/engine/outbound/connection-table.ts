@@ -13,18 +13,23 @@ export interface CachedClock {
   readonly nowMs: number
 }
 
+class Connection {
+  hash = 0
+  highestSequence = 0
+  acknowledgment = 0
+  lastPacketMs = Number.NEGATIVE_INFINITY
+  /** The state of source-ports.ts. */
+  port = 0
+  hasOwnPort = false
+}
+
 export class ConnectionTable {
-  /** The slot of the last tracked packet. */
-  slot = 0
-  /** The state of source-ports.ts, by slot. */
-  readonly port = new Uint8Array(SLOTS)
-  readonly hasOwnPort = new Uint8Array(SLOTS)
+  /** That of the last tracked packet. */
+  connection = new Connection()
   readonly #view: DataView
   readonly #clock: CachedClock
-  readonly #hash = new Int32Array(SLOTS)
-  readonly #highestSequence = new Int32Array(SLOTS)
-  readonly #acknowledgment = new Int32Array(SLOTS)
-  readonly #lastPacketMs = new Float64Array(SLOTS)
+  /** A slot gets its object when it is first used. */
+  readonly #slots: (Connection | null)[] = Array.from({ length: SLOTS }, () => null)
 
   constructor(view: DataView, clock: CachedClock) {
     this.#view = view
@@ -33,24 +38,23 @@ export class ConnectionTable {
 
   /** A retransmission after a pause is a timeout, and so is the ACK of one that the other end has sent. */
   track(packet: InnerPacket, hash: number): 'new' | 'progress' | 'repeat' | 'timeout' {
-    const header = packet.at + packet.ipBytes
-    const flags = tcp.getFlags(this.#view, header)
+    const { flags, acknowledgment } = packet
     const flagBytes = (flags & (tcp.FLAG_SYN | tcp.FLAG_FIN)) === 0 ? 0 : 1
     const bytes = packet.length - packet.headerBytes + flagBytes
-    const end = (tcp.getSequence(this.#view, header) + bytes) | 0
-    const acknowledgment = tcp.getAcknowledgment(this.#view, header) | 0
-    const slot = this.#find(hash)
+    const end = (packet.sequence + bytes) | 0
+    const connection = this.#find(hash)
     // The numbers wrap, so the sign of the difference orders them (RFC 9293 §3.4).
-    const newBytes = (end - this.#highestSequence[slot]!) | 0
-    const isNew = this.#hash[slot] !== hash || ((flags & tcp.FLAG_SYN) !== 0 && newBytes !== 0)
-    const hasProgress = (bytes > 0 && newBytes > 0) || acknowledgment !== this.#acknowledgment[slot]
-    const hasPaused = this.#clock.nowMs - this.#lastPacketMs[slot]! >= TIMEOUT_MS
+    const newBytes = (end - connection.highestSequence) | 0
+    const isNew = connection.hash !== hash || ((flags & tcp.FLAG_SYN) !== 0 && newBytes !== 0)
+    const hasProgress = (bytes > 0 && newBytes > 0) || acknowledgment !== connection.acknowledgment
+    const { nowMs } = this.#clock
+    const hasPaused = nowMs - connection.lastPacketMs >= TIMEOUT_MS
 
-    this.slot = slot
-    this.#hash[slot] = hash
-    this.#acknowledgment[slot] = acknowledgment
-    this.#lastPacketMs[slot] = this.#clock.nowMs
-    if (isNew || newBytes > 0) this.#highestSequence[slot] = end
+    this.connection = connection
+    connection.hash = hash
+    connection.acknowledgment = acknowledgment
+    connection.lastPacketMs = nowMs
+    if (isNew || newBytes > 0) connection.highestSequence = end
     if (isNew) return 'new'
     if (hasProgress) return 'progress'
     return hasPaused && this.#showsRetransmission(packet) ? 'timeout' : 'repeat'
@@ -62,17 +66,23 @@ export class ConnectionTable {
    */
   #showsRetransmission(packet: InnerPacket): boolean {
     const header = packet.at + packet.ipBytes
-    if ((tcp.getFlags(this.#view, header) & (tcp.FLAG_SYN | tcp.FLAG_FIN | tcp.FLAG_PSH)) !== 0) return true
+    if ((packet.flags & (tcp.FLAG_SYN | tcp.FLAG_FIN | tcp.FLAG_PSH)) !== 0) return true
     return packet.length - packet.headerBytes > 1 || tcp.getFirstSackBytes(this.#view, header) > 1
   }
 
-  #find(hash: number): number {
+  #find(hash: number): Connection {
     const first = hash & (SLOTS - BUCKET_SLOTS)
-    let oldest = first
+    let oldest: Connection | null = null
     for (let slot = first; slot < first + BUCKET_SLOTS; slot++) {
-      if (this.#hash[slot] === hash) return slot
-      if (this.#lastPacketMs[slot]! < this.#lastPacketMs[oldest]!) oldest = slot
+      const connection = this.#slots[slot] ?? this.#create(slot)
+      if (connection.hash === hash || connection.lastPacketMs < 0) return connection
+      if (oldest === null || connection.lastPacketMs < oldest.lastPacketMs) oldest = connection
     }
-    return oldest
+    return oldest!
+  }
+
+  #create(slot: number): Connection {
+    this.#slots[slot] = new Connection()
+    return this.#slots[slot]
   }
 }

@@ -5,7 +5,7 @@
 // The frames of a super-packet are built behind it, and are contiguous too. The batch owns these bytes until it is sent.
 import type { SendBatch } from '../../driver/send-batch.ts'
 import type { Encapsulation } from '../../encap/encapsulation.ts'
-import type { ForwardingTable } from '../../forwarding/forwarding-table.ts'
+import { type ForwardingTable, NO_ENTRY } from '../../forwarding/forwarding-table.ts'
 import type { PacketMemory } from '../../memory/packet-memory.ts'
 import type { StepSink } from '../../step.ts'
 import * as udp from '../../wire/udp.ts'
@@ -35,7 +35,6 @@ const SUPER_PACKETS = cellOf('outbound.super-packets')
 /** An `id` is that of a traced packet, else 0. `alone` keeps each frame in a separate message, see SendBatch.frame. */
 export class OutboundFrames {
   sink: StepSink | null = null
-  table: ForwardingTable
   /** True if the batch holds only the last segments of a super-packet, whose other segments have left. */
   hasTail = false
   readonly #packet: InnerPacket
@@ -50,6 +49,14 @@ export class OutboundFrames {
   readonly #segmenter: Segmenter
   readonly #tunnelGso: TunnelGso | null
   readonly #areas: readonly [number, number]
+  /** The tunnel header of the last packet, and what it was written for. */
+  readonly #header: number
+  #table: ForwardingTable
+  #entry = NO_ENTRY
+  #version = 0
+  /** The source port and the outer TOS of the last frame. The port is -1 if the next frame cannot share its message. */
+  #lastSender = -1
+  #lastTos = 0
   #area: number
   /** Where the next frame starts. */
   #cursor: number
@@ -57,7 +64,7 @@ export class OutboundFrames {
   /** The caller parses each packet into `packet` before it adds the packet. */
   constructor(options: DirectionOptions, packet: InnerPacket, sender: BatchSender) {
     const { memory, socket, encapsulation } = options
-    this.table = options.table
+    this.#table = options.table
     this.#packet = packet
     this.#sender = sender
     this.#batch = sender.batch
@@ -69,9 +76,15 @@ export class OutboundFrames {
     this.#headroom = Math.max(this.#encapBytes, virtioNet.HEADER_LEN)
     this.#segmenter = new Segmenter(memory, this.#encapBytes)
     this.#tunnelGso = socket.tunnelGso === undefined ? null : new TunnelGso(socket.tunnelGso, options)
+    this.#header = memory.reserve(this.#encapBytes)
     this.#areas = [memory.reserve(AREA_BYTES), memory.reserve(AREA_BYTES)]
     this.#area = this.#areas[0]
     this.#cursor = this.#area
+  }
+
+  replaceTable(table: ForwardingTable): void {
+    this.#table = table
+    this.#entry = NO_ENTRY
   }
 
   /**
@@ -86,16 +99,19 @@ export class OutboundFrames {
 
   /** Adds a packet without GSO; bytes of the read behind the packet's own length are ignored. */
   add(id: number, entry: number, alone: boolean): void {
-    this.#prepare(id, entry)
-    this.#addPrepared(id, entry, alone)
-  }
-
-  /** Adds a packet without GSO that has the length, the peer and the source port of the last one. */
-  repeat(entry: number): void {
-    const { at, length } = this.#packet
-    this.#prepare(0, entry)
-    if (this.#batch.repeat(at - this.#encapBytes, this.#encapBytes + length)) this.#cursor = at + length
-    else this.#addPrepared(0, entry, false)
+    const { at, length, sender, tos } = this.#packet
+    const frame = at - this.#encapBytes
+    const bytes = this.#encapBytes + length
+    this.#completeChecksum(id)
+    this.#encapsulate(at, entry)
+    this.hasTail = false
+    const isLikeLast = sender === this.#lastSender && encapsulateEcn(tos) === this.#lastTos && !alone
+    if (!isLikeLast || !this.#batch.repeat(frame, bytes)) {
+      this.#addFrame(bytes, entry, alone)
+      this.#batch.add(frame, bytes)
+    }
+    this.#cursor = at + length
+    if (id !== 0) this.#traceEncap(id, at, length, 0, 0)
   }
 
   /**
@@ -154,47 +170,44 @@ export class OutboundFrames {
     this.hasTail = false
   }
 
-  /** Completes a partial checksum, and writes the tunnel header over the virtio-net header. */
-  #prepare(id: number, entry: number): void {
+  #completeChecksum(id: number): void {
     const view = this.#view
     const { at, length } = this.#packet
     const vnet = vnetOf(at)
-    this.hasTail = false
-    if ((virtioNet.getFlags(view, vnet) & virtioNet.FLAG_NEEDS_CSUM) !== 0) {
-      const start = virtioNet.getChecksumStart(view, vnet)
-      const offset = virtioNet.getChecksumOffset(view, vnet)
-      completeChecksum(this.#memory, at + start, length - start, at + start + offset, offset === udp.CHECKSUM_OFFSET)
-      if (id !== 0) this.sink?.step({ kind: 'checksum', id, verdict: 'completed' })
-    }
-    this.#encapsulate(at, entry)
-  }
-
-  #addPrepared(id: number, entry: number, alone: boolean): void {
-    const { at, length } = this.#packet
-    this.#addFrame(this.#encapBytes + length, entry, alone)
-    if (id !== 0) this.#traceEncap(id, at, length, 0, 0)
-    this.#batch.add(at - this.#encapBytes, this.#encapBytes + length)
-    this.#cursor = at + length
+    if ((virtioNet.getFlags(view, vnet) & virtioNet.FLAG_NEEDS_CSUM) === 0) return
+    const start = virtioNet.getChecksumStart(view, vnet)
+    const offset = virtioNet.getChecksumOffset(view, vnet)
+    completeChecksum(this.#memory, at + start, length - start, at + start + offset, offset === udp.CHECKSUM_OFFSET)
+    if (id !== 0) this.sink?.step({ kind: 'checksum', id, verdict: 'completed' })
   }
 
   /** Returns whether the super-packet has left whole, after the packets that were read before it. */
   #sendWhole(tunnelGso: TunnelGso, gsoSize: number, entry: number): boolean {
-    if (!tunnelGso.takes(this.#packet, gsoSize, this.table, entry)) return false
+    if (!tunnelGso.takes(this.#packet, gsoSize, this.#table, entry)) return false
     this.flush()
-    return tunnelGso.send(this.#packet, gsoSize, this.table, entry)
+    return tunnelGso.send(this.#packet, gsoSize, this.#table, entry)
   }
 
   /** Writes the tunnel header in front of the inner packet at `at`. */
   #encapsulate(at: number, entry: number): void {
-    this.#encapsulation.write(this.#view, at - this.#encapBytes, this.table, entry, this.#packet.version)
+    const { version } = this.#packet
+    if (entry !== this.#entry || version !== this.#version) {
+      this.#encapsulation.write(this.#view, this.#header, this.#table, entry, version)
+      this.#entry = entry
+      this.#version = version
+      this.#lastSender = -1
+    }
+    this.#memory.copy(at - this.#encapBytes, this.#header, this.#encapBytes)
   }
 
   /** Adds a frame of `bytes` to a message of the batch. */
   #addFrame(bytes: number, entry: number, alone: boolean): void {
     const tos = encapsulateEcn(this.#packet.tos)
-    const peer = this.table.peer(entry)
-    const port = this.table.port(entry)
+    const peer = this.#table.peer(entry)
+    const port = this.#table.port(entry)
     const { sender } = this.#packet
+    this.#lastSender = sender
+    this.#lastTos = tos
     if (!this.#batch.frame(peer, port, tos, bytes, alone, sender)) {
       this.#sender.send()
       this.#batch.frame(peer, port, tos, bytes, alone, sender)

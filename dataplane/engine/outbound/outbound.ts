@@ -41,7 +41,6 @@ import { FlowCache } from './flow-cache.ts'
 import { OutboundFrames, READ_BYTES } from './frames.ts'
 import { PathLimits } from './path-limits.ts'
 import { PathRefusals } from './path-refusals.ts'
-import { RequestCounter } from './request-counter.ts'
 import { BatchSender } from './send.ts'
 import { SourcePorts } from './source-ports.ts'
 import { lookupStep, partialChecksumOffset, traceRead } from './trace.ts'
@@ -59,7 +58,6 @@ export class Outbound {
   movedPackets = 0
   /** True if the last turn has moved more than TCP's acknowledgments. */
   hasMovedData = false
-  readonly requests: RequestCounter | null
   readonly #congestion: CongestionSignal
   readonly #device: PacketDevice
   readonly #wait: OutboundWait | null
@@ -124,7 +122,6 @@ export class Outbound {
     const shared = socket.queues?.shared
     const isAdaptive = settings.adaptiveSourcePorts && senders > 2
     this.#ports = isAdaptive ? new SourcePorts(memory.view, senders, activity, shared?.worker, shared?.workers) : null
-    this.requests = options.countsRequests === false ? null : new RequestCounter()
     this.#sender = new BatchSender(options, (batch) => this.#onSent(batch))
     this.#frames = new OutboundFrames(options, this.#packet, this.#sender)
     this.#icmp = new IcmpAnswer(options)
@@ -139,7 +136,7 @@ export class Outbound {
 
   replaceTable(table: ForwardingTable): void {
     this.#table = table
-    this.#frames.table = table
+    this.#frames.replaceTable(table)
     this.#wait?.card.forgetIdlePeers()
     this.#limits.replaceTable(table)
     if (this.#datagramBatchesWithin) this.#distantPeers = peersOutside(table, this.#datagramBatchesWithin)
@@ -317,7 +314,6 @@ export class Outbound {
     const segments = packet.segments(this.#gsoSize)
     this.movedPackets += segments - 1
     if (packet.length > packet.headerBytes) this.hasMovedData = true
-    this.requests?.add(this.#view, packet)
     this.#meter?.add(packet, 1, 'outbound', segments > 1)
     if (!this.#own.containsSource(this.#view, packet)) this.#counters.add(FOREIGN_SOURCE, segments)
     if (this.#size > this.#limit) this.#counters.add(OVERSIZED, segments)
@@ -344,7 +340,7 @@ export class Outbound {
     if (this.#ports === null && (isShared || senders <= 1)) return 0
     const hash = this.#hasher.hashOf(this.#packet)
     if (this.#ports === null) return choiceOf(hash, senders)
-    const mayShare = isShared && !isBulk(this.#view, this.#packet, this.#gsoSize !== 0)
+    const mayShare = isShared && !isBulk(this.#packet, this.#gsoSize !== 0)
     const sender = this.#ports.choose(this.#packet, hash, mayShare)
     if (this.#ports.hasMoved) this.#frames.flush()
     if (this.#ports.hasTimedOut) this.#activity.timedOut(this.#table.peer(this.#entry))
@@ -369,10 +365,10 @@ export class Outbound {
     const checksumOffset = hasTrace ? partialChecksumOffset(this.#view, at) : 0
     const checksumAsRead = hasTrace ? this.#view.getUint16(at + checksumOffset) : 0
     packet.moveTo(at)
+    if (packet.protocol === ipv4.PROTOCOL_TCP) packet.readTransport(this.#view)
     this.movedPackets += 1
-    this.requests?.add(this.#view, packet)
     this.#meter?.add(packet, 1, 'outbound')
-    this.#frames.repeat(this.#entry)
+    this.#frames.add(0, this.#entry, false)
     if (hasTrace) this.#sink?.repeatOutbound?.(at, length, this.#sender.traceMessage(), checksumOffset, checksumAsRead)
   }
 

@@ -63,24 +63,21 @@ export class SourcePorts {
   }
 
   #chooseForTcp(packet: InnerPacket, hash: number, mayShare: boolean): number {
-    const header = packet.at + packet.ipBytes
-    if (tcp.getDestinationPort(this.#view, header) === tcp.PROBE_PORT) return choiceOf(hash, this.#count)
-    const { port, hasOwnPort } = this.#connections
+    if ((packet.ports & 0xffff) === tcp.PROBE_PORT) return choiceOf(hash, this.#count)
     const event = this.#connections.track(packet, hash)
-    const { slot } = this.#connections
-    const previous = port[slot]!
+    const { connection } = this.#connections
 
     this.hasTimedOut = event === 'timeout'
-    if (event === 'timeout' && previous === this.#common) this.#common = this.#nextPort()
+    if (event === 'timeout' && connection.port === this.#common) this.#common = this.#nextPort()
     if (event === 'new' || event === 'timeout') {
-      port[slot] = this.#common
-      hasOwnPort[slot] = 0
-    } else if (event === 'progress' && hasOwnPort[slot] === 0 && !mayShare) {
-      port[slot] = this.#nextPort()
-      hasOwnPort[slot] = 1
+      connection.port = this.#common
+      connection.hasOwnPort = false
+    } else if (event === 'progress' && !connection.hasOwnPort && !mayShare) {
+      connection.port = this.#nextPort()
+      connection.hasOwnPort = true
       this.hasMoved = true
     }
-    return port[slot]!
+    return connection.port
   }
 
   /** Returns the port of TCP that was given out longest ago. */

@@ -9,7 +9,7 @@ import { type Counters, cellOf } from '../accounting/counters.ts'
 import type { Card } from '../card/card.ts'
 import { InnerPacket } from '../inner/inner-packet.ts'
 import { copySegments } from '../offload/split.ts'
-import { type Backlog, RESERVED_BYTES } from '../scheduler/backlog.ts'
+import type { Backlog } from '../scheduler/backlog.ts'
 import type { Flow } from '../scheduler/lane.ts'
 import { gsoSizeOf, gsoTypeOf, vnetOf } from './check.ts'
 
@@ -107,7 +107,7 @@ export class OutboundWait {
     if (verdict === 'signal') return 1
     if (verdict !== 'pass') return MAX_DATAGRAM_BYTES
     // With a large quantum, a flow may overdraw its credit and its lane's room, so that its super-packets stay whole.
-    const staysWhole = lane.quantumBytes >= MAX_DATAGRAM_BYTES && this.backlog.sharedRoom > RESERVED_BYTES
+    const staysWhole = lane.budget.quantumBytes >= MAX_DATAGRAM_BYTES && !lane.budget.isTotalSpent
     return staysWhole ? MAX_DATAGRAM_BYTES : Math.ceil(Math.min(flow.credit, this.backlog.roomOf(lane)) / gsoSize)
   }
 }

@@ -8,21 +8,24 @@
 //
 // 1. A flow whose packets wait for TARGET_MS gets a congestion signal. So does a long flow when memory runs low.
 // 2. Datagrams may ignore signals. If their queue still grows when a FIFO would long have delivered a burst, they are a flood, and
-//    those that the card has kept waiting for TARGET_MS are dropped.
+//    those that the card has kept waiting for TARGET_MS are dropped. So are the packets of new flows, while more flows wait than
+//    a FIFO holds packets.
 // 3. When the memory is full, the longest flow loses packets. If only the worker is too slow, it stops reading instead, and the
 //    packets wait in the kernel, unless the longest flow has been sending datagrams too fast for TARGET_MS.
 //
 // A worker empties its backlog before it stops, changes its MTU, or hands over to a successor.
+import { DOUBLE_ZERO } from '../../double.ts'
 import { MAX_SEND_QUEUE_BYTES } from '../../driver/send-queues.ts'
 import { BLOCK_BYTES, BlockPool } from '../../memory/block-pool.ts'
 import type { PacketMemory } from '../../memory/packet-memory.ts'
 import { PROTOCOL_TCP } from '../../wire/ipv4.ts'
 import { FlowHasher } from '../inner/flow-hasher.ts'
 import type { InnerPacket } from '../inner/inner-packet.ts'
+import { QUANTUM_BYTES, UNLIMITED_BYTES } from './budget.ts'
 import { Chain } from './chain.ts'
 import { canCarrySignal, type Verdict } from './congestion-signal.ts'
 import { FlowTable } from './flow-table.ts'
-import { type Flow, type Lane, QUANTUM_BYTES, UNLIMITED_BYTES } from './lane.ts'
+import type { Flow, Lane } from './lane.ts'
 import type { TrafficMeter } from './traffic-meter.ts'
 
 /** A turn reads no more than this, so that the other direction runs as well. */
@@ -30,8 +33,8 @@ const TURN_BYTES = 1_500_000
 const TURN_READS = 1024
 /** A turn drops no more than this, so that reading a flood leaves time to forward. */
 const MAX_DROPPED_BYTES = 4 * QUANTUM_BYTES
-/** The waiting flows leave this much of {@link Backlog.sharedRoom} to the sparse ones. */
-export const RESERVED_BYTES = 100_000
+/** The usual length of a card's queue. */
+const FIFO_PACKETS = 1000
 
 /** With this much queue, CUBIC still fills a path with 200 ms of round trip. */
 export const TARGET_MS = 100
@@ -54,10 +57,6 @@ const RECORD = { next: 0, length: 4, arrivalMs: 8, canCarrySignal: 16, content: 
 export class Backlog {
   /** What the engine must do with the packet of the last {@link next}. */
   verdict: Verdict = 'pass'
-  /** What all lanes together may still send in this turn. Set by the owner. */
-  sharedRoom = UNLIMITED_BYTES
-  /** What a full FIFO would hold of this worker's packets. Set by the owner. */
-  fifoBytes = MAX_SEND_QUEUE_BYTES
   /** While this is set, a turn releases packets whatever the room, and drops none. */
   isDraining = false
   readonly #view: DataView
@@ -69,7 +68,7 @@ export class Backlog {
   readonly #lanes = new Chain<Lane>()
   #waitingFlows = 0
   #waitingBytes = 0
-  #totalReleasedBytes = 0
+  #totalReleasedBytes = DOUBLE_ZERO
   /** The flow that pays for a full memory, and the bytes that it keeps before the longest flow is searched again. */
   #longest: Flow | null = null
   #longestKeepsBytes = 0
@@ -145,8 +144,8 @@ export class Backlog {
   /** Returns `null` if `bytes` of the flow with that hash may pass now. Otherwise returns the flow, for {@link push}. */
   flowToWaitIn(lane: Lane, hash: number, bytes: number): Flow | null {
     const flow = this.#pool.freeBlocks > 0 ? this.#table.find(hash) : null
-    if (flow !== null && !lane.tryToPass(flow, bytes, this.sharedRoom)) return flow
-    this.sharedRoom -= bytes
+    if (flow !== null) return lane.tryToPass(flow, bytes) ? null : flow
+    lane.budget.spend(bytes)
     return null
   }
 
@@ -189,7 +188,10 @@ export class Backlog {
     for (let left = this.#lanes.length; left > 0; left--) {
       const lane = this.#lanes.first!
       const flow = lane.nextFlow()
-      if (this.roomOf(lane) > 0) return this.isDraining ? flow : this.#check(flow)
+      if (this.isDraining) return flow
+      const newcomer = this.#waitingFlows > FIFO_PACKETS ? lane.newcomers.first : null
+      if (newcomer !== null && this.#isOverdue(newcomer)) return this.#toDrop(newcomer)
+      if (lane.room > 0) return this.#check(flow)
       this.#lanes.rotate()
     }
     return null
@@ -197,12 +199,7 @@ export class Backlog {
 
   /** Returns what the next flow of the lane may still send in this turn. */
   roomOf(lane: Lane): number {
-    if (this.isDraining) return UNLIMITED_BYTES
-    const isSparse = lane.newFlows.length > 0
-    const room = isSparse
-      ? Math.min(lane.sparseRoom, this.sharedRoom)
-      : Math.min(lane.room, this.sharedRoom - RESERVED_BYTES)
-    return Math.max(room, lane.leastRoom)
+    return this.isDraining ? UNLIMITED_BYTES : lane.room
   }
 
   firstAt(flow: Flow): number {
@@ -215,7 +212,15 @@ export class Backlog {
 
   /** Returns whether the card has held the flow back since its first record arrived. */
   hasWaitedForCard(flow: Flow): boolean {
-    return flow.lane!.heldMs >= this.#view.getFloat64(flow.firstRecord + RECORD.arrivalMs, true)
+    return flow.lane!.budget.heldMs >= this.#arrivalMs(flow)
+  }
+
+  #arrivalMs(flow: Flow): number {
+    return this.#view.getFloat64(flow.firstRecord + RECORD.arrivalMs, true)
+  }
+
+  #isOverdue(flow: Flow): boolean {
+    return this.#clock.nowMs - this.#arrivalMs(flow) >= TARGET_MS && this.hasWaitedForCard(flow)
   }
 
   /** Releases `bytes` of the flow's first record, but not its last ones. */
@@ -228,14 +233,10 @@ export class Backlog {
       this.#droppedBytes += bytes
       return
     }
-    lane.countReleased(flow, bytes)
     lane.releasedMs = this.#clock.nowMs
-    this.sharedRoom -= bytes
     this.#releasedBytes += bytes
     this.#totalReleasedBytes += bytes
-    if (flow.credit > 0) return
-    flow.hasUsedTurn = lane.newFlows.first !== flow
-    this.#lanes.rotate()
+    if (lane.countReleased(flow, bytes)) this.#lanes.rotate()
   }
 
   /** Releases the rest of the flow's first record. Its bytes stay until the next turn, because a turn reads nothing once it releases. */
@@ -270,19 +271,19 @@ export class Backlog {
 
   /** Returns whether datagrams still wait after their flow has had a turn, and after a full FIFO would have emptied. */
   #hasOutlastedBurst(flow: Flow): boolean {
-    return !flow.isTcp && flow.hasUsedTurn && this.#totalReleasedBytes - flow.emptyAtBytes > this.fifoBytes
+    return !flow.isTcp && flow.hasUsedTurn && this.#totalReleasedBytes - flow.emptyAtBytes > MAX_SEND_QUEUE_BYTES
   }
 
   /** Applies rules 1 and 2 to the flow's first record. */
   #check(flow: Flow): Flow {
     const { nowMs } = this.#clock
-    const waitedMs = nowMs - this.#view.getFloat64(flow.firstRecord + RECORD.arrivalMs, true)
+    const waitedMs = nowMs - this.#arrivalMs(flow)
     const isFlood = nowMs < flow.floodsUntilMs && flow.firstRecord !== flow.lastRecord
-    if (isFlood && waitedMs >= TARGET_MS && this.hasWaitedForCard(flow)) {
+    if (isFlood && this.#isOverdue(flow)) {
       flow.floodsUntilMs = nowMs + FLOOD_MS
       return this.#toDrop(flow)
     }
-    const isLate = waitedMs >= TARGET_MS && !flow.lane!.needsWholeWindows
+    const isLate = waitedMs >= TARGET_MS && !flow.lane!.budget.needsWholeWindows
     const isLong = this.#usesShare(LOW_SHARE) && flow.bytes * this.#waitingFlows >= this.#waitingBytes
     const mayPay = flow.bytes > SIGNAL_BYTES && nowMs > flow.sparedUntilMs
     if ((isLate || isLong) && mayPay && this.#view.getUint8(flow.firstRecord + RECORD.canCarrySignal) === 1) {

@@ -2,13 +2,15 @@
 // user of the library gives it more queues, it reads them in rotation.
 
 export class ReadyQueues {
+  readonly #queues: number
   readonly #isReady: Uint8Array
   readonly #select: (queue: number) => void
   #ready = 0
   #current = 0
 
-  /** `select` directs the next reads to that queue; a single queue needs none. */
+  /** `select` directs the next reads to that queue. It is not called for a single queue. */
   constructor(queues: number, select: (queue: number) => void = () => {}) {
+    this.#queues = queues
     this.#isReady = new Uint8Array(queues)
     this.#select = select
   }
@@ -24,12 +26,13 @@ export class ReadyQueues {
   }
 
   setAll(isReady: boolean): void {
-    for (let queue = 0; queue < this.#isReady.length; queue++) this.set(queue, isReady)
+    for (let queue = 0; queue < this.#queues; queue++) this.set(queue, isReady)
   }
 
   /** Selects the next queue that is ready, of which there must be one, and returns it. */
   selectNext(): number {
-    do this.#current = this.#current + 1 < this.#isReady.length ? this.#current + 1 : 0
+    if (this.#queues === 1) return 0
+    do this.#current = this.#current + 1 < this.#queues ? this.#current + 1 : 0
     while (this.#isReady[this.#current] === 0)
     this.#select(this.#current)
     return this.#current

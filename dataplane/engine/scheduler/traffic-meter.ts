@@ -1,8 +1,8 @@
 // Measures the data of both directions, and tells transfers, which a pause does not slow, from requests and responses, for which
 // a program waits. The pacer and the turns of a worker read it. docs/design/dataplane.md has the rules.
+import { DOUBLE_ZERO } from '../../double.ts'
 import type { Direction } from '../../step.ts'
 import { PROTOCOL_TCP } from '../../wire/ipv4.ts'
-import * as tcp from '../../wire/tcp.ts'
 import { isBulk } from '../inner/bulk.ts'
 import type { InnerPacket } from '../inner/inner-packet.ts'
 
@@ -12,12 +12,29 @@ export const INTERACTIVE_MS = 2
 export const TRANSFER_MS = 50
 /** A power of two. Flows that alternate in one slot count as requests. */
 const SLOTS = 1024
+const WORD_BYTES = 4
+
+/** Both directions of a flow. */
+class Slot {
+  /** The end that has sent the last data, up to which sequence number, and when. */
+  sender = 0
+  nextSequence = 0
+  dataMs = DOUBLE_ZERO
+  /** When an end last began to send after it had waited for the other. */
+  startMs = DOUBLE_ZERO
+  /** When it last had bulk. */
+  bulkMs = Number.NEGATIVE_INFINITY
+  /** True if the present sender began before it had received all data of the other end. */
+  hasCrossed = false
+  /** True if the present sender responds directly, and has sent no bulk yet. */
+  isResponding = false
+}
 
 export class TrafficMeter {
   /** When the present turn began. Set by the owner. */
-  nowMs = 0
+  nowMs = DOUBLE_ZERO
   /** Bytes of payload since the start. */
-  bytes = 0
+  bytes = DOUBLE_ZERO
   /** When a flow without bulk last carried data. */
   lastRequestMs = Number.NEGATIVE_INFINITY
   /** When bulk last began as the direct response to data of its receiver. */
@@ -26,23 +43,12 @@ export class TrafficMeter {
   lastLossMs = Number.NEGATIVE_INFINITY
   /** True if the last data was a part of a long write, but not its end. */
   isMidWrite = false
-  #lastDataMs = 0
+  #lastDataMs = DOUBLE_ZERO
   #lastBulkDirection: Direction = 'inbound'
   /** The length of the last single packet of bulk. */
   #fullLength = 0
   readonly #view: DataView
-  /** For each slot: the end of a flow that has sent the last data, up to which sequence number, and when. */
-  readonly #sender = new Int32Array(SLOTS)
-  readonly #nextSequence = new Int32Array(SLOTS)
-  readonly #dataMs = new Float64Array(SLOTS)
-  /** For each slot: when an end last began to send after it had waited for the other. */
-  readonly #startMs = new Float64Array(SLOTS)
-  /** For each slot: when it last had bulk, in either direction. */
-  readonly #bulkMs = new Float64Array(SLOTS).fill(Number.NEGATIVE_INFINITY)
-  /** For each slot: 1 if the present sender began before it had received all data of the other end. */
-  readonly #hasCrossed = new Uint8Array(SLOTS)
-  /** For each slot: 1 if the present sender responds directly, and has sent no bulk yet. */
-  readonly #isResponding = new Uint8Array(SLOTS)
+  readonly #slots = Array.from({ length: SLOTS }, () => new Slot())
 
   constructor(view: DataView) {
     this.#view = view
@@ -62,7 +68,7 @@ export class TrafficMeter {
   add(packet: InnerPacket, count: number, direction: Direction, isSuperPacket = false): void {
     const bytes = (packet.length - packet.headerBytes) * count
     if (bytes === 0) return
-    const hasBulk = isBulk(this.#view, packet, isSuperPacket)
+    const hasBulk = isBulk(packet, isSuperPacket)
     if (packet.headerBytes === 0) this.lastRequestMs = this.nowMs
     else this.#trackFlow(packet, bytes, hasBulk)
     if (hasBulk) this.#trackBulk(direction)
@@ -82,29 +88,27 @@ export class TrafficMeter {
   }
 
   #trackFlow(packet: InnerPacket, bytes: number, hasBulk: boolean): void {
-    const view = this.#view
-    const header = packet.at + packet.ipBytes
+    const { ports } = packet
     const isTcp = packet.protocol === PROTOCOL_TCP
-    const ports = tcp.getPorts(view, header) | 0
     // Both directions of a flow have the same slot. The end of the destination tells them apart where the ports are equal.
-    const slot = (ports ^ (ports >>> 16)) & (SLOTS - 1)
-    const sender = ports ^ view.getInt32(packet.addressesAt + packet.addressBytes - Int32Array.BYTES_PER_ELEMENT)
-    const hadBulk = this.nowMs - this.#bulkMs[slot]! < TRANSFER_MS
-    const sequence = isTcp ? tcp.getSequence(view, header) | 0 : 0
+    const slot = this.#slots[(ports ^ (ports >>> 16)) & (SLOTS - 1)]!
+    const sender = ports ^ this.#view.getInt32(packet.addressesAt + packet.addressBytes - WORD_BYTES)
+    const hadBulk = this.nowMs - slot.bulkMs < TRANSFER_MS
+    const sequence = isTcp ? packet.sequence : 0
 
-    if (sender !== this.#sender[slot]) {
-      const hasReceivedAll = !isTcp || (tcp.getAcknowledgment(view, header) | 0) === this.#nextSequence[slot]
+    if (sender !== slot.sender) {
+      const hasReceivedAll = !isTcp || packet.acknowledgment === slot.nextSequence
       this.#changeSender(slot, sender, hadBulk && !hasReceivedAll, hasBulk)
-    } else if (isTcp && sequence !== this.#nextSequence[slot] && this.nowMs - this.#startMs[slot]! >= TRANSFER_MS) {
+    } else if (isTcp && sequence !== slot.nextSequence && this.nowMs - slot.startMs >= TRANSFER_MS) {
       this.lastLossMs = this.nowMs
     }
-    this.#nextSequence[slot] = sequence + bytes
-    this.#dataMs[slot] = this.nowMs
+    slot.nextSequence = (sequence + bytes) | 0
+    slot.dataMs = this.nowMs
 
     if (hasBulk) {
-      if (this.#isResponding[slot] === 1) this.lastResponseMs = this.nowMs
-      this.#isResponding[slot] = 0
-      this.#bulkMs[slot] = this.nowMs
+      if (slot.isResponding) this.lastResponseMs = this.nowMs
+      slot.isResponding = false
+      slot.bulkMs = this.nowMs
     } else if (!hadBulk) {
       this.lastRequestMs = this.nowMs
     }
@@ -114,13 +118,13 @@ export class TrafficMeter {
    * Data is no direct response if it crosses that of the other end, as the window updates of SSH do, or if it has waited behind the
    * data of other flows.
    */
-  #changeSender(slot: number, sender: number, crosses: boolean, hasBulk: boolean): void {
-    const hasQueued = this.#lastDataMs - this.#dataMs[slot]! >= INTERACTIVE_MS
-    const hasWaited = !crosses && this.#hasCrossed[slot] === 0
-    if (hasWaited) this.#startMs[slot] = this.nowMs
-    this.#isResponding[slot] = hasWaited && !hasQueued ? 1 : 0
-    this.#hasCrossed[slot] = crosses ? 1 : 0
-    this.#sender[slot] = sender
+  #changeSender(slot: Slot, sender: number, crosses: boolean, hasBulk: boolean): void {
+    const hasQueued = this.#lastDataMs - slot.dataMs >= INTERACTIVE_MS
+    const hasWaited = !crosses && !slot.hasCrossed
+    if (hasWaited) slot.startMs = this.nowMs
+    slot.isResponding = hasWaited && !hasQueued
+    slot.hasCrossed = crosses
+    slot.sender = sender
     if (hasWaited && hasQueued && hasBulk) {
       // Other flows keep the link busy, whatever an earlier response or loss has suggested.
       this.lastResponseMs = Number.NEGATIVE_INFINITY

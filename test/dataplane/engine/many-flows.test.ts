@@ -101,14 +101,3 @@ describe('a turn with a limit', () => {
     expect([read.mock.calls.length, receive.mock.calls.length, b.written.length]).toEqual([1, 1, 1])
   })
 })
-
-it.each([
-  ['a request', KINDS.TCP(1000, 0), 2],
-  ['a small datagram', KINDS.UDP(1000, 0), 2],
-  ['an ACK', tcpPacket(), 0],
-  ['a full segment', tcpPacket({ payload: countingBytes(1400) }), 0],
-])('%s, sent twice, counts as that many requests', (_, packet, count) => {
-  const { a } = enginePair()
-  a.send(packet, packet)
-  expect(a.engine.requests).toBe(count)
-})

@@ -9,7 +9,7 @@ import { ScheduledReceiver } from '../../../dataplane/engine/inbound/scheduled-r
 import { TunReader } from '../../../dataplane/engine/outbound/tun-reader.ts'
 import { OutboundWait } from '../../../dataplane/engine/outbound/wait.ts'
 import { Backlog, TARGET_MS } from '../../../dataplane/engine/scheduler/backlog.ts'
-import { QUANTUM_BYTES } from '../../../dataplane/engine/scheduler/lane.ts'
+import { QUANTUM_BYTES } from '../../../dataplane/engine/scheduler/budget.ts'
 import { ReadyQueues } from '../../../dataplane/engine/scheduler/ready-queues.ts'
 import { TrafficMeter } from '../../../dataplane/engine/scheduler/traffic-meter.ts'
 import { MemoryUnderlay } from '../../../dataplane/io/memory/memory-socket.ts'
@@ -166,8 +166,9 @@ describe.for(['outbound', 'inbound'])('%s', (direction) => {
   test('the backlog gets as much of a turn as the flows that overtake it', () => {
     const { queue, turn, arrived } = downloading()
     const before = arrived[DOWNLOAD]
-    queue(Array.from({ length: 8 }, (_, flow) => [REQUEST + flow, FULL]))
-    turn()
+    const flows = Array.from({ length: 8 }, (_, flow) => REQUEST + flow)
+    queue(flows.map((flow) => [flow, FULL]))
+    while (flows.some((flow) => arrived[flow] !== FULL)) turn()
     expect(arrived[DOWNLOAD] - before).toBeGreaterThanOrEqual(7 * FULL)
   })
 

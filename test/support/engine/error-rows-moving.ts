@@ -161,6 +161,7 @@ const SEND_ROWS: readonly ErrorRow[] = [
   ...rowsOf('ioctlAddress', 'SIOCOUTQ', { EINVAL }, 'counts as an empty queue, so nothing is held back', (error) => {
     const { queues } = new UdpSocket(memory, { fd: 7, maxSegments: 63, followsQueues: true })
     scripted.give('ioctlAddress', -error, -error)
+    queues.watchesAll = true
     queues.beginBatch(100_000)
     queues.beforeSend(0, 1)
     queues.afterSend(0, 1)

@@ -211,6 +211,19 @@ export function slowCard(links, { sockets = 64, workers = 1, backlogBytes = DEFA
       })
       return flow
     },
+    /** Starts `perSecond` flows of `count` datagrams each, and returns them. */
+    shortFlows({ perSecond, count = 1, bytes = 1380, peer = 0 }) {
+      const started = []
+      const payload = new Uint8Array(bytes)
+      const startMs = nowMs
+      tasks.push(() => {
+        while (started.length < ((nowMs - startMs) * perSecond) / 1000) {
+          started.push(addFlow('udp', peer, (path) => fromTun(udpPacket({ ...path, payload }))))
+          for (let sent = 0; sent < count; sent++) started.at(-1).send(1)
+        }
+      })
+      return started
+    },
     /** Traffic outside the tunnel that keeps `windowBytes` in the link's queue. Returns a function that stops it. */
     otherTraffic(link, windowBytes) {
       let isRunning = true

@@ -142,3 +142,47 @@ test('a slow class does not slow a fast peer with many flows on the same sockets
   node.run(1500)
   expect(sum(node.ratesOf(fast, 1500))).toBeGreaterThan(0.95 * 100 * PAYLOAD_SHARE)
 })
+
+test.for([
+  [1, 1380],
+  [3, 1380],
+  [8, 1380],
+  [1, 150],
+])('flows of %i datagrams of %i bytes that overload the card leave three quarters of it to transfers', ([count, bytes]) => {
+  const card = new Link(4)
+  const node = slowCard([card])
+  const uploads = times(2, () => node.upload({ windowBytes: 20_000, segments: 2 }))
+  const ping = pingOf(node)
+  node.run(500)
+  const short = node.shortFlows({ perSecond: 550_000 / (bytes + 50) / count, count, bytes })
+  node.run(6000)
+  card.maxQueuedBytes = 0
+  const rates = node.ratesOf(uploads, 6000)
+  expect(Math.min(...rates)).toBeGreaterThan(0.9 * 1.5 * PAYLOAD_SHARE)
+  expect(sum(short.map(({ arrived }) => arrived)) * (bytes + 50)).toBeGreaterThan(0.2 * 12 * 500_000)
+  expect(longestOfLast(ping, 100)).toBeLessThan(100)
+  expect(card.maxQueuedBytes).toBeLessThan(100_000)
+})
+
+test('a thousand flows of one datagram arrive whole beside a transfer, as they would through a FIFO', () => {
+  const node = slowCard([new Link(10)])
+  node.upload({ windowBytes: 100_000 })
+  node.run(500)
+  const flows = times(990, () => node.datagrams())
+  for (const flow of flows) flow.send(1)
+  node.run(5000)
+  expect(sum(flows.map(({ arrived }) => arrived))).toBe(flows.length)
+})
+
+test('a transfer that begins during a scan gets its share once its first packet has left', () => {
+  const node = slowCard([new Link(4)])
+  node.shortFlows({ perSecond: 500 })
+  node.run(3000)
+  const upload = node.upload({ windowBytes: 0, segments: 1 })
+  upload.send(MSS)
+  node.run(2000)
+  expect(upload.arrived).toBe(MSS)
+  times(100, () => upload.send(MSS))
+  node.run(700)
+  expect(upload.next).toBe(101 * MSS)
+})

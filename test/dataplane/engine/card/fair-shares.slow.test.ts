@@ -148,7 +148,7 @@ test.for([
   [3, 1380],
   [8, 1380],
   [1, 150],
-])('flows of %i datagrams of %i bytes that overload the card leave three quarters of it to transfers', ([count, bytes]) => {
+])('too many flows of %i datagrams of %i bytes leave three quarters to transfers', ([count, bytes]) => {
   const card = new Link(4)
   const node = slowCard([card])
   const uploads = times(2, () => node.upload({ windowBytes: 20_000, segments: 2 }))

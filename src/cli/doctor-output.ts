@@ -1,7 +1,7 @@
 // Renders doctor's report: as text, short if there are no problems, or as data.
 
 import { diagnosisText } from '../base/diagnosis.ts'
-import { placeholder, type Remedy, remedyText, sh, step, steps, stepsOf } from '../base/remedy.ts'
+import { placeholder, type Remedy, remedyText, sh, step, stepsOf } from '../base/remedy.ts'
 import { table } from '../base/table.ts'
 import { mark, markColumn, paint, type Terminal } from '../base/terminal.ts'
 import { escapeControls, namedFew, pluralize } from '../base/text.ts'
@@ -58,7 +58,9 @@ const PROBLEMS: readonly Severity[] = ['error', 'unseen', 'warning']
 export function doctorText(report: DoctorReport, terminal: Terminal, verbose: boolean): string {
   const problems = inOrder(problemsOf(report.findings))
   const diagnosis = diagnosisOf(report)
-  const shown = [...problems, ...report.findings.filter(({ isAlwaysShown }) => isAlwaysShown)]
+  // Beside a fault, notes and the paths that work only distract.
+  const isFocused = !verbose && (diagnosis.sign === 'bad' || report.silentHosts.length > 0)
+  const shown = [...problems, ...report.findings.filter(({ isAlwaysShown }) => isAlwaysShown && !isFocused)]
   const findings = verbose ? inOrder(report.findings) : shown.filter((finding) => finding !== diagnosis.lead)
   const lines = findings.map((finding, index) => {
     const earlier = [...(verbose || diagnosis.lead === null ? [] : [diagnosis.lead]), ...findings.slice(0, index)]
@@ -68,7 +70,10 @@ export function doctorText(report: DoctorReport, terminal: Terminal, verbose: bo
   })
   const opening = diagnosisText(diagnosis, terminal) + (verbose ? '' : leadText(diagnosis, terminal))
   const closing = problems.length === 0 ? '' : paragraph(closingLine(report), terminal)
-  const connections = connectionsText(report.connections ?? [], terminal)
+  const connections = connectionsText(
+    (report.connections ?? []).filter(({ result }) => !isFocused || result === 'fails'),
+    terminal,
+  )
   return [opening, connections, lines.join(''), peersText(report, terminal), closing].filter(Boolean).join('\n')
 }
 
@@ -104,10 +109,9 @@ function withStoreFirst(problems: ReportedFinding[], { isStoreAway }: DoctorRepo
 /** Returns those parts of the leading finding that verdict and next step lack. */
 function leadText({ lead, quotesLead }: DoctorDiagnosis, terminal: Terminal): string {
   if (lead === null) return ''
-  const { severity, message, guesses = [], docs } = lead
+  const { severity, message, docs } = lead
   return [
     quotesLead ? '' : paragraph(message, terminal, 'found: '),
-    ...guesses.map((guess) => paragraph(guess, terminal, 'or else: ')),
     severity === 'unseen' ? '' : `${paint('dim', docs, terminal)}\n`,
   ].join('')
 }
@@ -135,16 +139,15 @@ function inOrder(findings: readonly ReportedFinding[]): ReportedFinding[] {
 }
 
 function findingText(finding: ReportedFinding, terminal: Terminal, verbose: boolean): string {
-  const { severity, message, remedy, guesses = [], explainedBy, docs } = finding
+  const { severity, message, remedy, explainedBy, docs } = finding
   const text = severity === 'unseen' ? `not checked: ${message}` : message
   const line = paragraph(text, terminal, `  ${markColumn(SIGNS[severity], terminal)} `)
   const arrow = (sentence: Remedy) => paragraph(sentence, terminal, '       → ')
   const cause = explainedBy === undefined ? '' : arrow(`probably follows from the finding of ${explainedBy}`)
   if (cause !== '' && !verbose) return line + cause
-  const advice = remedy === null ? '' : arrow(guesses.length === 0 ? remedy : steps(remedy, 'Other possible causes:'))
-  const list = guesses.map((guess) => paragraph(guess, terminal, '         - ')).join('')
+  const advice = remedy === null ? '' : arrow(remedy)
   const see = severity === 'error' || severity === 'warning' ? `       ${paint('dim', docs, terminal)}\n` : ''
-  return line + cause + advice + list + see
+  return line + cause + advice + see
 }
 
 const SIGNS = { ok: 'good', error: 'bad', warning: '!', note: 'i', unseen: '?' } as const
@@ -189,8 +192,7 @@ function closingLine(report: DoctorReport): string {
   const failed = countChecks(report.findings.filter(({ severity }) => severity === 'unseen'))
   const counts = `${pluralize(errors, 'error')}, ${pluralize(warnings, 'warning')}`
   if (failed > 0) return `incomplete: ${failed} of ${checks} checks could not run; ${counts} in the others`
-  const { length: silent } = report.silentHosts
-  return `${silent === 0 ? '' : `${pluralize(silent, 'peer')} silent; on this host, `}${counts} in ${checks} checks`
+  return `${counts} in ${checks} checks`
 }
 
 /** The contents of a bundle, so that the operator can read it before sending it. `path`: `null` for standard output. */

@@ -13,8 +13,8 @@ export interface KernelQueries {
   route(query: RouteQuery): Promise<RouteDecision>
   /** Returns the route with its source address and MTU; `undefined` if the kernel refuses the packet. */
   routeDetails(query: RouteQuery): Promise<RouteInfo | undefined>
-  /** Returns the local ends of the sockets that listen on a port, as `ss` prints them. */
-  listeners(protocol: string, port: number): Promise<string[]>
+  /** Returns the local ends of the sockets that listen on a port, or on any, as `ss` prints them. */
+  listeners(protocol: string, port?: number): Promise<string[]>
 }
 
 /** Concurrent queries for routes share one run of `ip`. */
@@ -23,7 +23,10 @@ export function kernelQueries(rules: readonly PolicyRule[], where: InNamespace =
     route: batched((queries) => lookUpRoutes(queries, rules, where)),
     routeDetails: batched((queries) => lookUpRouteDetails(queries, where)),
     async listeners(protocol, port) {
-      const listing = await run(['ss', '-Hln', `--${protocol}`, `sport = :${port}`], where)
+      const listing = await run(
+        ['ss', '-Hln', `--${protocol}`, ...(port === undefined ? [] : [`sport = :${port}`])],
+        where,
+      )
       return listing.split('\n').flatMap((line) => line.split(/\s+/)[3] ?? [])
     },
   }

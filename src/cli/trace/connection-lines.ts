@@ -7,6 +7,7 @@ import type { ConnectionReport } from '../../tools/connections/connection-report
 import { MAX_OPEN_CONNECTIONS } from '../../tools/connections/connection-table.ts'
 import { similarityKey } from '../../tools/connections/connection-text.ts'
 import { ConnectionOverview } from '../../tools/connections/overview.ts'
+import type { OverviewRow } from '../../tools/connections/overview-data.ts'
 import { overviewText } from '../../tools/connections/overview-text.ts'
 import { RecentMap } from '../../tools/connections/recent-map.ts'
 import {
@@ -28,9 +29,11 @@ export class ConnectionLines {
   readonly #form: OutputForm
   readonly #interrupted: AbortSignal
   /** By ID, for the connections in the table. */
-  readonly #printed = new Map<number, ConnectionOutcome>()
+  readonly #printed = new Map<number, string>()
   /** `null` if similar connections are all printed. */
   readonly #printedKinds: RecentMap<string, true> | null
+  /** The advice that is not repeated. */
+  readonly #given = new Set<string>()
   readonly #retired: AssessedConnection[] = []
   #left: number
   #skipped = 0
@@ -53,7 +56,7 @@ export class ConnectionLines {
       this.#hasWarned = true
     }
     const changed = this.#present().filter((connection) => this.#isNew(connection) && this.#isDue(connection))
-    for (const connection of changed) this.#printed.set(connection.id, this.#printedOutcome(connection))
+    for (const connection of changed) this.#printed.set(connection.id, this.#kindOf(connection))
     await this.#print(report, changed)
   }
 
@@ -65,7 +68,11 @@ export class ConnectionLines {
     if (this.#skipped > 0)
       inform(`${pluralize(this.#skipped, 'connection')} only counted, because the output was too slow`)
     if (!isText) return
-    const { screen } = overviewText(await report.finalOverview(this.overview), terminalOf(process.stdout))
+    const overview = await report.finalOverview(this.overview)
+    // Each problem has its lines above, but its cause may have been found only now.
+    const isExplained = ({ cause }: OverviewRow) => cause.length === 0 || this.#given.has(cause.join('\n'))
+    const rows = overview.rows.map((row) => (isExplained(row) ? { ...row, details: [] } : row))
+    const { screen } = overviewText({ ...overview, rows }, terminalOf(process.stdout))
     if (screen !== '') await printOut(`\n${screen}`, this.#interrupted)
   }
 
@@ -77,8 +84,9 @@ export class ConnectionLines {
     await report.prepare(connections)
     const form = this.#form
     const terminal = terminalOf(process.stdout)
+    if (this.#given.size > MAX_OPEN_CONNECTIONS) this.#given.clear()
     const texts = connections.map((connection) =>
-      form === 'text' ? report.text(connection, terminal) : dataLine(form, report.data(connection)),
+      form === 'text' ? report.text(connection, terminal, this.#given) : dataLine(form, report.data(connection)),
     )
     await printOut(texts.join(''), this.#interrupted)
   }
@@ -100,7 +108,7 @@ export class ConnectionLines {
   }
 
   #isNew(connection: AssessedConnection): boolean {
-    return this.#printed.get(connection.id) !== this.#printedOutcome(connection)
+    return this.#printed.get(connection.id) !== this.#kindOf(connection)
   }
 
   /** A connection of a pool changes between ok and idle with each request, and a stream between the kinds of waits. */
@@ -113,9 +121,11 @@ export class ConnectionLines {
     return similarityKey({ ...connection, outcome: this.#printedOutcome(connection) })
   }
 
-  #isDue({ id, outcome, startMs, isProvisional }: AssessedConnection): boolean {
+  #isDue({ id, protocol, outcome, startMs, isProvisional }: AssessedConnection): boolean {
     const ageMs = (this.overview.table.context.timeMs ?? 0) - (startMs ?? 0)
     if (isHealthy({ outcome })) return ageMs >= MIN_AGE_MS.ok && !isProvisional
+    // A lookup soon gets its verdict.
+    if (outcome === 'not-known' && protocol === 'dns') return false
     if (outcome === 'not-known') return ageMs >= MIN_AGE_MS['not-known'] && !this.#printed.has(id)
     return true
   }

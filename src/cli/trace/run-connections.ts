@@ -2,26 +2,25 @@
 
 import { setTimeout as pause } from 'node:timers/promises'
 import { EXIT } from '../../base/errors.ts'
-import { placeholder, type Remedy, sh, step, steps } from '../../base/remedy.ts'
+import { prefixed, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { redrawScreen } from '../../base/standard-streams.ts'
 import { markColumn, terminalOf } from '../../base/terminal.ts'
+import { sanitize } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
 import { interruption } from '../../command/interruption.ts'
-import { ConnectionReport, doctorLines } from '../../tools/connections/connection-report.ts'
+import type { ReadableNode } from '../../tools/connections/capture-scope.ts'
+import { ConnectionReport } from '../../tools/connections/connection-report.ts'
 import { ConnectionOverview } from '../../tools/connections/overview.ts'
 import { overviewOf } from '../../tools/connections/overview-data.ts'
 import { lineCount, overviewText } from '../../tools/connections/overview-text.ts'
-import { isProblem } from '../../tools/connections/verdict.ts'
+import { type AssessedConnection, isHealthy, isProblem, isWait } from '../../tools/connections/verdict.ts'
 import { ConnectionLines } from './connection-lines.ts'
 import { openConnectionSource } from './connection-sources.ts'
 import { inform, noticeListeners, subjectToTrace, type TraceFlags } from './trace-input.ts'
+import { printOut } from './trace-outputs.ts'
 import { networkToTrace, type TracedNetwork } from './traced-network.ts'
 
 const UPDATE_MS = 500
-const UNSEEN_FAILURE = step(
-  'If a client fails but is not listed, its packets may stay in its pod, as those for a loopback address do. Follow them.',
-  sh`flannelette why ${placeholder('CLIENT')} ${placeholder('SERVER')} --tcp ${placeholder('PORT')}`,
-)
 
 /** Resolves with the exit code. @throws FlanneletteError */
 export async function runConnections(expression: string, flags: TraceFlags): Promise<number> {
@@ -59,23 +58,54 @@ export async function runConnections(expression: string, flags: TraceFlags): Pro
   const wasStopped = stop.signal.aborted
   // A script gets no probes and no delay that it has not asked for.
   const asksDoctor = network !== null && flags.output === 'text' && !output.hasReachedCount
-  if (asksDoctor) await report.askDoctor(overview)
   await output.end(report)
   const { connections, groups } = overview.snapshot()
   if (connections === 0)
     inform(`no connection ${expression.trim() === '' ? 'of a pod' : 'that matches the filter'} was seen`)
-  if (asksDoctor && !groups.some(({ worst }) => isProblem(worst))) await explainUnseenFailure(network)
+  if (asksDoctor) {
+    const rows = groups.map(({ worst }) => worst)
+    if (!rows.some(isProblem)) await explainUnseenFailure(network, rows)
+    for (const node of report.doubtedNodes(overview)) {
+      const { isClean, lines } = await askDoctor(network, node)
+      if (!isClean) await printOut(`\n${paragraph(lines, terminalOf(process.stdout))}`, interrupted)
+    }
+  }
   await source.ended
   if (!isLive || interrupted.aborted || output.hasReachedCount) return EXIT.ok
   if (!wasStopped) return EXIT.unreachable
   return flags.count === undefined ? EXIT.ok : EXIT.timeout
 }
 
+/** The advice of the trace stands if doctor fails. */
+async function askDoctor(
+  { doctor }: TracedNetwork,
+  node: ReadableNode,
+): Promise<{ isClean: boolean; lines: Remedy[] }> {
+  const diagnosis = await doctor(node).catch(() => null)
+  if (diagnosis === null) return { isClean: true, lines: [] }
+  const { sign, sentence, next } = diagnosis
+  const lines = [`On ${sanitize(node.name)}, doctor says: ${sentence}`, ...(next ? [prefixed('→ ', next)] : [])]
+  return { isClean: sign === 'good', lines }
+}
+
 /** The packets of a failure may never get as far as the capture of one node, as when its daemon does not run. */
-async function explainUnseenFailure({ nodes: [node, ...others], doctor }: TracedNetwork): Promise<void> {
-  const diagnosis = others.length === 0 ? await doctor(node!).catch(() => null) : null
-  if (diagnosis !== null) for (const line of doctorLines(node!, diagnosis)) inform(line)
-  if (diagnosis?.sign !== 'bad') inform(UNSEEN_FAILURE)
+async function explainUnseenFailure(network: TracedNetwork, rows: readonly AssessedConnection[]): Promise<void> {
+  const [node, ...others] = network.nodes
+  if (others.length === 0) for (const line of (await askDoctor(network, node!)).lines) inform(line)
+  inform(withoutFailure(rows))
+}
+
+/** Says what follows for a client that fails, although none of its connections has. */
+export function withoutFailure(rows: readonly Pick<AssessedConnection, 'outcome'>[]): Remedy {
+  if (rows.some((row) => isWait(row) && !isHealthy(row)))
+    return "A connection waits for its server. If that takes too long, read the server's log, and trace its node."
+  if (rows.some(isHealthy)) {
+    return steps(
+      "The network has delivered these connections. If a request has failed all the same, read the client's error and the server's log.",
+      'If the server is not listed, the client has gone elsewhere, such as to localhost or to the proxy in its http_proxy.',
+    )
+  }
+  return 'If a client has failed meanwhile, check the address that it uses. In a container, localhost and any other loopback address mean that container itself.'
 }
 
 function usesScreen({ output, count, read }: TraceFlags): boolean {

@@ -115,6 +115,7 @@ function nodeNetwork(view: NodeView, askView: () => Promise<NodeView>): Omit<Tra
     },
     readNames: async () =>
       new Map([...nodeNames(view), ...(isHere ? (await Promise.all([podNames(), sharedNames()])).flat() : [])]),
+    readSharedNames: async () => ({ report: isHere ? await askNameReport() : null, view }),
     why: async (from, to, flags) => askNode(await askView(), from, to, flags),
   }
 }

@@ -1,4 +1,5 @@
 // What a capture as a whole adds to the verdict of a connection: its end, its gaps, its directions, and ICMP errors.
+import { Lookups } from './lookups.ts'
 import {
   elapsedMs,
   endsKey,
@@ -48,6 +49,7 @@ export class CaptureContext {
   onArrival: (sent: Transmissions) => void = () => {}
   /** Is set by a live source while it reads packets seconds after their capture. */
   isLagging = false
+  readonly lookups = new Lookups()
   /** The destination hosts of each source host. */
   readonly #directions = new Map<string, Set<string>>()
   #directionCount = 0
@@ -69,6 +71,7 @@ export class CaptureContext {
     const { message, timeMs, tunnel } = packet
     if (timeMs !== null) this.advance(timeMs)
     if (message.kind === 'arp') return
+    this.lookups.add(packet)
     if (!this.#hasRecentHosts(packet)) this.#addDirection(packet.source.host, packet.destination.host)
     if (tunnel !== null) this.#addDirection(tunnel.source.host, tunnel.destination.host)
     if (message.kind === 'icmp-error') this.#addError({ ...message, packet })

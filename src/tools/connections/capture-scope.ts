@@ -1,15 +1,17 @@
 // What the trace knows of a node while it captures: its addresses, and where its rules send a packet.
 import { parseIpAddress, parseIpPrefix, tcp } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
+import { isDockerBridge, isPodmanBridge } from '../../host/engine-bridges.ts'
+import { podsWithin } from '../../host/faults/pod-links.ts'
 import { ownerOf } from '../../host/firewall/remedy/owners.ts'
 import { firewallVerdict } from '../../host/firewall/verdict/verdict.ts'
-import { linkWithAddress } from '../../host/links.ts'
+import { linkAround, linkWithAddress } from '../../host/links.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { EMPTY_HOST, type HostSnapshot, readHost } from '../../host/snapshot.ts'
 import { isStableAddress } from '../../names/stable-range.ts'
 import { destinationTargets } from '../why/destination-nat.ts'
 import { isRoutedUnicast } from '../why/rows.ts'
-import { type CaptureScope, type Observation, type PacketEnd, usesDnsPort } from './observation.ts'
+import { type CaptureScope, isForSharedName, type Observation, type PacketEnd, usesDnsPort } from './observation.ts'
 import { RecentMap } from './recent-map.ts'
 
 export interface ReadableNode {
@@ -43,11 +45,20 @@ export function isUnicast(address: string): boolean {
 interface Handling {
   /** It asks for a NodePort, a published port or the address of a load balancer. */
   readonly isPublished: boolean
+  /** It comes from a container, on whichever network. */
+  readonly isFromContainer: boolean
   /** It may be for a socket of the node, or leave encrypted. */
   readonly mayStay: boolean
 }
 
-type ReadHost = Pick<HostSnapshot, 'links' | 'ruleset' | 'ipsecPolicies'>
+type ReadHost = Pick<HostSnapshot, 'links' | 'podPorts' | 'ruleset' | 'ipsecPolicies'>
+
+/** The owner of a network may have named its bridge. A new container is not among the ports yet. */
+function isContainer(host: ReadHost, address: string): boolean {
+  const bridge = linkAround(host, address)?.ifname
+  if (bridge === undefined || linkWithAddress(host, address) !== undefined) return false
+  return isDockerBridge(bridge) || isPodmanBridge(bridge) || podsWithin(host, address).length > 0
+}
 
 function handlingOn(host: ReadHost, { source, destination, message }: Observation): Handling {
   const isOwn = (address: string) => linkWithAddress(host, address) !== undefined
@@ -68,6 +79,7 @@ function handlingOn(host: ReadHost, { source, destination, message }: Observatio
   const isUnknown = host.links.length === 0 || host.ipsecPolicies.length > 0
   return {
     isPublished: isEmptyService || !targets.every(isOwn),
+    isFromContainer: isContainer(host, source.host) && isUnicast(destination.host),
     mayStay: isUnknown || (targets.length > 0 ? targets : [destination.host]).some(isForNode),
   }
 }
@@ -79,7 +91,7 @@ async function readHandlings(node: ReadableNode): Promise<(packet: Observation) 
   const read = async () => {
     readMs = performance.now()
     // On a node that cannot be read, no packet is taken to be dropped.
-    host = await readHost(['links', 'ruleset', 'ipsecPolicies'], node).catch(() => EMPTY_HOST)
+    host = await readHost(['links', 'podPorts', 'ruleset', 'ipsecPolicies'], node).catch(() => EMPTY_HOST)
     known.clear()
   }
   await read()
@@ -98,6 +110,10 @@ function beginsSubnet(address: string, subnet: string): boolean {
   return parseIpPrefix(`${address}/${length}`)?.address === parseIpAddress(address)
 }
 
+function isForBareName({ message }: Observation): boolean {
+  return message.kind === 'dns' && message.name?.includes('.') === false
+}
+
 /** `doctor` and `ping` send these, also from another node. */
 function isProbe({ message, source, destination }: Observation): boolean {
   return message.kind === 'tcp' && [source, destination].some(({ port }) => port === `${tcp.PROBE_PORT}`)
@@ -112,6 +128,8 @@ export async function readCaptureScope(
   const byNode = new Map(await Promise.all(nodes.map(async (node) => [node.name, await readHandlings(node)] as const)))
   const handlingOf = (packet: Observation) => byNode.get(packet.node!)!(packet)
   const isPod = prefixTest(podNetworks)
+  // Docker asks a resolver on the host's loopback, such as systemd-resolved, in place of its containers.
+  const isLoopback = prefixTest(['127.0.0.0/8'])
   const subnets = nodes[0]?.subnets ?? []
   const isServer = ({ host }: PacketEnd) => isPod(host) && subnets.some((subnet) => beginsSubnet(host, subnet))
   // The services ask each other all the time, also a host that runs none on purpose, and each sends itself a heartbeat.
@@ -122,7 +140,10 @@ export async function readCaptureScope(
       if (!isFiltered && (isOfNameServices(packet) || isProbe(packet))) return false
       if (isFiltered || isPod(packet.source.host) || isPod(packet.destination.host)) return true
       if (isStableAddress(packet.destination.host)) return true
-      return packet.direction === 'in' && packet.message.kind !== 'arp' && handlingOf(packet).isPublished
+      if (isLoopback(packet.source.host)) return isForSharedName(packet) || isForBareName(packet)
+      if (packet.direction !== 'in' || packet.message.kind === 'arp') return false
+      const { isPublished, isFromContainer } = handlingOf(packet)
+      return isPublished || isFromContainer
     },
     nextSighting(packet) {
       if (handlingOf(packet).mayStay) return 'none'

@@ -3,8 +3,11 @@ import { DROP_REASONS, type DropReason } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { prefixed, type Remedy, sh, step } from '../../base/remedy.ts'
 import { withPort } from '../../base/text.ts'
+import type { HostFault } from '../../host/faults/fault.ts'
+import { isStableAddress } from '../../names/stable-range.ts'
 import { staleMacRemedy } from '../node/faults/peers.ts'
 import { addressTwiceFault } from '../node/faults/pod-addresses.ts'
+import { missingNameFault, type NodeNames, similarNames, stoppedServerFault } from '../node/faults/shared-names.ts'
 import { podName } from '../why/inside-pod.ts'
 import type { Decision } from '../why/path.ts'
 import type { PacketOptions } from '../why/question.ts'
@@ -64,6 +67,25 @@ export async function findCause(
   // Datagrams that need no response look like those that get none.
   const shown = isProblem(connection) || found?.isCertain ? found : null
   return { cause: lostEntryCause(connection, tracking, isMasqueraded || natTargets.length > 0) ?? stale ?? shown, exit }
+}
+
+/** Resolves with `null` unless a name is at fault, rather than the path of the packets. */
+export async function nameFault(
+  { outcome, name, server, endpoint, fault }: AssessedConnection,
+  readNames = async (): Promise<NodeNames> => ({ report: null, view: null }),
+): Promise<HostFault | null> {
+  if (outcome === 'not-found') return missingNameFault(name!, await readNames())
+  if (outcome !== 'refused') return null
+  // Some DNS servers refuse a name without a dot, or fail for it.
+  if (fault === undefined && name?.includes('.') === false) {
+    const known = await readNames()
+    return similarNames(name, known).length > 0 ? missingNameFault(name, known) : null
+  }
+  if (endpoint !== null || !isStableAddress(server.host)) return null
+  // The name has led to no container, although one in a restart loop may run again by now.
+  const known = await readNames()
+  const entry = known.report?.names.find(({ stableAddress }) => stableAddress === server.host)
+  return entry?.owner?.responds ? stoppedServerFault(entry, known) : null
 }
 
 /** Without br_netfilter, no copy of a diverted query shows its new destination. */

@@ -11,7 +11,7 @@
 // 4. Explain. The device of that copy is the place (place.ts). `why` follows the same packet, with its real interface,
 //    translation and size. No step before the place can be the cause, and the first drop after it is (cause.ts,
 //    why/sighting.ts). `why` reads neither conntrack nor the inside of a pod, so conntrack-cause.ts and pod-cause.ts do.
-//    Without a drop, the report gives the facts, the verdict of `doctor` and the next command.
+//    Without a drop, the report gives the facts and the next command.
 //    A prediction never makes a failure of packets that arrived.
 // 5. Show. overview.ts puts similar connections into one row, and the *-text.ts and *-data.ts files format the rows.
 
@@ -19,11 +19,11 @@ import type { Diagnosis } from '../../base/diagnosis.ts'
 import { inOneLine } from '../../base/errors.ts'
 import { prefixed, type Remedy, sh, step } from '../../base/remedy.ts'
 import type { Terminal } from '../../base/terminal.ts'
-import { sanitize } from '../../base/text.ts'
 import { isStableAddress } from '../../names/stable-range.ts'
+import type { NodeNames } from '../node/faults/shared-names.ts'
 import type { AddressNames } from '../trace/packet-trace.ts'
 import { isUnicast, isWithin, type ReadableNode } from './capture-scope.ts'
-import { type AskWhy, causeLines, findCause } from './cause.ts'
+import { type AskWhy, causeLines, findCause, nameFault } from './cause.ts'
 import { connectionData, connectionText, evidenceSentence, lossPlace, similarityKey } from './connection-text.ts'
 import { type ConnectionOverview, type GroupedConnections, MAX_GROUPS, withWorstReplaced } from './overview.ts'
 import { MAX_OVERVIEW_ROWS, type Overview, overviewOf } from './overview-data.ts'
@@ -36,6 +36,8 @@ import { whyCommandFor } from './why-question.ts'
 export interface ReadableNetwork extends KnownNodes {
   /** Runs a program for each pod of a node. */
   readNames(): Promise<AddressNames>
+  /** Absent in a lab. */
+  readonly readSharedNames?: () => Promise<NodeNames>
   readonly why: AskWhy
   /** Resolves with the first lines of `doctor`, whose probes a running capture would list as connections. */
   doctor(node: ReadableNode): Promise<Diagnosis>
@@ -66,7 +68,6 @@ export class ConnectionReport {
   readonly #findings = new RecentMap<string, Finding>(MAX_GROUPS)
   readonly #askedInPeriod = new Set<string>()
   readonly #namelessPods = new Set<string>()
-  readonly #diagnoses = new Map<ReadableNode | undefined, Diagnosis>()
   #periodEndMs = 0
   #preparing: Promise<void> | null = null
 
@@ -104,21 +105,19 @@ export class ConnectionReport {
     return this.#overviewOf(grouped)
   }
 
-  /** Adds what `doctor` finds to the failures without a certain cause. Call it after the capture. Never rejects. */
-  async askDoctor(overview: ConnectionOverview): Promise<void> {
-    await this.finalOverview(overview)
+  /** Returns the nodes on which failures have no certain cause. Call it after {@link finalOverview}. */
+  doubtedNodes(overview: ConnectionOverview): ReadableNode[] {
     const failed = worstOfRows(overview.snapshot())
-    const doubted = new Set(failed.flatMap((connection) => this.#findings.get(keyOf(connection))?.doubted ?? []))
-    for (const node of doubted) {
-      // The advice of the trace stands without it.
-      const diagnosis = await this.#network!.doctor(node).catch(() => null)
-      if (diagnosis !== null) this.#diagnoses.set(node, diagnosis)
-    }
+    return [...new Set(failed.flatMap((connection) => this.#findings.get(keyOf(connection))?.doubted ?? []))]
   }
 
-  text(captured: AssessedConnection, terminal: Terminal): string {
+  /** @param given the advice that the reader has got already; this call adds to it */
+  text(captured: AssessedConnection, terminal: Terminal, given = new Set<string>()): string {
     const connection = this.#concluded(captured)
-    return connectionText(connection, this.#detailsOf(connection), this.#names, terminal)
+    const advice = this.#adviceFor(connection).join('\n')
+    const details = given.has(advice) ? ['For the cause and the next step, see above.'] : this.#detailsOf(connection)
+    if (advice !== '') given.add(advice)
+    return connectionText(connection, details, this.#names, terminal)
   }
 
   data(captured: AssessedConnection) {
@@ -154,7 +153,7 @@ export class ConnectionReport {
     const repeated = placed.filter(
       (connection) =>
         isProblem(connection) &&
-        placedPacket(connection)!.number > (this.#findings.get(keyOf(connection))?.packet ?? Infinity),
+        (placedPacket(connection)?.number ?? 0) > (this.#findings.get(keyOf(connection))?.packet ?? Infinity),
     )
     for (const connection of [...unexplained, ...repeated]) {
       const key = keyOf(connection)
@@ -195,6 +194,7 @@ export class ConnectionReport {
     const place = this.#findings.get(keyOf(connection))?.place ?? asCaptured
     const question =
       isFailure(connection) &&
+      connection.outcome !== 'not-found' &&
       advice.length === 0 &&
       step('Find the rule or route that stops the packets.', whyCommandFor(connection))
     return [evidenceSentence(connection), place, ...advice, question].flatMap((line) => line || [])
@@ -202,13 +202,7 @@ export class ConnectionReport {
 
   #adviceFor(connection: AssessedConnection): Remedy[] {
     const finding = this.#findings.get(keyOf(connection))
-    if (finding === undefined) return this.#pathTest(connection)
-    const own = [...finding.cause, ...finding.next]
-    const diagnosis = this.#diagnoses.get(finding.doubted)
-    if (diagnosis === undefined || diagnosis.sign === 'good') return own
-    const ofDoctor = doctorLines(finding.doubted!, diagnosis)
-    if (diagnosis.sign !== 'bad') return [...own, ...ofDoctor]
-    return [...ofDoctor, ...(own.length > 0 ? ['If that is not the cause:', ...own] : [])]
+    return finding === undefined ? this.#pathTest(connection) : [...finding.cause, ...finding.next]
   }
 
   /** The retransmissions of a connection that works show only whether its packets are lost before the receiver's node. */
@@ -239,13 +233,11 @@ function comparisonUnderLoad(from: string, to: string, ping: Remedy): Remedy[] {
   ]
 }
 
-export function doctorLines({ name }: ReadableNode, { sentence, next }: Diagnosis): Remedy[] {
-  return [`On ${sanitize(name)}, doctor says: ${sentence}`, ...(next === null ? [] : [prefixed('→ ', next)])]
-}
-
 /** Never rejects. */
 async function findingFor(connection: AssessedConnection, network: ReadableNetwork): Promise<Finding> {
-  const unplaced = { packet: placedPacket(connection)!.number, place: null, cause: [], next: [] }
+  const unplaced = { packet: placedPacket(connection)?.number ?? 0, place: null, cause: [], next: [] }
+  const ofName = await nameFault(connection, network.readSharedNames)
+  if (ofName !== null) return { ...unplaced, cause: [`Cause: ${ofName.cause}`, prefixed('→ ', ofName.remedy)] }
   const place = await findPlace(connection, network)
   if (place === null) return unplaced
   const unread: string[] = []
@@ -274,6 +266,7 @@ async function findingFor(connection: AssessedConnection, network: ReadableNetwo
 /** Unicast datagrams without a response are asked about too, because a certain drop shows that they do not arrive. */
 function mayHaveCause(connection: AssessedConnection): boolean {
   const isDatagram = connection.protocol === 'udp' && isUnicast(connection.server.host)
+  if (connection.outcome === 'not-found') return true
   return placedPacket(connection) !== undefined && (isProblem(connection) || isDatagram)
 }
 

@@ -17,15 +17,15 @@ import {
 
 const PROTOCOL_WORDS = { tcp: 'TCP', udp: 'UDP', echo: 'ping', dns: 'DNS', arp: 'ARP', handshake: 'WireGuard' }
 
-/** `TCP pod1.1:40000 → 10.96.0.7:80 (pod2.1:8080)`. Where names hide the family, `over IPv6` follows. */
+/** `TCP pod1.1:40000 → 10.96.0.7:80 (pod2.1:8080)`. Where names hide the family, `over IPv6` follows, and so does a name that has failed. */
 export function connectionTitle(
-  { protocol, client, server, endpoint }: AssessedConnection,
+  { protocol, client, server, endpoint, name }: AssessedConnection,
   names: AddressNames,
 ): string {
   const named = ({ host, port }: PacketEnd) => withPort(sanitize(names.get(host) ?? host), port)
   const behind = endpoint === null ? '' : ` (${named(endpoint)})`
   const family = client.host.includes(':') && names.has(client.host) && names.has(server.host) ? ' over IPv6' : ''
-  return `${PROTOCOL_WORDS[protocol]} ${named(client)} → ${named(server)}${behind}${family}`
+  return `${PROTOCOL_WORDS[protocol]} ${named(client)} → ${named(server)}${behind}${family}${name ? ` for ${name}` : ''}`
 }
 
 /** Returns an empty text if the outcome says all. */
@@ -74,8 +74,9 @@ export function connectionText(
 }
 
 /** Is equal for the connections of one client to one server that have the same outcome. */
-export function similarityKey({ protocol, client, server, outcome }: AssessedConnection): string {
-  return `${protocol} ${client.host} ${server.host} ${server.port} ${outcome}`
+export function similarityKey({ protocol, client, server, outcome, name }: AssessedConnection): string {
+  const missing = outcome === 'not-found' ? name : ''
+  return `${protocol} ${client.host} ${server.host} ${server.port} ${outcome} ${missing}`
 }
 
 export function withoutSimilar(verdicts: readonly AssessedConnection[]): AssessedConnection[] {
@@ -103,6 +104,7 @@ export function connectionData(verdict: AssessedConnection, names: AddressNames)
     server: endData(server, names),
     endpoint: endpoint && endData(endpoint, names),
     outcome,
+    name: verdict.name ?? null,
     text,
     roundTripMs: roundTripMs && Number(roundTripMs.toFixed(3)),
     longestWaitMs: longestWaitMs && Number(longestWaitMs.toFixed(3)),

@@ -1,5 +1,6 @@
 // What the verdict of a connection needs to know about a packet. Both its bytes and tcpdump's text provide this.
 import { WIREGUARD_PORTS } from '../../config/backends/wireguard.ts'
+import { SHARED_DOMAIN } from '../../names/stable-range.ts'
 
 export interface PacketEnd {
   /** An address, or the name that tcpdump printed for it. */
@@ -33,8 +34,10 @@ export interface ExchangeMessage {
   readonly digest?: number | undefined
   /** The code of a DNS response by which the server fails or refuses to look the name up. */
   readonly failure?: string | undefined
-  /** True for a DNS request below any.internal. The node diverts it, and holds it for 3 s if the name is unknown. */
-  readonly isForSharedName?: boolean
+  /** The name for which a DNS message seeks an address, in lower case. */
+  readonly name?: string | undefined
+  /** Present if a DNS response has an address, or says that the name has no IPv4 address. */
+  readonly hasAddress?: boolean | undefined
 }
 
 export interface IcmpErrorMessage {
@@ -126,8 +129,9 @@ export function opaqueUdpMessage(
   return { kind: 'datagram', bytes: payloadBytes, digest }
 }
 
+/** The node diverts such a request, and holds it for 3 s if the name is unknown. */
 export function isForSharedName({ message }: Observation): boolean {
-  return message.kind === 'dns' && message.isForSharedName === true
+  return message.kind === 'dns' && `${message.name}.`.includes(`.${SHARED_DOMAIN}.`)
 }
 
 export function usesDnsPort({ source, destination }: PacketEnds): boolean {

@@ -2,7 +2,7 @@
 
 import { arp, icmpv4, icmpv6, link, tcp, udp } from '../../../dataplane/headers.ts'
 import { formatIpv4, type Layer } from '../../../dataplane/index.ts'
-import { SHARED_DOMAIN } from '../../names/stable-range.ts'
+import { sanitize } from '../../base/text.ts'
 import { type CapturedPacket, recordedFields } from '../capture/capture-format.ts'
 import {
   destinationHost,
@@ -55,14 +55,14 @@ const ICMPV6_ERRORS: readonly IcmpErrorRow[] = [
 /** The default limit of traceroute, tracepath and mtr. Other packets start with a TTL of 64 or more. */
 const MAX_PROBE_TTL = 30
 const DNS_PORT = 53
+const MAX_NAME_CHARACTERS = 253
 /** A DNS message begins with 16 bits of ID and 16 bits of flags (RFC 1035 §4.1.1). */
 const DNS_ID_AND_FLAGS_BYTES = 4
 const DNS_HEADER_BYTES = 12
-const LOWER_CASE_BIT = 0x20
-const SHARED_SUFFIX = SHARED_DOMAIN.split('.')
-  .flatMap((label) => [label.length, ...new TextEncoder().encode(label)])
-  .map((code) => code | LOWER_CASE_BIT)
+const DNS_ANSWER_COUNT_OFFSET = 6
+const DNS_TYPES = { a: 1, aaaa: 28 }
 const DNS_RESPONSE_FLAG = 0x8000
+const DNS_TRUNCATED_FLAG = 0x0200
 const DNS_CODE_MASK = 0x000f
 const DNS_FAILURES: Readonly<Record<number, string>> = { 2: 'SERVFAIL', 5: 'REFUSED' }
 /** Holds the timestamp of an NTP request. */
@@ -199,24 +199,35 @@ function udpMessage(layout: FrameLayout, { transportAt: at, end }: IpLayout, end
     return opaqueUdpMessage(ends, end - payloadAt, digest)
   const idAndFlags = view.getInt32(payloadAt)
   const isResponse = (idAndFlags & DNS_RESPONSE_FLAG) !== 0
-  const isForSharedName = !isResponse && asksForSharedName(view, payloadAt + DNS_HEADER_BYTES, Math.min(end, limit))
-  return {
+  const failure = DNS_FAILURES[idAndFlags & DNS_CODE_MASK]
+  const question = addressQuestionAt(view, payloadAt + DNS_HEADER_BYTES, Math.min(end, limit))
+  const message = {
     kind: 'dns',
     isResponse,
-    ...(isForSharedName && { isForSharedName }),
     id: `${idAndFlags >>> 16}`,
-    failure: DNS_FAILURES[idAndFlags & DNS_CODE_MASK],
+    failure,
     digest,
-  }
+    name: question?.name,
+  } as const
+  if (!isResponse || question === null || failure !== undefined || idAndFlags & DNS_TRUNCATED_FLAG) return message
+  const hasAddress = view.getUint16(payloadAt + DNS_ANSWER_COUNT_OFFSET) > 0
+  // Many names that work have no IPv6 address.
+  return hasAddress || question.type === DNS_TYPES.a ? { ...message, hasAddress } : message
 }
 
-/** A name is a series of labels, each behind its length, and ends with an empty one (RFC 1035 §3.1). */
-function asksForSharedName(view: DataView, nameAt: number, end: number): boolean {
+/** A name is a series of labels, each behind its length, and ends with an empty one. Its type follows (RFC 1035 §4.1.2). */
+function addressQuestionAt(view: DataView, nameAt: number, end: number): { name: string; type: number } | null {
+  const labels: Uint8Array[] = []
   let at = nameAt
-  while (at < end && view.getUint8(at) !== 0) at += 1 + view.getUint8(at)
-  const suffixAt = at - SHARED_SUFFIX.length
-  if (at >= end || suffixAt < nameAt) return false
-  return SHARED_SUFFIX.every((code, index) => (view.getUint8(suffixAt + index) | LOWER_CASE_BIT) === code)
+  while (at < end && view.getUint8(at) !== 0) {
+    const next = Math.min(at + 1 + view.getUint8(at), end)
+    labels.push(new Uint8Array(view.buffer, view.byteOffset + at + 1, next - at - 1))
+    at = next
+  }
+  const type = at + 3 <= end ? view.getUint16(at + 1) : 0
+  if (type !== DNS_TYPES.a && type !== DNS_TYPES.aaaa) return null
+  const name = labels.map((label) => String.fromCharCode(...label)).join('.')
+  return { name: sanitize(name.toLowerCase(), MAX_NAME_CHARACTERS), type }
 }
 
 function icmpMessage(layout: FrameLayout, packet: IpLayout): PacketMessage {

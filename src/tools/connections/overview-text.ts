@@ -18,6 +18,7 @@ const SHORT_WORDS: Readonly<Partial<Record<ConnectionOutcome, string>>> = {
   'stalled-on-large-packets': 'stalled',
   'slowed-by-loss': 'loss',
   'slowed-by-window': 'zero window',
+  'not-found': 'not found',
   'too-big': 'too big',
   unanswered: 'unanswered',
 }

@@ -9,6 +9,7 @@ import type { PodPort } from '../../host/pod-ports.ts'
 import { EMPTY_HOST, type HostSnapshot, readHost } from '../../host/snapshot.ts'
 import { mayHave } from '../node/faults/pod-addresses.ts'
 import { podName } from '../why/inside-pod.ts'
+import { localAddressRemedy } from '../why/other-networks.ts'
 import type { WhyResult } from '../why/walk.ts'
 import { isWithin, type ReadableNode } from './capture-scope.ts'
 import { lossPlace } from './connection-text.ts'
@@ -51,6 +52,8 @@ interface Onward {
 
 /** A packet on such a device is still on its node. */
 const TUNNEL_KINDS = ['tun', 'vxlan', 'wireguard', 'ipip']
+/** The first ranges from which Docker and Podman take the subnets of their networks. */
+const ENGINE_RANGES = ['172.17.0.0/16', '172.18.0.0/15', '172.20.0.0/14', '172.24.0.0/13', '10.88.0.0/15']
 const TRACE = sh`flannelette trace --connections`
 
 export function placedPacket({ lastSeen, origin, farthest }: AssessedConnection): Observation | undefined {
@@ -136,13 +139,23 @@ export function nextStep(place: FailurePlace, onward: Onward, connection: Assess
     const check = isOfSize
       ? `Small packets pass, so check the MTU of the links on the way to ${address}.`
       : `Check ${address}, and the routers and firewalls on the way to it.`
-    return role === 'refused' ? check : step(check, sh`tracepath -n ${address}`)
+    const mayBeLocal =
+      !isOfSize && !place.isResponse && onward.nextHop !== undefined && isWithin(ENGINE_RANGES, address)
+    return steps(
+      mayBeLocal && localAddressRemedy(address),
+      role === 'refused' ? check : step(check, sh`tracepath -n ${address}`),
+    )
   }
   if (role === 'lost' && onward.isForPod && onward.isForeign && !place.isResponse)
     return steps(
       `The source address ${packet.source.host} does not belong to a pod or node, so ${peer} may drop the packets or send the responses by another path.`,
       `Unless your network is set up to route that address, masquerade it on ${here}.`,
       step('If that does not help, trace the other node.', TRACE, peer),
+    )
+  if (onward.isForPod && !onward.isTraced && connection.fault === 'refused')
+    return steps(
+      `The refusal has come back from ${peer}, so the path works. The server must listen on 0.0.0.0, and the client must use the port inside the container, not one that -p or ports: publishes.`,
+      step('See on which ports the container listens.', whyCommandFor(connection), peer),
     )
   const ping = sh`flannelette ping ${peer}`
   const testPath = step(`Test the ${isOfSize ? 'MTU of the path' : 'path between the nodes'}.`, ping, here)
@@ -155,7 +168,12 @@ export function nextStep(place: FailurePlace, onward: Onward, connection: Assess
     return steps(testPath, step('If that test passes, check the other node.', command, peer))
   const otherwise =
     'If the packets do not arrive there, or if their responses leave that node, test the path between the nodes.'
-  return steps(step('Check the other node.', command, peer), role === 'lost' && step(otherwise, ping, here))
+  const delivered = `The network has delivered the request. Read the client's error, and the log of the server on ${peer}.`
+  return steps(
+    ['reset', 'unanswered'].includes(connection.outcome) && delivered,
+    step('Check the other node.', command, peer),
+    role === 'lost' && step(otherwise, ping, here),
+  )
 }
 
 function stepOnNode({ packet, role }: FailurePlace, here: string): Remedy {

@@ -5,6 +5,7 @@ import { run } from '../../host/command.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
 import { podsWithin } from '../../host/faults/pod-links.ts'
 import { staleMacRemedy } from '../node/faults/peers.ts'
+import { largerMtuFault } from '../node/faults/ports.ts'
 import { podName, podRouteFault, readPodStack } from '../why/inside-pod.ts'
 import { nodeScope } from '../why/node-scope.ts'
 import { headerBytesOf, type ImaginedPacket, replyTo } from '../why/packet.ts'
@@ -51,14 +52,16 @@ export async function wrongMacCause(
 /** A bridge, a container or a virtual machine inside a pod does not learn the MTU of the pod. */
 export function announcedMtuCause(
   { outcome, client, server, endpoint, data }: AssessedConnection,
-  { host }: FailurePlace,
+  { host, link }: FailurePlace,
 ): Cause | null {
   if (outcome !== 'stalled-on-large-packets' || !data?.mssBytes) return null
   const announcedBytes = data.mssBytes + headerBytesOf({ family: familyOf(client.host), protocol: 'tcp' })
-  const pod = [client, endpoint ?? server]
-    .flatMap((end) => podsWithin(host, end.host))
-    .find(({ port }) => port.mtu < announcedBytes)
-  if (pod === undefined) return null
+  const pods = [client, endpoint ?? server].flatMap((end) => podsWithin(host, end.host))
+  const pod = pods.find(({ port }) => port.mtu < announcedBytes)
+  if (pod === undefined) {
+    const fault = pods[0] && link && link.mtu < announcedBytes && largerMtuFault(pods[0], link)
+    return fault ? { isCertain: true, where: `in ${podName(pods[0]!)}`, text: fault.cause, remedy: fault.remedy } : null
+  }
   const { mtu } = pod.port
   return {
     isCertain: true,

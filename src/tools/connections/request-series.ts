@@ -1,5 +1,5 @@
 // Assesses the requests of one client to one server: pings, DNS requests, or the SYN of a TCP connection.
-import { pluralize } from '../../base/text.ts'
+import { namedFew, pluralize } from '../../base/text.ts'
 import { assessIcmpError, type CaptureContext, GAP_TEXT, RESPONSE_WAIT_MS } from './capture-context.ts'
 import type { RequestExchange } from './exchange.ts'
 import {
@@ -132,9 +132,14 @@ export class RequestSeries {
   assess(): ConnectionVerdict & Partial<Pick<AssessedConnection, 'endpoint'>> {
     const totals = this.#totals()
     const failed = totals.latestFailed
-    if (failed === null) return this.#assessTotals(totals)
-    const verdict = this.#failureOfEndpoint(failed) ?? this.#assessTotals(totals)
-    const { device, source } = failed.request.first
+    const ofPackets = (failed && this.#failureOfEndpoint(failed)) ?? this.#assessTotals(totals)
+    const { lookups, timeMs } = this.#context
+    const missing = this.#kind === 'dns' ? lookups.missingFor(this.first.request.first, timeMs) : []
+    if (missing.length > 0 && !isFailure(ofPackets))
+      return { outcome: 'not-found', text: `the DNS server has no address for ${namedFew(missing)}`, name: missing[0] }
+    if (failed === null) return ofPackets
+    const { device, source, message } = failed.request.first
+    const verdict = message.kind === 'dns' && isFailure(ofPackets) ? { ...ofPackets, name: message.name } : ofPackets
     // Without the names of devices, an exchange cannot tell a translation from a request to another server.
     if (device === null) return verdict
     return { ...verdict, endpoint: failed.endpoint, clientPort: source.port, farthest: failed.lastSeen }

@@ -6,6 +6,7 @@ import { type ExchangeMessage, hostAndPort, type Observation, type PacketEnd } f
 export const OUTCOME_WORDS = {
   'no-response': 'no response',
   refused: 'refused',
+  'not-found': 'name not found',
   reset: 'reset',
   'stalled-on-large-packets': 'stalled on large packets',
   unanswered: 'request unanswered',
@@ -27,6 +28,7 @@ export const OUTCOMES = Object.keys(OUTCOME_WORDS) as ConnectionOutcome[]
 export const OUTCOME_SIGNS: Readonly<Record<ConnectionOutcome, 'bad' | '!' | '?' | 'good' | '-'>> = {
   'no-response': 'bad',
   refused: 'bad',
+  'not-found': 'bad',
   reset: 'bad',
   'stalled-on-large-packets': 'bad',
   unanswered: '!',
@@ -67,6 +69,8 @@ export interface ConnectionVerdict {
   readonly origin?: Observation | undefined
   /** The node at which most of the retransmitted data had arrived before it was lost. */
   readonly reachedNode?: string | undefined
+  /** The name for which the latest failed lookup has asked. */
+  readonly name?: string | undefined
   /** The port from which a lost DNS request was sent. */
   readonly clientPort?: string | null
   /** For how long the server has sent no data, where the packets do not show that a request waits for it. */

@@ -3,7 +3,7 @@ import { type Diagnosis, notAnswering } from '../../base/diagnosis.ts'
 import { nameOperand } from '../../base/shell-command.ts'
 import { pluralize } from '../../base/text.ts'
 import { uniqueNames } from '../../model/status/node-names.ts'
-import { pingRemedy, type ReportedFinding } from '../node/finding.ts'
+import { pingRemedy, type ReportedFinding, type Severity } from '../node/finding.ts'
 import { answersBy } from './evidence.ts'
 import { type Facts, PATH_CHECKS } from './facts.ts'
 
@@ -31,6 +31,9 @@ const PLAIN_ERRORS: Readonly<Record<string, (verb: string) => string>> = {
 /** Checks that report the silence of a peer, and not its cause. */
 const SILENCE_CHECKS = ['silence', 'large-packets', 'peer-matrix', 'wireguard-handshakes']
 
+const SIGNS: Partial<Record<Severity, Diagnosis['sign']>> = { error: 'bad', unseen: '?' }
+const OPENINGS: Partial<Record<Severity, string>> = { error: 'Something is wrong', unseen: 'Not checked' }
+
 export interface DoctorDiagnosis extends Diagnosis {
   /** The finding whose remedy is the next step; `null` if there is none. */
   readonly lead: ReportedFinding | null
@@ -49,7 +52,9 @@ export function diagnoseHost(
   findings: readonly ReportedFinding[] = problems,
 ): DoctorDiagnosis {
   const [first] = problems
-  if (silent.length > 0) return diagnoseSilence(problems, silent, findings)
+  // The mark follows from the findings alone, as the count and the exit code do.
+  const sign = (first && SIGNS[first.severity]) ?? '!'
+  if (silent.length > 0) return { ...diagnoseSilence(problems, silent, findings), sign }
   if (first === undefined) {
     const notes = findings.filter(({ isAlwaysShown }) => isAlwaysShown).length
     const exception = notes === 0 ? '' : `, apart from ${pluralize(notes, 'note')}`
@@ -57,8 +62,7 @@ export function diagnoseHost(
     return { sign: 'good', sentence, next: null, lead: null, quotesLead: false }
   }
   const isVague = first.severity !== 'error' || SILENCE_CHECKS.includes(first.check)
-  const diagnosis = diagnoseFinding((isVague && problems.find(isFailedConnection)) || first)
-  return first.severity === 'error' ? { ...diagnosis, sign: 'bad' } : diagnosis
+  return { ...diagnoseFinding((isVague && problems.find(isFailedConnection)) || first), sign }
 }
 
 /** Beside a silent peer, such a finding is a problem only if it has another cause. */
@@ -66,17 +70,14 @@ function isFailedConnection({ check, severity }: ReportedFinding): boolean {
   return (check === 'connections' || check === 'peer-forwarding') && severity !== 'unseen'
 }
 
-function diagnoseFinding(lead: ReportedFinding): DoctorDiagnosis {
+function diagnoseFinding(lead: ReportedFinding): Omit<DoctorDiagnosis, 'sign'> {
   const { severity, check, message, rule, remedy: next } = lead
   const plain = severity === 'error' ? PLAIN_ERRORS[check]?.(lead.isRedirection ? 'redirects' : 'drops') : undefined
   if (plain !== undefined) {
     const sentence = rule === undefined ? `${plain}.` : `${plain}: ${rule}.`
-    return { sign: 'bad', sentence, next, lead, quotesLead: false }
+    return { sentence, next, lead, quotesLead: false }
   }
-  const quoted = { next, lead, quotesLead: true }
-  if (severity === 'error') return { sign: 'bad', sentence: `Something is wrong: ${message}`, ...quoted }
-  if (severity === 'unseen') return { sign: '?', sentence: `Not checked: ${message}`, ...quoted }
-  return { sign: '!', sentence: `Something needs attention: ${message}`, ...quoted }
+  return { sentence: `${OPENINGS[severity] ?? 'Something needs attention'}: ${message}`, next, lead, quotesLead: true }
 }
 
 /** An error of this host that stops packets to peers comes before the advice to test the path. */
@@ -84,7 +85,7 @@ function diagnoseSilence(
   problems: readonly ReportedFinding[],
   silent: readonly string[],
   findings: readonly ReportedFinding[],
-): DoctorDiagnosis {
+): Omit<DoctorDiagnosis, 'sign'> {
   const effect = `${notAnswering(silent)} this host's probes.`
   const causes = problems.filter(
     ({ check, explainedBy }) => explainedBy === undefined && !SILENCE_CHECKS.includes(check),
@@ -99,8 +100,8 @@ function diagnoseSilence(
   if (cause === undefined) {
     const lead = findings.find(({ isSilence }) => isSilence) ?? null
     const next = lead?.remedy ?? pingRemedy(nameOperand(silent[0]!))
-    return { sign: 'bad', sentence: effect, next, lead, quotesLead: false }
+    return { sentence: effect, next, lead, quotesLead: false }
   }
   const found = diagnoseFinding(cause)
-  return { ...found, sign: 'bad', sentence: `${found.sentence.replace(/\.$/, '')}. ${effect}` }
+  return { ...found, sentence: `${found.sentence.replace(/\.$/, '')}. ${effect}` }
 }

@@ -8,6 +8,7 @@ import { covers } from '../../host/routes/policy-rules.ts'
 import { type Finding, note } from '../node/finding.ts'
 import type { PeerView } from '../node/node-view.ts'
 import type { Facts } from './facts.ts'
+import { isFilterOfPeer } from './ping/loss.ts'
 import { type TunnelRow, tunnelRows } from './ping/peer-survey.ts'
 import type { PodSide } from './ping/ping-run.ts'
 
@@ -40,7 +41,7 @@ function passedPackets(flow: Flow, facts: Facts): DescribedPacket[] {
 
 function tunnelPackets({ peer, packet }: Flow, facts: Facts): DescribedPacket[] {
   const hasPassed = probedTunnels(facts).some(({ publicIp, direct, vtepMs, loss }) => {
-    const isIntact = loss === undefined ? vtepMs !== null : loss.kind === 'icmp-filtered'
+    const isIntact = loss === undefined ? vtepMs !== null : isFilterOfPeer(loss)
     return publicIp === peer && !direct && isIntact
   })
   // Connection tracking may know the tunnel already, so a probe proves nothing about a rule for new connections.

@@ -100,11 +100,9 @@ function wrongMac({ settings }: Evidence, { lease }: FlanneldNode, overlay: Fami
     return error(message, 'On each node, start flanneld with --iface, and name the interface that connects the nodes.')
   }
   const message = `${device} has the MAC ${link.address}, but peers send to ${formatMac(mac)}, which is in this node's lease`
-  const guesses = [
-    'Unless a .link file sets MACAddressPolicy=none for flannel*, systemd-udevd changes the MAC after each boot.',
-    'Another host with the same public address or Node name may overwrite the lease.',
-  ]
-  return { ...error(message, restartRemedy(settings.launch)), guesses }
+  const lasting =
+    'If that returns after a boot, set MACAddressPolicy=none for flannel* in a .link file of systemd-udevd. If it returns sooner, look for another host with the same public address or Node name.'
+  return error(message, steps(restartRemedy(settings.launch), lasting))
 }
 
 function deviceFindings({ settings }: Evidence, { device, link, subnet, network }: FamilyOverlay): FlanneldFinding[] {

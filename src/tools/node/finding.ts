@@ -26,8 +26,6 @@ export interface Finding {
   readonly remedy: Remedy | null
   /** Present for a note that the output has without `--verbose` too. */
   readonly isAlwaysShown?: true
-  /** Possible causes that doctor cannot tell apart, the likeliest first, each with its test. */
-  readonly guesses?: readonly Remedy[]
   /** Where on this host packets stop, if the name of the check does not tell. */
   readonly place?: FaultPlace | undefined
   readonly device?: string | undefined

@@ -1,7 +1,7 @@
 // What the session of a WireGuard device with a peer says about the path to it, for `doctor`, `ping` and `why`.
 
 import { formatAddress, parseIpAddress } from '../../../dataplane/index.ts'
-import { type Remedy, sh, step, steps } from '../../base/remedy.ts'
+import { prefixed, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { DEFAULT_KEEPALIVE_SECONDS } from '../../config/backends/wireguard.ts'
 import { withNetworkSet } from '../../config/network-set-remedy.ts'
 import type { SessionStatus } from '../../model/status/wireguard-status.ts'
@@ -39,47 +39,24 @@ export const KEEPALIVE_REMEDY = withNetworkSet(
   `Backend.PersistentKeepaliveInterval=${DEFAULT_KEEPALIVE_SECONDS}`,
 )
 
-export function natCause(natEndpoint: string): Remedy {
+/** @param natEndpoint the result of {@link natEndpointOf} */
+export function withNatCause(natEndpoint: string | undefined, remedy: Remedy): Remedy {
+  if (natEndpoint === undefined) return remedy
   return steps(
     `The peer is behind NAT: its packets came from ${natEndpoint}, which is not the address in its lease.`,
     'A NAT drops the mapping of an idle peer.',
     KEEPALIVE_REMEDY,
+    prefixed('If that does not help, ', remedy),
   )
 }
 
-/**
- * WireGuard answers no message that it cannot verify, so these causes look the same from here. The likeliest is first.
- * @param natEndpoint the result of {@link natEndpointOf}
- */
-export function silenceCauses(port: number, natEndpoint?: string): Remedy[] {
-  const causes = [
-    steps(
-      step('A firewall may drop the packets. Check the firewall of the peer.', sh`flannelette doctor`, 'the peer'),
-      step(
-        'If a firewall on the path drops them, this capture shows nothing.',
-        sh`tcpdump -ni any udp port ${port}`,
-        'the peer',
-      ),
-    ),
-    step(
-      "One node may lack the other's current key. Check that both reach the store, and compare their keys.",
-      sh`flannelette status -o json`,
-      'both nodes',
-    ),
-    'The nodes may have started with different values of Backend.PSK. Restart the daemon that reports config-changed.',
-    step(
-      "A node's clock may have gone back, for example at a reboot, so that the other node refuses its handshakes. Compare the clocks.",
-      sh`date`,
-      'both nodes',
-    ),
-  ]
-  if (natEndpoint !== undefined) return [natCause(natEndpoint), ...causes]
-  return [
-    ...causes,
-    steps('The peer may be behind NAT, where it is unreachable until it sends a packet.', KEEPALIVE_REMEDY),
-  ]
-}
-
-export function handshakeInWords({ lastHandshake }: SessionStatus): string {
-  return lastHandshake === null ? 'no handshake has succeeded' : `the last handshake was at ${lastHandshake}`
+/** WireGuard answers no message that it cannot verify, so only the peer can tell a firewall from an old key or clock. */
+export function silentSessionRemedy(
+  { lastHandshake }: SessionStatus,
+  peer: string,
+  natEndpoint: string | undefined,
+): Remedy {
+  const check = step("Check the peer's firewall, config and clock.", sh`flannelette doctor`, peer)
+  const state = lastHandshake === null ? 'no handshake has succeeded' : `the last handshake was at ${lastHandshake}`
+  return steps(`In WireGuard, ${state}.`, withNatCause(natEndpoint, check))
 }

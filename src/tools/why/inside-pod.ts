@@ -13,10 +13,11 @@ import { covers } from '../../host/routes/policy-rules.ts'
 import { describeDecision } from '../../host/routes/route-lookup.ts'
 import { EMPTY_HOST, type HostSnapshot, readHost } from '../../host/snapshot.ts'
 import { nodeScope } from './node-scope.ts'
-import type { ImaginedPacket } from './packet.ts'
+import { type ImaginedPacket, replyTo } from './packet.ts'
+import { PacketPath } from './path.ts'
 import { podWith } from './pods.ts'
 import { type Stack, stackOf } from './stack.ts'
-import { explainPath } from './walk.ts'
+import { checkReceiver, explainPath } from './walk.ts'
 
 export function podName({ name, port }: PodPort): string {
   return `the pod ${sanitize(name ?? `behind ${port.ifname}`)}`
@@ -112,4 +113,18 @@ export async function diagnoseSender(
   if (verdict !== 'no') return null
   const { text, remedy } = obstacle!
   return { sign: '!', sentence: `${inPod}: ${text}.`, next: remedy ? prefixed('In that pod, ', remedy) : null }
+}
+
+/** Resolves with `null` unless a pod of this node should send the reply, and no socket in it takes the request. */
+export async function diagnoseReceiver(node: Stack, reply: ImaginedPacket | undefined): Promise<Diagnosis | null> {
+  const pod = reply?.sourcePort === undefined ? undefined : podWith(node, reply.source)
+  const stack = pod && (await readPodStack(pod, node.name))
+  // A rule in the pod may lead the request to another port.
+  if (!pod || !stack || stack.ruleset.chains.some(({ hook, rules }) => hook === 'prerouting' && rules.length > 0))
+    return null
+  const path = new PacketPath()
+  await checkReceiver(path, { stack, packet: { ...replyTo(reply!), state: 'new' } })
+  const { result, text, remedy = null } = path.decisions.at(-1)!
+  const sentence = `Not on this host itself, but in ${podName(pod)}: ${text}.`
+  return result === 'stopped' ? { sign: '!', sentence, next: remedy } : null
 }

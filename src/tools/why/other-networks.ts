@@ -2,11 +2,13 @@
 import { placeholder, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { type ContainerEngine, DOCKER, ENGINE_NETWORK, PODMAN, recordedEngine } from '../../host/container-engine.ts'
 import { isDockerBridge, isPodmanBridge } from '../../host/engine-bridges.ts'
-import { linkAround } from '../../host/links.ts'
+import { linkAround, linkWithAddress } from '../../host/links.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
 import type { PodPort } from '../../host/pod-ports.ts'
-import { isInOwnSubnet } from './leases.ts'
-import type { Details } from './path.ts'
+import { SHARED_DOMAIN } from '../../names/stable-range.ts'
+import { isInOwnSubnet, isInPodNetwork } from './leases.ts'
+import type { ImaginedPacket } from './packet.ts'
+import type { Decision, Details } from './path.ts'
 import type { Stack } from './stack.ts'
 
 function portWith({ podPorts }: Stack, address: string): PodPort | undefined {
@@ -19,6 +21,29 @@ export function engineAround(stack: Stack, address: string): ContainerEngine | n
   // The owner of a network may have named its bridge.
   if (isDockerBridge(bridge) || portWith(stack, address)?.netns?.includes('/docker/netns/')) return DOCKER
   return isPodmanBridge(bridge) ? PODMAN : null
+}
+
+export function localAddressRemedy(address: string): Remedy {
+  return `If you have ${address} from a container on another host, it works only there. Put that container on the network ${ENGINE_NETWORK}, and use its name, NAME.${SHARED_DOMAIN}.`
+}
+
+/** A remedy that lifts the isolation between two networks of this host would lead the request to any container with the address. */
+export function withLocalAddress(decision: Decision, stack: Stack, { source, destination }: ImaginedPacket): Decision {
+  const bridge = linkAround(stack, destination)
+  const isOfEngine = engineAround(stack, destination) !== null && linkWithAddress(stack, destination) === undefined
+  const isBetweenNetworks = engineAround(stack, source) !== null || isInOwnSubnet(stack, source)
+  const isObstacle = decision.result === 'stopped' || decision.isSymptom === true
+  if (!isObstacle || !isOfEngine || !isBetweenNetworks || isInPodNetwork(stack, destination)) return decision
+  const holder = portWith(stack, destination)
+  if (holder !== undefined && bridge === linkAround(stack, source)) return decision
+  const owner = holder === undefined ? 'no container' : (holder.name ?? 'a container')
+  const text = `${destination} is on the network of ${bridge!.ifname}, which is local to each host; here ${owner} has that address`
+  const otherwise =
+    holder === undefined
+      ? `If ${destination} is a machine outside, give ${bridge!.ifname} a different address range.`
+      : `If you mean ${owner} on this host, put both containers on one network.`
+  const remedy = steps(localAddressRemedy(destination), otherwise)
+  return { ...decision, step: 'address', text, notes: [], remedy }
 }
 
 /** For a packet that the access rules drop because it comes from another network of the host. */

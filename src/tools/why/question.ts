@@ -22,16 +22,17 @@ import { isGroup } from '../../multicast/flows.ts'
 import { askRelay } from '../../multicast/relay-report.ts'
 import { DNS_PORT } from '../../names/dns-transport.ts'
 import { askNameReport } from '../../names/name-report.ts'
+import { similarNames } from '../node/faults/shared-names.ts'
 import { askNodeView, type NodeView, notSetUp } from '../node/node-view.ts'
 import { destinationTargets } from './destination-nat.ts'
 import { explainGroup } from './group.ts'
 import type { Followed } from './hops/hop.ts'
 import type { Recording } from './hops/recording.ts'
-import { diagnoseSender } from './inside-pod.ts'
+import { diagnoseReceiver, diagnoseSender } from './inside-pod.ts'
 import { passKernel } from './kernel.ts'
 import { isInOwnSubnet, isInPodNetwork, peerHolding } from './leases.ts'
 import { nodeScope } from './node-scope.ts'
-import { engineAround } from './other-networks.ts'
+import { engineAround, withLocalAddress } from './other-networks.ts'
 import { headerBytesOf, type ImaginedPacket } from './packet.ts'
 import { type LastSighting, PacketPath } from './path.ts'
 import { followRecording } from './recorded.ts'
@@ -170,35 +171,39 @@ export function kernelStack(view: NodeView, host: HostSnapshot): Stack & { reado
 
 /** Follows a probe through one node. A refusal is a reply too, so the probe needs no socket that listens. */
 export function askStack(stack: Stack, packet: ImaginedPacket): Promise<WhyResult> {
-  const kernel = { ...stack.kernel, listeners: async (_protocol: string, port: number) => [`*:${port}`] }
+  const kernel = { ...stack.kernel, listeners: async (_protocol: string, port?: number) => [`*:${port}`] }
   return explainPath(nodeScope({ ...stack, kernel }), packet)
 }
 
 /** Returns the packet of a question, and this node. @throws FlanneletteError */
 async function readQuestion(view: NodeView, from: string, to: string, flags: PacketOptions, name?: string) {
+  const isIpv6 = flags[6] === true || [from, to].some((word) => word.includes(':'))
+  const isKnown = (word: string) =>
+    !isShared(word) && (addressIn(word) ?? addressOfNode(word, view, isIpv6)) !== undefined
   const read = async (): Promise<Stack> => {
-    const needsNames = [from, to].some(isShared) || (flags.tcp ?? flags.udp) === DNS_PORT
+    const needsNames = ![from, to].every(isKnown) || (flags.tcp ?? flags.udp) === DNS_PORT
     const [stack, report] = await Promise.all([readNode(view, name), needsNames ? askNameReport() : undefined])
     return report === undefined ? stack : { ...stack, names: { report } }
   }
-  const isIpv6 = flags[6] === true || [from, to].some((word) => word.includes(':'))
-  if ([from, to].some(isShared)) {
-    const stack = await read()
-    // Names have addresses in the family of the node's first subnet.
-    const ofWord = (word: string) =>
-      isShared(word)
-        ? containerAddressOf(stack, word)
-        : addressOf(word, view, stack.podPorts, view.status!.lease?.subnet.includes(':') ?? isIpv6)
-    const source = ofWord(from)
-    const way = isShared(to) ? towardsShared(stack, source, to) : { stack, destination: ofWord(to) }
-    return { stack: way.stack, packet: packetOf(source, way.destination, flags) }
+  // A wrong question is refused before the host is read, unless it has a name that only the host knows.
+  const needsHost = [from, to].some(isShared) || (![from, to].every(isKnown) && view.status?.node != null)
+  const stack = needsHost ? await read() : null
+  const pods = stack?.podPorts ?? []
+  const isOfPod = isKnown(to) || podsNamed(to, pods).length > 0
+  const isToName =
+    isShared(to) || (!isOfPod && similarNames(to, { report: stack?.names?.report ?? null, view }).length > 0)
+  if (stack === null || !(isShared(from) || isToName)) {
+    const packet = packetOf(addressOf(from, view, pods, isIpv6), addressOf(to, view, pods, isIpv6), flags)
+    return { packet, stack: stack ?? (await read()) }
   }
-  // A wrong question is refused before the host is read, unless it names a pod.
-  const namesPod = [from, to].some((word) => addressIn(word) === null && !addressOfNode(word, view, isIpv6))
-  const started = namesPod && view.status?.node != null ? await read() : null
-  const pods = started?.podPorts ?? []
-  const packet = packetOf(addressOf(from, view, pods, isIpv6), addressOf(to, view, pods, isIpv6), flags)
-  return { packet, stack: started ?? (await read()) }
+  // Names have addresses in the family of the node's first subnet.
+  const ofWord = (word: string) =>
+    isShared(word)
+      ? containerAddressOf(stack, word)
+      : addressOf(word, view, pods, view.status!.lease?.subnet.includes(':') ?? isIpv6)
+  const source = ofWord(from)
+  const way = isToName ? towardsShared(stack, source, to) : { stack, destination: ofWord(to) }
+  return { stack: way.stack, packet: packetOf(source, way.destination, flags) }
 }
 
 /**
@@ -236,11 +241,23 @@ export async function askNode(
     const remedy = `Run this command on the node that has one of the two addresses. This node's subnet is ${view.status?.lease?.subnet}.`
     throw usageError(`neither ${from} nor ${to} belongs to this node`, remedy)
   }
-  const result = await explainPath(nodeScope(stack), packet, observedIn(flags, packet))
+  const followed = await explainPath(nodeScope(stack), packet, observedIn(flags, packet))
+  const legs = followed.legs.map((leg) => ({
+    ...leg,
+    decisions: leg.decisions.map((each) => withLocalAddress(each, stack, packet)),
+  }))
+  const result = {
+    ...followed,
+    legs,
+    obstacle: followed.obstacle && withLocalAddress(followed.obstacle, stack, packet),
+  }
   // A packet that a trace has seen has left its pod.
   if (result.verdict === 'yes' || flags.endpoint !== undefined) return result
   // The verdict is about the node, and stands also if the pod cannot be read.
-  const diagnosis = await diagnoseSender(stack, packet, result.verdict === 'not-here').catch(() => null)
+  const isPassed = result.verdict === 'not-here'
+  const diagnosis =
+    (await diagnoseSender(stack, packet, isPassed).catch(() => null)) ??
+    (isPassed ? await diagnoseReceiver(stack, legs[1]?.packet).catch(() => null) : null)
   return diagnosis === null ? result : { ...result, diagnosis }
 }
 
@@ -274,8 +291,7 @@ export function addressOfPod(
   subnets: readonly string[],
   isIpv6: boolean,
 ): string {
-  const exact = pods.filter(({ name }) => name === word)
-  const found = exact.length > 0 ? exact : pods.filter(({ name }) => name?.endsWith(`/${word}`))
+  const found = podsNamed(word, pods)
   if (found.length === 0) {
     const known = namesOf(pods).length === 0 ? '' : ` This node has ${namedFew(namesOf(pods))}.`
     const remedy = `Give an IP address, the name of a node, the name of a pod or container on this node, or NAME.any.internal.${known}`
@@ -300,6 +316,11 @@ export function addressOfPod(
       step('Or check the pods of this host, as root.', sh`flannelette doctor`),
     ),
   )
+}
+
+function podsNamed(word: string, pods: readonly NamedPod[]): NamedPod[] {
+  const exact = pods.filter(({ name }) => name === word)
+  return exact.length > 0 ? exact : pods.filter(({ name }) => name?.endsWith(`/${word}`))
 }
 
 function namesOf(pods: readonly NamedPod[]): string[] {

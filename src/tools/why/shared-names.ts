@@ -4,7 +4,7 @@ import { usageError } from '../../base/errors.ts'
 import { familyOf, IP_FAMILIES } from '../../base/ip-family.ts'
 import { sh, step, steps } from '../../base/remedy.ts'
 import { STABLE_RANGES } from '../../base/stable-ranges.ts'
-import { namedFew, sanitize } from '../../base/text.ts'
+import { sanitize } from '../../base/text.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
 import { CT_STATUS, numberOf, type PacketFields } from '../../host/firewall/verdict/fields.ts'
 import { NAMES_TABLE } from '../../host/firewall/verdict/name-service.ts'
@@ -16,7 +16,13 @@ import { nameServerOf, serverAddresses } from '../../names/name-plan.ts'
 import type { ReportedName } from '../../names/name-report.ts'
 import { stableAddress } from '../../names/shared/stable-address.ts'
 import { isStableAddress, SHARED_DOMAIN, sharedLabelOf } from '../../names/stable-range.ts'
-import { contestFault, hostText, silentOwnerFault } from '../node/faults/shared-names.ts'
+import {
+  contestFault,
+  hostText,
+  missingNameFault,
+  silentOwnerFault,
+  stoppedServerFault,
+} from '../node/faults/shared-names.ts'
 import { isInOwnSubnet, peerHolding, peerWithAddress } from './leases.ts'
 import { engineAround } from './other-networks.ts'
 import type { ImaginedPacket } from './packet.ts'
@@ -55,7 +61,7 @@ function entryOf(stack: Stack, word: string): ReportedName | undefined {
 }
 
 /** Returns why the name leads to no container; `null` if it leads to one. */
-function faultOf({ report, destination: entry }: KnownNames, word: string): HostFault | null {
+function faultOf({ view }: Stack, { report, destination: entry }: KnownNames, word: string): HostFault | null {
   if (report === null) {
     const cause = `the name service of this node does not run or does not respond, so ${entry?.name ?? word} leads nowhere`
     return { cause, remedy: CHECK_SERVICE }
@@ -66,32 +72,15 @@ function faultOf({ report, destination: entry }: KnownNames, word: string): Host
   }
   const { name, owner, rivals, targets } = entry
   if (targets.length > 0) return null
-  if (owner === null && rivals.length > 0) return contestFault([name], entry)
-  if (owner === null) {
-    const known = report.names.filter((each) => each.owner !== null).map((each) => each.name)
-    const remedy = steps(
-      `Check the name: a container is NAME.${SHARED_DOMAIN}, and a Compose service is SERVICE.PROJECT.${SHARED_DOMAIN}.`,
-      known.length > 0 && `This node knows ${namedFew(known)}.`,
-      step(
-        'If the name is right, check that the container is on the network flannelette.',
-        sh`flannelette doctor`,
-        'its host',
-      ),
-    )
-    return { cause: `no container that this node knows of has the name ${name}`, remedy }
-  }
-  if (!owner.responds) return silentOwnerFault([name], owner)
-  return {
-    cause: `${name} belongs to a container on ${hostText(owner)} that does not run, so connections are refused`,
-    remedy:
-      rivals.length > 0 ? steps('Start that container.', contestFault([name], entry).remedy) : 'Start that container.',
-  }
+  if (owner === null)
+    return rivals.length > 0 ? contestFault([name], entry, view) : missingNameFault(name, { report, view })
+  return owner.responds ? stoppedServerFault(entry, { report, view }) : silentOwnerFault([name], owner, view)
 }
 
 /** Returns the address of a container that has the name. @throws FlanneletteError `usage` if none runs */
 export function containerAddressOf(stack: Stack, word: string): string {
   const destination = entryOf(stack, word)
-  const fault = faultOf({ report: stack.names?.report ?? null, destination }, word)
+  const fault = faultOf(stack, { report: stack.names?.report ?? null, destination }, word)
   if (fault !== null) throw usageError(fault.cause, fault.remedy)
   return destination!.targets[0]!
 }
@@ -157,7 +146,7 @@ export function checkNames(path: PacketPath, { stack, packet }: Position): void 
   // Without a tunnel, the address of the name server exists only while the service runs.
   if (!linkWithAddress(stack, packet.destination)) record.fault('drop', absentServiceFault(stack, packet))
   if (!isStableAddress(packet.destination)) return
-  record.fault('drop', faultOf(names, packet.destination))
+  record.fault('drop', faultOf(stack, names, packet.destination))
   const { report, destination: entry } = names
   if (!report || !entry?.owner) return
   record.pass(`${entry.name} has the stable address ${packet.destination}, and belongs to ${hostText(entry.owner)}`)

@@ -2,7 +2,7 @@
 
 import type { Diagnosis } from '../../base/diagnosis.ts'
 import { sh, step, steps } from '../../base/remedy.ts'
-import { withPort } from '../../base/text.ts'
+import { namedFew, withPort } from '../../base/text.ts'
 import { peerPodAddressFault } from '../../host/faults/devices.ts'
 import type { HostFault } from '../../host/faults/fault.ts'
 import { ownerOf } from '../../host/firewall/remedy/owners.ts'
@@ -261,6 +261,8 @@ async function endLoop(path: PacketPath, scope: Scope, position: Position, earli
   return path.at(stack.name, 'route', 'ttl').drop(text, { remedy: 'Correct one of the routes that form the loop.' })
 }
 
+const DOCKER_RESOLVER = '127.0.0.11'
+
 export async function checkReceiver(path: PacketPath, { stack, packet }: Position): Promise<null> {
   const { protocol, family, destination, destinationPort: port } = packet
   const record = path.at(stack.name, 'deliver', 'refused')
@@ -297,10 +299,19 @@ export async function checkReceiver(path: PacketPath, { stack, packet }: Positio
     return path.at(stack.name, 'address', 'refused').fault('drop', peerPodAddressFault(destination, holder))
   }
   path.at(stack.name, 'address', 'refused').fault('drop', otherAddressFault(stack, packet))
-  const ofAddress = bound.length === 0 ? '' : ` of ${destination}`
-  return record.drop(`no socket listens on ${protocol.toUpperCase()} port ${port}${ofAddress}`, {
-    notes: bound.map((local) => `a socket listens on ${local} only`),
-    remedy: `${bound.length === 0 ? 'Start the server, and make it' : 'Make the server'} listen on ${destination}.`,
+  const missing = `no socket listens on ${protocol.toUpperCase()} port ${port}`
+  if (bound.length > 0) {
+    const remedy = `Make the server listen on ${family === 'ipv4' ? '0.0.0.0' : '::'}, or on ${destination}.`
+    return record.drop(`${missing} of ${destination}, only on ${namedFew(bound)}`, { remedy })
+  }
+  // A host has many servers, but a container usually has one. Docker's resolver is none of its own.
+  const all = stack.view === null ? await stack.kernel.listeners(protocol) : []
+  const others = [...new Set(all.filter((local) => !local.startsWith(`${DOCKER_RESOLVER}:`)))]
+  if (others.length === 0)
+    return record.drop(missing, { remedy: 'Start the server, or read in its log why it does not listen.' })
+  return record.drop(`${missing}, only on ${namedFew(others)}`, {
+    remedy:
+      "Let the client use the server's own port. A port that -p or ports: publishes exists only on the addresses of the host.",
   })
 }
 

@@ -14,11 +14,10 @@ import { backendOf } from '../../model/status/status-backend.ts'
 import type { WireguardStatus } from '../../model/status/wireguard-status.ts'
 import {
   endpointOf,
-  handshakeInWords,
   natEndpointOf,
   type PeerEndpoint,
   sessionOn,
-  silenceCauses,
+  silentSessionRemedy,
 } from '../node/wireguard-session.ts'
 import { checkDevice } from './devices.ts'
 import { wrapAsReceived } from './hops/engine.ts'
@@ -160,10 +159,9 @@ async function findPeer(path: PacketPath, { stack, link }: Departure, address: s
     const remedy = silentThroughHubRemedy(through.name)
     path.at(stack.name, 'handshake').mayDrop(`the peer does not answer through ${through.name}`, { remedy })
   } else if (isSilent(peer)) {
-    const notes = silenceCauses(endpoint.port, natEndpointOf(peer, session))
-    const ping = step('Test the path to the peer.', sh`flannelette ping ${peer.publicIp}`)
-    const details = { notes, remedy: silentPeerAdvice(peer, status) ?? ping }
-    path.at(stack.name, 'handshake').mayDrop(`the peer does not answer: ${handshakeInWords(session)}`, details)
+    const name = nameOfNode(peer) ?? peer.publicIp
+    const remedy = silentPeerAdvice(peer, status) ?? silentSessionRemedy(session, name, natEndpointOf(peer, session))
+    path.at(stack.name, 'handshake').mayDrop('the peer does not answer', { remedy })
   }
   // WireGuard's socket has no address: the route to the endpoint chooses the source.
   const toEndpoint = { family: familyOf(endpoint.address), protocol: 'udp', state: 'new', direction: 'output' } as const

@@ -71,7 +71,10 @@ describe('two hosts with two workers each', () => {
     const answer = await why('pod1.1', 'pod2.1', '--name', NAME)
     expect(answer).toMatchObject({ verdict: 'no', obstacle: { where: 'host2', step: 'firewall' } })
     const { steps } = await askPing(lab(), 'host1', 'host2', '-c', '1')
-    expect(steps[2]).toMatchObject({ verdict: 'bad', next: expect.stringContaining('tcpdump -ni any ip proto 4') })
+    expect(steps[2]).toMatchObject({
+      verdict: 'bad',
+      next: expect.stringContaining('the network passes IP protocol 4'),
+    })
     const { errors } = await askDoctor(lab(), 'host2')
     const finding = errors.find(({ check }) => check === 'firewall-port')!
     expect(finding.message).toMatch(/^IPIP from 192\.168\.56\.11 to 192\.168\.56\.12 is dropped/)

@@ -139,7 +139,7 @@ describe('the tools', () => {
     const answer = await why('pod1.1', 'pod2.1', '--name', NAME)
     expect(answer).toMatchObject({ verdict: 'no', obstacle: { where: 'host2', step: 'firewall' } })
     const { steps } = await askPing(lab(), 'host1', 'host2', '-c', '1')
-    expect(steps[2]).toMatchObject({ verdict: 'bad', next: expect.stringMatching(/last handshake.*udp port 51820/) })
+    expect(steps[2]).toMatchObject({ verdict: 'bad', next: expect.stringMatching(/last handshake.*doctor/) })
     await eventually(() => expect(statusOf(lab(), 'host1').peers[0]!.state).toBe('no-answer'), LIMIT_MS)
     expect((await askDoctor(lab(), 'host1')).failed).toContain('wireguard-handshakes')
     await steady.first(0)

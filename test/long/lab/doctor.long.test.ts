@@ -20,7 +20,7 @@ describe('ping', () => {
     await lab().fault({ kind: 'cut', hosts: ['host1', 'host2'] })
     const { exitCode, verdicts, steps } = await ping('host1', '192.168.56.12', '-c', '1')
     expect([verdicts, exitCode]).toEqual(['good bad bad skipped skipped', 1])
-    expect(steps[1]!.next).toContain('neither to ICMP nor through the tunnel')
+    expect(steps[1]!.next).toContain('Check that the host is switched on')
   })
 
   test('lost packets are counted, and fail no step', async () => {

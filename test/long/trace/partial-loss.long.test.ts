@@ -17,13 +17,13 @@ async function serve(lab: Lab, member: string): Promise<void> {
   onTestFinished(async () => void (await end()))
 }
 
-/** Returns what the trace of host1 prints at its end, in one line. */
+/** Returns what the trace of host1 prints, in one line. */
 async function tableAfter(lab: Lab, act: () => Promise<unknown>): Promise<string> {
   const { child, ended } = await startTrace('--connections', lab.namespace('host1'))
   await act()
   child.kill('SIGINT')
   const { stdout } = await ended
-  return stdout.slice(stdout.indexOf('\n\n')).replace(/\s+/g, ' ')
+  return stdout.replace(/\s+/g, ' ')
 }
 
 /** host2 stands for a server behind a stateless firewall. Resolves with the number of connections that fail. */

@@ -20,14 +20,14 @@ const datagrams = (address: string, port: number) =>
 const serve = (member: string, script: string) => new CaseScene(lab()).start(member, script)
 const withRules = (member: string, chains: string) => new CaseScene(lab()).rules(member, chains)
 
-/** Returns what the trace prints at its end, and its warnings, in one line. */
+/** Returns what the trace prints, and its warnings, in one line and without the ports of clients. */
 async function traced(node: string, act: () => Promise<unknown>, filter = ''): Promise<string> {
   const { child, ended } = await startTrace(`--connections ${filter}`.trim(), lab().namespace(node))
   await act()
   await pause(2000)
   child.kill('SIGINT')
   const { stdout, stderr } = await ended
-  return `${stdout.slice(stdout.indexOf('\n\n'))} ${stderr}`.replace(/\s+/g, ' ')
+  return `${stdout} ${stderr}`.replace(/\s+/g, ' ').replace(/:\d+ →/g, ' →')
 }
 
 test.for(['', 'port 8081'])(

@@ -9,7 +9,7 @@ import { startTrace } from '../../support/trace/running-trace.ts'
 
 const lab = labUnderTest({ name: 'readme', hosts: 3, pods: 1, daemonArguments: [NO_KEEPALIVES] })
 
-const VOLATILE = [/[\d.]+ [µm]s/g, /(?<=:)\d{5}\b/g, /\d+(?= TCP SYNs)/g]
+const VOLATILE = [/[\d.]+ [µm]s/g, /(?<=:)\d{5}\b/g, /\d+ TCP SYNs?/g]
 
 async function printed(words: string): Promise<string> {
   return stripVTControlCharacters(await transcript(words))
@@ -22,15 +22,13 @@ async function demoSteps(): Promise<string> {
   return steps.replace(/\s+From\s+host\s+to\s+host[\s\S]*/, '')
 }
 
-/** Returns the table that the trace prints at its end. */
 async function droppedConnection(): Promise<string> {
   await outputOn(lab(), 'host2', 'iptables', ...'-I FORWARD -p tcp --dport 80 -j DROP'.split(' '))
   const { child, output, ended } = await startTrace('--connections', lab().namespace('host2'))
   await lab().exec('pod1.1', ['timeout', '2', 'bash', '-c', '</dev/tcp/10.244.2.2/80'])
   await expect.poll(() => output.stdout, { timeout: 60_000 }).toContain('-j DROP')
   child.kill('SIGINT')
-  const { stdout } = await ended
-  return stdout.slice(stdout.indexOf('\n\n') + 2)
+  return (await ended).stdout
 }
 
 test('the README shows what the commands print', async () => {

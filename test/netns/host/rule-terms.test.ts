@@ -135,6 +135,23 @@ test('a rule in a built-in chain shows its owner', async () => {
   for (const [rule, wanted] of rules) expect(ownerOf(rule)?.name, rule.text).toBe(wanted)
 })
 
+test('the remedy for a rule of Tailscale follows from what the rule tests', async () => {
+  const rules = await listed(FILTER, [
+    [
+      '-s 100.64.0.0/10 -o tailscale0 -j DROP',
+      'ip saddr 100.64.0.0/10 oifname tailscale0 drop',
+      'Use addresses outside',
+    ],
+    [
+      '-o tailscale0 -m conntrack ! --ctstate RELATED,ESTABLISHED -j DROP',
+      'oifname tailscale0 ct state != { established, related } drop',
+      'tailscale set --stateful-filtering=false',
+    ],
+  ])
+  for (const [rule, wanted] of rules)
+    expect(`${ownerOf({ ...rule, chain: 'ts-forward' })?.purpose?.remedy}`, rule.text).toContain(wanted)
+})
+
 test('a rule of Docker names the container that it guards', async () => {
   const container = { address: '10.0.0.2', bridge: 'docker0' }
   const rules = await listed({ table: 'raw', hook: 'prerouting', nftTable: 'docker-bridges' }, [

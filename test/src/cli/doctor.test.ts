@@ -50,17 +50,20 @@ describe("doctor's report", () => {
     )
   })
 
-  test('prints a cause before the error that follows from it, and guesses as a list', () => {
-    const silent = finding('daemon', 'silence', { ...error('no answer', 'look there'), guesses: ['NAT', 'a firewall'] })
-    expect(doctorText(report([silent]), TERMINAL, false)).toContain(
-      'next: look there\nor else: NAT\nor else: a firewall\n',
-    )
-    expect(doctorText(report([silent]), TERMINAL, true)).toContain(
-      '       → look there; Other possible causes:\n         - NAT\n         - a firewall\n',
-    )
+  test('prints a cause before the error that follows from it', () => {
+    const silent = finding('daemon', 'silence', error('no answer', 'look there'))
     expect(doctorText(report([{ ...silent, explainedBy: 'ip-forward' }, BAD]), TERMINAL, false)).toMatch(
       /ip_forward is 0.*no answer\n {7}→ probably follows from the finding of ip-forward\n\n2 errors/s,
     )
+  })
+
+  test('leaves out notes and working paths after an error, unless it is verbose', () => {
+    const shown = { ...NOTE, isAlwaysShown: true } as const
+    const connections = [{ path: 'gateway', bridge: 'cni0', from: 'web', result: 'works', reason: null }]
+    const both = /gateway.*GRO is off/s
+    expect(doctorText(report([shown, WARNING], { connections }), TERMINAL, false)).toMatch(both)
+    expect(doctorText(report([shown, BAD], { connections }), TERMINAL, false)).not.toMatch(/gateway|GRO/)
+    expect(doctorText(report([shown, BAD], { connections }), TERMINAL, true)).toMatch(both)
   })
 
   test('prints errors before warnings, each with group, remedy and docs', () => {
@@ -103,7 +106,7 @@ describe("doctor's report", () => {
       TERMINAL,
       false,
     ).split('\n')
-    expect(lines[0]).toBe("✗ host2 and host3 do not answer this host's probes.")
+    expect(lines[0]).toBe("! host2 and host3 do not answer this host's probes.")
     expect(lines[2]?.trim()).toBe('flannelette ping host2')
     expect(lines).toContain('  !    the store is away')
   })

@@ -531,7 +531,7 @@ while s.recv(99_999): pass`
     },
     works: false,
     traces: {
-      host2: lost(IN_KERNEL('host2'), /^Cause .*belongs to .*host1.* by docker0.*\n→ Give docker0 an address/),
+      host2: lost(IN_KERNEL('host2'), /^Cause .*belongs to .*host1.* by docker0.*\n→ To move docker0/),
     },
   },
   {
@@ -756,6 +756,10 @@ export const FILES = {
   doctor: 'test/src/tools/doctor/explain.test.ts',
   ping: 'test/src/tools/doctor/ping/check-paths.test.ts',
   why: 'test/src/tools/why/node-scope.slow.test.ts',
+  lookups: 'test/src/tools/connections/lookups.test.ts',
+  diagnosis: 'test/src/tools/doctor/one-diagnosis.test.ts',
+  docker: 'test/long/package/container-faults.long.test.ts',
+  rules: 'test/netns/host/rule-terms.test.ts',
   explain: 'test/src/tools/explain/advice.test.ts',
 } as const
 
@@ -821,5 +825,18 @@ export const HELD_CASES: readonly HeldCase[] = [
   ['fail2ban rejects a peer', 'that peer', 'its daemon or its firewall', 'ping', 'daemon and firewall'],
   ["a browser's spare connection", NONE, 'healthy', 'explain', 'spare connection'],
   ['a container has just started', NONE, 'healthy', 'why', 'has just started'],
+  ['a name does not exist', NONE, 'the name that exists', 'docker', 'a mistyped name'],
+  ['a client asks for the bare name of a container on another host', NONE, 'its full name', 'docker', 'a bare name of another host'],
+  ['a search domain fails before the name resolves', NONE, 'healthy', 'lookups', 'a search domain fails first'],
+  ['a client uses an address of docker0 on another host', "the client's node", 'the address is local', 'docker', 'an address of docker inspect'],
+  ['a client asks a name for the published port', "the server's container", 'the ports on which it listens', 'docker', 'a published port'],
+  ['the server is in a restart loop', NONE, 'its log', 'docker', 'a restart loop'],
+  ['a peer drops its input from the tunnel', 'that peer', 'its firewall, and no dead tunnel', 'docker', 'a peer that drops its input'],
+  ["another machine has a peer's address", 'that address', 'the same in doctor and ping', 'diagnosis', 'has lost its address to a machine'],
+  ['a proxy or the server refuses the request', NONE, "the program's error", 'lookups', 'The network has delivered'],
+  ["a container's second network has a larger MTU than the underlay", 'that container', 'the MTU of that network', 'docker', 'a second network with a larger MTU'],
+  ["Tailscale's stateful filter drops DNS queries", "the client's node", 'that filter', 'rules', 'a rule of Tailscale'],
+  ['a reinstalled host has joined under its old name', 'its old node', 'remove-node with the subnet', 'diagnosis', 'a reinstalled host'],
+  ['a peer is silent', 'that peer', 'a warning, and no remove-node', 'diagnosis', 'mark, count and exit code agree'],
   ["flanneld's routes are lost", 'the default gateway', 'the missing route', 'flanneld', 'the real next hop'],
 ]

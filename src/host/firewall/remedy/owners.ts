@@ -156,6 +156,21 @@ const OWNERS: readonly Owner[] = [
   },
   {
     name: 'Tailscale',
+    // Its other rules that drop test the source.
+    hasWritten: (rule) => rule.chain === 'ts-forward' && rule.matches?.every(({ field }) => field !== 'source'),
+    purpose: {
+      meaning: 'forwards no new connection into the tailnet, not even to its DNS server 100.100.100.100',
+      remedy: steps(
+        'If the containers only need DNS, give them a server outside the tailnet, with dns: or --dns.',
+        step(
+          "Or turn Tailscale's stateful filter off. Machines that route through this host then reach the tailnet too.",
+          sh`tailscale set --stateful-filtering=false`,
+        ),
+      ),
+    },
+  },
+  {
+    name: 'Tailscale',
     pattern: /^(\S+ ){1,2}ts-(input|forward) /,
     purpose: { meaning: 'reserves 100.64.0.0/10 for its own device', remedy: 'Use addresses outside 100.64.0.0/10.' },
   },

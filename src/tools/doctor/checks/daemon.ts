@@ -4,7 +4,6 @@ import { FIRST_HOST, placeholder, type Remedy, remedyText, sh, step, steps } fro
 import { pathOperand } from '../../../base/shell-command.ts'
 import { pluralize } from '../../../base/text.ts'
 import { DEFAULT_BACKEND } from '../../../config/network-config.ts'
-import { tunnelTransport } from '../../../host/tunnel-transport.ts'
 import type { ConditionStatus } from '../../../model/status/condition-status.ts'
 import { SHARED_KEY_REMEDY } from '../../../model/status/conditions/wireguard.ts'
 import { type Condition, condition, messageOf, remedyOf, traitsOf } from '../../../model/status/conditions.ts'
@@ -20,14 +19,14 @@ import { backendOf } from '../../../model/status/status-backend.ts'
 import { endInWords, isForwarding, stateInWords } from '../../../model/status/status-line.ts'
 import { holderName, storeTermsOf } from '../../../model/status/store-terms.ts'
 import { sourceRemedy } from '../../node/faults/source-remedy.ts'
-import { error, type Finding, note, ok, oneForAllPeers, unreadable, warning } from '../../node/finding.ts'
+import { error, type Finding, note, ok, oneForAllPeers, pingRemedy, unreadable, warning } from '../../node/finding.ts'
 import type { PeerView } from '../../node/node-view.ts'
 import { crashFinding } from '../../node/pod-crash.ts'
-import { hasAnsweredProbe, silentPeers } from '../evidence.ts'
-import { type Check, conditionsWith, type Facts, hasEngine, knownBackend, PATH_CHECKS, tunnelPort } from '../facts.ts'
+import { silentPeers } from '../evidence.ts'
+import { type Check, conditionsWith, type Facts, hasEngine, knownBackend, PATH_CHECKS } from '../facts.ts'
 import { checksums, drops } from './drops.ts'
 import { duplicateIdentity } from './identity.ts'
-import { probedSilence, silentTunnel } from './peers.ts'
+import { probedSilence } from './peers.ts'
 
 export const DAEMON_CHECKS: readonly Check[] = [
   { id: 'daemon', evaluate: daemon },
@@ -166,11 +165,6 @@ function stateDirectory({ view, stateProblem }: Facts): Finding[] {
   return [error(message, remedy)]
 }
 
-/** Fewer packets sent without a response indicate no fault. */
-const ENOUGH_SENT = 100
-/** Time after the last response until a peer that is sent to counts as silent, milliseconds. */
-const SILENCE_MS = 30_000
-
 /** The probes say more about a peer than the daemon's counters, which also cover the peers that were not probed. */
 function silence(facts: Facts): Finding[] {
   const probed = probedSilence(facts)
@@ -182,37 +176,14 @@ function silence(facts: Facts): Finding[] {
 
 function countedSilence(facts: Facts, reported: readonly PeerView[]): Finding[] {
   const { status, peers, alive } = facts.view
-  const transport = tunnelTransport(knownBackend(facts), tunnelPort(facts))
   if (status === null || !alive || peers.length === 0) return []
-  // Counters include keepalives, which a healthy peer may ignore.
-  const silent = peers.filter((peer) => isSilent(peer) || (!status.keepaliveSeconds && wasSilent(peer)))
-  const { 'outbound.packets.passed': sent, 'inbound.packets.passed': received } = status.counters
-  if (silent.length === 0) {
-    if (sent === undefined || received === undefined) return [unreadable('traffic: the daemon does not count it now')]
-    if (received > 0) return [ok('packets are sent and received')]
-    if (sent <= ENOUGH_SENT) return [ok(`no packet received yet, ${sent} packets sent`)]
-    if (reported.length > 0) return []
-    if (hasAnsweredProbe(facts)) return [ok(`${sent} packets had no answer, but peers answer probes`)]
-    const message = `${sent} packets were sent to peers and none received`
-    return [silentTunnel('warning', message, transport, peers[0]!.publicIp)]
-  }
-  const each = silent
-    .filter((peer) => !reported.includes(peer))
-    .map((peer) => {
-      const since = peer.traffic?.lastReceived ?? 'it was added'
-      const message = status.keepaliveSeconds
-        ? `${peer.publicIp} (${peer.subnet}) does not answer keepalives through the tunnel`
-        : `packets are sent to ${peer.publicIp} (${peer.subnet}, ${peer.traffic?.sentPackets} so far), and none received since ${since}`
-      return { key: '', peer: peer.publicIp, finding: silentTunnel('warning', message, transport, peer.publicIp) }
+  const each = peers
+    .filter((peer) => isSilent(peer) && !reported.includes(peer))
+    .map(({ publicIp, subnet }) => {
+      const finding = warning(`${publicIp} (${subnet}) does not answer through the tunnel`, pingRemedy(publicIp))
+      return { key: '', peer: publicIp, finding }
     })
-  return oneForAllPeers(each)
-}
-
-/** Returns whether the last packets to the peer had no response for a long time, even if it is idle now. */
-function wasSilent({ traffic }: PeerView): boolean {
-  if (traffic == null || traffic.lastSent === null || traffic.sentPackets <= ENOUGH_SENT) return false
-  if (traffic.lastReceived === null) return true
-  return Date.parse(traffic.lastSent) - Date.parse(traffic.lastReceived) > SILENCE_MS
+  return peers.some(isSilent) ? oneForAllPeers(each) : [ok('no peer is known to be silent')]
 }
 
 const MAX_SHOWN = 8
@@ -277,7 +248,7 @@ function leftOutRemedy(peer: DaemonStatus['leftOut'][number], status: DaemonStat
         sh`flannelette doctor`,
         peer.hostName ?? publicIp,
       ),
-      step('If that node is gone for good, remove it.', sh`flannelette remove-node ${placeholder('NAME')}`, FIRST_HOST),
+      step('If that node is gone for good, remove it.', sh`flannelette remove-node ${subnet}`, FIRST_HOST),
     )
   }
   const advice = missingHubAdvice(peer, status)

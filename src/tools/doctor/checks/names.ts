@@ -172,7 +172,7 @@ export function sharedNames(facts: Facts): Finding[] {
     }))
   const unreachable = all.filter(({ owner, rivals }) => owner?.responds === false && rivals.length === 0)
   const silent = groups(unreachable, ({ owner }) => owner).map(({ first, names }) => {
-    const { cause, remedy } = silentOwnerFault(names, first.owner!)
+    const { cause, remedy } = silentOwnerFault(names, first.owner!, facts.view)
     const isEffect = [...answersBy('subnet', facts)].some(
       ([subnet, responds]) => !responds && covers(subnet, first.owner!.address),
     )
@@ -183,7 +183,7 @@ export function sharedNames(facts: Facts): Finding[] {
     .filter(({ rivals }) => rivals.length > 0)
     .sort((a, b) => Number(b.owner === null) - Number(a.owner === null))
   const contests = groups(contested, ({ owner, rivals }) => [owner, rivals]).map(({ first, names }) => {
-    const { cause, remedy } = contestFault(names, first)
+    const { cause, remedy } = contestFault(names, first, facts.view)
     // Hosts often run a plain container of one name on purpose, such as an agent. Compose also starts services that nobody wanted.
     const isOfService = names.some((name) => sharedLabelOf(name)?.includes('.'))
     return (first.owner === null || isOfService ? warning : shownNote)(cause, remedy)

@@ -2,13 +2,11 @@
 // path under `peer-matrix` with `--peers`. Without it they are under `silence` and `large-packets`, and a fault of the peer is
 // only a warning.
 
-import { placeholder, prefixed, type Remedy, remedyText, sh, step, steps } from '../../../base/remedy.ts'
-import { withNetworkSet } from '../../../config/network-set-remedy.ts'
+import { prefixed, type Remedy, remedyText, steps } from '../../../base/remedy.ts'
 import { isUnanswered } from '../../../host/faults/neighbours.ts'
-import { type TunnelTransport, tunnelTransport } from '../../../host/tunnel-transport.ts'
-import { silentPeerAdvice, silentThroughHubRemedy } from '../../../model/status/hub.ts'
+import { tunnelTransport } from '../../../host/tunnel-transport.ts'
 import { addressAndName } from '../../../model/status/node-names.ts'
-import { absentPeerFault, refusedTunnelFault } from '../../node/faults/peers.ts'
+import { absentPeerFault, refusedTunnelCause } from '../../node/faults/peers.ts'
 import {
   asShownNote,
   atMostWarning,
@@ -21,14 +19,14 @@ import {
   pingRemedy,
   warning,
 } from '../../node/finding.ts'
-import { askPeerRemedy, type PathOrigin, type TunnelDevice } from '../../node/path.ts'
-import { natCause, silenceCauses } from '../../node/wireguard-session.ts'
+import { askPeerRemedy, type Path, type PathOrigin, type TunnelDevice } from '../../node/path.ts'
 import { probedPodSides, probedTunnels } from '../evidence.ts'
 import { type Check, type Facts, PATH_CHECKS } from '../facts.ts'
 import { stopsTcp } from '../ping/forwarding.ts'
+import { isFilterOfPeer } from '../ping/loss.ts'
 import { isBlackHole, type PeerReport, type TunnelRow, tunnelRows } from '../ping/peer-survey.ts'
 import { DIRECTION_REMEDY, holeRemedy, sizeRange } from '../ping/sizes.ts'
-import type { StepResult } from '../ping/step-verdict.ts'
+import type { StepResult, Verdict } from '../ping/step-verdict.ts'
 
 export const PEER_CHECKS: readonly Check[] = [
   { id: 'peer-matrix', evaluate: peerMatrix },
@@ -43,18 +41,15 @@ interface RowFinding extends PeerFinding {
 function rowFindings({ survey, view, neighbours }: Facts): RowFinding[] {
   const found = survey === null ? [] : survey.reports.flatMap((report) => evaluatePeer(report, survey.local))
   const absent = neighbours.flatMap((entry) => (isUnanswered(entry) ? entry.dst : []))
+  // The probes do not wait until the kernel gives up on a neighbour.
   return found.map((one) => {
-    const peer = one.finding.isSilence ? view.peers.find(({ subnet }) => subnet === one.row.subnet) : undefined
-    const remedy = peer && silentPeerAdvice(peer, view.status)
-    if (remedy === undefined) {
-      if (!peer || one.row.underlayMs !== null || !absent.includes(one.peer)) return one
-      const fault = absentPeerFault(addressAndName(peer), one.peer)
-      return { ...one, key: 'absent', finding: { ...one.finding, message: fault.cause, remedy: fault.remedy } }
+    const peer = view.peers.find(({ subnet }) => subnet === one.row.subnet)
+    if (!peer || !one.finding.isSilence || one.row.underlayMs !== null || !absent.includes(one.peer)) return one
+    return {
+      ...one,
+      key: 'absent',
+      finding: { ...one.finding, message: absentPeerFault(addressAndName(peer), one.peer).cause },
     }
-    // Whatever answers at a private address need not be the peer.
-    const message = `${addressAndName(peer!)}, with ${one.row.subnet}, does not answer through the tunnel`
-    const { guesses: _guesses, ...finding } = one.finding
-    return { ...one, key: `${finding.severity} ${remedyText(remedy)}`, finding: { ...finding, message, remedy } }
   })
 }
 
@@ -159,21 +154,25 @@ function about(row: TunnelRow, symptom: Symptom | null): RowFinding[] {
 
 function evaluatePeer({ row, steps }: PeerReport, local: PathOrigin): RowFinding[] {
   const { publicIp, subnet, ipv6Tunnel, ipv6Ms, vtepMs } = row
-  const remedyOf = (step: StepResult['name']) => steps.find(({ name }) => name === step)?.next ?? null
+  const remedyOf = (step: StepResult['name'], wanted?: Verdict) =>
+    steps.find(({ name, verdict }) => name === step && verdict === (wanted ?? verdict))?.next ?? null
   // The fragments of a ping share a batch, so a path that loses batches proves nothing about fragments.
   const losesBatches = steps.some(({ batches }) => batches === 'lost')
-  const evaluate = (one: TunnelRow, tunnel: TunnelDevice, step: StepResult['name']) =>
-    evaluateTunnel(losesBatches ? { ...one, fragmented: true } : one, tunnel, local, remedyOf(step))
-  const found = about(row, evaluate(row, local.tunnels.ipv4, 'sizes'))
+  const evaluate = (one: TunnelRow, tunnel: TunnelDevice, suffix: Path['suffix']) => {
+    const ofPing = remedyOf(`underlay${suffix}`, 'bad') ?? remedyOf(`vtep${suffix}`, 'bad') ?? pingRemedy(one.publicIp)
+    if (one.refused || one.vtepMs === null) return evaluateSilence(one, tunnel, local, ofPing)
+    return evaluateTunnel(losesBatches ? { ...one, fragmented: true } : one, tunnel, local, remedyOf(`sizes${suffix}`))
+  }
+  const found = about(row, evaluate(row, local.tunnels.ipv4, ''))
   if (ipv6Tunnel !== undefined) {
     // The host is down, or no program listens there.
     const isGone = (tunnel: TunnelRow) => tunnel.refused || (tunnel.vtepMs === null && tunnel.underlayMs === null)
     if (isGone(row) && isGone(ipv6Tunnel)) return found
-    const ofIpv6 = evaluate(ipv6Tunnel, local.tunnels.ipv6, 'sizes-ipv6')
+    const ofIpv6 = evaluate(ipv6Tunnel, local.tunnels.ipv6, '-ipv6')
     return [...found, ...about(ipv6Tunnel, ofIpv6)]
   }
   if (vtepMs === null || ipv6Ms !== null || row.loss?.kind === 'per-flow') return found
-  if (steps.some(({ name, loss }) => name === 'vtep-ipv6' && loss?.kind === 'icmp-filtered')) return found
+  if (steps.some(({ name, loss }) => name === 'vtep-ipv6' && isFilterOfPeer(loss))) return found
   const remedy = remedyOf('vtep-ipv6') ?? pingRemedy(publicIp)
   return about(row, ['ipv6-silent', error(`${publicIp} (${subnet}) is reached by IPv4, but not by IPv6`, remedy)])
 }
@@ -187,16 +186,6 @@ function evaluateTunnel(
 ): Symptom | null {
   const { publicIp, sizes } = row
   const name = `${publicIp} (${row.subnet})`
-  if (row.refused) {
-    const { cause, remedy } = refusedTunnelFault(
-      tunnelTransport(local.backend, tunnel.port ?? local.port).name,
-      publicIp,
-    )
-    const finding = error(`at ${name}, ${cause}`, remedy)
-    return ['refused', { ...finding, causes: ['peer-address'] }]
-  }
-  // The check `packet-loss` reports a peer that responds to other probes than pings.
-  if (row.vtepMs === null) return row.loss === undefined ? evaluateSilence(row, name, tunnel, local) : null
   if (sizes !== undefined)
     return ['size-limit', evaluateSmallPath(row, name, tunnel, local, row.direct ? null : sizesRemedy)]
   if (!row.whole) return ['few-replies', note(`${name} answers too few pings to measure packet sizes`)]
@@ -209,24 +198,25 @@ function evaluateTunnel(
   return ['underlay-filtered', note(`${name} does not answer ICMP on the underlay; the tunnel works`)]
 }
 
-function evaluateSilence(row: TunnelRow, name: string, tunnel: TunnelDevice, local: PathOrigin): Symptom {
-  const { publicIp, through, natEndpoint } = row
-  const ping = pingRemedy(publicIp)
-  const silent = (how: string, remedy: Remedy): Finding => ({ ...error(`${name} ${how}`, remedy), causes: PATH_CHECKS })
-  if (row.direct) return ['route-silent', silent('does not answer on its direct route', ping)]
-  if (through !== undefined)
-    return ['hub-silent', silent(`does not answer through ${through}`, silentThroughHubRemedy(through))]
-  if (row.underlayMs === null) {
-    const isDown = step(`Check that ${publicIp} is up, and test the path to it.`, sh`flannelette ping ${publicIp}`)
-    const remedy =
-      natEndpoint === undefined ? isDown : steps(natCause(natEndpoint), prefixed('If that does not help, ', isDown))
-    return ['host-silent', silent('answers neither ICMP nor through the tunnel', remedy)]
+/** @param remedy that of ping */
+function evaluateSilence(row: TunnelRow, tunnel: TunnelDevice, local: PathOrigin, remedy: Remedy): Symptom | null {
+  const name = `${row.publicIp} (${row.subnet})`
+  if (row.refused) {
+    const cause = refusedTunnelCause(tunnelTransport(local.backend, tunnel.port ?? local.port).name)
+    return ['refused', { ...error(`at ${name}, ${cause}`, remedy), causes: ['peer-address'] }]
   }
-  const port = tunnel.port ?? local.port
-  const transport = tunnelTransport(local.backend, port)
-  const finding = silentTunnel('error', `${name} answers ICMP, but not through the tunnel`, transport, publicIp)
-  if (local.backend.nextHop !== 'key') return ['tunnel-silent', finding]
-  return ['tunnel-silent', { ...finding, remedy: ping, guesses: silenceCauses(port, natEndpoint) }]
+  // The check `packet-loss` reports a peer that responds to other probes than pings.
+  if (row.loss !== undefined) return null
+  const how = describeSilence(row)
+  return [how, { ...error(`${name} ${how}`, remedy), causes: PATH_CHECKS }]
+}
+
+function describeSilence({ direct, through, underlayMs }: TunnelRow): string {
+  if (direct) return 'does not answer on its direct route'
+  if (through !== undefined) return `does not answer through ${through}`
+  return underlayMs === null
+    ? 'answers neither ICMP nor through the tunnel'
+    : 'answers ICMP, but not through the tunnel'
 }
 
 /** Packets of the overlay's MTU get no response: a router reports a smaller limit, or they are lost silently. */
@@ -247,41 +237,4 @@ function evaluateSmallPath(
   }
   const message = `${name} answers packets of pods up to ${largest} bytes, but packets of ${sizeRange(largest + 1, full)} bytes are lost: there is an MTU black hole in one direction or both`
   return error(message, steps(advice ?? holeRemedy(tunnel, local, largest), DIRECTION_REMEDY, ping))
-}
-
-/** Returns the finding of a tunnel without a response: its usual reasons, and how to tell them apart. */
-export function silentTunnel(
-  severity: 'error' | 'warning',
-  message: string,
-  transport: TunnelTransport,
-  peer: string,
-): Finding {
-  const port = transport.packet.destinationPort
-  const guesses = [
-    step(
-      'A firewall on the path may drop the packets. In that case, this capture shows nothing.',
-      sh`tcpdump -ni any ${transport.capture}`,
-      peer,
-    ),
-    port === undefined
-      ? withNetworkSet(
-          'A cloud or a NAT may pass only TCP, UDP and ICMP. In that case, use the vxlan backend.',
-          'Backend.Type=vxlan',
-        )
-      : step(
-          `A hypervisor may take UDP ${port} for its own overlay. In that case, plain text to that port still arrives.`,
-          sh`echo x | nc -u ${peer} ${port}`,
-        ),
-    step(
-      'A NAT rule may change the packets. Look for such a rule.',
-      sh`flannelette why ${placeholder('POD_IP')} ${placeholder('PEER_POD_IP')}`,
-      'both nodes',
-    ),
-  ]
-  const remedy = step(
-    `Check the peer's firewall${port === undefined ? '' : ', port and VNI'}.`,
-    sh`flannelette doctor`,
-    peer,
-  )
-  return { severity, message, remedy, guesses, causes: PATH_CHECKS }
 }

@@ -1,6 +1,6 @@
 // Checks of the interface below the tunnel: sizes, offloads, the UDP port, and filters on the host.
 
-import { formatAddress } from '../../../../dataplane/index.ts'
+import { formatAddress, formatPrefix } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
 import { placeholder, sh, step, steps } from '../../../base/remedy.ts'
 import { linkOperand } from '../../../base/shell-command.ts'
@@ -9,15 +9,18 @@ import { overheadBytes } from '../../../config/mtu.ts'
 import { configRemedy, withNetworkSet } from '../../../config/network-set-remedy.ts'
 import { busyPortInWords } from '../../../config/tunnel-port.ts'
 import { engineNetworkRemedy } from '../../../host/engine-bridges.ts'
+import { podsWithin } from '../../../host/faults/pod-links.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
 import { linkNamed } from '../../../host/links.ts'
 import { installStep } from '../../../host/packages.ts'
+import type { PodPort } from '../../../host/pod-ports.ts'
 import { holderOfSocket, type PortSocket } from '../../../host/udp-ports.ts'
 import { chooseUnderlay } from '../../../host/underlay/choice.ts'
 import { logAndRestartSteps } from '../../../model/status/launch.ts'
 import { addressAndName } from '../../../model/status/node-names.ts'
 import { backendOf } from '../../../model/status/status-backend.ts'
 import { nodeUnderlayFault, podMtuOf, underlayAddressesOf } from '../../node/family.ts'
+import { largerMtuFault } from '../../node/faults/ports.ts'
 import {
   asShownNote,
   conditionError,
@@ -43,11 +46,13 @@ import {
   hasUdpEngine,
   knownBackend,
   overlayNames,
+  ownSubnets,
   PATH_CHECKS,
   podBridges,
   tunnelPort,
 } from '../facts.ts'
-import { describeLoss, isSevereLoss, lossRemedy } from '../ping/loss.ts'
+import { defaultDeviceIn } from '../node-flows.ts'
+import { describeLoss, isFilterOfPeer, isSevereLoss, lossRemedy } from '../ping/loss.ts'
 import { PEERS_ASKED } from '../ping/peer-survey.ts'
 import { droppedSourceRemedy, droppedSourceText, type PodSourceProbe, sourceFilterRemedy } from '../ping/pod-source.ts'
 import { batchOffloads, lostBatches } from './batches.ts'
@@ -147,12 +152,24 @@ function mtu(facts: Facts): Finding[] {
     )
     found.push(warning(message, engineNetworkRemedy(ifname) ?? setMtu))
   }
+  found.push(...otherLinksOfPods(facts))
   for (const { publicIp, pathMtu } of view.status?.peers ?? []) {
     if (pathMtu == null) continue
     const message = `the path to ${publicIp} passes packets of pods up to ${pathMtu} of ${node.mtu} bytes; pods learn the limit by ICMP`
     found.push(note(message))
   }
   return found.some(({ severity }) => severity !== 'note') ? found : [...found, ok(`MTU ${node.mtu} = ${sum}`)]
+}
+
+/** A container with a second network may reach the outside through that one. Where ICMP gets back to the server, that works. */
+function otherLinksOfPods(facts: Facts): Finding[] {
+  const uplink = linkNamed(facts, defaultDeviceIn(facts.routes.ipv4))
+  const members = ownSubnets(facts).flatMap((subnet) => podsWithin(facts, formatPrefix(subnet)))
+  const isOtherLink = ({ netns, port }: PodPort) =>
+    members.some((member) => member.netns === netns && member.port.master !== port.master)
+  const byBridge = new Map(facts.podPorts.filter(isOtherLink).map((pod) => [pod.port.master, pod]))
+  const faults = [...byBridge.values()].flatMap((pod) => (uplink && largerMtuFault(pod, uplink)) ?? [])
+  return faults.map(({ cause, remedy }) => shownNote(cause, remedy))
 }
 
 /** A bridge has the lowest MTU of its ports, so one new pod hides all that were created with an earlier MTU. */
@@ -303,7 +320,7 @@ function packetLoss(facts: Facts): Finding[] {
     const message = describeLoss(loss, peer === undefined ? publicIp : addressAndName(peer))
     const remedy = lossRemedy(loss, { kind: direct ? 'route' : 'tunnel', publicIp })
     const ofLoss = isSevereLoss(loss) ? error(message, remedy) : warning(message, remedy)
-    const finding = loss.kind === 'icmp-filtered' ? asShownNote(ofLoss) : ofLoss
+    const finding = isFilterOfPeer(loss) ? asShownNote(ofLoss) : ofLoss
     return [{ key: `${loss.kind} ${finding.severity}`, peer: `${publicIp} (${loss.lost} of ${loss.sent})`, finding }]
   })
   return [...oneForAllPeers(findings), ...unprobedPeers(facts)]

@@ -1,6 +1,6 @@
 // Checks of the backend `wireguard`: what carries its devices, who holds their ports, and the handshakes with peers.
 
-import { prefixed, type Remedy, remedyText, sh, step, steps } from '../../../base/remedy.ts'
+import { prefixed, type Remedy, remedyText, steps } from '../../../base/remedy.ts'
 import { pluralize } from '../../../base/text.ts'
 import type { BackendRow } from '../../../config/backend-rows.ts'
 import { WIREGUARD_DEVICES } from '../../../config/backends/wireguard.ts'
@@ -35,13 +35,7 @@ import {
   warning,
 } from '../../node/finding.ts'
 import type { PeerView } from '../../node/node-view.ts'
-import {
-  endpointOf,
-  handshakeInWords,
-  KEEPALIVE_REMEDY,
-  natEndpointOf,
-  silenceCauses,
-} from '../../node/wireguard-session.ts'
+import { endpointOf, KEEPALIVE_REMEDY, natEndpointOf, silentSessionRemedy } from '../../node/wireguard-session.ts'
 import { silentPeers } from '../evidence.ts'
 import { type Check, conditionsWith, type Facts, PATH_CHECKS, tunnelPorts } from '../facts.ts'
 import { TUN_REMEDY } from './system.ts'
@@ -229,22 +223,11 @@ function evaluateSessions(peer: PeerView, status: DaemonStatus): PeerFinding[] {
     return [{ key: 'silent through the hub', peer: peer.publicIp, finding }]
   }
   if (isSilent(peer)) {
-    const message = `${name} does not answer at ${session.endpoint}: ${handshakeInWords(session)}`
-    const advice = silentPeerAdvice(peer, status)
-    if (advice !== undefined)
-      return [{ key: remedyText(advice), peer: peer.publicIp, finding: warning(message, advice) }]
-    const finding = warning(
-      message,
-      step(
-        "Check the peer's firewall and WireGuard device.",
-        sh`flannelette doctor`,
-        nameOfNode(peer) ?? peer.publicIp,
-      ),
-    )
     const natEndpoint = natEndpointOf(peer, session)
-    const guesses = silenceCauses(endpoint.port, natEndpoint)
-    const key = natEndpoint === undefined ? 'silent' : 'silent behind NAT'
-    return [{ key, peer: peer.publicIp, finding: { ...finding, guesses } }]
+    const advice = silentPeerAdvice(peer, status)
+    const remedy = advice ?? silentSessionRemedy(session, nameOfNode(peer) ?? peer.publicIp, natEndpoint)
+    const key = advice === undefined ? `silent ${natEndpoint === undefined}` : remedyText(advice)
+    return [{ key, peer: peer.publicIp, finding: warning(`${name} does not answer at ${session.endpoint}`, remedy) }]
   }
   if (!endpoint.isBehindNat || status.wireguard?.keepaliveSeconds) return []
   const message = `${name} sends from ${session.endpoint}, so it seems to be behind NAT, which drops the mapping of an idle peer`

@@ -13,11 +13,12 @@ import { awaitedHubCause, awaitsHub, missingHubAdvice, silentPeerAdvice } from '
 import { launchStep } from '../../../model/status/launch.ts'
 import { addressAndName } from '../../../model/status/node-names.ts'
 import { vniNotice } from '../../../model/status/notices.ts'
+import { replacedNodeRemedy } from '../../node/faults/peers.ts'
 import type { NodeView } from '../../node/node-view.ts'
 import { type Path, type PathOrigin, pathsTo, type StepKind } from '../../node/path.ts'
 import type { Target } from '../../node/target.ts'
 import { firstHostDoubt, peerAddressFinding, pingNodeAddresses, sharedAddressFault } from '../node-addresses.ts'
-import { despiteLoss, measureLoss } from './loss.ts'
+import { despiteLoss, forwardsFromTunnel, isFilterOfPeer, measureLoss } from './loss.ts'
 import { type Ask, askUnderlay, largestTo, type Probes } from './network.ts'
 import { askOnce, type PingRun } from './ping-run.ts'
 import { askPodSide } from './pod-side.ts'
@@ -101,9 +102,13 @@ export function startRun(paths: readonly Path[], { alive, status }: NodeView, op
       path.kind === 'route' ? (await host(path)).echoes : ask(path.respondingIp),
     ),
     loss: memoizeByObject(async (path: Path) => {
-      const { received } = await run.vtep(path)
+      const { sent, received } = await run.vtep(path)
       const echo: Probes['echo'] = (address, series) => probes.echo(address, { ...series, signal })
-      return measureLoss(path.respondingIp, received > 0, { ...probes, echo })
+      const [loss, isForwarding] = await Promise.all([
+        measureLoss(path.respondingIp, received > 0, { ...probes, echo }),
+        received === 0 && path.kind === 'tunnel' && forwardsFromTunnel(path, askOnce(run)),
+      ])
+      return loss ?? (isForwarding ? ({ kind: 'input-dropped', sent, lost: sent } as const) : null)
     }),
     sizes: memoizeByObject(async (path: Path) => {
       const mtuBytes = path.kind === 'route' && !isBrief ? path.local.underlayMtuBytes : path.tunnel.mtuBytes
@@ -125,23 +130,24 @@ export async function* takeSteps(run: PingRun, { status }: NodeView): AsyncGener
     const blocker = blocked.get(path)
     let found = blocker ? skipped(path, kind, blocker) : await STEPS[kind](path, run)
     if (kind === 'underlay' && status !== null) found = await withAddressRemedy(found, path, status, run)
-    if (kind === 'underlay' || kind === 'vtep') found = withHub(found, kind, path, status)
-    const stopsPings = found.verdict === 'bad' || found.loss?.kind === 'icmp-filtered'
+    if (kind === 'underlay' || kind === 'vtep') found = withAdviceOfNode(found, kind, path, status)
+    const stopsPings = found.verdict === 'bad' || isFilterOfPeer(found.loss)
     if ((kind === 'vtep' || kind === 'route') && stopsPings) blocked.set(path, found)
     yield report(`${kind}${suffix}`, found, signal)
   }
 }
 
-/** The underlay of a path through a hub ends at the hub. Without a hub, a silent peer may need one. */
-function withHub(found: StepVerdict, kind: StepKind, path: Path, status: NodeView['status']): StepVerdict {
+/** The underlay of a path through a hub ends at the hub. Without a hub, a silent peer may need one, or have a successor. */
+function withAdviceOfNode(found: StepVerdict, kind: StepKind, path: Path, status: NodeView['status']): StepVerdict {
   if (path.hub !== undefined)
     return kind === 'underlay' ? { ...found, text: `hub ${path.hub.name}, ${found.text}` } : found
   const peer = status?.peers.find(({ subnet }) => subnet === path.subnet)
+  if (found.verdict !== 'bad' || found.obstacle || peer === undefined) return found
   // A host that answers is not hidden by NAT, unless it is this host.
   const isAnswered = found.averageMs !== null && kind === 'underlay' && !awaitsHub(path, status)
-  if (isAnswered) return found
-  const advice = found.verdict === 'bad' && !found.obstacle && peer && silentPeerAdvice(peer, status)
-  return advice ? { ...found, next: advice } : found
+  const next = (isAnswered ? undefined : silentPeerAdvice(peer, status)) ?? found.next
+  const removal = replacedNodeRemedy(peer, status)
+  return { ...found, next: removal && next ? steps(removal, prefixed('Otherwise, ', next)) : next }
 }
 
 /** @throws the reason of `signal` when that has aborted */

@@ -1,9 +1,11 @@
 // Measures partial failures of a path. Connection attempts sample many flows, and a series of pings samples one flow many
 // times. Random loss hits both alike, whereas a fault that depends on the flow takes all of the pings or none.
 
+import { parseIpPrefix } from '../../../../dataplane/index.ts'
 import { prefixed, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
+import { podAddress } from '../../../config/subnet-addresses.ts'
 import type { EchoOptions } from '../../../host/echo.ts'
-import type { Path } from '../../node/path.ts'
+import { hopsToPeer, type Path } from '../../node/path.ts'
 import type { Ask, Probes } from './network.ts'
 import { measureLossRemedy, type PacketLoss } from './step-verdict.ts'
 
@@ -43,6 +45,13 @@ export async function measureLoss(
   return { kind: chance < SIGNIFICANCE ? 'per-flow' : 'random', sent, lost }
 }
 
+/** A packet for a pod passes no INPUT chain, and its TTL runs out at the peer, which reports that through the tunnel. */
+export async function forwardsFromTunnel(path: Path, ask: Ask): Promise<boolean> {
+  const series = { ttl: hopsToPeer(path), count: 3, intervalMs: 100, waitMs: 500, anyResponse: true }
+  const { forwardedBy } = await ask(podAddress(parseIpPrefix(path.subnet)!, 1), series)
+  return forwardedBy === path.respondingIp
+}
+
 /** A firewall drops all attempts, or with a rate limit all but the first ones. */
 function isFiltered(responses: readonly boolean[]): boolean {
   const firstLost = responses.indexOf(false)
@@ -70,6 +79,11 @@ export function despiteLoss(ask: Ask, loss: PacketLoss | null): Ask {
   return (address, more) => ask(address, { anyResponse: true, ...more, ...LOSSY_SERIES })
 }
 
+/** Returns whether a firewall of the peer stops only probes, so that the path itself loses nothing. */
+export function isFilterOfPeer(loss: PacketLoss | null | undefined): boolean {
+  return loss?.kind === 'icmp-filtered' || loss?.kind === 'input-dropped'
+}
+
 /** From this share of lost round trips on, TCP connections stall. */
 const SEVERE_SHARE = 0.1
 
@@ -86,12 +100,15 @@ export function describeLoss({ kind, sent, lost }: PacketLoss, host: string): st
     'per-flow': `${share} of the connections to ${host} fail ${counts}, while other flows pass`,
     pings: `${share} of the pings to ${host} are lost ${counts}`,
     'icmp-filtered': `${host} responds to TCP but not to pings, so packet sizes were not checked`,
+    'input-dropped': `the tunnel to ${host} works, but that host drops the packets for itself, such as the queries for its names`,
   }
   return byKind[kind]
 }
 
 export function lossRemedy({ kind }: PacketLoss, path: Pick<Path, 'kind' | 'publicIp'>): Remedy {
   if (kind === 'icmp-filtered') return 'Allow ICMP echo between the two hosts.'
+  if (kind === 'input-dropped')
+    return step("Find the rule in the peer's firewall.", sh`flannelette doctor`, path.publicIp)
   if (kind === 'per-flow') {
     const ports = path.kind === 'tunnel' ? "the tunnel's source ports" : 'the source ports'
     return `Look for a firewall between the hosts that passes only some of ${ports}. One broken link of a bond or an ECMP route has the same effect.`

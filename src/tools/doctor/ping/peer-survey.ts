@@ -115,8 +115,6 @@ export interface TunnelRow {
   readonly fragmented: boolean
   /** The largest size that passes if the full size does not; absent if it does, or if no packet passes the tunnel. */
   readonly sizes?: LargestPacket
-  /** Where a peer of WireGuard was last heard from, if that is an address of a NAT. */
-  readonly natEndpoint?: string
   /** The name of the hub, if packets pass one. The underlay is then the path to the hub. */
   readonly through?: string
   /** Present if some probes pass and others do not. */
@@ -177,7 +175,6 @@ async function tunnelRowOf(path: Path, run: PingRun): Promise<TunnelRow> {
     vtepMs,
     whole,
     ...(loss !== null && { loss }),
-    ...(path.natEndpoint !== undefined && { natEndpoint: path.natEndpoint }),
     ...(sizes === null || whole ? {} : { sizes }),
     fragmented: fragments !== null && fragments.received > 0,
   }

@@ -1,11 +1,12 @@
 // The probes of the step `pod-side`: whether the bridge of a peer's pods answers, what its silence means, and whether
 // the peer forwards packets to that bridge.
 
-import { sh, step, steps } from '../../../base/remedy.ts'
+import { steps } from '../../../base/remedy.ts'
 import type { EchoResult } from '../../../host/echo.ts'
-import { FAMILY_TOOLS } from '../../node/family.ts'
-import { askPeerRemedy, engineBridgeIp, hopsToPeer, type Path, peerHost } from '../../node/path.ts'
+import { silentHostRemedy } from '../../node/faults/peers.ts'
+import { askPeerRemedy, engineBridgeIp, hopsToPeer, type Path } from '../../node/path.ts'
 import type { PeerForwarding } from './forwarding.ts'
+import { isFilterOfPeer } from './loss.ts'
 import { askUntilResponse } from './network.ts'
 import { askOnce, type PingRun, type PodSide } from './ping-run.ts'
 import {
@@ -23,7 +24,7 @@ const CLOUD_REMEDY = "Allow the pod network and the hosts in the cloud's firewal
 export async function askPodSide(path: Path, run: PingRun): Promise<PodSide> {
   const untried = { path, source: null, forwarding: null }
   const loss = await run.loss(path)
-  if (loss !== null && loss.kind !== 'icmp-filtered') {
+  if (loss !== null && !isFilterOfPeer(loss)) {
     return { ...untried, outcome: outcome('skipped', 'a lost ping would prove nothing on this path') }
   }
   const isSilent = loss === null && (await run.vtep(path)).received === 0
@@ -34,7 +35,8 @@ export async function askPodSide(path: Path, run: PingRun): Promise<PodSide> {
   if (source?.fate === 'dropped') {
     return { ...untried, source, outcome: outcome('bad', droppedSourceText(source), droppedSourceRemedy(path)) }
   }
-  const { bridgeIp, ...ofBridge } = await findBridge(path, run)
+  const closed = { ...outcome('unproven', 'the bridge of the peer cannot answer'), bridgeIp: path.bridgeIp }
+  const { bridgeIp, ...ofBridge } = loss?.kind === 'input-dropped' ? closed : await findBridge(path, run)
   const forwarding = bridgeIp === undefined ? null : await askForwarding(path, bridgeIp, run)
   // The daemon counts these probes as packets of pods, and would call the peer silent unless a response follows them.
   if (path.kind === 'tunnel' && forwarding?.result !== 'works') await askOnce(run)(path.respondingIp)
@@ -85,35 +87,19 @@ async function findBridge(path: Path, run: PingRun): Promise<StepVerdict & { rea
     if (ofEngine.received > 0) return { ...answered(about, ofEngine, publicIp), bridgeIp: engineIp }
   }
   if (hasNoBridge) return outcome('skipped', `${text}no pod has run there yet`)
-  const next = steps(
-    step(
-      'Check that a pod has run on the peer, which creates the bridge.',
-      sh`ip address show to ${bridgeIp}`,
-      peerHost(path),
-    ),
-    step('Check that forwarding is on.', sh`sysctl ${FAMILY_TOOLS[path.family].forwarding}`, peerHost(path)),
-  )
+  const next = askPeerRemedy(path)
   // The VTEP has proven that packets for the subnet arrive. Along a route nothing has: the underlay may drop them.
   if (path.kind === 'tunnel' && result.refusal === '') {
     return outcome('unproven', `${text}no answer: no pod has run there yet, or its firewall drops ICMP`, next)
   }
-  const inCloud = path.local.backend.carrier === 'cloud' && steps(CLOUD_REMEDY, askPeerRemedy(path))
-  // The filter may be at the peer's port alone, where it drops the reply of the bridge.
-  const filter = result.refusal === '' && sourceFilterRemedy(path)
   const isHostSilent = path.kind === 'route' && (await run.underlay(path)).verdict === 'unproven'
-  const ofHost = steps(
-    step(
-      'The host has not responded either. Check that it is up and has a neighbour entry here.',
-      sh`ip neigh show to ${publicIp}`,
-    ),
-    step(
-      'Check that its firewall allows ICMP.',
-      sh`${FAMILY_TOOLS[path.family].filterProgram} -S INPUT`,
-      peerHost(path),
-    ),
+  // The filter may be at the peer's port alone, where it drops the reply of the bridge.
+  const first = isHostSilent ? silentHostRemedy(publicIp) : result.refusal === '' && sourceFilterRemedy(path)
+  return outcome(
+    'bad',
+    text + silent(result),
+    steps(first, path.local.backend.carrier === 'cloud' && CLOUD_REMEDY, next),
   )
-  const first = isHostSilent ? ofHost : filter
-  return outcome('bad', text + silent(result), steps(first, inCloud, next))
 }
 
 /**

@@ -16,8 +16,9 @@ export interface PacketLoss {
    * - `per-flow`: some flows pass, and others do not.
    * - `pings`: a share of the pings is lost, and the peer's firewall lets no other probe confirm that.
    * - `icmp-filtered`: all pings are lost, and no connection attempt.
+   * - `input-dropped`: the peer answers no probe for itself, but takes those for its pods out of the tunnel.
    */
-  readonly kind: 'random' | 'per-flow' | 'pings' | 'icmp-filtered'
+  readonly kind: 'random' | 'per-flow' | 'pings' | 'icmp-filtered' | 'input-dropped'
   readonly sent: number
   readonly lost: number
 }

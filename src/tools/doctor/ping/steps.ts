@@ -7,10 +7,10 @@ import type { EchoOptions } from '../../../host/echo.ts'
 import type { Flow } from '../../../host/flows.ts'
 import { tunnelTransport } from '../../../host/tunnel-transport.ts'
 import { silentThroughHubRemedy } from '../../../model/status/hub.ts'
-import { absentPeerFault, refusedTunnelFault } from '../../node/faults/peers.ts'
+import { absentPeerFault, refusedTunnelCause, silentHostRemedy, silentTunnelRemedy } from '../../node/faults/peers.ts'
 import type { Finding } from '../../node/finding.ts'
-import type { Path, StepKind } from '../../node/path.ts'
-import { handshakeInWords, natCause, silenceCauses } from '../../node/wireguard-session.ts'
+import { askPeerRemedy, type Path, peerHost, type StepKind } from '../../node/path.ts'
+import { silentSessionRemedy, withNatCause } from '../../node/wireguard-session.ts'
 import { blockOf } from '../../why/passage.ts'
 import { firewallFindings, routeFindings } from '../flow-findings.ts'
 import { withBatches } from './batches.ts'
@@ -32,21 +32,11 @@ export const STEPS: Readonly<Record<StepKind, Step>> = {
 
 /** Silence on the underlay proves a fault if the tunnel is silent as well. */
 async function underlayStep(path: Path, run: PingRun): Promise<StepVerdict> {
-  const { publicIp, port } = path
   const evaluated = await run.underlay(path)
   if (path.kind === 'route' || evaluated.averageMs !== null) return evaluated
   if (evaluated.verdict === 'unproven' && (await run.vtep(path)).received > 0) return evaluated
   if (evaluated.verdict === 'unproven' && (await run.loss(path)) !== null) return evaluated
-  const icmp = publicIp.includes(':') ? 'icmp6' : 'icmp'
-  const filter = `host ${publicIp} and (${icmp} or ${tunnelTransport(path.local.backend, port).capture.join(' ')})`
-  const capture = step('Watch for packets from that host.', sh`tcpdump -ni ${await egressDevice(path, run)} ${filter}`)
-  const isDown =
-    evaluated.next ??
-    steps(`Check that ${publicIp} is up, because it responds neither to ICMP nor through the tunnel.`, capture)
-  const advice =
-    path.natEndpoint === undefined
-      ? isDown
-      : steps(natCause(path.natEndpoint), prefixed('If that does not help, ', isDown))
+  const advice = withNatCause(path.natEndpoint, evaluated.next ?? silentHostRemedy(path.publicIp))
   const [obstacle] = await dropCausesOn(path, run, ({ kind }) => kind === 'tunnel')
   return { ...evaluated, verdict: 'bad', ...withDropCause(obstacle, advice) }
 }
@@ -65,27 +55,12 @@ function withDropCause(obstacle: Finding | undefined, advice: Remedy): Pick<Step
   return { next: steps(`On this host, ${obstacle.message}.`, remedy), obstacle: 'judged' }
 }
 
-/** Returns the device by which tunnel packets really leave, as an argument of tcpdump. */
-async function egressDevice(path: Path, { probes }: PingRun): Promise<string> {
-  const { flows } = await probes.flowsAlong(path)
-  const sent = flows.filter(({ kind, packet }) => kind === 'tunnel' && packet.direction === 'output')
-  const [device, ...more] = new Set(sent.flatMap(({ routing }) => routing?.hops ?? []).map((hop) => hop.device))
-  return more.length > 0 ? 'any' : (device ?? path.local.underlayInterface)
-}
-
 /** Returns the verdict on the response of a host on the underlay, if nothing else is known. */
 export function hostResult({ publicIp }: PeerHost, { echoes, udp, transport }: UnderlayResponse): StepVerdict {
   const text = `ICMP ${publicIp}: `
   if (transport !== null && udp === 'refused') {
-    const { cause, remedy } = refusedTunnelFault(transport.name, publicIp)
-    const next = steps(
-      remedy,
-      step(
-        "If that finds nothing, another machine may have the same address. Compare the peer's MAC with this host's neighbour entry.",
-        sh`ip neigh show to ${publicIp}`,
-      ),
-    )
-    return { ...outcome('bad', text + cause, next), averageMs: echoes.averageMs }
+    const next = silentTunnelRemedy(publicIp, transport.shortName)
+    return { ...outcome('bad', text + refusedTunnelCause(transport.name), next), averageMs: echoes.averageMs }
   }
   if (echoes.received > 0) return answered(text, echoes, publicIp)
   if (echoes.refusal === '') return outcome('unproven', `${text}no answer (ICMP may be blocked: not proven)`)
@@ -95,7 +70,13 @@ export function hostResult({ publicIp }: PeerHost, { echoes, udp, transport }: U
   return outcome('bad', text + echoes.refusal, next)
 }
 
-const LOSS_VERDICTS = { random: 'warning', pings: 'warning', 'per-flow': 'bad', 'icmp-filtered': 'unproven' } as const
+const LOSS_VERDICTS = {
+  random: 'warning',
+  pings: 'warning',
+  'per-flow': 'bad',
+  'icmp-filtered': 'unproven',
+  'input-dropped': 'warning',
+} as const
 
 /** Resolves with `null` unless the path passes some probes and loses others. */
 async function partialFailure(path: Path, run: PingRun): Promise<StepVerdict | null> {
@@ -109,7 +90,7 @@ async function vtepStep(path: Path, run: PingRun): Promise<StepVerdict> {
   const result = await run.vtep(path)
   const text = `ICMP ${path.respondingIp} through ${path.hub?.name ?? 'the tunnel'}: `
   const peer = path.hub?.peerIp ?? (path.beside ?? path).publicIp
-  const partial = result.received > 0 || result.refusal === '' ? await partialFailure(path, run) : null
+  const partial = await partialFailure(path, run)
   if (partial !== null) return { ...partial, averageMs: result.averageMs }
   if (result.received > 0) return answered(text, result, peer)
   if (run.startRemedy !== null) return outcome('bad', text + silent(result), run.startRemedy)
@@ -121,7 +102,7 @@ async function vtepStep(path: Path, run: PingRun): Promise<StepVerdict> {
   )
   const traced = await tracedDrop(path, run)
   if (traced !== null) return { ...outcome('bad', text + silent(result), traced), obstacle: 'traced' }
-  const advice = await silentTunnelRemedy(path, run, isUnderlayBad)
+  const advice = unansweredRemedy(path, isUnderlayBad)
   return { ...outcome('bad', text + silent(result)), ...withDropCause(obstacle, advice) }
 }
 
@@ -142,45 +123,14 @@ async function tracedDrop(path: Path, { probes, signal }: PingRun): Promise<stri
 }
 
 /** Where to look for packets that enter the tunnel and are not answered. */
-async function silentTunnelRemedy(path: Path, run: PingRun, isUnderlayBad: boolean): Promise<Remedy> {
-  const { beside, publicIp, port, tunnel, session, hub } = path
+function unansweredRemedy(path: Path, isUnderlayBad: boolean): Remedy {
+  const { beside, publicIp, port, session, hub, local } = path
   if (hub !== undefined) return silentThroughHubRemedy(hub.name)
-  if (session !== undefined && path.steps.includes('underlay') && !isUnderlayBad) {
-    return steps(`In WireGuard, ${handshakeInWords(session)}.`, ...silenceCauses(port, path.natEndpoint))
-  }
-  if (beside === null) {
-    if (isUnderlayBad) return 'Fix the underlay first, because the tunnel runs over it.'
-    const { capture, shortName } = tunnelTransport(path.local.backend, port)
-    return steps(
-      step('Check the peer.', sh`flannelette doctor`, publicIp),
-      step(
-        `If doctor finds nothing, check that the network passes ${shortName}. Capture the packets that leave this host.`,
-        sh`tcpdump -ni ${await egressDevice(path, run)} ${capture}`,
-      ),
-      step('The same packets must arrive at the peer.', sh`tcpdump -ni any ${capture}`, publicIp),
-    )
-  }
-  const isRoute = beside.kind === 'route'
-  const capture = (...filter: string[]) =>
-    step("Check that the tunnel's packets arrive.", sh`tcpdump -ni any ${filter} udp port ${port}`, beside.publicIp)
-  if (path.steps.includes('underlay')) {
-    const ipv4 = isRoute ? 'IPv4 does not use its tunnel' : 'The tunnel over IPv4 works'
-    return steps(
-      isUnderlayBad && 'Fix the IPv6 underlay first.',
-      `${ipv4}, but the tunnel over IPv6 fails.`,
-      step("Ping the peer's IPv6 address.", sh`ping ${publicIp}`),
-      capture('ip6', 'and'),
-    )
-  }
-  if (isRoute) return steps('IPv4 does not use the tunnel, but IPv6 needs it.', capture())
-  return steps(
-    step(
-      "IPv4 works, so check the IPv6 address of the peer's overlay device.",
-      sh`ip -6 address show ${tunnel.device}`,
-      publicIp,
-    ),
-    step("Check the peer's IPv6 firewall.", sh`ip6tables -S INPUT`, publicIp),
-  )
+  if (isUnderlayBad) return 'Fix the underlay first, because the tunnel runs over it.'
+  // IPv6 shares a tunnel that works for IPv4.
+  if (beside?.kind === 'tunnel' && !path.steps.includes('underlay')) return askPeerRemedy(path)
+  if (session !== undefined) return silentSessionRemedy(session, peerHost(path), path.natEndpoint)
+  return silentTunnelRemedy(publicIp, tunnelTransport(local.backend, port).shortName)
 }
 
 /** Checks that this host sends packets for the peer's pods directly to the peer, without the tunnel. */

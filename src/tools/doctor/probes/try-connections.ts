@@ -16,7 +16,7 @@ import { askStack, kernelStack, nodeStack, packetOf } from '../../why/question.t
 import { causeOfFailure } from '../../why/verdict.ts'
 import { countersSince, type KernelCounters, readKernelCounters } from '../kernel-counters.ts'
 import type { PeerForwarding } from '../ping/forwarding.ts'
-import { describeLoss, isSevereLoss, lossRemedy } from '../ping/loss.ts'
+import { describeLoss, isFilterOfPeer, isSevereLoss, lossRemedy } from '../ping/loss.ts'
 import { isBlackHole, type PeerReport, type PeerSurvey, tunnelRows } from '../ping/peer-survey.ts'
 import { type ConnectionRow, fails, notChecked, type ProbeVerdict, unknown, WORKS } from './connection-row.ts'
 import {
@@ -214,7 +214,7 @@ function failsOnPath(reason: string, remedy: Remedy): ProbeVerdict {
 function partialFailure(path: Path, report: PeerReport): ProbeVerdict | null {
   const row = tunnelRows(report.row).find(({ subnet }) => subnet === path.subnet) ?? report.row
   if (isBlackHole(row)) return failsOnPath('large packets are lost', pingRemedy(path.publicIp))
-  if (row.loss === undefined || row.loss.kind === 'icmp-filtered') return null
+  if (row.loss === undefined || isFilterOfPeer(row.loss)) return null
   const reason = describeLoss(row.loss, 'the peer')
   return isSevereLoss(row.loss) ? failsOnPath(reason, lossRemedy(row.loss, path)) : unknown(reason)
 }

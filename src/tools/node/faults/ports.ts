@@ -6,6 +6,7 @@ import { bringUp, type HostFault } from '../../../host/faults/fault.ts'
 import type { AddressInfo, LinkInfo } from '../../../host/ip.ts'
 import { globalAddresses } from '../../../host/links.ts'
 import { isBridge } from '../../../host/pod-bridge.ts'
+import type { PodPort } from '../../../host/pod-ports.ts'
 import { covers } from '../../../host/routes/policy-rules.ts'
 import { hasCarrier } from '../../../host/underlay/topology.ts'
 
@@ -57,4 +58,13 @@ function attachRemedy({ ifname }: LinkInfo, bridge: LinkInfo, links: readonly Li
   )
   const hairpin = step('Turn on hairpin mode, as on the other ports.', sh`bridge link set dev ${ifname} hairpin on`)
   return steps(attach, needsHairpin && hairpin)
+}
+
+/** A network of Docker or Podman has the MTU 1500, whatever the host's link has. */
+export function largerMtuFault({ name, port }: PodPort, uplink: LinkInfo): HostFault | null {
+  if (port.mtu <= uplink.mtu) return null
+  return {
+    cause: `${name ?? `the container behind ${port.ifname}`} has the MTU ${port.mtu} on ${port.master}, but ${uplink.ifname} has only ${uplink.mtu}, so large downloads from outside may hang`,
+    remedy: `Create the network of ${port.master} again with the option com.docker.network.driver.mtu=${uplink.mtu}. In Compose, put it under the network's driver_opts:, and then run down and up.`,
+  }
 }

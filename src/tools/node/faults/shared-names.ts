@@ -1,10 +1,87 @@
 // Why a name below any.internal leads to no container. doctor, `why` and the trace say the same.
 
 import { FIRST_HOST, placeholder, type Remedy, sh, step, steps } from '../../../base/remedy.ts'
-import { namedFew, sanitize } from '../../../base/text.ts'
+import { namedFew, nearest, sanitize } from '../../../base/text.ts'
+import { DOCKER, ENGINE_NETWORK, recordedEngine } from '../../../host/container-engine.ts'
 import type { HostFault } from '../../../host/faults/fault.ts'
-import type { ReportedHost, ReportedName } from '../../../names/name-report.ts'
-import { sharedLabelOf } from '../../../names/stable-range.ts'
+import type { NameReport, ReportedHost, ReportedName } from '../../../names/name-report.ts'
+import { SHARED_DOMAIN, sharedLabelOf } from '../../../names/stable-range.ts'
+import type { NodeView } from '../node-view.ts'
+import { replacedNodeRemedy } from './peers.ts'
+
+export interface NodeNames {
+  /** `null` if the name service does not run, or does not respond. */
+  readonly report: NameReport | null
+  readonly view: NodeView | null
+}
+
+const firstLabel = (name: string): string => name.split('.')[0]!
+
+/** The hosts of a network usually have the same engine. */
+function engineProgram(view: NodeView | null): string {
+  return ((view?.stateDirectory && recordedEngine(view.stateDirectory)) || DOCKER).program
+}
+
+/** Returns the names that the client may have meant. A name in a public domain means no container. */
+export function similarNames(name: string, { report }: NodeNames): ReportedName[] {
+  const all = report?.names ?? []
+  const exact = all.filter((each) => each.name === name || each.name === `${name}.${SHARED_DOMAIN}`)
+  if (exact.length > 0 || (name.includes('.') && !/\.(internal|local)$/.test(name))) return exact
+  const labels = all.map((each) => firstLabel(each.name))
+  const label = labels.includes(firstLabel(name)) ? firstLabel(name) : nearest(firstLabel(name), labels)
+  return all.filter((each) => firstLabel(each.name) === label)
+}
+
+/** For a name that has no address. */
+export function missingNameFault(name: string, known: NodeNames): HostFault {
+  const similar = similarNames(name, known)
+  const isBare = !name.includes('.')
+  const [first] = similar
+  if (first?.name === name)
+    return { cause: `${name} exists now, but did not when it was looked up`, remedy: 'Let the client try again.' }
+  const isStoppedHere = first?.owner?.isThisHost && first.targets.length === 0
+  if (isBare && isStoppedHere && firstLabel(first.name) === name) return stoppedServerFault(first, known)
+  const cause = isBare
+    ? `${name} is a bare name, and no running container on the client's own host and network has it`
+    : `no container that this node knows of has the name ${name}`
+  if (first !== undefined) {
+    const choices = similar.map((each) => each.name + (each.owner ? ` (on ${hostText(each.owner)})` : ''))
+    return { cause, remedy: `Use ${namedFew(choices)}. The client must be on the network ${ENGINE_NETWORK} too.` }
+  }
+  if (name === 'host.docker.internal') {
+    const remedy = `Give the client extra_hosts: ["${name}:host-gateway"], or the same with --add-host.`
+    return { cause: `on Linux, Docker does not define ${name}`, remedy }
+  }
+  if (!isBare && !name.endsWith(`.${SHARED_DOMAIN}`)) {
+    const remedy = `Check the spelling, and which DNS server the client should ask. A container is NAME.${SHARED_DOMAIN}.`
+    return { cause: `the network has delivered the query, but that DNS server does not know ${name}`, remedy }
+  }
+  const connect = sh`${engineProgram(known.view)} network connect ${ENGINE_NETWORK} ${placeholder('CONTAINER')}`
+  const remedy = steps(
+    `A container is NAME.${SHARED_DOMAIN}, and a Compose service is SERVICE.PROJECT.${SHARED_DOMAIN}. An alias or a hostname gives no such name.`,
+    step('See which names exist.', sh`flannelette names list`),
+    step(`If the server is not listed, put it on the network ${ENGINE_NETWORK}.`, connect, 'its host'),
+  )
+  return { cause, remedy }
+}
+
+/** For a name whose owner responds, but has no running container for it. */
+export function stoppedServerFault(entry: ReportedName, { report, view }: NodeNames): HostFault {
+  const { name, owner, rivals } = entry
+  const [label = '', project] = sharedLabelOf(name)!.split('.')
+  // Compose names a container after its project and its service, unless the file has container_name.
+  const replicas = ['-', '_'].map((joint) => [project, label, 1].join(joint))
+  const exists = (replica: string) => report?.names.some((each) => sharedLabelOf(each.name) === replica)
+  const container = project === undefined ? label : (replicas.find(exists) ?? placeholder('CONTAINER'))
+  const host = hostText(owner!)
+  return {
+    cause: `${name} belongs to a container on ${host} that has stopped or keeps restarting`,
+    remedy: steps(
+      step('Read why it has exited, and then start it.', sh`${engineProgram(view)} logs --tail 20 ${container}`, host),
+      rivals.length > 0 && contestFault([name], entry, view).remedy,
+    ),
+  }
+}
 
 export function hostText({ name, address, isThisHost }: ReportedHost): string {
   if (name === null) return isThisHost ? 'this host' : `the host of ${address}`
@@ -12,7 +89,11 @@ export function hostText({ name, address, isThisHost }: ReportedHost): string {
 }
 
 /** @param names for the sentence; all have this owner and these rivals */
-export function contestFault(names: readonly string[], { owner, rivals }: ReportedName): HostFault {
+export function contestFault(
+  names: readonly string[],
+  { owner, rivals }: ReportedName,
+  view: NodeView | null,
+): HostFault {
   const subject = namedFew(names)
   const others = namedFew(rivals.map(hostText))
   const heir =
@@ -23,9 +104,8 @@ export function contestFault(names: readonly string[], { owner, rivals }: Report
       cause: `containers on ${first} and on ${others} claim ${subject}; ${first} has the name, so only its container gets requests for it`,
       remedy: steps(
         `If that is right, remove or rename the container on ${others}, unless clients use only its name with a host.`,
-        owner.responds
-          ? `To move the name instead, first remove the container on ${first}, and copy its data.`
-          : removalStep(owner),
+        removalStep(owner, view) ??
+          `To move the name instead, first remove the container on ${first}, and copy its data.`,
         recreation(names, heir, 'Then create the other container again.'),
       ),
     }
@@ -44,7 +124,7 @@ export function contestFault(names: readonly string[], { owner, rivals }: Report
     cause: `containers on ${others} claim ${subject}, and no host has taken the name yet, so connections fail`,
     remedy: steps(
       'If that lasts, remove or rename the container on all hosts but one. A stopped container counts too.',
-      silent !== undefined && removalStep(silent),
+      silent && removalStep(silent, view),
     ),
   }
 }
@@ -69,21 +149,28 @@ function recreation(names: readonly string[], host: string, lead: string): Remed
   )
 }
 
-export function silentOwnerFault(names: readonly string[], owner: ReportedHost): HostFault {
+export function silentOwnerFault(names: readonly string[], owner: ReportedHost, view: NodeView | null): HostFault {
   const host = hostText(owner)
+  const peer = peerOf(owner, view)
   return {
     cause: `the name service of ${host} does not respond, so connections to ${namedFew(names)} fail`,
-    remedy: steps(
-      step(`If ${host} is up, find out what is wrong there.`, sh`flannelette doctor`, host),
-      removalStep(owner),
-    ),
+    remedy:
+      (peer && replacedNodeRemedy(peer, view!.status)) ??
+      step('Check its name service and its firewall.', sh`flannelette doctor`, host),
   }
 }
 
-function removalStep(host: ReportedHost): Remedy {
+function peerOf({ address }: ReportedHost, view: NodeView | null) {
+  return view?.peers.find(({ subnet }) => subnet.startsWith(`${address}/`))
+}
+
+/** Returns `null` for a host that is known to run. Two nodes may have one name, but not one subnet. */
+function removalStep(host: ReportedHost, view: NodeView | null): Remedy | null {
+  const peer = peerOf(host, view)
+  if (host.responds || peer?.state === 'active') return null
   return step(
     `If ${hostText(host)} is gone for good, remove it. That frees its names.`,
-    sh`flannelette remove-node ${host.name ?? placeholder('NODE')}`,
+    sh`flannelette remove-node ${peer?.subnet ?? placeholder('SUBNET')}`,
     FIRST_HOST,
   )
 }

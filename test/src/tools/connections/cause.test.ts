@@ -22,9 +22,7 @@ function traced(packets: Packet[], direction: 'in' | 'out', legs: object[][], ne
     })),
   })
   const nodeWith = (address: string) => (isWithin(HOST1.subnets, address) ? 'host1' : 'host2')
-  const doctor = vi.fn()
   const network = {
-    doctor,
     nodes: [HOST1],
     podNetworks: ['10.244.0.0/16'],
     nodeWith,
@@ -38,7 +36,7 @@ function traced(packets: Packet[], direction: 'in' | 'out', legs: object[][], ne
     overview.table.add({ ...packet, direction, run, number, node: 'host1', device: 'flannel.1' })
   }
   overview.table.context.advance(5000)
-  return { report: new ConnectionReport(network, new Map()), overview, why, doctor }
+  return { report: new ConnectionReport(network, new Map()), overview, why }
 }
 
 async function rowOf(...scene: Parameters<typeof traced>) {
@@ -99,20 +97,12 @@ test('a live overview does not wait for the cause, and keeps it', async () => {
 })
 
 test.each([
-  ['bad', /^On host1, doctor says: Found\.\n→ Mend it\.\nIf that is not the cause:\nNo rule or route/],
-  ['!', /^No rule or route.*\nOn host1, doctor says: Found\.\n→ Mend it\.$/s],
-  ['good', /^No rule or route(?!.*doctor)/s],
-])('without a cause the trace asks doctor, whose verdict is %s', async (sign, advice) => {
-  const { report, overview, doctor } = traced(SYNS, 'in', [[], []])
-  doctor.mockResolvedValue({ sign, sentence: 'Found.', next: 'Mend it.' })
-  await report.askDoctor(overview)
-  expect((await report.finalOverview(overview)).rows[0]!.details.slice(2).join('\n')).toMatch(advice)
-})
-
-test('with a certain cause the trace does not ask doctor', async () => {
-  const { report, overview, doctor } = traced(SYNS, 'in', [[next(DROP)]])
-  await report.askDoctor(overview)
-  expect(doctor).not.toHaveBeenCalled()
+  ['no cause', [[], []], [HOST1]],
+  ['a certain cause', [[next(DROP)]], []],
+])('the nodes on which doctor runs after %s', async (_, legs, nodes) => {
+  const { report, overview } = traced(SYNS, 'in', legs)
+  await report.finalOverview(overview)
+  expect(report.doubtedNodes(overview)).toEqual(nodes)
 })
 
 test.each([

@@ -183,7 +183,7 @@ test('a request to several servers at once is no translation', () => {
 
 test('the names that the node answers do not turn the refusals of a dead server into loss', () => {
   const answered = [1, 2, 3, 4].flatMap((id) => [
-    seen(id, { ...dns(id), isForSharedName: true }, 'in veth', CLIENT, DEAD),
+    seen(id, { ...dns(id), name: 'db.any.internal' }, 'in veth', CLIENT, DEAD),
     seen(id, dns(id, true), 'out veth', DEAD, CLIENT),
   ])
   const verdicts = tableOf([...answered, seen(9, dns(9), 'in veth', CLIENT, DEAD)]).verdicts()

@@ -9,15 +9,6 @@ import { peer, withPeers } from '../../../support/commands/doctor-facts.ts'
 
 const HOST = '192.0.2.2'
 const VTEP = '10.244.2.0'
-const LONG_AGO = {
-  sentPackets: 900,
-  sentBytes: 1,
-  lastSent: '2026-03-01T11:59:00Z',
-  receivedPackets: 1,
-  receivedBytes: 1,
-  lastReceived: '2026-03-01T11:00:00Z',
-}
-
 /** Returns the severities of the check `silence` in plain doctor, and with `--peers`. */
 async function silenceWith(answers: readonly string[], facts: Facts, local = LOCAL) {
   const probes = probesOf({ answers })
@@ -29,7 +20,6 @@ async function silenceWith(answers: readonly string[], facts: Facts, local = LOC
 test.each([
   ['is no-answer', peer(2, { state: 'no-answer' })],
   ['has never answered', peer(2, { state: 'never-answered' })],
-  ['has answered long before the last packet', peer(2, { state: 'idle', traffic: LONG_AGO })],
 ])('a peer that %s is silent only if it ignores the probes through the tunnel', async (_, silent) => {
   expect(await silenceWith([HOST, VTEP], withPeers(silent))).toEqual(['ok', 'ok'])
   // With --peers the error of the matrix explains the silence.

@@ -33,7 +33,7 @@ test.each<[string, Stack, string, RegExp]>([
   ['its stable address', stackWith({}), STABLE, /^passed db.any.internal /],
   ['an unknown name', stackWith({}), 'bd.any.internal', /^stopped no container .* bd.any.internal$/],
   ['an unknown address', stackWith({}), '244.9.9.9', /^stopped no name has/],
-  ['a stopped container', stackWith({ targets: [] }), NAME, /^stopped .* on two that does not run/],
+  ['a stopped container', stackWith({ targets: [] }), NAME, /^stopped .* on two that has stopped or keeps restarting/],
   ['a silent host', stackWith({ targets: [], owner: hostNamed('two', false) }), NAME, /^stopped .* of two does not/],
   [
     'a name of two hosts',
@@ -68,6 +68,6 @@ test('a packet has the address of the container if it comes from a peer, or if t
 })
 
 test('a stopped container is no sender, and a machine outside the network cannot use a stable address', () => {
-  expect(() => containerAddressOf(stackWith({ targets: [] }), NAME)).toThrow('does not run')
+  expect(() => containerAddressOf(stackWith({ targets: [] }), NAME)).toThrow('has stopped')
   expect(() => towardsShared(stackWith({}), '198.51.100.7', STABLE)).toThrow('only nodes and their containers')
 })

@@ -32,6 +32,7 @@ export const journey: TranslatedTexts['journey'] = {
   outcomes: {
     'no-response': '无响应',
     refused: '被拒绝',
+    'not-found': '未找到名称',
     reset: '被重置',
     'stalled-on-large-packets': '大包无法通过',
     'slowed-by-loss': '因丢包变慢',

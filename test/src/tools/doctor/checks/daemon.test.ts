@@ -26,21 +26,10 @@ import {
   withPeers,
   withStatus,
 } from '../../../../support/commands/doctor-facts.ts'
-import { commandsOfSteps, remedyMatching } from '../../../../support/commands/remedy-steps.ts'
-
-/** Packets that have gone out and come in. */
-const passed = (sent: number, received: number) => ({
-  'outbound.packets.passed': sent,
-  'inbound.packets.passed': received,
-})
+import { commandsOfSteps } from '../../../../support/commands/remedy-steps.ts'
 
 const later = (name: string, before: number, now: number): Facts =>
   withStatus({ counters: { [name]: before, 'inbound.packets.passed': 9 } }, { laterCounters: { [name]: now } })
-/** Returns a host whose second peer has this traffic. */
-function traffic(sentPackets: number, lastReceived: string | null): Facts {
-  const counts = { sentPackets, sentBytes: 0, receivedPackets: 0, receivedBytes: 0 }
-  return withPeers(peer(2), peer(3, { traffic: { ...counts, lastSent: '2026-03-01T12:00:00Z', lastReceived } }))
-}
 const rejected = (reason: string) =>
   withStatus({
     offenders: [{ outerSource: '192.0.2.9', innerSource: '10.9.0.1', reason, packets: 5, lastSeen: 'now' }],
@@ -127,15 +116,8 @@ testCheck('drops', [
 ])
 
 testCheck('silence', [
-  ['one peer', traffic(101, null), 'warning', /packets are sent to 192\.0\.2\.3 .* 101 so far/],
-  ['since half a minute', traffic(900, '2026-03-01T11:59:29Z'), 'warning', /since 2026-03-01T11:59:29Z/],
   ['as the daemon judges it', withPeers(peer(3, { state: 'no-answer' })), 'warning', '192.0.2.3'],
-  ['not for long', traffic(900, '2026-03-01T11:59:31Z'), 'ok', /are sent and received/],
-  ['hardly anything sent', traffic(100, null), 'ok', /are sent and received/],
-  ['all of them', withStatus({ counters: passed(200, 0) }, { survey: null }), 'warning', /200 packets/],
-  ['all of them, until the probes', withStatus({ counters: passed(200, 0) }), 'ok', /peers answer probes/],
-  ['nothing yet', withStatus({ counters: passed(2, 0) }), 'ok', /no packet received yet, 2 packets sent/],
-  ['not counted', withStatus({ counters: {} }), 'unseen', /does not count/],
+  ['an idle peer', withPeers(peer(3, { state: 'idle' })), 'ok', 'no peer'],
 ])
 
 testCheck('peers', [
@@ -187,16 +169,6 @@ test.each([
 ])('a daemon that cannot read its host gets a remedy: %s', (cause, remedy) => {
   const [finding] = findingsOf('host-view', unreadable(cause))
   expect(remedyText(finding?.remedy)).toMatch(remedy)
-})
-
-test('each cause of silence is an item of a short list, with a way to tell it apart', () => {
-  const [finding] = findingsOf('silence', withStatus({ counters: passed(200, 0) }, { survey: null }))
-  expect(finding).toMatchObject({
-    remedy: { list: [{ command: 'flannelette doctor', host: '192.0.2.2' }] },
-    guesses: [/firewall .*tcpdump/, /hypervisor .*nc -u 192\.0\.2\.2 8472/, /NAT .*flannelette why/].map((one) =>
-      remedyMatching(one),
-    ),
-  })
 })
 
 test.each([

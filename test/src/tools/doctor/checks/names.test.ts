@@ -135,7 +135,7 @@ test.each<[string, Partial<ReportedName>, RegExp, string[]]>([
     'two hosts, whose owner is off',
     { owner: hostNamed('two', false), rivals: [rival('one')] },
     /^warning .*; two has the name/,
-    ['flannelette remove-node two', ...RECREATE],
+    ['flannelette remove-node SUBNET', ...RECREATE],
   ],
   ['a barred container', { owner: null, rivals: [rival('two')] }, /^warning no host has .* does not inherit/, RECREATE],
   [
@@ -148,7 +148,7 @@ test.each<[string, Partial<ReportedName>, RegExp, string[]]>([
     'a silent host',
     { owner: hostNamed('two', false) },
     /^warning the name service of two does not respond/,
-    ['flannelette doctor', 'flannelette remove-node two'],
+    ['flannelette doctor'],
   ],
 ])('names of %s', (_name, fields, pattern, commands) => {
   const names = ['shop-db-1', 'db.shop'].map((label) => ({ ...DB, ...fields, name: `${label}.any.internal` }))

@@ -93,13 +93,13 @@ test('the firewall is judged for datagrams from the port to the port', () => {
   expect([accepting('--sport 51820 --dport 51820'), accepting('--dport 8472')]).toEqual([['ok'], ['error']])
 })
 
-test('a silent peer is reported with its last handshake and the possible causes', () => {
+test('a silent peer is reported with its last handshake', () => {
   const peers = [wireguardPeer(2, { lastHandshake: null }, { state: 'never-answered' }), wireguardPeer(3)]
   expect(findingsOf('wireguard-handshakes', wireguardHost({ peers }))).toMatchObject([
     {
       severity: 'warning',
-      message: '192.0.2.2 (10.244.2.0/24) does not answer at 192.0.2.2:51820: no handshake has succeeded',
-      guesses: expect.arrayContaining([expect.stringContaining('Backend.PSK')]),
+      message: '192.0.2.2 (10.244.2.0/24) does not answer at 192.0.2.2:51820',
+      remedy: { list: [{ text: expect.stringContaining('no handshake has succeeded') }, { host: '192.0.2.2' }] },
     },
   ])
 })
@@ -122,8 +122,8 @@ test.each([
   ['where it was last heard from', { heardFrom: '198.51.100.7:40000' }],
 ])('NAT is the first cause for a silent peer, if its lease has another address than %s', async (_, session) => {
   const facts = wireguardHost({ peers: [wireguardPeer(2, session, { state: 'no-answer' })] })
-  const nat = /^The peer is behind NAT.*198\.51\.100\.7:40000.*network set Backend\.PersistentKeepaliveInterval=25/
-  expect(remedyText(findingsOf('wireguard-handshakes', facts)[0]?.guesses?.[0])).toMatch(nat)
+  const nat = /The peer is behind NAT.*198\.51\.100\.7:40000.*network set Backend\.PersistentKeepaliveInterval=25/
+  expect(remedyText(findingsOf('wireguard-handshakes', facts)[0]?.remedy)).toMatch(nat)
   const steps = await stepsTo('10.244.2.0/24', facts.view, pathOriginOf(facts.view.status, null), { answers: [] })
   expect(remedyText(stepOf(steps, 'underlay').next)).toMatch(nat)
 })

@@ -18,7 +18,6 @@ import {
   healthy,
   neverRun,
   peer,
-  withIpv6Alone,
   withoutDaemon,
   withPeers,
   withStatus,
@@ -35,14 +34,6 @@ const ping = (network: Network, word = '192.0.2.2', view: NodeView = healthy().v
 }
 
 describe('ping', () => {
-  test('names the sysctl of the family where a bridge does not answer', async () => {
-    const { view } = withIpv6Alone()
-    const ipv6 = await ping({ answers: ['2001:db8::2', 'fd00:10:244:2::'] }, '2001:db8::2', view, ONE_TUNNEL)
-    const ipv4 = await ping({ answers: ALL.slice(0, 2) })
-    const checks = [ipv6, ipv4].map((steps) => commandsOfSteps(stepOf(steps, 'pod-side').next).at(-1))
-    expect(checks).toEqual(['sysctl net.ipv6.conf.all.forwarding', 'sysctl net.ipv4.ip_forward'])
-  })
-
   test('passes every step', async () => {
     const steps = await ping({ answers: ALL, limits: LIMITS })
     expect(verdictsOf(steps)).toBe('good good good good good')
@@ -63,7 +54,7 @@ describe('ping', () => {
 
   const refusal = 'Destination Host Unreachable from 192.0.2.9'
   test.each([
-    ['nothing answers', {}, /neither to ICMP nor through the tunnel/],
+    ['nothing answers', {}, /switched on/],
     [
       'no program listens',
       { answers: ALL.slice(0, 1), refused: true },
@@ -193,7 +184,7 @@ describe('with IPv6 on both ends', () => {
   test('silence there is a failure that leaves the other steps their verdicts', async () => {
     const steps = await ipv6Ping(ALL)
     expect(verdictsOf(steps)).toBe('good good good bad good good')
-    expect(remedyText(stepOf(steps, 'vtep-ipv6').next)).toMatch(/IPv4 works.*on 192\.0\.2\.2.*`ip -6 address show/)
+    expect(remedyText(stepOf(steps, 'vtep-ipv6').next)).toMatch(/on 192\.0\.2\.2.*`flannelette doctor`/)
   })
 
   test('a node without IPv6 does not ask', async () => {

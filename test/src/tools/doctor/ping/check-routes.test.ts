@@ -189,13 +189,13 @@ describe('IPv6 beside IPv4, both without a tunnel', () => {
       'ICMPv6 is dropped there',
       { answers: without(IPV6.host, IPV6.bridge) },
       ['underlay-ipv6 unproven', 'route-ipv6 good', 'sizes-ipv6 skipped', 'pod-side-ipv6 bad'],
-      /`ip neigh show to 2001:db8::2`.*on 192\.0\.2\.2\): `ip6tables -S INPUT`.*a pod has run/,
+      /address 2001:db8::2.*on 192\.0\.2\.2\): `flannelette doctor`/,
     ],
     [
       'only the pods are silent',
       { answers: without(IPV6.bridge) },
       ['underlay-ipv6 good', 'route-ipv6 good', 'sizes-ipv6 good', 'pod-side-ipv6 bad'],
-      /^The underlay may drop .*a pod has run.*on 192\.0\.2\.2.*net\.ipv6\.conf\.all\.forwarding/,
+      /^The underlay may drop .*on 192\.0\.2\.2\): `flannelette doctor`/,
     ],
     [
       'the link takes less',

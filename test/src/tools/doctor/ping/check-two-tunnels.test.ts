@@ -40,12 +40,7 @@ describe('ping', () => {
     ['all answer', ALL, 'good good good good', null],
     ['ICMP is blocked, the tunnel works', ALL.filter((one) => one !== IPV6.host), 'unproven good good good', null],
     ['the tunnel is blocked', ALL.filter((one) => one !== IPV6.vtep), 'good bad good skipped', null],
-    [
-      'nothing answers',
-      Object.values(IPV4),
-      'bad bad good skipped',
-      /2001:db8::2 is up.*neither to ICMP .*\(icmp6 or udp/,
-    ],
+    ['nothing answers', Object.values(IPV4), 'bad bad good skipped', /switched on.*2001:db8::2/],
   ] as const)('its underlay, its VTEP and its sizes are steps: %s', async (_, answers, expected, next) => {
     const steps = await ping({ answers, limits: WHOLE })
     const names = ['store', 'underlay', 'vtep', 'underlay-ipv6', 'vtep-ipv6', 'sizes', 'sizes-ipv6', 'pod-side']
@@ -83,7 +78,7 @@ describe('ping', () => {
   })
 
   test.each([
-    ['passes nothing', without(IPV6.vtep), 'bad', 'skipped', /^IPv4 does not use its tunnel/],
+    ['passes nothing', without(IPV6.vtep), 'bad', 'skipped', /on 2001:db8::2.*passes UDP 8472/],
     ['has a hole', { answers: ALL, limits: { ...WHOLE, [IPV6.vtep]: 1330 } }, 'good', 'bad', null],
   ] as const)('a tunnel that %s is reported beside a direct route', async (_, network, vtep, sizes, next) => {
     const steps = await ping({ limits: WHOLE, hopTo, ...network }, TWO_TUNNELS, IPV4.host, direct('tunnel'))
@@ -105,12 +100,7 @@ describe('ping', () => {
       text: expect.stringMatching(/^over IPv4: 1350/),
     })
     const silent = stepOf(await through({}, Object.values(IPV4)), 'vtep-ipv6')
-    expect(silent.next).toMatchObject({
-      list: [
-        { text: expect.stringContaining('IPv6 needs it') },
-        { command: 'tcpdump -ni any udp port 8472', host: '192.0.2.2' },
-      ],
-    })
+    expect(`${silent.next}`).toMatch(/on 192\.0\.2\.2.*passes UDP 8472/)
   })
 
   test('no tunnel is asked where both families take routes', async () => {
@@ -232,7 +222,14 @@ describe('the peer matrix', () => {
       /^2001:db8::2 .* but not through the tunnel/,
       /firewall/,
     ],
-    ['an outage', without(IPV6.vtep, IPV6.host), TWO_TUNNELS, 'error', /^2001:db8::2 .* neither/, /2001:db8::2 is up/],
+    [
+      'an outage',
+      without(IPV6.vtep, IPV6.host),
+      TWO_TUNNELS,
+      'error',
+      /^2001:db8::2 .* neither/,
+      /switched on.*2001:db8::2/,
+    ],
   ])('%s over IPv6 is reported of that tunnel alone', async (_, network, local, severity, message, remedy) => {
     expect(await judged(network, local)).toMatchObject([
       { severity, message: expect.stringMatching(message), remedy: remedyMatching(remedy) },

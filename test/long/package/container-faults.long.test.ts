@@ -1,0 +1,108 @@
+// The usual mistakes with Docker, on two hosts. "Run doctor, then trace" must name each cause, in a few lines.
+import { copyFileSync } from 'node:fs'
+import { machine } from 'node:os'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
+import type { CleanMachine } from '../../support/package/clean-machine.ts'
+import { NEW_MACHINE } from '../../support/package/compose-site.ts'
+import { MANAGER_ROOTS, Switch, startDocker } from '../../support/package/container-host.ts'
+import { packageObstacle, packDeb } from '../../support/package/release.ts'
+import { BUSYBOX_IMAGE, HOST_POLL, JOIN_LINE } from '../../support/package/web-container.ts'
+import { ROOT } from '../../support/rules/source-tree.ts'
+
+const MAX_LINES = 15
+
+const fetchLine = (server: string, client = 'app') =>
+  `timeout 8 docker exec ${client} wget -qO- http://${server}/etc/hostname`
+
+/** Resolves with the output in one line. */
+async function said(host: CleanMachine, script: string, maxLines = MAX_LINES): Promise<string> {
+  const output = await host.run(`exec 2>&1; ${script}`)
+  console.log(output)
+  expect.soft(output.match(/.+/g)!.length, output).toBeLessThanOrEqual(maxLines)
+  return output.replace(/\s+/g, ' ')
+}
+
+const ran = (host: CleanMachine, words: string) => said(host, `flannelette ${words} && echo exit 0 || echo exit $?`)
+
+function traced(host: CleanMachine, client: string, maxLines?: number): Promise<string> {
+  const script = `set -m; flannelette trace --connections >/tmp/trace 2>&1 &
+    until grep -qs Ctrl-C /tmp/trace; do sleep 0.2; done
+    (${client}) >/dev/null 2>&1 || true
+    sleep 2; kill -INT $!; wait $! 2>/dev/null; grep -v Ctrl-C /tmp/trace; rm /tmp/trace`
+  return said(host, script, maxLines)
+}
+
+test('doctor and the trace name the mistakes of a user of Docker', { timeout: 1_200_000 }, async (context) => {
+  const root = MANAGER_ROOTS[13]
+  const obstacle = packageObstacle(root)
+  if (obstacle !== null) context.skip(obstacle)
+  const shared = temporaryDirectory()
+  copyFileSync(await packDeb(ROOT), join(shared, 'this.deb'))
+  copyFileSync(`/usr/lib/${machine()}-linux-gnu/libpcap.so.0.8`, join(shared, 'libpcap.so.0.8'))
+  const lan = new Switch()
+  lan.serveOutside()
+  const hosts = await Promise.all([lan.boot(1, root, shared), lan.boot(2, root, shared)])
+  const [first, second] = hosts
+  await Promise.all(
+    hosts.map(async (host) => {
+      await host.run(`${NEW_MACHINE}\ncp libpcap.so.0.8 /usr/lib\ndpkg --install this.deb`)
+      await startDocker(host)
+    }),
+  )
+  await second.run(`${JOIN_LINE.exec(await first.run('flannelette init --engine docker'))![0]} --engine docker`)
+  await second.run(`docker run -d --name web -h web -p 8080:80 --network flannelette ${BUSYBOX_IMAGE} httpd -f -h /
+    docker run -d --name crash --restart always --network flannelette ${BUSYBOX_IMAGE} busybox false`)
+  await first.run(`docker run -d --name app --network flannelette ${BUSYBOX_IMAGE} httpd -f
+    docker run -d --name unrelated ${BUSYBOX_IMAGE} httpd -f`)
+  await expect.poll(() => first.run(fetchLine('web.any.internal')), HOST_POLL).toBe('web')
+
+  const healthy = await traced(first, `${fetchLine('web.any.internal')}; ${fetchLine('outside.test')}`)
+  expect.soft(healthy, 'a request that the network delivers').toMatch(/The network has delivered these connections/)
+  expect.soft(healthy).not.toMatch(/✗|FAIL|Cause/)
+
+  expect
+    .soft(await traced(first, fetchLine('weeb.any.internal')), 'a mistyped name')
+    .toMatch(/for weeb\.any\.internal: name not found.*Use web\.any\.internal \(on host2\)/)
+  const bare = /web is a bare name.*Use web\.any\.internal \(on host2\)/
+  expect.soft(await traced(first, fetchLine('web')), 'a bare name of another host').toMatch(bare)
+  expect.soft(await traced(first, fetchLine('web', 'unrelated')), 'a client on another network').toMatch(bare)
+  expect.soft(await said(first, 'flannelette why app web:80 || true', 30)).toMatch(bare)
+
+  const local = await traced(first, fetchLine('172.17.0.2'))
+  expect.soft(local, 'an address of docker inspect').toMatch(/local to each host; here unrelated has that address/)
+  expect.soft(local).not.toMatch(/iptables|settings of Docker/)
+
+  const published = await traced(first, fetchLine('web.any.internal:8080'))
+  expect.soft(published, 'a published port').toMatch(/the path works.*port inside the container/)
+  const question = /flannelette why \S+ \S+ --tcp 8080/.exec(published)?.[0]
+  expect
+    .soft(await said(second, `${question} || true`, 40))
+    .toMatch(/no socket listens on TCP port 8080, only on \S+:80\b/)
+
+  expect
+    .soft(await traced(first, fetchLine('crash.any.internal')), 'a restart loop')
+    .toMatch(/keeps restarting.*on host2.*docker logs --tail 20 crash/)
+
+  await second.run('iptables -I INPUT -i flannel.1 -j DROP')
+  await expect.poll(() => first.run('flannelette names list'), HOST_POLL).toContain('unreachable')
+  const closed = await ran(first, 'doctor')
+  expect.soft(closed, 'a peer that drops its input').toMatch(/^! .*the name service of host2 does not respond/)
+  expect.soft(closed).not.toMatch(/does not answer|remove-node/)
+  expect.soft(await ran(first, 'ping host2')).toMatch(/^! the tunnel to host2 works/i)
+  await second.run('iptables -D INPUT -i flannel.1 -j DROP')
+
+  await second.run('iptables -I INPUT -p udp --dport 8472 -j DROP')
+  const silent = await ran(first, 'doctor')
+  expect.soft(silent, 'a silent peer').toMatch(/^! host2 does not answer.*0 errors, 1 warning .*exit 0$/)
+  expect.soft(silent).not.toContain('remove-node')
+  await ran(first, 'ping host2')
+  await second.run('iptables -D INPUT -p udp --dport 8472 -j DROP')
+
+  await first.run(`docker network create backend; docker network connect backend app; ip link set eth0 mtu 1450`)
+  expect
+    .soft(await said(first, 'flannelette doctor || true', 40), 'a second network with a larger MTU')
+    .toMatch(/app has the MTU 1500 on br-\S+ but eth0 has only 1450/)
+  expect.soft(await traced(first, fetchLine('outside.test'))).toMatch(/TCP app\S* (→|->) 192\.0\.2\.\d+:80/)
+})

@@ -10,8 +10,7 @@ import { CONDITION_CODES, CONDITIONS, type Condition, condition, remedyOf } from
 import { commandsOf } from '../src/model/status/launch.ts'
 import { examine } from '../src/tools/doctor/checks/all.ts'
 import { decodeHint } from '../src/tools/trace/wireshark/wireshark-profile.ts'
-import { LOCAL, stepOf, stepsTo } from './support/commands/described-network.ts'
-import { healthy, peer, status, withPeers, withStatus } from './support/commands/doctor-facts.ts'
+import { healthy, status, withStatus } from './support/commands/doctor-facts.ts'
 import { AWKWARD_DEVICES, AWKWARD_NAMES, callsOf } from './support/commands/printed-command.ts'
 import { commandsOfSteps } from './support/commands/remedy-steps.ts'
 import { commandsAreWordLists } from './support/rules/shell-rules.ts'
@@ -67,18 +66,6 @@ describe.each(AWKWARD_DEVICES)('the device %s is one word', (dev) => {
     const findings = examine({ ...facts, links: down })
     const { remedy } = findings.find(({ check }) => check === 'underlay-interface')!
     expect(commandsOfSteps(remedy).flatMap(callsOf)).toEqual([['ip', 'link', 'set', dev, 'up']])
-  })
-
-  test('in the advice of ping', async () => {
-    const steps = await stepsTo(
-      '192.0.2.2',
-      withPeers(peer(2)).view,
-      { ...LOCAL, underlayInterface: dev },
-      { answers: [] },
-    )
-    expect(commandsOfSteps(stepOf(steps, 'underlay').next).flatMap(callsOf)).toEqual([
-      ['tcpdump', '-ni', dev, 'host 192.0.2.2 and (icmp or udp port 8472)'],
-    ])
   })
 })
 

@@ -66,7 +66,7 @@ const ROWS: readonly (readonly [debianPackage: string, neededBy: string, names: 
   [
     'coreutils',
     'scripts',
-    'cat chmod chown cp cut date dirname env id ln mkdir od readlink rm rmdir sleep sort tee tr uname',
+    'cat chmod chown cp cut dirname env id ln mkdir od readlink rm rmdir sleep sort tee tr uname',
   ],
   ['findutils', 'scripts', 'find'],
   ['grep', 'scripts', 'grep'],

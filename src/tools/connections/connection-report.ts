@@ -237,7 +237,8 @@ function comparisonUnderLoad(from: string, to: string, ping: Remedy): Remedy[] {
 async function findingFor(connection: AssessedConnection, network: ReadableNetwork): Promise<Finding> {
   const unplaced = { packet: placedPacket(connection)?.number ?? 0, place: null, cause: [], next: [] }
   const ofName = await nameFault(connection, network.readSharedNames)
-  if (ofName !== null) return { ...unplaced, cause: [`Cause: ${ofName.cause}`, prefixed('→ ', ofName.remedy)] }
+  const byName = ofName && { ...unplaced, cause: [`Cause: ${ofName.cause}`, prefixed('→ ', ofName.remedy)] }
+  if (byName !== null && connection.protocol === 'dns') return byName
   const place = await findPlace(connection, network)
   if (place === null) return unplaced
   const unread: string[] = []
@@ -245,6 +246,8 @@ async function findingFor(connection: AssessedConnection, network: ReadableNetwo
     unread.push(`Rules and routes were not read: ${inOneLine(error)}`)
     return { cause: null, exit: undefined }
   })
+  // A firewall's rejection looks like that for a stopped container.
+  if (byName !== null && !cause?.isCertain) return byName
   if (cause === null && !isProblem(connection)) return unplaced
   const onward = onwardFrom(place, exit, network)
   // Within a node or a pod, the next step presumes that its rules were read, and that they show no drop.

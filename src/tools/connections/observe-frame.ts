@@ -224,7 +224,8 @@ function addressQuestionAt(view: DataView, nameAt: number, end: number): { name:
     labels.push(new Uint8Array(view.buffer, view.byteOffset + at + 1, next - at - 1))
     at = next
   }
-  const type = at + 3 <= end ? view.getUint16(at + 1) : 0
+  const typeAt = at + 1
+  const type = typeAt + Uint16Array.BYTES_PER_ELEMENT <= end ? view.getUint16(typeAt) : 0
   if (type !== DNS_TYPES.a && type !== DNS_TYPES.aaaa) return null
   const name = labels.map((label) => String.fromCharCode(...label)).join('.')
   return { name: sanitize(name.toLowerCase(), MAX_NAME_CHARACTERS), type }

@@ -241,7 +241,6 @@ export const PATH_CHECKS: readonly string[] = [
   'network-route',
   'peer-address',
   'route-lookup',
-  'rp-filter',
   'duplicate-identity',
   'peer-steps',
 ]

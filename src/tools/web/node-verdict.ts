@@ -31,10 +31,7 @@ export interface NodeVerdict extends Diagnosis {
 export const CHECKS_OF_PARTS: readonly (readonly [NodePart, readonly string[]])[] = [
   ['veth', ['bridge-ports']],
   ['bridge', ['bridge-address', 'pod-addresses', 'address-twice', 'subnet-twice', 'br-netfilter']],
-  [
-    'route',
-    ['ip-forward', 'network-route', 'peer-routes', 'tunnel-routes', 'route-lookup', 'port-routes', 'rp-filter'],
-  ],
+  ['route', ['ip-forward', 'network-route', 'peer-routes', 'tunnel-routes', 'route-lookup', 'port-routes']],
   ['firewall', ['forward-policy', 'pods-masqueraded', 'pods-outside', 'pods-dns']],
   ['tunnel', ['overlay-device', 'kernel-vtep', 'port-owner', 'mtu', 'offloads', 'wireguard-program', 'ipip-devices']],
   ['tunnelFirewall', ['firewall-port']],

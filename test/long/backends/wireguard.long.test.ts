@@ -141,7 +141,7 @@ describe('the tools', () => {
     const { steps } = await askPing(lab(), 'host1', 'host2', '-c', '1')
     expect(steps[2]).toMatchObject({ verdict: 'bad', next: expect.stringMatching(/last handshake.*doctor/) })
     await eventually(() => expect(statusOf(lab(), 'host1').peers[0]!.state).toBe('no-answer'), LIMIT_MS)
-    expect((await askDoctor(lab(), 'host1')).failed).toContain('wireguard-handshakes')
+    expect((await askDoctor(lab(), 'host1')).failed).toContain('silence')
     await steady.first(0)
   })
 })

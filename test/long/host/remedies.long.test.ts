@@ -62,10 +62,6 @@ test('the remedy of br-netfilter turns it on', async (context) => {
 test.for([
   ['mtu', 'ip link set flannel.1 mtu 1300'],
   ['overlay-device', 'ip link set flannel.1 down'],
-  [
-    'rp-filter',
-    'sysctl -w net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.flannel/1.rp_filter=1; ip route flush dev flannel.1',
-  ],
 ] as const)('while the daemon repairs nothing, the remedy of %s cures "%s"', async ([check, fault]) => {
   const { pid } = statusOf(lab(), 'host1')
   process.kill(pid, 'SIGSTOP')

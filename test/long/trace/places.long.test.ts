@@ -101,7 +101,7 @@ while True:
   c, _ = s.accept(); c.recv(999); c.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack('ii', 1, 0)); c.close()`,
   )
   const act = () => curl('pod1.1', '10.244.2.2')
-  expect(await traced('host1', act)).toMatch(/: reset .*\(on host2\): flannelette trace --connections CONNECTION/)
+  expect(await traced('host1', act)).toMatch(/: reset\b.*\(on host2\): flannelette trace --connections CONNECTION/)
   expect(await traced('host2', act)).toMatch(/: reset .*Check the program in the pod pod2\.1/)
 })
 

@@ -29,7 +29,7 @@ export type ExpectedByTrace = Readonly<Record<string, Expected>>
 const PRELUDE = `import os, socket, struct, threading, time
 def udp(port=0): s = socket.socket(type=socket.SOCK_DGRAM); s.bind(('', port)); return s
 def query(name): return os.urandom(2) + bytes.fromhex('01000001000000000000') + b'\\1' + name + bytes([0, 0, 1, 0, 1])
-def respond(s, q, to): s.sendto(q[:2] + b'\\x81' + q[3:], to)
+def respond(s, q, to): s.sendto(q[:2] + bytes.fromhex('81000001000100000000') + q[12:] + bytes.fromhex('c00c00010001000000000004c0000207'), to)
 `
 
 export const python = (script: string) => ['/usr/bin/python3', '-uc', PRELUDE + script]

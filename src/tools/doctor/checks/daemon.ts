@@ -20,10 +20,9 @@ import { endInWords, isForwarding, stateInWords } from '../../../model/status/st
 import { holderName, storeTermsOf } from '../../../model/status/store-terms.ts'
 import { sourceRemedy } from '../../node/faults/source-remedy.ts'
 import { error, type Finding, note, ok, oneForAllPeers, pingRemedy, unreadable, warning } from '../../node/finding.ts'
-import type { PeerView } from '../../node/node-view.ts'
 import { crashFinding } from '../../node/pod-crash.ts'
 import { silentPeers } from '../evidence.ts'
-import { type Check, conditionsWith, type Facts, hasEngine, knownBackend, PATH_CHECKS } from '../facts.ts'
+import { type Check, conditionsWith, type Facts, hasEngine, hasTunnel, knownBackend, PATH_CHECKS } from '../facts.ts'
 import { checksums, drops } from './drops.ts'
 import { duplicateIdentity } from './identity.ts'
 import { probedSilence } from './peers.ts'
@@ -168,22 +167,17 @@ function stateDirectory({ view, stateProblem }: Facts): Finding[] {
 /** The probes say more about a peer than the daemon's counters, which also cover the peers that were not probed. */
 function silence(facts: Facts): Finding[] {
   const probed = probedSilence(facts)
-  const counted = hasEngine(knownBackend(facts))
-    ? countedSilence(facts, probed.length > 0 ? silentPeers(facts) : [])
-    : []
-  return probed.length === 0 ? counted : [...probed, ...counted.filter(({ severity }) => severity === 'warning')]
-}
-
-function countedSilence(facts: Facts, reported: readonly PeerView[]): Finding[] {
-  const { status, peers, alive } = facts.view
-  if (status === null || !alive || peers.length === 0) return []
+  const reported = probed.length > 0 ? silentPeers(facts) : []
+  const { peers, alive } = facts.view
+  if (!alive || peers.length === 0 || !hasTunnel(knownBackend(facts))) return probed
   const each = peers
     .filter((peer) => isSilent(peer) && !reported.includes(peer))
     .map(({ publicIp, subnet }) => {
       const finding = warning(`${publicIp} (${subnet}) does not answer through the tunnel`, pingRemedy(publicIp))
       return { key: '', peer: publicIp, finding }
     })
-  return peers.some(isSilent) ? oneForAllPeers(each) : [ok('no peer is known to be silent')]
+  const found = [...probed, ...oneForAllPeers(each)]
+  return found.length > 0 ? found : [ok('no peer is known to be silent')]
 }
 
 const MAX_SHOWN = 8

@@ -1,13 +1,6 @@
 // Checks of the overlay on this host: its device, the routes of the pod networks and of peers.
 
-import {
-  containsPrefix,
-  formatPrefix,
-  overlaps,
-  type Prefix,
-  parsePrefix,
-  samePrefix,
-} from '../../../../dataplane/index.ts'
+import { containsPrefix, formatPrefix, overlaps, type Prefix, samePrefix } from '../../../../dataplane/index.ts'
 import { FAMILY_NAMES } from '../../../base/ip-family.ts'
 import { remedyText, sh, step, steps } from '../../../base/remedy.ts'
 import { linkOperand } from '../../../base/shell-command.ts'
@@ -24,7 +17,6 @@ import {
   parseDestination,
 } from '../../../host/routes/network-overlap.ts'
 import { isOurPeerRoute } from '../../../host/routes/route-entry.ts'
-import { deviceSysctl } from '../../../host/sysctl.ts'
 import { hasCarrier } from '../../../host/underlay/topology.ts'
 import { awaitsHub, hubNameOf } from '../../../model/status/hub.ts'
 import { launchStep } from '../../../model/status/launch.ts'
@@ -72,7 +64,6 @@ export const OVERLAY_CHECKS: readonly Check[] = [
     ],
     evaluate: routeLookup,
   },
-  { id: 'rp-filter', appliesTo: hasTunnel, evaluate: rpFilter },
 ]
 
 function overlayDevice(facts: Facts): Finding[] {
@@ -249,36 +240,6 @@ function peerRoutes({ view }: Facts): Finding[] {
   if (problems.length > 0) return problems
   const direct = paths.filter(({ way }) => way === 'direct').length
   return [ok(`${direct} of ${paths.length} subnets of peers are reached by routes, without a tunnel`)]
-}
-
-function rpFilter(facts: Facts): Finding[] {
-  const { view, settings } = facts
-  const routes = facts.routes.ipv4
-  const node = view.status?.node ?? null
-  if (node === null) return []
-  const read = (name: string) => Number(settings.get(`net/ipv4/conf/${name}/rp_filter`) ?? Number.NaN)
-  const all = read('all')
-  if (Number.isNaN(all)) return [unreadable('rp_filter: /proc/sys is not readable')]
-  const names = [node.device, node.underlayInterface, ...podBridges(facts).map(({ ifname }) => ifname)]
-  const text = [`all=${all}`, ...names.map((name) => `${name}=${read(name)}`)].join(' ')
-  const network = parsePrefix(node.network)
-  const isRouted = facts.unread.routes || network === null || hasNetworkRoute(routes, network, node.device)
-  // The larger of both applies (ip-sysctl.rst): 2, loose, is the more permissive one.
-  const isStrict = Math.max(all, read(node.device)) === 1
-  if (isStrict && !isRouted && needsNetworkRoute(view)) {
-    const message = `strict rp_filter (${text}) drops packets from the tunnel while the network route is missing`
-    const setting = deviceSysctl('ipv4', node.device, 'rp_filter')
-    return [
-      error(
-        message,
-        steps(
-          step('Switch rp_filter to loose mode.', sh`sysctl -w ${`${setting}=2`}`),
-          `Loose mode does not restore the route of ${node.network} into ${node.device}. For that, see the finding "network-route".`,
-        ),
-      ),
-    ]
-  }
-  return [ok(`rp_filter: ${text}${isStrict ? ' (strict, and the route exists)' : ''}`)]
 }
 
 /** The daemon follows the routes that other programs add into the TUN, and reports those that it cannot follow. */

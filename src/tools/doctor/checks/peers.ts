@@ -2,7 +2,7 @@
 // path under `peer-matrix` with `--peers`. Without it they are under `silence` and `large-packets`, and a fault of the peer is
 // only a warning.
 
-import { prefixed, type Remedy, remedyText, steps } from '../../../base/remedy.ts'
+import { prefixed, type Remedy, remedyText } from '../../../base/remedy.ts'
 import { isUnanswered } from '../../../host/faults/neighbours.ts'
 import { tunnelTransport } from '../../../host/tunnel-transport.ts'
 import { addressAndName } from '../../../model/status/node-names.ts'
@@ -25,7 +25,7 @@ import { type Check, type Facts, PATH_CHECKS } from '../facts.ts'
 import { stopsTcp } from '../ping/forwarding.ts'
 import { isFilterOfPeer } from '../ping/loss.ts'
 import { isBlackHole, type PeerReport, type TunnelRow, tunnelRows } from '../ping/peer-survey.ts'
-import { DIRECTION_REMEDY, holeRemedy, sizeRange } from '../ping/sizes.ts'
+import { holeRemedy, sizeRange } from '../ping/sizes.ts'
 import type { StepResult, Verdict } from '../ping/step-verdict.ts'
 
 export const PEER_CHECKS: readonly Check[] = [
@@ -45,11 +45,8 @@ function rowFindings({ survey, view, neighbours }: Facts): RowFinding[] {
   return found.map((one) => {
     const peer = view.peers.find(({ subnet }) => subnet === one.row.subnet)
     if (!peer || !one.finding.isSilence || one.row.underlayMs !== null || !absent.includes(one.peer)) return one
-    return {
-      ...one,
-      key: 'absent',
-      finding: { ...one.finding, message: absentPeerFault(addressAndName(peer), one.peer).cause },
-    }
+    const { cause: message } = absentPeerFault(addressAndName(peer), one.peer)
+    return { ...one, key: 'absent', finding: { ...one.finding, message } }
   })
 }
 
@@ -236,5 +233,5 @@ function evaluateSmallPath(
     return note(`${limit}; pods learn the limit by ICMP`, ping)
   }
   const message = `${name} answers packets of pods up to ${largest} bytes, but packets of ${sizeRange(largest + 1, full)} bytes are lost: there is an MTU black hole in one direction or both`
-  return error(message, steps(advice ?? holeRemedy(tunnel, local, largest), DIRECTION_REMEDY, ping))
+  return error(message, advice ?? holeRemedy(tunnel, local, largest))
 }

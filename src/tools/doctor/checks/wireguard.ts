@@ -1,6 +1,6 @@
 // Checks of the backend `wireguard`: what carries its devices, who holds their ports, and the handshakes with peers.
 
-import { prefixed, type Remedy, remedyText, steps } from '../../../base/remedy.ts'
+import { prefixed, type Remedy, steps } from '../../../base/remedy.ts'
 import { pluralize } from '../../../base/text.ts'
 import type { BackendRow } from '../../../config/backend-rows.ts'
 import { WIREGUARD_DEVICES } from '../../../config/backends/wireguard.ts'
@@ -10,15 +10,8 @@ import { isAttached } from '../../../host/overlay-link.ts'
 import { installStep } from '../../../host/packages.ts'
 import { holderOfSocket, type PortSocket, portsAfter } from '../../../host/udp-ports.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
-import {
-  hubNameOf,
-  isBehindOtherNat,
-  silentPeerAdvice,
-  silentThroughHubRemedy,
-  unknownHubRemedy,
-} from '../../../model/status/hub.ts'
+import { hubNameOf, isBehindOtherNat, unknownHubRemedy } from '../../../model/status/hub.ts'
 import { type Launch, launchStep } from '../../../model/status/launch.ts'
-import { nameOfNode } from '../../../model/status/node-names.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
 import type { WireguardDeviceStatus } from '../../../model/status/wireguard-status.ts'
 import {
@@ -35,7 +28,7 @@ import {
   warning,
 } from '../../node/finding.ts'
 import type { PeerView } from '../../node/node-view.ts'
-import { endpointOf, KEEPALIVE_REMEDY, natEndpointOf, silentSessionRemedy } from '../../node/wireguard-session.ts'
+import { endpointOf, KEEPALIVE_REMEDY } from '../../node/wireguard-session.ts'
 import { silentPeers } from '../evidence.ts'
 import { type Check, conditionsWith, type Facts, PATH_CHECKS, tunnelPorts } from '../facts.ts'
 import { TUN_REMEDY } from './system.ts'
@@ -208,27 +201,12 @@ function handshakes(facts: Facts): Finding[] {
   return [ok(`a handshake has succeeded with ${shaken.length} of ${pluralize(peers.length, 'peer')}${rest}`)]
 }
 
-/** An old handshake alone is no fault: WireGuard is silent while there is nothing to send. */
+/** The check `silence` reports a peer that does not answer. An old handshake alone is no fault, because WireGuard may be idle. */
 function evaluateSessions(peer: PeerView, status: DaemonStatus): PeerFinding[] {
   const name = `${peer.publicIp} (${peer.subnet})`
-  // Of two devices, the one with the older handshake is the likelier to be silent.
-  const [session] = (peer.sessions ?? []).toSorted((a, b) =>
-    (a.lastHandshake ?? '').localeCompare(b.lastHandshake ?? ''),
-  )
+  const [session] = peer.sessions ?? []
   const endpoint = endpointOf(peer, session)
   if (session === undefined || endpoint === null) return []
-  const hub = session.through?.name
-  if (isSilent(peer) && hub !== undefined) {
-    const finding = warning(`${name} does not answer through ${hub}`, silentThroughHubRemedy(hub))
-    return [{ key: 'silent through the hub', peer: peer.publicIp, finding }]
-  }
-  if (isSilent(peer)) {
-    const natEndpoint = natEndpointOf(peer, session)
-    const advice = silentPeerAdvice(peer, status)
-    const remedy = advice ?? silentSessionRemedy(session, nameOfNode(peer) ?? peer.publicIp, natEndpoint)
-    const key = advice === undefined ? `silent ${natEndpoint === undefined}` : remedyText(advice)
-    return [{ key, peer: peer.publicIp, finding: warning(`${name} does not answer at ${session.endpoint}`, remedy) }]
-  }
   if (!endpoint.isBehindNat || status.wireguard?.keepaliveSeconds) return []
   const message = `${name} sends from ${session.endpoint}, so it seems to be behind NAT, which drops the mapping of an idle peer`
   return [{ key: 'nat', peer: peer.publicIp, finding: note(message, KEEPALIVE_REMEDY) }]

@@ -154,13 +154,6 @@ export function evaluateLinkSizes(
   return outcome(largest < pods ? 'bad' : 'warning', text, next)
 }
 
-/** A probe and its reply have the same size, so a missing reply does not show which of them was lost. */
-export const DIRECTION_REMEDY = step(
-  'To see whether the request or the reply is lost, repeat this check while you capture packets with trace or tcpdump.',
-  sh`flannelette trace`,
-  'both hosts',
-)
-
 function outerPackets({ backend }: PathOrigin): string {
   return backend.protocol === 'udp' ? 'UDP packets' : 'packets'
 }

@@ -4,6 +4,7 @@ import type { HostFault } from '../../../host/faults/fault.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
 import type { LeaseStatus } from '../../../model/status/lease-status.ts'
 import { nameOfNode } from '../../../model/status/node-names.ts'
+import { isSilent } from '../../../model/status/peer-watch.ts'
 
 /** @param peer its address, with or without its name */
 export function absentPeerFault(peer: string, address: string): HostFault {
@@ -34,7 +35,10 @@ export function silentTunnelRemedy(address: string, transport: string): Remedy {
 /** For a silent peer. Returns `undefined` unless another node has its name, as after a host was reinstalled. */
 export function replacedNodeRemedy(peer: LeaseStatus, status: DaemonStatus | null): Remedy | undefined {
   const name = nameOfNode(peer)
-  const others = [...(status?.peers ?? []), ...(status?.lease ? [status.lease] : [])]
+  const others = [
+    ...(status?.peers ?? []).filter((other) => !isSilent(other)),
+    ...(status?.lease ? [status.lease] : []),
+  ]
   const twin = others.find((other) => other.subnet !== peer.subnet && nameOfNode(other) === name)
   if (name === undefined || twin === undefined || status?.setupRole === undefined) return undefined
   return step(

@@ -7,7 +7,6 @@ import { reasonStatus } from '../../../../../src/model/status/peer-paths.ts'
 import {
   address,
   findingsOf,
-  healthy,
   IPV6_DEVICE,
   link,
   links,
@@ -15,7 +14,6 @@ import {
   peer,
   ROUTES,
   routesOf,
-  sysctl,
   testCheck,
   tun,
   withNode,
@@ -127,17 +125,6 @@ testCheck('peer-routes', [
   ],
 ])
 
-testCheck('rp-filter', [
-  [
-    'strict, no route',
-    { ...NO_ROUTE, ...sysctl('net/ipv4/conf/all/rp_filter', '1') },
-    'error',
-    'strict rp_filter (all=1 flannel.1=1 eth0=2 cni0=0)',
-  ],
-  ['strict, with the route', healthy(), 'ok', 'all=0 flannel.1=1 eth0=2 cni0=0 (strict, and'],
-  ['loose, no route', { ...NO_ROUTE, ...sysctl('net/ipv4/conf/all/rp_filter', '2') }, 'ok', /all=2/],
-])
-
 test('of many routes that take parts of a subnet one is named, the others are counted, and how to see them is reported', () => {
   const reason = condition('route-conflict-partial', SUBNET, { route: '10.244.2.128/25 dev br-1', others: 300 })
   const [found] = findingsOf('peer-routes', withPath('tunnel', reason))
@@ -146,11 +133,6 @@ test('of many routes that take parts of a subnet one is named, the others are co
   )
   expect(commandsOfSteps(found)).toContain('ip route delete 10.244.2.128/25 dev br-1')
   expect(commandsOfSteps(found)).toContain('ip route show root 10.244.2.0/24')
-})
-
-test('the remedy for strict rp_filter names the device as sysctl accepts it', () => {
-  const [found] = findingsOf('rp-filter', healthy(NO_ROUTE))
-  expect(remedyText(found?.remedy)).toContain('sysctl -w net.ipv4.conf.flannel/1.rp_filter=2')
 })
 
 describe('a LAN that covers the subnet of a peer', () => {

@@ -89,7 +89,6 @@ describe('a bridge of pods with another name', () => {
   testCheck('ip-forward', [
     ['off', { ...own, ...sysctl('net/ipv4/conf/pods/forwarding', '0') }, 'error', 'pods does not'],
   ])
-  testCheck('rp-filter', [['listed', { ...own, ...sysctl('net/ipv4/conf/pods/rp_filter', '2') }, 'ok', 'pods=2']])
   testCheck('forward-policy', [['dropped', { ...own, ...iptables('-A FORWARD -i pods -j DROP') }, 'error', '-i pods']])
   testCheck('managed-device', [
     [

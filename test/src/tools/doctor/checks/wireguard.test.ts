@@ -4,6 +4,7 @@ import { FIRST_HOST, remedyText, stepsOf } from '../../../../../src/base/remedy.
 import { conditionStatuses } from '../../../../../src/model/status/condition-status.ts'
 import { condition } from '../../../../../src/model/status/conditions.ts'
 import type { DaemonStatus, PeerStatus } from '../../../../../src/model/status/daemon-status.ts'
+import { silentPeerAdvice } from '../../../../../src/model/status/hub.ts'
 import { clockNotices, noticesOf } from '../../../../../src/model/status/notices.ts'
 import type { StartFacts } from '../../../../../src/model/status/start-facts.ts'
 import type { SessionStatus } from '../../../../../src/model/status/wireguard-status.ts'
@@ -11,7 +12,7 @@ import { examine } from '../../../../../src/tools/doctor/checks/all.ts'
 import type { Facts } from '../../../../../src/tools/doctor/facts.ts'
 import { askPeerRemedy, pathOriginOf, pathsTo } from '../../../../../src/tools/node/path.ts'
 import { findTarget } from '../../../../../src/tools/node/target.ts'
-import { probesOf, stepOf, stepsTo } from '../../../../support/commands/described-network.ts'
+import { probesOf, stepOf, stepsTo, surveyed } from '../../../../support/commands/described-network.ts'
 import {
   findingsOf,
   iptables,
@@ -59,7 +60,7 @@ test('the checks of WireGuard take the place of those of the engine and of VXLAN
     'UDP port 51820 is open for flannel-wg',
     'a handshake has succeeded with 2 of 2 peers',
   ])
-  expect(findings.filter(({ check }) => /drops|silence|offenders|port-owner|vxlan|vtep|^udp-/.test(check))).toEqual([])
+  expect(findings.filter(({ check }) => /drops|offenders|port-owner|vxlan|vtep|^udp-/.test(check))).toEqual([])
 })
 
 test('a program that has its TUN open without virtio-net headers is noted as slow', () => {
@@ -93,15 +94,14 @@ test('the firewall is judged for datagrams from the port to the port', () => {
   expect([accepting('--sport 51820 --dport 51820'), accepting('--dport 8472')]).toEqual([['ok'], ['error']])
 })
 
-test('a silent peer is reported with its last handshake', () => {
-  const peers = [wireguardPeer(2, { lastHandshake: null }, { state: 'never-answered' }), wireguardPeer(3)]
-  expect(findingsOf('wireguard-handshakes', wireguardHost({ peers }))).toMatchObject([
-    {
-      severity: 'warning',
-      message: '192.0.2.2 (10.244.2.0/24) does not answer at 192.0.2.2:51820',
-      remedy: { list: [{ text: expect.stringContaining('no handshake has succeeded') }, { host: '192.0.2.2' }] },
-    },
-  ])
+test('a silent peer has one finding, with its last handshake', async () => {
+  const facts = wireguardHost({ peers: [wireguardPeer(2, { lastHandshake: null }, { state: 'never-answered' })] })
+  const probed = await surveyed(facts, pathOriginOf(facts.view.status, null)!, probesOf({ answers: ['192.0.2.2'] }))
+  const aboutPeer = examine(probed).filter(
+    ({ severity, message }) => severity !== 'ok' && message.includes('192.0.2.2'),
+  )
+  expect(aboutPeer).toMatchObject([{ check: 'silence', severity: 'warning' }])
+  expect(remedyText(aboutPeer[0]!.remedy)).toMatch(/no handshake has succeeded.*flannelette doctor/)
 })
 
 test('a peer behind NAT is probed and found at its endpoint, and may share its address', () => {
@@ -123,7 +123,6 @@ test.each([
 ])('NAT is the first cause for a silent peer, if its lease has another address than %s', async (_, session) => {
   const facts = wireguardHost({ peers: [wireguardPeer(2, session, { state: 'no-answer' })] })
   const nat = /The peer is behind NAT.*198\.51\.100\.7:40000.*network set Backend\.PersistentKeepaliveInterval=25/
-  expect(remedyText(findingsOf('wireguard-handshakes', facts)[0]?.remedy)).toMatch(nat)
   const steps = await stepsTo('10.244.2.0/24', facts.view, pathOriginOf(facts.view.status, null), { answers: [] })
   expect(remedyText(stepOf(steps, 'underlay').next)).toMatch(nat)
 })
@@ -144,8 +143,8 @@ test('a peer behind the hub is probed through it, and is an alarm only if it is 
   expect(pathsTo(behind, pathOriginOf(facts.view.status, null)!)).toMatchObject([
     { publicIp: '192.0.2.2', natEndpoint: undefined, hub: { name: 'vps', peerIp: '192.168.1.3' } },
   ])
-  expect(linesOf('wireguard-handshakes', board([wireguardPeer(2), { ...behind, state: 'no-answer' }], 'vps'))).toEqual([
-    'warning: 192.168.1.3 (10.244.3.0/24) does not answer through vps',
+  expect(linesOf('silence', board([wireguardPeer(2), { ...behind, state: 'no-answer' }], 'vps'))).toEqual([
+    'warning: 192.168.1.3 (10.244.3.0/24) does not answer through the tunnel',
   ])
 })
 
@@ -187,8 +186,8 @@ const SET_HUB = 'flannelette network set Backend.Hub=vps'
 test('a hub is advised only between private addresses without a handshake, while a public one answers', async () => {
   const server = wireguardPeer(2, {}, { hostName: 'vps' })
   const hidden = wireguardPeer(3, NEVER, { publicIp: '192.168.1.3', state: 'never-answered' })
-  const advises = (facts: Facts) =>
-    findingsOf('wireguard-handshakes', facts).some((finding) => commandsOfSteps(finding).includes(SET_HUB))
+  const advises = ({ view }: Facts) =>
+    commandsOfSteps(silentPeerAdvice(view.peers[1]!, view.status) ?? '').includes(SET_HUB)
   const facts = board([server, hidden])
   expect(advises(facts)).toBe(true)
   const steps = await stepsTo('10.244.3.0/24', facts.view, pathOriginOf(facts.view.status, null), { answers: [] })
@@ -276,8 +275,8 @@ test.each<[Facts['wireguardModule'] & string, Flags, RegExp]>([
 
 test.each([
   ['2026-01-01T13:00:00.000Z', 'never-answered', /^warning: the clock is earlier/],
-  ['2026-01-01T11:00:00.000Z', 'never-answered', /^warning: .* does not answer/],
-  ['no time', 'never-answered', /^warning: .* does not answer/],
+  ['2026-01-01T11:00:00.000Z', 'never-answered', /^ok/],
+  ['no time', 'never-answered', /^ok/],
   ['2026-01-01T13:00:00.000Z', 'active', /^ok: /],
 ] as const)('the first finding at noon, with a last run at %s and a peer that is %s', (lastRun, state, line) => {
   const now = { since: '2026-01-01T12:00:00.000Z', peers: [wireguardPeer(2, {}, { state })] }

@@ -1,7 +1,9 @@
 // The page of a lab. The lab is opened for each reading, because other commands change its faults and daemons.
 
 import type { BpfProgram } from '../../../dataplane/index.ts'
+import { FlanneletteError } from '../../base/errors.ts'
 import { orNull } from '../../base/or-null.ts'
+import { sh, step } from '../../base/remedy.ts'
 import { distinct } from '../../base/text.ts'
 import type { ListenAddress } from '../../config/options.ts'
 import { attempt, firstLine, isInstalled } from '../../host/command.ts'
@@ -21,7 +23,7 @@ import { hostsOf } from '../lab/faults/fault.ts'
 import { describeFault } from '../lab/faults/table.ts'
 import { type HostReport, Lab } from '../lab/lab.ts'
 import { hostFiles } from '../lab/lab-state.ts'
-import { UNDERLAY_INTERFACE } from '../lab/plan.ts'
+import { labFlag, UNDERLAY_INTERFACE } from '../lab/plan.ts'
 import { LAB_TRACING, labDaemons } from '../lab/traced-daemons.ts'
 import { askLab, followInLab } from '../lab/why.ts'
 import { playgroundDocument } from '../playground-page.ts'
@@ -53,6 +55,11 @@ export async function serveLabPage(
     async tables(hostName) {
       const lab = Lab.open(name)
       const host = lab.host(hostName)
+      // The error of the socket would advise a command for a real node.
+      if (!host.alive) {
+        const remedy = step('Start it again.', sh`flannelette lab restart ${host.name} ${labFlag(name)}`)
+        throw new FlanneletteError('daemon-unreachable', `the daemon of ${host.name} does not run`, { remedy })
+      }
       const tables = await readTables(socketOf(name, host), host.status, { namespace: host.namespace })
       const { cloud } = lab.report()
       return cloud === undefined ? tables : { ...tables, origin: 'cloud', routes: cloudRoutesOf(cloud, hostName) }
@@ -64,9 +71,7 @@ export async function serveLabPage(
 /** The hosts are still those that the packet has met, also where a slow machine has taken seconds to get here. */
 async function tripOfLatest(lab: Lab, journey: Journey): Promise<Trip> {
   const network = await readLabNetwork(lab, [])
-  const neverOld = { ...recordingOf(journey), timeMs: Infinity }
-  const followed = await followInLab(lab, neverOld)
-  return tripOfJourney(network, journey, followed)
+  return tripOfJourney(network, journey, await followInLab(lab, recordingOf(journey)))
 }
 
 function cloudRoutesOf(vpc: Vpc, host: string): HostTables['routes'] {

@@ -1,6 +1,7 @@
 // Exercises: the view that starts one, and the card with its story, prediction, hints, check and solution.
 
-import { useEffect, useRef, useState } from 'preact/hooks'
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
+import { orNull } from '../../base/or-null.ts'
 import { Button } from '../../tools/web/page/elements.tsx'
 import { useHash } from '../../tools/web/page/hooks.ts'
 import { useTexts } from '../../tools/web/page/language.tsx'
@@ -15,19 +16,48 @@ import {
   SIMULATED_EXERCISES,
   type SimulatedExercise,
 } from '../simulation/exercises.ts'
-import type { Action, Send } from '../simulation/scenario.ts'
+import type { Scenario, Send } from '../simulation/scenario.ts'
 import type { Simulation } from '../simulation/simulation.ts'
 import { useAttempt } from './form.tsx'
 import type { Session } from './session.ts'
 
 type Check = ReturnType<Simulation['check']>
 
-/** Starts a cluster with new addresses and another faulty host. `number` counts from 1, as in `lab exercise`. */
-export function startExercise(session: Session, number: number): void {
+/** What a learner has done in an exercise, besides the actions that its link holds. */
+interface Standing {
+  readonly predicted?: number
+  readonly hintCount: number
+  /** `changesOf` the simulation at the last check. */
+  readonly checked?: string
+  /** True if that check has followed Solve. */
+  readonly isRevealed?: boolean
+}
+
+/** Keeps the standing for as long as the tab is open. It is not in the link, which others get. */
+function useStanding({ setup, seed }: Scenario) {
+  const key = `exercise ${setup.exercise} ${seed}`
+  // A browser may forbid the storage.
+  const read = (): Standing => orNull(() => JSON.parse(sessionStorage.getItem(key)!)) ?? { hintCount: 0 }
+  const [standing, setStanding] = useState(read)
+  const note = (change: Partial<Standing>) => {
+    const changed = { ...standing, ...change }
+    setStanding(changed)
+    orNull(() => sessionStorage.setItem(key, JSON.stringify(changed)))
+  }
+  return { standing, note }
+}
+
+/**
+ * Starts a cluster with new addresses and another faulty host. `number` counts from 1, as in `lab exercise`.
+ * Returns false if the user prefers to keep the present cluster.
+ */
+export function startExercise(session: Session, number: number): boolean {
+  if (session.hasWork && !confirm(session.simulation.texts.playground.exercise.discard)) return false
   const seed = crypto.getRandomValues(new Uint16Array(1))[0]!
   session.start(exerciseScenario(SIMULATED_EXERCISES[number - 1]!, seed))
   goTo({ view: 'map' })
   scrollTo(0, 0)
+  return true
 }
 
 /** Lists titles and stories only, because the name of an exercise reveals its fault. */
@@ -51,7 +81,7 @@ export function ExercisesView({ session }: { session: Session }) {
 /** Renders nothing outside an exercise. */
 export function ExerciseCard({ session }: { session: Session }) {
   const { playground, exercises, terms } = useTexts()
-  const [predicted, setPredicted] = useState<number>()
+  const { standing, note } = useStanding(session.simulation.scenario)
   const heading = useRef<HTMLHeadingElement>(null)
   // The card is hidden until the view has changed to the map.
   useEffect(() => heading.current?.focus(), [])
@@ -59,7 +89,7 @@ export function ExerciseCard({ session }: { session: Session }) {
   if (name === undefined) return null
   const text = exercises[name]
   const predict = (index: number) => {
-    setPredicted(index)
+    note({ predicted: index })
     heading.current?.focus()
   }
   return (
@@ -68,7 +98,7 @@ export function ExerciseCard({ session }: { session: Session }) {
         {terms.labelled(playground.exercise.label, text.title)}
       </h2>
       <p>{text.story}</p>
-      {predicted === undefined ? (
+      {standing.predicted === undefined ? (
         <fieldset class="play-choices">
           <legend>
             <strong>{playground.exercise.predictFirst}</strong> {text.question}
@@ -78,20 +108,24 @@ export function ExerciseCard({ session }: { session: Session }) {
           ))}
         </fieldset>
       ) : (
-        <Progress session={session} name={name} predicted={predicted} />
+        <Progress session={session} name={name} standing={standing} note={note} />
       )}
     </section>
   )
 }
 
-function Progress({ session, name, predicted }: { session: Session; name: SimulatedExercise; predicted: number }) {
+interface ProgressProps extends ReturnType<typeof useStanding> {
+  readonly session: Session
+  readonly name: SimulatedExercise
+}
+
+function Progress({ session, name, standing, note }: ProgressProps) {
   const texts = useTexts()
   const { exercise } = texts.playground
   const text = texts.exercises[name]
   const view = useHash().get('view')
   const { simulation } = session
-  const [hintCount, setHintCount] = useState(0)
-  const [checked, setChecked] = useState<{ changes: string; result: Check; repairs: readonly Action[] }>()
+  const { predicted, hintCount, checked, isRevealed } = standing
   const { problem, attempt } = useAttempt()
   const show = (probe: Send) => {
     session.apply(probe)
@@ -101,45 +135,47 @@ function Progress({ session, name, predicted }: { session: Session; name: Simula
     show(probe)
     revealView()
   }
-  const check = (repairs: readonly Action[]) => {
-    const result = simulation.check()
-    setChecked({ changes: changesOf(simulation), result, repairs })
-    const failure = result.probes.find(({ passed }) => !passed)
+  const check = (isRevealed: boolean) => {
+    note({ checked: changesOf(simulation), isRevealed })
+    const failure = simulation.check().probes.find(({ passed }) => !passed)
     if (failure !== undefined) show(failure.send)
   }
+  const repairs = exerciseScript(simulation.scenario).solution
   const solve = () => {
-    const repairs = exerciseScript(simulation.scenario).solution
     // The solution repairs the fault of the exercise, not the changes of the learner.
     const done = simulation.scenario.actions.slice(0, simulation.position)
     const firstChange = done.findIndex(({ kind }) => kind !== 'send')
     if (firstChange >= 0) session.seek(firstChange)
     for (const repair of repairs) session.apply(repair)
-    check(repairs)
+    check(true)
   }
-  const current = checked?.changes === changesOf(simulation) ? checked : undefined
+  const changes = changesOf(simulation)
+  const result = useMemo(() => (checked === changes ? simulation.check() : undefined), [checked, changes])
   return (
     <>
       <p class="dim">{exercise.task}</p>
       <div class="play-buttons">
-        <Button text={exercise.check} class="primary" onClick={() => attempt(() => check([]))} />
+        <Button text={exercise.check} class="primary" onClick={() => attempt(() => check(false))} />
         <Button
           text={exercise.hint}
           aria-disabled={hintCount >= text.hints.length}
-          onClick={() => setHintCount(hintCount + 1)}
+          onClick={() => note({ hintCount: hintCount + 1 })}
         />
         <Button text={exercise.solve} onClick={() => attempt(solve)} />
       </div>
       <ViewLinks views={['journey', 'tables', 'topology']} />
       <Problem text={problem} />
       <div aria-live="polite">
-        {current && <Verdict result={current.result} onShow={(probe) => attempt(() => reveal(probe))} />}
-        {current?.repairs.map((repair, index) => (
-          <p key={index}>
-            <strong>{exercise.repair}</strong> {actionText(repair, texts)}
-          </p>
-        ))}
-        {current?.result.passed ? (
-          <Explanation name={name} predicted={predicted} />
+        {result && <Verdict result={result} onShow={(probe) => attempt(() => reveal(probe))} />}
+        {result &&
+          isRevealed &&
+          repairs.map((repair, index) => (
+            <p key={index}>
+              <strong>{exercise.repair}</strong> {actionText(repair, texts)}
+            </p>
+          ))}
+        {result?.passed ? (
+          <Explanation name={name} predicted={predicted!} />
         ) : (
           text.hints.slice(0, hintCount).map((hint, index) => (
             <p key={hint}>
@@ -157,11 +193,12 @@ function changesOf({ scenario, position }: Simulation): string {
   return JSON.stringify(scenario.actions.slice(0, position).filter(({ kind }) => kind !== 'send'))
 }
 
-function Verdict({ result: { passed, probes }, onShow }: { result: Check; onShow(probe: Send): void }) {
+function Verdict({ result: { passed, probes, unguarded }, onShow }: { result: Check; onShow(probe: Send): void }) {
   const texts = useTexts()
   const { exercise } = texts.playground
   if (passed) return <p class="good">{exercise.solved(probes.length)}</p>
   const failures = probes.filter((probe) => !probe.passed)
+  if (failures.length === 0) return <p class="bad">{exercise.unguarded(texts.terms.list(unguarded))}</p>
   return (
     <>
       <p class="bad">{exercise.notYet(failures.length, probes.length)}</p>

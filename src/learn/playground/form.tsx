@@ -6,6 +6,8 @@ import { parseIpv4, parseMac, parsePrefix } from '../../../dataplane/index.ts'
 import { Button } from '../../tools/web/page/elements.tsx'
 import { useTexts } from '../../tools/web/page/language.tsx'
 import { Problem } from '../../tools/web/page/problem.tsx'
+import { isWithin, wholeNumber } from '../../tools/web/page/question.tsx'
+import type { Texts } from '../../tools/web/texts/languages.ts'
 
 type Value = string | number | boolean
 
@@ -56,29 +58,37 @@ interface FormProps<T> {
 }
 
 export function Form<T>({ fields, values, submit, buttons = {}, children, onSubmit }: FormProps<T>) {
-  const { playground, terms } = useTexts()
+  const words = useTexts()
   const [texts, setTexts] = useState<Readonly<Record<string, string>>>({})
+  // The message about a mistake is made at each render, so that it follows the language.
+  const [refused, setRefused] = useState<typeof texts | null>(null)
   const { problem, attempt } = useAttempt()
   const entries = Object.entries(fields) as [keyof T & string, Field][]
-  const run = (change: () => void) =>
+  const mistakeIn = (typed: typeof texts): string | undefined => {
+    for (const [name, field] of entries) {
+      const text = typed[name]
+      if (text === undefined || (text === '' && values[name] === undefined)) continue
+      const format = missedFormat(field, text.trim(), words)
+      if (format !== undefined) return words.terms.mustBe(field.label, format)
+    }
+    return submit === undefined && !entries.some(([name]) => typed[name]) ? words.playground.nothingToApply : undefined
+  }
+  const run = (change: () => void) => {
+    setRefused(null)
     attempt(() => {
       change()
       setTexts({})
     })
+  }
   const submitEdits = (event: Event) => {
     event.preventDefault()
+    if (mistakeIn(texts) !== undefined) return setRefused(texts)
     const edits = entries.flatMap(([name, field]) => (texts[name] ? [[name, parseField(field, texts[name])]] : []))
-    run(() => {
-      if (submit === undefined && edits.length === 0) throw new Error(playground.nothingToApply)
-      for (const [name, { label, format }] of entries) {
-        const isWrong = format !== undefined && texts[name] && FORMATS[format](texts[name].trim()) === null
-        if (isWrong) throw new Error(terms.mustBe(label, terms.formats[format]))
-      }
-      onSubmit(Object.fromEntries(edits))
-    })
+    run(() => onSubmit(Object.fromEntries(edits)))
   }
+  // The browser's own checks would speak its language, and not that of the page.
   return (
-    <form class="play-grid" onSubmit={submitEdits}>
+    <form class="play-grid" noValidate onSubmit={submitEdits}>
       {children}
       {entries.map(([name, field]) => (
         <Input
@@ -91,15 +101,21 @@ export function Form<T>({ fields, values, submit, buttons = {}, children, onSubm
       ))}
       <div class="play-buttons play-full-row">
         <button type="submit" class="primary">
-          {submit ?? terms.apply}
+          {submit ?? words.terms.apply}
         </button>
         {Object.entries(buttons).map(([label, change]) => (
           <Button key={label} text={label} onClick={() => run(change)} />
         ))}
       </div>
-      <Problem text={problem} />
+      <Problem text={refused === null ? problem : mistakeIn(refused)} />
     </form>
   )
+}
+
+/** Returns what the text must be; `undefined` if it is that. */
+function missedFormat({ range, format }: Field, text: string, { terms }: Texts): string | undefined {
+  if (format !== undefined) return FORMATS[format](text) === null ? terms.formats[format] : undefined
+  return range === undefined || isWithin(wholeNumber(text), range) ? undefined : terms.formats.wholeNumber(...range)
 }
 
 function parseField({ options, range }: Field, text: string): Value {
@@ -131,9 +147,15 @@ function Input(props: { field: Field; text: string; isRequired: boolean; onInput
           ))}
         </select>
       )}
-      {range && <input {...control} type="number" min={range[0]} max={range[1]} placeholder={placeholder} />}
-      {!options && !range && (
-        <input {...control} type="text" placeholder={placeholder} spellcheck={false} autocomplete="off" />
+      {!options && (
+        <input
+          {...control}
+          type="text"
+          inputMode={range ? 'numeric' : 'text'}
+          placeholder={placeholder}
+          spellcheck={false}
+          autocomplete="off"
+        />
       )}
     </div>
   )

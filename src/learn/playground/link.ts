@@ -44,15 +44,6 @@ export function writeLink(session: Session): string {
   return location.href
 }
 
-/** Returns the link as a lecturer hands it out: see `useIsWhyOff`. */
-export function withoutWhy(link: string): string {
-  const url = new URL(link)
-  const parameters = new URLSearchParams(url.hash.slice(1))
-  parameters.set('why', 'off')
-  url.hash = `${parameters}`
-  return url.href
-}
-
 /** Stops in front of the first large action, which Forward runs. */
 function readLink(session: Session): void {
   const text = hashParameters().get('scenario')

@@ -43,9 +43,8 @@ function Playground({ session }: { session: Session }) {
 
 function ownViews(session: Session) {
   const onExercise = () => {
-    startExercise(session, 1)
     // A link to the exercise must not open the tour at its end.
-    setHash({ stop: 'pods' })
+    if (startExercise(session, 1)) setHash({ stop: 'pods' })
   }
   const EditableMap = (props: ViewProps) => (
     <WithEditor session={session}>

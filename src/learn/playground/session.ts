@@ -47,6 +47,13 @@ export class Session implements ClusterSource {
     return this.simulation.scenario.setup.exercise !== undefined
   }
 
+  /** False for the cluster with which the page opens, and for an exercise that is untouched or solved. */
+  get hasWork(): boolean {
+    const { scenario } = this.simulation
+    if (this.isExercise) return scenario.actions.length > 0 && !this.simulation.check().passed
+    return JSON.stringify([scenario.setup, scenario.actions]) !== JSON.stringify([DEFAULT_SCENARIO.setup, [FIRST_PING]])
+  }
+
   load(scenario: Scenario, position = Infinity): void {
     this.simulation.load(scenario, 0)
     this.generation++

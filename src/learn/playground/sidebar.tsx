@@ -11,11 +11,12 @@ import { PROTOCOL_OPTIONS } from '../../tools/web/page/question.tsx'
 import { revealView, ViewLinks } from '../../tools/web/page/view-links.tsx'
 import type { Texts } from '../../tools/web/texts/languages.ts'
 import { actionText } from '../simulation/action-text.ts'
-import { RANGES, type Send, type Setup, SIMULATED_DEVICES } from '../simulation/scenario.ts'
+import { handoutLink } from '../simulation/link-format.ts'
+import { RANGES, type Send, type Setup, SIMULATED_DEVICES, type SimulatedBackend } from '../simulation/scenario.ts'
 import { isLargeAction } from '../simulation/work.ts'
 import { ExerciseCard } from './exercise.tsx'
 import { either, type Fields, Form } from './form.tsx'
-import { withoutWhy, writeLink } from './link.ts'
+import { writeLink } from './link.ts'
 import { FIRST_PING, type Session } from './session.ts'
 
 /** The value of the choice for an address, which no pod or host has as its name. */
@@ -122,7 +123,10 @@ function Share({ session }: { session: Session }) {
       <div class="play-buttons">
         <Button text={share.copy} onClick={() => copy(writeLink(session))} />
         {session.isExercise && (
-          <Button text={share.copyWithoutWhy} onClick={() => copy(withoutWhy(writeLink(session)))} />
+          <Button
+            text={share.copyWithoutWhy}
+            onClick={() => copy(handoutLink(location.href, session.simulation.scenario))}
+          />
         )}
       </div>
       <p role="status">{current && (current.isCopied ? copied : share.refused)}</p>
@@ -179,13 +183,18 @@ function SendForm({ session }: { session: Session }) {
   )
 }
 
-function fieldsOf({ playground: { cluster } }: Texts): Fields<Choices> {
+/** Offers only what the backend has. */
+function fieldsOf({ playground: { cluster } }: Texts, backend: SimulatedBackend): Fields<Choices> {
+  const { forwarders, hasDirectRouting } = BACKENDS[backend]
   return {
     hosts: { label: cluster.hosts, range: RANGES.hosts },
-    encapsulation: { label: cluster.backend, options: optionsOf(Object.keys(SIMULATED_DEVICES)) },
     hasRouter: { label: cluster.underlay, options: either(cluster.oneLink, cluster.router), fillsRow: true },
-    kernel: { label: cluster.kernel, options: Object.entries(cluster.kernelHosts), fillsRow: true },
-    directRouting: { label: cluster.directRouting, options: either(cluster.off, cluster.on), fillsRow: true },
+    ...(forwarders.includes('kernel') && {
+      kernel: { label: cluster.kernel, options: Object.entries(cluster.kernelHosts), fillsRow: true },
+    }),
+    ...(hasDirectRouting && {
+      directRouting: { label: cluster.directRouting, options: either(cluster.off, cluster.on), fillsRow: true },
+    }),
   }
 }
 
@@ -212,17 +221,27 @@ function ClusterPanel({ session }: { session: Session }) {
   const texts = useTexts()
   const { cluster } = texts.playground
   const { setup, seed } = session.simulation.scenario
-  const values = choicesOf(setup)
+  const [backend, setBackend] = useState(setup.encapsulation)
+  // A link or an exercise may have started another cluster.
+  useLayoutEffect(() => setBackend(setup.encapsulation), [setup])
+  const values = choicesOf({ ...setup, encapsulation: backend })
   return (
     <details class="play-panel foldout" aria-label={cluster.title}>
       <summary>{cluster.title}</summary>
       <p class="dim">{cluster.about}</p>
       <Form<Choices>
-        fields={fieldsOf(texts)}
+        fields={fieldsOf(texts, backend)}
         values={values}
         submit={cluster.create}
         onSubmit={(edits) => session.start({ setup: setupOf({ ...values, ...edits }), seed, actions: [FIRST_PING] })}
-      />
+      >
+        <Choice
+          label={cluster.backend}
+          value={backend}
+          options={optionsOf(Object.keys(SIMULATED_DEVICES))}
+          onChange={(name) => setBackend(name as SimulatedBackend)}
+        />
+      </Form>
     </details>
   )
 }

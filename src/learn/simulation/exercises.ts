@@ -63,6 +63,13 @@ export function exerciseScript(scenario: Scenario): Script {
   return name === undefined ? { fault: [], solution: [] } : SCRIPTS[name](state[draw(state.length)]!, draw, state)
 }
 
+/** Returns the hosts whose source check was changed in the exercise that asks to keep it. No probe shows that. */
+export function unguardedHosts(scenario: Scenario, state: ClusterState): string[] {
+  if (scenario.setup.exercise !== 'spoof') return []
+  const { sourceCheck } = initialState(scenario)[0]!.settings
+  return state.filter(({ settings }) => settings.sourceCheck !== sourceCheck).map(({ name }) => name)
+}
+
 const PING_BYTES = 84
 
 /**

@@ -27,6 +27,18 @@ export function encodeLink({ scenario, position }: LinkContent): string {
     .replaceAll('=', '')
 }
 
+/**
+ * Returns the link to an exercise as a lecturer hands it out: see `useIsWhyOff`. It has only the fault, because the actions,
+ * and the questions and filters in `pageUrl`, may tell the repair.
+ */
+export function handoutLink(pageUrl: string, scenario: Scenario): string {
+  const url = new URL(pageUrl)
+  const lang = new URLSearchParams(url.hash.slice(1)).get('lang')
+  const fault = encodeLink({ scenario: { ...scenario, actions: [] }, position: 0 })
+  url.hash = `${new URLSearchParams({ scenario: fault, why: 'off', ...(lang && { lang }) })}`
+  return url.href
+}
+
 /** @throws FlanneletteError `usage` for a scenario that is not valid */
 export function decodeLink(text: string): LinkContent | LinkRefusal {
   if (text.length > INPUT_LIMITS.playgroundLink.most) return 'tooLong'

@@ -15,13 +15,13 @@ import type { WhyResult } from '../../tools/why/walk.ts'
 import { type ActionResult, actionText, resultOfSend } from './action-text.ts'
 import { findMember, initialState } from './cluster-state.ts'
 import { simulatedFaults, simulatedNames, simulatedSnapshot, simulatedTables, storedLease } from './cluster-view.ts'
-import { exerciseProbes, exerciseScript } from './exercises.ts'
+import { exerciseProbes, exerciseScript, unguardedHosts } from './exercises.ts'
 import { parseAction, parseScenario } from './parse-scenario.ts'
 import { drawsOf } from './random.ts'
 import type { Action, HostSettings, LinkSettings, Scenario, Send } from './scenario.ts'
 import { SimulatedCluster } from './simulated-cluster.ts'
 import { listedJourneys, tripOfSend } from './transit.ts'
-import { askCluster } from './why-result.ts'
+import { askCluster, copyWithoutChance } from './why-result.ts'
 import { addWork } from './work.ts'
 
 /** All that a replay discards. */
@@ -159,11 +159,12 @@ export class Simulation {
     return askCluster(cluster, this.#memoriesFor('copy'), { ...send, destinationPort, mayFragment }, this.texts)
   }
 
-  /** Sends traffic between all hosts of a copy of the cluster. */
-  check(): { passed: boolean; probes: { send: Send; passed: boolean }[] } {
+  /** Sends traffic between all hosts of a copy of the cluster. `unguarded` are the hosts that `unguardedHosts` names. */
+  check(): { passed: boolean; probes: { send: Send; passed: boolean }[]; unguarded: string[] } {
     const copy = this.#run.cluster.copy(this.#memoriesFor('copy'), drawsOf(0))
     const probes = exerciseProbes(copy.state).map((send) => ({ send, passed: copy.send(send).completed > 0 }))
-    return { passed: probes.every(({ passed }) => passed), probes }
+    const unguarded = unguardedHosts(this.#scenario, copy.state)
+    return { passed: probes.every(({ passed }) => passed) && unguarded.length === 0, probes, unguarded }
   }
 
   #lastSend(): Send | undefined {
@@ -178,10 +179,11 @@ export class Simulation {
   }
 
   #resendInCopy(): Trip {
-    const { seed } = this.#scenario
-    const send = this.#lastSend()!
-    const copy = this.#run.cluster.copy(this.#memoriesFor('copy'), drawsOf(seed))
-    return tripOfSend(copy.network, copy.send({ ...send, count: 1 }))
+    const copy = copyWithoutChance(this.#run.cluster, this.#memoriesFor('copy'))
+    const trip = tripOfSend(copy.network, copy.send({ ...this.#lastSend()!, count: 1 }))
+    const { legs } = this.why(this.#lastQuestion()!)
+    const dependsOnChance = legs.some(({ decisions }) => decisions.some(({ result }) => result === 'unknown'))
+    return { ...trip, dependsOnChance }
   }
 
   #memoriesFor(user: 'cluster' | 'copy'): PacketMemory[] {

@@ -4,7 +4,7 @@ import { IPV4_OVERHEAD_BYTES } from '../../../dataplane/index.ts'
 import { overheadBytes } from '../../config/mtu.ts'
 import type { EventClock } from './event-clock.ts'
 import { type Draw, drawGreatest } from './random.ts'
-import type { LinkSettings } from './scenario.ts'
+import { type LinkSettings, RANGES } from './scenario.ts'
 import { discard, type Transit } from './transit.ts'
 import { refusalAtHost } from './tunnel-ends.ts'
 
@@ -32,7 +32,9 @@ export function carry(underlay: Underlay, transit: Transit, arrive: (copy: Trans
   const sizeBytes = sent.length + (datagram === null ? 0 : IPV4_OVERHEAD_BYTES.udp)
   if (sizeBytes > link.mtuBytes) {
     const innerBytes = link.mtuBytes - overheadBytes(from.backend.encapsulation, false)
-    discard(transit, 'mtu', (words) => words.linkMtu(sizeBytes, link.mtuBytes, innerBytes))
+    // The setting of a host has a least value, and limits only what goes to the pod network.
+    const canLower = innerBytes >= RANGES.mtuBytes[0] && !transit.isOutside
+    discard(transit, 'mtu', (words) => words.linkMtu(sizeBytes, link.mtuBytes, canLower ? innerBytes : null))
     return []
   }
   // Chance does not matter to a datagram that its receiver refuses.

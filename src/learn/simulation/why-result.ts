@@ -40,6 +40,13 @@ const DROP_STEPS: Partial<Record<DropCause, string>> = {
   damaged: 'checksum',
 }
 
+/** Chance would make a result a sample, so the copy has only what is certain. A flipped bit may do no harm. */
+export function copyWithoutChance(cluster: SimulatedCluster, memories: readonly PacketMemory[]): SimulatedCluster {
+  const copy = cluster.copy(memories, drawGreatest)
+  copy.change({ kind: 'link', from: '*', to: '*', corruptPercent: 0 })
+  return copy
+}
+
 /** Changes nothing in `cluster`; the copy takes `memories`. */
 export function askCluster(
   cluster: SimulatedCluster,
@@ -47,9 +54,7 @@ export function askCluster(
   send: Send,
   texts: Texts,
 ): WhyResult {
-  // Chance would make the response a sample, so the copy has only what is certain. A flipped bit may do no harm.
-  const copy = cluster.copy(memories, drawGreatest)
-  copy.change({ kind: 'link', from: '*', to: '*', corruptPercent: 0 })
+  const copy = copyWithoutChance(cluster, memories)
   const legs = shownTransits(copy.send(send)).map((transit) => {
     const [sent] = transit.traces
     const frame = sent?.frames[0] ? { bytes: sent.frames[0].bytes, encapsulation: sent.node.encapsulation } : null

@@ -33,8 +33,8 @@ export interface ClusterSource {
   network(): Promise<Network>
   /** Without `lastTrip`: the way of an imagined packet and of its reply. Needs no engine on the path, and sends nothing. */
   trip?(question: WhyQuestion): Promise<Trip>
-  /** Without `lastTrip`: the way of a packet that engines have recorded. */
-  tripOf?(journey: Journey): Promise<Trip>
+  /** Without `lastTrip`: the way of a packet that engines have recorded, and that was chosen at this time of the cluster. */
+  tripOf?(journey: Journey, chosenAtMs: number): Promise<Trip>
   /** If the snapshot has a `demoPing`: the path that it took. */
   demoTrip?(): Promise<Trip>
 }

@@ -29,7 +29,7 @@ const MAX_AGE_MS = 5000
 export async function followRecording(scope: Scope, recording: Recording): Promise<Followed> {
   const followed = await followThroughHosts(scope, recording)
   const isDroppedByEngine = recording.passes.some(({ reason }) => reason !== null)
-  const isNew = Date.now() - recording.timeMs <= MAX_AGE_MS
+  const isNew = recording.ageMs <= MAX_AGE_MS
   return isNew || isDroppedByEngine ? followed : endedBehindEngines(followed)
 }
 
@@ -41,8 +41,9 @@ function endedBehindEngines(followed: Followed): Followed {
   const next = stops[known.length]
   if (last === undefined || next === undefined) return followed
   const { host, pod } = stops.at(-1)!
-  const outcome = { delivered: 'arrives at', dropped: 'is dropped at', 'out-of-sight': 'can be followed to' }[end]
-  const detail = `the hosts may have changed since this packet passed; now such a packet ${outcome} ${pod ?? host}`
+  const outcome = { delivered: 'arrived at', dropped: 'was dropped at', 'out-of-sight': 'could be followed to' }[end]
+  const time = `${new Date().toISOString().slice(11, 19)} UTC`
+  const detail = `the hosts may have changed since this packet passed; by their state at ${time}, such a packet ${outcome} ${pod ?? host}`
   const unknown = { device: null, match: null, decision: { kind: 'unknown', detail }, evidence: 'unknown' } as const
   return { stops: [...known, { ...next, ...unknown, headers: last.headers }], end: 'out-of-sight' }
 }

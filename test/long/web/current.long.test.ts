@@ -1,4 +1,5 @@
 // The page of a lab never shows an old answer as the current one.
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
 import type { Page } from 'playwright-core'
@@ -46,6 +47,12 @@ test('the page follows a firewall rule, a lab that ends, a new lab, and the end 
   await lab('exec', 'host2', '--', 'iptables', '-D', ...rule)
   await mainText(page).toContain('YES')
 
+  await lab('fault', 'crash', 'host1')
+  await showView(page, 'Tables')
+  await mainText(page).toContain(`flannelette lab restart host1 --name ${NAME}`)
+  await lab('restart', 'host1')
+  await mainText(page).toContain('Which next hop?')
+
   await showView(page, 'Map')
   await pingUntilListed(page)
   await poll(() => page.locator('.journey-connections li').first().innerText()).toContain('seconds ago')
@@ -69,6 +76,20 @@ test('the page follows a firewall rule, a lab that ends, a new lab, and the end 
   await server.interrupt()
   await mainText(page).toContain('the server does not answer')
   await mainText(page).not.toMatch(/pod1|host1/)
+})
+
+test('Why mentions the MTU at which a download to an open port would hang', LIMIT, async () => {
+  const { url } = await startLab()
+  const listen = "require('node:net').createServer().listen(80, () => console.log('listens'))"
+  const [program, ...words] = flannelette('lab', 'exec', '--name', NAME, 'pod2.1', '--', process.execPath, '-e', listen)
+  const server = spawn(program!, words)
+  onTestFinished(() => void server.kill())
+  await once(server.stdout, 'data')
+  const page = await openUrl(`${url}#view=why&from=pod1.1&to=pod2.1&protocol=tcp&port=80`)
+  const verdict = poll(() => page.getByRole('status').innerText())
+  await verdict.toMatch(/^YES\s+the request arrives, and so does a reply$/)
+  await lab('fault', 'mtu', '1400')
+  await verdict.toMatch(/^YES.*full segment of 1450 bytes.*passes 1400 bytes/s)
 })
 
 test('a server that falls silent without closing its connections counts as gone', LIMIT, async () => {

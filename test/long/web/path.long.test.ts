@@ -25,7 +25,6 @@ import { browserUnderTest } from '../../support/web/browser.ts'
 import { expectNoAlert } from '../../support/web/calm-page.ts'
 import { capturedHeaders } from '../../support/web/captured-headers.ts'
 import { expectTrueCommands } from '../../support/web/hop-commands.ts'
-import { newRecording } from '../../support/web/new-recording.ts'
 import { nodeWithPage } from '../../support/web/node-page.ts'
 import { answerOf, servingCommand, watch } from '../../support/web/served-page.ts'
 
@@ -51,7 +50,7 @@ async function tripAt(url: string, from: string, to: string, sizeBytes = SIZE_BY
 
 async function tripOfRecorded(url: string, network: Network, journey: Journey): Promise<Trip> {
   const followed = await answerOf(
-    `${url}way?${new URLSearchParams({ recording: JSON.stringify(newRecording(journey)) })}`,
+    `${url}way?${new URLSearchParams({ recording: JSON.stringify(recordingOf(journey)) })}`,
   )
   expect(followed).toHaveProperty('stops')
   return tripOfJourney(network, journey, followed as Followed)
@@ -252,6 +251,7 @@ describe('a fault of a lab', () => {
       [{ kind: 'spoof', host: 'host1' }, 'pod2.1', 'host2 engine inner-source-spoofed'],
       [{ kind: 'spoof', host: 'host1' }, 'pod3.1', 'host3 route (unroutable|reverse-path)'],
       [{ kind: 'lease-expired', host: 'host2' }, 'pod2.1', 'host1 engine no-route'],
+      [{ kind: 'lease-duplicate', host: 'host2' }, 'pod2.1', 'host1 \\w+ lease-conflict'],
       [{ kind: 'crash', host: 'host2' }, 'pod2.1', 'host2 engine no-daemon'],
     ]
     for (const [fault, to, expected] of faults) {
@@ -317,12 +317,12 @@ describe('a fault of a lab', () => {
     )
 
     // An earlier packet has met other hosts, so they do not tell its end.
-    const aMinuteAgo = (journey: Journey) =>
-      followInLab(lab(), { ...recordingOf(journey), timeMs: Date.now() - 60_000 })
+    const aMinuteAgo = (journey: Journey) => followInLab(lab(), recordingOf(journey, 60_000))
     const notKnown = { end: 'out-of-sight', evidence: 'unknown', device: null }
     expect(ending(await aMinuteAgo(delivered))).toMatchObject({ ...notKnown, host: 'host2', place: 'route' })
     expect(ending(await aMinuteAgo(blocked))).toMatchObject({ ...notKnown, host: 'host1', place: 'nic' })
-    expect(Date.now() - recordingOf(blocked).timeMs).toBeLessThan(3_600_000)
+    // The page keeps this sentence while the hosts change, so it has a time.
+    expect(ending(await aMinuteAgo(delivered)).decision.detail).toMatch(/at [\d:]{8} UTC, such a packet was dropped/)
 
     await lab().heal()
     expect(ending(await follow(blocked))).toMatchObject({ end: 'out-of-sight', host: 'host1', evidence: 'unknown' })
@@ -331,7 +331,7 @@ describe('a fault of a lab', () => {
     const forged = recordingOf(delivered)
       .passes.slice(1)
       .map((pass) => ({ ...pass, peer: { address: '192.168.56.13', port: 9 } }))
-    expect(places(await followInLab(lab(), { ...newRecording(delivered), passes: forged }))).toMatch(
+    expect(places(await followInLab(lab(), { ...recordingOf(delivered), passes: forged }))).toMatch(
       /^nic engine tunnel /,
     )
 

@@ -91,3 +91,45 @@ test('Why is back with a new cluster, and the link no longer switches it off', a
   await learner.locator('#view[data-shows=map]').waitFor()
   expect((await hashOf(learner)).has('why')).toBe(false)
 })
+
+test('an exercise asks before it replaces work, and is still solved after a reload', async () => {
+  const { title, prediction } = EXERCISES.port
+  const page = await open(EXPLORE_URL)
+  await perform(page, { kind: 'link', from: 'host1', to: 'host2', lossPercent: 50 })
+  await textOf(page, '.map-note').toContain('by chance')
+  // Playwright declines a question that nobody listens for.
+  await chooseExercise(page, title)
+  await page.locator('#tab-map').click()
+  await textOf(page, '[aria-label=Timeline]').toContain('Action 2 of 2')
+  const before = (await hashOf(page)).get('scenario')
+  page.once('dialog', (dialog) => dialog.accept())
+  await chooseExercise(page, title)
+  await press(page, prediction.choices[prediction.answer]!)
+  await press(page, 'Solve')
+  await press(page, 'Copy link')
+  expect((await hashOf(page)).get('scenario')).not.toBe(before)
+  await page.reload()
+  await textOf(page, '[aria-label=Exercise]').toMatch(/Solved.*Repair:.*Your prediction was right/s)
+})
+
+test('a new cluster offers only the options of its backend', async () => {
+  const panel = await openPanel(await open(EXPLORE_URL), 'New cluster')
+  const options = expect.poll(() => panel.getByLabel(/vxlan/).count())
+  await options.toBe(2)
+  await panel.getByLabel('Backend').selectOption('host-gw')
+  await options.toBe(0)
+})
+
+test('the mistake in a number follows the language, and the filter box the link', async () => {
+  const page = await open(`${PLAYGROUND_URL}#view=journey&filter=udp`)
+  await perform(page, { ...LARGE, count: 101 })
+  await textOf(page, '[role=alert]').toContain('“Count” must be a whole number from 1 to 100')
+  await press(page, '中文')
+  await textOf(page, '[role=alert]').toContain('必须是从 1 到 100 的整数')
+  const filter = page.locator('.journey-tools input')
+  await filter.fill('tcp')
+  await filter.press('Enter')
+  await page.goto(`${PLAYGROUND_URL}#view=journey&filter=icmp`)
+  await expect.poll(() => filter.inputValue()).toBe('icmp')
+  await expectAccessibleAtBothWidths(page, 'playground-journey')
+})

@@ -5,8 +5,8 @@ import type { Journey } from '../../../src/tools/trace/journey/journey.ts'
 import type { Network } from '../../../src/tools/web/path/network.ts'
 import { type PacketLeg, type Trip, tripOfJourney, tripOfResult } from '../../../src/tools/web/path/trip.ts'
 import type { Followed } from '../../../src/tools/why/hops/hop.ts'
+import { recordingOf } from '../../../src/tools/why/hops/recording.ts'
 import type { WhyResult } from '../../../src/tools/why/walk.ts'
-import { newRecording } from '../web/new-recording.ts'
 import { answerOf, servingCommand } from '../web/served-page.ts'
 
 export class LabMap {
@@ -32,7 +32,7 @@ export class LabMap {
   }
 
   async waysOfJourney(journey: Journey): Promise<readonly PacketLeg[]> {
-    const followed = await ask<Followed>(`${this.#url}way`, { recording: JSON.stringify(newRecording(journey)) })
+    const followed = await ask<Followed>(`${this.#url}way`, { recording: JSON.stringify(recordingOf(journey)) })
     return tripOfJourney(this.#network, journey, followed).ways
   }
 }

@@ -4,6 +4,7 @@ import { sh, step } from '../../../base/remedy.ts'
 import type { HostFault } from '../../../host/faults/fault.ts'
 import { wrongNeighbourFault } from '../../../host/faults/neighbours.ts'
 import { linkNamed, neighbourEntry } from '../../../host/links.ts'
+import { hasPublicAddress } from '../../../model/status/lease-status.ts'
 import { receiveOn } from '../../../tools/why/devices.ts'
 import { askNeighbour, crossUnderlay, passPort, send } from '../../../tools/why/hops/forwarding.ts'
 import { withFieldsOf } from '../../../tools/why/hops/headers.ts'
@@ -34,7 +35,7 @@ export async function crossLink(path: PacketPath, read: ReadLab, departure: Depa
   }
   if (row === undefined) await checkArp(path, read, segment, departure, receiver)
   const mac = row?.mac ?? receiver?.link.address
-  if (mac === undefined) return withoutNeighbour(path, departure, read.lab.name)
+  if (mac === undefined) return withoutNeighbour(path, departure, read)
 
   const waiting = path.hopList.copy()
   send(path.hopList, stack.pathNode, device, { nextHop, mac, row })
@@ -55,13 +56,19 @@ export async function crossLink(path: PacketPath, read: ReadLab, departure: Depa
   return arrival
 }
 
-function withoutNeighbour(path: PacketPath, { stack, link, nextHop }: Departure, labName: string): null {
+function withoutNeighbour(path: PacketPath, { stack, link, nextHop }: Departure, { lab }: ReadLab): null {
   const notes = (stack.view?.status?.conflicts ?? []).map((conflict) => `leases conflict: ${conflict}`)
   const remedy = step(
     'Compare the address with the addresses of the lab.',
-    sh`flannelette lab status ${labFlag(labName)}`,
+    sh`flannelette lab status ${labFlag(lab.name)}`,
   )
   const text = `no neighbour on ${link.ifname} has the address ${nextHop}`
+  // Behind a router, the stack that finds no neighbour has no leases.
+  const hasDisplaced = lab.report().hosts.some(({ status }) => {
+    const peer = status?.peers.find((one) => hasPublicAddress(one, nextHop))
+    return status?.leftOut.some(({ subnet }) => subnet === peer?.subnet)
+  })
+  if (hasDisplaced) path.hopList.drop('lease-conflict', { detail: text })
   return path.at(stack.name, 'neighbour', 'no-neighbour').drop(text, { notes, remedy })
 }
 
@@ -97,7 +104,7 @@ async function carry(path: PacketPath, read: ReadLab, crossing: Crossing): Promi
   if (port !== undefined) checkPort(path, bridgeOwner!, port, departure.packet)
   if (segment.underlay !== null) crossUnderlay(hopList, segment.underlay, nextHop)
   else if (port !== undefined) passPort(hopList, stack.pathNode, port.ifname, 'out')
-  if (receiver === undefined) return withoutNeighbour(path, departure, read.lab.name)
+  if (receiver === undefined) return withoutNeighbour(path, departure, read)
   if (bridgeOwner !== null) checkLearned(path, bridgeOwner, crossing, receiver.stack)
   const isBridged = bridgeOwner !== null && bridgeOwner !== stack && bridgeOwner !== receiver.stack
   const packet = isBridged ? fitToPort(path, bridgeOwner, receiver.stack, departure.packet) : departure.packet

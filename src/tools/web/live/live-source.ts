@@ -3,6 +3,7 @@
 import type { Remedy } from '../../../base/remedy.ts'
 import { summarizePacket } from '../../capture/packet-summary.ts'
 import { millisecondsOfNs } from '../../connections/observation.ts'
+import type { Followed } from '../../why/hops/hop.ts'
 import { recordingOf } from '../../why/hops/recording.ts'
 import type { WhyResult } from '../../why/walk.ts'
 import type { ClusterSnapshot, WhyQuestion } from '../cluster.ts'
@@ -76,11 +77,13 @@ export function liveSource(): ClusterSource {
       const { source, destination } = result.legs[0]!.packet
       return tripOfResult(await askNetwork([source, destination]), result)
     },
-    async tripOf(journey) {
+    async tripOf(journey, chosenAtMs) {
+      const ageMs = Math.max(0, Math.round(chosenAtMs - millisecondsOfNs(journey.traces[0].timeNs)))
+      const followed = await ask<Followed>('way', { recording: JSON.stringify(recordingOf(journey, ageMs)) })
       const packet = summarizePacket(journey.traces[0].inner)
       const hosts = journey.traces.slice(0, 2).map(({ node }) => node.underlayAddress)
       const network = await askNetwork(packet === null ? hosts : [...hosts, packet.source, packet.destination])
-      return tripOfJourney(network, journey, await ask('way', { recording: JSON.stringify(recordingOf(journey)) }))
+      return tripOfJourney(network, journey, followed)
     },
   }
 }

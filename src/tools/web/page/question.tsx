@@ -101,7 +101,11 @@ export function useQuestion(cluster: ClusterSnapshot): WhyQuestion {
   }
 }
 
-function wholeNumber(text: string): number {
+export function isWithin(value: number, [least, most]: readonly [number, number]): boolean {
+  return value >= least && value <= most
+}
+
+export function wholeNumber(text: string): number {
   return /^\d+$/.test(text) ? Number(text) : Number.NaN
 }
 
@@ -109,8 +113,8 @@ function wholeNumber(text: string): number {
 export function useQuestionProblem(question: WhyQuestion, { kind, hosts }: ClusterSnapshot): string | undefined {
   const { terms } = useTexts()
   const { from, to, protocol, port = '', sizeBytes } = question
-  const outside = (label: string, value: number, [least, most]: readonly [number, number]) =>
-    value >= least && value <= most ? undefined : terms.mustBe(label, terms.formats.wholeNumber(least, most))
+  const outside = (label: string, value: number, range: readonly [number, number]) =>
+    isWithin(value, range) ? undefined : terms.mustBe(label, terms.formats.wholeNumber(...range))
   // The snapshot of a node has only some of the names that its server knows.
   const isKnown = (text: string) =>
     text === '' ||

@@ -3,8 +3,9 @@
 import { useContext, useState } from 'preact/hooks'
 import { remedyText } from '../../../base/remedy.ts'
 import type { Decision } from '../../why/path.ts'
-import type { WhyLeg, WhyResult } from '../../why/walk.ts'
+import type { WhyLeg } from '../../why/walk.ts'
 import { conclusionOf, decisionPlace, headingOf } from '../../why/wording.ts'
+import { askWithFullSegment, type WhyAnswer } from '../full-segment.ts'
 import type { ViewProps } from '../source.ts'
 import { wordFor } from '../texts/translation.ts'
 import { Button, Card } from './elements.tsx'
@@ -31,10 +32,12 @@ function Inquiry({ source, cluster }: ViewProps) {
   const [repeats, setRepeats] = useState(0)
   const round = repeats + useContext(Rechecks)
   const mistake = useQuestionProblem(question, cluster)
-  const ask = async () => (from === '' || to === '' || mistake ? null : source.why(question))
+  const ask = async () =>
+    from === '' || to === '' || mistake ? null : askWithFullSegment({ source, cluster }, question)
   const { value, problem, isLoading } = useResponse(ask, JSON.stringify(question), revisionOf(cluster, round), {
     round: refreshOf(cluster),
-    shown: (answer) => answer && [answer.verdict, answer.legs.map(({ decisions }) => decisions)],
+    shown: (answer) =>
+      answer && [answer.verdict, answer.ofFullSegment?.obstacle, answer.legs.map(({ decisions }) => decisions)],
   })
   return (
     <div class="stack">
@@ -54,9 +57,11 @@ function Inquiry({ source, cluster }: ViewProps) {
   )
 }
 
-function Verdict({ answer }: { answer: WhyResult }) {
-  const { words } = useTexts().why
+function Verdict({ answer }: { answer: WhyAnswer }) {
+  const { words, fullSegment } = useTexts().why
   const [conclusion = '', ...notes] = conclusionOf(answer, words)
+  const { ofFullSegment: full } = answer
+  if (full) notes.unshift(fullSegment(full.sizeBytes), ...conclusionOf(full, words))
   return (
     <div class="why-verdict line" data-result={RESULTS[answer.verdict]}>
       <strong>{words.verdicts[answer.verdict]}</strong>

@@ -14,6 +14,8 @@ export interface Trip {
   readonly network: Network
   /** At least one, in the order of sending: a request and, if it arrived, its reply. */
   readonly ways: readonly PacketLeg[]
+  /** True for a preview on which a link may lose or damage a packet. It shows the packets as spared. */
+  readonly dependsOnChance?: boolean
 }
 
 export interface PacketLeg extends Followed {

@@ -55,7 +55,7 @@ const isPass = object({
 const isRecording = object({
   passes: (passes) => Array.isArray(passes) && [1, 2].includes(passes.length) && passes.every(isPass),
   isMissed: oneOf(true, false),
-  timeMs: upTo(Number.MAX_SAFE_INTEGER),
+  ageMs: upTo(Number.MAX_SAFE_INTEGER),
 })
 
 /** @throws FlanneletteError `usage` */

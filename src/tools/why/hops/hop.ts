@@ -146,6 +146,8 @@ export const PATH_DROP_CAUSES = [
   'unroutable',
   /** No ARP entry, and nobody on the link has the address. */
   'no-neighbour',
+  /** As `no-neighbour`, for the address in a lease that has displaced another one. */
+  'lease-conflict',
   /** The frame is for a MAC that its receiver does not have. */
   'wrong-mac',
   /** A device or the port of a bridge does not pass frames. */

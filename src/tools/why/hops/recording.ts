@@ -44,22 +44,21 @@ export interface Recording {
   readonly passes: readonly RecordedPass[]
   /** True if the engine of the receiver was traced, and has not got the packet. */
   readonly isMissed: boolean
-  /** When the first engine got the packet, milliseconds since 1970. */
-  readonly timeMs: number
+  /** The age of the packet when it was chosen. The time that it takes to read the hosts does not count. */
+  readonly ageMs: number
 }
 
 /** Enough for the IP and the transport header. */
 export const MAX_RECORDED_BYTES = 192
 
 /** Of a super-packet, describes the first segment; of a duplicated one, the first copy. */
-export function recordingOf({ traces, verdict }: Journey): Recording {
+export function recordingOf({ traces, verdict }: Journey, ageMs = 0): Recording {
   const [, second] = traces
   const passes = traces.slice(0, 2).map((trace) => ({ ...enginePassOf(trace), packet: packetIn(trace) }))
   const sender = passes[0]!
   // The receiver knows the source port that the sender's kernel has chosen.
   passes[0] = { ...sender, local: { ...sender.local, port: sender.local.port ?? second?.peer?.port ?? null } }
-  const timeMs = Number(traces[0].timeNs / 1_000_000n)
-  return { passes, isMissed: verdict === 'lost' && second === undefined, timeMs }
+  return { passes, isMissed: verdict === 'lost' && second === undefined, ageMs }
 }
 
 export function enginePassOf(trace: PacketTrace): EnginePass {

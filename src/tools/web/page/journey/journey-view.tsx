@@ -5,7 +5,7 @@ import { hasFailed, type Journey } from '../../../trace/journey/journey.ts'
 import { journeyTitle, journeyVerdictText } from '../../../trace/view/journey-text.ts'
 import type { ClusterSnapshot } from '../../cluster.ts'
 import type { RecentJourneys, ViewProps } from '../../source.ts'
-import { Button } from '../elements.tsx'
+import { Button, TextField } from '../elements.tsx'
 import { setHash, useHash } from '../hooks.ts'
 import { useTexts } from '../language.tsx'
 import { Problem } from '../problem.tsx'
@@ -41,17 +41,17 @@ export function JourneyView({ source, cluster }: ViewProps) {
     setChosen(null)
     rows.onChoose(null)
   }, [cluster])
+  // The filter may also come from a link.
+  useEffect(() => {
+    setPaused(null)
+    setChosen(null)
+  }, [filter])
   if (!hasEngine) return <p>{texts.noEngine}</p>
   const { journeys, omitted } = paused ?? recent
   const names = namesOf(cluster)
   const newest = journeys.at(-1)
   const held = chosen && presentState(chosen, journeys, cluster)
   const shown = held ?? followedJourney(recent === ofDemo ? journeys : listed)
-  const applyFilter = (expression: string) => {
-    setHash({ filter: expression })
-    setPaused(null)
-    setChosen(null)
-  }
   const chooseConnection = (key: string | null) => {
     rows.onChoose(key)
     setChosen(null)
@@ -59,8 +59,8 @@ export function JourneyView({ source, cluster }: ViewProps) {
   return (
     <div class="journey stack">
       <section class="journey-packets" aria-label={texts.packets}>
-        <div class="journey-tools row">
-          <FilterForm filter={filter} onApply={applyFilter} />
+        <div class="journey-tools controls">
+          <TextField label={texts.filter} size={30} value={filter} onChange={(filter) => setHash({ filter })} />
           {cluster.kind !== 'simulation' && (
             <>
               <Button
@@ -115,29 +115,6 @@ function presentState(chosen: Journey, journeys: readonly Journey[], { kind }: C
   if (journeys.includes(chosen)) return chosen
   return (
     journeys.find((journey) => journeyKey(journey) === journeyKey(chosen)) ?? (kind === 'simulation' ? null : chosen)
-  )
-}
-
-function FilterForm({ filter, onApply }: { filter: string; onApply(expression: string): void }) {
-  const { journey: texts, terms } = useTexts()
-  return (
-    <form
-      class="row"
-      onSubmit={(event) => {
-        event.preventDefault()
-        onApply(`${new FormData(event.currentTarget).get('filter')}`.trim())
-      }}
-    >
-      <input
-        name="filter"
-        defaultValue={filter}
-        aria-label={texts.filter}
-        placeholder={texts.filterExample}
-        spellcheck={false}
-        autocomplete="off"
-      />
-      <button type="submit">{terms.apply}</button>
-    </form>
   )
 }
 

@@ -36,7 +36,7 @@ export function MapView({ source, cluster }: ViewProps) {
   if (lastTrip === null) return <MapAtRest source={source} cluster={cluster} note={map.nothingSent} />
   return (
     <>
-      {previewTrip && <p class="map-note">{map.preview}</p>}
+      {previewTrip && <p class="map-note">{previewTrip.dependsOnChance ? map.previewOfChance : map.preview}</p>}
       <TripMap trip={previewTrip ?? lastTrip} cluster={cluster} autoplay={!previewTrip && lastTrip !== first} />
     </>
   )
@@ -72,7 +72,7 @@ function LiveMap({ source, cluster }: ViewProps) {
   const [isRecording, setRecording] = useState(cluster.kind !== 'node')
   const { recent, problem: traceProblem, hasEngine } = useJourneys(source, cluster, '', isRecording)
   const { listed: journeys, ...rows } = useConnections(recent, '', cluster)
-  const [choice, setChoice] = useState<{ journey: Journey; asked: string } | null>(null)
+  const [choice, setChoice] = useState<{ journey: Journey; asked: string; timeMs: number } | null>(null)
   const [repeats, setRepeats] = useState(0)
   const rechecks = useContext(Rechecks)
   // Another question ends the choice of a recorded packet.
@@ -83,7 +83,7 @@ function LiveMap({ source, cluster }: ViewProps) {
   const isRecorded = journey !== null || showsDemo
   const ask = async () => {
     if (showsDemo) return source.demoTrip!()
-    if (journey !== null) return source.tripOf!(journey)
+    if (journey !== null) return source.tripOf!(journey, choice!.timeMs)
     return question.from === '' || question.to === '' || mistake ? null : source.trip!(question)
   }
   const { value, problem, isLoading } = useResponse(
@@ -102,7 +102,7 @@ function LiveMap({ source, cluster }: ViewProps) {
   }
   const slot = useRef<HTMLDivElement>(null)
   const choose = (chosen: Journey) => {
-    setChoice({ journey: chosen, asked })
+    setChoice({ journey: chosen, asked, timeMs: cluster.timeMs })
     slot.current!.scrollIntoView()
   }
   const listed = journey && recent.journeys.find((one) => journeyKey(one) === journeyKey(journey))

@@ -72,6 +72,7 @@ const decisions: Sentences = {
 const deaths: Readonly<Record<(typeof PATH_DROP_CAUSES)[number], string>> = {
   unroutable: 'no route leads to the destination',
   'no-neighbour': 'ARP finds no MAC for the next hop',
+  'lease-conflict': 'two leases claim this subnet, and no host has the address in the one that is used',
   'wrong-mac': 'the frame is for another MAC',
   'link-down': 'the link passes no frames',
   'not-forwarding': 'forwarding is off',
@@ -156,6 +157,8 @@ export const map = {
   },
   nothingSent: 'Send a packet to a pod to see its path.',
   preview: 'After your change, this is what would happen to the last packet.',
+  previewOfChance:
+    'A link now loses or damages packets by chance. This is the path of the last packet if it is spared.',
   chooseEnds: 'Choose where a packet starts and ends.',
   show: 'Show',
   recorded: {

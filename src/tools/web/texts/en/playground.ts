@@ -108,6 +108,8 @@ export const playground = {
     hintNumber: (number: number, count: number) => `Hint ${number} of ${count}:`,
     solved: (count: number) => `✓ Solved: all ${count} probes pass.`,
     notYet: (failed: number, count: number) => `✗ Not yet: ${failed} of ${count} probes fail.`,
+    unguarded: (hosts: string) => `✗ Not yet: all probes pass, but the source check is no longer strict on ${hosts}.`,
+    discard: 'The exercise replaces your cluster and its actions. Start it?',
     firstShown: 'The map shows where the first of them ends.',
     failed: 'a packet is lost, and the map shows where',
     failedProbes: 'Send another failed probe',

@@ -54,9 +54,9 @@ export const simulation = {
         ? 'Correct the public address in the lease.'
         : 'Send to an address that the Topology view shows.',
     }),
-    linkMtu: (bytes: number, mtuBytes: number, innerBytes: number) => ({
+    linkMtu: (bytes: number, mtuBytes: number, innerBytes: number | null) => ({
       text: `${bytes} bytes exceed the link's MTU of ${mtuBytes}, and no ICMP error is sent`,
-      remedy: `Lower the MTU of the hosts to ${innerBytes}.`,
+      remedy: innerBytes === null ? 'Raise the MTU of the link.' : `Lower the MTU of the hosts to ${innerBytes}.`,
     }),
     noPeer: (from: string, to: string) => ({
       text: `${to} accepts tunnel packets only from peers, and has no valid lease of ${from}`,

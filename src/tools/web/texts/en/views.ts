@@ -5,6 +5,9 @@ import type { DataplaneName } from '../../../../model/status/daemon-status.ts'
 import { OUTCOME_WORDS } from '../../../connections/verdict.ts'
 import { WHY_WORDS } from '../../../why/wording.ts'
 
+/** Words for the names that a daemon or `why` uses. A name without a word is shown as it is. */
+type Names = Readonly<Record<string, string>>
+
 /** What several views and forms say. */
 export const terms = {
   host: 'Host',
@@ -45,8 +48,7 @@ export const journey = {
   download: 'Download pcapng',
   count: (listed: number, omitted: number, areWaiting: boolean) =>
     `${pluralize(listed, 'packet')}${omitted > 0 ? `, ${omitted} not listed` : ''}${areWaiting ? '; newer ones wait' : ''}`,
-  filter: 'Filter',
-  filterExample: 'Filter as in tcpdump: icmp',
+  filter: 'Filter, as in tcpdump: icmp',
   noPackets: 'No packets yet',
   noMatch: (filter: string) => `No packet matches “${filter}” yet`,
   filterSeesInner: 'A filter sees the packet of the pod, not the addresses and the port of the tunnel around it.',
@@ -93,6 +95,7 @@ export const journey = {
 
 export const why = {
   words: WHY_WORDS,
+  fullSegment: (bytes: number) => `But a full segment of ${bytes} bytes is dropped, so a download can hang:`,
   swap: 'Swap',
   askAgain: 'Ask again',
   reading: 'Reading the path…',
@@ -101,37 +104,14 @@ export const why = {
   addressOf: (label: string) => `${label} address`,
   switchedOff: 'Why is switched off in this link. Send packets, and look at them in the other views.',
   results: { passed: 'passed', stopped: 'stopped', unknown: 'unknown', 'out-of-sight': 'out-of-sight' },
-  /** Some bare names would mislead in a path: a kernel route can pass where the lease lookup fails. */
+  /** Some bare names would mislead in a path: a kernel route can pass where the lease lookup fails. The others stay. */
   steps: {
     route: 'kernel route',
     lookup: 'lease lookup',
     fit: 'fit to MTU',
     encap: 'encapsulate',
     decap: 'decapsulate',
-    'source-check': 'source-check',
-    address: 'address',
-    arrive: 'arrive',
-    bridge: 'bridge',
-    checksum: 'checksum',
-    cloud: 'cloud',
-    cross: 'cross',
-    daemon: 'daemon',
-    deliver: 'deliver',
-    device: 'device',
-    fault: 'fault',
-    fdb: 'fdb',
-    firewall: 'firewall',
-    forwarding: 'forwarding',
-    handshake: 'handshake',
-    lease: 'lease',
-    leave: 'leave',
-    nat: 'nat',
-    neighbour: 'neighbour',
-    send: 'send',
-    size: 'size',
-    socket: 'socket',
-    underlay: 'underlay',
-  },
+  } as Names,
 }
 
 export const tables = {
@@ -170,13 +150,8 @@ export const tables = {
   peer: (subnets: readonly string[], address: string) => `${subnets.join(' and ')} at ${address}`,
   unlisted: (count: number) => `and ${pluralize(count, 'unlisted change')}`,
   forgotten: (count: number) => `No longer kept: ${pluralize(count, 'earlier generation')}.`,
-  /** The fixed phrases of a history. Others are shown as the daemon has written them. */
-  phrases: {
-    'first leases': 'first leases',
-    'persisted leases': 'persisted leases',
-    'lease change': 'lease change',
-    'its lease expired': 'its lease expired',
-  },
+  /** The fixed phrases of a history. */
+  phrases: {} as Names,
 }
 
 export const traffic = {
@@ -230,7 +205,7 @@ export const topology = {
     none: 'no dataplane',
   } satisfies Record<DataplaneName, string>,
   tablesOf: (host: string) => `Tables of ${host}`,
-  settings: { port: 'port', 'source check': 'source check', 'IP protocol': 'IP protocol', mode: 'mode' },
+  settings: {} as Names,
   fault: 'Fault',
 }
 

@@ -83,6 +83,7 @@ export const map: TranslatedTexts['map'] = {
   deaths: {
     unroutable: '没有通往目的地址的路由',
     'no-neighbour': 'ARP 找不到下一跳的 MAC 地址',
+    'lease-conflict': '两份租约争用这个子网，而被采用的那份中的地址不属于任何宿主机',
     'wrong-mac': '帧的目的 MAC 不是接收方的',
     'link-down': '链路不通',
     'not-forwarding': '转发已关闭',
@@ -128,6 +129,7 @@ export const map: TranslatedTexts['map'] = {
   },
   nothingSent: '向某个 Pod 发送数据包，就能看到它的路径。',
   preview: '修改之后，上一个数据包如果重发，结果会是这样。',
+  previewOfChance: '现在有链路会随机丢包或损坏数据包。这是上一个数据包在幸免时的路径。',
   chooseEnds: '请选择数据包的起点和终点。',
   show: '显示',
   recorded: {

@@ -106,6 +106,8 @@ export const playground: TranslatedTexts['playground'] = {
     hintNumber: (number, count) => `提示 ${number}/${count}：`,
     solved: (count) => `✓ 已解决：${count} 项探测全部通过。`,
     notYet: (failed, count) => `✗ 还没解决：${count} 项探测中有 ${failed} 项失败。`,
+    unguarded: (hosts) => `✗ 还没解决：探测全部通过，但 ${hosts} 的源地址检查不再是 strict。`,
+    discard: '这道练习会替换当前的集群和其中的操作。要开始吗？',
     firstShown: '全景图显示了第一项停在哪里。',
     failed: '有丢包，位置见全景图',
     failedProbes: '发送其他失败的探测',

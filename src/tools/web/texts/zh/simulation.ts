@@ -66,7 +66,7 @@ export const simulation: TranslatedTexts['simulation'] = {
     }),
     linkMtu: (bytes, mtuBytes, innerBytes) => ({
       text: `${bytes} 字节超过了链路的 MTU ${mtuBytes}，而且没有 ICMP 差错报文`,
-      remedy: `把各宿主机的 MTU 降到 ${innerBytes}`,
+      remedy: innerBytes === null ? '调大链路的 MTU' : `把各宿主机的 MTU 降到 ${innerBytes}`,
     }),
     noPeer: (from, to) => ({
       text: `${to} 只接受对端的隧道数据包，而它没有 ${from} 的有效租约`,

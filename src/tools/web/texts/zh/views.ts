@@ -57,8 +57,7 @@ export const journey: TranslatedTexts['journey'] = {
   download: '下载 pcapng',
   count: (listed, omitted, areWaiting) =>
     `${listed} 个数据包${omitted > 0 ? `，另有 ${omitted} 个未列出` : ''}${areWaiting ? '；有新的数据包等待显示' : ''}`,
-  filter: '过滤器',
-  filterExample: '同 tcpdump 语法，如 icmp',
+  filter: '过滤器（同 tcpdump 语法，如 icmp）',
   noPackets: '还没有数据包',
   noMatch: (filter) => `还没有符合“${filter}”的数据包`,
   filterSeesInner: '过滤器匹配的是 Pod 的数据包，而不是外层隧道的地址和端口。',
@@ -125,6 +124,7 @@ export const why: TranslatedTexts['why'] = {
       yes: (list) => `能到达的端点：${list}`,
     },
   },
+  fullSegment: (bytes) => `但 ${bytes} 字节的满长度报文段会被丢弃，所以下载可能卡住：`,
   swap: '交换',
   askAgain: '重新诊断',
   reading: '正在读取路径…',

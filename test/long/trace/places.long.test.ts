@@ -79,8 +79,8 @@ while True:
   await withRules('host2', forward('ip daddr 203.0.113.53 drop'))
   const lookups = "s = udp()\nfor name in [b'a', b'b'] * 3: s.sendto(query(name), ('10.244.2.2', 53)); time.sleep(0.3)"
   const output = await traced('host2', () => lab().exec('pod1.1', python(lookups)))
-  expect(output).toMatch(/:53: no response .*handed to the pod pod2\.1.*Check the program/)
-  expect(output).toMatch(/pod2\.1 → 203\.0\.113\.53:53: no response[^✗]*Cause on this node: .*ip case/)
+  expect(output).toMatch(/:53 for b: no response\b.*handed to the pod pod2\.1.*Check the program/)
+  expect(output).toMatch(/pod2\.1 → 203\.0\.113\.53:53 for b: no response[^✗]*Cause on this node: .*ip case/)
   expect(output).not.toMatch(/loss|flannelette ping/)
 })
 
@@ -102,7 +102,7 @@ while True:
   )
   const act = () => curl('pod1.1', '10.244.2.2')
   expect(await traced('host1', act)).toMatch(/: reset\b.*\(on host2\): flannelette trace --connections CONNECTION/)
-  expect(await traced('host2', act)).toMatch(/: reset .*Check the program in the pod pod2\.1/)
+  expect(await traced('host2', act)).toMatch(/: reset\b.*Check the program in the pod pod2\.1/)
 })
 
 test('an upload that stalls in the tunnel leads its receiver to a ping, and not to the server', async () => {

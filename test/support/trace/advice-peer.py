@@ -26,7 +26,8 @@ def serve(address, port, hung=None):
     while True:
         query, client = datagrams.recvfrom(2000)
         with contextlib.suppress(OSError):
-            datagrams.sendto(query[:2] + b'\x81' + query[3:], client)
+            header, record = bytes.fromhex('81000001000100000000'), bytes.fromhex('c00c00010001000000000004c0000207')
+            datagrams.sendto(query[:2] + header + query[12:] + record, client)
 
 def ask(source, address, port):
     client = socket.socket(type=socket.SOCK_DGRAM)

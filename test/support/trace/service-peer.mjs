@@ -9,13 +9,15 @@ import { createInterface } from 'node:readline'
 
 const TIMEOUT_MS = Number(process.env.TIMEOUT_MS)
 const QUERY = Buffer.from('00000100000100000000000004746573740000010001', 'hex')
+const RECORD = Buffer.from('c00c00010001000000000004c0000207', 'hex')
 const [role, address, port] = process.argv.slice(2)
 
 function serve() {
   const dns = createSocket('udp6').bind(53)
   dns.on('message', (query, sender) => {
     query[2] |= 0x80
-    dns.send(query, sender.port, sender.address)
+    query.writeUInt16BE(1, 6)
+    dns.send([query, RECORD], sender.port, sender.address)
   })
   net.createServer((socket) => socket.on('error', () => {}).pipe(socket)).listen(8080, () => console.log('ready'))
 }

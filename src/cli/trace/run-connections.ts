@@ -2,7 +2,7 @@
 
 import { setTimeout as pause } from 'node:timers/promises'
 import { EXIT } from '../../base/errors.ts'
-import { prefixed, type Remedy, sh, step, steps } from '../../base/remedy.ts'
+import { placeholder, prefixed, type Remedy, sh, step, steps } from '../../base/remedy.ts'
 import { redrawScreen } from '../../base/standard-streams.ts'
 import { markColumn, terminalOf } from '../../base/terminal.ts'
 import { sanitize } from '../../base/text.ts'
@@ -105,7 +105,10 @@ export function withoutFailure(rows: readonly Pick<AssessedConnection, 'outcome'
       'If the server is not listed, the client has gone elsewhere, such as to localhost or to the proxy in its http_proxy.',
     )
   }
-  return 'If a client has failed meanwhile, check the address that it uses. In a container, localhost and any other loopback address mean that container itself.'
+  return step(
+    'If a client has failed meanwhile, its packets may have stayed in its container, as those for localhost or another loopback address do. Follow them.',
+    sh`flannelette why ${placeholder('CLIENT')} ${placeholder('SERVER')} --tcp ${placeholder('PORT')}`,
+  )
 }
 
 function usesScreen({ output, count, read }: TraceFlags): boolean {

@@ -76,6 +76,7 @@ async function measure(): Promise<void> {
   const daemon = start('run', '--store', 'file:/run/store', '--iface', 'eth0', '--host-name', 'bench')
   const engine = new StandInEngine('/run/engine')
   process.env.PATH = `/run/engine:${process.env.PATH}`
+  execFileSync('sh', ['-c', engine.socketCommand])
   let service: ChildProcess | undefined
   try {
     await once(start('status', '--wait'), 'exit')

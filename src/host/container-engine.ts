@@ -9,6 +9,7 @@ import { hasSystemd } from './has-systemd.ts'
 
 export const ENGINE_NETWORK = 'flannelette'
 export const OWN_LABEL = 'flannelette'
+export const DOCKER_SOCKET = '/var/run/docker.sock'
 /** The first command of Podman after a boot refreshes all its containers, and that of Docker may start its daemon. */
 export const ENGINE_LIMIT = { timeoutMs: 120_000 }
 
@@ -32,7 +33,7 @@ export const DOCKER: ContainerEngine = {
   name: 'Docker',
   program: 'docker',
   // DOCKER_HOST or a context of root may name the Docker of another host, which must not get this node's subnet.
-  globalOptions: ['--host', 'unix:///var/run/docker.sock'],
+  globalOptions: ['--host', `unix://${DOCKER_SOCKET}`],
   recordFile: (stateDirectory) => join(stateDirectory, 'docker-network'),
 }
 

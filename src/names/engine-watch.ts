@@ -1,49 +1,24 @@
 // Follows the containers of this host: reads them after each burst of the engine's events.
 
-import { type ChildProcess, spawn } from 'node:child_process'
-import { createInterface } from 'node:readline'
 import { systemClock } from '../base/clock.ts'
 import { inOneLine, usageError } from '../base/errors.ts'
 import type { Log } from '../base/log.ts'
-import { type CheckResult, Reconciler, SAFETY_CHECK_MS } from '../base/reconciler.ts'
+import { type CheckResult, Reconciler, SAFETY_CHECK_MS, type Watch } from '../base/reconciler.ts'
 import { sh, step, steps } from '../base/remedy.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
-import { endingWithParent } from '../host/command.ts'
-import {
-  type ContainerEngine,
-  DOCKER,
-  DormantEngineError,
-  nonWakingCommand,
-  PODMAN,
-  recordedEngine,
-} from '../host/container-engine.ts'
-import { changeProbe } from './change-probe.ts'
+import { type ContainerEngine, DOCKER, DormantEngineError, PODMAN, recordedEngine } from '../host/container-engine.ts'
 import { ContainerReader } from './container-reader.ts'
 import type { Container } from './containers.ts'
+import { type ContainerEvent, watchEvents } from './engine-events.ts'
+import { watchFiles } from './file-watch.ts'
 
-/** Podman says `died` and `remove` where Docker says `die` and `destroy`. */
-const EVENTS = [
-  'create',
-  'start',
-  'die',
-  'died',
-  'destroy',
-  'remove',
-  'rename',
-  'connect',
-  'disconnect',
-  'pause',
-  'unpause',
-  'health_status',
-]
-const CONTAINER_ID = /\b[\da-f]{12,64}\b/g
 const CHECKS = { restMs: 200, retryMs: 500, intervalMs: 10_000, idleMs: SAFETY_CHECK_MS }
 /** The events of Podman pass through the journal, which may discard them. So its containers are also read this often. */
 const PODMAN_CHECK_MS = 20_000
 /** dockerd creates these when it starts. */
 const DOCKER_FILES = ['/run/docker.pid', '/run/docker.sock']
 /** Pause before the events are asked for again. Where Podman keeps no events, this is how often the containers are read. */
-const REOPEN_MS = 1000
+const REOPEN_MS = 5000
 
 /** The commands that create the network record it in the usual directory, unless they are given the daemon's. */
 const recordDirectories = (stateDirectory: string): string[] => [DEFAULT_STATE_DIRECTORY, stateDirectory]
@@ -66,8 +41,8 @@ export interface ReadingTimes {
 export interface EngineListener {
   /** Is called when an engine has appeared or restarted, perhaps with another version. */
   readonly onEngine: (engine: ContainerEngine) => Promise<void>
-  /** Is called before the containers are read, which may take seconds. */
-  readonly onEvent: () => void
+  /** Is called before the containers are read, which may take seconds. `null` stands for the end of the events. */
+  readonly onEvent: (event: ContainerEvent | null) => void
   /** The outsiders are the containers that have nothing to do with our network. */
   readonly onContainers: (
     containers: readonly Container[],
@@ -76,24 +51,12 @@ export interface EngineListener {
   ) => Promise<void>
 }
 
-/** Podman reports each run of a health check. Returns a test that fails for an event that repeats a container's last result. */
-function newsTest(): (line: string) => boolean {
-  const results = new Map<string | undefined, string>()
-  return (line) => {
-    const [id, result] = [line.match(CONTAINER_ID)?.[0], / health_status .*\bhealth_status=(\w+)/.exec(line)?.[1]]
-    if (result !== undefined && results.get(id) === result) return false
-    if (result === undefined) results.delete(id)
-    else results.set(id, result)
-    return true
-  }
-}
-
 export class EngineWatch {
   readonly #stateDirectory: string
   readonly #listener: EngineListener
   readonly #log: Log
   readonly #checks: Reconciler
-  #events: { readonly engine: ContainerEngine; readonly child: ChildProcess } | null = null
+  #events: { readonly engine: ContainerEngine; readonly watch: Watch } | null = null
   #reader: { readonly engine: ContainerEngine; readonly reader: ContainerReader } | null = null
   #problem = ''
   /** The last reading that has succeeded, and the one under way. */
@@ -106,8 +69,8 @@ export class EngineWatch {
     const records = recordDirectories(stateDirectory).flatMap((directory) =>
       [DOCKER, PODMAN].map((engine) => engine.recordFile(directory)),
     )
-    const probe = changeProbe([...DOCKER_FILES, ...records])
-    this.#checks = new Reconciler({ ...CHECKS, clock: systemClock(), check: () => this.#check(), probe })
+    const watch = (kick: () => void) => watchFiles([...DOCKER_FILES, ...records], kick, log)
+    this.#checks = new Reconciler({ ...CHECKS, clock: systemClock(), check: () => this.#check(), watch })
     this.#checks.kick()
   }
 
@@ -119,7 +82,7 @@ export class EngineWatch {
   /** Does not wait for a call of the engine, which may hang. */
   stop(): void {
     void this.#checks.stop()
-    this.#events?.child.kill()
+    this.#events?.watch.stop()
   }
 
   async #check(): Promise<CheckResult> {
@@ -145,7 +108,10 @@ export class EngineWatch {
       const problem = inOneLine(error)
       if (problem !== this.#problem) this.#log.warn('names-waiting', `waiting for the container engine: ${problem}`)
       this.#problem = problem
-      return error instanceof DormantEngineError && error.isStarting ? { retryInMs: CHECKS.retryMs } : 'retry'
+      if (!(error instanceof DormantEngineError)) return 'retry'
+      // A Docker that stops waits for its clients.
+      this.#events?.watch.stop()
+      return error.isStarting ? { retryInMs: CHECKS.retryMs } : 'retry'
     }
   }
 
@@ -159,32 +125,22 @@ export class EngineWatch {
     await this.#listener.onContainers(containers, { beganAtMs: current.beganAtMs, unchangedUntilMs }, outsiders)
   }
 
-  #noteEvent(line: string): void {
+  #noteEvent(event: ContainerEvent): void {
     for (const reading of this.#readings) reading.firstEventAtMs ??= systemClock().bootMs()
-    for (const id of line.match(CONTAINER_ID) ?? []) this.#reader?.reader.noteChange(id)
-    this.#listener.onEvent()
+    this.#reader?.reader.noteChange(event.id)
+    this.#listener.onEvent(event)
     this.#checks.kick()
   }
 
   async #openEvents(engine: ContainerEngine): Promise<void> {
-    // --since covers the time until the program listens.
-    const selection = [
-      '--since',
-      `${Math.floor(Date.now() / 1000)}`,
-      ...EVENTS.map((event) => `--filter=event=${event}`),
-    ]
-    const [program, ...args] = endingWithParent(await nonWakingCommand(engine, 'events', ...selection))
-    this.#events?.child.kill()
-    const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'ignore'] })
-    this.#events = { engine, child }
-    const isNews = newsTest()
-    createInterface(child.stdout).on('line', (line) => isNews(line) && this.#noteEvent(line))
-    child.on('error', () => {}) // reading the containers fails too, and reports it
-    child.on('close', () => {
-      if (this.#events?.child === child) this.#events = null
-      this.#listener.onEvent()
+    this.#events?.watch.stop()
+    const onEnd = (): void => {
+      if (this.#events?.watch === watch) this.#events = null
+      this.#listener.onEvent(null)
       // While the engine fails, the back-off of the checks applies.
       setTimeout(() => this.#problem === '' && this.#checks.kick(), REOPEN_MS).unref()
-    })
+    }
+    const watch = await watchEvents(engine, (event) => this.#noteEvent(event), onEnd)
+    this.#events = { engine, watch }
   }
 }

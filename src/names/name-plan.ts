@@ -240,12 +240,14 @@ function healthiestOf(holders: readonly Container[]): Container[] {
   return running.some(({ isHealthy }) => isHealthy) ? running.filter(({ isHealthy }) => isHealthy) : running
 }
 
+type Named = Pick<Container, 'name' | 'service' | 'project'>
+
 /** Returns the labels below any.internal that a container has. */
-export function sharedLabelsOf(container: Container): string[] {
+export function sharedLabelsOf(container: Named): string[] {
   return [dnsLabel(container.name), longNameOf(container)].filter((label) => label !== null)
 }
 
-function longNameOf({ service, project }: Container): string | null {
+function longNameOf({ service, project }: Named): string | null {
   const labels = [dnsLabel(service ?? ''), dnsLabel(project ?? '')]
   return labels.includes(null) ? null : labels.join('.')
 }

@@ -5,7 +5,7 @@ import { rmSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { overlaps, parseIpPrefix } from '../../dataplane/index.ts'
 import { writeFileAtomically } from '../base/atomic-file.ts'
-import { systemClock } from '../base/clock.ts'
+import { systemClock, untilMultipleMs } from '../base/clock.ts'
 import { FlanneletteError, inOneLine, usageError, withRemedy } from '../base/errors.ts'
 import { familyOf } from '../base/ip-family.ts'
 import type { Log } from '../base/log.ts'
@@ -17,10 +17,11 @@ import { findStatus } from '../model/instances/status-source.ts'
 import { STATUS_FILE } from '../model/state/file-names.ts'
 import type { DaemonStatus } from '../model/status/daemon-status.ts'
 import { Answers } from './answers.ts'
-import { changeProbe } from './change-probe.ts'
 import type { Container } from './containers.ts'
+import type { ContainerEvent } from './engine-events.ts'
 import { bareNamesOf, type EngineResolver, readEngineResolver } from './engine-resolver.ts'
 import { EngineWatch, findEngine, type ReadingTimes } from './engine-watch.ts'
+import { watchFiles } from './file-watch.ts'
 import { Homes } from './homes/homes.ts'
 import { readHostServers } from './host-servers.ts'
 import { LocalNames } from './local-names.ts'
@@ -43,6 +44,7 @@ import { NameRules } from './rules/name-rules.ts'
 import { askingFrom } from './shared/list-transport.ts'
 import { sharedFileAt } from './shared/shared-file.ts'
 import { SharedNames } from './shared/shared-names.ts'
+import { HEARTBEAT_MS } from './shared/translations.ts'
 import { SHARED_DOMAIN } from './stable-range.ts'
 
 const NODE_CHECKS = { restMs: 2000, retryMs: 5000, intervalMs: SAFETY_CHECK_MS }
@@ -52,7 +54,7 @@ const WAITING_NAME_MS = 30_000
  * Events report most exits. The sweep finds the others, as under live-restore while Docker is stopped. It rests longer where it
  * has more to do, and where the kernel guards the addresses meanwhile.
  */
-const SWEEP = { minMs: 250, guardedMs: 5000, msPerName: 2 }
+const SWEEP = { minMs: 250, msPerName: 2 }
 
 /** @throws FlanneletteError `usage`, `port-busy`, `daemon-unreachable`, `host-command` */
 export async function startService(stateDirectory: string, log: Log): Promise<NameService> {
@@ -144,8 +146,9 @@ class NameService {
   /** A store that is away must not delay the names of containers, so each source has its own loop. */
   async follow(signal: AbortSignal): Promise<void> {
     const clock = systemClock()
-    const probe = changeProbe([`${this.#stateDirectory}/${STATUS_FILE}`, OWNERS_DIRECTORY])
-    const nodes = new Reconciler({ ...NODE_CHECKS, clock, probe, check: () => this.#checkNodes() })
+    const files = [`${this.#stateDirectory}/${STATUS_FILE}`, `${OWNERS_DIRECTORY}/`]
+    const watch = (kick: () => void) => watchFiles(files, kick, this.#log)
+    const nodes = new Reconciler({ ...NODE_CHECKS, clock, watch, check: () => this.#checkNodes() })
     const sweep = async (): Promise<CheckResult> => {
       if (this.#awaitsRemoval) nodes.kick()
       return this.#sweep()
@@ -165,9 +168,9 @@ class NameService {
     const onEngine = async (found: ContainerEngine): Promise<void> => {
       this.#resolver = await readEngineResolver(found)
     }
-    const onEvent = (): void => {
+    const onEvent = (event: ContainerEvent | null): void => {
       this.#waits.noteContainerChange()
-      this.#homes.noteEvent()
+      this.#homes.noteEvent(event)
       sweeps.kick()
     }
     const listener = { onEngine, onEvent, onContainers }
@@ -282,8 +285,15 @@ class NameService {
 
   #sweep(): CheckResult {
     if (this.#local.serve()) this.#shared.noteAddresses()
-    const leastMs = this.#rules.guardsPorts ? SWEEP.guardedMs : SWEEP.minMs
-    return { retryInMs: Math.max(leastMs, SWEEP.msPerName * this.#local.served.length) }
+    // Podman's events may be lost.
+    if (this.#homes.hasNewcomer) this.#engine?.read()
+    const { length } = this.#local.served
+    const restMs = SWEEP.msPerName * length
+    if (length > 0 && !this.#rules.guardsPorts) return { retryInMs: Math.max(SWEEP.minMs, restMs) }
+    // One wake-up then serves the heartbeat too.
+    return {
+      retryInMs: untilMultipleMs(systemClock().bootMs(), HEARTBEAT_MS * Math.max(1, Math.ceil(restMs / HEARTBEAT_MS))),
+    }
   }
 
   #fail(message: string): void {

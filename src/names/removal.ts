@@ -6,13 +6,14 @@ import { STABLE_RANGES } from '../base/stable-ranges.ts'
 import { attempt } from '../host/command.ts'
 import { runProgram } from '../host/firewall/program-failure.ts'
 import type { FirewallCommand } from '../host/firewall/rules.ts'
+import { NAMES_TABLE } from '../host/firewall/verdict/name-service.ts'
 import { LOOPBACK_ADDRESSES } from './dns-transport.ts'
 import { bareNameRemovals } from './homes/guard-file.ts'
-import { gateRemovals } from './homes/newcomer-gate.ts'
-import { readNamedNodes } from './name-files.ts'
+import { GATE_TABLE } from './homes/newcomer-gate.ts'
+import { NODES_FILE, readNamedNodes } from './name-files.ts'
 import { BOOT_RULES_FILE, closedTable } from './rules/closed-table.ts'
+import { hasBridgeTable } from './rules/host-settings.ts'
 import { namesWriter } from './rules/name-rules.ts'
-import { guardRemovals } from './rules/port-guard.ts'
 import { serverAddressRemovals } from './server-device.ts'
 
 /**
@@ -24,33 +25,41 @@ export async function serviceRemovals(server: string): Promise<FirewallCommand[]
   const removals = await namesWriter(server).removals()
   return [
     ...removals.map((command) => (command.argv[0] === 'nft' ? closing : command)),
-    ...(await otherRemovals(server)),
+    ...(await bridgeRemovals()),
+    ...(await serverAddressRemovals(server)),
   ]
-}
-
-async function otherRemovals(server: string): Promise<FirewallCommand[]> {
-  return [...(await gateRemovals()), ...(await guardRemovals()), ...(await serverAddressRemovals(server))]
 }
 
 /** Removes all, with the route and the rules for the next boot. Starts no program on a host whose name service has never run. */
 export async function nameRemovals(): Promise<FirewallCommand[]> {
-  const server = readNamedNodes().find(({ isThisHost }) => isThisHost)?.address
   const ofBoot = existsSync(BOOT_RULES_FILE) ? [{ argv: ['rm', '-f', BOOT_RULES_FILE] }] : []
-  if (server === undefined) {
-    // The list of nodes may be damaged, and the table does not depend on an address.
-    return ofBoot.length === 0 ? [] : [...(await namesWriter(LOOPBACK_ADDRESSES[0]).removals()), ...ofBoot]
-  }
-  const family = familyOf(server)
+  if (ofBoot.length === 0 && !existsSync(NODES_FILE)) return []
+  // The list of nodes may be damaged. Only the removal of the address needs more than its family.
+  const server = readNamedNodes().find(({ isThisHost }) => isThisHost)?.address
+  const ofFamilies = await Promise.all((server === undefined ? LOOPBACK_ADDRESSES : [server]).map(familyRemovals))
+  return [
+    // Both families share the table of nft.
+    ...new Map(ofFamilies.flat().map((command) => [JSON.stringify(command), command])).values(),
+    ...(await bridgeRemovals()),
+    ...(server === undefined ? [] : await serverAddressRemovals(server)),
+    ...bareNameRemovals(),
+    ...ofBoot,
+  ]
+}
+
+/** Removes the host's rules and its route in the family of an address. */
+async function familyRemovals(address: string): Promise<FirewallCommand[]> {
+  const family = familyOf(address)
   const ip = ['ip', family === 'ipv4' ? '-4' : '-6', 'route']
   const route = [formatPrefix(STABLE_RANGES[family]), 'dev', 'lo']
   const hasRoute = (await attempt([...ip, 'show', ...route])).stdout !== ''
-  return [
-    ...(await namesWriter(server).removals()),
-    ...(await otherRemovals(server)),
-    ...bareNameRemovals(),
-    ...(hasRoute ? [{ argv: [...ip, 'del', ...route] }] : []),
-    ...ofBoot,
-  ]
+  return [...(await namesWriter(address).removals()), ...(hasRoute ? [{ argv: [...ip, 'del', ...route] }] : [])]
+}
+
+async function bridgeRemovals(): Promise<FirewallCommand[]> {
+  const removal = async (table: string) =>
+    (await hasBridgeTable(table)) ? [{ argv: ['nft', 'delete', 'table', 'bridge', table] }] : []
+  return (await Promise.all([GATE_TABLE, NAMES_TABLE].map(removal))).flat()
 }
 
 /** @throws FlanneletteError `host-command` */

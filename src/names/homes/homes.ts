@@ -12,17 +12,17 @@ import { sanitize } from '../../base/text.ts'
 import { attempt } from '../../host/command.ts'
 import { loadRuleset } from '../../host/firewall/nftables.ts'
 import type { Container } from '../containers.ts'
+import type { ContainerEvent } from '../engine-events.ts'
 import { addressTest, dnsLabel, type NameServerPlace, sharedLabelsOf } from '../name-plan.ts'
 import { BareNames, type Guard, NO_GUARD } from './bare-names.ts'
 import { type GuardRecord, namespaceOf, namespacePath, readGuards, writeGuards } from './guard-file.ts'
 import { type Home, homeRuleset, PODMAN_DOMAIN, routeCommands } from './home-rules.ts'
 import { NewcomerGate } from './newcomer-gate.ts'
+import { Starts } from './starts.ts'
 
 /** Docker waits 4 s for a response, and the C libraries 5 s. */
 const HOLD_MS = 3500
 const AT_ONCE = 8
-/** Podman's events may be lost, so a port that waits at the gate causes a reading this often. */
-const NEWCOMER_PROBE_MS = 2000
 
 export interface HomeSources {
   readonly addressOf: (label: string) => string
@@ -43,6 +43,8 @@ interface Settled {
 
 interface Reading {
   readonly containers: readonly Container[]
+  /** Includes the outsiders. */
+  readonly byId: ReadonlyMap<string, Container>
   readonly beganAtMs: number
   readonly bare: BareNames
   /** By label below any.internal, the processes of its containers; 0 for a stopped one. */
@@ -51,9 +53,12 @@ interface Reading {
 
 export class Homes {
   readonly #place: NameServerPlace
+  /** In the family of the stable addresses. */
+  readonly #isOwnAddress: (address: string) => boolean
   readonly #sources: HomeSources
   readonly #log: Log
   readonly #gate: NewcomerGate
+  readonly #starts = new Starts(systemClock())
   readonly #progress = new EventEmitter().setMaxListeners(0)
   /** By process. */
   readonly #settled = new Map<number, Settled>(
@@ -64,12 +69,13 @@ export class Homes {
    * engine resolves a container before it lists it as running, so one of those may yet turn out to be a rival's.
    */
   readonly #exposures = new Map<number, { readonly names: readonly string[]; readonly ports: readonly number[] }>()
+  /** Those whose process lacks their address. An event of a container replaces its object. */
+  readonly #unreachable = new WeakSet<Container>()
   readonly #checks = new Reconciler({
     clock: systemClock(),
     intervalMs: SAFETY_CHECK_MS,
     retryMs: 1000,
     check: () => this.#check(),
-    probe: { everyMs: NEWCOMER_PROBE_MS, isIntact: () => this.#probe() },
   })
   #hasNft = false
   #canListen = false
@@ -78,6 +84,7 @@ export class Homes {
 
   constructor(place: NameServerPlace, sources: HomeSources, log: Log) {
     this.#place = place
+    this.#isOwnAddress = addressTest(place.subnets.slice(0, 1))
     this.#sources = sources
     this.#log = log
     this.#gate = new NewcomerGate(place)
@@ -95,8 +102,17 @@ export class Homes {
     return this.#checks.stop()
   }
 
-  noteEvent(): void {
+  /** True if the gate holds a port back. */
+  get hasNewcomer(): boolean {
+    return this.#hasNft && this.#gate.isClosed && this.#gate.waitingPorts().length > 0
+  }
+
+  noteEvent(event: ContainerEvent | null): void {
     this.#eventAtMs = systemClock().bootMs()
+    if (event === null) return
+    const known = this.#reading?.byId.get(event.id)
+    this.#starts.note(event, known === undefined ? null : sharedLabelsOf(known))
+    this.#progress.emit('progress')
   }
 
   noteContainers(containers: readonly Container[], outsiders: readonly Container[], beganAtMs: number): void {
@@ -104,8 +120,9 @@ export class Homes {
     for (const container of containers) {
       for (const label of sharedLabelsOf(container)) holders.set(label, [...(holders.get(label) ?? []), container.pid])
     }
-    const bare = new BareNames([...containers, ...outsiders], this.#sources.exists)
-    this.#reading = { containers, beganAtMs, bare, holders }
+    const all = [...containers, ...outsiders]
+    const byId = new Map(all.map((container) => [container.id, container]))
+    this.#reading = { containers, byId, beganAtMs, bare: new BareNames(all, this.#sources.exists), holders }
     this.#checks.kick()
   }
 
@@ -113,9 +130,10 @@ export class Homes {
   async untilAtHome(label: string, askedAtMs: number): Promise<void> {
     await this.#holdWhile(askedAtMs, () => {
       const pids = this.#canListen ? this.#reading?.holders.get(label) : undefined
-      if (pids === undefined) return false
       const isAtHome = (pid: number) => this.#settled.has(pid) && namespaceOf(pid) !== null
-      return (this.#hasUnreadEvent || !pids.every(isAtHome)) && this.#gate.hasNewcomer()
+      if (pids === undefined || (!this.#hasUnreadEvent && pids.every(isAtHome))) return false
+      const newPorts = this.#gate.waitingPorts().length
+      return newPorts > 0 && this.#starts.mayInclude((each) => each === label, newPorts)
     })
   }
 
@@ -129,16 +147,25 @@ export class Homes {
   /** Resolves with the addresses for a guarded name, or with `null` if the containers are not known yet. */
   async resolveBare(name: string, client: string): Promise<readonly string[] | null> {
     const bare = withoutPodmanDomain(name)
-    const find = (): string[] | null => {
+    const findClient = () => {
       const [record] = this.#recordsAt(client)
-      const container = this.#reading?.containers.find(({ pid }) => pid === record?.pid)
+      return { record, container: this.#reading?.containers.find(({ pid }) => pid === record?.pid) }
+    }
+    const find = (): string[] | null => {
+      const { record, container } = findClient()
       if (container === undefined) return null
       // The rival's own address is in doubt.
       if (!record!.names.includes(bare)) return [this.#sources.addressOf(bare)]
       const found = this.#reading!.bare.resolve(bare, container)
       return found.flatMap(({ pid, addresses }) => (namespaceOf(pid) === null ? [] : addresses))
     }
-    const isStarting = () => this.#hasUnreadEvent || this.#gate.hasNewcomer()
+    const isStarting = (): boolean => {
+      const suffix = `.${findClient().container?.project?.toLowerCase()}`
+      return this.#starts.mayInclude(
+        (label) => label === bare || label.endsWith(suffix),
+        this.#gate.waitingPorts().length,
+      )
+    }
     await this.#holdWhile(systemClock().bootMs(), () => find() === null || (find()!.length === 0 && isStarting()))
     return find()
   }
@@ -154,14 +181,11 @@ export class Homes {
 
   async #holdWhile(askedAtMs: number, isEarly: () => boolean): Promise<void> {
     if (!isEarly()) return
+    // Podman's events may be lost.
+    if (!this.#hasUnreadEvent) this.#sources.read()
     const signal = AbortSignal.timeout(Math.max(0, Math.ceil(askedAtMs + HOLD_MS - systemClock().bootMs())))
     do await once(this.#progress, 'progress', { signal }).catch(() => {})
     while (!signal.aborted && isEarly())
-  }
-
-  #probe(): boolean {
-    if (this.#hasNft && this.#gate.isClosed && this.#gate.hasNewcomer()) this.#sources.read()
-    return true
   }
 
   async #check(): Promise<CheckResult> {
@@ -177,7 +201,7 @@ export class Homes {
     for (const [pid, { ports }] of this.#exposures) {
       if (!ports.some((port) => waiting.includes(port))) this.#exposures.delete(pid)
     }
-    const queue = [...running.values()]
+    const queue = [...running.values()].filter((container) => !this.#unreachable.has(container))
     let hasFailed = false
     const work = async (): Promise<void> => {
       for (let container = queue.shift(); container !== undefined; container = queue.shift()) {
@@ -195,19 +219,19 @@ export class Homes {
     if (this.#hasNft) {
       await this.#gate.update(new Set(settled.flatMap(({ ports }) => ports)), reading.beganAtMs, hasCompose)
     }
+    this.#starts.forget((id) => namespaceOf(reading.byId.get(id)?.pid ?? 0) !== null)
     this.#progress.emit('progress')
     return hasFailed ? 'retry' : 'in-sync'
   }
 
   async #settle(container: Container, bare: BareNames): Promise<void> {
     const { pid, addresses } = container
-    const isOwnAddress = addressTest(this.#place.subnets.slice(0, 1))
-    const [address, namespace] = [addresses.find(isOwnAddress), namespaceOf(pid)]
+    const [address, namespace] = [addresses.find(this.#isOwnAddress), namespaceOf(pid)]
     if (address === undefined || namespace === null) return
     const known = this.#settled.get(pid)?.record
     const isSame = known?.address === address && known.namespace === namespace
     if (!isSame) this.#settled.delete(pid)
-    if (!isSame && !hasAddress(pid, address)) return
+    if (!isSame && !hasAddress(pid, address)) return void this.#unreachable.add(container)
     const previous = isSame ? known : NO_GUARD
     const stableAddresses = this.#canListen ? sharedLabelsOf(container).map(this.#sources.addressOf) : []
     const write = (guard: Guard): Promise<void> => {

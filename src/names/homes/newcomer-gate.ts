@@ -4,12 +4,11 @@ import { systemClock } from '../../base/clock.ts'
 import { SAFETY_CHECK_MS } from '../../base/reconciler.ts'
 import { attempt } from '../../host/command.ts'
 import { replaceTable } from '../../host/firewall/nftables.ts'
-import type { FirewallCommand } from '../../host/firewall/rules.ts'
-import { addressTest, type NameServerPlace } from '../name-plan.ts'
-import { type BridgePort, readBridgePorts } from '../rules/host-settings.ts'
+import type { NameServerPlace } from '../name-plan.ts'
+import { type BridgePort, hasBridgeTable, readBridgePorts } from '../rules/host-settings.ts'
 import { hook, ipOf, tableBody } from '../rules/table-parts.ts'
 
-const TABLE = 'flannelette-newcomers'
+export const GATE_TABLE = 'flannelette-newcomers'
 const ADMITTED_GROUP = 453
 /** A port that the engine has not explained for this time belongs to no container that the service can enter. */
 const UNEXPLAINED_MS = 20_000
@@ -20,7 +19,6 @@ const TRUSTED_MS = 5000
 
 export class NewcomerGate {
   readonly #place: NameServerPlace
-  readonly #isOwnAddress: (address: string) => boolean
   /** By index, when each waiting port was first seen. */
   #waiting = new Map<number, number>()
   /** `null` while the gate is not needed. */
@@ -28,7 +26,6 @@ export class NewcomerGate {
 
   constructor(place: NameServerPlace) {
     this.#place = place
-    this.#isOwnAddress = addressTest(place.subnets)
   }
 
   get isClosed(): boolean {
@@ -37,17 +34,13 @@ export class NewcomerGate {
 
   /** At a boot this comes before the engine. Ports that the previous service has held back go on waiting. */
   async start(): Promise<void> {
-    if ((await gateRemovals()).length === 0) await admit(this.#newcomers())
+    if (!(await hasBridgeTable(GATE_TABLE))) await admit(this.#newcomers())
     await this.#write(true)
   }
 
   /** Returns their indexes. */
   waitingPorts(): number[] {
     return this.#newcomers().map(({ index }) => index)
-  }
-
-  hasNewcomer(): boolean {
-    return this.#newcomers().length > 0
   }
 
   /**
@@ -66,12 +59,12 @@ export class NewcomerGate {
 
   /** A port that another program has put into a group stays there, and passes. */
   #newcomers(): BridgePort[] {
-    return readBridgePorts(this.#isOwnAddress).filter(({ group }) => group === 0)
+    return readBridgePorts(this.#place).filter(({ group }) => group === 0)
   }
 
   /** A kernel without nf_tables for bridges does without the gate. */
   async #write(isNeeded: boolean): Promise<void> {
-    const input = replaceTable('bridge', TABLE, isNeeded ? gateTable(this.#place) : '')
+    const input = replaceTable('bridge', GATE_TABLE, isNeeded ? gateTable(this.#place) : '')
     await attempt(['nft', '-f', '-'], { input }).catch(() => {})
     this.#writtenAtMs = isNeeded ? systemClock().bootMs() : null
   }
@@ -94,9 +87,4 @@ function gateTable({ subnets }: NameServerPlace): string {
 async function admit(ports: readonly BridgePort[]): Promise<void> {
   const input = ports.map(({ name }) => `link set dev ${name} group ${ADMITTED_GROUP}\n`).join('')
   if (input !== '') await attempt(['ip', '-force', '-batch', '-'], { input }).catch(() => {})
-}
-
-export async function gateRemovals(): Promise<FirewallCommand[]> {
-  const listing = await attempt(['nft', 'list', 'table', 'bridge', TABLE]).catch(() => null)
-  return listing?.exitCode === 0 ? [{ argv: ['nft', 'delete', 'table', 'bridge', TABLE] }] : []
 }

@@ -7,6 +7,8 @@ import { orNull } from '../../base/or-null.ts'
 import { STABLE_RANGES } from '../../base/stable-ranges.ts'
 import { attempt } from '../../host/command.ts'
 import { isDockerBridge, isEngineBridge } from '../../host/engine-bridges.ts'
+import { listTable } from '../../host/firewall/nftables.ts'
+import { addressTest, type NameServerPlace } from '../name-plan.ts'
 
 export interface HostFacts {
   /** Those of containers that `CONTAINER_BRIDGES` does not cover. */
@@ -38,6 +40,11 @@ export function readHostFacts(): HostFacts {
   }
 }
 
+/** A host whose nft cannot list such a table has none. */
+export async function hasBridgeTable(name: string): Promise<boolean> {
+  return (await listTable({ family: 'bridge', name }, {}).catch(() => null)) !== null
+}
+
 export interface BridgePort {
   readonly name: string
   /** The kernel does not give it to a later device, whereas Podman uses a name again. */
@@ -48,10 +55,12 @@ export interface BridgePort {
 }
 
 /** Returns the ports of the bridges that have an address of this node's subnets. */
-export function readBridgePorts(isOwnAddress: (address: string) => boolean): BridgePort[] {
-  return Object.entries(networkInterfaces())
-    .filter(([, addresses = []]) => addresses.some(({ address }) => isOwnAddress(address)))
-    .flatMap(([bridge]) =>
+export function readBridgePorts({ subnets }: NameServerPlace): BridgePort[] {
+  const [running, isOwnAddress] = [networkInterfaces(), addressTest(subnets)]
+  // A bridge counts as running only up to a second after it has got its first port.
+  return (orNull(() => readdirSync('/sys/class/net')) ?? [])
+    .filter((device) => running[device]?.some(({ address }) => isOwnAddress(address)) ?? isEngineBridge(device))
+    .flatMap((bridge) =>
       (orNull(() => readdirSync(`/sys/class/net/${bridge}/brif`)) ?? []).flatMap((name) => {
         const read = (file: string) => Number(readFileSync(`/sys/class/net/${name}/${file}`, 'latin1'))
         const isOfEngine = isEngineBridge(bridge)
@@ -64,8 +73,8 @@ export function readBridgePorts(isOwnAddress: (address: string) => boolean): Bri
  * With br_netfilter, a container that connects to its own name needs its frames back on the same port of the bridge. Neither
  * Docker nor the Podman of Debian 12 allows that by itself.
  */
-export async function allowHairpins(isOwnAddress: (address: string) => boolean): Promise<void> {
-  const ports = readBridgePorts(isOwnAddress).flatMap(({ name, isOfEngine }) => (isOfEngine ? name : []))
+export async function allowHairpins(place: NameServerPlace): Promise<void> {
+  const ports = readBridgePorts(place).flatMap(({ name, isOfEngine }) => (isOfEngine ? name : []))
   // A container may end meanwhile. /sys is read-only on a host that is itself a container.
   for (const port of ports) {
     if (orNull(() => readFileSync(`/sys/class/net/${port}/brport/hairpin_mode`, 'latin1')) !== '0\n') continue

@@ -1,6 +1,7 @@
 // Keeps the rules of the name service in the kernel: with nft, or else the few that iptables can express.
 
 import { createSocket } from 'node:dgram'
+import { once } from 'node:events'
 import { nftGeneration } from '../../../dataplane/internal.ts'
 import { systemClock } from '../../base/clock.ts'
 import { inOneLine } from '../../base/errors.ts'
@@ -15,7 +16,7 @@ import { TableWriter } from '../../host/firewall/table-writer.ts'
 import { NAMES_CHAIN, NAMES_TABLE } from '../../host/firewall/verdict/name-service.ts'
 import { nativeCode } from '../../host/native-code.ts'
 import { DNS_PORT, socketTypeOf } from '../dns-transport.ts'
-import { addressTest, type NameServerPlace, type ServedName } from '../name-plan.ts'
+import type { NameServerPlace, ServedName } from '../name-plan.ts'
 import { provideServerAddress } from '../server-device.ts'
 import type { NameKernel, RuleChanges } from '../shared/translations.ts'
 import { addStableRoute, allowHairpins, readHostFacts } from './host-settings.ts'
@@ -66,6 +67,7 @@ export class NameRules implements NameKernel {
   /** That of nf_tables after the last write of the whole table. */
   #writtenGeneration: number | null = null
   #misses = 0
+  #echo: NodeJS.Timeout | undefined
   #isStopped = false
 
   /** @param served returns another array whenever the containers of this host may have changed */
@@ -116,16 +118,16 @@ export class NameRules implements NameKernel {
    * rules exist, so no program has to list them.
    */
   beat(isCurrent: boolean): void {
-    this.#send('')
-    if (isCurrent && this.diverts && this.problem === null) this.#send(RENEWAL)
+    this.#send(isCurrent && this.diverts && this.problem === null ? ['', RENEWAL] : [''])
     const misses = ++this.#misses
     if (misses % MAX_MISSES !== 0 && !Number.isInteger(Math.log2(misses))) return
     // A busy process reads its sockets only after its timers.
-    setTimeout(() => setImmediate(() => this.#misses > 0 && this.#repair()), ECHO_MS).unref()
+    this.#echo = setTimeout(() => setImmediate(() => this.#misses > 0 && this.#repair()), ECHO_MS).unref()
   }
 
   noteHeartbeat(): void {
     this.#misses = 0
+    clearTimeout(this.#echo)
   }
 
   /** Without native code, only the heartbeat shows a flush of the firewall. */
@@ -155,10 +157,11 @@ export class NameRules implements NameKernel {
     if (!isLast && this.guardsPorts) await this.#guard.write(this.#containers.written ?? [], 'expiring').catch(() => {})
   }
 
-  #send(payload: string): void {
-    // With one socket, conntrack would go on translating after a flush of iptables.
+  #send(payloads: readonly string[]): void {
+    // With a lasting socket, conntrack would go on translating after a flush of iptables.
     const socket = createSocket(socketTypeOf(this.#place.address)).unref()
-    socket.on('error', () => socket.close()).send(payload, DNS_PORT, this.#place.address, () => socket.close())
+    const send = (payload: string) => new Promise((sent) => socket.send(payload, DNS_PORT, this.#place.address, sent))
+    void Promise.race([Promise.all(payloads.map(send)), once(socket, 'error')]).then(() => socket.close())
   }
 
   /** A write of many names overflows the socket of the events, which counts as a deletion. */
@@ -207,8 +210,7 @@ export class NameRules implements NameKernel {
 
   /** @throws FlanneletteError */
   async #writeBridge(served: readonly ServedName[]): Promise<void> {
-    const hairpins = this.diverts && served.length > 0 && allowHairpins(addressTest(this.#place.subnets))
-    await Promise.all([this.#guard.write(served), hairpins])
+    await Promise.all([this.#guard.write(served), this.diverts && served.length > 0 && allowHairpins(this.#place)])
     this.#containers.written = served
     this.#known = addressesOf(served)
   }

@@ -4,12 +4,12 @@
 import { existsSync } from 'node:fs'
 import { familyOf } from '../../base/ip-family.ts'
 import { orNull } from '../../base/or-null.ts'
-import { listTable, loadRuleset, replaceTable } from '../../host/firewall/nftables.ts'
-import type { FirewallCommand } from '../../host/firewall/rules.ts'
+import { loadRuleset, replaceTable } from '../../host/firewall/nftables.ts'
 import { NAMES_TABLE } from '../../host/firewall/verdict/name-service.ts'
 import { nativeCode } from '../../host/native-code.ts'
 import type { NameServerPlace, ServedName } from '../name-plan.ts'
 import { HOLD_MS } from '../shared/ended-addresses.ts'
+import { readBridgePorts } from './host-settings.ts'
 import { hook, IS_CONNECTED, ipOf, tableBody } from './table-parts.ts'
 
 type Lifetime = 'lasting' | 'expiring'
@@ -54,7 +54,7 @@ function guardTable(
 export class PortGuard {
   readonly #place: NameServerPlace
   /** By process and address. */
-  #ports = new Map<string, Port>()
+  readonly #ports = new Map<string, Port>()
   #written: string | null = null
   /** False if the kernel has no tables for bridges, or their ports cannot be read. */
   isInForce = false
@@ -83,29 +83,27 @@ export class PortGuard {
   }
 
   async #portsOf(served: readonly ServedName[]): Promise<Map<string, Port | null>> {
-    const [{ linksIn, namespaceId }, { readLinkHead }] = await nativeCode.use(() =>
-      Promise.all([import('../../host/pod-links.native.ts'), import('../../host/rtnetlink.native.ts')]),
-    )
-    const read = (pid: number, address: string): Port => {
+    const { linksIn, namespaceId } = await nativeCode.use(() => import('../../host/pod-links.native.ts'))
+    const unclaimed = new Map(readBridgePorts(this.#place).map(({ index, name }) => [index, name]))
+    const containers = new Map(served.map(({ address, pid }) => [address, pid]))
+    for (const [key, { index }] of this.#ports) if (!unclaimed.has(index)) this.#ports.delete(key)
+    const read = (pid: number, address: string): Port | null => {
       const links = linksIn(namespaceId(`/proc/${pid}/ns/net`))
       const link = links.find(({ addr_info }) => addr_info?.some(({ local }) => local === address))!
-      return { mac: link.address!, index: link.link_index!, name: readLinkHead(link.link_index!).name }
+      const name = unclaimed.get(link.link_index!)
+      return name === undefined ? null : { mac: link.address!, index: link.link_index!, name }
     }
-    const [known, byAddress] = [new Map<string, Port>(), new Map<string, Port | null>()]
-    for (const { pid, address } of served) {
-      if (byAddress.has(address) || familyOf(address) !== familyOf(this.#place.address)) continue
-      const last = this.#ports.get(`${pid} ${address}`)
-      const port = last && orNull(() => readLinkHead(last.index)) ? last : orNull(() => read(pid, address))
+    const byAddress = new Map<string, Port | null>()
+    for (const [address, pid] of containers) {
+      if (familyOf(address) !== familyOf(this.#place.address)) continue
+      const key = `${pid} ${address}`
+      const port = this.#ports.get(key) ?? (unclaimed.size === 0 ? null : orNull(() => read(pid, address)))
       // Without its port, a container that runs would get no connection.
       if (port !== null || !existsSync(`/proc/${pid}`)) byAddress.set(address, port)
-      if (port !== null) known.set(`${pid} ${address}`, port)
+      if (port === null) continue
+      this.#ports.set(key, port)
+      unclaimed.delete(port.index)
     }
-    this.#ports = known
     return byAddress
   }
-}
-
-export async function guardRemovals(): Promise<FirewallCommand[]> {
-  const table = await listTable({ family: 'bridge', name: NAMES_TABLE }, {}).catch(() => null)
-  return table === null ? [] : [{ argv: ['nft', 'delete', 'table', 'bridge', NAMES_TABLE] }]
 }

@@ -2,7 +2,7 @@
 import type { Clock } from '../../base/clock.ts'
 import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
 
-const HEARTBEAT_MS = 5000
+export const HEARTBEAT_MS = 5000
 /** After a heartbeat, the kernel follows the rules for this time. */
 export const CURRENT_MS = 2 * HEARTBEAT_MS
 /** Rules that have waited longer for a write are not current. */
@@ -48,7 +48,12 @@ export class Translations {
     this.#kernel = kernel
     this.#clock = clock
     this.#targetsOf = targetsOf
-    this.#beats = new Reconciler({ clock, intervalMs: HEARTBEAT_MS, check: async () => this.#beat(onWake) })
+    this.#beats = new Reconciler({
+      clock,
+      intervalMs: HEARTBEAT_MS,
+      isAligned: true,
+      check: async () => this.#beat(onWake),
+    })
   }
 
   noteChanged(addresses: Iterable<string>): void {

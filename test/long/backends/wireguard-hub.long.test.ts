@@ -129,7 +129,7 @@ async function expectNamesCross(homes: Homes): Promise<void> {
   engine.run({ name: 'db', address: homes.pods.bert[0]! })
   const services: Started[] = []
   for (const host of [homes.hosts.anna, homes.hosts.bert]) {
-    await host.sh(`${NO_UPSTREAM}; touch /var/lib/flannelette/docker-network`)
+    await host.sh(`${NO_UPSTREAM}; ${engine.socketCommand}; touch /var/lib/flannelette/docker-network`)
     services.push(host.start('names', [engine.pathVariable]))
   }
   const server = (await homes.status('anna')).lease!.subnet.split('/')[0]!

@@ -30,6 +30,14 @@ const udp = dgram.createSocket(net.isIPv6(host) ? 'udp6' : 'udp4', (seen) => {
 udp.connect(81, host, () => udp.send('?'))
 setTimeout(() => process.exit(), 5000).unref()`
 
+/** Asks for one name, and then twice for another. Prints the name that has all its responses first. */
+const RACE = `
+const [server, first, second] = process.argv.slice(1)
+const resolver = new dns.promises.Resolver()
+resolver.setServers([server])
+const ask = (name) => resolver.resolve4(name).then(() => name)
+Promise.race([ask(first), ask(second).then(ask)]).then((name) => process.stdout.write(name, () => process.exit()))`
+
 const HAS_GUARD = `console.log(child_process.execSync('nft list tables').includes('bare-names'))`
 
 test.for([4, 6] as const)('a server listens on its name, and sees its clients, with IPv%i', async (family, context) => {
@@ -84,6 +92,32 @@ test('a bare name stays in its project, even if the client was faster than the s
   await wiki.stop()
   await expect.poll(() => calm.resolve('db'), NAMES_POLL).toBe('ENOTFOUND')
   expect(await calm.connect(blog.address), 'by address, after a restart of the service').toContain('blog-db-1@')
+})
+
+test('only the lookups of a starting container wait for its rules', async () => {
+  const [one] = (await startNamedNetwork(['one'])).nodes
+  const [old, db] = [await one.run(replicaOf('shop', 'old'), 130), await one.run(replicaOf('shop', 'db'), 131)]
+  await expect.poll(() => one.host.resolve(DB, one.address), NAMES_POLL).toSatisfy(isStableAddress)
+  await Promise.all([old.stop(), db.stop()])
+  await expect.poll(async () => (await one.machine.command('names list')).stdout, NAMES_POLL).not.toContain('running')
+
+  await one.machine.sh('ip link add starting master docker-flannel type veth')
+  one.engine.announce(db.standIn, 'init')
+  expect(await one.host.evaluate(RACE, one.address, DB, 'old.shop.any.internal')).toBe('old.shop.any.internal')
+})
+
+test('cleanup removes all rules of a killed service, although the list of nodes is damaged', async () => {
+  const [one] = (await startNamedNetwork(['one'])).nodes
+  await one.run(replicaOf('blog', 'db'), 130)
+  const wiki = await one.run(replicaOf('wiki', 'db'), 131)
+  await expect.poll(() => wiki.evaluate(HAS_GUARD), NAMES_POLL).toBe('true')
+  await expect.poll(() => one.machine.sh('nft list tables bridge | wc -l'), NAMES_POLL).toBe('2\n')
+  process.kill(one.service.pid, 'SIGKILL')
+  await one.daemon.interrupt()
+  await one.machine.sh(`echo '[{' >/var/lib/flannelette-names/nodes.json`)
+  expect(await one.machine.command('cleanup --yes')).toMatchObject({ exitCode: 0 })
+  expect(await one.machine.sh('nft list tables; ip route')).not.toMatch(/names|newcomers|244\.0\.0\.0/)
+  expect(await wiki.evaluate(HAS_GUARD)).toBe('false')
 })
 
 test("the other project's server is in doubt if it had its address before the engine listed it as running", async () => {

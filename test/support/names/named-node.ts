@@ -36,6 +36,7 @@ export class NamedNode {
     await this.startDaemon(store, flags)
     const { subnet } = (await statusOf(this.machine)).lease
     this.address = subnet.split('/')[0]
+    if (engine === 'docker') await this.machine.sh(this.engine.socketCommand)
     await this.machine.sh(`touch /var/lib/flannelette/${engine === 'docker' ? 'docker-network' : 'podman.nft'}
       ${this.engine.pathVariable} ${engine} network create --subnet ${subnet} --label flannelette=true flannelette`)
     return this

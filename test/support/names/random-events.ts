@@ -52,6 +52,7 @@ class NamedHost {
       process.kill(this.service.pid, signal)
       expect((await this.service.ended).exitCode).toBe(signal === 'SIGTERM' ? 0 : null)
     }
+    await this.machine.sh(this.engine.socketCommand)
     this.service = this.machine.start('names', [this.engine.pathVariable])
     await expect.poll(() => this.service!.output.stderr, POLL).toContain('serving the names')
   }

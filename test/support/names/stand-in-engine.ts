@@ -3,6 +3,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { appendFileSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { createServer, type ServerResponse } from 'node:http'
 import { inNamespace } from '../../../src/host/command.ts'
 import { type ContainerPlan, inspected } from './inspected.ts'
 
@@ -37,6 +38,8 @@ esac`
 /** The real engines print about this much of each container. */
 const PADDING = 'x'.repeat(8000)
 
+const REPLAYED_EVENTS = 10
+
 export interface StandInContainer {
   plan: ContainerPlan
   readonly id: string
@@ -49,6 +52,9 @@ export class StandInEngine {
   readonly directory: string
   /** False as for a Podman whose journal discards its events. */
   hasEvents = true
+  /** Docker sends its events through a socket, and Podman's client reads them from the file. */
+  readonly #server = createServer((_, response) => this.#subscribe(response)).unref()
+  readonly #subscribers = new Set<ServerResponse>()
   #daemon: ChildProcess | null = null
   #serial = 0
 
@@ -57,7 +63,13 @@ export class StandInEngine {
     this.directory = directory
     for (const folder of ['containers', 'summaries']) mkdirSync(`${directory}/${folder}`)
     for (const program of ['docker', 'podman']) writeFileSync(`${directory}/${program}`, CLIENT, { mode: 0o755 })
+    this.#server.listen(`${directory}/socket`)
     this.startDaemon()
+  }
+
+  /** A line for the shell of a host with a /run of its own, which makes this engine its Docker. */
+  get socketCommand(): string {
+    return `ln -sf ${this.directory}/socket /run/docker.sock`
   }
 
   /** For the commands that should find this engine. */
@@ -102,6 +114,7 @@ export class StandInEngine {
     rmSync(`${this.directory}/daemon`, { force: true })
     const daemon = this.#daemon
     this.#daemon = null
+    this.#server.closeAllConnections()
     await end(daemon)
   }
 
@@ -109,16 +122,16 @@ export class StandInEngine {
     const id = (++this.#serial).toString(16).padStart(12, '0')
     const container = { plan: { createdAtMs: Date.now(), ...plan }, id, process: sleeper(namespace) }
     this.containers.add(container)
-    this.change(container, {})
+    this.change(container, {}, 'start')
     return container
   }
 
   start(container: StandInContainer, changes: Partial<ContainerPlan> = {}, namespace?: string): void {
     container.process ??= sleeper(namespace)
-    this.change(container, changes)
+    this.change(container, changes, 'start')
   }
 
-  change(container: StandInContainer, changes: Partial<ContainerPlan>): void {
+  change(container: StandInContainer, changes: Partial<ContainerPlan>, action = 'rename'): void {
     container.plan = { ...container.plan, ...changes }
     const fields = { ...inspected(container.plan, container.process?.pid ?? 0, container.id), Mounts: PADDING }
     const { name, health = 'no check' } = container.plan
@@ -127,20 +140,20 @@ export class StandInEngine {
       writeFileSync(`${this.directory}/new`, `${text}\n`)
       renameSync(`${this.directory}/new`, `${this.directory}/${folder}/${container.id}`)
     }
-    this.#announce(container)
+    this.announce(container, action)
   }
 
   async stop(container: StandInContainer): Promise<void> {
     await end(container.process)
     container.process = null
-    this.change(container, {})
+    this.change(container, {}, 'die')
   }
 
   async remove(container: StandInContainer): Promise<void> {
     await end(container.process)
     this.containers.delete(container)
     for (const folder of ['summaries', 'containers']) rmSync(`${this.directory}/${folder}/${container.id}`)
-    this.#announce(container)
+    this.announce(container, 'destroy')
   }
 
   async removeAll(): Promise<void> {
@@ -148,11 +161,23 @@ export class StandInEngine {
   }
 
   async close(): Promise<void> {
+    this.#server.close()
     await Promise.all([this.stopDaemon(), ...[...this.containers].map((container) => end(container.process))])
   }
 
-  #announce({ id }: StandInContainer): void {
-    if (this.isRunning && this.hasEvents) appendFileSync(`${this.directory}/events`, `container ${id}\n`)
+  announce({ id, plan }: StandInContainer, Action: string): void {
+    if (!this.isRunning || !this.hasEvents) return
+    const Attributes = { ...inspected(plan, 0).Config.Labels, name: plan.name }
+    const line = `${JSON.stringify({ Type: 'container', Action, Actor: { ID: id, Attributes } })}\n`
+    appendFileSync(`${this.directory}/events`, line)
+    for (const subscriber of this.#subscribers) subscriber.write(line)
+  }
+
+  #subscribe(response: ServerResponse): void {
+    if (!this.isRunning) return void response.destroy()
+    this.#subscribers.add(response.on('close', () => this.#subscribers.delete(response)))
+    // The engines replay the last second.
+    response.write(readFileSync(`${this.directory}/events`, 'utf8').split('\n').slice(-REPLAYED_EVENTS).join('\n'))
   }
 }
 

@@ -48,7 +48,7 @@ class Application {
 
   /** Follows the manual. */
   async install(): Promise<void> {
-    await this.host.machine.sh(`touch /run/docker.sock; ${NO_UPSTREAM}`)
+    await this.host.machine.sh(`${this.engine.socketCommand}; ${NO_UPSTREAM}`)
     await this.type('flannelette docker-network')
     this.nameServer = (await this.host.status())!.node!.overlayAddress
     await this.startService()

@@ -85,6 +85,8 @@ class NameService {
   #nodes: readonly NamedNode[] = readNamedNodes()
   #peers: KnownPeers = { peers: [], leftOut: [] }
   #domains: NamePlan['domains'] = new Map()
+  /** What the names depend on in the status and the owners. Most changes of the status are only those of counters. */
+  #followedFacts = ''
   #listed = { signature: '', atMs: 0 }
   /** `null` until the engine has responded. */
   #containers: readonly Container[] | null = null
@@ -245,9 +247,15 @@ class NameService {
 
   async #checkNodes(): Promise<CheckResult> {
     try {
-      const { status } = await findStatus({ stateDirectory: this.#stateDirectory })
-      await this.#followStatus(status)
-      this.#publish()
+      const { status, isLive } = await findStatus({ stateDirectory: this.#stateDirectory })
+      const codes = status.conditions.map(({ code }) => code)
+      const facts = () =>
+        [nodesSignature(status), isLive, status.state, status.store.reachable, codes, ...readOwners()].join()
+      if (facts() !== this.#followedFacts) {
+        await this.#followStatus(status)
+        this.#publish()
+        this.#followedFacts = facts()
+      }
       if (!status.store.reachable || this.#isListCurrent(status)) return 'in-sync'
       await this.#listNodes(status)
       this.#publish()

@@ -17,7 +17,7 @@ import { RelaySession } from './session.ts'
 
 /** The kernel reports changes of bridges and routes, and a new relay announces itself. Only a peer that leaves needs the interval. */
 const CHECKS = { intervalMs: 30_000, restMs: 250, retryMs: 500 }
-const SUBNET_FILE_CHECK_MS = 2000
+const SUBNET_FILE_CHECK_MS = 5000
 const MAX_READERS = 16
 const POLICY_WARNING =
   'ingress network policies do not stop multicast: any pod can reach the UDP ports of a pod that has joined a group'

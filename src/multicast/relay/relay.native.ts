@@ -1,5 +1,7 @@
 // The multicast relay of one subnet: its socket, its TAPs, and the loop that forwards, queries and announces. The loop runs on
 // the main thread, because a worker would cost a fifth more memory.
+import { addAbortListener } from 'node:events'
+import { readSync } from 'node:fs'
 import { release } from 'node:os'
 import { setTimeout as pause } from 'node:timers/promises'
 import * as libc from '../../../dataplane/io/linux/libc.ts'
@@ -14,6 +16,7 @@ import {
 import { UdpSocket } from '../../../dataplane/io/linux/udp-socket.ts'
 import { PacketMemory } from '../../../dataplane/memory/packet-memory.ts'
 import type { Ipv4Prefix } from '../../../dataplane/wire/prefix.ts'
+import { checkedCall } from '../../host/network-namespace.native.ts'
 import { sourceRangeOf } from './filter.ts'
 import { type BridgePort, FORWARDER_MEMORY_BYTES, Forwarder, MAX_BRIDGES } from './forwarder.ts'
 import { ANNOUNCE_INTERVAL_MS, GroupTable, QUERY_INTERVAL_MS, QUERY_RESPONSE_MS } from './group-table.ts'
@@ -25,8 +28,10 @@ const SEND_BUFFER_BYTES = 512 << 10
 const RECEIVE_BUFFER_BYTES = 8 << 20
 /** While packets keep coming, the loop blocks in poll(2), and lets Node's event loop run this often. */
 const SLICE_MS = 20
-/** The longest wait without a packet. A new TAP and a stop are noticed after it. */
-const IDLE_WAIT_MS = 250
+/** Replaces both intervals while no pod of this node listens. A pod reports a new group without a query. */
+const IDLE_INTERVAL_MS = 5000
+const EFD_CLOEXEC_NONBLOCK = 0x80800
+const WAKE_UP = 1 + MAX_BRIDGES
 const PROBE_WAITS_MS = [50, 200, 750, 2000]
 
 export interface RelayEvents {
@@ -51,9 +56,12 @@ export class MulticastRelay {
   readonly groups = new GroupTable()
   readonly #memory = new PacketMemory(FORWARDER_MEMORY_BYTES, libc.addressOf)
   readonly #fd: number
+  /** Ends the wait of the loop. */
+  readonly #wakeUpFd = checkedCall('eventfd', libc.eventfd(0, EFD_CLOEXEC_NONBLOCK))
+  readonly #wakeUpCount = Buffer.alloc(8)
   readonly #events: RelayEvents
   readonly #forwarder: Forwarder
-  /** The socket, and then the TAPs in the order of the forwarder. */
+  /** The socket, the TAPs in the order of the forwarder, and the eventfd. */
   readonly #readable: PollSet
   /** By the name of the TAP. */
   readonly #ports = new Map<string, OpenPort>()
@@ -74,7 +82,7 @@ export class MulticastRelay {
   private constructor({ fd, maxSegments }: { fd: number; maxSegments: number }, events: RelayEvents) {
     this.#fd = fd
     this.#events = events
-    this.#readable = new PollSet(this.#memory, [fd, ...Array(MAX_BRIDGES).fill(-1)])
+    this.#readable = new PollSet(this.#memory, [fd, ...Array(MAX_BRIDGES).fill(-1), this.#wakeUpFd])
     this.#forwarder = new Forwarder(this.#memory, new UdpSocket(this.#memory, { fd, maxSegments }), this.groups, {
       onIgmp: (message) => this.#takeReport(message),
       onAnnouncement: (relay, announcement) => this.#takeAnnouncement(relay, announcement),
@@ -92,6 +100,7 @@ export class MulticastRelay {
     forwarder.hostAddresses = new Set(hostAddresses.map((address) => address | 0))
     forwarder.mtuBytes = mtuBytes
     for (const relay of this.groups.relays.keys()) if (!forwarder.peers.has(relay)) this.groups.forget(relay)
+    this.#wake()
   }
 
   /** Creates a TAP that ends with this process; at most {@link MAX_BRIDGES}. The caller makes it a port of the bridge. */
@@ -117,6 +126,7 @@ export class MulticastRelay {
   /** For a port that has just joined its bridge, whose pods may listen already. */
   querySoon(): void {
     this.#nextQueryMs = 0
+    this.#wake()
   }
 
   /** Asks the relays that count as working for a response now. Resolves with those that give none. */
@@ -133,9 +143,11 @@ export class MulticastRelay {
 
   /** Relays until the signal aborts. */
   async run(signal: AbortSignal): Promise<void> {
+    addAbortListener(signal, () => this.#wake())
     while (!signal.aborted) {
       this.#doWhatIsDue(performance.now())
-      const ready = await new Promise<number>((resolve) => this.#readable.waitAside(IDLE_WAIT_MS, resolve))
+      const leftMs = Math.ceil(Math.min(this.#nextQueryMs, this.#nextAnnouncementMs) - performance.now())
+      const ready = await new Promise<number>((resolve) => this.#readable.waitAside(Math.max(0, leftMs), resolve))
       if (ready <= 0) continue
       const sliceEndMs = performance.now() + SLICE_MS
       do this.#forward()
@@ -149,10 +161,16 @@ export class MulticastRelay {
     for (const name of [...this.#ports.keys()]) this.closePort(name)
     for (const relay of this.groups.relays.keys()) this.groups.forget(relay) // ends a probe
     libc.close(this.#fd)
+    libc.close(this.#wakeUpFd)
+  }
+
+  #wake(): void {
+    libc.eventfdWrite(this.#wakeUpFd, 1)
   }
 
   #forward(): void {
     const forwarder = this.#forwarder
+    if (this.#readable.ready(WAKE_UP) !== 0) readSync(this.#wakeUpFd, this.#wakeUpCount)
     if (this.#readable.ready(0) !== 0) forwarder.readSocket()
     for (let index = 0; index < forwarder.ports.length; index++) {
       if (this.#readable.ready(1 + index) === 0) continue
@@ -165,17 +183,20 @@ export class MulticastRelay {
     const ports = [...this.#ports.values()]
     this.#forwarder.ports = ports
     for (let index = 0; index < MAX_BRIDGES; index++) this.#readable.setDescriptor(1 + index, ports[index]?.fd ?? -1)
+    this.#wake()
   }
 
   #doWhatIsDue(nowMs: number): void {
+    const unlessIdle = (intervalMs: number) => (this.groups.local.size === 0 ? IDLE_INTERVAL_MS : intervalMs)
+    this.#nextQueryMs = Math.min(this.#nextQueryMs, nowMs + unlessIdle(QUERY_INTERVAL_MS))
     if (nowMs >= this.#nextQueryMs) {
-      this.#nextQueryMs = nowMs + QUERY_INTERVAL_MS
+      this.#nextQueryMs = nowMs + unlessIdle(QUERY_INTERVAL_MS)
       if (this.groups.expire(nowMs)) this.#hasNews = true
       for (const port of this.#ports.values()) this.#forwarder.query(port.query, port)
     }
     if (!this.#hasNews && nowMs < this.#nextAnnouncementMs) return
     // News is repeated early, because a datagram may be lost.
-    this.#nextAnnouncementMs = nowMs + (this.#hasNews ? QUERY_RESPONSE_MS : ANNOUNCE_INTERVAL_MS)
+    this.#nextAnnouncementMs = nowMs + (this.#hasNews ? QUERY_RESPONSE_MS : unlessIdle(ANNOUNCE_INTERVAL_MS))
     this.#hasNews = false
     const silent = [...this.#forwarder.peers.keys()].filter((relay) => !this.groups.relays.has(relay))
     this.#announce([...this.groups.relays.keys()])

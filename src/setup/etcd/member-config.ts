@@ -133,6 +133,8 @@ function settings(member: Member) {
     'auto-compaction-mode': 'periodic',
     'auto-compaction-retention': '1h',
     'snapshot-count': 10_000,
+    // The longest interval that the default election timeout allows; see docs/design/stores.md.
+    'heartbeat-interval': 200,
     'pre-vote': true,
     logger: 'zap',
     'log-level': 'warn',

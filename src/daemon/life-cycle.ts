@@ -4,6 +4,7 @@ import { pausable } from '../base/clock.ts'
 import { EXIT, FlanneletteError, withRemedy } from '../base/errors.ts'
 import { sh, step } from '../base/remedy.ts'
 import { sharedMonitor } from '../host/route-monitor.ts'
+import { sharedReadings } from '../host/shared-readings.ts'
 import type { ServePage } from '../model/page-server.ts'
 import { STATE_LOCK } from '../model/state/state-directory.ts'
 import { isReady } from '../model/status/node-state.ts'
@@ -77,7 +78,7 @@ export async function startAlone({ options, operations, agent, log }: Daemon): P
   if (options.takeOver) log.info('takeover-skipped', 'found no running daemon to take over from: starting the node')
   await operations.listen()
   await operations.start()
-  await agent.start()
+  await sharedReadings.during(() => agent.start())
 }
 
 /** Starts the node beside the running daemon, which answers probes and clients until then. A failure removes nothing. */

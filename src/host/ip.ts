@@ -2,6 +2,7 @@
 import { FlanneletteError } from '../base/errors.ts'
 import { sh, step, steps } from '../base/remedy.ts'
 import { attempt, commandFailure, firstLine, type InNamespace, inNamespace, parseToolJson, run } from './command.ts'
+import { sharedReadings } from './shared-readings.ts'
 import { kernelHasIpv6 } from './sysctl.ts'
 import { withOwnNamespaces } from './user-namespace.ts'
 
@@ -152,8 +153,15 @@ export function parseIpJson<T>(text: string): T[] {
  */
 export async function showJson<T>(tool: IpTool, args: readonly string[], where: InNamespace = {}): Promise<T[]> {
   const argv = toolCommand(tool, ['-json', '-details', ...args], where)
-  const text = await run(argv)
+  const subject = tool === 'ip' ? subjectOf(args) : null
+  const text = await (subject === null ? run(argv) : sharedReadings.read(subject, `${argv}`, where, () => run(argv)))
   return text.trim() === '' ? [] : parseIpJson<T>(text)
+}
+
+function subjectOf(args: readonly string[]): 'links' | 'routes' | null {
+  const object = args.find((word) => !word.startsWith('-'))
+  if (object === 'address') return 'links'
+  return object === 'route' || object === 'rule' ? 'routes' : null
 }
 
 /** Flags of the families that the kernel has: `ip` shows one family at a time, and fails for a missing one. */
@@ -166,18 +174,11 @@ export async function showFamilies<T>(args: readonly string[], where: InNamespac
   return (await Promise.all(ipFamilies().map((family) => showJson<T>('ip', [family, ...args], where)))).flat()
 }
 
-/**
- * Returns the routes of the main table, of both families, that a selector such as `type blackhole` matches. Only for all
- * tables does one run of `ip` list both families, so the selector should match few routes.
- * @throws FlanneletteError `host-command`, `not-permitted`
- */
-export async function showSelectedRoutes(selector: readonly string[]): Promise<RouteInfo[]> {
-  const routes = await showJson<RouteInfo>('ip', ['route', 'show', 'table', 'all', ...selector])
-  return routes.filter(({ table = 'main' }) => table === 'main')
-}
-
 /** One link with its addresses, `null` when there is no device of that name. */
 export async function readLink(name: string, where: InNamespace = {}): Promise<LinkInfo | null> {
+  if (sharedReadings.areShared(where)) {
+    return (await showJson<LinkInfo>('ip', ['address', 'show'])).find(({ ifname }) => ifname === name) ?? null
+  }
   const argv = toolCommand('ip', ['-json', '-details', 'address', 'show', 'dev', name], where)
   const result = await attempt(argv)
   if (result.exitCode !== 0) {
@@ -194,6 +195,7 @@ export async function readLink(name: string, where: InNamespace = {}): Promise<L
 export async function batch(tool: IpTool, commands: readonly string[], where: InNamespace = {}): Promise<void> {
   if (commands.length === 0) return
   const result = await attempt(toolCommand(tool, ['-batch', '-'], where), { input: batchInput(commands) })
+  forgetLinks(commands)
   if (result.exitCode === 0) return
   const index = explainFailures(result.stderr)[0]?.index ?? 0
   throw commandFailure([tool, ...(commands[index]?.split(' ') ?? [])], result, where.namespace)
@@ -217,6 +219,7 @@ export async function batchEach(
   if (commands.length === 0) return []
   const argv = toolCommand(tool, ['-force', '-batch', '-'], where)
   const result = await attempt(argv, { input: batchInput(commands) })
+  forgetLinks(commands)
   if (result.exitCode === 0) return []
   const failures = explainFailures(result.stderr)
   if (failures.length === 0) throw commandFailure(argv, result)
@@ -244,6 +247,10 @@ export function toolCommand(tool: IpTool, args: readonly string[], where: InName
   const { namespace } = where
   if (namespace === undefined || namespace.startsWith('/')) return inNamespace(namespace, [tool, ...args])
   return withOwnNamespaces([tool, '-n', namespace, ...args])
+}
+
+function forgetLinks(commands: readonly string[]): void {
+  if (commands.some((command) => command.startsWith('link '))) sharedReadings.forget()
 }
 
 function batchInput(commands: readonly string[]): string {

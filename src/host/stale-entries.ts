@@ -4,22 +4,14 @@ import type { Prefix } from '../../dataplane/index.ts'
 import { attempt, commandFailure, type InNamespace } from './command.ts'
 import { firewallRemovals, type Removals } from './firewall/firewall-rules.ts'
 import type { FirewallCommand } from './firewall/rules.ts'
-import {
-  type AddressInfo,
-  batch,
-  batchEach,
-  type LinkInfo,
-  type RouteInfo,
-  showFamilies,
-  showJson,
-  showSelectedRoutes,
-} from './ip.ts'
+import { type AddressInfo, batch, batchEach, type LinkInfo, type RouteInfo, showFamilies, showJson } from './ip.ts'
 import { isOurDevice } from './ownership.ts'
 import { deleteBlackhole } from './routes/blackhole-route.ts'
 import { lostRoutesClause } from './routes/host-routing.ts'
 import { liesWithin } from './routes/network-overlap.ts'
 import { readPolicyRules } from './routes/policy-rules.ts'
 import { deleteRoute, isOurPeerRoute, LAST_RESORT_METRIC, metricOf, ROUTE_PROTOCOL } from './routes/route-entry.ts'
+import { isInMainTable, selectRoutes } from './routes/route-selection.ts'
 import { deleteUnreachable } from './routes/unreachable-route.ts'
 import { guardCommands, guardTable, guardTableOf, NO_GUARDS, readGuardRoutes } from './underlay/guard-table.ts'
 
@@ -75,7 +67,7 @@ export async function runRemoval({ argv, input }: FirewallCommand, where: InName
  * @throws FlanneletteError `host-command`
  */
 export async function removeStaleDevices(inUse: readonly string[]): Promise<{ name: string; lostRoutes: string }[]> {
-  const links = await showJson<LinkInfo>('ip', ['link', 'show'])
+  const links = await showJson<LinkInfo>('ip', ['address', 'show'])
   const stale = links.filter((link) => isOurDevice(link) && !inUse.includes(link.ifname))
   const removed = await Promise.all(
     stale.map(async ({ ifname: name }) => ({ name, lostRoutes: await lostRoutesClause(name) })),
@@ -91,7 +83,7 @@ export async function removeStaleDevices(inUse: readonly string[]): Promise<{ na
  * @throws FlanneletteError `host-command`
  */
 export async function removeStaleRoutes(networks: readonly Prefix[]): Promise<string[]> {
-  const routes = await showSelectedRoutes(['proto', `${ROUTE_PROTOCOL}`])
+  const routes = (await selectRoutes({ proto: ROUTE_PROTOCOL })).filter(isInMainTable)
   const shown = routes.map((route) => ({ ...route, protocol: String(ROUTE_PROTOCOL) }))
   const stale = shown.filter((route) => isOurPeerRoute(route) && !liesWithin(networks, route.dst))
   await batchEach('ip', stale.map(deleteRoute))

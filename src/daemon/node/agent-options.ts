@@ -23,6 +23,8 @@ import type { UnderlayWatch } from './underlay-follower.ts'
 export interface HostWork {
   /** Resolves once they are in place, or the reason is logged. */
   start(node: LocalNode, mode: FirewallMode): Promise<void>
+  /** Logs the rules of the host that drop the packets of pods. Call it after the start, which it would slow down. */
+  warnOfDrops?(node: LocalNode): Promise<void>
   stop(mode: 'keep' | 'remove'): Promise<void>
   /** Checks rules and routes soon, without waiting for the interval. */
   resync(): void

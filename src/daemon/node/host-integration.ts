@@ -122,7 +122,19 @@ export class HostIntegration implements HostWork {
     // The sweep follows the first check in the queue, so waiting for it waits for both.
     void running.loop.run()
     await Promise.all([running.sweep(), running.policyRouting.run(), running.bridgeWatch.run(), running.guard.run()])
-    if (iptablesForwardRules) void this.#warnOfDrops(node)
+  }
+
+  /** The forward rules have no effect on earlier rules, nor on other base chains. */
+  async warnOfDrops(node: LocalNode): Promise<void> {
+    const { log, stateDirectory, iptablesForwardRules } = this.#options
+    if (!iptablesForwardRules) return
+    const ruleset = await readBoundedRuleset()
+    const flows = await readPodFlows(node)
+    if (this.#isStopped) return
+    // A node of `init` or `join` has no pods without a bridge.
+    const isSetUp = stateDirectory !== undefined && readSetupRole(stateDirectory) !== null
+    const needed = flows.filter(({ isBridgeAssumed }) => !(isSetUp && isBridgeAssumed))
+    for (const warning of droppingRules(needed, ruleset)) log.warn('forward-policy-drop', warning)
   }
 
   /**
@@ -252,18 +264,6 @@ export class HostIntegration implements HostWork {
       log.warn('blackhole-route-failed', `cannot remove the blackhole route: ${inOneLine(error)}`)
       return []
     }
-  }
-
-  /** The forward rules have no effect on earlier rules, nor on other base chains. The start does not wait for this. */
-  async #warnOfDrops(node: LocalNode): Promise<void> {
-    const ruleset = await readBoundedRuleset()
-    const flows = await readPodFlows(node)
-    if (this.#isStopped) return
-    const { log, stateDirectory } = this.#options
-    // A node of `init` or `join` has no pods without a bridge.
-    const isSetUp = stateDirectory !== undefined && readSetupRole(stateDirectory) !== null
-    const needed = flows.filter(({ isBridgeAssumed }) => !(isSetUp && isBridgeAssumed))
-    for (const warning of droppingRules(needed, ruleset)) log.warn('forward-policy-drop', warning)
   }
 
   /** Resolves with `null` while another daemon of this host has not recorded what it uses. */

@@ -275,6 +275,7 @@ export class NodeAgent {
     if (isConfirmed) this.#persist(joined)
     this.#becomeReady(joined)
     joined.changes.follow()
+    void hostWork.warnOfDrops?.(node)
     // Says at once why the node does not use the store's config.
     if (this.#options.rollout?.hasOldConfig) joined.configCheck.resync()
   }

@@ -6,6 +6,7 @@ import { readFileSync } from 'node:fs'
 import type { IpFamily } from '../../base/ip-family.ts'
 import { orNull } from '../../base/or-null.ts'
 import { attempt, type InNamespace, MissingProgramError } from '../command.ts'
+import { sharedReadings } from '../shared-readings.ts'
 import {
   type Chain,
   type ChainListing,
@@ -153,6 +154,8 @@ export class Iptables implements Firewall {
   async listOwnLines(table: string): Promise<string[]> {
     if (!(await this.#mayList(table))) return []
     const argv = await this.#listCommand(table)
+    const shared = await this.#sharedListing(table)
+    if (shared !== null) return shared.filter((line) => OWN_LINE.test(line))
     const chains = await this.#chainsOfLargeTable(table)
     let listing = ''
     for (const command of chains?.map(({ name }) => [...argv, name]) ?? [argv]) {
@@ -184,7 +187,8 @@ export class Iptables implements Firewall {
   }
 
   async #identify(): Promise<IptablesVersion | null> {
-    this.#version ??= parseIptablesVersion(await runProgram([this.program, '-V'], this.#where))
+    const ask = () => runProgram([this.program, '-V'], this.#where)
+    this.#version ??= parseIptablesVersion(await sharedReadings.read('programs', this.program, this.#where, ask))
     return this.#version
   }
 
@@ -222,6 +226,20 @@ export class Iptables implements Firewall {
     return table?.hasManyRules ? table.chains(OWN_PREFIX) : undefined
   }
 
+  /** Resolves with the lines of a small table, while a start shares its readings; else with `null`. */
+  async #sharedListing(name: string): Promise<readonly string[] | null> {
+    if (!sharedReadings.areShared(this.#where) || (await this.variant()) !== 'nft') return null
+    const family = NETFILTER_NAMES[this.#family]
+    return sharedReadings.read('nf_tables', `${family} ${name}`, this.#where, async () => {
+      const tables = await readTableSizes(this.#where, (each) => each.family === family && each.name === name)
+      if (tables === null || tables[0]?.hasManyRules) return null
+      if (tables.length === 0) return []
+      // The chains of a table that cannot be listed as a whole may still be listed one by one.
+      const { exitCode, stdout } = await attempt(await this.#listCommand(name))
+      return exitCode === 0 && stdout.startsWith('-P ') ? stdout.split('\n') : null
+    })
+  }
+
   async #listCommand(table: string): Promise<string[]> {
     // Programs with their variant in the name exist since 1.8, so their version need not be asked for.
     const wait = this.#options.alternative ? WAIT : ((await this.#identify())?.wait ?? WAIT)
@@ -239,6 +257,11 @@ export class Iptables implements Firewall {
 
   /** Returns the rules of a chain, `null` when there is no such chain. */
   async #rulesOf(table: string, chain: string): Promise<readonly string[] | null> {
+    const shared = await this.#sharedListing(table)
+    if (shared !== null) {
+      const lines = shared.filter((line) => line.split(' ', 2)[1] === chain)
+      return lines.length === 0 ? null : lines.filter((line) => line.startsWith('-A '))
+    }
     const argv = [...(await this.#listCommand(table)), chain]
     const result = await attempt(argv, this.#where)
     if (result.exitCode === NO_CHAIN) return null

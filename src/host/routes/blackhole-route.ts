@@ -1,8 +1,9 @@
 // The blackhole route to this node's subnet: it discards packets to addresses that no pod has, without an ICMP error.
 import { formatPrefix, type Prefix } from '../../../dataplane/index.ts'
-import { batch, type RouteInfo, showSelectedRoutes } from '../ip.ts'
+import { batch, type RouteInfo } from '../ip.ts'
 import { isOurRoute, LAST_RESORT_METRIC, ROUTE_PROTOCOL } from './route-entry.ts'
 import { listFirstRoutes } from './route-listing.ts'
+import { isInMainTable, selectRoutes, selectSharedRoutes } from './route-selection.ts'
 
 /** Commands after which our blackhole routes are those to these subnets. An equal route of the operator is used as it is. */
 export function planBlackholeRoutes(wanted: readonly Prefix[], present: readonly RouteInfo[]): string[] {
@@ -41,8 +42,10 @@ export async function syncBlackholeRoutes(
 
 /** On a host with a block list of many blackhole routes, returns only those with our metric. */
 async function readBlackholes(): Promise<RouteInfo[]> {
+  const shared = await selectSharedRoutes({ type: 'blackhole' })
+  if (shared !== null) return shared.filter(isInMainTable)
   const { routes, isComplete } = await listFirstRoutes(['route', 'show', 'table', 'all', 'type', 'blackhole'])
-  if (isComplete) return routes.filter(({ table = 'main' }) => table === 'main')
-  const selected = await showSelectedRoutes(['type', 'blackhole', 'metric', `${LAST_RESORT_METRIC}`])
-  return selected.map((route) => ({ ...route, metric: LAST_RESORT_METRIC }))
+  if (isComplete) return routes.filter(isInMainTable)
+  const selected = await selectRoutes({ type: 'blackhole', metric: LAST_RESORT_METRIC })
+  return selected.filter(isInMainTable).map((route) => ({ ...route, metric: LAST_RESORT_METRIC }))
 }

@@ -1,6 +1,6 @@
 // The routes of all tables and the policy rules that select the tables: what decides which packets enter an overlay device,
 // and for which next hop.
-import { formatPrefix, type Prefix } from '../../../dataplane/index.ts'
+import type { Prefix } from '../../../dataplane/index.ts'
 import { orNull } from '../../base/or-null.ts'
 import { namedFew } from '../../base/text.ts'
 import type { InNamespace } from '../command.ts'
@@ -10,6 +10,7 @@ import { liesWithin } from './network-overlap.ts'
 import { type PolicyRule, readPolicyRules } from './policy-rules.ts'
 import { isOurRoute } from './route-entry.ts'
 import { LONG_LISTING, listFirstRoutes } from './route-listing.ts'
+import { selectRoutes } from './route-selection.ts'
 
 type NextHop = Pick<RouteInfo, 'dev' | 'gateway' | 'via' | 'flags'>
 
@@ -59,14 +60,7 @@ async function lacksAddedRoutes(device: string, where: InNamespace): Promise<boo
 }
 
 async function readRoutesWithin(networks: readonly Prefix[]): Promise<TableRoute[]> {
-  const lists = ipFamilies().flatMap((family) =>
-    networks
-      .filter(({ address }) => (typeof address === 'number' ? '-4' : '-6') === family)
-      .map((network) =>
-        showJson<TableRoute>('ip', [family, 'route', 'show', 'table', 'all', 'root', formatPrefix(network)]),
-      ),
-  )
-  return (await Promise.all(lists)).flat()
+  return (await Promise.all(networks.map((root) => selectRoutes({ root })))).flat()
 }
 
 async function readRoutes(device: string, where: InNamespace): Promise<TableRoute[]> {

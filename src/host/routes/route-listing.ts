@@ -3,6 +3,7 @@
 import { formatPrefix, type Prefix } from '../../../dataplane/index.ts'
 import { attempt, commandFailure, type InNamespace } from '../command.ts'
 import { ipFamilies, parseIpJson, type RouteInfo, showJson, toolCommand } from '../ip.ts'
+import { sharedReadings } from '../shared-readings.ts'
 
 /** Characters of JSON: some 2,000 routes. */
 const USUAL_LISTING = 256 * 1024
@@ -16,7 +17,7 @@ export async function listFirstRoutes(
   maxOutput = USUAL_LISTING,
 ): Promise<{ readonly routes: RouteInfo[]; readonly isComplete: boolean }> {
   const argv = toolCommand('ip', ['-json', '-details', ...args], where)
-  const result = await attempt(argv, { maxOutput })
+  const result = await sharedReadings.read('routes', `${maxOutput} ${argv}`, where, () => attempt(argv, { maxOutput }))
   const { stdout } = result
   if (stdout.length > maxOutput) {
     // With `-details` a route begins with its type, and no object inside a route does.

@@ -1,8 +1,9 @@
 // The unreachable route to the pod network. Any other route to a pod wins, so it only takes the packets that would leave by
 // the default route, outside the tunnel: those to a subnet without a lease, and all of them while the tunnel has no device.
 import { formatPrefix, type Prefix } from '../../../dataplane/index.ts'
-import { batch, type RouteInfo, showSelectedRoutes } from '../ip.ts'
+import { batch, type RouteInfo } from '../ip.ts'
 import { isOurRoute, LAST_RESORT_METRIC, ROUTE_PROTOCOL } from './route-entry.ts'
+import { isInMainTable, selectRoutes } from './route-selection.ts'
 
 /** Returns the commands of `ip`. An equal route of the operator is used as it is. */
 function planUnreachableRoutes(
@@ -31,7 +32,7 @@ export async function syncUnreachableRoutes(
   wanted: readonly Prefix[],
   isMine: (dst: string) => boolean,
 ): Promise<void> {
-  const present = await showSelectedRoutes(['type', 'unreachable', 'metric', `${LAST_RESORT_METRIC}`])
+  const present = (await selectRoutes({ type: 'unreachable', metric: LAST_RESORT_METRIC })).filter(isInMainTable)
   await batch('ip', planUnreachableRoutes(wanted, present, isMine))
 }
 

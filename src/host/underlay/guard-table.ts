@@ -11,9 +11,10 @@
 import { formatPrefix, type Prefix } from '../../../dataplane/index.ts'
 import { familyOf, IP_FAMILIES, type IpFamily } from '../../base/ip-family.ts'
 import type { InNamespace } from '../command.ts'
-import { type RouteInfo, showJson } from '../ip.ts'
+import type { RouteInfo } from '../ip.ts'
 import type { PolicyRule } from '../routes/policy-rules.ts'
 import { GUARD_TABLE_BASE, isGuardTable, ROUTE_PROTOCOL } from '../routes/route-entry.ts'
+import { selectRoutes } from '../routes/route-selection.ts'
 import { prefixesOf } from './guard-routes.ts'
 
 /** Rules of one priority keep the order of their addition. A rule that is added without a priority precedes them. */
@@ -46,8 +47,7 @@ export function guardTable(instance: number): number {
 
 /** Includes the guards in the main table. @throws FlanneletteError `host-command` */
 export async function readGuardRoutes(where: InNamespace = {}): Promise<RouteInfo[]> {
-  const selector = ['table', 'all', 'type', 'unreachable', 'proto', `${ROUTE_PROTOCOL}`]
-  const routes = await showJson<RouteInfo>('ip', ['route', 'show', ...selector], where)
+  const routes = await selectRoutes({ type: 'unreachable', proto: ROUTE_PROTOCOL }, where)
   return routes.filter(
     ({ table = 'main', metric }) => isGuardTable(`${metric}`) && ['main', `${metric}`].includes(table),
   )

@@ -24,6 +24,7 @@ import {
 import { isOurDevice } from '../../../host/ownership.ts'
 import { networkAdminMissing } from '../../../host/process.ts'
 import { lostRoutesClause } from '../../../host/routes/host-routing.ts'
+import { sharedReadings } from '../../../host/shared-readings.ts'
 import type { LocalNetwork, LocalVtep, VtepPlan } from '../node.ts'
 import { warnOfRemovedAddresses } from '../removed-addresses.ts'
 import { hasIpv6Address, hasRoute, readRouteList } from '../routes/proc-route.ts'
@@ -55,6 +56,7 @@ export async function openDevice(
     await removeOverlayLink(deviceName)
     opened = await openQueues(deviceName, settings, settings.workers)
   }
+  sharedReadings.forget()
   if ('step' in opened) throw tunError(deviceName, opened)
   return opened
 }
@@ -161,7 +163,8 @@ export async function findOwnVtep(
     const link = await readLink(deviceName)
     return link?.linkinfo?.info_kind === linkKind && (isOurDevice(link) || replacesFlannel)
   }
-  const vteps = await showJson<LinkInfo>('ip', ['link', 'show', 'type', 'vxlan'])
+  const links = await showJson<LinkInfo>('ip', ['address', 'show'])
+  const vteps = links.filter(({ linkinfo }) => linkinfo?.info_kind === 'vxlan')
   const isOwn = (link: LinkInfo) => isOurDevice(link) || (replacesFlannel && link.linkinfo?.info_data?.id === vni)
   if (!vteps.some((link) => link.ifname === deviceName && isOwn(link))) return false
   const overIpv6 = typeof underlayAddress === 'bigint'

@@ -5,6 +5,7 @@ import { basename, join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { parse } from 'yaml'
 import { runCommand } from '../src/cli/run.ts'
+import { beatIntervalMs } from '../src/daemon/observe/systemd.ts'
 import { ENGINE_ORDER_UNITS } from '../src/setup/services/units.ts'
 import { METRIC_NAMES } from './support/docs/metric-names.ts'
 import { temporaryDirectory } from './support/host/temporary-directory.ts'
@@ -75,7 +76,7 @@ describe.each(UNITS)('%s', (name) => {
   test('has readiness notification from the daemon only, and a watchdog', () => {
     expect(settings.get('Service.Type')).toEqual(['notify'])
     expect(settings.get('Service.NotifyAccess')).toEqual(['main'])
-    expect(Number(settings.get('Service.WatchdogSec'))).toBeGreaterThan(5)
+    expect(beatIntervalMs(1000 * Number(settings.get('Service.WatchdogSec')))).toBe(5000)
   })
 
   test('takes over with the flags of a start at a reload', () => {

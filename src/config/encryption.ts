@@ -3,6 +3,7 @@
 // A node that has encrypted takes a config without encryption only if its `EndEncryption` is higher than in the node's own
 // config. A flag would not do: an old manifest or a backup may have it from an earlier time without encryption. flanneld
 // ignores the key.
+import { memoizeLast } from '../base/memoize.ts'
 import { orNull } from '../base/or-null.ts'
 import type { WireguardConfig } from './backend-config.ts'
 import { decodeBackend } from './decode-backend.ts'
@@ -38,6 +39,8 @@ export function presharedKeyOf(rawConfig: string): string | null {
   return wireguardOf(rawConfig)?.presharedKey ?? null
 }
 
-function wireguardOf(rawConfig: string): WireguardConfig | null {
-  return orNull(() => decodeBackend(parseNetworkConfig(rawConfig)).wireguard) ?? null
-}
+/** A daemon asks about the same config at each check. */
+const wireguardOf = memoizeLast(
+  (rawConfig: string): WireguardConfig | null =>
+    orNull(() => decodeBackend(parseNetworkConfig(rawConfig)).wireguard) ?? null,
+)

@@ -21,8 +21,8 @@ const LAG_WINDOW_MS = 10_000
 /** Smaller delays are reported as this one, so that the jitter of timers does not rewrite status.json. */
 const USUAL_LAG_MS = 50
 const TICK_MS = 1000
-/** Interval of the ticks of an idle daemon, milliseconds; a loop that is blocked for LONGEST_LAG_MS delays one. */
-const IDLE_TICK_MS = 4000
+/** Interval of the ticks of an idle daemon, milliseconds; the next tick finds a block by the time that the loop was busy. */
+const IDLE_TICK_MS = 5000
 
 interface LoopLagOptions {
   readonly nowMs?: () => number

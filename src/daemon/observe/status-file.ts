@@ -43,7 +43,7 @@ interface Pace {
   readonly periodMs: number
 }
 /** The status may change without a signal. */
-const POLLED: Pace = { afterChecks: 15, periodMs: 3000 }
+const POLLED: Pace = { afterChecks: 15, periodMs: 5000 }
 /** Only time changes it, when the last packets of a peer cease to be recent. */
 const SETTLING: Pace = { afterChecks: 4, periodMs: 10_000 }
 const ASLEEP: Pace = { afterChecks: 4, periodMs: 60_000 }

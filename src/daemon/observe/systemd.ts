@@ -24,6 +24,15 @@ export function takeServiceVariables(env: NodeJS.ProcessEnv): ServiceVariables {
  */
 const START_PERIOD_MS = 120_000
 
+const IDLE_BEAT_MS = 5000
+/** The time that a busy host has to catch up with a beat. */
+const SLACK_MS = 6000
+
+/** Returns a quarter of the watchdog's period, but lets an idle daemon sleep if the period has room for that. */
+export function beatIntervalMs(periodMs: number): number {
+  return Math.min(LONGEST_TIMER_MS, Math.max(periodMs / 4, Math.min(IDLE_BEAT_MS, periodMs - SLACK_MS)))
+}
+
 export class SystemdNotifier {
   readonly #sender: DatagramSender
   readonly #log: Log
@@ -80,12 +89,11 @@ export class SystemdNotifier {
     this.#sender.close()
   }
 
-  /** Sends WATCHDOG=1 at four times the wanted rate, which leaves a busy host most of the period to catch up. */
   #watch(periodMs: number, liveness: Liveness): void {
     if (!(periodMs >= 2)) return
     this.#periodMs = periodMs
     this.#setPeriod(Math.max(periodMs, START_PERIOD_MS))
-    this.#stopWatchdog = liveness.every(Math.min(LONGEST_TIMER_MS, periodMs / 4), () => this.#send('WATCHDOG=1'))
+    this.#stopWatchdog = liveness.every(beatIntervalMs(periodMs), () => this.#send('WATCHDOG=1'))
   }
 
   #setPeriod(periodMs: number): void {

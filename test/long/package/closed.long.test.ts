@@ -210,7 +210,7 @@ test(
     const pod = await site.webs[0].address()
     const [held] = await heldTables()
 
-    // A stopped daemon cannot repair anything. The watchdog leaves it eight seconds.
+    // A stopped daemon cannot repair anything. The watchdog leaves it at least six seconds.
     const ofDaemon = (signal: string) => `systemctl kill --kill-whom=main --signal ${signal} flannelette`
     await first.run(`(echo flush ruleset; nft list ruleset | sed -n '/^table ip flannel/,/^}/p') >/var/saved.nft
     ${ofDaemon('STOP')}; nft flush ruleset`)

@@ -54,8 +54,6 @@ export interface WireguardDevice {
   readonly implementation: Implementation
   /** Of the program, if this daemon can see it. */
   readonly pid: number | null
-  /** Time between two reads, milliseconds. */
-  readonly readIntervalMs: number
   /** Changes nothing. @throws FlanneletteError if this host lacks what `ensure` needs */
   requireTools(): void
   /**

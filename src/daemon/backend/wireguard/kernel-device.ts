@@ -33,7 +33,6 @@ export class KernelDevice implements WireguardDevice {
   readonly implementation = 'kernel'
   readonly pid = null
   /** Each read starts a program. */
-  readonly readIntervalMs = 5000
   readonly #name: string
 
   constructor(name: string) {

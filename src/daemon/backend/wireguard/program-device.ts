@@ -21,7 +21,6 @@ const END_POLL_MS = 50
 
 export class ProgramDevice implements WireguardDevice {
   readonly implementation = 'program'
-  readonly readIntervalMs = 2000
   readonly #name: string
   readonly #options: ProgramOptions
   readonly #socket: string

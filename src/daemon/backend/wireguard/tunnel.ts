@@ -32,7 +32,7 @@ import { wantedPeers, withUniqueKeys } from './wanted-peers.ts'
 
 /** The default of a TUN; the kernel's device has no queue. */
 const QUEUE_PACKETS = 500
-const CHECKS = { restMs: 100, retryMs: 200 } as const
+const CHECKS = { intervalMs: 5000, restMs: 100, retryMs: 200 } as const
 /** Time after a change of peers until the next read, which finds their handshakes, milliseconds. */
 const AFTER_CHANGE_MS = 500
 /** Time between two reads for each peer, milliseconds: a read of thousands of peers takes long. */
@@ -108,7 +108,7 @@ export class WireguardTunnel extends ReconciledBackend<LocalVtep, Running> imple
       return this.start(node)
     }
     const watch = (kick: () => void) => this.#watchHost(kick)
-    this.startChecks({ node }, { ...CHECKS, clock: tools.clock, intervalMs: device.readIntervalMs, watch })
+    this.startChecks({ node }, { ...CHECKS, clock: tools.clock, watch })
   }
 
   #watchHost(kick: () => void): Watch {
@@ -181,7 +181,7 @@ export class WireguardTunnel extends ReconciledBackend<LocalVtep, Running> imple
   }
 
   protected async check({ node }: Running): Promise<CheckResult> {
-    const { name, device, tools } = this.#options
+    const { name, tools } = this.#options
     const readsRoutes = this.#areRoutesDue()
     if (readsRoutes) this.#routesDueMs = tools.clock.bootMs() + SAFETY_CHECK_MS
     this.#routedPeers = this.peers
@@ -201,7 +201,7 @@ export class WireguardTunnel extends ReconciledBackend<LocalVtep, Running> imple
     if (this.#fault !== null) return 'retry'
     if (readsRoutes) await this.#routeWatch.check(node, leases)
     const intervalMs = leases.length * INTERVAL_PER_PEER_MS
-    if (intervalMs > device.readIntervalMs) return { retryInMs: intervalMs }
+    if (intervalMs > CHECKS.intervalMs) return { retryInMs: intervalMs }
     return hasChanged ? { retryInMs: AFTER_CHANGE_MS } : 'in-sync'
   }
 

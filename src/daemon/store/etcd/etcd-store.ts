@@ -12,6 +12,7 @@
 // A key begins with its IPv4 subnet, so a condition on that prefix keeps two nodes from claiming the same one. No condition
 // can do that for IPv6. The transaction therefore also reads the leases written since the listing, and the later node gives
 // up.
+import { EventEmitter } from 'node:events'
 import type { Prefix } from '../../../../dataplane/index.ts'
 import { delay } from '../../../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
@@ -118,6 +119,7 @@ export class EtcdStore implements LeaseStore {
   readonly #calls: EtcdCalls
   readonly #options: EtcdStoreOptions
   readonly #members: KnownMembers | undefined
+  readonly #revisions = new EventEmitter<{ read: [number] }>()
   readonly #keys: LeaseKeys
   readonly #names: NameKeys
   readonly #guard: RestoreGuard | undefined
@@ -191,7 +193,8 @@ export class EtcdStore implements LeaseStore {
   }
 
   async readNetworkConfig(): Promise<string> {
-    const { pairs, clusterId } = await this.#calls.range(this.#configKey)
+    const { pairs, clusterId, revision: ofStore } = await this.#calls.range(this.#configKey)
+    this.#revisions.emit('read', ofStore)
     if (pairs[0] === undefined) throw await missingConfigError(this.#etcd, this.#calls)
     const { value: text, modRevision: revision, version: writes } = pairs[0]
     return this.#guard?.choose({ text, clusterId, revision, writes }) ?? text
@@ -273,7 +276,7 @@ export class EtcdStore implements LeaseStore {
     const leases = new LeaseWatch({ calls: this.#calls, keys: this.#keys, clock, random, history }).run(signal)
     const members = this.#members
     let news = members
-      ? learningMembers(leases, this.#calls, members, toolsOfList(this.#etcd, members, this.#options))
+      ? learningMembers(leases, this.#calls, members, toolsOfList(this.#etcd, members, this.#options), this.#revisions)
       : leases
     if (history && node) {
       news = sharingStoreAddress(news, { ...this.#options, etcd: this.#etcd, stateDirectory: node.stateDirectory })

@@ -17,10 +17,12 @@ import { StateDirectory } from '../../../model/state/state-directory.ts'
 import { KnownMembers } from '../../../model/state/store-members.ts'
 import { readTlsMaterial } from './credentials.ts'
 
-const ROUND_MS = 2000
+const ROUND_MS = 5000
+/** While the store is away. */
+const LISTEN_MS = 2000
 /** A node notices the loss of its store within 10 s. One that was off hears a later announcement. */
-const EARLY_ROUNDS = 30
-const ROUNDS_BETWEEN_LATE = 15
+const EARLY_ROUNDS = 12
+const ROUNDS_BETWEEN_LATE = 6
 /** Senders that are tried in one round. Anyone can send the mark. */
 const MAX_SENDERS = 4
 
@@ -38,9 +40,10 @@ export async function* sharingStoreAddress(news: AsyncIterable<LeaseNews>, tools
     await part.check(isConnected).catch((error: unknown) => {
       tools.log.debug('store-address-unshared', `cannot follow the address of the store: ${inOneLine(error)}`)
     })
-    return isFirst || !isConnected ? { retryInMs: ROUND_MS } : 'in-sync'
+    return isFirst || isConnected ? 'in-sync' : { retryInMs: LISTEN_MS }
   }
-  const loop = new Reconciler({ clock: tools.clock, check, intervalMs: Number.POSITIVE_INFINITY })
+  const rounds = isFirst ? { intervalMs: ROUND_MS, isAligned: true as const } : { intervalMs: Number.POSITIVE_INFINITY }
+  const loop = new Reconciler({ ...rounds, clock: tools.clock, check })
   if (isFirst) loop.kick()
   try {
     for await (const item of news) {

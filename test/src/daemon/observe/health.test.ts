@@ -150,7 +150,7 @@ test('an idle daemon ticks less often, and still measures the whole of a block',
   const lag = new LoopLag({ nowMs: () => time.nowMs, busyMs: () => time.busyMs, isIdle: () => true, onLate })
   lag.start()
   onTestFinished(() => lag.stop())
-  time.nowMs += 4000
+  time.nowMs += 5000
   lag.tick()
   expect(lag.lagMs).toBe(0)
   Object.assign(time, { nowMs: time.nowMs + 5500, busyMs: 5200 })

@@ -190,7 +190,7 @@ test('after a failed write the file is written a second later', async () => {
   file.stop()
 })
 
-test('without signals an idle node is checked every three seconds, and every second again after a change', async () => {
+test('without signals an idle node is checked every five seconds, and every second again after a change', async () => {
   const { directory, clock, agent } = make()
   let checks = 0
   let generation = 0
@@ -204,9 +204,9 @@ test('without signals an idle node is checked every three seconds, and every sec
     return checks
   }
   await file.start()
-  expect([await checksIn(15), await checksIn(30)]).toEqual([15, 10])
+  expect([await checksIn(15), await checksIn(30)]).toEqual([15, 6])
   generation = 1
-  expect([await checksIn(3), await checksIn(10)]).toEqual([1, 10])
+  expect([await checksIn(5), await checksIn(10)]).toEqual([1, 10])
   file.stop()
 })
 
@@ -249,11 +249,11 @@ const withPeer = (change: Partial<PeerStatus>) => (status: DaemonStatus) => ({
 })
 
 test.each<[string, number, (status: DaemonStatus) => Partial<DaemonStatus>]>([
-  ['a degraded node', 20, () => ({ state: 'degraded' })],
-  ['the kernel dataplane', 20, () => ({ dataplane: 'kernel' })],
-  ['a node with keepalives', 20, () => ({ keepaliveSeconds: 30 })],
-  ['a peer that has not answered yet', 20, withPeer({ state: 'sending' })],
-  ['a path with a limit', 20, withPeer({ pathMtu: 1300 })],
+  ['a degraded node', 12, () => ({ state: 'degraded' })],
+  ['the kernel dataplane', 12, () => ({ dataplane: 'kernel' })],
+  ['a node with keepalives', 12, () => ({ keepaliveSeconds: 30 })],
+  ['a peer that has not answered yet', 12, withPeer({ state: 'sending' })],
+  ['a path with a limit', 12, withPeer({ pathMtu: 1300 })],
   ['a peer that was active', 6, withPeer({ state: 'active' })],
 ])('the status of %s changes without a signal, and is checked %i times a minute', async (_, times, altered) => {
   expect(await (await signalled(altered)).checksIn(60)).toBe(times)

@@ -1,7 +1,7 @@
 // Notifications to a service manager, by the protocol of sd_notify(3).
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { SystemdNotifier, takeServiceVariables } from '../../../../src/daemon/observe/systemd.ts'
+import { beatIntervalMs, SystemdNotifier, takeServiceVariables } from '../../../../src/daemon/observe/systemd.ts'
 import { datagramReceiver } from '../../../support/host/datagram-receiver.ts'
 import { RecordingLog } from '../../../support/host/recording-log.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
@@ -57,6 +57,10 @@ test.each([
   const { notifier } = await notifierTo(path, { WATCHDOG_USEC: ofUnit })
   notifier!.ready()
   expect(received()).toEqual([`WATCHDOG_USEC=${ofStart}`, 'READY=1', `WATCHDOG_USEC=${ofUnit}`])
+})
+
+test('beats are five seconds apart or more, unless that leaves a busy host less than six seconds', () => {
+  expect([400, 8000, 11_000, 60_000, 600_000].map(beatIntervalMs)).toEqual([100, 2000, 5000, 15_000, 30_000])
 })
 
 test('the watchdog of another process is ignored', async () => {

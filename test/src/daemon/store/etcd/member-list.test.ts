@@ -1,4 +1,5 @@
 // A node's copy of the trust, with an etcd in memory: when it is read, replaced, and handed to the first host.
+import { EventEmitter } from 'node:events'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { delay } from '../../../../../src/base/clock.ts'
 import { FlanneletteError } from '../../../../../src/base/errors.ts'
@@ -25,6 +26,7 @@ async function nodeWith(copy: Trust, stored: Trust) {
   const known = new KnownMembers(temporaryDirectory())
   const store = (trust: Trust) => etcd.put(TRUST_KEY, JSON.stringify(writtenTrust(trust)))
   const offerTrust = vi.fn(async (body: string) => etcd.put(TRUST_KEY, body))
+  const revisions = new EventEmitter<{ read: [number] }>()
   const ended = new AbortController()
   async function* news(): AsyncGenerator<LeaseNews> {
     yield { type: 'snapshot', leases: [], unreadable: [], revision: 1 } as LeaseNews
@@ -33,14 +35,14 @@ async function nodeWith(copy: Trust, stored: Trust) {
   known.write({ trust: copy })
   store(stored)
   const watch = async () => {
-    for await (const _ of learningMembers(news(), etcd, known, { clock, log, offerTrust }));
+    for await (const _ of learningMembers(news(), etcd, known, { clock, log, offerTrust }, revisions));
   }
   const watching = watch()
   onTestFinished(() => {
     ended.abort()
     return watching
   })
-  return { clock, offerTrust, store, copy: () => known.read().trust }
+  return { clock, etcd, revisions, offerTrust, store, copy: () => known.read().trust }
 }
 
 test('a node takes each new trust over, and offers nothing', async () => {
@@ -50,6 +52,24 @@ test('a node takes each new trust over, and offers nothing', async () => {
   await clock.advance(10_000)
   expect(copy()).toEqual(NEW)
   expect(offerTrust).not.toHaveBeenCalled()
+})
+
+test('a node reads an idle store once a minute, and a changed one as soon as another read shows the change', async () => {
+  const { clock, etcd, revisions, store, copy } = await nodeWith(OLD, OLD)
+  await clock.advance(100)
+  const readConfig = etcd.range.bind(etcd)
+  const reads = vi.spyOn(etcd, 'range')
+  const pass = async (seconds: number) => {
+    for (let passed = 0; passed < seconds; passed += 5) {
+      revisions.emit('read', (await readConfig({ from: '/config', to: null })).revision)
+      await clock.advance(5000)
+    }
+  }
+  await pass(140)
+  expect(reads).toHaveBeenCalledTimes(4)
+  store(NEW)
+  await pass(5)
+  expect(copy()).toEqual(NEW)
 })
 
 test('a node keeps its copy until the first host has taken the lost revocations', async () => {

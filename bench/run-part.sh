@@ -22,6 +22,11 @@ case $part in
     ;;
 esac
 shift
+if [ "$part ${1:-}" = 'footprint --hosts' ]; then
+  bash test/support/setup.sh package
+  [ -z "${2:-}" ] || export FLANNELETTE_TEST_BUILD=$(realpath "$2")
+  exec node test/support/run-tests.mjs --project footprint --verbose
+fi
 bash test/support/setup.sh "$setup"
 [ "${#packages[@]}" = 0 ] || bash src/build/debian-packages.sh "${packages[@]}"
 [ "$part" != width ] || bash test/support/compat/build-release.sh --all

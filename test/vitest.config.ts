@@ -126,6 +126,8 @@ const PROJECTS: Record<string, Project> = {
   cluster: { include: [CLUSTER], maxWorkers: 3, testTimeout: 900_000, hookTimeout: 900_000 },
   // Millions of random inputs, and gigabytes. Each file has a short form in another project.
   fuzz: { include: [FUZZ], maxWorkers: 2, testTimeout: 3_600_000 },
+  // A benchmark that needs whole hosts. Only `npm run bench:part -- footprint --hosts` runs it.
+  footprint: { include: ['bench/footprint/idle-hosts.ts'], maxWorkers: 1, testTimeout: 1_200_000 },
   // Writes the pictures and output of the docs. Only `npm run picture` runs it.
   pictures: { include: ['test/pictures/*.ts'], maxWorkers: 1, testTimeout: 120_000, hookTimeout: 60_000 },
 }

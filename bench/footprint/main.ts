@@ -1,4 +1,4 @@
-// `npm run bench:part -- footprint`: the memory of a daemon, in labs of two hosts.
+// `npm run bench:part -- footprint`: the memory of a daemon, in labs of two hosts. With `--hosts`, idle-hosts.ts runs instead.
 import { writeFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { EXIT } from '../../src/base/errors.ts'

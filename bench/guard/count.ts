@@ -21,18 +21,13 @@ const CALLGRIND = [
   '--dump-before=*GetGroups*',
 ]
 
-/** Returns what the replay has printed. V8 compiles on its only thread, so that each run optimises the same code. */
-export function replay(clone: string, load: string, flags: readonly string[], wrapper: readonly string[] = []): string {
-  const node = [process.execPath, '--single-threaded', ...flags, REPLAY, clone, load]
-  const counted = wrapper.length > 0 ? ['--counted'] : []
-  return execFileSync('unshare', [...IN_NAMESPACE, ...wrapper, ...node, ...counted], { encoding: 'utf8' })
-}
-
 /** Returns the instructions for each unit of the load. Leaves callgrind's files in `folder`. */
 export function countInstructions(clone: string, load: string, folder: string): number {
   const file = join(folder, load)
-  const wrapper = [...CALLGRIND, '--dump-instr=yes', `--callgrind-out-file=${file}`]
-  const units: number[] = JSON.parse(replay(clone, load, [], wrapper))
+  // V8 compiles on its only thread, so that each run optimises the same code.
+  const node = [process.execPath, '--single-threaded', REPLAY, clone, load]
+  const command = [...IN_NAMESPACE, ...CALLGRIND, `--callgrind-out-file=${file}`, ...node]
+  const units: number[] = JSON.parse(execFileSync('unshare', command, { encoding: 'utf8' }))
   // The first file has what came before the first slice.
   const instructionsOf = (slice: number): number =>
     Number(/^summary: (\d+)/m.exec(readFileSync(`${file}.${slice + 2}`, 'utf8'))![1])

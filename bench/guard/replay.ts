@@ -1,7 +1,5 @@
 // Replays a load through the packet loops of two nodes, and prints the units of each slice of rounds as JSON. It needs a network
-// namespace of its own. count.ts runs it under callgrind.
-//
-//   node replay.js CLONE LOAD [--counted]
+// namespace of its own. count.ts runs it under callgrind, as `node replay.js CLONE LOAD`.
 import { execFileSync } from 'node:child_process'
 import { performance } from 'node:perf_hooks'
 import { LOADS } from './loads.ts'
@@ -13,7 +11,7 @@ const WARM_UP_ROUNDS = 12_000
 const SLICES = 5
 const SLICE_ROUNDS = 100
 
-const [clone, name, option] = process.argv.slice(2)
+const [clone, name] = process.argv.slice(2)
 const load = LOADS[name!]!
 const nodes = await openNodes(clone!)
 const movePods = load.start(new Pod(nodes[0].podFd, load.packets[0]), new Pod(nodes[1].podFd, load.packets[1]))
@@ -46,7 +44,7 @@ function run(rounds: number): number {
 }
 
 for (let done = 0; done < WARM_UP_ROUNDS; done += SLICE_ROUNDS) run(SLICE_ROUNDS)
-if (option === '--counted') execFileSync('vgdb', [`--pid=${process.pid}`, 'instrumentation', 'on'], { stdio: 'ignore' })
+execFileSync('vgdb', [`--pid=${process.pid}`, 'instrumentation', 'on'], { stdio: 'ignore' })
 const slices = Array.from({ length: SLICES + 1 }, () => {
   // Makes callgrind write what it has counted since the last time.
   process.getgroups!()

@@ -24,18 +24,8 @@ export type CountIdenticalHeaders = (
   length: number,
 ) => number
 
-/** Offsets and lengths in bytes; see continueSegments in segments.as.ts. */
-type ContinueSegments = (
-  at: number,
-  count: number,
-  from: number,
-  ipAt: number,
-  transportAt: number,
-  payloadAt: number,
-  payloadBytes: number,
-  ipSum: number,
-  transportSum: number,
-) => void
+/** A function of segments.as.ts, which has its parameters. */
+type Kernel = (...words: number[]) => void
 
 /**
  * Memory within one 4 GiB range of addresses, so that an iovec base is one addition without carry. The probability of
@@ -78,9 +68,8 @@ export class PacketMemory {
   readonly countIdenticalHeaders: CountIdenticalHeaders
   /** Counts the packets behind the one at `at` that belong to its flow; see identical-headers.as.ts. */
   readonly countSameFlow: (at: number, stride: number, most: number, ipBytes: number) => number
-  /** Builds the segments of a super-packet that follow the one at `at`. */
-  readonly continueSegments: ContinueSegments
-  readonly #spreadIovecs: (...words: number[]) => void
+  readonly buildSegments: Kernel
+  readonly #spreadIovecs: Kernel
   #reserved = FIRST_OFFSET
 
   constructor(sizeBytes: number, addressOf: AddressOf = () => 0) {
@@ -97,8 +86,8 @@ export class PacketMemory {
     this.move = kernels.move as PacketMemory['move']
     this.countIdenticalHeaders = kernels.countIdenticalHeaders as CountIdenticalHeaders
     this.countSameFlow = kernels.countSameFlow as PacketMemory['countSameFlow']
-    this.continueSegments = kernels.continueSegments as ContinueSegments
-    this.#spreadIovecs = kernels.spreadIovecs as (...words: number[]) => void
+    this.buildSegments = kernels.buildSegments as Kernel
+    this.#spreadIovecs = kernels.spreadIovecs as Kernel
   }
 
   /** Reserves a region until {@link reset}, aligned to 64 bytes. @throws Error when the memory is too small */

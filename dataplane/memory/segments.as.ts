@@ -1,51 +1,77 @@
-// Builds the segments in the middle of a super-packet, with one call for all of them. Compiled from AssemblyScript to
-// WebAssembly. The reference implementation is Segmenter.build in dataplane/engine/offload/segment.ts.
-import { copy, copyAndSum } from './checksum.as'
+// Builds the segments of a super-packet, with one call for many of them. Compiled from AssemblyScript to WebAssembly. The rules are
+// the kernel's (net/ipv4/tcp_offload.c, udp_offload.c): the identification counts up, the sequence number advances, only the first
+// segment has CWR, and only the last has FIN and PSH.
+import { copy, copyAndSum, sum } from './checksum.as'
 
 const UDP_BYTES: u32 = 8
+const IPV6_BYTES: u32 = 40
+const CWR: u32 = 0x80
+const FIN_AND_PSH: u32 = 0x09
 
 /**
- * Builds `count` frames behind the one at `at`, of its size and with its flags. In a frame the IP header begins at the offset
- * `ipAt`, the transport header at `transportAt`, and the payload at `payloadAt`. The payloads are taken from `from` on.
- *
- * `ipSum` is the sum of an IPv4 header without its identification. `transportSum` is that of the pseudo-header and the transport
- * header without the sequence number. Neither includes a checksum.
+ * Builds `count` frames at `to`, from the segment with that `index` on. Each has the `tunnelBytes` at `tunnel` in front of it. The
+ * super-packet has `length` bytes at `packet`. `pseudoSum` is the sum of its pseudo-header without the length.
  */
-export function continueSegments(
-  at: usize,
+export function buildSegments(
+  to: usize,
+  index: u32,
   count: u32,
-  from: usize,
-  ipAt: u32,
-  transportAt: u32,
-  payloadAt: u32,
-  payloadBytes: u32,
-  ipSum: u32,
-  transportSum: u32,
+  tunnel: usize,
+  tunnelBytes: u32,
+  packet: usize,
+  length: u32,
+  ipBytes: u32,
+  headerBytes: u32,
+  gsoSize: u32,
+  pseudoSum: u32,
 ): void {
-  const isIpv4 = load<u8>(at + ipAt) >> 4 == 4
-  const isUdp = payloadAt - transportAt == UDP_BYTES
-  let identification: u32 = bswap<u16>(load<u16>(at + ipAt, 4))
-  let sequence = bswap<u32>(load<u32>(at + transportAt, 4))
-  let frame = at
-  for (; count > 0; count--, from += payloadBytes) {
-    frame += payloadAt + payloadBytes
-    copy(frame, at, payloadAt)
+  const isIpv4 = load<u8>(packet) >> 4 == 4
+  const isUdp = headerBytes - ipBytes == UDP_BYTES
+  const header = packet + ipBytes
+  const identification = word(packet + 4)
+  const firstSequence = bswap<u32>(load<u32>(header, 4))
+  const allFlags = <u32>load<u8>(header, 13)
+  // The headers are summed once, and the fields that vary are taken out by adding their complements.
+  const ipSum = sum(packet, ipBytes) + 3 * 0xffff - word(packet + 2) - identification - word(packet + 10)
+  const varying = word(header + 4) + word(header + 6) + (isUdp ? 0 : allFlags + word(header + 16))
+  const transportSum = pseudoSum + sum(header, headerBytes - ipBytes) + 4 * 0xffff - varying
+
+  const first = to
+  copy(first, tunnel, tunnelBytes)
+  copy(first + tunnelBytes, packet, headerBytes)
+  for (const end = index + count; index < end; index++) {
+    const done = index * gsoSize
+    const left = length - headerBytes - done
+    const total = headerBytes + min(gsoSize, left)
+    const ip = to + tunnelBytes
+    const transport = ip + ipBytes
+    if (to != first) copy(to, first, tunnelBytes + headerBytes)
     if (isIpv4) {
-      identification = (identification + 1) & 0xffff
-      store<u16>(frame + ipAt, bswap<u16>(<u16>identification), 4)
-      store<u16>(frame + ipAt, checksumOf(ipSum + identification), 10)
-    }
-    const total = transportSum + copyAndSum(frame + payloadAt, from, payloadBytes)
+      const own = (identification + index) & 0xffff
+      store<u32>(ip, bswap<u32>((total << 16) | own), 2)
+      store<u16>(ip, checksumOf(ipSum + total + own), 10)
+    } else store<u16>(ip, bswap<u16>(<u16>(total - IPV6_BYTES)), 4)
+    const bytes = total - ipBytes
+    const common = transportSum + bytes + copyAndSum(ip + headerBytes, packet + headerBytes + done, total - headerBytes)
     if (isUdp) {
-      const checksum = checksumOf(total)
+      const checksum = checksumOf(common + bytes)
+      store<u16>(transport, bswap<u16>(<u16>bytes), 4)
       // Zero would mean that there is no checksum (RFC 768).
-      store<u16>(frame + transportAt, checksum == 0 ? 0xffff : checksum, 6)
+      store<u16>(transport, checksum == 0 ? 0xffff : checksum, 6)
     } else {
-      sequence += payloadBytes
-      store<u32>(frame + transportAt, bswap<u32>(sequence), 4)
-      store<u16>(frame + transportAt, checksumOf(total + (sequence >> 16) + (sequence & 0xffff)), 16)
+      const sequence = firstSequence + done
+      const flags = allFlags & ~((index > 0 ? CWR : 0) | (left > gsoSize ? FIN_AND_PSH : 0))
+      store<u32>(transport, bswap<u32>(sequence), 4)
+      store<u8>(transport, flags, 13)
+      store<u16>(transport, checksumOf(common + (sequence >> 16) + (sequence & 0xffff) + flags), 16)
     }
+    to = ip + total
   }
+}
+
+@inline
+function word(at: usize): u32 {
+  return bswap<u16>(load<u16>(at))
 }
 
 /** Folds and complements a sum, and swaps its bytes for a little-endian store. */

@@ -83,7 +83,6 @@ export const NEIGHBOUR_LEN = lengthOf(NEIGHBOUR_FIELDS)
 export const TYPE_UNREACHABLE = 1
 export const TYPE_PACKET_TOO_BIG = 2
 export const TYPE_TIME_EXCEEDED = 3
-export const TYPE_PARAMETER_PROBLEM = 4
 export const TYPE_ECHO_REQUEST = 128
 export const TYPE_ECHO_REPLY = 129
 // Multicast listener discovery, RFC 3810: a host reports its multicast groups.

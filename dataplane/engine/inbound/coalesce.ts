@@ -24,7 +24,7 @@ import {
   CHECKSUM_PARTIAL,
   checksumOffsetOf,
   pseudoHeaderSum,
-  setHeaderChecksum,
+  setIpLength,
   verifyTransport,
 } from '../inner/transport-checksum.ts'
 import { continuesTcp, hasSameIpHeader } from '../offload/same-headers.ts'
@@ -264,48 +264,26 @@ export class Coalescer {
   }
 
   /** Undoes {@link #patchHeader}, and the PSH flag copied from a later packet. */
-  #restoreHeader(run: Run): void {
-    const { head } = run
-    const view = this.#view
-    const length = head.headerBytes + run.payloadBytes
+  #restoreHeader({ head, transportChecksum }: Run): void {
     const transport = head.at + head.ipBytes
-    if (head.version === 4) {
-      ipv4.setTotalLength(view, head.at, length)
-      ipv4.setChecksum(view, head.at, run.headerChecksum)
-    } else {
-      ipv6.setPayloadLength(view, head.at, length - head.ipBytes)
-    }
-    if (head.protocol === ipv4.PROTOCOL_TCP) {
-      tcp.setFlags(view, transport, tcp.getFlags(view, transport) & ~tcp.FLAG_PSH)
-      tcp.setChecksum(view, transport, run.transportChecksum)
-    } else {
-      udp.setLength(view, transport, length - head.ipBytes)
-      udp.setChecksum(view, transport, run.transportChecksum)
-    }
+    this.#setLength(head, head.length, transportChecksum)
+    if (head.protocol !== ipv4.PROTOCOL_TCP) return
+    tcp.setFlags(this.#view, transport, tcp.getFlags(this.#view, transport) & ~tcp.FLAG_PSH)
   }
 
   /** Makes the first packet's header that of the super-packet: lengths, header checksum, pseudo-header sum. */
   #patchHeader(run: Run): void {
-    const { head, payloadTotal } = run
-    const view = this.#view
+    const { head } = run
+    const length = head.headerBytes + run.payloadTotal
+    run.transportChecksum = this.#view.getUint16(head.at + head.ipBytes + checksumOffsetOf(head.protocol))
+    this.#setLength(head, length, pseudoHeaderSum(this.#memory, head, length - head.ipBytes))
+  }
+
+  #setLength(head: InnerPacket, length: number, transportChecksum: number): void {
     const transport = head.at + head.ipBytes
-    run.transportChecksum = view.getUint16(transport + checksumOffsetOf(head.protocol))
-    if (head.version === 4) run.headerChecksum = ipv4.getChecksum(view, head.at)
-    const total = head.headerBytes + payloadTotal
-    const transportBytes = total - head.ipBytes
-    if (head.version === 4) {
-      ipv4.setTotalLength(view, head.at, total)
-      setHeaderChecksum(this.#memory, head.at, head.ipBytes)
-    } else {
-      ipv6.setPayloadLength(view, head.at, total - ipv6.HEADER_LEN)
-    }
-    const pseudo = pseudoHeaderSum(this.#memory, head, transportBytes)
-    if (head.protocol === ipv4.PROTOCOL_TCP) {
-      tcp.setChecksum(view, transport, pseudo)
-    } else {
-      udp.setLength(view, transport, transportBytes)
-      udp.setChecksum(view, transport, pseudo)
-    }
+    setIpLength(this.#memory, head, head.at, length)
+    if (head.protocol === ipv4.PROTOCOL_UDP) udp.setLength(this.#view, transport, length - head.ipBytes)
+    this.#view.setUint16(transport + checksumOffsetOf(head.protocol), transportChecksum)
   }
 
   #writeAlone(id: number, packet: InnerPacket, frameBytes: number, partial: boolean): number {

@@ -27,8 +27,7 @@ export class Run {
   partial = false
   /** Datagram bytes of each packet. */
   readonly frameBytesOf = new Uint32Array(MAX_PACKETS)
-  /** The head's own checksums, in case the kernel refuses the super-packet. */
-  headerChecksum = 0
+  /** The head's own checksum, in case the kernel refuses the super-packet. */
   transportChecksum = 0
   readonly iovecs: number
 

@@ -2,6 +2,7 @@
 // are folded, in network byte order.
 import { complement, complementUdp, fold, type PacketMemory } from '../../memory/packet-memory.ts'
 import * as ipv4 from '../../wire/ipv4.ts'
+import * as ipv6 from '../../wire/ipv6.ts'
 import * as tcp from '../../wire/tcp.ts'
 import * as udp from '../../wire/udp.ts'
 import type { InnerPacket } from './inner-packet.ts'
@@ -73,4 +74,13 @@ export function headerChecksumIsGood(memory: PacketMemory, at: number, headerByt
 export function setHeaderChecksum(memory: PacketMemory, at: number, headerBytes: number): void {
   ipv4.setChecksum(memory.view, at, 0)
   ipv4.setChecksum(memory.view, at, complement(memory.sum(at, headerBytes)))
+}
+
+/** Gives the IP header at `at`, which is that of `packet` or a copy of it, another length, and the checksum for it. */
+export function setIpLength(memory: PacketMemory, packet: InnerPacket, at: number, length: number): void {
+  if (packet.version === 6) ipv6.setPayloadLength(memory.view, at, length - ipv6.HEADER_LEN)
+  else {
+    ipv4.setTotalLength(memory.view, at, length)
+    setHeaderChecksum(memory, at, packet.ipBytes)
+  }
 }

@@ -24,7 +24,7 @@ export class SoftwareOffload {
 
   constructor(memory: PacketMemory) {
     this.#memory = memory
-    this.#segmenter = new Segmenter(memory)
+    this.#segmenter = new Segmenter(memory, this.#packet)
     this.#segment = memory.reserve(MAX_IP_BYTES)
   }
 
@@ -50,13 +50,13 @@ export class SoftwareOffload {
   /** Returns the offset of packet `index`, whose bytes are valid until the next call. */
   build(index: number): number {
     if (!this.#isGso) return this.#at
-    this.#segmenter.build(index, this.#segment)
+    this.#segmenter.build(index, 1, this.#segment)
     return this.#segment
   }
 
   /** Bytes of packet `index`. */
   lengthOf(index: number): number {
-    return this.#isGso ? this.#segmenter.headerBytes + this.#segmenter.payloadLength(index) : this.#length
+    return this.#isGso ? this.#packet.headerBytes + this.#segmenter.payloadLength(index) : this.#length
   }
 
   /** Payload bytes of packet `index` of several. */
@@ -67,7 +67,7 @@ export class SoftwareOffload {
   #beginSegments(header: number): boolean {
     const gsoSize = virtioNet.getGsoSize(this.#memory.view, header)
     if (gsoSize === 0 || !this.#isSuperPacket(header)) return false
-    this.#segmenter.begin(this.#packet, gsoSize)
+    this.#segmenter.begin(gsoSize)
     this.count = this.#segmenter.count
     return true
   }

@@ -2,12 +2,11 @@
 // segmenting the whole (segment.ts).
 import { complement, fold, type PacketMemory } from '../../memory/packet-memory.ts'
 import * as ipv4 from '../../wire/ipv4.ts'
-import * as ipv6 from '../../wire/ipv6.ts'
 import * as tcp from '../../wire/tcp.ts'
 import * as udp from '../../wire/udp.ts'
 import * as virtioNet from '../../wire/virtio-net.ts'
 import type { InnerPacket } from '../inner/inner-packet.ts'
-import { checksumOffsetOf, setHeaderChecksum } from '../inner/transport-checksum.ts'
+import { checksumOffsetOf, setIpLength } from '../inner/transport-checksum.ts'
 
 /**
  * Copies `count` segments of `packet`, from the index `first` on, to `to`. Both have a virtio-net header in front of them.
@@ -28,13 +27,8 @@ export function copySegments(
   memory.move(to - virtioNet.HEADER_LEN, at - virtioNet.HEADER_LEN, virtioNet.HEADER_LEN + headerBytes)
   memory.move(to + headerBytes, at + headerBytes + skippedBytes, length - headerBytes)
 
-  if (packet.version === 4) {
-    ipv4.setTotalLength(view, to, length)
-    ipv4.setIdentification(view, to, (ipv4.getIdentification(view, at) + first) & 0xffff)
-    setHeaderChecksum(memory, to, ipBytes)
-  } else {
-    ipv6.setPayloadLength(view, to, length - ipv6.HEADER_LEN)
-  }
+  if (packet.version === 4) ipv4.setIdentification(view, to, (ipv4.getIdentification(view, at) + first) & 0xffff)
+  setIpLength(memory, packet, to, length)
 
   const transport = to + ipBytes
   if (packet.protocol === ipv4.PROTOCOL_TCP) {

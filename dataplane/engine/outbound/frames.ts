@@ -74,9 +74,9 @@ export class OutboundFrames {
     this.#counters = options.counters
     this.#encapBytes = encapsulation.headerBytes
     this.#headroom = Math.max(this.#encapBytes, virtioNet.HEADER_LEN)
-    this.#segmenter = new Segmenter(memory, this.#encapBytes)
-    this.#tunnelGso = socket.tunnelGso === undefined ? null : new TunnelGso(socket.tunnelGso, options)
     this.#header = memory.reserve(this.#encapBytes)
+    this.#segmenter = new Segmenter(memory, packet, this.#header, this.#encapBytes)
+    this.#tunnelGso = socket.tunnelGso === undefined ? null : new TunnelGso(socket.tunnelGso, options)
     this.#areas = [memory.reserve(AREA_BYTES), memory.reserve(AREA_BYTES)]
     this.#area = this.#areas[0]
     this.#cursor = this.#area
@@ -103,7 +103,8 @@ export class OutboundFrames {
     const frame = at - this.#encapBytes
     const bytes = this.#encapBytes + length
     this.#completeChecksum(id)
-    this.#encapsulate(at, entry)
+    this.#prepareHeader(entry)
+    this.#memory.copy(frame, this.#header, this.#encapBytes)
     this.hasTail = false
     const isLikeLast = sender === this.#lastSender && encapsulateEcn(tos) === this.#lastTos && !alone
     if (!isLikeLast || !this.#batch.repeat(frame, bytes)) {
@@ -125,13 +126,13 @@ export class OutboundFrames {
     const batch = this.#batch
     const encapBytes = this.#encapBytes
     const { at, length, headerBytes } = this.#packet
-    segmenter.begin(this.#packet, gsoSize)
-    this.#encapsulate(segmenter.template, entry)
+    segmenter.begin(gsoSize)
+    this.#prepareHeader(entry)
     this.#counters.add(SUPER_PACKETS, 1)
     // A packet that the device has lent takes no room in the area.
     const firstFrame = at === this.#cursor + this.#headroom ? at + length : this.#cursor
     this.#cursor = firstFrame
-    for (let index = 0; index < segmenter.count; index++) {
+    for (let index = 0; index < segmenter.count; ) {
       const bytes = encapBytes + headerBytes + segmenter.payloadLength(index)
       // Tiny segments have more bytes of headers than an area holds.
       if (this.#cursor + bytes > this.#area + AREA_BYTES) {
@@ -139,29 +140,21 @@ export class OutboundFrames {
         this.#cursor = firstFrame
       }
       const frame = this.#cursor
-      segmenter.build(index, frame + encapBytes)
       if (index === 0 || !batch.repeat(frame, bytes)) {
         this.#addFrame(bytes, entry, alone)
         batch.add(frame, bytes)
       }
-      this.#cursor += bytes
-      if (id === 0) index += this.#addSimilar(index, bytes)
-      else this.#traceSegment(id, index, frame + encapBytes)
+      // Segments of the same size follow, as many as the message and the area hold.
+      const room = Math.floor((this.#area + AREA_BYTES - frame) / bytes)
+      const count = id === 0 ? 1 + batch.extend(Math.min(segmenter.similarAfter(index), room - 1)) : 1
+      segmenter.build(index, count, frame)
+      if (id !== 0) this.#traceSegment(id, index, frame + encapBytes)
+      this.#cursor += count * bytes
+      index += count
     }
     if (!batch.isOpen) this.flush()
     this.hasTail = batch.isOpen && this.#sender.sendAllButLast()
     if (this.hasTail) this.#changeArea()
-  }
-
-  /** Adds as many more segments like the last one, which has that index, as its message and the area hold. Returns how many. */
-  #addSimilar(index: number, bytes: number): number {
-    const similar = this.#segmenter.similarAfter(index)
-    if (similar === 0) return 0
-    const room = ((this.#area + AREA_BYTES - this.#cursor) / bytes) | 0
-    const count = this.#batch.extend(Math.min(similar, room))
-    this.#segmenter.buildSimilar(index, this.#cursor - bytes + this.#encapBytes, count)
-    this.#cursor += count * bytes
-    return count
   }
 
   /** Sends the batch, after which all memory is free. */
@@ -188,16 +181,13 @@ export class OutboundFrames {
     return tunnelGso.send(this.#packet, gsoSize, this.#table, entry)
   }
 
-  /** Writes the tunnel header in front of the inner packet at `at`. */
-  #encapsulate(at: number, entry: number): void {
+  #prepareHeader(entry: number): void {
     const { version } = this.#packet
-    if (entry !== this.#entry || version !== this.#version) {
-      this.#encapsulation.write(this.#view, this.#header, this.#table, entry, version)
-      this.#entry = entry
-      this.#version = version
-      this.#lastSender = -1
-    }
-    this.#memory.copy(at - this.#encapBytes, this.#header, this.#encapBytes)
+    if (entry === this.#entry && version === this.#version) return
+    this.#encapsulation.write(this.#view, this.#header, this.#table, entry, version)
+    this.#entry = entry
+    this.#version = version
+    this.#lastSender = -1
   }
 
   /** Adds a frame of `bytes` to a message of the batch. */

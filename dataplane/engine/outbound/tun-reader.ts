@@ -10,7 +10,7 @@ import * as tcp from '../../wire/tcp.ts'
 import * as virtioNet from '../../wire/virtio-net.ts'
 import { type Counters, cellOf } from '../accounting/counters.ts'
 import { InnerPacket, sameHosts } from '../inner/inner-packet.ts'
-import { pseudoHeaderSum, setHeaderChecksum } from '../inner/transport-checksum.ts'
+import { pseudoHeaderSum, setIpLength } from '../inner/transport-checksum.ts'
 import { continuesTcp, hasSameIpHeader } from '../offload/same-headers.ts'
 import type { ReadyQueues } from '../scheduler/ready-queues.ts'
 import { gsoSizeOf } from './check.ts'
@@ -115,13 +115,8 @@ export class TunReader implements PacketDevice {
 
   #setLength(length: number): void {
     const memory = this.#memory
-    const { at, ipBytes, version } = this.#head
-    if (version === 4) {
-      ipv4.setTotalLength(memory.view, at, length)
-      setHeaderChecksum(memory, at, ipBytes)
-    } else {
-      ipv6.setPayloadLength(memory.view, at, length - ipBytes)
-    }
+    const { at, ipBytes } = this.#head
+    setIpLength(memory, this.#head, at, length)
     tcp.setChecksum(memory.view, at + ipBytes, pseudoHeaderSum(memory, this.#head, length - ipBytes))
   }
 }

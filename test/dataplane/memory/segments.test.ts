@@ -20,10 +20,10 @@ describe.each(FAMILIES)('$name', ({ tcpPacket, udpPacket, withOptions }) => {
   const kinds = fc.constantFrom(tcpPacket, udpPacket)
 
   test.for([0, 22])(
-    'continueSegments builds what Segmenter.build does, behind %i bytes of tunnel header',
+    'buildSegments builds in one call what it builds one by one, behind %i bytes of tunnel header',
     (encapBytes) => {
-      const segmenter = new Segmenter(memory, encapBytes)
-      memory.bytes.set(countingBytes(encapBytes), segmenter.template - encapBytes)
+      const tunnel = memory.reserve(encapBytes)
+      memory.bytes.set(countingBytes(encapBytes), tunnel)
       const headers = fc.record({
         sequence: fc.integer({ min: 2 ** 32 - 70_000, max: 2 ** 32 - 1 }),
         identification: fc.integer({ min: 0xffc0, max: 0xffff }),
@@ -34,12 +34,12 @@ describe.each(FAMILIES)('$name', ({ tcpPacket, udpPacket, withOptions }) => {
       const compare = (packetOf, header, options, [gsoSize, count]) => {
         const bytes = packetOf({ ...header, ...options, payload: countingBytes(gsoSize * count), checksum: 'partial' })
         memory.bytes.set(bytes, source)
-        segmenter.begin(parse(source, bytes.length), gsoSize)
-        const stride = encapBytes + segmenter.headerBytes + gsoSize
-        for (let index = 1; index < count - 1; index++)
-          segmenter.build(index, oneByOne + (index - 1) * stride + encapBytes)
-        segmenter.build(1, inOneCall + encapBytes)
-        segmenter.buildSimilar(1, inOneCall + encapBytes, segmenter.similarAfter(1))
+        const packet = parse(source, bytes.length)
+        const segmenter = new Segmenter(memory, packet, tunnel, encapBytes)
+        segmenter.begin(gsoSize)
+        const stride = encapBytes + packet.headerBytes + gsoSize
+        for (let index = 0; index < count; index++) segmenter.build(index, 1, oneByOne + index * stride)
+        segmenter.build(0, 1 + segmenter.similarAfter(0), inOneCall)
         const framesAt = (at) => memory.bytes.subarray(at, at + count * stride)
         expect(Buffer.compare(framesAt(inOneCall), framesAt(oneByOne))).toBe(0)
       }
@@ -47,16 +47,15 @@ describe.each(FAMILIES)('$name', ({ tcpPacket, udpPacket, withOptions }) => {
     },
   )
 
-  test('continueSegments writes no UDP checksum of zero', () => {
-    const segmenter = new Segmenter(memory)
+  test('buildSegments writes no UDP checksum of zero', () => {
     const single = udpPacket({ payload: new Uint8Array(2) })
     // A payload that equals the checksum of an empty one makes the checksum zero.
     const bytes = udpPacket({ payload: Buffer.alloc(8, single.subarray(-4, -2)) })
     memory.bytes.set(bytes, source)
-    segmenter.begin(parse(source, bytes.length), 2)
+    const segmenter = new Segmenter(memory, parse(source, bytes.length))
+    segmenter.begin(2)
     const at = memory.reserve(2 * single.length)
-    segmenter.build(1, at)
-    segmenter.buildSimilar(1, at, 1)
+    segmenter.build(1, 2, at)
     expect(memory.view.getUint16(at + 2 * single.length - 4)).toBe(0xffff)
   })
 

@@ -27,8 +27,6 @@ const BASE_BYTES = 5000
  * would let the queue run empty, because the frames of one send leave it together.
  */
 const PORTIONS = 4
-/** The quantum is so small that all flows of a peer get their turn within this time. */
-const ROUND_MS = 40
 /** A worker counts towards the bound for this time after it has held packets back. */
 const HOLDING_MS = 100
 
@@ -70,10 +68,6 @@ export class Card {
   /** The workers that compete for the card, this one included, and their waiting flows, at least one for each peer. */
   #workers = 1
   #flows = 1
-  /** True if bytes have recently left for a peer with a limit. */
-  #isMoving = false
-  /** True if the card's FIFO moves, but is slow in spite of the limits. */
-  #isBackedUp = false
 
   /** Without `queues` the card always has room. `clock` has the time of the turn. */
   constructor(backlog: Backlog, queues: SendQueues | undefined, clock: TrafficMeter) {
@@ -155,8 +149,6 @@ export class Card {
     const { nowMs } = this.#clock
     const wasLimiting = this.isLimiting
     const drainedOfAllBytes = wasLimiting ? this.#exchangeDrainedBytes() : 0
-    this.#isBackedUp = this.#isMoving && this.#queues.bytes > 0 && nowMs - this.#queues.oldestMs >= SLOW_MS
-    this.#isMoving = false
     this.isLimiting = false
     let ownDrainedBytes = 0
     let isHolding = false
@@ -168,7 +160,6 @@ export class Card {
       isHolding ||= isLimitHolding
       isSlow ||= isLimitHolding && queue.bytes > 0 && nowMs - queue.oldestMs >= SLOW_MS
       rate.update(queue, peer.isHeld)
-      this.#isMoving ||= rate.isWorthKeeping
       if (rate.isKnown) ownDrainedBytes += queue.drainedBytes
       queue.drainedBytes = 0
       queue.isGuess = false
@@ -200,8 +191,6 @@ export class Card {
 
   #fillBudget(peer: Peer): void {
     const { lane, queue, rate } = peer
-    // Behind a long queue, a measurement would come too late.
-    if (!rate.isKnown && this.#isBackedUp) rate.bytesPerMs = 0
     const flows = Math.max(lane.flows, 1)
     const baseBytes = (BASE_BYTES * flows) / this.#flows
     const shortBytes = this.#depth.factor * (baseBytes + this.#depth.milliseconds * rate.bytesPerMs)
@@ -218,7 +207,7 @@ export class Card {
     const hasLastReleaseLeft = queue.bytes === 0 || queue.oldestMs > lane.releasedMs
     const { budget } = lane
     budget.fill(heavyBytes, room + Math.max(limitBytes, 2 * FRAME_BYTES), hasLastReleaseLeft ? LARGE_PACKET_BYTES : 0)
-    const quantumBytes = Math.min(shortBytes / PORTIONS, (ROUND_MS * rate.bytesPerMs) / flows, QUANTUM_BYTES)
+    const quantumBytes = Math.min(shortBytes / PORTIONS, QUANTUM_BYTES)
     budget.quantumBytes = Math.max(Math.ceil(quantumBytes), FRAME_BYTES) | 0
     budget.needsWholeWindows = this.#otherTraffic.isSuspected
     if (!peer.isHeld && room > 0) lane.refill()

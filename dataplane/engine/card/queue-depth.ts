@@ -15,9 +15,8 @@ const MAX_DEPTH_MS = 200
 const WINDOW_MS = 100
 const WINDOWS = 5
 const DOUBLED_WINDOW = WINDOWS - 1
-/** The doubled depth stays if it raises the rate by this factor. With a large gain it is doubled once more. */
+/** The doubled depth stays if it raises the rate by this factor. */
 const MIN_GAIN = 1.08
-const LARGE_GAIN = 1.5
 /** A depth that has proved useful stays for this time, before half of it is tried again. */
 const KEPT_MS = 4000
 /** A worker that holds packets back takes a turn every millisecond, unless it lacks a CPU. */
@@ -92,7 +91,7 @@ export class QueueDepth {
     let depthMs = this.milliseconds
     const hasGained = gain > MIN_GAIN
     if (hasGained && isCertain) {
-      depthMs *= gain > LARGE_GAIN ? 4 : 2
+      depthMs *= 2
       shared[CARD.keptUntilMs] = nowMs + KEPT_MS
     } else if (!hasGained && nowMs >= shared[CARD.keptUntilMs]!) depthMs /= 2
     shared[CARD.depthMs] = Math.min(Math.max(depthMs, MIN_DEPTH_MS), MAX_DEPTH_MS)

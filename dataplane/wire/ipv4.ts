@@ -137,10 +137,6 @@ export function getSource(view: DataView, at: number): number {
   return view.getUint32(at + SOURCE_OFFSET)
 }
 
-export function setSource(view: DataView, at: number, address: number): void {
-  view.setUint32(at + SOURCE_OFFSET, address)
-}
-
 /** Destination address as an unsigned 32-bit number. */
 export function getDestination(view: DataView, at: number): number {
   return view.getUint32(at + DESTINATION_OFFSET)

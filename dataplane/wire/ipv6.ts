@@ -104,11 +104,6 @@ export function getSourceWord(view: DataView, at: number, index: number): number
   return view.getUint32(at + SOURCE_OFFSET + 4 * index)
 }
 
-/** Word `index` (0-3, 0 the most significant) of the destination address, unsigned 32-bit. */
-export function getDestinationWord(view: DataView, at: number, index: number): number {
-  return view.getUint32(at + DESTINATION_OFFSET + 4 * index)
-}
-
 /** The whole source address. Allocates: off the hot path. */
 export function getSource(view: DataView, at: number): bigint {
   return addressAt(view, at + SOURCE_OFFSET)

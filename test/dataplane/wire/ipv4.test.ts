@@ -103,7 +103,6 @@ checkWireFormat<ipv4.Ipv4Header>('IPv4', ipv4, {
     { name: 'the fragment word', set: ipv4.setFragmentWord, get: ipv4.getFragmentWord, bits: 16, bytes: 2 },
     { name: 'the TTL', set: ipv4.setTtl, get: ipv4.getTtl, bits: 8, bytes: 1 },
     { name: 'the checksum', set: ipv4.setChecksum, get: ipv4.getChecksum, bits: 16, bytes: 2 },
-    { name: 'the source', set: ipv4.setSource, get: ipv4.getSource, bits: 32, bytes: 4 },
     { name: 'the destination', set: ipv4.setDestination, get: ipv4.getDestination, bits: 32, bytes: 4 },
   ],
 })

@@ -49,11 +49,6 @@ checkWireFormat<ipv6.Ipv6Header>('IPv6', ipv6, {
         get: (view: DataView, at: number) => ipv6.getSourceWord(view, at, index),
         of: (header: ipv6.Ipv6Header) => wordOf(header.source, index),
       },
-      {
-        name: `destination word ${index}`,
-        get: (view: DataView, at: number) => ipv6.getDestinationWord(view, at, index),
-        of: (header: ipv6.Ipv6Header) => wordOf(header.destination, index),
-      },
     ]),
   ],
   setters: [

@@ -1,6 +1,6 @@
 // Interrupt moderation. A link delivers a transfer packet by packet, and a fast worker would wake for each. So it pauses before
 // it waits, and its next turn moves a batch.
-import { DOUBLE_ZERO } from '../double.ts'
+import { DOUBLE_ZERO } from '../memory/double.ts'
 import { RateComparison } from './rate-comparison.ts'
 import type { Pacer, ThreadScheduler, Traffic, Waits } from './waiting.ts'
 

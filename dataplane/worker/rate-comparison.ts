@@ -1,7 +1,8 @@
 // Decides by measurement whether a worker uses a costlier way of waiting. It compares the data rate of a short window
 // without it and of one with it. A result that contradicts the present choice is repeated at once, until one side has won.
-import { DOUBLE_ZERO } from '../double.ts'
+
 import type { TrafficMeter } from '../engine/scheduler/traffic-meter.ts'
+import { DOUBLE_ZERO } from '../memory/double.ts'
 
 const WINDOW_MS = 10
 /** The mean time between two comparisons. It varies, so that two nodes do not keep comparing at the same moment. */

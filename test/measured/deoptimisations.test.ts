@@ -1,4 +1,4 @@
-// V8 discards the compiled packet loop whenever a field that held small integers gets another number; see dataplane/double.ts.
+// V8 discards the compiled packet loop whenever a field that held small integers gets another number; see dataplane/memory/double.ts.
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

@@ -5,9 +5,9 @@
 // Each forwarding table has its own counters for its peers. A worker finds them by the peer's index in the table, so it needs no
 // map and never frees anything.
 
-import { DOUBLE_ZERO } from '../../double.ts'
 import type { ForwardingTable } from '../../forwarding/forwarding-table.ts'
 import type { UnderlayAddress } from '../../forwarding/remote-vtep.ts'
+import { DOUBLE_ZERO } from '../../memory/double.ts'
 import { sharedMemory } from '../../memory/shared-memory.ts'
 
 const SENT_PACKETS = 0

@@ -14,9 +14,10 @@
 //    packets wait in the kernel, unless the longest flow has been sending datagrams too fast for TARGET_MS.
 //
 // A worker empties its backlog before it stops, changes its MTU, or hands over to a successor.
-import { DOUBLE_ZERO } from '../../double.ts'
+
 import { MAX_SEND_QUEUE_BYTES } from '../../driver/send-queues.ts'
 import { BLOCK_BYTES, BlockPool } from '../../memory/block-pool.ts'
+import { DOUBLE_ZERO } from '../../memory/double.ts'
 import type { PacketMemory } from '../../memory/packet-memory.ts'
 import { PROTOCOL_TCP } from '../../wire/ipv4.ts'
 import { FlowHasher } from '../inner/flow-hasher.ts'

@@ -1,5 +1,5 @@
 // Finds the state of a flow in a backlog by the flow's hash.
-import { DOUBLE_ZERO } from '../../double.ts'
+import { DOUBLE_ZERO } from '../../memory/double.ts'
 import { Flow } from './lane.ts'
 
 /** A hash selects a bucket of so many slots. Powers of two. */

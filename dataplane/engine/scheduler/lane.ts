@@ -7,7 +7,7 @@
 // A flow is *young* until it has sent an initial window, which it gets as credit, and young flows go before the others too. There can
 // be any number of them, so together they get at most a quarter of the lane while established flows wait. Those that wait for the first
 // time come last among them, because most flows of a scan never return.
-import { DOUBLE_ZERO } from '../../double.ts'
+import { DOUBLE_ZERO } from '../../memory/double.ts'
 import { LARGE_PACKET_BYTES } from '../inner/bulk.ts'
 import { type Budget, QUANTUM_BYTES } from './budget.ts'
 import { Chain } from './chain.ts'

@@ -91,7 +91,7 @@ export const importsPointOneWay: Rule = (files) =>
 
 function importComplaint(from: string, to: string): string | undefined {
   // These benchmarks never leave the repository, and need the same packets or the same cluster as the tests.
-  if (to.startsWith('test/') && !/^bench\/(card|cluster|engine|footprint|micro|names|scale|width)\//.test(from))
+  if (to.startsWith('test/') && !/^bench\/(card|cluster|engine|footprint|guard|micro|names|scale|width)\//.test(from))
     return 'only tests import from test'
   if (to.startsWith('bench/') && !from.startsWith('bench/')) return 'only benchmarks import from bench'
   if (from.startsWith('src/')) return fromControlPlane(from, to)
